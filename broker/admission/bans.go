@@ -106,11 +106,8 @@ func (b *Bans) Count(name string, now time.Time) (banned bool) {
 		return false
 	}
 	if r == nil {
-		if len(b.recent) >= maxNames/2 {
-			b.recent, b.older = make(map[string]*record), b.recent
-		}
 		r = &record{at: now}
-		b.recent[keyOf(name)] = r
+		b.use(keyOf(name), r)
 	}
 	leaked := float64(rule.Events) * now.Sub(r.at).Seconds() / rule.Window.Seconds()
 	r.events, r.at, r.name = max(r.events-leaked, 0)+1, now, ""
@@ -131,9 +128,17 @@ func (b *Bans) find(name string) *record {
 	r := b.older[name]
 	if r != nil {
 		delete(b.older, name)
-		b.recent[name] = r
+		b.use(name, r)
 	}
 	return r
+}
+
+// use puts a record into recent. mu is held.
+func (b *Bans) use(key string, r *record) {
+	if len(b.recent) >= maxNames/2 {
+		b.recent, b.older = make(map[string]*record), b.recent
+	}
+	b.recent[key] = r
 }
 
 // each calls f for every name that is banned now, in no order. If f returns true, the ban ends.

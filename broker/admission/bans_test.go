@@ -119,3 +119,25 @@ func TestBansOfAllKinds(t *testing.T) {
 		return false
 	})
 }
+
+// TestBansStayBounded: somebody who uses all known names again, each time after nearly as many new ones as there is room
+// for, does not make room for more.
+func TestBansStayBounded(t *testing.T) {
+	now := time.Unix(1000, 0)
+	b := NewBans(BanRule{Events: 1000})
+	names := 0
+	for range 6 {
+		for range maxNames/2 - 1 {
+			b.Count(fmt.Sprint(names), now)
+			names++
+		}
+		for i := range names {
+			b.IsBanned(fmt.Sprint(i), now)
+		}
+		b.Count(fmt.Sprint(names), now)
+		names++
+		if kept := len(b.recent) + len(b.older); kept > maxNames {
+			t.Fatalf("%d names are kept, of %d at most", kept, maxNames)
+		}
+	}
+}
