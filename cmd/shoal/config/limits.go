@@ -64,7 +64,7 @@ type Quota struct {
 type UserLimits struct {
 	Quota `yaml:",inline"`
 	// MaxSessions limits the user's persistent sessions in the cluster.
-	MaxSessions int          `yaml:"max-sessions,omitempty" doc:"maximum persistent sessions of the user in the cluster"`
+	MaxSessions int          `yaml:"max-sessions,omitempty" doc:"maximum persistent sessions of the user in the cluster. Each shard counts its own, so there may be more: 36 instead of 10, and 1236 instead of 1000, with 6 shards"`
 	Client      ClientLimits `yaml:"client,omitempty" doc:"limits of each client of the user"`
 }
 
