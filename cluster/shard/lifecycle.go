@@ -57,6 +57,7 @@ func (l *lifecycle) create(client string, payer uint64) *session {
 // occupy makes the connection conn of owner the owner of s. If present is set the session's
 // state is kept, otherwise it begins anew. The caller has touched s.
 func (l *lifecycle) occupy(s *session, c *shoalpb.Open, owner *process, conn uint64, present bool) {
+	payer := l.payerFor(s, c)
 	l.supersede(s)
 	l.overtakeWill(s, present)
 	if !present {
@@ -64,7 +65,7 @@ func (l *lifecycle) occupy(s *session, c *shoalpb.Open, owner *process, conn uin
 		l.reset(s)
 		l.setDurable(s, c.ExpiryS > 0)
 	}
-	l.setPayer(s, c.Payer)
+	l.setPayer(s, payer)
 	l.attach(s, owner, conn, l.bounds.Presence && (l.format < stream.FormatCharges || !isOperator(c)))
 	delete(l.queues.stranded, s)
 	l.filters.shares.attend(s)
@@ -256,6 +257,22 @@ func (l *lifecycle) setDurable(s *session, durable bool) {
 	more := isSet(durable) - isSet(s.durable)
 	l.book.CountSessions(l.payerOf(s), more, more*longName(s.client))
 	s.durable = durable
+}
+
+// payerFor returns the user that pays for s when c opens it. That is the user of c, unless it takes over a session of
+// another one and has used up its share: then that one goes on paying. Otherwise two users who take over each other's
+// sessions could use up what all users share.
+func (l *lifecycle) payerFor(s *session, c *shoalpb.Open) uint64 {
+	of := l.payerOf(s).User
+	if l.format < stream.FormatTaken || of == 0 || of == c.Payer || !s.durable || c.OnlyOwn || c.CleanStart && c.ExpiryS == 0 {
+		return c.Payer
+	}
+	p := l.book.Use(quota.Key{User: c.Payer})
+	defer l.book.Leave(p)
+	if l.mayHaveSession(c) && l.mayHold(c.Payer, 1) && l.book.QueueRoom(l.bounds.Queued, p, 0, 1, true) > 0 {
+		return c.Payer
+	}
+	return of
 }
 
 // setPayer makes a user pay for the session's memory.

@@ -27,22 +27,44 @@ func (m *model) mayOpen(s *modelSession, o *shoalpb.Open) bool {
 		if s != nil {
 			more -= willBytes(s.will)
 		}
-		if !m.mayHold(o.Payer, more) {
+		payer := o.Payer
+		if s != nil {
+			payer = m.payerFor(s, o)
+		}
+		if !m.mayHold(payer, more) {
 			return false
 		}
 	}
+	return o.ExpiryS == 0 || s != nil && s.durable || m.mayHaveSession(o)
+}
+
+// mayHaveSession tells whether there is room for another durable session.
+func (m *model) mayHaveSession(o *shoalpb.Open) bool {
 	all, own := 0, 0
 	for _, other := range m.sessions {
 		all += isSet(other.durable)
 		own += isSet(other.durable && other.payer == o.Payer)
 	}
-	switch {
-	case o.ExpiryS == 0 || s != nil && s.durable:
-		return true
-	case m.format < stream.FormatPayers:
+	if m.format < stream.FormatPayers {
 		return all < int(m.limits.Sessions)
 	}
 	return hasLeft(m.limits.Sessions, all, own) && (o.PayerSessions == 0 || own < int(o.PayerSessions))
+}
+
+// payerFor tells who pays for a session that another payer may take over.
+func (m *model) payerFor(s *modelSession, o *shoalpb.Open) uint64 {
+	if m.format < stream.FormatTaken || s.payer == 0 || !s.durable || o.OnlyOwn || o.CleanStart && o.ExpiryS == 0 {
+		return o.Payer
+	}
+	all, own := 0, 0
+	for _, other := range m.sessions {
+		all += len(other.queue)
+		own += len(other.queue) * isSet(other.payer == o.Payer)
+	}
+	if m.mayHaveSession(o) && m.mayHold(o.Payer, 1) && hasLeft(m.limits.Queued, all, own) {
+		return o.Payer
+	}
+	return s.payer
 }
 
 // held is what subscriptions and Wills take, of a payer and of all.

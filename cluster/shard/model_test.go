@@ -325,6 +325,7 @@ func (m *model) open(o *shoalpb.Open, owner *shoalpb.Owner) *shoalpb.Answer {
 
 // attach makes owner the owner of s.
 func (m *model) attach(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner, present bool) {
+	payer := m.payerFor(s, o)
 	if s.owner != nil {
 		s.former = append(s.former, s.owner)
 		m.detach(s, false)
@@ -336,7 +337,7 @@ func (m *model) attach(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner, p
 		m.end(s)
 		s.durable = o.ExpiryS > 0
 	}
-	s.payer = o.Payer
+	s.payer = payer
 	s.owner, s.expiry, s.window, s.limits = owner, o.ExpiryS, max(o.Window, 1), o.Limits
 	m.attend(s)
 	if m.format < stream.FormatCharges || !o.CleanStart || o.Payer != 0 { // else an operator ends the session

@@ -71,29 +71,32 @@ func (o *opening) isOthers(s *session, user uint64) bool {
 // one is always allowed.
 func (o *opening) mayOpen(s *session, c *shoalpb.Open) bool {
 	if c.Will != nil {
-		more := willBytes(c.Will)
+		more, payer := willBytes(c.Will), c.Payer
 		if s != nil {
 			more -= willBytes(s.will())
+			payer = o.lifecycle.payerFor(s, c)
 		}
-		if uint64(body.ContentBytes(c.Will.Message)) > o.bounds.WillBytes || !o.mayHold(c.Payer, more) {
+		if uint64(body.ContentBytes(c.Will.Message)) > o.bounds.WillBytes || !o.mayHold(payer, more) {
 			return false
 		}
 	}
-	if c.ExpiryS == 0 || s != nil && s.durable {
-		return true
-	}
-	total, of := o.book.Total(), o.book.Of(quota.Key{User: c.Payer})
+	return c.ExpiryS == 0 || s != nil && s.durable || o.mayHaveSession(c)
+}
+
+// mayHaveSession reports whether the user of c may have another durable session.
+func (c *core) mayHaveSession(open *shoalpb.Open) bool {
+	total, of := c.book.Total(), c.book.Of(quota.Key{User: open.Payer})
 	all, has := uint64(total.Sessions), uint64(of.Sessions)
-	if o.format < stream.FormatPayers {
-		return quota.Free(o.bounds.Sessions, all) > 0
+	if c.format < stream.FormatPayers {
+		return quota.Free(c.bounds.Sessions, all) > 0
 	}
-	if c.PayerSessions != 0 && has >= c.PayerSessions {
+	if open.PayerSessions != 0 && has >= open.PayerSessions {
 		return false
 	}
-	if o.format >= stream.FormatCharges {
+	if c.format >= stream.FormatCharges {
 		all, has = all+uint64(total.Names), has+uint64(of.Names)
 	}
-	return quota.Left(quota.Free(o.bounds.Sessions, all), has) > 0
+	return quota.Left(quota.Free(c.bounds.Sessions, all), has) > 0
 }
 
 // longName returns how many sessions more a Client Identifier counts for.

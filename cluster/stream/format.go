@@ -14,7 +14,7 @@ import "fmt"
 // name it also in newestFormat of package shard.
 const FirstFormat = 1
 
-const newest = FormatCharges
+const newest = FormatTaken
 
 // FormatOrder is the first format with the fields for takeovers that ask the former owner
 // first, and with the other fields added at that time. The .proto files mark these fields
@@ -73,6 +73,10 @@ const FormatPatterns = 10
 // session, and in which a client's own message does not take the place of a retained one for a subscription with No Local, and in which
 // a recovery may name shards that the directory does not know.
 const FormatCharges = 11
+
+// FormatTaken is the first format in which a user who has used up its share does not pay for a
+// session that it takes over from another user.
+const FormatTaken = 12
 
 // CheckFormat returns an error if this build cannot read entries of a format.
 func CheckFormat(format uint32) error {
