@@ -96,7 +96,12 @@ type AppendRequest struct {
 	Batch []byte `protobuf:"bytes,2,opt,name=batch,proto3" json:"batch,omitempty"`
 	// joined: the leader may wait for the entry that is under way, so that more
 	// batches share the next one.
-	Joined        bool `protobuf:"varint,3,opt,name=joined,proto3" json:"joined,omitempty"`
+	Joined bool `protobuf:"varint,3,opt,name=joined,proto3" json:"joined,omitempty"`
+	// sender names the node or shard that sends a joined batch. again: it expects
+	// to send another one soon, because there is a crowd of clients. The leader
+	// may wait for that batch.
+	Sender        string `protobuf:"bytes,4,opt,name=sender,proto3" json:"sender,omitempty"`
+	Again         bool   `protobuf:"varint,5,opt,name=again,proto3" json:"again,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -148,6 +153,20 @@ func (x *AppendRequest) GetBatch() []byte {
 func (x *AppendRequest) GetJoined() bool {
 	if x != nil {
 		return x.Joined
+	}
+	return false
+}
+
+func (x *AppendRequest) GetSender() string {
+	if x != nil {
+		return x.Sender
+	}
+	return ""
+}
+
+func (x *AppendRequest) GetAgain() bool {
+	if x != nil {
+		return x.Again
 	}
 	return false
 }
@@ -1510,8 +1529,11 @@ type RetainedRequest struct {
 	// Otherwise it answers not_leader.
 	Moves uint64 `protobuf:"varint,8,opt,name=moves,proto3" json:"moves,omitempty"`
 	// messages and bytes bound the page; 0: it is as large as the leader wants.
-	Messages      uint32 `protobuf:"varint,9,opt,name=messages,proto3" json:"messages,omitempty"`
-	Bytes         uint32 `protobuf:"varint,10,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Messages uint32 `protobuf:"varint,9,opt,name=messages,proto3" json:"messages,omitempty"`
+	Bytes    uint32 `protobuf:"varint,10,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// sender and again, with group 0: see AppendRequest.
+	Sender        string `protobuf:"bytes,11,opt,name=sender,proto3" json:"sender,omitempty"`
+	Again         bool   `protobuf:"varint,12,opt,name=again,proto3" json:"again,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1614,6 +1636,20 @@ func (x *RetainedRequest) GetBytes() uint32 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *RetainedRequest) GetSender() string {
+	if x != nil {
+		return x.Sender
+	}
+	return ""
+}
+
+func (x *RetainedRequest) GetAgain() bool {
+	if x != nil {
+		return x.Again
+	}
+	return false
 }
 
 type RetainedReply struct {
@@ -4647,11 +4683,13 @@ var File_peer_proto protoreflect.FileDescriptor
 const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"peer.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\x1a\fstream.proto\"S\n" +
+	"peer.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\x1a\fstream.proto\"\x81\x01\n" +
 	"\rAppendRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\fR\x05batch\x12\x16\n" +
-	"\x06joined\x18\x03 \x01(\bR\x06joined\"\x89\x01\n" +
+	"\x06joined\x18\x03 \x01(\bR\x06joined\x12\x16\n" +
+	"\x06sender\x18\x04 \x01(\tR\x06sender\x12\x14\n" +
+	"\x05again\x18\x05 \x01(\bR\x05again\"\x89\x01\n" +
 	"\vAppendReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -4773,7 +4811,7 @@ const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"known_boot\x18\a \x01(\x04R\tknownBoot\x12\x18\n" +
 	"\aremoved\x18\b \x01(\bR\aremoved\x12\x14\n" +
-	"\x05twice\x18\t \x01(\bR\x05twice\"\xf7\x01\n" +
+	"\x05twice\x18\t \x01(\bR\x05twice\"\xa5\x02\n" +
 	"\x0fRetainedRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12\x14\n" +
@@ -4785,7 +4823,9 @@ const file_peer_proto_rawDesc = "" +
 	"\x05moves\x18\b \x01(\x04R\x05moves\x12\x1a\n" +
 	"\bmessages\x18\t \x01(\rR\bmessages\x12\x14\n" +
 	"\x05bytes\x18\n" +
-	" \x01(\rR\x05bytes\"\xf9\x01\n" +
+	" \x01(\rR\x05bytes\x12\x16\n" +
+	"\x06sender\x18\v \x01(\tR\x06sender\x12\x14\n" +
+	"\x05again\x18\f \x01(\bR\x05again\"\xf9\x01\n" +
 	"\rRetainedReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +

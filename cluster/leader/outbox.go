@@ -329,6 +329,10 @@ func (s *outboxSender) settled() uint64 {
 }
 
 func (s *outboxSender) remove(ctx context.Context) {
+	commit := s.l.g.Commit
+	if s.target.Group == 0 && s.target.Node == "" { // no client waits until changes of routes are removed
+		commit = raftgroup.Joined{Replica: s.l.g.Replica}.Commit
+	}
 	for {
 		s.mu.Lock()
 		upTo, refused := s.answered, s.refused
@@ -341,7 +345,7 @@ func (s *outboxSender) remove(ctx context.Context) {
 		for s.target.Group > 0 && s.l.holds.Load() > 0 && ctx.Err() == nil {
 			task.Pause(ctx, settlePace)
 		}
-		err := s.l.commit(ctx, &shoalpb.Proposal{OutboxAnswered: &shoalpb.OutboxAnswered{Target: s.target, UpTo: upTo, Refused: refused}})
+		_, err := commit(ctx, &shoalpb.Proposal{OutboxAnswered: &shoalpb.OutboxAnswered{Target: s.target, UpTo: upTo, Refused: refused}})
 		if err != nil {
 			task.Pause(ctx, peers.RetryDelay)
 			continue

@@ -43,7 +43,11 @@ func (o *groupOutbox) Send(run outboxRun) error {
 	if err != nil {
 		panic("encode batch: " + err.Error()) // cannot fail: no required fields
 	}
-	return o.pipe.Send(&shoalpb.AppendRequest{Group: o.s.target.Group, Batch: data, Joined: o.s.target.Group == 0})
+	r := &shoalpb.AppendRequest{Group: o.s.target.Group, Batch: data, Joined: o.s.target.Group == 0}
+	if r.Joined { // if this node has a crowd, the others probably have one too
+		r.Sender, r.Again = o.s.l.g.Name(), len(run.commands) > 1 && o.s.l.c.Peers.Cycle.IsCrowded()
+	}
+	return o.pipe.Send(r)
 }
 
 func (o *groupOutbox) Recv() (outboxReply, error) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -33,7 +33,7 @@ type Registers struct {
 	settlings settlings
 	// searches are for retained messages that match Topic Filters, questions ask another node to
 	// search: see any.
-	searches, questions questions
+	searches, questions *questions
 	// passed is what the shards have answered to the last search. still: they have answered the same
 	// twice, and no retained message was on its way.
 	passed []passing
@@ -194,11 +194,16 @@ func (r *Registers) Any(parent context.Context, filters []string) ([]bool, error
 // any does the same with one search. The node that leads the directory searches for all nodes.
 func (r *Registers) any(ctx context.Context, filters []string) ([]bool, error) {
 	if r.peers.Leader(0) != r.peers.Node() {
-		if some, err := r.questions.ask(ctx, r.tasks, filters, r.ask); err == nil {
+		if some, err := r.questions.ask(ctx, r.tasks, round.Sender{}, filters, r.ask); err == nil {
 			return some, nil
 		}
 	}
-	return r.searches.ask(ctx, r.tasks, filters, r.search)
+	return r.searches.ask(ctx, r.tasks, r.sender(), filters, r.search)
+}
+
+// sender describes this node to the one that searches.
+func (r *Registers) sender() round.Sender {
+	return round.Sender{Name: r.peers.Node(), Again: r.peers.Cycle.IsCrowded()}
 }
 
 // ask asks the node that leads the directory. If it fails, this node has to search.
@@ -209,7 +214,8 @@ func (r *Registers) ask(parent context.Context, filters []string) ([]bool, error
 	if err != nil {
 		return nil, err
 	}
-	reply, err := peer.Retained(ctx, &shoalpb.RetainedRequest{Any: filters, Visible: r.view.Lease.Visible()})
+	from := r.sender()
+	reply, err := peer.Retained(ctx, &shoalpb.RetainedRequest{Any: filters, Visible: r.view.Lease.Visible(), Sender: from.Name, Again: from.Again})
 	if err == nil && len(reply.Some) != len(filters) { // it could not search, or is of an older build
 		err = raftgroup.ErrNotLeader
 	}
@@ -236,7 +242,7 @@ func (r *Registers) AcceptSearch(ctx context.Context, req *shoalpb.RetainedReque
 	if r.view.Index() < req.Visible { // without a lease it may lack shards, and processes that publish
 		return &shoalpb.RetainedReply{NotLeader: true}
 	}
-	some, err := r.searches.ask(ctx, r.tasks, req.Any, r.search)
+	some, err := r.searches.ask(ctx, r.tasks, round.Sender{Name: req.Sender, Again: req.Again}, req.Any, r.search)
 	return &shoalpb.RetainedReply{Some: some, NotLeader: err != nil}
 }
 
@@ -319,47 +325,6 @@ type passing struct {
 	term, passed uint64
 }
 
-// questions lets concurrent callers share one question about all their Topic Filters.
-type questions struct {
-	together task.Together
-	mu       sync.Mutex
-	next     *question // for the next call
-}
-
-type question struct {
-	filters []string
-	some    []bool // the answer, for each filter
-	err     error
-}
-
-// ask returns the part of f's answer that is for filters. f is called after ask.
-func (q *questions) ask(ctx context.Context, tasks *task.Set, filters []string, f func(context.Context, []string) ([]bool, error)) ([]bool, error) {
-	q.mu.Lock()
-	if q.next == nil {
-		q.next = new(question)
-	}
-	mine, first := q.next, len(q.next.filters)
-	mine.filters = append(mine.filters, filters...)
-	q.mu.Unlock()
-	err := q.together.Do(ctx, tasks, func(ctx context.Context) error {
-		q.mu.Lock()
-		now := q.next
-		q.next = nil
-		q.mu.Unlock()
-		if now != nil { // the call before has not answered it already
-			now.some, now.err = f(ctx, now.filters)
-		}
-		return nil
-	})
-	if err == nil {
-		err = mine.err
-	}
-	if err != nil {
-		return nil, err
-	}
-	return mine.some[first : first+len(filters)], nil
-}
-
 // FirstRegisters is the first shard with topics that match filter.
 func (r *Registers) FirstRegisters(filter string) uint32 {
 	if HasWildcard(filter) {
@@ -399,7 +364,5 @@ func (r *Registers) askRetained(ctx context.Context, req *shoalpb.RetainedReques
 }
 
 func NewRegisters(tasks *task.Set, p *peers.Peers, accept func(context.Context, *shoalpb.SettleRequest) *shoalpb.SettleReply) *Registers {
-	r := &Registers{tasks: tasks, view: p.View(), peers: p, accept: accept}
-	r.searches.together.Pace, r.questions.together.Pace = settleEvery, settleEvery
-	return r
+	return &Registers{tasks: tasks, view: p.View(), peers: p, accept: accept, searches: newQuestions(), questions: newQuestions()}
 }

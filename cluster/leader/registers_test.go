@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/clustertest"
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -229,7 +231,7 @@ func TestQuestionsAreShared(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		tasks := task.NewSet(t.Context())
-		var q questions
+		q := newQuestions()
 		q.together.Pace = time.Second
 		calls := 0
 		even := func(_ context.Context, filters []string) (some []bool, err error) {
@@ -251,7 +253,7 @@ func TestQuestionsAreShared(t *testing.T) {
 				}
 				callers.Go(func() {
 					time.Sleep(time.Duration(i) * 2 * time.Minute)
-					some, err := q.ask(t.Context(), tasks, filters, even)
+					some, err := q.ask(t.Context(), tasks, round.Sender{}, filters, even)
 					if (i == 5) != (err != nil) {
 						t.Errorf("%v: %v", filters, err)
 					}
@@ -268,6 +270,42 @@ func TestQuestionsAreShared(t *testing.T) {
 			t.Errorf("%d calls for 30 callers", calls)
 		}
 		tasks.Wait()
+	})
+}
+
+// TestSearchWaitsForRegulars: the nodes that have crowds share one search, although they do not ask at the same time.
+func TestSearchWaitsForRegulars(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tasks := task.NewSet(t.Context())
+		defer tasks.Wait()
+		q := newQuestions()
+		var searched []string
+		search := func(_ context.Context, filters []string) ([]bool, error) {
+			searched = append(searched, strings.Join(filters, ""))
+			return make([]bool, len(filters)), nil
+		}
+		ask := func(nodes ...string) (took time.Duration) {
+			time.Sleep(settleEvery)
+			var callers sync.WaitGroup
+			began := time.Now()
+			for i, node := range nodes {
+				callers.Go(func() {
+					time.Sleep(time.Duration(i) * time.Millisecond)
+					if _, err := q.ask(t.Context(), tasks, round.Sender{Name: node, Again: true}, []string{node}, search); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			callers.Wait()
+			return time.Since(began)
+		}
+		ask("a")
+		ask("b", "c", "a")
+		all, two := ask("c", "a", "b"), ask("a", "b")
+		if got := strings.Join(searched, " "); got != "a bca cab ab" || all != 2*time.Millisecond || two != searchPatience {
+			t.Errorf("the searches were for %q; that of all took %v, that without one node %v", got, all, two)
+		}
 	})
 }
 

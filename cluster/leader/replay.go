@@ -181,10 +181,13 @@ func (l *replayer) givePages(n int) {
 
 // commitPages commits pages of different replays, in this order. Those that fail are read again.
 func (l *replayer) commitPages(ctx context.Context, pages []*shoalpb.Page) {
-	done := make(chan struct{}, len(pages))
+	done, propose := make(chan struct{}, len(pages)), l.g.Propose
+	if l.c.Peers.Cycle.IsCrowded() { // then the pages of other sessions follow
+		propose = raftgroup.Joined{Replica: l.g.Replica}.Propose
+	}
 	for _, page := range pages {
 		l.c.Step(ctx, "page")
-		if !l.g.Propose(ctx, &shoalpb.Proposal{Page: page}, func(raftgroup.Result, error) { done <- struct{}{} }) {
+		if !propose(ctx, &shoalpb.Proposal{Page: page}, func(raftgroup.Result, error) { done <- struct{}{} }) {
 			return
 		}
 	}

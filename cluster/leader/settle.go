@@ -134,6 +134,10 @@ const (
 	// so in a storm of SUBSCRIBEs many have to share one.
 	settleEvery = 10 * time.Millisecond
 
+	// searchPatience is how long a search waits for the nodes that have crowds of clients. They ask when
+	// the same entry of the directory has become visible, so nearly at the same time.
+	searchPatience = 30 * time.Millisecond
+
 	// settlePace is how often a shard's leader checks again. An answer takes about as long as
 	// a commit.
 	settlePace = 2 * time.Millisecond

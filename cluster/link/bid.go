@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -21,17 +22,23 @@ type bid struct {
 // isSession reports whether the connection owns the session.
 func (b *bid) isSession() bool { return !b.answer.Bid || b.performed }
 
-// confirm sends Confirm, once. done handles the answer.
-func (b *bid) confirm(l *identity, done func(uint64, *shoalpb.Answer, error)) {
+// confirm sends Confirm, once. done handles the answer. late: the client has waited for other connections, and
+// may have no time left to wait for a round.
+func (b *bid) confirm(l *identity, late bool, done func(uint64, *shoalpb.Answer, error)) {
 	if b.confirmed {
 		return
 	}
 	b.confirmed = true
-	l.p.ToSession(l.slot, &outbound.Command{
+	c := &outbound.Command{
 		Keep: true,
 		Data: outbound.EncodeCommand(&shoalpb.Command{Confirm: &shoalpb.Confirm{Client: l.client, Conn: l.conn}}),
 		Done: done,
-	})
+	}
+	if late {
+		l.p.ToSession(l.slot, c)
+	} else {
+		l.p.InRound(l.slot, round.Confirm, c)
+	}
 }
 
 // opened handles the answer to an Open that the shard accepted.
@@ -113,7 +120,7 @@ func (o *opening) confirm() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.stage.step == stepSettle {
-		o.bid.confirm(&o.l.identity, o.confirmed)
+		o.bid.confirm(&o.l.identity, len(o.stage.others) > 0, o.confirmed)
 	}
 }
 

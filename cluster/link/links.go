@@ -19,13 +19,15 @@ import (
 // other nodes know by number, belong to the present process. Safe for concurrent use.
 type Links struct {
 	*outbound.Node
-	proc atomic.Pointer[Process]
+	proc     atomic.Pointer[Process]
+	searches searches
 }
 
 // New returns the links of a node. It also creates the leads of the node's shards, which reach
 // processes through the links; lead configures them.
 func New(c outbound.Config, replicas *raftgroup.Replicas, lead leader.Config) *Links {
 	n := &Links{Node: &outbound.Node{Config: c, View: lead.Peers.View(), Peers: lead.Peers, Replicas: replicas, Dropped: lead.Dropped, Events: lead.Events}}
+	n.searches.n = n.Node
 	n.ToMember, n.Takes = n.Refused, n.acceptForward
 	n.RetainedReader = leader.NewRegisters(c.Tasks, n.Peers, n.AcceptSettle)
 	lead.Registers, lead.Processes = n.RetainedReader, n

@@ -8,6 +8,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -115,7 +116,7 @@ func (o *opening) try(at openingStep, force bool) {
 	over := o.over
 	if !over { // with the lock: whoever sees the command can cancel it, and from now on the source changes open
 		c.Data = outbound.EncodeCommand(&shoalpb.Command{Open: o.open})
-		o.p.ToSession(o.l.slot, c)
+		o.p.InRound(o.l.slot, round.Open, c)
 	}
 	o.mu.Unlock()
 	if over { // another CONNECT was faster

@@ -10,6 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/stream"
@@ -58,8 +59,9 @@ func (l *subscriber) Subscribe(subs []*shoalpb.Subscription, done func(existed [
 		l.mu.Unlock()
 	}
 	c.NoSpace = (l.p.N.Config.Space.IsFull(l.shard()) || l.p.N.Scarce.Load()) && l.p.N.View.Format() >= stream.FormatRefusals
-	l.p.Control(l.slot, &shoalpb.Command{Subscribe: c}, true,
-		func(_ uint64, a *shoalpb.Answer, err error) {
+	l.p.InRound(l.slot, round.Subscribe, &outbound.Command{
+		Data: outbound.EncodeCommand(&shoalpb.Command{Subscribe: c}), Owned: true,
+		Done: func(_ uint64, a *shoalpb.Answer, err error) {
 			if replays {
 				l.mu.Lock()
 				l.replaying.unanswered--
@@ -82,7 +84,8 @@ func (l *subscriber) Subscribe(subs []*shoalpb.Subscription, done func(existed [
 			l.p.N.View.Visible.Await(routing.Source{Group: l.shard()}, answer.Route, func(err error) {
 				l.afterReplay(err, func() { done(answer.Existed, err) })
 			})
-		})
+		},
+	})
 }
 
 // afterReplay calls done when all retained messages of the subscriptions are delivered, or

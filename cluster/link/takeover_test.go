@@ -25,6 +25,7 @@ func (x *rig) settling(bid bool) (*client, *opening) {
 func (x *rig) answered(c *client, begun time.Time) (log string, after time.Duration) {
 	for x.waiting() == 0 && log == "" {
 		time.Sleep(time.Millisecond)
+		synctest.Wait()
 		log = c.take()
 	}
 	return log, time.Since(begun).Truncate(10 * time.Millisecond)

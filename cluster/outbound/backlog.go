@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
@@ -15,6 +16,7 @@ import (
 // Safe for concurrent use: connections add commands, and the source's goroutine takes them.
 type backlog struct {
 	most    int // commands in a batch
+	cycle   *round.Cycle
 	mu      lockorder.Mutex[backlog]
 	control []*Command
 	queues  []*CommandQueue // links with waiting publishes, in turn; none is empty
@@ -94,7 +96,23 @@ func (b *backlog) Hurry() {
 	b.wake.Set()
 }
 
-// enqueueControls is EnqueueControl for several commands. They stay together.
+// join makes commands that were queued as lazy ones leave when the round of t begins. haste is how
+// they leave if they are not in a crowd.
+func (b *backlog) join(t *round.Ticket, step round.Step, haste Haste) {
+	b.cycle.Join(t, step, func(crowded bool) {
+		if haste == Now && !crowded {
+			b.Hurry()
+			return
+		}
+		b.mu.Lock()
+		b.haste = min(b.haste, Joined)
+		b.mu.Unlock()
+		b.wake.Set()
+	})
+}
+
+// enqueueControls is EnqueueControl for several commands. They stay together. The caller has to
+// join a round for lazy ones.
 func (b *backlog) enqueueControls(list []Command) {
 	now := time.Now()
 	b.mu.Lock()
@@ -113,8 +131,11 @@ func (b *backlog) enqueueControls(list []Command) {
 		b.control = append(b.control, &list[i])
 	}
 	b.count(len(list), list[0].Haste)
+	lazy := b.haste == Lazy
 	b.mu.Unlock()
-	b.wake.Set()
+	if !lazy {
+		b.wake.Set()
+	}
 }
 
 // Enqueue queues a publish of the link that q belongs to.

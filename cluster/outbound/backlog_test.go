@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // TestBacklogTakesTurns: session commands go first. Then each link gives one publish in turn,
 // so one that publishes much delays the others by one command each.
 func TestBacklogTakesTurns(t *testing.T) {
-	b := &newSource(1).backlog
+	b := &newSource(1, new(round.Cycle)).backlog
 	command := func(data string) *Command { return &Command{Data: []byte(data)} }
 	var busy, other CommandQueue
 	for i := range 3 {
@@ -41,7 +42,7 @@ func TestBacklogTakesTurns(t *testing.T) {
 // came, or after lazyTime, or when somebody hurries.
 func TestLazyCommandsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &newSource(1).backlog
+		b := &newSource(1, new(round.Cycle)).backlog
 		command := func(data string, lazy bool) *Command { return &Command{Data: []byte(data), Haste: LazyIf(lazy)} }
 		expect := func(want string) {
 			t.Helper()
@@ -84,7 +85,7 @@ func TestLazyCommandsWait(t *testing.T) {
 // TestJoinedCommandsShareBatches: what can wait for the answer to an earlier batch does, unless
 // something comes that cannot.
 func TestJoinedCommandsShareBatches(t *testing.T) {
-	s := newSource(1)
+	s := newSource(1, new(round.Cycle))
 	s.flights.fence = func() uint64 { return 0 }
 	s.full, s.met, s.heard = func([]*shoalpb.Target) {}, func(uint64) {}, func(uint64) {}
 	var q CommandQueue
@@ -120,7 +121,7 @@ func TestJoinedCommandsShareBatches(t *testing.T) {
 // TestClosedBacklogRefuses: what a source has left when it ends fails once, and so does
 // what is added later.
 func TestClosedBacklogRefuses(t *testing.T) {
-	s := newSource(1)
+	s := newSource(1, new(round.Cycle))
 	failed := make(chan error, 4)
 	command := func() *Command {
 		return &Command{Done: func(_ uint64, _ *shoalpb.Answer, err error) { failed <- err }}
@@ -144,7 +145,7 @@ func TestClosedBacklogRefuses(t *testing.T) {
 
 // TestCancel: only a command that the group cannot have is cancelled.
 func TestCancel(t *testing.T) {
-	s := newSource(1)
+	s := newSource(1, new(round.Cycle))
 	s.flights.fence = func() uint64 { return 0 }
 	failed := 0
 	command := func() *Command {
@@ -173,7 +174,7 @@ func TestCancel(t *testing.T) {
 // TestOldCommands: a client does not wait for ever for a group without a leader. What nobody waits for is sent
 // however late.
 func TestOldCommands(t *testing.T) {
-	s := newSource(1)
+	s := newSource(1, new(round.Cycle))
 	s.flights.fence = func() uint64 { return 0 }
 	got := ""
 	add := func(name string, owned bool) {

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -15,7 +16,7 @@ import (
 // answer.
 func TestStreamsBreakAnywhere(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := newSource(1)
+		s := newSource(1, new(round.Cycle))
 		s.flights.node, s.flights.boot, s.flights.fence = "a", 7, func() uint64 { return 0 }
 		s.full, s.met, s.heard = func([]*shoalpb.Target) {}, func(uint64) {}, func(uint64) {}
 		var q CommandQueue

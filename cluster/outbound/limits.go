@@ -17,6 +17,10 @@ const (
 	// saved. It also bounds what a crash repeats.
 	lazyTime = 200 * time.Millisecond
 
+	// regularCommands is how many commands a joined batch must have before a shard is told to expect another
+	// one. With fewer, the next round of this node often has none for that shard.
+	regularCommands = 3
+
 	// batchRoutes is batchCommands for the directory. Its commands are changes of routes: each is
 	// small and applied within 2 µs, and there may be tens of thousands at a time.
 	batchRoutes = 1024

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/routing"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -42,6 +43,7 @@ type routeChanges struct {
 	change   shoalpb.RouteChange // for encoding one after the other
 	commands []Command           // with up to routesTogether changes or about batchBytes each; nil after the last answer
 	fate     *fate
+	ticket   round.Ticket
 	// answered counts the answers, last is the number of the latest, and err an error among
 	// them. The source's goroutine owns them.
 	answered int
@@ -171,7 +173,7 @@ func (c *routeChanges) send() {
 	if len(c.commands) == 0 {
 		return
 	}
-	answer, haste := c.answer, Joined
+	answer, haste := c.answer, Lazy
 	if len(c.commands) > 1 { // so many changes are worth an entry of the directory
 		haste = Now
 	}
@@ -180,6 +182,9 @@ func (c *routeChanges) send() {
 		c.commands[i].Done, c.commands[i].Haste = answer, haste
 	}
 	c.o.source.enqueueControls(c.commands)
+	if haste == Lazy {
+		c.o.source.join(&c.ticket, round.Subscribe, Joined)
+	}
 }
 
 // answer handles the answer to some of the changes. After the last one it waits until all are
@@ -212,4 +217,5 @@ func (c *routeChanges) settle(err error) {
 	for _, w := range waiting {
 		w.settle(err)
 	}
+	c.o.source.cycle.Leave(&c.ticket)
 }

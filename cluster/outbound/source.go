@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/sender"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -38,12 +39,12 @@ type source struct {
 	silent, tried atomic.Int64
 }
 
-func newSource(target uint32) *source {
+func newSource(target uint32, cycle *round.Cycle) *source {
 	most := batchCommands
 	if target == 0 {
 		most = batchRoutes
 	}
-	return &source{backlog: backlog{most: most, wake: task.NewSignal()}, flights: flights{target: target, next: 1}}
+	return &source{backlog: backlog{most: most, cycle: cycle, wake: task.NewSignal()}, flights: flights{target: target, next: 1}}
 }
 
 // run sends until ctx ends. Then all commands that are left fail.
@@ -112,7 +113,11 @@ func (s *source) Next() (*shoalpb.AppendRequest, bool) {
 		f.add(commands)
 	}
 	b := f.send()
-	return &shoalpb.AppendRequest{Group: f.target, Batch: b.data, Joined: b.joined}, true
+	r := &shoalpb.AppendRequest{Group: f.target, Batch: b.data, Joined: b.joined}
+	if b.joined {
+		r.Sender, r.Again = f.node, (f.target == 0 || len(b.commands) >= regularCommands) && s.cycle.IsCrowded()
+	}
+	return r, true
 }
 
 // Take implements sender.Stream. r answers the oldest batch that was sent.

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -20,7 +21,7 @@ import (
 // Shared Subscription, which all connections share.
 func TestQueuesOutliveATimeout(t *testing.T) {
 	for _, keep := range []bool{false, true} {
-		s, q := newSource(1), &CommandQueue{}
+		s, q := newSource(1, new(round.Cycle)), &CommandQueue{}
 		s.Enqueue(q, &Command{Owned: !keep, Done: func(uint64, *shoalpb.Answer, error) {}})
 		old := s.takeOld(time.Now().Add(time.Hour))
 		if len(old) != 1 || s.waiting != 0 {
@@ -36,7 +37,7 @@ func TestQueuesOutliveATimeout(t *testing.T) {
 // TestQueueAfterATimeout: the publisher of a message behind one that was given up hears the same reason, and not
 // that another connection has its session.
 func TestQueueAfterATimeout(t *testing.T) {
-	s, q, failed := newSource(1), &CommandQueue{}, make(chan error, 1)
+	s, q, failed := newSource(1, new(round.Cycle)), &CommandQueue{}, make(chan error, 1)
 	s.Enqueue(q, &Command{Owned: true})
 	s.takeOld(time.Now().Add(time.Hour))
 	s.Enqueue(q, &Command{Owned: true, Done: func(_ uint64, _ *shoalpb.Answer, err error) { failed <- err }})
@@ -48,7 +49,7 @@ func TestQueueAfterATimeout(t *testing.T) {
 // A publish that has a number may be applied however late: a timeout ends its
 // connection, but that has not drained before the answer.
 func TestNumberedPublishIsUnsettledUntilAnswered(t *testing.T) {
-	s := newSource(1)
+	s := newSource(1, new(round.Cycle))
 	done, late := 0, 0
 	s.Enqueue(&CommandQueue{}, &Command{Owned: true, Keep: true, Late: func() { late++ }, Done: func(uint64, *shoalpb.Answer, error) { done++ }})
 	s.flights.fence = func() uint64 { return 0 }
@@ -71,7 +72,7 @@ func TestNumberedPublishIsUnsettledUntilAnswered(t *testing.T) {
 func TestRefusedBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, fenced := &strings.Builder{}, 0
-		s := newSource(1)
+		s := newSource(1, new(round.Cycle))
 		s.flights.fence, s.log, s.name = func() uint64 { return 0 }, slog.New(slog.NewTextHandler(log, nil)), "shard-1"
 		var met, heard uint64
 		s.full, s.met, s.heard = func([]*shoalpb.Target) {}, func(n uint64) { met = n }, func(n uint64) { heard = n }
@@ -133,7 +134,7 @@ func TestRefusedBatches(t *testing.T) {
 func TestExpiryGoesOnWithoutLeader(t *testing.T) {
 	minute := uint64(60_000)
 	m := &shoalpb.Message{Topic: "t", Payload: []byte("x"), Qos: 1, ExpiryMs: &minute, Publisher: "p"}
-	s := newSource(1)
+	s := newSource(1, new(round.Cycle))
 	s.flights.fence = func() uint64 { return 0 }
 	for _, c := range []*Command{
 		{Message: m},
@@ -179,7 +180,7 @@ func TestExpiryGoesOnWithoutLeader(t *testing.T) {
 // TestGroupIsAway: a group counts as away when commands have waited for a leader for longer than an
 // election takes, until it has taken one.
 func TestGroupIsAway(t *testing.T) {
-	s := newSource(1)
+	s := newSource(1, new(round.Cycle))
 	s.full, s.met, s.heard, s.flights.fence = func([]*shoalpb.Target) {}, func(uint64) {}, func(uint64) {}, func() uint64 { return 0 }
 	waits := func(want bool) {
 		t.Helper()
@@ -206,7 +207,7 @@ func TestGroupIsAway(t *testing.T) {
 // TestGroupIsAwayNoLonger: the only client of a shard gives up while it has no leader. Later nothing is sent there any
 // more, so nobody tells that it has one again. It must not count as away for ever: meanwhile no address is banned.
 func TestGroupIsAwayNoLonger(t *testing.T) {
-	s := newSource(1)
+	s := newSource(1, new(round.Cycle))
 	c := &Command{Data: EncodeCommand(&shoalpb.Command{Close: &shoalpb.Close{}})}
 	s.EnqueueControl(c)
 	s.Left(peers.ErrNoLeader)

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 
 	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -83,6 +84,19 @@ func (p *Streams) ToSession(slot uint16, c *Command) {
 	}
 }
 
+// InRound is ToSession for a command that is a step of a client. In a crowd, it leaves with the next round of
+// this step, whatever its haste is. c.Done must not be nil.
+func (p *Streams) InRound(slot uint16, step round.Step, c *Command) {
+	var t round.Ticket
+	haste, done := c.Haste, c.Done
+	c.Haste, c.Done = Lazy, func(n uint64, a *shoalpb.Answer, err error) {
+		done(n, a, err)
+		p.N.Peers.Cycle.Leave(&t)
+	}
+	p.ToSession(slot, c)
+	p.Source(p.ShardOf(slot)).join(&t, step, haste) // if the slot has just moved, c is in a hurry anyway
+}
+
 // Feed returns the feed of a shard.
 func (p *Streams) Feed(group uint32) *feedClient { return p.groups.Of(group).feed }
 
@@ -145,7 +159,7 @@ func NewStreams(n *Node, boot uint64, shards int, heard func(group uint32, index
 	table, _ := n.View.Slots()
 	p.shards.Store(table)
 	p.groups = NewPerGroup(shards, func(id uint32) *toGroup {
-		s := newSource(id)
+		s := newSource(id, &n.Peers.Cycle)
 		s.name, s.log = raftgroup.Name(id), n.Config.Log
 		s.flights.node, s.flights.boot, s.flights.fence = n.Peers.Node(), boot, n.View.KnownFence
 		s.met = n.View.MetFence

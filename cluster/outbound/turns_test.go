@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -28,7 +29,7 @@ type link struct {
 // takes one publish of each link before it takes a second one, so that no link waits for another one's queue.
 func TestTurns(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		b := &newSource(1).backlog
+		b := &newSource(1, new(round.Cycle)).backlog
 		links := make([]*link, rapid.IntRange(1, 4).Draw(t, "links"))
 		for i := range links {
 			links[i] = &link{}

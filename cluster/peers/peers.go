@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 )
@@ -28,6 +29,8 @@ type Peers struct {
 	guesses  *guesses
 	Members  func() []gossip.Member // those that gossip knows
 	Cluster  func() string          // the cluster's id, "" if the node has none yet
+	// Cycle says when the clients of this node take their steps.
+	Cycle round.Cycle
 }
 
 // Node is the name of this node.

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/stream"
 )
 
@@ -27,6 +28,8 @@ type proposal struct {
 	batch bool
 	// joined: it may wait until no entry is under way.
 	joined bool
+	// from is the sender of a batch.
+	from round.Sender
 	// done is called once, from the batcher's goroutines, in the order of the proposals. It
 	// must not block. An error means that the outcome is unknown.
 	done func(Result, error)
@@ -51,7 +54,10 @@ type batcher struct {
 	took func(time.Duration)
 	// known is Config.Known, and may be nil.
 	known func() (bool, <-chan struct{})
-	last  time.Time // of the last entry; only run uses it
+
+	// Owned by run:
+	last     time.Time // of the last entry
+	regulars round.Regulars
 }
 
 type flight struct {
@@ -104,6 +110,7 @@ func (b *batcher) run(ctx context.Context, apply func(entry []byte) (future, err
 		props, next = b.gather(ctx, next)
 		at := time.Now()
 		b.last = at
+		b.regulars.Close(at)
 		f, err := apply(appendEntry(b.entryFormat(), b.clock(), props))
 		b.out <- flight{f, err, props, at}
 	}
@@ -111,25 +118,23 @@ func (b *batcher) run(ctx context.Context, apply func(entry []byte) (future, err
 
 // gather takes the waiting proposals, beginning with first, up to the size limit of an entry.
 func (b *batcher) gather(ctx context.Context, first *proposal) (props []*proposal, next *proposal) {
-	props = []*proposal{first}
-	bytes, joined := first.size(), first.joined
-	for {
-		p := b.another(ctx, joined)
-		if p == nil {
-			return props, nil
-		}
-		bytes += p.size()
-		if bytes > entryBytes {
+	bytes, joined := 0, true
+	for p := first; p != nil; p = b.another(ctx, joined) {
+		if bytes += p.size(); bytes > entryBytes && len(props) > 0 {
 			return props, p
+		}
+		if p.batch && p.joined {
+			b.regulars.Came(p.from, time.Now())
 		}
 		props = append(props, p)
 		joined = joined && p.joined
 	}
+	return props, nil
 }
 
 // another returns the next proposal, nil if none waits. If wait is set, it waits for one until
-// joinTime has passed since the last entry, no other entry is under way, and all nodes know the last
-// one.
+// joinTime has passed since the last entry, the regular senders have come, no other entry is under way,
+// and all nodes know the last one.
 func (b *batcher) another(ctx context.Context, wait bool) *proposal {
 	select {
 	case p := <-b.in:
@@ -139,7 +144,8 @@ func (b *batcher) another(ctx context.Context, wait bool) *proposal {
 	if !wait {
 		return nil
 	}
-	if pause := time.Until(b.last.Add(joinTime)); pause > 0 {
+	now := time.Now()
+	if pause := max(b.last.Add(joinTime).Sub(now), b.regulars.Wait(now)); pause > 0 {
 		t := time.NewTimer(pause)
 		defer t.Stop()
 		select {

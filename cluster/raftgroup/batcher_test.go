@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -39,6 +40,7 @@ type batcherRig struct {
 	t      *testing.T
 	cancel context.CancelFunc
 	joined bool // what is sent next
+	from   round.Sender
 
 	mu   sync.Mutex // guards the fields below; the test may read them when the batcher is idle
 	log  []*logged
@@ -85,7 +87,7 @@ func (x *batcherRig) send(size int, numbers ...uint64) {
 				x.t.Fatal(err)
 			}
 		}
-		if !x.propose(x.t.Context(), &proposal{data: data, batch: batch, joined: x.joined, done: func(r Result, err error) {
+		if !x.propose(x.t.Context(), &proposal{data: data, batch: batch, joined: x.joined, from: x.from, done: func(r Result, err error) {
 			x.mu.Lock()
 			defer x.mu.Unlock()
 			x.over = append(x.over, fmt.Sprint(n, r.Refused, err))
@@ -232,6 +234,47 @@ func TestJoinedProposalsWaitForAllNodes(t *testing.T) {
 		synctest.Wait()
 		x.expect("all know it", "6", "")
 		x.apply()
+	})
+}
+
+// TestJoinedBatchesWaitForRegulars: the batches of nodes with crowds share an entry. Nobody waits long for a node
+// that does not come, and neither a batch in a hurry nor a proposal of the leader waits for it at all.
+func TestJoinedBatchesWaitForRegulars(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newBatcherRig(t)
+		defer x.cancel()
+		x.regulars.Patience, x.joined = directoryPatience, true
+		send := func(nodes ...uint64) {
+			for _, n := range nodes {
+				x.from = round.Sender{Name: fmt.Sprint(n), Again: true}
+				x.send(1, n)
+			}
+		}
+		next := func(step, entries string) {
+			t.Helper()
+			synctest.Wait()
+			x.expect(step, entries, "")
+			for len(x.log) > 0 {
+				x.apply()
+			}
+			x.forget()
+			time.Sleep(joinTime)
+		}
+		send(1)
+		next("nobody is known", "1")
+		send(2, 3)
+		time.Sleep(directoryPatience - time.Millisecond)
+		send(1)
+		next("all have come", "231")
+		x.send(0, 9)
+		next("the leader's own", "9")
+		send(3, 2)
+		time.Sleep(directoryPatience)
+		next("one does not come", "32")
+		send(2)
+		x.joined = false
+		send(4)
+		next("in a hurry", "24")
 	})
 }
 

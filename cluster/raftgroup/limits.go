@@ -18,6 +18,12 @@ const (
 	// costs about as much as handling three clients.
 	joinTime = 10 * time.Millisecond
 
+	// shardPatience and directoryPatience are how long an entry waits for the nodes that have crowds of
+	// clients: see package round. The directory waits longer, because its entries cost most, and because a
+	// node that has a crowd nearly always has something for it, but not for each shard.
+	shardPatience     = 15 * time.Millisecond
+	directoryPatience = 80 * time.Millisecond
+
 	// knownTime bounds the wait until all nodes know an entry. So on busy machines more proposals
 	// share the next one. Nobody waits longer for a node that hangs.
 	knownTime = 100 * time.Millisecond

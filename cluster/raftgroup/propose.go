@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -15,27 +16,50 @@ import (
 // the order of the proposals, and must not block; an error means that the outcome is unknown.
 // If ctx ends first, Propose returns false and does not call done.
 func (g *Replica) Propose(ctx context.Context, p *shoalpb.Proposal, done func(Result, error)) bool {
+	return g.batcher.propose(ctx, &proposal{data: encode(p), done: done})
+}
+
+func encode(p *shoalpb.Proposal) []byte {
 	data, err := p.MarshalVT()
 	if err != nil {
 		panic("encode proposal: " + err.Error()) // cannot fail: no required fields
 	}
-	return g.batcher.propose(ctx, &proposal{data: data, done: done})
+	return data
 }
 
 // ProposeBatch is like Propose for a Batch of another process. Its bytes go into the log unchanged.
 func (g *Replica) ProposeBatch(ctx context.Context, r *shoalpb.AppendRequest, done func(Result, error)) bool {
-	return g.batcher.propose(ctx, &proposal{data: r.Batch, batch: true, joined: r.Joined, done: done})
+	from := round.Sender{Name: r.Sender, Again: r.Again}
+	return g.batcher.propose(ctx, &proposal{data: r.Batch, batch: true, joined: r.Joined, from: from, done: done})
 }
 
 // Commit proposes p and waits for the outcome. refused says why the machine rejected p; an
 // error means that the outcome is unknown.
 func (g *Replica) Commit(ctx context.Context, p *shoalpb.Proposal) (refused string, err error) {
+	return commit(ctx, g.Propose, p)
+}
+
+// Joined proposes like its Replica, but its proposals may wait some milliseconds to share their
+// entry with others.
+type Joined struct{ Replica *Replica }
+
+// Propose is like Replica.Propose.
+func (j Joined) Propose(ctx context.Context, p *shoalpb.Proposal, done func(Result, error)) bool {
+	return j.Replica.batcher.propose(ctx, &proposal{data: encode(p), joined: true, done: done})
+}
+
+// Commit is like Replica.Commit.
+func (j Joined) Commit(ctx context.Context, p *shoalpb.Proposal) (refused string, err error) {
+	return commit(ctx, j.Propose, p)
+}
+
+func commit(ctx context.Context, propose func(context.Context, *shoalpb.Proposal, func(Result, error)) bool, p *shoalpb.Proposal) (refused string, err error) {
 	type outcome struct {
 		r   Result
 		err error
 	}
 	done := make(chan outcome, 1)
-	if !g.Propose(ctx, p, func(r Result, err error) { done <- outcome{r, err} }) {
+	if !propose(ctx, p, func(r Result, err error) { done <- outcome{r, err} }) {
 		return "", errors.Join(ErrNotLeader, ctx.Err())
 	}
 	select {

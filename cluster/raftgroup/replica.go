@@ -119,6 +119,10 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 	m.Publish()
 	g.Membership.configure(marker.ConfigurationIndex, marker.Configuration.Servers)
 	g.Checkpoints.last.Store(marker.Index)
+	g.batcher.regulars.Patience = shardPatience
+	if c.ID == 0 {
+		g.batcher.regulars.Patience = directoryPatience
+	}
 	g.batcher.format, g.batcher.took, g.batcher.room, g.batcher.known = c.Format, c.Took, g.Checkpoints.awaitRoom, c.Known
 	if c.Clock != nil {
 		g.batcher.stamp = c.Clock.Now

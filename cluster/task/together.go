@@ -15,6 +15,8 @@ var errStopped = errors.New("stopped")
 type Together struct {
 	// Pace is the least time between the beginnings of two calls; 0 for none.
 	Pace time.Duration
+	// Gather, if not nil, runs before each call. Callers that come until it returns share that call.
+	Gather func(context.Context)
 
 	mu      sync.Mutex
 	next    *shared // not started yet
@@ -55,12 +57,17 @@ func (t *Together) run(ctx context.Context, f func(context.Context) error) {
 	for {
 		t.mu.Lock()
 		now := t.next
-		t.next = nil
 		t.running = now != nil
 		t.mu.Unlock()
 		if now == nil {
 			return
 		}
+		if t.Gather != nil {
+			t.Gather(ctx)
+		}
+		t.mu.Lock()
+		t.next = nil
+		t.mu.Unlock()
 		next := time.Now().Add(t.Pace)
 		now.err = f(ctx)
 		close(now.done)
