@@ -4,7 +4,7 @@
 // has measured. "make bench" runs it.
 //
 // Package load has the clients. product.go has the brokers, scenario.go what is measured. A new
-// row of the page is a new scenario, or a new row of one.
+// row of the page is a new scenario, or a new row of one. growth.go compares clusters of several sizes.
 package main
 
 import (
@@ -45,6 +45,7 @@ func command(ctx context.Context, args []string) error {
 	docs := flags.String("docs", "docs", "the `folder` in which to write PERFORMANCE.md")
 	list := flags.Bool("list", false, "only print the names of the scenarios")
 	render := flags.Bool("render", false, "only write the page again, from the results that are there")
+	growth := flags.Bool("growth", false, "only print what the same load costs Shoal on 3 and on 9 nodes; -only then matches the titles of loads")
 	_ = flags.Parse(args) // it exits
 	if *list {
 		for _, s := range scenarios {
@@ -58,6 +59,12 @@ func command(ctx context.Context, args []string) error {
 	}
 	if o.products, err = regexp.Compile("(?i)" + *brokers); err != nil {
 		return err
+	}
+	if o.rounds < 1 {
+		return fmt.Errorf("-rounds is %d, and must be 1 or more", o.rounds)
+	}
+	if *growth {
+		return measureGrowth(ctx, o, os.Stdout)
 	}
 	file := filepath.Join(*docs, resultsFile)
 	r, err := readResults(file)

@@ -107,9 +107,14 @@ func (r *results) of(scenario, product, figure string) (spread, bool) {
 	if len(all) == 0 {
 		return spread{}, false
 	}
+	return spreadOf(all), true
+}
+
+// spreadOf sorts values, of which there must be some.
+func spreadOf(all []float64) spread {
 	slices.Sort(all)
 	middle := len(all) / 2
-	return spread{median: (all[middle] + all[(len(all)-1)/2]) / 2, least: all[0], most: all[len(all)-1]}, true
+	return spread{median: (all[middle] + all[(len(all)-1)/2]) / 2, least: all[0], most: all[len(all)-1]}
 }
 
 // failure returns why a run of a scenario failed, "" if none did.

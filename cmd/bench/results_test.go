@@ -54,6 +54,21 @@ func TestTable(t *testing.T) {
 	}
 }
 
+// TestGrowthTable: a ratio is the median of those of the rounds, not that of the medians.
+func TestGrowthTable(t *testing.T) {
+	costs := func(all ...float64) (runs []load.Figures) {
+		for _, cpu := range all {
+			runs = append(runs, load.Figures{load.CPU: cpu, load.Rate: 1000})
+		}
+		return runs
+	}
+	var out strings.Builder
+	printGrowth(&out, "QoS 0", [][]load.Figures{costs(1, 2, 4), costs(3, 3, 8), costs(3, 3, 2)})
+	if got, want := strings.Join(strings.Fields(out.String()), " "), "9 nodes 3.00 3.00–8.00 2.00 1.50–3.00 1.00 1.00–4.00 1,000"; !strings.Contains(got, want) {
+		t.Errorf("the table lacks %q:\n%s", want, &out)
+	}
+}
+
 func TestNumber(t *testing.T) {
 	for v, want := range map[float64]string{
 		0: "0", 0.0123: "0.0123", 0.28: "0.280", 12.34: "12.3", 123.4: "123", 1234: "1,230", 999999: "1,000,000", 2778747: "2,780,000",

@@ -19,25 +19,42 @@ const keepAlive = 600 // seconds
 // ask calls send n times, each for a packet on a connection of its own, and waits for the
 // answers, of the type want. At most limit answers are outstanding.
 func (l *loop) ask(n, limit int, want packet.Type, send func(i int) (*conn, error)) error {
+	return l.converse(n, limit, want, func(i int, answered taker) error {
+		c, err := send(i)
+		if err == nil {
+			c.take = answered
+		}
+		return err
+	})
+}
+
+// taker handles a packet of the broker.
+type taker = func(c *conn, h packet.Header, body []byte) error
+
+// expect returns an error if a packet is not of the type want, or refuses something.
+func expect(want packet.Type, h packet.Header, body []byte) error {
+	if h.Type != want {
+		return fmt.Errorf("the broker sent %s, want %s", h.Type, want)
+	}
+	if refused := want == packet.TypeConnack && body[1] != 0 || want == packet.TypeSuback && body[2] >= 0x80; refused {
+		return fmt.Errorf("the broker refused with %s % x", want, body)
+	}
+	return nil
+}
+
+// converse is ask for exchanges of several packets. begin has to see that answered gets the last one.
+func (l *loop) converse(n, limit int, want packet.Type, begin func(i int, answered taker) error) error {
 	answered := 0
 	take := func(_ *conn, h packet.Header, body []byte) error {
-		if h.Type != want {
-			return fmt.Errorf("the broker sent %s, want %s", h.Type, want)
-		}
-		if refused := want == packet.TypeConnack && body[1] != 0 || want == packet.TypeSuback && body[2] >= 0x80; refused {
-			return fmt.Errorf("the broker refused with %s % x", want, body)
-		}
 		answered++
-		return nil
+		return expect(want, h, body)
 	}
 	last, since := 0, time.Now()
 	for sent := 0; answered < n; {
 		for ; sent < n && sent-answered < limit; sent++ {
-			c, err := send(sent)
-			if err != nil {
+			if err := begin(sent, take); err != nil {
 				return err
 			}
-			c.take = take
 		}
 		if err := l.turn(patience / 100); err != nil {
 			return err
@@ -52,20 +69,25 @@ func (l *loop) ask(n, limit int, want packet.Type, send func(i int) (*conn, erro
 }
 
 // connect connects n clients. Client i has the name prefix with its number, and is at the node
-// that comes i+shift places after the first.
+// that comes i+shift places after the first: see Target.addr.
 func (l *loop) connect(n int, t Target, shift int, prefix string, clean bool) ([]*conn, error) {
 	conns := make([]*conn, n)
-	err := l.ask(n, atOnce, packet.TypeConnack, func(i int) (*conn, error) {
-		c, err := l.dial(t.Addrs[(i+shift)%len(t.Addrs)])
-		if err != nil {
-			return nil, err
-		}
-		conns[i] = c
-		p := packet.Connect{Version: packet.V311, CleanStart: clean, KeepAlive: keepAlive, ClientID: fmt.Sprint(prefix, i)}
-		c.send(p.Append(nil, packet.V311)...)
-		return c, nil
+	err := l.ask(n, atOnce, packet.TypeConnack, func(i int) (c *conn, err error) {
+		conns[i], err = l.sendConnect(t.addr(i, shift), fmt.Sprint(prefix, i), clean)
+		return conns[i], err
 	})
 	return conns, err
+}
+
+// sendConnect begins the connection of a client.
+func (l *loop) sendConnect(addr, client string, clean bool) (*conn, error) {
+	c, err := l.dial(addr)
+	if err != nil {
+		return nil, err
+	}
+	p := packet.Connect{Version: packet.V311, CleanStart: clean, KeepAlive: keepAlive, ClientID: client}
+	c.send(p.Append(nil, packet.V311)...)
+	return c, nil
 }
 
 // subscribe subscribes each client to its filters. No SUBSCRIBE waits for the SUBACK of another.

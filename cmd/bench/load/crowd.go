@@ -70,6 +70,47 @@ func (c Crowd) ping(l *loop, conns []*conn) (int, error) {
 	})
 }
 
+// Fleet is clients that connect, and subscribe to filters of their own as soon as they have CONNACK.
+type Fleet struct {
+	Clients int
+	AtOnce  int // how many are between their CONNECT and their SUBACK
+	Filters int // of each
+}
+
+// Run returns CPU and Rate of a client, until it has SUBACK.
+func (f Fleet) Run(t Target) (Figures, error) {
+	l, err := newLoop()
+	if err != nil {
+		return nil, err
+	}
+	defer l.close()
+	prefix, conns := fmt.Sprintf("bench/%08x/", rand.Uint32()), make([]*conn, f.Clients)
+	used, begin := t.cpu(), time.Now()
+	err = l.converse(f.Clients, f.AtOnce, packet.TypeSuback, func(i int, answered taker) (err error) {
+		if conns[i], err = l.sendConnect(t.addr(i, 0), fmt.Sprint(prefix, i), true); err != nil {
+			return err
+		}
+		conns[i].take = func(c *conn, h packet.Header, body []byte) error {
+			p := packet.Subscribe{PacketID: 1}
+			for k := range f.Filters {
+				p.Subscriptions = append(p.Subscriptions, packet.Subscription{Filter: fmt.Sprint(prefix, i, "/", k), QoS: packet.QoS1})
+			}
+			c.send(p.Append(nil, packet.V311)...)
+			c.take = answered
+			return expect(packet.TypeConnack, h, body)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	figures := Figures{Rate: float64(f.Clients) / time.Since(begin).Seconds(), CPU: perUnit(t.cpu()-used, f.Clients)}
+	if err := l.disconnect(conns); err != nil {
+		return nil, err
+	}
+	return figures, l.pause(2 * spread) // removing the subscriptions is no work of the next load
+}
+
 // Interest is clients of one node that subscribe to many filters.
 type Interest struct{ Clients, Filters int }
 

@@ -58,6 +58,7 @@ func TestLoads(t *testing.T) {
 		"at a rate": {Flow{Publishers: 2, Subscribers: 2, QoS: 1, Payload: 16, Rate: 500, For: short}, []string{CPU, Rate, P50, P99}},
 		"filters":   {Flow{Publishers: 1, Subscribers: 3, Payload: 16, Filters: 200, For: short}, []string{CPU, Rate}},
 		"crowd":     {Crowd{Clients: 150, Pings: 1000, For: short}, []string{CPU, Rate, Memory, Ping}},
+		"fleet":     {Fleet{Clients: 150, AtOnce: 20, Filters: 3}, []string{CPU, Rate}},
 		"interest":  {Interest{Clients: 2, Filters: 150}, []string{CPU, Rate, Memory}},
 		"replay":    {Replay{Messages: 100}, []string{CPU, Seconds}},
 		"idle":      {Idle{For: short}, []string{Share}},
@@ -77,6 +78,19 @@ func TestLoads(t *testing.T) {
 				t.Errorf("got %v, want %v", got, tc.want)
 			}
 		})
+	}
+}
+
+// TestSeparateClusters: a subscriber is at another node than its publisher, but in the same cluster.
+func TestSeparateClusters(t *testing.T) {
+	for clusters, want := range map[int]string{0: "bcdefab", 2: "bcaefdb"} {
+		target, got := Target{Addrs: strings.Split("abcdef", ""), Clusters: clusters}, ""
+		for i := range 7 {
+			got += target.addr(i, 1)
+		}
+		if got != want {
+			t.Errorf("%d clusters: the subscribers are at %s, want %s", clusters, got, want)
+		}
 	}
 }
 

@@ -32,10 +32,10 @@ type loop struct {
 type conn struct {
 	loop    *loop
 	fd      int
-	take    func(c *conn, h packet.Header, body []byte) error // gets each packet
-	rest    []byte                                            // the beginning of a packet
-	out     []byte                                            // not written yet
-	blocked bool                                              // the socket takes no more output until epoll says so
+	take    taker  // gets each packet
+	rest    []byte // the beginning of a packet
+	out     []byte // not written yet
+	blocked bool   // the socket takes no more output until epoll says so
 }
 
 func newLoop() (*loop, error) {

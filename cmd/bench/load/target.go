@@ -16,6 +16,15 @@ import (
 type Target struct {
 	Addrs []string // of each node: IPv4 address and port
 	PIDs  []int    // of each node
+	// Clusters, if above 1, says that the nodes form so many separate clusters of equal size, one after the other.
+	Clusters int
+}
+
+// addr returns the address of the node that comes shift places after that of client i, in the same cluster.
+func (t Target) addr(i, shift int) string {
+	size := len(t.Addrs) / max(t.Clusters, 1)
+	node := i % len(t.Addrs)
+	return t.Addrs[node-node%size+(node+shift)%size]
 }
 
 // Figures are what a load has measured, by the names below.
