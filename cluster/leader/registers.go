@@ -32,7 +32,7 @@ type Registers struct {
 	// settlings shares the waits for retained publishes that are on their way.
 	settlings settlings
 	// searches are for retained messages that match Topic Filters, questions ask another node to
-	// search: see any.
+	// search: see Each.
 	searches, questions *questions
 	// passed is what the shards have answered to the last search. still: they have answered the same
 	// twice, and no retained message was on its way.
@@ -184,15 +184,18 @@ func (r *Registers) Any(parent context.Context, filters []string) ([]bool, error
 	// Most of what is subscribed to is not retained. So one question often answers for thousands of
 	// filters. '#' does not match topics that begin with '$' [MQTT-4.7.2-1].
 	if len(filters) > anyRetainedPage && !slices.ContainsFunc(filters, func(f string) bool { return f[0] == '$' }) {
-		if some, err := r.any(ctx, []string{"#"}); err != nil || !some[0] {
+		if some, err := r.Each(ctx, []string{"#"}); err != nil || !some[0] {
 			return make([]bool, len(filters)), err
 		}
 	}
-	return r.any(ctx, filters)
+	return r.Each(ctx, filters)
 }
 
-// any does the same with one search. The node that leads the directory searches for all nodes.
-func (r *Registers) any(ctx context.Context, filters []string) ([]bool, error) {
+// Each does the same with one search, however many filters there are. The node that leads the directory
+// searches for all nodes.
+func (r *Registers) Each(parent context.Context, filters []string) ([]bool, error) {
+	ctx, cancel := context.WithTimeout(parent, AwayTimeout)
+	defer cancel()
 	if r.peers.Leader(0) != r.peers.Node() {
 		if some, err := r.questions.ask(ctx, r.tasks, round.Sender{}, filters, r.ask); err == nil {
 			return some, nil

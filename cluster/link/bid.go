@@ -22,25 +22,6 @@ type bid struct {
 // isSession reports whether the connection owns the session.
 func (b *bid) isSession() bool { return !b.answer.Bid || b.performed }
 
-// confirm sends Confirm, once. done handles the answer. late: the client has waited for other connections, and
-// may have no time left to wait for a round.
-func (b *bid) confirm(l *identity, late bool, done func(uint64, *shoalpb.Answer, error)) {
-	if b.confirmed {
-		return
-	}
-	b.confirmed = true
-	c := &outbound.Command{
-		Keep: true,
-		Data: outbound.EncodeCommand(&shoalpb.Command{Confirm: &shoalpb.Confirm{Client: l.client, Conn: l.conn}}),
-		Done: done,
-	}
-	if late {
-		l.p.ToSession(l.slot, c)
-	} else {
-		l.p.InRound(l.slot, round.Confirm, c)
-	}
-}
-
 // opened handles the answer to an Open that the shard accepted.
 func (o *opening) opened(a *shoalpb.OpenAnswer) {
 	l := o.l
@@ -113,15 +94,18 @@ func (o *opening) accept() bool {
 	return true
 }
 
-// confirm confirms the bid, unless the opening has ended. Everything that the connection sends
+// confirm confirms the bid, once, unless the opening has ended. Everything that the connection sends
 // must follow Confirm in this process's stream, so Confirm is queued with mu held. fail may run
 // at the same time: it withdraws the bid, or closes the connection that resulted from it.
 func (o *opening) confirm() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.stage.step == stepSettle {
-		o.bid.confirm(&o.l.identity, len(o.stage.others) > 0, o.confirmed)
+	if o.stage.step != stepSettle || o.bid.confirmed {
+		return
 	}
+	o.bid.confirmed = true
+	data := outbound.EncodeCommand(&shoalpb.Command{Confirm: &shoalpb.Confirm{Client: o.l.client, Conn: o.l.conn}})
+	o.stage.send(&o.l.identity, round.Confirm, &outbound.Command{Keep: true, Data: data, Done: o.confirmed})
 }
 
 // confirmed handles the answer to Confirm. When the connection owns the session, the client is

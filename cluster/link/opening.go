@@ -96,6 +96,16 @@ func (s *stage) allow(most time.Duration, timeUp func(turn int)) {
 	s.bound = time.AfterFunc(time.Until(s.since.Add(most)), func() { timeUp(turn) })
 }
 
+// send queues a command for the session. A client that has waited for other connections may have no time left
+// to wait for a round.
+func (s *stage) send(l *identity, step round.Step, c *outbound.Command) {
+	if s.since.IsZero() {
+		l.p.InRound(l.slot, step, c)
+	} else {
+		l.p.ToSession(l.slot, c)
+	}
+}
+
 // try sends an Open, if the opening is still at this step. The time of the others may be up just when they
 // have ended. Then only one Open may follow, because each that the shard accepts is a connection.
 func (o *opening) try(at openingStep, force bool) {
@@ -116,7 +126,7 @@ func (o *opening) try(at openingStep, force bool) {
 	over := o.over
 	if !over { // with the lock: whoever sees the command can cancel it, and from now on the source changes open
 		c.Data = outbound.EncodeCommand(&shoalpb.Command{Open: o.open})
-		o.p.InRound(o.l.slot, round.Open, c)
+		o.stage.send(&o.l.identity, round.Open, c)
 	}
 	o.mu.Unlock()
 	if over { // another CONNECT was faster
@@ -154,7 +164,7 @@ func (o *opening) answered(n uint64, a *shoalpb.Answer, err error) {
 	o.admitted = true
 	o.mu.Unlock()
 	if first {
-		o.admission.leave(now.Sub(c.Queued), now)
+		o.admission.leave(now.Sub(c.Queued)-c.Held, now) // what is left says how busy the shard is
 	}
 	switch {
 	case err != nil && n > 0: // it may still be applied

@@ -50,7 +50,11 @@ func (s *searches) ask(ctx context.Context, list []*search) {
 	for _, x := range list {
 		filters = append(filters, x.filters...)
 	}
-	some, err := s.n.RetainedReader.Any(ctx, filters)
+	search := s.n.RetainedReader.Any
+	if len(list) > 1 { // a crowd has no time for the second search that Any may need
+		search = s.n.RetainedReader.Each
+	}
+	some, err := search(ctx, filters)
 	if err != nil {
 		err = fmt.Errorf("%w: %v", session.ErrUnavailable, err)
 	}

@@ -36,6 +36,8 @@ type Command struct {
 	n uint64
 	// Queued is when the command was queued; AwayTimeout counts from then.
 	Queued time.Time
+	// Held is how long of that time it has waited for its round. It is set before Done is called.
+	Held time.Duration
 	// Late, if set, is called once if a command has a number but no answer after AwayTimeout.
 	Late func()
 	// Done is called once, without locks: with the answer (nil means done), or with an error
@@ -54,7 +56,7 @@ const (
 	// Joined: when the group has answered what it got before.
 	Joined
 	// Lazy: with the next command that is not lazy, or after lazyTime, because nobody waits for
-	// the effect.
+	// the effect. Commands that wait for a round are lazy until it begins: see backlog.join.
 	Lazy
 )
 

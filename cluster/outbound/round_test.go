@@ -16,9 +16,11 @@ func TestCommandsLeaveInRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := idle(t)
 		answered := 0
+		var last *Command
 		step := func(step round.Step, haste Haste, clients int) {
 			for range clients {
-				p.InRound(0, step, &Command{Haste: haste, Done: func(uint64, *shoalpb.Answer, error) { answered++ }})
+				last = &Command{Haste: haste, Done: func(uint64, *shoalpb.Answer, error) { answered++ }}
+				p.InRound(0, step, last)
 			}
 		}
 		next := func(what string, group uint32, commands int, joined, again bool) {
@@ -43,17 +45,21 @@ func TestCommandsLeaveInRounds(t *testing.T) {
 		answer()
 		step(round.Open, Joined, 3)
 		next("a few CONNECTs", 1, 3, true, false)
-		step(round.Confirm, Now, 5)
-		p.Routes.Add([]topic.Route{{Filter: "a"}}, func(error) {})
+		step(round.Open, Joined, 5)
 		next("a crowd waits", 1, 0, false, false)
 		answer()
 		next("its turn", 1, 5, true, true)
+		step(round.Confirm, Now, 5)
+		p.Routes.Add([]topic.Route{{Filter: "a"}}, func(error) {})
+		time.Sleep(time.Millisecond)
+		answer()
+		next("the next step, which is in no hurry now", 1, 5, true, true)
 		next("routes wait", 0, 0, false, false)
 		time.Sleep(lazyTime)
 		synctest.Wait()
 		next("the shard hangs", 0, 1, true, true)
-		if answer(); answered != 9 {
-			t.Errorf("%d of 9 commands are answered", answered)
+		if answer(); answered != 14 || last.Held != time.Millisecond {
+			t.Errorf("%d of 14 commands are answered, and the last has waited for its round for %v", answered, last.Held)
 		}
 	})
 }

@@ -90,6 +90,9 @@ func (p *Streams) InRound(slot uint16, step round.Step, c *Command) {
 	var t round.Ticket
 	haste, done := c.Haste, c.Done
 	c.Haste, c.Done = Lazy, func(n uint64, a *shoalpb.Answer, err error) {
+		if began := p.N.Peers.Cycle.Began(&t); began.After(c.Queued) {
+			c.Held = began.Sub(c.Queued)
+		}
 		done(n, a, err)
 		p.N.Peers.Cycle.Leave(&t)
 	}

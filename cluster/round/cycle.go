@@ -1,6 +1,7 @@
 package round
 
 import (
+	"container/list"
 	"sync"
 	"time"
 )
@@ -26,25 +27,28 @@ const (
 // are a round. In a crowd, a round begins when the one before has ended and its clients have come with
 // their next step. The kinds of steps take turns. The zero value is ready for use, by any number of
 // goroutines.
+//
+// Only clients that connect make a crowd, because one connection may send any number of SUBSCRIBEs.
 type Cycle struct {
-	mu         sync.Mutex
-	waiting    [steps]*round // nil if nobody waits for this step
-	last       *round        // the one that has begun last, nil if none has
-	unfinished int           // tickets of all rounds
-	came       int           // tickets since last began
-	cameAt     time.Time     // when the latest of them came
-	crowdAt    time.Time     // when a crowd has last begun a step
-	timer      *time.Timer   // calls advance
-	due        time.Time     // when it does; zero if it is not running
+	mu       sync.Mutex
+	waiting  [steps]*round // nil if nobody waits for this step
+	underway list.List     // of *round: those that have begun and not ended, the oldest first
+	last     *round        // the one that has begun last, nil if none has
+	opening  int           // tickets for Open that have not left
+	came     int           // tickets since last began
+	cameAt   time.Time     // when the latest of them came
+	crowdAt  time.Time     // when a crowd has last begun to open its sessions
+	timer    *time.Timer   // calls advance
+	due      time.Time     // when it does; zero if it is not running
 }
 
 // round has the clients that take a step together. The lock of the Cycle guards it.
 type round struct {
-	step       Step
-	starts     []func(crowded bool) // nil when it has begun
-	size, left int                  // tickets; those that have not left
-	since      time.Time            // when it began; before that, when its first ticket came
-	ended      time.Time
+	step                Step
+	starts              []func(crowded bool) // nil when it has begun
+	size, left          int                  // tickets; those that have not left
+	first, began, ended time.Time            // first: when its first ticket came
+	place               *list.Element        // in underway, once it has begun
 }
 
 // Ticket is one client's place in a round. The zero value is ready for one Join and one Leave. The
@@ -67,12 +71,15 @@ func (c *Cycle) Join(t *Ticket, step Step, start func(crowded bool)) {
 	}
 	now := time.Now()
 	if c.waiting[step] == nil {
-		c.waiting[step] = &round{step: step, since: now}
+		c.waiting[step] = &round{step: step, first: now}
 	}
 	r := c.waiting[step]
 	r.starts = append(r.starts, start)
 	r.size, r.left, t.round = r.size+1, r.left+1, r
-	c.unfinished, c.came, c.cameAt = c.unfinished+1, c.came+1, now
+	c.came, c.cameAt = c.came+1, now
+	if step == Open {
+		c.opening++
+	}
 	c.advance(now)
 }
 
@@ -85,19 +92,33 @@ func (c *Cycle) Leave(t *Ticket) {
 		c.mu.Unlock()
 		return
 	}
-	c.unfinished--
+	if r.step == Open {
+		c.opening--
+	}
 	if r.left--; r.left > 0 {
 		c.mu.Unlock()
 		return
 	}
-	if r == c.waiting[r.step] {
+	if r.place == nil {
 		c.waiting[r.step] = nil
+	} else {
+		c.underway.Remove(r.place)
 	}
 	r.ended = time.Now()
 	c.advance(r.ended)
 }
 
-// IsCrowded reports whether a crowd has begun a step lately. Then another one will probably follow soon.
+// Began returns when the round of t began: the zero time if it has not, or if t has left.
+func (c *Cycle) Began(t *Ticket) (at time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if t.round != nil {
+		at = t.round.began
+	}
+	return at
+}
+
+// IsCrowded reports whether a crowd has connected lately. Then another one will probably follow soon.
 func (c *Cycle) IsCrowded() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,9 +136,9 @@ func (c *Cycle) advance(now time.Time) {
 			return
 		}
 		starts, crowded := r.starts, r.size >= crowd
-		r.starts, r.since = nil, now
+		r.starts, r.began, r.place = nil, now, c.underway.PushBack(r)
 		c.waiting[r.step], c.last, c.came = nil, r, 0
-		if crowded {
+		if crowded && r.step == Open {
 			c.crowdAt = now
 		}
 		c.mu.Unlock()
@@ -145,7 +166,7 @@ func (c *Cycle) next(now time.Time) (first *round, due time.Time) {
 		case first == nil:
 			first, due = r, c.turn(now)
 		}
-		if latest := r.since.Add(mostWait); latest.Before(due) {
+		if latest := r.first.Add(mostWait); latest.Before(due) {
 			first, due = r, latest
 		}
 	}
@@ -156,10 +177,10 @@ func (c *Cycle) next(now time.Time) (first *round, due time.Time) {
 func (c *Cycle) turn(now time.Time) time.Time {
 	l := c.last
 	switch {
-	case l == nil || c.unfinished < crowd && now.Sub(c.crowdAt) >= memory:
+	case l == nil || c.opening < crowd && now.Sub(c.crowdAt) >= memory || c.hangs(now):
 		return time.Time{}
 	case l.left > 0:
-		return l.since.Add(mostWait)
+		return l.began.Add(mostWait)
 	case c.came >= l.size:
 		return time.Time{}
 	}
@@ -168,6 +189,13 @@ func (c *Cycle) turn(now time.Time) time.Time {
 		return soon
 	}
 	return due
+}
+
+// hangs reports whether a round has not ended for long. Then a shard or a node does not answer, and most
+// rounds would have a client that waits for it.
+func (c *Cycle) hangs(now time.Time) bool {
+	oldest := c.underway.Front()
+	return oldest != nil && now.Sub(oldest.Value.(*round).began) >= hangTime
 }
 
 // wakeAt makes the timer call advance at due; never if that is zero. Called with mu held.

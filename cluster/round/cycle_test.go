@@ -70,7 +70,7 @@ func (x *rig) crowdOf(clients int) []Ticket {
 	return rest
 }
 
-// TestSingleClientsNeverWait: not behind each other, not beside a few whose steps hang, and not after a crowd.
+// TestSingleClientsNeverWait: not behind each other, not beside one that sends many SUBSCRIBEs, and not after a crowd.
 func TestSingleClientsNeverWait(t *testing.T) {
 	inRig(t, func(x *rig) {
 		oneByOne := func(what string) {
@@ -83,10 +83,10 @@ func TestSingleClientsNeverWait(t *testing.T) {
 			}
 		}
 		oneByOne("alone")
-		hanging := x.join(Subscribe, crowd-2)
-		x.after(0, "a few", strings.Repeat("s", crowd-2))
+		many := x.join(Subscribe, 20)
+		x.after(0, "many SUBSCRIBEs", strings.Repeat("s", 20))
 		oneByOne("beside them")
-		x.leave(hanging)
+		x.leave(many)
 		if x.IsCrowded() {
 			t.Error("single clients are taken for a crowd")
 		}
@@ -148,6 +148,25 @@ func TestRoundThatHangs(t *testing.T) {
 	})
 }
 
+// TestOutage: while a shard does not answer, clients keep coming for it. They do not hold up the others.
+func TestOutage(t *testing.T) {
+	inRig(t, func(x *rig) {
+		hanging := [][]Ticket{x.crowdOf(4)}
+		time.Sleep(hangTime)
+		for range 20 {
+			hanging = append(hanging, x.join(Open, 1))
+			healthy := x.join(Subscribe, 1)
+			x.after(0, "during the outage", "os")
+			x.leave(healthy)
+			time.Sleep(linger)
+		}
+		for _, tickets := range hanging {
+			x.leave(tickets)
+		}
+		x.crowdOf(4) // steps take turns again
+	})
+}
+
 // TestLeaveEarly: a command may be answered before its round begins, or before it has joined one.
 func TestLeaveEarly(t *testing.T) {
 	inRig(t, func(x *rig) {
@@ -158,8 +177,8 @@ func TestLeaveEarly(t *testing.T) {
 		x.Join(&early, Search, func(bool) { t.Error("a ticket that has left is started") })
 		x.leave(opening)
 		x.after(time.Minute, "nobody waits", "")
-		if x.unfinished != 0 {
-			t.Errorf("%d steps count as unfinished", x.unfinished)
+		if x.opening != 0 || x.underway.Len() != 0 {
+			t.Errorf("%d clients count as opening, and %d rounds as under way", x.opening, x.underway.Len())
 		}
 	})
 }
@@ -201,8 +220,8 @@ func TestEveryStepBegins(t *testing.T) {
 				r.Fatalf("client %d has waited for %v", i, d)
 			}
 		}
-		if c.unfinished != 0 || !c.due.IsZero() {
-			r.Fatalf("%d steps count as unfinished, and the timer is set to %v", c.unfinished, c.due)
+		if c.opening != 0 || c.underway.Len() != 0 || !c.due.IsZero() {
+			r.Fatalf("%d clients count as opening, %d rounds as under way, and the timer is set to %v", c.opening, c.underway.Len(), c.due)
 		}
 	})
 }

@@ -15,8 +15,8 @@
 // # What always holds
 //
 // This package decides only when something is sent, never what or in which order. Every wait is
-// bounded, so a node or shard that hangs delays the clients of others only briefly. Clients that
-// come one at a time never wait.
+// bounded. While a node or shard hangs, steps do not take turns, so it delays the clients of others
+// only at first. Without a crowd, no step waits.
 //
 // # Locks and goroutines
 //

@@ -3,8 +3,8 @@ package round
 import "time"
 
 const (
-	// crowd is how many unfinished steps a node must have before they wait for each other. Fewer would
-	// save little.
+	// crowd is how many clients of a node must wait for their sessions at once before steps wait for
+	// each other. Fewer would save little.
 	crowd = 4
 
 	// full is how many clients are worth a round at any time: they fill a batch.
@@ -13,6 +13,9 @@ const (
 	// mostWait bounds how long a step waits for its turn, and how long a round holds up others. It
 	// is longer than two rounds on a busy machine, and a small part of what clients wait for CONNACK.
 	mostWait = 150 * time.Millisecond
+
+	// hangTime is how long a round may take. While one takes longer, no step waits for its turn.
+	hangTime = 3 * mostWait
 
 	// linger is how long the clients of a finished round have to come with their next step. Those that
 	// are far away, or have no next step, do not come in time.
