@@ -30,16 +30,17 @@ const (
 //
 // Only clients that connect make a crowd, because one connection may send any number of SUBSCRIBEs.
 type Cycle struct {
-	mu       sync.Mutex
-	waiting  [steps]*round // nil if nobody waits for this step
-	underway list.List     // of *round: those that have begun and not ended, the oldest first
-	last     *round        // the one that has begun last, nil if none has
-	opening  int           // tickets for Open that have not left
-	came     int           // tickets since last began
-	cameAt   time.Time     // when the latest of them came
-	crowdAt  time.Time     // when a crowd has last begun to open its sessions
-	timer    *time.Timer   // calls advance
-	due      time.Time     // when it does; zero if it is not running
+	mu         sync.Mutex
+	waiting    [steps]*round    // nil if nobody waits for this step
+	underway   list.List        // of *round: those that have begun and not ended, the oldest first
+	last       *round           // the one that has begun last, nil if none has
+	unfinished int              // tickets that have not left
+	opens      [crowd]time.Time // when the latest tickets for Open came, the oldest first
+	came       int              // tickets since last began
+	cameAt     time.Time        // when the latest of them came
+	crowdAt    time.Time        // when a crowd has last begun to open its sessions
+	timer      *time.Timer      // calls advance
+	due        time.Time        // when it does; zero if it is not running
 }
 
 // round has the clients that take a step together. The lock of the Cycle guards it.
@@ -76,9 +77,10 @@ func (c *Cycle) Join(t *Ticket, step Step, start func(crowded bool)) {
 	r := c.waiting[step]
 	r.starts = append(r.starts, start)
 	r.size, r.left, t.round = r.size+1, r.left+1, r
-	c.came, c.cameAt = c.came+1, now
+	c.unfinished, c.came, c.cameAt = c.unfinished+1, c.came+1, now
 	if step == Open {
-		c.opening++
+		copy(c.opens[:], c.opens[1:])
+		c.opens[crowd-1] = now
 	}
 	c.advance(now)
 }
@@ -92,9 +94,7 @@ func (c *Cycle) Leave(t *Ticket) {
 		c.mu.Unlock()
 		return
 	}
-	if r.step == Open {
-		c.opening--
-	}
+	c.unfinished--
 	if r.left--; r.left > 0 {
 		c.mu.Unlock()
 		return
@@ -177,7 +177,7 @@ func (c *Cycle) next(now time.Time) (first *round, due time.Time) {
 func (c *Cycle) turn(now time.Time) time.Time {
 	l := c.last
 	switch {
-	case l == nil || c.opening < crowd && now.Sub(c.crowdAt) >= memory || c.hangs(now):
+	case l == nil || !c.hasCrowd(now) || c.hangs(now):
 		return time.Time{}
 	case l.left > 0:
 		return l.began.Add(mostWait)
@@ -189,6 +189,12 @@ func (c *Cycle) turn(now time.Time) time.Time {
 		return soon
 	}
 	return due
+}
+
+// hasCrowd reports whether a crowd has connected lately, or one is forming: several clients have just
+// connected, and as many steps are unfinished.
+func (c *Cycle) hasCrowd(now time.Time) bool {
+	return now.Sub(c.crowdAt) < memory || c.unfinished >= crowd && now.Sub(c.opens[0]) < mostWait
 }
 
 // hangs reports whether a round has not ended for long. Then a shard or a node does not answer, and most

@@ -83,6 +83,7 @@ func TestSingleClientsNeverWait(t *testing.T) {
 			}
 		}
 		oneByOne("alone")
+		time.Sleep(mostWait)
 		many := x.join(Subscribe, 20)
 		x.after(0, "many SUBSCRIBEs", strings.Repeat("s", 20))
 		oneByOne("beside them")
@@ -99,6 +100,19 @@ func TestSingleClientsNeverWait(t *testing.T) {
 		if time.Sleep(memory); x.IsCrowded() {
 			t.Error("the crowd is never forgotten")
 		}
+	})
+}
+
+// TestCrowdForms: clients that have connected one after the other are a crowd when their later steps pile up.
+func TestCrowdForms(t *testing.T) {
+	inRig(t, func(x *rig) {
+		for range crowd - 1 {
+			x.leave(x.join(Open, 1))
+			x.join(Subscribe, 1)
+			x.after(time.Millisecond, "a few", "os")
+		}
+		x.join(Open, 1)
+		x.after(0, "one more", "")
 	})
 }
 
@@ -177,8 +191,8 @@ func TestLeaveEarly(t *testing.T) {
 		x.Join(&early, Search, func(bool) { t.Error("a ticket that has left is started") })
 		x.leave(opening)
 		x.after(time.Minute, "nobody waits", "")
-		if x.opening != 0 || x.underway.Len() != 0 {
-			t.Errorf("%d clients count as opening, and %d rounds as under way", x.opening, x.underway.Len())
+		if x.unfinished != 0 || x.underway.Len() != 0 {
+			t.Errorf("%d steps count as unfinished, and %d rounds as under way", x.unfinished, x.underway.Len())
 		}
 	})
 }
@@ -220,8 +234,8 @@ func TestEveryStepBegins(t *testing.T) {
 				r.Fatalf("client %d has waited for %v", i, d)
 			}
 		}
-		if c.opening != 0 || c.underway.Len() != 0 || !c.due.IsZero() {
-			r.Fatalf("%d clients count as opening, %d rounds as under way, and the timer is set to %v", c.opening, c.underway.Len(), c.due)
+		if c.unfinished != 0 || c.underway.Len() != 0 || !c.due.IsZero() {
+			r.Fatalf("%d steps count as unfinished, %d rounds as under way, and the timer is set to %v", c.unfinished, c.underway.Len(), c.due)
 		}
 	})
 }

@@ -3,7 +3,7 @@ package round
 import "time"
 
 const (
-	// crowd is how many clients of a node must wait for their sessions at once before steps wait for
+	// crowd is how many clients of a node must be connecting at once before steps wait for
 	// each other. Fewer would save little.
 	crowd = 4
 
