@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalmq/shoal/cluster/raftnet"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -107,7 +108,7 @@ func (m *Membership) Change(s *GroupStatus, what shoalpb.ReconfigureRequest_Chan
 		case !s.healthy(now):
 			return fmt.Errorf("%s is not caught up yet", server)
 		}
-		if err := s.quorum(server, true); err != nil {
+		if err := m.quorum(s, server, true); err != nil {
 			return err
 		}
 		return m.changed(i, what, server, i.AddVoter(id, addr, s.Index, 0))
@@ -134,7 +135,7 @@ func (m *Membership) reduce(s *GroupStatus, what shoalpb.ReconfigureRequest_Chan
 		return ErrNotLeader
 	}
 	if now.Voter {
-		if err := s.quorum(server, false); err != nil {
+		if err := m.quorum(s, server, false); err != nil {
 			return err
 		}
 	}
@@ -143,6 +144,30 @@ func (m *Membership) reduce(s *GroupStatus, what shoalpb.ReconfigureRequest_Chan
 		return m.changed(i, what, server, i.DemoteVoter(raft.ServerID(server), s.Index, 0))
 	}
 	return m.changed(i, what, server, i.RemoveServer(raft.ServerID(server), s.Index, 0))
+}
+
+// quorum returns an error unless a quorum of the voters that there would be after server gets a vote (voter) or
+// loses it is caught up, and answers now. A server that has just died still counts as alive in s. Raft uses a
+// configuration before it is committed, so one that needs such a server could not be taken back.
+func (m *Membership) quorum(s *GroupStatus, server string, voter bool) error {
+	if err := s.quorum(server, voter); err != nil {
+		return err
+	}
+	var voters []raft.ServerAddress
+	for _, x := range s.votersAfter(server, voter) {
+		voters = append(voters, raft.ServerAddress(x.Server))
+	}
+	g := m.g
+	i, term := g.now.Load(), g.term.Load()
+	if term == 0 {
+		return ErrNotLeader
+	}
+	ctx, cancel := context.WithTimeout(g.tasks.Context(), aliveTimeout)
+	defer cancel()
+	if err := i.trans.Confirm(ctx, raftnet.Now(), term, voters, raft.ServerAddress(g.c.Self), func() { i.VerifyLeader() }); err != nil {
+		return fmt.Errorf("of the %d voters there would be, too few answer: %w", len(voters), err)
+	}
+	return nil
 }
 
 // handOver hands the leadership to server, or to any healthy voter if server is "".

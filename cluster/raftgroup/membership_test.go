@@ -80,6 +80,28 @@ func TestChangeMembers(t *testing.T) {
 	}
 }
 
+// TestChangeJustAfterDeaths: two of five voters have died a moment ago, and still count as alive. If a third one lost
+// its vote now, the group would never have a quorum again.
+func TestChangeJustAfterDeaths(t *testing.T) {
+	g := newGroup(t, "a", "b", "c", "d", "e")
+	var l *server
+	var s *GroupStatus
+	eventually(t, "all are healthy", func() bool {
+		l, s = g.look()
+		return len(s.Ill()) == 0
+	})
+	others := slices.DeleteFunc(slices.Clone(g.names), func(name string) bool { return g.servers[name] == l })
+	g.stop(others[0])
+	g.stop(others[1])
+	if err := l.Membership.Change(s, shoalpb.ReconfigureRequest_CHANGE_DEMOTE, others[2]+"/d"); err == nil {
+		t.Error("a voter has lost its vote")
+	}
+	if voters, err := l.VoterNodes(); len(voters) != 5 {
+		t.Fatalf("the voters are %v, %v", voters, err)
+	}
+	g.commit(1)
+}
+
 // TestLeaderIsRemovedByItsSuccessor: a leader that is to be removed, or to lose its vote, first hands its
 // leadership over. The caller then asks the new leader.
 func TestLeaderIsRemovedByItsSuccessor(t *testing.T) {

@@ -85,20 +85,23 @@ func (s *GroupStatus) Rest(node string) (voters, healthy int) {
 // quorum returns an error unless a quorum of voters would be healthy after server gets a vote
 // (voter) or loses it.
 func (s *GroupStatus) quorum(server string, voter bool) error {
-	voters, healthy := 0, 0
-	for _, r := range s.Members {
-		if r.Server == server && !voter || r.Server != server && !r.Voter {
-			continue
-		}
-		voters++
+	voters, healthy := s.votersAfter(server, voter), 0
+	for _, r := range voters {
 		if s.healthy(r) {
 			healthy++
 		}
 	}
-	if voters == 0 || healthy < voters/2+1 {
-		return fmt.Errorf("of the %d voters there would be, %d are alive and caught up", voters, healthy)
+	if healthy < len(voters)/2+1 {
+		return fmt.Errorf("of the %d voters there would be, %d are alive and caught up", len(voters), healthy)
 	}
 	return nil
+}
+
+// votersAfter returns the voters after server gets a vote (voter) or loses it.
+func (s *GroupStatus) votersAfter(server string, voter bool) []Member {
+	return slices.DeleteFunc(slices.Clone(s.Members), func(r Member) bool {
+		return r.Server == server && !voter || r.Server != server && !r.Voter
+	})
 }
 
 // Reply encodes the status for other nodes.
