@@ -15,7 +15,7 @@ const (
 	Open Step = iota
 	// Confirm confirms the bid for a session that existed before.
 	Confirm
-	// Subscribe changes subscriptions, and waits until all nodes know that.
+	// Subscribe changes subscriptions: in the shard of a durable session, or else in the directory.
 	Subscribe
 	// Search asks whether there are retained messages for new subscriptions.
 	Search
