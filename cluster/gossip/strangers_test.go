@@ -3,11 +3,27 @@ package gossip
 import (
 	"bytes"
 	"encoding/binary"
+	"io"
 	"net"
 	"runtime"
 	"testing"
 	"time"
 )
+
+// heapAtRest returns the bytes that are in use once no buffer grows any more. One that grows exists in several copies, and
+// what is allocated during a collection survives it.
+func heapAtRest() int64 {
+	var before, after runtime.MemStats
+	for {
+		runtime.ReadMemStats(&before)
+		runtime.GC()
+		runtime.GC()
+		runtime.ReadMemStats(&after)
+		if after.TotalAlloc-before.TotalAlloc < 1<<20 {
+			return int64(after.HeapAlloc)
+		}
+	}
+}
 
 // TestManyStrangersFillNoMemory: the same with many streams, each of which is small enough for another node. Those of
 // real nodes, which are over soon, still get through.
@@ -15,15 +31,9 @@ func TestManyStrangersFillNoMemory(t *testing.T) {
 	const streams, size = 1500, 60 << 10
 	key := func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)} }
 	a := begin(t, Meta{Node: "a"}, key)
-	heap := func() int64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
 	data := binary.BigEndian.AppendUint32([]byte{10}, size+1000)
 	data = append(data, make([]byte, size)...)
-	before := heap()
+	before := heapAtRest()
 	for range streams {
 		c, err := net.Dial("tcp", a.Addr())
 		if err != nil {
@@ -33,8 +43,7 @@ func TestManyStrangersFillNoMemory(t *testing.T) {
 		c.SetWriteDeadline(time.Now().Add(time.Second))
 		c.Write(data)
 	}
-	time.Sleep(200 * time.Millisecond)
-	if grown := heap() - before; grown > 50<<20 {
+	if grown := heapAtRest() - before; grown > 50<<20 {
 		t.Errorf("%d MiB are held for %d strangers", grown>>20, streams)
 	}
 	b := begin(t, Meta{Node: "b"}, key, a.Addr())
@@ -46,14 +55,8 @@ func TestManyStrangersFillNoMemory(t *testing.T) {
 func TestStrangersFillNoMemory(t *testing.T) {
 	const streams, size = 12, 19 << 20
 	a := begin(t, Meta{Node: "a"}, func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)} })
-	heap := func() int64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
 	data := make([]byte, size)
-	before := heap()
+	before := heapAtRest()
 	sent := make(chan struct{}, streams)
 	for range streams {
 		c, err := net.Dial("tcp", a.Addr())
@@ -72,10 +75,42 @@ func TestStrangersFillNoMemory(t *testing.T) {
 	for range streams {
 		<-sent
 	}
-	if grown := heap() - before; grown > 40<<20 {
+	if grown := heapAtRest() - before; grown > 40<<20 {
 		t.Errorf("%d MiB are held for %d strangers", grown>>20, streams)
 	}
 	runtime.KeepAlive(data)
 	b := begin(t, Meta{Node: "b"}, func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)} }, a.Addr())
 	await(t, "nodes find each other", func() bool { return a.names() == "a b" && b.names() == "a b" })
+}
+
+// TestStrangersShareOneBudget counts the bytes that memberlist gets. On a slow machine the tests above may miss a fault, because
+// memberlist gives up on the streams before they are measured.
+func TestStrangersShareOneBudget(t *testing.T) {
+	accepted := make(chan net.Conn)
+	in := newInbound(accepted)
+	defer in.close()
+	// read returns an open stream, and how much of size bytes could be read from it.
+	read := func(size int) (net.Conn, int64) {
+		ours, theirs := net.Pipe()
+		go func() { theirs.Write(make([]byte, size)); theirs.Close() }()
+		accepted <- ours
+		s := <-in.streams
+		t.Cleanup(func() { s.Close() })
+		n, _ := io.Copy(io.Discard, s)
+		return s, n
+	}
+	const size = 6 << 20
+	first, n := read(size)
+	second, m := read(size)
+	if n != size || n+m > 9<<20 {
+		t.Errorf("two streams of %d bytes gave %d and %d", size, n, m)
+	}
+	if _, n := read(ownBytes); n != ownBytes {
+		t.Errorf("beside them, the stream of a node gave %d of %d bytes", n, ownBytes)
+	}
+	first.Close()
+	second.Close()
+	if _, n := read(size); n != size {
+		t.Errorf("after they were closed, a stream gave %d of %d bytes", n, size)
+	}
 }
