@@ -122,7 +122,11 @@ func lay(t testing.TB, files map[string][]byte) string {
 // writeSparse writes a file without the zeros at its end, which are most of it.
 func writeSparse(t testing.TB, file string, b []byte) {
 	t.Helper()
-	must(t, os.WriteFile(file, bytes.TrimRight(b, "\x00"), 0o600))
+	used, zeros := b, make([]byte, 512)
+	for bytes.HasSuffix(used, zeros) { // byte by byte, the race detector makes this take minutes in all
+		used = used[:len(used)-len(zeros)]
+	}
+	must(t, os.WriteFile(file, used, 0o600))
 	must(t, os.Truncate(file, int64(len(b))))
 }
 

@@ -48,6 +48,7 @@ type Cluster struct {
 	owners   map[string]*link
 	sessions map[string]*durable
 	routes   map[topic.Route]int
+	shared   map[topic.Route]bool // those of routes that belong to Shared Subscriptions
 	links    int
 	requests []session.OpenRequest
 	closes   []session.CloseRequest
@@ -78,6 +79,7 @@ func New(local broker.Local) *Cluster {
 		owners:   make(map[string]*link),
 		sessions: make(map[string]*durable),
 		routes:   make(map[topic.Route]int),
+		shared:   make(map[topic.Route]bool),
 		retained: make(map[string]*shoalpb.Message),
 	}
 }
@@ -297,6 +299,9 @@ func (c *Cluster) AddRoutes(routes []topic.Route, done func(error)) {
 		c.mu.Lock()
 		err := c.begin(AddRoute)
 		c.routes[r]++
+		if _, _, shared, _ := topic.ParseShare(r.Filter); shared {
+			c.shared[r] = true
+		}
 		c.finish(AddRoute, func() {
 			if left.Add(-1) == 0 {
 				done(err)
@@ -324,6 +329,7 @@ func (c *Cluster) RemoveRoutes(routes []topic.Route) {
 	for _, r := range routes {
 		if c.routes[r]--; c.routes[r] == 0 {
 			delete(c.routes, r) // otherwise the map would keep the filter
+			delete(c.shared, r)
 		}
 	}
 }
@@ -333,8 +339,8 @@ func (c *Cluster) picks(name string) (picks []*shoalpb.Pick) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	shares := map[string]bool{}
-	for r, n := range c.routes {
-		if _, filter, shared, _ := topic.ParseShare(r.Filter); shared && n > 0 && topic.MatchOne(filter, name) && !shares[r.Filter] {
+	for r := range c.shared {
+		if _, filter, _, _ := topic.ParseShare(r.Filter); c.routes[r] > 0 && topic.MatchOne(filter, name) && !shares[r.Filter] {
 			shares[r.Filter] = true
 			picks = append(picks, &shoalpb.Pick{Share: r.Filter})
 		}
