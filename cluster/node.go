@@ -21,6 +21,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/birth"
 	"github.com/shoalmq/shoal/cluster/control"
+	"github.com/shoalmq/shoal/cluster/early"
 	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/link"
@@ -133,6 +134,7 @@ func (n *Node) open() (err error) {
 	if n.listener, err = net.Listen("tcp", n.config.RPCAddr); err != nil {
 		return fmt.Errorf("listen for other nodes (rpc-addr): %w", err)
 	}
+	n.listener = early.Listener(n.listener, quiet.Conn)
 	if err = tryListen(n.config.GossipAddr); err != nil {
 		return fmt.Errorf("listen for gossip (gossip-addr): %w", err)
 	}
@@ -202,7 +204,7 @@ func (n *Node) openNetwork() (err error) {
 	n.tasks.Run(n.watch.run)
 	n.tasks.Run(n.suspicions.runSuspicions)
 	n.tasks.Run(func(context.Context) {
-		if err := n.server.Serve(quiet.Listener(n.listener)); err != nil {
+		if err := n.server.Serve(n.listener); err != nil {
 			n.log.Error("cannot serve other nodes", "err", err)
 		}
 	})

@@ -43,20 +43,6 @@ func silence(c net.Conn) net.Conn {
 	return q
 }
 
-// Listener returns a listener whose connections are quiet.
-func Listener(l net.Listener) net.Listener { return listener{l} }
-
-type listener struct{ net.Listener }
-
-// Accept implements net.Listener.
-func (l listener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return Conn(c), nil
-}
-
 // conn is a TCP connection. It is safe for concurrent use.
 type conn struct {
 	*net.TCPConn

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/shoalmq/shoal/cluster/early"
 	"github.com/shoalmq/shoal/cluster/quiet"
 )
 
@@ -111,7 +112,7 @@ func (d *dialer) dialOne(ctx context.Context, p place, timeout time.Duration) (*
 	if err != nil {
 		return nil, fmt.Errorf("dial node %s at %s: %w", d.node, p.at, err)
 	}
-	return &dialledConn{quiet.Conn(c), host}, nil
+	return &dialledConn{early.Conn(quiet.Conn(c)), host}, nil
 }
 
 // tcpDialer detects dead peers: by TCP keep-alives on idle connections, and by

@@ -1,0 +1,79 @@
+package early
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"strconv"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/shoalmq/shoal/cluster/quiet"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// descriptors returns how many descriptors of this process are above those of any client.
+func descriptors(t *testing.T) (n int) {
+	var limit unix.Rlimit
+	all, err := os.ReadDir("/proc/self/fd")
+	if err = errors.Join(err, unix.Getrlimit(unix.RLIMIT_NOFILE, &limit)); err != nil {
+		t.Skip(err)
+	}
+	for _, e := range all {
+		if must(strconv.Atoi(e.Name())) >= int(min(limit.Cur, highest))-mostCopies {
+			n++
+		}
+	}
+	return n
+}
+
+// TestClose: each socket has a high descriptor, which does not keep it open.
+func TestClose(t *testing.T) {
+	l := Listener(must(net.Listen("tcp", "127.0.0.1:0")), quiet.Conn)
+	dialled := Conn(must(net.Dial("tcp", l.Addr().String())))
+	accepted := must(l.Accept())
+	if n := descriptors(t); n != 3 {
+		t.Errorf("%d high descriptors, want 3", n)
+	}
+	dialled.Close()
+	if _, err := accepted.Read(make([]byte, 1)); err != io.EOF {
+		t.Errorf("the other end reads %v", err)
+	}
+	other := Conn(must(net.Dial("tcp", l.Addr().String()))) // it gets the number that is free again
+	dialled.Close()
+	if n := descriptors(t); n != 3 {
+		t.Errorf("after a second Close there are %d high descriptors, want 3", n)
+	}
+	if err := errors.Join(other.Close(), accepted.Close(), l.Close()); err != nil {
+		t.Error(err)
+	}
+	if n := descriptors(t); n != 0 || copies.Load() != 0 {
+		t.Errorf("%d high descriptors are left, and %d are counted", n, copies.Load())
+	}
+}
+
+// TestStrangers: they take a limited number of descriptors, and connections without one work.
+func TestStrangers(t *testing.T) {
+	l := Listener(must(net.Listen("tcp", "127.0.0.1:0")), quiet.Conn)
+	defer l.Close()
+	for range mostCopies + 10 {
+		dialled := must(net.Dial("tcp", l.Addr().String()))
+		accepted := must(l.Accept())
+		defer accepted.Close()
+		dialled.Close()
+		if _, err := accepted.Read(make([]byte, 1)); err != io.EOF {
+			t.Fatal(err)
+		}
+	}
+	if n := descriptors(t); n != mostCopies {
+		t.Errorf("%d high descriptors, want %d", n, mostCopies)
+	}
+}
