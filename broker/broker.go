@@ -133,7 +133,7 @@ func (b *Broker) Serve(ctx context.Context, at *Listener) error {
 				continue
 			}
 			if pace.Accepted() {
-				b.tasks.Go(func() { pace.Probe(b.done) })
+				b.tasks.Go(func() { pace.Probe(b.done, b.metrics.acksAbove) })
 			}
 			b.take(l, nc)
 			continue

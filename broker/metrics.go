@@ -127,6 +127,11 @@ type metrics struct {
 	deliveries     [2]histogram.Durations // by QoS, 1 and 2
 }
 
+// acksAbove returns how many PUBACKs and PUBRECs have taken longer than d.
+func (m *metrics) acksAbove(d time.Duration) uint64 {
+	return m.ackDelays[0].Above(d) + m.ackDelays[1].Above(d)
+}
+
 // description describes one metric and how to read it.
 type description struct {
 	desc *prometheus.Desc

@@ -22,6 +22,15 @@ const (
 	probeLate    = 25 * time.Millisecond
 	probeBackoff = .7
 	probeStep    = .005
+	// A probe that is yieldLate too late lowers the rate too, if a publisher has waited longer than yieldAck
+	// for an acknowledgement within yieldMemory. A durable message wakes about ten goroutines, one after the
+	// other, and each is as late as the probe. Timers of an idle process are up to 2 ms late. The rate stays
+	// above yieldPart of the highest one: then connections take about 4 % of the processors, and are not what
+	// delays publishers.
+	yieldLate   = 3 * time.Millisecond
+	yieldAck    = 25 * time.Millisecond
+	yieldMemory = 250 * time.Millisecond
+	yieldPart   = 1.0 / 16
 
 	// maxNames is the largest number of addresses, or clients, whose events are counted (≈
 	// 200 bytes each).

@@ -13,7 +13,8 @@ import (
 // Accepting too many connections would take processor time from everything else. Raft suffers
 // most, because its leaders may be silent for only a quarter of a second. So the rate adapts:
 // while connections arrive, Probe wakes up every few milliseconds. If it wakes up late, the
-// processors are overloaded, and fewer connections are accepted.
+// processors are overloaded, and fewer connections are accepted. Publishers notice long before
+// raft does. While they wait for acknowledgements, a much smaller delay counts.
 //
 // A Pace is safe for concurrent use: most does not change, mu guards the rest. A nil Pace has
 // no limit.
@@ -95,8 +96,10 @@ func (p *Pace) Accepted() (probe bool) {
 }
 
 // Probe measures how late it wakes up and adapts the rate. It returns when no connection has
-// arrived for a while and the rate is back at its maximum, or when done is closed.
-func (p *Pace) Probe(done <-chan struct{}) {
+// arrived for a while and the rate is back at its maximum, or when done is closed. acksAbove
+// returns how many acknowledgements of messages have ever taken longer than some time.
+func (p *Pace) Probe(done <-chan struct{}, acksAbove func(time.Duration) uint64) {
+	slow, slowAt := acksAbove(yieldAck), time.Time{}
 	t := time.NewTimer(probeTick)
 	defer t.Stop()
 	for {
@@ -107,26 +110,37 @@ func (p *Pace) Probe(done <-chan struct{}) {
 		case <-done:
 			return
 		}
-		now := time.Now()
-		if !p.adapt(now.Sub(due), now) {
+		n, now := acksAbove(yieldAck), time.Now()
+		if n != slow {
+			slow, slowAt = n, now
+		}
+		if !p.adapt(now.Sub(due), now.Sub(slowAt) < yieldMemory, now) {
 			return
 		}
 	}
 }
 
-// adapt changes the rate, depending on how late a probe was. It returns false when probing
-// may end.
-func (p *Pace) adapt(late time.Duration, now time.Time) bool {
+// adapt changes the rate, depending on how late a probe was, and whether publishers have waited long
+// lately. It returns false when probing may end.
+func (p *Pace) adapt(late time.Duration, acksSlow bool, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if late > probeLate {
-		p.rate = max(p.rate*probeBackoff, min(p.most, acceptLeast))
-		p.tokens = min(p.tokens, 1)
-	} else {
+	switch {
+	case late > probeLate:
+		p.slowDown(acceptLeast)
+	case late > yieldLate && acksSlow && p.rate > p.most*yieldPart:
+		p.slowDown(max(p.most*yieldPart, acceptLeast))
+	default:
 		p.rate = min(p.rate+p.most*probeStep, p.most)
 	}
 	p.probing = now.Sub(p.at) < probeQuiet || p.rate < p.most
 	return p.probing
+}
+
+// slowDown lowers the rate, but not below least. mu is held.
+func (p *Pace) slowDown(least float64) {
+	p.rate = max(p.rate*probeBackoff, min(p.most, least))
+	p.tokens = min(p.tokens, 1)
 }
 
 // Rate returns the present limit of accepted connections per second, 0 for no limit.

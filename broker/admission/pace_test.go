@@ -1,7 +1,9 @@
 package admission
 
 import (
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -41,18 +43,18 @@ func TestPaceAdapts(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := NewPace(2000, now)
 	for range 5 {
-		p.adapt(100*time.Millisecond, now)
+		p.adapt(100*time.Millisecond, false, now)
 	}
 	if p.rate > 400 {
 		t.Errorf("%v per second after five late probes", p.rate)
 	}
 	for range 50 {
-		p.adapt(time.Second, now)
+		p.adapt(time.Second, false, now)
 	}
 	if p.rate != acceptLeast {
 		t.Errorf("%v per second at least", p.rate)
 	}
-	for n := 0; p.adapt(0, now.Add(time.Hour)); n++ {
+	for n := 0; p.adapt(0, false, now.Add(time.Hour)); n++ {
 		if n > 1000 {
 			t.Fatalf("%v per second after %d probes in time", p.rate, n)
 		}
@@ -60,4 +62,57 @@ func TestPaceAdapts(t *testing.T) {
 	if p.rate != 2000 {
 		t.Errorf("%v per second when probing ends", p.rate)
 	}
+}
+
+// TestPaceYieldsToPublishers: busy processors alone do not slow connections, nor do slow acknowledgements alone, as
+// on a slow disk. Both together do, but leave a part of the rate.
+func TestPaceYieldsToPublishers(t *testing.T) {
+	const busy = 5 * time.Millisecond
+	for _, tc := range []struct {
+		late       time.Duration
+		acksSlow   bool
+		from       float64
+		least, top float64
+	}{
+		{busy, false, 2000, 2000, 2000},
+		{2 * time.Millisecond, true, 2000, 2000, 2000},
+		{busy, true, 2000, 125, 150},
+		{busy, true, acceptLeast, 125, 150},
+		{time.Second, true, 2000, acceptLeast, acceptLeast},
+	} {
+		now := time.Unix(1000, 0)
+		p := NewPace(2000, now)
+		p.rate = tc.from
+		for range 50 {
+			p.adapt(tc.late, tc.acksSlow, now)
+		}
+		if p.rate < tc.least || p.rate > tc.top {
+			t.Errorf("%+v: %v per second", tc, p.rate)
+		}
+	}
+}
+
+// TestProbeHearsOfPublishers: only acknowledgements that were slow lately count.
+func TestProbeHearsOfPublishers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPace(2000, time.Now())
+		var slow atomic.Uint64
+		slow.Store(1000) // long ago
+		done := make(chan struct{})
+		defer close(done)
+		go p.Probe(done, func(time.Duration) uint64 {
+			time.Sleep(5 * time.Millisecond) // the processors are busy
+			return slow.Load()
+		})
+		for _, step := range []struct {
+			more    uint64
+			lasts   time.Duration
+			lowered bool
+		}{{0, 100 * time.Millisecond, false}, {1, 100 * time.Millisecond, true}, {0, 10 * time.Second, false}} {
+			slow.Add(step.more)
+			if time.Sleep(step.lasts); p.Rate() < 2000 != step.lowered {
+				t.Errorf("%+v: %v per second", step, p.Rate())
+			}
+		}
+	})
 }

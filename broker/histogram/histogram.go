@@ -37,6 +37,17 @@ func (d *Durations) ObserveAll(n int, took time.Duration) {
 	d.sum.Add(int64(n) * int64(took))
 }
 
+// Above returns how many durations were longer than least. That is exact if least is the bound of a bucket.
+// Otherwise those up to the next bound are left out.
+func (d *Durations) Above(least time.Duration) (n uint64) {
+	for i, bound := range durationBounds {
+		if bound >= least {
+			n += d.buckets[i+1].Load()
+		}
+	}
+	return n
+}
+
 // Collect returns the histogram in seconds, as Prometheus expects it.
 func (d *Durations) Collect(desc *prometheus.Desc, labels ...string) prometheus.Metric {
 	return collect(desc, d.buckets[:], func(i int) float64 { return durationBounds[i].Seconds() }, time.Duration(d.sum.Load()).Seconds(), labels)

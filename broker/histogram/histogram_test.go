@@ -47,6 +47,19 @@ func TestBuckets(t *testing.T) {
 	}
 }
 
+func TestAbove(t *testing.T) {
+	const ms = time.Millisecond
+	var d Durations
+	for _, took := range []time.Duration{0, 25 * ms, 26 * ms, 60 * ms, time.Hour} {
+		d.Observe(took)
+	}
+	for least, want := range map[time.Duration]uint64{ms: 4, 25 * ms: 3, 30 * ms: 2, 10 * time.Second: 1} {
+		if got := d.Above(least); got != want {
+			t.Errorf("%d are above %v, want %d", got, least, want)
+		}
+	}
+}
+
 func BenchmarkObserve(b *testing.B) {
 	b.Run("durations", func(b *testing.B) {
 		var d Durations
