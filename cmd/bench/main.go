@@ -4,7 +4,8 @@
 // has measured. "make bench" runs it.
 //
 // Package load has the clients. product.go has the brokers, scenario.go what is measured. A new
-// row of the page is a new scenario, or a new row of one. growth.go compares clusters of several sizes.
+// row of the page is a new scenario, or a new row of one. growth.go compares clusters of several sizes,
+// and storm.go kills a node with many clients.
 package main
 
 import (
@@ -46,6 +47,7 @@ func command(ctx context.Context, args []string) error {
 	list := flags.Bool("list", false, "only print the names of the scenarios")
 	render := flags.Bool("render", false, "only write the page again, from the results that are there")
 	growth := flags.Bool("growth", false, "only print what the same load costs Shoal on 3 and on 9 nodes; -only then matches the titles of loads")
+	storms := flags.Bool("storm", false, "only print what happens when a node with 10,000 of 50,000 clients dies; -only then matches durable or clean")
 	_ = flags.Parse(args) // it exits
 	if *list {
 		for _, s := range scenarios {
@@ -65,6 +67,9 @@ func command(ctx context.Context, args []string) error {
 	}
 	if *growth {
 		return measureGrowth(ctx, o, os.Stdout)
+	}
+	if *storms {
+		return measureStorms(ctx, o, os.Stdout)
 	}
 	file := filepath.Join(*docs, resultsFile)
 	r, err := readResults(file)

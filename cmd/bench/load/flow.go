@@ -65,20 +65,30 @@ type publisher struct {
 
 // Run publishes for a while. It returns CPU and Rate, and with a rate also P50 and P99.
 func (f Flow) Run(t Target) (Figures, error) {
-	l, err := newLoop()
+	r, err := f.begin(t)
 	if err != nil {
 		return nil, err
 	}
-	defer l.close()
-	r := &flow{Flow: f, loop: l, topics: fmt.Sprintf("bench/%08x/", rand.Uint32())}
-	if err := r.connect(t); err != nil {
-		return nil, err
-	}
+	defer r.loop.close()
 	figures, err := r.measure(t)
 	if err != nil {
 		return nil, err
 	}
 	return figures, r.disconnect(t)
+}
+
+// begin connects the clients. Unless it fails, the caller closes their loop.
+func (f Flow) begin(t Target) (*flow, error) {
+	l, err := newLoop()
+	if err != nil {
+		return nil, err
+	}
+	r := &flow{Flow: f, loop: l, topics: fmt.Sprintf("bench/%08x/", rand.Uint32())}
+	if err := r.connect(t); err != nil {
+		l.close()
+		return nil, err
+	}
+	return r, nil
 }
 
 func (r *flow) connect(t Target) (err error) {
@@ -249,15 +259,20 @@ func (r *flow) measure(t Target) (Figures, error) {
 	r.measuring = false
 	used = t.cpu() - used
 	f := Figures{CPU: perUnit(used, r.delivered), Rate: float64(r.delivered) / time.Since(begin).Seconds()}
-	if len(r.late) > 0 {
-		slices.Sort(r.late)
-		f[P50], f[P99] = milliseconds(r.late[len(r.late)/2]), milliseconds(r.late[len(r.late)*99/100])
-	}
+	f.setLatency(r.late)
 	err := r.settle(patience / 3)
 	if r.twice > 0 {
 		f[Twice] = float64(r.twice)
 	}
 	return f, err
+}
+
+// setLatency sets P50 and P99, if there are any messages. It sorts late.
+func (f Figures) setLatency(late []time.Duration) {
+	if len(late) > 0 {
+		slices.Sort(late)
+		f[P50], f[P99] = milliseconds(late[len(late)/2]), milliseconds(late[len(late)*99/100])
+	}
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

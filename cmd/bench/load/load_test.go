@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,20 @@ func startBroker(t *testing.T) Target {
 	}
 	t.Cleanup(func() { go s.Close() }) // it may block for ever: it takes a read lock twice
 	return Target{Addrs: []string{l.Addr().String()}, PIDs: []int{os.Getpid()}}
+}
+
+// TestStorm: the first of three nodes, which are one broker here, loses its clients.
+func TestStorm(t *testing.T) {
+	for _, durable := range []bool{true, false} {
+		one, killed := startBroker(t), false
+		got, err := Storm{
+			Clients: 90, Durable: durable, Within: 200 * time.Millisecond, Kill: func() { killed = true },
+			Others: Flow{Publishers: 2, Subscribers: 2, QoS: 1, Payload: 16, Rate: 500, For: 50 * time.Millisecond},
+		}.Run(Target{Addrs: slices.Repeat(one.Addrs, 3), PIDs: slices.Repeat(one.PIDs, 3)})
+		if err != nil || !killed || got[Seconds] <= 0 || got[CPU] <= 0 || got[P99] <= 0 || got[Longest] < got[P99] {
+			t.Errorf("durable %v: killed %v, %v, %v", durable, killed, got, err)
+		}
+	}
 }
 
 // TestLoads runs each kind briefly, and looks whether it returns its figures.

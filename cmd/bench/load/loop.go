@@ -25,6 +25,7 @@ type loop struct {
 	conns  map[int32]*conn // by descriptor
 	ready  []*conn         // have output for flush
 	buffer []byte          // of read
+	from   [4]byte         // the address of new connections; zero leaves it to the kernel
 	events [256]unix.EpollEvent
 }
 
@@ -33,6 +34,7 @@ type conn struct {
 	loop    *loop
 	fd      int
 	take    taker  // gets each packet
+	ended   func() // if set, it is called when the broker closes the connection, which is then no error
 	rest    []byte // the beginning of a packet
 	out     []byte // not written yet
 	blocked bool   // the socket takes no more output until epoll says so
@@ -69,6 +71,9 @@ func (l *loop) dial(addr string) (*conn, error) {
 		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1),
 		unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(fd)}),
 	)
+	if l.from != [4]byte{} {
+		err = errors.Join(err, unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1), unix.Bind(fd, &unix.SockaddrInet4{Addr: l.from}))
+	}
 	if begun := unix.Connect(fd, &unix.SockaddrInet4{Addr: to.Addr().As4(), Port: int(to.Port())}); begun != nil && begun != unix.EINPROGRESS {
 		err = errors.Join(err, begun)
 	}
@@ -136,6 +141,9 @@ func (c *conn) read() error {
 	n, err := unix.Read(c.fd, in[had:])
 	switch {
 	case err == unix.EAGAIN || err == unix.EINTR:
+		return nil
+	case n <= 0 && c.ended != nil:
+		c.ended()
 		return nil
 	case err != nil:
 		return fmt.Errorf("read: %w", err)

@@ -36,11 +36,13 @@ const (
 	Rate      = "rate"      // messages or connections a second
 	P50       = "p50"       // ms from when a message was due until it arrived
 	P99       = "p99"       //
+	Longest   = "longest"   //
+	Refused   = "refused"   // CONNECTs
 	Memory    = "memory"    // resident bytes for each connection or filter, on the node of the clients
 	Elsewhere = "elsewhere" // the same on each other node
 	Ping      = "ping"      // µs of the processors for each PINGREQ
 	Share     = "share"     // percent of a processor that a node takes
-	Seconds   = "seconds"   // until all messages had arrived
+	Seconds   = "seconds"   // until all messages had arrived, or all clients were back
 	Twice     = "twice"     // messages that arrived more than once, if there were any
 )
 
