@@ -182,11 +182,9 @@ func (n *shards) closeShard(id uint32) {
 // maintain writes checkpoints, one group after the other, and keeps messages within their
 // memory budget.
 func (n *shards) maintain(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-task.NextBeat(time.Second):
 		case <-n.unsaved:
 		case <-ctx.Done():
 			return

@@ -63,7 +63,7 @@ func (w *diskWatch) watchSpace(ctx context.Context) {
 		if w.near {
 			task.Pause(ctx, spaceTickNear)
 		} else {
-			task.Pause(ctx, spaceTick)
+			task.Pause(ctx, task.Beat(spaceTick))
 		}
 	}
 }

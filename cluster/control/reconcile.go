@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -65,7 +66,7 @@ func (r *reconciler) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		busy, err := r.round(ctx)
 		r.wait(err)
-		every := ReconcileEvery
+		every := task.Beat(ReconcileEvery)
 		switch {
 		case busy && err != nil:
 			every = waitEvery

@@ -21,12 +21,10 @@ type ownership struct {
 // runFormer asks processes to end former owners of sessions, once a second, if they have
 // remained for a second. The process of the new connection asks first, but may itself be gone.
 func (l *ownership) runFormer(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	before := map[uint64]bool{}
 	for {
 		select {
-		case <-tick.C:
+		case <-task.NextBeat(time.Second):
 		case <-ctx.Done():
 			return
 		}

@@ -140,11 +140,9 @@ func (p *Process) LoseClients(err error) {
 
 // sweep asks again, once a second, because notices may have been lost.
 func (p *Process) sweep(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-task.NextBeat(time.Second):
 		case <-ctx.Done():
 			return
 		}

@@ -30,6 +30,9 @@ func Every(ctx context.Context, d time.Duration, f func()) {
 	}
 }
 
+// NextBeat returns a channel that gets a value on the next Beat of d.
+func NextBeat(d time.Duration) <-chan time.Time { return time.After(Beat(d)) }
+
 // Grid is the interval of the most frequent periodic work. Other intervals should be multiples of it.
 const Grid = 100 * time.Millisecond
 
