@@ -182,9 +182,11 @@ func (n *shards) closeShard(id uint32) {
 // maintain writes checkpoints, one group after the other, and keeps messages within their
 // memory budget.
 func (n *shards) maintain(ctx context.Context) {
+	tick := time.NewTicker(time.Second) // not on the common beat: the replicas of a group shall not write at the same time
+	defer tick.Stop()
 	for {
 		select {
-		case <-task.NextBeat(time.Second):
+		case <-tick.C:
 		case <-n.unsaved:
 		case <-ctx.Done():
 			return

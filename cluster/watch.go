@@ -106,7 +106,7 @@ func (w *diskWatch) lookSpace() {
 	low := has.isLow(want, was)
 	w.near = !low && has.isLow(spaceNear*want, false)
 	w.low.Store(low)
-	if (low || w.near) && time.Since(w.trimmed) >= spaceTick {
+	if (low || w.near) && time.Since(w.trimmed) >= spaceTick*7/8 {
 		w.trim()
 	}
 	if low == was {

@@ -26,11 +26,13 @@ const (
 	// for an acknowledgement within yieldMemory. A durable message wakes about ten goroutines, one after the
 	// other, and each is as late as the probe. Timers of an idle process are up to 2 ms late. The rate stays
 	// above yieldPart of the highest one: then connections take about 4 % of the processors, and are not what
-	// delays publishers.
-	yieldLate   = 3 * time.Millisecond
-	yieldAck    = 25 * time.Millisecond
-	yieldMemory = 250 * time.Millisecond
-	yieldPart   = 1.0 / 16
+	// delays publishers. That part doubles every yieldDoubles in which connections wait: on two processors, a full
+	// backlog of 4,096 is then accepted within 12 s.
+	yieldLate    = 3 * time.Millisecond
+	yieldAck     = 25 * time.Millisecond
+	yieldMemory  = 250 * time.Millisecond
+	yieldPart    = 1.0 / 16
+	yieldDoubles = 4 * time.Second
 
 	// maxNames is the largest number of addresses, or clients, whose events are counted (≈
 	// 200 bytes each).

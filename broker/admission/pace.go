@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 )
@@ -25,6 +26,7 @@ type Pace struct {
 	rate    float64   // the present rate
 	tokens  float64   // how many connections may be accepted at once
 	at      time.Time // when tokens was last updated
+	scarce  time.Time // since when connections have had to wait for tokens; zero if they do not
 	probing bool
 }
 
@@ -62,9 +64,15 @@ func (p *Pace) take(now time.Time) (wait time.Duration) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tokens = min(p.tokens+p.rate*now.Sub(p.at).Seconds(), max(p.rate*acceptBurst, 1))
-	p.at = now
+	burst := max(p.rate*acceptBurst, 1)
+	p.tokens, p.at = min(p.tokens+p.rate*now.Sub(p.at).Seconds(), burst), now
+	if p.tokens == burst {
+		p.scarce = time.Time{}
+	}
 	if p.tokens < 1 {
+		if p.scarce.IsZero() {
+			p.scarce = now
+		}
 		return max(time.Duration((1-p.tokens)/p.rate*float64(time.Second)), acceptPause)
 	}
 	p.tokens--
@@ -125,16 +133,27 @@ func (p *Pace) Probe(done <-chan struct{}, acksAbove func(time.Duration) uint64)
 func (p *Pace) adapt(late time.Duration, acksSlow bool, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch {
+	switch least := p.leastYielding(now); {
 	case late > probeLate:
 		p.slowDown(acceptLeast)
-	case late > yieldLate && acksSlow && p.rate > p.most*yieldPart:
-		p.slowDown(max(p.most*yieldPart, acceptLeast))
+	case late > yieldLate && acksSlow && p.rate > least:
+		p.slowDown(least)
 	default:
 		p.rate = min(p.rate+p.most*probeStep, p.most)
 	}
 	p.probing = now.Sub(p.at) < probeQuiet || p.rate < p.most
 	return p.probing
+}
+
+// leastYielding returns the rate that remains when connections yield to publishers. It rises while connections wait,
+// because publishers may be slow for ever. Clients would then give up in the backlog, and their dead connections
+// would use up the rate. mu is held.
+func (p *Pace) leastYielding(now time.Time) float64 {
+	part := yieldPart
+	if !p.scarce.IsZero() {
+		part *= math.Exp2(float64(now.Sub(p.scarce)) / float64(yieldDoubles))
+	}
+	return max(p.most*min(part, 1), acceptLeast)
 }
 
 // slowDown lowers the rate, but not below least. mu is held.

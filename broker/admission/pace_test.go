@@ -92,6 +92,26 @@ func TestPaceYieldsToPublishers(t *testing.T) {
 	}
 }
 
+// TestPublishersLockNobodyOut: although they are slow all the time, a full backlog is accepted before clients give up. The next
+// storm yields to them again.
+func TestPublishersLockNobodyOut(t *testing.T) {
+	now := time.Unix(1000, 0)
+	p := NewPace(2000, now)
+	for storm := range 2 {
+		begin := now
+		for backlog := 4096; backlog > 0; now = now.Add(probeTick) {
+			for backlog > 0 && p.take(now) == 0 {
+				backlog--
+			}
+			p.adapt(5*time.Millisecond, true, now)
+		}
+		if took := now.Sub(begin); took < 8*time.Second || took > 12*time.Second {
+			t.Errorf("storm %d took %v", storm, took)
+		}
+		now = now.Add(time.Second)
+	}
+}
+
 // TestProbeHearsOfPublishers: only acknowledgements that were slow lately count.
 func TestProbeHearsOfPublishers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -53,7 +53,7 @@ func TestStorm(t *testing.T) {
 			Clients: 90, Durable: durable, Within: 200 * time.Millisecond, Kill: func() { killed = true },
 			Others: Flow{Publishers: 2, Subscribers: 2, QoS: 1, Payload: 16, Rate: 500, For: 50 * time.Millisecond},
 		}.Run(Target{Addrs: slices.Repeat(one.Addrs, 3), PIDs: slices.Repeat(one.PIDs, 3)})
-		if err != nil || !killed || got[Seconds] <= 0 || got[CPU] <= 0 || got[P99] <= 0 || got[Longest] < got[P99] {
+		if err != nil || !killed || got[Seconds] <= 0 || got[P99] <= 0 || got[Longest] < got[P99] {
 			t.Errorf("durable %v: killed %v, %v, %v", durable, killed, got, err)
 		}
 	}

@@ -87,6 +87,7 @@ func (l *loop) dial(addr string) (*conn, error) {
 func (c *conn) close() {
 	delete(c.loop.conns, int32(c.fd))
 	unix.Close(c.fd)
+	c.out = nil
 }
 
 // send appends packets to the output. The next turn of the loop writes it.
@@ -174,7 +175,12 @@ func (l *loop) flush() error {
 			continue
 		}
 		n, err := unix.Write(c.fd, c.out)
-		if err != nil && err != unix.EAGAIN && err != unix.EINTR {
+		switch {
+		case err == nil || err == unix.EAGAIN || err == unix.EINTR:
+		case c.ended != nil:
+			c.ended()
+			continue
+		default:
 			return fmt.Errorf("write: %w", err)
 		}
 		c.out = c.out[:copy(c.out, c.out[max(n, 0):])]

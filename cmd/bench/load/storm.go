@@ -42,8 +42,8 @@ type attempt struct {
 	at     time.Time
 }
 
-// Run returns the Seconds until all clients are back, the CPU of the other nodes for each of them, and how often one was
-// Refused. P50, P99 and Longest are those of the Others' messages that were due in that time.
+// Run returns the Seconds until all clients are back, the CPU of the other nodes for each of them (without what they took
+// before for the Others), and how often one was Refused. P50, P99 and Longest are those of the Others' messages that were due in that time.
 func (s Storm) Run(t Target) (Figures, error) {
 	l, err := newLoop()
 	if err != nil {
@@ -60,11 +60,13 @@ func (s Storm) Run(t Target) (Figures, error) {
 	}
 	rest := Target{Addrs: t.Addrs[1:], PIDs: t.PIDs[1:]}
 	figures := Figures{}
-	late, err := s.Others.during(rest, func() error {
+	late, err := s.Others.during(rest, func(before float64) error {
 		used, begin := rest.cpu(), time.Now()
 		s.Kill()
 		back, err := r.comeBack(rest, len(t.Addrs))
-		figures[Seconds], figures[CPU], figures[Refused] = time.Since(begin).Seconds(), perUnit(rest.cpu()-used, back), float64(r.refused)
+		took := time.Since(begin)
+		used = rest.cpu() - used - time.Duration(before*float64(took))
+		figures[Seconds], figures[CPU], figures[Refused] = took.Seconds(), perUnit(used, back), float64(r.refused)
 		return err
 	})
 	figures.setLatency(late)
@@ -183,22 +185,24 @@ func (r *storm) connect(t Target, client int, back func()) error {
 	return nil
 }
 
-// during publishes at the Rate, and calls event when that has gone on For a while. It returns how late each message was
-// that was due while event ran. The clients have their own goroutine, so that the event's work does not delay them.
-func (f Flow) during(t Target, event func() error) ([]time.Duration, error) {
+// during publishes at the Rate, and calls event when that has gone on For a while, with the processors that the nodes took
+// meanwhile. It returns how late each message was that was due while event ran.
+// The clients have their own goroutine, so that the event's work does not delay them.
+func (f Flow) during(t Target, event func(processors float64) error) ([]time.Duration, error) {
 	r, err := f.begin(t)
 	if err != nil {
 		return nil, err
 	}
 	defer r.loop.close()
+	used := t.cpu()
 	r.start = time.Now()
 	if err := errors.Join(r.run(r.start.Add(f.For)), r.settle(patience)); err != nil {
 		return nil, err
 	}
-	over := make(chan error, 1)
+	processors, over := float64(t.cpu()-used)/float64(time.Since(r.start)), make(chan error, 1)
 	r.measuring, r.start = true, time.Now().Add(r.start.Sub(r.dueAt(r.due))) // the next message is due now
 	r.release(time.Now())
-	go func() { over <- event() }()
+	go func() { over <- event(processors) }()
 	for err == nil && len(over) == 0 {
 		err = r.run(time.Now().Add(10 * time.Millisecond))
 	}
