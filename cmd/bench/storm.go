@@ -14,7 +14,11 @@ import (
 	"github.com/shoalmq/shoal/cmd/bench/load"
 )
 
-const stormNodes, stormClients = 5, 50_000
+const (
+	stormNodes, stormClients = 5, 50_000
+	// stormCalm is the time before the kill. The checkpoints with the new sessions are written 10 s after these were made.
+	stormCalm = 12 * time.Second
+)
 
 // measureStorms prints what happens when a node dies and its clients connect to the others. Each round has a new cluster.
 func measureStorms(ctx context.Context, o options, out io.Writer) error {
@@ -52,7 +56,7 @@ func storm(ctx context.Context, program, dir string, durable bool) (load.Figures
 	}
 	f, err := load.Storm{
 		Clients: stormClients, Durable: durable, Within: time.Second,
-		Others: load.Flow{Publishers: 20, Subscribers: 20, QoS: 1, Payload: 64, Durable: true, Rate: 200, For: calming},
+		Others: load.Flow{Publishers: 20, Subscribers: 20, QoS: 1, Payload: 64, Durable: true, Rate: 200, For: stormCalm},
 		Kill:   func() { _ = b.nodes[0].process.Process.Kill() }, // if it lives on, its clients take over their sessions
 	}.Run(b.target())
 	return f, errors.Join(err, b.stop())
