@@ -3,8 +3,8 @@
 //
 // Other nodes replace a leader at once when its connections break and its port is closed. But Linux closes the
 // descriptors of a process that has ended from the highest to the lowest, each socket takes it 20 µs or more,
-// and those between nodes are the oldest. So with 10,000 clients, the others learnt of the end after half a
-// second or more. A socket is closed when the turn of its highest descriptor comes, so this package gives it
+// and those between nodes are the oldest. So with 10,000 clients, the others learnt of the end after 0.4 s
+// or more. A socket is closed when the turn of its highest descriptor comes, so this package gives it
 // a second one, near the limit.
 //
 // Nothing depends on that order. Without it, or without a free descriptor, raft's timeout is the bound.
@@ -24,7 +24,7 @@ const (
 	// six for each other node.
 	mostCopies = 128
 	// highest bounds their numbers: the kernel's table takes 8 bytes for each number below. Closing more
-	// sockets than that takes longer than raft's timeout anyway.
+	// sockets than that takes about as long as raft's timeout.
 	highest = 1 << 16
 )
 

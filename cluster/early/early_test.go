@@ -25,7 +25,7 @@ func descriptors(t *testing.T) (n int) {
 	var limit unix.Rlimit
 	all, err := os.ReadDir("/proc/self/fd")
 	if err = errors.Join(err, unix.Getrlimit(unix.RLIMIT_NOFILE, &limit)); err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	for _, e := range all {
 		if must(strconv.Atoi(e.Name())) >= int(min(limit.Cur, highest))-mostCopies {
