@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -44,6 +45,7 @@ func TestClose(t *testing.T) {
 		t.Errorf("%d high descriptors, want 3", n)
 	}
 	dialled.Close()
+	accepted.SetReadDeadline(time.Now().Add(30 * time.Second))
 	if _, err := accepted.Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("the other end reads %v", err)
 	}
@@ -69,6 +71,7 @@ func TestStrangers(t *testing.T) {
 		accepted := must(l.Accept())
 		defer accepted.Close()
 		dialled.Close()
+		accepted.SetReadDeadline(time.Now().Add(30 * time.Second))
 		if _, err := accepted.Read(make([]byte, 1)); err != io.EOF {
 			t.Fatal(err)
 		}
