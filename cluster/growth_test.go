@@ -47,13 +47,13 @@ func expected(operation string, nodes, shards int) work {
 }
 
 // idle is how many messages a node sends in a second if there are no clients. Leaders send each
-// replica five heartbeats, and that of the directory twice as many, because a lease is granted only by
-// a leader that has just been confirmed. The directory has a replica on each node, a shard on three.
-// Every node renews its lease. All of that is answered.
+// replica five heartbeats or commit indexes. That of the directory sends one heartbeat for each round of renewals,
+// because a lease is granted only by a leader that has just been confirmed. The directory has a replica on each node,
+// a shard on three. Every node renews its lease. All of that is answered.
 func idle(nodes, shards int) float64 {
 	const replica = 5
 	others := float64(nodes - 1)
-	return 2 * (replica*2*float64(shards) + others*(2*replica+1/lease.Normal.Renew.Seconds())) / float64(nodes)
+	return 2 * (replica*2*float64(shards) + others*(1+2/lease.Normal.Renew.Seconds())) / float64(nodes)
 }
 
 // What a device takes, in bytes. It has a connection over TLS, a durable session and a subscription of its

@@ -116,8 +116,11 @@ func (n *Node) untilFenced(ctx context.Context, p *link.Process) {
 			return
 		case <-changed:
 		case <-tick.C:
-			tick.Reset(task.Beat(leaseTick))
-			gone := n.view.Lease.CloseClients() && !p.IsRetired()
+			gone, every := n.view.Lease.CloseClients() && !p.IsRetired(), leaseTick
+			if n.view.Lease.Held.Load() { // nothing is due for CloseAfter
+				every = min(n.view.Detection.Renew, task.Grid)
+			}
+			tick.Reset(task.Beat(every))
 			if gone && !lost {
 				n.log.Warn("no contact with the majority for too long: closing client connections", "reason", n.view.Lease.Why())
 				p.LoseClients(errNoLease)

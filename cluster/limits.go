@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/task"
 )
 
 // Limits of the replicated side, each with its reason.
@@ -25,7 +26,7 @@ const (
 	// standLimit within standWindow: clients and raft would notice more than that. One
 	// pause counts for standMost at most, because even a long pause says nothing about
 	// the next second.
-	pulseTick   = 100 * time.Millisecond
+	pulseTick   = task.Grid
 	standTime   = 250 * time.Millisecond
 	standWindow = 5 * time.Second
 	standMost   = time.Second
@@ -35,8 +36,8 @@ const (
 	// clients in. Usually they are there after some seconds, or when large states have been loaded.
 	reachPatience = time.Minute
 
-	// leaseTick is how often a process checks whether it has lacked its lease for too long.
-	leaseTick = 100 * time.Millisecond
+	// leaseTick is how often a process without a lease checks whether it has lacked it for too long.
+	leaseTick = 50 * time.Millisecond
 
 	// calmTime is how long a process still refuses leaderships after it was unsteady. It is
 	// longer than standWindow, so that leaderships do not move back and forth.

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// quietEvery is the time between two looks of quiet. A process that allocates less than
+	// quietEvery is the least time between two looks of quiet. A process that allocates less than
 	// quietBytes between them, and less than a quietPart of its heap, is quiet.
 	quietEvery = time.Second
 	quietBytes = 512 << 10

@@ -17,6 +17,9 @@ const (
 	// tick is how often memory is measured (≈ 1 µs). At full speed the node receives some ten
 	// MiB between two measurements.
 	tick = 100 * time.Millisecond
+	// quietTick replaces tick while the memory in use hardly changes. The heartbeats of a cluster have
+	// the same beat. To wake an idle process only for a measurement costs much more than the measurement.
+	quietTick = 150 * time.Millisecond
 	// portion is for how many ticks a publisher is not read while memory is short. After that
 	// it may send transport.ChunkBytes again.
 	portion = 5
@@ -159,15 +162,13 @@ func (m *Watch) IsShort(level int32) bool { return m.level.Load() >= level }
 
 // Run measures and acts regularly, until done is closed.
 func (m *Watch) Run(done <-chan struct{}) {
-	// Ticks are at full tenths of a second, like the heartbeats of a cluster. To wake an idle
-	// process only for a measurement costs much more than the measurement.
-	time.Sleep(tick - time.Duration(time.Now().UnixNano()%int64(tick)))
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
+	timer := time.NewTimer(tick)
+	defer timer.Stop()
 	q, measure := quiet{}, allocations()
 	for n := 1; ; n++ {
 		select {
-		case now := <-ticker.C:
+		case now := <-timer.C:
+			before := m.last.Load()
 			m.look(now)
 			if n%int(quietEvery/tick) == 0 && q.isTime(measure()) {
 				go m.rest()
@@ -175,6 +176,11 @@ func (m *Watch) Run(done <-chan struct{}) {
 			if n%portion == 0 {
 				m.readOn()
 			}
+			every := tick
+			if m.last.Load()-before < quietBytes && m.Level() == 0 {
+				every = quietTick
+			}
+			timer.Reset(every - time.Duration(time.Now().UnixNano()%int64(every)))
 		case <-done:
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -71,6 +72,34 @@ func TestLeases(t *testing.T) {
 	}
 	if r := x.lessee("e", 1).renew(); r.Granted || r.Fenced || !strings.Contains(r.Reason, "does not have this process as up") {
 		t.Errorf("an unknown node gets %v", r)
+	}
+}
+
+// TestRenewalsShareAConfirmation: renewals wait for each other, and not any longer when the last has come.
+func TestRenewalsShareAConfirmation(t *testing.T) {
+	t.Parallel()
+	nodes := []string{"a", "b", "c"}
+	x := newRig(t, false, nodes...)
+	var up []lease.Process
+	for _, node := range nodes {
+		up = append(up, lease.Process{Member: lease.Member{Node: node, Boot: 1}, Patience: lease.Patience{Lease: time.Hour}})
+	}
+	s, stream := newLeaseServer(x.control, x.g, 1), newLeaseStream()
+	s.table = lease.NewTable(task.BootTime(), time.Hour, x.g.Applied(), up)
+	for round := range 3 {
+		for i, node := range nodes {
+			s.take(&shoalpb.LeaseRequest{Node: node, Boot: 1, Copy: 1, Renew: true, Applied: x.g.Applied()}, stream)
+			if hurries := len(s.hurry) > 0; round > 0 && hurries != (i == len(nodes)-1) {
+				t.Fatalf("%d of %d processes have asked, and the leader hurries: %t", i+1, len(nodes), hurries)
+			}
+		}
+		asked := s.takeAsked()
+		if len(asked) != len(nodes) || len(s.wake) > 0 {
+			t.Fatalf("a confirmation serves %d renewals, and %d more are due", len(asked), len(s.wake))
+		}
+		for _, a := range asked {
+			s.answer(a, nil)
+		}
 	}
 }
 

@@ -47,7 +47,7 @@ type leaseServer struct {
 	// twins has the addresses of other processes that use the id of a node.
 	twins   map[string]string
 	wake    task.Signal // wakes run: there are renewals to confirm
-	hurry   task.Signal // run must not wait for a heartbeat: somebody has no lease, or not for long
+	hurry   task.Signal // run must not wait for more: all have asked, or somebody has no lease, or not for long
 	changed task.Signal // wakes watch: the table may have something due
 }
 
@@ -124,7 +124,7 @@ func (s *leaseServer) take(r *shoalpb.LeaseRequest, from *leaseStream) {
 	if r.Renew {
 		s.asked = append(s.asked, renewal{r, from})
 		s.wake.Set()
-		if !s.table.CanWait(task.BootTime(), lease.Member{Node: r.Node, Boot: r.Boot}) {
+		if now := task.BootTime(); len(s.asked) >= s.table.Leases(now) || !s.table.CanWait(now, lease.Member{Node: r.Node, Boot: r.Boot}) {
 			s.hurry.Set()
 		}
 	}
@@ -187,19 +187,16 @@ func (s *leaseServer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		s.mu.Lock()
-		asked, since := s.asked, task.BootTime()
-		s.asked = nil
-		s.mu.Unlock()
-		t := time.NewTimer(min(s.n.view.Detection.Gather(), task.Beat(task.Grid)))
+		t := time.NewTimer(s.n.view.Detection.Gather())
 		select {
 		case <-t.C:
 		case <-s.hurry:
 		case <-ctx.Done():
 		}
 		t.Stop()
+		asked := s.takeAsked()
 		confirm, cancel := context.WithTimeout(ctx, lease.Slow.Lease)
-		err := s.g.ConfirmSince(confirm, since)
+		err := s.g.Confirm(confirm)
 		cancel()
 		for _, a := range asked {
 			s.answer(a, err)
@@ -207,6 +204,16 @@ func (s *leaseServer) run(ctx context.Context) {
 		s.broadcast()
 		s.changed.Set()
 	}
+}
+
+// takeAsked returns the waiting renewals, and forgets the signals that they have set.
+func (s *leaseServer) takeAsked() (asked []renewal) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	asked, s.asked = s.asked, nil
+	s.wake.Clear()
+	s.hurry.Clear()
+	return asked
 }
 
 func (s *leaseServer) answer(a renewal, err error) {
@@ -270,7 +277,7 @@ func (s *leaseServer) watch(ctx context.Context) {
 			s.nodeDown(ctx, m)
 		}
 		s.broadcast()
-		wait = min(max(wait, 10*time.Millisecond), s.n.view.Detection.Renew)
+		wait = min(max(wait, 10*time.Millisecond), task.Beat(s.n.view.Detection.Renew))
 		t := time.NewTimer(wait)
 		select {
 		case <-t.C:

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/trust"
 )
 
@@ -94,15 +95,13 @@ func (s *Socket) tell(c net.Conn) {
 		defer close(gone)
 		_, _ = io.Copy(io.Discard, c) // ends with the connection
 	})
-	tick := time.NewTicker(tellEvery)
-	defer tick.Stop()
 	for told := (Process{}); ; {
 		// A write that fails is no reason to close: the agent would take the node for dead.
 		if p := s.now(); !reflect.DeepEqual(p, told) && write(c, p) == nil {
 			told = p
 		}
 		select {
-		case <-tick.C:
+		case <-task.NextBeat(tellEvery):
 		case <-gone:
 			return
 		case <-s.closing:

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/shoalmq/shoal/cluster/task"
 )
 
 // Config says where to listen and which nodes to join.
@@ -112,6 +114,10 @@ func startList(stop context.Context, c Config, mc *memberlist.Config) (*memberli
 	mc.Transport, mc.BindPort = tr, tr.GetAutoBindPort()
 	if mc.AdvertisePort = c.AdvertisePort; mc.AdvertisePort == 0 {
 		mc.AdvertisePort = mc.BindPort
+	}
+	if len(c.Join) > 0 { // a node that may stay alone does not wait
+		// memberlist's tickers start now. On the common beat they do not wake the process by themselves.
+		task.Pause(stop, task.Grid-task.SinceBeat(task.Grid))
 	}
 	list, err := memberlist.Create(mc)
 	if err != nil {

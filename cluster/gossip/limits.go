@@ -26,7 +26,7 @@ const (
 	updateTimeout = time.Millisecond
 	// leaveTimeout limits how long Close waits until the others have been told that this
 	// node leaves. memberlist stops after 4 datagrams (8 from 10 nodes on), of which it
-	// sends up to 3 every 0.2 s. With a single peer that takes 0.8 s.
+	// sends up to 3 every 0.15 s. With a single peer that takes 0.6 s.
 	leaveTimeout = time.Second
 	// bindTries is how many ports are tried: a port that is free for TCP may be in use for
 	// UDP.

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/shoalmq/shoal/cluster/task"
 )
 
 // listConfig returns memberlist's LAN settings, changed so that lost updates are repaired
@@ -51,6 +53,7 @@ func listConfig(c Config, name string) (*memberlist.Config, error) {
 	}
 	mc.Logger = bridge(c.Log)
 	mc.TCPTimeout, mc.PushPullInterval, mc.DeadNodeReclaimTime = tcpTimeout, pushPull, reclaimAfter
+	mc.GossipInterval, mc.ProbeInterval = task.OnGrid(mc.GossipInterval), task.OnGrid(mc.ProbeInterval)
 	mc.EnableCompression = false
 	return mc, nil
 }

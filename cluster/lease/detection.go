@@ -50,7 +50,7 @@ func (p Patience) Election() time.Duration {
 //   - A node that is paused for a time P, or whose leader is, keeps its lease if
 //     Renew + Gather() + P < Lease.
 //   - A leader that is paused for P keeps its leadership if P + Election/5 < Election, because
-//     it sends a heartbeat every Election/5, to the nearest tenth of a second.
+//     it sends a heartbeat every Election/5, to the nearest 0.15 s if that is longer.
 //   - When the machine of the directory's leader fails, no lease is renewed before another
 //     leader is elected. The clients of all other nodes stay connected if
 //     Renew + Gather() + Election + the election itself < Lease + CloseAfter.
@@ -68,8 +68,7 @@ type Detection struct {
 }
 
 // Gather is how long the directory's leader lets renewals wait for others, if their leases last. One
-// confirmation of its leadership serves all of them, and a heartbeat in that time is one. It may answer
-// earlier.
+// confirmation of its leadership serves all of them. It does not wait when all processes have asked.
 func (d Detection) Gather() time.Duration { return d.Renew * 2 / 3 }
 
 // The possible values of the configuration key failure-detection. Nodes with different values

@@ -240,6 +240,16 @@ func (t *Table) CanWait(now time.Duration, m Member) bool {
 	return p != nil && p.boot == m.Boot && p.leased(now+p.Lease/2)
 }
 
+// Leases returns how many processes have a lease.
+func (t *Table) Leases(now time.Duration) (n int) {
+	for _, p := range t.nodes {
+		if p.leased(now) {
+			n++
+		}
+	}
+	return n
+}
+
 // Settled returns the lowest Report.Settled of all processes that are up, with a lease or without;
 // 0 if one has not reported any. It is at most the visible index: a process that comes later gets no
 // lease before it has applied that, so the statement stays true.

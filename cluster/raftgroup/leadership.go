@@ -126,12 +126,8 @@ func (g *Replica) LedTo() (term, commit uint64) {
 
 // Confirm waits until a quorum has answered requests of this term that were sent after the
 // call. So no other leader can have committed anything before the call.
-func (g *Replica) Confirm(ctx context.Context) error { return g.ConfirmSince(ctx, raftnet.Now()) }
-
-// ConfirmSince is what Confirm would return if it had been called at an earlier time. After a heartbeat
-// it costs nothing.
-func (g *Replica) ConfirmSince(ctx context.Context, since time.Duration) error {
-	i, term := g.now.Load(), g.term.Load()
+func (g *Replica) Confirm(ctx context.Context) error {
+	since, i, term := raftnet.Now(), g.now.Load(), g.term.Load()
 	if term == 0 {
 		return ErrNotLeader
 	}

@@ -148,6 +148,13 @@ func (c *confirmations) wanted() <-chan struct{} {
 	return c.want
 }
 
+// isWanted reports whether somebody waits for the answers to heartbeats.
+func (c *confirmations) isWanted() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.waiting > 0
+}
+
 // wait adds n to the number of those who wait for the answers to heartbeats.
 func (c *confirmations) wait(n int) {
 	c.mu.Lock()

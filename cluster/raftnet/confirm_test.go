@@ -223,12 +223,36 @@ func TestNextBeat(t *testing.T) {
 	})
 }
 
+// TestConfirmingHeartbeatIsNotRepeated: the directory's leader is confirmed more often than its heartbeats are due. If
+// it asked raft for the next one each time, it would send twice as many.
+func TestConfirmingHeartbeatIsNotRepeated(t *testing.T) {
+	a, b := pair(t, nil)
+	answerAll(b, agree)
+	tr := a.mux.Group(1)
+	tr.SetElection(time.Hour) // a heartbeat to a peer that has not answered one of its term does not wait
+	tr.OnBeat(func() {})
+	for term, confirms := range []bool{true, false} {
+		if confirms {
+			tr.confirmations.wait(1)
+		}
+		if err := tr.AppendEntries("", "b/d2", &raft.AppendEntriesRequest{Term: uint64(term + 1)}, new(raft.AppendEntriesResponse)); err != nil {
+			t.Fatal(err)
+		}
+		if asked := tr.latest.Load() != 0; asked == confirms {
+			t.Errorf("somebody waits for the answer: %t; raft is asked for the next heartbeat: %t", confirms, asked)
+		}
+		if confirms {
+			tr.confirmations.wait(-1)
+		}
+	}
+}
+
 // TestShortestBeat: a leader sends heartbeats as often as the most impatient node needs them, which then does not depose
 // it again and again.
 func TestShortestBeat(t *testing.T) {
 	x := &Transport{mux: &Mux{}}
 	for _, step := range []struct{ own, shortest, want time.Duration }{
-		{0, 0, 0}, {0, time.Second, 0}, {2 * time.Second, 0, 400 * time.Millisecond}, {2 * time.Second, 350 * time.Millisecond, 70 * time.Millisecond},
+		{0, 0, 0}, {0, time.Second, 0}, {2 * time.Second, 0, 450 * time.Millisecond}, {2 * time.Second, 350 * time.Millisecond, 70 * time.Millisecond},
 		{350 * time.Millisecond, 2 * time.Second, 70 * time.Millisecond},
 	} {
 		x.SetElection(step.own)

@@ -78,10 +78,12 @@ func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.Server
 func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	kind, class, timeout := KindAppend, Append, appendTimeout
 	var req *frame
+	confirms := false
 	if isHeartbeat(args) {
 		kind, class, timeout = KindHeartbeat, Control, controlTimeout
 		req = encodeHeartbeat(args)
 		t.awaitBeat(args.Term, to)
+		confirms = t.confirmations.isWanted()
 	} else {
 		bound(args)
 		req = encodeAppend(args)
@@ -99,7 +101,9 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 	}
 	if kind == KindHeartbeat {
 		t.role.wake(to)
-		t.nextBeat()
+		if !confirms { // whoever needs confirmations asks for them, and usually before the next beat
+			t.nextBeat()
+		}
 	}
 	t.confirmations.record(to, args.Term, resp.Term, sent)
 	if resp.Term == args.Term {
@@ -181,13 +185,7 @@ func (t *Transport) interval() time.Duration {
 	return time.Duration(beat)
 }
 
-func beatOf(timeout time.Duration) time.Duration {
-	beat := timeout / 5
-	if beat > 2*task.Grid { // other periodic work happens then, too
-		beat = (beat + task.Grid/2).Truncate(task.Grid)
-	}
-	return beat
-}
+func beatOf(timeout time.Duration) time.Duration { return task.OnGrid(timeout / 5) }
 
 // appended records that a peer has accepted an AppendEntries with entries. It was sent at
 // sent.

@@ -46,3 +46,17 @@ func TestBeat(t *testing.T) {
 		}
 	})
 }
+
+// TestSlowBeatsAreOnTheGrid: work that is less frequent never wakes a process by itself.
+func TestSlowBeatsAreOnTheGrid(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, d := range []time.Duration{Grid, 200 * time.Millisecond, time.Second, 5 * time.Second} {
+			for range 3 {
+				time.Sleep(Beat(d))
+				if off, next := SinceBeat(Grid), Beat(d); off != 0 || (next-d).Abs() > Grid/2 {
+					t.Errorf("a beat of %v is %v after one of the grid, and %v before the next", d, off, next)
+				}
+			}
+		}
+	})
+}

@@ -11,6 +11,14 @@ type Signal chan struct{}
 // NewSignal returns a signal that is not set.
 func NewSignal() Signal { return make(Signal, 1) }
 
+// Clear takes back a Set that has not been received. It never blocks.
+func (s Signal) Clear() {
+	select {
+	case <-s:
+	default:
+	}
+}
+
 // Set sets the signal. It never blocks.
 func (s Signal) Set() {
 	select {
