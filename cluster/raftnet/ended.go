@@ -239,10 +239,11 @@ func (p *Pool) hasEnded(node string) bool {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			hostports = hostports[1:]
 			continue
-		case err != nil:
+		case err == nil:
+			c.Close()
+		case !errors.Is(err, syscall.ECONNRESET): // a port that closes resets the connections in its backlog
 			return false
 		}
-		c.Close()
 		if tries++; tries == portCloses {
 			return false
 		}

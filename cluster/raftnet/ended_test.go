@@ -1,7 +1,10 @@
 package raftnet
 
 import (
+	"context"
 	"fmt"
+	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -127,6 +130,32 @@ func TestHasEnded(t *testing.T) {
 		b.set("a", test.addrs...)
 		if m.pool.hasEnded("a") != test.ended {
 			t.Errorf("at %v, of which %s is open, a process has ended: want %v", test.addrs, open, test.ended)
+		}
+	}
+}
+
+// TestPortClosesDuringTheDial: the first sign of a killed process is a broken stream, and its port closes a moment
+// later. A dial in that moment is neither accepted nor refused.
+func TestPortClosesDuringTheDial(t *testing.T) {
+	for _, test := range []struct {
+		dials []error // the last one is repeated
+		ended bool
+	}{
+		{[]error{syscall.ECONNRESET, syscall.ECONNREFUSED}, true},
+		{[]error{syscall.ECONNRESET}, false},
+		{[]error{syscall.EHOSTUNREACH, syscall.ECONNREFUSED}, false},
+	} {
+		dials := 0
+		p := NewPool(PoolConfig{
+			Resolve: func(string) ([]string, error) { return []string{"a:1"}, nil },
+			Dial: func(context.Context, string, Class, string) (net.Conn, error) {
+				dials++
+				return nil, test.dials[min(dials, len(test.dials))-1]
+			},
+		})
+		defer p.Close()
+		if p.hasEnded("a") != test.ended {
+			t.Errorf("after %q a process has ended: want %t", test.dials, test.ended)
 		}
 	}
 }
