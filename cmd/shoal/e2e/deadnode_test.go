@@ -15,22 +15,24 @@ import (
 func TestDeadNode(t *testing.T) {
 	onlyForBench(t)
 	for _, detection := range []string{"fast", "normal", "slow"} {
-		c := newCluster(t, 3, 6)
-		for _, n := range c.nodes {
-			n.flags = append(n.flags, "--failure-detection="+detection)
-		}
-		c.serve()
-		var subacks, pubacks []time.Duration
-		for i, n := range slices.Clone(c.nodes) {
-			c.awaitReady()
-			c.awaitLeaders()
-			s, p := c.moveClients(n, fmt.Sprintf("%s-%d", detection, i))
-			subacks, pubacks = append(subacks, s...), append(pubacks, p...)
-			n.start()
-		}
-		fmt.Printf("failure-detection %s, kill -9 to SUBACK elsewhere: %s; to PUBACK: %s\n", detection, middleAndMost(subacks), middleAndMost(pubacks))
-		for _, n := range c.nodes {
-			n.kill()
+		for _, clients := range []int{200, 2000, 5000} { // of each node
+			t.Run(fmt.Sprint(detection, "/", clients), func(t *testing.T) {
+				c := newCluster(t, 3, 6)
+				for _, n := range c.nodes {
+					n.flags = append(n.flags, "--failure-detection="+detection)
+				}
+				c.serve()
+				var subacks, pubacks []time.Duration
+				for i, n := range slices.Clone(c.nodes) {
+					c.awaitReady()
+					c.awaitLeaders()
+					s, p := c.moveClients(n, clients, fmt.Sprint("kill-", i))
+					subacks, pubacks = append(subacks, s...), append(pubacks, p...)
+					n.start()
+				}
+				fmt.Printf("failure-detection %s, %d clients a node, kill -9 to SUBACK elsewhere: %s; to PUBACK: %s\n",
+					detection, clients, middleAndMost(subacks), middleAndMost(pubacks))
+			})
 		}
 	}
 }
@@ -41,15 +43,36 @@ func middleAndMost(all []time.Duration) string {
 	return fmt.Sprintf("p50 %v, p99 %v", at(.5), at(.99))
 }
 
-// moveClients kills a node with 200 clients. Half of them subscribe elsewhere, and half publish.
-func (c *cluster) moveClients(n *node, name string) (subacks, pubacks []time.Duration) {
-	c.t.Helper()
-	var all []*person
-	for i := range 200 {
-		p := newPerson([]string{n.mqtt}, 0, packet.Connect{ClientID: fmt.Sprint(name, "-", i), HasSessionExpiry: true, SessionExpiry: 3600})
-		must(c.t, p.online())
-		all = append(all, p)
+// populate connects clients with durable sessions to a node, a hundred at a time.
+func (c *cluster) populate(n *node, clients int, name string) []*person {
+	all, turns := make([]*person, clients), make(chan struct{}, 100)
+	var tasks sync.WaitGroup
+	for i := range all {
+		all[i] = newPerson([]string{n.mqtt}, 0, packet.Connect{ClientID: fmt.Sprint(name, "-", i), HasSessionExpiry: true, SessionExpiry: 3600})
+		turns <- struct{}{}
+		tasks.Go(func() {
+			defer func() { <-turns }()
+			if err := all[i].online(); err != nil {
+				c.t.Error(err)
+			}
+		})
 	}
+	tasks.Wait()
+	return all
+}
+
+// moveClients gives each node clients, and kills one. Its clients go to the others evenly, as behind a load balancer.
+// Half of them subscribe there, and half publish.
+func (c *cluster) moveClients(n *node, clients int, name string) (subacks, pubacks []time.Duration) {
+	c.t.Helper()
+	for i, other := range c.nodes {
+		if other != n {
+			for _, p := range c.populate(other, clients, fmt.Sprint("stays-", i)) {
+				defer p.offline()
+			}
+		}
+	}
+	all := c.populate(n, clients, name)
 	others := slices.DeleteFunc(c.addrs(), func(a string) bool { return a == n.mqtt })
 	n.kill()
 	killed := time.Now()
@@ -59,7 +82,7 @@ func (c *cluster) moveClients(n *node, name string) (subacks, pubacks []time.Dur
 		tasks.Go(func() {
 			defer p.offline()
 			p.offline()
-			p.nodes = others
+			p.nodes, p.at = others, i/2
 			err := p.online()
 			took, topic := &subacks, "dead/"+p.connect.ClientID
 			if i%2 == 0 {
