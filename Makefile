@@ -23,6 +23,14 @@ PLAIN_TESTS   = ./cluster/shard/... ./cluster/directory ./cluster/lease ./cluste
 
 RACED         = ^TestScenario(Random|QoS2|Shared|Wills|ReplayLive|FrozenOwner)$$|Beside
 
+# These tests take one step after the other, very many times, or read files of this repository.
+# The race detector makes them take minutes, so only make race gives them to it.
+SINGLE_PACKAGES = ./storage ./broker ./broker/auth ./cmd/shoal
+SINGLE_TESTS    = LogAgainstModel StateAgainstModel EveryRowIsCovered FlippedBits FlippedHeaders TornCheckpoint TornLog PowerCutAfterKill \
+                  TopicsTakeBoundedMemory ReplayLarge CutAtEveryByte Passwords PasswordsReload PasswordsWithByteOrderMark PasswordsStandIn \
+                  IdleConnections User Rooms Links TestsOfPages CommandsOfPages ChartRefuses ChartStarts
+SINGLE          = ^Test($(subst $() ,|,$(SINGLE_TESTS)))$$
+
 # The other packages wait for clocks and disks as well: four at a time keep two cores busy.
 # The slowest begin first.
 OTHER_TESTS   = -p 4 -parallel 4 ./storage ./cmd/shoal ./broker $$($(GO) list ./... | grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(CLUSTER_TESTS) $(PLAIN_TESTS))")
@@ -34,7 +42,7 @@ HANGS = 1h
 # The race detector needs a C compiler; .ci/setup installs one where it can.
 RACE = $(if $(shell command -v $$($(GO) env CC)),-race)
 
-.PHONY: run build test setup check format vet lint generated licences notice tidy proto console bench microbench chaos e2e-k8s race fuzz vuln openapi release helm-check clean
+.PHONY: run build test test-clusters test-plain test-raced test-processes test-analyses setup check format vet lint generated licences notice tidy proto console bench microbench chaos e2e-k8s race fuzz vuln openapi release helm-check clean
 
 run: build
 	bin/shoal serve --data-dir ./data
@@ -42,14 +50,30 @@ run: build
 build:
 	$(GO) build -trimpath -o bin/shoal ./cmd/shoal
 
-test: setup check
-	$(TEST) $(RACE) $(OTHER_TESTS)
-	$(TEST) -skip '$(RACED)' $(PLAIN_TESTS)
+# Tests that often wait run beside work that never does.
+test: setup format tidy generated licences
+	$(MAKE) --no-print-directory -j2 test-clusters test-plain
+	$(MAKE) --no-print-directory test-raced
+	$(MAKE) --no-print-directory -j2 test-processes test-analyses
+
+test-clusters:
 	$(TEST) -parallel 8 -skip '$(RACED)' $(CLUSTER_TESTS)
+
+test-plain:
+	$(TEST) -p 1 -skip '$(RACED)' $(PLAIN_TESTS)
+	$(TEST) -p 1 -run '$(SINGLE)' $(SINGLE_PACKAGES)
+
+test-raced:
+	$(TEST) $(RACE) -skip '$(SINGLE)' $(OTHER_TESTS)
 	$(TEST) $(RACE) -run '$(RACED)' ./cluster ./cluster/shard
+
+test-processes:
 	$(TEST) -parallel 6 $(PROCESS_TESTS)
 
-# The checks have vetted the tests already.
+test-analyses:
+	nice $(MAKE) --no-print-directory vet lint
+
+# The tests are vetted with everything else.
 TEST = $(GO) test -vet=off -shuffle=on -timeout $(HANGS)
 
 setup:
@@ -115,6 +139,7 @@ e2e-k8s:
 # two cores.
 race: setup
 	$(GO) test $(RACE) -shuffle=on -p 1 -timeout 2h $(CLUSTER_TESTS) $(PLAIN_TESTS)
+	$(GO) test $(RACE) -shuffle=on -run '$(SINGLE)' $(SINGLE_PACKAGES)
 
 # fuzz runs every fuzz target for FUZZTIME.
 fuzz:

@@ -4,9 +4,11 @@ import (
 	"go/ast"
 	"go/parser"
 	gotoken "go/token"
+	"io/fs"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -65,4 +67,35 @@ func startsGoroutine(f *ast.FuncDecl) (starts bool) {
 		return !starts
 	})
 	return starts
+}
+
+// TestSingleTests: make test leaves these names out in all packages when it runs the race detector, and runs them
+// without in some. A test of such a name in another package would never run.
+func TestSingleTests(t *testing.T) {
+	t.Parallel()
+	makefile := strings.ReplaceAll(string(read(t, "../../Makefile")), "\\\n", "")
+	list := func(name string) []string {
+		_, rest, _ := strings.Cut(makefile, "\n"+name+" ")
+		line, _, _ := strings.Cut(rest, "\n")
+		return strings.Fields(strings.TrimLeft(line, " ="))
+	}
+	packages, names := list("SINGLE_PACKAGES"), list("SINGLE_TESTS")
+	found, test := map[string]bool{}, regexp.MustCompile(`(?m)^func Test(\w+)\(`)
+	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
+		dir := "./" + filepath.Dir(strings.TrimPrefix(path, "../../"))
+		if err != nil || !strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		for _, m := range test.FindAllSubmatch(read(t, path), -1) {
+			if name := string(m[1]); slices.Contains(names, name) {
+				if found[name] = true; !slices.Contains(packages, dir) {
+					t.Errorf("%s: give Test%s another name, or add its package to SINGLE_PACKAGES in the Makefile", dir, name)
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil || len(names) == 0 || len(found) != len(names) {
+		t.Errorf("SINGLE_TESTS in the Makefile has %q, but these exist: %v (%v)", names, found, err)
+	}
 }

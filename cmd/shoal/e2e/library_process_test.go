@@ -46,9 +46,12 @@ const arrivals = 1000
 // python is Debian's, which has Debian's packages.
 const python = "/usr/bin/python3"
 
+// tryPaho is called for each client, and starting Python takes long.
+var tryPaho = sync.OnceValue(func() error { return exec.Command(python, "-c", "import paho.mqtt.client").Run() })
+
 func needPython(t *testing.T) {
 	t.Helper()
-	if err := exec.Command(python, "-c", "import paho.mqtt.client").Run(); err != nil {
+	if tryPaho() != nil {
 		unavailable(t, "no paho for %s: apt-get install python3-paho-mqtt", python)
 	}
 }
