@@ -139,7 +139,7 @@ e2e-k8s:
 # two cores.
 race: setup
 	$(GO) test $(RACE) -shuffle=on -p 1 -timeout 2h $(CLUSTER_TESTS) $(PLAIN_TESTS)
-	$(GO) test $(RACE) -shuffle=on -run '$(SINGLE)' $(SINGLE_PACKAGES)
+	$(GO) test $(RACE) -shuffle=on -timeout $(HANGS) -run '$(SINGLE)' $(SINGLE_PACKAGES)
 
 # fuzz runs every fuzz target for FUZZTIME.
 fuzz:

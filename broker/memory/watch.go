@@ -17,8 +17,8 @@ const (
 	// tick is how often memory is measured (≈ 1 µs). At full speed the node receives some ten
 	// MiB between two measurements.
 	tick = 100 * time.Millisecond
-	// quietTick replaces tick while the memory in use hardly changes. The heartbeats of a cluster have
-	// the same beat. To wake an idle process only for a measurement costs much more than the measurement.
+	// quietTick replaces tick while the process allocates little. The heartbeats of a cluster have the
+	// same beat. To wake an idle process only for a measurement costs much more than the measurement.
 	quietTick = 150 * time.Millisecond
 	// portion is for how many ticks a publisher is not read while memory is short. After that
 	// it may send transport.ChunkBytes again.
@@ -164,22 +164,23 @@ func (m *Watch) IsShort(level int32) bool { return m.level.Load() >= level }
 func (m *Watch) Run(done <-chan struct{}) {
 	timer := time.NewTimer(tick)
 	defer timer.Stop()
-	q, measure := quiet{}, allocations()
+	q, measure, before := quiet{}, allocations(), uint64(0)
 	for n := 1; ; n++ {
 		select {
 		case now := <-timer.C:
-			before := m.last.Load()
 			m.look(now)
-			if n%int(quietEvery/tick) == 0 && q.isTime(measure()) {
+			allocated, live := measure()
+			if n%int(quietEvery/tick) == 0 && q.isTime(allocated, live) {
 				go m.rest()
 			}
 			if n%portion == 0 {
 				m.readOn()
 			}
 			every := tick
-			if m.last.Load()-before < quietBytes && m.Level() == 0 {
+			if allocated-before < quietBytes && m.Level() == 0 {
 				every = quietTick
 			}
+			before = allocated
 			timer.Reset(every - time.Duration(time.Now().UnixNano()%int64(every)))
 		case <-done:
 			return

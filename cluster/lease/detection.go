@@ -69,7 +69,8 @@ type Detection struct {
 
 // Gather is how long the directory's leader lets renewals wait for others, if their leases last. One
 // confirmation of its leadership serves all of them. It does not wait when all processes have asked.
-func (d Detection) Gather() time.Duration { return d.Renew * 2 / 3 }
+// Slow waits no longer than Normal, because the leader also serves nodes with shorter leases than its own.
+func (d Detection) Gather() time.Duration { return min(d.Renew, Normal.Renew) * 2 / 3 }
 
 // The possible values of the configuration key failure-detection. Nodes with different values
 // can run in one cluster: see the package comment. No lease may run for longer than that of

@@ -3,6 +3,8 @@ package lease
 import (
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/cluster/task"
 )
 
 // TestDetectionsFit checks the rules in the comment of Detection, with the time that an election
@@ -15,7 +17,10 @@ func TestDetectionsFit(t *testing.T) {
 		if d.Renew+d.Gather()+pause+late > d.Lease {
 			t.Errorf("%s: a node loses its lease after a pause of %v", name, pause)
 		}
-		if pause+(d.Election/5).Round(100*time.Millisecond)+late/2 > d.Election {
+		if d.Gather() > Normal.Gather() {
+			t.Errorf("%s: the leader lets renewals of nodes with other values wait longer than the default does", name)
+		}
+		if pause+task.OnGrid(d.Election/5)+late/2 > d.Election {
 			t.Errorf("%s: a leader loses its place after a pause of %v", name, pause)
 		}
 		if d.Renew+d.Gather()+d.Election+d.Election/10+late > d.Lease+d.CloseAfter {

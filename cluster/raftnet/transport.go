@@ -135,7 +135,7 @@ func (t *Transport) TellCommit(to raft.ServerAddress, term, index uint64) error 
 // awaitBeat delays a heartbeat until the next beat, which all groups of all nodes have in common,
 // or until somebody waits for a confirmation of leadership. A heartbeat costs little, but waking up
 // two idle processes for it and its answer costs a lot. So all of them travel together. A beat is
-// the longest pause that raft itself makes between heartbeats, or a little more. So that the pause
+// about the longest pause that raft itself makes between heartbeats. So that the pause
 // does not become longer, a heartbeat does not wait if the peer has answered nothing that was sent
 // since the last beat.
 func (t *Transport) awaitBeat(term uint64, to raft.ServerAddress) {
