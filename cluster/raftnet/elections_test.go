@@ -106,6 +106,35 @@ func TestFollowedLeader(t *testing.T) {
 	}
 }
 
+// TestDefeatedCandidates: the server c stands out of turn only if nobody else may do so at the same time.
+func TestDefeatedCandidates(t *testing.T) {
+	refused := &raft.RequestVoteResponse{Term: 3}
+	for _, tc := range []struct {
+		name, voters, leader, from string
+		term                       uint64 // of the request; that of the leader is 2
+		response                   any
+		defeated                   bool
+	}{
+		{"its log is shorter", "abc", "a", "b", 3, refused, true},
+		{"others may elect it", "abcde", "a", "b", 3, refused, false},
+		{"this server has voted, or stands itself", "abc", "", "b", 3, refused, false},
+		{"it is the leader", "abc", "a", "a", 3, refused, false},
+		{"it is no voter", "abcX", "a", "X", 3, refused, false},
+		{"this server is none", "abd", "a", "b", 3, refused, false},
+		{"it has the vote", "abc", "a", "b", 3, &raft.RequestVoteResponse{Term: 3, Granted: true}, false},
+		{"raft stays with its leader", "abc", "a", "b", 4, refused, false},
+		{"it has lost against the leader", "abc", "a", "b", 2, &raft.RequestVoteResponse{Term: 2}, false},
+		{"no answer", "abc", "a", "b", 3, nil, false},
+	} {
+		var e elections
+		e.setVoters(1, servers(tc.voters))
+		e.setLeader(1, 2, tc.leader)
+		if e.hasDefeated(1, "c", tc.from, &raft.RequestVoteRequest{Term: tc.term}, tc.response) != tc.defeated {
+			t.Errorf("%s: want defeated %t", tc.name, tc.defeated)
+		}
+	}
+}
+
 // TestWaitingCandidates: only requests for a vote count, each until it is answered.
 func TestWaitingCandidates(t *testing.T) {
 	var e elections

@@ -19,6 +19,9 @@ import (
 // other, so that votes do not split. They may be wrong, for example because a firewall
 // refuses connections in the machine's name. That does no harm: it only causes one more
 // election (Raft §3.10).
+//
+// Under load, the first of them often lacks the leader's last entry, and gets no vote from a server that has it
+// (Raft §5.4.1). Of three voters, only that server can win then, so it does not wait for its turn.
 
 // elections is what this node knows about the leaders of its groups, so that it can stand
 // for election as soon as a leader's process has ended. It also knows whether this node
@@ -101,6 +104,19 @@ func (e *elections) follow(group uint32, from string, cmd, response any) {
 			e.setLeader(group, cmd.(*raft.RequestVoteRequest).Term, "")
 		}
 	}
+}
+
+// hasDefeated reports whether the answer of self, this server, has ended the candidacy of another follower, and no third one
+// is left. The leader refuses its vote too, if it lives: its log is not shorter than this server's.
+func (e *elections) hasDefeated(group uint32, self, from string, cmd, response any) bool {
+	r, vote := response.(*raft.RequestVoteResponse)
+	if !vote || r.Granted || r.Term != cmd.(*raft.RequestVoteRequest).Term {
+		return false
+	}
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	l := e.leads[group]
+	return l != nil && len(l.voters) == 3 && l.term < r.Term && l.leader != "" && l.rank(group, from) >= 0 && l.rank(group, self) >= 0
 }
 
 // ask notes that a vote request has come (n is 1) or is answered (n is -1). It ignores other
@@ -223,6 +239,14 @@ func (m *Mux) replace(leader string, t *Transport) {
 		}
 		time.Sleep(voteTick)
 	}
+}
+
+// outrun stands for election in place of a candidate that this server has defeated.
+func (m *Mux) outrun(candidate string, t *Transport) {
+	m.log.Info("a candidate lacks entries: this node stands for election", "peer", candidate, "group", t.group)
+	turn, over := context.WithTimeout(context.Background(), standEvery)
+	defer over()
+	t.stand(turn)
 }
 
 // hasEnded reports whether all addresses of a node refuse connections. It tries several

@@ -19,7 +19,7 @@ func TestLeaderEnds(t *testing.T) {
 	t.Parallel()
 	var took []time.Duration
 	for range 5 {
-		ms, _ := startPatient(t, 5)
+		ms, _ := startPatient(t, 5, nil)
 		began := time.Now()
 		for range 2 {
 			lead := commit(t, ms, "one more")
@@ -34,11 +34,35 @@ func TestLeaderEnds(t *testing.T) {
 	t.Errorf("two elections took %v", took)
 }
 
+// TestCandidateLacksEntries: the follower that has refused its vote is elected next. Here it has no turn
+// of its own, because the leader's port stays open.
+func TestCandidateLacksEntries(t *testing.T) {
+	t.Parallel()
+	var took []time.Duration
+	for range 5 {
+		l := &links{}
+		ms, _ := startPatient(t, 3, l)
+		first := commit(t, ms, "for all")
+		rest, names := others(ms, first)
+		behind, ahead := rest[0], rest[1]
+		l.isolate(true, first.self, behind.self)
+		apply(t, first, "for two")
+		l.isolate(true, first.self, names...)
+		began := time.Now()
+		behind.mux.Group(1).stand(t.Context())
+		await(t, "the follower with all entries leads", func() bool { return ahead.raft.State() == raft.Leader })
+		if took = append(took, time.Since(began)); took[len(took)-1] < calm/2 {
+			return
+		}
+	}
+	t.Errorf("the elections took %v", took)
+}
+
 // TestFormerLeaderEnds: the end of a process that has handed its leadership over changes
 // nothing for who has it now.
 func TestFormerLeaderEnds(t *testing.T) {
 	t.Parallel()
-	ms, _ := startPatient(t, 3)
+	ms, _ := startPatient(t, 3, nil)
 	former := leader(t, ms)
 	rest, _ := others(ms, former)
 	now := rest[0]
@@ -162,8 +186,8 @@ func TestPortClosesDuringTheDial(t *testing.T) {
 
 // startPatient starts a cluster whose first member leads. Its servers know each other, and wait
 // long for one that is silent.
-func startPatient(t *testing.T, n int) ([]*member, *book) {
-	ms, b := startLed(t, n, nil, clusterOptions{election: calm})
+func startPatient(t *testing.T, n int, l *links) ([]*member, *book) {
+	ms, b := startLed(t, n, l, clusterOptions{election: calm})
 	var servers []raft.Server
 	for _, m := range ms {
 		servers = append(servers, raft.Server{ID: raft.ServerID(m.self), Suffrage: raft.Voter})

@@ -164,6 +164,9 @@ func (m *Mux) serveCalls(_ any, s grpc.ServerStream) error {
 			}
 			m.ends.led(h.group, h.from, cmd, a.Response)
 			m.elections.follow(h.group, h.from, cmd, a.Response)
+			if m.elections.hasDefeated(h.group, m.identity.self, h.from, cmd, a.Response) && !m.elections.abstains.Load() {
+				go m.outrun(h.from, t)
+			}
 			m.elections.ask(h.group, cmd, -1)
 		}
 		if err := s.SendMsg(encodeAnswer(kind, a)); err != nil {

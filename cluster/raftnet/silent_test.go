@@ -101,7 +101,7 @@ func TestWatchedLeaders(t *testing.T) {
 // TestLeaderIsAsked: a server that was away and asks whether the group has a leader may ask that leader.
 func TestLeaderIsAsked(t *testing.T) {
 	t.Parallel()
-	ms, _ := startPatient(t, 3)
+	ms, _ := startPatient(t, 3, nil)
 	lead := commit(t, ms, "one")
 	rest, _ := others(ms, lead)
 	for _, m := range ms {
