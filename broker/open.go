@@ -43,12 +43,7 @@ func (q *connect) open() error {
 	q.io.Hold()
 	q.io.Unlock()
 	q.node.cluster.Open(request, &q.subscriber, func(l session.Link, o session.Opened, err error) {
-		go func() { // it calls the Link, and done functions must not
-			transport.GrowStack()
-			q.node.hub.Enter()
-			q.opened(a, l, o, err)
-			q.node.hub.Leave() // writes CONNACK
-		}()
+		q.io.Later(func() { q.opened(a, l, o, err) }) // it calls the Link, and done functions must not
 	})
 	return nil
 }
@@ -138,9 +133,8 @@ func willMessage(w *packet.Will, publisher string) *shoalpb.Will {
 	return &shoalpb.Will{Message: m, DelayS: w.DelaySeconds}
 }
 
-// opened handles the Cluster's answer.
+// opened handles the Cluster's answer. It must not wait: see transport.Conn.Later.
 func (q *connect) opened(a *accepted, l session.Link, o session.Opened, err error) {
-	defer q.io.Drop()
 	switch {
 	case errors.Is(err, session.ErrUndecided):
 		q.leave()

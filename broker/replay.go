@@ -185,8 +185,11 @@ func (rs *replays) prefetch(list []*replay, finish func()) (waits bool) {
 	r.ready = func() {
 		switch {
 		case !timer.Stop():
-		case waits:
+		case waits && len(list) > shortSubscribe:
 			rs.io.Spawn(finish)
+		case waits:
+			rs.io.Hold()
+			rs.io.Later(finish)
 		default:
 			came = true
 		}

@@ -202,7 +202,7 @@ func (c *Conn) Drop() {
 
 // ended tells the User that the connection has ended.
 func ended(u User) {
-	GrowStack()
+	growStack()
 	u.Ended()
 }
 

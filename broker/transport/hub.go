@@ -8,10 +8,11 @@ import (
 )
 
 // Hub is the state that all connections of one broker share: the list of those with output to
-// write, the poller, and the buffers for reading. Its methods may be called from any
+// write, the poller, their errands, and the buffers for reading. Its methods may be called from any
 // goroutine.
 type Hub struct {
 	flusher
+	errands errands
 	// Received and Sent count bytes.
 	Received, Sent atomic.Uint64
 	maxOutput      int
@@ -21,7 +22,7 @@ type Hub struct {
 	// pollers are started with the first socket. opened counts the sockets.
 	pollers []*poller
 	opened  int
-	tasks   sync.WaitGroup // flusher and pollers
+	tasks   sync.WaitGroup // flusher, pollers and the runners of errands
 	done    chan struct{}
 }
 

@@ -104,7 +104,7 @@ func (c *Conn) read(few bool) {
 	case few:
 		most = fewBytes
 	case !c.wire().blocks(): // otherwise this goroutine may be idle for hours
-		GrowStack()
+		growStack()
 	}
 	began, largest := time.Now(), 0
 	r := c.takeReader()
@@ -117,11 +117,11 @@ func (c *Conn) read(few bool) {
 	c.stopReading(v, largest >= fewBytes || time.Since(began) > fewTime)
 }
 
-// GrowStack gives a new goroutine the stack that it needs to handle packets. Otherwise the stack
+// growStack gives a new goroutine the stack that it needs to handle packets. Otherwise the stack
 // grows in several steps, each of which copies and adjusts it: 4 µs for each read.
 //
 //go:noinline
-func GrowStack() {
+func growStack() {
 	var room [stackBytes]byte
 	runtime.KeepAlive(&room)
 }

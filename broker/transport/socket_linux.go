@@ -142,7 +142,7 @@ func (p *poller) run() {
 	if err != nil {
 		return
 	}
-	GrowStack()
+	growStack()
 	events, n := make([]unix.EpollEvent, epollEvents), 0
 	arrived := func(uintptr) bool {
 		n, err = epollEventsNow(p.fd, events)

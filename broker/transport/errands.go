@@ -1,0 +1,70 @@
+package transport
+
+import (
+	"runtime"
+
+	"github.com/shoalmq/shoal/broker/lockorder"
+)
+
+// errands are short tasks that may be due for thousands of connections at once, such as all SUBACKs
+// that have waited for a dead node. With a goroutine each, they would fill the queues of all
+// processors, and every message would wait for the last of them. So a few goroutines, the runners,
+// take one after the other. They use at most half of the processors.
+type errands struct {
+	mu      lockorder.Mutex[errands]
+	waiting []errand // the oldest first
+	runners int      // not 0 while any is waiting
+}
+
+type errand struct {
+	c  *Conn
+	do func()
+}
+
+// Later calls f soon in another goroutine, writes its output, and drops the connection, which the
+// caller must Hold. Other connections wait for f. So it must be short, and must not wait for anything.
+// The connection may be locked.
+func (c *Conn) Later(f func()) {
+	if c.hub.errands.add(errand{c, f}) {
+		c.hub.tasks.Go(c.hub.runErrands)
+	}
+}
+
+// runErrands is a runner. It returns when nothing is left.
+func (h *Hub) runErrands() {
+	growStack()
+	var some [flushShare]errand
+	for n := h.errands.take(some[:]); n > 0; n = h.errands.take(some[:]) {
+		h.Enter()
+		for _, x := range some[:n] {
+			x.do()
+			x.c.Drop()
+		}
+		h.Leave()
+		runtime.Gosched() // goroutines that were woken meanwhile may wait for this processor
+	}
+}
+
+// add queues x, and reports whether the caller has to start a runner.
+func (e *errands) add(x errand) (start bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.waiting = append(e.waiting, x)
+	if start = e.runners == 0 || len(e.waiting) > e.runners*flushShare && e.runners < runtime.GOMAXPROCS(0)/2; start {
+		e.runners++
+	}
+	return start
+}
+
+// take moves the oldest errands to some. If there are none, the caller is no runner any more.
+func (e *errands) take(some []errand) (n int) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	n = copy(some, e.waiting)
+	clear(e.waiting[:n])
+	if e.waiting = e.waiting[n:]; n == 0 {
+		e.waiting = nil
+		e.runners--
+	}
+	return n
+}
