@@ -82,6 +82,11 @@ func TestTempo(t *testing.T) {
 		if p.wait(t.Context(), nil); time.Since(before).Round(time.Millisecond) != time.Second {
 			t.Errorf("after a long pause the third call waits %v", time.Since(before))
 		}
+		time.AfterFunc(time.Second/4, p.giveBack)
+		before = time.Now()
+		if p.wait(t.Context(), nil); time.Since(before) != time.Second/4 {
+			t.Errorf("a call goes on waiting after another one has brought its result: %v", time.Since(before))
+		}
 		now := make(chan struct{})
 		close(now)
 		if before = time.Now(); !p.wait(t.Context(), now) || time.Since(before) > 0 {

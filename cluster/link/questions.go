@@ -69,17 +69,19 @@ func (q *questions) take() []*question {
 	return list
 }
 
+// run makes the calls. A fence decides the questions that wait for a dead process, so it allows one more
+// call, also if it comes while none is due.
 func (q *questions) run(ctx context.Context) {
-	for {
+	for fenced := q.p.N.View.Fences.Next(); ; {
 		select {
 		case <-q.wake:
 		case <-ctx.Done():
 			return
 		}
-		// A fence decides the questions that wait for a dead process.
-		if !q.pace.wait(ctx, q.p.N.View.Fences.Next()) {
+		if !q.pace.wait(ctx, fenced) {
 			return
 		}
+		fenced = q.p.N.View.Fences.Next()
 		list := q.take()
 		if len(list) == 0 || !q.p.Tasks.Run(func(ctx context.Context) { q.ask(ctx, list) }) {
 			q.pace.giveBack()
@@ -151,6 +153,7 @@ func (q *questions) askSingly(ctx context.Context, list []*question) {
 type tempo struct {
 	burst float64
 	every time.Duration
+	back  task.Signal // set by giveBack
 
 	mu   sync.Mutex
 	left float64
@@ -158,7 +161,7 @@ type tempo struct {
 }
 
 func newTempo(burst int, every time.Duration) *tempo {
-	return &tempo{burst: float64(burst), every: every, left: float64(burst)}
+	return &tempo{burst: float64(burst), every: every, back: task.NewSignal(), left: float64(burst)}
 }
 
 // wait waits until the limit allows one more, or until now closes. It returns false if ctx ends
@@ -178,6 +181,7 @@ func (p *tempo) wait(ctx context.Context, now <-chan struct{}) bool {
 		p.mu.Unlock()
 		select {
 		case <-missing.C:
+		case <-p.back:
 		case <-now:
 			return true
 		case <-ctx.Done():
@@ -186,11 +190,12 @@ func (p *tempo) wait(ctx context.Context, now <-chan struct{}) bool {
 	return false
 }
 
-// giveBack undoes one wait.
+// giveBack undoes one wait. A wait that is under way ends.
 func (p *tempo) giveBack() {
 	p.mu.Lock()
 	p.left = min(p.burst, p.left+1)
 	p.mu.Unlock()
+	p.back.Set()
 }
 
 // await sends a request to a shard's leader.

@@ -3,6 +3,7 @@ package link
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/leader"
@@ -79,6 +80,34 @@ func TestAskInLists(t *testing.T) {
 			t.Errorf("%s: left are %q, want %q", step.name, clients, step.left)
 		}
 		q.add(left...)
+	}
+}
+
+// TestFenceAllowsACall: a question that a fence has decided does not wait for its turn, also if it was on
+// its way back from the leader when the fence came.
+func TestFenceAllowsACall(t *testing.T) {
+	t.Parallel()
+	x := newWired(t)
+	q := x.groups.Of(1).questions
+	q.of, q.pace = func(string) *questions { return q }, newTempo(1, time.Hour)
+	calls, decided := 0, make(chan struct{})
+	x.member().await = func(*shoalpb.AwaitRequest) *shoalpb.AwaitReply {
+		if calls++; calls == 1 {
+			x.N.View.Fences.Wake()
+			return &shoalpb.AwaitReply{Listed: true}
+		}
+		return &shoalpb.AwaitReply{Listed: true, Answers: []*shoalpb.AwaitAnswer{{Done: true}}}
+	}
+	q.add(&question{
+		AwaitQuestion: &shoalpb.AwaitQuestion{Client: "c"},
+		told:          func(*shoalpb.AwaitAnswer, uint64) bool { close(decided); return true },
+	})
+	ctx := clustertest.Context(t)
+	go q.run(ctx)
+	select {
+	case <-decided:
+	case <-ctx.Done():
+		t.Fatal("the question is not asked again")
 	}
 }
 
