@@ -11,27 +11,28 @@ import (
 )
 
 // TestDeadNode measures, for docs/measurements.md: from kill -9 of a node to SUBACK and PUBACK for
-// its clients, which reconnect to other nodes at once. Each node dies once.
+// its clients, which reconnect to other nodes at once. Each node dies once, and comes back with the same state as the others.
 func TestDeadNode(t *testing.T) {
 	onlyForBench(t)
 	for _, detection := range []string{"fast", "normal", "slow"} {
-		for _, clients := range []int{200, 2000, 5000} { // of each node
-			t.Run(fmt.Sprint(detection, "/", clients), func(t *testing.T) {
-				c := newCluster(t, 3, 6)
+		for _, size := range []struct{ nodes, clients int }{{3, 200}, {3, 2000}, {3, 5000}, {5, 3000}, {7, 2000}} { // clients of each node
+			t.Run(fmt.Sprint(detection, "/", size.nodes, "x", size.clients), func(t *testing.T) {
+				c := newCluster(t, size.nodes, 6)
 				for _, n := range c.nodes {
 					n.flags = append(n.flags, "--failure-detection="+detection)
 				}
 				c.serve()
 				var subacks, pubacks []time.Duration
 				for i, n := range slices.Clone(c.nodes) {
-					c.awaitReady()
 					c.awaitLeaders()
-					s, p := c.moveClients(n, clients, fmt.Sprint("kill-", i))
+					s, p := c.moveClients(n, size.clients, fmt.Sprint("kill-", i))
 					subacks, pubacks = append(subacks, s...), append(pubacks, p...)
 					n.start()
+					c.awaitReady()
+					c.awaitEqual()
 				}
-				fmt.Printf("failure-detection %s, %d clients a node, kill -9 to SUBACK elsewhere: %s; to PUBACK: %s\n",
-					detection, clients, middleAndMost(subacks), middleAndMost(pubacks))
+				fmt.Printf("failure-detection %s, %d nodes with %d clients each, kill -9 to SUBACK elsewhere: %s; to PUBACK: %s\n",
+					detection, size.nodes, size.clients, middleAndMost(subacks), middleAndMost(pubacks))
 			})
 		}
 	}
@@ -62,7 +63,7 @@ func (c *cluster) populate(n *node, clients int, name string) []*person {
 }
 
 // moveClients gives each node clients, and kills one. Its clients go to the others evenly, as behind a load balancer.
-// Half of them subscribe there, and half publish.
+// Half of them subscribe there, and half publish. They stay until all have their answers.
 func (c *cluster) moveClients(n *node, clients int, name string) (subacks, pubacks []time.Duration) {
 	c.t.Helper()
 	for i, other := range c.nodes {
@@ -74,13 +75,13 @@ func (c *cluster) moveClients(n *node, clients int, name string) (subacks, pubac
 	}
 	all := c.populate(n, clients, name)
 	others := slices.DeleteFunc(c.addrs(), func(a string) bool { return a == n.mqtt })
+	killed := time.Now() // the kernel takes a while to close thousands of sockets
 	n.kill()
-	killed := time.Now()
 	var mu sync.Mutex
 	var tasks sync.WaitGroup
 	for i, p := range all {
+		defer p.offline()
 		tasks.Go(func() {
-			defer p.offline()
 			p.offline()
 			p.nodes, p.at = others, i/2
 			err := p.online()
