@@ -101,9 +101,9 @@ const (
 	// whether there are retained messages for them.
 	anyRetainedFilters = 512
 	anyRetainedBytes   = 64 << 10
-	// shortSubscribe is how many Topic Filters a SUBSCRIBE may have if other clients are to wait while
-	// it is answered. That takes some microseconds.
-	shortSubscribe = 64
+	// shortSubscribe is how many Topic Filters and retained messages a SUBSCRIBE may have if other
+	// clients are to wait while it is answered. That takes some microseconds.
+	shortSubscribe = 16
 	// maxPrefetchTime is how long SUBACK waits for the first page of a replay.
 	maxPrefetchTime = 2 * time.Second
 	// maxLiveTopics bounds the topics noted during a replay: there are two sets of this size.

@@ -43,7 +43,12 @@ func (q *connect) open() error {
 	q.io.Hold()
 	q.io.Unlock()
 	q.node.cluster.Open(request, &q.subscriber, func(l session.Link, o session.Opened, err error) {
-		q.io.Later(func() { q.opened(a, l, o, err) }) // it calls the Link, and done functions must not
+		answer := func() { q.opened(a, l, o, err) } // it calls the Link, and done functions must not
+		if err == nil {
+			q.io.Later(answer)
+		} else { // it logs, and the log may make it wait
+			go func() { answer(); q.io.Drop() }()
+		}
 	})
 	return nil
 }
@@ -133,7 +138,7 @@ func willMessage(w *packet.Will, publisher string) *shoalpb.Will {
 	return &shoalpb.Will{Message: m, DelayS: w.DelaySeconds}
 }
 
-// opened handles the Cluster's answer. It must not wait: see transport.Conn.Later.
+// opened handles the Cluster's answer. Without an error, it must not wait: see transport.Conn.Later.
 func (q *connect) opened(a *accepted, l session.Link, o session.Opened, err error) {
 	switch {
 	case errors.Is(err, session.ErrUndecided):

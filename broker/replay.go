@@ -82,9 +82,9 @@ type replay struct {
 	place    int  // in replays.owed
 	noLocal  bool // the subscription has No Local
 	// early: SUBACK has not been sent yet. ready, if not nil, is called when the first page
-	// has arrived.
+	// has arrived, with the number of its messages.
 	early bool
-	ready func()
+	ready func(messages int)
 }
 
 // reading says how far a replay is. Most replays end before, because there are no messages for them.
@@ -182,10 +182,10 @@ func (rs *replays) prefetch(list []*replay, finish func()) (waits bool) {
 	timer := time.AfterFunc(maxPrefetchTime, finish)
 	r.early = true
 	rs.suspect(list)
-	r.ready = func() {
+	r.ready = func(messages int) {
 		switch {
 		case !timer.Stop():
-		case waits && len(list) > shortSubscribe:
+		case waits && len(list)+messages > shortSubscribe:
 			rs.io.Spawn(finish)
 		case waits:
 			rs.io.Hold()
@@ -332,7 +332,7 @@ func (rs *replays) probe(list []*replay) {
 				rs.end(r)
 			}
 			if r.ended {
-				r.begun()
+				r.begun(0)
 			}
 		}
 		rs.goOn()
@@ -340,9 +340,9 @@ func (rs *replays) probe(list []*replay) {
 }
 
 // begun tells prefetch that the first page has arrived, or that there is none.
-func (r *replay) begun() {
+func (r *replay) begun(messages int) {
 	if r.ready != nil {
-		r.ready()
+		r.ready(messages)
 		r.ready = nil
 	}
 }
@@ -384,7 +384,7 @@ func (rs *replays) read(r *replay) {
 			return
 		}
 		rs.asking = false
-		r.begun()
+		r.begun(len(messages))
 		switch {
 		case r.ended:
 		case !stands:

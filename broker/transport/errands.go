@@ -25,8 +25,13 @@ type errand struct {
 // caller must Hold. Other connections wait for f. So it must be short, and must not wait for anything.
 // The connection may be locked.
 func (c *Conn) Later(f func()) {
-	if c.hub.errands.add(errand{c, f}) {
-		c.hub.tasks.Go(c.hub.runErrands)
+	e := &c.hub.errands
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.waiting = append(e.waiting, errand{c, f})
+	if e.runners == 0 || len(e.waiting) > e.runners*flushShare && e.runners < runtime.GOMAXPROCS(0)/2 {
+		e.runners++
+		c.hub.tasks.Go(c.hub.runErrands) // with the lock: until f is taken, the Hub cannot close
 	}
 }
 
@@ -43,17 +48,6 @@ func (h *Hub) runErrands() {
 		h.Leave()
 		runtime.Gosched() // goroutines that were woken meanwhile may wait for this processor
 	}
-}
-
-// add queues x, and reports whether the caller has to start a runner.
-func (e *errands) add(x errand) (start bool) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.waiting = append(e.waiting, x)
-	if start = e.runners == 0 || len(e.waiting) > e.runners*flushShare && e.runners < runtime.GOMAXPROCS(0)/2; start {
-		e.runners++
-	}
-	return start
 }
 
 // take moves the oldest errands to some. If there are none, the caller is no runner any more.

@@ -89,23 +89,21 @@ func TestFenceAllowsACall(t *testing.T) {
 	t.Parallel()
 	x := newWired(t)
 	q := x.groups.Of(1).questions
-	q.of, q.pace = func(string) *questions { return q }, newTempo(1, time.Hour)
-	calls, decided := 0, make(chan struct{})
-	x.member().await = func(*shoalpb.AwaitRequest) *shoalpb.AwaitReply {
+	x.member().await = func(*shoalpb.AwaitRequest) *shoalpb.AwaitReply { return &shoalpb.AwaitReply{Listed: true} }
+	calls, twice := 0, make(chan struct{})
+	q.pace, q.of = newTempo(1, time.Hour), func(string) *questions { // a call has ended, or failed
 		if calls++; calls == 1 {
 			x.N.View.Fences.Wake()
-			return &shoalpb.AwaitReply{Listed: true}
+		} else {
+			close(twice)
 		}
-		return &shoalpb.AwaitReply{Listed: true, Answers: []*shoalpb.AwaitAnswer{{Done: true}}}
+		return q
 	}
-	q.add(&question{
-		AwaitQuestion: &shoalpb.AwaitQuestion{Client: "c"},
-		told:          func(*shoalpb.AwaitAnswer, uint64) bool { close(decided); return true },
-	})
+	q.add(asking(0, new([]string)))
 	ctx := clustertest.Context(t)
 	go q.run(ctx)
 	select {
-	case <-decided:
+	case <-twice:
 	case <-ctx.Done():
 		t.Fatal("the question is not asked again")
 	}

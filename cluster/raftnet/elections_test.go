@@ -129,7 +129,7 @@ func TestDefeatedCandidates(t *testing.T) {
 		var e elections
 		e.setVoters(1, servers(tc.voters))
 		e.setLeader(1, 2, tc.leader)
-		if e.hasDefeated(1, "c", tc.from, &raft.RequestVoteRequest{Term: tc.term}, tc.response) != tc.defeated {
+		if _, defeated := e.hasDefeated(1, "c", tc.from, &raft.RequestVoteRequest{Term: tc.term}, tc.response); defeated != tc.defeated {
 			t.Errorf("%s: want defeated %t", tc.name, tc.defeated)
 		}
 	}

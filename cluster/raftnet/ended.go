@@ -107,16 +107,19 @@ func (e *elections) follow(group uint32, from string, cmd, response any) {
 }
 
 // hasDefeated reports whether the answer of self, this server, has ended the candidacy of another follower, and no third one
-// is left. The leader refuses its vote too, if it lives: its log is not shorter than this server's.
-func (e *elections) hasDefeated(group uint32, self, from string, cmd, response any) bool {
+// is left. The leader, which it returns, refuses its vote too if it lives: its log is not shorter than this server's.
+func (e *elections) hasDefeated(group uint32, self, from string, cmd, response any) (leader string, defeated bool) {
 	r, vote := response.(*raft.RequestVoteResponse)
 	if !vote || r.Granted || r.Term != cmd.(*raft.RequestVoteRequest).Term {
-		return false
+		return "", false
 	}
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	l := e.leads[group]
-	return l != nil && len(l.voters) == 3 && l.term < r.Term && l.leader != "" && l.rank(group, from) >= 0 && l.rank(group, self) >= 0
+	if l == nil || l.leader == "" || l.term >= r.Term {
+		return "", false
+	}
+	return l.leader, len(l.voters) == 3 && l.rank(group, from) >= 0 && l.rank(group, self) >= 0
 }
 
 // ask notes that a vote request has come (n is 1) or is answered (n is -1). It ignores other
@@ -241,12 +244,14 @@ func (m *Mux) replace(leader string, t *Transport) {
 	}
 }
 
-// outrun stands for election in place of a candidate that this server has defeated.
-func (m *Mux) outrun(candidate string, t *Transport) {
-	m.log.Info("a candidate lacks entries: this node stands for election", "peer", candidate, "group", t.group)
-	turn, over := context.WithTimeout(context.Background(), standEvery)
-	defer over()
-	t.stand(turn)
+// outrun stands for election in place of a candidate that this server has defeated. Raft may have refused the
+// vote because of another request, whose answer is not recorded yet. So outrun waits a moment, and looks again.
+func (m *Mux) outrun(candidate, leader string, t *Transport) {
+	time.Sleep(voteTick)
+	if follows, _ := m.elections.follows(t.group, leader); follows && !m.elections.abstains.Load() {
+		m.log.Info("a candidate lacks entries: this node stands for election", "peer", candidate, "group", t.group)
+		m.replace(leader, t)
+	}
 }
 
 // hasEnded reports whether all addresses of a node refuse connections. It tries several

@@ -164,8 +164,8 @@ func (m *Mux) serveCalls(_ any, s grpc.ServerStream) error {
 			}
 			m.ends.led(h.group, h.from, cmd, a.Response)
 			m.elections.follow(h.group, h.from, cmd, a.Response)
-			if m.elections.hasDefeated(h.group, m.identity.self, h.from, cmd, a.Response) && !m.elections.abstains.Load() {
-				go m.outrun(h.from, t)
+			if leader, ok := m.elections.hasDefeated(h.group, m.identity.self, h.from, cmd, a.Response); ok {
+				go m.outrun(h.from, leader, t)
 			}
 			m.elections.ask(h.group, cmd, -1)
 		}
