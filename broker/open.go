@@ -45,7 +45,7 @@ func (q *connect) open() error {
 	q.node.cluster.Open(request, &q.subscriber, func(l session.Link, o session.Opened, err error) {
 		answer := func() { q.opened(a, l, o, err) } // it calls the Link, and done functions must not
 		if err == nil {
-			q.io.Later(answer)
+			q.node.hub.Later(&q.io, answer)
 		} else { // it logs, and the log may make it wait
 			go func() { answer(); q.io.Drop() }()
 		}
@@ -138,7 +138,7 @@ func willMessage(w *packet.Will, publisher string) *shoalpb.Will {
 	return &shoalpb.Will{Message: m, DelayS: w.DelaySeconds}
 }
 
-// opened handles the Cluster's answer. Without an error, it must not wait: see transport.Conn.Later.
+// opened handles the Cluster's answer. Without an error, it must not wait: see transport.Hub.Later.
 func (q *connect) opened(a *accepted, l session.Link, o session.Opened, err error) {
 	switch {
 	case errors.Is(err, session.ErrUndecided):
@@ -161,6 +161,9 @@ func (q *connect) opened(a *accepted, l session.Link, o session.Opened, err erro
 			q.node.noteClient(event.Connect, a.client, q.who, q.from(), "listener "+q.listener.name)
 		}
 		q.node.log.Debug("client connected", "client", a.client, "version", q.format.version, "durable", o.Durable, "present", o.Present)
+		if o.BehindOwner { // as a rule its node is dead, and thousands of clients follow
+			q.node.memory.PutOffCollection()
+		}
 		q.endIfBanned() // the ban may have come after enter
 		if o.Durable {
 			l.Fetch()

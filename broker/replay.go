@@ -189,7 +189,7 @@ func (rs *replays) prefetch(list []*replay, finish func()) (waits bool) {
 			rs.io.Spawn(finish)
 		case waits:
 			rs.io.Hold()
-			rs.io.Later(finish)
+			rs.node.hub.Later(&rs.io, finish)
 		default:
 			came = true
 		}

@@ -115,6 +115,7 @@ type Watch struct {
 	// scarce: memory is short, no matter what uses it. Nothing may be added that outlives its
 	// connection.
 	scarce atomic.Bool
+	putOff atomic.Bool // PutOffCollection was called since the last measurement
 
 	mu     lockorder.Mutex[Watch]
 	paused []Paused
@@ -128,6 +129,7 @@ type state struct {
 	collected time.Time // when cycles last changed
 	shed      time.Time // when clients were last closed
 	enough    time.Time // the last measurement with enough memory
+	respite   respite
 }
 
 // New returns a Watch that does nothing until Run.
@@ -164,6 +166,7 @@ func (m *Watch) IsShort(level int32) bool { return m.level.Load() >= level }
 func (m *Watch) Run(done <-chan struct{}) {
 	timer := time.NewTimer(tick)
 	defer timer.Stop()
+	defer m.state.respite.end()
 	q, measure, before := quiet{}, allocations(), uint64(0)
 	for n := 1; ; n++ {
 		select {
@@ -198,6 +201,7 @@ func (m *Watch) rest() {
 func (m *Watch) look(now time.Time) {
 	used, held, cycles := m.config.Used()
 	m.last.Store(used)
+	m.state.respite.look(now, m.putOff.Swap(false), used, m.Limit(), cycles)
 	m.scarce.Store(m.part(used) >= marks[RefuseConnects] || m.scarce.Load() && m.part(used) >= marks[RefuseConnects]-back)
 	m.config.Scarce(m.scarce.Load())
 	level := m.at(m.felt(used, held))

@@ -103,6 +103,8 @@ type Opened struct {
 	// BehindWill: the Will of an earlier connection of the client is still on its way. Call Link.Hold for
 	// each message of QoS 0, until it returns false.
 	BehindWill bool
+	// BehindOwner: an earlier connection of the client has not ended in time, and messages wait for it.
+	BehindOwner bool
 }
 
 // Link connects an open connection with its session's shard. Cluster.Open makes it, and one

@@ -21,17 +21,17 @@ type errand struct {
 	do func()
 }
 
-// Later calls f soon in another goroutine, writes its output, and drops the connection, which the
-// caller must Hold. Other connections wait for f. So it must be short, and must not wait for anything.
-// The connection may be locked.
-func (c *Conn) Later(f func()) {
-	e := &c.hub.errands
+// Later calls f soon in another goroutine, writes its output, and drops c, which the caller must
+// Hold and may have locked. Other connections wait for f. So it must be short, and must not wait for
+// anything.
+func (h *Hub) Later(c *Conn, f func()) {
+	e := &h.errands
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.waiting = append(e.waiting, errand{c, f})
 	if e.runners == 0 || len(e.waiting) > e.runners*flushShare && e.runners < runtime.GOMAXPROCS(0)/2 {
 		e.runners++
-		c.hub.tasks.Go(c.hub.runErrands) // with the lock: until f is taken, the Hub cannot close
+		h.tasks.Go(h.runErrands) // with the lock: until f is taken, the Hub cannot close
 	}
 }
 

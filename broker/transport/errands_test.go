@@ -29,7 +29,7 @@ func TestErrands(t *testing.T) {
 			p.Lock()
 			for range n {
 				p.Hold()
-				p.Later(do)
+				p.hub.Later(&p.Conn, do)
 			}
 			p.Unlock()
 			if _, err := io.ReadFull(far, make([]byte, n)); err != nil {

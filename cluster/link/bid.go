@@ -81,6 +81,7 @@ func (o *opening) accept() bool {
 	}
 	l := o.l
 	will := slices.ContainsFunc(o.stage.others, func(x *shoalpb.Owner) bool { return x.Node == "" })
+	unanswered := slices.ContainsFunc(o.stage.others, func(x *shoalpb.Owner) bool { return x.Node != "" })
 	if len(o.stage.others) > 0 { // before an answer can end the wait
 		l.hold(will)
 	}
@@ -90,7 +91,7 @@ func (o *opening) accept() bool {
 	o.mu.Unlock()
 	o.timer.Stop()
 	l.opening.Store(nil)
-	o.done(l, session.Opened{Present: a.Present, Durable: a.Durable, SentHi: a.SentHi, Payer: o.open.Payer, BehindWill: will}, nil)
+	o.done(l, session.Opened{Present: a.Present, Durable: a.Durable, SentHi: a.SentHi, Payer: o.open.Payer, BehindWill: will, BehindOwner: unanswered}, nil)
 	return true
 }
 

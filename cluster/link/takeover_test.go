@@ -115,7 +115,7 @@ func TestSilentProcessesGetLessTime(t *testing.T) {
 					}
 					if attached {
 						x.expect("takes the session", "open by force")
-					} else if log != "connack" || !c.link.(*Link).IsHeld() {
+					} else if log != "connack" || !c.link.(*Link).IsHeld() || !c.opened.BehindOwner {
 						t.Errorf("the client gets %q; its publishes have to wait", log)
 					}
 				})
