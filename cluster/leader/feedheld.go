@@ -82,13 +82,19 @@ func (l *feeds) tellReplayed(s *nodeFeed, fetches []*shoalpb.Fetch) {
 	}
 }
 
-// asked delivers the held messages to the sessions of these fetches.
-func (l *feeds) asked(fetches []*shoalpb.Fetch) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.held) == 0 || len(fetches) == 0 {
+// ask handles a node's fetches, and delivers the held messages of their sessions. It does both in one
+// hold of mu, or a later message could find the session fetched, and overtake them ([MQTT-4.6.0-5]).
+func (l *feeds) ask(s *nodeFeed, fetches []*shoalpb.Fetch) {
+	if len(fetches) == 0 {
 		return
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.mu.Lock()
+	for _, f := range fetches {
+		s.ask(f)
+	}
+	s.mu.Unlock()
 	l.dropHeld(func(h *heldVolatile) bool { return l.give(h.v) })
 }
 

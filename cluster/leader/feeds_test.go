@@ -1,7 +1,11 @@
 package leader
 
 import (
+	"bytes"
+	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -34,13 +38,9 @@ func volatile(client string, payload string) shard.Volatile {
 	return shard.Volatile{Client: client, Conn: 1, Message: &shoalpb.Message{Topic: "t", Payload: []byte(payload)}}
 }
 
-// ask has a node's feed ask for a client's deliveries, as request does.
+// ask has a node's feed ask for a client's deliveries.
 func ask(l *feeds, s *nodeFeed, client string) {
-	fetch := &shoalpb.Fetch{Client: client, Conn: 1}
-	s.mu.Lock()
-	s.ask(fetch)
-	s.mu.Unlock()
-	l.asked([]*shoalpb.Fetch{fetch})
+	l.request(s, &shoalpb.FeedRequest{Fetches: []*shoalpb.Fetch{{Client: client, Conn: 1}}})
 }
 
 // A delivery may come before its session's node has asked for it here: it is kept for a
@@ -60,6 +60,29 @@ func TestHeldDeliveriesComeWithTheFetch(t *testing.T) {
 	}
 	if len(l.held) != 1 || lost() != 0 {
 		t.Errorf("%d are held still, %d lost", len(l.held), lost())
+	}
+}
+
+// TestHeldDeliveriesAreNotOvertaken: another node's message is handed over while the Fetch is being handled.
+func TestHeldDeliveriesAreNotOvertaken(t *testing.T) {
+	l, _ := newFeeds(t)
+	s := newNodeFeed()
+	l.enter(s)
+	l.hand([]shard.Volatile{volatile("c", "1")})
+	var asking sync.WaitGroup
+	l.mu.Lock() // as in hand
+	asking.Go(func() { ask(l, s, "c") })
+	select {
+	case <-s.wake: // too early
+	case <-time.After(50 * time.Millisecond):
+	}
+	if later := volatile("c", "2"); !l.give(later) {
+		l.hold(later)
+	}
+	l.mu.Unlock()
+	asking.Wait()
+	if !slices.IsSortedFunc(s.volatiles, func(a, b shard.Volatile) int { return bytes.Compare(a.Message.Payload, b.Message.Payload) }) {
+		t.Errorf("the node gets %v", s.volatiles)
 	}
 }
 

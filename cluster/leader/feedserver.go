@@ -43,12 +43,9 @@ func (l *feeds) request(s *nodeFeed, r *shoalpb.FeedRequest) (taken bool) {
 		return false
 	}
 	s.reports = s.reports || r.Reports
-	for _, f := range r.Fetches {
-		s.ask(f)
-	}
 	s.mu.Unlock()
+	l.ask(s, r.Fetches)
 	s.wake.Set()
-	l.asked(r.Fetches)
 	l.tellReplayed(s, r.Fetches)
 	if len(r.Volatiles) == 0 {
 		return true
