@@ -13,7 +13,6 @@ const (
 	// what has waited for that is done.
 	respiteTime = 5 * time.Second
 	// respiteBytes is how much more garbage may gather meanwhile, or an eighth of the limit if that is less.
-	// A client that comes from a dead node leaves some 10 kB.
 	respiteBytes = 256 << 20
 	// leastLive is the runtime's smallest heap, to which GOGC applies as to live objects.
 	leastLive = 4 << 20

@@ -9,7 +9,8 @@ import (
 // errands are short tasks that may be due for thousands of connections at once, such as all SUBACKs
 // that have waited for a dead node. With a goroutine each, they would fill the queues of all
 // processors, and every message would wait for the last of them. So a few goroutines, the runners,
-// take one after the other. They use at most half of the processors.
+// take one after the other. They use at most half of the processors. The queue needs no limit of
+// its own: each errand answers a packet, and the User limits the packets that wait for answers.
 type errands struct {
 	mu      lockorder.Mutex[errands]
 	waiting []errand // the oldest first

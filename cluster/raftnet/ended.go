@@ -20,8 +20,8 @@ import (
 // refuses connections in the machine's name. That does no harm: it only causes one more
 // election (Raft §3.10).
 //
-// Under load, the first of them often lacks the leader's last entry, and gets no vote from a server that has it
-// (Raft §5.4.1). Of three voters, only that server can win then, so it does not wait for its turn.
+// Under load, the first of them may lack the leader's last entry, and then gets no vote from a server that has it
+// (Raft §5.4.1). Of three voters, only that server can win, so it does not wait for its turn.
 
 // elections is what this node knows about the leaders of its groups, so that it can stand
 // for election as soon as a leader's process has ended. It also knows whether this node
