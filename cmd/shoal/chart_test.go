@@ -1,11 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -13,12 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"text/template"
 
-	"github.com/Masterminds/sprig/v3"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
 )
 
 const chartDir = "../../helm/shoal"
@@ -62,97 +58,9 @@ type secretFiles struct {
 	Items []struct{ Path string }
 }
 
-// renderChart fills in the templates of the chart, as helm does for a release shoal in the
-// namespace default. Helm itself takes more than a minute to compile. The values, in YAML,
-// come on top of the chart's. With pods it is an upgrade of a release that has so many.
+// renderChart renders the chart of this tree.
 func renderChart(values string, pods ...int) (files map[string]string, err error) {
-	all := jsonValues(mustRead(filepath.Join(chartDir, "values.yaml")))
-	merge(all, jsonValues([]byte(values)))
-	about := jsonValues(mustRead(filepath.Join(chartDir, "Chart.yaml")))
-	data := map[string]any{
-		"Values":  all,
-		"Chart":   map[string]any{"Name": about["name"], "Version": about["version"], "AppVersion": about["appVersion"]},
-		"Release": map[string]any{"Name": "shoal", "Namespace": "default", "Service": "kubectl", "IsInstall": len(pods) == 0},
-		"Files":   chartFiles{},
-	}
-	t := template.New("chart").Option("missingkey=zero")
-	t.Funcs(sprig.TxtFuncMap()).Funcs(template.FuncMap{
-		"toYaml":   toYAML,
-		"fromYaml": func(text string) map[string]any { return jsonValues([]byte(text)) },
-		"fail":     func(why string) (string, error) { return "", errors.New(why) },
-		"include": func(name string, data any) (string, error) {
-			var out strings.Builder
-			err := t.ExecuteTemplate(&out, name, data)
-			return out.String(), err
-		},
-		"lookup": func(_, kind, namespace, name string) map[string]any {
-			if len(pods) == 0 || kind+" "+namespace+"/"+name != "StatefulSet default/shoal" {
-				return nil
-			}
-			return map[string]any{"spec": map[string]any{"replicas": float64(pods[0])}}
-		},
-		"tpl": func(text string, data any) (string, error) {
-			var out strings.Builder
-			err := template.Must(template.Must(t.Clone()).New("tpl").Parse(text)).Execute(&out, data)
-			return out.String(), err
-		},
-	})
-	var names []string
-	err = filepath.WalkDir(filepath.Join(chartDir, "templates"), func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		names = append(names, path)
-		_, err = t.New(path).Parse(string(mustRead(path)))
-		return err
-	})
-	files = map[string]string{}
-	for _, name := range names {
-		var out bytes.Buffer
-		err = errors.Join(err, t.ExecuteTemplate(&out, name, data))
-		if text := strings.TrimSpace(strings.ReplaceAll(out.String(), "<no value>", "")); text != "" {
-			files[strings.TrimPrefix(name, chartDir+"/templates/")] = text + "\n"
-		}
-	}
-	return files, err
-}
-
-// chartFiles is helm's .Files.
-type chartFiles struct{}
-
-func (chartFiles) Get(name string) string { return string(mustRead(filepath.Join(chartDir, name))) }
-
-// jsonValues reads YAML as helm does: by way of JSON, with all numbers floating.
-func jsonValues(text []byte) (out map[string]any) {
-	var v map[string]any
-	must(yaml.Unmarshal(text, &v))
-	b, err := json.Marshal(v)
-	must(err)
-	must(json.Unmarshal(b, &out))
-	return out
-}
-
-func toYAML(v any) string {
-	b, err := json.Marshal(v)
-	must(err)
-	var plain any
-	must(yaml.Unmarshal(b, &plain))
-	var out bytes.Buffer
-	e := yaml.NewEncoder(&out)
-	e.SetIndent(2)
-	must(e.Encode(plain))
-	return strings.TrimSuffix(out.String(), "\n")
-}
-
-func merge(to, from map[string]any) {
-	for k, v := range from {
-		inner, isMap := v.(map[string]any)
-		if old, was := to[k].(map[string]any); isMap && was {
-			merge(old, inner)
-		} else {
-			to[k] = v
-		}
-	}
+	return charttest.Render(chartDir, values, pods...)
 }
 
 func mustRead(path string) []byte {
@@ -435,7 +343,7 @@ func TestChartValuesAreKnown(t *testing.T) {
 	var schema map[string]any
 	must(json.Unmarshal(read(t, filepath.Join(chartDir, "values.schema.json")), &schema))
 	values := map[string]bool{}
-	compareValues(t, "", jsonValues(read(t, filepath.Join(chartDir, "values.yaml"))), schema, schema["definitions"].(map[string]any), values)
+	compareValues(t, "", charttest.Values(read(t, filepath.Join(chartDir, "values.yaml"))), schema, schema["definitions"].(map[string]any), values)
 	table := map[string]bool{}
 	for _, row := range regexp.MustCompile("(?m)^\\| (`[a-zA-Z`., {}]+`) \\|").FindAllStringSubmatch(string(read(t, filepath.Join(chartDir, "README.md"))), -1) {
 		for _, name := range namesOfRow(row[1]) {
@@ -455,7 +363,7 @@ func TestChartValuesAreKnown(t *testing.T) {
 // with those that it shows.
 func TestKubernetesPage(t *testing.T) {
 	page := string(read(t, "../../docs/kubernetes.md"))
-	values := jsonValues(read(t, filepath.Join(chartDir, "values.yaml")))
+	values := charttest.Values(read(t, filepath.Join(chartDir, "values.yaml")))
 	found := regexp.MustCompile("(?:`|--set )([a-zA-Z]+)\\.([a-zA-Z]+)").FindAllStringSubmatch(page, -1)
 	for _, m := range found {
 		group, _ := values[m[1]].(map[string]any) // or it is something else

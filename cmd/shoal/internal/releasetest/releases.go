@@ -1,0 +1,19 @@
+// Package releasetest gives tests the released versions of Shoal, from the history of this
+// repository.
+package releasetest
+
+// Release is a commit that users may run.
+type Release struct {
+	Commit string
+	// The formats that the release writes. Backup is 0 if it takes no backups.
+	LogEntries, DataDirectory, Backup uint32
+}
+
+// All are the releases, the oldest first. A new release is one more line.
+var All = []Release{
+	{Commit: "a7cf791", LogEntries: 1, DataDirectory: 1},
+	{Commit: "b64e7cde", LogEntries: 12, DataDirectory: 2, Backup: 1},
+}
+
+// Latest returns the newest release.
+func Latest() Release { return All[len(All)-1] }

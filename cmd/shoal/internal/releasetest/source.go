@@ -1,0 +1,106 @@
+package releasetest
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// building keeps parallel tests from compiling one release twice.
+var building sync.Mutex
+
+// Source returns a directory with the files of the release, which the caller must not change.
+// In a checkout without the commit it skips the test, or fails it if CI is set.
+func (r Release) Source(t testing.TB) string {
+	t.Helper()
+	commit, err := run("", "git", "rev-parse", "--verify", r.Commit+"^{commit}")
+	if err != nil {
+		stop := t.Skipf
+		if os.Getenv("CI") != "" {
+			stop = t.Fatalf
+		}
+		stop("this checkout lacks release %s: run git fetch --unshallow (%v)", r.Commit, err)
+	}
+	// The path is the same in every run, so that Go's build cache knows the packages.
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		cache = os.TempDir()
+	}
+	dir := filepath.Join(cache, "shoal-releases", commit, "source")
+	if err := makeOnce(dir, func(to string) error { return extract(commit, to) }); err != nil {
+		t.Fatalf("extract release %s: %v", r.Commit, err)
+	}
+	return dir
+}
+
+// Program returns the path of the release's shoal, which it builds the first time.
+func (r Release) Program(t testing.TB) string {
+	t.Helper()
+	source := r.Source(t)
+	program := filepath.Join(filepath.Dir(source), runtime.Version(), "shoal")
+	err := makeOnce(program, func(to string) error {
+		_, err := run(source, "go", "build", "-buildvcs=false", "-ldflags=-X main.version="+r.Commit, "-o", to, "./cmd/shoal")
+		return err
+	})
+	if err != nil {
+		t.Fatalf("build release %s: %v", r.Commit, err)
+	}
+	return program
+}
+
+// makeOnce lets write make path, unless it exists. Other processes see all of it or nothing.
+func makeOnce(path string, write func(to string) error) error {
+	building.Lock()
+	defer building.Unlock()
+	if _, err := os.Stat(path); err == nil {
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	temp, err := os.MkdirTemp(filepath.Dir(path), "new-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(temp)
+	made := filepath.Join(temp, filepath.Base(path))
+	if err := write(made); err != nil {
+		return err
+	}
+	err = os.Rename(made, path)
+	if _, missing := os.Stat(path); missing == nil { // another process may have been faster
+		return nil
+	}
+	return err
+}
+
+func extract(commit, dir string) error {
+	root, err := run("", "git", "rev-parse", "--show-toplevel")
+	if err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	if _, err := run(root, "git", "archive", "--output", dir+".tar", commit); err != nil {
+		return err
+	}
+	_, err = run(dir, "tar", "-xf", dir+".tar")
+	return err
+}
+
+func run(dir, name string, args ...string) (string, error) {
+	var stderr strings.Builder
+	cmd := exec.Command(name, args...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w: %s", name, args[0], err, strings.TrimSpace(stderr.String()))
+	}
+	return strings.TrimSpace(string(out)), nil
+}
