@@ -28,7 +28,7 @@ RACED         = ^TestScenario(Random|QoS2|Shared|Wills|ReplayLive|FrozenOwner)$$
 SINGLE_PACKAGES = ./storage ./broker ./broker/auth ./cmd/shoal
 SINGLE_TESTS    = LogAgainstModel StateAgainstModel EveryRowIsCovered FlippedBits FlippedHeaders TornCheckpoint TornLog PowerCutAfterKill \
                   TopicsTakeBoundedMemory ReplayLarge CutAtEveryByte Passwords PasswordsReload PasswordsWithByteOrderMark PasswordsStandIn \
-                  IdleConnections User Rooms Links TestsOfPages CommandsOfPages ChartRefuses ChartStarts
+                  IdleConnections User Links TestsOfPages CommandsOfPages ChartRefuses ChartStarts
 SINGLE          = ^Test($(subst $() ,|,$(SINGLE_TESTS)))$$
 
 # The other packages wait for clocks and disks as well: four at a time keep two cores busy.

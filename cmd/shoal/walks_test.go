@@ -32,3 +32,25 @@ func TestWalksExist(t *testing.T) {
 		t.Errorf("only %d steps found: does the pattern still fit?", len(steps))
 	}
 }
+
+// receiverOf returns the name of the type whose method d is, or "" for a function.
+func receiverOf(d *ast.FuncDecl) string {
+	if d.Recv == nil {
+		return ""
+	}
+	x := d.Recv.List[0].Type
+	for {
+		switch e := x.(type) {
+		case *ast.StarExpr:
+			x = e.X
+		case *ast.IndexExpr:
+			x = e.X
+		case *ast.IndexListExpr:
+			x = e.X
+		case *ast.Ident:
+			return e.Name
+		default:
+			return ""
+		}
+	}
+}
