@@ -41,6 +41,7 @@ import (
 // concurrent use.
 type Segments struct {
 	path   string
+	salt   uint32 // checksum of the disk's id
 	disk   string
 	room   int64 // how many bytes of the log a segment holds
 	f      *os.File
@@ -85,7 +86,7 @@ func NewSegments(path, disk string, room int64, h *Health, open OpenFunc, body [
 		return err
 	}
 	s := newSegments(path, f)
-	s.disk, s.room, s.health = disk, room, h
+	s.disk, s.salt, s.room, s.health = disk, Checksum([]byte(disk)), room, h
 	s.saved = -1
 	err = s.write(append(make([]byte, CommitHeader), body...))
 	if cerr := f.Close(); err == nil {
@@ -364,11 +365,11 @@ func (s *Segments) grow() (place int64, err error) {
 	return place, nil
 }
 
-// sum returns the checksum of b at a position or place of this disk.
+// sum returns the checksum of b at a position or place.
 func (s *Segments) sum(at int64, b []byte) uint32 {
 	var where [8]byte
 	binary.LittleEndian.PutUint64(where[:], uint64(at))
-	return crc32.Update(crc32.Update(Checksum([]byte(s.disk)), castagnoli, where[:]), castagnoli, b)
+	return crc32.Update(crc32.Update(s.salt, castagnoli, where[:]), castagnoli, b)
 }
 
 func (s *Segments) putHeader(b []byte, at int64) {
@@ -472,6 +473,7 @@ func (s *Segments) readHead(disk string) error {
 	}
 	s.room, s.from = int64(binary.LittleEndian.Uint64(b[12:])), int64(binary.LittleEndian.Uint64(b[20:]))
 	s.disk = string(b[fixed:end])
+	s.salt = Checksum([]byte(s.disk))
 	if disk != "" && disk != s.disk {
 		return fmt.Errorf("is of disk %s, not %s", s.disk, disk)
 	}
