@@ -225,7 +225,7 @@ func (q *connect) connack(a *accepted, o session.Opened) *packet.Connack {
 		SessionPresent:    o.Present,
 		ReceiveMaximum:    limits.ReceiveMaximum,
 		MaximumPacketSize: uint32(limits.MaxPacketBytes),
-		TopicAliasMaximum: uint16(topicAliasMaximum(&q.node.config, limits)),
+		TopicAliasMaximum: uint16(q.node.topicAliasMaximum(limits)),
 	}
 	if q.assigned { // [MQTT-3.2.2-16]
 		p.AssignedClientID = a.client

@@ -91,16 +91,16 @@ func (c *publisher) publishQoS0(s *scratch, name string, code packet.Code) error
 }
 
 // topicAliasMaximum is how many Topic Aliases a client with these limits may use.
-func topicAliasMaximum(c *Config, l *admission.Limits) int {
+func (n *node) topicAliasMaximum(l *admission.Limits) int {
 	if l.NoTopicAliases {
 		return 0
 	}
-	return c.TopicAliasMaximum
+	return n.config.TopicAliasMaximum
 }
 
 // topicName returns the Topic Name of a PUBLISH, also if the packet has only a Topic Alias.
 func (c *publisher) topicName(p *packet.Publish) (string, error) {
-	if p.HasAlias && int(p.TopicAlias) > topicAliasMaximum(&c.node.config, c.accepted.bounds.Limits) { // [MQTT-3.3.2-9]
+	if p.HasAlias && int(p.TopicAlias) > c.node.topicAliasMaximum(c.accepted.bounds.Limits) { // [MQTT-3.3.2-9]
 		return "", &packet.Error{Code: packet.CodeTopicAliasInvalid, Packet: packet.TypePublish, Reason: "topic alias is above the maximum"}
 	}
 	if c.names == nil {

@@ -47,6 +47,7 @@ type Node struct {
 	*report.Inventory
 	*report.Questions
 	*report.Traces
+	Backups *backup.Taker
 
 	disks      *disks
 	births     *births
@@ -69,7 +70,6 @@ type common struct {
 	tasks    *task.Set
 	control  *control.Controller
 	clocks   *peers.Clocks
-	Backups  *backup.Taker
 	replicas raftgroup.Replicas
 
 	fatalC chan error

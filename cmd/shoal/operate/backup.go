@@ -56,13 +56,13 @@ Each node needs free disk space for a copy of the shards that it leads.`,
 			}
 			return errors.Join(write(c, cmd.OutOrStdout()), file.Close())
 		case args[0] == "-":
-			c, err := download(cmd.Context(), a, "the standard output", cmd.OutOrStdout())
+			c, err := a.download(cmd.Context(), "the standard output", cmd.OutOrStdout())
 			if err != nil {
 				return err
 			}
 			return write(c, cmd.ErrOrStderr())
 		}
-		c, err := downloadTo(cmd.Context(), a, args[0], *keep)
+		c, err := a.downloadTo(cmd.Context(), args[0], *keep)
 		if err != nil {
 			return err
 		}
@@ -114,10 +114,7 @@ What clients notice:
 		if _, _, err := look(cmd.Context()); err != nil {
 			return err
 		}
-		load := func(ctx context.Context, shard uint32, part *shoalpb.Load) (*shoalpb.LoadReply, error) {
-			return load(ctx, a, shard, part)
-		}
-		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: load, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
+		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.load, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
 		if err := r.Run(cmd.Context()); err != nil {
 			return advise(err)
 		}
@@ -163,7 +160,7 @@ const (
 )
 
 // load loads a part of a backup. It tries again if the node does not answer.
-func load(ctx context.Context, a *api, shard uint32, part *shoalpb.Load) (*shoalpb.LoadReply, error) {
+func (a *api) load(ctx context.Context, shard uint32, part *shoalpb.Load) (*shoalpb.LoadReply, error) {
 	body := admin.Restore{Shard: shard}
 	if part != nil {
 		var err error

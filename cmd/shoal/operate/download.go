@@ -20,7 +20,7 @@ import (
 
 // downloadTo writes a backup to a file, which appears only when it is complete. Of former backups
 // it keeps keep-1.
-func downloadTo(ctx context.Context, a *api, name string, keep int) (c *backup.Contents, err error) {
+func (a *api) downloadTo(ctx context.Context, name string, keep int) (c *backup.Contents, err error) {
 	file, err := createPart(name)
 	if err != nil {
 		return nil, fmt.Errorf("write %s: %w", name, cause(err))
@@ -31,7 +31,7 @@ func downloadTo(ctx context.Context, a *api, name string, keep int) (c *backup.C
 		}
 		file.Close()
 	}()
-	if c, err = download(ctx, a, name, file); err != nil {
+	if c, err = a.download(ctx, name, file); err != nil {
 		return nil, err
 	}
 	if err = keepPart(file, name, keep, c.Head.ClusterId); err != nil {
@@ -160,7 +160,7 @@ func cause(err error) error {
 }
 
 // download takes a backup and checks it on its way to out.
-func download(ctx context.Context, a *api, name string, out io.Writer) (*backup.Contents, error) {
+func (a *api) download(ctx context.Context, name string, out io.Writer) (*backup.Contents, error) {
 	resp, err := a.send(ctx, "take a backup", http.MethodGet, "/api/v1/backup", nil)
 	if err != nil {
 		return nil, err

@@ -96,7 +96,7 @@ func TestBackupOfLostCluster(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join(t.TempDir(), "b")
 	for _, cluster := range []string{"lost/1", "new", "new"} {
-		if _, err := downloadTo(t.Context(), apiAt(backupServer(t, cluster)), name, 1); err != nil {
+		if _, err := apiAt(backupServer(t, cluster)).downloadTo(t.Context(), name, 1); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -115,7 +115,7 @@ func TestBackupOfLostClusterKeepsAll(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join(t.TempDir(), "b")
 	for _, cluster := range []string{"lost", "lost", "lost", "new", "new", "new", "new"} {
-		if _, err := downloadTo(t.Context(), apiAt(backupServer(t, cluster)), name, 3); err != nil {
+		if _, err := apiAt(backupServer(t, cluster)).downloadTo(t.Context(), name, 3); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -140,7 +140,7 @@ func TestKeepAllBackups(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := downloadTo(t.Context(), apiAt(backupServer(t, "one")), name, math.MaxInt); err != nil {
+		if _, err := apiAt(backupServer(t, "one")).downloadTo(t.Context(), name, math.MaxInt); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -154,7 +154,7 @@ func TestKeepAllBackups(t *testing.T) {
 func TestUnsyncedBackup(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join(t.TempDir(), "b")
-	if _, err := downloadTo(t.Context(), apiAt(backupServer(t, "one")), name, 1); err != nil {
+	if _, err := apiAt(backupServer(t, "one")).downloadTo(t.Context(), name, 1); err != nil {
 		t.Fatal(err)
 	}
 	part, err := createPart(name)
@@ -180,7 +180,7 @@ func (fullDisk) Write([]byte) (int, error) {
 // TestBackupWithoutSpace: if the disk is full, the error does not blame the node.
 func TestBackupWithoutSpace(t *testing.T) {
 	t.Parallel()
-	_, err := download(t.Context(), apiAt(backupServer(t, "one")), "x", fullDisk{})
+	_, err := apiAt(backupServer(t, "one")).download(t.Context(), "x", fullDisk{})
 	if err == nil || err.Error() != "write x: no space left on device" {
 		t.Error(err)
 	}
@@ -205,7 +205,7 @@ func TestLargePartHasTime(t *testing.T) {
 		cancel() // one try is enough
 	})}}
 	large := &shoalpb.Load{Messages: []*shoalpb.LoadMessage{{Message: &shoalpb.Message{Payload: make([]byte, 4<<20)}}}}
-	if _, err := load(ctx, a, 1, large); err == nil {
+	if _, err := a.load(ctx, 1, large); err == nil {
 		t.Fatal("the part was loaded")
 	}
 	if got, want := until.Sub(begun), askTimeout+4*time.Second; got < want {
