@@ -5,11 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"sync"
-	"syscall"
-	"time"
 
 	"github.com/hashicorp/raft"
 	bolt "go.etcd.io/bbolt"
@@ -205,93 +201,4 @@ func (c *sent) Close() error {
 	}
 	err := os.Remove(c.copy.Name())
 	return errors.Join(c.copy.Close(), err)
-}
-
-// sends are the copies of a state file that are being sent to other nodes, or were sent a
-// short time ago. The log must keep the entries after them. Otherwise a follower that has
-// received its copy finds the log truncated and needs another copy. Under load, when the log
-// fills faster than a copy is sent, such a follower would never catch up.
-type sends struct {
-	mu  sync.Mutex
-	now func() time.Time
-	all map[*send]struct{}
-}
-
-// send is one copy.
-type send struct {
-	index uint64    // the copy contains at least the entries up to index
-	until time.Time // the log keeps the entries until then; zero while the copy is read
-}
-
-func (s *sends) begin(index uint64) *send {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c := &send{index: index}
-	s.all[c] = struct{}{}
-	return c
-}
-
-// end is called when the copy was read, or was given up. For a copy that was given up the log
-// keeps no entries.
-func (s *sends) end(c *send, givenUp bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case givenUp:
-		delete(s.all, c)
-	case c.until.IsZero():
-		c.until = s.now().Add(catchUpTime)
-	}
-}
-
-// oldest returns the lowest index of all copies: their receivers need the entries after it.
-// ok is false if there are no copies.
-func (s *sends) oldest() (index uint64, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := s.now()
-	for c := range s.all {
-		if !c.until.IsZero() && now.After(c.until) {
-			delete(s.all, c)
-			continue
-		}
-		if !ok || c.index < index {
-			index, ok = c.index, true
-		}
-	}
-	return index, ok
-}
-
-// spare makes sure that a copy of a state leaves Options.SpareBytes free. If the copy took the last bytes,
-// the next write of any group would end the process.
-type spare struct {
-	dir    *Dir
-	unseen int // bytes that may be written before the free space is measured again
-}
-
-// take returns an error if there is no room for n more bytes.
-func (s *spare) take(n int) error {
-	if s.unseen -= n; s.unseen >= 0 || s.dir.opt.SpareBytes == 0 {
-		return nil
-	}
-	s.unseen = spareStep
-	free, err := FreeBytes(s.dir.path)
-	if err != nil || free >= s.dir.opt.SpareBytes+uint64(n) {
-		return nil
-	}
-	s.dir.log.Warn("there is no disk space for a copy of a state, so a replica stays behind", "path", s.dir.path, "free", free, "bytes", n)
-	return &fs.PathError{Op: "write", Path: s.dir.path, Err: syscall.ENOSPC}
-}
-
-// spareWriter writes a copy.
-type spareWriter struct {
-	w     io.Writer
-	spare *spare
-}
-
-func (w spareWriter) Write(b []byte) (int, error) {
-	if err := w.spare.take(len(b)); err != nil {
-		return 0, err
-	}
-	return w.w.Write(b)
 }

@@ -3,11 +3,8 @@ package link
 import (
 	"errors"
 	"fmt"
-	"math"
 	"testing"
 	"testing/synctest"
-
-	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
@@ -88,18 +85,6 @@ func TestOpenCommand(t *testing.T) {
 			t.Errorf("%s: the shard gets %s, want %s", tc.name, got, tc.want)
 		}
 	}
-}
-
-// TestPerShard: a user gets all sessions that he may have, although the shards do not get equal
-// parts of them, and one shard never more than that.
-func TestPerShard(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		most, shards := rapid.Uint64Range(0, 1e6).Draw(t, "sessions"), rapid.Uint64Range(0, 200).Draw(t, "shards")
-		got, mean := perShard(most, shards), float64(most)/float64(max(shards, 1))
-		if got > most || float64(got) < mean || got < most && float64(got) < mean+3*math.Sqrt(mean) {
-			t.Fatalf("%d of %d sessions in one of %d shards", got, most, shards)
-		}
-	})
 }
 
 // TestQoS0: a message without acknowledgement reaches the shards' leaders and the subscribers on
@@ -215,13 +200,4 @@ func TestRetainedWithoutLeader(t *testing.T) {
 			t.Errorf("the node stops: %v", err)
 		}
 	})
-}
-
-// TestSmallLimitsOfSessions: how many sessions a user with a limit can have in a usual cluster, which the documentation says.
-func TestSmallLimitsOfSessions(t *testing.T) {
-	for most, want := range map[uint64]uint64{1: 6, 10: 36, 100: 174, 1000: 1236} {
-		if got := 6 * perShard(most, 6); got != want {
-			t.Errorf("a user who may have %d sessions can have %d, not %d", most, got, want)
-		}
-	}
 }

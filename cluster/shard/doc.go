@@ -1,0 +1,47 @@
+// Package shard is the replicated state of one shard: the registry of sessions and, for
+// durable ones, everything that must survive. Subscriptions, queues, QoS 2 exchanges, and
+// the outboxes with commands for other shards, processes and the directory.
+//
+// Machine is pure. Apply is a function of the state, one log entry and its index: it reads
+// no clock, uses no random numbers, never depends on the order of a map, and does no I/O.
+// So replicas that applied the same entries have equal states; Digest lets tests compare
+// them.
+//
+// Machine has no locks and starts no goroutines. Its owner calls Apply, Freeze, Done and
+// Restore exclusively; the methods that only read may run at the same time as each other.
+// Checkpoint.Write may run at the same time as all of them, and takes the owner's lock for
+// short periods.
+//
+// # Sessions
+//
+// A row exists for each Client Identifier that has an owner (an open connection), a durable
+// session, or former owners. The number of a connection is the place of its Open in the
+// log, so it is unique. A command from a connection that is not the owner has come late: it
+// changes nothing, and its answer is "not the owner". A connection that lost the session
+// stays in the row as a former owner until its node reports that none of its commands is
+// still on the way (Drained), or its process is fenced.
+//
+// # Queues
+//
+// A matched message is stored once, as a body, with one reference for each session.
+// References are numbered by seq from 1 in each incarnation of a session. The Packet
+// Identifier is a function of seq, so an entry may be sent only while no unfinished entry
+// has the same identifier. Only apply raises the highest seq that may have been sent, and
+// it never falls.
+//
+// # Time and Wills
+//
+// The clock is part of the state: every entry carries its leader's time, and the clock is
+// the highest time so far. Each entry first handles deadlines that have passed, one page of
+// them, and then its proposals; sessions with a deadline are in a heap. A shard does not
+// know the routes. So a message that has to be matched, such as a due Will, waits in a list
+// until the leader has matched it and proposes a Dispatch.
+//
+// # Checkpoints
+//
+// The state file lags behind memory. Freeze quickly fixes the state at one index: it takes
+// the list of changed rows and starts a new generation. Write encodes the rows of the list
+// later; an Apply that is about to change one of them before that encodes it first. Bodies
+// are written only for rows that refer to them, so a message that was finished before a
+// checkpoint is never written to the file.
+package shard

@@ -1,0 +1,145 @@
+package shard
+
+import shoalpb "github.com/shoalmq/shoal/proto"
+
+// Effects are the notifications that applied entries cause; the leader sends them to nodes.
+// They may get lost: a node that misses one asks later. The messages and targets are shared
+// and read only. Apply adds to Effects; the owner resets it.
+type Effects struct {
+	// Ready has the attached sessions with new deliverable entries, each once.
+	Ready []ReadyRef
+	// Volatile are QoS 0 deliveries of messages that were published with a higher QoS.
+	Volatile []Volatile
+	// VolatileLost are QoS 0 deliveries that were lost because the message had left memory,
+	// without a reason. This happens when a message of a Shared Subscription is passed on to a
+	// member with QoS 0.
+	VolatileLost []Lost
+	// Detached are QoS 0 deliveries whose connection has ended meanwhile, without a reason.
+	Detached []Lost
+	// Completed are QoS 2 exchanges for which PUBCOMP may be sent.
+	Completed []Completed
+	// Recorded are QoS 2 exchanges of retained messages for which PUBREC may be sent,
+	// because all targets have answered.
+	Recorded []Completed
+	// Replayed are connections whose session has no replay under way any more: the last one
+	// has ended, or waits until the client acknowledges messages.
+	Replayed []Superseded
+	// Superseded are connections that lost their session to another connection.
+	Superseded []Superseded
+	// OwnersChanged are clients whose last former owner has gone.
+	OwnersChanged []string
+	// Ended are durable sessions that ended with subscriptions or messages.
+	Ended []Ended
+	// Lost are messages that were lost because a queue was full.
+	Lost []Lost
+	// Stored are the messages that queues got, without a reason; only if TellStored is set.
+	Stored     []Lost
+	TellStored bool
+	// OutboxGrew has the targets with new outbox entries, each once.
+	OutboxGrew []*shoalpb.Target
+	// DueGrew: there may be new messages to dispatch, see Machine.Due.
+	DueGrew bool
+	// StatusChanged: there may be new changes to announce, see Machine.Statuses.
+	StatusChanged bool
+	// ReplayMoved: there may be new pages to replay, see Machine.Replays.
+	ReplayMoved bool
+	// DeadlineMoved: NextDeadline may be earlier than before.
+	DeadlineMoved bool
+	// Stranded: Machine.Stranded may visit more sessions than before.
+	Stranded bool
+}
+
+// ReadyRef is a session with new deliverable entries: see Machine.Entries.
+type ReadyRef struct {
+	Client  string
+	Conn    uint64
+	Node    string
+	Boot    uint64
+	session *session
+}
+
+// Volatile is one delivery of QoS 0 to an attached durable session.
+type Volatile struct {
+	Client string
+	Conn   uint64
+	Node   string
+	Boot   uint64
+	// Identifiers are the Subscription Identifiers; shared, read only.
+	Identifiers []uint32
+	// Retain is the RETAIN flag to send.
+	Retain bool
+	// Joins: the message must take its place among retained messages in the session's
+	// queue, so it has to be proposed as a Live. Only MatchVolatile sets it.
+	Joins bool
+	// Share is the text of the pick by which the member was chosen, empty for none: see
+	// PickOf.
+	Share   string
+	Message *shoalpb.Message
+}
+
+// Completed is a QoS 2 exchange whose targets have all answered.
+type Completed struct {
+	Node   string
+	Boot   uint64
+	Client string
+	Conn   uint64
+	// ID is the Packet Identifier.
+	ID uint32
+	// Refused: the register had no room for the message.
+	Refused bool
+}
+
+// Superseded is a connection that lost its session.
+type Superseded struct {
+	Node   string
+	Boot   uint64
+	Client string
+	Conn   uint64
+}
+
+// Ended is a durable session that has ended. Why says in words what ended it.
+type Ended struct{ Client, Why string }
+
+// The reasons in Ended.
+const (
+	endedByExpiry   = "the client was away for longer than its Session Expiry Interval"
+	endedByStart    = "the client connected with Clean Start"
+	endedByClient   = "the client disconnected with a Session Expiry Interval of 0"
+	endedByOperator = "an operator deleted it"
+)
+
+// Lost is a message that the queue of a session had no room for. Message is nil if it has left
+// memory. Why says in words which message was dropped, and who knows.
+type Lost struct {
+	Client, Why string
+	Message     *shoalpb.Message
+}
+
+// The reasons in Lost.
+const (
+	lostOldest   = "the queue was full, so the oldest message was dropped"
+	lostNew      = "the queue was full, so the new message was dropped"
+	lostRejected = "the queue was full, so the new message was dropped, and its publisher was told"
+)
+
+// Reset empties e for reuse.
+func (e *Effects) Reset() {
+	e.Ready = empty(e.Ready)
+	e.Volatile = empty(e.Volatile)
+	e.VolatileLost, e.Detached = empty(e.VolatileLost), empty(e.Detached)
+	e.Completed = empty(e.Completed)
+	e.Recorded = empty(e.Recorded)
+	e.Superseded = empty(e.Superseded)
+	e.Replayed = empty(e.Replayed)
+	e.OwnersChanged = empty(e.OwnersChanged)
+	e.Ended = empty(e.Ended)
+	e.Lost, e.Stored, e.TellStored = empty(e.Lost), empty(e.Stored), false
+	e.OutboxGrew = empty(e.OutboxGrew)
+	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false
+}
+
+// empty keeps the array but drops all references in it.
+func empty[T any](s []T) []T {
+	clear(s)
+	return s[:0]
+}

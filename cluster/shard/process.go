@@ -1,0 +1,160 @@
+package shard
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// process is a node's process that has or had connections here.
+type process struct {
+	node string
+	boot uint64
+	// fenced: the process is dead. Its connections do not own their sessions any more, even
+	// if the sweep has not reached them yet.
+	fenced bool
+	// conns has the session of each connection that owns it, owned it or bids for it, in
+	// the order of the connections; nil if the connection has gone. A session occurs twice
+	// if two of these connections had it.
+	conns []*session
+	// readyAt[i] is the index of conns[i] in Effects.Ready. It may be shorter than conns.
+	readyAt []uint32
+	gone    int // number of nils in conns
+	swept   int // once fenced: the elements of conns below are swept
+	owned   int // number of sessions that it owns
+}
+
+type processKey struct {
+	node string
+	boot uint64
+}
+
+func compareProcesses(a, b *process) int {
+	return cmp.Or(strings.Compare(a.node, b.node), cmp.Compare(a.boot, b.boot))
+}
+
+// compareConns gives connections the order of the process lists: that of their numbers. Connections
+// that come from different shards may have the same number.
+func compareConns(a *session, connA uint64, b *session, connB uint64) int {
+	return cmp.Or(cmp.Compare(connA, connB), strings.Compare(a.client, b.client))
+}
+
+// processes has one record for each process of a node, with the list of its connections.
+// The session stores the place of its connection in that list; only processes changes the
+// place.
+type processes struct {
+	*core
+	byKey map[processKey]*process
+	// attached is the number of sessions whose owner is alive.
+	attached int
+}
+
+func newProcesses(c *core) *processes {
+	return &processes{core: c, byKey: map[processKey]*process{}}
+}
+
+// process returns the record of (node, boot); it makes one if there is none.
+func (ps *processes) process(node string, boot uint64) *process {
+	if p := ps.byKey[processKey{node, boot}]; p != nil {
+		return p
+	}
+	p := &process{node: strings.Clone(node), boot: boot, fenced: boot < ps.in.MinBoot(node)}
+	ps.byKey[processKey{p.node, boot}] = p
+	return p
+}
+
+// isDead reports whether a target is a fenced process.
+func (ps *processes) isDead(t *shoalpb.Target) bool {
+	return t.Node != "" && t.Boot < ps.in.MinBoot(t.Node)
+}
+
+// forgetProcess removes the record of a dead process to which nothing refers any more.
+func (ps *processes) forgetProcess(p *process) { delete(ps.byKey, processKey{p.node, p.boot}) }
+
+func (ps *processes) markFenced(p *process) {
+	if !p.fenced {
+		p.fenced = true
+		ps.attached -= p.owned
+	}
+}
+
+// countOwned adds more, which may be negative, to the number of sessions that p owns.
+func (ps *processes) countOwned(p *process, more int) {
+	p.owned += more
+	if !p.fenced {
+		ps.attached += more
+	}
+}
+
+// enter adds the newest connection and returns its place, for leave.
+func (p *process) enter(s *session) uint32 {
+	p.conns = append(p.conns, s)
+	return uint32(len(p.conns) - 1)
+}
+
+// leave removes a connection from the list.
+func (ps *processes) leave(p *process, place uint32) {
+	p.conns[place] = nil
+	if p.gone++; p.gone > minGone && p.gone > len(p.conns)/2 && !p.fenced {
+		ps.closeUp(p)
+	}
+}
+
+// closeUp removes the gaps that ended connections left in the list.
+func (ps *processes) closeUp(p *process) {
+	kept := p.conns[:0]
+	for was, s := range p.conns {
+		if s != nil {
+			if was < len(p.readyAt) {
+				p.readyAt[len(kept)] = p.readyAt[was]
+			}
+			ps.moved(s, p, uint32(was), uint32(len(kept)))
+			kept = append(kept, s)
+		}
+	}
+	clear(p.conns[len(kept):])
+	p.conns, p.gone = kept, 0
+	if cap(kept) > 4*len(kept) {
+		p.conns = slices.Clip(slices.Clone(kept))
+	}
+}
+
+// order puts the connections of a process in their order, after some have come with sessions of
+// another shard.
+func (ps *processes) order(p *process) {
+	type entry struct {
+		conn    uint64
+		session *session
+	}
+	var list []entry
+	for place, s := range p.conns {
+		if s != nil {
+			list = append(list, entry{s.connAt(p, uint32(place)), s})
+		}
+	}
+	slices.SortFunc(list, func(a, b entry) int { return compareConns(a.session, a.conn, b.session, b.conn) })
+	p.conns, p.readyAt, p.gone, p.swept = p.conns[:0], nil, 0, 0
+	for _, e := range list {
+		e.session.setPlace(e.conn, p.enter(e.session))
+	}
+}
+
+// moved updates the place in p.conns of one of the session's connections.
+func (ps *processes) moved(s *session, p *process, was, is uint32) {
+	if s.owner == p && s.place == was {
+		s.place = is
+		return
+	}
+	if b := s.pendingBid(); b != nil && b.process == p && b.place == was {
+		b.place = is
+		return
+	}
+	for i := range s.extra.former {
+		if f := &s.extra.former[i]; f.process == p && f.place == was {
+			f.place = is
+			return
+		}
+	}
+}

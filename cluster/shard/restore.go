@@ -1,0 +1,219 @@
+package shard
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+	"github.com/shoalmq/shoal/cluster/shard/statefile"
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Restore fills a new Machine from the rows of a state file. scan must visit all rows of a
+// bucket; a missing bucket has none. k and v are valid only during fn. A file without rows
+// leaves the machine empty. After an error the machine must not be used.
+func (m *Machine) Restore(scan func(bucket string, fn func(k, v []byte) error) error) error {
+	if err := newRestorer(m).restore(scan); err != nil {
+		return fmt.Errorf("restore shard %d: %w", m.cfg.Group, err)
+	}
+	return nil
+}
+
+// metaRow restores what Machine.metaRow has encoded.
+func (r *restorer) metaRow(_, v []byte) error {
+	m, row := r.m, &shoalpb.ShardMeta{}
+	if err := statefile.Decode(v, row); err != nil {
+		return err
+	}
+	if row.Format > newestFormat {
+		return fmt.Errorf("format %d, which a newer version of shoal has written; this one reads up to %d", row.Format, newestFormat)
+	}
+	if row.Format < stream.FirstFormat {
+		return fmt.Errorf("unknown format %d", row.Format)
+	}
+	if row.Group != m.cfg.Group {
+		return fmt.Errorf("state of shard %d", row.Group)
+	}
+	m.format = row.Format
+	m.applied, m.clock = row.Applied, row.ClockMs
+	m.wall, m.wallClock = row.WallMs, row.WallClockMs
+	m.nextReplay = row.NextReplay
+	m.due.Restore(row.NextDue)
+	m.presence.Restore(row.FirstStatus, row.Statuses)
+	m.loaded = row.Loaded
+	m.slots, m.paused, m.arrived, m.moves = row.Slots, row.Paused, row.Arrived, row.Moves
+	r.bodies.SetLastSeq(row.BodySeq)
+	if row.Limits != nil {
+		m.setBounds(row.Limits)
+	}
+	if row.Counters != nil {
+		m.counters = row.Counters
+	}
+	m.outboxes.Restore(row.Outboxes)
+	r.meta = true
+	return m.in.LoadRow(row.Streams)
+}
+
+// restorer reads a state file into a new Machine. Each part restores its own rows.
+type restorer struct {
+	m      *Machine
+	bodies *body.Restorer
+	queues *queue.Restorer
+	meta   bool
+	// pinned has the numbers of the bodies that apply will need in memory.
+	pinned map[uint64]bool
+	conns  []restoredConn
+}
+
+// restoredConn is a connection that owns a session, owned it, or bids for it.
+type restoredConn struct {
+	process *process
+	conn    uint64
+	session *session
+}
+
+func newRestorer(m *Machine) *restorer {
+	bodies := m.bodies.Restore(m.cfg.RestoreBytes)
+	return &restorer{m: m, bodies: bodies, queues: queue.NewRestorer(m.pool, bodies), pinned: map[uint64]bool{}}
+}
+
+// restore reads the rows of all buckets. Rows come before the rows that refer to them.
+func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) error) error {
+	m := r.m
+	for _, step := range []struct {
+		bucket string
+		row    func(k, v []byte) error
+	}{
+		{statefile.BucketMeta, r.metaRow},
+		{statefile.BucketDue, r.pinRow},
+		{statefile.BucketBodies, r.bodyRow},
+		{statefile.BucketOutbox, func(k, v []byte) error { return m.outboxes.RestoreRow(k, v, r.bodies) }},
+		{statefile.BucketFilters, m.restoreFilter},
+		{statefile.BucketQueues, r.queues.Segment},
+		{statefile.BucketSessions, r.sessionRow},
+		{statefile.BucketDue, func(k, v []byte) error { return m.due.RestoreRow(k, v, r.bodies) }},
+		{statefile.BucketRetained, func(k, v []byte) error { return m.restoreRegister(k, v, r.bodies) }},
+	} {
+		if err := scan(step.bucket, step.row); err != nil {
+			return fmt.Errorf("%s: %w", step.bucket, err)
+		}
+	}
+	if err := r.check(); err != nil {
+		return err
+	}
+	r.enterConns()
+	m.fences.restored()
+	return nil
+}
+
+// pinRow records the body of a due message.
+func (r *restorer) pinRow(_, v []byte) error {
+	row := &shoalpb.DueRow{}
+	if err := statefile.Decode(v, row); err != nil {
+		return err
+	}
+	if row.Pick == nil {
+		r.pinned[row.Body] = true
+	}
+	return nil
+}
+
+func (r *restorer) bodyRow(k, v []byte) error {
+	message, at, err := statefile.DecodeBody(v)
+	if err != nil {
+		return err
+	}
+	if len(k) != 8 {
+		return fmt.Errorf("body %x: %w", k, statefile.ErrCorrupt)
+	}
+	seq := binary.BigEndian.Uint64(k)
+	r.bodies.Add(message, seq, at, r.pinned[seq])
+	return nil
+}
+
+// conn records a connection of s and returns its process.
+func (r *restorer) conn(s *session, node string, boot, conn uint64) *process {
+	p := r.m.process(node, boot)
+	r.conns = append(r.conns, restoredConn{p, conn, s})
+	return p
+}
+
+// enterConns gives all connections their places in their processes' lists, in order.
+func (r *restorer) enterConns() {
+	slices.SortFunc(r.conns, func(a, b restoredConn) int { return compareConns(a.session, a.conn, b.session, b.conn) })
+	for _, c := range r.conns {
+		c.session.setPlace(c.conn, c.process.enter(c.session))
+	}
+}
+
+// check returns an error if a row is missing or nothing refers to it.
+func (r *restorer) check() error {
+	m := r.m
+	if !r.meta && (len(m.sessions) > 0 || r.bodies.Len() > 0 || m.tree.Len()+len(m.shares.byName) > 0) {
+		return fmt.Errorf("no meta row: %w", statefile.ErrCorrupt)
+	}
+	if seq, ok := r.bodies.Unused(); ok {
+		return fmt.Errorf("nothing refers to body %d: %w", seq, statefile.ErrCorrupt)
+	}
+	if err := r.queues.Done(); err != nil {
+		return err
+	}
+	if err := m.outboxes.Restored(); err != nil {
+		return err
+	}
+	return m.filtersRestored()
+}
+
+// restoreFilter restores a filter. Its subscribers are restored with their sessions.
+func (fs *filters) restoreFilter(k, v []byte) error {
+	row := &shoalpb.FilterRow{}
+	if err := statefile.Decode(v, row); err != nil {
+		return err
+	}
+	name, err := statefile.NameOf(k, row.Filter)
+	if err != nil {
+		return err
+	}
+	fs.filter(name).route = row.Route
+	if sh := fs.shares.byName[name]; sh != nil {
+		sh.turn = row.Turn
+	}
+	return nil
+}
+
+// restoreSubscriptions restores the subscriptions of a session.
+func (fs *filters) restoreSubscriptions(s *session, rows []*shoalpb.Subscription) error {
+	if len(rows) > 0 {
+		s.subs = make([]*subscription, len(rows))
+	}
+	for i, row := range rows {
+		f := fs.lookup(row.Filter)
+		if f == nil {
+			return fmt.Errorf("filter %q is missing: %w", row.Filter, statefile.ErrCorrupt)
+		}
+		s.subs[i] = f.add(s, optionsOf(row))
+		fs.shares.enter(s.subs[i])
+		s.subs[i].identify(row.Identifier)
+		fs.countSubscribed(s, row.Filter, 1)
+	}
+	return nil
+}
+
+// filtersRestored must be called after the last session was restored. It returns an error
+// if a filter has no subscriber.
+func (fs *filters) filtersRestored() (err error) {
+	fs.eachFilter(func(f *filter) bool {
+		if len(f.subs) == 0 {
+			err = fmt.Errorf("nobody subscribes %q: %w", f.name, statefile.ErrCorrupt)
+		}
+		if sh := fs.shares.byName[f.name]; sh != nil {
+			sh.told = sh.count()
+		}
+		fs.paid(f, false, nil)
+		return err == nil
+	})
+	return err
+}
