@@ -392,8 +392,9 @@ func TestKubernetesPage(t *testing.T) {
 func compareValues(t *testing.T, prefix string, values, schema, definitions map[string]any, names map[string]bool) {
 	t.Helper()
 	properties, _ := schema["properties"].(map[string]any)
-	for name := range properties {
-		if _, there := values[name]; !there && name != "global" {
+	for name, property := range properties {
+		isFormer := property.(map[string]any)["deprecated"] == true
+		if _, there := values[name]; !there && name != "global" && !isFormer {
 			t.Errorf("values.schema.json has %s%s, values.yaml does not", prefix, name)
 		}
 	}

@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -42,7 +42,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 spec:
   maxUnavailable: 1
   selector:
@@ -59,7 +59,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -70,7 +70,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -89,7 +89,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: shoal-secrets}
 subjects: [{kind: ServiceAccount, name: shoal-secrets, namespace: default}]
 ---
@@ -103,7 +103,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 spec:
   backoffLimit: 20
   template:
@@ -194,7 +194,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 spec:
   schedule: "17 3 1 * *"
   concurrencyPolicy: Forbid
@@ -290,7 +290,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 spec:
   type: ClusterIP
   selector:
@@ -312,7 +312,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -334,7 +334,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 automountServiceAccountToken: false
 ---
 apiVersion: apps/v1
@@ -346,7 +346,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: shoal-0.2.0
+    helm.sh/chart: shoal-0.3.0
 spec:
   serviceName: shoal-headless
   replicas: 3

@@ -1,5 +1,6 @@
 # helm install shoal helm/shoal needs no other values. helm/shoal/README.md tells
-# more about users, certificates and upgrades.
+# more about users, certificates and upgrades. Some defaults are null, with their
+# meaning beside them, so that the chart can tell what you have set.
 
 # Nodes of the cluster: 3 survive the loss of one, 5 of two. Raising it adds
 # nodes, which get replicas by themselves. Before you lower it, remove nodes as
@@ -45,7 +46,7 @@ auth:
   existingSecret: ""
   acl: false
   # Lets in everybody who reaches the listeners, without a user or a certificate.
-  allowAnonymous: false
+  allowAnonymous: null  # false
 
 # What nodes know each other by: who has it is a node, and reads and changes
 # everything. A job makes it once, in the secret <release>-nodes.
@@ -56,7 +57,7 @@ nodes:
   # *.<release>-headless.<namespace>.svc.
   existingSecret: ""
   gossipSecret: ""  # the one with gossip.key, if that is another
-  wildcards: false
+  wildcards: null  # false
   # accept, speak, require: the steps by which an open cluster becomes a secure one.
   security: require
   # Without any of it: each pod that reaches the ports between nodes can be one.
@@ -71,8 +72,8 @@ httpAPI:
 # Ways in. port and nodePort are the service's. WebSocket is at /mqtt. mqtt and ws are
 # not encrypted: passwords can be read on the way.
 listeners:
-  mqtt: {enabled: false, port: 1883, nodePort: null}
-  mqtts: {enabled: true, port: 8883, nodePort: null}
+  mqtt: {enabled: null, port: 1883, nodePort: null}  # enabled: false
+  mqtts: {enabled: null, port: 8883, nodePort: null}  # enabled: true
   ws: {enabled: false, port: 8083, nodePort: null}
   wss: {enabled: false, port: 8084, nodePort: null}
 
@@ -185,7 +186,9 @@ terminationGracePeriodSeconds: 60
 lifecycle: {}
 
 # How many seconds a node may take to open its data directory.
-startupFailureThreshold: 1800
+startupSeconds: null  # 1800
+# The same in periods of 5 s; startupSeconds replaces it.
+startupFailureThreshold: null
 
 podDisruptionBudget:
   enabled: true

@@ -117,7 +117,7 @@ ports:
 
 {{/* Secrets that a job makes have a name only while they are wanted and not given. */}}
 {{- define "shoal.madeNodes" -}}
-{{- if not (or .Values.nodes.existingSecret .Values.nodes.insecure) }}{{ include "shoal.fullname" . }}-nodes{{ end }}
+{{- if or .Former.makeGossip (not (or .Values.nodes.existingSecret .Values.nodes.insecure)) }}{{ include "shoal.fullname" . }}-nodes{{ end }}
 {{- end }}
 
 {{- define "shoal.madeTLS" -}}
@@ -125,11 +125,15 @@ ports:
 {{- end }}
 
 {{- define "shoal.madeUsers" -}}
-{{- if and .Values.auth.user (not .Values.auth.existingSecret) (not .Values.auth.allowAnonymous) }}{{ include "shoal.fullname" . }}-users{{ end }}
+{{- if and .Values.auth.user (not .Values.auth.existingSecret) (not .Values.auth.allowAnonymous) (not .Former.ownUsers) }}{{ include "shoal.fullname" . }}-users{{ end }}
 {{- end }}
 
 {{- define "shoal.nodesSecret" -}}
 {{ .Values.nodes.existingSecret | default (include "shoal.madeNodes" .) }}
+{{- end }}
+
+{{- define "shoal.gossipSecret" -}}
+{{ .Values.nodes.gossipSecret | default (include "shoal.madeNodes" .) | default .Values.nodes.existingSecret }}
 {{- end }}
 
 {{- define "shoal.tlsSecret" -}}
@@ -165,6 +169,8 @@ ports:
 {{- include "shoal.checkClients" . }}
 {{- include "shoal.checkNodes" . }}
 {{- include "shoal.checkService" . }}
+{{- include "shoal.checkFormerSecrets" . }}
+{{- include "shoal.checkUpgrade" . }}
 {{- end }}
 
 {{/* Refuses values with which nobody can connect, or everybody could: no node starts like that. */}}
@@ -172,7 +178,7 @@ ports:
 {{- if not (include "shoal.ports" . | fromYaml).ports }}
 {{- fail "nobody could connect: enable one of listeners" }}
 {{- end }}
-{{- if not (or .Values.auth.allowAnonymous (include "shoal.usersSecret" .) .Values.configFile.authentication (get .Values.configFile "password-file") (get .Values.configFile "allow-anonymous")) }}
+{{- if not (or .Values.auth.allowAnonymous .Former.ownUsers (include "shoal.usersSecret" .) .Values.configFile.authentication (get .Values.configFile "password-file") (get .Values.configFile "allow-anonymous")) }}
 {{- if ne .Values.tls.clientCert "require" }}
 {{- fail "nobody could connect: set auth.user, auth.existingSecret, configFile.authentication, tls.clientCert=require or auth.allowAnonymous" }}
 {{- end }}
@@ -186,7 +192,7 @@ ports:
 {{- define "shoal.checkNodes" -}}
 {{- $nodes := int (include "shoal.nodes" .) }}
 {{- $founders := int (include "shoal.founders" .) }}
-{{- if and .Release.IsInstall (or (gt $founders $nodes) (le (mul 2 $founders) $nodes)) }}
+{{- if and .Release.IsInstall (not .Former.used) (or (gt $founders $nodes) (le (mul 2 $founders) $nodes)) }}
 {{- fail (printf "bootstrapExpect is %d, and the cluster begins with %d nodes: it must be more than half of them, and not more than all" $founders $nodes) }}
 {{- end }}
 {{- $most := int (.Values.autoscaling.enabled | ternary .Values.autoscaling.maxReplicas .Values.replicaCount) }}
@@ -204,7 +210,7 @@ ports:
 {{- with .Values.podDisruptionBudget }}
 {{- if .enabled }}
 {{- if kindIs "invalid" .minAvailable }}
-{{- if gt (int .maxUnavailable) (int $spare) }}
+{{- if and (gt (int .maxUnavailable) (int $spare)) (not $.Former.used) }}
 {{- fail (printf "podDisruptionBudget.maxUnavailable is %d: of %d nodes %d can be spared" (int .maxUnavailable) $nodes $spare) }}
 {{- end }}
 {{- else if lt (int .minAvailable) (int (sub $nodes $spare)) }}
@@ -223,14 +229,14 @@ ports:
 {{- fail (printf "listeners: %s and %s have the same port %v of the service" (get $seen (toString .port)) .name .port) }}
 {{- end }}
 {{- $_ := set $seen (toString .port) .name }}
-{{- if and .nodePort (eq $.Values.service.type "ClusterIP") }}
+{{- if and .nodePort (eq $.Values.service.type "ClusterIP") (not $.Former.used) }}
 {{- fail (printf "the nodePort of %s wants service.type NodePort or LoadBalancer" .name) }}
 {{- end }}
 {{- end }}
-{{- if and .Values.service.externalTrafficPolicy (eq .Values.service.type "ClusterIP") }}
+{{- if and .Values.service.externalTrafficPolicy (eq .Values.service.type "ClusterIP") (not .Former.used) }}
 {{- fail "service.externalTrafficPolicy wants service.type NodePort or LoadBalancer" }}
 {{- end }}
-{{- if and .Values.service.loadBalancerSourceRanges (ne .Values.service.type "LoadBalancer") }}
+{{- if and .Values.service.loadBalancerSourceRanges (ne .Values.service.type "LoadBalancer") (not .Former.used) }}
 {{- fail "service.loadBalancerSourceRanges wants service.type LoadBalancer" }}
 {{- end }}
 {{- $web := include "shoal.webSocket" . }}

@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- if .Values.autoscaling.enabled }}
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- with .Values.backup }}
 {{- if .schedule }}
 apiVersion: batch/v1

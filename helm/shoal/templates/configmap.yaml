@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- with .Values.configFile }}
 apiVersion: v1
 kind: ConfigMap

@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- range .Values.extraObjects }}
 ---
 {{ tpl (toYaml .) $ }}

@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- $backend := include "shoal.webSocket" . }}
 {{- if .Values.ingress.enabled }}
 apiVersion: networking.k8s.io/v1

@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- if .Values.metrics.prometheusRule.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- if .Values.podDisruptionBudget.enabled }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget

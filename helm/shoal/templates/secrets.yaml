@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- /* Secrets are made in the cluster, once: a template would make others each time it is
 rendered. The job looks after them now, the cron job renews certificates. */ -}}
 {{- define "shoal.secretsPod" -}}

@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 # For clients: ready nodes only.
 apiVersion: v1
 kind: Service

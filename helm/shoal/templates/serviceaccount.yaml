@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount

@@ -4,6 +4,7 @@ package charttest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -21,13 +22,31 @@ import (
 // With pods it is an upgrade of a release that has so many. It panics if a file or the values
 // cannot be read.
 func Render(dir, values string, pods ...int) (files map[string]string, err error) {
-	all := Values(mustRead(filepath.Join(dir, "values.yaml")))
+	var u Upgrade
+	if len(pods) > 0 {
+		u.Running = map[string]map[string]any{"StatefulSet/shoal": {"spec": map[string]any{"replicas": float64(pods[0])}}}
+	}
+	return u.Render(dir, values)
+}
+
+// Upgrade is what helm upgrade finds of a release. The zero value is an installation.
+type Upgrade struct {
+	// Running are the objects in the namespace, by kind and name, such as StatefulSet/shoal.
+	Running map[string]map[string]any
+	// Reuse is the directory of the installed chart for --reuse-values, which takes the defaults
+	// from there.
+	Reuse string
+}
+
+// Render is like the function Render.
+func (u Upgrade) Render(dir, values string) (files map[string]string, err error) {
+	all := Values(mustRead(filepath.Join(cmp.Or(u.Reuse, dir), "values.yaml")))
 	merge(all, Values([]byte(values)))
 	about := Values(mustRead(filepath.Join(dir, "Chart.yaml")))
 	data := map[string]any{
 		"Values":  all,
 		"Chart":   map[string]any{"Name": about["name"], "Version": about["version"], "AppVersion": about["appVersion"]},
-		"Release": map[string]any{"Name": "shoal", "Namespace": "default", "Service": "kubectl", "IsInstall": len(pods) == 0},
+		"Release": map[string]any{"Name": "shoal", "Namespace": "default", "Service": "kubectl", "IsInstall": u.Running == nil},
 		"Files":   chartFiles(dir),
 	}
 	t := template.New("chart").Option("missingkey=zero")
@@ -41,10 +60,10 @@ func Render(dir, values string, pods ...int) (files map[string]string, err error
 			return out.String(), err
 		},
 		"lookup": func(_, kind, namespace, name string) map[string]any {
-			if len(pods) == 0 || kind+" "+namespace+"/"+name != "StatefulSet default/shoal" {
+			if namespace != "default" {
 				return nil
 			}
-			return map[string]any{"spec": map[string]any{"replicas": float64(pods[0])}}
+			return u.Running[kind+"/"+name]
 		},
 		"tpl": func(text string, data any) (string, error) {
 			var out strings.Builder
@@ -106,6 +125,8 @@ func merge(to, from map[string]any) {
 		inner, isMap := v.(map[string]any)
 		if old, was := to[k].(map[string]any); isMap && was {
 			merge(old, inner)
+		} else if v == nil && to[k] != nil {
+			delete(to, k) // null removes a default
 		} else {
 			to[k] = v
 		}

@@ -1,3 +1,4 @@
+{{- include "shoal.values" . -}}
 {{- /* With users or certificates of others there is nobody whom the test could be. */ -}}
 {{- $user := include "shoal.madeUsers" . }}
 {{- $tls := and .Values.listeners.mqtts.enabled (include "shoal.madeTLS" .) }}

@@ -1,0 +1,77 @@
+{{/* Replaces .Values by a complete copy in today's names. Every template begins with it. */}}
+{{- define "shoal.values" -}}
+{{- if not (hasKey . "Former") }}
+{{- $values := dict }}
+{{- range $key, $value := .Values }}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $values $key (deepCopy $value) }}{{ end }}
+{{- end }}
+{{- $_ := set . "Values" $values }}
+{{- /* Where the chart's own defaults are present, a key missing below them was removed on purpose. */}}
+{{- $reused := not (and $values.autoscaling $values.ingress $values.gateway) }}
+{{- include "shoal.fill" (dict "to" $values "from" (include "shoal.addedValues" . | fromYaml) "deep" $reused) }}
+{{- include "shoal.formerValues" . }}
+{{- include "shoal.fill" (dict "to" $values.auth "from" (dict "allowAnonymous" false)) }}
+{{- include "shoal.fill" (dict "to" $values.nodes "from" (dict "wildcards" false)) }}
+{{- include "shoal.fill" (dict "to" $values.listeners.mqtt "from" (dict "enabled" false)) }}
+{{- include "shoal.fill" (dict "to" $values.listeners.mqtts "from" (dict "enabled" true)) }}
+{{- include "shoal.fill" (dict "to" $values "from" (dict "startupSeconds" 1800)) }}
+{{- include "shoal.fitRequests" ($values.resources | default dict) }}
+{{- end }}
+{{- end }}
+
+{{/* The defaults of values that a released chart lacks: helm upgrade --reuse-values takes that
+chart's values.yaml in place of this one's. A new value belongs here too. */}}
+{{- define "shoal.addedValues" -}}
+autoscaling: {enabled: false, minReplicas: 3, maxReplicas: 9, connectionsPerNode: 10000}
+commonLabels: {}
+commonAnnotations: {}
+auth: {user: shoal, existingSecret: "", acl: false}
+nodes: {existingSecret: "", gossipSecret: "", security: require, insecure: false}
+listeners: {mqtt: {port: 1883}}
+tls: {hosts: []}
+configFile: {}
+service: {nodePorts: {}, spec: {}}
+ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
+gateway: {parentRefs: [], hostnames: []}
+persistence: {retentionPolicy: {whenDeleted: Retain, whenScaled: Retain}}
+fencingAgent: {enabled: true, resources: {requests: {cpu: 10m, memory: 32Mi}}}
+drainDelay: 5
+backup: {schedule: "", existingClaim: "", keep: 7}
+metrics:
+  prometheusRule: {enabled: false, labels: {}}
+  dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}
+{{- end }}
+
+{{/* Sets the keys of the map "from" that are missing or null in the map "to"; with "deep" also in
+the maps below. Helm's merge would overwrite false and 0. */}}
+{{- define "shoal.fill" -}}
+{{- range $key, $value := .from }}
+{{- $has := index $.to $key }}
+{{- if kindIs "invalid" $has }}
+{{- $_ := set $.to $key $value }}
+{{- else if and $.deep (kindIs "map" $has) (kindIs "map" $value) }}
+{{- include "shoal.fill" (dict "to" $has "from" $value "deep" true) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Drops a default request that is above the user's limit, which Kubernetes would refuse. The
+limit is then the request too. */}}
+{{- define "shoal.fitRequests" -}}
+{{- range $name, $default := dict "cpu" "250m" "memory" "512Mi" }}
+{{- $limit := index ($.limits | default dict) $name }}
+{{- if and $limit (eq (index ($.requests | default dict) $name | toString) $default) }}
+{{- if lt (include "shoal.quantity" $limit | float64) (include "shoal.quantity" $default | float64) }}
+{{- $_ := unset $.requests $name }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A quantity of Kubernetes, such as 250m or 1.5Gi, as a number. */}}
+{{- define "shoal.quantity" -}}
+{{- $unit := regexFind "[a-zA-Z]*$" (toString .) }}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 }}
+{{- /* The other units are larger than any default. */}}
+{{- mulf (toString . | trimSuffix $unit | float64) (get $units $unit | default 1e12) }}
+{{- end }}
