@@ -5,7 +5,7 @@
 GO          ?= go
 STATICCHECK  = honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK  = golang.org/x/vuln/cmd/govulncheck@v1.11.0
-HELM         = helm.sh/helm/v3/cmd/helm@v3.22.0
+HELM         = helm.sh/helm/v3/cmd/helm@v3.22.1 helm.sh/helm/v4/cmd/helm@v4.3.2
 FUZZTIME    ?= 20s
 
 # Tests of whole processes time things; the race detector would slow them
@@ -167,9 +167,7 @@ openapi:
 
 # helm-check is not part of test: compiling helm takes more than a minute.
 helm-check:
-	$(GO) run $(HELM) lint --strict helm/shoal
-	$(GO) run $(HELM) template try helm/shoal --kube-version 1.30.0 >/dev/null
-	$(GO) run $(HELM) template try helm/shoal --kube-version 1.30.0 -f helm/shoal/ci/all-values.yaml >/dev/null
+	GO="$(GO)" .ci/helm-check $(HELM)
 
 clean:
 	rm -rf bin
