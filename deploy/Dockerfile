@@ -21,8 +21,11 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build --chown=65532:65532 /out/data /data
 COPY deploy/shoal.yaml /etc/shoal/shoal.yaml
 USER 65532:65532
-ENV SHOAL_CONFIG=/etc/shoal/shoal.yaml
+# Defaults only: a mount may hide the file, and a file of the user's may name another directory.
+ENV SHOAL_DEFAULT_CONFIG=/etc/shoal/shoal.yaml
+ENV SHOAL_DEFAULT_DATA_DIR=/data
 VOLUME /data
+# Not the ports between nodes: docker run -P would publish them.
 EXPOSE 1883 18083
 ENTRYPOINT ["/shoal"]
 CMD ["serve"]

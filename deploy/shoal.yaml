@@ -1,5 +1,5 @@
 # The configuration in the image. Flags and the environment come before it.
-node-id: shoal  # the data directory is this node's, and a container's host name changes
+default-node-id: shoal  # for a new volume; one that holds a node keeps that node's name
 data-dir: /data
 mqtt-addr: 0.0.0.0:1883
 http-addr: 0.0.0.0:18083

@@ -29,6 +29,7 @@ func TestDeployedFlagsExist(t *testing.T) {
 		known["--"+f.Name] = true
 		known[config.EnvName(f.Name)] = true
 	})
+	known["SHOAL_DEFAULT_CONFIG"], known["SHOAL_DEFAULT_DATA_DIR"] = true, true // image_test.go tries them
 	secrets, _, err := rootCommand().Find([]string{"kubernetes-secrets"})
 	if err != nil {
 		t.Fatal(err)

@@ -153,6 +153,8 @@ type Config struct {
 	TracingEndpoint string
 	TracingSample   float64
 
+	// defaultNodeID is the name for a new data directory, in place of the host name.
+	defaultNodeID string
 	// origin contains the source of each value, by key.
 	origin map[string]source
 	again  func() (*Config, error)

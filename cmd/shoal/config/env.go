@@ -39,12 +39,23 @@ func readEnv(environ []string) (values map[string]source, file string, errs []er
 			file = value
 		case known:
 			values[key] = source{fromEnv, name, value}
+		case name == envDefaultConfig || name == envDefaultDataDir: // image.go reads them
 		case !foreignEnv.MatchString(entry):
 			instead := insteadOf(keyForm(name), EnvName(FileFlag), func(key string) string { return strconv.Quote(EnvName(key)) })
 			errs = append(errs, fmt.Errorf("environment: unknown key %q; %s", name, instead))
 		}
 	}
 	return values, file, errs
+}
+
+// lookupEnv returns the value of a variable, or "".
+func lookupEnv(environ []string, name string) (value string) {
+	for _, entry := range environ {
+		if v, found := strings.CutPrefix(entry, name+"="); found {
+			value = v
+		}
+	}
+	return value
 }
 
 // keyForm converts the name of an environment variable into the form of a key.

@@ -29,6 +29,7 @@ const (
 // keyCases has every key, in the order of the table. "plain" is a file that exists.
 var keyCases = []keyCase{
 	{name: "node-id", fallback: "a", value: "b", bad: "a/b", want: "want 1 to 128 letters, digits, '.', '_' or '-', a letter or digit at both ends"},
+	{name: "default-node-id", fallback: "", value: "b", bad: "a/b", want: "want 1 to 128 letters, digits, '.', '_' or '-', a letter or digit at both ends"},
 	{name: "data-dir", fallback: "./data", value: "other", bad: "plain", want: "is a file; want a directory"},
 	{name: "mqtt-addr", fallback: "127.0.0.1:1883", value: "127.0.0.1:1", bad: "1883", want: wantAddress + `, or "off"`},
 	{name: "mqtts-addr", fallback: "off", value: "127.0.0.1:1", with: certified, bad: "localhost", want: wantAddress + `, or "off"`},

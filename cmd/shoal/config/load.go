@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -55,6 +55,8 @@ func Load(fs *pflag.FlagSet, environ []string) (*Config, error) {
 	values, path, errs := readEnv(environ)
 	if f := fs.Lookup(FileFlag); f != nil && f.Changed {
 		path = f.Value.String()
+	} else if path == "" {
+		path = defaultFile(environ)
 	}
 	in := &contents{}
 	if path != "" {
@@ -74,7 +76,9 @@ func Load(fs *pflag.FlagSet, environ []string) (*Config, error) {
 			values[k.name] = source{fromFlag, "--" + k.name, f.Value.String()}
 		}
 	}
-	c := &draft{Config: &Config{origin: values, again: func() (*Config, error) { return Load(fs, environ) }}, in: in}
+	// A default file that was read must still be there at a reload.
+	again := append(slices.Clone(environ), EnvName(FileFlag)+"="+path)
+	c := &draft{Config: &Config{origin: values, again: func() (*Config, error) { return Load(fs, again) }}, in: in, volume: lookupEnv(environ, envDefaultDataDir)}
 	if in.path == "" {
 		c.blank = path
 	}
@@ -93,6 +97,10 @@ func Load(fs *pflag.FlagSet, environ []string) (*Config, error) {
 type draft struct {
 	*Config
 	in *contents
+	// volume is the data directory of the container image; empty outside it.
+	volume string
+	// nameIsGiven is true if node-id is set, and not derived.
+	nameIsGiven bool
 }
 
 // section returns the place of a section in the file, for errors.
@@ -135,8 +143,9 @@ func withoutSecrets(value string) string {
 // check derives values that depend on other keys, and reports combinations that do not work.
 func (c *draft) check() []error {
 	return append([]error{
-		c.deriveAdvertiseHost(),
+		c.deriveDataDir(),
 		c.deriveNodeID(),
+		c.deriveAdvertiseHost(),
 		c.checkAuthentication(),
 		c.Limits.check(c.section("limits")),
 		c.deriveListeners(),
@@ -149,9 +158,10 @@ func (c *draft) check() []error {
 
 // deriveNodeID takes the name that is stored in the data directory. So a container that is
 // created again on the same volume with another host name is still the same node. If the
-// directory is new, or its name cannot be read, the host name is used.
+// directory is new, or its name cannot be read, default-node-id or the host name is used.
 func (c *draft) deriveNodeID() error {
 	if c.NodeID != "" {
+		c.nameIsGiven = true
 		return nil
 	}
 	if id, err := storage.ReadIdentity(c.DataDir); err == nil {
@@ -159,7 +169,12 @@ func (c *draft) deriveNodeID() error {
 		c.origin["node-id"] = source{fromFile, "the data directory", id.NodeID}
 		return nil
 	}
-	name, err := os.Hostname()
+	name, err := hostname()
+	if c.takesDefaultNodeID(name) {
+		c.NodeID = c.defaultNodeID
+		c.origin["node-id"] = c.origin["default-node-id"]
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("node-id: read host name: %w; set --node-id", err)
 	}
@@ -170,8 +185,8 @@ func (c *draft) deriveNodeID() error {
 	return nil
 }
 
-// deriveAdvertiseHost must be called before deriveNodeID: the name in the data directory may
-// be that of a host that no longer exists.
+// deriveAdvertiseHost takes the node's name only if the configuration has it: the name in the
+// data directory may be that of a host that no longer exists.
 func (c *draft) deriveAdvertiseHost() error {
 	if c.AdvertiseHost != "" {
 		return nil
@@ -182,8 +197,8 @@ func (c *draft) deriveAdvertiseHost() error {
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = c.NodeID
-		if host == "" {
-			if host, err = os.Hostname(); err != nil {
+		if !c.nameIsGiven && host != c.defaultNodeID {
+			if host, err = hostname(); err != nil {
 				return fmt.Errorf("advertise-host: read host name: %w; set --advertise-host", err)
 			}
 		}
