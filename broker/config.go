@@ -17,6 +17,7 @@ import (
 	"github.com/shoalmq/shoal/broker/sys"
 	"github.com/shoalmq/shoal/broker/tracing"
 	"github.com/shoalmq/shoal/broker/transport"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Config configures a Broker. A field that is zero means the default named in its comment.
@@ -89,6 +90,17 @@ type Config struct {
 	// hold, and the number of garbage collections so far: after a collection the measure
 	// is exact. nil measures this process. Tests replace it.
 	MemoryUsed func() (bytes, held, cycles uint64)
+
+	// Deprecated: Set Client.MaxPacketBytes.
+	MaxPacketBytes int
+	// Deprecated: Set the fields of Client with the same names.
+	MaxInFlight, ReceiveMaximum uint16
+	// Deprecated: Set the fields of Client with the same names.
+	MaxKeepAlive, MaxSessionExpiry time.Duration
+	// Deprecated: Set Client.MaxQueuedMessages and Client.MaxQueuedBytes.
+	MaxQueue, MaxQueueBytes int
+	// Deprecated: Set Client.Queue.
+	Queue *shoalpb.QueueLimits
 }
 
 func (c Config) withDefaults() Config {
@@ -98,6 +110,7 @@ func (c Config) withDefaults() Config {
 	or(&c.MaxOutputBytes, defaultMaxOutputBytes)
 	or(&c.MaxUnfinishedBytes, defaultMaxUnfinishedBytes)
 	or(&c.CacheBytes, defaultCacheBytes)
+	c.applyDeprecated()
 	c.Config = c.Config.WithDefaults()
 	c.TopicAliasMaximum = min(max(c.TopicAliasMaximum, 0), 65535)
 	if c.NewClientID == nil {

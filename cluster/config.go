@@ -81,6 +81,8 @@ type Config struct {
 	// Trust says where this node's certificates and gossip key are. Set its files, Stage,
 	// Wildcards and Watch.
 	Trust trust.Config
+	// Deprecated: Set the fields of Trust with the same names.
+	CAFile, CertFile, KeyFile, GossipKeyFile string
 	// Detection says how soon silent nodes count as dead. The zero value means lease.Slow.
 	Detection lease.Detection
 	// MinFreeBytes of the data directory's file system are reserved for requests that free

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"fmt"
 
 	bolt "go.etcd.io/bbolt"
@@ -44,8 +45,13 @@ func (s *current) Usage() (size, free uint64) {
 // short transaction: if a checkpoint runs at the same time, Scan sees some rows from before
 // it and some from after it. fn may use the StateFile.
 func (s *current) Scan(bucket string, fn func(key, value []byte) error) error {
+	return s.scanFrom(bucket, nil, fn)
+}
+
+// scanFrom is Scan from the first key that is not below from.
+func (s *current) scanFrom(bucket string, from []byte, fn func(key, value []byte) error) error {
 	var p page
-	var next []byte
+	next := bytes.Clone(from)
 	for {
 		more, err := s.fill(&p, bucket, next)
 		if err != nil {
@@ -53,7 +59,9 @@ func (s *current) Scan(bucket string, fn func(key, value []byte) error) error {
 		}
 		for _, r := range p.rows {
 			key := p.buf[r.key:r.value:r.value]
-			if err := fn(key, p.buf[r.value:r.end:r.end]); err != nil {
+			if err := fn(key, p.buf[r.value:r.end:r.end]); err == ErrStop {
+				return nil
+			} else if err != nil {
 				return err
 			}
 			next = append(append(next[:0], key...), 0) // the lowest key above this one

@@ -21,9 +21,10 @@ type Trie[V any] struct {
 	// and time where many filters differ in one level. Set it before the first filter.
 	Unordered bool
 
-	root  node[V]
-	len   int
-	bytes int
+	root    node[V]
+	len     int
+	bytes   int
+	deleted uint64 // for Generation
 }
 
 // node is one level of the hierarchy. A leaf also stands for the levels below it: so the last
@@ -158,6 +159,7 @@ func (t *Trie[V]) Delete(filter string) bool {
 		return false
 	}
 	t.len--
+	t.deleted++
 	return true
 }
 
