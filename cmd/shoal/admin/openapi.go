@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 )
 
-// openapi describes the API in the format OpenAPI 3.1. It is written by hand; TestDocument
+// openapi describes the API in the format OpenAPI 3.1. It is written by hand; TestSurfaceIsDocumented
 // compares it with the endpoints.
 //
 //go:embed openapi.json

@@ -50,9 +50,9 @@ type schema struct {
 
 const jsonType = "application/json"
 
-// TestDocument: openapi.json has the endpoints of the API and no others, each with the
+// TestSurfaceIsDocumented: openapi.json has the endpoints of the API and no others, each with the
 // parameters that it accepts, and with the fields that its JSON has.
-func TestDocument(t *testing.T) {
+func TestSurfaceIsDocumented(t *testing.T) {
 	d := &described{}
 	if err := json.Unmarshal(openapi, d); err != nil {
 		t.Fatal(err)
