@@ -1,0 +1,118 @@
+// Runtest runs the tests of one size for the Makefile. It reads the marks that tests and
+// packages carry, calls go test, and ends with the tests that failed or were skipped.
+// docs/TESTING.md describes the sizes and the marks.
+//
+//	go run ./cmd/internal/runtest [-list] test|long|race|chaos [packages]
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+)
+
+func main() {
+	list := flag.Bool("list", false, "print the go test commands, and do not run them")
+	flag.Parse()
+	if err := run(os.Stdout, flag.Arg(0), flag.Args()[min(1, flag.NArg()):], *list); err != nil {
+		fmt.Fprintln(os.Stderr, "runtest:", err)
+		os.Exit(1)
+	}
+}
+
+func run(out io.Writer, size string, patterns []string, list bool) error {
+	if len(patterns) == 0 {
+		patterns = []string{"./..."}
+	}
+	packages, err := load(patterns)
+	if err != nil {
+		return err
+	}
+	stages, err := plan(size, packages)
+	if err != nil {
+		return err
+	}
+	if list {
+		for _, s := range stages {
+			for _, j := range s.jobs {
+				fmt.Fprintln(out, j)
+			}
+		}
+		return nil
+	}
+	r := &report{out: out}
+	canRace := hasCompiler()
+	if !canRace {
+		r.skipped = append(r.skipped, "the race detector: it needs cgo and a C compiler, so its tests ran without it")
+	}
+	for _, s := range stages {
+		runStage(s, canRace, r)
+	}
+	return r.finish()
+}
+
+// runStage starts the jobs in their order, and returns when all have ended.
+func runStage(s stage, canRace bool, r *report) {
+	compile(s.jobs, canRace)
+	var running sync.WaitGroup
+	slots := make(chan struct{}, s.width)
+	for _, j := range s.jobs {
+		j.race = j.race && canRace
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			if err := runJob(j, r); err != nil {
+				r.fail(fmt.Sprintf("go test %s: %v", j.path, err))
+			}
+		})
+	}
+	running.Wait()
+}
+
+// compile fills the build cache. Otherwise jobs that start together would each compile the same
+// dependencies. It ignores errors, because go test reports them.
+func compile(jobs []job, canRace bool) {
+	if len(jobs) < 2 {
+		return
+	}
+	args := []string{"list", "-export", fmt.Sprint("-race=", jobs[0].race && canRace)}
+	for _, j := range jobs {
+		args = append(args, j.path)
+	}
+	_ = exec.Command("go", args...).Run()
+}
+
+func runJob(j job, r *report) error {
+	// A package that takes this long hangs: it is several times what the slowest needs.
+	timeout := "-timeout=1h"
+	if j.slow {
+		timeout = "-timeout=4h"
+	}
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-shuffle=on", timeout}, j.args()...)...)
+	cmd.Env = append(os.Environ(), j.env...)
+	cmd.Stderr = os.Stderr
+	events, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	return errors.Join(r.read(events), cmd.Wait())
+}
+
+// hasCompiler reports whether go can build with the race detector.
+func hasCompiler() bool {
+	out, err := exec.Command("go", "env", "CGO_ENABLED", "CC").Output()
+	words := strings.Fields(string(out))
+	if err != nil || len(words) < 2 || words[0] != "1" {
+		return false
+	}
+	_, err = exec.LookPath(words[1])
+	return err == nil
+}

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// report prints what go test prints without -v, and remembers failed and skipped tests.
+// It is safe for concurrent use.
+type report struct {
+	mu      sync.Mutex
+	out     io.Writer
+	failed  []string
+	skipped []string
+}
+
+// event is a line of go test -json.
+type event struct{ Action, Package, Test, Output string }
+
+// read reports the events of one package.
+func (r *report) read(events io.Reader) error {
+	output := map[string][]string{} // of the tests that have not ended; of the package under ""
+	for lines := bufio.NewReader(events); ; {
+		line, err := lines.ReadBytes('\n')
+		var e event
+		if json.Unmarshal(line, &e) != nil {
+			e = event{Action: "build-output", Output: string(line)}
+		}
+		r.handle(e, output)
+		if err != nil {
+			r.printAll(output) // there is some if go test was killed
+			if err == io.EOF {
+				return nil
+			}
+			return err
+		}
+	}
+}
+
+func (r *report) handle(e event, output map[string][]string) {
+	switch e.Action {
+	case "build-output":
+		r.print(e.Output)
+	case "output":
+		if !strings.HasPrefix(e.Output, "=== ") {
+			output[e.Test] = append(output[e.Test], e.Output)
+		}
+	case "pass", "skip", "fail":
+		lines := output[e.Test]
+		switch {
+		case e.Action == "fail" && e.Test == "":
+			r.printAll(output) // after a panic or a timeout, tests have not ended
+		case e.Action == "fail":
+			r.print(lines...)
+			r.fail(e.Package + " " + e.Test)
+		case e.Test == "":
+			r.print(lines[max(0, len(lines)-1):]...) // the line "ok"
+		case e.Action == "skip":
+			r.skip(e.Package+" "+e.Test, lines)
+		}
+		delete(output, e.Test)
+	}
+}
+
+// printAll prints and forgets all output, that of the package last.
+func (r *report) printAll(output map[string][]string) {
+	var lines []string
+	for _, test := range slices.Sorted(maps.Keys(output)) {
+		if test != "" {
+			lines = append(append(lines, "--- UNFINISHED: "+test+"\n"), output[test]...)
+		}
+	}
+	r.print(append(lines, output[""]...)...)
+	clear(output)
+}
+
+func (r *report) print(lines ...string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fmt.Fprint(r.out, strings.Join(lines, ""))
+}
+
+func (r *report) fail(what string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failed = append(r.failed, what)
+}
+
+// skip remembers a skipped test with its last message. A message that names a variable SHOAL_…
+// is of a test that runs only on request, such as a measurement: nothing is missing for it.
+func (r *report) skip(test string, lines []string) {
+	var why string
+	for _, line := range lines {
+		switch {
+		case strings.HasPrefix(line, "        "): // the message goes on
+			why += " " + strings.TrimSpace(line)
+		case strings.HasPrefix(line, "    "):
+			why = strings.TrimSpace(line)
+		}
+	}
+	if strings.Contains(why, "SHOAL_") {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.skipped = append(r.skipped, test+": "+strings.TrimSpace(why))
+}
+
+// finish prints the skipped and the failed tests. It returns an error if anything failed.
+func (r *report) finish() error {
+	list := func(title string, lines []string) {
+		if len(lines) > 0 {
+			fmt.Fprintf(r.out, "\n%s:\n  %s\n", title, strings.Join(slices.Sorted(slices.Values(lines)), "\n  "))
+		}
+	}
+	list("Skipped", r.skipped)
+	list("Failed", r.failed)
+	if len(r.failed) > 0 {
+		return errors.New("tests failed")
+	}
+	return nil
+}
