@@ -1,6 +1,7 @@
-# make run    a node on 127.0.0.1:1883 with its store in ./data
-# make test   everything that must pass, after installing what it needs
-# The other targets are parts of these, or longer runs of the same tests.
+# make run        a node on 127.0.0.1:1883 with its store in ./data
+# make quick      the fast tests of all packages, for every change
+# make test       everything that must pass, after installing what it needs
+# make test-long  the rest: long tests, more under the race detector, chaos for long
 
 GO          ?= go
 STATICCHECK  = honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -8,41 +9,13 @@ GOVULNCHECK  = golang.org/x/vuln/cmd/govulncheck@v1.11.0
 HELM         = helm.sh/helm/v3/cmd/helm@v3.22.1 helm.sh/helm/v4/cmd/helm@v4.3.2
 FUZZTIME    ?= 20s
 
-# Tests of whole processes time things; the race detector would slow them
-# twentyfold on two cores and sees only one process anyway.
-PROCESS_TESTS = ./cmd/shoal/e2e/...
-
-# Tests with several nodes in one process mostly wait, for elections and leases, so eight of
-# them share two cores. Under the race detector two cores are too few for all of them: make
-# test gives it the scenarios that do most at a time, make race all.
-CLUSTER_TESTS = ./cluster ./cmd/shoal/conformance
-
-# These packages have no goroutines, so the race detector would find nothing and slow them
-# tenfold. Their few tests that start some have Beside in their names.
-PLAIN_TESTS   = ./cluster/shard/... ./cluster/directory ./cluster/lease ./cluster/stream ./broker/topic ./broker/session ./broker/packet
-
-RACED         = ^TestScenario(Random|QoS2|Shared|Wills|ReplayLive|FrozenOwner)$$|Beside
-
-# These tests take one step after the other, very many times, or read files of this repository.
-# The race detector makes them take minutes, so only make race gives them to it.
-SINGLE_PACKAGES = ./storage ./broker ./broker/auth ./cmd/shoal
-SINGLE_TESTS    = LogAgainstModel StateAgainstModel EveryRowIsCovered FlippedBits FlippedHeaders TornCheckpoint TornLog PowerCutAfterKill \
-                  TopicsTakeBoundedMemory ReplayLarge CutAtEveryByte Passwords PasswordsReload PasswordsWithByteOrderMark PasswordsStandIn \
-                  IdleConnections User Links TestsOfPages CommandsOfPages ChartRefuses ChartStarts
-SINGLE          = ^Test($(subst $() ,|,$(SINGLE_TESTS)))$$
-
-# The other packages wait for clocks and disks as well: four at a time keep two cores busy.
-# The slowest begin first.
-OTHER_TESTS   = -p 4 -parallel 4 ./storage ./cmd/shoal ./broker $$($(GO) list ./... | grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(CLUSTER_TESTS) $(PLAIN_TESTS))")
-
-# A package that takes this long hangs: several times what the slowest takes on two
-# cores that have other work as well.
-HANGS = 1h
+# Tests say themselves to which size they belong, and how they are run: see docs/TESTING.md.
+RUNTEST = $(GO) run ./cmd/internal/runtest
 
 # The race detector needs a C compiler; .ci/setup installs one where it can.
 RACE = $(if $(shell command -v $$($(GO) env CC)),-race)
 
-.PHONY: run build test test-clusters test-plain test-raced test-processes test-analyses setup check format vet lint generated licences notice tidy proto console bench microbench chaos e2e-k8s race fuzz vuln openapi release helm-check clean
+.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console bench microbench chaos e2e-k8s race fuzz vuln openapi release helm-check clean
 
 run: build
 	bin/shoal serve --data-dir ./data
@@ -50,38 +23,44 @@ run: build
 build:
 	$(GO) build -trimpath -o bin/shoal ./cmd/shoal
 
-# Tests that often wait run beside work that never does.
+# Tests mostly wait, for clocks and disks, so several share a core.
+quick:
+	$(GO) test -short -count=1 -vet=off -shuffle=on -p 6 -parallel 8 ./...
+
+# Vet and the linter use the processor time that the tests leave.
 test: setup format tidy generated licences
-	$(MAKE) --no-print-directory -j2 test-clusters test-plain
-	$(MAKE) --no-print-directory test-raced
-	$(MAKE) --no-print-directory -j2 test-processes test-analyses
+	@$(MAKE) --no-print-directory -j2 test-run test-analyses
+	@command -v protoc >/dev/null || echo "Skipped: the check that generated code is current: no protoc"
 
-test-clusters:
-	$(TEST) -parallel 8 -skip '$(RACED)' $(CLUSTER_TESTS)
-
-test-plain:
-	$(TEST) -p 1 -skip '$(RACED)' $(PLAIN_TESTS)
-	$(TEST) -p 1 -run '$(SINGLE)' $(SINGLE_PACKAGES)
-
-test-raced:
-	$(TEST) $(RACE) -skip '$(SINGLE)' $(OTHER_TESTS)
-	$(TEST) $(RACE) -run '$(RACED)' ./cluster ./cluster/shard
-
-test-processes:
-	$(TEST) -parallel 6 $(PROCESS_TESTS)
+test-run:
+	$(RUNTEST) test
 
 test-analyses:
-	nice $(MAKE) --no-print-directory vet lint
+	nice -n 19 $(MAKE) --no-print-directory vet lint
 
-# The tests are vetted with everything else.
-TEST = $(GO) test -vet=off -shuffle=on -timeout $(HANGS)
+# A part that fails does not keep the others from running.
+test-long: setup
+	$(RUNTEST) long; failed=$$?; $(MAKE) --no-print-directory -k -j1 race chaos && exit $$failed
+
+# race gives the race detector what the other sizes run without it, except whole processes.
+race: setup
+	$(RUNTEST) race
+
+# chaos is the long run of what make test does briefly: nodes are killed,
+# frozen and cut off under load.
+chaos:
+	$(RUNTEST) chaos
 
 setup:
 	.ci/setup
 
-# check looks without running: format, vet, linter, tidy module, generated code.
+# check starts no node: format, vet, linter, tidy module, generated code, the surface.
 # The import floors are a test: cmd/shoal/floors_test.go.
-check: format vet lint tidy generated licences
+check: format vet lint tidy generated licences surface
+
+# surface fails if a flag, key, metric or other name of the last release is gone.
+surface:
+	$(GO) test -run '^TestSurface' ./cmd/shoal/...
 
 format:
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
@@ -123,23 +102,10 @@ bench:
 microbench:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-# chaos is the long run of what make test does briefly: nodes are killed,
-# frozen and cut off under load.
-chaos:
-	SHOAL_CHAOS=long $(GO) test -count=1 -timeout 2h -v -run 'TestChaos|TestOrder' ./cmd/shoal/e2e/...
-	SHOAL_CHAOS=long $(GO) test -count=1 -timeout 2h -run 'TestScenario|TestBacklog' ./cluster ./cluster/shard
-	SHOAL_CHAOS=long $(GO) test -count=1 -timeout 2h ./cmd/shoal/conformance
-
 # e2e-k8s tries the chart on the Kubernetes of KUBECONFIG, see docs/TESTING.md. The
 # programs are static: their images have nothing else.
 e2e-k8s:
 	CGO_ENABLED=0 $(GO) test -count=1 -timeout 4h -v -run TestKubernetes ./cmd/shoal/e2e
-
-# race is what make test runs without the race detector, except whole processes: an hour on
-# two cores.
-race: setup
-	$(GO) test $(RACE) -shuffle=on -p 1 -timeout 2h $(CLUSTER_TESTS) $(PLAIN_TESTS)
-	$(GO) test $(RACE) -shuffle=on -timeout $(HANGS) -run '$(SINGLE)' $(SINGLE_PACKAGES)
 
 # fuzz runs every fuzz target for FUZZTIME.
 fuzz:

@@ -15,6 +15,8 @@ import (
 // TestSentAliases: [MQTT-3.1.2-26] [MQTT-3.1.2-27] [MQTT-3.3.2-11]: whatever the
 // client's maximum, it can tell the topic of each message, and topics that come
 // often come as aliases. Packets that an alias would make too large come without.
+//
+//test:norace
 func TestSentAliases(t *testing.T) {
 	for _, expiry := range []uint32{0, 100} { // transient and durable sessions
 		n := start(t)

@@ -100,6 +100,7 @@ func (r *slowRules) Permissions(*access.Client) (access.Permissions, error) {
 // about it, while the connection is ended by somebody else. The race detector
 // tells.
 func TestCloseWhileConnectIsDecided(t *testing.T) {
+	t.Parallel()
 	const clients = 20
 	rules := &slowRules{asked: make(chan struct{}, clients), answer: make(chan struct{})}
 	n := start(t, func(c *broker.Config) {

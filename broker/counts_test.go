@@ -19,6 +19,7 @@ import (
 // TestCountsOfANode: clients do anything in any order, the cluster answers late or not as they wish, and they leave at any
 // time. When all have gone, nothing is counted for them: no memory, no subscription, and no connection of a user.
 func TestCountsOfANode(t *testing.T) {
+	t.Parallel()
 	const most = 8
 	ops := []brokertest.Op{
 		brokertest.Open, brokertest.AddRoute, brokertest.Publish, brokertest.Received, brokertest.Released, brokertest.Subscribe,

@@ -85,7 +85,12 @@ func TestBytesOneByOne(t *testing.T) {
 
 // TestCutAtEveryByte: a client may be gone after any byte. What it sent whole has
 // happened, of the rest nothing, and nothing of it stays (node.stop looks).
+//
+//test:norace
 func TestCutAtEveryByte(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes very many steps")
+	}
 	for _, v := range []packet.Version{packet.V31, packet.V311, packet.V5} {
 		n := start(t)
 		packets := life(v)

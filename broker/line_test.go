@@ -194,6 +194,7 @@ func TestSubscribeWithoutDiskSpace(t *testing.T) {
 // though its connection has ended: with DISCONNECT, by closing it, and by a
 // takeover.
 func TestLineOutlivesConnection(t *testing.T) {
+	t.Parallel()
 	for _, end := range []string{"disconnect", "close", "takeover"} {
 		t.Run(end, func(t *testing.T) {
 			eachPublisher(t, func(t *testing.T, n *node, c *mqtttest.Client, durable bool) {
@@ -250,6 +251,7 @@ func (n *node) forgetAll(clients ...*mqtttest.Client) {
 // TestLastWords: DISCONNECT that has arrived counts, though the session was taken
 // over before it was read.
 func TestLastWords(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, n *node, v packet.Version) {
 		for i := range 30 {
 			first := n.connect(v, "c")
@@ -287,6 +289,9 @@ func TestErrorInLine(t *testing.T) {
 // TestLineIsBounded: a client that sends without end behind a SUBSCRIBE is not read
 // any more, and loses nothing.
 func TestLineIsBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	eachPublisher(t, func(t *testing.T, n *node, c *mqtttest.Client, durable bool) {
 		n.hold(subscriptionOps...)
 		before := n.metric("shoal_received_bytes_total")

@@ -72,7 +72,12 @@ func allMatching(levels int) (filters []string, prefix string) {
 
 // What is remembered of topics is bounded: whoever subscribes and publishes much
 // takes no memory for good, and nobody is refused for it.
+//
+//test:norace
 func TestTopicsTakeBoundedMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	const limit = 64 << 20
 	every, prefix := allMatching(11)
 	for _, c := range []struct {
@@ -175,6 +180,9 @@ var holders = map[string]func(n *node, id string) *mqtttest.Client{
 // TestLedger: clients of all kinds come and go. What the ledger says is what the heap
 // has grown by, and when all have gone it is nothing.
 func TestLedger(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	const enough = 50 << 20
 	memory, used := bounded(1 << 30)
 	n := startNarrow(t, memory)
@@ -307,6 +315,9 @@ func TestShortOfMemoryRefusesLargeConnectsEarly(t *testing.T) {
 
 // When the weight is gone clients are let in again, by themselves.
 func TestEnoughMemoryAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	memory, _ := bounded(32 << 20)
 	n := start(t, memory)
 	var open []*mqtttest.Client
@@ -329,6 +340,8 @@ func TestEnoughMemoryAgain(t *testing.T) {
 
 // TestLongTopicsAreForgotten: clients that have once published to a topic of 64 KiB, and stay connected, take no more
 // than others, because nobody counts the name.
+//
+//test:norace
 func TestLongTopicsAreForgotten(t *testing.T) {
 	const clients = 200
 	_, used := bounded(1 << 30)
@@ -351,7 +364,12 @@ func TestLongTopicsAreForgotten(t *testing.T) {
 
 // TestLargePacketsAreForgotten: a connection whose goroutine waits in Read, like those of TLS and WebSocket, gives
 // back what a large packet took, and what a burst of small ones did.
+//
+//test:norace
 func TestLargePacketsAreForgotten(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	const clients = 50
 	large := &packet.Publish{Topic: []byte("t"), Payload: make([]byte, 900_000)}
 	var acks []byte

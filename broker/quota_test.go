@@ -176,6 +176,7 @@ func TestClientLimits(t *testing.T) {
 // TestUserConnections: of a user as many as it may, not counting one that takes
 // over its own.
 func TestUserConnections(t *testing.T) {
+	t.Parallel()
 	n := start(t, func(c *broker.Config) {
 		c.Authenticator = anyone{}
 		c.Users = map[string]*admission.UserLimits{"u": {Quota: admission.Quota{MaxConnections: 2}}}

@@ -12,6 +12,7 @@ import (
 // TestReplayPassesWhatTheClientNeverGets: somebody publishes again and again to a topic that a client may not read, or
 // messages that are too large for it. The client still gets its retained messages of the topics behind that one.
 func TestReplayPassesWhatTheClientNeverGets(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct{ name, topic, payload string }{
 		{"too large", "t/000", strings.Repeat("x", 500)},
 		{"not authorized", "t/-", "x"},

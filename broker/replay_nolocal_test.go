@@ -11,6 +11,7 @@ import (
 // TestReplayNoLocal: a client's own message reaches it through an older subscription. It is not the retained message of a
 // new one with No Local, so RETAIN is 0 ([MQTT-3.3.1-12]), and the new one still gets its retained message with RETAIN 1.
 func TestReplayNoLocal(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	sub := n.connect(packet.V5, "s")
 	sub.Subscribe("a", 1)

@@ -126,6 +126,7 @@ func number(b bool) int {
 // TestRetainedFollowSuback: also those of a durable session, whose shard sends
 // them when it will, and what is queued after them. QoS 0 has no such order.
 func TestRetainedFollowSuback(t *testing.T) {
+	t.Parallel()
 	sessions(t, func(t *testing.T, n *node, sub *mqtttest.Client) {
 		pub := n.connect(packet.V5, "p")
 		sub.Subscribe("live", 2)
@@ -175,6 +176,8 @@ func TestRetainedFollowSuback(t *testing.T) {
 
 // TestReplayLarge: a replay of 100,000 topics is complete, and within the
 // window.
+//
+//test:norace
 func TestReplayLarge(t *testing.T) {
 	topics := 100_000
 	if testing.Short() {
@@ -213,6 +216,9 @@ func TestReplayLarge(t *testing.T) {
 // output, not the replay; when it reads again neither PINGRESP nor live messages
 // come behind all of it, and nothing is dropped.
 func TestReplaySlowReader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	const topics = 40_000
 	n := start(t)
 	payload := string(make([]byte, 1000))
@@ -265,6 +271,7 @@ func TestReplaySlowReader(t *testing.T) {
 // TestReplaySkipsLive: what was delivered live since the subscription stands is
 // not followed by an older page; what another subscription got before is.
 func TestReplaySkipsLive(t *testing.T) {
+	t.Parallel()
 	for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
 		n := start(t)
 		n.cluster.SetRetained(retained("a", "old a", 1), retained("b", "old b", 1), retained("c", "old c", 1))
@@ -291,6 +298,7 @@ func TestReplaySkipsLive(t *testing.T) {
 // the replay's value, with RETAIN 1, once; a topic that it has passed, and what clears
 // one, comes with RETAIN 0. The page leaves the topics out.
 func TestReplayValueComesLive(t *testing.T) {
+	t.Parallel()
 	for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
 		n := start(t)
 		for i := range 150 { // more than a page
@@ -343,6 +351,7 @@ func TestReplayValueComesLive(t *testing.T) {
 // get live, is brought by the replay if it is newer than what came live, and not if
 // it is older.
 func TestReplayOfTwoWriters(t *testing.T) {
+	t.Parallel()
 	for _, newer := range []bool{false, true} {
 		n := start(t)
 		n.cluster.SetRetained(retained("a", "before", 1))
@@ -371,6 +380,10 @@ func TestReplayOfTwoWriters(t *testing.T) {
 // when a subscription is replaced with Retain Handling 0, and goes on with 1 and
 // 2 ([MQTT-3.8.4-4]). One page is under way at any time.
 func TestReplayEnds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
+	t.Parallel()
 	n := start(t)
 	for i := range 150 {
 		n.cluster.SetRetained(retained(fmt.Sprintf("a/%03d", i), fmt.Sprint(i), 0))

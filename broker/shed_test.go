@@ -185,6 +185,7 @@ func TestShortOfMemoryDropsQoS0AndClosesTheSlowest(t *testing.T) {
 // A client that asks without end while nothing is answered is not read any
 // more; when it is answered all goes on, and nothing is lost.
 func TestRequestsAreBounded(t *testing.T) {
+	t.Parallel()
 	versions(t, func(t *testing.T, n *node, v packet.Version) {
 		for _, op := range []brokertest.Op{brokertest.Subscribe, brokertest.AddRoute} {
 			c := n.dial(v)

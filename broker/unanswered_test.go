@@ -16,6 +16,9 @@ import (
 // TestShortOfMemoryWithoutAcks: clients of durable sessions that read their messages and acknowledge none
 // do not fill the memory for ever, so that nobody else can connect.
 func TestShortOfMemoryWithoutAcks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	t.Parallel()
 	var of atomic.Pointer[node]
 	n := start(t, func(c *broker.Config) {

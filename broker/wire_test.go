@@ -51,6 +51,9 @@ func TestStalledSocket(t *testing.T) {
 // TestPingUnderFlood: a client that gets more messages of QoS 0 than it can read loses some of them,
 // and nothing else: it is still read.
 func TestPingUnderFlood(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	n := startNarrow(t, func(c *broker.Config) { c.MaxOutputBytes = 512 << 10 })
 	sub, pub := n.connectNarrow(packet.V5, "s"), n.connect(packet.V5, "p")
 	sub.Subscribe("a", 0)
@@ -256,6 +259,8 @@ func TestFarewellIsRead(t *testing.T) {
 }
 
 // TestIdleMemory tells what an idle connection costs. Run it with -v.
+//
+//test:norace
 func TestIdleMemory(t *testing.T) {
 	if testing.Short() || runtime.GOOS != "linux" {
 		t.Skip("takes 2,000 connections, and /proc")

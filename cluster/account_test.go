@@ -38,6 +38,7 @@ func sumOf(t *testing.T, all []*prometheus.Registry, name, value string) (sum fl
 // room for four messages. What each loses is counted once in the cluster, and
 // the publisher is told of the one that rejects.
 func TestQueuePolicies(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	var mu sync.Mutex
 	var registries []*prometheus.Registry

@@ -13,6 +13,7 @@ import (
 // name, as when two clusters share a network of containers, or an address is given to another one. What is
 // sent there must not be taken, and not be acknowledged.
 func TestNodeOfAnotherClusterAnswers(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	var astray atomic.Pointer[string] // where the next connection to n2 goes
 	var went atomic.Int32
@@ -60,6 +61,7 @@ func TestNodeOfAnotherClusterAnswers(t *testing.T) {
 
 // TestNamesWithoutAddresses: the name servers do not know the nodes' names, or not yet. Gossip knows where they are.
 func TestNamesWithoutAddresses(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, 3, 1, nil, func(c *Config) { c.AdvertiseHost = c.NodeID + ".invalid" })
 	sub := c.node("n2").open(t, "sub", true, 3600)
@@ -71,6 +73,7 @@ func TestNamesWithoutAddresses(t *testing.T) {
 // TestAnnounceAtAnotherCluster: a node that starts again asks a node of another cluster first, see above. It does
 // not stop.
 func TestAnnounceAtAnotherCluster(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	var astray atomic.Pointer[string]
 	dial := func(ctx context.Context, to string, class raftnet.Class, hostport string) (net.Conn, error) {

@@ -115,6 +115,7 @@ func (c *testCluster) publishers(topic string) (acked func() []string, stop func
 // nodes. Nothing is lost that was acknowledged before. A QoS 2 message that got its PUBREC before
 // comes once, although its publisher repeats it.
 func TestBackup(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	from := newCluster(t, 3, 4)
 	subs := []string{"sub-a", "sub-b", "sub-c"}
@@ -220,6 +221,7 @@ func (d *device) lacks(want []string) error {
 
 // TestBackupWhileShardsAreAdded: all sessions move to new shards after a backup has begun and before it copies anything.
 func TestBackupWhileShardsAreAdded(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 1, 1)
 	const sessions = 10
@@ -256,6 +258,7 @@ func TestBackupWhileShardsAreAdded(t *testing.T) {
 // TestSubscribeDuringBackup: while a backup holds the outboxes, new subscriptions do not wait for retained messages that
 // have reached their registers, nor for Wills that wait for the end of the hold.
 func TestSubscribeDuringBackup(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	ctx, release := context.WithCancel(t.Context())
@@ -318,6 +321,7 @@ func (w *onWrite) Write(b []byte) (int, error) {
 // TestBackupSurvivesNode kills a node that leads shards while they are being sent. The backup has
 // all sessions nevertheless.
 func TestBackupSurvivesNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 3)
 	for id := uint32(1); id <= 3; id++ {

@@ -37,6 +37,7 @@ func (c *testCluster) limited(id uint32, want shard.Limits) {
 // are those of the shard's leader, and change with it while clients publish; what is
 // there stays.
 func TestLimitsDiffer(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	most := map[string]uint64{"n1": 2, "n2": 4, "n3": 3}
 	c := startCluster(t, 3, 1, newNetwork(), func(c *Config) { c.MaxRetainedMessages = most[c.NodeID] })
@@ -67,6 +68,7 @@ func TestLimitsDiffer(t *testing.T) {
 
 // TestLimitsOfAddedShards: when shards are added, each gets its part of the limits.
 func TestLimitsOfAddedShards(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, 1, 2, newNetwork(), func(c *Config) { c.MaxSessions, c.MaxRetainedMessages = 100, 10 })
 	c.limited(1, shard.Limits{Sessions: 50, RetainedMessages: 5})
@@ -97,6 +99,7 @@ func TestLargeWill(t *testing.T) {
 // TestLimitsInAnUpgrade: while one node of an older build is there, nobody writes what it
 // does not read; when the last has the new one, all limits hold.
 func TestLimitsInAnUpgrade(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	version := map[string]uint32{"n1": stream.FormatRefusals, "n2": stream.FormatRefusals, "n3": stream.FormatRefusals}
 	c := startCluster(t, 3, 1, newNetwork(), func(c *Config) {

@@ -184,6 +184,7 @@ func TestOlderOpeningEnds(t *testing.T) {
 // TestTakeoverByOneThatLeaves: a connection is closed by a takeover also when the
 // newcomer has gone before its node could see to it.
 func TestTakeoverByOneThatLeaves(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 1)
 	var old []*client
@@ -203,6 +204,7 @@ var _ session.Sink = (*client)(nil)
 // its node. Then the next connection gets a message of QoS 1 again, as one that was sent before (DUP
 // 1). Of a message of QoS 2 it gets at most PUBREL again. No later message has their identifiers.
 func TestAcksLostWithNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	c.lead(1, "n3")

@@ -16,6 +16,7 @@ import (
 // TestCommandsWhileLeadersMove: an operator's command waits for the directory's next leader, and does not fail
 // because the present one hands over.
 func TestCommandsWhileLeadersMove(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 1)
 	c.ready()
@@ -40,6 +41,7 @@ func TestCommandsWhileLeadersMove(t *testing.T) {
 // TestNodeDiesDuringDrain: one node is drained, another one with the same shard dies for good and is removed. The shard
 // leaves both.
 func TestNodeDiesDuringDrain(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 5, 1)
 	c.ready()

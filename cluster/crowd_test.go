@@ -11,6 +11,7 @@ import (
 // TestCrowdSearchesTogether: the clients of a round share one search for retained messages, and each gets the
 // answers for its own Topic Filters.
 func TestCrowdSearchesTogether(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const clients = 40
 	c := newScenario(t, 3, 2)

@@ -42,6 +42,7 @@ func metricOf(t *testing.T, n *testNode, name, label, value string) (sum float64
 // A node that is not heard is named by the leaders that wait for it, and a
 // leader by those whose batches it owes.
 func TestDelaysNameTheNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	defer c.healDisks()

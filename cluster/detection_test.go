@@ -11,6 +11,7 @@ import (
 // is dead, because it holds the disk's lock. Nobody waits for the end of the former lease, which
 // takes an hour here.
 func TestNextProcessEndsTheFormer(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, 3, 2, newNetwork(), func(c *Config) {
 		if c.NodeID == "n2" {

@@ -35,6 +35,7 @@ func dropped(t *testing.T, nodes []*testNode) (sum int) {
 // QoS 0 to a durable session goes by its leader's memory. While leaderships
 // move, what does not arrive is counted, and that is little.
 func TestQoS0WhileLeadersMove(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	c.lead(1, "n1")

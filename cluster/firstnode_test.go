@@ -35,6 +35,7 @@ func newGrown(t *testing.T) *testCluster {
 
 // TestDamagedDiskOfFirstNode: the node is told what it lacks, not that it is alone.
 func TestDamagedDiskOfFirstNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newGrown(t)
 	old := c.node("n1").disk
@@ -52,7 +53,10 @@ func TestDamagedDiskOfFirstNode(t *testing.T) {
 }
 
 // TestLostDiskOfFirstNode: with an empty disk the node does not create another cluster beside its own.
+//
+//test:long
 func TestLostDiskOfFirstNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newGrown(t)
 	old := c.node("n1").disk

@@ -124,6 +124,7 @@ func TestScalingPage(t *testing.T) {
 // TestGrowth counts what one operation costs all nodes together, and compares it with the model. A
 // node without a client or a replica that a message concerns has no work with it.
 func TestGrowth(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for size := range strings.SplitSeq(*growthNodes, ",") {
 		nodes, err := strconv.Atoi(size)

@@ -1,3 +1,6 @@
+//test:package norace
+//test:package chaos
+
 package cluster
 
 import (
@@ -714,4 +717,12 @@ func (c *client) expect(payloads ...string) {
 		}
 		return nil
 	})
+}
+
+// skipIfShort leaves a slow test out of make quick.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 }

@@ -17,6 +17,7 @@ import (
 // processes of the nodes' disks, at addresses where nobody is, and of a node that is none.
 // Nodes that come back, at new addresses, are found; nobody else comes in.
 func TestForgedGossip(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	cluster := c.nodes["n1"].clusterID()
@@ -70,6 +71,7 @@ func TestForgedGossip(t *testing.T) {
 // TestFencedNodeIsSeen: a node that was taken for dead comes back with its next boot, and
 // gossip tells of that one.
 func TestFencedNodeIsSeen(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	boot := c.nodes["n3"].Process().Boot()
@@ -95,6 +97,7 @@ func TestFencedNodeIsSeen(t *testing.T) {
 // TestTwoOfOneName: a second process has the name of a node, and a disk of its own. Both
 // logs say so, with the other's address, and so does the second one's /readyz. The node goes on.
 func TestTwoOfOneName(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	here, there := &lineCount{text: "two processes are this node"}, &lineCount{text: "two processes are node n1"}
 	c := startCluster(t, 3, 2, nil, func(c *Config) {

@@ -12,6 +12,7 @@ import (
 // TestLeadershipGoesToNobodySilent: a leader that gave its search to a frozen node would
 // take no commands until an election timeout is over.
 func TestLeadershipGoesToNobodySilent(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	c.lead(1, "n3")

@@ -19,6 +19,7 @@ import (
 // alone, and after checkpoints. (raft's RestoreCommittedLogs left restarted
 // servers without peers.)
 func TestAllNodesRestart(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 2)
 	sub := c.nodes["n1"].open(t, "sub", true, 3600)
@@ -75,6 +76,7 @@ func TestAllNodesRestart(t *testing.T) {
 // TestNothingStaysOfTransientSessions closes connections that have publishes
 // queued and under way, and takes others over: no row may be left behind.
 func TestNothingStaysOfTransientSessions(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 2)
 	sub := c.nodes["n1"].open(t, "sub", true, 3600)
@@ -132,6 +134,7 @@ func (l *lineCount) log() *slog.Logger { return slog.New(slog.NewTextHandler(l, 
 // TestStopIsTold: a node that stops has itself fenced. Nobody waits for its lease to
 // lapse.
 func TestStopIsTold(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	stopped, stalls := lineCount{text: "a node has stopped"}, watchStalls(t)
 	c := startCluster(t, 3, 2, nil, func(c *Config) { c.Log = stopped.log() })
@@ -169,6 +172,7 @@ func TestStopIsTold(t *testing.T) {
 
 // TestCloseTwice closes a node that is busy, and again.
 func TestCloseTwice(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 2)
 	n := c.nodes["n1"]

@@ -9,6 +9,7 @@ import (
 // TestLostMajorityIsNamed: two of three disks are lost, and one of these nodes starts with an
 // empty one. The node that is left says what is missing, not only that nobody leads.
 func TestLostMajorityIsNamed(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	c.settled()

@@ -208,6 +208,7 @@ func (l *load) end(node string) {
 // TestGrowAndShrink takes two nodes in under load and removes two again, one of
 // them a founder.
 func TestGrowAndShrink(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 4)
 	l := c.load("n1", "n2")
@@ -251,7 +252,10 @@ func TestGrowAndShrink(t *testing.T) {
 
 // TestNineNodes: of nine nodes five vote in the directory. If one of these dies, another one takes
 // its place. Meanwhile messages are delivered.
+//
+//test:long
 func TestNineNodes(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 9, 6)
 	c.ready()
@@ -285,7 +289,10 @@ func TestNineNodes(t *testing.T) {
 
 // TestShrinkToOneAndGrow removes two of three founders, so that the third alone
 // is the cluster, and lets others join it.
+//
+//test:long
 func TestShrinkToOneAndGrow(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	sub, pub := newDevice(c, "sub"), newDevice(c, "pub")

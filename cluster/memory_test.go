@@ -82,6 +82,7 @@ func (c *testCluster) away(node, id, filter string) {
 // in two shards that share the messages and one of its own, restarts all nodes
 // at once, and gets everything back, in order.
 func TestQueuesBeyondMemory(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const budget, n, size = 512 << 10, 4000, 1200
 	c := startCluster(t, 3, 2, nil, func(c *Config) { c.QueueMemory = budget })
@@ -138,6 +139,7 @@ func TestQueuesBeyondMemory(t *testing.T) {
 // at once, and reads it: page by page, as a new durable session gets it, and while
 // registers change.
 func TestRetainedBeyondMemory(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const budget, n, size = 512 << 10, 60, 100 << 10
 	c := startCluster(t, 3, 2, nil, func(c *Config) { c.QueueMemory = budget })
@@ -190,6 +192,7 @@ func TestRetainedBeyondMemory(t *testing.T) {
 // TestPublishersFasterThanDisk: what no file has yet has a bound, however fast clients
 // publish.
 func TestPublishersFasterThanDisk(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const budget, n, size = 8 << 20, 1000, 100 << 10
 	c := startCluster(t, 1, 1, nil, func(c *Config) { c.QueueMemory = budget })
@@ -340,6 +343,7 @@ func (c *testCluster) churn(pace time.Duration) (stop func()) {
 // TestScenarioOutOfMemory is TestScenarioQoS2 with every message out of memory as
 // soon as it can be: queues, outboxes and takeovers read the state files.
 func TestScenarioOutOfMemory(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	t.Run("3 nodes", func(t *testing.T) {
 		testScenarioOutOfMemory(t, 3, []string{"n3"}, []string{"n1"}, []string{"n2"}, []string{"n1", "n2", "n3"})
@@ -363,6 +367,7 @@ func testScenarioOutOfMemory(t *testing.T, size int, kills ...[]string) {
 // TestDrainThroughTrouble drains a queue that is out of memory while leaders die,
 // and while a replica that missed all of it gets it by an install.
 func TestDrainThroughTrouble(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const n, size = 6000, 200
 	c := startCluster(t, 3, 1, newNetwork(), func(c *Config) { c.QueueMemory = 1 })

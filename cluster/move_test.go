@@ -52,6 +52,7 @@ func (c *testCluster) onStep(k int, f func(ctx context.Context, node string)) {
 // TestDirectoryLeaderDiesInAMove kills, or cuts off, the directory's leader
 // before each step of a move: its successor completes it.
 func TestDirectoryLeaderDiesInAMove(t *testing.T) {
+	skipIfShort(t)
 	for k, step := range steps {
 		t.Run(fmt.Sprint(k, " ", step), func(t *testing.T) {
 			t.Parallel()
@@ -86,7 +87,10 @@ func TestDirectoryLeaderDiesInAMove(t *testing.T) {
 // TestJoiningNodeDiesInAMove kills the node that a replica goes to, before each
 // step: the move is given up, or ends when the node is back; never anything is in
 // between for good.
+//
+//test:long
 func TestJoiningNodeDiesInAMove(t *testing.T) {
+	skipIfShort(t)
 	for k := 1; k < len(steps); k++ {
 		t.Run(fmt.Sprint(k, " ", steps[k]), func(t *testing.T) {
 			t.Parallel()
@@ -127,6 +131,7 @@ func TestJoiningNodeDiesInAMove(t *testing.T) {
 // TestDeadNodeIsReplaced removes a node that is gone for good; another one takes
 // its place.
 func TestDeadNodeIsReplaced(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 3)
 	l := c.load("n1", "n2")
@@ -152,6 +157,7 @@ func TestDeadNodeIsReplaced(t *testing.T) {
 // TestLateStepIsMended: a step of a former move reaches the shard's leader when the move is long over. The shard gets
 // its third replica back, and loses no message.
 func TestLateStepIsMended(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	c.ready()

@@ -5,6 +5,7 @@ import "testing"
 // TestNewcomerWithoutMajority: a new node comes while the directory has no majority. It does not know the
 // directory's voters yet, so it cannot say which of them are missing, and says what it waits for.
 func TestNewcomerWithoutMajority(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	c.settled()

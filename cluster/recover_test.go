@@ -19,6 +19,7 @@ import (
 // Its durable sessions go on with what they were owed; the lost nodes' disks are
 // refused; as empty nodes they join.
 func TestRecover(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 3)
 	var subs []*device
@@ -100,6 +101,7 @@ func TestRecoverRefuses(t *testing.T) {
 // older than the other, so that each has forgotten, or knows more of, what they
 // sent to each other. What is published afterwards arrives all the same.
 func TestRecoverFromCopiesOfDifferentAge(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	for id := range uint32(3) {
@@ -171,6 +173,7 @@ func TestRecoverFromCopiesOfDifferentAge(t *testing.T) {
 // TestRecoverWithLostShards recovers from a disk that has some of the shards: the
 // others begin empty.
 func TestRecoverWithLostShards(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 4)
 	c.grow("n4")

@@ -49,6 +49,7 @@ func halfRecover(t *testing.T, path string) {
 // TestHalfRecovered: somebody interrupts a recovery, because the other nodes are back after all, or the
 // power fails. The disk must not meet them again: its log would tell them that they were removed.
 func TestHalfRecovered(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	for _, name := range c.names {
@@ -69,6 +70,7 @@ func TestHalfRecovered(t *testing.T) {
 
 // TestRecoverAfterInterruption: a recovery that was interrupted can run again.
 func TestRecoverAfterInterruption(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	former := c.node("n3").clusterID()

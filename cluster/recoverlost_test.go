@@ -11,6 +11,7 @@ import (
 // TestRecoverAgainTellsWhatIsLost: a recovery is interrupted at its end, and runs again. A shard that the disk
 // never had is still lost, although the first run has made a log for it.
 func TestRecoverAgainTellsWhatIsLost(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 1, 2)
 	c.kill("n1")

@@ -14,6 +14,7 @@ import (
 // TestRecoverWithOtherDisks: two of five disks are lost at once, and with them the majority of some shards. The three
 // that are left have all shards between them, some as a checkpoint with a log, some as a log alone. Nothing is lost.
 func TestRecoverWithOtherDisks(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const shards = 5
 	c := newScenario(t, 5, shards)
@@ -58,6 +59,7 @@ func TestRecoverWithOtherDisks(t *testing.T) {
 // TestRecoverTakesTheNewest: a recovery without the other disks was interrupted. When it runs again with them, what they
 // know more of still counts, although the first run has written entries of a higher term.
 func TestRecoverTakesTheNewest(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c, sub := missedByN3(t)
 	n3 := filepath.Join(c.dir, "n3")
@@ -79,6 +81,7 @@ func TestRecoverTakesTheNewest(t *testing.T) {
 
 // TestRecoverRefusesOtherDisks that cannot help.
 func TestRecoverRefusesOtherDisks(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c, stranger := newScenario(t, 2, 1), newScenario(t, 1, 1)
 	own := filepath.Join(c.dir, "n1")
@@ -107,6 +110,7 @@ func TestRecoverRefusesOtherDisks(t *testing.T) {
 // are stopped. The recovery takes such a disk, and fills it from the one that is left. The process that starts on
 // it is not the one that ran on the lost disk, so the shards must not take what it says for repeats.
 func TestRecoverWithNewDisk(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	for range 2 { // so that the lost disk has seen more processes than the new one

@@ -32,6 +32,7 @@ func edit(t *testing.T, path string, f func(*storage.Dir, *storage.Log) error) {
 // TestRecoverAfterEachStep: the power fails at any moment of a recovery that takes a shard from another disk. Whatever disks
 // the next run has, it keeps at least what they knew before.
 func TestRecoverAfterEachStep(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, removed := range []bool{false, true} {
 		t.Run(fmt.Sprint("removed ", removed), func(t *testing.T) {
@@ -116,6 +117,7 @@ func TestRecoverAfterEachStep(t *testing.T) {
 // TestRecoverFromHalfRecovered: the recovery of one disk was interrupted, because the disk is too small. That of another disk
 // takes what the first one knows.
 func TestRecoverFromHalfRecovered(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c, sub := missedByN3(t)
 	halfRecover(t, filepath.Join(c.dir, "n1"))
@@ -130,7 +132,10 @@ func TestRecoverFromHalfRecovered(t *testing.T) {
 
 // TestRecoverAgainWithMoreDisks: a recovery was interrupted that lacked a shard, which was added later. The next run has the
 // shard, and the directory knows where its log begins.
+//
+//test:long
 func TestRecoverAgainWithMoreDisks(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	c.addShards(2)()
@@ -164,7 +169,10 @@ func TestRecoverAgainWithMoreDisks(t *testing.T) {
 
 // TestRecoverWithOlderDirectory: the only copy of the directory that is left does not know of a shard that was added later.
 // The shard is lost, and the operator is told. It can be added again.
+//
+//test:long
 func TestRecoverWithOlderDirectory(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	c.settled()

@@ -9,6 +9,7 @@ import (
 // TestRecoverTwice: a node whose disk was recovered twice lets clients in, although a node with a disk
 // of the lost cluster is back. It is not told to delete the only good disk.
 func TestRecoverTwice(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	for _, name := range c.names {

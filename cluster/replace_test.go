@@ -43,6 +43,7 @@ func (c *testCluster) replaced(node, old string) {
 // TestWipedDiskUnderLoad deletes the data directory of a node: it comes back as a
 // new server and gets all its replicas again.
 func TestWipedDiskUnderLoad(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 3)
 	l := c.load("n1", "n2")
@@ -59,6 +60,7 @@ func TestWipedDiskUnderLoad(t *testing.T) {
 // TestDamagedDiskIsMovedAside flips one bit of a stopped node's files: scenario
 // 35.
 func TestDamagedDiskIsMovedAside(t *testing.T) {
+	skipIfShort(t)
 	for _, file := range []string{"log.seg", "state-1.db", "identity"} {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
@@ -106,6 +108,7 @@ func flip(t *testing.T, file string) {
 // TestDamagedDiskThatIsNeededStays: a node alone, or one of two whose other is
 // gone, does not start and changes nothing.
 func TestDamagedDiskThatIsNeededStays(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 1, 1)
 	sub := c.node("n1").open(t, "sub", true, 3600)
@@ -139,6 +142,7 @@ func TestDamagedDiskThatIsNeededStays(t *testing.T) {
 // TestRolledBackDisk starts a node on an old copy of its disk: it is refused, and
 // comes back with a new one.
 func TestRolledBackDisk(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	old := c.node("n3").disk

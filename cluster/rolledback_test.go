@@ -115,7 +115,10 @@ func (c *testCluster) shardOn(name string) (id uint32) {
 // TestPutBackOfLatestBoot is scenario 54: a disk is copied while the node runs its
 // latest boot, messages are acknowledged, the node dies and gets the copy. It is
 // refused, comes back as a new server, and nothing is lost.
+//
+//test:long
 func TestPutBackOfLatestBoot(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, size := range []int{3, 5} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -143,6 +146,7 @@ func TestPutBackOfLatestBoot(t *testing.T) {
 // TestPutBackTakesABootTwice: the node was started once more after the copy, so
 // that the process on the copy takes the very boot that was announced already.
 func TestPutBackTakesABootTwice(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	copied, old := c.copyDisk("n3"), c.node("n3").disk
@@ -157,6 +161,7 @@ func TestPutBackTakesABootTwice(t *testing.T) {
 // TestReplicaComesBack: a replica that was thrown away and is placed on the same
 // disk again has less than others knew the disk to have, in good order.
 func TestReplicaComesBack(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	c.grow("n4")
@@ -198,6 +203,7 @@ func TestReplicaComesBack(t *testing.T) {
 // TestAllRestartTogether: what nobody remembers locks nobody out: all disks, the
 // one that was put back too, start again.
 func TestAllRestartTogether(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	pub := newDevice(c, "pub")
@@ -223,6 +229,7 @@ func TestAllRestartTogether(t *testing.T) {
 // TestUncommittedTailMayBeLost: a disk that has lost entries that were never
 // committed is as good as before.
 func TestUncommittedTailMayBeLost(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	ends := func(n *testNode) (ends []uint64) {

@@ -17,6 +17,7 @@ import (
 // retained and not, and subscriptions; then the session is detached and drained. What
 // the client publishes on its next connection comes after it (scenarios 41, 44).
 func TestScenarioClosed(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioClosed)
 }
@@ -86,6 +87,7 @@ func testScenarioClosed(t *testing.T, size int) {
 // leader when the connection ends, or is taken over (scenario 41). The message, and an
 // empty one, are in their registers later. What the next connection publishes is newer.
 func TestScenarioClosedLeaderless(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioClosedLeaderless)
 }

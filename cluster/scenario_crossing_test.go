@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -178,12 +179,18 @@ func (s *crosser) check(last int64) error {
 // than what was acknowledged before its SUBSCRIBE, then newer ones only, and ends
 // with the last.
 func TestScenarioRegisterCrossing(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
-	for _, test := range []struct {
+	type test struct {
 		nodes, shards int
 		qos           uint32
 		pipeline      int
-	}{{3, 2, 1, 1}, {3, 6, 1, 8}, {3, 1, 2, 4}, {5, 6, 1, 8}, {5, 6, 2, 4}} {
+	}
+	tests := []test{{3, 2, 1, 1}, {3, 6, 1, 8}, {5, 6, 2, 4}}
+	if os.Getenv("SHOAL_CHAOS") == "long" {
+		tests = append(tests, test{3, 1, 2, 4}, test{5, 6, 1, 8})
+	}
+	for _, test := range tests {
 		t.Run(fmt.Sprintf("%d nodes, %d shards, QoS %d, %d at a time", test.nodes, test.shards, test.qos, test.pipeline), func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, test.nodes, test.shards)

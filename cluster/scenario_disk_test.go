@@ -123,6 +123,7 @@ func unready(n *testNode, reason string) error {
 // take over what it leads, its clients go, and when the disk answers again it
 // comes back by itself: nothing is lost, nothing twice.
 func TestScenarioDiskHangs(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioDiskHangs)
 }
@@ -166,6 +167,7 @@ func testScenarioDiskHangs(t *testing.T, size int) {
 // A disk with fsyncs that take long is slow, not dead: all goes on, slowly, and
 // nobody is fenced.
 func TestScenarioSlowDisk(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioSlowDisk)
 }
@@ -200,6 +202,7 @@ func testScenarioSlowDisk(t *testing.T, size int) {
 // A node without disk space gives its leaderships to those that have some, and serves
 // everybody: its publishers as well, since a majority can store what they send.
 func TestScenarioLowSpace(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioLowSpace)
 }
@@ -246,6 +249,7 @@ func testScenarioLowSpace(t *testing.T, size int) {
 // When no disk has space, what would be stored is refused, and whatever makes space
 // goes on: on one node, and on several, of which none gives its leaderships away.
 func TestScenarioNoSpace(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, func(t *testing.T, size int) { testScenarioNoSpace(t, newSized(t, size, 2)) })
 	t.Run("one node", func(t *testing.T) { testScenarioNoSpace(t, newScenario(t, 1, 2)) })
@@ -358,6 +362,7 @@ func testScenarioNoSpace(t *testing.T, c *testCluster) {
 // Who closes a connection whose messages wait for space gives them up: the session is
 // free, and nothing of it waits.
 func TestScenarioCloseWithoutSpace(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, 1, 1, nil)
 	defer c.healDisks()
@@ -388,6 +393,7 @@ func TestScenarioCloseWithoutSpace(t *testing.T) {
 
 // Operators delete sessions and retained messages on a disk that these have filled.
 func TestDeleteWithoutSpace(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, 1, 1, nil)
 	defer c.healDisks()
@@ -452,6 +458,7 @@ func TestLow(t *testing.T) {
 // Two of three disks hang: nothing is acknowledged, and all goes on when they
 // answer again; what was acknowledged is there.
 func TestScenarioTwoDisksHang(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioTwoDisksHang)
 }
@@ -504,6 +511,7 @@ func testScenarioTwoDisksHang(t *testing.T, size int) {
 // The disk of a node that leads nothing hangs: what waits for its copy of the
 // directory waits no longer than until its lease is over.
 func TestScenarioFollowersDiskHangs(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioFollowersDiskHangs)
 }

@@ -11,6 +11,7 @@ import (
 // directory's next checkpoint. When they are back, the two must not elect a leader of an empty shard: it
 // would delete the log of the third.
 func TestFormerFoundersRestart(t *testing.T) {
+	skipIfShort(t)
 	c := newScenario(t, 3, 1)
 	id := c.clientIn(1, "kept")
 	c.grow("n4")

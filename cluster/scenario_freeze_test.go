@@ -83,6 +83,7 @@ func (f *flow) count() (acked, errs int) {
 // subscription (scenario 19): what is published into the frozen node after
 // SUBACK is matched again before it is acknowledged, or never is.
 func TestScenarioFrozenPublisherNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioFrozenPublisherNode)
 }
@@ -156,6 +157,7 @@ func contains(all, some []string) error {
 // what the frozen node still has under way is refused, so the subscriber gets
 // both once and in order.
 func TestScenarioLeftBehind(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioLeftBehind)
 }
@@ -206,6 +208,7 @@ func testScenarioLeftBehind(t *testing.T, size int) {
 // to acknowledge within the lease, closes its clients, refuses new ones and is
 // not ready, while the others serve; then it comes back by itself.
 func TestScenarioMinority(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioMinority)
 }
@@ -324,6 +327,7 @@ func (n *testNode) tryOpen(id string) error {
 // short time that is a pause, for a longer one clients are closed, and no
 // process is fenced.
 func TestScenarioNoDirectory(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioNoDirectory)
 }

@@ -12,6 +12,7 @@ import (
 // nobody is declared dead. A message from one of them to a subscriber at the other one must still arrive. Otherwise its
 // publisher can publish nothing any more, on whichever node, and no new subscription gets retained messages.
 func TestScenarioOneLink(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 3)
 	for group := range uint32(4) {

@@ -18,6 +18,7 @@ import (
 // nodes that are drained, removed and come back as new ones. No disk is taken
 // away that the others cannot do without.
 func TestScenarioRandomMembership(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	seed := fromEnv(t, "SHOAL_TEST_SEED", rand.Uint64N(1<<32))
 	span := time.Duration(fromEnv(t, "SHOAL_TEST_SECONDS", 15)) * time.Second

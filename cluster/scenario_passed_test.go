@@ -23,6 +23,7 @@ func (g shareGroup) bar(most int) (free shareGroup) {
 // they are, once: durable and transient ones, with each QoS, from transient and from
 // durable publishers. When nobody is left it is dropped and counted.
 func TestSharedPassedOn(t *testing.T) {
+	skipIfShort(t)
 	for what, expiry := range map[string]uint32{"transient": 0, "durable": 100} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()

@@ -19,6 +19,7 @@ const statusOfAll = "$SYS/clients/+/status"
 // leads a shard, another is drained, and another leader steps down. Every subscriber is told once
 // that a connection has begun and once that it has ended, and in this order.
 func TestScenarioPresence(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	clients := 60
 	if os.Getenv("SHOAL_CHAOS") == "long" {

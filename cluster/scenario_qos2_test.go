@@ -34,7 +34,10 @@ var exchangeSteps = []exchange{
 // TestScenarioQoS2 kills nodes between all steps of QoS 2 (scenario 39): the
 // publishers' node n1, the subscribers' node n2, the leader of the publishers'
 // shard, the leader of the subscribers' shard, all of them.
+//
+//test:race
 func TestScenarioQoS2(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioQoS2)
 }

@@ -17,7 +17,10 @@ import (
 // nodes are killed and started, frozen and cut off, one at a time, and sometimes
 // all are killed at once. In one of the runs, sessions move to new shards meanwhile. SHOAL_TEST_SEED repeats the choices of a run (not its
 // timing), SHOAL_TEST_SECONDS sets its length.
+//
+//test:race
 func TestScenarioRandom(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	type test struct {
 		nodes, parts int

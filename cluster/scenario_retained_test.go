@@ -133,6 +133,7 @@ func TestRetainFull(t *testing.T) {
 // leader, gets no PUBREC; when there is one it does, and a subscriber on any node
 // gets the value (scenario 30). A notice that is lost is asked for.
 func TestScenarioRecorded(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioRecorded)
 }
@@ -225,6 +226,7 @@ func (c *testCluster) gateAt(page int64) *gate {
 // goes on when the leader of its shard is killed in the middle, and the node of
 // its connection later: each topic once, with consecutive numbers (scenario 31).
 func TestScenarioReplayKills(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioReplayKills)
 }
@@ -289,7 +291,10 @@ func testScenarioReplayKills(t *testing.T, size int) {
 // TestScenarioReplayLive: what is published retained between the reading of a
 // page and its commit comes live, and nothing older after it; the others of the
 // page come (scenario 32).
+//
+//test:race
 func TestScenarioReplayLive(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioReplayLive)
 }
@@ -506,6 +511,7 @@ func (w *writer) read(stop <-chan struct{}, t *testing.T, reads *atomic.Int64) {
 // TestRegisterNeverGoesBack: one writer with messages of all QoS, which moves from
 // node to node by takeovers and kills; readers on all nodes.
 func TestRegisterNeverGoesBack(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	w := &writer{c: c, id: c.clientIn(1, "w"), topic: c.topicIn(2, "register")}
@@ -549,6 +555,7 @@ func TestRegisterNeverGoesBack(t *testing.T) {
 // TestRetainedBeforeTakeover: a retained message of QoS 0 that is on its way from
 // a connection comes before all that the connection which takes over publishes.
 func TestRetainedBeforeTakeover(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	c.lead(0, "n2")

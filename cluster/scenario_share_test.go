@@ -127,6 +127,7 @@ func (c *testCluster) join(what string, expiry uint32, each int) (g shareGroup) 
 // much each, durable and transient ones; where there are durable ones they get
 // what is not QoS 0.
 func TestSharedBalance(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 3)
 	transient := c.join("transient", 0, 2)
@@ -143,6 +144,7 @@ func TestSharedBalance(t *testing.T) {
 
 // TestSharedQoS2: a durable publisher's QoS 2 reaches one member once.
 func TestSharedQoS2(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 3)
 	for i, expiry := range []uint32{0, 100} {
@@ -170,6 +172,7 @@ func TestSharedQoS2(t *testing.T) {
 // TestSharedAway: what waits for members who are away goes to the first that
 // comes back, also from other shards; what comes later too.
 func TestSharedAway(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 3)
 	g := c.join("member", 100, 2)
@@ -237,6 +240,7 @@ func TestSharedSessionEnds(t *testing.T) {
 // TestSharedUnsubscribe: messages that are picked for members who have gone reach
 // others, while members come and go.
 func TestSharedUnsubscribe(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 3)
 	steady := shareGroup{c.node("n3").open(t, "steady", true, 0)}
@@ -271,7 +275,10 @@ func TestSharedUnsubscribe(t *testing.T) {
 
 // TestScenarioShared kills nodes under a group of durable members: each message
 // that was acknowledged reaches a member.
+//
+//test:race
 func TestScenarioShared(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioShared)
 }
@@ -330,6 +337,7 @@ func testScenarioShared(t *testing.T, size int) {
 // TestSharedBeyondMemory: messages that have left memory go to other members
 // too, in the same shard and in another one, over restarts.
 func TestSharedBeyondMemory(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const budget, n, size = 256 << 10, 1500, 1200
 	c := startCluster(t, 3, 2, nil, func(c *Config) { c.QueueMemory = budget })
@@ -366,6 +374,7 @@ func TestSharedBeyondMemory(t *testing.T) {
 // the way to it goes to others, and each message that was acknowledged reaches a
 // member.
 func TestScenarioSharedCutOff(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioSharedCutOff)
 }
@@ -403,6 +412,7 @@ func testScenarioSharedCutOff(t *testing.T, size int) {
 // TestSharedNodeStops: what the connections of a node leave when it stops goes to
 // members elsewhere first, also to a shard.
 func TestSharedNodeStops(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 3)
 	for i, expiry := range []uint32{0, 100} {

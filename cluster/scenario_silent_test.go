@@ -33,6 +33,7 @@ func (c *testCluster) homes(shard uint32) (homes, away []string) {
 // from the shard's other replicas and not from the clients' nodes. Whatever goes to the
 // shard goes on at its next leader while the former one is still silent.
 func TestScenarioSilentLeader(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, test := range []struct {
 		name string
@@ -76,7 +77,10 @@ func TestScenarioSilentLeader(t *testing.T) {
 // All streams of a node follow when one of them has found a leader silent, or when
 // its process is fenced. So each kind is tried alone, too, with a leader that keeps
 // its lease.
+//
+//test:long
 func TestScenarioSilentLeaderOneStream(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, test := range []struct {
 		name string

@@ -15,6 +15,7 @@ import (
 // What is beyond the bound is refused at once, and all is served again when the
 // shard is.
 func TestOpenIsRefusedWhileTooManyAreUnderWay(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	defer c.healDisks()

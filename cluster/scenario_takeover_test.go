@@ -57,6 +57,7 @@ func (h *heldOpen) arrive(t *testing.T) {
 // TestScenarioHeldOpen: an Open that comes to its shard after its client has given
 // up changes nothing (scenario 49).
 func TestScenarioHeldOpen(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioHeldOpen)
 }
@@ -166,7 +167,10 @@ func testScenarioHeldOpen(t *testing.T, size int) {
 // TestScenarioFrozenOwner: the node of a connection with a Will is frozen. Its
 // client is served elsewhere at once; what it publishes there comes after the Will
 // (scenario 48).
+//
+//test:race
 func TestScenarioFrozenOwner(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioFrozenOwner)
 }
@@ -220,6 +224,7 @@ func testScenarioFrozenOwner(t *testing.T, size int) {
 // elsewhere. What that asks of others does not grow with their number
 // (scenario 56).
 func TestScenarioManyTakeovers(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioManyTakeovers)
 }
@@ -303,6 +308,7 @@ func valueOf(t *testing.T, c prometheus.Counter) float64 {
 // TestScenarioFrozenOwnerQoS0 is scenario 48 for a client that says with QoS 0 that it is online, as small devices
 // do: its subscribers must not get the Will of its former connection after that.
 func TestScenarioFrozenOwnerQoS0(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newSized(t, 3, 2)
 	for id := range uint32(3) {

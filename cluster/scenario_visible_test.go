@@ -21,6 +21,7 @@ const rounds = 300
 // TestSubackThenPublish subscribes a new filter on one node and publishes on
 // another as soon as SUBACK is there (scenario 15): the message always comes.
 func TestSubackThenPublish(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 6)
 	for _, class := range []struct {
@@ -69,6 +70,7 @@ func stays[T any](t *testing.T, what string, c <-chan T) {
 // TestScenarioRouteHeldBack holds back the route of a new filter (scenario 16):
 // neither the first subscriber nor the second gets SUBACK before it is visible.
 func TestScenarioRouteHeldBack(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioRouteHeldBack)
 }
@@ -123,6 +125,7 @@ func (c *testCluster) shardFilter(shard uint32, node, filter string, want bool) 
 // a subscription and the sending of its route (scenario 17): SUBACK comes after
 // the failover, and then a publish anywhere matches.
 func TestScenarioLeaderDiesBeforeRoute(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioLeaderDiesBeforeRoute)
 }
@@ -154,6 +157,7 @@ func testScenarioLeaderDiesBeforeRoute(t *testing.T, size int) {
 // filter is subscribed again and the shard's leader dies (scenario 18): the
 // subscription matches everywhere.
 func TestScenarioResubscribe(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioResubscribe)
 }
@@ -191,6 +195,7 @@ func testScenarioResubscribe(t *testing.T, size int) {
 // were on the way before it froze (scenario 20): they do not confirm that it
 // leads, so it grants no lease after another was elected.
 func TestScenarioStaleLeader(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioStaleLeader)
 }
@@ -248,6 +253,7 @@ func testScenarioStaleLeader(t *testing.T, size int) {
 // (scenario 21): subscriptions become visible without it, and neither this
 // leader nor the next gives it a lease before it has caught up.
 func TestScenarioLaggingCopy(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioLaggingCopy)
 }

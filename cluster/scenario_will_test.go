@@ -24,7 +24,10 @@ func willOf(name string, delay, expiry uint32, retain bool) session.OpenRequest 
 // that is due reaches every subscriber once, and none of a client that came
 // back within its delay does; also if the node is back within a second, and if
 // the shards' leader dies while it dispatches.
+//
+//test:race
 func TestScenarioWills(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	onSizes(t, testScenarioWills)
 }
@@ -88,6 +91,7 @@ func testScenarioWills(t *testing.T, size int) {
 // TestWillCrossesDisconnect: the DISCONNECT that discards a Will reaches the
 // shard after the CONNECT that took the session over.
 func TestWillCrossesDisconnect(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	w := newWillWatch(c)

@@ -153,6 +153,7 @@ func (c *testCluster) startAll() {
 // TestSessionExpiryAcrossLeaders: time goes on when the leader changes, and a
 // session ends when all of its expiry has passed, not before.
 func TestSessionExpiryAcrossLeaders(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newTimed(t, 3, 1)
 	for i, name := range c.names {
@@ -201,6 +202,7 @@ func TestSessionExpiryAcrossLeaders(t *testing.T) {
 // TestClockOfRestarted: the time while all were down counts if the nodes agree
 // how long that was; the wall clock of one node alone changes nothing.
 func TestClockOfRestarted(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newTimed(t, 3, 1)
 	x := c.node("n1").open(t, "sleeper", false, 24*3600)
@@ -257,6 +259,7 @@ func TestClockOfRestarted(t *testing.T) {
 // TestClockOffset: each node tells whose wall clock differs from its own, and no more once
 // it does not.
 func TestClockOffset(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newTimed(t, 3, 1)
 	for _, wrong := range []time.Duration{-time.Hour, 0} {
@@ -279,6 +282,7 @@ func TestClockOffset(t *testing.T) {
 // TestAgeOfQueued: a queued message is as old as the time that has passed, and
 // one that another shard's outbox holds is sent with what remains.
 func TestAgeOfQueued(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newTimed(t, 3, 2)
 	name := c.clientIn(1, "sub")
@@ -311,6 +315,7 @@ func TestAgeOfQueued(t *testing.T) {
 // TestAgeOfHeldBack: a message that waits at its publisher's node, here for the
 // death of the connection before, grows older too.
 func TestAgeOfHeldBack(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
 	c.lead(0, "n2")
@@ -341,6 +346,7 @@ func TestAgeOfHeldBack(t *testing.T) {
 // TestClocksThatAgreeLate: all nodes were down for a day, and their wall clocks agree only some time after they are back.
 // The day must not count then: sessions and messages from after the restart would expire at once.
 func TestClocksThatAgreeLate(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newTimed(t, 3, 1)
 	c.node("n1").open(t, "sleeper", false, 48*3600).link.Close(session.CloseRequest{})

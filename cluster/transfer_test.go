@@ -43,6 +43,7 @@ func (c *testCluster) addShards(parts int) (divided func()) {
 
 // TestShardsAreAdded adds shards while clients publish and subscribe.
 func TestShardsAreAdded(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
 	l := c.load("n1", "n2")
@@ -69,6 +70,7 @@ var transferSteps = []string{"begin", "quiet", "copy", "arrival", "routes", "end
 // TestNodesDieInATransfer kills a node, sometimes all, while sessions and retained messages move to another
 // shard and clients go on with what they do. SHOAL_CHAOS=long kills at every step, also in clusters of 5 and 7 nodes.
 func TestNodesDieInATransfer(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	seed := fromEnv(t, "SHOAL_TEST_SEED", rand.Uint64N(1<<32))
 	t.Logf("SHOAL_TEST_SEED=%d", seed)

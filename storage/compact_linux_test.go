@@ -41,7 +41,10 @@ func blocks(t testing.TB, path string) int64 {
 
 // A state that was large and is small again gives its space back, and a crash at
 // any step leaves a file that holds all.
+//
+//test:norace
 func TestCompact(t *testing.T) {
+	skipIfShort(t)
 	path := t.TempDir()
 	var images []map[string][]byte
 	d := openDirWith(t, path, Options{step: func(s string) {
@@ -139,7 +142,10 @@ func TestCompactBesideACheckpoint(t *testing.T) {
 }
 
 // A disk without space for the copy costs the copy.
+//
+//test:norace
 func TestNoSpaceToCompact(t *testing.T) {
+	skipIfShort(t)
 	path := t.TempDir()
 	if err := unix.Mount("none", path, "tmpfs", 0, "size=64m"); err != nil {
 		t.Skip("a file system of its own needs the right to mount: ", err)
@@ -163,7 +169,10 @@ func TestNoSpaceToCompact(t *testing.T) {
 
 // TestNoSpaceForLargeCheckpoint: a large checkpoint is one transaction if the disk has no space for a
 // second file. If that space is gone before the file is complete, the next checkpoint has all of it.
+//
+//test:norace
 func TestNoSpaceForLargeCheckpoint(t *testing.T) {
+	skipIfShort(t)
 	path := t.TempDir()
 	if err := unix.Mount("none", path, "tmpfs", 0, "size=64m"); err != nil {
 		t.Skip("a file system of its own needs the right to mount: ", err)
@@ -209,7 +218,10 @@ func TestNoSpaceForLargeCheckpoint(t *testing.T) {
 }
 
 // An fsync of the copy that fails is one of a disk that cannot be trusted.
+//
+//test:norace
 func TestCompactOnAFailingDisk(t *testing.T) {
+	skipIfShort(t)
 	b := &breaker{files: make(map[string]*os.File)}
 	copied := ""
 	d := openDirWith(t, t.TempDir(), Options{OpenFile: func(name string, flag int, perm os.FileMode) (*os.File, error) {

@@ -68,7 +68,12 @@ func problems(t *testing.T, path string) (found []string) {
 
 // A flipped bit anywhere is found by Verify and by opening, which names the file,
 // or it is where nothing is stored and the contents are the same.
-func TestFlippedBits(t *testing.T) { eachEngine(t, testFlippedBits) }
+//
+//test:norace
+func TestFlippedBits(t *testing.T) {
+	skipIfShort(t)
+	eachEngine(t, testFlippedBits)
+}
 
 func testFlippedBits(t *testing.T) {
 	path, want := sampleDir(t)
@@ -111,6 +116,8 @@ func testFlippedBits(t *testing.T) {
 
 // Every row that a walk of ours sees, bbolt sees too: flipping any bit of a row
 // is found, without exception.
+//
+//test:norace
 func TestEveryRowIsCovered(t *testing.T) {
 	path, _ := sampleDir(t)
 	r := rand.New(rand.NewPCG(7, 8))
@@ -152,6 +159,8 @@ func TestEveryRowIsCovered(t *testing.T) {
 
 // Flips in the headers of pages, which say how many rows there are and how many
 // pages they take, and in those of elements.
+//
+//test:norace
 func TestFlippedHeaders(t *testing.T) {
 	path, want := sampleDir(t)
 	r := rand.New(rand.NewPCG(9, 10))
@@ -192,6 +201,8 @@ func livePages(t *testing.T, file string) []int {
 
 // Rows, buckets and groups that are gone without a trace in the pages, as a page
 // of an earlier time in place of its successor leaves them: the sums tell.
+//
+//test:norace
 func TestMissingRowsDoNotAddUp(t *testing.T) {
 	for _, tt := range []struct {
 		name, file, says string

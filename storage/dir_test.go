@@ -70,6 +70,7 @@ func rewriteIdentity(t *testing.T, path string, edit func(*Identity)) {
 	must(t, os.WriteFile(file, b, 0o600))
 }
 
+//test:norace
 func TestRefusalChangesNothing(t *testing.T) { eachEngine(t, testRefusalChangesNothing) }
 
 func testRefusalChangesNothing(t *testing.T) {

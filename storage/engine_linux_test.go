@@ -18,6 +18,8 @@ func otherEngine() LogEngine {
 
 // TestConvertLog: a log that gets another format has the same contents, also if the process dies at any
 // step. An older program can read the directory exactly if it knows all of its files.
+//
+//test:norace
 func TestConvertLog(t *testing.T) { eachEngine(t, testConvertLog) }
 
 func testConvertLog(t *testing.T) {

@@ -176,7 +176,10 @@ func TestTruncationFreesSpace(t *testing.T) {
 }
 
 // Several groups store, truncate, vote and read at once.
-func TestGroupsAtOnce(t *testing.T) { eachEngine(t, testGroupsAtOnce) }
+func TestGroupsAtOnce(t *testing.T) {
+	skipIfShort(t)
+	eachEngine(t, testGroupsAtOnce)
+}
 
 func testGroupsAtOnce(t *testing.T) {
 	path := t.TempDir()

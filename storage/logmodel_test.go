@@ -175,7 +175,11 @@ func together(l *Log, runs []func() error) []error {
 	return errs
 }
 
-func TestLogAgainstModel(t *testing.T) { eachEngine(t, testLogAgainstModel) }
+//test:norace
+func TestLogAgainstModel(t *testing.T) {
+	skipIfShort(t)
+	eachEngine(t, testLogAgainstModel)
+}
 
 func testLogAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

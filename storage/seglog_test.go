@@ -11,7 +11,10 @@ import (
 
 // TestQuietGroupKeepsNoSpace: a group that stores nothing for long keeps its entries, but not all that
 // other groups have stored since.
+//
+//test:norace
 func TestQuietGroupKeepsNoSpace(t *testing.T) {
+	skipIfShort(t)
 	defer func(was LogEngine) { testEngine = was }(testEngine)
 	testEngine = EngineSegments
 	path := t.TempDir()

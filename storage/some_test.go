@@ -1,3 +1,5 @@
+//test:package chaos
+
 package storage
 
 import (
@@ -25,4 +27,12 @@ func TestMain(m *testing.M) {
 		_ = f.Value.Set("40")
 	}
 	os.Exit(m.Run())
+}
+
+// skipIfShort leaves a slow test out of make quick.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 }

@@ -140,7 +140,9 @@ func TestScan(t *testing.T) {
 	must(t, s.Scan("none", func(_, _ []byte) error { return mine }))
 }
 
+//test:norace
 func TestStateAgainstModel(t *testing.T) {
+	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		path, err := os.MkdirTemp("", "state")
 		if err != nil {
@@ -230,6 +232,7 @@ func TestStateAgainstModel(t *testing.T) {
 
 // Readers, checkpoints, copies and installs of one file at once.
 func TestStateAtOnce(t *testing.T) {
+	skipIfShort(t)
 	donor := openTestState(t, openDir(t, t.TempDir()), 4)
 	d := openDir(t, t.TempDir())
 	s := openTestState(t, d, 4)
@@ -341,7 +344,10 @@ func TestReadAll(t *testing.T) {
 
 // TestLargeCheckpoint: a checkpoint that is too large for one transaction changes nothing until it is
 // complete, also if the process dies or write fails, and then has all rows.
+//
+//test:norace
 func TestLargeCheckpoint(t *testing.T) {
+	skipIfShort(t)
 	path := t.TempDir()
 	var steps []string
 	var images []map[string][]byte

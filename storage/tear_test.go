@@ -116,7 +116,9 @@ func tryTears(t *testing.T, v tear, sets [][]int, oldDump, newDump string, read 
 	return res
 }
 
+//test:norace
 func TestTornCheckpoint(t *testing.T) {
+	skipIfShort(t)
 	path := t.TempDir()
 	d := openDir(t, path)
 	s := openTestState(t, d, 4)
@@ -170,7 +172,9 @@ func TestTornCheckpoint(t *testing.T) {
 	}
 }
 
+//test:norace
 func TestTornLog(t *testing.T) {
+	skipIfShort(t)
 	path := t.TempDir()
 	d := openDir(t, path)
 	l := openTestLog(t, d)

@@ -84,6 +84,7 @@ func TestCompactWhileSending(t *testing.T) {
 // TestInstallDuringCompaction: compaction of a large file takes minutes. It ends when the file must be
 // replaced, because nobody could read the state otherwise.
 func TestInstallDuringCompaction(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	from := openTestState(t, openDir(t, t.TempDir()), 4)
 	fillState(t, from, 9, 5, 0)
@@ -115,6 +116,8 @@ func TestInstallDuringCompaction(t *testing.T) {
 // TestPowerCutAfterKill: a process was killed when the last page of a transaction was written, but not
 // durable. The next process reads that page from the memory of the system. If the power fails during its
 // first transaction, the file must still be there.
+//
+//test:norace
 func TestPowerCutAfterKill(t *testing.T) {
 	path := t.TempDir()
 	file := filepath.Join(path, stateName(4))

@@ -122,6 +122,8 @@ func TestBansOfAllKinds(t *testing.T) {
 
 // TestBansStayBounded: somebody who uses all known names again, each time after nearly as many new ones as there is room
 // for, does not make room for more.
+//
+//test:norace
 func TestBansStayBounded(t *testing.T) {
 	now := time.Unix(1000, 0)
 	b := NewBans(BanRule{Events: 1000})

@@ -90,6 +90,9 @@ var names = []struct{ subject, want string }{
 // TestDistinguishedName: names are those that OpenSSL and Mosquitto print for the same
 // certificates, where these programs are, and no two have the same.
 func TestDistinguishedName(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts other programs")
+	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)

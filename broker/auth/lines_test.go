@@ -38,6 +38,8 @@ func TestStrangersWriteShortLines(t *testing.T) {
 
 // TestCachedRightsAreBounded: somebody with a login connects again and again, each time with another Client Identifier. The
 // back end's answers, which may have many rights, must not fill the memory of the node.
+//
+//test:norace
 func TestCachedRightsAreBounded(t *testing.T) {
 	cache := newAnswerCache(time.Now)
 	heap := func() int64 {

@@ -40,7 +40,12 @@ func hashed(t testing.TB, kind, password string) string {
 
 // TestPasswords: every kind that is made is read, lets its own password in and
 // no other.
+//
+//test:norace
 func TestPasswords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes slow hashes")
+	}
 	file := "# users\n\n"
 	for _, kind := range HashNames() {
 		file += kind + ":" + hashed(t, kind, "secret") + "\r\n"
@@ -77,6 +82,8 @@ func TestPasswords(t *testing.T) {
 }
 
 // TestPasswordsWithByteOrderMark: it is no part of the first name.
+//
+//test:norace
 func TestPasswordsWithByteOrderMark(t *testing.T) {
 	p := newTestPasswords(t, byteOrderMark+"ann:"+hashed(t, "pbkdf2", "secret")+"\r\n")
 	if _, err := p.Authenticate(context.Background(), login("ann", "secret")); err != nil {
@@ -90,7 +97,12 @@ func TestPasswordsWithByteOrderMark(t *testing.T) {
 
 // TestPasswordsReload: a new file counts at once, what was remembered of the old
 // one is forgotten, and a bad one leaves the old in force.
+//
+//test:norace
 func TestPasswordsReload(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes slow hashes")
+	}
 	old, new := hashed(t, "pbkdf2", "old"), hashed(t, "pbkdf2", "new")
 	p := newTestPasswords(t, "u:"+old+"\nv:"+old+"\n")
 	try := func(user, password string) bool {
@@ -172,6 +184,8 @@ func TestPasswordsUnknownUser(t *testing.T) {
 
 // TestPasswordsStandIn: an unknown user costs what some user does, and each time
 // the same, whatever the password; the kinds of hashes differ much.
+//
+//test:norace
 func TestPasswordsStandIn(t *testing.T) {
 	file := ""
 	for i, kind := range HashNames() {

@@ -95,6 +95,8 @@ func TestSCRAMVector(t *testing.T) {
 }
 
 // TestSCRAMHash: what is made is read, and verifies the password, also as it is.
+//
+//test:norace
 func TestSCRAMHash(t *testing.T) {
 	line := hashed(t, "scram-sha-256", "sécret ½")
 	s, p := newTestSCRAM(t, "u:"+line+"\nother:"+hashed(t, "pbkdf2", "x")), newTestPasswords(t, "u:"+line)
@@ -122,6 +124,8 @@ func TestSCRAMHash(t *testing.T) {
 
 // TestSCRAMRefused: who has not proved to know the password is not let in, and
 // learns nothing; unknown users look like known ones.
+//
+//test:norace
 func TestSCRAMRefused(t *testing.T) {
 	s := newTestSCRAM(t, pencil+"\nother:"+hashed(t, "scram-sha-256", "x")+"\nplain:"+hashed(t, "pbkdf2", "x"))
 	for user, password := range map[string]string{"user": "Pencil", "nobody": "pencil", "plain": "x", "User": "pencil"} {
@@ -287,6 +291,8 @@ func FuzzSCRAM(f *testing.F) {
 }
 
 // TestSCRAMNames: users can log in whatever letters their names have, and keep the names of the file.
+//
+//test:norace
 func TestSCRAMNames(t *testing.T) {
 	for _, name := range []string{"ann", "a,b=c", "µ-7", "x²", "cafe\u0301", "ﬁn", "a b", "Å"} {
 		hash, err := NewHash("scram-sha-256", []byte("secret"))

@@ -27,6 +27,9 @@ func (s slowLine) Write(b []byte) (n int, err error) {
 // TestSlowRecord is TestSlowFrame for TLS, whose records have up to 16 KiB. One takes longer than the client may
 // be silent, which is 6 s.
 func TestSlowRecord(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	d := startTLS(t)
 	config := d.client()

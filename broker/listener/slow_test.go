@@ -15,6 +15,9 @@ import (
 // TestSlowFrame: a client on a slow line sends all the time, and is heard before a large frame is complete.
 // Half of the frame takes 8 s, and the client may be silent for 6.
 func TestSlowFrame(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	n := start(t)
 	addr := n.listen(listener.Config{Name: "ws", WebSocket: &listener.WebSocket{Path: "/mqtt"}})

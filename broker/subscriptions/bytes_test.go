@@ -11,7 +11,12 @@ import (
 )
 
 // TestBytes: what a subscription is said to take is what the heap grows by.
+//
+//test:norace
 func TestBytes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	const count = 50_000
 	for _, form := range []string{"site/%d/temperature", "site/%d/+/device/%[1]d/#", "site/7/%d"} {
 		x, c := New[*client](1<<30, 0), &client{}
@@ -91,7 +96,12 @@ func TestBytesOfPages(t *testing.T) {
 }
 
 // TestBytesOfDeepFilters: filters that share many levels with one other need a node for each.
+//
+//test:norace
 func TestBytesOfDeepFilters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	const count = 10_000
 	for _, levels := range []int{1, 20, 120} {
 		x, c := New[*client](1<<30, 0), &client{}

@@ -450,6 +450,9 @@ func TestLevelsAreCopies(t *testing.T) {
 // What a Trie says that it takes is what the heap grows by, whatever its filters look
 // like.
 func TestTrieBytes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	long := strings.Repeat("f", 300)
 	for _, filter := range []string{"%d", "device-%07d/state", "site/7/%d/+/command/#", "a/b/%d/" + long, "%[1]d/%[1]d/%[1]d/%[1]d"} {
 		for _, unordered := range []bool{false, true} {

@@ -254,6 +254,8 @@ func (w *world) lostMajority() bool {
 // TestNeverTwoEventuallyOne: crashes at every step, restarts, wiped disks, lost
 // messages and partial views, in the middle of each other's rounds; then all
 // stay up.
+//
+//test:norace
 func TestNeverTwoEventuallyOne(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		size := rapid.SampledFrom([][2]int{{3, 3}, {4, 3}, {5, 3}, {5, 5}, {2, 2}, {5, 4}}).Draw(t, "nodes, expect")

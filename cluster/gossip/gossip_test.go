@@ -135,6 +135,9 @@ func TestRestart(t *testing.T) {
 // TestTwoDisks: a node that came back with another disk is there twice until
 // the old process is known to be dead; the book has the new one.
 func TestTwoDisks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	a := begin(t, Meta{Node: "a", Disk: "1", Boot: 1}, nil)
 	b := begin(t, Meta{Node: "b", Disk: "2", Boot: 9}, nil, a.Addr())
@@ -156,6 +159,9 @@ func TestTwoDisks(t *testing.T) {
 // TestJoinLater: the target does not listen yet, and comes back after both
 // have been alone.
 func TestJoinLater(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	port, err := listener.UnusedPort()
 	if err != nil {

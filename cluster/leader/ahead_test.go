@@ -12,6 +12,9 @@ import (
 // TestLargeMessagesWait: large messages of a session wait in its shard until the node has sent earlier ones to the client. It
 // need not have acknowledged any. Messages up to 2 kB never wait, and nothing waits for a node that does not report.
 func TestLargeMessagesWait(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
 	t.Parallel()
 	for _, test := range []struct {
 		name    string

@@ -103,6 +103,9 @@ func TestCheckpointDuringInstall(t *testing.T) {
 // newer state that has begun before must not be written after it: raft would go on after it, and the
 // replica would miss the entries between the two.
 func TestCheckpointAcrossInstall(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	for range 2 {
 		g := newGroup(t, "a", "b")
 		g.commit(1)
@@ -140,6 +143,9 @@ func TestCheckpointAcrossInstall(t *testing.T) {
 // A replica that cannot read the state that it has received takes nothing more from its leader. So its node
 // must stop, as if it had found that at its start.
 func TestUnreadableInstall(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	g := newGroup(t, "a", "b")
 	g.commit(1)
 	g.expect(1)

@@ -122,6 +122,9 @@ func TestLeaderIsRemovedByItsSuccessor(t *testing.T) {
 
 // TestInstall: a replica that lacks more than the others' logs have gets the whole state, and takes part again.
 func TestInstall(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	g := newGroup(t, "a", "b", "c")
 	l, _ := g.look()

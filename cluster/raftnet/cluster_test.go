@@ -151,6 +151,9 @@ func TestMove(t *testing.T) {
 // TestAbstain: a server that abstains leaves the lead to another, and takes it
 // when there is none.
 func TestAbstain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	l := &links{}
 	ms, _ := startCluster(t, 3, l, clusterOptions{})

@@ -46,6 +46,9 @@ func TestConfirm(t *testing.T) {
 // and nothing newer does. raft.VerifyLeader is satisfied by them; Confirm must
 // not be.
 func TestOldAnswerDoesNotConfirm(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	l := &links{}
 	ms, _ := startLed(t, 3, l, clusterOptions{election: 5 * time.Second}) // a busy machine must not depose the leader before

@@ -13,6 +13,9 @@ import (
 // TestSilentStranger: whoever connects to the port for nodes and says nothing is soon gone. Otherwise strangers could take
 // all file descriptors, and the disk and the clients need some.
 func TestSilentStranger(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -87,6 +87,9 @@ func allocated(fn func()) int {
 // an apply takes that comes while a checkpoint is written, do not depend on the
 // length of queues (scenario 55).
 func TestBacklogCostsNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes very many steps")
+	}
 	const messages = 2 * queue.SegmentRefs
 	sessions := 30
 	if os.Getenv("SHOAL_CHAOS") == "long" {

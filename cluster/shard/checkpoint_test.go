@@ -30,6 +30,8 @@ func filled(t testing.TB, n, messages int) *fixture {
 
 // TestCheckpointBesideApply writes a checkpoint while another goroutine goes on
 // applying under the lock: the file must hold exactly the state of Freeze.
+//
+//test:race
 func TestCheckpointBesideApply(t *testing.T) {
 	f := filled(t, 3*statefile.StepRows, 10)
 	rows := memRows{}
@@ -223,6 +225,8 @@ func TestFenceOrder(t *testing.T) {
 
 // TestReadsBesideEachOther calls all that only reads at the same time; the race
 // detector judges.
+//
+//test:race
 func TestReadsBesideEachOther(t *testing.T) {
 	f := filled(t, 5, 5)
 	f.subscribe("c1", f.m.sessions["c1"].conn, "+", 2)

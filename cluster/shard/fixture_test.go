@@ -1,3 +1,6 @@
+//test:package serial
+//test:package chaos
+
 package shard
 
 import (

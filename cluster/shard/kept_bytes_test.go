@@ -21,6 +21,9 @@ func heapNow() int {
 // also when its contents have left memory. A user whose filters overlap gets no more memory than others, also if its
 // queue was full of messages without them.
 func TestManyIdentifiersCount(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes very many steps")
+	}
 	config := testConfig()
 	config.limits.Queued = 10_000
 	f := newFixture(t, New(config))
@@ -58,6 +61,9 @@ func TestManyIdentifiersCount(t *testing.T) {
 // TestReplaysRememberLittle: replays that wait for clients remember which topics came meanwhile. A user with many of
 // them, or with long topics, fills no memory.
 func TestReplaysRememberLittle(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes very many steps")
+	}
 	for name, tc := range map[string]struct{ sessions, filters, topics, long int }{
 		"long topics":  {100, 1, 15, 60_000},
 		"many topics":  {200, 1, 1000, 100},

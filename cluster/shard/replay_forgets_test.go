@@ -33,6 +33,9 @@ func TestReplayAfterPushedOut(t *testing.T) {
 // TestReplayKnowsBusyTopics: a topic that has just got a new message is not forgotten, however old the
 // first one is. Otherwise a page that was read before brings the older message after the newer one.
 func TestReplayKnowsBusyTopics(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes very many steps")
+	}
 	f := newValueFixture(t, 1)
 	f.format = stream.FormatRegisters
 	f.m.sessions["s"].setLimits(&limits{messages: 1, bytes: 1 << 20})
@@ -56,6 +59,9 @@ func TestReplayKnowsBusyTopics(t *testing.T) {
 // TestReplayOfManyPublishers: each run of mosquitto_pub has another Client Identifier. A replay that waits
 // for its client must not remember them all.
 func TestReplayOfManyPublishers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes very many steps")
+	}
 	f := newValueFixture(t, 1)
 	f.format = stream.FormatRegisters
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "s", Conn: f.conn, Drained: true}})
@@ -71,6 +77,9 @@ func TestReplayOfManyPublishers(t *testing.T) {
 // TestManyReplaysOfOneSession: what the replays of a session remember is bounded together. A client may
 // subscribe to thousands of filters that match the same topics.
 func TestManyReplaysOfOneSession(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes very many steps")
+	}
 	const levels = 8
 	f := newFixture(t, New(testConfig()))
 	c := &shoalpb.Subscribe{Client: "s", Conn: f.open("s")}

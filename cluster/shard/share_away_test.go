@@ -35,6 +35,9 @@ func TestShareOfManyWithQoS0(t *testing.T) {
 // TestManyMessagesOfExpiredMembers: when sessions end at the same time, one entry does a bounded part of that, also if other
 // members are to get their messages.
 func TestManyMessagesOfExpiredMembers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes very many steps")
+	}
 	f := newFixture(t, New(testConfig()))
 	const share, members, each = "$share/g/a", 6, 40_000
 	for i := range members {

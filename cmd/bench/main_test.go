@@ -15,6 +15,9 @@ import (
 
 // TestMeasure measures Shoal alone, very briefly, and looks at the page.
 func TestMeasure(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and starts the program")
+	}
 	runtime.LockOSThread() // until the test ends: then the kernel ends brokers that are left
 	dir := t.TempDir()
 	program := filepath.Join(dir, "shoal")

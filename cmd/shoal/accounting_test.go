@@ -10,6 +10,8 @@ import (
 
 // TestReasonsAreDocumented: every reason for which a message may be dropped has a
 // row in docs/ACCOUNTING.md.
+//
+//test:norace
 func TestReasonsAreDocumented(t *testing.T) {
 	doc := string(read(t, "../../docs/ACCOUNTING.md"))
 	reasons := map[string]bool{}

@@ -15,6 +15,7 @@ import (
 // TestAdvertisedListener: when a node stops, the clients of the listener that advertise-mqtt is
 // about are told the address of another node. Those of other listeners could not use it.
 func TestAdvertisedListener(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	cert, key := keyPair(t, dir)

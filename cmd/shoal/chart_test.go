@@ -101,6 +101,8 @@ func objects(t *testing.T, files map[string]string) (all []object) {
 
 // TestChartStarts: with each of these values a node finds every file that its flags name,
 // and its configuration lets somebody in.
+//
+//test:norace
 func TestChartStarts(t *testing.T) {
 	t.Parallel()
 	for _, values := range []string{
@@ -188,6 +190,8 @@ func loadConfiguration(t *testing.T, all []object) error {
 
 // TestChartScales: an upgrade that only changes the number of nodes restarts none of them, and
 // the autoscaler's number stays as it is.
+//
+//test:norace
 func TestChartScales(t *testing.T) {
 	t.Parallel()
 	statefulSet := func(values string, pods ...int) (replicas int, pod podTemplate) {
@@ -303,6 +307,8 @@ func TestChartGivesPrometheusTheToken(t *testing.T) {
 
 // TestChartRefuses: values with which nobody could connect, or which Kubernetes would
 // refuse, are refused by name.
+//
+//test:norace
 func TestChartRefuses(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
@@ -361,6 +367,8 @@ func TestChartValuesAreKnown(t *testing.T) {
 
 // TestKubernetesPage: the values that docs/kubernetes.md names are there, and a node starts
 // with those that it shows.
+//
+//test:norace
 func TestKubernetesPage(t *testing.T) {
 	page := string(read(t, "../../docs/kubernetes.md"))
 	values := charttest.Values(read(t, filepath.Join(chartDir, "values.yaml")))

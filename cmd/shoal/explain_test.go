@@ -498,6 +498,7 @@ func (x *explainCase) ask(topic string, more ...string) *explain.Explanation {
 // TestExplain: the command names the true reason, and the fact that decides, for clients that
 // miss messages for every reason that there is.
 func TestExplain(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	nodes := explainCluster(t)
 	if len(explainCases) < 50 {

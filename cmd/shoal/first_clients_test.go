@@ -131,6 +131,7 @@ func TestFirstClients(t *testing.T) {
 // TestFirstClientsOfThree: so it is on each of three nodes, at birth and when one
 // comes back.
 func TestFirstClientsOfThree(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	names := []string{"a", "b", "c"}
 	var dirs, gossip []string

@@ -75,7 +75,10 @@ func inUse() (heap, stacks int) {
 // TestIdleConnections measures what a node has in memory for a connection that does
 // nothing, for the table in docs/measurements.md, and compares it with what the node
 // says.
+//
+//test:norace
 func TestIdleConnections(t *testing.T) {
+	skipIfShort(t)
 	const count = 400
 	most := map[string]int{"mqtt": 2000, "mqtts": 12500, "ws": 13500, "wss": 21000}
 	dir := t.TempDir()
@@ -270,7 +273,10 @@ func (h *holding) publish(topic string, retain bool, count int) {
 // TestLedger: clients and what outlives them come and go. What a node says that it
 // holds is what the heap has grown by, and without clients and state it is next to
 // nothing.
+//
+//test:norace
 func TestLedger(t *testing.T) {
+	skipIfShort(t)
 	const enough = 60 << 20
 	const tables = enough / 8 // maps keep their size when they have become empty
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+t.TempDir(), "--gossip-addr=127.0.0.1:0", "--shards=2")

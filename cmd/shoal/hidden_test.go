@@ -15,6 +15,7 @@ import (
 // TestHostileClient: a client has a name that changes a terminal, and so have its topics and
 // messages. What commands print about it is harmless.
 func TestHostileClient(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const evil = "evil\x1b]0;x\a\x1b[31m\u009b31m\u202e\x7f'\n\t"
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--gossip-addr=127.0.0.1:0", "--data-dir="+filepath.Join(t.TempDir(), "data"))

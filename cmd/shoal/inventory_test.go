@@ -75,6 +75,7 @@ func fill(t *testing.T, used *atomic.Uint64, nodes ...*daemon) {
 // TestOperatorsWayIn: operators see and end what clients have, from any node, while
 // all nodes are at the highest level of shortage and refuse every client.
 func TestOperatorsWayIn(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	var used atomic.Uint64
 	gossip := []string{unusedAddr(t), unusedAddr(t), unusedAddr(t)}
@@ -224,6 +225,7 @@ func checkDetails(t *testing.T, run func(...string) string) {
 // TestWayInAfterRestart: a node on its own that comes back with more than fits its
 // memory can be relieved of it, and tells probes why nobody can connect.
 func TestWayInAfterRestart(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	var used atomic.Uint64
 	flags := []string{"--gossip-addr=127.0.0.1:0", "--shards=2", "--data-dir=" + t.TempDir()}

@@ -88,6 +88,8 @@ func TestJSONLog(t *testing.T) {
 
 // TestLogKeys looks at what no run reaches: the keys of a call are none twice, and
 // none that the logger has already.
+//
+//test:norace
 func TestLogKeys(t *testing.T) {
 	first := map[string]int{"With": 0, "Debug": 1, "Info": 1, "Warn": 1, "Error": 1, "logStranger": 2}
 	files, calls := gotoken.NewFileSet(), 0

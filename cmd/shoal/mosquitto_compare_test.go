@@ -129,7 +129,10 @@ func stricter(user, password string) bool {
 // TestMosquittoLogins: files of mosquitto_passwd let the same clients in.
 // Mosquitto says "not authorized" to a wrong password, Shoal "bad user name or
 // password", as the standard has it; what is compared is who comes in.
+//
+//test:norace
 func TestMosquittoLogins(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	server, passwd := mosquittoPrograms(t)
 	for _, anonymous := range []bool{false, true} {
@@ -267,6 +270,7 @@ func through(t *testing.T, from, to *mqtttest.Client, end string) (came []string
 
 // TestMosquittoRights: an ACL file in Mosquitto's format allows the same.
 func TestMosquittoRights(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	server, passwd := mosquittoPrograms(t)
 	dir := t.TempDir()

@@ -59,6 +59,8 @@ func anchors(page string) []string {
 }
 
 // TestLinks: each link within the repository leads to a file that exists, and to a title of it.
+//
+//test:norace
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	all, found := pages(t), 0
@@ -97,6 +99,8 @@ func TestEveryPageIsListed(t *testing.T) {
 }
 
 // TestCommandsOfPages: the program has each command and flag that the pages show.
+//
+//test:norace
 func TestCommandsOfPages(t *testing.T) {
 	t.Parallel()
 	found := 0
@@ -170,6 +174,8 @@ func checkFlags(cmd *cobra.Command, args []string) string {
 }
 
 // TestTestsOfPages: each test that a page tells people to run exists.
+//
+//test:norace
 func TestTestsOfPages(t *testing.T) {
 	t.Parallel()
 	tests := map[string][]string{} // by directory

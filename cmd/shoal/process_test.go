@@ -337,6 +337,7 @@ func TestDevPortInUse(t *testing.T) {
 }
 
 func TestDev(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -427,5 +428,13 @@ func TestPrefixedLines(t *testing.T) {
 	io.WriteString(w, long+"\n")
 	if got := strings.Count(out.String(), "x"); got != len(long) {
 		t.Errorf("%d of %d bytes came through", got, len(long))
+	}
+}
+
+// skipIfShort leaves a slow test out of make quick.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
 	}
 }

@@ -17,6 +17,7 @@ import (
 // TestRebalanceClients: clients move from two nodes to a third one, and those with durable sessions
 // miss no message.
 func TestRebalanceClients(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	var used atomic.Uint64
 	gossip := []string{unusedAddr(t), unusedAddr(t), unusedAddr(t)}

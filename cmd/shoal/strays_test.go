@@ -51,6 +51,7 @@ func TestUsedDataDirectory(t *testing.T) {
 // TestRemovedNodeClosesItsPorts: a load balancer that only tests ports would send all new clients to
 // a removed node, because it has the fewest.
 func TestRemovedNodeClosesItsPorts(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	start := func(name string, flags ...string) *daemon {

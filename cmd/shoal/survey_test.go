@@ -107,6 +107,7 @@ func (w *systemWatcher) await(t *testing.T, want map[string]string) {
 // TestSystemTopics: clients of transient and durable sessions on any node see the figures of all
 // nodes, and those of a node disappear with it, whichever node it is.
 func TestSystemTopics(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	var used atomic.Uint64
 	gossip := []string{unusedAddr(t), unusedAddr(t), unusedAddr(t)}

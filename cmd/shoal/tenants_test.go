@@ -70,7 +70,10 @@ func TestForbiddenSubscriberRefusesNothing(t *testing.T) {
 
 // TestDeepSubscriptions: one connection with many filters of many levels takes no more memory than the
 // node has.
+//
+//test:norace
 func TestDeepSubscriptions(t *testing.T) {
+	skipIfShort(t)
 	const limit = 128
 	p, connect := tenants(t, fmt.Sprintf("--memory-limit=%dMiB", limit))
 	mallory := connect("mallory", "m")

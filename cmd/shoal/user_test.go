@@ -14,7 +14,10 @@ import (
 )
 
 // TestUser goes through the life of a password file.
+//
+//test:norace
 func TestUser(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "passwords")
 	user := func(stdin string, args ...string) (string, error) {
@@ -85,7 +88,10 @@ func TestUser(t *testing.T) {
 }
 
 // TestUsersTogether: what others do to a password file while a command waits for a password, or at the same time, stays done.
+//
+//test:norace
 func TestUsersTogether(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "passwords")
 	user := func(in io.Reader, args ...string) {

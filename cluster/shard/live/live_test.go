@@ -1,3 +1,5 @@
+//test:package serial
+
 package live
 
 import (
@@ -108,6 +110,9 @@ func TestRecordIsOneOfMany(t *testing.T) {
 // TestBound: what a replay remembers is bounded, whatever it consists of, also if it is written and read
 // back in between. What it forgets it knows by the index of the entry.
 func TestBound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes very many steps")
+	}
 	long := strings.Repeat("x", 1000)
 	for _, many := range []struct{ topic, client string }{{"t%d", "c"}, {"t", "c%d"}, {"t%d" + long, "c"}, {"t%d", "c%d" + long}} {
 		var l Topics

@@ -54,6 +54,9 @@ func serve(t *testing.T, dir string, flags ...string) (said string, code int) {
 }
 
 func TestBadDataDirectory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and starts the program")
+	}
 	for _, tc := range []struct {
 		name  string
 		spoil func(t *testing.T, dir string)
@@ -105,6 +108,9 @@ func secretFlags(ca, cert, key, gossip string) []string {
 // What is wrong in the surroundings is told before a data directory is made, or
 // changed.
 func TestBadSurroundings(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and starts the program")
+	}
 	dir := t.TempDir()
 	garbage := filepath.Join(dir, "garbage")
 	if err := os.WriteFile(garbage, []byte("this is no key\n"), 0o600); err != nil {
@@ -156,6 +162,9 @@ func TestBadSurroundings(t *testing.T) {
 
 // The second process says who has the directory, and the first goes on.
 func TestDataDirectoryInUse(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and starts the program")
+	}
 	dir := t.TempDir()
 	n, err := startNode(cluster.Config{NodeID: "solo", DataDir: dir, BootstrapExpect: 1, Shards: 2})
 	if err != nil {
@@ -177,6 +186,9 @@ func TestDataDirectoryInUse(t *testing.T) {
 // A node of another cluster that finds ours, even with the name of one of our
 // nodes, changes nothing here, and serves its own cluster.
 func TestDataDirectoryOfAnotherCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and starts the program")
+	}
 	dir := t.TempDir()
 	start := func(t testing.TB, join ...string) *node {
 		t.Helper()

@@ -80,6 +80,9 @@ func (c *counted) end() int64 {
 
 // TestCrossing: retained publishes cross with new subscriptions (scenario 46).
 func TestCrossing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("repeats races many times")
+	}
 	var rules []rule
 	for qos := packet.QoS1; qos <= packet.QoS2; qos++ {
 		rules = append(rules, rule{fmt.Sprintf("a new subscription while retained messages of QoS %d are published", qos), every, func(s *scene) {

@@ -13,6 +13,9 @@ import (
 // TestOrderWhileQoSFalls: a subscriber with QoS 0 gets the messages of a publisher in their order, also while
 // the last subscriber with QoS 1 in the same shard leaves, so that later messages do not go through the log.
 func TestOrderWhileQoSFalls(t *testing.T) {
+	if testing.Short() {
+		t.Skip("repeats races many times")
+	}
 	check(t, []rule{
 		{"order of QoS 1 while others unsubscribe [MQTT-4.6.0-6]", v311 | durable, func(s *scene) { s.whileQoSFalls(1) }},
 		{"order of QoS 2 while others unsubscribe [MQTT-4.6.0-6]", v311 | durable, func(s *scene) { s.whileQoSFalls(2) }},

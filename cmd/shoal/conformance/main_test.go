@@ -1,3 +1,6 @@
+//test:package norace
+//test:package chaos
+
 package conformance
 
 import (

@@ -82,6 +82,9 @@ func (s *scene) messages(c *mqtttest.Client, last string) (got []string) {
 // TestOrder: the effects of a connection's packets appear in the order in which
 // they were sent, though all come in one write and the client goes at once.
 func TestOrder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("repeats races many times")
+	}
 	check(t, []rule{
 		{"501 a retained message of QoS 0 and DISCONNECT: the newest is kept, an empty one clears", every, func(s *scene) {
 			topic := s.topic("r")

@@ -109,6 +109,9 @@ func (s *scene) expectRetained(got map[string]*packet.Publish, want map[string]s
 }
 
 func TestRetained(t *testing.T) {
+	if testing.Short() {
+		t.Skip("repeats races many times")
+	}
 	check(t, []rule{
 		{"070 a retained message replaces the one before [MQTT-3.3.1-5], and is there for new subscriptions", every, func(s *scene) {
 			pub := s.connect(s.here, "p")

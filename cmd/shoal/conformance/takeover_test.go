@@ -17,6 +17,9 @@ const takeoverRounds = 10
 // TestTakeoverAsksFirst: what the former connection has sent, and its Will, take
 // effect before CONNACK (MQTT 5 §3.1.4).
 func TestTakeoverAsksFirst(t *testing.T) {
+	if testing.Short() {
+		t.Skip("repeats races many times")
+	}
 	check(t, []rule{
 		{"521 DISCONNECT says how long the session lasts to a CONNECT that follows at once", durable5, func(s *scene) {
 			for i := range 2 * takeoverRounds {

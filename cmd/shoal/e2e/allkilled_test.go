@@ -8,7 +8,10 @@ import (
 
 // TestAllKilledAtOnce: all three nodes die at once under load, and come back
 // with everything acknowledged, with sessions, subscriptions and QoS 2 state.
+//
+//test:long
 func TestAllKilledAtOnce(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	eachShardCount(t, func(t *testing.T, shards int) {
 		nothing := func() {}

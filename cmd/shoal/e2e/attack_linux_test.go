@@ -34,8 +34,8 @@ type attack struct {
 	after  func(*siege) // what else is right when it is over
 }
 
-// attacks have taken whole machines, each at the size that make chaos gives it. make test
-// has smaller ones.
+// attacks have taken whole machines, each at the size that make chaos gives it. Without
+// SHOAL_CHAOS=long they are smaller.
 var attacks = []attack{
 	{
 		name: "all filters of a client match",
@@ -108,7 +108,10 @@ const (
 
 // TestChaosAttacks has hostile clients do their worst to a node, one after the other. It
 // keeps its memory limit, loses nobody who behaves, and is well as soon as they have gone.
+//
+//test:long
 func TestChaosAttacks(t *testing.T) {
+	skipIfShort(t)
 	if !isLong() { // then it measures delays
 		t.Parallel()
 	}

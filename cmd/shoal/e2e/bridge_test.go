@@ -13,6 +13,7 @@ import (
 // is by the bit that no standard knows: messages go once in each direction and do
 // not come back, and retained ones are retained on the other side.
 func TestMosquittoBridge(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve()
 	for i, version := range []string{"mqttv31", "mqttv311", "mqttv50"} {
@@ -69,6 +70,7 @@ func bridged(t *testing.T, name string, here, far *mqtttest.Client, prefix strin
 // TestMosquittoBridgeBacklog: a bridge that was away gets all that has waited for it, although Mosquitto
 // throws away what exceeds its max_inflight_messages, 20, and acknowledges it.
 func TestMosquittoBridgeBacklog(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 1, 1).serve()
 	for _, version := range []string{"mqttv31", "mqttv311"} {

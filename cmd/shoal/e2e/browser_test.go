@@ -23,6 +23,7 @@ import (
 // its own messages arrive, and when its node is killed it comes back on another
 // and gets what was queued.
 func TestBrowser(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	bundle := "node/node_modules/mqtt/dist/mqtt.min.js"
 	if _, err := os.Stat(bundle); err != nil {

@@ -13,7 +13,10 @@ import (
 // TestChaosBench: a node is killed under each of the durable loads of make bench. Its clients are
 // at the other nodes, and no message of theirs is lost. Nor is one of startLoad's clients, which are
 // at all nodes.
+//
+//test:long
 func TestChaosBench(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	flows := []bench.Flow{
 		{Subscribers: 20, QoS: packet.QoS1},

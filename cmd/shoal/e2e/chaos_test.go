@@ -9,6 +9,7 @@ import (
 // TestChaosKill: nothing acknowledged is lost, nothing of QoS 2 doubled and
 // order kept when random nodes die by kill -9 and come back, again and again.
 func TestChaosKill(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	eachChaosCluster(t, func(t *testing.T, c *cluster) {
 		r := chaosConfig(t, 4, 10_000)
@@ -34,6 +35,7 @@ func TestChaosKill(t *testing.T) {
 // TestChaosFreeze: the same with processes that stop for 3 to 10 s and go on
 // with whatever waits in their buffers.
 func TestChaosFreeze(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	eachChaosCluster(t, func(t *testing.T, c *cluster) {
 		r := chaosConfig(t, 2, 1_000)

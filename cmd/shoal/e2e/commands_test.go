@@ -14,6 +14,7 @@ import (
 // TestPubAndSubOutliveTheirNode kills the node to which shoal pub and shoal sub are connected, and
 // then the one to which sub has gone. At QoS 2 each line arrives once, and in order.
 func TestPubAndSubOutliveTheirNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve()
 	const lines = 3000

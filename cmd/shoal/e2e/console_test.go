@@ -17,6 +17,7 @@ import (
 // keyboard. axe-core finds no fault in any view, whether it is wide and light or narrow and
 // dark.
 func TestConsole(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	axe, err := os.ReadFile("node/node_modules/axe-core/axe.min.js")
 	if err != nil {
@@ -144,6 +145,7 @@ func TestConsole(t *testing.T) {
 // TestConsoleIsNotMisled: the console says so if a token cannot be sent as it is, and if a Client Identifier has
 // characters that nobody sees. It searches for all that was typed.
 func TestConsoleIsNotMisled(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 // A cut that keeps what was not synced would let the other tests pass for
 // nothing.
 func TestPowerCutDropsWhatIsNotSynced(t *testing.T) {
+	skipIfShort(t)
 	d := newDisk(t, t.TempDir(), diskBytes)
 	write := func(name string, sync bool) {
 		f, err := os.Create(filepath.Join(d.dir, name))
@@ -34,6 +35,7 @@ func TestPowerCutDropsWhatIsNotSynced(t *testing.T) {
 
 // TestAllLosePowerAtOnce: the same when everything that was not synced is gone.
 func TestAllLosePowerAtOnce(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	eachShardCount(t, func(t *testing.T, shards int) {
 		c := newCluster(t, 3, shards)

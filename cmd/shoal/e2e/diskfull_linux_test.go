@@ -21,7 +21,10 @@ const fullDiskBytes = 400 << 20
 // publishers are refused, and nobody else: the nodes are ready, also when they are
 // started again, and the subscriber comes and takes what is there. With that there is
 // space again, without an operator.
+//
+//test:long
 func TestDiskFilledByQueues(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {

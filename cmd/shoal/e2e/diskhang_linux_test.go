@@ -14,6 +14,7 @@ import (
 // The others take over, nothing is lost, and the node comes back with its disk,
 // without having been restarted.
 func TestDiskHangs(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 3)
 	a := c.byName("a")
@@ -61,7 +62,10 @@ func TestDiskHangs(t *testing.T) {
 
 // TestLowSpace: a disk fills up. Its node says so and leads nothing, before anything
 // fails. It serves as before, and leads again when there is space.
+//
+//test:long
 func TestLowSpace(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 3)
 	a := c.byName("a")

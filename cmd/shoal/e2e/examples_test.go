@@ -30,6 +30,7 @@ runpy.run_path(sys.argv[0], run_name="__main__")
 // TestExamples: each program of docs/examples that stores readings gets also those from the
 // time when it was not running.
 func TestExamples(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	n := newCluster(t, 1, 1).serve().nodes[0]
 	host, port, err := net.SplitHostPort(n.mqtt)

@@ -13,7 +13,10 @@ import (
 // TestFrozenNodeMatchesAgain: a node that was frozen while others acknowledged
 // a subscription must not acknowledge, with the routes of before, what waits in
 // its sockets.
+//
+//test:long
 func TestFrozenNodeMatchesAgain(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve()
 	for round, durable := range []bool{false, true} {

@@ -22,11 +22,11 @@ func onlyForBench(t testing.TB) {
 	}
 }
 
-// unavailable skips a test because a tool is missing. In CI, and with SHOAL_E2E=all, it fails
-// the test instead.
+// unavailable skips a test because a tool or a right is missing. For root in CI, who can have
+// everything, and with SHOAL_E2E=all, it fails the test instead.
 func unavailable(t testing.TB, format string, args ...any) {
 	t.Helper()
-	if os.Getenv("CI") != "" || os.Getenv("SHOAL_E2E") == "all" {
+	if os.Getenv("CI") != "" && os.Getuid() == 0 || os.Getenv("SHOAL_E2E") == "all" {
 		t.Fatalf(format, args...)
 	}
 	t.Skipf(format, args...)
@@ -117,4 +117,12 @@ func startMosquitto(t *testing.T, more string) string {
 		return err
 	})
 	return addr
+}
+
+// skipIfShort leaves a slow test out of make quick.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 }

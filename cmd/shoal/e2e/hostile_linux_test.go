@@ -40,6 +40,7 @@ const hostileRSS = 512 << 20
 // ends. How late their messages come is told; a bound is set that only a server
 // that is stuck would miss.
 func TestHostileClients(t *testing.T) {
+	skipIfShort(t)
 	lasts := 12 * time.Second
 	if isLong() {
 		lasts = 2 * time.Minute

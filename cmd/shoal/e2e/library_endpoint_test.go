@@ -105,6 +105,7 @@ func authority(t testing.TB, dir string, until time.Time) (caFile, certFile, key
 // TestRealClientsOnEveryListener: other people's clients over every transport,
 // which check the server's certificate where there is one.
 func TestRealClientsOnEveryListener(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c, d := startEndpoints(t)
 	other, _, _ := authority(t, t.TempDir(), time.Now().Add(time.Hour))

@@ -60,6 +60,7 @@ var libraries = []libraryKind{
 
 // TestRealClients: other people's clients, each pair on two nodes.
 func TestRealClients(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve()
 	for _, lib := range libraries {

@@ -14,6 +14,7 @@ import (
 // TestDiskFilledByLog: much is published to queues that keep little of it. The raft log keeps 64 MiB of each shard for
 // replicas that are behind, which on a small disk took the space that messages need, for ever.
 func TestDiskFilledByLog(t *testing.T) {
+	skipIfShort(t)
 	c := newCluster(t, 1, 6)
 	n := c.nodes[0]
 	must(t, unix.Mkdir(n.dir, 0o755))

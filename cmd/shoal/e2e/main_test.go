@@ -1,3 +1,6 @@
+//test:package processes
+//test:package chaos
+
 package e2e
 
 import (

@@ -14,6 +14,7 @@ import (
 // TestGrowAndShrink: three nodes become five and three again under load of QoS 1
 // and 2, and nothing acknowledged is lost.
 func TestGrowAndShrink(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6)
 	c.serve()
@@ -88,6 +89,7 @@ func finishOnNewDisk(l *load, c *cluster) {
 // TestDataDirectoryDeleted: a node whose disk was wiped is a new server that
 // gets its replicas from the others.
 func TestDataDirectoryDeleted(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	replaceDisk(t, func(t *testing.T, n *node) {
 		must(t, os.RemoveAll(n.dir))
@@ -97,6 +99,7 @@ func TestDataDirectoryDeleted(t *testing.T) {
 // TestLogRowFlipped: a node that finds a flipped bit in its log puts its files
 // aside and comes back as a new server; nothing is erased.
 func TestLogRowFlipped(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	var dir string
 	c := replaceDisk(t, func(t *testing.T, n *node) {
@@ -124,7 +127,10 @@ func TestLogRowFlipped(t *testing.T) {
 // is copied at one instant while it serves, as a snapshot of the volume is, and
 // put back after a thousand more messages. The node finds that its disk was rolled
 // back, ends, and comes back as a new server.
+//
+//test:long
 func TestSnapshotPutBack(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve()
 	r := chaosConfig(t, 0, 0)
@@ -186,7 +192,10 @@ func flipRow(t *testing.T, path string) {
 
 // TestNodeReplacedForGood: a node is gone for ever, removed, and another takes
 // its place.
+//
+//test:long
 func TestNodeReplacedForGood(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6)
 	c.serve()

@@ -17,6 +17,7 @@ import (
 // each of them, would take ten times the memory that a node may use. It sheds,
 // closes the slowest, goes on serving who reads, and has enough again.
 func TestShortOfMemory(t *testing.T) {
+	skipIfShort(t)
 	const limit = 96 << 20
 	c := newCluster(t, 3, 3)
 	a := c.byName("a")

@@ -21,6 +21,7 @@ import (
 // let in, what of theirs arrives, and what they get. The answers have to be the
 // same.
 func TestMosquittoFiles(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, name := range []string{"mosquitto", "mosquitto_passwd"} {
 		if _, err := exec.LookPath(name); err != nil {

@@ -19,7 +19,10 @@ import (
 // TestOrderOfPlainCommands: what people type into a shell, or write in a few lines
 // with a library, with other people's clients, on one node and on three. None of them
 // waits for an answer that it does not need.
+//
+//test:long
 func TestOrderOfPlainCommands(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {

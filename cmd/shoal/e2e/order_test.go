@@ -421,6 +421,7 @@ func subscribeAndLeave(then ...packet.Packet) func(*orderScene, int) (func(time.
 
 // TestOrderInOneWrite has each case in each form, on one node, three and five.
 func TestOrderInOneWrite(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, size := range []int{1, 3, 5} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {

@@ -35,6 +35,7 @@ func (i *island) partitions() []partition {
 // all sides, a minority stops acknowledging within its lease and comes back by
 // itself, and nothing is lost, doubled or out of order.
 func TestPartitions(t *testing.T) {
+	skipIfShort(t)
 	inNamespaces(t, func(t *testing.T) {
 		run := chaosConfig(t, 2, 0)
 		i := startIsland(t, 6)

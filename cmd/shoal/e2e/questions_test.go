@@ -13,6 +13,7 @@ import (
 // of docs/operations.md has one command that answers it, at a node that lives, and one request
 // of the HTTP API, with which the console shows the same.
 func TestTenQuestions(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 3)
 	for _, n := range c.nodes {

@@ -14,6 +14,7 @@ import (
 // TestQuickStart runs the commands for three machines in docs/quickstart.md. Three addresses
 // of loopback are the machines, and scp copies to directories with their names.
 func TestQuickStart(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/quickstart.md")
 	must(t, err)

@@ -23,6 +23,7 @@ const refusedWithin = 10 * time.Second
 // refuses CONNECT soon, says why it is not ready, and goes on by itself when
 // the others are back.
 func TestQuorumGone(t *testing.T) {
+	skipIfShort(t)
 	c := newCluster(t, 3, 3).serve()
 	r := chaosConfig(t, 0, 0)
 	l := startLoad(t, c, loadConfig{seed: r.seed, window: 30, pace: 5 * time.Millisecond})

@@ -171,7 +171,10 @@ func (r *registers) check(topic string, m *packet.Publish, least, read map[strin
 // is what later subscribers read on any node, or something newer, whatever node
 // dies or freezes. This need not hold for what was only read: a live message may
 // be faster than its acknowledgement.
+//
+//test:long
 func TestRetainedRegister(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	eachShardCount(t, func(t *testing.T, shards int) {
 		run := chaosConfig(t, 3, 0)

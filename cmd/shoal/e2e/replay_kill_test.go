@@ -9,7 +9,10 @@ import (
 // TestReplayWhileLeadersDie: a replay of retained messages goes on, on the same
 // connection, when the other nodes die one after the other, which lead shards and
 // perhaps the directory: each topic comes, once, a durable session's also.
+//
+//test:long
 func TestReplayWhileLeadersDie(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	const topics = 5_000
 	c := newCluster(t, 3, 6).serve()

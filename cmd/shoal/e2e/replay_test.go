@@ -16,6 +16,7 @@ import (
 // TestRetainedReplay: a wildcard subscription gets the retained message of every
 // topic, each once, while others publish, without stalling them.
 func TestRetainedReplay(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	topics := 5_000
 	if isLong() {

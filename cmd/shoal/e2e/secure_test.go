@@ -53,6 +53,7 @@ func secretFlags(dir, stage string) []string {
 // the other under load. Then nobody who lacks one of the secrets becomes a node.
 // A long run goes back, too.
 func TestBecomesSecure(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	dir := secrets(t)
 	c := newCluster(t, 3, 3).serve()
@@ -121,6 +122,7 @@ func stolenKey(t *testing.T, dir string) string {
 // answer to any call, also not with a device's certificate of the nodes' authority. The
 // log says why.
 func TestStrangersAreNotAnswered(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	dir, other := secrets(t), secrets(t)
 	_, err := trust.Certify(dir, trust.EachOne([]string{"device-17"}), time.Hour)

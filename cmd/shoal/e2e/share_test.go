@@ -141,6 +141,7 @@ var shareGroups = map[string][]bool{
 // TestSharedSubscriptions: without faults each message reaches one member, and
 // the members get about the same number.
 func TestSharedSubscriptions(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve()
 	for name, durable := range shareGroups {
@@ -187,7 +188,10 @@ func (s *shareRun) checkBalance() {
 // TestSharedSubscriptionsWithKills: every acknowledged message of QoS 1 reaches
 // a member, whatever node dies. Messages die with the node of a transient
 // member that had them, so only groups of durable members are under kill -9.
+//
+//test:long
 func TestSharedSubscriptionsWithKills(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	run := chaosConfig(t, 3, 500)
 	c := newCluster(t, 3, 6).serve()

@@ -36,6 +36,7 @@ const pairsPerStep = 4
 // the exchange ends with PUBCOMP. All steps meet each fault at once, in pairs
 // of clients of their own.
 func TestQoS2Steps(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	eachShardCount(t, func(t *testing.T, shards int) {
 		r := chaosConfig(t, 0, 0)

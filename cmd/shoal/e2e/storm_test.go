@@ -75,6 +75,7 @@ const stormTries = 3
 // what the cluster does otherwise goes on: no group has an election, and those
 // who are connected are served.
 func TestConnectStorm(t *testing.T) {
+	skipIfShort(t)
 	c := newCluster(t, 3, 3).serve()
 	l := startLoad(t, c, loadConfig{seed: 1, window: 30, pace: 5 * time.Millisecond})
 	awaitAcked(l, 500)

@@ -11,6 +11,7 @@ import (
 // for 0.9 s of each second loses its place to another node and does not come back
 // to it, and a node that is killed meanwhile is fenced.
 func TestDirectoryLeaderStutters(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, c := range []struct {
 		size      int

@@ -16,6 +16,7 @@ import (
 // TestSubackThenPublishElsewhere: what is published on any node after SUBACK
 // on another arrives.
 func TestSubackThenPublishElsewhere(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve()
 	rounds := subackRounds{t: t, nodes: c.addrs()}
@@ -25,7 +26,10 @@ func TestSubackThenPublishElsewhere(t *testing.T) {
 }
 
 // TestSubackThenPublishElsewhereWithKills: also while nodes die.
+//
+//test:long
 func TestSubackThenPublishElsewhereWithKills(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(chaosConfig(t, 0, 0).seed, 5))
 	c := newCluster(t, 3, 6).serve()

@@ -132,6 +132,7 @@ func (w *takeoverWatch) take(m *packet.Publish) {
 // from a connection after it has accepted something from its successor, and
 // when all is over no row of the registry is left.
 func TestTakeoversWithKills(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	hops := 1000
 	if isLong() {

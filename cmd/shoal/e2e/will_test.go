@@ -102,6 +102,7 @@ func (w *wills) back(nodes []string) {
 // TestWillsOfKilledNode: each will that is due leaves once when a node dies, and
 // none of those whose clients came back in time, or left cleanly.
 func TestWillsOfKilledNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	count := 200
 	if isLong() {

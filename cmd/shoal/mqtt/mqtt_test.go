@@ -256,6 +256,9 @@ func TestLimitsOfTheServer(t *testing.T) {
 
 // TestSilentServer: a server that answers no PINGREQ has lost its client.
 func TestSilentServer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	t.Parallel()
 	s := newServer(t)
 	lost := make(chan error, 1)
