@@ -32,6 +32,9 @@ func (n *node) onDisk(bytes int64) *disk {
 // the test is skipped, or fails in CI: see unavailable.
 func newDisk(t testing.TB, dir string, bytes int64) *disk {
 	t.Helper()
+	if os.Getuid() != 0 {
+		unavailable(t, "a file system of its own needs root")
+	}
 	d := &disk{t: t, image: filepath.Join(t.TempDir(), "image"), dir: dir}
 	for _, err := range []error{
 		os.MkdirAll(dir, 0o755), os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, bytes),

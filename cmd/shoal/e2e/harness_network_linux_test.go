@@ -34,8 +34,11 @@ func inNamespaces(t *testing.T, test func(t *testing.T)) {
 		test(t)
 		return
 	}
-	if _, err := exec.LookPath("ip"); err != nil || os.Getuid() != 0 {
-		unavailable(t, "needs root and the ip command: %v", err)
+	if os.Getuid() != 0 {
+		unavailable(t, "network namespaces need root")
+	}
+	if _, err := exec.LookPath("ip"); err != nil {
+		unavailable(t, "no ip: apt-get install iproute2")
 	}
 	prefix := fmt.Sprintf("shoal%d", os.Getpid())
 	hub := prefix + "-hub"

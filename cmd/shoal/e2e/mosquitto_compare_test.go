@@ -23,10 +23,8 @@ import (
 func TestMosquittoFiles(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	for _, name := range []string{"mosquitto", "mosquitto_passwd"} {
-		if _, err := exec.LookPath(name); err != nil {
-			unavailable(t, "no %s: apt-get install mosquitto", name)
-		}
+	if _, err := exec.LookPath("mosquitto_passwd"); err != nil { // startMosquitto looks for the broker
+		unavailable(t, "no mosquitto_passwd: apt-get install mosquitto")
 	}
 	seed := rand.Uint64()
 	if s := os.Getenv("SHOAL_TEST_SEED"); s != "" {
