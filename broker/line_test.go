@@ -251,7 +251,9 @@ func (n *node) forgetAll(clients ...*mqtttest.Client) {
 // TestLastWords: DISCONNECT that has arrived counts, though the session was taken
 // over before it was read.
 func TestLastWords(t *testing.T) {
-	t.Parallel()
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	versions(t, func(t *testing.T, n *node, v packet.Version) {
 		for i := range 30 {
 			first := n.connect(v, "c")
