@@ -7,13 +7,14 @@ import (
 	"log/slog"
 	"time"
 
-	peerpb "github.com/shoalmq/shoal/proto/peer"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // serves is the highest cluster version that this node supports. The features of a version may
@@ -40,11 +41,7 @@ func (n *announcer) announce(ctx context.Context, boot uint64) (uint64, error) {
 	}
 	waits := ""
 	for pause := peers.RetryDelay; ctx.Err() == nil; pause = min(2*pause, announceEvery) {
-		info := &shoalpb.NodeInfo{
-			Node: n.config.NodeID, Disk: n.disk, Boot: boot,
-			RpcAddr: n.rpcName, HttpAddr: n.config.HTTPAddr, MqttAddr: n.config.MQTTAddr,
-			Version: n.config.serves(), Build: n.config.Build, Host: n.config.Host, Zone: n.config.Zone,
-		}
+		info := n.info(boot)
 		if n.view.Format() >= stream.FormatDetection {
 			info.LeaseMs, info.DeadAfterMs = n.view.Detection.Recorded()
 		}
@@ -92,6 +89,38 @@ func (n *announcer) announce(ctx context.Context, boot uint64) (uint64, error) {
 	return 0, ctx.Err()
 }
 
+// info describes a process of this node, except for its patience.
+func (n *announcer) info(boot uint64) *shoalpb.NodeInfo {
+	return &shoalpb.NodeInfo{
+		Node: n.config.NodeID, Disk: n.disk, Boot: boot,
+		RpcAddr: n.rpcName, HttpAddr: n.config.HTTPAddr, MqttAddr: n.config.MQTTAddr,
+		Version: n.config.serves(), Build: n.config.Build, Host: n.config.Host, Zone: n.config.Zone,
+	}
+}
+
+// completeRecord announces a process again when an upgrade is over, if its record lacks fields that
+// older nodes would not have understood, such as its host. It returns when the record is complete.
+func (n *announcer) completeRecord(ctx context.Context, boot uint64) {
+	for ; ctx.Err() == nil; task.Pause(ctx, announceEvery) {
+		var recorded *shoalpb.NodeInfo
+		n.view.Read(func(d *routing.Machine) {
+			node, _ := d.Node(n.config.NodeID)
+			recorded = node.Info
+		})
+		info := n.info(boot)
+		info.LeaseMs, info.DeadAfterMs = recorded.GetLeaseMs(), recorded.GetDeadAfterMs() // see package lease
+		if recorded.GetBoot() != boot || proto.Equal(recorded, info) {
+			return
+		}
+		if n.view.Format() < n.config.serves() {
+			continue
+		}
+		if _, err := n.askAnnounce(ctx, info, false); err != nil {
+			n.log.Debug("announce this process again", "err", err)
+		}
+	}
+}
+
 // removedError says that an operator has removed this node. The process stays and does
 // nothing: if it ended, a service manager would start it again and again.
 type removedError struct{ reason string }
@@ -111,7 +140,8 @@ func (n *announcer) lookForBoot(ctx context.Context, boot uint64) error {
 		case reply.KnownBoot >= boot:
 			return n.dir.Condemn(fmt.Sprintf("disk %s is rolled back: boot %d was seen, this is the first process that took %d; does a copy of the disk run, too?", n.disk, reply.KnownBoot, boot))
 		default:
-			return nil // if there was an error, the announcement reports it again
+			n.view.RaiseVersion(reply.Version) // so that the first announcement is complete
+			return nil                         // if there was an error, the announcement reports it again
 		}
 	}
 	return ctx.Err()

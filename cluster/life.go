@@ -74,6 +74,7 @@ func (n *Node) runProcesses(ctx context.Context) error {
 		n.setPhase("")
 		p.Start()
 		p.Run(func(ctx context.Context) { n.reach.run(ctx, int(shards), n.RetainedReader, n.log) })
+		p.Run(func(ctx context.Context) { n.announcer.completeRecord(ctx, boot) })
 		n.log.Info("the cluster has accepted this process", "boot", boot)
 		n.announcer.warnOfTwo()
 		n.untilFenced(ctx, p)

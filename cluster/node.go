@@ -23,6 +23,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/control"
 	"github.com/shoalmq/shoal/cluster/early"
 	"github.com/shoalmq/shoal/cluster/gossip"
+	"github.com/shoalmq/shoal/cluster/internal/compat"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/peers"
@@ -165,7 +166,7 @@ func (n *Node) openNetwork() (err error) {
 	_, port, _ := net.SplitHostPort(n.listener.Addr().String())
 	n.rpcName = net.JoinHostPort(n.config.advertised(n.config.RPCAddr), port)
 	n.book = gossip.NewBook(n.knownAddress)
-	codec := raftnet.Counting(n.metrics.Sent, n.metrics.SentBytes)
+	codec := compat.Codec{CodecV2: raftnet.Counting(n.metrics.Sent, n.metrics.SentBytes), Format: n.view.Format}
 	pc := raftnet.PoolConfig{Resolve: n.book.Resolve, Heard: n.book.Heard, Credentials: n.trust.Client(), Log: n.log, Cluster: n.clusterID, Codec: codec}
 	if h := n.config.Net; h != nil {
 		pc.Fault, pc.Dial = h.Fault, h.Dial

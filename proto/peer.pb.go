@@ -1410,7 +1410,9 @@ type AnnounceReply struct {
 	// removed: an operator has removed the node with this disk.
 	Removed bool `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`
 	// twice: another process is up under this node's name, and lives.
-	Twice         bool `protobuf:"varint,9,opt,name=twice,proto3" json:"twice,omitempty"`
+	Twice bool `protobuf:"varint,9,opt,name=twice,proto3" json:"twice,omitempty"`
+	// version answers a look: the cluster version. 0 from older builds.
+	Version       uint32 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1506,6 +1508,13 @@ func (x *AnnounceReply) GetTwice() bool {
 		return x.Twice
 	}
 	return false
+}
+
+func (x *AnnounceReply) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
 }
 
 type RetainedRequest struct {
@@ -4799,7 +4808,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\fR\x04info\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x12\n" +
-	"\x04look\x18\x03 \x01(\bR\x04look\"\xf5\x01\n" +
+	"\x04look\x18\x03 \x01(\bR\x04look\"\x8f\x02\n" +
 	"\rAnnounceReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -4811,7 +4820,9 @@ const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"known_boot\x18\a \x01(\x04R\tknownBoot\x12\x18\n" +
 	"\aremoved\x18\b \x01(\bR\aremoved\x12\x14\n" +
-	"\x05twice\x18\t \x01(\bR\x05twice\"\xa5\x02\n" +
+	"\x05twice\x18\t \x01(\bR\x05twice\x12\x18\n" +
+	"\aversion\x18\n" +
+	" \x01(\rR\aversion\"\xa5\x02\n" +
 	"\x0fRetainedRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12\x14\n" +

@@ -30,7 +30,7 @@ func (n *Controller) AcceptAnnounce(ctx context.Context, req *shoalpb.AnnounceRe
 	case req.ClusterId != own:
 		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("it belongs to cluster %s, this is cluster %s", req.ClusterId, own)}
 	case req.Look:
-		return &shoalpb.AnnounceReply{KnownBoot: n.view.KnownBoot(server)}
+		return &shoalpb.AnnounceReply{KnownBoot: n.view.KnownBoot(server), Version: n.view.Format()}
 	case refusal.Twin != "" && n.isTwice(ctx, info):
 		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("two processes are node %s: this one at %s, and one at %s, which stays", info.Node, info.RpcAddr, refusal.Twin), Wait: true, Twice: true}
 	case refusal.Reason != "":

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/shoalmq/shoal/cluster/internal/compat"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/sender"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -17,12 +18,18 @@ import (
 // connection.
 type localPipe struct {
 	g       *raftgroup.Replica
+	format  func() uint32
 	ctx     context.Context
 	cancel  context.CancelFunc
 	replies chan *shoalpb.AppendReply
 }
 
 func (p *localPipe) Send(r *shoalpb.AppendRequest) error {
+	var err error
+	if r.Batch, err = compat.Downgrade(p.format(), (*shoalpb.Batch)(nil), r.Batch); err != nil {
+		p.cancel()
+		return err
+	}
 	if p.g.Leads() && p.g.ProposeBatch(p.ctx, r, p.answer) {
 		return nil
 	}
@@ -55,8 +62,8 @@ func (p *localPipe) Recv() (*shoalpb.AppendReply, error) {
 
 func (p *localPipe) Close() { p.cancel() }
 
-func newLocalPipe(ctx context.Context, g *raftgroup.Replica) *localPipe {
-	p := &localPipe{g: g, replies: make(chan *shoalpb.AppendReply, 4*BatchesInFlight)}
+func newLocalPipe(ctx context.Context, g *raftgroup.Replica, format func() uint32) *localPipe {
+	p := &localPipe{g: g, format: format, replies: make(chan *shoalpb.AppendReply, 4*BatchesInFlight)}
 	p.ctx, p.cancel = context.WithCancel(ctx)
 	return p
 }
@@ -72,7 +79,7 @@ func AppendReply(r raftgroup.Result, err error) *shoalpb.AppendReply {
 func DialGroup(ctx context.Context, o *Search) (BatchPipe, error) {
 	if g := o.p.replicas.Get(o.group); g != nil && g.Leads() {
 		o.node = ""
-		return newLocalPipe(ctx, g), nil
+		return newLocalPipe(ctx, g, o.p.view.Format), nil
 	}
 	return DialLeader(ctx, o, 0, func(ctx context.Context, p peerpb.PeerClient) (grpc.BidiStreamingClient[shoalpb.AppendRequest, shoalpb.AppendReply], error) {
 		return p.Append(ctx)

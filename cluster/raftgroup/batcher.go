@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -26,6 +27,8 @@ type proposal struct {
 	// data is an encoded Batch if batch is set, else an encoded Proposal.
 	data  []byte
 	batch bool
+	// err, if not nil, says why it may not go into the log. It only keeps its place in the order.
+	err error
 	// joined: it may wait until no entry is under way.
 	joined bool
 	// from is the sender of a batch.
@@ -220,6 +223,9 @@ func appendEntry(format uint32, clockMs uint64, props []*proposal) []byte {
 		dst = protowire.AppendVarint(dst, clockMs)
 	}
 	for _, p := range props {
+		if p.err != nil {
+			continue
+		}
 		dst = protowire.AppendTag(dst, fieldEntryProposals, protowire.BytesType)
 		if !p.batch {
 			dst = protowire.AppendBytes(dst, p.data)
@@ -257,17 +263,28 @@ func (f flight) answer() (committed bool) {
 		var response any
 		if response, err = f.future.wait(); err == nil {
 			var ok bool
-			if results, ok = response.([]Result); !ok || len(results) != len(f.props) {
+			if results, ok = response.([]Result); !ok || len(results) != f.proposed() {
 				err = fmt.Errorf("apply entry: %v", response)
 			}
 		}
 	}
-	for i, p := range f.props {
-		if err != nil {
+	for _, p := range f.props {
+		if err := cmp.Or(p.err, err); err != nil {
 			p.done(Result{}, err)
 		} else {
-			p.done(results[i], nil)
+			p.done(results[0], nil)
+			results = results[1:]
 		}
 	}
 	return err == nil
+}
+
+// proposed returns the number of proposals in the entry.
+func (f flight) proposed() (count int) {
+	for _, p := range f.props {
+		if p.err == nil {
+			count++
+		}
+	}
+	return count
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalmq/shoal/cluster/internal/compat"
 	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -16,18 +17,20 @@ import (
 // the order of the proposals, and must not block; an error means that the outcome is unknown.
 // If ctx ends first, Propose returns false and does not call done.
 func (g *Replica) Propose(ctx context.Context, p *shoalpb.Proposal, done func(Result, error)) bool {
-	return g.batcher.propose(ctx, &proposal{data: encode(p), done: done})
+	return g.batcher.propose(ctx, g.encode(p, false, done))
 }
 
-func encode(p *shoalpb.Proposal) []byte {
+// encode encodes p as all replicas understand it.
+func (g *Replica) encode(p *shoalpb.Proposal, joined bool, done func(Result, error)) *proposal {
 	data, err := p.MarshalVT()
-	if err != nil {
-		panic("encode proposal: " + err.Error()) // cannot fail: no required fields
+	if err == nil {
+		data, err = compat.Downgrade(g.batcher.entryFormat(), p, data)
 	}
-	return data
+	return &proposal{data: data, err: err, joined: joined, done: done}
 }
 
-// ProposeBatch is like Propose for a Batch of another process. Its bytes go into the log unchanged.
+// ProposeBatch is like Propose for a Batch of another process. Its bytes go into the log unchanged:
+// their sender has downgraded them, and may know of a newer format than this node.
 func (g *Replica) ProposeBatch(ctx context.Context, r *shoalpb.AppendRequest, done func(Result, error)) bool {
 	from := round.Sender{Name: r.Sender, Again: r.Again}
 	return g.batcher.propose(ctx, &proposal{data: r.Batch, batch: true, joined: r.Joined, from: from, done: done})
@@ -45,7 +48,7 @@ type Joined struct{ Replica *Replica }
 
 // Propose is like Replica.Propose.
 func (j Joined) Propose(ctx context.Context, p *shoalpb.Proposal, done func(Result, error)) bool {
-	return j.Replica.batcher.propose(ctx, &proposal{data: encode(p), joined: true, done: done})
+	return j.Replica.batcher.propose(ctx, j.Replica.encode(p, true, done))
 }
 
 // Commit is like Replica.Commit.

@@ -97,6 +97,20 @@ func TestOutcomesAreInOrder(t *testing.T) {
 	}
 }
 
+// A proposal that older nodes could not apply stays out of the log, and the others keep their outcomes.
+func TestTooNewProposalIsRefused(t *testing.T) {
+	l := newGroup(t, "a").leader() // its entries have the first format
+	outcomes := make(chan string, 3)
+	for _, p := range []*shoalpb.Proposal{{Tick: &shoalpb.Tick{}}, {SetBan: &shoalpb.SetBan{}}, {Tick: &shoalpb.Tick{}}} {
+		l.Propose(t.Context(), p, func(r Result, err error) { outcomes <- fmt.Sprint(r.Refused, " ", err) })
+	}
+	for _, want := range []string{"1 <nil>", " Proposal.set_ban cannot be used until all nodes are upgraded: the cluster has version 1", "2 <nil>"} {
+		if got := <-outcomes; got != want {
+			t.Errorf("outcome %q, want %q", got, want)
+		}
+	}
+}
+
 // What stays of the log behind a checkpoint is bounded in bytes, and what the log has makes
 // a checkpoint due.
 func TestLogIsBoundedInBytes(t *testing.T) {

@@ -39,7 +39,7 @@ type View struct {
 	Passing lockorder.RWMutex[View]
 	// fence is the fence number of the copy, seen the highest that this node has heard of.
 	fence, seen atomic.Uint64
-	// version is the cluster version of the copy, 0 if not read yet.
+	// version is the highest cluster version that this node has heard of, 0 if none yet.
 	version atomic.Uint32
 }
 
@@ -193,6 +193,14 @@ func (v *View) Format() uint32 {
 	return min(max(version, stream.FirstFormat), stream.LastFormat)
 }
 
+// RaiseVersion records that the cluster has reached a version. It never falls, so whoever
+// knows it may say so, also before this node's copy does.
+func (v *View) RaiseVersion(version uint32) {
+	for old := v.version.Load(); version > old && !v.version.CompareAndSwap(old, version); {
+		old = v.version.Load()
+	}
+}
+
 // Fresh returns the function that creates the directory's machine for this view. tell is
 // called after entries were applied, with their effects and the fence number; it has to call
 // Moved.
@@ -210,7 +218,7 @@ func (v *View) Moved(eff *directory.Effects, fence uint64, nodes func()) (fenced
 		v.Passing.Unlock()
 	}
 	if eff.Nodes || eff.All {
-		v.Read(func(d *Machine) { v.version.Store(d.Version()) })
+		v.Read(func(d *Machine) { v.RaiseVersion(d.Version()) })
 	}
 	v.Visible.moved(eff)
 	v.Lease.Report()

@@ -1,0 +1,58 @@
+package shard
+
+import (
+	"bytes"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+	"pgregory.net/rapid"
+
+	"github.com/shoalmq/shoal/cluster/internal/compat"
+	"github.com/shoalmq/shoal/cluster/shard/statefile"
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// rowTypes has the message of each bucket's rows.
+var rowTypes = map[string]proto.Message{
+	statefile.BucketMeta: &shoalpb.ShardMeta{}, statefile.BucketBodies: &shoalpb.BodyRow{}, statefile.BucketSessions: &shoalpb.SessionRow{},
+	statefile.BucketQueues: &shoalpb.QueueRow{}, statefile.BucketFilters: &shoalpb.FilterRow{}, statefile.BucketOutbox: &shoalpb.OutboxRow{},
+	statefile.BucketRetained: &shoalpb.RetainedRow{}, statefile.BucketDue: &shoalpb.DueRow{},
+}
+
+// TestRowsOfOldFormats: as long as entries have the format of a release, so have all rows. Nodes of that
+// release read them when they get a copy of the state, and when an upgrade is undone.
+func TestRowsOfOldFormats(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		format := rapid.SampledFrom([]uint32{stream.FirstFormat, stream.FormatTaken}).Draw(t, "release")
+		config := Config{Group: 1, Life: 1, limits: randomLimits(t), segment: 2, unrowed: 1, longFilter: 2, bearers: 2, sweepPage: 2}
+		config.limits.Presence = false // only a proposal turns it on
+		w, m, plain, rows := newWorld(t), New(config), newModel(config), memRows{}
+		w.replays, w.told, w.loading = plain.pages, func() uint64 { return plain.told }, func() *modelLoading { return plain.loading }
+		for range rapid.IntRange(1, 40).Draw(t, "steps") {
+			w.format = format
+			made, e := w.entry(), &shoalpb.Entry{Format: format}
+			e.ClockMs = made.ClockMs
+			for _, p := range made.Proposals {
+				if data, err := compat.Downgrade(format, p, statefile.Encode(p)); err == nil && proto.Unmarshal(data, p) == nil {
+					e.Proposals = append(e.Proposals, p)
+				}
+			}
+			results, err := m.Apply(w.index, e, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			plain.apply(w.index, e)
+			w.learn(e, results)
+			save(t, m, rows)
+			for bucket, all := range rows {
+				for _, row := range all {
+					if old, err := compat.Downgrade(format, rowTypes[bucket], row); err != nil || !bytes.Equal(old, row) {
+						decoded := proto.Clone(rowTypes[bucket])
+						t.Fatalf("a row in %s is too new for format %d (%v, %v): %v", bucket, format, err, proto.Unmarshal(row, decoded), decoded)
+					}
+				}
+			}
+		}
+	})
+}
