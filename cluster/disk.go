@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -75,19 +76,25 @@ func (n *disks) readDisk() (err error) {
 	if n.dir.Identity().Recovering {
 		return errHalfRecovered
 	}
+	n.states = make(map[uint32]*storage.StateFile)
+	for _, id := range n.dir.Groups() {
+		if n.states[id], err = n.dir.OpenState(id); err != nil {
+			return err
+		}
+	}
+	var version uint32
+	if state := n.states[0]; state != nil {
+		if version, err = directory.StoredVersion(state.Scan); err != nil {
+			return err
+		}
+	}
 	if n.logs, err = n.dir.OpenLog(storage.LogOptions{
-		Engine: storage.LogEngine(n.config.LogEngine), TailBytes: min(logCacheBytes, 1+n.config.QueueMemory/logCachePart), OnCommit: n.watch.committed,
+		Engine: n.logEngine(version), TailBytes: min(logCacheBytes, 1+n.config.QueueMemory/logCachePart), OnCommit: n.watch.committed,
 	}); err != nil {
 		return err
 	}
-	n.states = make(map[uint32]*storage.StateFile)
 	for _, id := range n.dir.Groups() {
-		state, err := n.dir.OpenState(id)
-		if err != nil {
-			return err
-		}
-		n.states[id] = state
-		marker, has := state.Marker()
+		marker, has := n.states[id].Marker()
 		if err := storage.CheckStart(n.logs.Group(id), marker, has); err != nil {
 			return fmt.Errorf("open %s: %w", raftgroup.Name(id), err)
 		}
@@ -98,7 +105,24 @@ func (n *disks) readDisk() (err error) {
 	n.bootNow.Store(n.boot)
 	n.bootTold.Store(n.boot - 1)
 	n.isOpen.Store(true)
+	n.view.RaiseVersion(version)
 	return n.dir.Failed()
+}
+
+// segmentsVersion is the cluster version of the first release that reads a log of segments.
+const segmentsVersion = 12
+
+// logEngine returns the engine with which the log is opened. A log is not converted while an older
+// release may still be started on this disk: until the disk knows that the upgrade is over.
+func (n *disks) logEngine(version uint32) storage.LogEngine {
+	want := storage.LogEngine(n.config.LogEngine)
+	if want != storage.EngineSegments || version >= segmentsVersion {
+		return want
+	}
+	if version > 0 && n.dir.Identity().Format < storage.Format {
+		n.log.Info("the raft log keeps its format, so that the upgrade can be undone: the first start after all nodes are upgraded converts it")
+	}
+	return ""
 }
 
 // errHalfRecovered is returned for a disk whose recovery was interrupted.

@@ -64,6 +64,21 @@ func (m *Machine) Digest() [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
+// StoredVersion returns the cluster version in the rows that checkpoints have written, 0 if there are
+// none. scan is as for Restore.
+func StoredVersion(scan func(bucket string, fn func(k, v []byte) error) error) (version uint32, err error) {
+	err = scan(bucketCluster, func(_, v []byte) error {
+		var r shoalpb.DirectoryRow
+		err := r.UnmarshalVT(v)
+		version = r.Version
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("read the cluster version: %w", err)
+	}
+	return version, nil
+}
+
 // Restore fills a new machine with the rows that checkpoints have written. scan must call
 // fn for each row of a bucket; a missing bucket has no rows. Restore does not keep k and v.
 // After an error the machine must not be used.
