@@ -28,9 +28,10 @@ type node struct {
 	name, dir   string
 	mqtt, http  string
 	gossip, rpc string
-	flags       []string // the same for all nodes
-	program     string   // another binary than the one under test; "" for none
-	under       []string // a command that runs the program, such as ip netns exec
+	flags       []string   // the same for all nodes
+	program     string     // another binary than the one under test; "" for none
+	pod         *container // if not nil, it replaces flags and the node's own arguments
+	under       []string   // a command that runs the program, such as ip netns exec
 	surface     *http.Client
 	log         *os.File // of all processes, one after the other
 	process     *exec.Cmd
@@ -45,6 +46,10 @@ func (n *node) start() {
 	n.t.Helper()
 	args := append([]string{"serve", "--node-id=" + n.name, "--data-dir=" + n.dir, "--mqtt-addr=" + n.mqtt,
 		"--http-addr=" + n.http, "--gossip-addr=" + n.gossip, "--rpc-addr=" + n.rpc}, n.flags...)
+	env := environment()
+	if n.pod != nil {
+		args, env = n.pod.args, append(env, n.pod.env...)
+	}
 	binary := program
 	if n.program != "" {
 		binary = n.program
@@ -54,7 +59,7 @@ func (n *node) start() {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = n.log, n.log
 	cmd.SysProcAttr = endWithParent()
-	cmd.Env = environment()
+	cmd.Env = env
 	started, ended := make(chan error), make(chan error, 1)
 	go func() {
 		// Linux sends the parent-death signal when the thread that started the child ends, so
@@ -214,6 +219,8 @@ type status struct {
 		Node string `json:"node"`
 		Disk string `json:"disk"`
 		Up   bool   `json:"up"`
+		Host string `json:"host"`
+		Zone string `json:"zone"`
 	} `json:"nodes"`
 	Groups    []groupStatus `json:"groups"`
 	Placement []struct {
@@ -221,6 +228,7 @@ type status struct {
 		Replicas []string `json:"replicas"`
 		Joining  string   `json:"joining"`
 		Leaving  string   `json:"leaving"`
+		Slots    int      `json:"slots"`
 	} `json:"placement"`
 }
 

@@ -17,6 +17,7 @@ type person struct {
 	nodes   []string
 	at      int            // index in nodes of the current or next node
 	version packet.Version // 5 by default; change it only before the first online
+	access  *access        // nil for plain TCP without a user; change it only before the first online
 	connect packet.Connect
 	conn    *mqtttest.Conn // nil while offline; acknowledges messages by itself
 	// present is Session Present of the last CONNACK.
@@ -62,16 +63,17 @@ func (p *person) online() error {
 
 // dial tries once to connect.
 func (p *person) dial() (*mqtttest.Conn, *packet.Connack, error) {
-	c, err := mqtttest.Dial(p.nodes[p.at%len(p.nodes)], p.version, dialTimeout)
+	w, err := p.access.dial(p.nodes[p.at%len(p.nodes)], p.version)
 	if err != nil {
 		return nil, nil, err
 	}
+	c := mqtttest.NewConn(w.Conn, p.version)
 	c.AutoAck = true
 	wait := connackTimeout
 	if len(p.nodes) == 1 { // it cannot go elsewhere, and its Will would be published if it left
 		wait = patience
 	}
-	ack, err := c.Connect(p.connect, wait)
+	ack, err := c.Connect(*p.access.sign(&p.connect), wait)
 	if err != nil {
 		c.Close()
 		return nil, nil, err

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -46,15 +45,7 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Logf("node %s: the next build serves after %v", n.name, time.Since(begin).Round(time.Millisecond))
 		awaitAcked(l, l.ackedNow()+500)
 	}
-	for _, n := range c.nodes {
-		eventually(t, "the next cluster version", func() error {
-			v, err := n.version()
-			if err == nil && v != formats.LastFormat+1 {
-				err = fmt.Errorf("node %s: %d", n.name, v)
-			}
-			return err
-		})
-	}
+	c.awaitVersion(formats.LastFormat + 1)
 	awaitAcked(l, l.ackedNow()+500)
 
 	old := c.nodes[0]

@@ -1,0 +1,120 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
+)
+
+// upgradeValues are the values that docs/upgrading.md gives for a release that was installed with its
+// chart's defaults. Other releases need none.
+var upgradeValues = map[string]string{
+	"a7cf791": "{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}}, nodes: {security: accept}}",
+}
+
+// TestReleaseRollingUpgrade: three nodes of a release get this build one by one, under load, with what
+// the charts and the images give them. Half-way, one goes back.
+func TestReleaseRollingUpgrade(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the releases")
+	}
+	eachRelease(t, func(t *testing.T, r releasetest.Release) { rollingUpgrade(t, r, "", upgradeValues[r.Commit]) })
+}
+
+func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues string) {
+	old := podTemplate{source: r.Source(t), program: r.Program(t), values: oldValues}
+	now := podTemplate{source: thisTree, values: newValues}
+	s := newStatefulSet(t)
+	s.install(old)
+	l := startLoad(t, s.cluster, chaosConfig(t, 0, 0).load())
+	// Each node leads some shards and serves clients, so each version does that for the other.
+	serve := func() {
+		t.Helper()
+		s.awaitPreferredLeaders()
+		awaitAcked(l, l.ackedNow()+300)
+		s.failIfEnded()
+	}
+	store := func(name string) *storedState {
+		t.Helper()
+		state := &storedState{t: t, c: s.cluster, name: name}
+		state.store(func() {}).offline()
+		return state
+	}
+	serve()
+	before := store("before")
+
+	s.replace(s.nodes[2], now)
+	serve()
+	oneNew := store("one-new")
+	s.replace(s.nodes[1], now)
+	serve()
+	oneNew.check()
+
+	// A new node leads the directory from now on, and the old one reads what it writes.
+	s.nodes[0].kill()
+	s.leader("directory")
+	s.serve()
+	serve()
+	twoNew := store("two-new")
+	s.replace(s.nodes[2], now)
+	s.awaitVersion(r.LogEntries)
+
+	s.replace(s.nodes[1], old)
+	serve()
+	twoNew.check()
+	wentBack := store("went-back")
+
+	s.replace(s.nodes[1], now)
+	s.replace(s.nodes[0], now)
+	s.awaitVersion(formats.LastFormat)
+	s.awaitHosts()
+	serve()
+	before.check()
+	wentBack.check()
+	l.finish()
+	s.awaitEqual()
+
+	if r.LogEntries < formats.LastFormat { // it is too late to go back, and trying it harms nothing
+		n := s.nodes[0]
+		n.stop()
+		s.assign(n, old)
+		n.start()
+		if err := n.wait(); err == nil || !strings.Contains(n.tail(4<<10), "newer") && !strings.Contains(n.tail(4<<10), "cluster version") {
+			t.Errorf("the release ends with %v, and does not say why:\n%s", err, n.tail(4<<10))
+		}
+		s.assign(n, now)
+		s.serve()
+		s.awaitEqual()
+	}
+}
+
+// awaitVersion waits until all nodes know a cluster version.
+func (c *cluster) awaitVersion(want uint32) {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		eventually(c.t, fmt.Sprint("cluster version ", want), func() error {
+			v, err := n.version()
+			if err == nil && v != want {
+				err = fmt.Errorf("node %s: %d", n.name, v)
+			}
+			return err
+		})
+	}
+}
+
+// awaitHosts waits until the cluster knows the host and zone of each node.
+func (s *statefulSet) awaitHosts() {
+	s.t.Helper()
+	eventually(s.t, "hosts and zones", func() error {
+		status, err := s.nodes[0].status()
+		for _, n := range status.Nodes {
+			if n.Host != "host-of-"+n.Node || n.Zone != "zone-of-"+n.Node {
+				return fmt.Errorf("node %s: host %q, zone %q", n.Node, n.Host, n.Zone)
+			}
+		}
+		return err
+	})
+}
