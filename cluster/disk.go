@@ -24,6 +24,7 @@ type store struct {
 	// boot number of this disk that other nodes may know.
 	bootNow, bootTold atomic.Uint64
 	isOpen            atomic.Bool
+	unconverted       bool // the log has an older format than the configuration says: see logEngine
 
 	statesMu sync.Mutex
 	// states are the state files that readDisk has opened and that no group uses yet.
@@ -119,10 +120,19 @@ func (n *disks) logEngine(version uint32) storage.LogEngine {
 	if want != storage.EngineSegments || version >= segmentsVersion {
 		return want
 	}
-	if version > 0 && n.dir.Identity().Format < storage.Format {
+	if n.unconverted = n.dir.Identity().Format < storage.Format && n.dir.Identity().Boot > 0; n.unconverted {
 		n.log.Info("the raft log keeps its format, so that the upgrade can be undone: the first start after all nodes are upgraded converts it")
 	}
 	return ""
+}
+
+// saveVersion writes a checkpoint of the directory if the next start needs its version to convert the log.
+func (n *disks) saveVersion() {
+	if g := n.view.Replica(); n.unconverted && g.Exists() {
+		if err := g.Checkpoints.Write(); err != nil {
+			g.Log().Warn("could not write a checkpoint", "err", err)
+		}
+	}
 }
 
 // errHalfRecovered is returned for a disk whose recovery was interrupted.

@@ -303,7 +303,10 @@ func (n *Node) Close(ctx context.Context) error {
 		cancel()
 	}
 	done := make(chan error, 1)
-	go func() { done <- n.shut() }()
+	go func() {
+		n.disks.saveVersion()
+		done <- n.shut()
+	}()
 	select {
 	case err := <-done:
 		return err
