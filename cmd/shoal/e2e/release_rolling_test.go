@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
 )
 
-// upgradeValues are the values that docs/upgrading.md gives for a release that was installed with its
+// upgradeValues are the values that docs/kubernetes.md gives for a release that was installed with its
 // chart's defaults. Other releases need none.
 var upgradeValues = map[string]string{
 	"a7cf791": "{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}}, nodes: {security: accept}}",
@@ -22,6 +22,16 @@ func TestReleaseRollingUpgrade(t *testing.T) {
 		t.Skip("builds the releases")
 	}
 	eachRelease(t, func(t *testing.T, r releasetest.Release) { rollingUpgrade(t, r, "", upgradeValues[r.Commit]) })
+}
+
+// TestReleaseRollingUpgradeWithSecrets: the same with the first chart's values for secrets, which stay as they are.
+func TestReleaseRollingUpgradeWithSecrets(t *testing.T) {
+	if !isLong() {
+		t.Skip("only with SHOAL_CHAOS=long")
+	}
+	t.Parallel()
+	const values = "{allowAnonymous: true, clusterTLS: {existingSecret: certificates}, gossip: {existingSecret: key}}"
+	rollingUpgrade(t, releasetest.All[0], values, values)
 }
 
 func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues string) {
