@@ -18,17 +18,15 @@ var upgradeValues = map[string]string{
 // TestReleaseRollingUpgrade: three nodes of a release get this build one by one, under load, with what
 // the charts and the images give them. Half-way, one goes back.
 func TestReleaseRollingUpgrade(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the releases")
-	}
+	skipIfShort(t)
 	eachRelease(t, func(t *testing.T, r releasetest.Release) { rollingUpgrade(t, r, "", upgradeValues[r.Commit]) })
 }
 
 // TestReleaseRollingUpgradeWithSecrets: the same with the first chart's values for secrets, which stay as they are.
+//
+//test:long
 func TestReleaseRollingUpgradeWithSecrets(t *testing.T) {
-	if !isLong() {
-		t.Skip("only with SHOAL_CHAOS=long")
-	}
+	skipIfShort(t)
 	t.Parallel()
 	const values = "{allowAnonymous: true, clusterTLS: {existingSecret: certificates}, gossip: {existingSecret: key}}"
 	rollingUpgrade(t, releasetest.All[0], values, values)

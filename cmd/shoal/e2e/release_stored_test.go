@@ -94,9 +94,7 @@ func checkStored(t *testing.T, r releasetest.Release, c *cluster) {
 
 // TestReleaseDataOpens: what a release has stored opens whole, however its process ended.
 func TestReleaseDataOpens(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the releases")
-	}
+	skipIfShort(t)
 	eachRelease(t, func(t *testing.T, r releasetest.Release) {
 		for name, end := range map[string]func(*node){"SIGTERM": (*node).stop, "SIGKILL": (*node).kill} {
 			t.Run(name, func(t *testing.T) {
@@ -111,9 +109,7 @@ func TestReleaseDataOpens(t *testing.T) {
 
 // TestReleaseBackupRestores: a backup that a release has taken is restored to a cluster of this build.
 func TestReleaseBackupRestores(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the releases")
-	}
+	skipIfShort(t)
 	eachRelease(t, func(t *testing.T, r releasetest.Release) {
 		if r.Backup == 0 {
 			return
