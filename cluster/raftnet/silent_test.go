@@ -1,6 +1,7 @@
 package raftnet
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -33,9 +34,15 @@ func TestSilentLeader(t *testing.T) {
 		defer m.mux.elections.mu.RUnlock()
 		m.mux.elections.leads[1].heard.set(-time.Hour)
 	}
-	leaderless := func() bool {
-		leader, voters := a.mux.elections.known(1)
-		return isLeaderless(t.Context(), a.mux.Group(1), leader, voters)
+	leaderless := func() (is bool) {
+		await(t, "an answer of the other server", func() bool { // a question that fails is not repeated
+			ctx, cancel := context.WithTimeout(t.Context(), standEvery)
+			defer cancel()
+			leader, voters := a.mux.elections.known(1)
+			is = isLeaderless(ctx, a.mux.Group(1), leader, voters)
+			return is || ctx.Err() == nil
+		})
+		return is
 	}
 
 	l.isolate(true, first.self, a.self)
