@@ -39,7 +39,17 @@ func TestClientStatus(t *testing.T) {
 	}
 	all, watch := connect("all"), connect("watch")
 	all.Subscribe("#", 0)
-	watch.Subscribe("$SYS/clients/+/status", 0)
+	watch.Write(&packet.Subscribe{PacketID: watch.NextID(), Subscriptions: []packet.Subscription{{Filter: "$SYS/clients/+/status"}}})
+	for subscribed := false; !subscribed; { // the statuses of these two clients may come before SUBACK
+		p, err := watch.Receive(mqtttest.Timeout)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ack, is := p.(*packet.Suback)
+		if subscribed = is; is && ack.Codes[0] != 0 {
+			t.Fatalf("SUBACK %s", ack.Codes[0])
+		}
+	}
 	eventually(t, "the shards' leaders turn it on", new(buffer), func() bool {
 		connect("probe").Close()
 		_, err := watch.Receive(100 * time.Millisecond)
