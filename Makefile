@@ -60,7 +60,7 @@ check: format vet lint tidy generated licences surface
 
 # surface fails if a flag, key, metric or other name of the last release is gone.
 surface:
-	$(GO) test -run '^TestSurface' ./cmd/shoal/...
+	$(GO) test -run '^TestSurface' ./cmd/shoal ./cmd/shoal/admin ./cmd/shoal/internal/...
 
 format:
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \

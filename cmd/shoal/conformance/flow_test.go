@@ -12,6 +12,9 @@ import (
 
 // TestFlow is about packets that follow, or must not follow, others.
 func TestFlow(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	check(t, []rule{
 		{"133 nothing counts that follows DISCONNECT, and the server closes [MQTT-3.14.4-1] [MQTT-3.14.4-2]", every5, func(s *scene) {
 			pub, sub := s.pair()

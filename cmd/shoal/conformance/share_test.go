@@ -59,6 +59,9 @@ func (s *scene) expectTurns(on ...*node) {
 }
 
 func TestShared(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	check(t, []rule{
 		{"125 each message goes to one member, at the QoS of its subscription [MQTT-4.8.2-3]", every, func(s *scene) {
 			pub := s.connect(s.here, "p")

@@ -37,6 +37,9 @@ func (s *scene) expectWill(watcher *mqtttest.Client, text string) *packet.Publis
 // is the first that comes: they are decided by one shard, in order.
 
 func TestWill(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	check(t, []rule{
 		{"053 the Will is stored with the session [MQTT-3.1.2-7]", every, func(s *scene) {
 			for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
@@ -149,6 +152,9 @@ func TestWill(t *testing.T) {
 }
 
 func TestExpiry(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for seconds")
+	}
 	check(t, []rule{
 		{"044 a session is not discarded while its connection is open [MQTT-4.1.0-1]", durable5, func(s *scene) {
 			s.connect(s.here, "c", mqtttest.Expiry(1))
