@@ -34,15 +34,9 @@ func TestSilentLeader(t *testing.T) {
 		defer m.mux.elections.mu.RUnlock()
 		m.mux.elections.leads[1].heard.set(-time.Hour)
 	}
-	leaderless := func() (is bool) {
-		await(t, "an answer of the other server", func() bool { // a question that fails is not repeated
-			ctx, cancel := context.WithTimeout(t.Context(), standEvery)
-			defer cancel()
-			leader, voters := a.mux.elections.known(1)
-			is = isLeaderless(ctx, a.mux.Group(1), leader, voters)
-			return is || ctx.Err() == nil
-		})
-		return is
+	leaderless := func() bool {
+		leader, voters := a.mux.elections.known(1)
+		return askLeaderless(t, a, leader, voters)
 	}
 
 	l.isolate(true, first.self, a.self)
@@ -115,8 +109,21 @@ func TestLeaderIsAsked(t *testing.T) {
 		m.mux.Group(1).SetElection(time.Nanosecond) // what was heard before does not count
 	}
 	for range 20 {
-		if isLeaderless(t.Context(), rest[0].mux.Group(1), rest[1].self, []string{rest[0].self, lead.self}) {
+		if askLeaderless(t, rest[0], rest[1].self, []string{rest[0].self, lead.self}) {
 			t.Fatal("the leader says that there is none")
 		}
 	}
+}
+
+// askLeaderless calls isLeaderless until it gets an answer. On a busy machine a question may time out,
+// and isLeaderless then waits until its context ends.
+func askLeaderless(t *testing.T, m *member, leader string, voters []string) (is bool) {
+	t.Helper()
+	await(t, "an answer of another server", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), standEvery)
+		defer cancel()
+		is = isLeaderless(ctx, m.mux.Group(1), leader, voters)
+		return is || ctx.Err() == nil
+	})
+	return is
 }
