@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/cluster/clustertest"
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -35,8 +36,9 @@ func TestAnnounce(t *testing.T) {
 		{name: "of another cluster", info: clustertest.Info("a", "d", 3), req: &shoalpb.AnnounceRequest{ClusterId: "x"},
 			want: &shoalpb.AnnounceReply{Error: "it belongs to cluster x, this is cluster c"}},
 		{name: "a question for the boot", info: clustertest.Info("b", "d", 1), req: &shoalpb.AnnounceRequest{Look: true},
-			want: &shoalpb.AnnounceReply{KnownBoot: 5}},
-		{name: "a question for the boot of an unknown disk", info: clustertest.Info("b", "x", 1), req: &shoalpb.AnnounceRequest{Look: true}},
+			want: &shoalpb.AnnounceReply{KnownBoot: 5, Version: stream.LastFormat}},
+		{name: "a question for the boot of an unknown disk", info: clustertest.Info("b", "x", 1), req: &shoalpb.AnnounceRequest{Look: true},
+			want: &shoalpb.AnnounceReply{Version: stream.LastFormat}},
 		{name: "a disk restored from a copy", info: clustertest.Info("b", "d", 4),
 			want: &shoalpb.AnnounceReply{Error: "disk d of node b is rolled back: boot 5 was seen, this is 4", BadDisk: true}},
 		{name: "a disk that was replaced", info: clustertest.Info("c", "d", 9),

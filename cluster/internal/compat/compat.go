@@ -29,7 +29,8 @@ func Downgrade(format uint32, m proto.Message, data []byte) ([]byte, error) {
 	if format >= stream.LastFormat {
 		return data, nil
 	}
-	return released().downgrade(format, m.ProtoReflect().Descriptor(), data)
+	s := released()
+	return s.downgrade(s.releaseOf(format), m.ProtoReflect().Descriptor(), data)
 }
 
 func (s *schema) downgrade(format uint32, m protoreflect.MessageDescriptor, data []byte) ([]byte, error) {
