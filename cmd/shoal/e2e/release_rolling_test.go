@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	formats "github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
@@ -37,11 +38,11 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	now := podTemplate{source: thisTree, values: newValues}
 	s := newStatefulSet(t)
 	s.install(old)
-	l := startLoad(t, s.cluster, chaosConfig(t, 0, 0).load())
-	// Each node leads some shards and serves clients, so each version does that for the other.
+	clients := chaosConfig(t, 0, 0).load()
+	clients.pace = max(clients.pace, 10*time.Millisecond) // most of the time goes to waiting for nodes
+	l := startLoad(t, s.cluster, clients)
 	serve := func() {
 		t.Helper()
-		s.awaitPreferredLeaders()
 		awaitAcked(l, l.ackedNow()+300)
 		s.failIfEnded()
 	}
@@ -55,6 +56,7 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	before := store("before")
 
 	s.replace(s.nodes[2], now)
+	s.awaitPreferredLeaders() // each node leads shards and serves clients, so each version does that for the other
 	serve()
 	oneNew := store("one-new")
 	s.replace(s.nodes[1], now)
@@ -71,6 +73,7 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	s.awaitVersion(r.LogEntries)
 
 	s.replace(s.nodes[1], old)
+	s.awaitPreferredLeaders()
 	serve()
 	twoNew.check()
 	wentBack := store("went-back")

@@ -124,11 +124,10 @@ func (s *storedState) store(halfWay func()) (mortal *person) {
 		retained.Retain = true
 		s.publish(publisher, retained)
 	}
-	for i := range storedMessages {
-		if s.publish(publisher, s.queued(i)); i == storedMessages-10 {
-			halfWay()
-		}
-	}
+	const last = 9
+	must(t, publisher.publishMany(storedMessages-last, 50, s.queued))
+	halfWay()
+	must(t, publisher.publishMany(last, 50, func(i int) packet.Publish { return s.queued(storedMessages - last + i) }))
 	deletion := s.message("retained/deleted", "", 1)
 	deletion.Retain = true
 	s.publish(publisher, deletion)

@@ -29,6 +29,7 @@ func (n *node) version() (uint32, error) {
 // one understands is used when the last node has it, and from then on the older
 // one is refused with words.
 func TestRollingUpgrade(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	next := buildNext(t)
 	c := newCluster(t, 3, 6).serve()
