@@ -34,6 +34,9 @@ func TestRowsOfOldFormats(t *testing.T) {
 			made, e := w.entry(), &shoalpb.Entry{Format: format}
 			e.ClockMs = made.ClockMs
 			for _, p := range made.Proposals {
+				if isEarly(m, p.GetDispatch()) {
+					continue
+				}
 				if data, err := compat.Downgrade(format, p, statefile.Encode(p)); err == nil && proto.Unmarshal(data, p) == nil {
 					e.Proposals = append(e.Proposals, p)
 				}
@@ -55,4 +58,14 @@ func TestRowsOfOldFormats(t *testing.T) {
 			}
 		}
 	})
+}
+
+// isEarly reports whether d dispatches a message that Due does not name, which no leader does.
+func isEarly(m *Machine, d *shoalpb.Dispatch) bool {
+	for due := range m.Due {
+		if due.ID == d.GetDue() {
+			return false
+		}
+	}
+	return d != nil
 }
