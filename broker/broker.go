@@ -28,19 +28,24 @@ import (
 // node is the state that all connections of a Broker share. Its fields do not change after
 // the first Serve; each may be used from any goroutine.
 type node struct {
-	config    Config
-	log       *slog.Logger
-	cluster   Cluster
-	metrics   metrics
-	ledger    memory.Ledger
-	hub       *transport.Hub
-	wheel     *wheel.Wheel[*conn]
-	admission *admission.Control
-	halfOpen  *admission.HalfOpen[*conn]
-	memory    *memory.Watch
-	subs      *subscriptions.Index[*subscriber]
-	sys       *sys.Tree
-	throttles throttles
+	config     Config
+	log        *slog.Logger
+	cluster    Cluster
+	metrics    metrics
+	ledger     memory.Ledger
+	hub        *transport.Hub
+	wheel      *wheel.Wheel[*conn]
+	admission  *admission.Control
+	halfOpen   *admission.HalfOpen[*conn]
+	memory     *memory.Watch
+	subs       *subscriptions.Index[*subscriber]
+	sys        *sys.Tree
+	slowdowns  *slowdowns
+	throttles  throttles
+	lossLogged logGate
+	// burstBytes is how much may wait for one client in a burst. outputGrows: that holds for its output, too.
+	burstBytes  int
+	outputGrows bool
 	// ctx ends when the broker closes. Calls of the Authenticator get it.
 	ctx context.Context
 	// forget removes a client from the Broker after its last goroutine has ended.
@@ -80,6 +85,7 @@ func New(config Config) *Broker {
 	}
 	b.log = b.config.Log
 	b.forget = b.disown
+	b.slowdowns, b.burstBytes, b.outputGrows = newSlowdowns(&b.node), b.config.burstBytes(), config.MaxOutputBytes == 0
 	b.hub = transport.NewHub(b.config.MaxOutputBytes)
 	b.subs = subscriptions.New[*subscriber](b.config.subscriptionBytes(), b.config.CacheBytes)
 	b.admission = admission.New(&b.config.Config, b.log)
@@ -205,6 +211,7 @@ func (b *Broker) enter(l *listener) error {
 		b.started = true
 		b.hub.Start()
 		b.tasks.Go(b.sweep)
+		b.tasks.Go(func() { b.slowdowns.run(b.done) })
 		if b.sys.IsOn() {
 			b.tasks.Go(func() { b.sys.Run(b.ctx) })
 		}

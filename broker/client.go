@@ -413,11 +413,11 @@ func (c *client) Ended() {
 func (c *client) Released() {
 	c.node.wheel.Cancel(&c.conn)
 	c.hold(memory.Connections, -connectionBytes)
-	if c.publisher.names != nil {
-		c.hold(memory.Aliases, -c.publisher.names.aliases.Bytes())
+	if c.flow.names != nil {
+		c.hold(memory.Aliases, -c.flow.names.aliases.Bytes())
 	}
 	c.hold(memory.Aliases, -c.subscriber.aliases.Bytes())
 	c.account.Close(&c.node.ledger)
-	c.publisher.names, c.flow.incoming = nil, nil // a cached match may still refer to the client
+	c.flow.names, c.flow.incoming = nil, nil // a cached match may still refer to the client
 	c.node.forget(c)
 }

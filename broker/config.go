@@ -75,7 +75,8 @@ type Config struct {
 	TopicAliasMaximum int
 	// MaxOutputBytes bounds the encoded packets of a connection that are not written yet: 1
 	// MiB. Above it QoS 0 messages are dropped and counted, other messages stay in the queue,
-	// and the broker does not read from the client until the output drains.
+	// and the broker does not read from the client until the output drains. Unless it is set, a
+	// client that reads may get a larger burst of QoS 0 messages.
 	MaxOutputBytes int
 	// MaxUnfinishedBytes bounds the unacknowledged messages of a publishing client: 8 MiB.
 	// Above it the broker does not read from the client.
@@ -202,4 +203,12 @@ func newListener(n *node, l *Listener) *listener {
 	or(&full.policy.Authorizer, c.Authorizer)
 	full.counts = n.metrics.listeners.of(full.name)
 	return full
+}
+
+// burstBytes returns how much may wait for one client in a burst.
+func (c *Config) burstBytes() int {
+	if c.MemoryLimit == 0 {
+		return maxBurstBytes
+	}
+	return int(min(c.MemoryLimit/(burstClients*burstMemoryPart), maxBurstBytes))
 }

@@ -95,9 +95,12 @@ type accepted struct {
 	payer     uint64 // pays for the messages that the client retains; see session.Opened
 	keepAlive uint32 // milliseconds, including keepAliveFactor; 0 for none
 	expiry    uint32 // seconds, the Session Expiry Interval granted
-	window    uint16
-	durable   bool
-	resumed   bool
+	// window is where the window begins, mostWindow how far it may grow. asksWindow: the client speaks MQTT 5, and
+	// so has asked for that much.
+	window, mostWindow uint16
+	asksWindow         bool
+	durable            bool
+	resumed            bool
 	// bridge says that the client is a broker that forwards messages (packet.Connect).
 	bridge bool
 	// behindWill is session.Opened.BehindWill. Only the reader changes it then.
@@ -128,9 +131,10 @@ const (
 	pauseAsked                                                         // unanswered requests
 	pauseBefore                                                        // a Handshake is in progress
 	pauseLine                                                          // its line is full
+	pauseSlowed                                                        // it publishes to a starved subscriber
 
 	// pauseWork are the reasons to stop handling the packets in the line.
-	pauseWork = pausePublish | pauseMemory | pauseRate | pauseAsked
+	pauseWork = pausePublish | pauseMemory | pauseRate | pauseAsked | pauseSlowed
 	// pauseLong are the reasons that may last long. A connection that ends does not wait for
 	// unread input while one of them applies. It does wait for a client that was only a little too
 	// fast.

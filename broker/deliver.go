@@ -107,7 +107,7 @@ func (b *Broker) Explain(of session.Sink, topic string) *Subscriber {
 	}
 	if c.outgoing != nil {
 		now := c.node.metrics.clock()
-		s.InFlight = c.outgoing.session.InFlight()
+		s.Window, s.InFlight = int(c.outgoing.window.Size()), c.outgoing.session.InFlight()
 		c.outgoing.session.Unfinished(func(d session.Delivery, sent bool) bool {
 			s.Waiting.Add(topic, d.Message, d.Age+now)
 			if !sent && d.Message != nil && d.Message.Topic == topic {

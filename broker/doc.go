@@ -60,6 +60,6 @@
 // # Goroutines
 //
 // Broker owns all goroutines. While it is open it runs the sweeper (deadlines), the memory
-// watcher, sys.Tree.Run (the topics below $SYS) and those of transport.Hub. transport.Conn counts
+// watcher, slowdowns.run (flow control), sys.Tree.Run (the topics below $SYS) and those of transport.Hub. transport.Conn counts
 // the goroutines of each connection. Close returns when all have ended.
 package broker

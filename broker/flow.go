@@ -42,11 +42,13 @@ type flow struct {
 	// retaining counts the retained messages of QoS 0 that are on their way to their
 	// registers. maxAsked and maxRetaining bound them.
 	subscribing, unsubscribing, retaining int16
-	starved                               bool      // messages from the client wait for disk space
-	finishing                             bool      // the connection ends as soon as everything that has arrived is handled
-	asked                                 int32     // weight of the unanswered requests
-	incoming                              *incoming // nil until the first QoS 1 or 2 packet
-	line                                  *line     // the packets that wait for earlier ones, nil for none
+	starved                               bool        // messages from the client wait for disk space
+	blocked                               bool        // slowdowns knows that a message waits for a full queue
+	finishing                             bool        // the connection ends as soon as everything that has arrived is handled
+	asked                                 int32       // weight of the unanswered requests
+	incoming                              *incoming   // nil until the first QoS 1 or 2 packet
+	line                                  *line       // the packets that wait for earlier ones, nil for none
+	names                                 *topicNames // the handler's own, nil until the first PUBLISH
 }
 
 // held estimates the memory of everything that is unanswered. Locked.
@@ -66,7 +68,7 @@ func (c *flow) held() int {
 func (c *flow) mayHandle(p *held) bool {
 	switch p.header.Type {
 	case packet.TypePublish:
-		return c.subscribing+c.unsubscribing == 0 && !c.awaitsPubrel(p)
+		return c.subscribing+c.unsubscribing == 0 && !c.awaitsPubrel(p) && !c.isBlocked(p)
 	case packet.TypeSubscribe:
 		return c.unsubscribing == 0 && c.unsettled() == 0
 	case packet.TypeUnsubscribe:

@@ -123,6 +123,30 @@ const (
 	// throws them away.
 	bridgeWindow = 20
 
+	// maxBurstBytes bounds what waits for one client beyond its usual limits: half a second of the fastest
+	// publishers. The bursts of all clients may take as much as those of burstClients, and one of burstMemoryPart
+	// parts of the memory limit. A burst ends when the client has made no progress for burstPatience.
+	maxBurstBytes   = 128 << 20
+	burstClients    = 2
+	burstMemoryPart = 4
+	burstPatience   = time.Second
+	// A backlog may grow by one of burstPart parts of such a burst, or by burstMessages in a shard, before publishers are
+	// slowed. That is more than is on its way while a subscriber keeps up.
+	burstPart     = 16
+	burstMessages = 8192
+	// writeTime is how long a write to a client that reads may be incomplete.
+	writeTime = 5 * time.Millisecond
+	// backlogTick is how often backlogs are looked at, backlogLasts for how long a shard's word about one counts.
+	backlogTick  = 20 * time.Millisecond
+	backlogLasts = 2 * time.Second
+	// slowdownLasts is for how long a node's Slowdown holds if it is not repeated. longestSlowdown is the longest pause
+	// of a publisher: its acknowledgements, PINGREQ and DISCONNECT wait too.
+	slowdownLasts    = 500 * time.Millisecond
+	longestSlowdown  = 500 * time.Millisecond
+	slowdownLogEvery = time.Minute
+	// lossLogEvery is how often a node warns of messages that a limit has dropped.
+	lossLogEvery = 10 * time.Second
+
 	// explainScan bounds the messages of a client that Explain looks at while it holds the lock of
 	// the connection.
 	explainScan = 10_000

@@ -46,12 +46,12 @@ func isOrdered(t packet.Type) bool {
 // holdBack puts a packet into the line if it must wait, and reports whether it did. w handles
 // the packet later. Only the reader calls holdBack.
 func (c *flow) holdBack(h packet.Header, body []byte, w worker) bool {
-	if c.waits.Load() == 0 && (h.Type == packet.TypePubrel || h.Type == packet.TypePublish && !c.countsExchanges(h)) {
+	if c.waits.Load() == 0 && (h.Type == packet.TypePubrel || h.Type == packet.TypePublish && !c.countsExchanges(h) && !c.mayBeBlocked(h)) {
 		return false
 	}
 	c.io.Lock()
 	defer c.unlock()
-	p := held{header: h}
+	p := held{header: h, body: body}
 	if h.Type == packet.TypePublish && h.Flags>>1&3 == 2 {
 		p.id = publishID(body)
 	}

@@ -69,9 +69,22 @@ var losses = [drops]string{
 	dropOldest:     "the queue was full, so the oldest message was dropped",
 }
 
+// remedies say what an operator can do about the losses that a limit causes.
+var remedies = [drops]string{
+	dropOutputFull: "make the client faster, or use QoS 1 and a persistent session",
+	dropQueueFull:  queueRemedy,
+	dropOldest:     queueRemedy,
+	dropMemory:     "raise memory-limit",
+}
+
+const queueRemedy = "make the client faster, give it a persistent session, or raise max-queued-messages and max-queued-bytes in the section limits"
+
 // lose counts a copy that did not reach a client, and records the loss.
 func (n *node) lose(client string, m *shoalpb.Message, why drop) {
 	n.metrics.dropped[why].Add(1)
+	if remedy := remedies[why]; remedy != "" && n.lossLogged.allow(n.metrics.clock(), lossLogEvery) {
+		n.log.Warn("a subscriber loses messages: "+losses[why], "client", client, "reason", dropNames[why], "remedy", remedy)
+	}
 	if m == nil || losses[why] == "" {
 		return
 	}
@@ -116,6 +129,8 @@ type metrics struct {
 	redelivered    atomic.Uint64
 	queued         atomic.Int64
 	dropped        [drops]atomic.Uint64
+	slowed         atomic.Uint64 // pauses of publishers for starved subscribers
+	slowedNow      atomic.Int64
 	keepAliveEnded atomic.Uint64
 	proofEnded     atomic.Uint64
 	halfOpenClosed atomic.Uint64
@@ -197,6 +212,8 @@ var descriptions = []description{
 	total("sent_bytes_total", "Bytes written to clients.", func(m *metrics) *atomic.Uint64 { return &m.broker.hub.Sent }),
 	total("messages_matched_total", "Copies of messages for subscribers here; each is delivered, queued or dropped.", func(m *metrics) *atomic.Uint64 { return &m.matched }),
 	total("messages_redelivered_total", "Messages sent again on a new connection (DUP).", func(m *metrics) *atomic.Uint64 { return &m.redelivered }),
+	total("publishers_slowed_total", "Pauses of clients that published to a subscriber whose backlog grew although it could take more, or whose full queue blocks.", func(m *metrics) *atomic.Uint64 { return &m.slowed }),
+	gauge("publishers_slowed", "Clients that are in such a pause.", func(m *metrics) *atomic.Int64 { return &m.slowedNow }),
 	total("keep_alive_timeouts_total", "Connections closed for want of packets.", func(m *metrics) *atomic.Uint64 { return &m.keepAliveEnded }),
 	total("identities_expired_total", "Connections closed because what proved who the client is had expired.", func(m *metrics) *atomic.Uint64 { return &m.proofEnded }),
 	vector("clients_let_go_total", "Clients that were disconnected so that they use other nodes.", "reason", departureNames[:], func(m *metrics) []atomic.Uint64 { return m.letGo[:] }),

@@ -74,12 +74,16 @@ func (q *connect) accept() *accepted {
 		window:    max(limits.MaxInFlight, minWindow),
 		bridge:    p.Bridge,
 	}
+	if a.mostWindow, a.asksWindow = a.window, p.Version == packet.V5; limits.WindowGrows {
+		a.mostWindow = math.MaxUint16
+	}
 	if p.ReceiveMaximum != 0 {
-		a.window = min(a.window, p.ReceiveMaximum)
+		a.mostWindow = min(a.mostWindow, p.ReceiveMaximum)
 	}
 	if p.Bridge {
-		a.window = min(a.window, bridgeWindow)
+		a.mostWindow = min(a.mostWindow, bridgeWindow)
 	}
+	a.window = min(a.window, a.mostWindow)
 	return a
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/internal/flowcontrol"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -18,6 +19,11 @@ import (
 // the connection's lock.
 type outgoing struct {
 	session *session.Outbound
+	window  flowcontrol.Window
+	// progressed is when the client of a transient session last acknowledged something, or had nothing queued, by
+	// metrics.clock.
+	progressed time.Duration
+	inShard    *shardBacklog // nil unless a durable session has had a backlog
 	// deadlines says when messages with a Message Expiry Interval expire.
 	deadlines map[uint64]time.Time
 	// replayed are retained messages of QoS 0 for a durable session that wait for room in the
@@ -48,7 +54,8 @@ type finishing struct {
 // outgoingState returns the state, and creates it at the first call. Locked.
 func (c *subscriber) outgoingState() *outgoing {
 	if c.outgoing == nil {
-		c.outgoing = &outgoing{session: session.NewOutbound(c.accepted.window, c.accepted.sentHi, c.accepted.bounds.MaxQueuedMessages)}
+		a := c.accepted // makeRoom limits the queue
+		c.outgoing = &outgoing{session: session.NewOutbound(a.window, a.sentHi, math.MaxInt), window: flowcontrol.NewWindow(a.window, a.mostWindow)}
 	}
 	return c.outgoing
 }
@@ -136,6 +143,9 @@ func (out *outgoing) left(d *session.Delivery) (m *shoalpb.Message, ok bool) {
 func (c *subscriber) enqueue(d session.Delivery) bool {
 	out := c.outgoingState()
 	now, seq := c.node.metrics.clock(), uint64(0)
+	if out.session.Queued() == 0 {
+		out.progressed = now
+	}
 	if c.makeRoom(&d) {
 		seq = out.session.Enqueue(stamped(d, now))
 	}
@@ -146,6 +156,7 @@ func (c *subscriber) enqueue(d session.Delivery) bool {
 	c.node.metrics.queued.Add(1)
 	out.expire(seq, &d)
 	c.pumpQueue(now)
+	c.noteBacklog()
 	return true
 }
 
@@ -163,11 +174,16 @@ func (c *subscriber) start(d *session.Delivery) bool {
 }
 
 // makeRoom drops the oldest queued messages of a transient session until d fits, if the
-// queue's policy allows that. It reports whether d fits. Locked.
+// queue's policy allows that. It reports whether d fits. A queue that a burst has left above its limits
+// does not grow, and loses no more than makes room for d. Locked.
 func (c *subscriber) makeRoom(d *session.Delivery) bool {
 	config, out := c.accepted.bounds.Limits, c.outgoing
 	size := session.ContentBytes(d)
-	for out.session.Queued() >= config.MaxQueuedMessages || out.session.QueuedBytes()+size > config.MaxQueuedBytes {
+	most, mostBytes := max(config.MaxQueuedMessages, out.session.Queued()), max(config.MaxQueuedBytes, out.session.QueuedBytes())
+	for out.session.Queued() >= most || out.session.QueuedBytes()+size > mostBytes {
+		if c.queueTakesBurst(d) {
+			return true
+		}
 		if size > config.MaxQueuedBytes || config.Queue.GetPolicy() != shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
 			return false
 		}
@@ -260,6 +276,9 @@ func (c *subscriber) pumpQueue(now time.Duration) {
 		}
 		s, ok := c.outgoing.session.Next()
 		if !ok {
+			if c.outgoing.session.Queued() > 0 && c.widen() {
+				continue
+			}
 			return
 		}
 		if s.Pubrel {
@@ -277,8 +296,11 @@ func (c *subscriber) pumpQueue(now time.Duration) {
 			}
 			waited := s.Age + now
 			measure(c, &s, waited, waited > now-c.accepted.since)
-			if c.accepted.durable && len(s.Message.Payload) > keptPayload {
+			if (c.accepted.durable || s.Share == "") && len(s.Message.Payload) > keptPayload {
 				c.outgoing.session.DropPayload(s.Seq)
+			}
+			if c.outgoing.session.InFlight() > int(c.accepted.window) {
+				c.applyWindow()
 			}
 		}
 	}
@@ -446,6 +468,7 @@ func (c *subscriber) handleAcks(acks []packet.Ack) (release []uint64) {
 	}
 	c.accepted.taken = c.io.Heard.Load()
 	out := c.outgoingState().session
+	inFlight := out.InFlight()
 	for i := range acks {
 		p := &acks[i]
 		if c.node.isWatched() {
@@ -465,6 +488,9 @@ func (c *subscriber) handleAcks(acks []packet.Ack) (release []uint64) {
 				release = append(release, seq)
 			}
 		}
+	}
+	if out.InFlight() < inFlight {
+		c.acknowledged(inFlight)
 	}
 	c.pump()
 	return release

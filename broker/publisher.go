@@ -20,10 +20,7 @@ import (
 // or Link.Received). answers.go handles the answers.
 //
 // The unanswered messages are in flow.incoming, because subscriptions have to wait for them.
-type publisher struct {
-	*conn
-	names *topicNames // the handler's own (flow), nil until the first PUBLISH
-}
+type publisher struct{ *conn }
 
 // topicNames are Topic Names that a client has used: aliases lets it send an alias instead,
 // and last saves memory if the next message has the same name. Nobody counts last, so it is never
@@ -49,6 +46,7 @@ func (c *publisher) handlePublish(s *scratch, h packet.Header, body []byte) erro
 	if err := c.flow.meterPublish(len(name) + len(p.Payload)); err != nil {
 		return err
 	}
+	c.node.slowdowns.pause(c.conn, name)
 	c.node.metrics.received[p.QoS].Observe(len(p.Payload))
 	var span tracing.Span
 	if t := c.node.config.Tracer; t != nil {
@@ -103,17 +101,17 @@ func (c *publisher) topicName(p *packet.Publish) (string, error) {
 	if p.HasAlias && int(p.TopicAlias) > c.node.topicAliasMaximum(c.accepted.bounds.Limits) { // [MQTT-3.3.2-9]
 		return "", &packet.Error{Code: packet.CodeTopicAliasInvalid, Packet: packet.TypePublish, Reason: "topic alias is above the maximum"}
 	}
-	if c.names == nil {
-		c.names = new(topicNames)
+	if c.flow.names == nil {
+		c.flow.names = new(topicNames)
 	}
 	if len(p.Topic) == 0 {
-		name := c.names.aliases.Name(p.TopicAlias)
+		name := c.flow.names.aliases.Name(p.TopicAlias)
 		if name == "" { // MQTT 5 §3.3.2.3.4
 			return "", &packet.Error{Code: packet.CodeProtocolError, Packet: packet.TypePublish, Reason: "topic alias has no topic name"}
 		}
 		return name, nil
 	}
-	name := c.names.last
+	name := c.flow.names.last
 	if string(p.Topic) != name {
 		name = string(p.Topic)
 		if err := topic.ValidateName(name); err != nil { // [MQTT-3.3.2-2]
@@ -123,7 +121,7 @@ func (c *publisher) topicName(p *packet.Publish) (string, error) {
 			return "", c.node.admission.Refuse(admission.LimitTopic, packet.TypePublish)
 		}
 		if len(name) <= maxLastName {
-			c.names.last = name
+			c.flow.names.last = name
 		}
 	}
 	if p.HasAlias {
@@ -137,9 +135,9 @@ func (c *publisher) topicName(p *packet.Publish) (string, error) {
 // setAlias assigns a Topic Name to one of the client's Topic Aliases. MQTT has no limit for
 // their bytes, so the connection must end if they take too many.
 func (c *publisher) setAlias(alias uint16, name string) error {
-	grown := c.names.aliases.Set(alias, name)
+	grown := c.flow.names.aliases.Set(alias, name)
 	c.hold(memory.Aliases, grown)
-	if grown > 0 && c.names.aliases.Bytes() > maxAliasBytes {
+	if grown > 0 && c.flow.names.aliases.Bytes() > maxAliasBytes {
 		return c.node.admission.Refuse(admission.LimitTopicAliases, packet.TypePublish)
 	}
 	return nil

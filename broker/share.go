@@ -91,7 +91,7 @@ func loadOf(c *subscriber) int {
 	if c.outgoing != nil {
 		out := c.outgoing.session
 		load = out.Queued()
-		if out.InFlight() >= int(c.accepted.window) {
+		if out.InFlight() >= int(c.outgoing.window.Size()) {
 			load += busy
 		}
 	}

@@ -323,10 +323,10 @@ func (c *client) checkSubscription(s packet.Subscription) (packet.Code, error) {
 	return packet.Code(s.QoS), nil
 }
 
-// mayReject reports whether messages are refused to their publishers when the client's queue is full. Then it
+// mayReject reports whether publishers are refused, or have to wait, when the client's queue is full. Then it
 // must not get those that it may not receive: it could go away, and nobody else could publish any more.
 func (a *accepted) mayReject() bool {
-	return a.durable && a.bounds.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
+	return a.durable && a.bounds.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT || a.blocks()
 }
 
 // maySubscribe asks whether a client may subscribe to a Topic Filter. filter has no $share prefix.

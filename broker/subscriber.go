@@ -28,6 +28,7 @@ type subscriber struct {
 	replays  *replays     // nil if no subscription waits for retained messages
 	aliases  *alias.Given // nil for none
 	set      subscriptions.Set[*subscriber]
+	followed bool // slowdowns follows its backlog
 }
 
 var _ session.Sink = (*subscriber)(nil)
@@ -61,9 +62,9 @@ func (c *subscriber) Describe(filters string) session.Client {
 func (c *subscriber) unlock() {
 	var finished []finishing
 	var want func()
-	queued, owed, sent := 0, 0, uint64(0)
+	queued, owed, sent, window := 0, 0, uint64(0), uint16(0)
 	if out := c.outgoing; out != nil {
-		sent = out.sent()
+		sent, window = out.sent(), out.window.Changed()
 		queued = out.session.Bytes() + out.apart
 		finished, out.finished = out.finished, nil
 	}
@@ -80,6 +81,11 @@ func (c *subscriber) unlock() {
 	}
 	if sent > 0 {
 		c.accepted.link.Sent(sent)
+	}
+	if window > 0 && c.accepted.durable {
+		if l, ok := c.accepted.link.(windowLink); ok {
+			l.SetWindow(window)
+		}
 	}
 	if want != nil {
 		want()
@@ -216,7 +222,10 @@ func (c *subscriber) outputFull(size int) drop {
 	switch {
 	case c.io.Pending() == 0:
 	case c.io.Pending()+size > c.node.config.MaxOutputBytes:
-		return dropOutputFull
+		if !c.outputTakesBurst(size) {
+			return dropOutputFull
+		}
+		c.noteBacklog()
 	case c.node.memory.IsShort(memory.DropQoS0):
 		return dropMemory
 	}
@@ -267,11 +276,15 @@ func (c *subscriber) Deliver(entries []session.Delivery) {
 		return
 	}
 	out, now := c.outgoingState(), m.clock()
+	first := out.session.SentHi() == 0 && out.replayedTo == 0 && out.inShard == nil
 	if out.session.InFlight()+len(out.replayed) == 0 {
 		c.accepted.taken = transport.Nanos(time.Now())
 	}
 	for i := range entries {
 		d := &entries[i]
+		if i == len(entries)-1 && d.Seq != 0 {
+			c.noteShardBacklog(d, first, now)
+		}
 		if d.Report {
 			out.reports = append(out.reports, d.Seq)
 		}

@@ -84,7 +84,7 @@ func (x ReconfigureRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReconfigureRequest_Change.Descriptor instead.
 func (ReconfigureRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{23, 0}
+	return file_peer_proto_rawDescGZIP(), []int{26, 0}
 }
 
 // AppendRequest is one batch, already encoded: the bytes that a peer sends are
@@ -659,7 +659,9 @@ type FeedEntry struct {
 	// share is the Shared Subscription that the entry came through, if any.
 	Share string `protobuf:"bytes,8,opt,name=share,proto3" json:"share,omitempty"`
 	// report: the leader waits for a Fetch with sent for this entry.
-	Report        bool `protobuf:"varint,9,opt,name=report,proto3" json:"report,omitempty"`
+	Report bool `protobuf:"varint,9,opt,name=report,proto3" json:"report,omitempty"`
+	// backlog is set in the last entry of a session in a reply, if many more wait.
+	Backlog       *Backlog `protobuf:"bytes,10,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -757,6 +759,85 @@ func (x *FeedEntry) GetReport() bool {
 	return false
 }
 
+func (x *FeedEntry) GetBacklog() *Backlog {
+	if x != nil {
+		return x.Backlog
+	}
+	return nil
+}
+
+// Backlog says how much a shard has for a session after an entry.
+type Backlog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// waiting counts the entries after this one, sendable all that may be with the client.
+	Waiting  uint64 `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Sendable uint64 `protobuf:"varint,2,opt,name=sendable,proto3" json:"sendable,omitempty"`
+	// room is about how many more entries the queue takes.
+	Room uint64 `protobuf:"varint,3,opt,name=room,proto3" json:"room,omitempty"`
+	// filters cover those of the session's subscriptions. They are left out if a recent entry had them.
+	Filters       []string `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Backlog) Reset() {
+	*x = Backlog{}
+	mi := &file_peer_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backlog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backlog) ProtoMessage() {}
+
+func (x *Backlog) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backlog.ProtoReflect.Descriptor instead.
+func (*Backlog) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Backlog) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *Backlog) GetSendable() uint64 {
+	if x != nil {
+		return x.Sendable
+	}
+	return 0
+}
+
+func (x *Backlog) GetRoom() uint64 {
+	if x != nil {
+		return x.Room
+	}
+	return 0
+}
+
+func (x *Backlog) GetFilters() []string {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
+}
+
 // Notice tells a connection of something its shard decided. Notices may be
 // lost; what they say can be asked for.
 type Notice struct {
@@ -782,7 +863,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_peer_proto_msgTypes[8]
+	mi := &file_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +875,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[8]
+	mi := &file_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -807,7 +888,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{8}
+	return file_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Notice) GetClient() string {
@@ -880,13 +961,15 @@ type ForwardRequest struct {
 	// picks of Shared Subscriptions for messages, and for volatiles.
 	Picks         []*MessagePick `protobuf:"bytes,11,rep,name=picks,proto3" json:"picks,omitempty"`
 	VolatilePicks []*MessagePick `protobuf:"bytes,12,rep,name=volatile_picks,json=volatilePicks,proto3" json:"volatile_picks,omitempty"`
+	// Each of slowdowns replaces the last one of the source with its group.
+	Slowdowns     []*Slowdown `protobuf:"bytes,13,rep,name=slowdowns,proto3" json:"slowdowns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_proto_msgTypes[9]
+	mi := &file_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -898,7 +981,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[9]
+	mi := &file_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -911,7 +994,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{9}
+	return file_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ForwardRequest) GetNode() string {
@@ -998,6 +1081,138 @@ func (x *ForwardRequest) GetVolatilePicks() []*MessagePick {
 	return nil
 }
 
+func (x *ForwardRequest) GetSlowdowns() []*Slowdown {
+	if x != nil {
+		return x.Slowdowns
+	}
+	return nil
+}
+
+// Slowdown names the subscribers for which publishers have to wait.
+type Slowdown struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Subscribers []*Starved             `protobuf:"bytes,1,rep,name=subscribers,proto3" json:"subscribers,omitempty"`
+	// group is the shard that has their sessions, 0 if they are named by the node of their connections.
+	Group         uint32 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Slowdown) Reset() {
+	*x = Slowdown{}
+	mi := &file_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Slowdown) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Slowdown) ProtoMessage() {}
+
+func (x *Slowdown) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Slowdown.ProtoReflect.Descriptor instead.
+func (*Slowdown) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Slowdown) GetSubscribers() []*Starved {
+	if x != nil {
+		return x.Subscribers
+	}
+	return nil
+}
+
+func (x *Slowdown) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+// Starved is a subscriber that waits for the cluster while its backlog grows, or one that blocks.
+type Starved struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Client  string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Filters []string               `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
+	// payer, if not 0: only the publishers of this payer are slowed.
+	Payer uint64 `protobuf:"fixed64,3,opt,name=payer,proto3" json:"payer,omitempty"`
+	// blocks: its queue is full, and has QUEUE_POLICY_BLOCK.
+	Blocks        bool `protobuf:"varint,4,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Starved) Reset() {
+	*x = Starved{}
+	mi := &file_peer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Starved) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Starved) ProtoMessage() {}
+
+func (x *Starved) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Starved.ProtoReflect.Descriptor instead.
+func (*Starved) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Starved) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Starved) GetFilters() []string {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
+}
+
+func (x *Starved) GetPayer() uint64 {
+	if x != nil {
+		return x.Payer
+	}
+	return 0
+}
+
+func (x *Starved) GetBlocks() bool {
+	if x != nil {
+		return x.Blocks
+	}
+	return false
+}
+
 type ForwardReply struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Refusal Refusal                `protobuf:"varint,1,opt,name=refusal,proto3,enum=shoal.v1.Refusal" json:"refusal,omitempty"`
@@ -1011,7 +1226,7 @@ type ForwardReply struct {
 
 func (x *ForwardReply) Reset() {
 	*x = ForwardReply{}
-	mi := &file_peer_proto_msgTypes[10]
+	mi := &file_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1238,7 @@ func (x *ForwardReply) String() string {
 func (*ForwardReply) ProtoMessage() {}
 
 func (x *ForwardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[10]
+	mi := &file_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1251,7 @@ func (x *ForwardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardReply.ProtoReflect.Descriptor instead.
 func (*ForwardReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{10}
+	return file_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ForwardReply) GetRefusal() Refusal {
@@ -1090,7 +1305,7 @@ type LeaseRequest struct {
 
 func (x *LeaseRequest) Reset() {
 	*x = LeaseRequest{}
-	mi := &file_peer_proto_msgTypes[11]
+	mi := &file_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1317,7 @@ func (x *LeaseRequest) String() string {
 func (*LeaseRequest) ProtoMessage() {}
 
 func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[11]
+	mi := &file_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1330,7 @@ func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest.ProtoReflect.Descriptor instead.
 func (*LeaseRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{11}
+	return file_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeaseRequest) GetNode() string {
@@ -1217,7 +1432,7 @@ type LeaseReply struct {
 
 func (x *LeaseReply) Reset() {
 	*x = LeaseReply{}
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1444,7 @@ func (x *LeaseReply) String() string {
 func (*LeaseReply) ProtoMessage() {}
 
 func (x *LeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1457,7 @@ func (x *LeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseReply.ProtoReflect.Descriptor instead.
 func (*LeaseReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaseReply) GetNotLeader() bool {
@@ -1342,7 +1557,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1354,7 +1569,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1367,7 +1582,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AnnounceRequest) GetInfo() []byte {
@@ -1419,7 +1634,7 @@ type AnnounceReply struct {
 
 func (x *AnnounceReply) Reset() {
 	*x = AnnounceReply{}
-	mi := &file_peer_proto_msgTypes[14]
+	mi := &file_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1431,7 +1646,7 @@ func (x *AnnounceReply) String() string {
 func (*AnnounceReply) ProtoMessage() {}
 
 func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[14]
+	mi := &file_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1444,7 +1659,7 @@ func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceReply.ProtoReflect.Descriptor instead.
 func (*AnnounceReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{14}
+	return file_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AnnounceReply) GetNotLeader() bool {
@@ -1549,7 +1764,7 @@ type RetainedRequest struct {
 
 func (x *RetainedRequest) Reset() {
 	*x = RetainedRequest{}
-	mi := &file_peer_proto_msgTypes[15]
+	mi := &file_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1776,7 @@ func (x *RetainedRequest) String() string {
 func (*RetainedRequest) ProtoMessage() {}
 
 func (x *RetainedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[15]
+	mi := &file_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1789,7 @@ func (x *RetainedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedRequest.ProtoReflect.Descriptor instead.
 func (*RetainedRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{15}
+	return file_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RetainedRequest) GetGroup() uint32 {
@@ -1685,7 +1900,7 @@ type RetainedReply struct {
 
 func (x *RetainedReply) Reset() {
 	*x = RetainedReply{}
-	mi := &file_peer_proto_msgTypes[16]
+	mi := &file_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1697,7 +1912,7 @@ func (x *RetainedReply) String() string {
 func (*RetainedReply) ProtoMessage() {}
 
 func (x *RetainedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[16]
+	mi := &file_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1710,7 +1925,7 @@ func (x *RetainedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedReply.ProtoReflect.Descriptor instead.
 func (*RetainedReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{16}
+	return file_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RetainedReply) GetNotLeader() bool {
@@ -1800,7 +2015,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_peer_proto_msgTypes[17]
+	mi := &file_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +2027,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[17]
+	mi := &file_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +2040,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{17}
+	return file_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SettleRequest) GetRegister() uint32 {
@@ -1884,7 +2099,7 @@ type SettleReply struct {
 
 func (x *SettleReply) Reset() {
 	*x = SettleReply{}
-	mi := &file_peer_proto_msgTypes[18]
+	mi := &file_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +2111,7 @@ func (x *SettleReply) String() string {
 func (*SettleReply) ProtoMessage() {}
 
 func (x *SettleReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[18]
+	mi := &file_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +2124,7 @@ func (x *SettleReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleReply.ProtoReflect.Descriptor instead.
 func (*SettleReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{18}
+	return file_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SettleReply) GetNotLeader() bool {
@@ -1951,7 +2166,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_peer_proto_msgTypes[19]
+	mi := &file_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2178,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[19]
+	mi := &file_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2191,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{19}
+	return file_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TransferRequest) GetTransfer() *Transfer {
@@ -2000,7 +2215,7 @@ type TransferReply struct {
 
 func (x *TransferReply) Reset() {
 	*x = TransferReply{}
-	mi := &file_peer_proto_msgTypes[20]
+	mi := &file_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2227,7 @@ func (x *TransferReply) String() string {
 func (*TransferReply) ProtoMessage() {}
 
 func (x *TransferReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[20]
+	mi := &file_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2240,7 @@ func (x *TransferReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferReply.ProtoReflect.Descriptor instead.
 func (*TransferReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{20}
+	return file_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TransferReply) GetNotLeader() bool {
@@ -2075,7 +2290,7 @@ type ArriveRequest struct {
 
 func (x *ArriveRequest) Reset() {
 	*x = ArriveRequest{}
-	mi := &file_peer_proto_msgTypes[21]
+	mi := &file_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +2302,7 @@ func (x *ArriveRequest) String() string {
 func (*ArriveRequest) ProtoMessage() {}
 
 func (x *ArriveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[21]
+	mi := &file_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +2315,7 @@ func (x *ArriveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArriveRequest.ProtoReflect.Descriptor instead.
 func (*ArriveRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{21}
+	return file_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ArriveRequest) GetGroup() uint32 {
@@ -2129,7 +2344,7 @@ type ArriveReply struct {
 
 func (x *ArriveReply) Reset() {
 	*x = ArriveReply{}
-	mi := &file_peer_proto_msgTypes[22]
+	mi := &file_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2141,7 +2356,7 @@ func (x *ArriveReply) String() string {
 func (*ArriveReply) ProtoMessage() {}
 
 func (x *ArriveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[22]
+	mi := &file_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2154,7 +2369,7 @@ func (x *ArriveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArriveReply.ProtoReflect.Descriptor instead.
 func (*ArriveReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{22}
+	return file_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ArriveReply) GetNotLeader() bool {
@@ -2190,7 +2405,7 @@ type ReconfigureRequest struct {
 
 func (x *ReconfigureRequest) Reset() {
 	*x = ReconfigureRequest{}
-	mi := &file_peer_proto_msgTypes[23]
+	mi := &file_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2202,7 +2417,7 @@ func (x *ReconfigureRequest) String() string {
 func (*ReconfigureRequest) ProtoMessage() {}
 
 func (x *ReconfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[23]
+	mi := &file_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2215,7 +2430,7 @@ func (x *ReconfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconfigureRequest.ProtoReflect.Descriptor instead.
 func (*ReconfigureRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{23}
+	return file_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReconfigureRequest) GetGroup() uint32 {
@@ -2262,7 +2477,7 @@ type ReconfigureReply struct {
 
 func (x *ReconfigureReply) Reset() {
 	*x = ReconfigureReply{}
-	mi := &file_peer_proto_msgTypes[24]
+	mi := &file_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2274,7 +2489,7 @@ func (x *ReconfigureReply) String() string {
 func (*ReconfigureReply) ProtoMessage() {}
 
 func (x *ReconfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[24]
+	mi := &file_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2287,7 +2502,7 @@ func (x *ReconfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconfigureReply.ProtoReflect.Descriptor instead.
 func (*ReconfigureReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{24}
+	return file_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReconfigureReply) GetNotLeader() bool {
@@ -2370,7 +2585,7 @@ type OperateRequest struct {
 
 func (x *OperateRequest) Reset() {
 	*x = OperateRequest{}
-	mi := &file_peer_proto_msgTypes[25]
+	mi := &file_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2597,7 @@ func (x *OperateRequest) String() string {
 func (*OperateRequest) ProtoMessage() {}
 
 func (x *OperateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[25]
+	mi := &file_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2610,7 @@ func (x *OperateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateRequest.ProtoReflect.Descriptor instead.
 func (*OperateRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{25}
+	return file_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *OperateRequest) GetCommand() string {
@@ -2446,7 +2661,7 @@ type OperateReply struct {
 
 func (x *OperateReply) Reset() {
 	*x = OperateReply{}
-	mi := &file_peer_proto_msgTypes[26]
+	mi := &file_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2458,7 +2673,7 @@ func (x *OperateReply) String() string {
 func (*OperateReply) ProtoMessage() {}
 
 func (x *OperateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[26]
+	mi := &file_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2471,7 +2686,7 @@ func (x *OperateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateReply.ProtoReflect.Descriptor instead.
 func (*OperateReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{26}
+	return file_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *OperateReply) GetNotLeader() bool {
@@ -2533,7 +2748,7 @@ type SessionsRequest struct {
 
 func (x *SessionsRequest) Reset() {
 	*x = SessionsRequest{}
-	mi := &file_peer_proto_msgTypes[27]
+	mi := &file_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2760,7 @@ func (x *SessionsRequest) String() string {
 func (*SessionsRequest) ProtoMessage() {}
 
 func (x *SessionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[27]
+	mi := &file_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2773,7 @@ func (x *SessionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionsRequest.ProtoReflect.Descriptor instead.
 func (*SessionsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{27}
+	return file_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SessionsRequest) GetGroup() uint32 {
@@ -2662,7 +2877,7 @@ type SessionsReply struct {
 
 func (x *SessionsReply) Reset() {
 	*x = SessionsReply{}
-	mi := &file_peer_proto_msgTypes[28]
+	mi := &file_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2889,7 @@ func (x *SessionsReply) String() string {
 func (*SessionsReply) ProtoMessage() {}
 
 func (x *SessionsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[28]
+	mi := &file_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2902,7 @@ func (x *SessionsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionsReply.ProtoReflect.Descriptor instead.
 func (*SessionsReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{28}
+	return file_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SessionsReply) GetNotLeader() bool {
@@ -2767,7 +2982,7 @@ type SessionInfo struct {
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_peer_proto_msgTypes[29]
+	mi := &file_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +2994,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[29]
+	mi := &file_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +3007,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{29}
+	return file_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SessionInfo) GetClient() string {
@@ -2913,7 +3128,7 @@ type ClientsRequest struct {
 
 func (x *ClientsRequest) Reset() {
 	*x = ClientsRequest{}
-	mi := &file_peer_proto_msgTypes[30]
+	mi := &file_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +3140,7 @@ func (x *ClientsRequest) String() string {
 func (*ClientsRequest) ProtoMessage() {}
 
 func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[30]
+	mi := &file_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +3153,7 @@ func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsRequest.ProtoReflect.Descriptor instead.
 func (*ClientsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{30}
+	return file_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ClientsRequest) GetBoot() uint64 {
@@ -2972,7 +3187,7 @@ type ClientsReply struct {
 
 func (x *ClientsReply) Reset() {
 	*x = ClientsReply{}
-	mi := &file_peer_proto_msgTypes[31]
+	mi := &file_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3199,7 @@ func (x *ClientsReply) String() string {
 func (*ClientsReply) ProtoMessage() {}
 
 func (x *ClientsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[31]
+	mi := &file_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3212,7 @@ func (x *ClientsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsReply.ProtoReflect.Descriptor instead.
 func (*ClientsReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{31}
+	return file_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ClientsReply) GetClients() []*ClientInfo {
@@ -3026,7 +3241,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3253,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3266,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{32}
+	return file_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ClientInfo) GetClient() string {
@@ -3116,7 +3331,7 @@ type AskRequest struct {
 
 func (x *AskRequest) Reset() {
 	*x = AskRequest{}
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3128,7 +3343,7 @@ func (x *AskRequest) String() string {
 func (*AskRequest) ProtoMessage() {}
 
 func (x *AskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3141,7 +3356,7 @@ func (x *AskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRequest.ProtoReflect.Descriptor instead.
 func (*AskRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{33}
+	return file_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AskRequest) GetQuestion() string {
@@ -3167,7 +3382,7 @@ type AskReply struct {
 
 func (x *AskReply) Reset() {
 	*x = AskReply{}
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3394,7 @@ func (x *AskReply) String() string {
 func (*AskReply) ProtoMessage() {}
 
 func (x *AskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3407,7 @@ func (x *AskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReply.ProtoReflect.Descriptor instead.
 func (*AskReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{34}
+	return file_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AskReply) GetAnswer() []byte {
@@ -3215,7 +3430,7 @@ type RegistersRequest struct {
 
 func (x *RegistersRequest) Reset() {
 	*x = RegistersRequest{}
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3442,7 @@ func (x *RegistersRequest) String() string {
 func (*RegistersRequest) ProtoMessage() {}
 
 func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3455,7 @@ func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersRequest.ProtoReflect.Descriptor instead.
 func (*RegistersRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{35}
+	return file_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RegistersRequest) GetGroup() uint32 {
@@ -3284,7 +3499,7 @@ type RegistersReply struct {
 
 func (x *RegistersReply) Reset() {
 	*x = RegistersReply{}
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3511,7 @@ func (x *RegistersReply) String() string {
 func (*RegistersReply) ProtoMessage() {}
 
 func (x *RegistersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3524,7 @@ func (x *RegistersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersReply.ProtoReflect.Descriptor instead.
 func (*RegistersReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{36}
+	return file_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RegistersReply) GetNotLeader() bool {
@@ -3362,7 +3577,7 @@ type RegisterInfo struct {
 
 func (x *RegisterInfo) Reset() {
 	*x = RegisterInfo{}
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3374,7 +3589,7 @@ func (x *RegisterInfo) String() string {
 func (*RegisterInfo) ProtoMessage() {}
 
 func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3387,7 +3602,7 @@ func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterInfo.ProtoReflect.Descriptor instead.
 func (*RegisterInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{37}
+	return file_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RegisterInfo) GetTopic() string {
@@ -3436,7 +3651,7 @@ type KickRequest struct {
 
 func (x *KickRequest) Reset() {
 	*x = KickRequest{}
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +3663,7 @@ func (x *KickRequest) String() string {
 func (*KickRequest) ProtoMessage() {}
 
 func (x *KickRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3461,7 +3676,7 @@ func (x *KickRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickRequest.ProtoReflect.Descriptor instead.
 func (*KickRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{38}
+	return file_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *KickRequest) GetClient() string {
@@ -3495,7 +3710,7 @@ type KickReply struct {
 
 func (x *KickReply) Reset() {
 	*x = KickReply{}
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3722,7 @@ func (x *KickReply) String() string {
 func (*KickReply) ProtoMessage() {}
 
 func (x *KickReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3735,7 @@ func (x *KickReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickReply.ProtoReflect.Descriptor instead.
 func (*KickReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{39}
+	return file_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *KickReply) GetFound() bool {
@@ -3545,7 +3760,7 @@ type TakeoverRequest struct {
 
 func (x *TakeoverRequest) Reset() {
 	*x = TakeoverRequest{}
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3557,7 +3772,7 @@ func (x *TakeoverRequest) String() string {
 func (*TakeoverRequest) ProtoMessage() {}
 
 func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3570,7 +3785,7 @@ func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverRequest.ProtoReflect.Descriptor instead.
 func (*TakeoverRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TakeoverRequest) GetClient() string {
@@ -3611,7 +3826,7 @@ type Connection struct {
 
 func (x *Connection) Reset() {
 	*x = Connection{}
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3623,7 +3838,7 @@ func (x *Connection) String() string {
 func (*Connection) ProtoMessage() {}
 
 func (x *Connection) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3636,7 +3851,7 @@ func (x *Connection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connection.ProtoReflect.Descriptor instead.
 func (*Connection) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Connection) GetClient() string {
@@ -3663,7 +3878,7 @@ type TakeoverReply struct {
 
 func (x *TakeoverReply) Reset() {
 	*x = TakeoverReply{}
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +3890,7 @@ func (x *TakeoverReply) String() string {
 func (*TakeoverReply) ProtoMessage() {}
 
 func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +3903,7 @@ func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverReply.ProtoReflect.Descriptor instead.
 func (*TakeoverReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TakeoverReply) GetListed() bool {
@@ -3714,7 +3929,7 @@ type AwaitRequest struct {
 
 func (x *AwaitRequest) Reset() {
 	*x = AwaitRequest{}
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3726,7 +3941,7 @@ func (x *AwaitRequest) String() string {
 func (*AwaitRequest) ProtoMessage() {}
 
 func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3739,7 +3954,7 @@ func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AwaitRequest) GetGroup() uint32 {
@@ -3791,7 +4006,7 @@ type AwaitQuestion struct {
 
 func (x *AwaitQuestion) Reset() {
 	*x = AwaitQuestion{}
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3803,7 +4018,7 @@ func (x *AwaitQuestion) String() string {
 func (*AwaitQuestion) ProtoMessage() {}
 
 func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3816,7 +4031,7 @@ func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitQuestion.ProtoReflect.Descriptor instead.
 func (*AwaitQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AwaitQuestion) GetClient() string {
@@ -3861,7 +4076,7 @@ type AwaitReply struct {
 
 func (x *AwaitReply) Reset() {
 	*x = AwaitReply{}
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +4088,7 @@ func (x *AwaitReply) String() string {
 func (*AwaitReply) ProtoMessage() {}
 
 func (x *AwaitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +4101,7 @@ func (x *AwaitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitReply.ProtoReflect.Descriptor instead.
 func (*AwaitReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AwaitReply) GetNotLeader() bool {
@@ -3963,7 +4178,7 @@ type AwaitAnswer struct {
 
 func (x *AwaitAnswer) Reset() {
 	*x = AwaitAnswer{}
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3975,7 +4190,7 @@ func (x *AwaitAnswer) String() string {
 func (*AwaitAnswer) ProtoMessage() {}
 
 func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3988,7 +4203,7 @@ func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitAnswer.ProtoReflect.Descriptor instead.
 func (*AwaitAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AwaitAnswer) GetPlace() uint32 {
@@ -4037,7 +4252,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4264,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4277,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *HelloRequest) GetClusterId() string {
@@ -4104,7 +4319,7 @@ type HelloReply struct {
 
 func (x *HelloReply) Reset() {
 	*x = HelloReply{}
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4116,7 +4331,7 @@ func (x *HelloReply) String() string {
 func (*HelloReply) ProtoMessage() {}
 
 func (x *HelloReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4129,7 +4344,7 @@ func (x *HelloReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloReply.ProtoReflect.Descriptor instead.
 func (*HelloReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *HelloReply) GetNode() string {
@@ -4229,7 +4444,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4241,7 +4456,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4254,7 +4469,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Promise) GetMembers() []string {
@@ -4287,7 +4502,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4299,7 +4514,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4312,7 +4527,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *WatchRequest) GetClient() string {
@@ -4357,7 +4572,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4369,7 +4584,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4382,7 +4597,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *WatchReply) GetEvents() []byte {
@@ -4410,7 +4625,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4422,7 +4637,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4435,7 +4650,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *HoldRequest) GetGroup() uint32 {
@@ -4455,7 +4670,7 @@ type HoldReply struct {
 
 func (x *HoldReply) Reset() {
 	*x = HoldReply{}
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4682,7 @@ func (x *HoldReply) String() string {
 func (*HoldReply) ProtoMessage() {}
 
 func (x *HoldReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4695,7 @@ func (x *HoldReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReply.ProtoReflect.Descriptor instead.
 func (*HoldReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HoldReply) GetTerm() uint64 {
@@ -4502,7 +4717,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4514,7 +4729,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4527,7 +4742,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CopyRequest) GetGroup() uint32 {
@@ -4557,7 +4772,7 @@ type LoadRequest struct {
 
 func (x *LoadRequest) Reset() {
 	*x = LoadRequest{}
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4569,7 +4784,7 @@ func (x *LoadRequest) String() string {
 func (*LoadRequest) ProtoMessage() {}
 
 func (x *LoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4582,7 +4797,7 @@ func (x *LoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRequest.ProtoReflect.Descriptor instead.
 func (*LoadRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LoadRequest) GetGroup() uint32 {
@@ -4617,7 +4832,7 @@ type LoadReply struct {
 
 func (x *LoadReply) Reset() {
 	*x = LoadReply{}
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4629,7 +4844,7 @@ func (x *LoadReply) String() string {
 func (*LoadReply) ProtoMessage() {}
 
 func (x *LoadReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4642,7 +4857,7 @@ func (x *LoadReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReply.ProtoReflect.Descriptor instead.
 func (*LoadReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LoadReply) GetNotLeader() bool {
@@ -4735,7 +4950,7 @@ const file_peer_proto_rawDesc = "" +
 	"\vFeedEntries\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12-\n" +
-	"\aentries\x18\x03 \x03(\v2\x13.shoal.v1.FeedEntryR\aentries\"\xf7\x01\n" +
+	"\aentries\x18\x03 \x03(\v2\x13.shoal.v1.FeedEntryR\aentries\"\xa4\x02\n" +
 	"\tFeedEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x10\n" +
 	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x1a\n" +
@@ -4745,7 +4960,14 @@ const file_peer_proto_rawDesc = "" +
 	"\amessage\x18\x06 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x15\n" +
 	"\x06age_ms\x18\a \x01(\x04R\x05ageMs\x12\x14\n" +
 	"\x05share\x18\b \x01(\tR\x05share\x12\x16\n" +
-	"\x06report\x18\t \x01(\bR\x06report\"\xc4\x01\n" +
+	"\x06report\x18\t \x01(\bR\x06report\x12+\n" +
+	"\abacklog\x18\n" +
+	" \x01(\v2\x11.shoal.v1.BacklogR\abacklog\"m\n" +
+	"\aBacklog\x12\x18\n" +
+	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x1a\n" +
+	"\bsendable\x18\x02 \x01(\x04R\bsendable\x12\x12\n" +
+	"\x04room\x18\x03 \x01(\x04R\x04room\x12\x18\n" +
+	"\afilters\x18\x04 \x03(\tR\afilters\"\xc4\x01\n" +
 	"\x06Notice\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x1c\n" +
@@ -4755,7 +4977,7 @@ const file_peer_proto_rawDesc = "" +
 	"superseded\x12\x1a\n" +
 	"\breplayed\x18\x06 \x01(\bR\breplayed\x12\x1a\n" +
 	"\brecorded\x18\x05 \x03(\rR\brecorded\x12\x18\n" +
-	"\arefused\x18\a \x03(\rR\arefused\"\x9f\x03\n" +
+	"\arefused\x18\a \x03(\rR\arefused\"\xd1\x03\n" +
 	"\x0eForwardRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x14\n" +
@@ -4771,7 +4993,16 @@ const file_peer_proto_rawDesc = "" +
 	"\tvolatiles\x18\n" +
 	" \x03(\v2\x11.shoal.v1.MessageR\tvolatiles\x12+\n" +
 	"\x05picks\x18\v \x03(\v2\x15.shoal.v1.MessagePickR\x05picks\x12<\n" +
-	"\x0evolatile_picks\x18\f \x03(\v2\x15.shoal.v1.MessagePickR\rvolatilePicks\"c\n" +
+	"\x0evolatile_picks\x18\f \x03(\v2\x15.shoal.v1.MessagePickR\rvolatilePicks\x120\n" +
+	"\tslowdowns\x18\r \x03(\v2\x12.shoal.v1.SlowdownR\tslowdowns\"U\n" +
+	"\bSlowdown\x123\n" +
+	"\vsubscribers\x18\x01 \x03(\v2\x11.shoal.v1.StarvedR\vsubscribers\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\rR\x05group\"i\n" +
+	"\aStarved\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x18\n" +
+	"\afilters\x18\x02 \x03(\tR\afilters\x12\x14\n" +
+	"\x05payer\x18\x03 \x01(\x06R\x05payer\x12\x16\n" +
+	"\x06blocks\x18\x04 \x01(\bR\x06blocks\"c\n" +
 	"\fForwardReply\x12+\n" +
 	"\arefusal\x18\x01 \x01(\x0e2\x11.shoal.v1.RefusalR\arefusal\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +
@@ -5102,7 +5333,7 @@ func file_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_peer_proto_goTypes = []any{
 	(ReconfigureRequest_Change)(0), // 0: shoal.v1.ReconfigureRequest.Change
 	(*AppendRequest)(nil),          // 1: shoal.v1.AppendRequest
@@ -5113,103 +5344,109 @@ var file_peer_proto_goTypes = []any{
 	(*FeedReply)(nil),              // 6: shoal.v1.FeedReply
 	(*FeedEntries)(nil),            // 7: shoal.v1.FeedEntries
 	(*FeedEntry)(nil),              // 8: shoal.v1.FeedEntry
-	(*Notice)(nil),                 // 9: shoal.v1.Notice
-	(*ForwardRequest)(nil),         // 10: shoal.v1.ForwardRequest
-	(*ForwardReply)(nil),           // 11: shoal.v1.ForwardReply
-	(*LeaseRequest)(nil),           // 12: shoal.v1.LeaseRequest
-	(*LeaseReply)(nil),             // 13: shoal.v1.LeaseReply
-	(*AnnounceRequest)(nil),        // 14: shoal.v1.AnnounceRequest
-	(*AnnounceReply)(nil),          // 15: shoal.v1.AnnounceReply
-	(*RetainedRequest)(nil),        // 16: shoal.v1.RetainedRequest
-	(*RetainedReply)(nil),          // 17: shoal.v1.RetainedReply
-	(*SettleRequest)(nil),          // 18: shoal.v1.SettleRequest
-	(*SettleReply)(nil),            // 19: shoal.v1.SettleReply
-	(*TransferRequest)(nil),        // 20: shoal.v1.TransferRequest
-	(*TransferReply)(nil),          // 21: shoal.v1.TransferReply
-	(*ArriveRequest)(nil),          // 22: shoal.v1.ArriveRequest
-	(*ArriveReply)(nil),            // 23: shoal.v1.ArriveReply
-	(*ReconfigureRequest)(nil),     // 24: shoal.v1.ReconfigureRequest
-	(*ReconfigureReply)(nil),       // 25: shoal.v1.ReconfigureReply
-	(*OperateRequest)(nil),         // 26: shoal.v1.OperateRequest
-	(*OperateReply)(nil),           // 27: shoal.v1.OperateReply
-	(*SessionsRequest)(nil),        // 28: shoal.v1.SessionsRequest
-	(*SessionsReply)(nil),          // 29: shoal.v1.SessionsReply
-	(*SessionInfo)(nil),            // 30: shoal.v1.SessionInfo
-	(*ClientsRequest)(nil),         // 31: shoal.v1.ClientsRequest
-	(*ClientsReply)(nil),           // 32: shoal.v1.ClientsReply
-	(*ClientInfo)(nil),             // 33: shoal.v1.ClientInfo
-	(*AskRequest)(nil),             // 34: shoal.v1.AskRequest
-	(*AskReply)(nil),               // 35: shoal.v1.AskReply
-	(*RegistersRequest)(nil),       // 36: shoal.v1.RegistersRequest
-	(*RegistersReply)(nil),         // 37: shoal.v1.RegistersReply
-	(*RegisterInfo)(nil),           // 38: shoal.v1.RegisterInfo
-	(*KickRequest)(nil),            // 39: shoal.v1.KickRequest
-	(*KickReply)(nil),              // 40: shoal.v1.KickReply
-	(*TakeoverRequest)(nil),        // 41: shoal.v1.TakeoverRequest
-	(*Connection)(nil),             // 42: shoal.v1.Connection
-	(*TakeoverReply)(nil),          // 43: shoal.v1.TakeoverReply
-	(*AwaitRequest)(nil),           // 44: shoal.v1.AwaitRequest
-	(*AwaitQuestion)(nil),          // 45: shoal.v1.AwaitQuestion
-	(*AwaitReply)(nil),             // 46: shoal.v1.AwaitReply
-	(*AwaitAnswer)(nil),            // 47: shoal.v1.AwaitAnswer
-	(*HelloRequest)(nil),           // 48: shoal.v1.HelloRequest
-	(*HelloReply)(nil),             // 49: shoal.v1.HelloReply
-	(*Promise)(nil),                // 50: shoal.v1.Promise
-	(*WatchRequest)(nil),           // 51: shoal.v1.WatchRequest
-	(*WatchReply)(nil),             // 52: shoal.v1.WatchReply
-	(*HoldRequest)(nil),            // 53: shoal.v1.HoldRequest
-	(*HoldReply)(nil),              // 54: shoal.v1.HoldReply
-	(*CopyRequest)(nil),            // 55: shoal.v1.CopyRequest
-	(*LoadRequest)(nil),            // 56: shoal.v1.LoadRequest
-	(*LoadReply)(nil),              // 57: shoal.v1.LoadReply
-	(*BatchAnswer)(nil),            // 58: shoal.v1.BatchAnswer
-	(*Message)(nil),                // 59: shoal.v1.Message
-	(*Pick)(nil),                   // 60: shoal.v1.Pick
-	(Refusal)(0),                   // 61: shoal.v1.Refusal
-	(*Transfer)(nil),               // 62: shoal.v1.Transfer
-	(*SetBan)(nil),                 // 63: shoal.v1.SetBan
-	(*QueueLimits)(nil),            // 64: shoal.v1.QueueLimits
-	(*Subscription)(nil),           // 65: shoal.v1.Subscription
-	(*Owner)(nil),                  // 66: shoal.v1.Owner
+	(*Backlog)(nil),                // 9: shoal.v1.Backlog
+	(*Notice)(nil),                 // 10: shoal.v1.Notice
+	(*ForwardRequest)(nil),         // 11: shoal.v1.ForwardRequest
+	(*Slowdown)(nil),               // 12: shoal.v1.Slowdown
+	(*Starved)(nil),                // 13: shoal.v1.Starved
+	(*ForwardReply)(nil),           // 14: shoal.v1.ForwardReply
+	(*LeaseRequest)(nil),           // 15: shoal.v1.LeaseRequest
+	(*LeaseReply)(nil),             // 16: shoal.v1.LeaseReply
+	(*AnnounceRequest)(nil),        // 17: shoal.v1.AnnounceRequest
+	(*AnnounceReply)(nil),          // 18: shoal.v1.AnnounceReply
+	(*RetainedRequest)(nil),        // 19: shoal.v1.RetainedRequest
+	(*RetainedReply)(nil),          // 20: shoal.v1.RetainedReply
+	(*SettleRequest)(nil),          // 21: shoal.v1.SettleRequest
+	(*SettleReply)(nil),            // 22: shoal.v1.SettleReply
+	(*TransferRequest)(nil),        // 23: shoal.v1.TransferRequest
+	(*TransferReply)(nil),          // 24: shoal.v1.TransferReply
+	(*ArriveRequest)(nil),          // 25: shoal.v1.ArriveRequest
+	(*ArriveReply)(nil),            // 26: shoal.v1.ArriveReply
+	(*ReconfigureRequest)(nil),     // 27: shoal.v1.ReconfigureRequest
+	(*ReconfigureReply)(nil),       // 28: shoal.v1.ReconfigureReply
+	(*OperateRequest)(nil),         // 29: shoal.v1.OperateRequest
+	(*OperateReply)(nil),           // 30: shoal.v1.OperateReply
+	(*SessionsRequest)(nil),        // 31: shoal.v1.SessionsRequest
+	(*SessionsReply)(nil),          // 32: shoal.v1.SessionsReply
+	(*SessionInfo)(nil),            // 33: shoal.v1.SessionInfo
+	(*ClientsRequest)(nil),         // 34: shoal.v1.ClientsRequest
+	(*ClientsReply)(nil),           // 35: shoal.v1.ClientsReply
+	(*ClientInfo)(nil),             // 36: shoal.v1.ClientInfo
+	(*AskRequest)(nil),             // 37: shoal.v1.AskRequest
+	(*AskReply)(nil),               // 38: shoal.v1.AskReply
+	(*RegistersRequest)(nil),       // 39: shoal.v1.RegistersRequest
+	(*RegistersReply)(nil),         // 40: shoal.v1.RegistersReply
+	(*RegisterInfo)(nil),           // 41: shoal.v1.RegisterInfo
+	(*KickRequest)(nil),            // 42: shoal.v1.KickRequest
+	(*KickReply)(nil),              // 43: shoal.v1.KickReply
+	(*TakeoverRequest)(nil),        // 44: shoal.v1.TakeoverRequest
+	(*Connection)(nil),             // 45: shoal.v1.Connection
+	(*TakeoverReply)(nil),          // 46: shoal.v1.TakeoverReply
+	(*AwaitRequest)(nil),           // 47: shoal.v1.AwaitRequest
+	(*AwaitQuestion)(nil),          // 48: shoal.v1.AwaitQuestion
+	(*AwaitReply)(nil),             // 49: shoal.v1.AwaitReply
+	(*AwaitAnswer)(nil),            // 50: shoal.v1.AwaitAnswer
+	(*HelloRequest)(nil),           // 51: shoal.v1.HelloRequest
+	(*HelloReply)(nil),             // 52: shoal.v1.HelloReply
+	(*Promise)(nil),                // 53: shoal.v1.Promise
+	(*WatchRequest)(nil),           // 54: shoal.v1.WatchRequest
+	(*WatchReply)(nil),             // 55: shoal.v1.WatchReply
+	(*HoldRequest)(nil),            // 56: shoal.v1.HoldRequest
+	(*HoldReply)(nil),              // 57: shoal.v1.HoldReply
+	(*CopyRequest)(nil),            // 58: shoal.v1.CopyRequest
+	(*LoadRequest)(nil),            // 59: shoal.v1.LoadRequest
+	(*LoadReply)(nil),              // 60: shoal.v1.LoadReply
+	(*BatchAnswer)(nil),            // 61: shoal.v1.BatchAnswer
+	(*Message)(nil),                // 62: shoal.v1.Message
+	(*Pick)(nil),                   // 63: shoal.v1.Pick
+	(Refusal)(0),                   // 64: shoal.v1.Refusal
+	(*Transfer)(nil),               // 65: shoal.v1.Transfer
+	(*SetBan)(nil),                 // 66: shoal.v1.SetBan
+	(*QueueLimits)(nil),            // 67: shoal.v1.QueueLimits
+	(*Subscription)(nil),           // 68: shoal.v1.Subscription
+	(*Owner)(nil),                  // 69: shoal.v1.Owner
 }
 var file_peer_proto_depIdxs = []int32{
-	58, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
+	61, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
 	5,  // 1: shoal.v1.FeedRequest.fetches:type_name -> shoal.v1.Fetch
-	59, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
+	62, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
 	4,  // 3: shoal.v1.FeedRequest.picks:type_name -> shoal.v1.MessagePick
-	60, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
+	63, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
 	7,  // 5: shoal.v1.FeedReply.sessions:type_name -> shoal.v1.FeedEntries
-	9,  // 6: shoal.v1.FeedReply.notices:type_name -> shoal.v1.Notice
+	10, // 6: shoal.v1.FeedReply.notices:type_name -> shoal.v1.Notice
 	8,  // 7: shoal.v1.FeedEntries.entries:type_name -> shoal.v1.FeedEntry
-	59, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
-	59, // 9: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
-	59, // 10: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
-	4,  // 11: shoal.v1.ForwardRequest.picks:type_name -> shoal.v1.MessagePick
-	4,  // 12: shoal.v1.ForwardRequest.volatile_picks:type_name -> shoal.v1.MessagePick
-	61, // 13: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
-	59, // 14: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
-	62, // 15: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
-	0,  // 16: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
-	63, // 17: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	30, // 18: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
-	64, // 19: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	65, // 20: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	42, // 21: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	33, // 22: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	65, // 23: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	38, // 24: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	42, // 25: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	45, // 26: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	66, // 27: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	47, // 28: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	66, // 29: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	50, // 30: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	50, // 31: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	62, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
+	9,  // 9: shoal.v1.FeedEntry.backlog:type_name -> shoal.v1.Backlog
+	62, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
+	62, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
+	4,  // 12: shoal.v1.ForwardRequest.picks:type_name -> shoal.v1.MessagePick
+	4,  // 13: shoal.v1.ForwardRequest.volatile_picks:type_name -> shoal.v1.MessagePick
+	12, // 14: shoal.v1.ForwardRequest.slowdowns:type_name -> shoal.v1.Slowdown
+	13, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
+	64, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
+	62, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
+	65, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
+	0,  // 19: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
+	66, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
+	33, // 21: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
+	67, // 22: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	68, // 23: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	45, // 24: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	36, // 25: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	68, // 26: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	41, // 27: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	45, // 28: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	48, // 29: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	69, // 30: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	50, // 31: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	69, // 32: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	53, // 33: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	53, // 34: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -5220,14 +5457,14 @@ func file_peer_proto_init() {
 	file_directory_proto_init()
 	file_message_proto_init()
 	file_stream_proto_init()
-	file_peer_proto_msgTypes[37].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   57,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

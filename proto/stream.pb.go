@@ -33,6 +33,8 @@ const (
 	QueuePolicy_QUEUE_POLICY_DROP_NEW QueuePolicy = 1
 	// the new message is not taken, and its publisher is told (0x97).
 	QueuePolicy_QUEUE_POLICY_REJECT QueuePolicy = 2
+	// Of format 13: the queue takes the message, and its publishers wait before the next.
+	QueuePolicy_QUEUE_POLICY_BLOCK QueuePolicy = 3
 )
 
 // Enum value maps for QueuePolicy.
@@ -41,11 +43,13 @@ var (
 		0: "QUEUE_POLICY_DROP_OLDEST",
 		1: "QUEUE_POLICY_DROP_NEW",
 		2: "QUEUE_POLICY_REJECT",
+		3: "QUEUE_POLICY_BLOCK",
 	}
 	QueuePolicy_value = map[string]int32{
 		"QUEUE_POLICY_DROP_OLDEST": 0,
 		"QUEUE_POLICY_DROP_NEW":    1,
 		"QUEUE_POLICY_REJECT":      2,
+		"QUEUE_POLICY_BLOCK":       3,
 	}
 )
 
@@ -1858,10 +1862,12 @@ func (x *Released) GetId() uint32 {
 
 // Release: the subscriber sent PUBREC for seq; PUBREL may follow the commit.
 type Release struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
-	Conn          uint64                 `protobuf:"varint,2,opt,name=conn,proto3" json:"conn,omitempty"`
-	Seq           uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Conn   uint64                 `protobuf:"varint,2,opt,name=conn,proto3" json:"conn,omitempty"`
+	Seq    uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
+	// more, of format 13, are further entries.
+	More          []uint64 `protobuf:"varint,4,rep,packed,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1917,6 +1923,13 @@ func (x *Release) GetSeq() uint64 {
 	return 0
 }
 
+func (x *Release) GetMore() []uint64 {
+	if x != nil {
+		return x.More
+	}
+	return nil
+}
+
 // Ack finishes queue entries: PUBACK, PUBCOMP, PUBREC >= 0x80, or expired
 // before sending.
 type Ack struct {
@@ -1928,7 +1941,9 @@ type Ack struct {
 	Expired []uint64 `protobuf:"varint,4,rep,packed,name=expired,proto3" json:"expired,omitempty"`
 	// passed, of format 3, finishes entries of Shared Subscriptions that the client
 	// may not receive: they go to another member.
-	Passed        []uint64 `protobuf:"varint,5,rep,packed,name=passed,proto3" json:"passed,omitempty"`
+	Passed []uint64 `protobuf:"varint,5,rep,packed,name=passed,proto3" json:"passed,omitempty"`
+	// window, of format 13, replaces that of the connection's Open; 0 changes nothing.
+	Window        uint32 `protobuf:"varint,6,opt,name=window,proto3" json:"window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1996,6 +2011,13 @@ func (x *Ack) GetPassed() []uint64 {
 		return x.Passed
 	}
 	return nil
+}
+
+func (x *Ack) GetWindow() uint32 {
+	if x != nil {
+		return x.Window
+	}
+	return 0
 }
 
 // RouteChange sets the source's route for one Topic Filter.
@@ -4521,17 +4543,19 @@ const file_stream_proto_rawDesc = "" +
 	"\bReleased\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\rR\x02id\"G\n" +
+	"\x02id\x18\x03 \x01(\rR\x02id\"[\n" +
 	"\aRelease\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x10\n" +
-	"\x03seq\x18\x03 \x01(\x04R\x03seq\"w\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x12\n" +
+	"\x04more\x18\x04 \x03(\x04R\x04more\"\x8f\x01\n" +
 	"\x03Ack\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x12\n" +
 	"\x04seqs\x18\x03 \x03(\x04R\x04seqs\x12\x18\n" +
 	"\aexpired\x18\x04 \x03(\x04R\aexpired\x12\x16\n" +
-	"\x06passed\x18\x05 \x03(\x04R\x06passed\"\x87\x01\n" +
+	"\x06passed\x18\x05 \x03(\x04R\x06passed\x12\x16\n" +
+	"\x06window\x18\x06 \x01(\rR\x06window\"\x87\x01\n" +
 	"\vRouteChange\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x18\n" +
 	"\apresent\x18\x02 \x01(\bR\apresent\x12\x10\n" +
@@ -4712,11 +4736,12 @@ const file_stream_proto_rawDesc = "" +
 	"\x05route\x18\x01 \x01(\x04R\x05route\x12\x18\n" +
 	"\aexisted\x18\x02 \x03(\bR\aexisted\"-\n" +
 	"\x11UnsubscribeAnswer\x12\x18\n" +
-	"\aexisted\x18\x01 \x03(\bR\aexisted*_\n" +
+	"\aexisted\x18\x01 \x03(\bR\aexisted*w\n" +
 	"\vQueuePolicy\x12\x1c\n" +
 	"\x18QUEUE_POLICY_DROP_OLDEST\x10\x00\x12\x19\n" +
 	"\x15QUEUE_POLICY_DROP_NEW\x10\x01\x12\x17\n" +
-	"\x13QUEUE_POLICY_REJECT\x10\x02*k\n" +
+	"\x13QUEUE_POLICY_REJECT\x10\x02\x12\x16\n" +
+	"\x12QUEUE_POLICY_BLOCK\x10\x03*k\n" +
 	"\aRefusal\x12\x10\n" +
 	"\fREFUSAL_NONE\x10\x00\x12\x0f\n" +
 	"\vREFUSAL_GAP\x10\x01\x12\x12\n" +

@@ -31,6 +31,10 @@ type Limits struct {
 	// MaxInFlight limits the unfinished deliveries to the client. The client's Receive
 	// Maximum may limit them further.
 	MaxInFlight uint16
+	// WindowGrows says that MaxInFlight is only where the window begins, and QueueGrows that the queue of a
+	// transient session may exceed MaxQueuedMessages and MaxQueuedBytes in a burst. Both hold for the
+	// defaults, and end with Limits that set these values.
+	WindowGrows, QueueGrows bool
 	// ReceiveMaximum is announced to MQTT 5 clients. MQTT 3 does not have it: the broker
 	// stops reading from such a client while so many of its publishes are unanswered.
 	ReceiveMaximum uint16
@@ -81,8 +85,9 @@ var defaults = Limits{
 	MaxPacketBytes: 1 << 20,
 	// Enough to fill the packets of a fast client, and for 1,000 messages per second over a
 	// mobile network: a window of 32, as others have it, makes each message cost half as much
-	// again. More would only move the queue to the client.
+	// again. A client that needs more gets it.
 	MaxInFlight: 128,
+	WindowGrows: true,
 	// Enough for a fast publisher: if a commit takes 5 ms, 1,024 unanswered messages
 	// allow 200,000 messages per second.
 	ReceiveMaximum: 1024,
@@ -90,6 +95,7 @@ var defaults = Limits{
 	// This is enough for a thousand messages of 16 KB that wait for a slow or stalled client.
 	MaxQueuedMessages: 1000,
 	MaxQueuedBytes:    16 << 20,
+	QueueGrows:        true,
 }
 
 const (
@@ -158,6 +164,8 @@ func LimitNames() []string {
 func (l Limits) over(m *Limits) Limits {
 	queue := l.Queue
 	l.Disconnect = l.Disconnect && !m.Pause
+	l.WindowGrows = l.WindowGrows && m.MaxInFlight == 0
+	l.QueueGrows = l.QueueGrows && m.MaxQueuedMessages == 0 && m.MaxQueuedBytes == 0
 	to, from := reflect.ValueOf(&l).Elem(), reflect.ValueOf(m).Elem()
 	for i := range to.NumField() {
 		if v := from.Field(i); !v.IsZero() {

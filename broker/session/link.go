@@ -289,6 +289,8 @@ type Delivery struct {
 	// another one (Cluster.Redispatch). For a durable session only Link.PassOn understands
 	// it.
 	Share string
+	// Backlog, in the last of some entries of a durable session, says that many more wait in its shard.
+	Backlog *shoalpb.Backlog
 	// Message is shared and read only.
 	Message *shoalpb.Message
 }

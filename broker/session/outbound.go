@@ -77,6 +77,15 @@ func NewOutbound(window uint16, sentHi uint64, maxQueue int) *Outbound {
 	return &Outbound{window: int(window), sentHi: sentHi, maxQueue: maxQueue}
 }
 
+// SetWindow changes the window. Messages that are in flight stay so.
+func (o *Outbound) SetWindow(window uint16) { o.window = int(window) }
+
+// Owed returns the number of messages in flight for which the client has to answer next.
+func (o *Outbound) Owed() int { return o.inFlight - o.rels.len() }
+
+// NextShared reports whether the first queued message came through a Shared Subscription.
+func (o *Outbound) NextShared() bool { return o.queued > 0 && o.nextQueued().Share != "" }
+
 // SentHi returns the highest Seq that this connection has sent. It has sent nothing above it.
 func (o *Outbound) SentHi() uint64 {
 	if o.queued > 0 {

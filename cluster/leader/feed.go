@@ -68,7 +68,7 @@ func (s *nodeFeed) ask(f *shoalpb.Fetch) {
 	case old == nil || old.Conn <= f.Conn:
 		now := &fetched{Fetch: f}
 		if old != nil && old.Conn == f.Conn { // asked again while entries are on their way
-			f.After, now.ahead = old.After, old.ahead
+			f.After, now.ahead, now.filtersDue = old.After, old.ahead, old.filtersDue
 			now.reported(f.Sent)
 		}
 		s.fetches[f.Client] = now

@@ -37,6 +37,7 @@ type Lead struct {
 	dispatcher *dispatcher
 	announcer  *announcer
 	reliever   *reliever
+	blocker    *blocker
 	replayer   *replayer
 	ownership  *ownership
 	reader     *reader
@@ -58,6 +59,7 @@ func newLead(ctx context.Context, c *Config, g Replica, term uint64) *Lead {
 		dispatcher: dispatcher,
 		announcer:  announcer,
 		reliever:   &reliever{x, task.NewSignal()},
+		blocker:    &blocker{x, task.NewSignal()},
 		replayer:   &replayer{x, task.NewSignal(), make(chan struct{}, replaysAtOnce), make(chan struct{}, replaysTogether)},
 		ownership:  &ownership{x, newOwners()},
 		reader:     &reader{core: x, announcer: announcer, dispatcher: dispatcher, outboxes: out},
@@ -72,7 +74,7 @@ func (l *Lead) start() {
 	l.awaitFormer()
 	for _, run := range []func(context.Context){
 		l.fencer.runFences, l.outboxes.runOutbox, l.clock.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
-		l.ownership.runFormer, l.replayer.runReplays, l.announcer.runAnnounce, l.sayLimits,
+		l.ownership.runFormer, l.replayer.runReplays, l.announcer.runAnnounce, l.blocker.runBlocker, l.sayLimits,
 	} {
 		l.tasks.Run(run)
 	}
@@ -166,6 +168,9 @@ func (l *Lead) take(eff *shard.Effects) {
 	if eff.Stranded {
 		l.reliever.stranded.Set()
 	}
+	if eff.BlockingMoved {
+		l.blocker.moved.Set()
+	}
 	if eff.DeadlineMoved {
 		l.clock.deadlineMoved.Set()
 	}
@@ -258,6 +263,8 @@ type Config struct {
 	Dropped *prometheus.CounterVec // by reason
 	// Events records what sessions lose; nil records nothing.
 	Events *event.Recorder
+	// Slow tells all nodes for which subscribers their publishers have to wait; nil tells nobody.
+	Slow func(*shoalpb.Slowdown)
 	// Step tells tests which step comes next.
 	Step  func(ctx context.Context, what string)
 	Fatal func(error)

@@ -15,9 +15,8 @@ const (
 
 	feedBeat = time.Second
 
-	// feedSessionEntries is how many entries of one session go into one reply. A session has
-	// at most max(2 × window, 64) anyway, unless its client acknowledges quickly.
-	feedSessionEntries = 256
+	// feedSessionEntries is how many entries of one session go into one reply.
+	feedSessionEntries = 1024
 
 	// feedReplyBytes bounds one reply on a feed.
 	feedReplyBytes = 256 << 10
@@ -28,6 +27,17 @@ const (
 	feedParts = 2
 
 	feedPartBytes = 256 << 10
+
+	// feedEntryBytes is the least that an entry counts for in a part: its memory at the node.
+	feedEntryBytes = 128
+
+	// filtersEveryMs is how often a node is told the Topic Filters of a session with a backlog.
+	filtersEveryMs = 1000
+
+	// blockingEvery is how often a leader repeats which queues block their publishers; nodes believe it for half a
+	// second. blockingPace is the shortest time between two changes.
+	blockingEvery = 100 * time.Millisecond
+	blockingPace  = 5 * time.Millisecond
 
 	// outboxBatchBytes bounds one batch from an outbox.
 	outboxBatchBytes = 256 << 10

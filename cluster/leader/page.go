@@ -141,6 +141,7 @@ func (s *nodeFeed) read(m *shard.Machine, f *fetched, now uint64, p *feedPage) (
 	}
 	if n := len(out.Entries); n > 0 {
 		f.After = out.Entries[n-1].Seq
+		out.Entries[n-1].Backlog = f.backlog(m, now)
 		p.Sessions = append(p.Sessions, out)
 		for _, number := range out.bodies {
 			if number != 0 {
@@ -185,7 +186,7 @@ func (p feedPage) encode(term uint64) *shoalpb.FeedReply {
 			d, e := &s.Entries[i], &entries[i]
 			e.Seq, e.Qos, e.Released, e.Retain = d.Seq, uint32(d.QoS), d.Released, d.Retain
 			e.Identifiers, e.Message, e.AgeMs, e.Share = d.Identifiers, d.Message, raftgroup.Milliseconds(d.Age), sharedOnFeed(d)
-			e.Report = d.Report
+			e.Report, e.Backlog = d.Report, d.Backlog
 			out.Entries[i] = e
 		}
 		r.Sessions = append(r.Sessions, out)
@@ -197,6 +198,18 @@ func (p feedPage) encode(term uint64) *shoalpb.FeedReply {
 type fetched struct {
 	*shoalpb.Fetch // After advances with each reply
 	ahead
+	// filtersDue is from when on a Backlog has the session's filters again, by the shard's clock.
+	filtersDue uint64
+}
+
+// backlog returns what the shard has after the entries that were read, nil if that is little.
+func (f *fetched) backlog(m *shard.Machine, now uint64) *shoalpb.Backlog {
+	due := now >= f.filtersDue
+	b := m.Backlog(f.Client, f.Conn, f.After, due)
+	if b != nil && due {
+		f.filtersDue = now + filtersEveryMs
+	}
+	return b
 }
 
 // ahead limits the messages of a session that are at its node and were not sent to the client. The entries
@@ -211,7 +224,7 @@ func (a *ahead) isFull() bool { return len(a.ends) >= feedParts }
 
 // add counts an entry and reports whether it ends a part. A part has at least one entry, however large.
 func (a *ahead) add(seq uint64, size int) (end bool) {
-	if a.bytes += size; a.bytes < feedPartBytes {
+	if a.bytes += max(size, feedEntryBytes); a.bytes < feedPartBytes {
 		return false
 	}
 	a.bytes, a.ends = 0, append(a.ends, seq)

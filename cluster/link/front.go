@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -58,6 +61,10 @@ func (n *Links) OpenCommand(r *session.OpenRequest) *shoalpb.Open {
 		Client: r.Client, CleanStart: r.CleanStart, ExpiryS: r.ExpirySeconds, Window: uint32(r.Window), Will: r.Will, Limits: r.Queue,
 		Ask: format >= stream.FormatOrder,
 	}
+	if format < stream.FormatFlow && r.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
+		c.Limits = proto.CloneOf(r.Queue)
+		c.Limits.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
+	}
 	if format >= stream.FormatPayers {
 		c.Payer = r.Payer
 		if r.PayerSessions > 0 {
@@ -98,6 +105,25 @@ func publishQoS0(p *outbound.Streams, m *shoalpb.Message) {
 		} else {
 			p.Forward(t.Node, t.Boot).Volatile(m, t.Picks, nil)
 		}
+	}
+}
+
+// Slow tells the other nodes for which subscribers their publishers have to wait. They may not get it: say it again.
+func (n *Links) Slow(s *shoalpb.Slowdown) {
+	p := n.proc.Load()
+	if p == nil {
+		return
+	}
+	var others []routing.Process
+	n.View.Read(func(d *routing.Machine) {
+		for _, x := range d.Nodes() {
+			if x.Up && x.Info.Node != n.Peers.Node() {
+				others = append(others, routing.Process{Node: x.Info.Node, Boot: x.Info.Boot})
+			}
+		}
+	})
+	for _, to := range others {
+		p.Forward(to.Node, to.Boot).Slow(s)
 	}
 }
 

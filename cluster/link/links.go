@@ -31,6 +31,10 @@ func New(c outbound.Config, replicas *raftgroup.Replicas, lead leader.Config) *L
 	n.ToMember, n.Takes = n.Refused, n.acceptForward
 	n.RetainedReader = leader.NewRegisters(c.Tasks, n.Peers, n.AcceptSettle)
 	lead.Registers, lead.Processes = n.RetainedReader, n
+	lead.Slow = func(s *shoalpb.Slowdown) {
+		n.slowFor(n.Peers.Node(), s)
+		n.Slow(s)
+	}
 	n.Leads = leader.NewLeads(lead)
 	return n
 }

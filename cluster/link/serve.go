@@ -156,6 +156,9 @@ func (n *Links) acceptForward(r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
 	if p == nil || r.Target != n.Peers.Node() || r.TargetBoot != p.Boot() {
 		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_LIFE}
 	}
+	for _, s := range r.Slowdowns {
+		n.slowFor(r.Node, s)
+	}
 	// No fence is applied between the check and the last delivery. Otherwise a fenced source's
 	// run could be delivered after a message that was sent because of the fence.
 	n.View.Passing.RLock()
@@ -186,6 +189,17 @@ func (n *Links) acceptForward(r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
 		n.Deliver(m, loose.At(i))
 	}
 	return &shoalpb.ForwardReply{Last: in.last}
+}
+
+// slowFor passes the Slowdown of a node to the MQTT side, if that slows publishers.
+func (n *Links) slowFor(node string, s *shoalpb.Slowdown) {
+	if local := n.Local.Load(); local != nil {
+		if b, ok := (*local).(interface {
+			SlowFor(string, *shoalpb.Slowdown)
+		}); ok {
+			b.SlowFor(node, s)
+		}
+	}
 }
 
 // inboxes has the target's side of the streams of forwards to one process. Safe for concurrent

@@ -27,6 +27,8 @@ type subscriber struct {
 	finished *shoalpb.Ack
 	oldest   uint64
 	lazy     bool
+	// releasing gathers the entries of Release in the same way.
+	releasing *releasing
 	// replaying is not nil while a replay of retained messages may be running.
 	replaying *replaying
 
@@ -218,17 +220,54 @@ func (l *subscriber) takeAcks() []byte {
 // Sent implements session.Link.
 func (l *subscriber) Sent(seq uint64) { l.p.Report(l.client, l.conn, seq) }
 
-// Release implements session.Link.
+// SetWindow tells the shard that the connection has another window now. While older nodes run, the shard
+// keeps the first one.
+func (l *subscriber) SetWindow(window uint16) {
+	l.finish(l.given.Load(), false, func(a *shoalpb.Ack) { a.Window = uint32(window) })
+}
+
+// Release implements session.Link. Entries that no batch has taken yet go into one command.
 func (l *subscriber) Release(seq uint64, done func(error)) {
-	l.p.Control(l.slot, &shoalpb.Command{Release: &shoalpb.Release{Client: l.client, Conn: l.conn, Seq: seq}}, true,
-		func(_ uint64, a *shoalpb.Answer, err error) {
+	l.mu.Lock()
+	if r := l.releasing; r != nil && l.p.N.View.Format() >= stream.FormatFlow {
+		r.command.More, r.done = append(r.command.More, seq), append(r.done, done)
+		l.mu.Unlock()
+		return
+	}
+	r := &releasing{&shoalpb.Release{Client: l.client, Conn: l.conn, Seq: seq}, []func(error){done}}
+	l.releasing = r
+	l.mu.Unlock()
+	seal := func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.releasing == r {
+			l.releasing = nil
+		}
+	}
+	l.p.ToSession(l.slot, &outbound.Command{
+		Owned: true,
+		Encode: func() []byte {
+			seal()
+			return outbound.EncodeCommand(&shoalpb.Command{Release: r.command})
+		},
+		Done: func(_ uint64, a *shoalpb.Answer, err error) {
+			seal() // it may have failed before a batch took it
 			if err == nil {
 				err = outbound.AnswerError(a)
 			}
-			if !l.isClosed() {
-				done(err)
+			for _, done := range r.done {
+				if !l.isClosed() {
+					done(err)
+				}
 			}
-		})
+		},
+	})
+}
+
+// releasing is a Release command with the functions that wait for it.
+type releasing struct {
+	command *shoalpb.Release
+	done    []func(error)
 }
 
 // replaying has the SUBACKs that wait for the end of a replay of retained messages.

@@ -35,8 +35,10 @@ type forwarder struct {
 	waiting []*forwardRun
 	loose   int // bytes of the encoded QoS 0 messages in waiting
 	contact contact
-	over    bool
-	wake    task.Signal
+	// slowdowns go with the next request.
+	slowdowns []*shoalpb.Slowdown
+	over      bool
+	wake      task.Signal
 
 	// Owned by run:
 	next    uint64 // number of the next message
@@ -157,6 +159,17 @@ func (f *forwarder) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fun
 		}
 		return
 	}
+	f.wake.Set()
+}
+
+// Slow sends s before all messages that wait. It replaces one of the same group that was not sent yet.
+func (f *forwarder) Slow(s *shoalpb.Slowdown) {
+	f.mu.Lock()
+	if !f.over && len(f.waiting) == 0 {
+		f.run("") // an empty one
+	}
+	f.slowdowns = append(slices.DeleteFunc(f.slowdowns, func(old *shoalpb.Slowdown) bool { return old.Group == s.Group }), s)
+	f.mu.Unlock()
 	f.wake.Set()
 }
 
@@ -347,6 +360,9 @@ func (f *forwarder) Next() (*raftnet.Raw, bool) {
 		Node: f.p.N.Peers.Node(), Boot: f.p.boot, Target: f.to.Node, TargetBoot: f.to.Boot,
 		First: run.first, Fence: f.p.N.View.KnownFence(),
 	}
+	f.mu.Lock()
+	header.Slowdowns, f.slowdowns = f.slowdowns, nil
+	f.mu.Unlock()
 	var data []byte
 	switch { // without a copy if possible
 	case run.again || len(run.encoded) > 0 && len(run.volatile) > 0:

@@ -231,4 +231,5 @@ var overflows = map[shoalpb.QueuePolicy]string{
 	shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST: "drop-oldest",
 	shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW:    "drop-new",
 	shoalpb.QueuePolicy_QUEUE_POLICY_REJECT:      "reject",
+	shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK:       "block",
 }

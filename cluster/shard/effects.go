@@ -47,6 +47,8 @@ type Effects struct {
 	DeadlineMoved bool
 	// Stranded: Machine.Stranded may visit more sessions than before.
 	Stranded bool
+	// BlockingMoved: Machine.Blocking may return other sessions than before.
+	BlockingMoved bool
 }
 
 // ReadyRef is a session with new deliverable entries: see Machine.Entries.
@@ -136,6 +138,7 @@ func (e *Effects) Reset() {
 	e.Lost, e.Stored, e.TellStored = empty(e.Lost), empty(e.Stored), false
 	e.OutboxGrew = empty(e.OutboxGrew)
 	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false
+	e.BlockingMoved = false
 }
 
 // empty keeps the array but drops all references in it.

@@ -76,7 +76,7 @@ func (l *lifecycle) occupy(s *session, c *shoalpb.Open, owner *process, conn uin
 	l.queues.forgetVolatile(s)
 	l.queues.weighReplay(s) // the limits may have changed
 	s.queue.OpenSentHi = s.queue.SentHi
-	s.advance(0)
+	l.queues.advance(s, 0)
 	l.schedule(s)
 }
 

@@ -12,7 +12,7 @@ import (
 
 // newestFormat is the newest format of entries that changes the effect of Apply or the
 // contents of rows.
-const newestFormat = stream.FormatTaken
+const newestFormat = stream.FormatFlow
 
 // Config says which shard this is, and has limits that are the same in every build. Limits
 // has the others that apply uses. 0 means the default.

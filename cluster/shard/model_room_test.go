@@ -26,6 +26,13 @@ func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 	sent := slices.Clone(s.queue)
 	sent = slices.DeleteFunc(sent, func(e *modelEntry) bool { return e.seq > s.sentHi })
 	policy := s.limits.GetPolicy()
+	if policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
+		if !m.mayQueue(s, 0) {
+			s.dropped++
+			return false
+		}
+		fits = func([]*modelEntry) bool { return true }
+	}
 	// A message that is larger than all that may wait gets in only if everything before it has expired.
 	for begun := false; !fits(s.queue) && !(begun && len(s.queue) == 0); begun = true {
 		i := slices.IndexFunc(s.queue, func(e *modelEntry) bool { return e.seq > s.sentHi })

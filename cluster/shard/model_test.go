@@ -251,7 +251,7 @@ func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoa
 		return m.released(s, c.Released)
 	case c.Release != nil:
 		for _, e := range s.queue {
-			if e.seq == c.Release.Seq && e.seq <= s.sentHi && e.qos == 2 {
+			if (e.seq == c.Release.Seq || slices.Contains(c.Release.More, e.seq)) && e.seq <= s.sentHi && e.qos == 2 {
 				e.released = true
 			}
 		}
@@ -533,55 +533,3 @@ func (m *model) appendUntil(msg *shoalpb.Message, until uint64, picks []*shoalpb
 
 // advance lets the first unfinished entries be sent, more of them if the client has just
 // acknowledged many.
-func (m *model) advance(s *modelSession, acked int) {
-	if !m.attached(s) || s.bid != nil {
-		return
-	}
-	if len(s.queue) == 0 {
-		return
-	}
-	limit, top, sent, bytes := max(int(2*s.window), 64), min(s.seq, s.queue[0].seq+65534), 0, 0
-	room := func() bool {
-		return sent < limit || sent < min(4*acked, 1024) && bytes < 256<<10
-	}
-	for _, e := range s.queue {
-		if e.seq > top {
-			break
-		}
-		if e.seq > s.sentHi {
-			if !room() || sent >= limit && e.share != "" {
-				return
-			}
-			s.sentHi = e.seq
-		}
-		sent++
-		bytes += body.ContentBytes(e.message)
-	}
-	if room() { // numbers without an entry count as sent
-		s.sentHi = max(s.sentHi, top)
-	}
-}
-
-func (m *model) ack(s *modelSession, c *shoalpb.Ack) {
-	acked := 0
-	s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
-		if slices.Contains(c.Seqs, e.seq) && e.seq <= s.sentHi {
-			acked++
-			return true
-		}
-		return slices.Contains(c.Expired, e.seq) && e.seq > s.openHi && !e.released
-	})
-	for _, seq := range c.Passed {
-		s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
-			if e.seq != seq || e.seq > s.sentHi {
-				return false
-			}
-			m.refused(s, e)
-			return true
-		})
-	}
-	if messages, bytes := m.limitsOf(s); m.format < stream.FormatFastClients || messages < 4096 || bytes < 1<<20 {
-		acked = 0
-	}
-	m.advance(s, acked)
-}

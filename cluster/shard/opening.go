@@ -222,7 +222,7 @@ func (o *opening) withdraw(s *session) {
 	o.processes.leave(b.process, b.place)
 	l.freed(s)
 	if s.owner != nil {
-		if s.advance(0) {
+		if o.lifecycle.queues.advance(s, 0) {
 			l.queues.ready(s)
 		}
 		return

@@ -25,12 +25,15 @@ type queues struct {
 	stranded map[*session]map[string]bool
 	// roomy are the sessions with replays whose queue has room for a page.
 	roomy map[*session]struct{}
+	// blocking has the clients whose queue was full when it last changed, and blocks publishers.
+	blocking map[string]struct{}
 }
 
 func newQueues(c *core) *queues {
 	return &queues{
 		core: c, pool: queue.NewPool(c.file, c.bodies, c.cfg.segment, c.cfg.unrowed),
 		known: map[limits]*limits{}, stranded: map[*session]map[string]bool{}, roomy: map[*session]struct{}{},
+		blocking: map[string]struct{}{},
 	}
 }
 
@@ -63,13 +66,14 @@ func (q *queues) enqueue(s *session, b **body.Body, message *shoalpb.Message, fr
 	}
 	q.book.CountQueued(q.payerOf(s), 1, heavy)
 	q.counters.Enqueued++
-	if s.advance(0) {
+	if q.advance(s, 0) {
 		q.ready(s)
 	}
 	if from.IsShared() {
 		q.strand(s, from.ShareName())
 	}
 	q.weighReplay(s)
+	q.weighBlock(s)
 	return false
 }
 
@@ -114,58 +118,7 @@ func (q *queues) discard(s *session) {
 	})
 	q.counters.SessionEnded += uint64(ended)
 	delete(q.stranded, s)
-}
-
-// ack finishes three sorts of entries: those that the client acknowledged, which must have
-// been sent; those that expired before they were sent; and those that the client may not
-// receive. An entry that a former connection may have sent never expires: the client may
-// still answer it, so its Packet Identifier is not free.
-func (q *queues) ack(s *session, c *shoalpb.Ack) *shoalpb.Answer {
-	acked := 0
-	for _, seq := range c.Seqs {
-		if seq <= s.queue.SentHi && s.queue.Find(seq) != nil {
-			q.finish(s, seq)
-			q.counters.Acked++
-			acked++
-		}
-	}
-	finished := acked > 0
-	for _, seq := range c.Expired {
-		if r := s.queue.Find(seq); seq > s.queue.OpenSentHi && r != nil && r.Flag&queue.Released == 0 {
-			q.finish(s, seq)
-			q.counters.Expired++
-			finished = true
-		}
-	}
-	for _, seq := range c.Passed {
-		if r := s.queue.Find(seq); r != nil && seq <= s.queue.SentHi {
-			q.refuseEntry(s, seq, r)
-			finished = true
-		}
-	}
-	if finished && s.advance(q.fast(s, acked)) {
-		q.ready(s)
-	}
-	return nil
-}
-
-// fast returns how many of the messages that a client has just acknowledged count for
-// queue.Advance. Messages that may have been sent are never dropped, so a queue with a low limit
-// must not be full of them.
-func (q *queues) fast(s *session, acked int) int {
-	if l := q.limitsOf(s); q.format < stream.FormatFastClients || l.messages < 4*queue.MaxSendable || l.bytes < 4*queue.MaxSendableBytes {
-		return 0
-	}
-	return acked
-}
-
-// release records the PUBREC for a QoS 2 entry. It ignores entries that are finished or
-// released already.
-func (q *queues) release(s *session, c *shoalpb.Release) *shoalpb.Answer {
-	if r := s.queue.Find(c.Seq); r != nil && c.Seq <= s.queue.SentHi && r.Flag.QoS() == 2 && r.Flag&queue.Released == 0 {
-		s.queue.Release(q.pool, c.Seq)
-	}
-	return nil
+	delete(q.blocking, s.client)
 }
 
 // forgetVolatile finishes entries of QoS 0 that a former connection may have sent, because
@@ -223,6 +176,9 @@ func (q *queues) hasRoom(s *session, messages, size int) bool {
 // subscriber.makeRoom of package broker decides.
 func (q *queues) makeRoom(s *session, size, heavy int) bool {
 	l := q.limitsOf(s)
+	if s.blocks() { // publishers wait before their next message
+		return q.mayQueue(s)
+	}
 	queued := s.queue.Len()
 	// owed is how many entries must go for a heavy one.
 	owed := 0

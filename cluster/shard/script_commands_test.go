@@ -44,7 +44,7 @@ func (s *script) openCommand(a *args) *shoalpb.Command {
 	if _, ok := a.named["policy"]; ok {
 		o.Limits = &shoalpb.QueueLimits{
 			Messages: a.number("messages", 0), Bytes: a.number("bytes", 0),
-			Policy: shoalpb.QueuePolicy(slices.Index([]string{"drop-oldest", "drop-new", "reject"}, a.named["policy"])),
+			Policy: shoalpb.QueuePolicy(slices.Index([]string{"drop-oldest", "drop-new", "reject", "block"}, a.named["policy"])),
 		}
 	}
 	return &shoalpb.Command{Open: o}

@@ -127,15 +127,6 @@ func (s *session) resumedBy(c *shoalpb.Open, clock uint64) bool {
 	return !ends || at > clock
 }
 
-// advance lets the queue send as much as is allowed now, after the client has acknowledged
-// acked messages. It reports whether entries became deliverable.
-func (s *session) advance(acked int) bool {
-	if !s.attached() || s.pendingBid() != nil { // the bidder was told SentHi, so it must not change
-		return false
-	}
-	return s.queue.Advance(s.window, acked)
-}
-
 func (s *session) hasWill() bool { return s.will() != nil }
 
 func (s *session) will() *shoalpb.Will {

@@ -271,7 +271,7 @@ func (w *world) limits() *shoalpb.QueueLimits {
 	}
 	return &shoalpb.QueueLimits{
 		Messages: uint64(w.choose(4, "messages")) * 33, Bytes: uint64(w.choose(4, "bytes")) * 150,
-		Policy:        shoalpb.QueuePolicy(w.choose(3, "policy")),
+		Policy:        shoalpb.QueuePolicy(w.choose(4, "policy")),
 		Subscriptions: uint64(w.choose(4, "subscriptions")),
 	}
 }
@@ -321,10 +321,11 @@ func (w *world) command(node string) *shoalpb.Command {
 	case 22:
 		return &shoalpb.Command{Close: &shoalpb.Close{Client: c.client, Conn: c.conn, Refused: true}}
 	case 16, 17:
-		return &shoalpb.Command{Release: &shoalpb.Release{Client: c.client, Conn: c.conn, Seq: w.seq()}}
+		return &shoalpb.Command{Release: &shoalpb.Release{Client: c.client, Conn: c.conn, Seq: w.seq(), More: []uint64{w.seq()}}}
 	}
 	return &shoalpb.Command{Ack: &shoalpb.Ack{
 		Client: c.client, Conn: c.conn, Seqs: []uint64{w.seq(), w.seq(), w.seq()}, Expired: []uint64{w.seq()}, Passed: []uint64{w.seq(), w.seq()},
+		Window: []uint32{0, 0, 1, 40, 1000}[w.choose(5, "new window")],
 	}}
 }
 

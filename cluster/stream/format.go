@@ -14,7 +14,7 @@ import "fmt"
 // name it also in newestFormat of package shard.
 const FirstFormat = 1
 
-const newest = FormatTaken
+const newest = FormatFlow
 
 // FormatOrder is the first format with the fields for takeovers that ask the former owner
 // first, and with the other fields added at that time. The .proto files mark these fields
@@ -77,6 +77,10 @@ const FormatCharges = 11
 // FormatTaken is the first format in which a user who has used up its share does not pay for a
 // session that it takes over from another user.
 const FormatTaken = 12
+
+// FormatFlow is the first format in which a connection may change its window, records the PUBRECs of
+// several messages with one command, and may have a queue that blocks publishers.
+const FormatFlow = 13
 
 // CheckFormat returns an error if this build cannot read entries of a format.
 func CheckFormat(format uint32) error {

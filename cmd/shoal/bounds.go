@@ -83,6 +83,8 @@ func queueLimits(c *config.Config) *shoalpb.QueueLimits {
 		l.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
 	case "reject":
 		l.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
+	case "block":
+		l.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 	}
 	return l
 }

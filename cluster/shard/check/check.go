@@ -293,7 +293,7 @@ func limits(l *shoalpb.QueueLimits) error {
 	switch {
 	case l == nil:
 		return nil
-	case l.Policy < 0 || l.Policy > shoalpb.QueuePolicy_QUEUE_POLICY_REJECT:
+	case l.Policy < 0 || l.Policy > shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK:
 		return fmt.Errorf("queue policy %d: %w", l.Policy, ErrValue)
 	}
 	return Known(l)

@@ -10,13 +10,20 @@
 // which each new message writes anyway.
 package queue
 
-import "github.com/shoalmq/shoal/cluster/shard/statefile"
+import (
+	"math"
+
+	"github.com/shoalmq/shoal/cluster/shard/statefile"
+)
 
 const (
 	// MinSendable is how many unfinished entries may always be sent, even if the client's
 	// window is small. It is enough to keep the connection busy while an acknowledgement is
 	// being committed.
 	MinSendable = 64
+
+	// usualSendable is how many may be sent to a connection with the window that it has at first.
+	usualSendable = 256
 
 	// MaxSendable and MaxSendableBytes bound what a client that acknowledges quickly may be
 	// sent: fastFactor times as many messages as it has acknowledged at once. Between the
@@ -189,6 +196,12 @@ func (q *Queue) Unseen() uint64 {
 // does not wait for the commits of its acknowledgements. This does not hold for messages of
 // Shared Subscriptions: other members get those that were not sent if the client goes away.
 func (q *Queue) Advance(window uint16, acked int) bool {
+	return q.AdvanceWithin(window, acked, math.MaxInt, math.MaxInt)
+}
+
+// AdvanceWithin is Advance for a window that may be large. Beyond usualSendable entries it stops
+// at most entries, or when they have mostBytes.
+func (q *Queue) AdvanceWithin(window uint16, acked, most, mostBytes int) bool {
 	e := q.entries
 	if e == nil {
 		return false
@@ -197,13 +210,16 @@ func (q *Queue) Advance(window uint16, acked int) bool {
 	q.SentHi = max(q.SentHi, e.base-1)
 	top := min(q.NextSeq-1, e.base+identifierSpan)
 	limit, fast := max(2*int(window), MinSendable), min(fastFactor*acked, MaxSendable)
-	for q.SentHi < top && (e.sent < limit || e.sent < fast && e.sentBytes < MaxSendableBytes) {
+	inWindow := func() bool {
+		return e.sent < limit && (e.sent < usualSendable || e.sent < most && e.sentBytes < mostBytes)
+	}
+	for q.SentHi < top && (inWindow() || e.sent < fast && e.sentBytes < MaxSendableBytes) {
 		seq, r := e.next(q.SentHi+1, false)
 		if r == nil || seq > top {
 			q.SentHi = top
 			break
 		}
-		if e.sent >= limit && r.From.IsShared() {
+		if !inWindow() && r.From.IsShared() {
 			break
 		}
 		q.SentHi = seq

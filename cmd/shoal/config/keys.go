@@ -94,7 +94,7 @@ var keys = []key{
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
 	reloaded(number("max-queued-messages", "100000", "maximum queued messages of a persistent session (transient sessions: 1,000)", 1, maxQueued, func(c *Config) *int { return &c.MaxQueuedMessages })),
 	reloaded(size("max-queued-bytes", "256MiB", "default", "maximum size of the queued messages of a persistent session", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
-	reloaded(text("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, or reject (drops the new message and tells its QoS 1 publisher)", oneOf(dropOldest, "drop-new", "reject"), func(c *Config) *string { return &c.QueueOverflow })),
+	reloaded(text("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject (drops the new message and tells its QoS 1 publisher), or block (publishers wait)", oneOf(dropOldest, "drop-new", "reject", "block"), func(c *Config) *string { return &c.QueueOverflow })),
 	countOrAuto("max-retained-messages", "maximum retained messages in the cluster; further ones are refused (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxRetainedMessages }),
 	size("max-retained-bytes", "4GiB", off, "maximum size of all retained messages in the cluster, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxRetainedBytes }),
 	countOrAuto("max-sessions", "maximum persistent sessions in the cluster; further ones are refused at CONNECT (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxSessions }),

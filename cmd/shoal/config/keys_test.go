@@ -75,7 +75,7 @@ var keyCases = []keyCase{
 	{name: "gossip-key-file", fallback: "", value: "plain", with: secrets, bad: "absent", want: wantFile},
 	{name: "max-queued-messages", fallback: "100000", value: "1", bad: "0", want: "want a whole number from 1 to 1000000"},
 	{name: "max-queued-bytes", fallback: "256MiB", value: "1GiB", bad: "1GB", want: wantSize + `, or "default"`},
-	{name: "queue-overflow", fallback: "drop-oldest", value: "reject", bad: "drop", want: "want drop-oldest, drop-new or reject"},
+	{name: "queue-overflow", fallback: "drop-oldest", value: "reject", bad: "drop", want: "want drop-oldest, drop-new, reject or block"},
 	{name: "max-retained-messages", fallback: "auto", value: "5", bad: "off", want: wantCount},
 	{name: "max-retained-bytes", fallback: "4GiB", value: "off", bad: "auto", want: wantSize + `, or "off"`},
 	{name: "max-sessions", fallback: "auto", value: "5", bad: "0", want: wantCount},

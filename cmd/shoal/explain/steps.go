@@ -259,6 +259,7 @@ var overflows = map[string]string{
 	"drop-oldest": "the oldest message is dropped",
 	"drop-new":    "new messages are dropped",
 	"reject":      "new messages are dropped and the publisher is told",
+	"block":       "publishers wait",
 }
 
 func (f *facts) retainedText() string {

@@ -1,0 +1,107 @@
+package flowcontrol
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+const (
+	// fewSubscribers is how many starved subscribers of one user on a node may slow the publishers of other
+	// users all the time. If there are more, they do so in every other turn.
+	fewSubscribers = 8
+	turn           = 100 * time.Millisecond
+
+	// maxFilters bounds the Topic Filters of one subscriber in a Slowdown, and maxFilterBytes their length. Beyond
+	// them one filter stands for all. maxSlowdownBytes bounds a Slowdown.
+	maxFilters       = 256
+	maxFilterBytes   = 16 << 10
+	maxSlowdownBytes = 256 << 10
+)
+
+// Subscriber is a starved subscriber of this node.
+type Subscriber struct {
+	Client string
+	// Payer stands for its user.
+	Payer uint64
+	// Filters are a result of Cover.
+	Filters []string
+	// Blocks: it is not starved. Its queue is full, and its policy lets publishers wait.
+	Blocks bool
+}
+
+// Cover returns a few Topic Filters that match all topics that these match, which may be those of Shared
+// Subscriptions.
+func Cover(filters []string) []string {
+	plain, size := make([]string, 0, len(filters)), 0
+	for _, f := range filters {
+		plain, size = append(plain, unshared(f)), size+len(f)
+	}
+	if len(plain) <= maxFilters && size <= maxFilterBytes {
+		return plain
+	}
+	common := strings.Split(plain[0], "/")
+	for _, f := range plain {
+		same := 0
+		for level := range strings.SplitSeq(f, "/") {
+			if same == len(common) || level != common[same] || level == "#" {
+				break
+			}
+			same++
+		}
+		common = common[:same]
+	}
+	return []string{strings.Join(append(common[:min(len(common), topic.MaxLevels-1)], "#"), "/")}
+}
+
+// unshared returns the Topic Filter of a Shared Subscription, or filter if it is none.
+func unshared(filter string) string {
+	if _, rest, shared, err := topic.ParseShare(filter); shared && err == nil {
+		return rest
+	}
+	return filter
+}
+
+// SlowdownFor returns what all nodes are told about the starved subscribers of this one. It sorts them.
+func SlowdownFor(starved []Subscriber, now time.Duration) *shoalpb.Slowdown {
+	ofPayer := map[uint64]int{}
+	for _, s := range starved {
+		ofPayer[s.Payer]++
+	}
+	// Those of a crowd come last, so that they cannot push others out.
+	slices.SortFunc(starved, func(a, b Subscriber) int {
+		if more := ofPayer[a.Payer] - ofPayer[b.Payer]; more != 0 {
+			return more
+		}
+		return strings.Compare(a.Client, b.Client)
+	})
+	type named struct {
+		filter string
+		payer  uint64
+		blocks bool
+	}
+	out, size, seen := &shoalpb.Slowdown{}, 0, map[named]bool{}
+	for _, s := range starved {
+		one := &shoalpb.Starved{Client: s.Client, Blocks: s.Blocks}
+		if !s.Blocks && ofPayer[s.Payer] > fewSubscribers && now/turn%2 == 1 {
+			one.Payer = s.Payer
+		}
+		for _, f := range s.Filters {
+			if n := (named{f, one.Payer, one.Blocks}); !seen[n] {
+				seen[n] = true
+				one.Filters = append(one.Filters, f)
+			}
+		}
+		if len(one.Filters) == 0 && !one.Blocks {
+			continue
+		}
+		if size += one.SizeVT(); size > maxSlowdownBytes {
+			break
+		}
+		out.Subscribers = append(out.Subscribers, one)
+	}
+	return out
+}

@@ -1,0 +1,73 @@
+package shard
+
+import (
+	"maps"
+	"slices"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// A queue with QUEUE_POLICY_BLOCK takes messages beyond its own limits. The leader tells all nodes that it is
+// full, and they keep the next messages of its publishers back. So the queue exceeds its limits by what was on
+// its way. The list of full queues is no part of the state: the next message after a restart puts a queue there again.
+
+// blockingBytes bounds what Blocking returns.
+const blockingBytes = 256 << 10
+
+func (s *session) blocks() bool {
+	return s.extra != nil && s.extra.limits != nil && s.extra.limits.policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
+}
+
+// isBlocking reports whether publishers have to wait for s. Of the limit for all queues they leave a part, because
+// messages beyond that are dropped.
+func (q *queues) isBlocking(s *session) bool {
+	if !s.blocks() || s.queue.Len() == 0 {
+		return false
+	}
+	l := q.limitsOf(s)
+	return s.queue.Len() >= l.messages || s.queue.Bytes() >= l.bytes || q.queueRoom(s) < s.queue.Len()/4
+}
+
+// weighBlock updates blocking after a change of the queue of s.
+func (q *queues) weighBlock(s *session) {
+	_, was := q.blocking[s.client]
+	is := q.isBlocking(s)
+	switch {
+	case is == was:
+		return
+	case is:
+		q.blocking[s.client] = struct{}{}
+	default:
+		delete(q.blocking, s.client)
+	}
+	if q.eff != nil {
+		q.eff.BlockingMoved = true
+	}
+}
+
+// Blocking returns the sessions for which publishers have to wait, with the Topic Filters that fill their queues. Each
+// filter is named once.
+func (r *registry) Blocking() (list []*shoalpb.Starved) {
+	size, named := 0, map[*filter]bool{}
+	for _, client := range slices.Sorted(maps.Keys(r.queues.blocking)) {
+		s := r.sessions[client]
+		if s == nil || !r.queues.isBlocking(s) {
+			continue
+		}
+		one := &shoalpb.Starved{Client: client, Blocks: true}
+		for _, sub := range s.subs {
+			if sub.options.qos() > 0 && !named[sub.filter] {
+				named[sub.filter] = true
+				one.Filters = append(one.Filters, sub.filter.name)
+			}
+		}
+		if len(one.Filters) > 0 || s.attached() { // one that is connected may be a publisher, too
+			list = append(list, one)
+			size += one.SizeVT()
+		}
+		if size > blockingBytes {
+			break
+		}
+	}
+	return list
+}

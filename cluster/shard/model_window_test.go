@@ -1,0 +1,68 @@
+package shard
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+func (m *model) advance(s *modelSession, acked int) {
+	if !m.attached(s) || s.bid != nil {
+		return
+	}
+	if len(s.queue) == 0 {
+		return
+	}
+	limit, top, sent, bytes := max(int(2*s.window), 64), min(s.seq, s.queue[0].seq+65534), 0, 0
+	inWindow := func() bool {
+		messages, size := m.limitsOf(s)
+		return sent < limit && (m.format < stream.FormatFlow || sent < 256 || sent < int(messages)/2 && bytes < int(size)/2)
+	}
+	room := func() bool {
+		return inWindow() || sent < min(4*acked, 1024) && bytes < 256<<10
+	}
+	for _, e := range s.queue {
+		if e.seq > top {
+			break
+		}
+		if e.seq > s.sentHi {
+			if !room() || !inWindow() && e.share != "" {
+				return
+			}
+			s.sentHi = e.seq
+		}
+		sent++
+		bytes += body.ContentBytes(e.message)
+	}
+	if room() { // numbers without an entry count as sent
+		s.sentHi = max(s.sentHi, top)
+	}
+}
+
+func (m *model) ack(s *modelSession, c *shoalpb.Ack) {
+	acked := 0
+	s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
+		if slices.Contains(c.Seqs, e.seq) && e.seq <= s.sentHi {
+			acked++
+			return true
+		}
+		return slices.Contains(c.Expired, e.seq) && e.seq > s.openHi && !e.released
+	})
+	for _, seq := range c.Passed {
+		s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
+			if e.seq != seq || e.seq > s.sentHi {
+				return false
+			}
+			m.refused(s, e)
+			return true
+		})
+	}
+	if messages, bytes := m.limitsOf(s); m.format < stream.FormatFastClients || messages < 4096 || bytes < 1<<20 {
+		acked = 0
+	}
+	s.window = cmp.Or(c.Window, s.window)
+	m.advance(s, acked)
+}
