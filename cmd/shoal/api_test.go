@@ -201,6 +201,9 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 	api.ask(400, "GET", "/api/v1/trace?for=1m", "", nil)
 	api.ask(400, "GET", "/api/v1/trace?address=here", "", nil)
 	api.ask(200, "GET", "/api/v1/backup", "", nil)
+	for _, profile := range []string{"cpu?for=1s", "heap", "goroutines"} {
+		api.ask(200, "GET", "/api/v1/profile/"+profile, "", nil)
+	}
 	var slots admin.Slots
 	if api.ask(200, "GET", "/api/v1/restore", "", &slots); !slices.Contains(slots.Slots, 2) {
 		t.Errorf("no slot belongs to the second shard: %v", slots.Slots)

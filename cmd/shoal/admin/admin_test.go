@@ -320,7 +320,7 @@ func (s *slowReader) Write(b []byte) (int, error) {
 func TestLargeBlockHasTime(t *testing.T) {
 	var err error
 	r := &request{Request: httptest.NewRequest(http.MethodGet, "/", nil)}
-	sendFile(&slowReader{ResponseWriter: httptest.NewRecorder()}, r, func(_ *request, w io.Writer) error {
+	sendFile(&slowReader{ResponseWriter: httptest.NewRecorder()}, r, "shoal.backup", func(_ *request, w io.Writer) error {
 		_, err = w.Write(make([]byte, 32<<20))
 		return nil
 	})

@@ -30,6 +30,7 @@ type endpoint struct {
 	serve func(*request) (any, error)
 	// download is set instead of answer and serve if the answer is a file.
 	download func(*request, io.Writer) error
+	file     string // its name
 	// slow: the body may be large and take partTimeout.
 	slow bool
 }
@@ -77,7 +78,10 @@ var endpoints = []endpoint{
 	post("/api/v1/bans", ban).needing(Operate),
 	deletion("/api/v1/bans", func(n *Node) deleter { return n.LiftBans }, "address", "client", "user").needing(Operate),
 	post("/api/v1/publish", publish).needing(Operate),
-	download("/api/v1/backup", takeBackup),
+	download("/api/v1/profile/cpu", "cpu.pprof", cpuProfile, "for"),
+	download("/api/v1/profile/heap", "heap.pprof", stateProfile("heap")),
+	download("/api/v1/profile/goroutines", "goroutines.pprof", stateProfile("goroutine")),
+	download("/api/v1/backup", "shoal.backup", takeBackup),
 	get("/api/v1/restore", slots).needing(Admin),
 	large("/api/v1/restore", restore),
 	get("/api/v1/retained", retained, paged("filter", "older_than")...),
@@ -196,7 +200,7 @@ func (s *Server) answer(e *endpoint) func(http.ResponseWriter, *http.Request, To
 		r = r.WithContext(ctx)
 		asked := &request{r, by, n, q, s.guard, &s.losses}
 		if e.download != nil {
-			sendFile(w, asked, e.download)
+			sendFile(w, asked, e.file, e.download)
 			return
 		}
 		timeout := answerTimeout

@@ -123,14 +123,14 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 }
 
 // download makes an endpoint, with the role Admin, whose answer is a file of any length.
-func download(path string, write func(*request, io.Writer) error) endpoint {
-	return endpoint{method: http.MethodGet, path: path, role: Admin, download: write}
+func download(path, file string, write func(*request, io.Writer) error, params ...string) endpoint {
+	return endpoint{method: http.MethodGet, path: path, role: Admin, params: params, download: write, file: file}
 }
 
 // sendFile answers with a file. If write fails after the file has begun, the connection breaks, so
 // that nobody takes the file for complete. It ends with the context of r, also if the receiver is slow.
-func sendFile(w http.ResponseWriter, r *request, write func(*request, io.Writer) error) {
-	f := &fileWriter{ctx: r.Context(), w: w, control: http.NewResponseController(w)}
+func sendFile(w http.ResponseWriter, r *request, name string, write func(*request, io.Writer) error) {
+	f := &fileWriter{name: name, ctx: r.Context(), w: w, control: http.NewResponseController(w)}
 	_ = f.control.SetWriteDeadline(time.Time{}) // the file may take a while to begin
 	defer context.AfterFunc(f.ctx, func() { _ = f.control.SetWriteDeadline(time.Now()) })()
 	err := write(r, f)
@@ -153,6 +153,7 @@ type fileWriter struct {
 	ctx     context.Context
 	w       http.ResponseWriter
 	control *http.ResponseController
+	name    string
 	begun   bool
 }
 
@@ -160,7 +161,7 @@ func (f *fileWriter) Write(b []byte) (n int, err error) {
 	if !f.begun {
 		f.begun = true
 		f.w.Header().Set("Content-Type", "application/octet-stream")
-		f.w.Header().Set("Content-Disposition", `attachment; filename="shoal.backup"`)
+		f.w.Header().Set("Content-Disposition", `attachment; filename="`+f.name+`"`)
 	}
 	for part := range slices.Chunk(b, filePart) {
 		_ = f.control.SetWriteDeadline(time.Now().Add(writeTimeout))

@@ -107,6 +107,8 @@ func TestRoles(t *testing.T) {
 			body = `{"level": "info"}`
 		case e.path == "/api/v1/restore":
 			body = `{"shard": 1}`
+		case e.path == "/api/v1/profile/cpu":
+			path += "?for=1s"
 		case len(e.params) > 0:
 			path += "?" + e.params[0] + "=a"
 		}
