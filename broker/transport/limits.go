@@ -24,6 +24,8 @@ const (
 	outputBytes = 4 << 10
 	// KeptBytes is the largest output buffer that goes back to a pool.
 	KeptBytes = 256 << 10
+	// fullBytes is the size from which on more output goes into another buffer.
+	fullBytes = KeptBytes / 2
 	// maxStreamWrite bounds one write to a connection whose Write blocks, so that progress
 	// can be measured.
 	maxStreamWrite = 32 << 10

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
@@ -22,13 +23,15 @@ type output struct {
 type buffer struct {
 	b    []byte
 	sent int // bytes of b that are written
+	// before are the buffers that are to be written before this one, which is output.next.
+	before []*buffer
 }
 
 var buffers = sync.Pool{New: func() any { return &buffer{b: make([]byte, 0, outputBytes)} }}
 
 func (b *buffer) free() {
 	if cap(b.b) <= KeptBytes {
-		b.b, b.sent = b.b[:0], 0
+		b.b, b.sent, b.before = b.b[:0], 0, nil
 		buffers.Put(b)
 	}
 }
@@ -38,8 +41,14 @@ func (o *output) discard() { o.next, o.unsent, o.pending = nil, nil, 0 }
 // Output returns the buffer to which packets are appended. Give it back with SetOutput.
 // Locked.
 func (c *Conn) Output() []byte {
-	if c.output.next == nil {
+	switch last := c.output.next; {
+	case last == nil:
 		c.output.next = buffers.Get().(*buffer)
+	case len(last.b) >= fullBytes: // one buffer for a long burst would be copied again and again
+		next := buffers.Get().(*buffer)
+		next.b = slices.Grow(next.b, fullBytes+outputBytes)
+		next.before, last.before = append(last.before, last), nil
+		c.output.next = next
 	}
 	return c.output.next.b
 }
@@ -167,6 +176,9 @@ func (c *Conn) nextOutput(round int) (buf *buffer) {
 		c.rearm()
 	case out.unsent != nil:
 		buf, out.unsent = out.unsent, nil
+	case out.next != nil && len(out.next.before) > 0:
+		buf, out.next.before[0] = out.next.before[0], nil
+		out.next.before = out.next.before[1:]
 	case out.next != nil && len(out.next.b) > 0:
 		buf, out.next = out.next, nil
 	default:
