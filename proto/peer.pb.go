@@ -100,8 +100,10 @@ type AppendRequest struct {
 	// sender names the node or shard that sends a joined batch. again: it expects
 	// to send another one soon, because there is a crowd of clients. The leader
 	// may wait for that batch.
-	Sender        string `protobuf:"bytes,4,opt,name=sender,proto3" json:"sender,omitempty"`
-	Again         bool   `protobuf:"varint,5,opt,name=again,proto3" json:"again,omitempty"`
+	Sender string `protobuf:"bytes,4,opt,name=sender,proto3" json:"sender,omitempty"`
+	Again  bool   `protobuf:"varint,5,opt,name=again,proto3" json:"again,omitempty"`
+	// brief: a joined batch has messages, so it waits less.
+	Brief         bool `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +169,13 @@ func (x *AppendRequest) GetSender() string {
 func (x *AppendRequest) GetAgain() bool {
 	if x != nil {
 		return x.Again
+	}
+	return false
+}
+
+func (x *AppendRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
 	}
 	return false
 }
@@ -4907,13 +4916,14 @@ var File_peer_proto protoreflect.FileDescriptor
 const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"peer.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\x1a\fstream.proto\"\x81\x01\n" +
+	"peer.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\x1a\fstream.proto\"\x97\x01\n" +
 	"\rAppendRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\fR\x05batch\x12\x16\n" +
 	"\x06joined\x18\x03 \x01(\bR\x06joined\x12\x16\n" +
 	"\x06sender\x18\x04 \x01(\tR\x06sender\x12\x14\n" +
-	"\x05again\x18\x05 \x01(\bR\x05again\"\x89\x01\n" +
+	"\x05again\x18\x05 \x01(\bR\x05again\x12\x14\n" +
+	"\x05brief\x18\x06 \x01(\bR\x05brief\"\x89\x01\n" +
 	"\vAppendReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +

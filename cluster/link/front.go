@@ -79,33 +79,44 @@ func (n *Links) OpenCommand(r *session.OpenRequest) *shoalpb.Open {
 }
 
 // PublishQoS0 implements broker.Cluster.
-func (n *Links) PublishQoS0(m *shoalpb.Message) {
-	if p := n.proc.Load(); p != nil {
-		publishQoS0(p.Streams, m)
-	} else {
+func (n *Links) PublishQoS0(m *shoalpb.Message) { n.PassQoS0(m) }
+
+// PassQoS0 is PublishQoS0 for a client that can wait. It reports whether the client should do so before its next message,
+// because a queue to another node or shard fills up.
+func (n *Links) PassQoS0(m *shoalpb.Message) (congested bool) {
+	p := n.proc.Load()
+	if p == nil {
 		n.Lose("no_lease", m)
+		return false
 	}
+	return publishQoS0(p.Streams, m)
 }
 
-// publishQoS0 is PublishQoS0 of one process.
-func publishQoS0(p *outbound.Streams, m *shoalpb.Message) {
+// publishQoS0 is PassQoS0 of one process.
+func publishQoS0(p *outbound.Streams, m *shoalpb.Message) (congested bool) {
 	n := p.N
 	if !n.View.Lease.Held.Load() {
 		n.Lose("no_lease", m)
-		return
+		return false
 	}
 	t := n.View.Picked(n.View.Routes.Match(m.Topic), m)
 	n.NoteTargets(m, t)
 	if len(t.Shards) > 0 {
 		p.VolatileToShards(t, shoalpb.Clone(m))
 	}
+	for _, s := range t.Shards {
+		congested = congested || p.Feed(s.Group).IsCongested()
+	}
 	for _, t := range t.Nodes {
 		if t.Node == n.Peers.Node() {
 			n.Deliver(m, t.Picks)
-		} else {
-			p.Forward(t.Node, t.Boot).Volatile(m, t.Picks, nil)
+			continue
 		}
+		f := p.Forward(t.Node, t.Boot)
+		f.Volatile(m, t.Picks, nil)
+		congested = congested || f.IsCongested()
 	}
+	return congested
 }
 
 // Slow tells the other nodes for which subscribers their publishers have to wait. They may not get it: say it again.

@@ -15,7 +15,6 @@ import (
 // commands (sessions, acks) go before publishes. Links with waiting publishes take turns.
 // Safe for concurrent use: connections add commands, and the source's goroutine takes them.
 type backlog struct {
-	most    int // commands in a batch
 	cycle   *round.Cycle
 	mu      lockorder.Mutex[backlog]
 	control []*Command
@@ -40,10 +39,14 @@ type backlog struct {
 type CommandQueue struct {
 	list   []*Command
 	queued bool // in backlog.queues
+	// last is when the last publish was queued, since started; 0 before the first.
+	last time.Duration
 	// dead: a publish has failed, so no later one may be sent. The publisher sends all of them
 	// again, in order, on its next connection.
 	dead bool
 }
+
+var started = time.Now()
 
 // EnqueueControl queues a session command or an ack. Whatever their haste is, control commands
 // leave in the order of the calls. It returns false if another group has the session.
@@ -138,9 +141,11 @@ func (b *backlog) enqueueControls(list []Command) {
 	}
 }
 
-// Enqueue queues a publish of the link that q belongs to.
+// Enqueue queues a publish of the link that q belongs to. One that follows a pause is Joined: its client does not
+// publish as fast as it is answered, and a fleet of such clients would cause a commit for each message.
 func (b *backlog) Enqueue(q *CommandQueue, c *Command) {
 	c.Queued = time.Now()
+	now := c.Queued.Sub(started)
 	b.mu.Lock()
 	if b.closed || q.dead {
 		err := session.ErrUnavailable
@@ -156,7 +161,11 @@ func (b *backlog) Enqueue(q *CommandQueue, c *Command) {
 		q.queued = true
 		b.queues = append(b.queues, q)
 	}
-	b.count(1, Now)
+	if q.last != 0 && now-q.last >= quietTime {
+		c.Haste, c.brief = Joined, true
+	}
+	q.last = now
+	b.count(1, c.Haste)
 	b.mu.Unlock()
 	b.wake.Set()
 }
@@ -186,10 +195,10 @@ func (b *backlog) take() []*Command {
 	if b.waiting == 0 || b.haste == Lazy {
 		return nil
 	}
-	out := make([]*Command, 0, min(b.waiting, b.most))
+	out := make([]*Command, 0, min(b.waiting, batchCommands))
 	size, count := 0, 0
 	fits := func(c *Command) bool {
-		if len(out) > 0 && (count+c.count() > b.most || size+c.size() > batchBytes) {
+		if len(out) > 0 && (count+c.count() > batchCommands || size+c.size() > batchBytes) {
 			return false
 		}
 		size, count = size+c.size(), count+c.count()

@@ -118,6 +118,29 @@ func TestJoinedCommandsShareBatches(t *testing.T) {
 	expect("with a publish", 3, false)
 }
 
+// TestQuietPublishersShareEntries: only a message that follows a pause of its client waits for others.
+func TestQuietPublishersShareEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSource(1, new(round.Cycle))
+		s.flights.fence = func() uint64 { return 0 }
+		s.full, s.met, s.heard = func([]*shoalpb.Target) {}, func(uint64) {}, func(uint64) {}
+		var q CommandQueue
+		for i, step := range []struct {
+			pause time.Duration
+			waits bool
+		}{{time.Hour, false}, {quietTime - time.Millisecond, false}, {quietTime, true}, {0, false}} {
+			time.Sleep(step.pause)
+			s.Enqueue(&q, &Command{})
+			if r, _ := s.Next(); r.Joined != step.waits || r.Brief != step.waits {
+				t.Errorf("message %d: joined %t, brief %t", i, r.Joined, r.Brief)
+			}
+			if err := s.Take(&shoalpb.AppendReply{Answer: &shoalpb.BatchAnswer{}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
 // TestClosedBacklogRefuses: what a source has left when it ends fails once, and so does
 // what is added later.
 func TestClosedBacklogRefuses(t *testing.T) {

@@ -32,6 +32,8 @@ type Command struct {
 	// Keep: AwayTimeout does not end the command once it has a number, because its answer is
 	// needed even if it comes late.
 	Keep bool
+	// brief: it is a message that is Joined.
+	brief bool
 	// n is its number, or that of the last of several, 0 until it is in a batch.
 	n uint64
 	// Queued is when the command was queued; AwayTimeout counts from then.

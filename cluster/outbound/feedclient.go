@@ -25,6 +25,7 @@ import (
 type feedClient struct {
 	p     *Streams
 	group uint32
+	congestion
 
 	mu        lockorder.Mutex[feedClient]
 	links     map[string]*fetching // by client
@@ -143,6 +144,7 @@ func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fu
 	case v.done != nil && f.volatiles.contact.isHopeless():
 		why = "leader_moved"
 	case f.volatiles.add(v):
+		f.weigh(f.volatiles.bytes)
 		f.mu.Unlock()
 		f.wake.Set()
 		return
@@ -277,6 +279,9 @@ func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 	}
 	f.first = false
 	list := f.volatiles.take()
+	if len(list) > 0 {
+		f.took(f.volatiles.bytes)
+	}
 	for i, v := range list {
 		if v.done != nil {
 			f.awaited = append(f.awaited, awaitedMessage{f.sent + uint64(i) + 1, v.done})

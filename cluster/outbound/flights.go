@@ -37,6 +37,7 @@ type batch struct {
 	built    time.Duration
 	aged     time.Duration // until when the Message Expiry Intervals in data have gone on
 	joined   bool          // no command has the haste Now
+	brief    bool          // one of them is a message
 }
 
 // finish ends the commands of an answered batch. A command without an answer of its own has
@@ -59,7 +60,7 @@ func (f *flights) add(commands []*Command) {
 	now, at := task.BootTime(), time.Now()
 	b := &batch{first: f.next, commands: commands, built: now, aged: now, joined: true}
 	for _, c := range commands {
-		b.joined = b.joined && c.Haste != Now
+		b.joined, b.brief = b.joined && c.Haste != Now, b.brief || c.brief
 		if c.Encode != nil { // its message may have come later
 			c.Data = c.Encode()
 		} else if waited := at.Sub(c.Queued); waited >= ageStep && f.target != 0 {

@@ -29,6 +29,7 @@ import (
 type forwarder struct {
 	p  *Streams
 	to routing.Process
+	congestion
 
 	mu sync.Mutex
 	// waiting are runs that are not sent yet. Only the last one grows.
@@ -142,6 +143,7 @@ func (f *forwarder) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fun
 		}
 		r.volatile = appendMessage(r.volatile, fieldVolatiles, m)
 		f.loose += len(r.volatile)
+		f.weigh(f.loose)
 		r.loose++
 		if done != nil {
 			r.waiting = append(r.waiting, done)
@@ -188,7 +190,7 @@ func (r *forwardRun) overtakes(topic string) bool {
 // held.
 func (f *forwarder) run(numbered string) *forwardRun {
 	if n := len(f.waiting); n > 0 {
-		if r := f.waiting[n-1]; !r.overtakes(numbered) && len(r.messages) < batchCommands && len(r.encoded)+len(r.volatile) < batchBytes {
+		if r := f.waiting[n-1]; !r.overtakes(numbered) && len(r.messages) < runMessages && len(r.encoded)+len(r.volatile) < batchBytes {
 			return r
 		}
 	}
@@ -388,6 +390,7 @@ func (f *forwarder) take() bool {
 	f.waiting[0] = nil
 	f.waiting = f.waiting[1:]
 	f.loose -= len(run.volatile)
+	f.took(f.loose)
 	run.first = f.next
 	f.next += uint64(len(run.messages))
 	f.flights = append(f.flights, run)

@@ -99,6 +99,40 @@ func TestForwardsAreSentUntilTaken(t *testing.T) {
 	}
 }
 
+// TestSlowdownsGoFirst: the latest one of each group leaves with the next request, also if no message waits.
+func TestSlowdownsGoFirst(t *testing.T) {
+	x := newForwardRig(t)
+	x.Slow(&shoalpb.Slowdown{Subscribers: []*shoalpb.Starved{{Client: "outdated"}}})
+	x.Slow(&shoalpb.Slowdown{Group: 2})
+	x.Slow(&shoalpb.Slowdown{})
+	x.expect(1, "", "")
+	if got := x.reader.Request.Slowdowns; len(got) != 2 || got[0].Group != 2 || len(got[1].Subscribers) != 0 {
+		t.Errorf("sent are %v", got)
+	}
+	x.enqueue(qos1("m"))
+	if x.expect(1, "m", ""); len(x.reader.Request.Slowdowns) != 0 {
+		t.Error("they are sent again")
+	}
+}
+
+// TestCongestion: publishers of QoS 0 wait while the queue to a node fills up, but not for a node that takes nothing.
+func TestCongestion(t *testing.T) {
+	x := newForwardRig(t)
+	m := &shoalpb.Message{Topic: "v", Payload: make([]byte, batchBytes)}
+	for range leader.VolatileBytes / 2 / batchBytes {
+		x.Volatile(m, nil, nil)
+	}
+	if x.Next(); !x.filling.Load() || x.movesAt(time.Duration(x.taken.Load())+congestedTime) || !x.movesAt(time.Duration(x.taken.Load())) {
+		t.Error("the queue is congested at the wrong times")
+	}
+	for x.Take(&shoalpb.ForwardReply{}) == nil {
+		x.Next()
+	}
+	if x.IsCongested() {
+		t.Error("an empty queue is congested")
+	}
+}
+
 // TestForwardsThatAreLeft: the target is fenced. Its subscribers are gone, so messages for all
 // are done. Those for a member of a Shared Subscription go to another member, but a QoS 2
 // message only if no member can have it.

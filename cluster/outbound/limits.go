@@ -9,21 +9,24 @@ const (
 
 	// batchCommands and batchBytes bound one batch of a stream. A batch is large enough to
 	// share the fixed cost of a commit (≈ 1.3 ms of CPU over three nodes) between many
-	// commands, and small enough not to delay raft's heartbeats.
-	batchCommands = 256
+	// commands, and small enough not to delay raft's heartbeats. Two batches are under way at a time, so
+	// this also bounds the messages of a node for each flush of the disks.
+	batchCommands = 1024
 
 	// lazyTime is how long a lazy command waits for others to share their log entry. At one
 	// message a second nothing is gained, at some messages a second per shard most entries are
 	// saved. It also bounds what a crash repeats.
 	lazyTime = 200 * time.Millisecond
 
+	// quietTime is after how long a pause a client's message may wait some milliseconds for others.
+	quietTime = 100 * time.Millisecond
+
 	// regularCommands is how many commands a joined batch must have before a shard is told to expect another
 	// one. With fewer, the next round of this node often has none for that shard.
 	regularCommands = 3
 
-	// batchRoutes is batchCommands for the directory. Its commands are changes of routes: each is
-	// small and applied within 2 µs, and there may be tens of thousands at a time.
-	batchRoutes = 1024
+	// runMessages bounds the messages of one request to another node's transient subscribers.
+	runMessages = 256
 
 	// routesTogether is how many changes of routes are queued as one command at most, so that a batch
 	// can be filled.

@@ -40,11 +40,7 @@ type source struct {
 }
 
 func newSource(target uint32, cycle *round.Cycle) *source {
-	most := batchCommands
-	if target == 0 {
-		most = batchRoutes
-	}
-	return &source{backlog: backlog{most: most, cycle: cycle, wake: task.NewSignal()}, flights: flights{target: target, next: 1}}
+	return &source{backlog: backlog{cycle: cycle, wake: task.NewSignal()}, flights: flights{target: target, next: 1}}
 }
 
 // run sends until ctx ends. Then all commands that are left fail.
@@ -115,6 +111,7 @@ func (s *source) Next() (*shoalpb.AppendRequest, bool) {
 	b := f.send()
 	r := &shoalpb.AppendRequest{Group: f.target, Batch: b.data, Joined: b.joined}
 	if b.joined {
+		r.Brief = b.brief
 		r.Sender, r.Again = f.node, (f.target == 0 || len(b.commands) >= regularCommands) && s.cycle.IsCrowded()
 	}
 	return r, true

@@ -31,6 +31,8 @@ type proposal struct {
 	err error
 	// joined: it may wait until no entry is under way.
 	joined bool
+	// brief: it waits for others no longer than briefTime after the last entry.
+	brief bool
 	// from is the sender of a batch.
 	from round.Sender
 	// done is called once, from the batcher's goroutines, in the order of the proposals. It
@@ -121,8 +123,8 @@ func (b *batcher) run(ctx context.Context, apply func(entry []byte) (future, err
 
 // gather takes the waiting proposals, beginning with first, up to the size limit of an entry.
 func (b *batcher) gather(ctx context.Context, first *proposal) (props []*proposal, next *proposal) {
-	bytes, joined := 0, true
-	for p := first; p != nil; p = b.another(ctx, joined) {
+	bytes, joined, brief := 0, true, false
+	for p := first; p != nil; p = b.another(ctx, joined, brief) {
 		if bytes += p.size(); bytes > entryBytes && len(props) > 0 {
 			return props, p
 		}
@@ -130,15 +132,15 @@ func (b *batcher) gather(ctx context.Context, first *proposal) (props []*proposa
 			b.regulars.Came(p.from, time.Now())
 		}
 		props = append(props, p)
-		joined = joined && p.joined
+		joined, brief = joined && p.joined, brief || p.brief
 	}
 	return props, nil
 }
 
 // another returns the next proposal, nil if none waits. If wait is set, it waits for one until
 // joinTime has passed since the last entry, the regular senders have come, no other entry is under way,
-// and all nodes know the last one.
-func (b *batcher) another(ctx context.Context, wait bool) *proposal {
+// and all nodes know the last one. If brief is set, briefTime is enough, and no sender is expected.
+func (b *batcher) another(ctx context.Context, wait, brief bool) *proposal {
 	select {
 	case p := <-b.in:
 		return p
@@ -148,7 +150,11 @@ func (b *batcher) another(ctx context.Context, wait bool) *proposal {
 		return nil
 	}
 	now := time.Now()
-	if pause := max(b.last.Add(joinTime).Sub(now), b.regulars.Wait(now)); pause > 0 {
+	pause := b.last.Add(briefTime).Sub(now)
+	if !brief {
+		pause = max(b.last.Add(joinTime).Sub(now), b.regulars.Wait(now))
+	}
+	if pause > 0 {
 		t := time.NewTimer(pause)
 		defer t.Stop()
 		select {

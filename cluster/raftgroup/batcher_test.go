@@ -40,6 +40,7 @@ type batcherRig struct {
 	t      *testing.T
 	cancel context.CancelFunc
 	joined bool // what is sent next
+	brief  bool
 	from   round.Sender
 
 	mu   sync.Mutex // guards the fields below; the test may read them when the batcher is idle
@@ -87,7 +88,7 @@ func (x *batcherRig) send(size int, numbers ...uint64) {
 				x.t.Fatal(err)
 			}
 		}
-		if !x.propose(x.t.Context(), &proposal{data: data, batch: batch, joined: x.joined, from: x.from, done: func(r Result, err error) {
+		if !x.propose(x.t.Context(), &proposal{data: data, batch: batch, joined: x.joined, brief: x.brief, from: x.from, done: func(r Result, err error) {
 			x.mu.Lock()
 			defer x.mu.Unlock()
 			x.over = append(x.over, fmt.Sprint(n, r.Refused, err))
@@ -193,6 +194,26 @@ func TestJoinedProposalsWait(t *testing.T) {
 		x.send(0, 7)
 		x.expect("in a hurry", "5 67", "")
 		x.apply()
+		x.apply()
+	})
+}
+
+// TestBriefProposalsWaitLess: one of them shortens the wait of all.
+func TestBriefProposalsWaitLess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newBatcherRig(t)
+		defer x.cancel()
+		x.joined = true
+		x.send(0, 1)
+		x.apply()
+		x.forget()
+		x.send(0, 2)
+		x.brief = true
+		x.send(0, 3)
+		x.expect("so soon", "", "")
+		time.Sleep(briefTime)
+		synctest.Wait()
+		x.expect("later", "23", "")
 		x.apply()
 	})
 }

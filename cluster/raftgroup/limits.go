@@ -18,6 +18,10 @@ const (
 	// costs about as much as handling three clients.
 	joinTime = 10 * time.Millisecond
 
+	// briefTime takes its place for the messages of clients that publish seldom. It halves what a fleet of them
+	// costs, and hardly adds to the longest waits.
+	briefTime = 6 * time.Millisecond
+
 	// shardPatience and directoryPatience are how long an entry waits for the nodes that have crowds of
 	// clients: see package round. The directory waits longer, because its entries cost most, and because a
 	// node that has a crowd nearly always has something for it, but not for each shard.
@@ -50,7 +54,7 @@ const (
 	aliveTimeout = 2 * time.Second
 
 	// caughtUpEntries is how many entries a replica may lack and still count as caught up.
-	// With batches of up to 512 messages, that is some tens of milliseconds of full load, less
+	// With one entry for each flush of the disk, that is some tens of milliseconds of full load, less
 	// than an election takes.
 	caughtUpEntries = 64
 

@@ -33,7 +33,7 @@ func (g *Replica) encode(p *shoalpb.Proposal, joined bool, done func(Result, err
 // their sender has downgraded them, and may know of a newer format than this node.
 func (g *Replica) ProposeBatch(ctx context.Context, r *shoalpb.AppendRequest, done func(Result, error)) bool {
 	from := round.Sender{Name: r.Sender, Again: r.Again}
-	return g.batcher.propose(ctx, &proposal{data: r.Batch, batch: true, joined: r.Joined, from: from, done: done})
+	return g.batcher.propose(ctx, &proposal{data: r.Batch, batch: true, joined: r.Joined, brief: r.Brief, from: from, done: done})
 }
 
 // Commit proposes p and waits for the outcome. refused says why the machine rejected p; an
