@@ -86,12 +86,16 @@ func (c *subscriber) backlogHere() flowcontrol.Backlog {
 	return b
 }
 
-// waitsForBroker reports whether the client could take more: it has room in its socket and in its window. Locked.
-func (c *subscriber) waitsForBroker() bool {
+// waitsForBroker reports whether the client could take more: it has room in its socket and in its window. A very fast
+// client counts too, because it has no room at most moments of a flood. Locked.
+func (c *subscriber) waitsForBroker(now time.Duration) bool {
+	out := c.outgoing
+	if out != nil && out.window.IsFast(now) {
+		return true
+	}
 	if stuck := c.io.Stuck.Load(); stuck != 0 && time.Since(transport.At(stuck)) > writeTime {
 		return false
 	}
-	out := c.outgoing
 	return out == nil || out.session.Queued() == 0 || out.session.Owed() < int(out.window.Size())
 }
 
@@ -123,7 +127,7 @@ func (c *subscriber) sample(b *backlogs, now time.Duration) (_ *flowcontrol.Subs
 	case c.phase.Load() != serving:
 	case !c.accepted.durable:
 		here := c.backlogHere()
-		starved, behind = b.here.IsStarved(here, c.waitsForBroker(), now), here.Waiting > 0
+		starved, behind = b.here.IsStarved(here, c.waitsForBroker(now), now), here.Waiting > 0
 		s.Blocks = c.isBlocking()
 	case out.inShard.Backlog != nil:
 		said, owed := out.inShard, out.session.Owed()+out.session.Queued()+len(out.replayed)+len(out.held)
@@ -133,7 +137,7 @@ func (c *subscriber) sample(b *backlogs, now time.Duration) (_ *flowcontrol.Subs
 		}
 		// A client that has most of what its shard may send holds the rest up itself. And what the shard has said long ago
 		// may not be true any more.
-		waits := c.waitsForBroker() && 2*owed <= int(said.Sendable) && now-said.at < backlogLasts
+		waits := c.waitsForBroker(now) && 2*owed <= int(said.Sendable) && now-said.at < backlogLasts
 		inShard := flowcontrol.Backlog{Waiting: int(said.Waiting) + out.session.Queued(), Room: int(said.Room), Burst: burstMessages}
 		starved, s.Filters, behind = b.inShard.IsStarved(inShard, waits, now), said.filters, true
 	}

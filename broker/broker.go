@@ -31,6 +31,7 @@ type node struct {
 	config     Config
 	log        *slog.Logger
 	cluster    Cluster
+	slowing    slowingCluster // cluster, or nil if that takes no part
 	metrics    metrics
 	ledger     memory.Ledger
 	hub        *transport.Hub
@@ -46,6 +47,8 @@ type node struct {
 	// burstBytes is how much may wait for one client in a burst. outputGrows: that holds for its output, too.
 	burstBytes  int
 	outputGrows bool
+	// burstPatience is the constant of that name, unless a test changes it.
+	burstPatience atomic.Int64
 	// ctx ends when the broker closes. Calls of the Authenticator get it.
 	ctx context.Context
 	// forget removes a client from the Broker after its last goroutine has ended.
@@ -86,6 +89,7 @@ func New(config Config) *Broker {
 	b.log = b.config.Log
 	b.forget = b.disown
 	b.slowdowns, b.burstBytes, b.outputGrows = newSlowdowns(&b.node), b.config.burstBytes(), config.MaxOutputBytes == 0
+	b.burstPatience.Store(int64(burstPatience))
 	b.hub = transport.NewHub(b.config.MaxOutputBytes)
 	b.subs = subscriptions.New[*subscriber](b.config.subscriptionBytes(), b.config.CacheBytes)
 	b.admission = admission.New(&b.config.Config, b.log)
@@ -110,6 +114,7 @@ func New(config Config) *Broker {
 // Attach sets the replicated side. Call it once, before Serve.
 func (b *Broker) Attach(c Cluster) {
 	b.cluster = c
+	b.slowing, _ = c.(slowingCluster)
 	b.attached.Store(true)
 }
 

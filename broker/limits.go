@@ -144,6 +144,9 @@ const (
 	slowdownLasts    = 500 * time.Millisecond
 	longestSlowdown  = 500 * time.Millisecond
 	slowdownLogEvery = time.Minute
+	// In each backlogTick after a slowdown, leastResumed publishers go on, and one of resumedPart parts of those that wait.
+	leastResumed = 16
+	resumedPart  = 16
 	// lossLogEvery is how often a node warns of messages that a limit has dropped.
 	lossLogEvery = 10 * time.Second
 

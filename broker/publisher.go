@@ -84,7 +84,7 @@ func (c *publisher) publishQoS0(s *scratch, name string, code packet.Code) error
 		}
 		a.behindWill = false
 	}
-	c.node.cluster.PublishQoS0(m)
+	c.node.slowdowns.publishQoS0(c.conn, m)
 	return nil
 }
 

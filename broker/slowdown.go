@@ -13,8 +13,13 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// slowingCluster is a Cluster that tells the other nodes for whom their publishers have to wait. They call SlowFor.
-type slowingCluster interface{ Slow(*shoalpb.Slowdown) }
+// slowingCluster is a Cluster that takes part in flow control.
+type slowingCluster interface {
+	// Slow tells the other nodes for whom their publishers have to wait. They call SlowFor.
+	Slow(*shoalpb.Slowdown)
+	// PassQoS0 is PublishQoS0, and reports whether the publisher should wait because the way to a subscriber is congested.
+	PassQoS0(*shoalpb.Message) (congested bool)
+}
 
 // slowdowns pauses the publishers that feed starved subscribers, on any node: see internal/flowcontrol/DESIGN.md.
 // Its goroutine sleeps while no subscriber has a backlog and no publisher waits.
@@ -48,6 +53,8 @@ type pausedPublisher struct {
 	*conn
 	topic string
 	until time.Duration // 0 if its message is blocked
+	// congested: it waits for no subscriber, but for a queue between nodes.
+	congested bool
 }
 
 func newSlowdowns(n *node) *slowdowns {
@@ -87,23 +94,38 @@ func (x *slowdowns) follow(c *subscriber) {
 // pause stops reading from a client, which has just published to a topic, if a subscriber of it is starved.
 func (x *slowdowns) pause(c *conn, topic string) {
 	starved := x.matcher.Load().SlowedBy(topic, c.accepted.payer)
-	if starved == "" {
-		return
+	if starved != "" {
+		x.stopReading(pausedPublisher{conn: c, topic: topic}, longestSlowdown, "subscriber", starved)
 	}
-	c.io.Lock()
-	first := c.phase.Load() == serving && c.io.Paused()&pauseSlowed == 0
+}
+
+// publishQoS0 hands a client's message to the Cluster, and stops reading from the client for a moment if that asks for it.
+func (x *slowdowns) publishQoS0(c *conn, m *shoalpb.Message) {
+	switch n := x.node; {
+	case n.slowing == nil:
+		n.cluster.PublishQoS0(m)
+	case n.slowing.PassQoS0(m):
+		x.stopReading(pausedPublisher{conn: c, topic: m.Topic, congested: true}, backlogTick, "congested", "between nodes")
+	}
+}
+
+// stopReading pauses a client for at most a time. key and why go into the log.
+func (x *slowdowns) stopReading(p pausedPublisher, most time.Duration, key, why string) {
+	p.io.Lock()
+	first := p.phase.Load() == serving && p.io.Paused()&pauseSlowed == 0
 	if first {
-		c.io.Pause(pauseSlowed)
+		p.io.Pause(pauseSlowed)
 	}
-	c.io.Unlock()
+	p.io.Unlock()
 	if !first {
 		return
 	}
 	now := x.node.metrics.clock()
-	x.add(pausedPublisher{c, topic, now + longestSlowdown})
+	p.until = now + most
+	x.add(p)
 	if x.slowedLogged.allow(now, slowdownLogEvery) {
 		x.node.log.Info("publishers are slowed, because the cluster cannot deliver as fast as they publish",
-			"client", c.accepted.client, "topic", topic, "subscriber", starved)
+			"client", p.accepted.client, "topic", p.topic, key, why)
 	}
 }
 
@@ -131,6 +153,7 @@ func (x *slowdowns) run(done <-chan struct{}) {
 	var paused []pausedPublisher
 	var told *shoalpb.Slowdown
 	var sampled, toldAt time.Duration
+	turns := 0 // how many more slowed publishers may go on in this tick
 	tick := time.NewTimer(backlogTick)
 	defer tick.Stop()
 	for {
@@ -148,7 +171,7 @@ func (x *slowdowns) run(done <-chan struct{}) {
 		x.mu.Unlock()
 		now := x.node.metrics.clock()
 		if now-sampled >= backlogTick {
-			sampled = now
+			sampled, turns = now, leastResumed+len(paused)/resumedPart
 			own := flowcontrol.SlowdownFor(starvedAmong(followed, now), now)
 			if some := len(own.Subscribers) > 0; some && now-toldAt >= slowdownLasts/4 || !slices.EqualFunc(own.Subscribers, told.GetSubscribers(), sameStarved) {
 				told, toldAt = own, now
@@ -156,7 +179,7 @@ func (x *slowdowns) run(done <-chan struct{}) {
 			}
 		}
 		heard := x.update(now)
-		paused = x.resume(paused, now)
+		paused = x.resume(paused, &turns, now)
 		if len(followed)+len(paused)+heard > 0 {
 			tick.Reset(backlogTick - (now - sampled))
 		}
@@ -168,7 +191,7 @@ func sameStarved(a, b *shoalpb.Starved) bool { return proto.Equal(a, b) }
 // tell passes the Slowdown of this node to all nodes.
 func (x *slowdowns) tell(own *shoalpb.Slowdown) {
 	x.hear("", own)
-	if c, ok := x.node.cluster.(slowingCluster); ok {
+	if c := x.node.slowing; c != nil {
 		c.Slow(own)
 	}
 }
@@ -194,11 +217,18 @@ func (x *slowdowns) update(now time.Duration) (nodes int) {
 }
 
 // resume reads again from the publishers that need not wait any more, or have waited long enough. It returns the others.
-func (x *slowdowns) resume(paused []pausedPublisher, now time.Duration) []pausedPublisher {
+// Each has saved up messages, so only as many go on as there are turns, those first who have waited longest.
+func (x *slowdowns) resume(paused []pausedPublisher, turns *int, now time.Duration) []pausedPublisher {
 	m := x.matcher.Load()
 	paused = slices.DeleteFunc(paused, func(p pausedPublisher) bool {
 		if p.mustWait(m, now) {
 			return false
+		}
+		if now < p.until {
+			if *turns == 0 {
+				return false
+			}
+			*turns--
 		}
 		p.io.Lock()
 		defer p.unlock()
@@ -219,7 +249,7 @@ func (x *slowdowns) resume(paused []pausedPublisher, now time.Duration) []paused
 // mustWait reports whether the reason for the pause still holds: see flow.isBlocked for a blocked message.
 func (p *pausedPublisher) mustWait(m *flowcontrol.Matcher, now time.Duration) bool {
 	if p.until > 0 {
-		return now < p.until && m.SlowedBy(p.topic, p.accepted.payer) != ""
+		return now < p.until && (p.congested || m.SlowedBy(p.topic, p.accepted.payer) != "")
 	}
 	breaksCycle := p.io.Paused()&pauseLine != 0 && m.IsBlocking(p.accepted.client)
 	return m.BlockedBy(p.topic) != "" && !breaksCycle && p.phase.Load() == serving

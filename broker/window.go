@@ -61,12 +61,12 @@ func (n *node) hasBurstMemory() bool {
 func (c *subscriber) outputTakesBurst(size int) bool {
 	stuck := c.io.Stuck.Load()
 	return c.node.outputGrows && c.io.Pending()+size <= c.node.burstBytes && c.node.hasBurstMemory() &&
-		(stuck == 0 || time.Since(transport.At(stuck)) < burstPatience)
+		(stuck == 0 || time.Since(transport.At(stuck)) < time.Duration(c.node.burstPatience.Load()))
 }
 
 // queueTakesBurst is the same for the full queue of a transient session, whose client acknowledges. A queue that blocks
 // takes what comes until its publishers wait. Locked.
 func (c *subscriber) queueTakesBurst(d *session.Delivery) bool {
-	takes := c.accepted.blocks() || c.accepted.bounds.QueueGrows && c.node.metrics.clock()-c.outgoing.progressed < burstPatience
+	takes := c.accepted.blocks() || c.accepted.bounds.QueueGrows && c.node.metrics.clock()-c.outgoing.progressed < time.Duration(c.node.burstPatience.Load())
 	return takes && c.outgoing.session.Bytes()+session.ContentBytes(d) <= c.node.burstBytes && c.node.hasBurstMemory()
 }
