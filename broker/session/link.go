@@ -204,9 +204,8 @@ type CloseRequest struct {
 type Sink interface {
 	// Deliver delivers entries of a durable session's queue, in ascending order of Seq. After
 	// a change of the shard's leader entries may come again: the Sink ignores a Seq that it
-	// has. Entries with Seq 0 are QoS 0. The Sink never holds more than max(2 × window, 64)
-	// unfinished entries, because the shard does not send more. Of large messages it gets fewer: see
-	// Delivery.Report.
+	// has. Entries with Seq 0 are QoS 0. The shard bounds the unfinished entries that the Sink
+	// holds by about twice the window. Of large messages it gets fewer: see Delivery.Report.
 	Deliver(entries []Delivery)
 	// Superseded says that another connection owns the session now: send DISCONNECT 0x8E and
 	// close. The connection then calls Link.Close.

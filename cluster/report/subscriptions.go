@@ -52,7 +52,7 @@ type SessionDetails struct {
 	// ReceiveMaximum is how many messages the client takes at a time.
 	ReceiveMaximum uint32 `json:"receive_maximum"`
 	// MaxQueued and MaxQueuedBytes limit the queue. QueueOverflow says which message is
-	// dropped when it is full: drop-oldest, drop-new, or reject, which tells the publisher.
+	// dropped when it is full: drop-oldest, drop-new, reject, which tells the publisher, or none: block.
 	MaxQueued      uint64 `json:"max_queued_messages"`
 	MaxQueuedBytes uint64 `json:"max_queued_bytes"`
 	QueueOverflow  string `json:"queue_overflow"`

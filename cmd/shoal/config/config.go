@@ -97,7 +97,7 @@ type Config struct {
 	// HTTPTLSCert and HTTPTLSKey are PEM files; empty means HTTP without TLS.
 	HTTPTLSCert, HTTPTLSKey string
 	// MaxQueuedMessages and MaxQueuedBytes limit the queue of a persistent session.
-	// QueueOverflow says what happens when it is full: drop-oldest, drop-new or reject.
+	// QueueOverflow says what happens when it is full: drop-oldest, drop-new, reject or block.
 	MaxQueuedMessages int
 	MaxQueuedBytes    int64
 	QueueOverflow     string
