@@ -147,6 +147,11 @@ const (
 	// In each backlogTick after a slowdown, leastResumed publishers go on, and one of resumedPart parts of those that wait.
 	leastResumed = 16
 	resumedPart  = 16
+	// A node remembers for waitsKept for whom publishers have waited, of at most maxWaits subscribers. Waits that are
+	// further apart than waitsApart do not count as one.
+	waitsKept  = 10 * time.Minute
+	maxWaits   = 32
+	waitsApart = 10 * time.Second
 	// lossLogEvery is how often a node warns of messages that a limit has dropped.
 	lossLogEvery = 10 * time.Second
 

@@ -36,7 +36,8 @@ type slowdowns struct {
 	paused []pausedPublisher
 	// ofNodes has the last Slowdown of each source. The node of those that run makes is "".
 	ofNodes map[slowdownSource]heardSlowdown
-	changed bool // since the matcher was made
+	changed bool            // since the matcher was made
+	waits   map[string]Wait // by subscriber
 }
 
 type slowdownSource struct {
@@ -58,7 +59,7 @@ type pausedPublisher struct {
 }
 
 func newSlowdowns(n *node) *slowdowns {
-	return &slowdowns{node: n, wake: make(chan struct{}, 1), ofNodes: map[slowdownSource]heardSlowdown{}}
+	return &slowdowns{node: n, wake: make(chan struct{}, 1), ofNodes: map[slowdownSource]heardSlowdown{}, waits: map[string]Wait{}}
 }
 
 // SlowFor slows the clients that publish to the subscribers that a node has named, until that says something else or
@@ -94,8 +95,8 @@ func (x *slowdowns) follow(c *subscriber) {
 // pause stops reading from a client, which has just published to a topic, if a subscriber of it is starved.
 func (x *slowdowns) pause(c *conn, topic string) {
 	starved := x.matcher.Load().SlowedBy(topic, c.accepted.payer)
-	if starved != "" {
-		x.stopReading(pausedPublisher{conn: c, topic: topic}, longestSlowdown, "subscriber", starved)
+	if starved != "" && x.stopReading(pausedPublisher{conn: c, topic: topic}, longestSlowdown, "subscriber", starved) {
+		x.noteWait(starved, false)
 	}
 }
 
@@ -109,8 +110,8 @@ func (x *slowdowns) publishQoS0(c *conn, m *shoalpb.Message) {
 	}
 }
 
-// stopReading pauses a client for at most a time. key and why go into the log.
-func (x *slowdowns) stopReading(p pausedPublisher, most time.Duration, key, why string) {
+// stopReading pauses a client for at most a time, and returns false if it is paused already. key and why go into the log.
+func (x *slowdowns) stopReading(p pausedPublisher, most time.Duration, key, why string) bool {
 	p.io.Lock()
 	first := p.phase.Load() == serving && p.io.Paused()&pauseSlowed == 0
 	if first {
@@ -118,7 +119,7 @@ func (x *slowdowns) stopReading(p pausedPublisher, most time.Duration, key, why 
 	}
 	p.io.Unlock()
 	if !first {
-		return
+		return false
 	}
 	now := x.node.metrics.clock()
 	p.until = now + most
@@ -127,10 +128,12 @@ func (x *slowdowns) stopReading(p pausedPublisher, most time.Duration, key, why 
 		x.node.log.Info("publishers are slowed, because the cluster cannot deliver as fast as they publish",
 			"client", p.accepted.client, "topic", p.topic, key, why)
 	}
+	return true
 }
 
 // block remembers a client whose message of a topic waits for the full queue of a subscriber.
 func (x *slowdowns) block(c *conn, topic, subscriber string) {
+	x.noteWait(subscriber, true)
 	x.add(pausedPublisher{conn: c, topic: topic})
 	if x.blockedLogged.allow(x.node.metrics.clock(), slowdownLogEvery) {
 		x.node.log.Warn("publishers wait, because a subscriber's queue is full and queue-overflow is block",
@@ -172,6 +175,9 @@ func (x *slowdowns) run(done <-chan struct{}) {
 		now := x.node.metrics.clock()
 		if now-sampled >= backlogTick {
 			sampled, turns = now, leastResumed+len(paused)/resumedPart
+			if len(paused) > 0 {
+				x.prolongBlocks()
+			}
 			own := flowcontrol.SlowdownFor(starvedAmong(followed, now), now)
 			if some := len(own.Subscribers) > 0; some && now-toldAt >= slowdownLasts/4 || !slices.EqualFunc(own.Subscribers, told.GetSubscribers(), sameStarved) {
 				told, toldAt = own, now

@@ -100,6 +100,9 @@ func TestFeedersAreSlowed(t *testing.T) {
 		return slowed() > 0
 	})
 	feeder.ExpectNothing() // it is read again
+	if w := n.broker.Waits(); len(w) != 1 || w[0].Subscriber != "app" || w[0].Blocked {
+		t.Errorf("the node remembers the waits %+v", w)
+	}
 	before := slowed()
 	for range 20 {
 		starve()

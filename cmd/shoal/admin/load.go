@@ -16,6 +16,18 @@ type Load struct {
 	Refuses string `json:"refuses,omitempty"`
 	// Clients are those whose connections hold most memory, the largest first.
 	Clients []Heavy `json:"clients"`
+	// Waits say for which subscribers its publishers have waited in the last minutes, the latest first.
+	Waits []Wait `json:"waits,omitempty"`
+}
+
+// Wait is a time in which publishers had to wait for a subscriber.
+type Wait struct {
+	Subscriber string `json:"subscriber"`
+	// Blocked: its queue was full, and queue-overflow is block. Otherwise the cluster delivered too slowly.
+	Blocked bool `json:"blocked"`
+	// Seconds is how long the time was, AgoSeconds how long ago it ended.
+	Seconds    float64 `json:"seconds"`
+	AgoSeconds float64 `json:"ago_seconds"`
 }
 
 // Heavy is a client whose connection holds much memory: messages that it has not read or

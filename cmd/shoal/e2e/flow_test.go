@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os/exec"
+	"regexp"
 	"sync"
 	"testing"
 
@@ -106,6 +108,16 @@ func TestFullQueueBlocks(t *testing.T) {
 			}
 			return nil
 		})
+	}
+	for want, args := range map[string][]string{
+		`(?m)^application .* its queue is full$`: {"top", "--interval", "100ms"},
+		`waited\s+for\s+client\s+"application"`:  {"explain", "--client=another", "--topic=fleet/1"},
+	} {
+		cmd := exec.Command(program, append(args, "--http-addr="+c.nodes[0].http)...)
+		cmd.Env = environment()
+		if out, err := cmd.CombinedOutput(); !regexp.MustCompile(want).Match(out) {
+			t.Errorf("shoal %s lacks %s: %v\n%s", args[0], want, err, out)
+		}
 	}
 	must(t, reader.online())
 	readFleet(t, reader, publishers, count, 1)

@@ -20,7 +20,7 @@ type Explanation struct {
 
 // Step is what one part of the way to the client contributes.
 type Step struct {
-	// About is the name of the part: session, subscriptions, rules, route, queue, retained.
+	// About is the name of the part: session, subscriptions, rules, route, queue, publishers, retained.
 	About string `json:"about"`
 	Text  string `json:"text"`
 }

@@ -57,6 +57,8 @@ type Node struct {
 	Events []event.Event
 	// Bans are those that the node has set itself, of the client and of its last address.
 	Bans []Ban
+	// Waits are those of the node's publishers for the client, and for a subscriber that holds the topic up now.
+	Waits []broker.Wait
 }
 
 // Ban is a ban that has not ended.

@@ -20,6 +20,7 @@ var steps = []struct {
 	{"rules", (*facts).rulesText},
 	{"route", (*facts).routeText},
 	{"queue", (*facts).queueText},
+	{"publishers", (*facts).publishersText},
 	{"retained", (*facts).retainedText},
 }
 
@@ -260,6 +261,22 @@ var overflows = map[string]string{
 	"drop-new":    "new messages are dropped",
 	"reject":      "new messages are dropped and the publisher is told",
 	"block":       "publishers wait",
+}
+
+// publishersText says when publishers had to wait, and for whom.
+func (f *facts) publishersText() string {
+	var sentences []string
+	for i := range f.Nodes {
+		for _, w := range f.Nodes[i].Waits {
+			why := "the cluster could not deliver to it as fast as they published"
+			if w.Blocked {
+				why = "its queue was full, and queue-overflow is block"
+			}
+			sentences = append(sentences, fmt.Sprintf("Publishers at node %s waited for client %q for %s, last %s: %s.",
+				f.Nodes[i].Node, w.Subscriber, span(w.Last.Sub(w.First)), f.ago(w.Last), why))
+		}
+	}
+	return strings.Join(sentences, " ")
 }
 
 func (f *facts) retainedText() string {

@@ -33,7 +33,8 @@ ends.
 
 IN and OUT are the messages that clients send and get in a second, B IN and B OUT the
 bytes, and LOST the messages that did not reach a client. A CPU of 200% is two processors.
-A connection that HOLDS much memory belongs to a client that reads or acknowledges slowly.`,
+A connection that HOLDS much memory belongs to a client that reads or acknowledges slowly.
+If publishers have had to wait for a subscriber in the last minute, the page names it.`,
 	}
 	t := top{api: apiFlags(cmd)}
 	cmd.Flags().DurationVar(&t.every, "interval", 2*time.Second, "time between two pages")
@@ -52,6 +53,8 @@ const (
 	topRows = 5
 	// queuePages limits the pages of sessions that are read for each page of the screen.
 	queuePages = 4
+	// waitsShown is for how long the page names a subscriber after publishers have waited for it.
+	waitsShown = time.Minute
 )
 
 // top shows one page after the other. It is owned by one goroutine.
@@ -174,6 +177,7 @@ func (t *top) page(trouble string) string {
 	fmt.Fprintf(&b, "\n%s\n", trouble)
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	t.writeNodes(w)
+	t.writeWaits(w)
 	fmt.Fprintln(w, "\nLONGEST QUEUE\tQUEUED\tSIZE\tDROPPED\tCONNECTED TO")
 	longest := t.queues.longest()
 	if t.blind {
@@ -206,6 +210,29 @@ func (t *top) writeNodes(w io.Writer) {
 	}
 	if len(t.now.all.Members) > 1 {
 		fmt.Fprintf(w, "all\t\t\t\t%s\n", traffic(sum[sys.Connected], sum))
+	}
+}
+
+// writeWaits names the subscribers for which publishers have waited lately, each once.
+func (t *top) writeWaits(w io.Writer) {
+	var waits []admin.Wait
+	for _, l := range t.now.loads {
+		waits = append(waits, l.Waits...)
+	}
+	slices.SortStableFunc(waits, func(a, b admin.Wait) int { return cmp.Compare(a.AgoSeconds, b.AgoSeconds) })
+	shown := map[string]bool{}
+	for _, x := range waits {
+		if shown[x.Subscriber] || len(shown) == topRows || x.AgoSeconds > waitsShown.Seconds() {
+			continue
+		}
+		if len(shown) == 0 {
+			fmt.Fprintln(w, "\nPUBLISHERS WAIT FOR\tDURATION\tLAST\tBECAUSE")
+		}
+		why := "the cluster is at its limit"
+		if shown[x.Subscriber] = true; x.Blocked {
+			why = "its queue is full"
+		}
+		fmt.Fprintf(w, "%s\t%.0fs\t%.0fs ago\t%s\n", short(name(x.Subscriber)), x.Seconds, x.AgoSeconds, why)
 	}
 }
 

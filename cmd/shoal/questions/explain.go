@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
@@ -46,6 +47,8 @@ func explainHere(n *Node, q explainQuery) *explain.Node {
 			a.Events = append(a.Events, e)
 		}
 	}
+	ofTopic := n.Broker.WaitsFor(q.Topic)
+	a.Waits = slices.DeleteFunc(n.Broker.Waits(), func(w broker.Wait) bool { return w.Subscriber != q.Client && w.Subscriber != ofTopic })
 	a.Bans = bansOf(n, q.Client, a.Events)
 	return a
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -49,6 +50,11 @@ func load(n *Node) []admin.Load {
 	}
 	for _, h := range n.Broker.Heaviest(heaviest) {
 		l.Clients = append(l.Clients, admin.Heavy{Client: h.Client, Bytes: h.Bytes})
+	}
+	for _, w := range n.Broker.Waits() {
+		l.Waits = append(l.Waits, admin.Wait{
+			Subscriber: w.Subscriber, Blocked: w.Blocked, Seconds: w.Last.Sub(w.First).Seconds(), AgoSeconds: time.Since(w.Last).Seconds(),
+		})
 	}
 	return []admin.Load{l}
 }
