@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"time"
@@ -23,6 +25,7 @@ type bench struct {
 	out     io.Writer
 	running []*broker
 	size    int   // nodes of each of them
+	slow    bool  // their disks are slowed
 	failed  error // what went wrong with Shoal
 }
 
@@ -98,6 +101,10 @@ func (b *bench) run(ctx context.Context, save func() error) error {
 func (b *bench) choose(taking []*contender) (chosen []*scenario) {
 	for i := range scenarios {
 		s := &scenarios[i]
+		if _, err := exec.LookPath("strace"); s.slow && err != nil && b.only.MatchString(s.name) {
+			fmt.Fprintf(b.out, "%s is not measured: install strace\n", s.name)
+			continue
+		}
 		able := able(s, taking)
 		missing := func(c *contender) bool { return !b.results.has(s, c) }
 		if b.only.MatchString(s.name) && len(able) > 0 && (!b.resume || slices.ContainsFunc(able, missing)) {
@@ -153,14 +160,17 @@ func (b *bench) once(ctx context.Context, s *scenario, c *contender) (load.Figur
 
 // broker returns the running broker of a product, and starts it if need be.
 func (b *bench) broker(ctx context.Context, s *scenario, c *contender) (*broker, error) {
-	if b.size != s.nodes {
+	if b.size != s.nodes || b.slow != s.slow {
 		b.stop()
-		b.size = s.nodes
+		b.size, b.slow = s.nodes, s.slow
 	}
 	for _, running := range b.running {
 		if running.name == c.name {
 			return running, nil
 		}
+	}
+	if s.slow {
+		c = withSlowDisks(c)
 	}
 	started, err := start(ctx, c.product, c.program, b.dir, s.nodes)
 	if err != nil {
@@ -168,6 +178,17 @@ func (b *bench) broker(ctx context.Context, s *scenario, c *contender) (*broker,
 	}
 	b.running = append(b.running, started)
 	return started, nil
+}
+
+// withSlowDisks returns a contender that runs in strace, which delays its flushes as a network volume does.
+func withSlowDisks(c *contender) *contender {
+	p := *c.product
+	p.command = func(n *node) ([]string, string) {
+		args, config := c.command(n)
+		const flushes = "fsync,fdatasync"
+		return append([]string{"-f", "--seccomp-bpf", "-o", os.DevNull, "-e", "trace=" + flushes, "-e", "inject=" + flushes + ":delay_enter=3000", c.program}, args...), config
+	}
+	return &contender{&p, "strace", c.version}
 }
 
 // end ends the broker of a product.

@@ -3,8 +3,10 @@
 package main
 
 import (
+	"cmp"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/bench/load"
 )
 
@@ -13,6 +15,7 @@ type scenario struct {
 	name  string
 	nodes int
 	fresh bool // each run needs new processes, because it measures their memory
+	slow  bool // each flush of a disk takes 3 ms longer
 	title string
 	load  func(d time.Duration) runner // d is how long to measure
 	rows  []row
@@ -29,6 +32,7 @@ type row struct{ figure, title string }
 var (
 	costAndRate    = []row{{load.CPU, "CPU-µs per message"}, {load.Rate, "messages/s"}}
 	costAndLatency = []row{{load.CPU, "CPU-µs per message"}, {load.P50, "p50, ms"}, {load.P99, "p99, ms"}}
+	rateAlone      = []row{{load.Rate, "messages/s"}}
 	costAlone      = []row{{load.CPU, "CPU-µs per message"}}
 )
 
@@ -46,9 +50,14 @@ func flow(f load.Flow) func(time.Duration) runner {
 		if f.Publishers == 0 {
 			f.Publishers = f.Subscribers
 		}
-		f.Payload, f.For = payload, d
+		f.Payload, f.For = cmp.Or(f.Payload, payload), d
 		return f
 	}
+}
+
+// fanIn is a scenario in which devices send readings of 200 bytes to an application with durable sessions.
+func fanIn(devices, readers int, qos packet.QoS, rate float64) func(time.Duration) runner {
+	return flow(load.Flow{Publishers: devices, Subscribers: readers, FanIn: true, QoS: qos, Payload: 200, Durable: true, Rate: rate})
 }
 
 // scenarios are in the order of the page. Those with the same number of nodes stand together, and
@@ -58,6 +67,7 @@ var scenarios = []scenario{
 	{name: "qos1", nodes: 1, title: "QoS 1", load: flow(load.Flow{QoS: 1}), rows: costAndRate},
 	{name: "qos2", nodes: 1, title: "QoS 2", load: flow(load.Flow{QoS: 2}), rows: costAndRate},
 	{name: "durable", nodes: 1, title: "QoS 1, durable sessions", load: flow(load.Flow{QoS: 1, Durable: true}), rows: costAndRate},
+	{name: "fan-in", nodes: 1, title: "QoS 1, 200 devices to one durable session", load: fanIn(200, 1, 1, 0), rows: costAndRate},
 	{name: "rate-200", nodes: 1, title: "QoS 1, 200 messages/s", load: flow(load.Flow{QoS: 1, Rate: 200}), rows: costAlone},
 	{name: "rate-2000", nodes: 1, title: "QoS 1, 2,000 messages/s", load: flow(load.Flow{QoS: 1, Rate: 2000}), rows: costAndLatency},
 	{name: "rate-20000", nodes: 1, title: "QoS 1, 20,000 messages/s", load: flow(load.Flow{QoS: 1, Rate: 20000}), rows: costAlone},
@@ -73,6 +83,11 @@ var scenarios = []scenario{
 	{name: "three-durable-60", nodes: 3, title: "QoS 1, durable sessions, 60 pairs", load: flow(load.Flow{Subscribers: 60, QoS: 1, Durable: true}), rows: costAndRate},
 	{name: "three-durable-300", nodes: 3, title: "QoS 1, durable sessions, 300 messages/s", load: flow(load.Flow{QoS: 1, Durable: true, Rate: 300}), rows: costAndLatency},
 	{name: "three-durable-qos2", nodes: 3, title: "QoS 2, durable sessions", load: flow(load.Flow{QoS: 2, Durable: true}), rows: costAndRate},
+	{name: "three-fan-in", nodes: 3, title: "QoS 1, 200 devices to one durable session", load: fanIn(200, 1, 1, 0), rows: costAndRate},
+	{name: "three-fan-in-shared", nodes: 3, title: "QoS 1, 200 devices to a Shared Subscription of 4 durable sessions", load: fanIn(200, 4, 1, 0), rows: costAndRate},
+	{name: "three-fan-in-quiet", nodes: 3, title: "QoS 1, 4,000 devices to one durable session, 2,000 messages/s", load: fanIn(4000, 1, 1, 2000), rows: costAndLatency},
+	{name: "three-large", nodes: 3, title: "QoS 1, durable sessions, 64 KiB, 8 on the way", load: flow(load.Flow{QoS: 1, Durable: true, Payload: 64 << 10, Lag: 8}), rows: costAndRate},
+	{name: "three-store", nodes: 3, title: "QoS 1, 20,000 retained messages are stored", load: func(time.Duration) runner { return load.Store{Messages: 20000} }, rows: costAndRate},
 	{name: "three-topics", nodes: 3, title: "QoS 0, 1 publisher, any of 50,000 topics; 100 subscribers with 50,000 filters", load: flow(load.Flow{Publishers: 1, Subscribers: 100, Filters: 50000}), rows: costAndRate},
 	{
 		name: "three-connects", nodes: 3, title: "6,000 clients connect",
@@ -93,6 +108,8 @@ var scenarios = []scenario{
 		load: func(time.Duration) runner { return load.Interest{Clients: 20, Filters: 50000} },
 		rows: []row{{load.CPU, "CPU-µs per filter"}, {load.Memory, "bytes per filter on that node"}, {load.Elsewhere, "bytes per filter on each other node"}},
 	},
+	{name: "three-fan-in-slow", nodes: 3, slow: true, title: "QoS 1, 200 devices to one durable session, 3 ms for each fsync", load: fanIn(200, 1, 1, 0), rows: rateAlone},
+	{name: "three-fan-in-slow-qos2", nodes: 3, slow: true, title: "QoS 2, 200 devices to one durable session, 3 ms for each fsync", load: fanIn(200, 1, 2, 0), rows: rateAlone},
 
 	{name: "five-qos0", nodes: 5, title: "QoS 0", load: flow(load.Flow{}), rows: costAndRate},
 	{name: "five-durable", nodes: 5, title: "QoS 1, durable sessions", load: flow(load.Flow{QoS: 1, Durable: true}), rows: costAndRate},

@@ -3,6 +3,7 @@
 package load
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
@@ -17,7 +18,11 @@ import (
 // Flow is messages from publishers to subscribers, to one each. Subscriber i receives what
 // publisher i sends, and is at the node after it.
 type Flow struct {
-	Publishers, Subscribers int // the same, unless there are Filters
+	Publishers, Subscribers int // the same, unless there are Filters or FanIn
+	// FanIn: the subscribers get the messages of all publishers. If there are several, they share a subscription.
+	FanIn bool
+	// Lag is how many messages of a publisher may be sent and not have arrived; 0: 200.
+	Lag int
 
 	QoS     packet.QoS
 	Payload int           // bytes, at least 8: the numbers of the publisher and of the message
@@ -28,8 +33,8 @@ type Flow struct {
 }
 
 const (
-	// window is how many messages of a publisher may be unacknowledged, lag how many may be sent
-	// and not have arrived: without it, queues would grow while a subscriber is slower.
+	// window is how many messages of a publisher may be unacknowledged. lag is the usual Flow.Lag:
+	// without it, queues would grow while a subscriber is slower.
 	window, lag = 100, 200
 	// nap lets more messages arrive when there is no rate. Larger reads leave more of the
 	// processors to the broker.
@@ -153,7 +158,7 @@ func (r *flow) run(until time.Time) error {
 func (r *flow) release(now time.Time) time.Duration {
 	if r.Rate == 0 {
 		for _, p := range r.publishers {
-			p.due = p.sent + lag
+			p.due = p.sent + cmp.Or(r.Lag, lag)
 			p.send()
 		}
 		return time.Millisecond
@@ -172,7 +177,7 @@ func (r *flow) dueAt(number int) time.Time {
 
 // send sends the messages that are due, as far as window and lag allow.
 func (p *publisher) send() {
-	for p.sent < p.due && p.sent-p.delivered < lag && (p.flow.QoS == 0 || len(p.free) > 0) {
+	for p.sent < p.due && p.sent-p.delivered < cmp.Or(p.flow.Lag, lag) && (p.flow.QoS == 0 || len(p.free) > 0) {
 		if p.flow.QoS > 0 {
 			packet.SetPacketID(p.packet, p.free[len(p.free)-1])
 			p.free = p.free[:len(p.free)-1]

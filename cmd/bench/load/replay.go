@@ -66,6 +66,23 @@ func (r Replay) Run(t Target) (Figures, error) {
 	return f, l.disconnect(conns)
 }
 
+// Store is retained messages without subscribers. It leaves them with the broker.
+type Store struct{ Messages int }
+
+// Run stores the messages, and returns CPU and Rate.
+func (s Store) Run(t Target) (Figures, error) {
+	l, err := newLoop()
+	if err != nil {
+		return nil, err
+	}
+	defer l.close()
+	used, begin := t.cpu(), time.Now()
+	if err := Replay(s).store(l, t, fmt.Sprintf("bench/%08x/", rand.Uint32())); err != nil {
+		return nil, err
+	}
+	return Figures{CPU: perUnit(t.cpu()-used, s.Messages), Rate: float64(s.Messages) / time.Since(begin).Seconds()}, nil
+}
+
 // store publishes the messages at QoS 1, and waits for their PUBACKs.
 func (r Replay) store(l *loop, t Target, topics string) error {
 	const publishers, size = 20, 64

@@ -22,11 +22,16 @@ func setTopic(topic []byte, number int) {
 	}
 }
 
-// filters returns the Topic Filters of subscriber i: that of its publisher's topic, or its part
-// of Filters. Each matches one topic. A quarter has no wildcard, the others have # or + at the
+// filters returns the Topic Filters of subscriber i: that of all topics, of its publisher's, or its part
+// of Filters. Each of these matches one topic. A quarter has no wildcard, the others have # or + at the
 // end, or + for the device.
 func (r *flow) filters(i int) (own []string) {
-	if r.Filters == 0 {
+	switch {
+	case r.FanIn && r.Subscribers > 1:
+		return []string{"$share/bench/" + r.topics + "#"}
+	case r.FanIn:
+		return []string{r.topics + "#"}
+	case r.Filters == 0:
 		return []string{r.topic(i)}
 	}
 	for number := i; number < r.Filters; number += r.Subscribers {
