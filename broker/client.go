@@ -137,6 +137,18 @@ type scratch struct {
 	// acks are acknowledgements from the client that wait for catchUp.
 	acks    []packet.Ack
 	answers answers
+	// timed: a message of this read has got the time of its PUBLISH.
+	timed bool
+}
+
+// publishedUs returns the present time for the first message of a read that is not retained, else 0. In a flood
+// the clock would cost as much as a twentieth of a message.
+func (s *scratch) publishedUs() uint64 {
+	if s.timed || s.publish.Retain {
+		return 0
+	}
+	s.timed = true
+	return uint64(time.Now().UnixMicro())
 }
 
 // scratchOf returns the scratch of a reader.
@@ -208,7 +220,7 @@ func (c *client) Handled(r *transport.Reader) {
 // catchUp does what packets of the same read have in common, with one lock for all of them: it
 // handles the acknowledgements, and answers the messages.
 func (c *client) catchUp(s *scratch) {
-	if len(s.acks) == 0 && s.answers.isEmpty() {
+	if s.timed = false; len(s.acks) == 0 && s.answers.isEmpty() {
 		return
 	}
 	c.io.Lock()

@@ -140,6 +140,7 @@ type metrics struct {
 	started        time.Time              // see clock
 	ackDelays      [2]histogram.Durations // by QoS, 1 and 2
 	deliveries     [2]histogram.Durations // by QoS, 1 and 2
+	wholeWays      [2]histogram.Durations // by QoS, 1 and 2
 }
 
 // acksAbove returns how many PUBACKs and PUBRECs have taken longer than d.
@@ -300,6 +301,8 @@ var (
 		"From PUBLISH to its PUBACK or PUBREC: commit by a quorum, and those of earlier messages.", []string{"qos"}, nil)
 	descDeliveries = prometheus.NewDesc("shoal_delivery_seconds",
 		"From when a message was stored for a subscriber, or came to the node of a transient one, until it was put into the output. Left out are QoS 0, retained and repeated messages, and those that came before the subscriber connected.", []string{"qos"}, nil)
+	descWholeWays = prometheus.NewDesc("shoal_end_to_end_seconds",
+		"From PUBLISH at any node until the message was put into a subscriber's output here, by the wall clocks of both. It leaves out what shoal_delivery_seconds does, and all but the first of the messages that a client sends at once.", []string{"qos"}, nil)
 	descMessageSizes = prometheus.NewDesc("shoal_message_size_bytes", "Payloads of the messages published by clients.", []string{"qos"}, nil)
 )
 
@@ -313,6 +316,7 @@ func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
 	}
 	ch <- descAckDelays
 	ch <- descDeliveries
+	ch <- descWholeWays
 	ch <- descMessageSizes
 }
 
@@ -326,6 +330,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	for i, qos := range []string{"1", "2"} {
 		ch <- m.ackDelays[i].Collect(descAckDelays, qos)
 		ch <- m.deliveries[i].Collect(descDeliveries, qos)
+		ch <- m.wholeWays[i].Collect(descWholeWays, qos)
 	}
 	for qos, name := range qosNames() {
 		ch <- m.received[qos].Collect(descMessageSizes, name)

@@ -17,15 +17,15 @@ import (
 	"github.com/shoalmq/shoal/broker/tracing"
 )
 
-// waited returns how often deliveries were measured, and how long they had waited together.
-func (n *node) waited() (count uint64, sum time.Duration) {
+// waited returns the count and the sum of a histogram of durations.
+func (n *node) waited(name string) (count uint64, sum time.Duration) {
 	n.t.Helper()
 	families, err := n.metrics.Gather()
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	for _, f := range families {
-		if f.GetName() == "shoal_delivery_seconds" {
+		if f.GetName() == name {
 			for _, m := range f.GetMetric() {
 				count += m.GetHistogram().GetSampleCount()
 				sum += time.Duration(m.GetHistogram().GetSampleSum() * float64(time.Second)).Round(time.Millisecond)
@@ -48,8 +48,10 @@ func TestDeliverySeconds(t *testing.T) {
 				}
 				check := func(what string, count uint64, sum time.Duration) {
 					t.Helper()
-					if c, s := n.waited(); c != count || s != sum {
-						t.Errorf("%s: %d measured, %v together, want %d and %v", what, c, s, count, sum)
+					for _, name := range []string{"shoal_delivery_seconds", "shoal_end_to_end_seconds"} {
+						if c, s := n.waited(name); c != count || s != sum {
+							t.Errorf("%s: %s has %d, %v together, want %d and %v", what, name, c, s, count, sum)
+						}
 					}
 				}
 				p := n.connect(packet.V5, "p")

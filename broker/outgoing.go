@@ -314,6 +314,9 @@ func measure(c *subscriber, s *session.Send, waited time.Duration, old bool) {
 		waited = 0
 	} else {
 		c.node.metrics.deliveries[s.QoS-1].Observe(waited)
+		if at := s.Message.PublishedUs; at != 0 {
+			c.node.metrics.wholeWays[s.QoS-1].Observe(max(time.Since(time.UnixMicro(int64(at))), 0))
+		}
 	}
 	if c.node.config.Tracer != nil {
 		traceDelivery(c.conn, s.Message, s.QoS, waited)

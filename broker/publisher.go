@@ -214,8 +214,10 @@ func (c *publisher) publish(s *scratch, name string, code packet.Code, span trac
 	p := &s.publish
 	qos, id := uint8(p.QoS), p.PacketID
 	pass := !code.Failed() && span == nil && !c.node.isWatched() && (qos == 1 || !c.accepted.durable)
+	published := s.publishedUs()
 	if pass {
 		message.Fill(&s.message, p, name, c.accepted.client)
+		s.message.PublishedUs = published
 	}
 	atOnce := pass && !c.node.memory.IsShort(memory.PausePublishers)
 	if atOnce && qos == 1 && c.flow.incoming == nil {
@@ -275,7 +277,9 @@ func (c *publisher) publish(s *scratch, name string, code packet.Code, span trac
 				return nil
 			}
 		}
-		c.route(p.Dup, c.message(s, name), a, token)
+		m := c.message(s, name)
+		m.PublishedUs = published
+		c.route(p.Dup, m, a, token)
 	}
 	return nil
 }

@@ -47,7 +47,10 @@ type Message struct {
 	Publisher string `protobuf:"bytes,7,opt,name=publisher,proto3" json:"publisher,omitempty"`
 	// payer, of format 4, is for whom the message is kept if it is retained: as in
 	// Open. Of others it is 0.
-	Payer         uint64 `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
+	Payer uint64 `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
+	// published_us, of format 13, is when its PUBLISH was read, in microseconds since 1970 by the clock of that
+	// node. Only some messages have it, and only a metric uses it.
+	PublishedUs   uint64 `protobuf:"fixed64,9,opt,name=published_us,json=publishedUs,proto3" json:"published_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -134,6 +137,13 @@ func (x *Message) GetPublisher() string {
 func (x *Message) GetPayer() uint64 {
 	if x != nil {
 		return x.Payer
+	}
+	return 0
+}
+
+func (x *Message) GetPublishedUs() uint64 {
+	if x != nil {
+		return x.PublishedUs
 	}
 	return 0
 }
@@ -282,7 +292,7 @@ var File_message_proto protoreflect.FileDescriptor
 
 const file_message_proto_rawDesc = "" +
 	"\n" +
-	"\rmessage.proto\x12\bshoal.v1\"\xe7\x01\n" +
+	"\rmessage.proto\x12\bshoal.v1\"\x8a\x02\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x1e\n" +
@@ -293,7 +303,8 @@ const file_message_proto_rawDesc = "" +
 	"\x06retain\x18\x05 \x01(\bR\x06retain\x12 \n" +
 	"\texpiry_ms\x18\x06 \x01(\x04H\x00R\bexpiryMs\x88\x01\x01\x12\x1c\n" +
 	"\tpublisher\x18\a \x01(\tR\tpublisher\x12\x14\n" +
-	"\x05payer\x18\b \x01(\x06R\x05payerB\f\n" +
+	"\x05payer\x18\b \x01(\x06R\x05payer\x12!\n" +
+	"\fpublished_us\x18\t \x01(\x06R\vpublishedUsB\f\n" +
 	"\n" +
 	"_expiry_ms\"\xcc\x01\n" +
 	"\fSubscription\x12\x16\n" +

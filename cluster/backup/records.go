@@ -112,6 +112,7 @@ func (x *recorder) decode(v []byte) (*shoalpb.Message, error) {
 	if err != nil {
 		return nil, err
 	}
+	m.PublishedUs = 0 // no part of the file's format
 	return shard.Remaining(m, at, x.clock), nil
 }
 

@@ -89,7 +89,7 @@ func Remaining(m *shoalpb.Message, at, now uint64) *shoalpb.Message {
 	left := *m.ExpiryMs - min(*m.ExpiryMs, age)
 	return &shoalpb.Message{
 		Topic: m.Topic, Payload: m.Payload, Properties: m.Properties, Qos: m.Qos, Retain: m.Retain,
-		ExpiryMs: &left, Publisher: m.Publisher, Payer: m.Payer,
+		ExpiryMs: &left, Publisher: m.Publisher, Payer: m.Payer, PublishedUs: m.PublishedUs,
 	}
 }
 

@@ -66,9 +66,13 @@ func TestOneReaderTakesAFleet(t *testing.T) {
 		reader := newPerson(c.addrs(), 1, connect)
 		must(t, reader.online())
 		must(t, reader.subscribe(nil, packet.Subscription{Filter: "fleet/#", QoS: 1}))
+		timed := c.nodes[1].metric("shoal_end_to_end_seconds_count")
 		wait := fleet(t, c, 20, 1000)
 		readFleet(t, reader, 20, 1000, 1000)
 		wait()
+		if timed = c.nodes[1].metric("shoal_end_to_end_seconds_count") - timed; timed < 20 {
+			t.Errorf("the whole way of %v messages was measured", timed)
+		}
 
 		camera := newPerson(c.addrs(), 0, packet.Connect{ClientID: "camera", CleanStart: true})
 		must(t, camera.online())
