@@ -42,6 +42,7 @@ type node struct {
 	subs       *subscriptions.Index[*subscriber]
 	sys        *sys.Tree
 	slowdowns  *slowdowns
+	laggards   laggards
 	throttles  throttles
 	lossLogged logGate
 	// burstBytes is how much may wait for one client in a burst. outputGrows: that holds for its output, too.

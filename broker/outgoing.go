@@ -24,6 +24,7 @@ type outgoing struct {
 	// metrics.clock.
 	progressed time.Duration
 	inShard    *shardBacklog // nil unless a durable session has had a backlog
+	lags       bool          // it is among the node's laggards
 	// deadlines says when messages with a Message Expiry Interval expire.
 	deadlines map[uint64]time.Time
 	// replayed are retained messages of QoS 0 for a durable session that wait for room in the

@@ -17,34 +17,19 @@ import (
 
 type sharer = subscriptions.Member[*subscriber]
 
-// deliverShared gives m to one member. If p has a hint, the hint chooses the member.
+// deliverShared gives m to one member. If p has a hint that is not loose, the hint chooses the member.
 // Otherwise it is the one with the shortest queue, and members with equal queues take turns.
 // deliverShared returns refused if no member may receive m. If there is no member, a message
 // of QoS ≥ 1 goes back to the Cluster.
 func (b *Broker) deliverShared(m *shoalpb.Message, p *shoalpb.Pick) (refused bool) {
-	from, asked, left := p.Hint, 0, false
-	for asked < memberOffers {
-		var list []sharer
-		if list, from = b.subs.Members(p.Share, from, asked); len(list) == 0 {
-			break
-		}
-		asked += len(list)
-		if p.Hint == 0 {
-			rank(list)
-		}
-		for i := range list {
-			switch why := list[i].To.take(m, &list[i].Grant, p.Share); {
-			case why == notDropped:
-				list[i].Takers.Note(m.Topic, &list[i].To.accepted.client)
-				b.metrics.matched.Add(1)
-				return false
-			case why == dropClosed:
-				left = true
-			}
-		}
+	relieving, _ := b.cluster.(relievingCluster)
+	why := b.offer(m, p, relieving != nil && isFree(p) && !wasRefused(p))
+	if why == dropQueueFull && !relieving.HasRoomElsewhere(p.Share) {
+		why = b.offer(m, p, false)
 	}
 	switch {
-	case asked > 0 && !left:
+	case why == notDropped:
+	case why.isRefusal():
 		return true
 	case m.Qos > 0:
 		b.cluster.Redispatch(p.Share, m)
@@ -53,6 +38,48 @@ func (b *Broker) deliverShared(m *shoalpb.Message, p *shoalpb.Pick) (refused boo
 		b.metrics.dropped[dropNoMember].Add(1)
 	}
 	return false
+}
+
+// isFree reports whether any member may get the message of a pick.
+func isFree(p *shoalpb.Pick) bool { return p.Hint == 0 || p.Loose }
+
+// wasRefused reports whether members elsewhere may not receive the message of a pick.
+func wasRefused(p *shoalpb.Pick) bool { return len(p.Passed)+len(p.Without) > 0 }
+
+// offer asks members until one takes m, and returns notDropped then. Otherwise it returns a refusal if there are members
+// and all have refused m, or else why nobody has it. needsRoom leaves out members whose queue is full.
+func (b *Broker) offer(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool) drop {
+	from, result := p.Hint, dropNoMember
+	for asked := 0; asked < memberOffers; {
+		var list []sharer
+		if p.Keyed {
+			list = b.subs.ByAffinity(p.Share, p.Hint, asked)
+		} else {
+			list, from = b.subs.Members(p.Share, from, asked)
+		}
+		if len(list) == 0 {
+			break
+		}
+		asked += len(list)
+		if isFree(p) {
+			rank(list)
+		}
+		for i := range list {
+			why, crowded := list[i].To.take(m, &list[i].Grant, p, needsRoom)
+			if crowded {
+				b.cluster.(relievingCluster).MemberCrowded()
+			}
+			switch {
+			case why == notDropped:
+				list[i].Takers.Note(m.Topic, &list[i].To.accepted.client)
+				b.metrics.matched.Add(1)
+				return notDropped
+			case why == dropQueueFull, result == dropNoMember, result.isRefusal():
+				result = why
+			}
+		}
+	}
+	return result
 }
 
 // ShareMembers returns some members of a Shared Subscription among this node's transient
@@ -103,8 +130,9 @@ func loadOf(c *subscriber) int {
 
 // take gives m to a member of a Shared Subscription. It returns notDropped if the member has
 // taken m, even if m is then dropped for lack of room. Otherwise it returns the reason: the
-// connection ends, or the client may not receive m.
-func (c *subscriber) take(m *shoalpb.Message, g *subscriptions.Grant, share string) drop {
+// connection ends, the client may not receive m, or needsRoom is set and its queue is full. crowded
+// is the result of noteLag.
+func (c *subscriber) take(m *shoalpb.Message, g *subscriptions.Grant, p *shoalpb.Pick, needsRoom bool) (why drop, crowded bool) {
 	qos, retain := min(uint8(m.Qos), g.QoS), m.Retain && g.Retain
 	c.io.Lock()
 	defer c.unlock()
@@ -113,23 +141,32 @@ func (c *subscriber) take(m *shoalpb.Message, g *subscriptions.Grant, share stri
 		defer f.Free()
 		why := c.put(f, retain, g.IDs)
 		if why == notDropped || why == dropClosed || why.isRefusal() {
-			return why
+			return why, false
 		}
 		c.node.lose(c.accepted.client, m, why)
-		return notDropped
+		return notDropped, false
 	}
-	d := session.Delivery{QoS: qos, Retain: retain, Identifiers: g.IDs, Message: m, Share: share}
+	d := session.Delivery{QoS: qos, Retain: retain, Identifiers: g.IDs, Message: m, Share: p.Share, Refused: wasRefused(p)}
 	switch {
 	case c.phase.Load() != serving:
-		return dropClosed
+		return dropClosed, false
 	case !c.mayReceive(m):
-		return dropNotAuthorized
+		return dropNotAuthorized, false
 	case c.format.maxPacket > 0 && !c.fits(&d):
-		return dropTooLarge
+		return dropTooLarge, false
+	case needsRoom && c.isFullFor(&d):
+		return dropQueueFull, c.noteLag()
 	}
 	d.Message = shoalpb.Clone(m) // it may share its memory with a whole request
 	c.enqueue(d)
-	return notDropped
+	return notDropped, c.noteLag()
+}
+
+// isFullFor reports whether the queue would have to drop a message for d. Locked.
+func (c *subscriber) isFullFor(d *session.Delivery) bool {
+	s, limits := c.outgoingState().session, c.accepted.bounds
+	full := s.Queued() >= limits.MaxQueuedMessages || s.QueuedBytes()+session.ContentBytes(d) > limits.MaxQueuedBytes
+	return full && s.Queued() > 0 && !c.queueTakesBurst(d)
 }
 
 // fits reports whether d fits into the client's Maximum Packet Size. A packet may fit
@@ -172,13 +209,18 @@ func (c *subscriber) leftovers() (list []leftover, unsent int) {
 // passOn gives the unsent messages of a Shared Subscription to other members, because the
 // client has unsubscribed.
 func (c *subscriber) passOn(share string) {
+	c.withdraw(func(d *session.Delivery) bool { return d.Share == share })
+}
+
+// withdraw gives the unsent messages that wanted selects to other members of their Shared Subscriptions.
+func (c *subscriber) withdraw(wanted func(*session.Delivery) bool) {
 	var list []leftover
 	c.io.Lock()
 	if c.outgoing != nil && !c.accepted.durable {
-		withdrawn := c.outgoing.session.Withdraw(func(d *session.Delivery) bool { return d.Share == share })
+		withdrawn := c.outgoing.session.Withdraw(wanted)
 		for i := range withdrawn {
 			if m, ok := c.outgoing.left(&withdrawn[i]); ok {
-				list = append(list, leftover{share, m})
+				list = append(list, leftover{withdrawn[i].Share, m})
 			}
 			delete(c.outgoing.deadlines, withdrawn[i].Seq)
 		}

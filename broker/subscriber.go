@@ -117,6 +117,7 @@ func (c *subscriber) end() (sentHi uint64) {
 	if c.outgoing != nil {
 		sentHi = c.outgoing.sentHi()
 	}
+	c.forgetLag()
 	left := c.dropQueue()
 	c.unlock()
 	for _, o := range left {

@@ -124,8 +124,7 @@ func (c *testCluster) join(what string, expiry uint32, each int) (g shareGroup) 
 }
 
 // TestSharedBalance: each message goes to one member, and members get about as
-// much each, durable and transient ones; where there are durable ones they get
-// what is not QoS 0.
+// much each, durable and transient ones, also in one group.
 func TestSharedBalance(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -133,13 +132,12 @@ func TestSharedBalance(t *testing.T) {
 	transient := c.join("transient", 0, 2)
 	c.publishSlowly("one", transient)
 	transient.expectBalance(t, "transient")
-	before := len(transient.got())
-	durable := c.join("durable", 100, 2)
-	c.publishSlowly("two", durable)
-	durable.expectBalance(t, "durable")
-	if n := len(transient.got()); n != before {
-		t.Errorf("transient members got %d more", n-before)
+	for _, m := range transient {
+		m.leave(shareFilter)
 	}
+	mixed := append(c.join("others", 0, 1), c.join("durable", 100, 2)...)
+	c.publishSlowly("two", mixed)
+	mixed.expectBalance(t, "mixed")
 }
 
 // TestSharedQoS2: a durable publisher's QoS 2 reaches one member once.

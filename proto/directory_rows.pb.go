@@ -719,8 +719,11 @@ type RouteTarget struct {
 	Boot  uint64 `protobuf:"varint,3,opt,name=boot,proto3" json:"boot,omitempty"`
 	Qos   uint32 `protobuf:"varint,4,opt,name=qos,proto3" json:"qos,omitempty"`
 	// members and attached, of a Shared Subscription.
-	Members       uint32 `protobuf:"varint,5,opt,name=members,proto3" json:"members,omitempty"`
-	Attached      uint32 `protobuf:"varint,6,opt,name=attached,proto3" json:"attached,omitempty"`
+	Members  uint32 `protobuf:"varint,5,opt,name=members,proto3" json:"members,omitempty"`
+	Attached uint32 `protobuf:"varint,6,opt,name=attached,proto3" json:"attached,omitempty"`
+	// behind and seats are as in RouteChange.
+	Behind        uint32 `protobuf:"varint,7,opt,name=behind,proto3" json:"behind,omitempty"`
+	Seats         []byte `protobuf:"bytes,8,opt,name=seats,proto3" json:"seats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -797,6 +800,20 @@ func (x *RouteTarget) GetAttached() uint32 {
 	return 0
 }
 
+func (x *RouteTarget) GetBehind() uint32 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
+}
+
+func (x *RouteTarget) GetSeats() []byte {
+	if x != nil {
+		return x.Seats
+	}
+	return nil
+}
+
 var File_directory_rows_proto protoreflect.FileDescriptor
 
 const file_directory_rows_proto_rawDesc = "" +
@@ -858,14 +875,16 @@ const file_directory_rows_proto_rawDesc = "" +
 	"\bRouteRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12/\n" +
 	"\atargets\x18\x02 \x03(\v2\x15.shoal.v1.RouteTargetR\atargets\x12\x16\n" +
-	"\x06filter\x18\x03 \x01(\tR\x06filter\"\x93\x01\n" +
+	"\x06filter\x18\x03 \x01(\tR\x06filter\"\xc1\x01\n" +
 	"\vRouteTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x03 \x01(\x04R\x04boot\x12\x10\n" +
 	"\x03qos\x18\x04 \x01(\rR\x03qos\x12\x18\n" +
 	"\amembers\x18\x05 \x01(\rR\amembers\x12\x1a\n" +
-	"\battached\x18\x06 \x01(\rR\battachedB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\battached\x18\x06 \x01(\rR\battached\x12\x16\n" +
+	"\x06behind\x18\a \x01(\rR\x06behind\x12\x14\n" +
+	"\x05seats\x18\b \x01(\fR\x05seatsB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_directory_rows_proto_rawDescOnce sync.Once

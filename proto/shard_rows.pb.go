@@ -556,7 +556,9 @@ type FilterRow struct {
 	// filter, only if the key is its hash.
 	Filter string `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// turn of a Shared Subscription's members.
-	Turn          uint64 `protobuf:"varint,3,opt,name=turn,proto3" json:"turn,omitempty"`
+	Turn uint64 `protobuf:"varint,3,opt,name=turn,proto3" json:"turn,omitempty"`
+	// behind is the number from the latest Behind.
+	Behind        uint32 `protobuf:"varint,4,opt,name=behind,proto3" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -608,6 +610,13 @@ func (x *FilterRow) GetFilter() string {
 func (x *FilterRow) GetTurn() uint64 {
 	if x != nil {
 		return x.Turn
+	}
+	return 0
+}
+
+func (x *FilterRow) GetBehind() uint32 {
+	if x != nil {
+		return x.Behind
 	}
 	return 0
 }
@@ -1703,11 +1712,12 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\vtransferred\x18\x10 \x01(\x04R\vtransferred\"K\n" +
 	"\aBodyRow\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x13\n" +
-	"\x05at_ms\x18\x02 \x01(\x04R\x04atMs\"M\n" +
+	"\x05at_ms\x18\x02 \x01(\x04R\x04atMs\"e\n" +
 	"\tFilterRow\x12\x14\n" +
 	"\x05route\x18\x01 \x01(\x04R\x05route\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12\x12\n" +
-	"\x04turn\x18\x03 \x01(\x04R\x04turn\"\x8a\x01\n" +
+	"\x04turn\x18\x03 \x01(\x04R\x04turn\x12\x16\n" +
+	"\x06behind\x18\x04 \x01(\rR\x06behind\"\x8a\x01\n" +
 	"\tOutboxRow\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\x04R\x04body\x12+\n" +
 	"\x05route\x18\x02 \x01(\v2\x15.shoal.v1.RouteChangeR\x05route\x12\x16\n" +

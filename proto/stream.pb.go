@@ -318,6 +318,8 @@ type Proposal struct {
 	Load *Load `protobuf:"bytes,19,opt,name=load,proto3" json:"load,omitempty"`
 	// From format 8 on.
 	Arrival *Arrival `protobuf:"bytes,20,opt,name=arrival,proto3" json:"arrival,omitempty"`
+	// From format 13 on.
+	Behind *Behind `protobuf:"bytes,30,opt,name=behind,proto3" json:"behind,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -446,6 +448,13 @@ func (x *Proposal) GetLoad() *Load {
 func (x *Proposal) GetArrival() *Arrival {
 	if x != nil {
 		return x.Arrival
+	}
+	return nil
+}
+
+func (x *Proposal) GetBehind() *Behind {
+	if x != nil {
+		return x.Behind
 	}
 	return nil
 }
@@ -867,7 +876,17 @@ type Pick struct {
 	// without, of format 3, are targets that have no member who may receive it.
 	Without []*Target `protobuf:"bytes,5,rep,name=without,proto3" json:"without,omitempty"`
 	// qos, of format 9, is the highest QoS that a member at the target has; 0: not known.
-	Qos           uint32 `protobuf:"varint,6,opt,name=qos,proto3" json:"qos,omitempty"`
+	Qos uint32 `protobuf:"varint,6,opt,name=qos,proto3" json:"qos,omitempty"`
+	// keyed, of format 13: hint is the hash of a topic or publisher, and the member
+	// with the highest affinity to it gets the message.
+	Keyed bool `protobuf:"varint,7,opt,name=keyed,proto3" json:"keyed,omitempty"`
+	// loose, of format 13: hint only says where the search for a member with room begins.
+	Loose bool `protobuf:"varint,8,opt,name=loose,proto3" json:"loose,omitempty"`
+	// near, of format 13, is the hash of a node whose clients come first if they have room.
+	Near uint32 `protobuf:"fixed32,9,opt,name=near,proto3" json:"near,omitempty"`
+	// returnable, of format 13: the shard that sends the message takes it back if
+	// the member's queue is full.
+	Returnable    bool `protobuf:"varint,10,opt,name=returnable,proto3" json:"returnable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -942,6 +961,34 @@ func (x *Pick) GetQos() uint32 {
 		return x.Qos
 	}
 	return 0
+}
+
+func (x *Pick) GetKeyed() bool {
+	if x != nil {
+		return x.Keyed
+	}
+	return false
+}
+
+func (x *Pick) GetLoose() bool {
+	if x != nil {
+		return x.Loose
+	}
+	return false
+}
+
+func (x *Pick) GetNear() uint32 {
+	if x != nil {
+		return x.Near
+	}
+	return 0
+}
+
+func (x *Pick) GetReturnable() bool {
+	if x != nil {
+		return x.Returnable
+	}
+	return false
 }
 
 // Retain sets the retained message of a topic, or clears it if the payload is
@@ -2030,8 +2077,12 @@ type RouteChange struct {
 	Qos uint32 `protobuf:"varint,3,opt,name=qos,proto3" json:"qos,omitempty"`
 	// members of a Shared Subscription at the source; attached are those of them
 	// that are connected. Of other filters 0.
-	Members       uint32 `protobuf:"varint,4,opt,name=members,proto3" json:"members,omitempty"`
-	Attached      uint32 `protobuf:"varint,5,opt,name=attached,proto3" json:"attached,omitempty"`
+	Members  uint32 `protobuf:"varint,4,opt,name=members,proto3" json:"members,omitempty"`
+	Attached uint32 `protobuf:"varint,5,opt,name=attached,proto3" json:"attached,omitempty"`
+	// behind, of format 13, is how many connected members have no room for more.
+	Behind uint32 `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`
+	// seats, of format 13, names the members: see topic.Seats.
+	Seats         []byte `protobuf:"bytes,7,opt,name=seats,proto3" json:"seats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2099,6 +2150,20 @@ func (x *RouteChange) GetAttached() uint32 {
 		return x.Attached
 	}
 	return 0
+}
+
+func (x *RouteChange) GetBehind() uint32 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
+}
+
+func (x *RouteChange) GetSeats() []byte {
+	if x != nil {
+		return x.Seats
+	}
+	return nil
 }
 
 // Tick moves a shard's clock by the entry's clock_ms and does what is due.
@@ -3577,7 +3642,9 @@ type Dispatch struct {
 	Picks   []*TargetPick `protobuf:"bytes,3,rep,name=picks,proto3" json:"picks,omitempty"`
 	Retain  uint32        `protobuf:"varint,4,opt,name=retain,proto3" json:"retain,omitempty"`
 	// qos, of format 9, is that of the Pick if the message is one of a Shared Subscription.
-	Qos           uint32 `protobuf:"varint,5,opt,name=qos,proto3" json:"qos,omitempty"`
+	Qos uint32 `protobuf:"varint,5,opt,name=qos,proto3" json:"qos,omitempty"`
+	// key, of format 13, is the hint of a keyed Pick, 0 for none.
+	Key           uint64 `protobuf:"varint,6,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3647,14 +3714,24 @@ func (x *Dispatch) GetQos() uint32 {
 	return 0
 }
 
+func (x *Dispatch) GetKey() uint64 {
+	if x != nil {
+		return x.Key
+	}
+	return 0
+}
+
 // Relieve takes messages of a Shared Subscription that were never sent out of the
-// queue of a member that is not connected. They become due.
+// queue of a member that is not connected, or from format 13 on of any member. They
+// become due.
 type Relieve struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
 	Share  string                 `protobuf:"bytes,2,opt,name=share,proto3" json:"share,omitempty"`
 	// limit is the number of messages to take, the oldest first.
-	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// refused, of format 13, includes the messages that other members have passed on.
+	Refused       bool `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3710,6 +3787,67 @@ func (x *Relieve) GetLimit() uint32 {
 	return 0
 }
 
+func (x *Relieve) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+// Behind, of format 13, sets how many connected members of a Shared Subscription in
+// this shard have no room for more messages.
+type Behind struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Share         string                 `protobuf:"bytes,1,opt,name=share,proto3" json:"share,omitempty"`
+	Members       uint32                 `protobuf:"varint,2,opt,name=members,proto3" json:"members,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Behind) Reset() {
+	*x = Behind{}
+	mi := &file_stream_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Behind) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Behind) ProtoMessage() {}
+
+func (x *Behind) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Behind.ProtoReflect.Descriptor instead.
+func (*Behind) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *Behind) GetShare() string {
+	if x != nil {
+		return x.Share
+	}
+	return ""
+}
+
+func (x *Behind) GetMembers() uint32 {
+	if x != nil {
+		return x.Members
+	}
+	return 0
+}
+
 // Fence tells a shard that processes of nodes below min_boot are dead.
 type Fence struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3731,7 +3869,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +3881,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +3894,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -3812,7 +3950,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3824,7 +3962,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3837,7 +3975,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -3866,7 +4004,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3878,7 +4016,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +4029,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -3921,7 +4059,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3933,7 +4071,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3946,7 +4084,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -3991,7 +4129,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4003,7 +4141,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4016,7 +4154,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -4074,7 +4212,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4086,7 +4224,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4099,7 +4237,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -4157,7 +4295,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4169,7 +4307,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4182,7 +4320,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -4247,7 +4385,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4259,7 +4397,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4272,7 +4410,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Owner) GetNode() string {
@@ -4309,7 +4447,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4321,7 +4459,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4334,7 +4472,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -4362,7 +4500,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4512,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4525,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -4405,7 +4543,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x05Entry\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
-	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\"\xdf\a\n" +
+	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\"\x89\b\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -4418,7 +4556,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x06limits\x18\x10 \x01(\v2\x15.shoal.v1.ShardLimitsR\x06limits\x12.\n" +
 	"\bannounce\x18\x11 \x01(\v2\x12.shoal.v1.AnnounceR\bannounce\x12\"\n" +
 	"\x04load\x18\x13 \x01(\v2\x0e.shoal.v1.LoadR\x04load\x12+\n" +
-	"\aarrival\x18\x14 \x01(\v2\x11.shoal.v1.ArrivalR\aarrival\x12%\n" +
+	"\aarrival\x18\x14 \x01(\v2\x11.shoal.v1.ArrivalR\aarrival\x12(\n" +
+	"\x06behind\x18\x1e \x01(\v2\x10.shoal.v1.BehindR\x06behind\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -4463,14 +4602,21 @@ const file_stream_proto_rawDesc = "" +
 	"\aconfirm\x18\r \x01(\v2\x11.shoal.v1.ConfirmR\aconfirm\"[\n" +
 	"\x06Append\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
-	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\x9a\x01\n" +
+	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\xfa\x01\n" +
 	"\x04Pick\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\tR\x05share\x12\x12\n" +
 	"\x04hint\x18\x02 \x01(\x04R\x04hint\x12\x12\n" +
 	"\x04only\x18\x03 \x01(\bR\x04only\x12\x16\n" +
 	"\x06passed\x18\x04 \x03(\tR\x06passed\x12*\n" +
 	"\awithout\x18\x05 \x03(\v2\x10.shoal.v1.TargetR\awithout\x12\x10\n" +
-	"\x03qos\x18\x06 \x01(\rR\x03qos\"5\n" +
+	"\x03qos\x18\x06 \x01(\rR\x03qos\x12\x14\n" +
+	"\x05keyed\x18\a \x01(\bR\x05keyed\x12\x14\n" +
+	"\x05loose\x18\b \x01(\bR\x05loose\x12\x12\n" +
+	"\x04near\x18\t \x01(\aR\x04near\x12\x1e\n" +
+	"\n" +
+	"returnable\x18\n" +
+	" \x01(\bR\n" +
+	"returnable\"5\n" +
 	"\x06Retain\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xd9\x02\n" +
 	"\x04Open\x12\x16\n" +
@@ -4555,13 +4701,15 @@ const file_stream_proto_rawDesc = "" +
 	"\x04seqs\x18\x03 \x03(\x04R\x04seqs\x12\x18\n" +
 	"\aexpired\x18\x04 \x03(\x04R\aexpired\x12\x16\n" +
 	"\x06passed\x18\x05 \x03(\x04R\x06passed\x12\x16\n" +
-	"\x06window\x18\x06 \x01(\rR\x06window\"\x87\x01\n" +
+	"\x06window\x18\x06 \x01(\rR\x06window\"\xb5\x01\n" +
 	"\vRouteChange\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x18\n" +
 	"\apresent\x18\x02 \x01(\bR\apresent\x12\x10\n" +
 	"\x03qos\x18\x03 \x01(\rR\x03qos\x12\x18\n" +
 	"\amembers\x18\x04 \x01(\rR\amembers\x12\x1a\n" +
-	"\battached\x18\x05 \x01(\rR\battached\"\x1f\n" +
+	"\battached\x18\x05 \x01(\rR\battached\x12\x16\n" +
+	"\x06behind\x18\x06 \x01(\rR\x06behind\x12\x14\n" +
+	"\x05seats\x18\a \x01(\fR\x05seats\"\x1f\n" +
 	"\x04Tick\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\"\xee\x01\n" +
 	"\x04Page\x12\x16\n" +
@@ -4677,17 +4825,22 @@ const file_stream_proto_rawDesc = "" +
 	"\vArrivalWill\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\x04R\amessage\"\x9e\x01\n" +
+	"\amessage\x18\x03 \x01(\x04R\amessage\"\xb0\x01\n" +
 	"\bDispatch\x12\x10\n" +
 	"\x03due\x18\x01 \x01(\x04R\x03due\x12*\n" +
 	"\atargets\x18\x02 \x03(\v2\x10.shoal.v1.TargetR\atargets\x12*\n" +
 	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\x12\x16\n" +
 	"\x06retain\x18\x04 \x01(\rR\x06retain\x12\x10\n" +
-	"\x03qos\x18\x05 \x01(\rR\x03qos\"M\n" +
+	"\x03qos\x18\x05 \x01(\rR\x03qos\x12\x10\n" +
+	"\x03key\x18\x06 \x01(\x04R\x03key\"g\n" +
 	"\aRelieve\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05share\x18\x02 \x01(\tR\x05share\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xb7\x01\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x18\n" +
+	"\arefused\x18\x04 \x01(\bR\arefused\"8\n" +
+	"\x06Behind\x12\x14\n" +
+	"\x05share\x18\x01 \x01(\tR\x05share\x12\x18\n" +
+	"\amembers\x18\x02 \x01(\rR\amembers\"\xb7\x01\n" +
 	"\x05Fence\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12(\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x12.shoal.v1.NodeBootR\x05nodes\x12\x14\n" +
@@ -4779,7 +4932,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),          // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),              // 1: shoal.v1.Refusal
@@ -4826,35 +4979,36 @@ var file_stream_proto_goTypes = []any{
 	(*ArrivalWill)(nil),       // 42: shoal.v1.ArrivalWill
 	(*Dispatch)(nil),          // 43: shoal.v1.Dispatch
 	(*Relieve)(nil),           // 44: shoal.v1.Relieve
-	(*Fence)(nil),             // 45: shoal.v1.Fence
-	(*OutboxSent)(nil),        // 46: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),          // 47: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),    // 48: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),       // 49: shoal.v1.BatchAnswer
-	(*Answer)(nil),            // 50: shoal.v1.Answer
-	(*OpenAnswer)(nil),        // 51: shoal.v1.OpenAnswer
-	(*Owner)(nil),             // 52: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),   // 53: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil), // 54: shoal.v1.UnsubscribeAnswer
-	(*Birth)(nil),             // 55: shoal.v1.Birth
-	(*NodeUp)(nil),            // 56: shoal.v1.NodeUp
-	(*NodeDown)(nil),          // 57: shoal.v1.NodeDown
-	(*Place)(nil),             // 58: shoal.v1.Place
-	(*SetNode)(nil),           // 59: shoal.v1.SetNode
-	(*RemoveNode)(nil),        // 60: shoal.v1.RemoveNode
-	(*SetBan)(nil),            // 61: shoal.v1.SetBan
-	(*AddShards)(nil),         // 62: shoal.v1.AddShards
-	(*Transfer)(nil),          // 63: shoal.v1.Transfer
-	(*Recover)(nil),           // 64: shoal.v1.Recover
-	(*Message)(nil),           // 65: shoal.v1.Message
-	(*Will)(nil),              // 66: shoal.v1.Will
-	(*Subscription)(nil),      // 67: shoal.v1.Subscription
+	(*Behind)(nil),            // 45: shoal.v1.Behind
+	(*Fence)(nil),             // 46: shoal.v1.Fence
+	(*OutboxSent)(nil),        // 47: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),          // 48: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),    // 49: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),       // 50: shoal.v1.BatchAnswer
+	(*Answer)(nil),            // 51: shoal.v1.Answer
+	(*OpenAnswer)(nil),        // 52: shoal.v1.OpenAnswer
+	(*Owner)(nil),             // 53: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),   // 54: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil), // 55: shoal.v1.UnsubscribeAnswer
+	(*Birth)(nil),             // 56: shoal.v1.Birth
+	(*NodeUp)(nil),            // 57: shoal.v1.NodeUp
+	(*NodeDown)(nil),          // 58: shoal.v1.NodeDown
+	(*Place)(nil),             // 59: shoal.v1.Place
+	(*SetNode)(nil),           // 60: shoal.v1.SetNode
+	(*RemoveNode)(nil),        // 61: shoal.v1.RemoveNode
+	(*SetBan)(nil),            // 62: shoal.v1.SetBan
+	(*AddShards)(nil),         // 63: shoal.v1.AddShards
+	(*Transfer)(nil),          // 64: shoal.v1.Transfer
+	(*Recover)(nil),           // 65: shoal.v1.Recover
+	(*Message)(nil),           // 66: shoal.v1.Message
+	(*Will)(nil),              // 67: shoal.v1.Will
+	(*Subscription)(nil),      // 68: shoal.v1.Subscription
 }
 var file_stream_proto_depIdxs = []int32{
 	4,  // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	5,  // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	45, // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	48, // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	46, // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	49, // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
 	24, // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
 	25, // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
 	43, // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
@@ -4864,90 +5018,91 @@ var file_stream_proto_depIdxs = []int32{
 	29, // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
 	31, // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
 	40, // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	55, // 13: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	56, // 14: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	57, // 15: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	58, // 16: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	59, // 17: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	60, // 18: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	61, // 19: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	62, // 20: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	63, // 21: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	64, // 22: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	6,  // 23: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	7,  // 24: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	10, // 25: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	13, // 26: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	14, // 27: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	15, // 28: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	16, // 29: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	17, // 30: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	20, // 31: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	21, // 32: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	22, // 33: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	23, // 34: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	9,  // 35: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	11, // 36: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	65, // 37: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	8,  // 38: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	19, // 39: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	65, // 40: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	66, // 41: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	12, // 42: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,  // 43: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	67, // 44: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	65, // 45: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	19, // 46: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	18, // 47: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	19, // 48: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	8,  // 49: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	65, // 50: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	65, // 51: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	30, // 52: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	19, // 53: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	18, // 54: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	32, // 55: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	33, // 56: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	34, // 57: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	37, // 58: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	38, // 59: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	39, // 60: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	65, // 61: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	66, // 62: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	67, // 63: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	12, // 64: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	35, // 65: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	36, // 66: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	65, // 67: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	66, // 68: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	65, // 69: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	8,  // 70: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	36, // 71: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	32, // 72: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	33, // 73: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	42, // 74: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	41, // 75: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	28, // 76: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	19, // 77: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	18, // 78: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	47, // 79: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	46, // 80: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	19, // 81: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	19, // 82: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	50, // 83: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,  // 84: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	50, // 85: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	19, // 86: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,  // 87: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	51, // 88: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	53, // 89: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	54, // 90: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	52, // 91: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	92, // [92:92] is the sub-list for method output_type
-	92, // [92:92] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	45, // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	56, // 14: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	57, // 15: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	58, // 16: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	59, // 17: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	60, // 18: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	61, // 19: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	62, // 20: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	63, // 21: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	64, // 22: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	65, // 23: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	6,  // 24: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	7,  // 25: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	10, // 26: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	13, // 27: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	14, // 28: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	15, // 29: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	16, // 30: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	17, // 31: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	20, // 32: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	21, // 33: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	22, // 34: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	23, // 35: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	9,  // 36: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	11, // 37: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	66, // 38: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	8,  // 39: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	19, // 40: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	66, // 41: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	67, // 42: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	12, // 43: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,  // 44: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	68, // 45: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	66, // 46: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	19, // 47: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	18, // 48: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	19, // 49: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	8,  // 50: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	66, // 51: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	66, // 52: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	30, // 53: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	19, // 54: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	18, // 55: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	32, // 56: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	33, // 57: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	34, // 58: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	37, // 59: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	38, // 60: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	39, // 61: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	66, // 62: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	67, // 63: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	68, // 64: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	12, // 65: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	35, // 66: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	36, // 67: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	66, // 68: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	67, // 69: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	66, // 70: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	8,  // 71: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	36, // 72: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	32, // 73: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	33, // 74: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	42, // 75: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	41, // 76: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	28, // 77: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	19, // 78: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	18, // 79: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	48, // 80: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	47, // 81: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	19, // 82: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	19, // 83: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	51, // 84: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,  // 85: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	51, // 86: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	19, // 87: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,  // 88: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	52, // 89: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	54, // 90: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	55, // 91: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	53, // 92: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	93, // [93:93] is the sub-list for method output_type
+	93, // [93:93] is the sub-list for method input_type
+	93, // [93:93] is the sub-list for extension type_name
+	93, // [93:93] is the sub-list for extension extendee
+	0,  // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -4964,7 +5119,7 @@ func file_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -277,6 +277,8 @@ type Delivery struct {
 	// Report: call Link.Sent as soon as this entry of a durable session was sent. Later ones may wait for
 	// that in the shard, because the messages that wait here are limited in bytes.
 	Report bool
+	// Refused: other members of the Shared Subscription may not receive the message. Only for transient sessions.
+	Refused bool
 	// Identifiers are the Subscription Identifiers of all matching subscriptions; may be
 	// empty.
 	Identifiers []uint32

@@ -94,6 +94,9 @@ func (o *Outbound) SentHi() uint64 {
 	return o.taken
 }
 
+// LastSeq returns the Seq of the newest message.
+func (o *Outbound) LastSeq() uint64 { return o.taken }
+
 // FirstQueued returns the Seq of the first message that Next has not returned yet, 0 if there is none.
 func (o *Outbound) FirstQueued() uint64 {
 	if o.queued == 0 {

@@ -1,6 +1,7 @@
 package subscriptions
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -66,10 +67,70 @@ func (x *Index[S]) Members(share string, hint uint64, skip int) (list []Member[S
 		hint = of.turn.Add(1)
 	}
 	for i := skip; i < min(n, skip+memberScan); i++ {
-		sub := of.list[(hint+uint64(i))%uint64(n)]
-		m := Member[S]{To: sub.to, Takers: &of.takers}
-		m.Grant.add(&sub.Subscription)
-		list = append(list, m)
+		list = append(list, of.member(of.list[(hint+uint64(i))%uint64(n)]))
 	}
 	return list, hint
+}
+
+// ByAffinity returns the members of a Shared Subscription like Members, but in the order of their topic.Affinity to hash, the
+// highest first. If they are more than topic.MaxSeats, hash is only a hint.
+func (x *Index[S]) ByAffinity(share string, hash uint64, skip int) []Member[S] {
+	x.mu.RLock()
+	of := x.shares[share]
+	if of == nil || len(of.list) > topic.MaxSeats {
+		x.mu.RUnlock()
+		list, _ := x.Members(share, hash, skip)
+		return list
+	}
+	defer x.mu.RUnlock()
+	if skip >= len(of.list) {
+		return nil
+	}
+	affinity := func(sub *subscription[S]) uint64 { return topic.Affinity(hash, topic.Key(sub.to.ClientID())) }
+	if skip > 0 { // the first one has refused the message
+		rest := slices.Clone(of.list)
+		slices.SortFunc(rest, func(a, b *subscription[S]) int { return cmp.Compare(affinity(b), affinity(a)) })
+		list := make([]Member[S], 0, len(rest)-skip)
+		for _, sub := range rest[skip:] {
+			list = append(list, of.member(sub))
+		}
+		return list
+	}
+	best, highest := of.list[0], uint64(0)
+	for _, sub := range of.list {
+		if a := affinity(sub); a > highest {
+			best, highest = sub, a
+		}
+	}
+	return []Member[S]{of.member(best)}
+}
+
+func (of *share[S]) member(sub *subscription[S]) Member[S] {
+	m := Member[S]{To: sub.to, Takers: &of.takers}
+	m.Grant.add(&sub.Subscription)
+	return m
+}
+
+// Clients returns the members of a Shared Subscription, nil if there are more than most.
+func (x *Index[S]) Clients(share string, most int) (clients []string) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if of := x.shares[share]; of != nil && len(of.list) <= most {
+		for _, sub := range of.list {
+			clients = append(clients, sub.to.ClientID())
+		}
+	}
+	return clients
+}
+
+// SharesOf returns the Shared Subscriptions of a session, in no order.
+func (x *Index[S]) SharesOf(s S) (shares []string) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for _, sub := range s.Subscriptions().slots {
+		if sub != nil && IsShared(sub.of.filter) {
+			shares = append(shares, sub.of.filter)
+		}
+	}
+	return shares
 }

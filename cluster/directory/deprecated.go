@@ -10,3 +10,21 @@ func (m *Machine) DirtyRefs() int {
 	slices.Sort(filters)
 	return len(slices.Compact(filters))
 }
+
+// PickLocal chooses like PickNext among the local candidates. If others have a better
+// precedence, it chooses among all.
+//
+// Deprecated: It does not know where the members of a shard are connected. Use Pick of routing.View.
+func (s *ShareTargets) PickLocal(qos uint8, local func(*ShareCandidate) bool) (c *ShareCandidate, member uint64) {
+	near := ShareTargets{Share: s.Share, Turns: s.Turns}
+	for i := range s.Candidates {
+		if local(&s.Candidates[i]) {
+			near.Candidates = append(near.Candidates, s.Candidates[i])
+		}
+	}
+	here, some := near.precedence(qos)
+	if anywhere, _ := s.precedence(qos); !some || here != anywhere {
+		return s.PickNext(qos)
+	}
+	return near.PickNext(qos)
+}

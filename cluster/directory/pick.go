@@ -1,6 +1,10 @@
 package directory
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/shoalmq/shoal/broker/topic"
+)
 
 // ShareTargets is a Shared Subscription that matches a Topic Name, and the shards and
 // processes with its members. A message goes to one of the candidates (MQTT 5 §4.8.2).
@@ -22,26 +26,49 @@ type ShareCandidate struct {
 	// Members is the number of members. Attached is how many members of a shard are
 	// connected; members of a process always are, so it is not used there.
 	Members, Attached uint32
+	// Behind is how many connected members have no room for more messages.
+	Behind uint32
+	// Seats names the connected members; of a shard without any, those that store messages. It is empty if they are too
+	// many, or if they have not changed since the cluster had a format without seats.
+	Seats topic.Seats
+}
+
+// Connected returns the number of connected members.
+func (c *ShareCandidate) Connected() uint32 {
+	if c.Node != "" {
+		return c.Members
+	}
+	return c.Attached
+}
+
+// Ready returns the number of connected members that are not behind.
+func (c *ShareCandidate) Ready() uint32 { return c.Connected() - min(c.Behind, c.Connected()) }
+
+// Storing returns the number of members whose messages are kept on disk.
+func (c *ShareCandidate) Storing() uint32 {
+	if c.Node != "" || c.QoS == 0 {
+		return 0 // a member with QoS 0 stores nothing while it is away
+	}
+	return c.Members
 }
 
 // Turns count this node's turns among the candidates of a Shared Subscription, one counter
-// for each precedence. They are not part of the replicated state: each publishing node
+// for each QoS. They are not part of the replicated state: each publishing node
 // counts for itself.
-type Turns [len(precedences)]atomic.Uint64
+type Turns [3]atomic.Uint64
 
 // precedences are the classes of members, the preferred one first. Each function returns
-// how many members of the class a candidate has. With QoS 1 and 2 shards come before
-// processes, because shards store what they get, and connected members come before others.
-// With QoS 0 only connected members count.
-var precedences = [...]func(*ShareCandidate) uint32{durableAttached, durableMembers, connected}
+// how many members of the class a candidate has. Connected members that are not behind come first. Without any
+// the message has to wait, and with QoS 1 and 2 it does so in a shard, which stores it.
+var precedences = [...]func(*ShareCandidate) uint32{(*ShareCandidate).Ready, durableAttached, (*ShareCandidate).Storing, (*ShareCandidate).Connected}
 
 // precedence returns the first precedence in which any candidate has members for a message
 // of a QoS; ok is false if there is none.
 func (s *ShareTargets) precedence(qos uint8) (of int, ok bool) {
-	if qos == 0 {
-		of = len(precedences) - 1
-	}
-	for ; of < len(precedences); of++ {
+	for of := range precedences {
+		if qos == 0 && of > 0 && of < len(precedences)-1 {
+			continue
+		}
 		for i := range s.Candidates {
 			if precedences[of](&s.Candidates[i]) > 0 {
 				return of, true
@@ -70,7 +97,44 @@ func (s *ShareTargets) PickNext(qos uint8) (c *ShareCandidate, member uint64) {
 	if !ok {
 		return nil, 0
 	}
-	return s.meet(of, s.Turns[of].Add(1))
+	return s.meet(of, s.Turns[qos].Add(1))
+}
+
+// PickKeyed chooses the candidate of the member with the highest topic.Affinity to hash, nil if nobody can take the
+// message. Connected members come first, whether they are behind or not.
+func (s *ShareTargets) PickKeyed(qos uint8, hash uint64) *ShareCandidate {
+	c := s.closest(hash, (*ShareCandidate).Connected)
+	if c == nil && qos > 0 {
+		c = s.closest(hash, (*ShareCandidate).Storing)
+	}
+	return c
+}
+
+func (s *ShareTargets) closest(hash uint64, members func(*ShareCandidate) uint32) (best *ShareCandidate) {
+	var highest uint64
+	for i := range s.Candidates {
+		c := &s.Candidates[i]
+		if members(c) == 0 {
+			continue
+		}
+		var a uint64
+		if c.Seats == "" {
+			a = topic.AffinityOfMany(hash, topic.Key(c.Node)+c.Group, members(c))
+		}
+		for seat := range c.Seats.Len() {
+			member, _ := c.Seats.At(seat)
+			a = max(a, topic.Affinity(hash, member))
+		}
+		if best == nil || a > highest {
+			best, highest = c, a
+		}
+	}
+	return best
+}
+
+// IsAlone reports whether the Shared Subscription has at most one member, so that there is nothing to choose.
+func (s ShareTargets) IsAlone() bool {
+	return len(s.Candidates) == 0 || len(s.Candidates) == 1 && s.Candidates[0].Members <= 1
 }
 
 // Leave subtracts one connected member from a shard's count.
@@ -81,22 +145,6 @@ func (s *ShareTargets) Leave(group uint32) {
 			c.Attached -= min(c.Attached, 1)
 		}
 	}
-}
-
-// PickLocal chooses like PickNext among the local candidates. If others have a better
-// precedence, it chooses among all.
-func (s *ShareTargets) PickLocal(qos uint8, local func(*ShareCandidate) bool) (c *ShareCandidate, member uint64) {
-	near := ShareTargets{Share: s.Share, Turns: s.Turns}
-	for i := range s.Candidates {
-		if local(&s.Candidates[i]) {
-			near.Candidates = append(near.Candidates, s.Candidates[i])
-		}
-	}
-	here, some := near.precedence(qos)
-	if anywhere, _ := s.precedence(qos); !some || here != anywhere {
-		return s.PickNext(qos)
-	}
-	return near.PickNext(qos)
 }
 
 // meet returns the candidate and member that a number selects within a precedence. The
@@ -121,20 +169,6 @@ func (s *ShareTargets) meet(of int, number uint64) (c *ShareCandidate, member ui
 func durableAttached(c *ShareCandidate) uint32 {
 	if c.Node != "" {
 		return 0
-	}
-	return c.Attached
-}
-
-func durableMembers(c *ShareCandidate) uint32 {
-	if c.Node != "" || c.QoS == 0 {
-		return 0 // a member with QoS 0 stores nothing while it is away
-	}
-	return c.Members
-}
-
-func connected(c *ShareCandidate) uint32 {
-	if c.Node != "" {
-		return c.Members
 	}
 	return c.Attached
 }

@@ -15,6 +15,11 @@ func node(name string, members uint32) ShareCandidate {
 	return ShareCandidate{Source: Source{Node: name, Boot: 1}, QoS: 1, Members: members}
 }
 
+func behind(c ShareCandidate, members uint32) ShareCandidate {
+	c.Behind = members
+	return c
+}
+
 // TestPick: who may get a message, and with which chance.
 func TestPick(t *testing.T) {
 	for _, c := range []struct {
@@ -24,8 +29,12 @@ func TestPick(t *testing.T) {
 		want       []float64 // chance of each candidate
 	}{
 		{"nobody", nil, 1, nil},
-		{"attached by weight", []ShareCandidate{shard(1, 9, 1), shard(2, 3, 3), node("a", 50)}, 1, []float64{0.25, 0.75, 0}},
-		{"detached by members", []ShareCandidate{shard(1, 1, 0), shard(2, 3, 0), node("a", 50)}, 2, []float64{0.25, 0.75, 0}},
+		{"connected by weight", []ShareCandidate{shard(1, 9, 1), shard(2, 3, 3), node("a", 4)}, 1, []float64{0.125, 0.375, 0.5}},
+		{"transient before detached", []ShareCandidate{shard(1, 9, 0), node("a", 1)}, 1, []float64{0, 1}},
+		{"not those who are behind", []ShareCandidate{behind(shard(1, 1, 1), 1), behind(shard(2, 3, 3), 2), behind(node("a", 4), 1)}, 1, []float64{0, 0.25, 0.75}},
+		{"all behind", []ShareCandidate{behind(shard(1, 1, 1), 1), shard(2, 3, 0), behind(node("a", 4), 4)}, 1, []float64{1, 0, 0}},
+		{"all behind, QoS 0", []ShareCandidate{behind(shard(1, 1, 1), 1), shard(2, 3, 0), behind(node("a", 3), 3)}, 0, []float64{0.25, 0, 0.75}},
+		{"detached by members", []ShareCandidate{shard(1, 1, 0), shard(2, 3, 0), behind(node("a", 50), 50)}, 2, []float64{0.25, 0.75, 0}},
 		{"processes when nothing is durable", []ShareCandidate{node("a", 1), node("b", 1)}, 1, []float64{0.5, 0.5}},
 		{"QoS 0 to all that are connected", []ShareCandidate{shard(1, 9, 1), shard(2, 5, 0), node("a", 3)}, 0, []float64{0.25, 0, 0.75}},
 		{"QoS 0 to nobody", []ShareCandidate{shard(1, 9, 0)}, 0, []float64{0}},
@@ -63,7 +72,8 @@ func TestPickLocal(t *testing.T) {
 	}{
 		{[]ShareCandidate{shard(1, 1, 1), shard(2, 99, 99)}, 1, "#1:1*1,1"},
 		{[]ShareCandidate{shard(1, 9, 0), shard(2, 1, 1)}, 1, "#2:1*1,1"},
-		{[]ShareCandidate{shard(2, 1, 0), node("a", 9)}, 1, "#2:1*1,0"},
+		{[]ShareCandidate{shard(2, 1, 0), node("a", 9)}, 1, "a/1:1*9,0"},
+		{[]ShareCandidate{shard(2, 1, 0), behind(node("a", 9), 9)}, 1, "#2:1*1,0"},
 		{[]ShareCandidate{shard(2, 99, 99), node("a", 1)}, 0, "a/1:1*1,0"},
 		{[]ShareCandidate{node("a", 1), node("b", 99)}, 1, "a/1:1*1,0"},
 		{[]ShareCandidate{node("b", 1)}, 1, "b/1:1*1,0"},
@@ -71,7 +81,7 @@ func TestPickLocal(t *testing.T) {
 		s := ShareTargets{Candidates: c.candidates, Turns: new(Turns)}
 		for range 200 {
 			p, _ := s.PickLocal(c.qos, near)
-			if got := targetText(p.Source, memberCount{p.QoS, p.Members, p.Attached}); got != c.want {
+			if got := targetText(p.Source, memberCount{p.QoS, p.Members, p.Attached, p.Behind, p.Seats}); got != c.want {
 				t.Fatalf("%v: %s, want %s", c.candidates, got, c.want)
 			}
 		}
@@ -92,12 +102,12 @@ func TestPickNext(t *testing.T) {
 		{"one process", []ShareCandidate{node("a", 4)}, []uint8{0}, []int{4}, false},
 		{"two processes", []ShareCandidate{node("a", 1), node("b", 1)}, []uint8{1}, []int{2}, false},
 		{"unlike processes", []ShareCandidate{node("a", 3), node("b", 1), node("c", 2)}, []uint8{0}, []int{6}, false},
-		{"shards", []ShareCandidate{shard(1, 5, 3), shard(2, 2, 0), shard(3, 1, 1), node("a", 3)}, []uint8{1}, []int{4}, false},
-		{"shards with nobody there", []ShareCandidate{shard(1, 5, 0), shard(2, 2, 0), node("a", 3)}, []uint8{2}, []int{7}, false},
+		{"shards", []ShareCandidate{shard(1, 5, 3), shard(2, 2, 0), shard(3, 1, 1), node("a", 3)}, []uint8{1}, []int{7}, false},
+		{"shards with nobody there", []ShareCandidate{shard(1, 5, 0), shard(2, 2, 0), behind(node("a", 3), 3)}, []uint8{2}, []int{7}, false},
 		{"of both kinds", []ShareCandidate{shard(1, 1, 1), node("a", 1)}, []uint8{0}, []int{2}, false},
-		{"QoS 0 and 1 in turn", []ShareCandidate{shard(1, 1, 1), shard(2, 1, 1), node("a", 2)}, []uint8{0, 1}, []int{4, 2}, false},
-		{"those nearby", []ShareCandidate{shard(1, 1, 1), shard(2, 9, 9), node("a", 2), node("b", 7)}, []uint8{0, 1}, []int{3, 1}, true},
-		{"nobody nearby", []ShareCandidate{shard(2, 2, 2), node("b", 3)}, []uint8{0, 1}, []int{5, 2}, true},
+		{"QoS 0 and 1 in turn", []ShareCandidate{shard(1, 1, 1), shard(2, 1, 1), node("a", 2)}, []uint8{0, 1}, []int{4, 4}, false},
+		{"those nearby", []ShareCandidate{shard(1, 1, 1), shard(2, 9, 9), node("a", 2), node("b", 7)}, []uint8{0, 1}, []int{3, 3}, true},
+		{"nobody nearby", []ShareCandidate{shard(2, 2, 2), node("b", 3)}, []uint8{0, 1}, []int{5, 5}, true},
 	} {
 		s := ShareTargets{Candidates: c.candidates, Turns: new(Turns)}
 		got := make([]map[string]int, len(c.qos))

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"google.golang.org/protobuf/proto"
@@ -207,7 +208,7 @@ func (r *routes) restore(source Source, filter string, t *shoalpb.RouteTarget) {
 	if sh == nil {
 		sh = r.addShare(filter)
 	}
-	r.putShare(r.target(source), sh, memberCount{uint8(t.Qos), t.Members, t.Attached})
+	r.putShare(r.target(source), sh, memberCount{uint8(t.Qos), t.Members, t.Attached, t.Behind, topic.Seats(t.Seats)})
 }
 
 // routeRow returns the row of a filter. It has no value if there are no targets.

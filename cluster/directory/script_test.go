@@ -230,7 +230,7 @@ func matched(m *Machine, topic string) string {
 	for _, s := range t.Shares {
 		var targets []string
 		for _, c := range s.Candidates {
-			targets = append(targets, targetText(c.Source, memberCount{c.QoS, c.Members, c.Attached}))
+			targets = append(targets, targetText(c.Source, memberCount{c.QoS, c.Members, c.Attached, c.Behind, c.Seats}))
 		}
 		all = append(all, fmt.Sprint(s.Share, targets))
 	}
@@ -243,7 +243,11 @@ func targetText(s Source, w memberCount) string {
 	if s.Node != "" {
 		name = fmt.Sprintf("%s/%d", s.Node, s.Boot)
 	}
-	return fmt.Sprintf("%s:%d*%d,%d", name, w.qos, w.members, w.attached)
+	text := fmt.Sprintf("%s:%d*%d,%d", name, w.qos, w.members, w.attached)
+	if w.behind > 0 || w.seats != "" {
+		text += fmt.Sprintf(",%d,%x", w.behind, w.seats)
+	}
+	return text
 }
 
 func (s *script) propose(p *shoalpb.Proposal) string {

@@ -36,6 +36,9 @@ type memberCount struct {
 	// shard are connected.
 	qos               uint8
 	members, attached uint32
+	// behind and seats are as in ShareCandidate.
+	behind uint32
+	seats  topic.Seats
 }
 
 // inner returns the Topic Filter of a Shared Subscription, without "$share" and the Share
@@ -139,7 +142,7 @@ func (sh *share) remove(source Source) {
 func (sh *share) candidates(alive []uint64) (candidates []ShareCandidate) {
 	for _, t := range sh.targets {
 		if isAlive(alive, t.target) {
-			candidates = append(candidates, ShareCandidate{t.Source, t.qos, t.members, t.attached})
+			candidates = append(candidates, ShareCandidate{t.Source, t.qos, t.members, t.attached, t.behind, t.seats})
 		}
 	}
 	return candidates
@@ -151,7 +154,7 @@ func (sh *share) rows(alive []uint64) (targets []*shoalpb.RouteTarget) {
 		if isAlive(alive, t.target) {
 			targets = append(targets, &shoalpb.RouteTarget{
 				Group: t.Group, Node: t.Node, Boot: t.Boot,
-				Qos: uint32(t.qos), Members: t.members, Attached: t.attached,
+				Qos: uint32(t.qos), Members: t.members, Attached: t.attached, Behind: t.behind, Seats: []byte(t.seats),
 			})
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/shard/presence"
+	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -66,6 +67,7 @@ func (l *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 	defer l.moving.Unlock()
 	begun := l.begun.Add(1)
 	results := make(chan error, len(list))
+	l.loadKeyed(list)
 	for _, d := range list {
 		p := l.matchDue(d)
 		if p == nil || !l.g.Propose(ctx, &shoalpb.Proposal{Dispatch: p}, func(_ raftgroup.Result, err error) { results <- err }) {
@@ -85,6 +87,25 @@ func (l *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 		l.ended.Store(begun)
 	}
 	return all
+}
+
+// loadKeyed reads the messages that have left memory, if the strategy needs them to choose a member.
+func (l *dispatcher) loadKeyed(list []shard.Due) {
+	var missing []uint64
+	for _, d := range list {
+		if d.Message == nil && l.view.IsKeyed() {
+			missing = append(missing, d.Stored.Body)
+		}
+	}
+	if missing == nil {
+		return
+	}
+	found := l.load(missing)
+	for i := range list {
+		if d := &list[i]; d.Message == nil {
+			d.Message = found[d.Stored.Body].Message
+		}
+	}
 }
 
 // matchDue finds the targets of a due message. It returns nil if this node's lease did not
@@ -210,7 +231,10 @@ func (l *dispatcher) memberOfDue(d shard.Due) *shoalpb.Dispatch {
 	if !here {
 		share.Candidates = slices.DeleteFunc(share.Candidates, func(c directory.ShareCandidate) bool { return c.Group == l.g.ID() })
 	}
-	if c := l.view.PickAgain(share, d.Pick, d.QoS); c != nil {
+	if c, key := l.view.PickAgainKeyed(share, d.Pick, d.QoS, l.view.KeyOf(d.Message)); c != nil {
+		if l.view.Format() >= stream.FormatFlow {
+			p.Key = key
+		}
 		p.Targets = []*shoalpb.Target{{Group: c.Group, Node: c.Node, Boot: c.Boot}}
 		p.Qos = l.view.QoSOfPick(c, d.QoS)
 	}

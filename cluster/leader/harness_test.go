@@ -171,7 +171,9 @@ func (x *rig) send(node string, commands ...*shoalpb.Command) *shoalpb.Answer {
 // open connects a client to a node and returns the number of the connection.
 func (x *rig) open(node string, o *shoalpb.Open) (conn uint64) {
 	x.t.Helper()
-	o.Window = 1000
+	if o.Window == 0 {
+		o.Window = 1000
+	}
 	return x.send(node, &shoalpb.Command{Open: o}).Open.Conn
 }
 

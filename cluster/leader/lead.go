@@ -58,7 +58,7 @@ func newLead(ctx context.Context, c *Config, g Replica, term uint64) *Lead {
 		clock:      &clockKeeper{x, task.NewSignal()},
 		dispatcher: dispatcher,
 		announcer:  announcer,
-		reliever:   &reliever{x, task.NewSignal()},
+		reliever:   &reliever{core: x, stranded: task.NewSignal()},
 		blocker:    &blocker{x, task.NewSignal()},
 		replayer:   &replayer{x, task.NewSignal(), make(chan struct{}, replaysAtOnce), make(chan struct{}, replaysTogether)},
 		ownership:  &ownership{x, newOwners()},

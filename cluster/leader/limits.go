@@ -67,18 +67,20 @@ const (
 	// Other nodes may be about to start.
 	anchorRetry = time.Second
 
-	// relieveInterval is how often a shard's leader checks whether messages wait for
-	// disconnected members of Shared Subscriptions while other members are connected. It
-	// checks at most relievePage messages. Every relievePace it passes on at most relieveLimit
-	// messages of one Shared Subscription, so that the queues of the other members do not fill
-	// up.
+	// relieveInterval is how often a shard's leader checks which members of Shared Subscriptions
+	// are behind. A member is reported to have caught up at most once in that time.
 	relieveInterval = 300 * time.Millisecond
 
-	relievePage = 1024
+	// A round of the reliever looks at relieveScan backlogs, passes on up to relieveLimit messages of each Shared Subscription, and
+	// makes at most relievePage proposals of each kind. The next round follows after relievePace, when the messages
+	// have got their targets.
+	relieveScan  = 1024
+	relieveLimit = 256
+	relievePage  = 64
+	relievePace  = 10 * time.Millisecond
 
-	relieveLimit = 64
-
-	relievePace = 100 * time.Millisecond
+	// blindRelievePace is the pace before stream.FormatFlow, where no route says that members are behind.
+	blindRelievePace = 400 * time.Millisecond
 
 	// replayingAtOnce bounds the sessions for which a shard's leader asks at the same time whether
 	// there are retained messages, replaysAtOnce those for which it reads pages. Other sessions

@@ -143,6 +143,19 @@ func (n *Links) Redispatch(share string, m *shoalpb.Message) {
 	n.seekMember(&shoalpb.Pick{Share: share, Only: true}, m)
 }
 
+// MemberCrowded says that a transient member of a Shared Subscription has too much waiting.
+func (n *Links) MemberCrowded() {
+	if p := n.proc.Load(); p != nil {
+		p.MemberCrowded()
+	}
+}
+
+// HasRoomElsewhere reports whether another node or a shard would keep a message of a Shared Subscription.
+func (n *Links) HasRoomElsewhere(share string) bool {
+	p := n.proc.Load()
+	return p != nil && p.HasRoomElsewhere(share)
+}
+
 // Refused handles a message that a member of a Shared Subscription may not receive: it looks
 // for another member. pick is nil if the message has been to too many members; then it is
 // dropped.

@@ -62,3 +62,10 @@ const (
 	// publish goes through, and its answer tells whether the outbox is still full.
 	fullTime = 200 * time.Millisecond
 )
+
+const (
+	// relieveInterval is how often a process checks which of its members of Shared Subscriptions are behind. A round passes on
+	// up to relieveLimit messages of each Shared Subscription, unless as many are still on their way.
+	relieveInterval = 300 * time.Millisecond
+	relieveLimit    = 512
+)

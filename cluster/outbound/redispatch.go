@@ -10,6 +10,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -117,17 +118,21 @@ func (r *redispatcher) send(o leftover) bool {
 	defer r.sending.Store(false)
 	n := r.p.N
 	var c *directory.ShareCandidate
+	var key uint64
 	if !n.View.Certain(func() {
 		s := n.View.Members(o.pick.Share)
 		if !r.p.Routes.has(o.pick.Share) { // none here, whatever the directory says
 			s.Candidates = slices.DeleteFunc(s.Candidates, func(c directory.ShareCandidate) bool { return c.Node == n.Peers.Node() })
 		}
-		c = n.View.PickAgain(s, o.pick, uint8(o.m.Qos))
+		c, key = n.View.PickAgainKeyed(s, o.pick, uint8(o.m.Qos), n.View.KeyOf(o.m))
 	}) {
 		return false
 	}
 	if c != nil {
 		o.pick.Qos = n.View.QoSOfPick(c, uint8(o.m.Qos))
+	}
+	if n.View.Format() >= stream.FormatFlow {
+		o.pick.Hint, o.pick.Keyed = key, key != 0
 	}
 	pick := []*shoalpb.Pick{o.pick}
 	switch {

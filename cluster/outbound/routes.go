@@ -17,9 +17,13 @@ type ownRoutes struct {
 	boot    uint64
 	source  *source // to the directory
 	visible *routing.Visibility
-	mu      lockorder.Mutex[ownRoutes]
-	by      map[string]ownRoute
-	text    int // bytes of the keys
+	// seats returns the topic.Seats of a Shared Subscription.
+	seats func(share string) []byte
+	mu    lockorder.Mutex[ownRoutes]
+	by    map[string]ownRoute
+	text  int // bytes of the keys
+	// behind has the number of members that are behind, by Shared Subscription.
+	behind map[string]uint32
 }
 
 type ownRoute struct {
@@ -133,6 +137,31 @@ func (o *ownRoutes) Remove(routes []topic.Route) {
 	c.send()
 }
 
+// setBehind changes the routes of Shared Subscriptions in which another number of members is behind. It keeps the map.
+func (o *ownRoutes) setBehind(behind map[string]uint32) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	before := o.behind
+	o.behind = behind
+	c := &routeChanges{o: o, fate: &fate{}}
+	tell := func(share string) {
+		if r, known := o.by[share]; known {
+			c.add(share, r)
+		}
+	}
+	for share, count := range behind {
+		if count != before[share] {
+			tell(share)
+		}
+	}
+	for share := range before {
+		if behind[share] == 0 {
+			tell(share)
+		}
+	}
+	c.send()
+}
+
 // bytes is the approximate memory of the routes here, without the directory copy.
 func (o *ownRoutes) bytes() int {
 	o.mu.Lock()
@@ -152,8 +181,9 @@ func (c *routeChanges) add(filter string, r ownRoute) {
 		n++
 	}
 	c.change.Filter, c.change.Present, c.change.Qos, c.change.Members = filter, r.count > 0, uint32(r.qos), 0
+	c.change.Behind, c.change.Seats = 0, nil
 	if isShared(filter) {
-		c.change.Members = r.count
+		c.change.Members, c.change.Behind, c.change.Seats = r.count, min(c.o.behind[filter], r.count), c.o.seats(filter)
 	}
 	to := &c.commands[n-1]
 	to.Data = shoalpb.AppendRoute(to.Data, &c.change)

@@ -26,6 +26,8 @@ type Streams struct {
 	groups    *PerGroup[toGroup]
 	Routes    *ownRoutes
 	leftovers *redispatcher
+	// crowded wakes runRelieve.
+	crowded task.Signal
 	// Underway has the retained publishes that some target has not answered.
 	Underway underway
 	// shards has the shard of each slot of Client Identifiers.
@@ -176,6 +178,7 @@ func NewStreams(n *Node, boot uint64, shards int, heard func(group uint32, index
 		return &toGroup{source: s, feed: newFeedClient(p, id)}
 	})
 	p.Routes = newOwnRoutes(boot, p.Source(0), n.View.Visible)
+	p.Routes.seats, p.crowded = n.seats, task.NewSignal()
 	return p
 }
 
@@ -214,6 +217,7 @@ func (p *Streams) Start() {
 		}
 	})
 	p.Tasks.Run(p.leftovers.run)
+	p.Tasks.Run(p.runRelieve)
 }
 
 // IsSettled reports whether all commands and messages have reached their groups, or other

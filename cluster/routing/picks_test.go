@@ -50,8 +50,8 @@ func TestPickAgain(t *testing.T) {
 		pick *shoalpb.Pick
 		want []directory.Source
 	}{
-		{"nobody has refused", without(), []directory.Source{{Group: 1}, {Group: 2}}},
-		{"one shard has nobody", without(one), []directory.Source{{Group: 2}}},
+		{"nobody has refused", without(), []directory.Source{{Node: "b", Boot: 3}, {Group: 1}, {Group: 2}}},
+		{"one shard has nobody", without(one), []directory.Source{{Node: "b", Boot: 3}, {Group: 2}}},
 		{"no shard has anybody", without(one, two), []directory.Source{{Node: "b", Boot: 3}}},
 		{"an earlier process has nobody", without(one, two, &shoalpb.Target{Node: "b", Boot: 2}), []directory.Source{{Node: "b", Boot: 3}}},
 		{"nobody is left", without(one, two, b), nil},

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -16,31 +17,6 @@ import (
 
 // ShareStrategies are the values of Config.SharedStrategy, the default first.
 var ShareStrategies = []string{"round-robin", "random", "sticky", "hash", "local"}
-
-// hashOf is FNV-1a. It has the same result on all nodes.
-func hashOf(s string) uint64 {
-	h := uint64(14695981039346656037)
-	for i := range len(s) {
-		h = (h ^ uint64(s[i])) * 1099511628211
-	}
-	return h
-}
-
-// mix derives a second number, so that the choice of the member does not depend on the choice
-// of the target (SplitMix64).
-func mix(x uint64) uint64 {
-	x += 0x9e3779b97f4a7c15
-	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return x ^ x>>31
-}
-
-// pickBy picks the target, and the hint for the member, that belong to key.
-func pickBy(s *directory.ShareTargets, qos uint8, key string) (*directory.ShareCandidate, uint64) {
-	number := mix(hashOf(key))
-	c, _ := s.Pick(qos, number)
-	return c, someHint(mix(number))
-}
 
 // someHint makes a hint of any number. A hint of 0 would mean none.
 func someHint(number uint64) uint64 { return max(number, 1) }
@@ -120,45 +96,121 @@ func (v *View) Pick(s *directory.ShareTargets, m *shoalpb.Message) (c *directory
 	case "random":
 		c, _ = s.Pick(qos, rand.Uint64())
 		return c, someHint(rand.Uint64())
-	case "sticky":
-		return pickBy(s, qos, m.Publisher)
-	case "hash":
-		return pickBy(s, qos, m.Topic)
+	case "sticky", "hash":
+		hint = v.KeyOf(m)
+		return s.PickKeyed(qos, hint), hint
 	case "local":
-		c, member = s.PickLocal(qos, v.isLocal)
+		c, member = v.pickLocal(s, qos)
 	default:
 		c, member = s.PickNext(qos)
 	}
-	if c != nil && c.Node == "" && min(qos, c.QoS) == 0 {
-		// A shard takes turns only for messages in its log, and this one does not go through
-		// the log.
+	// A shard takes turns only for messages in its log, and QoS 0 does not go through the log.
+	switch {
+	case c == nil || c.Node != "" || min(qos, c.QoS) > 0:
+	case c.Behind > 0 || v.strategy == "local" && c.Seats != "": // member counts only some of the shard's members
+		hint = someHint(rand.Uint64())
+	default:
 		hint = member + uint64(c.Attached)
 	}
 	return c, hint
+}
+
+// IsKeyed reports whether the strategy binds each topic or publisher to one member.
+func (v *View) IsKeyed() bool { return v.strategy == "sticky" || v.strategy == "hash" }
+
+// KeyOf returns the hint of a keyed pick for m. It is 0 if the strategy is not keyed, or if m is nil.
+func (v *View) KeyOf(m *shoalpb.Message) uint64 {
+	switch {
+	case m == nil || !v.IsKeyed():
+		return 0
+	case v.strategy == "sticky":
+		return topic.Hash(m.Publisher)
+	}
+	return topic.Hash(m.Topic)
+}
+
+// pickLocal takes turns among the clients of this node, or among all members if none of these is ready.
+func (v *View) pickLocal(s *directory.ShareTargets, qos uint8) (c *directory.ShareCandidate, member uint64) {
+	near := directory.ShareTargets{Turns: s.Turns}
+	for _, c := range s.Candidates {
+		if here := min(v.membersHere(&c), c.Ready()); here > 0 {
+			c.Members, c.Attached, c.Behind = here, here, 0
+			near.Candidates = append(near.Candidates, c)
+		}
+	}
+	if len(near.Candidates) == 0 {
+		return s.PickNext(qos)
+	}
+	return near.PickNext(qos)
+}
+
+// membersHere returns how many members of a target are connected to this node. If a shard does not name its members, all
+// of them count at its leader.
+func (v *View) membersHere(c *directory.ShareCandidate) (count uint32) {
+	switch {
+	case c.Node == v.node:
+		return c.Members
+	case c.Node != "":
+		return 0
+	case c.Seats == "":
+		if g := v.replicas.Get(c.Group); g != nil && g.Leads() {
+			return c.Attached
+		}
+	}
+	here := topic.Key(v.node)
+	for i := range c.Seats.Len() {
+		if _, node := c.Seats.At(i); node == here {
+			count++
+		}
+	}
+	return count
+}
+
+// MayRelieve reports whether a backlog may leave a member, connected or not, for the others in s. It may if one of them is
+// ready. With a keyed strategy a connected member keeps its backlog, and that of one who is away moves only while nobody is
+// behind, because its messages cannot avoid such a member.
+func (v *View) MayRelieve(s directory.ShareTargets, connected bool) bool {
+	ready, behind := false, false
+	for i := range s.Candidates {
+		c := &s.Candidates[i]
+		ready, behind = ready || c.Ready() > 0, behind || c.Behind > 0
+	}
+	return ready && !(v.IsKeyed() && (connected || behind))
 }
 
 // PickAgain chooses another target for a message that has been to members already, nil if
 // there is none. It leaves out targets without a member that may receive the message, and
 // prefers targets with members that have not passed it on.
 func (v *View) PickAgain(s directory.ShareTargets, p *shoalpb.Pick, qos uint8) *directory.ShareCandidate {
+	c, _ := v.PickAgainKeyed(s, p, qos, 0)
+	return c
+}
+
+// PickAgainKeyed is PickAgain for a message with a key from KeyOf. hint is the key if it has decided, else 0.
+func (v *View) PickAgainKeyed(s directory.ShareTargets, p *shoalpb.Pick, qos uint8, key uint64) (c *directory.ShareCandidate, hint uint64) {
 	s.Candidates = slices.DeleteFunc(s.Candidates, func(c directory.ShareCandidate) bool {
 		return slices.ContainsFunc(p.Without, func(t *shoalpb.Target) bool {
 			return c.Source == directory.Source{Group: t.Group, Node: t.Node, Boot: t.Boot}
 		})
 	})
+	if key != 0 && len(p.Passed) == 0 {
+		return s.PickKeyed(qos, key), key
+	}
 	if len(p.Passed) > 0 {
 		others := s
 		others.Candidates = slices.Clone(s.Candidates)
 		for _, client := range p.Passed {
-			others.Leave(v.ShardOf(client))
+			if client != "" { // that stands for transient members
+				others.Leave(v.ShardOf(client))
+			}
 		}
 		if c, _ := others.PickNext(qos); c != nil {
-			return c
+			return c, 0
 		}
 	}
 	// Some of them may have left, and others may have joined.
-	c, _ := s.PickNext(qos)
-	return c
+	c, _ = s.PickNext(qos)
+	return c, 0
 }
 
 // QoSOfPick returns the value for the field of a Pick, or 0 if nobody needs it for a message that was
@@ -168,15 +220,6 @@ func (v *View) QoSOfPick(c *directory.ShareCandidate, qos uint8) uint32 {
 		return 0
 	}
 	return uint32(c.QoS)
-}
-
-// isLocal reports whether a target is on this node: the node itself, or a shard that it leads.
-func (v *View) isLocal(c *directory.ShareCandidate) bool {
-	if c.Node != "" {
-		return c.Node == v.node
-	}
-	g := v.replicas.Get(c.Group)
-	return g != nil && g.Leads()
 }
 
 // Picked returns t with the picks for m, or t itself if no Shared Subscription matches. It
@@ -193,7 +236,14 @@ func (v *View) Picked(t *directory.Targets, m *shoalpb.Message) *directory.Targe
 			v.noMember(m)
 			continue
 		}
-		addPick(t, c, &shoalpb.Pick{Share: s.Share, Hint: hint, Qos: v.QoSOfPick(c, uint8(m.Qos))})
+		p := &shoalpb.Pick{Share: s.Share, Hint: hint, Qos: v.QoSOfPick(c, uint8(m.Qos))}
+		if v.Format() >= stream.FormatFlow {
+			p.Keyed, p.Loose = v.IsKeyed(), hint != 0 && !v.IsKeyed()
+			if v.strategy == "local" && c.Node == "" {
+				p.Near = topic.Key(v.node)
+			}
+		}
+		addPick(t, c, p)
 	}
 	return t
 }

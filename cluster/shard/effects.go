@@ -11,8 +11,8 @@ type Effects struct {
 	// Volatile are QoS 0 deliveries of messages that were published with a higher QoS.
 	Volatile []Volatile
 	// VolatileLost are QoS 0 deliveries that were lost because the message had left memory,
-	// without a reason. This happens when a message of a Shared Subscription is passed on to a
-	// member with QoS 0.
+	// without a reason. Before stream.FormatFlow this happens when a message of a Shared Subscription
+	// is passed on to a member with QoS 0.
 	VolatileLost []Lost
 	// Detached are QoS 0 deliveries whose connection has ended meanwhile, without a reason.
 	Detached []Lost
@@ -45,7 +45,7 @@ type Effects struct {
 	ReplayMoved bool
 	// DeadlineMoved: NextDeadline may be earlier than before.
 	DeadlineMoved bool
-	// Stranded: Machine.Stranded may visit more sessions than before.
+	// Stranded: the backlog of a member that is away or crowded has grown, see Machine.MemberBacklogs.
 	Stranded bool
 	// BlockingMoved: Machine.Blocking may return other sessions than before.
 	BlockingMoved bool

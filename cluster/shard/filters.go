@@ -271,10 +271,10 @@ func (fs *filters) unsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.Answ
 	}
 	if fs.format < stream.FormatRegisters {
 		for _, name := range left {
-			fs.queues.passUnsent(s, []string{name}, maxLimit)
+			fs.queues.passUnsent(s, []string{name}, maxLimit, s.attached())
 		}
 	} else if len(left) > 0 {
-		fs.queues.passUnsent(s, left, maxLimit)
+		fs.queues.passUnsent(s, left, maxLimit, s.attached())
 	}
 	return &shoalpb.Answer{Unsubscribe: a}
 }

@@ -36,6 +36,7 @@ var proposalKinds = stream.NewKinds(
 	unlessPaused(proposal("page", (*shoalpb.Proposal).GetPage, check.Page, (*Machine).page)),
 	proposal("live", (*shoalpb.Proposal).GetLive, check.Live, (*Machine).live),
 	unlessPaused(proposal("relieve", (*shoalpb.Proposal).GetRelieve, check.Known, (*Machine).relieve)),
+	unlessPaused(proposal("behind", (*shoalpb.Proposal).GetBehind, check.Known, (*Machine).setBehind)),
 	proposal("fence", (*shoalpb.Proposal).GetFence, check.Fence, (*Machine).takeFence),
 	proposal("limits", (*shoalpb.Proposal).GetLimits, check.Known, (*Machine).setBounds),
 	unlessPaused(proposal("announce", (*shoalpb.Proposal).GetAnnounce, check.Announce, (*Machine).announce)),

@@ -77,6 +77,7 @@ func (l *lifecycle) occupy(s *session, c *shoalpb.Open, owner *process, conn uin
 	l.queues.weighReplay(s) // the limits may have changed
 	s.queue.OpenSentHi = s.queue.SentHi
 	l.queues.advance(s, 0)
+	l.queues.strand(s, "")
 	l.schedule(s)
 }
 

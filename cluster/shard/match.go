@@ -18,6 +18,7 @@ type match struct {
 	qos     uint8 // min(published, granted)
 	retain  bool
 	merged  bool // from belongs to this match alone
+	queued  bool // it goes through the queue even with QoS 0
 }
 
 // through adds the identifiers of another subscription.

@@ -5,13 +5,17 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // modelShare is what a Shared Subscription has besides its members.
-type modelShare struct{ turn uint64 }
+type modelShare struct {
+	turn   uint64
+	behind uint32
+}
 
 // members of a Shared Subscription in order of their names.
 func (m *model) members(share string, attached bool) (list []*modelSession) {
@@ -39,17 +43,33 @@ func (m *model) seatsOf(share string) (w memberCount) {
 		w.members++
 		w.attached += isSet(s.owner != nil)
 	}
+	w.behind = min(m.behindOf(share), uint32(w.attached))
+	var seats []byte
+	for _, s := range m.members(share, w.attached > 0) {
+		if s.owner != nil {
+			seats = topic.AppendSeat(seats, s.client, s.owner.Node)
+		} else if s.subs[share].Qos > 0 {
+			seats = topic.AppendSeat(seats, s.client, "")
+		}
+	}
+	w.seats = topic.Seats(seats)
 	return w
 }
 
 func (m *model) routeShare(share string) {
 	told, now := m.routes[share], m.seatsOf(share)
+	change := &shoalpb.RouteChange{
+		Filter: share, Present: now.members > 0, Qos: uint32(now.qos), Members: uint32(now.members), Attached: uint32(now.attached),
+	}
+	if m.format >= stream.FormatFlow {
+		change.Behind, change.Seats = now.behind, []byte(now.seats)
+	} else if told != nil {
+		told.seats.seats = now.seats
+	}
 	if told == nil && now.members == 0 || told != nil && told.seats == now {
 		return
 	}
-	n := m.push(&shoalpb.Target{}, &shoalpb.Command{Route: &shoalpb.RouteChange{
-		Filter: share, Present: now.members > 0, Qos: uint32(now.qos), Members: uint32(now.members), Attached: uint32(now.attached),
-	}})
+	n := m.push(&shoalpb.Target{}, &shoalpb.Command{Route: change})
 	if now.members == 0 {
 		delete(m.routes, share)
 		delete(m.shares, share)
@@ -59,58 +79,91 @@ func (m *model) routeShare(share string) {
 	m.routes[share] = &modelRoute{qos: uint32(now.qos), n: n, seats: now}
 }
 
+// setBehind records how many members are behind.
+func (m *model) setBehind(c *shoalpb.Behind) {
+	if m.routes[c.Share] != nil {
+		m.shares[c.Share] = &modelShare{m.turnOf(c.Share), c.Members}
+		m.routeShare(c.Share)
+	}
+}
+
+func (m *model) behindOf(share string) uint32 {
+	if sh := m.shares[share]; sh != nil {
+		return sh.behind
+	}
+	return 0
+}
+
+// best returns the member of list that suits a message best among those that are able, and its place.
+func (m *model) best(p *shoalpb.Pick, msg *shoalpb.Message, list []*modelSession, able func(*modelSession) bool) (*modelSession, int) {
+	start := m.turnOf(p.Share)
+	if p.Loose {
+		start = p.Hint
+	}
+	n := uint64(max(len(list), 1))
+	turns := slices.DeleteFunc(slices.Concat(list[start%n:], list[:start%n]), func(s *modelSession) bool { return !able(s) })
+	if len(turns) == 0 {
+		return nil, 0
+	}
+	if p.Keyed {
+		s := slices.MaxFunc(turns, func(a, b *modelSession) int {
+			return cmp.Compare(topic.Affinity(p.Hint, topic.Key(a.client)), topic.Affinity(p.Hint, topic.Key(b.client)))
+		})
+		if !p.Only || !m.crowded(s, msg) {
+			return s, 0
+		}
+	} else if s := list[p.Hint%n]; p.Hint != 0 && !p.Loose && able(s) {
+		return s, 0
+	}
+	far := func(s *modelSession) int { return isSet(!m.attached(s) || topic.Key(s.owner.Node) != p.Near) }
+	s := slices.MinFunc(turns, func(a, b *modelSession) int {
+		return cmp.Or(isSet(m.crowded(a, msg))-isSet(m.crowded(b, msg)), m.behind(a)-m.behind(b), far(a)-far(b))
+	})
+	return s, slices.Index(list, s)
+}
+
 // pick gives a message to a member.
 func (m *model) pick(p *shoalpb.Pick, msg *shoalpb.Message, until uint64) (rejected bool) {
-	able := func(s *modelSession) bool { return m.attached(s) && !slices.Contains(p.Passed, s.client) }
-	list := m.members(p.Share, true)
-	if !slices.ContainsFunc(list, able) && msg.Qos > 0 {
-		list = m.members(p.Share, false)
+	flow := m.format >= stream.FormatFlow
+	chosen, place := m.best(p, msg, m.members(p.Share, true), func(s *modelSession) bool { return m.attached(s) && !slices.Contains(p.Passed, s.client) })
+	if msg.Qos > 0 {
+		list := m.members(p.Share, false)
 		if m.format >= stream.FormatRegisters {
 			list = slices.DeleteFunc(list, func(s *modelSession) bool { return s.subs[p.Share].Qos == 0 })
 		}
-		able = func(s *modelSession) bool {
-			return min(s.subs[p.Share].Qos, msg.Qos) > 0 && !slices.Contains(p.Passed, s.client)
-		}
-	}
-	var chosen *modelSession
-	if p.Hint != 0 && len(list) > 0 {
-		if s := list[p.Hint%uint64(len(list))]; able(s) {
-			chosen = s
+		other, at := m.best(p, msg, list, func(s *modelSession) bool { return s.subs[p.Share].Qos > 0 && !slices.Contains(p.Passed, s.client) })
+		free := flow && (p.Hint == 0 || p.Loose || p.Only)
+		if chosen == nil || free && m.crowded(chosen, msg) && other != nil && !m.crowded(other, msg) {
+			chosen, place = other, at
 		}
 	}
 	if chosen == nil {
-		sh := m.shares[p.Share]
-		if sh == nil {
-			sh = &modelShare{}
-		}
-		turns := slices.Clone(list)
-		if n := uint64(len(list)); n > 0 {
-			turns = slices.Concat(list[sh.turn%n:], list[:sh.turn%n])
-		}
-		turns = slices.DeleteFunc(turns, func(s *modelSession) bool { return !able(s) })
-		if len(turns) == 0 {
-			if msg.Qos > 0 {
-				without := p.Without
-				if p.Passed != nil || without != nil {
-					without = slices.Concat(without, []*shoalpb.Target{{Group: m.config.Group}})
-				}
-				m.seek(msg, until, p.Share, p.Passed, without)
+		if msg.Qos > 0 {
+			without := p.Without
+			if p.Passed != nil || without != nil {
+				without = slices.Concat(without, []*shoalpb.Target{{Group: m.config.Group}})
 			}
-			return false
+			m.seek(msg, until, p.Share, p.Passed, without)
 		}
-		chosen = slices.MinFunc(turns, func(a, b *modelSession) int {
-			return cmp.Or(cmp.Compare(isSet(m.crowded(a, msg)), isSet(m.crowded(b, msg))), cmp.Compare(m.behind(a), m.behind(b)))
-		})
+		return false
 	}
 	if p.Hint == 0 {
-		m.shares[p.Share] = &modelShare{uint64(slices.Index(list, chosen)) + 1}
+		m.shares[p.Share] = &modelShare{uint64(place) + 1, m.behindOf(p.Share)}
+	}
+	if p.Returnable && m.sender != 0 && m.crowded(chosen, msg) {
+		back := &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}
+		m.hand(msg, until, &shoalpb.Target{Group: m.sender}, []*shoalpb.Pick{back})
+		return false
 	}
 	sub := chosen.subs[p.Share]
 	e := &modelEntry{message: msg, until: until, qos: min(sub.Qos, msg.Qos), retain: msg.Retain && sub.RetainAsPublished, share: p.Share, passed: p.Passed}
 	if sub.Identifier != 0 {
 		e.ids = []uint32{sub.Identifier}
 	}
-	return e.qos > 0 && until > m.clock && m.enqueue(chosen, e)
+	if flow && p.Passed == nil && p.Without != nil {
+		e.passed = []string{""}
+	}
+	return (e.qos > 0 || flow && p.Only) && until > m.clock && m.enqueue(chosen, e)
 }
 
 // behind is how many messages would wait if one more came.
@@ -168,10 +221,10 @@ func (m *model) missProcess(msg *shoalpb.Message, until uint64, picks []*shoalpb
 }
 
 // passUnsent takes unsent entries out of a queue.
-func (m *model) passUnsent(s *modelSession, share string, limit int) {
+func (m *model) passUnsent(s *modelSession, share string, limit int, refused bool) {
 	var passed []*modelEntry
 	s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
-		if e.passed != nil && !m.attached(s) { // it would come back
+		if e.passed != nil && !refused { // it would come back
 			return false
 		}
 		if e.seq <= s.sentHi || e.share != share || len(passed) == limit || !m.passes(s, e) {
@@ -184,9 +237,9 @@ func (m *model) passUnsent(s *modelSession, share string, limit int) {
 	s.renumber()
 }
 
-// relieve passes unsent messages of a detached session on.
+// relieve passes unsent messages of a member on.
 func (m *model) relieve(c *shoalpb.Relieve) {
-	if s := m.sessions[c.Client]; s != nil && !m.attached(s) {
-		m.passUnsent(s, c.Share, int(c.Limit))
+	if s := m.sessions[c.Client]; s != nil && (!m.attached(s) || m.format >= stream.FormatFlow) {
+		m.passUnsent(s, c.Share, int(c.Limit), c.Refused)
 	}
 }

@@ -24,6 +24,7 @@ type model struct {
 	index    uint64 // of the entry
 	due      map[uint64]*modelDue
 	nextDue  uint64
+	sender   uint32 // the shard that has sent the running Append, or 0
 	boxes    map[string]*modelBox
 	routes   map[string]*modelRoute
 	shares   map[string]*modelShare
@@ -134,6 +135,8 @@ func (m *model) apply(index uint64, e *shoalpb.Entry) (results []*shoalpb.BatchA
 			m.limits = limitsIn(p.Limits).Or(m.config.limits)
 		case p.Relieve != nil:
 			m.relieve(p.Relieve)
+		case p.Behind != nil:
+			m.setBehind(p.Behind)
 		case p.Load != nil:
 			m.load(p.Load)
 		default:
@@ -191,6 +194,7 @@ func (m *model) batch(b *shoalpb.Batch, conn uint64) *shoalpb.BatchAnswer {
 func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoalpb.Answer {
 	switch {
 	case c.Append != nil:
+		m.sender = b.Group
 		if m.appendAll(c.Append.Message, c.Append.Picks) && b.Node != "" {
 			return refuse(shoalpb.Code_CODE_QUEUE_FULL)
 		}
@@ -241,7 +245,7 @@ func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoa
 			s.endReplay(f)
 			m.route(f)
 			if isShared(f) {
-				m.passUnsent(s, f, maxLimit)
+				m.passUnsent(s, f, maxLimit, true)
 			}
 		}
 		return &shoalpb.Answer{Unsubscribe: a}

@@ -47,7 +47,7 @@ func (m *model) lines() (lines []string) {
 		lines = append(lines, fmt.Sprintf("due %d %s of %s %d%s until %d", id, d.message.Payload, d.client, d.conn, sharedText(d.share, d.passed, d.without), d.until))
 	}
 	for f, r := range m.routes {
-		lines = append(lines, fmt.Sprintf("filter %s q%d n%d %v", f, r.qos, r.n, m.turnOf(f)))
+		lines = append(lines, fmt.Sprintf("filter %s q%d n%d %v", f, r.qos, r.n, modelShare{m.turnOf(f), m.behindOf(f)}))
 	}
 	for _, b := range m.boxes {
 		for n, c := range b.list {
@@ -99,9 +99,9 @@ func stateLines(t failer, m *Machine, rows memRows) (lines []string) {
 		lines = append(lines, fmt.Sprintf("due %d %s of %s %d%s until %d", d.ID, message.Payload, d.Client, d.Conn, sharedText(d.Pick.GetShare(), d.Pick.GetPassed(), d.Pick.GetWithout()), d.Body.Until))
 	}
 	m.eachFilter(func(f *filter) bool {
-		turn := uint64(0)
+		var turn modelShare
 		if sh := m.shares.byName[f.name]; sh != nil {
-			turn = sh.turn
+			turn = modelShare{sh.turn, sh.behind}
 		}
 		lines = append(lines, fmt.Sprintf("filter %s q%d n%d %v", f.name, f.qos(), f.route, turn))
 		return true
@@ -215,14 +215,14 @@ func subText(s *shoalpb.Subscription) string {
 
 func commandText(c *shoalpb.Command) string {
 	if r := c.Route; r != nil {
-		return fmt.Sprintf("route %s %v q%d %d,%d", r.Filter, r.Present, r.Qos, r.Members, r.Attached)
+		return fmt.Sprintf("route %s %v q%d %d,%d,%d %x", r.Filter, r.Present, r.Qos, r.Members, r.Attached, r.Behind, r.Seats)
 	}
 	if c.Retain != nil {
 		return "retain " + string(c.Retain.Message.Payload)
 	}
 	text := string(c.Append.Message.Payload)
 	for _, p := range c.Append.Picks {
-		text += fmt.Sprint(p.Only, p.Hint, p.Qos) + sharedText(p.Share, p.Passed, p.Without)
+		text += fmt.Sprint(p.Only, p.Hint, p.Qos, p.Keyed, p.Loose, p.Near, p.Returnable) + sharedText(p.Share, p.Passed, p.Without)
 	}
 	return text
 }

@@ -112,7 +112,8 @@ func (m *model) dispatch(c *shoalpb.Dispatch) {
 	for _, t := range c.Targets {
 		picks := picksOf(t, c.Picks)
 		if d.share != "" {
-			picks = []*shoalpb.Pick{{Share: d.share, Only: true, Passed: d.passed, Without: d.without, Qos: c.Qos}}
+			picks = []*shoalpb.Pick{{Share: d.share, Only: true, Passed: d.passed, Without: d.without, Qos: c.Qos, Hint: c.Key, Keyed: c.Key != 0}}
+			picks[0].Returnable = m.format >= stream.FormatFlow && t.Node == "" && t.Group != m.config.Group
 		}
 		if n := m.hand(d.message, d.until, t, picks); n > 0 {
 			waits[waitText(t, n)] = true

@@ -13,6 +13,10 @@ func (m *model) advance(s *modelSession, acked int) {
 	if !m.attached(s) || s.bid != nil {
 		return
 	}
+	ahead := acked > 0 || m.format < stream.FormatFlow
+	if messages, bytes := m.limitsOf(s); m.format < stream.FormatFastClients || messages < 4096 || bytes < 1<<20 {
+		acked = 0
+	}
 	if len(s.queue) == 0 {
 		return
 	}
@@ -29,7 +33,7 @@ func (m *model) advance(s *modelSession, acked int) {
 			break
 		}
 		if e.seq > s.sentHi {
-			if !room() || !inWindow() && e.share != "" {
+			if !room() || e.share != "" && (!inWindow() || !ahead && sent >= int(s.window)) {
 				return
 			}
 			s.sentHi = e.seq
@@ -59,9 +63,6 @@ func (m *model) ack(s *modelSession, c *shoalpb.Ack) {
 			m.refused(s, e)
 			return true
 		})
-	}
-	if messages, bytes := m.limitsOf(s); m.format < stream.FormatFastClients || messages < 4096 || bytes < 1<<20 {
-		acked = 0
 	}
 	s.window = cmp.Or(c.Window, s.window)
 	m.advance(s, acked)

@@ -7,6 +7,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/presence"
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -66,10 +67,15 @@ func (o *outgoing) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
 		return
 	}
 	b, p := d.Body, d.Pick
-	if c.Qos != 0 {
-		p = &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Qos: c.Qos}
+	to := c.Targets[0]
+	returnable := o.format >= stream.FormatFlow && to.Node == "" && to.Group != o.cfg.Group
+	if c.Qos != 0 || c.Key != 0 || returnable {
+		p = &shoalpb.Pick{
+			Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Qos: c.Qos,
+			Hint: c.Key, Keyed: c.Key != 0, Returnable: returnable,
+		}
 	}
-	o.router.distribute(&b, b.Message, c.Targets[:1], []*shoalpb.TargetPick{{Target: c.Targets[0], Pick: p}}, nil)
+	o.router.distribute(&b, b.Message, c.Targets[:1], []*shoalpb.TargetPick{{Target: to, Pick: p}}, nil)
 }
 
 // announce publishes the oldest changes of clients' statuses. It does nothing if another Announce

@@ -9,6 +9,9 @@ import (
 // This file passes messages of Shared Subscriptions from the queue of one member to another
 // member.
 
+// someTransient stands for transient members in Pick.Passed, which names only durable ones.
+const someTransient = ""
+
 // PickOf returns the pick for the text in a Delivery's Share. It selects a single member.
 func PickOf(text string) *shoalpb.Pick { return queue.PickOf(text) }
 
@@ -44,20 +47,24 @@ func (q *queues) passOn(s *session, seq uint64, r *queue.Ref) bool {
 
 // passUnsent passes on up to limit entries that came to s through one of these Shared Subscriptions
 // and were never sent. left are the other Shared Subscriptions of which s has unsent entries.
-// It is complete only if all is set.
-func (q *queues) passUnsent(s *session, shares []string, limit int) (left map[string]bool, all bool) {
+// It is complete only if all is set. Entries that other members have passed on could come back, so they
+// stay unless refused is set.
+func (q *queues) passUnsent(s *session, shares []string, limit int, refused bool) (left waiting, all bool) {
 	of := make(map[string]bool, len(shares))
 	for _, share := range shares {
 		of[share] = true
 	}
-	left, all = make(map[string]bool), true
+	left, all = waiting{}, true
 	for seq := s.queue.SentHi; ; {
 		var r *queue.Ref
 		if seq, r = s.queue.Next(seq+1, true); r == nil {
 			break
 		}
-		if !s.attached() && r.From.WasPassed() {
-			continue // it could come back, if only members are connected that passed it on
+		if !refused && r.From.WasPassed() {
+			if share := r.From.ShareName(); !left[share] {
+				left[share] = false
+			}
+			continue
 		}
 		if limit == 0 {
 			all = false
@@ -90,40 +97,4 @@ func (q *queues) refuseEntry(s *session, seq uint64, r *queue.Ref) {
 	b := r.Body
 	q.seekMember(&b, nil, queue.PassedBy(s.client, queue.PickOf(r.From.Share)), b.QoS)
 	q.finish(s, seq)
-}
-
-// strand records that a detached session may have entries that other members could deliver: of
-// this Shared Subscription, or of any if share is "".
-func (q *queues) strand(s *session, share string) {
-	if sent, _ := s.queue.Sent(); s.attached() || !s.durable || s.queue.Len() == sent || !s.subs.haveShared() {
-		return
-	}
-	if of, known := q.stranded[s]; !known || of == nil || share == "" {
-		q.stranded[s] = nil
-	} else {
-		of[share] = true
-	}
-	if q.eff != nil {
-		q.eff.Stranded = true
-	}
-}
-
-// Stranded visits, in no order, detached sessions that may have unsent messages of a Shared
-// Subscription. Connected members could get these messages instead: see Relieve.
-func (q *queues) Stranded(yield func(client, share string) bool) {
-	for s, of := range q.stranded {
-		for share := range of {
-			if !yield(s.client, share) {
-				return
-			}
-		}
-		if of != nil {
-			continue
-		}
-		for _, sub := range s.subs.shared() {
-			if !yield(s.client, sub.filter.name) {
-				return
-			}
-		}
-	}
 }

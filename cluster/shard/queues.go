@@ -20,9 +20,8 @@ type queues struct {
 	pool *queue.Pool
 	// known are the limits that sessions share.
 	known map[limits]*limits
-	// stranded are detached sessions that may have unsent entries of Shared
-	// Subscriptions: of these, or of any of theirs if it is not known of which.
-	stranded map[*session]map[string]bool
+	// stranded are sessions that may have unsent entries of Shared Subscriptions: see strand.
+	stranded map[*session]waiting
 	// roomy are the sessions with replays whose queue has room for a page.
 	roomy map[*session]struct{}
 	// blocking has the clients whose queue was full when it last changed, and blocks publishers.
@@ -32,7 +31,7 @@ type queues struct {
 func newQueues(c *core) *queues {
 	return &queues{
 		core: c, pool: queue.NewPool(c.file, c.bodies, c.cfg.segment, c.cfg.unrowed),
-		known: map[limits]*limits{}, stranded: map[*session]map[string]bool{}, roomy: map[*session]struct{}{},
+		known: map[limits]*limits{}, stranded: map[*session]waiting{}, roomy: map[*session]struct{}{},
 		blocking: map[string]struct{}{},
 	}
 }

@@ -59,21 +59,6 @@ func (r *registry) owned(client string, conn uint64) *session {
 	return nil
 }
 
-// relieve passes unsent messages of a detached member to other members.
-func (r *registry) relieve(c *shoalpb.Relieve) {
-	s := r.sessions[c.Client]
-	if s == nil || s.attached() {
-		return
-	}
-	switch left, all := r.queues.passUnsent(s, []string{c.Share}, int(c.Limit)); {
-	case !all:
-	case len(left) == 0:
-		delete(r.queues.stranded, s)
-	default: // otherwise the leader would propose the same again, as long as a member is connected
-		r.queues.stranded[s] = left
-	}
-}
-
 // Entries visits the entries after the number after that conn may send, ascending, at most
 // limit of them. It returns false if conn does not own the session. Ages are relative to
 // now, the shard's clock as its leader knows it. What a Delivery refers to is shared: read

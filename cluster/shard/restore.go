@@ -179,7 +179,7 @@ func (fs *filters) restoreFilter(k, v []byte) error {
 	}
 	fs.filter(name).route = row.Route
 	if sh := fs.shares.byName[name]; sh != nil {
-		sh.turn = row.Turn
+		sh.turn, sh.behind = row.Turn, row.Behind
 	}
 	return nil
 }

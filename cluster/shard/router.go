@@ -95,11 +95,21 @@ func (r *router) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalpb
 		r.missMember(b, message, p, qos)
 		return false
 	}
+	if from := r.running.batch.GetGroup(); p.Returnable && from != 0 && r.shares.isFull(sub, size) {
+		back := &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}
+		r.push(&shoalpb.Target{Group: from}, outbox.Entry{Body: r.use(b, message), Picks: []*shoalpb.Pick{back}})
+		return false
+	}
+	if r.format >= stream.FormatFlow && len(p.Without) > 0 && len(p.Passed) == 0 { // the entry keeps only Passed
+		p = &shoalpb.Pick{Share: p.Share, Only: p.Only, Passed: []string{someTransient}}
+	}
 	if r.eff != nil && message != nil {
 		r.shares.took(p.Share, message.Topic, sub)
 	}
 	found := match{
 		session: sub.session, from: sub.through(p), qos: min(qos, sub.options.qos()), retain: retain && sub.options&optRetainAsPublished != 0,
+		// A message that another member has left may have left memory, and the feed reads only queue entries back.
+		queued: r.format >= stream.FormatFlow && p.Only,
 	}
 	return r.give(b, message, &found)
 }
@@ -138,7 +148,7 @@ func (r *router) give(b **body.Body, message *shoalpb.Message, f *match) (reject
 		r.counters.Enqueued += uint64(min(f.qos, 1))
 		r.counters.Expired += uint64(min(f.qos, 1))
 		return false
-	case f.qos == 0:
+	case f.qos == 0 && !f.queued:
 		r.giveVolatile(f, b, message)
 		return false
 	}
@@ -252,12 +262,11 @@ func (r *router) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick, 
 		}
 	}
 	for _, p := range picks {
-		list, place := r.shares.choose(r.shares.byName[p.Share], p, 0, 0)
-		if list == nil {
+		sub := r.shares.choose(r.shares.byName[p.Share], p, 0, 0).sub
+		if sub == nil {
 			missed = append(missed, p)
 			continue
 		}
-		sub := list[place]
 		f := match{session: sub.session, from: sub.through(p), retain: message.Retain && sub.options&optRetainAsPublished != 0}
 		if !yield(f.volatile(message)) {
 			break

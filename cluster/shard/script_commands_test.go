@@ -172,7 +172,7 @@ func (s *script) releaseCommand(a *args) *shoalpb.Command {
 
 func (s *script) ackCommand(a *args) *shoalpb.Command {
 	c := s.conns[a.plain[0]]
-	ack := &shoalpb.Ack{Client: c.client, Conn: c.conn}
+	ack := &shoalpb.Ack{Client: c.client, Conn: c.conn, Window: uint32(a.number("window", 0))}
 	for _, p := range a.plain[1:] {
 		first, last, isRange := strings.Cut(p, "-")
 		if !isRange {

@@ -24,6 +24,8 @@ type share struct {
 	storing []*subscription
 	// turn is the index at which the choice of the next member begins.
 	turn uint64
+	// behind is how many connected members have no room for more, as the leader has said last.
+	behind uint32
 	// told is what the directory was last told.
 	told memberCount
 	// moved: it is in shares.moved.
@@ -37,10 +39,31 @@ type share struct {
 type memberCount struct {
 	qos               uint8
 	members, attached int
+	behind            uint32
+	seats             topic.Seats
 }
 
 func (sh *share) count() memberCount {
-	return memberCount{sh.qos(), len(sh.subs), len(sh.attached) - sh.left}
+	attached := len(sh.attached) - sh.left
+	return memberCount{sh.qos(), len(sh.subs), attached, min(sh.behind, uint32(attached)), sh.seats(attached)}
+}
+
+// seats names the connected members, or those that store messages if none is connected.
+func (sh *share) seats(attached int) topic.Seats {
+	var seats []byte
+	switch {
+	case attached == 0 && len(sh.storing) <= topic.MaxSeats:
+		for _, sub := range sh.storing {
+			seats = topic.AppendSeat(seats, sub.session.client, "")
+		}
+	case attached > 0 && len(sh.attached) <= topic.MaxSeats:
+		for _, sub := range sh.attached {
+			if s := sub.session; s.owner != nil {
+				seats = topic.AppendSeat(seats, s.client, s.owner.node)
+			}
+		}
+	}
+	return topic.Seats(seats)
 }
 
 // clear removes the members from attached that a sweep has detached, all at once.
@@ -53,7 +76,7 @@ func (sh *share) clear() {
 
 // Row implements statefile.Object.
 func (sh *share) Row(statefile.Encoder) []byte {
-	return statefile.Encode(&shoalpb.FilterRow{Route: sh.route, Filter: statefile.NameInside(sh.name), Turn: sh.turn})
+	return statefile.Encode(&shoalpb.FilterRow{Route: sh.route, Filter: statefile.NameInside(sh.name), Turn: sh.turn, Behind: sh.behind})
 }
 
 // shares owns the Shared Subscriptions: their members, which of them are connected, and
@@ -184,89 +207,44 @@ func (ss *shares) tellMoved() {
 // Shared Subscription without members.
 func (ss *shares) tell(sh *share) {
 	now := sh.count()
+	if ss.format < stream.FormatFlow { // no route has seats; told follows them, as it does in a restored replica
+		sh.told.seats = now.seats
+	}
 	if now == sh.told {
 		return
 	}
 	ss.file.Touch(sh)
 	sh.told = now
-	sh.route = ss.pushRoute(&shoalpb.RouteChange{
+	change := &shoalpb.RouteChange{
 		Filter: sh.name, Present: now.members > 0, Qos: uint32(now.qos),
 		Members: uint32(now.members), Attached: uint32(now.attached),
-	})
+	}
+	if ss.format >= stream.FormatFlow {
+		change.Behind, change.Seats = now.behind, []byte(now.seats)
+	}
+	sh.route = ss.pushRoute(change)
 	if now.members == 0 {
 		ss.file.Forget(sh)
 		delete(ss.byName, sh.name)
 	}
 }
 
-// choose returns the list and the index of the member that gets a message of the given
-// size, published with qos; list is nil if no member can take it. Connected members come
-// first, then members with room in their queues, then those with the fewest waiting
-// messages; among equals the next in turn is chosen. Members that have passed the message
-// on are left out.
-func (ss *shares) choose(sh *share, p *shoalpb.Pick, qos uint8, size int) (list []*subscription, place int) {
-	if sh == nil {
-		return nil, 0
-	}
-	list, place = ss.chooseOf(sh, sh.attached, p, size, func(sub *subscription) bool { return sub.session.attached() })
-	if list == nil && qos > 0 {
-		among := sh.storing
-		if ss.format < stream.FormatRegisters {
-			among = sh.subs
-		}
-		list, place = ss.chooseOf(sh, among, p, size, func(sub *subscription) bool { return min(qos, sub.options.qos()) > 0 })
-	}
-	return list, place
-}
-
-// chooseOf chooses among the members for which canTake returns true.
-func (ss *shares) chooseOf(sh *share, among []*subscription, p *shoalpb.Pick, size int, canTake func(*subscription) bool) (list []*subscription, place int) {
-	if len(p.Passed) > 0 {
-		canTake = butPassed(p, canTake)
-	}
-	if p.Hint != 0 && len(among) > 0 {
-		if place = int(p.Hint % uint64(len(among))); canTake(among[place]) {
-			return among, place
-		}
-	}
-	best := queueLoad{full: true, queued: maxLimit}
-	for i := range min(len(among), pickScan) {
-		at := int((sh.turn + uint64(i)) % uint64(len(among)))
-		if !canTake(among[at]) {
-			continue
-		}
-		if c := ss.queues.load(among[at].session, size); list == nil || c.less(best) {
-			best, place, list = c, at, among
-		}
-	}
-	return list, place
-}
-
-// butPassed returns a canTake that leaves out the members that have passed the message on.
-func butPassed(p *shoalpb.Pick, canTake func(*subscription) bool) func(*subscription) bool {
-	return func(sub *subscription) bool { return canTake(sub) && !slices.Contains(p.Passed, sub.session.client) }
-}
-
-// take returns the member that gets a message, nil if there is none. The next turn then
-// begins after this member, unless the pick named the member.
-func (ss *shares) take(p *shoalpb.Pick, qos uint8, size int) *subscription {
-	sh := ss.byName[p.Share]
-	list, place := ss.choose(sh, p, qos, size)
-	if list == nil {
-		return nil
-	}
-	if p.Hint == 0 {
+// setBehind records how many members are behind, and tells the directory.
+func (ss *shares) setBehind(c *shoalpb.Behind) {
+	if sh := ss.byName[c.Share]; sh != nil {
 		ss.file.Touch(sh)
-		sh.turn = uint64(place) + 1
+		sh.behind = c.Members
+		ss.tell(sh)
 	}
-	return list[place]
 }
 
-// CanTake reports whether this shard has a member that can take a message published with
-// qos.
-func (ss *shares) CanTake(p *shoalpb.Pick, qos uint8) bool {
-	list, _ := ss.choose(ss.byName[p.Share], p, qos, 0)
-	return list != nil
+// Behind visits the Shared Subscriptions whose latest Behind had members.
+func (ss *shares) Behind(yield func(share string, members uint32) bool) {
+	for name, sh := range ss.byName {
+		if sh.behind > 0 && !yield(name, sh.behind) {
+			return
+		}
+	}
 }
 
 // took remembers for operators which member got a message.

@@ -23,7 +23,7 @@ func BenchmarkChoose(b *testing.B) {
 			}
 			pick := &shoalpb.Pick{Share: sh.name}
 			for b.Loop() {
-				if list, _ := f.m.choose(sh, pick, 1, 100); list == nil {
+				if c := f.m.choose(sh, pick, 1, 100); c.sub == nil {
 					b.Fatal("nobody")
 				}
 			}

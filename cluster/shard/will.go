@@ -125,13 +125,15 @@ type Due struct {
 	Pick *shoalpb.Pick
 	// QoS is the QoS with which the message was published.
 	QoS uint8
+	// Stored says where the message is if it has left memory.
+	Stored Stored
 }
 
 // Due visits the messages that may be dispatched now, the oldest first. The messages are
 // shared: read only.
 func (l *lifecycle) Due(yield func(Due) bool) {
 	for d := range l.due.All {
-		if !l.waits(d) && !yield(Due{d.ID, d.Body.Message, d.Pick, d.Body.QoS}) {
+		if !l.waits(d) && !yield(Due{d.ID, d.Body.Message, d.Pick, d.Body.QoS, d.Body.Stored()}) {
 			return
 		}
 	}

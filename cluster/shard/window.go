@@ -19,10 +19,10 @@ func (q *queues) advance(s *session, acked int) bool {
 		return false
 	}
 	if q.format < stream.FormatFlow {
-		return s.queue.Advance(s.window, acked)
+		return s.queue.Advance(s.window, q.fast(s, acked))
 	}
 	l := q.limitsOf(s)
-	return s.queue.AdvanceWithin(s.window, acked, l.messages/2, l.bytes/2)
+	return s.queue.AdvanceWithin(s.window, q.fast(s, acked), l.messages/2, l.bytes/2, acked > 0)
 }
 
 // ack finishes three sorts of entries: those that the client acknowledged, which must have
@@ -57,7 +57,7 @@ func (q *queues) ack(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 		q.file.Touch(s)
 		s.window = uint16(min(c.Window, math.MaxUint16))
 	}
-	if (finished || c.Window != 0) && q.advance(s, q.fast(s, acked)) {
+	if (finished || c.Window != 0) && q.advance(s, acked) {
 		q.ready(s)
 	}
 	return nil

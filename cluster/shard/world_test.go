@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -76,6 +77,9 @@ func (w *world) dispatch() *shoalpb.Dispatch {
 	}
 	d.Picks = w.targetPicks(d.Targets)
 	d.Retain, d.Qos = uint32(w.choose(3, "retain in")), w.memberQoS()
+	if w.format >= stream.FormatFlow {
+		d.Key = uint64(w.choose(3, "key"))
+	}
 	return d
 }
 
@@ -103,6 +107,13 @@ func (w *world) picks() (list []*shoalpb.Pick) {
 		p := &shoalpb.Pick{Share: w.share(), Only: w.choose(4, "only") == 0, Qos: w.memberQoS()}
 		if w.choose(3, "hint") == 0 {
 			p.Hint = uint64(w.choose(5, "hint"))
+		}
+		if w.format >= stream.FormatFlow {
+			p.Keyed = p.Hint != 0 && w.choose(2, "keyed") == 0
+			p.Loose = p.Hint != 0 && !p.Keyed && w.choose(2, "loose") == 0
+			if w.choose(3, "near") == 0 {
+				p.Near = topic.Key(w.one("node", "X", "Y"))
+			}
 		}
 		if w.choose(6, "passed") == 0 {
 			p.Passed = []string{w.one("client", "c0", "c1", "c2")}
@@ -169,8 +180,13 @@ func (w *world) proposal() *shoalpb.Proposal {
 	case 7:
 		return randomLimits(w.t).Proposal()
 	case 5:
+		flow := w.format >= stream.FormatFlow
+		if flow && w.choose(3, "behind") == 0 {
+			return &shoalpb.Proposal{Behind: &shoalpb.Behind{Share: w.share(), Members: uint32(w.choose(3, "members"))}}
+		}
 		return &shoalpb.Proposal{Relieve: &shoalpb.Relieve{
 			Client: w.one("client", "c0", "c1", "c2"), Share: w.share(), Limit: uint32(w.choose(4, "limit")),
+			Refused: flow && w.choose(2, "refused") == 0,
 		}}
 	case 3:
 		return &shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: uint64(w.choose(3, "wall"))}}
@@ -282,7 +298,11 @@ func (w *world) command(node string) *shoalpb.Command {
 	case kind == 0:
 		return &shoalpb.Command{Retain: &shoalpb.Retain{Message: w.message()}}
 	case node == "" || kind < 5:
-		return &shoalpb.Command{Append: &shoalpb.Append{Message: w.message(), Picks: w.picks()}}
+		a := &shoalpb.Append{Message: w.message(), Picks: w.picks()}
+		for _, p := range a.Picks {
+			p.Returnable = node == "" && w.format >= stream.FormatFlow && w.flip("returnable")
+		}
+		return &shoalpb.Command{Append: a}
 	case kind < 7 || len(w.conns) == 0:
 		return &shoalpb.Command{Open: &shoalpb.Open{
 			Client: w.one("client", "c0", "c1", "c2"), CleanStart: w.choose(4, "clean") == 0,

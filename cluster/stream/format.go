@@ -79,7 +79,9 @@ const FormatCharges = 11
 const FormatTaken = 12
 
 // FormatFlow is the first format in which a connection may change its window, records the PUBRECs of
-// several messages with one command, and may have a queue that blocks publishers.
+// several messages with one command, and may have a queue that blocks publishers. It is also the first in which routes
+// name the members of Shared Subscriptions and count those that are behind, and in which the backlog of a connected member
+// may go to others.
 const FormatFlow = 13
 
 // CheckFormat returns an error if this build cannot read entries of a format.

@@ -196,12 +196,13 @@ func (q *Queue) Unseen() uint64 {
 // does not wait for the commits of its acknowledgements. This does not hold for messages of
 // Shared Subscriptions: other members get those that were not sent if the client goes away.
 func (q *Queue) Advance(window uint16, acked int) bool {
-	return q.AdvanceWithin(window, acked, math.MaxInt, math.MaxInt)
+	return q.AdvanceWithin(window, acked, math.MaxInt, math.MaxInt, true)
 }
 
 // AdvanceWithin is Advance for a window that may be large. Beyond usualSendable entries it stops
-// at most entries, or when they have mostBytes.
-func (q *Queue) AdvanceWithin(window uint16, acked, most, mostBytes int) bool {
+// at most entries, or when they have mostBytes. Unless ahead is set, messages of Shared Subscriptions
+// stay within the window itself, so that a member that acknowledges nothing holds no more than it was sent.
+func (q *Queue) AdvanceWithin(window uint16, acked, most, mostBytes int, ahead bool) bool {
 	e := q.entries
 	if e == nil {
 		return false
@@ -219,7 +220,7 @@ func (q *Queue) AdvanceWithin(window uint16, acked, most, mostBytes int) bool {
 			q.SentHi = top
 			break
 		}
-		if !inWindow() && r.From.IsShared() {
+		if r.From.IsShared() && (!inWindow() || !ahead && e.sent >= int(window)) {
 			break
 		}
 		q.SentHi = seq

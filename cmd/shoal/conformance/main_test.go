@@ -85,11 +85,14 @@ func run(m *testing.M) int {
 
 // startCluster gives birth to a cluster and waits until all its nodes serve.
 func startCluster(dir string, names ...string) (started []*node, err error) {
+	return startClusterWith(cluster.Config{Shards: shards}, dir, names...)
+}
+
+func startClusterWith(c cluster.Config, dir string, names ...string) (started []*node, err error) {
 	var join []string
 	for _, name := range names {
-		n, err := startNode(cluster.Config{
-			NodeID: name, DataDir: filepath.Join(dir, name), Join: join, BootstrapExpect: len(names), Shards: shards,
-		})
+		c.NodeID, c.DataDir, c.Join, c.BootstrapExpect = name, filepath.Join(dir, name), join, len(names)
+		n, err := startNode(c)
 		if err != nil {
 			return nil, err
 		}

@@ -172,14 +172,10 @@ func TestSharedSubscriptions(t *testing.T) {
 	}
 }
 
-// checkBalance: members that can get the messages get some.
+// checkBalance: all members get some.
 func (s *shareRun) checkBalance() {
-	some := false
 	for _, m := range s.members {
-		some = some || m.durable
-	}
-	for _, m := range s.members {
-		if fair := len(s.acked) / len(s.members); m.durable == some && m.count < fair/3 {
+		if fair := len(s.acked) / len(s.members); m.count < fair/3 {
 			s.t.Errorf("%s got %d messages of %d", m.name, m.count, len(s.acked))
 		}
 	}

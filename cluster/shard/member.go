@@ -1,0 +1,118 @@
+package shard
+
+import (
+	"slices"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file chooses the member of a Shared Subscription that gets a message.
+
+// choice is a member, with its place in the list from which it was chosen. sub is nil for nobody.
+type choice struct {
+	sub   *subscription
+	place int
+}
+
+// choose returns the member that gets a message of the given size, published with qos. Connected members come
+// first, unless their queues are full. Members that have passed the message on are left out.
+func (ss *shares) choose(sh *share, p *shoalpb.Pick, qos uint8, size int) choice {
+	if sh == nil {
+		return choice{}
+	}
+	c := ss.chooseOf(sh, sh.attached, p, size, func(sub *subscription) bool { return sub.session.attached() })
+	if qos == 0 || c.sub != nil && (ss.format < stream.FormatFlow || isBound(p) || !ss.isFull(c.sub, size)) {
+		return c
+	}
+	among := sh.storing
+	if ss.format < stream.FormatRegisters {
+		among = sh.subs
+	}
+	other := ss.chooseOf(sh, among, p, size, func(sub *subscription) bool { return min(qos, sub.options.qos()) > 0 })
+	if c.sub == nil || other.sub != nil && !ss.isFull(other.sub, size) {
+		return other
+	}
+	return c
+}
+
+// isBound reports whether a message is for the member of its hint, even if that has no room. A message that another
+// member has left is out of order anyway.
+func isBound(p *shoalpb.Pick) bool { return p.Hint != 0 && !p.Loose && !p.Only }
+
+func (ss *shares) isFull(sub *subscription, size int) bool {
+	return ss.queues.load(sub.session, size).full
+}
+
+// chooseOf chooses among the members for which canTake returns true. Unless the pick names one, members with room in their
+// queues come first, then those with the fewest waiting messages, then those on the pick's node. Among equals the next in turn is
+// chosen.
+func (ss *shares) chooseOf(sh *share, among []*subscription, p *shoalpb.Pick, size int, canTake func(*subscription) bool) (c choice) {
+	if len(p.Passed) > 0 {
+		canTake = butPassed(p, canTake)
+	}
+	start := sh.turn
+	if p.Loose {
+		start = p.Hint
+	} else if c := hinted(among, p, canTake); c.sub != nil && (!p.Keyed || isBound(p) || !ss.isFull(c.sub, size)) {
+		return c
+	}
+	var best queueLoad
+	bestIsNear := false
+	for i := range min(len(among), pickScan) {
+		at := int((start + uint64(i)) % uint64(len(among)))
+		if !canTake(among[at]) {
+			continue
+		}
+		s := among[at].session
+		load, near := ss.queues.load(s, size), p.Near != 0 && s.attached() && topic.Key(s.owner.node) == p.Near
+		if c.sub == nil || load.less(best) || load == best && near && !bestIsNear {
+			c, best, bestIsNear = choice{among[at], at}, load, near
+		}
+	}
+	return c
+}
+
+// hinted returns the member that the hint of a pick names, if it has one.
+func hinted(among []*subscription, p *shoalpb.Pick, canTake func(*subscription) bool) (c choice) {
+	if p.Hint == 0 || len(among) == 0 {
+		return c
+	}
+	if !p.Keyed || len(among) > topic.MaxSeats {
+		if at := int(p.Hint % uint64(len(among))); canTake(among[at]) {
+			return choice{among[at], at}
+		}
+		return c
+	}
+	var best uint64
+	for at, sub := range among {
+		if a := topic.Affinity(p.Hint, topic.Key(sub.session.client)); (c.sub == nil || a > best) && canTake(sub) {
+			c, best = choice{sub, at}, a
+		}
+	}
+	return c
+}
+
+// butPassed returns a canTake that leaves out the members that have passed the message on.
+func butPassed(p *shoalpb.Pick, canTake func(*subscription) bool) func(*subscription) bool {
+	return func(sub *subscription) bool { return canTake(sub) && !slices.Contains(p.Passed, sub.session.client) }
+}
+
+// take returns the member that gets a message, nil if there is none. The next turn then
+// begins after this member, unless the pick named the member.
+func (ss *shares) take(p *shoalpb.Pick, qos uint8, size int) *subscription {
+	sh := ss.byName[p.Share]
+	c := ss.choose(sh, p, qos, size)
+	if c.sub != nil && p.Hint == 0 {
+		ss.file.Touch(sh)
+		sh.turn = uint64(c.place) + 1
+	}
+	return c.sub
+}
+
+// CanTake reports whether this shard has a member that can take a message published with
+// qos.
+func (ss *shares) CanTake(p *shoalpb.Pick, qos uint8) bool {
+	return ss.choose(ss.byName[p.Share], p, qos, 0).sub != nil
+}

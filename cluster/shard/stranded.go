@@ -1,0 +1,128 @@
+package shard
+
+import (
+	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file tells the leader in which queues messages of Shared Subscriptions wait, so that it can have them
+// passed to other members.
+
+// waiting has the Shared Subscriptions of which a queue may have unsent entries; nil if they are not known. The value is
+// false if there are only entries that other members have passed on.
+type waiting map[string]bool
+
+// strand records that a session may have entries that other members could deliver: of
+// this Shared Subscription, or of any if share is "".
+func (q *queues) strand(s *session, share string) {
+	if s.attached() && q.format < stream.FormatFlow || !s.durable {
+		return
+	}
+	load := q.memberLoad(s)
+	crowded := s.attached() && load.IsCrowded()
+	if load.Waiting == 0 && !crowded || !s.subs.haveShared() {
+		return
+	}
+	if of, known := q.stranded[s]; !known || share == "" {
+		q.stranded[s] = nil
+	} else if of != nil {
+		of[share] = true
+	}
+	if q.eff != nil && (crowded || !s.attached()) { // others may catch up by themselves
+		q.eff.Stranded = true
+	}
+}
+
+func (q *queues) memberLoad(s *session) mqtt.MemberLoad {
+	l := q.limitsOf(s)
+	sent, _ := s.queue.Sent()
+	return mqtt.MemberLoad{
+		Unfinished: s.queue.Len(), Waiting: s.queue.Len() - sent, Window: int(s.window), Sent: s.queue.SentHi, Last: s.queue.NextSeq - 1,
+		HalfFull: 2*s.queue.Len() >= l.messages || 2*s.queue.Bytes() >= l.bytes,
+	}
+}
+
+// relieve passes unsent messages of a member to other members.
+func (r *registry) relieve(c *shoalpb.Relieve) {
+	s := r.sessions[c.Client]
+	if s == nil || s.attached() && r.format < stream.FormatFlow {
+		return
+	}
+	switch left, all := r.queues.passUnsent(s, []string{c.Share}, int(c.Limit), c.Refused); {
+	case !all:
+	case len(left) == 0 && !s.attached():
+		delete(r.queues.stranded, s)
+	default: // otherwise the leader would propose the same again, as long as a member is connected
+		r.queues.stranded[s] = left
+	}
+}
+
+// Stranded visits, in no order, detached sessions that may have unsent messages of a Shared
+// Subscription. Connected members could get these messages instead: see Relieve.
+func (q *queues) Stranded(yield func(client, share string) bool) {
+	for b := range q.MemberBacklogs {
+		if !b.Attached && !b.Refused && !yield(b.Client, b.Share) {
+			return
+		}
+	}
+}
+
+// MemberBacklog is a queue that may have unsent messages of a Shared Subscription.
+type MemberBacklog struct {
+	Client, Share string
+	Attached      bool
+	// Refused: other members have passed all of these messages on.
+	Refused bool
+	// Waiting counts all unsent messages of the queue.
+	Waiting int
+}
+
+// MemberBacklogs visits the backlogs of members, in no order.
+func (q *queues) MemberBacklogs(yield func(MemberBacklog) bool) {
+	for s, of := range q.stranded {
+		b := MemberBacklog{Client: s.client, Attached: s.attached(), Waiting: q.memberLoad(s).Waiting}
+		if b.Waiting == 0 {
+			continue
+		}
+		for share, fresh := range of {
+			if b.Share, b.Refused = share, !fresh; !yield(b) {
+				return
+			}
+		}
+		if of != nil {
+			continue
+		}
+		for _, sub := range s.subs.shared() {
+			if b.Share = sub.filter.name; !yield(b) {
+				return
+			}
+		}
+	}
+}
+
+// MemberLoads visits the connected members that have had a backlog, in no order. shares visits the Shared Subscriptions
+// of the member.
+func (q *queues) MemberLoads(yield func(client string, load mqtt.MemberLoad, shares func(func(string) bool))) {
+	for s := range q.stranded {
+		if !s.attached() {
+			continue
+		}
+		yield(s.client, q.memberLoad(s), func(yield func(string) bool) {
+			for _, sub := range s.subs.shared() {
+				if !yield(sub.filter.name) {
+					return
+				}
+			}
+		})
+	}
+}
+
+// HasDue reports whether messages wait for a Dispatch.
+func (l *lifecycle) HasDue() (some bool) {
+	l.Due(func(Due) bool {
+		some = true
+		return false
+	})
+	return some
+}
