@@ -159,8 +159,8 @@ func TestMessageExpiry(t *testing.T) {
 			if first.MessageExpiry != 100 || third.MessageExpiry != 90 {
 				t.Errorf("expiry %d and %d, want 100 and 90", first.MessageExpiry, third.MessageExpiry)
 			}
-			if got := n.metric("shoal_messages_dropped_total", "expired"); got != 1 {
-				t.Errorf("%v expired", got)
+			if here, inShard := n.metric("shoal_messages_dropped_total", "expired"), len(n.cluster.Expired()); int(here)+inShard != 1 {
+				t.Errorf("one message has expired; the node counts %v, and its shard %d", here, inShard)
 			}
 			if got := n.cluster.Expired(); durable && !slices.Equal(got, []uint64{2}) {
 				t.Errorf("the shard was told that %v expired", got)

@@ -85,6 +85,11 @@ func (n *node) lose(client string, m *shoalpb.Message, why drop) {
 	if remedy := remedies[why]; remedy != "" && n.lossLogged.allow(n.metrics.clock(), lossLogEvery) {
 		n.log.Warn("a subscriber loses messages: "+losses[why], "client", client, "reason", dropNames[why], "remedy", remedy)
 	}
+	n.noteLoss(client, m, why)
+}
+
+// noteLoss records a loss for those who trace or explain it.
+func (n *node) noteLoss(client string, m *shoalpb.Message, why drop) {
 	if m == nil || losses[why] == "" {
 		return
 	}

@@ -218,7 +218,6 @@ func (c *subscriber) sendReplayed() {
 	out.replayed = out.replayed[1:]
 	out.apart -= session.ContentBytes(&d)
 	c.accepted.taken = transport.Nanos(time.Now()) // there was room in the output
-	c.node.metrics.matched.Add(1)
 	if c.sendPublish(&session.Send{Delivery: d}) {
 		c.finished(d.Seq)
 	}
@@ -286,9 +285,7 @@ func (c *subscriber) pumpQueue(now time.Duration) {
 			c.appendAck(packet.TypePubrel, s.ID, packet.CodeSuccess)
 			continue
 		}
-		if c.accepted.durable { // queued messages are counted in the session's shard
-			c.node.metrics.matched.Add(1)
-		} else {
+		if !c.accepted.durable {
 			c.node.metrics.queued.Add(-1)
 		}
 		if c.sendPublish(&s) {
@@ -328,10 +325,6 @@ func measure(c *subscriber, s *session.Send, waited time.Duration, old bool) {
 // the delivery is finished, if the message has expired, is too large for the client, or the
 // client may not receive it any more, even if it was sent before. Locked.
 func (c *subscriber) sendPublish(s *session.Send) bool {
-	if !c.mayReceive(s.Message) {
-		c.refuseDelivery(s, dropNotAuthorized)
-		return false
-	}
 	p := packet.Publish{Dup: s.Dup, QoS: packet.QoS(s.QoS), Retain: s.Retain, PacketID: s.ID, SubscriptionIDs: s.Identifiers}
 	message.FillPublish(&p, s.Message)
 	if at, ok := c.outgoing.deadlines[s.Seq]; ok {
@@ -345,7 +338,13 @@ func (c *subscriber) sendPublish(s *session.Send) bool {
 		}
 		p.MessageExpiry = message.ExpirySeconds(left)
 	}
+	if c.accepted.durable { // while it was queued, and if it has expired, the session's shard counts it
+		c.node.metrics.matched.Add(1)
+	}
 	switch {
+	case !c.mayReceive(s.Message):
+		c.refuseDelivery(s, dropNotAuthorized)
+		return false
 	case !c.appendPublish(&p):
 		c.refuseDelivery(s, dropTooLarge)
 		return false
@@ -407,7 +406,11 @@ func (c *subscriber) appendPublish(p *packet.Publish) bool {
 func (c *subscriber) discard(d *session.Delivery, why drop) {
 	c.outgoing.session.Discard(d.Seq)
 	delete(c.outgoing.deadlines, d.Seq)
-	c.node.lose(c.accepted.client, d.Message, why)
+	if c.accepted.durable && why == dropExpired { // the shard counts it
+		c.node.noteLoss(c.accepted.client, d.Message, why)
+	} else {
+		c.node.lose(c.accepted.client, d.Message, why)
+	}
 	if c.accepted.durable { // [MQTT-3.1.2-25]: as if it had been delivered
 		c.outgoing.finished = append(c.outgoing.finished, finishing{seq: d.Seq, expired: why == dropExpired})
 	}
