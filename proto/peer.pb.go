@@ -2879,7 +2879,10 @@ type SessionsReply struct {
 	After string `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
 	// knows is the highest number of a field of SessionsRequest that the leader knows. Versions
 	// without knows know 6. A leader ignores the fields that it does not know.
-	Knows         uint32 `protobuf:"varint,6,opt,name=knows,proto3" json:"knows,omitempty"`
+	Knows uint32 `protobuf:"varint,6,opt,name=knows,proto3" json:"knows,omitempty"`
+	// queued is how much of the limit for all queues the shard uses. It is absent while
+	// sessions come from another shard or from a backup, or leave.
+	Queued        *uint64 `protobuf:"varint,7,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2952,6 +2955,13 @@ func (x *SessionsReply) GetAfter() string {
 func (x *SessionsReply) GetKnows() uint32 {
 	if x != nil {
 		return x.Knows
+	}
+	return 0
+}
+
+func (x *SessionsReply) GetQueued() uint64 {
+	if x != nil && x.Queued != nil {
+		return *x.Queued
 	}
 	return 0
 }
@@ -5168,7 +5178,7 @@ const file_peer_proto_rawDesc = "" +
 	"min_queued\x18\n" +
 	" \x01(\x04R\tminQueued\x12$\n" +
 	"\rsubscriptions\x18\v \x01(\bR\rsubscriptions\x12\x16\n" +
-	"\x06filter\x18\f \x01(\tR\x06filter\"\xb9\x01\n" +
+	"\x06filter\x18\f \x01(\tR\x06filter\"\xe1\x01\n" +
 	"\rSessionsReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -5176,7 +5186,9 @@ const file_peer_proto_rawDesc = "" +
 	"\bsessions\x18\x03 \x03(\v2\x15.shoal.v1.SessionInfoR\bsessions\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x14\n" +
 	"\x05after\x18\x05 \x01(\tR\x05after\x12\x14\n" +
-	"\x05knows\x18\x06 \x01(\rR\x05knows\"\xba\x03\n" +
+	"\x05knows\x18\x06 \x01(\rR\x05knows\x12\x1b\n" +
+	"\x06queued\x18\a \x01(\x04H\x00R\x06queued\x88\x01\x01B\t\n" +
+	"\a_queued\"\xba\x03\n" +
 	"\vSessionInfo\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -5467,6 +5479,7 @@ func file_peer_proto_init() {
 	file_directory_proto_init()
 	file_message_proto_init()
 	file_stream_proto_init()
+	file_peer_proto_msgTypes[31].OneofWrappers = []any{}
 	file_peer_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -2582,6 +2582,11 @@ func (m *SessionsReply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Queued != nil {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(*m.Queued))
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.Knows != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Knows))
 		i--
@@ -5388,6 +5393,9 @@ func (m *SessionsReply) SizeVT() (n int) {
 	}
 	if m.Knows != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Knows))
+	}
+	if m.Queued != nil {
+		n += 1 + protohelpers.SizeOfVarint(uint64(*m.Queued))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -12827,6 +12835,26 @@ func (m *SessionsReply) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Queued", wireType)
+			}
+			var v uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Queued = &v
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -23985,6 +24013,26 @@ func (m *SessionsReply) UnmarshalVTUnsafe(dAtA []byte) error {
 					break
 				}
 			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Queued", wireType)
+			}
+			var v uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Queued = &v
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -63,7 +63,11 @@ type ShardMeta struct {
 	Paused  uint64 `protobuf:"varint,18,opt,name=paused,proto3" json:"paused,omitempty"`
 	Arrived uint64 `protobuf:"varint,19,opt,name=arrived,proto3" json:"arrived,omitempty"`
 	// moves is as in the last Fence.
-	Moves         uint64 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"`
+	Moves uint64 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"`
+	// budget, of format 13, is queued of the last Budget. debt is how many entries the
+	// longest queues have yet to lose for newer ones.
+	Budget        uint64 `protobuf:"varint,21,opt,name=budget,proto3" json:"budget,omitempty"`
+	Debt          uint64 `protobuf:"varint,22,opt,name=debt,proto3" json:"debt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,6 +238,20 @@ func (x *ShardMeta) GetArrived() uint64 {
 func (x *ShardMeta) GetMoves() uint64 {
 	if x != nil {
 		return x.Moves
+	}
+	return 0
+}
+
+func (x *ShardMeta) GetBudget() uint64 {
+	if x != nil {
+		return x.Budget
+	}
+	return 0
+}
+
+func (x *ShardMeta) GetDebt() uint64 {
+	if x != nil {
+		return x.Debt
 	}
 	return 0
 }
@@ -1661,7 +1679,7 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
-	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rmessage.proto\x1a\fstream.proto\"\xff\x04\n" +
+	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rmessage.proto\x1a\fstream.proto\"\xab\x05\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -1684,7 +1702,9 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x05slots\x18\x11 \x01(\fR\x05slots\x12\x16\n" +
 	"\x06paused\x18\x12 \x01(\x04R\x06paused\x12\x18\n" +
 	"\aarrived\x18\x13 \x01(\x04R\aarrived\x12\x14\n" +
-	"\x05moves\x18\x14 \x01(\x04R\x05moves\"v\n" +
+	"\x05moves\x18\x14 \x01(\x04R\x05moves\x12\x16\n" +
+	"\x06budget\x18\x15 \x01(\x04R\x06budget\x12\x12\n" +
+	"\x04debt\x18\x16 \x01(\x04R\x04debt\"v\n" +
 	"\n" +
 	"OutboxMeta\x12(\n" +
 	"\x06target\x18\x01 \x01(\v2\x10.shoal.v1.TargetR\x06target\x12\x12\n" +

@@ -320,6 +320,7 @@ type Proposal struct {
 	Arrival *Arrival `protobuf:"bytes,20,opt,name=arrival,proto3" json:"arrival,omitempty"`
 	// From format 13 on.
 	Behind *Behind `protobuf:"bytes,30,opt,name=behind,proto3" json:"behind,omitempty"`
+	Budget *Budget `protobuf:"bytes,23,opt,name=budget,proto3" json:"budget,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -455,6 +456,13 @@ func (x *Proposal) GetArrival() *Arrival {
 func (x *Proposal) GetBehind() *Behind {
 	if x != nil {
 		return x.Behind
+	}
+	return nil
+}
+
+func (x *Proposal) GetBudget() *Budget {
+	if x != nil {
+		return x.Budget
 	}
 	return nil
 }
@@ -2525,6 +2533,63 @@ func (x *ShardLimits) GetPresence() bool {
 	return false
 }
 
+// Budget, of format 13, says how many entries the queues of a shard may have, given
+// what the other shards have.
+type Budget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// queued takes the place of ShardLimits.queued for queues; 0 gives it back.
+	Queued uint64 `protobuf:"varint,1,opt,name=queued,proto3" json:"queued,omitempty"`
+	// reclaim is by how many entries other shards have grown. The longest queues lose as
+	// many, as far as the shard has more than queued allows.
+	Reclaim       uint64 `protobuf:"varint,2,opt,name=reclaim,proto3" json:"reclaim,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Budget) Reset() {
+	*x = Budget{}
+	mi := &file_stream_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Budget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Budget) ProtoMessage() {}
+
+func (x *Budget) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Budget.ProtoReflect.Descriptor instead.
+func (*Budget) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Budget) GetQueued() uint64 {
+	if x != nil {
+		return x.Queued
+	}
+	return 0
+}
+
+func (x *Budget) GetReclaim() uint64 {
+	if x != nil {
+		return x.Reclaim
+	}
+	return 0
+}
+
 // Status says that a client has connected, or that this connection has ended.
 type ClientStatus struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2541,7 +2606,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2618,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2631,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -2616,7 +2681,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2628,7 +2693,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2641,7 +2706,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -2670,7 +2735,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2747,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2760,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -2750,7 +2815,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2827,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +2840,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Load) GetBackup() string {
@@ -2859,7 +2924,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2871,7 +2936,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2884,7 +2949,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -2913,7 +2978,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +2990,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +3003,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -2983,7 +3048,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +3060,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +3073,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -3096,7 +3161,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3108,7 +3173,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3121,7 +3186,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -3163,7 +3228,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3175,7 +3240,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3188,7 +3253,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -3217,7 +3282,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3294,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3307,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -3278,7 +3343,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3355,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3368,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -3336,7 +3401,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3348,7 +3413,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3361,7 +3426,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -3418,7 +3483,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3430,7 +3495,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3443,7 +3508,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -3522,7 +3587,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3534,7 +3599,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3547,7 +3612,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -3583,7 +3648,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3595,7 +3660,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3608,7 +3673,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -3651,7 +3716,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3663,7 +3728,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3676,7 +3741,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -3738,7 +3803,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3750,7 +3815,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3763,7 +3828,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Relieve) GetClient() string {
@@ -3806,7 +3871,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3818,7 +3883,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3831,7 +3896,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Behind) GetShare() string {
@@ -3869,7 +3934,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3881,7 +3946,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3894,7 +3959,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -3950,7 +4015,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3962,7 +4027,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3975,7 +4040,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -4004,7 +4069,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4016,7 +4081,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4029,7 +4094,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -4059,7 +4124,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4071,7 +4136,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4084,7 +4149,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -4129,7 +4194,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4141,7 +4206,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4154,7 +4219,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -4212,7 +4277,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4289,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4302,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -4295,7 +4360,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4307,7 +4372,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4320,7 +4385,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -4385,7 +4450,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4397,7 +4462,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4410,7 +4475,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Owner) GetNode() string {
@@ -4447,7 +4512,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4459,7 +4524,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4472,7 +4537,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -4500,7 +4565,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4512,7 +4577,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4525,7 +4590,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -4543,7 +4608,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x05Entry\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
-	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\"\x89\b\n" +
+	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\"\xb3\b\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -4557,7 +4622,8 @@ const file_stream_proto_rawDesc = "" +
 	"\bannounce\x18\x11 \x01(\v2\x12.shoal.v1.AnnounceR\bannounce\x12\"\n" +
 	"\x04load\x18\x13 \x01(\v2\x0e.shoal.v1.LoadR\x04load\x12+\n" +
 	"\aarrival\x18\x14 \x01(\v2\x11.shoal.v1.ArrivalR\aarrival\x12(\n" +
-	"\x06behind\x18\x1e \x01(\v2\x10.shoal.v1.BehindR\x06behind\x12%\n" +
+	"\x06behind\x18\x1e \x01(\v2\x10.shoal.v1.BehindR\x06behind\x12(\n" +
+	"\x06budget\x18\x17 \x01(\v2\x10.shoal.v1.BudgetR\x06budget\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -4743,7 +4809,10 @@ const file_stream_proto_rawDesc = "" +
 	"held_bytes\x18\t \x01(\x04R\theldBytes\x12\x16\n" +
 	"\x06queued\x18\n" +
 	" \x01(\x04R\x06queued\x12\x1a\n" +
-	"\bpresence\x18\v \x01(\bR\bpresence\"\x81\x01\n" +
+	"\bpresence\x18\v \x01(\bR\bpresence\":\n" +
+	"\x06Budget\x12\x16\n" +
+	"\x06queued\x18\x01 \x01(\x04R\x06queued\x12\x18\n" +
+	"\areclaim\x18\x02 \x01(\x04R\areclaim\"\x81\x01\n" +
 	"\fClientStatus\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x12\n" +
@@ -4932,7 +5001,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),          // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),              // 1: shoal.v1.Refusal
@@ -4962,147 +5031,149 @@ var file_stream_proto_goTypes = []any{
 	(*Page)(nil),              // 25: shoal.v1.Page
 	(*Live)(nil),              // 26: shoal.v1.Live
 	(*ShardLimits)(nil),       // 27: shoal.v1.ShardLimits
-	(*ClientStatus)(nil),      // 28: shoal.v1.ClientStatus
-	(*Announce)(nil),          // 29: shoal.v1.Announce
-	(*AnnounceRun)(nil),       // 30: shoal.v1.AnnounceRun
-	(*Load)(nil),              // 31: shoal.v1.Load
-	(*LoadMessage)(nil),       // 32: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),         // 33: shoal.v1.LoadQueue
-	(*LoadSession)(nil),       // 34: shoal.v1.LoadSession
-	(*LoadReceived)(nil),      // 35: shoal.v1.LoadReceived
-	(*LoadSent)(nil),          // 36: shoal.v1.LoadSent
-	(*LoadRetained)(nil),      // 37: shoal.v1.LoadRetained
-	(*LoadWake)(nil),          // 38: shoal.v1.LoadWake
-	(*LoadDue)(nil),           // 39: shoal.v1.LoadDue
-	(*Arrival)(nil),           // 40: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),   // 41: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),       // 42: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),          // 43: shoal.v1.Dispatch
-	(*Relieve)(nil),           // 44: shoal.v1.Relieve
-	(*Behind)(nil),            // 45: shoal.v1.Behind
-	(*Fence)(nil),             // 46: shoal.v1.Fence
-	(*OutboxSent)(nil),        // 47: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),          // 48: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),    // 49: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),       // 50: shoal.v1.BatchAnswer
-	(*Answer)(nil),            // 51: shoal.v1.Answer
-	(*OpenAnswer)(nil),        // 52: shoal.v1.OpenAnswer
-	(*Owner)(nil),             // 53: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),   // 54: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil), // 55: shoal.v1.UnsubscribeAnswer
-	(*Birth)(nil),             // 56: shoal.v1.Birth
-	(*NodeUp)(nil),            // 57: shoal.v1.NodeUp
-	(*NodeDown)(nil),          // 58: shoal.v1.NodeDown
-	(*Place)(nil),             // 59: shoal.v1.Place
-	(*SetNode)(nil),           // 60: shoal.v1.SetNode
-	(*RemoveNode)(nil),        // 61: shoal.v1.RemoveNode
-	(*SetBan)(nil),            // 62: shoal.v1.SetBan
-	(*AddShards)(nil),         // 63: shoal.v1.AddShards
-	(*Transfer)(nil),          // 64: shoal.v1.Transfer
-	(*Recover)(nil),           // 65: shoal.v1.Recover
-	(*Message)(nil),           // 66: shoal.v1.Message
-	(*Will)(nil),              // 67: shoal.v1.Will
-	(*Subscription)(nil),      // 68: shoal.v1.Subscription
+	(*Budget)(nil),            // 28: shoal.v1.Budget
+	(*ClientStatus)(nil),      // 29: shoal.v1.ClientStatus
+	(*Announce)(nil),          // 30: shoal.v1.Announce
+	(*AnnounceRun)(nil),       // 31: shoal.v1.AnnounceRun
+	(*Load)(nil),              // 32: shoal.v1.Load
+	(*LoadMessage)(nil),       // 33: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),         // 34: shoal.v1.LoadQueue
+	(*LoadSession)(nil),       // 35: shoal.v1.LoadSession
+	(*LoadReceived)(nil),      // 36: shoal.v1.LoadReceived
+	(*LoadSent)(nil),          // 37: shoal.v1.LoadSent
+	(*LoadRetained)(nil),      // 38: shoal.v1.LoadRetained
+	(*LoadWake)(nil),          // 39: shoal.v1.LoadWake
+	(*LoadDue)(nil),           // 40: shoal.v1.LoadDue
+	(*Arrival)(nil),           // 41: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),   // 42: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),       // 43: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),          // 44: shoal.v1.Dispatch
+	(*Relieve)(nil),           // 45: shoal.v1.Relieve
+	(*Behind)(nil),            // 46: shoal.v1.Behind
+	(*Fence)(nil),             // 47: shoal.v1.Fence
+	(*OutboxSent)(nil),        // 48: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),          // 49: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),    // 50: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),       // 51: shoal.v1.BatchAnswer
+	(*Answer)(nil),            // 52: shoal.v1.Answer
+	(*OpenAnswer)(nil),        // 53: shoal.v1.OpenAnswer
+	(*Owner)(nil),             // 54: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),   // 55: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil), // 56: shoal.v1.UnsubscribeAnswer
+	(*Birth)(nil),             // 57: shoal.v1.Birth
+	(*NodeUp)(nil),            // 58: shoal.v1.NodeUp
+	(*NodeDown)(nil),          // 59: shoal.v1.NodeDown
+	(*Place)(nil),             // 60: shoal.v1.Place
+	(*SetNode)(nil),           // 61: shoal.v1.SetNode
+	(*RemoveNode)(nil),        // 62: shoal.v1.RemoveNode
+	(*SetBan)(nil),            // 63: shoal.v1.SetBan
+	(*AddShards)(nil),         // 64: shoal.v1.AddShards
+	(*Transfer)(nil),          // 65: shoal.v1.Transfer
+	(*Recover)(nil),           // 66: shoal.v1.Recover
+	(*Message)(nil),           // 67: shoal.v1.Message
+	(*Will)(nil),              // 68: shoal.v1.Will
+	(*Subscription)(nil),      // 69: shoal.v1.Subscription
 }
 var file_stream_proto_depIdxs = []int32{
 	4,  // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	5,  // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	46, // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	49, // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	47, // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	50, // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
 	24, // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
 	25, // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	43, // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	44, // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	44, // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	45, // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
 	26, // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
 	27, // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	29, // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	31, // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	40, // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	45, // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	56, // 14: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	57, // 15: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	58, // 16: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	59, // 17: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	60, // 18: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	61, // 19: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	62, // 20: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	63, // 21: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	64, // 22: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	65, // 23: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	6,  // 24: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	7,  // 25: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	10, // 26: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	13, // 27: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	14, // 28: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	15, // 29: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	16, // 30: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	17, // 31: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	20, // 32: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	21, // 33: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	22, // 34: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	23, // 35: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	9,  // 36: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	11, // 37: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	66, // 38: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	8,  // 39: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	19, // 40: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	66, // 41: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	67, // 42: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	12, // 43: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,  // 44: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	68, // 45: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	66, // 46: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	19, // 47: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	18, // 48: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	19, // 49: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	8,  // 50: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	66, // 51: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	66, // 52: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	30, // 53: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	19, // 54: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	18, // 55: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	32, // 56: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	33, // 57: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	34, // 58: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	37, // 59: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	38, // 60: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	39, // 61: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	66, // 62: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	67, // 63: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	68, // 64: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	12, // 65: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	35, // 66: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	36, // 67: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	66, // 68: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	67, // 69: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	66, // 70: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	8,  // 71: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	36, // 72: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	32, // 73: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	33, // 74: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	42, // 75: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	41, // 76: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	28, // 77: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	19, // 78: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	18, // 79: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	48, // 80: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	47, // 81: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	19, // 82: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	19, // 83: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	51, // 84: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,  // 85: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	51, // 86: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	19, // 87: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,  // 88: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	52, // 89: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	54, // 90: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	55, // 91: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	53, // 92: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	93, // [93:93] is the sub-list for method output_type
-	93, // [93:93] is the sub-list for method input_type
-	93, // [93:93] is the sub-list for extension type_name
-	93, // [93:93] is the sub-list for extension extendee
-	0,  // [0:93] is the sub-list for field type_name
+	30, // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	32, // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	41, // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	46, // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	28, // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	57, // 15: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	58, // 16: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	59, // 17: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	60, // 18: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	61, // 19: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	62, // 20: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	63, // 21: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	64, // 22: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	65, // 23: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	66, // 24: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	6,  // 25: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	7,  // 26: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	10, // 27: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	13, // 28: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	14, // 29: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	15, // 30: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	16, // 31: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	17, // 32: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	20, // 33: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	21, // 34: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	22, // 35: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	23, // 36: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	9,  // 37: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	11, // 38: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	67, // 39: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	8,  // 40: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	19, // 41: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	67, // 42: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	68, // 43: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	12, // 44: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,  // 45: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	69, // 46: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	67, // 47: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	19, // 48: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	18, // 49: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	19, // 50: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	8,  // 51: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	67, // 52: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	67, // 53: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	31, // 54: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	19, // 55: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	18, // 56: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	33, // 57: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	34, // 58: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	35, // 59: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	38, // 60: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	39, // 61: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	40, // 62: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	67, // 63: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	68, // 64: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	69, // 65: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	12, // 66: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	36, // 67: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	37, // 68: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	67, // 69: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	68, // 70: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	67, // 71: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	8,  // 72: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	37, // 73: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	33, // 74: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	34, // 75: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	43, // 76: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	42, // 77: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	29, // 78: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	19, // 79: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	18, // 80: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	49, // 81: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	48, // 82: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	19, // 83: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	19, // 84: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	52, // 85: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,  // 86: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	52, // 87: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	19, // 88: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,  // 89: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	53, // 90: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	55, // 91: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	56, // 92: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	54, // 93: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	94, // [94:94] is the sub-list for method output_type
+	94, // [94:94] is the sub-list for method input_type
+	94, // [94:94] is the sub-list for extension type_name
+	94, // [94:94] is the sub-list for extension extendee
+	0,  // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -5119,7 +5190,7 @@ func file_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

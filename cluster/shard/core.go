@@ -26,6 +26,9 @@ type present struct {
 	// are the limits in force.
 	said   *shoalpb.ShardLimits
 	bounds Limits
+	// budget is how many entries all queues may have, if not 0: see room.go. debt is how many the
+	// longest queues have yet to lose: see debt.go.
+	budget, debt uint64
 	// paused is the number of the transfer of slots for which the cluster pauses, 0 if it does
 	// not: see transfers. moves is how many transfers are over, 0 if retained messages do not move
 	// with the slots.

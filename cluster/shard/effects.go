@@ -49,6 +49,8 @@ type Effects struct {
 	Stranded bool
 	// BlockingMoved: Machine.Blocking may return other sessions than before.
 	BlockingMoved bool
+	// BudgetLow: the queues use more than three quarters of the shard's budget.
+	BudgetLow bool
 }
 
 // ReadyRef is a session with new deliverable entries: see Machine.Entries.
@@ -115,7 +117,19 @@ const (
 type Lost struct {
 	Client, Why string
 	Message     *shoalpb.Message
+	// Limit is the limit that was reached; only in Effects.Lost.
+	Limit QueueLimit
 }
+
+// QueueLimit is one of the limits of a queue, by the name of its configuration key.
+type QueueLimit string
+
+// The limits of a session's own queue, and that of all queues.
+const (
+	LimitMessages QueueLimit = "max-queued-messages"
+	LimitBytes    QueueLimit = "max-queued-bytes"
+	LimitTotal    QueueLimit = "max-total-queued-messages"
+)
 
 // The reasons in Lost.
 const (
@@ -138,7 +152,7 @@ func (e *Effects) Reset() {
 	e.Lost, e.Stored, e.TellStored = empty(e.Lost), empty(e.Stored), false
 	e.OutboxGrew = empty(e.OutboxGrew)
 	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false
-	e.BlockingMoved = false
+	e.BlockingMoved, e.BudgetLow = false, false
 }
 
 // empty keeps the array but drops all references in it.

@@ -38,6 +38,7 @@ var proposalKinds = stream.NewKinds(
 	unlessPaused(proposal("relieve", (*shoalpb.Proposal).GetRelieve, check.Known, (*Machine).relieve)),
 	unlessPaused(proposal("behind", (*shoalpb.Proposal).GetBehind, check.Known, (*Machine).setBehind)),
 	proposal("fence", (*shoalpb.Proposal).GetFence, check.Fence, (*Machine).takeFence),
+	proposal("budget", (*shoalpb.Proposal).GetBudget, check.Budget, (*Machine).setBudget),
 	proposal("limits", (*shoalpb.Proposal).GetLimits, check.Known, (*Machine).setBounds),
 	unlessPaused(proposal("announce", (*shoalpb.Proposal).GetAnnounce, check.Announce, (*Machine).announce)),
 	proposal("load", (*shoalpb.Proposal).GetLoad, check.Load, (*Machine).loadPart),

@@ -270,7 +270,7 @@ func (l *lifecycle) payerFor(s *session, c *shoalpb.Open) uint64 {
 	}
 	p := l.book.Use(quota.Key{User: c.Payer})
 	defer l.book.Leave(p)
-	if l.mayHaveSession(c) && l.mayHold(c.Payer, 1) && l.book.QueueRoom(l.bounds.Queued, p, 0, 1, true) > 0 {
+	if l.mayHaveSession(c) && l.mayHold(c.Payer, 1) && l.queues.shareRoom(p, 0) > 0 {
 		return c.Payer
 	}
 	return of

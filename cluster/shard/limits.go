@@ -22,7 +22,8 @@ type Limits struct {
 	// WillBytes limits the size of a Will, Sessions the number of durable sessions.
 	WillBytes, Sessions uint64
 	// HeldBytes limits the memory for the subscriptions and Wills of all sessions. Queued
-	// limits the entries of all queues. Log entries have both from stream.FormatPayers on.
+	// limits the entries of all queues, unless the shard has a budget (Machine.QueueUsage). Log
+	// entries have both from stream.FormatPayers on.
 	HeldBytes, Queued uint64
 	// RetainedMessages and RetainedBytes limit the number and total size of retained
 	// messages.
@@ -99,6 +100,20 @@ func limitsIn(c *shoalpb.ShardLimits) Limits {
 const (
 	// maxLimit means no limit in practice; it fits a 32-bit int.
 	maxLimit = 1<<31 - 1
+
+	// windowMessages and windowBytes bound what a large window takes of a queue, however long that may be.
+	windowMessages = 1 << 16
+	windowBytes    = 128 << 20
+
+	// The own rooms of all queues together are a roomsPart of Limits.Queued, or up to fewRooms entries if that is
+	// more. Each has between leastRoom and mostRoom entries.
+	roomsPart = 6
+	fewRooms  = 4096
+	leastRoom = 4
+	mostRoom  = 100
+
+	// debtRows is how many rows are searched for the longest queues, for each entry that these lose.
+	debtRows = 8
 
 	// sharedLimits is how many different limits are kept for sessions to share. They come
 	// from the configuration of nodes, which hardly differs.

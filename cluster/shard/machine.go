@@ -154,6 +154,8 @@ func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	for i, p := range e.Proposals {
 		results[i] = proposalKinds.Apply(p)(m, p)
 	}
+	m.payDebt()
+	m.tellBudgetLow()
 	m.tellMoved()
 	m.running, m.eff = running{}, nil
 	return results, nil

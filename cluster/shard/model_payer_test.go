@@ -61,7 +61,11 @@ func (m *model) payerFor(s *modelSession, o *shoalpb.Open) uint64 {
 		all += len(other.queue)
 		own += len(other.queue) * isSet(other.payer == o.Payer)
 	}
-	if m.mayHaveSession(o) && m.mayHold(o.Payer, 1) && hasLeft(m.limits.Queued, all, own) {
+	mayQueue := hasLeft(m.limits.Queued, all, own)
+	if m.format >= stream.FormatFlow {
+		mayQueue = own < 16*(m.queueBudget()-all)
+	}
+	if m.mayHaveSession(o) && m.mayHold(o.Payer, 1) && mayQueue {
 		return o.Payer
 	}
 	return s.payer
@@ -102,18 +106,21 @@ func (m *model) mayHold(payer uint64, more int) bool {
 
 // mayQueue tells whether a queue may get longer, after so many entries more.
 func (m *model) mayQueue(s *modelSession, more int) bool {
-	own, all := len(s.queue)+more, more
-	if m.format < stream.FormatPayers || m.attached(s) && own < 64 {
-		return true
-	}
+	own := len(s.queue) + more
+	return m.format < stream.FormatPayers || m.attached(s) && own < 64 || m.format >= stream.FormatFlow && own < m.ownRoom() || m.hasShare(s, more)
+}
+
+// hasShare tells whether a queue has a share of what is free, after so many entries more.
+func (m *model) hasShare(s *modelSession, more int) bool {
 	if m.queued == nil {
 		m.countQueued()
 		defer func() { m.queued = nil }()
 	}
-	for _, n := range m.queued {
-		all += n
+	share := 4
+	if m.format >= stream.FormatFlow {
+		share = 16
 	}
-	return own < 4*(4*(int(m.limits.Queued)-all)-m.queued[s.payer]-more)
+	return len(s.queue)+more < share*(share*(m.queueBudget()-m.allQueued()-more)-m.queued[s.payer]-more)
 }
 
 // countQueued notes how many entries the queues of each payer have.

@@ -1,9 +1,12 @@
 package shard
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -11,7 +14,9 @@ import (
 // and reports whether it was refused for the publisher to know.
 func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 	messages, bytes := m.limitsOf(s)
-	if !m.mayQueue(s, 0) {
+	had, credit := len(s.queue), m.format >= stream.FormatFlow && s.dropsOldest() && !m.mayQueue(s, 0)
+	owes := credit || m.format >= stream.FormatFlow && !m.hasShare(s, 0) && m.allQueued() <= m.queueBudget()+2*len(m.sessions)
+	if !credit && !m.mayQueue(s, 0) {
 		messages = min(messages, len(s.queue))
 	}
 	size := func(list []*modelEntry) (sum int) {
@@ -51,11 +56,85 @@ func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 			s.renumber()
 		}
 	}
+	m.debt += isSet(owes && len(s.queue) == had)
 	s.seq++
 	e.seq = s.seq
 	s.queue = append(s.queue, e)
 	m.advance(s, 0)
 	return false
+}
+
+func (s *modelSession) dropsOldest() bool {
+	return s.limits.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+}
+
+func (m *model) queueBudget() int { return cmp.Or(m.budget, int(m.limits.Queued)) }
+
+// allQueued counts the entries of all queues, as they were before the message that sessions are getting.
+func (m *model) allQueued() (all int) {
+	if m.queued == nil {
+		m.countQueued()
+		defer func() { m.queued = nil }()
+	}
+	for _, n := range m.queued {
+		all += n
+	}
+	return all
+}
+
+func (m *model) isCrowded() bool { return m.allQueued() >= m.queueBudget()-m.queueBudget()/8 }
+
+func (m *model) ownRoom() int {
+	durable := 0
+	for _, s := range m.sessions {
+		durable += isSet(s.durable)
+	}
+	part := int(m.limits.Queued)
+	return min(max(max(part/6, min(part, 4096))/max(durable, 1), 4), 100)
+}
+
+func (m *model) setBudget(c *shoalpb.Budget) {
+	if m.format >= stream.FormatFlow {
+		m.budget = int(c.Queued)
+		m.debt += min(int(c.Reclaim), max(m.allQueued()-m.debt-m.queueBudget()+m.queueBudget()/16, 0))
+		m.payDebt()
+	}
+}
+
+// payDebt takes each entry from the longest queue of the payer that is furthest over its rooms.
+func (m *model) payDebt() {
+	if m.debt > 0 && !m.isCrowded() {
+		m.debt = 0
+	}
+	if m.debt <= len(m.sessions)/8 {
+		return
+	}
+	for ; m.debt > 0; m.debt-- {
+		over, ofPayer := map[*modelSession]int{}, map[uint64]int{}
+		for _, s := range m.sessions {
+			unsent := 0
+			for _, e := range s.queue {
+				unsent += isSet(e.seq > s.sentHi)
+			}
+			if s.durable && s.dropsOldest() && unsent > m.ownRoom() {
+				over[s] = unsent - m.ownRoom()
+				ofPayer[s.payer] += over[s]
+			}
+		}
+		if len(over) == 0 {
+			continue
+		}
+		s := slices.MinFunc(slices.Collect(maps.Keys(over)), func(a, b *modelSession) int {
+			return cmp.Or(ofPayer[b.payer]-ofPayer[a.payer], cmp.Compare(a.payer, b.payer), over[b]-over[a], cmp.Compare(a.client, b.client))
+		})
+		i := slices.IndexFunc(s.queue, func(e *modelEntry) bool { return e.seq > s.sentHi })
+		if s.queue[i].until > m.clock {
+			s.dropped++
+			m.forgetLive(s, s.queue[i])
+		}
+		s.queue = slices.Delete(s.queue, i, i+1)
+		s.renumber()
+	}
 }
 
 func (m *model) limitsOf(s *modelSession) (messages, bytes int) {

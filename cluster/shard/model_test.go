@@ -16,6 +16,8 @@ import (
 type model struct {
 	config   Config
 	limits   Limits
+	budget   int
+	debt     int
 	sessions map[string]*modelSession
 	streams  map[string]map[uint64]*shoalpb.Answer // consumed numbers by source
 	minBoot  map[string]uint64
@@ -133,6 +135,8 @@ func (m *model) apply(index uint64, e *shoalpb.Entry) (results []*shoalpb.BatchA
 			m.announce(p.Announce)
 		case p.Limits != nil:
 			m.limits = limitsIn(p.Limits).Or(m.config.limits)
+		case p.Budget != nil:
+			m.setBudget(p.Budget)
 		case p.Relieve != nil:
 			m.relieve(p.Relieve)
 		case p.Behind != nil:
@@ -144,6 +148,7 @@ func (m *model) apply(index uint64, e *shoalpb.Entry) (results []*shoalpb.BatchA
 		}
 		results = append(results, answer)
 	}
+	m.payDebt()
 	moved := m.moved
 	m.moved = nil
 	for _, f := range moved {
@@ -532,6 +537,7 @@ func (m *model) appendUntil(msg *shoalpb.Message, until uint64, picks []*shoalpb
 	for _, p := range picks {
 		rejected = m.pick(p, msg, until) || rejected
 	}
+	m.payDebt()
 	return rejected
 }
 

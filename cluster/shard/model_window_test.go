@@ -23,7 +23,8 @@ func (m *model) advance(s *modelSession, acked int) {
 	limit, top, sent, bytes := max(int(2*s.window), 64), min(s.seq, s.queue[0].seq+65534), 0, 0
 	inWindow := func() bool {
 		messages, size := m.limitsOf(s)
-		return sent < limit && (m.format < stream.FormatFlow || sent < 256 || sent < int(messages)/2 && bytes < int(size)/2)
+		large := sent < min(messages/2, 65536) && bytes < min(size/2, 128<<20) && (sent < 1024 || !m.isCrowded())
+		return sent < limit && (m.format < stream.FormatFlow || sent < 256 || large)
 	}
 	room := func() bool {
 		return inWindow() || sent < min(4*acked, 1024) && bytes < 256<<10

@@ -222,13 +222,14 @@ func TestNodesSayNoBounds(t *testing.T) {
 	}
 }
 
-// TestQueuesAreSharedOut: a queue that may not get longer loses its oldest message for
+// TestQueuesAreSharedOut: before stream.FormatFlow, a queue that may not get longer loses its oldest message for
 // each that comes. Others of its user, and those of others, have room, and a client that
 // is connected gets its messages whatever waits for those who are away.
 func TestQueuesAreSharedOut(t *testing.T) {
 	config := testConfig()
 	config.limits.Queued = 1000
 	f := newFixture(t, New(config))
+	f.format = stream.FormatTaken
 	away := func(payer uint64, client string) {
 		conn := f.openOf(payer, client, 0).Open.Conn
 		f.subscribe(client, conn, client, 1)
@@ -364,7 +365,7 @@ func TestFullQueuesAreEqual(t *testing.T) {
 // more wait for it already.
 func TestShareGoesWhereRoomIs(t *testing.T) {
 	config := testConfig()
-	config.limits.Queued = 1000
+	config.limits.Queued = 4000
 	f := newFixture(t, New(config))
 	for payer, client := range []string{"full", "member of full", "member"} {
 		conn := f.openOf(uint64(1+payer/2), client, 0).Open.Conn
@@ -374,10 +375,13 @@ func TestShareGoesWhereRoomIs(t *testing.T) {
 		}
 		f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: client, Conn: conn, Drained: true}})
 	}
-	for i := range 2000 {
+	for i := range 4000 {
 		f.append("full", i)
 	}
-	for i := range 50 {
+	for i := range mostRoom {
+		f.append("member of full", i)
+	}
+	for i := range mostRoom + 1 {
 		f.append("member", i)
 	}
 	before := f.m.sessions["member of full"].queue.Len()
@@ -386,7 +390,7 @@ func TestShareGoesWhereRoomIs(t *testing.T) {
 			Message: &shoalpb.Message{Topic: "jobs", Qos: 1}, Picks: []*shoalpb.Pick{{Share: "$share/g/jobs"}},
 		}})
 	}
-	if of, other := f.m.sessions["member of full"].queue.Len()-before, f.m.sessions["member"].queue.Len()-50; of != 0 || other != 20 {
+	if of, other := f.m.sessions["member of full"].queue.Len()-before, f.m.sessions["member"].queue.Len()-mostRoom-1; of != 0 || other != 20 {
 		t.Errorf("%d messages went to the member whose user has no room, %d to the other", of, other)
 	}
 }

@@ -1,8 +1,6 @@
 package shard
 
 import (
-	"math"
-
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/stream"
@@ -18,6 +16,8 @@ import (
 type queues struct {
 	*core
 	pool *queue.Pool
+	// rows are those of the registry; read only.
+	rows map[string]*session
 	// known are the limits that sessions share.
 	known map[limits]*limits
 	// stranded are sessions that may have unsent entries of Shared Subscriptions: see strand.
@@ -31,7 +31,7 @@ type queues struct {
 func newQueues(c *core) *queues {
 	return &queues{
 		core: c, pool: queue.NewPool(c.file, c.bodies, c.cfg.segment, c.cfg.unrowed),
-		known: map[limits]*limits{}, stranded: map[*session]waiting{}, roomy: map[*session]struct{}{},
+		rows: map[string]*session{}, known: map[limits]*limits{}, stranded: map[*session]waiting{}, roomy: map[*session]struct{}{},
 		blocking: map[string]struct{}{},
 	}
 }
@@ -44,7 +44,9 @@ func (q *queues) enqueue(s *session, b **body.Body, message *shoalpb.Message, fr
 	q.file.Touch(s)
 	_, _, size := published(*b, message)
 	heavy := (&queue.Ref{From: from}).Heavy()
-	if !q.makeRoom(s, size, heavy) {
+	had := s.queue.Len()
+	credit, owes := q.creditFor(s, heavy)
+	if !q.makeRoom(s, size, heavy, credit) {
 		s.more().dropped++
 		why := lostNew
 		if rejected = q.limitsOf(s).policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT; rejected {
@@ -53,8 +55,11 @@ func (q *queues) enqueue(s *session, b **body.Body, message *shoalpb.Message, fr
 		} else {
 			q.counters.QueueFull++
 		}
-		q.tellLost(s, message, why)
+		q.tellLost(s, message, why, q.limitReached(s, size))
 		return rejected
+	}
+	if owes && s.queue.Len() == had {
+		q.debt++
 	}
 	if q.format >= stream.FormatRegisters && len(from.List()) > queue.FewIDs || q.format >= stream.FormatPatterns && from.IsLarge() {
 		flag |= queue.ManyIDs
@@ -135,31 +140,6 @@ func (q *queues) forgetVolatile(s *session) {
 	}
 }
 
-// mayQueue reports whether the queue of s may grow.
-func (q *queues) mayQueue(s *session) bool { return q.queueRoom(s) > 0 }
-
-// queueRoom returns how many more entries the queue of s may get, given what its user has
-// queued. A connected client always gets enough room for the messages that are in flight to
-// it.
-func (q *queues) queueRoom(s *session) int {
-	if q.format < stream.FormatPayers {
-		return math.MaxInt
-	}
-	own := s.queue.Len()
-	room := q.book.QueueRoom(q.bounds.Queued, q.payerOf(s), own, maxLimit, q.format >= stream.FormatCharges)
-	if !s.attached() {
-		return int(room)
-	}
-	flight := queue.MinSendable
-	if q.format >= stream.FormatFastClients {
-		flight = max(flight, min(int(s.window), queue.MaxSendable))
-	}
-	if q.format >= stream.FormatCharges {
-		own += s.queue.Heavy()
-	}
-	return int(max(room, uint64(max(flight-own, 0))))
-}
-
 // hasRoom reports whether more messages fit into the session's queue.
 func (q *queues) hasRoom(s *session, messages, size int) bool {
 	l := q.limitsOf(s)
@@ -171,9 +151,9 @@ func (q *queues) hasRoom(s *session, messages, size int) bool {
 //
 // Messages that may have been sent are never dropped: the client may still answer them, and
 // their identifiers are not free. Expired messages are dropped first if they are the
-// oldest. heavy is how many entries more the new one counts for. For transient sessions,
-// subscriber.makeRoom of package broker decides.
-func (q *queues) makeRoom(s *session, size, heavy int) bool {
+// oldest. heavy is how many entries more the new one counts for. With credit, only the session's own
+// limits count. For transient sessions, subscriber.makeRoom of package broker decides.
+func (q *queues) makeRoom(s *session, size, heavy int, credit bool) bool {
 	l := q.limitsOf(s)
 	if s.blocks() { // publishers wait before their next message
 		return q.mayQueue(s)
@@ -181,7 +161,7 @@ func (q *queues) makeRoom(s *session, size, heavy int) bool {
 	queued := s.queue.Len()
 	// owed is how many entries must go for a heavy one.
 	owed := 0
-	if !q.mayQueue(s) { // an old entry must go for each new one
+	if !credit && !q.mayQueue(s) { // an old entry must go for each new one
 		if queued == 0 {
 			return false
 		}
@@ -201,22 +181,39 @@ func (q *queues) makeRoom(s *session, size, heavy int) bool {
 	helps := l.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && sent < l.messages && sentBytes+size <= l.bytes
 	for s.queue.Len() > 0 && (s.queue.Len() >= l.messages || s.queue.Bytes()+size > l.bytes || owed > 0) {
 		seq, r := s.queue.OldestUnsent()
-		switch {
-		case r != nil && r.Body.IsExpired(q.clock):
-			q.counters.Expired++
-		case r != nil && helps:
-			q.counters.DroppedOldest++
-			s.more().dropped++
-			q.tellLost(s, r.Body.Message, lostOldest)
-			q.forgetLive(s, r)
-		default:
+		if r == nil || !helps && !r.Body.IsExpired(q.clock) {
 			return false
 		}
 		owed -= 1 + r.Heavy()
-		q.finish(s, seq)
+		q.dropOldest(s, seq, r, q.limitReached(s, size))
 	}
 	s.queue.CloseHoles(q.pool)
 	return true
+}
+
+// dropOldest removes the oldest unsent entry because of a limit, and counts it. The caller has touched s.
+func (q *queues) dropOldest(s *session, seq uint64, r *queue.Ref, limit QueueLimit) {
+	if r.Body.IsExpired(q.clock) {
+		q.counters.Expired++
+	} else {
+		q.counters.DroppedOldest++
+		s.more().dropped++
+		q.tellLost(s, r.Body.Message, lostOldest, limit)
+		q.forgetLive(s, r)
+	}
+	q.finish(s, seq)
+}
+
+// limitReached returns the limit that leaves s no room for a message of size bytes.
+func (q *queues) limitReached(s *session, size int) QueueLimit {
+	switch l := q.limitsOf(s); {
+	case s.blocks(): // it may exceed its own limits
+	case s.queue.Len() >= l.messages:
+		return LimitMessages
+	case s.queue.Bytes()+size > l.bytes:
+		return LimitBytes
+	}
+	return LimitTotal
 }
 
 // canFree reports whether the unsent entries of s count for owed entries.
@@ -240,9 +237,9 @@ func (q *queues) forgetLive(s *session, dropped *queue.Ref) {
 }
 
 // tellLost tells the leader that a session has lost a message.
-func (q *queues) tellLost(s *session, m *shoalpb.Message, why string) {
+func (q *queues) tellLost(s *session, m *shoalpb.Message, why string, limit QueueLimit) {
 	if q.eff != nil {
-		q.eff.Lost = append(q.eff.Lost, Lost{s.client, why, m})
+		q.eff.Lost = append(q.eff.Lost, Lost{Client: s.client, Why: why, Message: m, Limit: limit})
 	}
 }
 

@@ -24,7 +24,7 @@ type registry struct {
 
 func newRegistry(c *core, q *queues) *registry {
 	return &registry{
-		core: c, queues: q, sessions: map[string]*session{},
+		core: c, queues: q, sessions: q.rows,
 		listed: ordered.NewList(func(s *session) string { return s.client }),
 	}
 }

@@ -45,6 +45,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.presence.Restore(row.FirstStatus, row.Statuses)
 	m.loaded = row.Loaded
 	m.slots, m.paused, m.arrived, m.moves = row.Slots, row.Paused, row.Arrived, row.Moves
+	m.budget, m.debt = row.Budget, row.Debt
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
 		m.setBounds(row.Limits)

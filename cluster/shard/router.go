@@ -83,6 +83,7 @@ func (r *router) deliver(b **body.Body, message *shoalpb.Message, picks []*shoal
 	for _, p := range picks {
 		rejected = r.deliverPick(b, message, p) || rejected
 	}
+	r.queues.payDebt()
 	return rejected
 }
 
@@ -189,6 +190,7 @@ func (r *router) giveVolatile(f *match, b **body.Body, message *shoalpb.Message)
 	if !r.queues.hasRoom(s, 1, body.ContentBytes(message)) {
 		r.counters.QueueFull++
 		s.more().dropped++
+		r.queues.tellLost(s, message, lostNew, r.queues.limitReached(s, body.ContentBytes(message)))
 		if message.Retain {
 			r.replays.missedLive(s, message)
 		}

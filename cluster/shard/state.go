@@ -70,6 +70,8 @@ func (m *Machine) metaRow() []byte {
 		Paused:      m.paused,
 		Arrived:     m.arrived,
 		Moves:       m.moves,
+		Budget:      m.budget,
+		Debt:        m.debt,
 	})
 }
 

@@ -13,7 +13,8 @@ import (
 // advance lets the queue send as much as is allowed now, after the client has acknowledged
 // acked messages. It reports whether entries became deliverable.
 //
-// Entries that may have been sent are never dropped. So a large window takes at most half of the queue.
+// Entries that may have been sent are never dropped. So a large window takes at most half of the queue, and
+// is not served while the shard's queues are nearly full.
 func (q *queues) advance(s *session, acked int) bool {
 	if !s.attached() || s.pendingBid() != nil { // the bidder was told SentHi, so it must not change
 		return false
@@ -22,7 +23,11 @@ func (q *queues) advance(s *session, acked int) bool {
 		return s.queue.Advance(s.window, q.fast(s, acked))
 	}
 	l := q.limitsOf(s)
-	return s.queue.AdvanceWithin(s.window, q.fast(s, acked), l.messages/2, l.bytes/2, acked > 0)
+	most := windowMessages
+	if q.isCrowded() {
+		most = queue.MaxSendable
+	}
+	return s.queue.AdvanceWithin(s.window, q.fast(s, acked), min(l.messages/2, most), min(l.bytes/2, windowBytes), acked > 0)
 }
 
 // ack finishes three sorts of entries: those that the client acknowledged, which must have

@@ -178,6 +178,9 @@ func (w *world) proposal() *shoalpb.Proposal {
 	case 8:
 		return &shoalpb.Proposal{Announce: w.announce()}
 	case 7:
+		if w.format >= stream.FormatFlow && w.flip("budget") {
+			return &shoalpb.Proposal{Budget: &shoalpb.Budget{Queued: []uint64{0, 3, 20, 100}[w.choose(4, "queued")], Reclaim: uint64(w.choose(30, "reclaim"))}}
+		}
 		return randomLimits(w.t).Proposal()
 	case 5:
 		flow := w.format >= stream.FormatFlow

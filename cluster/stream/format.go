@@ -81,7 +81,8 @@ const FormatTaken = 12
 // FormatFlow is the first format in which a connection may change its window, records the PUBRECs of
 // several messages with one command, and may have a queue that blocks publishers. It is also the first in which routes
 // name the members of Shared Subscriptions and count those that are behind, and in which the backlog of a connected member
-// may go to others.
+// may go to others. And it is the first in which shards lend each other their parts of the limit for all queues, every
+// queue has a room of its own, and the longest queues pay for that limit.
 const FormatFlow = 13
 
 // CheckFormat returns an error if this build cannot read entries of a format.

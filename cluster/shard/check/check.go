@@ -51,6 +51,11 @@ func Fence(f *shoalpb.Fence) error {
 	return nil
 }
 
+// Budget checks a Budget.
+func Budget(b *shoalpb.Budget) error {
+	return errors.Join(number(b.Queued), number(b.Reclaim), Known(b))
+}
+
 // Load checks a Load.
 func Load(l *shoalpb.Load) error {
 	if err := stream.CheckKnown(l); err != nil {

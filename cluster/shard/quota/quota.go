@@ -20,6 +20,9 @@ import (
 // ones.
 const share = 4
 
+// budgetShare is share for BudgetRoom. Every queue has a room of its own there, so less has to stay free.
+const budgetShare = 16
+
 // Key identifies a payer. Client is 0 for a user.
 type Key struct{ User, Client uint64 }
 
@@ -253,6 +256,17 @@ func (b *Book) QueueRoom(bound uint64, p *Payer, own int, most uint64, heavy boo
 	return (room + each - 1) / each
 }
 
+// BudgetRoom is QueueRoom with a larger share: a single queue may take 93 % of bound. own
+// includes what the session's entries count for more.
+func (b *Book) BudgetRoom(bound uint64, p *Payer, own int, most uint64) uint64 {
+	const each = 1 + budgetShare*(1+budgetShare)
+	user := left(budgetShare, Free(bound, b.total.Entries()), p.Entries())
+	return (min(left(budgetShare, user, uint64(own)), each*most) + each - 1) / each
+}
+
+// Entries returns for how many entries the queues count.
+func (c Counts) Entries() uint64 { return uint64(c.Queued) + uint64(c.Heavy) }
+
 // Charge adds retained messages, their bytes, and what long topics count for, to the counts of a
 // client and its user. All may be negative.
 func (p *Payer) Charge(messages, bytes, long int) {
@@ -269,7 +283,9 @@ func Free(bound, used uint64) uint64 { return bound - min(bound, used) }
 // Left returns how much more of a limit a payer may use if it uses has already: up to share
 // times the free part in total. A single payer gets four fifths of the limit, two get four
 // ninths each, and so on.
-func Left(free, has uint64) uint64 {
+func Left(free, has uint64) uint64 { return left(share, free, has) }
+
+func left(share, free, has uint64) uint64 {
 	most := share * min(free, math.MaxUint64/share)
 	return most - min(most, has)
 }
