@@ -66,8 +66,9 @@ type Config struct {
 	// MaxHeldBytes bounds the memory for the subscriptions of all durable sessions and the
 	// Wills of all clients of the cluster; each shard gets an equal part. 0 means no bound.
 	MaxHeldBytes uint64
-	// MaxQueued bounds the queued messages of all durable sessions of the cluster together;
-	// each shard gets an equal part. 0 means no bound.
+	// MaxQueued bounds the queued messages of all durable sessions of the cluster together.
+	// A shard may use what the others leave free. With a bound, a session without limits of its
+	// own may have as many messages, and 2 GiB. 0 means no bound.
 	MaxQueued uint64
 	// Presence: subscribers are told when clients connect and go. A shard does what its leader is
 	// configured for, so all nodes should have the same value.

@@ -62,6 +62,9 @@ func evict(g leader.Replica, bytes int) {
 	}
 }
 
+// longQueueBytes limits the queue of a session without limits of its own. It is the most that a shard allows.
+const longQueueBytes = math.MaxInt32
+
 // shardLimits returns a shard's part of the configured limits. It leaves out limits that nodes
 // cannot read in entries of this format.
 func (n *shards) shardLimits(group, format uint32) shard.Limits {
@@ -77,6 +80,9 @@ func (n *shards) shardLimits(group, format uint32) shard.Limits {
 	if format >= stream.FormatPayers {
 		l.HeldBytes = share(n.config.MaxHeldBytes, parts)
 		l.Queued = share(n.config.MaxQueued, parts)
+	}
+	if format >= stream.FormatFlow && n.config.MaxQueued > 0 { // the limit for all queues protects the memory
+		l.QueueMessages, l.QueueBytes = max(n.config.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
 	}
 	l.Presence = n.config.Presence && format >= stream.FormatPresence
 	return l.Or(shard.FirstLimits)

@@ -178,7 +178,8 @@ func (n *Node) openNetwork() (err error) {
 		Tasks: n.tasks, Log: n.log, Ready: n.Ready, Space: n.watch, MaxWillBytes: n.config.MaxWillBytes,
 		OpensRefused: n.metrics.OpensRefused, TakeoverAsked: n.metrics.TakeoverAsked,
 	}, &n.replicas, leader.Config{
-		Peers: others, Clocks: n.clocks, Limits: n.shards.shardLimits, Dropped: n.metrics.Dropped, Events: n.config.Events, Step: n.config.step, Fatal: n.fatal,
+		Peers: others, Clocks: n.clocks, Limits: n.shards.shardLimits, MaxQueued: n.config.MaxQueued,
+		Dropped: n.metrics.Dropped, Events: n.config.Events, Step: n.config.step, Fatal: n.fatal,
 	})
 	n.control = control.New(control.Config{
 		Settle: n.AcceptSettle, Transfer: n.Leads.AcceptTransfer,

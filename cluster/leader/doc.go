@@ -12,7 +12,8 @@
 // subscriptions their retained messages. reliever takes messages from disconnected members of
 // Shared Subscriptions and gives them to others. clockKeeper keeps the shard's clock.
 // ownership tells which connection has a session. reader answers requests for pages of the
-// state. fencer copies the directory's fences into the shard.
+// state. fencer copies the directory's fences into the shard. budgeter borrows room for queues
+// from other shards. forecaster and lossLog warn that a queue will be full, and that it is.
 //
 // A lead has no state that its successor would miss: everything that matters is in the shard's
 // state. For a moment there may be two leads of one shard. Proposals of the deposed one fail.

@@ -26,6 +26,9 @@ var sessionsFields = new(shoalpb.SessionsRequest).ProtoReflect().Descriptor().Fi
 func (l *reader) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
 	r := &shoalpb.SessionsReply{Knows: uint32(sessionsFields.Get(sessionsFields.Len() - 1).Number())}
 	r.NotLeader = !l.read(ctx, func(s *Machine, now uint64) {
+		if u := s.QueueUsage(); !u.Moving {
+			r.Queued = &u.Used
+		}
 		if req.Exact {
 			if i := s.Session(req, now); i != nil {
 				r.Sessions = append(r.Sessions, i)

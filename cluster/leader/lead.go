@@ -38,12 +38,15 @@ type Lead struct {
 	announcer  *announcer
 	reliever   *reliever
 	blocker    *blocker
+	budgeter   *budgeter
+	forecaster *forecaster
+	losses     *lossLog
 	replayer   *replayer
 	ownership  *ownership
 	reader     *reader
 }
 
-func newLead(ctx context.Context, c *Config, g Replica, term uint64) *Lead {
+func newLead(ctx context.Context, c *Config, census *census, g Replica, term uint64) *Lead {
 	x := &core{c: c, view: c.Peers.View(), g: g, term: term, tasks: task.NewSet(ctx)}
 	announcer, moving := &announcer{core: x, statusChanged: task.NewSignal()}, new(sync.RWMutex)
 	out := &outboxes{core: x, outboxGrew: task.NewSignal(), former: make(map[outboxKey]uint64), senders: make(map[outboxKey]*outboxSender), moving: moving}
@@ -60,6 +63,9 @@ func newLead(ctx context.Context, c *Config, g Replica, term uint64) *Lead {
 		announcer:  announcer,
 		reliever:   &reliever{core: x, stranded: task.NewSignal()},
 		blocker:    &blocker{x, task.NewSignal()},
+		budgeter:   &budgeter{x, census, task.NewSignal()},
+		forecaster: &forecaster{core: x, census: census},
+		losses:     &lossLog{core: x, first: make(chan shard.Lost, 1)},
 		replayer:   &replayer{x, task.NewSignal(), make(chan struct{}, replaysAtOnce), make(chan struct{}, replaysTogether)},
 		ownership:  &ownership{x, newOwners()},
 		reader:     &reader{core: x, announcer: announcer, dispatcher: dispatcher, outboxes: out},
@@ -75,6 +81,7 @@ func (l *Lead) start() {
 	for _, run := range []func(context.Context){
 		l.fencer.runFences, l.outboxes.runOutbox, l.clock.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runFormer, l.replayer.runReplays, l.announcer.runAnnounce, l.blocker.runBlocker, l.sayLimits,
+		l.budgeter.runBudget, l.forecaster.runForecast, l.losses.runLossLog,
 	} {
 		l.tasks.Run(run)
 	}
@@ -171,6 +178,9 @@ func (l *Lead) take(eff *shard.Effects) {
 	if eff.BlockingMoved {
 		l.blocker.moved.Set()
 	}
+	if eff.BudgetLow {
+		l.budgeter.low.Set()
+	}
 	if eff.DeadlineMoved {
 		l.clock.deadlineMoved.Set()
 	}
@@ -220,6 +230,7 @@ func (l *Lead) record(eff *shard.Effects) {
 	for _, x := range eff.Ended {
 		l.c.Events.Note(event.Event{Kind: event.End, Client: x.Client, Shard: l.g.Name(), Reason: x.Why})
 	}
+	l.losses.note(eff.Lost)
 	for _, x := range eff.Lost {
 		e := event.Event{Kind: event.Drop, Client: x.Client, Shard: l.g.Name(), Reason: x.Why}
 		if m := x.Message; m != nil {
@@ -259,8 +270,10 @@ type Config struct {
 	Clocks    *peers.Clocks
 	// Limits returns the limits that this node's configuration gives a shard. It leaves out
 	// limits that nodes cannot read in entries of this format.
-	Limits  func(group, format uint32) shard.Limits
-	Dropped *prometheus.CounterVec // by reason
+	Limits func(group, format uint32) shard.Limits
+	// MaxQueued limits the queue entries of all shards together; 0 means no limit.
+	MaxQueued uint64
+	Dropped   *prometheus.CounterVec // by reason
 	// Events records what sessions lose; nil records nothing.
 	Events *event.Recorder
 	// Slow tells all nodes for which subscribers their publishers have to wait; nil tells nobody.

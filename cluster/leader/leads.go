@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/peers"
@@ -18,8 +19,9 @@ import (
 // Leads has this node's leads, by shard, and answers requests to them. Safe for concurrent
 // use.
 type Leads struct {
-	c    Config
-	view *routing.View
+	c      Config
+	view   *routing.View
+	census *census
 
 	mu sync.RWMutex
 	by map[uint32]*Lead
@@ -28,6 +30,7 @@ type Leads struct {
 // NewLeads returns the leads of a node, and makes them available to Registers.
 func NewLeads(c Config) *Leads {
 	l := &Leads{c: c, view: c.Peers.View(), by: make(map[uint32]*Lead)}
+	l.census = &census{view: l.view, ask: l.askUsage}
 	c.Registers.leads = l
 	return l
 }
@@ -59,7 +62,7 @@ func (l *Leads) Fenced() {
 
 // Run starts the lead of a shard. It is used as raftgroup.Config.Lead.
 func (l *Leads) Run(ctx context.Context, g *raftgroup.Replica, term uint64) (wait func()) {
-	lead := newLead(ctx, &l.c, Replica{Replica: g}, term)
+	lead := newLead(ctx, &l.c, l.census, Replica{Replica: g}, term)
 	lead.clock.beginClock(ctx)
 	l.mu.Lock()
 	l.by[g.ID()] = lead
@@ -98,6 +101,32 @@ func (l *Leads) AcceptSessions(ctx context.Context, r *shoalpb.SessionsRequest) 
 		return lead.reader.readSessions(ctx, r)
 	}
 	return &shoalpb.SessionsReply{NotLeader: true, Leader: l.c.Peers.Hint(r.Group)}
+}
+
+// askUsage asks the leader of a shard how much of the limit for all queues it uses. It returns nil if that is not known.
+func (l *Leads) askUsage(ctx context.Context, group uint32) *uint64 {
+	req := &shoalpb.SessionsRequest{Group: group, Exact: true} // of no session
+	if r := l.AcceptSessions(ctx, req); !r.NotLeader {
+		return r.Queued
+	}
+	r, err := peers.AskLeader(ctx, l.c.Peers, group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.SessionsReply, error) {
+		return p.Sessions(ctx, req)
+	})
+	if err != nil {
+		return nil
+	}
+	return r.Queued
+}
+
+// UntilFull returns the time until the first queue of a shard is full, if queues grow as they have lately. ok is false
+// if none grows, or if this node does not lead the shard.
+func (l *Leads) UntilFull(group uint32) (left time.Duration, ok bool) {
+	if lead := l.of(group); lead != nil {
+		if f := lead.forecaster.latest.Load(); f != nil {
+			return f.left, true
+		}
+	}
+	return 0, false
 }
 
 // Waiting says which messages of a topic wait in a client's queue. leads is false if this node

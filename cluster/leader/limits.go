@@ -2,6 +2,8 @@ package leader
 
 import (
 	"time"
+
+	"github.com/shoalmq/shoal/cluster/task"
 )
 
 const (
@@ -38,6 +40,23 @@ const (
 	// second. blockingPace is the shortest time between two changes.
 	blockingEvery = 100 * time.Millisecond
 	blockingPace  = 5 * time.Millisecond
+
+	// budgetEvery is how often a shard whose queues are long asks the other shards about theirs, budgetRest how often
+	// any other looks at its own. A burst waits for neither. censusAge is for how long the answers serve all leads of a
+	// node, censusTimeout how long a shard may take for its answer.
+	budgetEvery   = 2 * task.Grid
+	budgetRest    = 7 * task.Grid
+	censusAge     = task.Grid
+	censusTimeout = 500 * time.Millisecond
+
+	// reclaimPage bounds the entries that one Budget drops, because apply waits meanwhile.
+	reclaimPage = 16_384
+
+	// forecastEvery is how often a leader measures how fast queues grow. It warns fullWarning before one is full.
+	// It writes that warning, and the one about lost messages, at most once in warnEvery.
+	forecastEvery = 32 * task.Grid
+	fullWarning   = 15 * time.Minute
+	warnEvery     = time.Minute
 
 	// outboxBatchBytes bounds one batch from an outbox.
 	outboxBatchBytes = 256 << 10

@@ -30,7 +30,7 @@ func TestEffects(t *testing.T) {
 	l := newLead(t.Context(), &Config{
 		Peers:   peers.New("a", nil, replicas, view, nil, nil),
 		Dropped: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dropped"}, []string{"reason"}),
-	}, Replica{}, 1)
+	}, nil, Replica{}, 1)
 	node := newNodeFeed()
 	l.feeds.enter(node)
 	node.ask(&shoalpb.Fetch{Client: "c", Conn: 2})
@@ -466,7 +466,7 @@ func TestSettleAfterChangeOfLead(t *testing.T) {
 	x.g.Read(func(m *Machine) { m.Due(func(d shard.Due) bool { late.Due = d.ID; return false }) })
 	x.subscribe("a", "watcher", x.open("a", &shoalpb.Open{Client: "watcher", ExpiryS: 1000}), "wills")
 
-	next := newLead(t.Context(), &x.leads.c, x.g, former.term)
+	next := newLead(t.Context(), &x.leads.c, x.leads.census, x.g, former.term)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	err := next.reader.settle(ctx, 0)
@@ -494,7 +494,7 @@ func TestLeadWithADueMessage(t *testing.T) {
 	defer former.dispatcher.moving.RUnlock()
 	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 1000, Will: &shoalpb.Will{Message: &shoalpb.Message{Topic: "wills", Qos: 1, Retain: true}}})
 	x.send("a", &shoalpb.Command{Close: &shoalpb.Close{Client: "c", Conn: conn, Drained: true}})
-	next := newLead(t.Context(), &x.leads.c, x.g, former.term)
+	next := newLead(t.Context(), &x.leads.c, x.leads.census, x.g, former.term)
 	next.dispatcher.moving.RLock()
 	next.start()
 	if err := next.reader.settle(clustertest.Context(t), 0); err != nil {

@@ -62,6 +62,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		if now.leads && now.Queued > 0 {
 			now.oldest = c.oldest.of(g)
 		}
+		now.untilFull, now.fills = c.n.links.Leads.UntilFull(g.ID())
 		collect(c, ch, prometheus.GaugeValue, shardFigures, now, g.Name())
 		collect(c, ch, prometheus.CounterValue, loadedCounter, now, g.Name())
 		if now.leads {

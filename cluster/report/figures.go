@@ -110,6 +110,11 @@ var shardFigures = []figure[*shardNow]{
 			tell(s.oldest.Seconds())
 		}
 	}},
+	{"shoal_shard_queue_full_seconds", "In how many seconds the first queue reaches a limit, if queues grow as they have lately; absent if none grows; told by the shard's leader alone.", nil, func(s *shardNow, tell tell) {
+		if s.fills {
+			tell(s.untilFull.Seconds())
+		}
+	}},
 	{"shoal_shard_body_bytes", "Stored messages in this replica: all of them, and what of them is in memory.", []string{"where"}, func(s *shardNow, tell tell) {
 		tell(float64(s.BodyBytes), "all")
 		tell(float64(s.MemoryBytes), "memory")
@@ -151,6 +156,9 @@ type shardNow struct {
 	loaded uint64
 	leads  bool          // this node leads the shard
 	oldest time.Duration // how long its oldest queued message has waited
+	// fills: a queue grows, and will be full after untilFull.
+	fills     bool
+	untilFull time.Duration
 }
 
 func truth(b bool) float64 {

@@ -83,7 +83,7 @@ func TestOperatorsWayIn(t *testing.T) {
 	var nodes []*daemon
 	for i, name := range []string{"a", "b", "c"} {
 		d, _ := startInside(t, name, &used, "--gossip-addr="+gossip[i], "--join="+strings.Join(gossip, ","),
-			"--bootstrap-expect=3", "--shards=2", "--data-dir="+filepath.Join(dir, name))
+			"--bootstrap-expect=3", "--shards=2", "--max-total-queued-messages=200000", "--data-dir="+filepath.Join(dir, name))
 		nodes = append(nodes, d)
 	}
 	awaitReady(t, nodes...)
@@ -208,10 +208,10 @@ func checkDetails(t *testing.T, run func(...string) string) {
 	}
 	s = cluster.SessionDetails{}
 	read(&s, "session", "show", "away")
-	if s.Connection != nil || s.Queued != 2 || s.MaxQueued != 100_000 || s.QueueOverflow != "drop-oldest" || len(s.Filters) != 1 {
+	if s.Connection != nil || s.Queued != 2 || s.MaxQueued != 200_000 || s.MaxQueuedBytes != 2<<30-1 || s.QueueOverflow != "drop-oldest" || len(s.Filters) != 1 {
 		t.Errorf("a session whose client is away: %+v", s)
 	}
-	if text := run("session", "show", "away"); !strings.Contains(text, "2 of at most 100000 messages") || !strings.Contains(text, "\nsite/#  1    -\n") {
+	if text := run("session", "show", "away"); !strings.Contains(text, "2 of at most 200000 messages") || !strings.Contains(text, "\nsite/#  1    -\n") {
 		t.Errorf("as text:\n%s", text)
 	}
 	if text := run("session", "show", "dev/passing"); !strings.Contains(text, "to node b, listener mqtt, from 127.0.0.1:") || !strings.Contains(text, ", anonymous, MQTT 5") {

@@ -37,7 +37,7 @@ func TestQueueLimits(t *testing.T) {
 		t.Errorf("limits %v although none are configured", l)
 	}
 	l := queueLimits(loadConfig(t, "--queue-overflow=reject", "--max-queued-bytes=1MiB"))
-	if l == nil || l.Messages != 100_000 || l.Bytes != 1<<20 || l.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_REJECT {
+	if l == nil || l.Messages != 0 || l.Bytes != 1<<20 || l.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_REJECT {
 		t.Errorf("limits %v", l)
 	}
 	if l := queueLimits(loadConfig(t, "--queue-overflow=drop-new")); l.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW {

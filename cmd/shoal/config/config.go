@@ -96,7 +96,7 @@ type Config struct {
 	HTTPAuditFile string
 	// HTTPTLSCert and HTTPTLSKey are PEM files; empty means HTTP without TLS.
 	HTTPTLSCert, HTTPTLSKey string
-	// MaxQueuedMessages and MaxQueuedBytes limit the queue of a persistent session.
+	// MaxQueuedMessages and MaxQueuedBytes limit the queue of a persistent session; 0 means the default.
 	// QueueOverflow says what happens when it is full: drop-oldest, drop-new, reject or block.
 	MaxQueuedMessages int
 	MaxQueuedBytes    int64

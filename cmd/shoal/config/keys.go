@@ -92,13 +92,13 @@ var keys = []key{
 	text("cluster-security", "require", "TLS between nodes; to turn it on in a running cluster, set accept on all nodes, then speak, then require. accept: takes both, connects without TLS; speak: takes both, connects with TLS; require: TLS only", oneOf("require", "speak", "accept"), func(c *Config) *string { return &c.ClusterSecurity }),
 	yesNo("cluster-wildcards", "accept wildcard names such as *.example.org in the nodes' certificates", func(c *Config) *bool { return &c.ClusterWildcards }),
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
-	reloaded(number("max-queued-messages", "100000", "maximum queued messages of a persistent session (transient sessions: 1,000)", 1, maxQueued, func(c *Config) *int { return &c.MaxQueuedMessages })),
-	reloaded(size("max-queued-bytes", "256MiB", "default", "maximum size of the queued messages of a persistent session", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
+	reloaded(countOrAuto("max-queued-messages", "maximum queued messages of a persistent session (auto: max-total-queued-messages, at least 100,000; transient sessions: 1,000)", func(c *Config) *int { return &c.MaxQueuedMessages })),
+	reloaded(size("max-queued-bytes", "default", "default", "maximum size of the queued messages of a persistent session; \"default\" is 2GiB, which is the most", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
 	reloaded(text("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject (drops the new message and tells its QoS 1 publisher), or block (publishers wait)", oneOf(dropOldest, "drop-new", "reject", "block"), func(c *Config) *string { return &c.QueueOverflow })),
 	countOrAuto("max-retained-messages", "maximum retained messages in the cluster; further ones are refused (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxRetainedMessages }),
 	size("max-retained-bytes", "4GiB", off, "maximum size of all retained messages in the cluster, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxRetainedBytes }),
 	countOrAuto("max-sessions", "maximum persistent sessions in the cluster; further ones are refused at CONNECT (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxSessions }),
-	countOrAuto("max-total-queued-messages", "maximum queued messages of all persistent sessions together; beyond it queue-overflow applies (auto: one for each 512 bytes of memory-limit)", func(c *Config) *int { return &c.MaxTotalQueued }),
+	countOrAuto("max-total-queued-messages", "maximum queued messages of all persistent sessions together; beyond it queue-overflow applies to the longest queues (auto: one for each 512 bytes of memory-limit)", func(c *Config) *int { return &c.MaxTotalQueued }),
 	size("max-sessions-bytes", "auto", "auto", "maximum memory for the subscriptions of all persistent sessions and the Wills of all clients; further ones are refused (auto: a quarter of memory-limit)", func(c *Config) *int64 { return &c.MaxSessionsBytes }),
 	size("max-subscription-bytes", "1MiB", off, "maximum total size of the Topic Filters over 100 bytes in a persistent session, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxSubscriptionBytes }),
 	size("max-will-bytes", "16KiB", off, "maximum size of a Will (topic, payload and properties), or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxWillBytes }),
@@ -138,9 +138,6 @@ var keys = []key{
 const (
 	off        = "off"
 	dropOldest = "drop-oldest"
-	// maxQueued limits the entries of a queue. A queue is one row of the state file, with
-	// three or four bytes for each entry. Each checkpoint rewrites the row if it has changed.
-	maxQueued = 1_000_000
 	// maxCount is more than fits into the memory of any machine.
 	maxCount = 1_000_000_000
 	// maxNodes is how many nodes may create a cluster. Tests run clusters of that size.

@@ -52,8 +52,8 @@ cluster-key: "" # default
 cluster-security: require # default
 cluster-wildcards: false # default
 gossip-key-file: "" # default
-max-queued-messages: 100000 # default
-max-queued-bytes: 256MiB # default
+max-queued-messages: auto # default
+max-queued-bytes: default # default
 queue-overflow: drop-oldest # default
 max-retained-messages: auto # default
 max-retained-bytes: off # --max-retained-bytes

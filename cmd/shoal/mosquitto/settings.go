@@ -218,7 +218,7 @@ func maxTopicAlias(c *conversion, s *setting) error {
 }
 
 // maxQueued is the highest value of the key max-queued-messages.
-const maxQueued = 1_000_000
+const maxQueued = 1_000_000_000
 
 func maxQueuedMessages(c *conversion, s *setting) error {
 	n, err := s.number(0, maxCount)
@@ -233,7 +233,7 @@ func maxQueuedMessages(c *conversion, s *setting) error {
 func maxQueuedBytes(c *conversion, s *setting) error {
 	n, err := s.number(0, maxCount)
 	if n == 0 {
-		c.note(s, "there is always a limit; max-queued-bytes is 256MiB if it is missing")
+		c.note(s, "there is always a limit; max-queued-bytes is 2GiB if it is missing")
 		return err
 	}
 	setQueue(c, "max-queued-bytes", config.Size(n))

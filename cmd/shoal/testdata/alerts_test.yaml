@@ -57,6 +57,15 @@ tests:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalQueuesGrow"}', value: 1}]}
 
+  # A queue grows slowly, and once fast for a minute. Later it will be full within the hour.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_shard_queue_full_seconds{instance="a", group="shard-1"}', values: '90000x99 600 90000x198 9000-60x120'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalQueueFullSoon"}', value: 1}]}
+
   # Messages expire. Later a queue is full.
   - interval: 1m
     input_series:

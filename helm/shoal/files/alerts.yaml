@@ -62,6 +62,14 @@ groups:
           summary: "{{ $value | humanize }} messages wait in group {{ $labels.group }}, half as many again as an hour ago"
           description: Clients with persistent sessions are away, or slower than their publishers. `shoal session list` shows whose queues are long. Bring these clients back, or `shoal session delete` them with all that waits.
 
+      - alert: ShoalQueueFullSoon
+        expr: min by (namespace, job, group) (shoal_shard_queue_full_seconds) < 3600
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A queue in group {{ $labels.group }} will be full in {{ $value | humanizeDuration }}"
+          description: Then messages are lost, or publishers wait. `shoal session list` shows whose queues are long; in the last 15 minutes the log of the shard's leader names the client and the limit. Bring the client back, or raise that limit.
+
       # The counter goes on at the shard's next leader, so it is put together before its growth is measured.
       - alert: ShoalMessagesLost
         expr: |
