@@ -40,6 +40,7 @@ func (l *budgeter) runBudget(ctx context.Context) {
 		if want == nil && own.Used > own.Budget/2+own.Budget/8 { // there is no more to get
 			low = nil
 		}
+		// A proposal that has failed is not repeated: it may have been applied, and would reclaim twice.
 		if want != nil && l.commit(ctx, &shoalpb.Proposal{Budget: want}) == nil && plan.owed > 0 {
 			continue
 		}

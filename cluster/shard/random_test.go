@@ -336,6 +336,8 @@ func repeat(t *rapid.T, m *Machine, l logged) {
 			return // the others may have removed what it loads
 		case p.Relieve != nil, p.Page != nil, p.Dispatch != nil && m.due.Find(p.Dispatch.Due) != nil:
 			return // it was not there then
+		case p.Budget.GetReclaim() > 0:
+			return // it counts each time, so a leader never repeats it
 		case p.Announce != nil && p.Announce.First == m.presence.First():
 			return // nor were the changes
 		case b != nil && !consumed(m, b):
