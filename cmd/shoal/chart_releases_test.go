@@ -130,6 +130,8 @@ func lostMeaning(was, now map[string]map[string]any) (lost []string) {
 					same = append(same, path)
 				}
 			}
+		case "PrometheusRule":
+			lost = append(lost, lostAlerts(old, now[name])...)
 		case "NetworkPolicy":
 			same = append(same, "spec.podSelector")
 		default:
@@ -139,6 +141,21 @@ func lostMeaning(was, now map[string]map[string]any) (lost []string) {
 			if a, b := valueAt(old, path), valueAt(now[name], path); !reflect.DeepEqual(a, b) {
 				lost = append(lost, fmt.Sprintf("%s %s: %v, was %v", name, path, b, a))
 			}
+		}
+	}
+	return lost
+}
+
+// lostAlerts lists the alerts that are gone, or have other labels. Users route alerts by these.
+func lostAlerts(was, now map[string]any) (lost []string) {
+	const path = "spec.groups.shoal.rules"
+	labels := map[any]any{}
+	for _, rule := range valueAt(now, path).([]any) {
+		labels[valueAt(rule, "alert")] = valueAt(rule, "labels")
+	}
+	for _, rule := range valueAt(was, path).([]any) {
+		if name := valueAt(rule, "alert"); !reflect.DeepEqual(labels[name], valueAt(rule, "labels")) {
+			lost = append(lost, fmt.Sprint("alert ", name))
 		}
 	}
 	return lost
