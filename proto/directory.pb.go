@@ -541,8 +541,11 @@ type Ban struct {
 	By     string `protobuf:"bytes,5,opt,name=by,proto3" json:"by,omitempty"`
 	// since_ms and until_ms are in milliseconds since 1970. until_ms is 0 for a ban without an
 	// end.
-	SinceMs       uint64 `protobuf:"varint,6,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
-	UntilMs       uint64 `protobuf:"varint,7,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
+	SinceMs uint64 `protobuf:"varint,6,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	UntilMs uint64 `protobuf:"varint,7,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
+	// ends_ms, of format 13, is when the directory removes the ban, by its own clock. Apply
+	// sets it. Without it each node compares until_ms with its wall clock.
+	EndsMs        uint64 `protobuf:"varint,8,opt,name=ends_ms,json=endsMs,proto3" json:"ends_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -622,6 +625,13 @@ func (x *Ban) GetSinceMs() uint64 {
 func (x *Ban) GetUntilMs() uint64 {
 	if x != nil {
 		return x.UntilMs
+	}
+	return 0
+}
+
+func (x *Ban) GetEndsMs() uint64 {
+	if x != nil {
+		return x.EndsMs
 	}
 	return 0
 }
@@ -1037,7 +1047,7 @@ const file_directory_proto_rawDesc = "" +
 	"\aSetNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\adrained\x18\x02 \x01(\bR\adrained\x12\x18\n" +
-	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xa9\x01\n" +
+	"\aleaving\x18\x03 \x01(\bR\aleaving\"\xc2\x01\n" +
 	"\x03Ban\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -1045,7 +1055,8 @@ const file_directory_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x0e\n" +
 	"\x02by\x18\x05 \x01(\tR\x02by\x12\x19\n" +
 	"\bsince_ms\x18\x06 \x01(\x04R\asinceMs\x12\x19\n" +
-	"\buntil_ms\x18\a \x01(\x04R\auntilMs\"=\n" +
+	"\buntil_ms\x18\a \x01(\x04R\auntilMs\x12\x17\n" +
+	"\aends_ms\x18\b \x01(\x04R\x06endsMs\"=\n" +
 	"\x06SetBan\x12\x1f\n" +
 	"\x03ban\x18\x01 \x01(\v2\r.shoal.v1.BanR\x03ban\x12\x12\n" +
 	"\x04lift\x18\x02 \x01(\bR\x04lift\"4\n" +

@@ -596,9 +596,13 @@ func (x *PlacementRow) GetBefore() uint64 {
 
 // BansRow is the bans by operators, in the order of client, user and network.
 type BansRow struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	Bans          []*Ban                 `protobuf:"bytes,2,rep,name=bans,proto3" json:"bans,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Format uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Bans   []*Ban                 `protobuf:"bytes,2,rep,name=bans,proto3" json:"bans,omitempty"`
+	// clock_ms and anchor, of format 13, are the directory's clock and its last anchor, while
+	// a ban has ends_ms.
+	ClockMs       uint64 `protobuf:"varint,3,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
+	Anchor        *Tick  `protobuf:"bytes,4,opt,name=anchor,proto3" json:"anchor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -643,6 +647,20 @@ func (x *BansRow) GetFormat() uint32 {
 func (x *BansRow) GetBans() []*Ban {
 	if x != nil {
 		return x.Bans
+	}
+	return nil
+}
+
+func (x *BansRow) GetClockMs() uint64 {
+	if x != nil {
+		return x.ClockMs
+	}
+	return 0
+}
+
+func (x *BansRow) GetAnchor() *Tick {
+	if x != nil {
+		return x.Anchor
 	}
 	return nil
 }
@@ -868,10 +886,12 @@ const file_directory_rows_proto_rawDesc = "" +
 	"\ajoining\x18\x04 \x01(\tR\ajoining\x12\x18\n" +
 	"\aleaving\x18\x05 \x01(\tR\aleaving\x12\x1a\n" +
 	"\bfounders\x18\x06 \x03(\tR\bfounders\x12\x16\n" +
-	"\x06before\x18\a \x01(\x04R\x06before\"D\n" +
+	"\x06before\x18\a \x01(\x04R\x06before\"\x87\x01\n" +
 	"\aBansRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12!\n" +
-	"\x04bans\x18\x02 \x03(\v2\r.shoal.v1.BanR\x04bans\"k\n" +
+	"\x04bans\x18\x02 \x03(\v2\r.shoal.v1.BanR\x04bans\x12\x19\n" +
+	"\bclock_ms\x18\x03 \x01(\x04R\aclockMs\x12&\n" +
+	"\x06anchor\x18\x04 \x01(\v2\x0e.shoal.v1.TickR\x06anchor\"k\n" +
 	"\bRouteRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12/\n" +
 	"\atargets\x18\x02 \x03(\v2\x15.shoal.v1.RouteTargetR\atargets\x12\x16\n" +
@@ -913,6 +933,7 @@ var file_directory_rows_proto_goTypes = []any{
 	(*Transfer)(nil),      // 10: shoal.v1.Transfer
 	(*NodeInfo)(nil),      // 11: shoal.v1.NodeInfo
 	(*Ban)(nil),           // 12: shoal.v1.Ban
+	(*Tick)(nil),          // 13: shoal.v1.Tick
 }
 var file_directory_rows_proto_depIdxs = []int32{
 	1,  // 0: shoal.v1.StreamsRow.nodes:type_name -> shoal.v1.StreamsOfNode
@@ -922,12 +943,13 @@ var file_directory_rows_proto_depIdxs = []int32{
 	10, // 4: shoal.v1.DirectoryRow.transfer:type_name -> shoal.v1.Transfer
 	11, // 5: shoal.v1.NodeRow.info:type_name -> shoal.v1.NodeInfo
 	12, // 6: shoal.v1.BansRow.bans:type_name -> shoal.v1.Ban
-	8,  // 7: shoal.v1.RouteRow.targets:type_name -> shoal.v1.RouteTarget
-	8,  // [8:8] is the sub-list for method output_type
-	8,  // [8:8] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	13, // 7: shoal.v1.BansRow.anchor:type_name -> shoal.v1.Tick
+	8,  // 8: shoal.v1.RouteRow.targets:type_name -> shoal.v1.RouteTarget
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_directory_rows_proto_init() }

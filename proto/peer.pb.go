@@ -4331,7 +4331,10 @@ type HelloReply struct {
 	// status is an encoded JSON of the node's status, for cluster status.
 	Status []byte `protobuf:"bytes,11,opt,name=status,proto3" json:"status,omitempty"`
 	// wall_ms is the node's wall clock in milliseconds since 1970.
-	WallMs        uint64 `protobuf:"varint,12,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	WallMs uint64 `protobuf:"varint,12,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	// machine and uptime_ms are as in ClockReading.
+	Machine       uint64 `protobuf:"fixed64,20,opt,name=machine,proto3" json:"machine,omitempty"`
+	UptimeMs      uint64 `protobuf:"varint,21,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4446,6 +4449,20 @@ func (x *HelloReply) GetStatus() []byte {
 func (x *HelloReply) GetWallMs() uint64 {
 	if x != nil {
 		return x.WallMs
+	}
+	return 0
+}
+
+func (x *HelloReply) GetMachine() uint64 {
+	if x != nil {
+		return x.Machine
+	}
+	return 0
+}
+
+func (x *HelloReply) GetUptimeMs() uint64 {
+	if x != nil {
+		return x.UptimeMs
 	}
 	return 0
 }
@@ -5294,7 +5311,7 @@ const file_peer_proto_rawDesc = "" +
 	"\fHelloRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12+\n" +
-	"\apromise\x18\x02 \x01(\v2\x11.shoal.v1.PromiseR\apromise\"\xbd\x02\n" +
+	"\apromise\x18\x02 \x01(\v2\x11.shoal.v1.PromiseR\apromise\"\xf4\x02\n" +
 	"\n" +
 	"HelloReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -5310,7 +5327,9 @@ const file_peer_proto_rawDesc = "" +
 	"\x05error\x18\n" +
 	" \x01(\tR\x05error\x12\x16\n" +
 	"\x06status\x18\v \x01(\fR\x06status\x12\x17\n" +
-	"\awall_ms\x18\f \x01(\x04R\x06wallMs\"7\n" +
+	"\awall_ms\x18\f \x01(\x04R\x06wallMs\x12\x18\n" +
+	"\amachine\x18\x14 \x01(\x06R\amachine\x12\x1b\n" +
+	"\tuptime_ms\x18\x15 \x01(\x04R\buptimeMs\"7\n" +
 	"\aPromise\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x12\n" +
 	"\x04void\x18\x02 \x01(\bR\x04void\"q\n" +

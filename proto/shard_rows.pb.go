@@ -46,6 +46,8 @@ type ShardMeta struct {
 	// clock, when a majority of clocks last agreed; 0 if they never did.
 	WallMs      uint64 `protobuf:"varint,9,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
 	WallClockMs uint64 `protobuf:"varint,10,opt,name=wall_clock_ms,json=wallClockMs,proto3" json:"wall_clock_ms,omitempty"`
+	// readings, of format 13, are those of the Tick that has set wall_ms.
+	Readings []*ClockReading `protobuf:"bytes,40,rep,name=readings,proto3" json:"readings,omitempty"`
 	// next_due and next_replay are the next numbers of due messages and replays.
 	NextDue    uint64 `protobuf:"varint,11,opt,name=next_due,json=nextDue,proto3" json:"next_due,omitempty"`
 	NextReplay uint64 `protobuf:"varint,12,opt,name=next_replay,json=nextReplay,proto3" json:"next_replay,omitempty"`
@@ -170,6 +172,13 @@ func (x *ShardMeta) GetWallClockMs() uint64 {
 		return x.WallClockMs
 	}
 	return 0
+}
+
+func (x *ShardMeta) GetReadings() []*ClockReading {
+	if x != nil {
+		return x.Readings
+	}
+	return nil
 }
 
 func (x *ShardMeta) GetNextDue() uint64 {
@@ -905,6 +914,9 @@ type SessionRow struct {
 	// unseen_seq, of format 6: the client may have seen any number below it. It is 0 unless
 	// entries of the queue were loaded from a backup.
 	UnseenSeq uint64 `protobuf:"varint,27,opt,name=unseen_seq,json=unseenSeq,proto3" json:"unseen_seq,omitempty"`
+	// restored_seq, of format 13, is the number of the first entry since the session
+	// was loaded from a backup; 0 if it was not, or had no subscription with QoS 2.
+	RestoredSeq uint64 `protobuf:"varint,40,opt,name=restored_seq,json=restoredSeq,proto3" json:"restored_seq,omitempty"`
 	// queue_rows is the number of the session's QueueRows. From format 2 of
 	// ShardMeta on.
 	QueueRows     uint32 `protobuf:"varint,30,opt,name=queue_rows,json=queueRows,proto3" json:"queue_rows,omitempty"`
@@ -1127,6 +1139,13 @@ func (x *SessionRow) GetAnnounced() bool {
 func (x *SessionRow) GetUnseenSeq() uint64 {
 	if x != nil {
 		return x.UnseenSeq
+	}
+	return 0
+}
+
+func (x *SessionRow) GetRestoredSeq() uint64 {
+	if x != nil {
+		return x.RestoredSeq
 	}
 	return 0
 }
@@ -1679,7 +1698,7 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
-	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rmessage.proto\x1a\fstream.proto\"\xab\x05\n" +
+	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rmessage.proto\x1a\fstream.proto\"\xdf\x05\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -1691,7 +1710,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\bcounters\x18\b \x01(\v2\x17.shoal.v1.ShardCountersR\bcounters\x12\x17\n" +
 	"\awall_ms\x18\t \x01(\x04R\x06wallMs\x12\"\n" +
 	"\rwall_clock_ms\x18\n" +
-	" \x01(\x04R\vwallClockMs\x12\x19\n" +
+	" \x01(\x04R\vwallClockMs\x122\n" +
+	"\breadings\x18( \x03(\v2\x16.shoal.v1.ClockReadingR\breadings\x12\x19\n" +
 	"\bnext_due\x18\v \x01(\x04R\anextDue\x12\x1f\n" +
 	"\vnext_replay\x18\f \x01(\x04R\n" +
 	"nextReplay\x12-\n" +
@@ -1752,7 +1772,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04body\x18\x01 \x01(\x04R\x04body\x12\x16\n" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
-	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\"\x81\a\n" +
+	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\"\xa4\a\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\bR\adurable\x12\x12\n" +
@@ -1785,7 +1805,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x05payer\x18\x19 \x01(\x06R\x05payer\x12\x1c\n" +
 	"\tannounced\x18\x1a \x01(\bR\tannounced\x12\x1d\n" +
 	"\n" +
-	"unseen_seq\x18\x1b \x01(\x04R\tunseenSeq\x12\x1d\n" +
+	"unseen_seq\x18\x1b \x01(\x04R\tunseenSeq\x12!\n" +
+	"\frestored_seq\x18( \x01(\x04R\vrestoredSeq\x12\x1d\n" +
 	"\n" +
 	"queue_rows\x18\x1e \x01(\rR\tqueueRows\"\x82\x01\n" +
 	"\x06BidRow\x12\x12\n" +
@@ -1861,48 +1882,50 @@ var file_shard_rows_proto_goTypes = []any{
 	(*LiveRow)(nil),       // 13: shoal.v1.LiveRow
 	(*ReceivedRow)(nil),   // 14: shoal.v1.ReceivedRow
 	(*PendingRow)(nil),    // 15: shoal.v1.PendingRow
-	(*ShardLimits)(nil),   // 16: shoal.v1.ShardLimits
-	(*ClientStatus)(nil),  // 17: shoal.v1.ClientStatus
-	(*Target)(nil),        // 18: shoal.v1.Target
-	(*Message)(nil),       // 19: shoal.v1.Message
-	(*RouteChange)(nil),   // 20: shoal.v1.RouteChange
-	(*Pick)(nil),          // 21: shoal.v1.Pick
-	(*Owner)(nil),         // 22: shoal.v1.Owner
-	(*Will)(nil),          // 23: shoal.v1.Will
-	(*Subscription)(nil),  // 24: shoal.v1.Subscription
-	(*QueueLimits)(nil),   // 25: shoal.v1.QueueLimits
-	(*Open)(nil),          // 26: shoal.v1.Open
+	(*ClockReading)(nil),  // 16: shoal.v1.ClockReading
+	(*ShardLimits)(nil),   // 17: shoal.v1.ShardLimits
+	(*ClientStatus)(nil),  // 18: shoal.v1.ClientStatus
+	(*Target)(nil),        // 19: shoal.v1.Target
+	(*Message)(nil),       // 20: shoal.v1.Message
+	(*RouteChange)(nil),   // 21: shoal.v1.RouteChange
+	(*Pick)(nil),          // 22: shoal.v1.Pick
+	(*Owner)(nil),         // 23: shoal.v1.Owner
+	(*Will)(nil),          // 24: shoal.v1.Will
+	(*Subscription)(nil),  // 25: shoal.v1.Subscription
+	(*QueueLimits)(nil),   // 26: shoal.v1.QueueLimits
+	(*Open)(nil),          // 27: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	1,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
 	2,  // 1: shoal.v1.ShardMeta.counters:type_name -> shoal.v1.ShardCounters
-	16, // 2: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
-	17, // 3: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
-	18, // 4: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
-	19, // 5: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
-	20, // 6: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
-	21, // 7: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
-	21, // 8: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	22, // 9: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	23, // 10: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	24, // 11: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
-	14, // 12: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	25, // 13: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
-	12, // 14: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
-	9,  // 15: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
-	10, // 16: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	26, // 17: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	15, // 18: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	24, // 19: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	13, // 20: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	15, // 21: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	15, // 22: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	18, // 23: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	16, // 2: shoal.v1.ShardMeta.readings:type_name -> shoal.v1.ClockReading
+	17, // 3: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
+	18, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
+	19, // 5: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
+	20, // 6: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
+	21, // 7: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
+	22, // 8: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
+	22, // 9: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
+	23, // 10: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	24, // 11: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	25, // 12: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	14, // 13: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
+	26, // 14: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	12, // 15: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
+	9,  // 16: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
+	10, // 17: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
+	27, // 18: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	15, // 19: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	25, // 20: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	13, // 21: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	15, // 22: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	15, // 23: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	19, // 24: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }

@@ -2174,13 +2174,20 @@ func (x *RouteChange) GetSeats() []byte {
 	return nil
 }
 
-// Tick moves a shard's clock by the entry's clock_ms and does what is due.
+// Tick moves a group's clock by the entry's clock_ms and does what is due. The
+// directory takes it from format 13 on. With wall_ms it is an anchor, which
+// replaces the former one: see package timekeeper.
 type Tick struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// wall_ms, if not 0, is the wall time in milliseconds since 1970 that belongs
-	// to the clock after this entry: a majority of the replicas' clocks agree
-	// with it.
-	WallMs        uint64 `protobuf:"varint,1,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	// to clock_ms: a majority of the replicas' clocks agree with it. If they do
+	// not, it is 2^62, a time that never comes.
+	WallMs uint64 `protobuf:"varint,1,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	// clock_ms, of format 13, is the group's clock just before the nodes' clocks
+	// were read. 0 stands for the clock after this entry.
+	ClockMs uint64 `protobuf:"varint,2,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
+	// readings, of format 13, are the clocks of the voters that answered.
+	Readings      []*ClockReading `protobuf:"bytes,3,rep,name=readings,proto3" json:"readings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2222,6 +2229,110 @@ func (x *Tick) GetWallMs() uint64 {
 	return 0
 }
 
+func (x *Tick) GetClockMs() uint64 {
+	if x != nil {
+		return x.ClockMs
+	}
+	return 0
+}
+
+func (x *Tick) GetReadings() []*ClockReading {
+	if x != nil {
+		return x.Readings
+	}
+	return nil
+}
+
+// ClockReading, of format 13, is what the clocks of a node showed.
+type ClockReading struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// machine changes when the boot-time clock starts again; 0 if it is not known.
+	// uptime_ms is that clock.
+	Machine  uint64 `protobuf:"fixed64,2,opt,name=machine,proto3" json:"machine,omitempty"`
+	UptimeMs uint64 `protobuf:"varint,3,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
+	// wall_ms is the wall clock in milliseconds since 1970.
+	WallMs uint64 `protobuf:"varint,4,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	// set_back_ms is by how much the wall clock was set back lately. That is
+	// remembered for another set_back_for_ms.
+	SetBackMs     uint64 `protobuf:"varint,5,opt,name=set_back_ms,json=setBackMs,proto3" json:"set_back_ms,omitempty"`
+	SetBackForMs  uint64 `protobuf:"varint,6,opt,name=set_back_for_ms,json=setBackForMs,proto3" json:"set_back_for_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClockReading) Reset() {
+	*x = ClockReading{}
+	mi := &file_stream_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClockReading) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClockReading) ProtoMessage() {}
+
+func (x *ClockReading) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
+func (*ClockReading) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ClockReading) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ClockReading) GetMachine() uint64 {
+	if x != nil {
+		return x.Machine
+	}
+	return 0
+}
+
+func (x *ClockReading) GetUptimeMs() uint64 {
+	if x != nil {
+		return x.UptimeMs
+	}
+	return 0
+}
+
+func (x *ClockReading) GetWallMs() uint64 {
+	if x != nil {
+		return x.WallMs
+	}
+	return 0
+}
+
+func (x *ClockReading) GetSetBackMs() uint64 {
+	if x != nil {
+		return x.SetBackMs
+	}
+	return 0
+}
+
+func (x *ClockReading) GetSetBackForMs() uint64 {
+	if x != nil {
+		return x.SetBackForMs
+	}
+	return 0
+}
+
 // Page is one page of a replay of retained messages.
 type Page struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2250,7 +2361,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2262,7 +2373,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2275,7 +2386,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Page) GetClient() string {
@@ -2347,7 +2458,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2470,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2483,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Live) GetClient() string {
@@ -2428,7 +2539,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +2551,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +2564,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -2548,7 +2659,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2560,7 +2671,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2573,7 +2684,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -2606,7 +2717,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2729,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2742,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -2681,7 +2792,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2804,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2817,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -2735,7 +2846,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2858,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2871,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -2815,7 +2926,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2827,7 +2938,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2840,7 +2951,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Load) GetBackup() string {
@@ -2924,7 +3035,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3047,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3060,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -2978,7 +3089,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2990,7 +3101,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3003,7 +3114,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -3048,7 +3159,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3171,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3184,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -3161,7 +3272,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3284,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3297,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -3228,7 +3339,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3240,7 +3351,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3253,7 +3364,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -3282,7 +3393,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3294,7 +3405,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3307,7 +3418,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -3343,7 +3454,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3355,7 +3466,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3368,7 +3479,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -3401,7 +3512,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3413,7 +3524,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3426,7 +3537,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -3483,7 +3594,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3495,7 +3606,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3508,7 +3619,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -3587,7 +3698,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3599,7 +3710,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3612,7 +3723,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -3648,7 +3759,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3660,7 +3771,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3673,7 +3784,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -3716,7 +3827,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3728,7 +3839,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3741,7 +3852,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -3803,7 +3914,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3815,7 +3926,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3828,7 +3939,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Relieve) GetClient() string {
@@ -3871,7 +3982,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3883,7 +3994,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3896,7 +4007,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Behind) GetShare() string {
@@ -3934,7 +4045,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3946,7 +4057,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3959,7 +4070,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -4015,7 +4126,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4027,7 +4138,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4040,7 +4151,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -4069,7 +4180,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4081,7 +4192,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4094,7 +4205,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -4124,7 +4235,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4136,7 +4247,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4149,7 +4260,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -4194,7 +4305,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4206,7 +4317,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4219,7 +4330,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -4277,7 +4388,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4289,7 +4400,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4302,7 +4413,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -4353,14 +4464,16 @@ type OpenAnswer struct {
 	// bid: nothing has changed yet; the rest says what Confirm will give.
 	Bid bool `protobuf:"varint,6,opt,name=bid,proto3" json:"bid,omitempty"`
 	// will_due: Confirm makes the Will of a former connection due.
-	WillDue       bool `protobuf:"varint,7,opt,name=will_due,json=willDue,proto3" json:"will_due,omitempty"`
+	WillDue bool `protobuf:"varint,7,opt,name=will_due,json=willDue,proto3" json:"will_due,omitempty"`
+	// restored_seq, of format 13, is as in SessionRow.
+	RestoredSeq   uint64 `protobuf:"varint,20,opt,name=restored_seq,json=restoredSeq,proto3" json:"restored_seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4372,7 +4485,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4385,7 +4498,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -4437,6 +4550,13 @@ func (x *OpenAnswer) GetWillDue() bool {
 	return false
 }
 
+func (x *OpenAnswer) GetRestoredSeq() uint64 {
+	if x != nil {
+		return x.RestoredSeq
+	}
+	return 0
+}
+
 // Owner is one connection that owned a session. Without a node it has ended, and
 // its Will is on its way.
 type Owner struct {
@@ -4450,7 +4570,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4462,7 +4582,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4475,7 +4595,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Owner) GetNode() string {
@@ -4512,7 +4632,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4524,7 +4644,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4537,7 +4657,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -4565,7 +4685,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4577,7 +4697,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4590,7 +4710,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -4775,9 +4895,18 @@ const file_stream_proto_rawDesc = "" +
 	"\amembers\x18\x04 \x01(\rR\amembers\x12\x1a\n" +
 	"\battached\x18\x05 \x01(\rR\battached\x12\x16\n" +
 	"\x06behind\x18\x06 \x01(\rR\x06behind\x12\x14\n" +
-	"\x05seats\x18\a \x01(\fR\x05seats\"\x1f\n" +
+	"\x05seats\x18\a \x01(\fR\x05seats\"n\n" +
 	"\x04Tick\x12\x17\n" +
-	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\"\xee\x01\n" +
+	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x19\n" +
+	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x122\n" +
+	"\breadings\x18\x03 \x03(\v2\x16.shoal.v1.ClockReadingR\breadings\"\xb9\x01\n" +
+	"\fClockReading\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\amachine\x18\x02 \x01(\x06R\amachine\x12\x1b\n" +
+	"\tuptime_ms\x18\x03 \x01(\x04R\buptimeMs\x12\x17\n" +
+	"\awall_ms\x18\x04 \x01(\x04R\x06wallMs\x12\x1e\n" +
+	"\vset_back_ms\x18\x05 \x01(\x04R\tsetBackMs\x12%\n" +
+	"\x0fset_back_for_ms\x18\x06 \x01(\x04R\fsetBackForMs\"\xee\x01\n" +
 	"\x04Page\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x16\n" +
 	"\x06replay\x18\x02 \x01(\x04R\x06replay\x12\x14\n" +
@@ -4940,7 +5069,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x04code\x18\x02 \x01(\x0e2\x0e.shoal.v1.CodeR\x04code\x12(\n" +
 	"\x04open\x18\x03 \x01(\v2\x14.shoal.v1.OpenAnswerR\x04open\x127\n" +
 	"\tsubscribe\x18\x04 \x01(\v2\x19.shoal.v1.SubscribeAnswerR\tsubscribe\x12=\n" +
-	"\vunsubscribe\x18\x05 \x01(\v2\x1b.shoal.v1.UnsubscribeAnswerR\vunsubscribe\"\xc3\x01\n" +
+	"\vunsubscribe\x18\x05 \x01(\v2\x1b.shoal.v1.UnsubscribeAnswerR\vunsubscribe\"\xe6\x01\n" +
 	"\n" +
 	"OpenAnswer\x12\x18\n" +
 	"\apresent\x18\x01 \x01(\bR\apresent\x12\x12\n" +
@@ -4949,7 +5078,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x06former\x18\x04 \x03(\v2\x0f.shoal.v1.OwnerR\x06former\x12\x18\n" +
 	"\adurable\x18\x05 \x01(\bR\adurable\x12\x10\n" +
 	"\x03bid\x18\x06 \x01(\bR\x03bid\x12\x19\n" +
-	"\bwill_due\x18\a \x01(\bR\awillDue\"C\n" +
+	"\bwill_due\x18\a \x01(\bR\awillDue\x12!\n" +
+	"\frestored_seq\x18\x14 \x01(\x04R\vrestoredSeq\"C\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +
@@ -5001,7 +5131,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),          // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),              // 1: shoal.v1.Refusal
@@ -5028,78 +5158,79 @@ var file_stream_proto_goTypes = []any{
 	(*Ack)(nil),               // 22: shoal.v1.Ack
 	(*RouteChange)(nil),       // 23: shoal.v1.RouteChange
 	(*Tick)(nil),              // 24: shoal.v1.Tick
-	(*Page)(nil),              // 25: shoal.v1.Page
-	(*Live)(nil),              // 26: shoal.v1.Live
-	(*ShardLimits)(nil),       // 27: shoal.v1.ShardLimits
-	(*Budget)(nil),            // 28: shoal.v1.Budget
-	(*ClientStatus)(nil),      // 29: shoal.v1.ClientStatus
-	(*Announce)(nil),          // 30: shoal.v1.Announce
-	(*AnnounceRun)(nil),       // 31: shoal.v1.AnnounceRun
-	(*Load)(nil),              // 32: shoal.v1.Load
-	(*LoadMessage)(nil),       // 33: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),         // 34: shoal.v1.LoadQueue
-	(*LoadSession)(nil),       // 35: shoal.v1.LoadSession
-	(*LoadReceived)(nil),      // 36: shoal.v1.LoadReceived
-	(*LoadSent)(nil),          // 37: shoal.v1.LoadSent
-	(*LoadRetained)(nil),      // 38: shoal.v1.LoadRetained
-	(*LoadWake)(nil),          // 39: shoal.v1.LoadWake
-	(*LoadDue)(nil),           // 40: shoal.v1.LoadDue
-	(*Arrival)(nil),           // 41: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),   // 42: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),       // 43: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),          // 44: shoal.v1.Dispatch
-	(*Relieve)(nil),           // 45: shoal.v1.Relieve
-	(*Behind)(nil),            // 46: shoal.v1.Behind
-	(*Fence)(nil),             // 47: shoal.v1.Fence
-	(*OutboxSent)(nil),        // 48: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),          // 49: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),    // 50: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),       // 51: shoal.v1.BatchAnswer
-	(*Answer)(nil),            // 52: shoal.v1.Answer
-	(*OpenAnswer)(nil),        // 53: shoal.v1.OpenAnswer
-	(*Owner)(nil),             // 54: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),   // 55: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil), // 56: shoal.v1.UnsubscribeAnswer
-	(*Birth)(nil),             // 57: shoal.v1.Birth
-	(*NodeUp)(nil),            // 58: shoal.v1.NodeUp
-	(*NodeDown)(nil),          // 59: shoal.v1.NodeDown
-	(*Place)(nil),             // 60: shoal.v1.Place
-	(*SetNode)(nil),           // 61: shoal.v1.SetNode
-	(*RemoveNode)(nil),        // 62: shoal.v1.RemoveNode
-	(*SetBan)(nil),            // 63: shoal.v1.SetBan
-	(*AddShards)(nil),         // 64: shoal.v1.AddShards
-	(*Transfer)(nil),          // 65: shoal.v1.Transfer
-	(*Recover)(nil),           // 66: shoal.v1.Recover
-	(*Message)(nil),           // 67: shoal.v1.Message
-	(*Will)(nil),              // 68: shoal.v1.Will
-	(*Subscription)(nil),      // 69: shoal.v1.Subscription
+	(*ClockReading)(nil),      // 25: shoal.v1.ClockReading
+	(*Page)(nil),              // 26: shoal.v1.Page
+	(*Live)(nil),              // 27: shoal.v1.Live
+	(*ShardLimits)(nil),       // 28: shoal.v1.ShardLimits
+	(*Budget)(nil),            // 29: shoal.v1.Budget
+	(*ClientStatus)(nil),      // 30: shoal.v1.ClientStatus
+	(*Announce)(nil),          // 31: shoal.v1.Announce
+	(*AnnounceRun)(nil),       // 32: shoal.v1.AnnounceRun
+	(*Load)(nil),              // 33: shoal.v1.Load
+	(*LoadMessage)(nil),       // 34: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),         // 35: shoal.v1.LoadQueue
+	(*LoadSession)(nil),       // 36: shoal.v1.LoadSession
+	(*LoadReceived)(nil),      // 37: shoal.v1.LoadReceived
+	(*LoadSent)(nil),          // 38: shoal.v1.LoadSent
+	(*LoadRetained)(nil),      // 39: shoal.v1.LoadRetained
+	(*LoadWake)(nil),          // 40: shoal.v1.LoadWake
+	(*LoadDue)(nil),           // 41: shoal.v1.LoadDue
+	(*Arrival)(nil),           // 42: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),   // 43: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),       // 44: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),          // 45: shoal.v1.Dispatch
+	(*Relieve)(nil),           // 46: shoal.v1.Relieve
+	(*Behind)(nil),            // 47: shoal.v1.Behind
+	(*Fence)(nil),             // 48: shoal.v1.Fence
+	(*OutboxSent)(nil),        // 49: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),          // 50: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),    // 51: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),       // 52: shoal.v1.BatchAnswer
+	(*Answer)(nil),            // 53: shoal.v1.Answer
+	(*OpenAnswer)(nil),        // 54: shoal.v1.OpenAnswer
+	(*Owner)(nil),             // 55: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),   // 56: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil), // 57: shoal.v1.UnsubscribeAnswer
+	(*Birth)(nil),             // 58: shoal.v1.Birth
+	(*NodeUp)(nil),            // 59: shoal.v1.NodeUp
+	(*NodeDown)(nil),          // 60: shoal.v1.NodeDown
+	(*Place)(nil),             // 61: shoal.v1.Place
+	(*SetNode)(nil),           // 62: shoal.v1.SetNode
+	(*RemoveNode)(nil),        // 63: shoal.v1.RemoveNode
+	(*SetBan)(nil),            // 64: shoal.v1.SetBan
+	(*AddShards)(nil),         // 65: shoal.v1.AddShards
+	(*Transfer)(nil),          // 66: shoal.v1.Transfer
+	(*Recover)(nil),           // 67: shoal.v1.Recover
+	(*Message)(nil),           // 68: shoal.v1.Message
+	(*Will)(nil),              // 69: shoal.v1.Will
+	(*Subscription)(nil),      // 70: shoal.v1.Subscription
 }
 var file_stream_proto_depIdxs = []int32{
 	4,  // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	5,  // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	47, // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	50, // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	48, // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	51, // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
 	24, // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	25, // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	44, // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	45, // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	26, // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	27, // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	30, // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	32, // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	41, // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	46, // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	28, // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	57, // 15: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	58, // 16: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	59, // 17: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	60, // 18: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	61, // 19: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	62, // 20: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	63, // 21: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	64, // 22: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	65, // 23: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	66, // 24: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	26, // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	45, // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	46, // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	27, // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	28, // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	31, // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	33, // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	42, // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	47, // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	29, // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	58, // 15: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	59, // 16: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	60, // 17: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	61, // 18: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	62, // 19: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	63, // 20: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	64, // 21: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	65, // 22: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	66, // 23: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	67, // 24: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	6,  // 25: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	7,  // 26: shoal.v1.Command.append:type_name -> shoal.v1.Append
 	10, // 27: shoal.v1.Command.open:type_name -> shoal.v1.Open
@@ -5114,66 +5245,67 @@ var file_stream_proto_depIdxs = []int32{
 	23, // 36: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
 	9,  // 37: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
 	11, // 38: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	67, // 39: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	68, // 39: shoal.v1.Append.message:type_name -> shoal.v1.Message
 	8,  // 40: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
 	19, // 41: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	67, // 42: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	68, // 43: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	68, // 42: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	69, // 43: shoal.v1.Open.will:type_name -> shoal.v1.Will
 	12, // 44: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
 	0,  // 45: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	69, // 46: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	67, // 47: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	70, // 46: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	68, // 47: shoal.v1.Received.message:type_name -> shoal.v1.Message
 	19, // 48: shoal.v1.Received.targets:type_name -> shoal.v1.Target
 	18, // 49: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
 	19, // 50: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
 	8,  // 51: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	67, // 52: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	67, // 53: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	31, // 54: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	19, // 55: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	18, // 56: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	33, // 57: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	34, // 58: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	35, // 59: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	38, // 60: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	39, // 61: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	40, // 62: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	67, // 63: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	68, // 64: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	69, // 65: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	12, // 66: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	36, // 67: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	37, // 68: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	67, // 69: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	68, // 70: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	67, // 71: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	8,  // 72: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	37, // 73: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	33, // 74: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	34, // 75: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	43, // 76: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	42, // 77: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	29, // 78: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	19, // 79: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	18, // 80: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	49, // 81: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	48, // 82: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	19, // 83: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	19, // 84: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	52, // 85: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,  // 86: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	52, // 87: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	19, // 88: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,  // 89: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	53, // 90: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	55, // 91: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	56, // 92: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	54, // 93: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	94, // [94:94] is the sub-list for method output_type
-	94, // [94:94] is the sub-list for method input_type
-	94, // [94:94] is the sub-list for extension type_name
-	94, // [94:94] is the sub-list for extension extendee
-	0,  // [0:94] is the sub-list for field type_name
+	25, // 52: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	68, // 53: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	68, // 54: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	32, // 55: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	19, // 56: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	18, // 57: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	34, // 58: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	35, // 59: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	36, // 60: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	39, // 61: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	40, // 62: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	41, // 63: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	68, // 64: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	69, // 65: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	70, // 66: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	12, // 67: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	37, // 68: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	38, // 69: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	68, // 70: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	69, // 71: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	68, // 72: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	8,  // 73: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	38, // 74: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	34, // 75: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	35, // 76: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	44, // 77: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	43, // 78: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	30, // 79: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	19, // 80: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	18, // 81: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	50, // 82: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	49, // 83: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	19, // 84: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	19, // 85: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	53, // 86: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,  // 87: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	53, // 88: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	19, // 89: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,  // 90: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	54, // 91: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	56, // 92: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	57, // 93: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	55, // 94: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	95, // [95:95] is the sub-list for method output_type
+	95, // [95:95] is the sub-list for method input_type
+	95, // [95:95] is the sub-list for extension type_name
+	95, // [95:95] is the sub-list for extension extendee
+	0,  // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -5190,7 +5322,7 @@ func file_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
