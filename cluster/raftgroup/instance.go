@@ -37,7 +37,7 @@ func (c *Config) raft(notify chan bool) *raft.Config {
 	// would only cause an election.
 	r.LeaderLeaseTimeout = c.Election
 	r.CommitTimeout = commitTimeout
-	r.MaxAppendEntries = 64
+	r.MaxAppendEntries = requestEntries
 	r.TrailingLogs = trailingEntries
 	// Checkpoints have their own schedule, which depends on what has changed.
 	r.SnapshotInterval = time.Hour
@@ -64,6 +64,7 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	if i.Raft, err = raft.NewRaft(c.raft(notify), &fsm{g: g, installs: c.State.Installs()}, c.Logs, c.Logs, c.State.SnapshotStore(), i.trans); err != nil {
 		return nil, nil, err
 	}
+	i.trans.SetLog(i.LastIndex, requestEntries)
 	i.trans.OnBeat(func() { i.VerifyLeader() })
 	i.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if l, ok := o.Data.(raft.LeaderObservation); ok {

@@ -13,6 +13,10 @@ const (
 	// smaller.
 	entriesInFlight = 2
 
+	// requestEntries bounds the entries of one request to a follower. It matters only while the follower
+	// catches up, and costs it one flush.
+	requestEntries = 64
+
 	// joinTime is the least time between two entries that nobody is in a hurry for. In a storm of
 	// CONNECTs, entries would otherwise follow each other as fast as the disk allows, and each
 	// costs about as much as handling three clients.

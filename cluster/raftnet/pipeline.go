@@ -1,6 +1,7 @@
 package raftnet
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -60,11 +61,16 @@ type pipeline struct {
 // AppendEntries implements raft.AppendPipeline. It blocks while pipelineDepth requests are
 // unanswered. It may shorten args.Entries: see bound.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	wanted := len(args.Entries)
 	bound(args)
 	select {
 	case p.slots <- struct{}{}:
 	case <-p.s.ctx.Done():
 		return nil, raft.ErrPipelineShutdown
+	}
+	if p.isBehind(args, wanted) {
+		p.s.cancel()
+		return nil, errBehind
 	}
 	f := &future{args: args, resp: resp, start: time.Now(), sent: Now(), answered: make(chan struct{})}
 	req := encodeAppend(args) // before raft can see f and change its entries
@@ -80,6 +86,36 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		return nil, err
 	}
 	return f, nil
+}
+
+// errBehind makes raft give the pipeline up. In a pipeline it sends one request for each new entry, or
+// each CommitTimeout, however many entries the follower lacks. Without one it sends request after
+// request until the follower has all, and then opens another pipeline.
+var errBehind = errors.New("the follower is too far behind for a pipeline")
+
+// isBehind reports whether the follower lacks more than this request and the next can carry. wanted is
+// how many entries raft had put into the request. If the request has waited for its slot, raft has
+// a signal of the entries that came meanwhile, and goes on at once.
+func (p *pipeline) isBehind(args *raft.AppendEntriesRequest, wanted int) bool {
+	log := p.t.ownLog.Load()
+	if log == nil {
+		return false
+	}
+	end := args.PrevLogEntry + uint64(len(args.Entries))
+	// One that does not fit is no reason: a group has two entries under way, and both may be huge.
+	return wanted-len(args.Entries) > 1 || wanted >= log.perRequest || log.lastIndex() >= end+uint64(log.perRequest)
+}
+
+// ownLog is what a pipeline knows of the leader's log.
+type ownLog struct {
+	lastIndex  func() uint64
+	perRequest int
+}
+
+// SetLog makes pipelines end when their follower falls behind, so that raft brings it up to date at full speed.
+// lastIndex returns the last index of this server's log, and perRequest is raft's MaxAppendEntries.
+func (t *Transport) SetLog(lastIndex func() uint64, perRequest int) {
+	t.ownLog.Store(&ownLog{lastIndex, perRequest})
 }
 
 // send sends a request, after the one that is late. mayWait: it may be late itself.

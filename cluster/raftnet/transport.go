@@ -33,6 +33,7 @@ type Transport struct {
 	beat    atomic.Int64 // see awaitBeat
 	latest  atomic.Int64 // number of the beat for which hurry was called last
 	hurry   atomic.Pointer[func()]
+	ownLog  atomic.Pointer[ownLog]
 }
 
 // core is what the parts of a Transport share. Its fields never change.
