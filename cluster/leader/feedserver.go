@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,31 @@ type feeds struct {
 
 	// overdue is the last transfer whose end the shard did not learn of in time: see knowsSlots.
 	overdue atomic.Uint64
+
+	// replacing guards latest, and is taken before any other lock. latest ends the last stream of each node.
+	replacing sync.Mutex
+	latest    map[string]func()
+}
+
+// replace makes s the only feed of a node. A node leaves a stream that is stuck, and opens another one. What still
+// arrives on the former must not follow newer messages. replace returns false if the node has left s already.
+func (l *feeds) replace(ctx context.Context, node string, s *nodeFeed, cancel func()) bool {
+	l.replacing.Lock()
+	defer l.replacing.Unlock()
+	if end := l.latest[node]; end != nil {
+		if ctx.Err() != nil {
+			return false
+		}
+		end()
+	}
+	if l.latest == nil {
+		l.latest = make(map[string]func())
+	}
+	l.latest[node] = func() {
+		cancel()
+		l.rest(s)
+	}
+	return true
 }
 
 // request handles a request from a node. It returns false if the node's feed is closed.
@@ -43,6 +69,7 @@ func (l *feeds) request(s *nodeFeed, r *shoalpb.FeedRequest) (taken bool) {
 		return false
 	}
 	s.reports = s.reports || r.Reports
+	s.awaited = s.awaited || s.taken > 0 && len(r.Fetches)+len(r.Volatiles) == 0 // an empty request asks for taken
 	s.mu.Unlock()
 	l.ask(s, r.Fetches)
 	s.wake.Set()
@@ -181,7 +208,7 @@ func (l *feeds) more(ctx context.Context, s *nodeFeed, beat <-chan time.Time) bo
 	}
 }
 
-// rest closes a node's feed when the lead has ended, after the request that is being handled. So
+// rest closes a node's feed when the lead has ended or the feed is replaced, after the request that is being handled. So
 // s.taken does not change any more. It reports whether QoS 0 deliveries are left: they are sent before
 // the stream ends.
 func (l *feeds) rest(s *nodeFeed) bool {
@@ -248,6 +275,9 @@ func (x *Leads) ServeFeed(stream grpc.BidiStreamingServer[shoalpb.FeedRequest, s
 	l, s := lead.feeds, newNodeFeed()
 	l.enter(s)
 	defer l.leave(s)
+	if !l.replace(ctx, first.Node, s, cancel) {
+		return ctx.Err()
+	}
 	go func() {
 		defer cancel()
 		for r, err := first, error(nil); err == nil; r, err = stream.Recv() {

@@ -39,7 +39,7 @@ func (r *resumer) add(l *publisher) {
 }
 
 // lapsed parks l until the lease is valid again. If the lease is valid, l waits for an outbox
-// that is full, and is tried again after a short delay, or for a register: see registers.release.
+// that is full or for an earlier message, and is tried again after a short delay, or for a register: see registers.release.
 func (r *resumer) lapsed(l *publisher) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -52,6 +52,8 @@ type groupQueue struct {
 	// open has a hash of the topic of each message to subscribers that is not answered yet. The lock of queues
 	// guards it.
 	open []uint64
+	// beside has the same of QoS 2 messages that go beside the group's log when the publisher's shard has answered.
+	beside []uint64
 }
 
 // to returns the queue of publishes to a group.
@@ -77,27 +79,32 @@ func (x *queues) get(group uint32) *groupQueue {
 // openTopic is a message that is on its way to a group.
 type openTopic struct {
 	of   *queues
-	to   *groupQueue
+	list *[]uint64
 	hash uint64
 }
 
 var topicSeed = maphash.MakeSeed()
 
-// begin notes that a message of a topic is on its way to a group, until over is called.
-func (x *queues) begin(group uint32, topic string) openTopic {
+// begin notes that a message of a topic is on its way to a group, until over is called. beside: it will not go
+// through the group's log.
+func (x *queues) begin(group uint32, topic string, beside bool) openTopic {
 	hash := maphash.String(topicSeed, topic)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	q := x.get(group)
-	q.open = append(q.open, hash)
-	return openTopic{x, q, hash}
+	list := &q.open
+	if beside {
+		list = &q.beside
+	}
+	*list = append(*list, hash)
+	return openTopic{x, list, hash}
 }
 
 func (o *openTopic) over() {
 	o.of.mu.Lock()
 	defer o.of.mu.Unlock()
-	i := slices.Index(o.to.open, o.hash) // usually the first
-	o.to.open = slices.Delete(o.to.open, i, i+1)
+	i := slices.Index(*o.list, o.hash) // usually the first
+	*o.list = slices.Delete(*o.list, i, i+1)
 }
 
 // isOpen reports whether the group may not have answered an earlier message of a topic.
@@ -106,6 +113,14 @@ func (x *queues) isOpen(group uint32, topic string) bool {
 	defer x.mu.Unlock()
 	q := x.of[group]
 	return q != nil && len(q.open) > 0 && slices.Contains(q.open, maphash.String(topicSeed, topic))
+}
+
+// isBeside reports whether an earlier QoS 2 message of a topic has yet to be sent beside the group's log.
+func (x *queues) isBeside(group uint32, topic string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	q := x.of[group]
+	return q != nil && len(q.beside) > 0 && slices.Contains(q.beside, maphash.String(topicSeed, topic))
 }
 
 // parts counts the answers that are missing before a publish is acknowledged.
@@ -162,8 +177,8 @@ func (p *parts) answered(_ uint64, a *shoalpb.Answer, err error) {
 // route finds the targets of p and puts it into their streams. It returns false, and does
 // nothing, if the lease did not hold from before the match until after it: another node may
 // have acknowledged a subscription that this match has not seen. It also returns false while a
-// needed outbox is full, and, if the client cannot be told of it, while there is no disk
-// space.
+// needed outbox is full, while p could overtake an earlier message, and, if the client cannot be told
+// of it, while there is no disk space.
 func (l *router) route(p *publish) bool {
 	if p.lazy {
 		return l.routeLazy(p)
@@ -205,6 +220,9 @@ func (l *router) routeTo(p *publish, settled func(error)) bool {
 	full := !n.MayStore(p.m, t)
 	if full && !l.mayRepeat(p) {
 		return l.noSpace(p, settled)
+	}
+	if l.overtakes(t, p) { // before members are picked, which uses up their turns
+		return false
 	}
 	t = l.inOrder(n.View.Picked(t, p.m), p.m.Topic)
 	n.NoteTargets(p.m, t)
@@ -307,13 +325,39 @@ func (l *router) pass(m *shoalpb.Message, later bool, token session.Token) sessi
 	return session.PassedLater
 }
 
-// inOrder returns the targets of a message. Shards with only QoS 0 subscriptions get it beside their log, unless
-// earlier messages of the topic are still on their way through the log: then the last subscriber with a higher
-// QoS has just gone, and this message must not overtake them.
+// overtakes reports whether p may go through the log of a shard while an earlier message of its topic is on the way
+// beside that log. Then the shard's first subscriber with QoS 1 or 2 has just come.
+func (l *router) overtakes(t *directory.Targets, p *publish) bool {
+	earlier := func(group uint32) bool { // in the order in which a message passes both
+		return p.received && l.queues.isBeside(group, p.m.Topic) || l.p.Feed(group).HasEarlier(p.m)
+	}
+	for _, s := range t.Shards {
+		if s.QoS > 0 && earlier(s.Group) {
+			return true
+		}
+	}
+	return anyMember(t, earlier)
+}
+
+// anyMember reports whether is holds for a shard that has a member with QoS 1 or 2 of a Shared Subscription in t.
+func anyMember(t *directory.Targets, is func(group uint32) bool) bool {
+	for i := range t.Shares {
+		for k := range t.Shares[i].Candidates {
+			if c := &t.Shares[i].Candidates[k]; c.Node == "" && c.QoS > 0 && is(c.Group) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// inOrder returns the targets of a message. Shards with only QoS 0 subscriptions get it beside their log, with two
+// exceptions. Earlier messages of the topic may still be on their way through the log, if the last subscriber with a
+// higher QoS has just gone. Or a member with a higher QoS may be picked there for the next message.
 func (l *router) inOrder(t *directory.Targets, topic string) *directory.Targets {
 	shared := t.Shards
 	for i, s := range shared {
-		if s.QoS > 0 || !l.queues.isOpen(s.Group, topic) {
+		if s.QoS > 0 || !l.queues.isOpen(s.Group, topic) && !anyMember(t, func(group uint32) bool { return group == s.Group }) {
 			continue
 		}
 		if &t.Shards[0] == &shared[0] {
@@ -334,7 +378,7 @@ func (l *router) routePublish(p *publish, t *directory.Targets, w *parts) {
 		if s.Picks != nil {
 			c.Message, c.Data = nil, outbound.EncodeCommand(&shoalpb.Command{Append: &shoalpb.Append{Message: p.m, Picks: s.Picks}})
 		}
-		open := l.queues.begin(s.Group, p.m.Topic)
+		open := l.queues.begin(s.Group, p.m.Topic, false)
 		w.left.Add(1)
 		c.Done = func(n uint64, a *shoalpb.Answer, err error) {
 			open.over()
@@ -370,26 +414,35 @@ func (l *router) routeReceived(p *publish, t *directory.Targets, targets []*shoa
 	var open []openTopic
 	for _, to := range targets {
 		if to.Group > 0 {
-			open = append(open, l.queues.begin(to.Group, p.m.Topic))
+			open = append(open, l.queues.begin(to.Group, p.m.Topic, false))
 		}
 	}
 	l.whole.records().opened(p.id, open)
-	failed := func(a *shoalpb.Answer, err error) error {
+	var beside []openTopic
+	for _, s := range t.Shards {
+		if s.QoS == 0 {
+			beside = append(beside, l.queues.begin(s.Group, p.m.Topic, true))
+		}
+	}
+	answered := func(a *shoalpb.Answer, err error) error {
 		if refused := outbound.AnswerError(a); err != nil || refused != nil && refused != session.ErrRetainFull {
 			l.whole.records().over(p.id) // nobody gets the message
 		}
 		if err == nil && r.NoSpace && a.GetCode() == shoalpb.Code_CODE_QUOTA {
-			return session.ErrNoSpace
+			err = session.ErrNoSpace
+		}
+		if err == nil {
+			l.passVolatiles(p, t, w, a)
+		}
+		for _, o := range beside {
+			o.over()
 		}
 		return err
 	}
 	if !p.m.Retain {
 		w.left.Add(1)
 		l.enqueue(l.shard(), &outbound.Command{Data: outbound.EncodeCommand(&shoalpb.Command{Received: r}), Done: func(n uint64, a *shoalpb.Answer, err error) {
-			if err = failed(a, err); err == nil {
-				l.passVolatiles(p, t, w, a)
-			}
-			w.answered(n, a, err)
+			w.answered(n, a, answered(a, err))
 		}})
 		return
 	}
@@ -398,10 +451,7 @@ func (l *router) routeReceived(p *publish, t *directory.Targets, targets []*shoa
 	x := recordings.begin(r, w.part)
 	w.left.Add(1)
 	l.enqueue(l.shard(), &outbound.Command{Data: outbound.EncodeCommand(&shoalpb.Command{Received: r}), Done: func(_ uint64, a *shoalpb.Answer, err error) {
-		if err = failed(a, err); err == nil {
-			l.passVolatiles(p, t, w, a)
-		}
-		recordings.answered(p.id, x, a, err)
+		recordings.answered(p.id, x, a, answered(a, err))
 	}})
 }
 

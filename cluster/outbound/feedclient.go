@@ -31,6 +31,7 @@ type feedClient struct {
 	links     map[string]*fetching // by client
 	asks      []*shoalpb.Fetch     // to send on the current stream
 	volatiles volatiles
+	lowered   lowered
 	term      uint64
 	// moved: slots have moved, so other shards may have some of the sessions.
 	moved bool
@@ -132,7 +133,7 @@ func (f *feedClient) Detach(l fetcher) {
 // it does not fit into the queue, it is dropped and counted. done, if not nil, is called when the
 // leader has passed m on, or will never get it.
 func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done func(error)) {
-	v := volatileMessage{m: m, picks: picks, done: done}
+	v := volatileMessage{m: m, picks: picks, done: done, key: loweredKey(m)}
 	if done != nil && f.p.N.View.Format() < stream.FormatOrder { // the leader may not answer for long: see Owed
 		v.end(f.p.ended())
 		v.done = nil
@@ -144,6 +145,7 @@ func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fu
 	case v.done != nil && f.volatiles.contact.isHopeless():
 		why = "leader_moved"
 	case f.volatiles.add(v):
+		f.lowered.add(v.key)
 		f.weigh(f.volatiles.bytes)
 		f.mu.Unlock()
 		f.wake.Set()
@@ -266,11 +268,14 @@ func (f *feedClient) Begin() {
 func (f *feedClient) Wake() <-chan struct{} { return f.wake }
 
 // Next implements sender.Stream. The first request on a stream may be empty; it names the
-// group and this process.
+// group and this process. A later empty one asks the leader how many messages it has taken.
 func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 	f.handOver()
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if !f.first && f.lowered.takeAsk() {
+		return &shoalpb.FeedRequest{Group: f.group, Node: f.p.N.Peers.Node(), Boot: f.p.boot}, true
+	}
 	if !f.first && len(f.asks)+len(f.volatiles.list) == 0 {
 		return nil, false
 	}
@@ -283,6 +288,7 @@ func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 		f.took(f.volatiles.bytes)
 	}
 	for i, v := range list {
+		f.lowered.send(f.sent+uint64(i)+1, v.key)
 		if v.done != nil {
 			f.awaited = append(f.awaited, awaitedMessage{f.sent + uint64(i) + 1, v.done})
 		}
@@ -339,21 +345,37 @@ func (f *feedClient) Left(err error) time.Duration {
 	f.release(f.sent)
 	f.sent, f.taken = 0, 0
 	f.leader.Left(err)
-	var late []volatileMessage
 	f.mu.Lock()
-	if f.volatiles.contact.broken(); f.volatiles.contact.isHopeless() {
-		late = f.volatiles.dropAwaited()
+	f.volatiles.contact.broken()
+	hopeless := f.volatiles.contact.isHopeless()
+	f.mu.Unlock()
+	if hopeless {
+		f.giveUp(func(v *volatileMessage) bool { return v.done != nil })
+	}
+	return 0
+}
+
+// giveUp drops the queued messages that which selects, because somebody waits for them and the leader is out of reach.
+func (f *feedClient) giveUp(which func(*volatileMessage) bool) {
+	f.mu.Lock()
+	late := f.volatiles.drop(which)
+	for _, v := range late {
+		f.lowered.remove(v.key)
 	}
 	f.mu.Unlock()
 	for _, v := range late {
 		f.p.N.Lose("leader_moved", v.m)
 		v.end(nil)
 	}
-	return 0
 }
 
 // release ends the wait for the QoS 0 messages of this stream up to a number.
 func (f *feedClient) release(last uint64) {
+	if f.lowered.some.Load() {
+		f.mu.Lock()
+		f.lowered.release(last)
+		f.mu.Unlock()
+	}
 	for len(f.awaited) > 0 && f.awaited[0].number <= last {
 		f.awaited[0].done(f.p.ended())
 		f.awaited[0], f.awaited = awaitedMessage{}, f.awaited[1:]

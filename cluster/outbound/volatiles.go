@@ -23,6 +23,7 @@ type volatileMessage struct {
 	m     *shoalpb.Message
 	picks []*shoalpb.Pick
 	done  func(error)
+	key   uint64 // see loweredKey
 }
 
 // size is approximately what the message takes in memory and on its way. It names each Shared Subscription.
@@ -54,10 +55,10 @@ func (v *volatiles) add(m volatileMessage) bool {
 	return true
 }
 
-// dropAwaited removes the messages that somebody waits for.
-func (v *volatiles) dropAwaited() (dropped []volatileMessage) {
+// drop removes the messages that which selects.
+func (v *volatiles) drop(which func(*volatileMessage) bool) (dropped []volatileMessage) {
 	v.list = slices.DeleteFunc(v.list, func(m volatileMessage) bool {
-		if m.done == nil {
+		if !which(&m) {
 			return false
 		}
 		v.bytes -= m.size()
