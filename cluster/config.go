@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/memberlist"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker/event"
@@ -115,6 +116,10 @@ type NetHooks struct {
 	Step func(ctx context.Context, what string)
 	// Dial replaces the TCP dial.
 	Dial func(ctx context.Context, node string, class raftnet.Class, hostport string) (net.Conn, error)
+	// Listen, if not nil, replaces listening on TCP.
+	Listen func(hostport string) (net.Listener, error)
+	// Gossip is gossip.Config.Transport.
+	Gossip func(stop context.Context, hostport string) (memberlist.Transport, error)
 }
 
 // maxShards limits the number of shards: there are 1024 slots, and each group costs a raft
@@ -153,6 +158,14 @@ func (c *Config) advertised(listen string) string {
 		return c.NodeID
 	}
 	return host
+}
+
+// listen listens on TCP, or in a test's network.
+func (c *Config) listen(hostport string) (net.Listener, error) {
+	if h := c.Net; h != nil && h.Listen != nil {
+		return h.Listen(hostport)
+	}
+	return net.Listen("tcp", hostport)
 }
 
 // step tells a test's Step hook which step comes next.

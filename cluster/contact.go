@@ -73,10 +73,14 @@ func (n *contact) trustConfig() trust.Config {
 }
 
 func (n *contact) gossipConfig(m gossip.Meta) gossip.Config {
-	return gossip.Config{
+	c := gossip.Config{
 		BindAddr: n.config.GossipAddr, AdvertiseHost: n.config.AdvertiseHost, Join: n.config.Join,
 		Keys: n.trust.GossipKeys(), TakeOpen: n.trust.Takes(), SendOpen: n.trust.Makes(), Meta: m, Process: n.knownProcess, Log: n.log,
 	}
+	if h := n.config.Net; h != nil {
+		c.Transport = h.Gossip
+	}
+	return c
 }
 
 func (n *contact) startGossip() (err error) {

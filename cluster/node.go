@@ -133,11 +133,11 @@ func (n *Node) open() (err error) {
 	if n.trust, err = trust.Open(n.trustConfig()); err != nil {
 		return err
 	}
-	if n.listener, err = net.Listen("tcp", n.config.RPCAddr); err != nil {
+	if n.listener, err = n.config.listen(n.config.RPCAddr); err != nil {
 		return fmt.Errorf("listen for other nodes (rpc-addr): %w", err)
 	}
 	n.listener = early.Listener(n.listener, quiet.Conn)
-	if err = tryListen(n.config.GossipAddr); err != nil {
+	if err = n.config.tryListen(n.config.GossipAddr); err != nil {
 		return fmt.Errorf("listen for gossip (gossip-addr): %w", err)
 	}
 	if err = n.disks.openDisk(); err != nil {
@@ -153,8 +153,8 @@ func (n *Node) open() (err error) {
 }
 
 // tryListen returns an error if an address cannot be listened on.
-func tryListen(addr string) error {
-	l, err := net.Listen("tcp", addr)
+func (c *Config) tryListen(addr string) error {
+	l, err := c.listen(addr)
 	if err != nil {
 		return err
 	}

@@ -47,6 +47,9 @@ type Config struct {
 	// goroutines call it while they hold its locks, so it must not block or call Gossip. It
 	// is not called after Close has returned.
 	OnChange func()
+	// Transport, if not nil, replaces the sockets in tests. BindAddr must then have a port. Its
+	// dials must end when stop is done.
+	Transport func(stop context.Context, hostport string) (memberlist.Transport, error)
 }
 
 // Gossip is this node's membership in gossip. It is safe for concurrent use.
@@ -107,11 +110,9 @@ func Start(c Config) (*Gossip, error) {
 
 // startList binds the port, which it sets in mc, and starts memberlist.
 func startList(stop context.Context, c Config, mc *memberlist.Config) (*memberlist.Memberlist, error) {
-	tr, err := listen(stop, mc.BindAddr, mc.BindPort, mc.Logger)
-	if err != nil {
+	if err := bind(stop, c, mc); err != nil {
 		return nil, fmt.Errorf("listen for gossip on %s: %w", c.BindAddr, err)
 	}
-	mc.Transport, mc.BindPort = tr, tr.GetAutoBindPort()
 	if mc.AdvertisePort = c.AdvertisePort; mc.AdvertisePort == 0 {
 		mc.AdvertisePort = mc.BindPort
 	}
@@ -121,10 +122,23 @@ func startList(stop context.Context, c Config, mc *memberlist.Config) (*memberli
 	}
 	list, err := memberlist.Create(mc)
 	if err != nil {
-		tr.Shutdown()
+		mc.Transport.Shutdown()
 		return nil, fmt.Errorf("start gossip on %s: %w", c.BindAddr, err)
 	}
 	return list, nil
+}
+
+// bind sets the transport and its port in mc.
+func bind(stop context.Context, c Config, mc *memberlist.Config) (err error) {
+	if c.Transport != nil {
+		mc.Transport, err = c.Transport(stop, c.BindAddr)
+		return err
+	}
+	tr, err := listen(stop, mc.BindAddr, mc.BindPort, mc.Logger)
+	if err == nil {
+		mc.Transport, mc.BindPort = tr, tr.GetAutoBindPort()
+	}
+	return err
 }
 
 // Addr returns the "ip:port" that is listened on.

@@ -11,9 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -115,8 +116,13 @@ func TestEverythingAtOnce(t *testing.T) {
 // contend calls functions that take the lock of o. It holds the lock until Go's mutex lets them have it in turn. So what
 // one of them has seen may be out of date when it takes the lock again.
 func (o *opening) contend(list ...func()) {
+	now := func() time.Duration { // Go's mutex goes by real time, also in a bubble
+		var t unix.Timespec
+		_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &t)
+		return time.Duration(t.Nano())
+	}
 	wait := func() {
-		for begun := task.BootTime(); task.BootTime()-begun < 1500*time.Microsecond; {
+		for begun := now(); now()-begun < 1500*time.Microsecond; {
 			runtime.Gosched()
 		}
 	}

@@ -142,6 +142,7 @@ func TestBacklog(t *testing.T) {
 			t.Errorf("before they are sent: %+v", all)
 		}
 		x.commands()
+		time.Sleep(time.Millisecond)
 		if now := x.Backlog()[0]; now.Waiting != 0 || now.Oldest <= 0 {
 			t.Errorf("before the answer: %+v", now)
 		}

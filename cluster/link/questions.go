@@ -177,7 +177,8 @@ func (p *tempo) wait(ctx context.Context, now <-chan struct{}) bool {
 			p.mu.Unlock()
 			return true
 		}
-		missing := time.NewTimer(time.Duration((1 - p.left) * float64(p.every)))
+		// Rounded up: a wait of 0 would spin until the clock moves.
+		missing := time.NewTimer(time.Duration((1-p.left)*float64(p.every)) + 1)
 		p.mu.Unlock()
 		select {
 		case <-missing.C:

@@ -306,7 +306,7 @@ func TestHeartbeatsKeepTheBeat(t *testing.T) {
 		time.Sleep(beat / 10)
 		expect("the peer has not answered since the last beat", 0)
 
-		x.confirmations.record("b/1", 1, 1, Now())
+		x.confirmations.record("b/1", 1, 1, Now()-1) // before anybody asks
 		voters := []raft.ServerAddress{"a/1", "b/1"}
 		asked := make(chan error)
 		go func() { asked <- x.Confirm(t.Context(), Now(), 1, voters, "a/1", func() {}) }()

@@ -9,8 +9,12 @@ import (
 )
 
 // BootTime reads the boot-time clock. It continues while the machine is suspended or the
-// process is stopped, and nobody can set it.
+// process is stopped, and nobody can set it. In a bubble of testing/synctest it follows the
+// bubble's clock, as timers do.
 func BootTime() time.Duration {
+	if now := time.Now(); isVirtual(now) {
+		return now.Sub(virtualBoot)
+	}
 	var t unix.Timespec
 	// Like the calls of package quiet, this one does not wake the runtime's watching thread.
 	_, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&t)), 0)
@@ -19,6 +23,13 @@ func BootTime() time.Duration {
 	}
 	return time.Duration(t.Nano())
 }
+
+// virtualBoot is a day before the clock of a bubble begins.
+var virtualBoot = time.Date(1999, 12, 31, 0, 0, 0, 0, time.UTC)
+
+// isVirtual reports whether a result of time.Now comes from a bubble. It has no monotonic reading then.
+// A real one lacks that only if the wall clock is set to a year after 2156, or before 1885, which Linux refuses.
+func isVirtual(now time.Time) bool { return now == now.Round(0) && now.Year() < 2150 }
 
 // LateClock reads BootTime or a little more, never less, so it is safe for checking whether a
 // lease has ended. Every message needs that check. In Go, BootTime is a system call and

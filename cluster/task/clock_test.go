@@ -3,6 +3,7 @@ package task
 import (
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -30,6 +31,22 @@ func TestLateClock(t *testing.T) {
 	if reads > 2000 {
 		t.Errorf("BootTime was read %d times in %v", reads, monotonic)
 	}
+}
+
+func TestBootTimeFollowsABubble(t *testing.T) {
+	if isVirtual(time.Now()) {
+		t.Error("the real clock counts as virtual")
+	}
+	if isVirtual(time.Date(2157, 4, 1, 0, 0, 0, 0, time.UTC)) {
+		t.Error("a wall clock that is set far ahead counts as virtual")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		before := BootTime()
+		time.Sleep(time.Hour)
+		if passed := BootTime() - before; before <= 0 || passed != time.Hour {
+			t.Errorf("the clock began at %v and counted %v in an hour", before, passed)
+		}
+	})
 }
 
 func BenchmarkLateClock(b *testing.B) {
