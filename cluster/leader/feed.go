@@ -3,6 +3,7 @@ package leader
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/cluster/sender"
@@ -36,7 +37,9 @@ type nodeFeed struct {
 	dirty     []string
 	isDirty   map[string]bool
 	volatiles []shard.Volatile
-	volume    int // bytes of volatiles
+	volume    int       // bytes of volatiles
+	moved     time.Time // when volatiles were last taken out, or began to wait
+	crowded   bool      // volatiles have filled the last reply, while sessions had new entries
 	notices   []*shoalpb.Notice
 	taken     uint64 // QoS 0 messages received from the node, and passed on
 	awaited   bool   // the node waits until some of them are taken
@@ -86,6 +89,9 @@ func (s *nodeFeed) volatile(l *feeds, v shard.Volatile) bool {
 	if s.volume+size > VolatileBytes && len(s.volatiles) > 0 {
 		l.c.lose("feed_full", v.Client, v.Message)
 		return true
+	}
+	if s.volume == 0 {
+		s.moved = time.Now()
 	}
 	s.volume += size
 	s.volatiles = append(s.volatiles, v)

@@ -116,10 +116,18 @@ func (l *feeds) knowsSlots(fence uint64) bool {
 }
 
 // spread delivers messages with QoS 0, or for QoS 0 subscriptions, to the feeds of the
-// matching sessions.
+// matching sessions. It does so in portions, and waits for congested feeds before each.
 func (l *feeds) spread(messages []*shoalpb.Message, picks []*shoalpb.MessagePick) {
-	var all []shard.Volatile
 	of := routing.PicksOf(picks)
+	for next := 0; next < len(messages); {
+		l.awaitRoom()
+		next = l.spreadFrom(next, messages, &of)
+	}
+}
+
+// spreadFrom delivers messages from an index on, until the deliveries have portionBytes. It returns the next index.
+func (l *feeds) spreadFrom(next int, messages []*shoalpb.Message, of *routing.PicksOf) int {
+	var all []shard.Volatile
 	type miss struct {
 		pick *shoalpb.Pick
 		m    *shoalpb.Message
@@ -127,9 +135,10 @@ func (l *feeds) spread(messages []*shoalpb.Message, picks []*shoalpb.MessagePick
 	var missed []miss
 	joining := l.joiningNow() // before the shard is read: see join
 	l.g.Read(func(m *Machine) {
-		for i, msg := range messages {
-			for _, p := range m.MatchVolatile(msg, of.At(i), func(v shard.Volatile) bool {
-				all = append(all, v)
+		for size := 0; next < len(messages) && size < portionBytes; next++ {
+			msg := messages[next]
+			for _, p := range m.MatchVolatile(msg, of.At(next), func(v shard.Volatile) bool {
+				all, size = append(all, v), size+volatileBytes(&v)
 				return true
 			}) {
 				missed = append(missed, miss{p, msg})
@@ -140,6 +149,7 @@ func (l *feeds) spread(messages []*shoalpb.Message, picks []*shoalpb.MessagePick
 	for _, o := range missed {
 		l.miss(o.pick, o.m)
 	}
+	return next
 }
 
 // miss handles a QoS 0 message that found no member of its Shared Subscription here. If it has

@@ -158,6 +158,14 @@ const (
 	// counted.
 	VolatileBytes = 8 << 20
 
+	// congestedBytes in a feed make the leader wait before it takes more QoS 0 messages. Each node may add a portion
+	// of portionBytes after that. The leader looks again every congestedPace, and does not wait for a feed from which
+	// nothing was taken for congestedTime.
+	congestedBytes = VolatileBytes / 4
+	portionBytes   = VolatileBytes / 32
+	congestedPace  = time.Millisecond
+	congestedTime  = 500 * time.Millisecond
+
 	// AwayTimeout is how long a shard may fail to answer before waiting connections are
 	// closed. It is longer than an election, the end of a lease and a fence together.
 	AwayTimeout = 15 * time.Second

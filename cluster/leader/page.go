@@ -2,6 +2,7 @@ package leader
 
 import (
 	"slices"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/peers"
@@ -106,8 +107,10 @@ func (l *feeds) gather(s *nodeFeed) feedPage {
 			Retain: v.Retain, Identifiers: v.Identifiers, Message: v.Message, Share: v.Share,
 		}}})
 	}
-	s.volume -= size
-	if len(s.dirty) == 0 {
+	if size > 0 {
+		s.volume, s.moved = s.volume-size, time.Now()
+	}
+	if s.crowded = len(s.dirty) > 0 && size >= feedReplyBytes; s.crowded || len(s.dirty) == 0 {
 		return p
 	}
 	now := l.g.Clock().Now()
