@@ -1259,6 +1259,9 @@ type QueueLimits struct {
 	Policy   QueuePolicy            `protobuf:"varint,3,opt,name=policy,proto3,enum=shoal.v1.QueuePolicy" json:"policy,omitempty"`
 	// subscriptions that the session may have; what the shard allows if 0 or more.
 	Subscriptions uint64 `protobuf:"varint,4,opt,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	// reserved, of format 13, is how many entries the queue may have whatever other queues
+	// have, if that is more than every queue may.
+	Reserved      uint64 `protobuf:"varint,5,opt,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1317,6 +1320,13 @@ func (x *QueueLimits) GetPolicy() QueuePolicy {
 func (x *QueueLimits) GetSubscriptions() uint64 {
 	if x != nil {
 		return x.Subscriptions
+	}
+	return 0
+}
+
+func (x *QueueLimits) GetReserved() uint64 {
+	if x != nil {
+		return x.Reserved
 	}
 	return 0
 }
@@ -4822,12 +4832,13 @@ const file_stream_proto_rawDesc = "" +
 	"\bonly_own\x18\f \x01(\bR\aonlyOwn\"5\n" +
 	"\aConfirm\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04conn\x18\x02 \x01(\x04R\x04conn\"\x94\x01\n" +
+	"\x04conn\x18\x02 \x01(\x04R\x04conn\"\xb0\x01\n" +
 	"\vQueueLimits\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12-\n" +
 	"\x06policy\x18\x03 \x01(\x0e2\x15.shoal.v1.QueuePolicyR\x06policy\x12$\n" +
-	"\rsubscriptions\x18\x04 \x01(\x04R\rsubscriptions\"\xe1\x01\n" +
+	"\rsubscriptions\x18\x04 \x01(\x04R\rsubscriptions\x12\x1a\n" +
+	"\breserved\x18\x05 \x01(\x04R\breserved\"\xe1\x01\n" +
 	"\x05Close\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x18\n" +

@@ -50,6 +50,8 @@ type Limits struct {
 	// without those in its window. MaxQueuedBytes limits their contents. If a message does
 	// not fit, it or the oldest one is dropped and counted.
 	MaxQueuedMessages, MaxQueuedBytes int
+	// ReservedMessages is how many messages the queue of a durable session may have, whatever other queues have.
+	ReservedMessages int
 	// Queue limits the queue of a durable session in its shard; nil for the shard's own
 	// limits. Where it has no value, that of the less specific Limits applies. Its policy also
 	// applies to transient sessions, but their full queues are never reported to publishers. Read
@@ -176,18 +178,20 @@ func (l Limits) over(m *Limits) Limits {
 		l.Queue = &shoalpb.QueueLimits{
 			Messages: cmp.Or(m.Queue.Messages, queue.Messages), Bytes: cmp.Or(m.Queue.Bytes, queue.Bytes),
 			Policy: cmp.Or(m.Queue.Policy, queue.Policy), Subscriptions: cmp.Or(m.Queue.Subscriptions, queue.Subscriptions),
+			Reserved: cmp.Or(m.Queue.Reserved, queue.Reserved),
 		}
 	}
 	return l
 }
 
-// complete returns l with MaxSubscriptions copied into Queue, because the shard of a durable
+// complete returns l with MaxSubscriptions and ReservedMessages copied into Queue, because the shard of a durable
 // session gets only Queue.
 func (l Limits) complete() *Limits {
-	if l.MaxSubscriptions > 0 {
+	if l.MaxSubscriptions > 0 || l.ReservedMessages > 0 {
 		l.Queue = &shoalpb.QueueLimits{
 			Messages: l.Queue.GetMessages(), Bytes: l.Queue.GetBytes(), Policy: l.Queue.GetPolicy(),
-			Subscriptions: uint64(l.MaxSubscriptions),
+			Subscriptions: cmp.Or(uint64(l.MaxSubscriptions), l.Queue.GetSubscriptions()),
+			Reserved:      cmp.Or(uint64(l.ReservedMessages), l.Queue.GetReserved()),
 		}
 	}
 	return &l

@@ -36,7 +36,7 @@ func overRoom(s *session, room int) int {
 	if !s.durable || unsent(s) < 2 || !s.dropsOldest() {
 		return 0
 	}
-	return max(unsent(s)+s.queue.Heavy()-room, 0)
+	return max(unsent(s)+s.queue.Heavy()-s.room(room), 0)
 }
 
 // debtor is a user whose queues exceed their rooms, by over entries together. queues has the longest first.

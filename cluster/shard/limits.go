@@ -237,6 +237,8 @@ type limits struct {
 	policy   shoalpb.QueuePolicy
 	// subscriptions is the limit of the session, 0 for the shard's.
 	subscriptions int
+	// reserved is the room of the queue, if it is larger than that of every queue.
+	reserved int
 }
 
 // limits returns the limits that a session asks for; nil means the shard's.
@@ -244,7 +246,10 @@ func (q *queues) limits(l *shoalpb.QueueLimits) *limits {
 	if l == nil {
 		return nil
 	}
-	want := limits{int(min(l.Messages, maxLimit)), int(min(l.Bytes, maxLimit)), l.Policy, int(min(l.Subscriptions, maxLimit))}
+	want := limits{
+		messages: int(min(l.Messages, maxLimit)), bytes: int(min(l.Bytes, maxLimit)), policy: l.Policy,
+		subscriptions: int(min(l.Subscriptions, maxLimit)), reserved: int(min(l.Reserved, maxLimit)),
+	}
 	if want == (limits{}) {
 		return nil
 	}
@@ -261,7 +266,9 @@ func (l *limits) row() *shoalpb.QueueLimits {
 	if l == nil {
 		return nil
 	}
-	return &shoalpb.QueueLimits{Messages: uint64(l.messages), Bytes: uint64(l.bytes), Policy: l.policy, Subscriptions: uint64(l.subscriptions)}
+	return &shoalpb.QueueLimits{
+		Messages: uint64(l.messages), Bytes: uint64(l.bytes), Policy: l.policy, Subscriptions: uint64(l.subscriptions), Reserved: uint64(l.reserved),
+	}
 }
 
 // limitsOf returns the limits in force for a session: its own, and the shard's where it has

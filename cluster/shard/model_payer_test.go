@@ -107,7 +107,7 @@ func (m *model) mayHold(payer uint64, more int) bool {
 // mayQueue tells whether a queue may get longer, after so many entries more.
 func (m *model) mayQueue(s *modelSession, more int) bool {
 	own := len(s.queue) + more
-	return m.format < stream.FormatPayers || m.attached(s) && own < 64 || m.format >= stream.FormatFlow && own < m.ownRoom() || m.hasShare(s, more)
+	return m.format < stream.FormatPayers || m.attached(s) && own < 64 || m.format >= stream.FormatFlow && own < m.roomOf(s) || m.hasShare(s, more)
 }
 
 // hasShare tells whether a queue has a share of what is free, after so many entries more.

@@ -84,13 +84,13 @@ func (m *model) allQueued() (all int) {
 
 func (m *model) isCrowded() bool { return m.allQueued() >= m.queueBudget()-m.queueBudget()/8 }
 
-func (m *model) ownRoom() int {
+func (m *model) roomOf(of *modelSession) int {
 	durable := 0
 	for _, s := range m.sessions {
 		durable += isSet(s.durable)
 	}
 	part := int(m.limits.Queued)
-	return min(max(max(part/6, min(part, 4096))/max(durable, 1), 4), 100)
+	return max(min(max(max(part/6, min(part, 4096))/max(durable, 1), 4), 100), int(of.limits.GetReserved()))
 }
 
 func (m *model) setBudget(c *shoalpb.Budget) {
@@ -116,8 +116,8 @@ func (m *model) payDebt() {
 			for _, e := range s.queue {
 				unsent += isSet(e.seq > s.sentHi)
 			}
-			if s.durable && s.dropsOldest() && unsent > m.ownRoom() {
-				over[s] = unsent - m.ownRoom()
+			if s.durable && s.dropsOldest() && unsent > m.roomOf(s) {
+				over[s] = unsent - m.roomOf(s)
 				ofPayer[s.payer] += over[s]
 			}
 		}

@@ -25,6 +25,14 @@ func (q *queues) ownRoom() int {
 	return int(min(max(all/uint64(max(q.book.Total().Sessions, 1)), leastRoom), mostRoom))
 }
 
+// room returns the own room of s, where every queue has common.
+func (s *session) room(common int) int {
+	if s.extra == nil || s.extra.limits == nil {
+		return common
+	}
+	return max(common, s.extra.limits.reserved)
+}
+
 // isCrowded reports whether the queues have nearly used up the budget.
 func (q *queues) isCrowded() bool {
 	budget := q.queueBudget()
@@ -60,7 +68,7 @@ func (q *queues) queueRoom(s *session) int {
 		}
 	}
 	if q.format >= stream.FormatFlow {
-		own, always = weight, max(always, q.ownRoom())
+		own, always = weight, max(always, s.room(q.ownRoom()))
 	}
 	return max(q.shareRoom(q.payerOf(s), own), always-weight)
 }

@@ -217,3 +217,22 @@ func TestLargeWindowIsBounded(t *testing.T) {
 		t.Errorf("%d messages of a full shard may be sent", entries)
 	}
 }
+
+// TestReservedRoom: a queue fills its reserved room in a full shard at the cost of another one, although it becomes the
+// longest, and keeps it while the other one grows. Beyond that room it pays like any queue.
+func TestReservedRoom(t *testing.T) {
+	f := limitedTo(t, 10_000)
+	f.away(1, "application", "data", &shoalpb.QueueLimits{Reserved: 8000})
+	f.away(2, "other", "noise", nil)
+	f.appendMany("noise", 12_000)
+	f.appendMany("data", 8000)
+	f.appendMany("noise", 12_000)
+	f.expectQueue("application", 8000, 0)
+	if other := f.m.sessions["other"].queue.Len(); other > 2000 {
+		t.Errorf("the other queue has %d messages, which exceeds the limit for all", other)
+	}
+	f.appendMany("data", 5000)
+	if s := f.m.sessions["application"]; s.queue.Len() < 8000 || s.queue.Len() > 9000 {
+		t.Errorf("the queue has %d messages, want its room and half of what is left at most", s.queue.Len())
+	}
+}

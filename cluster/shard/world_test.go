@@ -292,6 +292,7 @@ func (w *world) limits() *shoalpb.QueueLimits {
 		Messages: uint64(w.choose(4, "messages")) * 33, Bytes: uint64(w.choose(4, "bytes")) * 150,
 		Policy:        shoalpb.QueuePolicy(w.choose(4, "policy")),
 		Subscriptions: uint64(w.choose(4, "subscriptions")),
+		Reserved:      uint64(w.choose(3, "reserved")) * 40,
 	}
 }
 

@@ -104,12 +104,13 @@ func TestQueueLimitsOfUsers(t *testing.T) {
 		return map[string]*shoalpb.QueueLimits{"user": got.Queue, "listener": each.Bounds().Queue}
 	}
 	for text, want := range map[string]*shoalpb.QueueLimits{
+		"limits: {client: {reserved-messages: 500}, users: {ann: {client: {max-queued-bytes: 1MiB}}}}":                           {Reserved: 500, Bytes: 1 << 20},
 		"limits: {client: {max-queued-messages: 5}, users: {ann: {client: {max-queued-bytes: 1MiB}}}}":                           {Messages: 5, Bytes: 1 << 20},
 		"max-queued-messages: 7\nqueue-overflow: reject\nlimits: {users: {ann: {client: {max-queued-bytes: 1MiB}}}}":             {Messages: 7, Bytes: 1 << 20, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_REJECT},
 		"queue-overflow: drop-new\nlimits: {client: {max-queued-messages: 5}, users: {ann: {client: {max-queued-bytes: 1MiB}}}}": {Messages: 5, Bytes: 1 << 20, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW},
 	} {
 		for of, got := range queues(text) {
-			if got.GetMessages() != want.Messages || got.GetBytes() != want.Bytes || got.GetPolicy() != want.Policy {
+			if got.GetMessages() != want.Messages || got.GetBytes() != want.Bytes || got.GetPolicy() != want.Policy || got.GetReserved() != want.Reserved {
 				t.Errorf("%s\n%s: %v, want %v", text, of, got, want)
 			}
 		}

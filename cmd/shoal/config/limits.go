@@ -51,6 +51,7 @@ type ClientLimits struct {
 	MaxSubscriptions  int      `yaml:"max-subscriptions,omitempty" doc:"maximum subscriptions of a session; 10,000 if missing, of a transient session 100,000"`
 	MaxQueuedMessages int      `yaml:"max-queued-messages,omitempty" doc:"maximum queued messages of a session, instead of the key max-queued-messages"`
 	MaxQueuedBytes    Size     `yaml:"max-queued-bytes,omitempty" doc:"their maximum size, instead of the key max-queued-bytes"`
+	ReservedMessages  int      `yaml:"reserved-messages,omitempty" doc:"queued messages that a persistent session keeps when max-total-queued-messages is reached; up to 100 if missing"`
 }
 
 // Quota limits several clients together, on each node.
@@ -98,6 +99,8 @@ func (l *ClientLimits) check(at place) error {
 		return at.key("max-session-expiry").errorf("want 1s at least")
 	case l.MaxKeepAlive != 0 && l.MaxKeepAlive < Duration(time.Second): // clients would be told 0, which means none
 		return at.key("max-keep-alive").errorf("want 1s at least")
+	case l.MaxQueuedMessages > 0 && l.ReservedMessages > l.MaxQueuedMessages:
+		return at.key("reserved-messages").errorf("%d: want %d at most, or raise max-queued-messages", l.ReservedMessages, l.MaxQueuedMessages)
 	case l.MaxPacketBytes > maxPacketBytes:
 		return at.key("max-packet-bytes").errorf("want %s at most, the largest packet of MQTT", formatSize(maxPacketBytes))
 	case l.MaxPacketBytes != 0 && l.MaxPacketBytes < leastPacketBytes: // often the unit is missing
@@ -106,7 +109,8 @@ func (l *ClientLimits) check(at place) error {
 	return errors.Join(
 		notNegative(at, "publish-rate", l.PublishRate), notNegative(at, "request-rate", l.RequestRate),
 		notNegative(at, "max-topic-bytes", l.MaxTopicBytes), notNegative(at, "max-topic-levels", l.MaxTopicLevels),
-		notNegative(at, "max-subscriptions", l.MaxSubscriptions), notNegative(at, "max-queued-messages", l.MaxQueuedMessages))
+		notNegative(at, "max-subscriptions", l.MaxSubscriptions), notNegative(at, "max-queued-messages", l.MaxQueuedMessages),
+		notNegative(at, "reserved-messages", l.ReservedMessages))
 }
 
 // notNegative reports a limit below 0. It also reports the floating-point values that are no

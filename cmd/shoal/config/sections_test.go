@@ -43,6 +43,7 @@ var clientCases = []sectionCase{
 	{key: "max-subscriptions", value: "50", bad: "1.5", want: `"1.5": want a whole number`},
 	{key: "max-queued-messages", value: "1000", bad: "-1", want: belowZero},
 	{key: "max-queued-bytes", value: "1MiB", bad: "-1", want: `"-1": ` + wantSize},
+	{key: "reserved-messages", value: "500", bad: "-1", want: belowZero},
 }
 
 var quotaCases = []sectionCase{
