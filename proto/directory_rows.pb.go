@@ -281,7 +281,9 @@ type DirectoryRow struct {
 	Transfers uint64    `protobuf:"varint,9,opt,name=transfers,proto3" json:"transfers,omitempty"`
 	Transfer  *Transfer `protobuf:"bytes,10,opt,name=transfer,proto3" json:"transfer,omitempty"`
 	// retained: retained messages move with the slots. Of format 9.
-	Retained      bool `protobuf:"varint,11,opt,name=retained,proto3" json:"retained,omitempty"`
+	Retained bool `protobuf:"varint,11,opt,name=retained,proto3" json:"retained,omitempty"`
+	// replicas is as in SetReplicas; 0 means 3. Of format 13.
+	Replicas      uint32 `protobuf:"varint,12,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -391,6 +393,13 @@ func (x *DirectoryRow) GetRetained() bool {
 		return x.Retained
 	}
 	return false
+}
+
+func (x *DirectoryRow) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
 }
 
 type NodeRow struct {
@@ -855,7 +864,7 @@ const file_directory_rows_proto_rawDesc = "" +
 	"\x04life\x18\x03 \x01(\rR\x04life\x12\x12\n" +
 	"\x04last\x18\x04 \x01(\x04R\x04last\x12*\n" +
 	"\aanswers\x18\x05 \x03(\v2\x10.shoal.v1.AnswerR\aanswers\x12\x14\n" +
-	"\x05adopt\x18\x06 \x01(\bR\x05adopt\"\xc9\x02\n" +
+	"\x05adopt\x18\x06 \x01(\bR\x05adopt\"\xe5\x02\n" +
 	"\fDirectoryRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x1d\n" +
@@ -869,7 +878,8 @@ const file_directory_rows_proto_rawDesc = "" +
 	"\ttransfers\x18\t \x01(\x04R\ttransfers\x12.\n" +
 	"\btransfer\x18\n" +
 	" \x01(\v2\x12.shoal.v1.TransferR\btransfer\x12\x1a\n" +
-	"\bretained\x18\v \x01(\bR\bretained\"\xd7\x01\n" +
+	"\bretained\x18\v \x01(\bR\bretained\x12\x1a\n" +
+	"\breplicas\x18\f \x01(\rR\breplicas\"\xd7\x01\n" +
 	"\aNodeRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12&\n" +
 	"\x04info\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04info\x12\x0e\n" +

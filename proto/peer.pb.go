@@ -2587,7 +2587,9 @@ type OperateRequest struct {
 	Force   bool    `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	SetBan  *SetBan `protobuf:"bytes,4,opt,name=set_ban,json=setBan,proto3" json:"set_ban,omitempty"`
 	// shards is how many the cluster is to have.
-	Shards        uint32 `protobuf:"varint,5,opt,name=shards,proto3" json:"shards,omitempty"`
+	Shards uint32 `protobuf:"varint,5,opt,name=shards,proto3" json:"shards,omitempty"`
+	// replicas is how many each shard is to have.
+	Replicas      uint32 `protobuf:"varint,6,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2653,6 +2655,13 @@ func (x *OperateRequest) GetSetBan() *SetBan {
 func (x *OperateRequest) GetShards() uint32 {
 	if x != nil {
 		return x.Shards
+	}
+	return 0
+}
+
+func (x *OperateRequest) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
 	}
 	return 0
 }
@@ -4332,6 +4341,8 @@ type HelloReply struct {
 	Status []byte `protobuf:"bytes,11,opt,name=status,proto3" json:"status,omitempty"`
 	// wall_ms is the node's wall clock in milliseconds since 1970.
 	WallMs uint64 `protobuf:"varint,12,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	// replicas that this node would give the shards of a new cluster; 0 means 3.
+	Replicas uint32 `protobuf:"varint,30,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	// machine and uptime_ms are as in ClockReading.
 	Machine       uint64 `protobuf:"fixed64,20,opt,name=machine,proto3" json:"machine,omitempty"`
 	UptimeMs      uint64 `protobuf:"varint,21,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
@@ -4449,6 +4460,13 @@ func (x *HelloReply) GetStatus() []byte {
 func (x *HelloReply) GetWallMs() uint64 {
 	if x != nil {
 		return x.WallMs
+	}
+	return 0
+}
+
+func (x *HelloReply) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
 	}
 	return 0
 }
@@ -5168,13 +5186,14 @@ const file_peer_proto_rawDesc = "" +
 	"\x04last\x18\x06 \x01(\x04R\x04last\x12\x18\n" +
 	"\amatched\x18\a \x03(\x04R\amatched\x12\x19\n" +
 	"\bheard_ms\x18\b \x03(\x04R\aheardMs\x12\x14\n" +
-	"\x05known\x18\t \x03(\x04R\x05known\"\x97\x01\n" +
+	"\x05known\x18\t \x03(\x04R\x05known\"\xb3\x01\n" +
 	"\x0eOperateRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12)\n" +
 	"\aset_ban\x18\x04 \x01(\v2\x10.shoal.v1.SetBanR\x06setBan\x12\x16\n" +
-	"\x06shards\x18\x05 \x01(\rR\x06shards\"o\n" +
+	"\x06shards\x18\x05 \x01(\rR\x06shards\x12\x1a\n" +
+	"\breplicas\x18\x06 \x01(\rR\breplicas\"o\n" +
 	"\fOperateReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -5311,7 +5330,7 @@ const file_peer_proto_rawDesc = "" +
 	"\fHelloRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12+\n" +
-	"\apromise\x18\x02 \x01(\v2\x11.shoal.v1.PromiseR\apromise\"\xf4\x02\n" +
+	"\apromise\x18\x02 \x01(\v2\x11.shoal.v1.PromiseR\apromise\"\x90\x03\n" +
 	"\n" +
 	"HelloReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -5327,7 +5346,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x05error\x18\n" +
 	" \x01(\tR\x05error\x12\x16\n" +
 	"\x06status\x18\v \x01(\fR\x06status\x12\x17\n" +
-	"\awall_ms\x18\f \x01(\x04R\x06wallMs\x12\x18\n" +
+	"\awall_ms\x18\f \x01(\x04R\x06wallMs\x12\x1a\n" +
+	"\breplicas\x18\x1e \x01(\rR\breplicas\x12\x18\n" +
 	"\amachine\x18\x14 \x01(\x06R\amachine\x12\x1b\n" +
 	"\tuptime_ms\x18\x15 \x01(\x04R\buptimeMs\"7\n" +
 	"\aPromise\x12\x18\n" +

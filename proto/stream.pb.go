@@ -333,6 +333,8 @@ type Proposal struct {
 	// From format 8 on.
 	AddShards *AddShards `protobuf:"bytes,21,opt,name=add_shards,json=addShards,proto3" json:"add_shards,omitempty"`
 	Transfer  *Transfer  `protobuf:"bytes,22,opt,name=transfer,proto3" json:"transfer,omitempty"`
+	// From format 13 on.
+	SetReplicas *SetReplicas `protobuf:"bytes,40,opt,name=set_replicas,json=setReplicas,proto3" json:"set_replicas,omitempty"`
 	// Of every group, from an offline recovery:
 	Recover       *Recover `protobuf:"bytes,14,opt,name=recover,proto3" json:"recover,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -526,6 +528,13 @@ func (x *Proposal) GetAddShards() *AddShards {
 func (x *Proposal) GetTransfer() *Transfer {
 	if x != nil {
 		return x.Transfer
+	}
+	return nil
+}
+
+func (x *Proposal) GetSetReplicas() *SetReplicas {
+	if x != nil {
+		return x.SetReplicas
 	}
 	return nil
 }
@@ -4738,7 +4747,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x05Entry\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
-	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\"\xb3\b\n" +
+	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\"\xed\b\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -4765,7 +4774,8 @@ const file_stream_proto_rawDesc = "" +
 	"\aset_ban\x18\x12 \x01(\v2\x10.shoal.v1.SetBanR\x06setBan\x122\n" +
 	"\n" +
 	"add_shards\x18\x15 \x01(\v2\x13.shoal.v1.AddShardsR\taddShards\x12.\n" +
-	"\btransfer\x18\x16 \x01(\v2\x12.shoal.v1.TransferR\btransfer\x12+\n" +
+	"\btransfer\x18\x16 \x01(\v2\x12.shoal.v1.TransferR\btransfer\x128\n" +
+	"\fset_replicas\x18( \x01(\v2\x15.shoal.v1.SetReplicasR\vsetReplicas\x12+\n" +
 	"\arecover\x18\x0e \x01(\v2\x11.shoal.v1.RecoverR\arecover\"\x96\x02\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -5211,10 +5221,11 @@ var file_stream_proto_goTypes = []any{
 	(*SetBan)(nil),            // 64: shoal.v1.SetBan
 	(*AddShards)(nil),         // 65: shoal.v1.AddShards
 	(*Transfer)(nil),          // 66: shoal.v1.Transfer
-	(*Recover)(nil),           // 67: shoal.v1.Recover
-	(*Message)(nil),           // 68: shoal.v1.Message
-	(*Will)(nil),              // 69: shoal.v1.Will
-	(*Subscription)(nil),      // 70: shoal.v1.Subscription
+	(*SetReplicas)(nil),       // 67: shoal.v1.SetReplicas
+	(*Recover)(nil),           // 68: shoal.v1.Recover
+	(*Message)(nil),           // 69: shoal.v1.Message
+	(*Will)(nil),              // 70: shoal.v1.Will
+	(*Subscription)(nil),      // 71: shoal.v1.Subscription
 }
 var file_stream_proto_depIdxs = []int32{
 	4,  // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -5241,82 +5252,83 @@ var file_stream_proto_depIdxs = []int32{
 	64, // 21: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
 	65, // 22: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
 	66, // 23: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	67, // 24: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	6,  // 25: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	7,  // 26: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	10, // 27: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	13, // 28: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	14, // 29: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	15, // 30: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	16, // 31: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	17, // 32: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	20, // 33: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	21, // 34: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	22, // 35: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	23, // 36: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	9,  // 37: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	11, // 38: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	68, // 39: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	8,  // 40: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	19, // 41: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	68, // 42: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	69, // 43: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	12, // 44: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,  // 45: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	70, // 46: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	68, // 47: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	19, // 48: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	18, // 49: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	19, // 50: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	8,  // 51: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	25, // 52: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	68, // 53: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	68, // 54: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	32, // 55: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	19, // 56: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	18, // 57: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	34, // 58: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	35, // 59: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	36, // 60: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	39, // 61: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	40, // 62: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	41, // 63: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	68, // 64: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	69, // 65: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	70, // 66: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	12, // 67: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	37, // 68: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	38, // 69: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	68, // 70: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	69, // 71: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	68, // 72: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	8,  // 73: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	38, // 74: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	34, // 75: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	35, // 76: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	44, // 77: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	43, // 78: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	30, // 79: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	19, // 80: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	18, // 81: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	50, // 82: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	49, // 83: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	19, // 84: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	19, // 85: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	53, // 86: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,  // 87: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	53, // 88: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	19, // 89: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,  // 90: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	54, // 91: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	56, // 92: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	57, // 93: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	55, // 94: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	95, // [95:95] is the sub-list for method output_type
-	95, // [95:95] is the sub-list for method input_type
-	95, // [95:95] is the sub-list for extension type_name
-	95, // [95:95] is the sub-list for extension extendee
-	0,  // [0:95] is the sub-list for field type_name
+	67, // 24: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	68, // 25: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	6,  // 26: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	7,  // 27: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	10, // 28: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	13, // 29: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	14, // 30: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	15, // 31: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	16, // 32: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	17, // 33: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	20, // 34: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	21, // 35: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	22, // 36: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	23, // 37: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	9,  // 38: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	11, // 39: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	69, // 40: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	8,  // 41: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	19, // 42: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	69, // 43: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	70, // 44: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	12, // 45: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,  // 46: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	71, // 47: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	69, // 48: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	19, // 49: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	18, // 50: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	19, // 51: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	8,  // 52: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	25, // 53: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	69, // 54: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	69, // 55: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	32, // 56: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	19, // 57: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	18, // 58: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	34, // 59: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	35, // 60: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	36, // 61: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	39, // 62: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	40, // 63: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	41, // 64: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	69, // 65: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	70, // 66: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	71, // 67: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	12, // 68: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	37, // 69: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	38, // 70: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	69, // 71: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	70, // 72: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	69, // 73: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	8,  // 74: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	38, // 75: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	34, // 76: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	35, // 77: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	44, // 78: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	43, // 79: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	30, // 80: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	19, // 81: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	18, // 82: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	50, // 83: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	49, // 84: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	19, // 85: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	19, // 86: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	53, // 87: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,  // 88: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	53, // 89: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	19, // 90: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,  // 91: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	54, // 92: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	56, // 93: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	57, // 94: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	55, // 95: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	96, // [96:96] is the sub-list for method output_type
+	96, // [96:96] is the sub-list for method input_type
+	96, // [96:96] is the sub-list for extension type_name
+	96, // [96:96] is the sub-list for extension extendee
+	0,  // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }

@@ -46,6 +46,9 @@ type Config struct {
 	// Expect is how many nodes create a cluster. Shards is how many shards it gets, or, if
 	// the disk belongs to a cluster already, how many that has.
 	Expect, Shards int
+	// Replicas is how many replicas the shards of a new cluster get; 0 means the default. All
+	// founders must have the same value.
+	Replicas int
 	// Joining: the configuration names other nodes to join. Then a node with Expect 1 does
 	// not create a cluster.
 	Joining bool

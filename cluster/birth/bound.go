@@ -12,7 +12,7 @@ func (b *Birth) promisedRound(ctx context.Context, s seen) error {
 	set := s.promise.members
 	found := ask(ctx, b.c.Peers, b.c.Self, set, true)
 	nonce := b.c.Nonce
-	var missing, impossible, unequal []string
+	var missing, impossible, unequal, otherReplicas []string
 	for _, m := range found {
 		switch m.relation {
 		case bornWith:
@@ -23,6 +23,9 @@ func (b *Birth) promisedRound(ctx context.Context, s seen) error {
 			}
 			if int(m.reply.Shards) != b.c.Shards {
 				unequal = append(unequal, fmt.Sprintf("%s has %d", m.name, m.reply.Shards))
+			}
+			if int(m.reply.Replicas) != b.c.Replicas {
+				otherReplicas = append(otherReplicas, m.name)
 			}
 		case replaced, bornElsewhere, promisedLess, voided:
 			impossible = append(impossible, m.name)
@@ -37,6 +40,9 @@ func (b *Birth) promisedRound(ctx context.Context, s seen) error {
 		return err
 	case len(unequal) > 0:
 		b.complain("this node has %d shards, but %s: they must be equal", b.c.Shards, strings.Join(unequal, ", "))
+		return nil
+	case len(otherReplicas) > 0:
+		b.complain("the key replicas has another value on %s than on this node: they must be equal", strings.Join(otherReplicas, ", "))
 		return nil
 	case len(missing) > 0:
 		b.wait("promised members: %s", strings.Join(missing, "; "))

@@ -51,7 +51,7 @@ func (s *state) look() (seen, error) {
 func (s *state) Answer(req *shoalpb.HelloRequest) *shoalpb.HelloReply {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	reply := &shoalpb.HelloReply{Node: s.node, Disk: s.disk, Nonce: s.c.Nonce, Expect: uint32(s.c.Expect)}
+	reply := &shoalpb.HelloReply{Node: s.node, Disk: s.disk, Nonce: s.c.Nonce, Expect: uint32(s.c.Expect), Replicas: uint32(s.c.Replicas)}
 	cluster := s.c.Disk.ClusterID()
 	if req.ClusterId != "" && cluster != "" && req.ClusterId != cluster {
 		reply.Error = fmt.Sprintf("%s is of another cluster, %s", s.c.Self, cluster)

@@ -67,6 +67,9 @@ func (m *Machine) applyBirth(b *shoalpb.Birth, eff *Effects) string {
 	if b.ClusterId == "" || b.Shards == 0 || b.Shards > MaxShards || len(b.Members) == 0 || b.Version == 0 {
 		return "a birth needs an id, a version, members and 1 to 1024 shards"
 	}
+	if err := CheckReplicas(int(b.Replicas)); err != nil && b.Replicas != 0 {
+		return err.Error()
+	}
 	for i, member := range b.Members {
 		if refused := checkNames(member.Node, member.Disk); refused != "" {
 			return refused

@@ -36,6 +36,8 @@ var proposalKinds = stream.NewKinds(
 	proposal("add_shards", (*shoalpb.Proposal).GetAddShards, complete, (*Machine).applyAddShards),
 	proposal("transfer", (*shoalpb.Proposal).GetTransfer, complete, (*Machine).applyTransfer),
 	proposal("recover", (*shoalpb.Proposal).GetRecover, checkRecover, (*Machine).applyRecover),
+	// From stream.FormatFlow on.
+	proposal("set_replicas", (*shoalpb.Proposal).GetSetReplicas, complete, (*Machine).applySetReplicas),
 )
 
 var commandKinds = stream.NewKinds(

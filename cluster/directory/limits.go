@@ -9,12 +9,12 @@ const (
 	// empty.
 	MaxShards = Slots
 
-	// Replicas is how many replicas a shard has (fewer in a smaller cluster): with three,
-	// any one node may die.
-	Replicas = 3
+	// Replicas is how many replicas a shard has by default (fewer in a smaller cluster): with three,
+	// any one node may die. With manyReplicas, which an operator may choose, any two may die at once.
+	Replicas     = 3
+	manyReplicas = 5
 
-	// MaxReplicas limits the replicas of a shard. More than three occur during moves, and
-	// if an operator wants them, but each replica writes everything to its disk.
+	// MaxReplicas limits the replicas of a shard. More than five occur only during moves.
 	MaxReplicas = 7
 
 	// refusedDisks is how many former disks of a node are remembered, so that a node with

@@ -78,6 +78,12 @@ func (m *membership) current(server string) bool {
 	return ok && n.Info.Disk == disk
 }
 
+// IsUp reports whether a server's node is up with this disk.
+func (m *membership) IsUp(server string) bool {
+	n, _ := m.Node(nodeOf(server))
+	return n.Up && m.current(server)
+}
+
 // IsAbandoned reports whether a server is down and has to give its replicas away: an operator has drained
 // its node or removes it, or the node has another disk.
 func (m *membership) IsAbandoned(server string) bool {

@@ -101,6 +101,8 @@ type placements struct {
 	founded    uint32      // number of shards at birth
 	placement  []Placement // element i is for shard i+1
 	membership *membership
+	// replicas is what an operator has chosen; 0 means Replicas, and keeps the row readable for older builds.
+	replicas uint32
 	// retained: retained messages move with the slots. It is false before the first transfer, and in
 	// clusters whose first transfer was older than stream.FormatRegisters.
 	retained bool
@@ -194,11 +196,11 @@ func (p *placements) shardOn(node string) uint32 {
 // create divides the slots among the shards of a new cluster, and the shards among its
 // founding members.
 func (p *placements) create(b *shoalpb.Birth) {
-	p.slots, p.founded = make([]uint32, Slots), b.Shards
+	p.slots, p.founded, p.replicas = make([]uint32, Slots), b.Shards, b.Replicas
 	for i := range p.slots {
 		p.slots[i] = firstShardOf(i, p.founded)
 	}
-	for _, replicas := range Place(b.Shards, Replicas, b.Members) {
+	for _, replicas := range Place(b.Shards, p.ReplicaCount(), b.Members) {
 		p.placement = append(p.placement, Placement{Replicas: replicas, Version: 1, Founders: replicas})
 	}
 }

@@ -134,7 +134,7 @@ func (x *transfers) applyAddShards(a *shoalpb.AddShards, eff *Effects) string {
 		return fmt.Sprintf("a cluster has at most %d shards", MaxShards)
 	case x.additions == maxAdditions:
 		return fmt.Sprintf("shards were added %d times, and cannot be added again", maxAdditions)
-	case newPlanner(x.placement, x.membership).candidate(x.Shards()+1, nil, true) == "":
+	case x.planner(Conditions{}).candidate(x.Shards()+1, nil, true) == "":
 		return "no node can take another shard"
 	}
 	x.additions++
@@ -147,7 +147,7 @@ func (x *transfers) applyAddShards(a *shoalpb.AddShards, eff *Effects) string {
 
 // place adds a shard.
 func (x *transfers) place(before uint64) {
-	by, group := newPlanner(x.placement, x.membership), x.Shards()+1
+	by, group := x.planner(Conditions{}), x.Shards()+1
 	var replicas []string
 	for len(replicas) < max(by.want, 1) {
 		server := by.candidate(group, replicas, len(replicas) == 0)
