@@ -219,6 +219,9 @@ func (b *boltLog) sweep() bool {
 	return false
 }
 
+// seal has nothing to do: the second flush of each commit records it in a meta page.
+func (b *boltLog) seal() {}
+
 // free deletes up to sweepChunks chunks that are no longer needed.
 func (b *boltLog) free(tx *bolt.Tx) error {
 	budget := sweepChunks

@@ -24,6 +24,11 @@
 // checkLog, readSegLog and checkState. The package refuses a bad disk with a *BadDiskError and never
 // changes or erases it.
 //
+// Two kinds of damage look like a crash before the last commit, and are not found. One is damage of
+// the last commit of a segment log, if the power also failed within a second after it. The other is
+// a disk that returns the older contents of the page that records the last commit: bbolt's meta
+// page, or the head of a segment log together with its end.
+//
 // After the first write or fsync that fails, the directory is no longer used: it is marked as
 // tainted, Options.OnFatal is called once, and all later writes get the same error. An
 // operating system may drop the pages of a failed fsync, so a second attempt would prove

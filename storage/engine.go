@@ -29,7 +29,7 @@ const engineDefault = EngineSegments
 var logNames = map[LogEngine]string{EngineBolt: logName, EngineSegments: segmentsName}
 
 // engine is a file that keeps the logs of all groups. Log and GroupLog use only this
-// interface. Only the committer calls commit and sweep; read may run at the same time.
+// interface. Only the committer calls commit, sweep and seal; read may run at the same time.
 type engine interface {
 	// heads returns what the file holds of each group. It is called before all other methods.
 	heads() map[uint32]head
@@ -41,6 +41,9 @@ type engine interface {
 	// sweep is called when no operation waits. It reports whether there is deleted space to
 	// free. Each commit frees some of it, also a commit without changes.
 	sweep() bool
+	// seal is called when there has been no commit for sealAfter. It makes durable what shows the
+	// loss of the last commit.
+	seal()
 	// read returns an entry, or raft.ErrLogNotFound.
 	read(group uint32, index uint64, out *raft.Log) error
 	// sizes calls visit with the size of each entry, from last downwards, until visit returns

@@ -38,6 +38,10 @@ const (
 	// two of them in normal times: then nothing is written twice.
 	spareBytes = 64 << 20
 
+	// sealAfter is how long the log must be quiet before it spends a flush on the record of its end.
+	// A busy log needs none, because the next commit flushes the record.
+	sealAfter = time.Second
+
 	// convertStep is how many bytes of entries one commit copies when a log is converted.
 	convertStep = 4 << 20
 

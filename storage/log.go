@@ -37,10 +37,12 @@ type Log struct {
 	wake      chan struct{} // capacity 1; wakes the committer when there is work
 	done      chan struct{} // closed when the committer has ended
 	onCommit  func(took time.Duration)
-	// began is when the current commit or sweep began, in nanoseconds since the log was opened;
+	// began is when the current commit, sweep or seal began, in nanoseconds since the log was opened;
 	// 0 if none is running.
 	began  atomic.Int64
 	opened time.Time
+	// committed is when the last commit ended, since the log was opened. Only the committer uses it.
+	committed time.Duration
 
 	mu     sync.Mutex
 	queue  []*op
@@ -155,6 +157,8 @@ func (l *Log) take() (ops []*op, ok bool) {
 // run is the committer.
 func (l *Log) run() {
 	defer close(l.done)
+	quiet := time.AfterFunc(sealAfter, l.signal)
+	defer quiet.Stop()
 	for {
 		ops, ok := l.take()
 		switch {
@@ -165,6 +169,11 @@ func (l *Log) run() {
 		case l.sweep() && l.dir.health.Check() == nil:
 			_ = l.write(nil) // health remembers a failure
 		default:
+			if left := l.committed + sealAfter - time.Since(l.opened); left > 0 {
+				quiet.Reset(left)
+			} else {
+				l.seal()
+			}
 			<-l.wake
 		}
 	}
@@ -200,14 +209,21 @@ func (l *Log) write(changes []*change) error {
 	start := l.begin()
 	err := l.eng.commit(changes)
 	l.began.Store(0)
+	l.committed = time.Since(l.opened)
 	if l.onCommit != nil {
-		l.onCommit(time.Since(l.opened) - start)
+		l.onCommit(l.committed - start)
 	}
 	return err
 }
 
-// sweep calls the engine's sweep, which may write: a disk that hangs can stop the committer here
-// too.
+// seal calls the engine's seal: a disk that hangs can stop the committer here too.
+func (l *Log) seal() {
+	l.begin()
+	defer l.began.Store(0)
+	l.eng.seal()
+}
+
+// sweep calls the engine's sweep.
 func (l *Log) sweep() bool {
 	l.begin()
 	defer l.began.Store(0)

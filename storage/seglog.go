@@ -399,12 +399,10 @@ func (s *segLog) spanOf(ref entryRef) *span {
 	return &s.spans[sort.Search(len(s.spans), func(i int) bool { return s.spans[i].at > ref.at })-1]
 }
 
-// sweep has no space to free: each commit does it. It marks the end of the log, which costs less
-// when nobody waits.
-func (s *segLog) sweep() bool {
-	_ = s.Seal() // health remembers a failure
-	return false
-}
+// sweep has no space to free: each commit does it.
+func (s *segLog) sweep() bool { return false }
+
+func (s *segLog) seal() { _ = s.Seal() } // health remembers a failure
 
 func (s *segLog) find(group uint32, index uint64) (ref entryRef, ok bool) {
 	s.mu.RLock()

@@ -11,7 +11,7 @@ import (
 )
 
 // Segments is an endless log of commits in one file. The file begins with a head, which says
-// where reading begins. Segments of equal size follow, each with its number in front. A segment
+// where reading begins and how far it must get. Segments of equal size follow, each with its number in front. A segment
 // that is no longer needed is used again under a higher number. So writing a commit allocates
 // no blocks in the file system, and making it durable takes one flush of the disk and no
 // change of the file's metadata.
@@ -25,15 +25,15 @@ import (
 //     a whole commit begins after it, it is damage, and opening fails. Otherwise it is the
 //     remainder of a commit that a crash interrupted and that nobody has been told of; it is
 //     overwritten.
-//   - Seal writes an empty commit at the end, which the next commit overwrites. It shows damage of
-//     the last commit, except if the process or the power ended before the seal was written.
+//   - When a commit is durable, and before it is reported, its end is written to the head. A log that
+//     ends earlier is damaged. The next commit, or Seal, makes the head durable: only a loss of power
+//     before that leaves the last commit without this protection.
 //   - All checksums cover the disk's id and the position or number, and positions only rise. So what
 //     a segment contained before is never taken for a commit.
 //   - A commit that was cut short leaves its remainder in the file. No other commit begins in it, so
 //     nothing of it is taken for one after the next commit has overwritten its beginning.
-//   - The head is written together with a commit, and names only commits that were durable before.
-//     So the old and the new head are both right. The segments before it are used again only by
-//     later commits.
+//   - The head names only commits that were durable before it was written. So the old and the new
+//     head are both right. The segments before it are used again only when it is durable.
 //   - What was read is made durable before the first commit: after the end of a process it may still
 //     be only in the memory of the system.
 //
@@ -51,9 +51,11 @@ type Segments struct {
 	last   int64 // where the last one begins
 	from   int64 // where reading begins
 	saved  int64 // where reading begins according to the file
+	end    int64 // how far the log went according to the file when it was read; 0 if it does not say
 	oldest int64 // number of the oldest segment in use
 	sealed bool
-	unread error // why load could not read a part of the file
+	head   [PageBytes]byte // memory for writeHead
+	unread error           // why load could not read a part of the file
 
 	mu     sync.RWMutex
 	places map[int64]int64 // by number: which place in the file a segment has
@@ -70,6 +72,9 @@ const (
 
 	headMark    = 0x676f6c73
 	headVersion = 1
+	// headEnd is where the head has the end of the log: checksum 4, position 8. It is in the same
+	// sector as the rest, so it cannot be lost alone. Release b64e7cde ignores it, and writes zeros.
+	headEnd     = 500
 	numberMark  = 0x676d6573
 	numberBytes = 16
 )
@@ -140,7 +145,13 @@ func (s *Segments) load(disk string, visit func(at int64, body []byte) error) er
 	if at := s.findAfter(s.next); at > 0 {
 		return fmt.Errorf("the commit at %d is damaged: the later one at %d is whole", s.next, at)
 	}
-	return s.unread // there may be commits
+	if s.unread != nil { // there may be commits
+		return s.unread
+	}
+	if s.next < s.end {
+		return fmt.Errorf("the end is lost: commits up to position %d were on the disk, and can be read only up to %d", s.end, s.next)
+	}
+	return nil
 }
 
 // after returns the position of the commit that follows the one at a position.
@@ -168,8 +179,16 @@ func (s *Segments) Start(h *Health, open OpenFunc, size int64) error {
 		}
 		s.free = append(s.free, place)
 	}
-	h.sync(filepath.Base(s.path))
-	return syncData(f)
+	if err := s.flush(); err != nil {
+		return err
+	}
+	return s.writeHead(s.saved) // all that was read counts from now on, also if it was never reported
+}
+
+// flush makes all writes durable.
+func (s *Segments) flush() error {
+	s.health.sync(filepath.Base(s.path))
+	return syncData(s.f)
 }
 
 // Next returns where the body of the next commit will be. first reports that it will be the first
@@ -204,20 +223,19 @@ func (s *Segments) write(b []byte) error {
 	b = append(b, zeros[:-(s.next+int64(len(b)))&(PageBytes-1)]...)
 	saved := s.from
 	if s.saved != saved {
-		if err := s.writeHead(); err != nil {
+		if err := s.writeHead(saved); err != nil {
 			return err
 		}
 	}
 	if err := s.writeAt(b, s.next); err != nil {
 		return err
 	}
-	s.health.sync(filepath.Base(s.path))
-	if err := syncData(s.f); err != nil {
+	if err := s.flush(); err != nil {
 		return err
 	}
 	s.last, s.next, s.saved, s.sealed = s.next, end, saved, false
 	s.release()
-	return nil
+	return s.writeHead(saved)
 }
 
 // release lets the segments be used again that the head on the disk no longer needs.
@@ -233,8 +251,12 @@ func (s *Segments) release() {
 	}
 }
 
-// Seal writes an empty commit, unless there is one. It does not wait for the disk.
-func (s *Segments) Seal() error {
+// Seal makes the head durable, unless it is already. It is for when no commit is expected soon.
+func (s *Segments) Seal() error { return s.seal(true) }
+
+// seal writes an empty commit, which the next commit overwrites. It saves load from searching the
+// free segments for later commits.
+func (s *Segments) seal(flush bool) error {
 	if s.sealed {
 		return nil
 	}
@@ -243,17 +265,21 @@ func (s *Segments) Seal() error {
 	}
 	var b [CommitHeader]byte
 	s.putHeader(b[:], s.next)
-	if err := s.writeAt(b[:], s.next); err != nil {
+	err := s.writeAt(b[:], s.next)
+	if err == nil && flush {
+		err = s.flush()
+	}
+	if err != nil {
 		return s.health.Fail(fmt.Errorf("write %s: %w", s.path, err))
 	}
 	s.sealed = true
 	return nil
 }
 
-// Close closes the file.
+// Close closes the file. It does not wait for the disk.
 func (s *Segments) Close() error {
 	if s.health != nil {
-		_ = s.Seal() // health remembers a failure
+		_ = s.seal(false) // health remembers a failure
 	}
 	return s.f.Close()
 }
@@ -445,16 +471,19 @@ func (s *Segments) findIn(number, at int64, b []byte) int64 {
 	return 0
 }
 
-func (s *Segments) writeHead() error {
-	b := binary.LittleEndian.AppendUint32(make([]byte, 0, PageBytes), headMark)
+// writeHead writes that the log goes from a position to s.next. All of that must be durable.
+func (s *Segments) writeHead(from int64) error {
+	b := binary.LittleEndian.AppendUint32(s.head[:0], headMark)
 	b = binary.LittleEndian.AppendUint32(b, 0)
 	b = binary.LittleEndian.AppendUint32(b, headVersion)
 	b = binary.LittleEndian.AppendUint64(b, uint64(s.room))
-	b = binary.LittleEndian.AppendUint64(b, uint64(s.from))
+	b = binary.LittleEndian.AppendUint64(b, uint64(from))
 	b = append(b, byte(len(s.disk)))
 	b = append(b, s.disk...)
 	binary.LittleEndian.PutUint32(b[4:], Checksum(b[8:]))
-	_, err := s.f.WriteAt(b[:PageBytes], 0)
+	binary.LittleEndian.PutUint64(s.head[headEnd+4:], uint64(s.next))
+	binary.LittleEndian.PutUint32(s.head[headEnd:], s.sum(headEnd, s.head[headEnd+4:headEnd+12]))
+	_, err := s.f.WriteAt(s.head[:], 0)
 	return err
 }
 
@@ -479,6 +508,12 @@ func (s *Segments) readHead(disk string) error {
 	}
 	if s.room < PageBytes || s.room%PageBytes != 0 || s.from < 0 {
 		return fmt.Errorf("segments of %d bytes, from %d", s.room, s.from)
+	}
+	if field := b[headEnd : headEnd+12]; string(field) != string(zeros[:len(field)]) {
+		if binary.LittleEndian.Uint32(field) != s.sum(headEnd, field[4:]) {
+			return errors.New("the head is damaged")
+		}
+		s.end = int64(binary.LittleEndian.Uint64(field[4:]))
 	}
 	s.saved, s.oldest = s.from, s.from/s.room
 	return nil

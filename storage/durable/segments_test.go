@@ -187,6 +187,34 @@ func TestLostNumber(t *testing.T) {
 	}
 }
 
+// TestHeadOfEarlierRelease: release b64e7cde writes zeros where the head has the end, or leaves an
+// old end there. Such a log opens whole, and is protected from then on.
+func TestHeadOfEarlierRelease(t *testing.T) {
+	for _, zeroed := range []bool{true, false} {
+		r := rand.New(rand.NewPCG(6, 7))
+		l := newSerialLog(t, 64)
+		l.commit(t, r)
+		field := make([]byte, 12)
+		if !zeroed {
+			copy(field, l.head[headEnd:])
+		}
+		l.commit(t, r)
+		_, err := l.f.WriteAt(field, headEnd)
+		must(t, err)
+		lastCommit := l.offset(l.places[0]) + l.Segments.last
+		must(t, l.Close())
+
+		l.open(t)
+		_, err = l.f.WriteAt(zeros, lastCommit)
+		must(t, err)
+		must(t, l.f.Close())
+		var bad *BadDiskError
+		if _, _, last, err := readSerials(l.path); !errors.As(err, &bad) {
+			t.Errorf("the log ends at %d instead of %d, %v", last, l.last, err)
+		}
+	}
+}
+
 // TestRemainderOfGrowth: two losses of power while the file grows must not leave two segments with the same
 // number. So what the first one has left goes before the file grows again.
 func TestRemainderOfGrowth(t *testing.T) {
