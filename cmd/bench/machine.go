@@ -37,7 +37,11 @@ func thisMachine(dir string) (machine, error) {
 	var name unix.Utsname
 	var memory unix.Sysinfo_t
 	var disk unix.Statfs_t
-	for _, err := range []error{unix.Uname(&name), unix.Sysinfo(&memory), unix.Statfs(dir, &disk)} {
+	err := unix.Statfs(dir, &disk)
+	for err == unix.EINTR {
+		err = unix.Statfs(dir, &disk)
+	}
+	for _, err := range []error{unix.Uname(&name), unix.Sysinfo(&memory), err} {
 		if err != nil {
 			return machine{}, err
 		}

@@ -35,11 +35,15 @@ func Open(path string, h *Health, open OpenFunc) (*File, error) {
 	if info, err := os.Stat(path); err == nil {
 		options.InitialMmapSize = int(reservedBytes(info.Size()))
 	}
-	err := f.Guard(func() (err error) {
+	try := func() (err error) {
 		f.db, err = bolt.Open(path, 0o600, options)
+		return err
+	}
+	err := f.Guard(func() error {
+		err := retryEINTR(try)
 		if errors.Is(err, syscall.EOVERFLOW) { // the file system has no files of that size
 			options.InitialMmapSize = fewAddresses
-			f.db, err = bolt.Open(path, 0o600, options)
+			err = retryEINTR(try)
 		}
 		if err == nil {
 			f.db.AllocSize = growBytes
@@ -69,7 +73,7 @@ func OpenCopy(path string, h *Health, open OpenFunc) (*File, error) {
 // still be only in the memory of the system, and the next transaction overwrites the pages of the one before.
 func (f *File) Sync() error {
 	f.health.sync(filepath.Base(f.Path))
-	if err := f.Guard(f.db.Sync); err != nil {
+	if err := f.Guard(func() error { return retryEINTR(f.db.Sync) }); err != nil {
 		return f.fail(fmt.Errorf("write %s: %w", f.Path, err))
 	}
 	return nil

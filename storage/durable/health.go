@@ -31,7 +31,7 @@ func NewHealth(dir string, onFatal func(error), beforeSync func(file string)) *H
 }
 
 // Fail ends the use of the directory and returns the error that all later writes get. It also
-// taints the directory, unless the disk was only full, or the process had no file descriptors left.
+// taints the directory, unless the failure is harmless.
 func (h *Health) Fail(err error) error {
 	h.mu.Lock()
 	if h.err != nil {
@@ -62,7 +62,13 @@ func (h *Health) sync(file string) {
 // descriptors. Then the files are in a known state: the new data is missing, as after a crash, and the
 // old data is unchanged. An fsync can also fail for lack of space on some file systems, but it leaves
 // as much doubt as any other failed fsync.
+//
+// A signal that interrupts an fsync drops no data either. bbolt does not repeat the call, and gives
+// up its transaction.
 func isHarmless(err error) bool {
+	if errors.Is(err, syscall.EINTR) {
+		return true
+	}
 	var at *fs.PathError
 	return errors.As(err, &at) && (at.Op == "write" || at.Op == "open") && (noSpace(at.Err) || noDescriptors(at.Err))
 }

@@ -28,7 +28,7 @@ func Lock(dir string, create bool) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lock: %w", err)
 	}
-	err = unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
+	err = retryEINTR(func() error { return unix.Flock(int(f.Fd()), how|unix.LOCK_NB) })
 	if err == nil {
 		return f, nil
 	}
@@ -55,10 +55,21 @@ func WritePid(lock *os.File) {
 // that holds path.
 func FreeBytes(path string) (uint64, error) {
 	var s unix.Statfs_t
-	if err := unix.Statfs(path, &s); err != nil {
+	if err := retryEINTR(func() error { return unix.Statfs(path, &s) }); err != nil {
 		return 0, fmt.Errorf("read free space of %s: %w", path, err)
 	}
-	return uint64(s.Bavail) * uint64(s.Bsize), nil
+	return uint64(s.Bavail) * blockBytes(&s), nil
+}
+
+// retryEINTR repeats a system call while signals interrupt it. Package os does that by itself,
+// package unix does not. FUSE, CIFS and tmpfs return EINTR despite SA_RESTART, and the Go runtime
+// sends signals to its own threads.
+func retryEINTR(call func() error) error {
+	for {
+		if err := call(); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
 }
 
 // hasPlenty reports whether this 64-bit process may reserve plenty of addresses. "ulimit -v" may

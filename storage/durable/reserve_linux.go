@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"errors"
 	"os"
 
@@ -10,17 +11,21 @@ import (
 // reserve allocates blocks up to size, so that later writes cannot fail because the disk is
 // full. If the file system does not support that, reserve only sets the length.
 func reserve(f *os.File, size int64) error {
-	err := unix.Fallocate(int(f.Fd()), 0, 0, size)
+	err := retryEINTR(func() error { return unix.Fallocate(int(f.Fd()), 0, 0, size) })
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return f.Truncate(size)
 	}
 	return err
 }
 
+// blockBytes returns the unit in which a file system counts its blocks. Bsize is only the best size
+// of a transfer: on virtiofs it may be 256 times as much.
+func blockBytes(s *unix.Statfs_t) uint64 { return uint64(cmp.Or(s.Frsize, s.Bsize)) }
+
 // syncData makes the contents of a file durable, and of its metadata only what is needed to read
 // them.
 func syncData(f *os.File) error {
-	if err := unix.Fdatasync(int(f.Fd())); err != nil {
+	if err := retryEINTR(func() error { return unix.Fdatasync(int(f.Fd())) }); err != nil {
 		return &os.PathError{Op: "fdatasync", Path: f.Name(), Err: err}
 	}
 	return nil

@@ -15,7 +15,7 @@ const shared = "/dev/shm"
 func hasRoom() bool {
 	const least = 2 << 30
 	var fs unix.Statfs_t
-	if unix.Statfs(shared, &fs) != nil || fs.Type != unix.TMPFS_MAGIC || fs.Bavail*uint64(fs.Bsize) < least {
+	if unix.Statfs(shared, &fs) != nil || fs.Type != unix.TMPFS_MAGIC || fs.Bavail*uint64(fs.Frsize) < least {
 		return false
 	}
 	return unix.Access(shared, unix.W_OK) == nil && availableBytes() >= 2*least

@@ -77,7 +77,13 @@ func createPart(name string) (*os.File, error) {
 }
 
 // lock locks a file until it is closed. It returns false if another command has locked it.
-func lock(f *os.File) bool { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil }
+func lock(f *os.File) bool {
+	for {
+		if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != unix.EINTR {
+			return err == nil
+		}
+	}
+}
 
 // clusterOf returns the cluster of the backup that has the name now, "" if there is none. It returns an
 // error for anything that must not be replaced by a backup.
