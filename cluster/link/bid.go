@@ -6,6 +6,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/round"
+	"github.com/shoalmq/shoal/cluster/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -80,7 +81,7 @@ func (o *opening) accept() bool {
 		return true
 	}
 	l := o.l
-	will := slices.ContainsFunc(o.stage.others, func(x *shoalpb.Owner) bool { return x.Node == "" })
+	will := slices.ContainsFunc(o.stage.others, func(x *shoalpb.Owner) bool { return x.Node == "" && x.Conn != shard.ExchangesConn })
 	unanswered := slices.ContainsFunc(o.stage.others, func(x *shoalpb.Owner) bool { return x.Node != "" })
 	if len(o.stage.others) > 0 { // before an answer can end the wait
 		l.hold(will)

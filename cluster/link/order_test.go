@@ -3,7 +3,10 @@ package link
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -112,5 +115,38 @@ func TestOrderBesideMembers(t *testing.T) {
 	}
 	if picks != 2 {
 		t.Errorf("its member gets %d of 4 messages", picks)
+	}
+}
+
+// TestNothingOvertakesRetainedQoS2: a connection loses its session while its retained QoS 2 message is in the outbox of its
+// shard. It never learns when that message arrives, so the next one of the topic must not go to the register.
+func TestNothingOvertakesRetainedQoS2(t *testing.T) {
+	for qos := range uint32(2) {
+		synctest.Test(t, func(t *testing.T) {
+			x := newRig(t)
+			_, l := x.connected("c")
+			older, newer := retained("t", "1"), retained("t", "2")
+			older.Qos, newer.Qos = 2, qos
+			l.Received(5, false, older, func(error) {})
+			if qos == 0 {
+				l.Retain(newer, func() {})
+			} else {
+				l.Publish(newer, func(error) {})
+			}
+			l.Retain(&shoalpb.Message{Topic: "other", Payload: []byte("3"), Retain: true}, func() {})
+			x.expect("PUBLISH", "received 5")
+			x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_PENDING})
+			l.Close(session.CloseRequest{})
+			time.Sleep(20 * time.Millisecond)
+			x.expect("it asks again", "received 5 dup")
+			x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_NOT_OWNER})
+			l.resume()
+			x.expect(fmt.Sprint("QoS ", qos), "retain other3")
+			x.answer()
+			if lost := x.dropped("retain_lost"); !l.HasDrained() || lost != 1-int(qos) {
+				t.Errorf("QoS %d: drained: %t, %d messages count as lost", qos, l.HasDrained(), lost)
+			}
+			time.Sleep(settleTimeout)
+		})
 	}
 }

@@ -30,6 +30,9 @@ type registers struct {
 	lost bool
 	// refused: a message waits until its topic's other path is free.
 	refused bool
+	// unsure has the topics of messages that may still be in the outbox, and whose end this connection does
+	// not learn, because it has closed or lost its session.
+	unsure map[string]bool
 }
 
 // registerPath counts the messages of a topic that are on their way, and says whether they use
@@ -74,6 +77,12 @@ func (r *registers) release(topic string, err error) (again bool) {
 	defer r.mu.Unlock()
 	r.lost = r.lost || errors.Is(err, session.ErrUnavailable) || errors.Is(err, session.ErrClosed)
 	if p := r.busy[topic]; p != nil {
+		if p.outbox && (errors.Is(err, session.ErrNotOwner) || errors.Is(err, session.ErrClosed) || errors.Is(err, session.ErrUnavailable)) {
+			if r.unsure == nil {
+				r.unsure = make(map[string]bool)
+			}
+			r.unsure[topic] = true
+		}
 		if p.count--; p.count == 0 {
 			delete(r.busy, topic)
 			again, r.refused = r.refused, false
@@ -88,9 +97,16 @@ func (r *registers) haveLost() bool {
 	return r.lost
 }
 
+// isUnsure reports whether an earlier message of a topic could arrive after the next one, and replace it.
+func (r *registers) isUnsure(topic string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.unsure[topic]
+}
+
 // postpone replaces a waiting QoS 0 message of the same topic by m. If none is waiting, it
 // makes m the waiting one; then first is true, and the caller has to queue a command for it.
-// ok is false if too many messages wait, or the topic's other path is in use.
+// ok is false if too many messages wait, or the topic's other path is or may be in use.
 func (r *registers) postpone(m *shoalpb.Message) (x *lazyRetain, first, ok bool) {
 	r.mu.Lock()
 	if x := r.lazy[m.Topic]; x != nil {
@@ -101,6 +117,10 @@ func (r *registers) postpone(m *shoalpb.Message) (x *lazyRetain, first, ok bool)
 	full := r.waiting >= lazyRetains
 	r.mu.Unlock()
 	if full || !r.claim(m.Topic, false) {
+		return nil, false, false
+	}
+	if r.isUnsure(m.Topic) { // after the claim, which follows the release of the other path
+		r.release(m.Topic, nil)
 		return nil, false, false
 	}
 	r.mu.Lock()
@@ -149,7 +169,9 @@ func (l *router) routeLazy(p *publish) bool {
 		l.discard(p)
 	}
 	x, first, ok := l.registers.postpone(p.m)
-	if !ok {
+	if !ok && l.registers.isUnsure(p.m.Topic) {
+		l.p.N.Dropped.WithLabelValues("retain_lost").Inc()
+	} else if !ok {
 		l.registers.mu.Lock()
 		full := l.registers.waiting >= lazyRetains
 		l.registers.mu.Unlock()

@@ -189,7 +189,7 @@ func (l *router) route(p *publish) bool {
 	if !l.registers.claim(p.m.Topic, p.received) {
 		return false
 	}
-	if l.registers.haveLost() {
+	if l.registers.haveLost() || l.registers.isUnsure(p.m.Topic) {
 		l.registers.release(p.m.Topic, nil)
 		l.settle(p.done, session.ErrUnavailable)
 		return true

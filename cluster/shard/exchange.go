@@ -175,7 +175,43 @@ func (x *exchanges) end(r *received) {
 	more := r.session.extra
 	x.book.CountExchanges(x.payerOf(r.session), -1)
 	more.received = slices.DeleteFunc(more.received, func(o *received) bool { return o == r })
+	x.abandon(r)
+}
+
+// ExchangesConn stands in lists of former owners for the client's QoS 2 messages that are still in the outbox, from
+// stream.FormatFlow on. Messages that take no outbox could overtake them, so a new connection waits for them as for
+// a Will. No connection has this number, and each has a higher one.
+const ExchangesConn = 1
+
+// abandon separates an exchange from its session. If targets have not answered, the session keeps that under
+// ExchangesConn. The caller has touched the session.
+func (c *core) abandon(r *received) {
+	s := r.session
 	r.session = nil
+	if len(r.Pending) == 0 || c.format < stream.FormatFlow {
+		return
+	}
+	if !s.isFormer(ExchangesConn) {
+		s.extra.former = append(s.extra.former, former{conn: ExchangesConn, will: newLastWill(s, ExchangesConn)})
+	}
+	w := s.formerOf(ExchangesConn).will
+	for _, p := range r.Pending {
+		w.Take(p)
+	}
+}
+
+// addExchanges adds ExchangesConn to the connections that a new one waits for, if it could overtake an exchange of s. A
+// resumed session sends its QoS 2 messages through the same outbox, so only retained ones matter for it: the next
+// value of the topic may have another QoS.
+func (c *core) addExchanges(others []*shoalpb.Owner, s *session) []*shoalpb.Owner {
+	if c.format < stream.FormatFlow || s.extra == nil || s.isFormer(ExchangesConn) {
+		return others
+	}
+	ends := s.extra.bid != nil && !s.extra.bid.present
+	if slices.ContainsFunc(s.extra.received, func(r *received) bool { return r.whole || ends && len(r.Pending) > 0 }) {
+		others = append(others, &shoalpb.Owner{Conn: ExchangesConn})
+	}
+	return others
 }
 
 // answered handles the answer to an outbox entry that the exchange waited for.
@@ -190,6 +226,9 @@ func (x *exchanges) answered(r *received, p outbox.Pending, code shoalpb.Code) {
 	}
 	if code == shoalpb.Code_CODE_RETAIN_FULL && x.format >= stream.FormatRefusals {
 		r.refused = true
+	}
+	if x.eff != nil && len(r.Pending) == 0 && (s.pendingBid() != nil || r.whole && r.conn != s.conn) { // see addExchanges
+		x.eff.OwnersChanged = append(x.eff.OwnersChanged, s.client)
 	}
 	tells := x.eff != nil && s.attached() && s.conn == r.conn
 	if r.retained == p || r.whole && len(r.Pending) == 0 {

@@ -176,7 +176,7 @@ func (l *lifecycle) reset(s *session) {
 	if x := s.extra; x != nil {
 		l.book.CountExchanges(l.payerOf(s), -len(x.received))
 		for _, r := range x.received {
-			r.session = nil
+			l.abandon(r)
 		}
 		s.extra = nil
 		if len(x.former) > 0 || x.bid != nil {

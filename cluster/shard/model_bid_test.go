@@ -43,6 +43,10 @@ func (m *model) askFirst(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner)
 	if s.owner != nil {
 		a.Former = append(a.Former, s.owner)
 	}
+	overtakes := func(x *modelExchange) bool { return x.whole || !a.Present && len(x.waits) > 0 }
+	if m.format >= stream.FormatFlow && s.formerOf(ExchangesConn) == nil && slices.ContainsFunc(s.exchanges, overtakes) {
+		a.Former = append(a.Former, &shoalpb.Owner{Conn: ExchangesConn})
+	}
 	if a.Present {
 		a.SentHi = s.sentHi
 	}

@@ -31,6 +31,7 @@ func (m *model) receive(s *modelSession, c *shoalpb.Received) *shoalpb.Answer {
 			return refuse(shoalpb.Code_CODE_ID_IN_USE)
 		}
 		s.remove(x)
+		m.abandon(s, x)
 	}
 	x := &modelExchange{id: uint64(c.Id), hash: c.Hash, conn: c.Conn, waits: map[string]bool{}}
 	s.exchanges = append(s.exchanges, x)
@@ -62,6 +63,32 @@ func (m *model) receive(s *modelSession, c *shoalpb.Received) *shoalpb.Answer {
 		return a
 	}
 	return nil
+}
+
+// abandon keeps the last entry for each target that an exchange waits for, when it leaves its session.
+func (m *model) abandon(s *modelSession, x *modelExchange) {
+	if len(x.waits) == 0 || m.format < stream.FormatFlow {
+		return
+	}
+	if s.formerOf(ExchangesConn) == nil {
+		s.former = append(s.former, &shoalpb.Owner{Conn: ExchangesConn})
+	}
+	waits := map[string]bool{}
+	for _, b := range m.boxes {
+		last := uint64(0)
+		for n := range b.list {
+			if what := waitText(b.target, n); x.waits[what] || s.wills[ExchangesConn][what] {
+				last = max(last, n)
+			}
+		}
+		if last > 0 {
+			waits[waitText(b.target, last)] = true
+		}
+	}
+	if s.wills == nil {
+		s.wills = map[uint64]map[string]bool{}
+	}
+	s.wills[ExchangesConn] = waits
 }
 
 func (x *modelExchange) standing() *shoalpb.Answer {

@@ -401,6 +401,9 @@ func (m *model) end(s *modelSession) {
 		m.route(f)
 	}
 	m.passOn(slices.DeleteFunc(s.queue, func(e *modelEntry) bool { return !m.passes(s, e) }))
+	for _, x := range s.exchanges {
+		m.abandon(s, x)
+	}
 	*s = modelSession{client: s.client, payer: s.payer, owner: s.owner, former: s.former, lastConn: s.lastConn, wills: s.wills, subs: map[string]*shoalpb.Subscription{}}
 }
 

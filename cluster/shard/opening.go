@@ -132,7 +132,8 @@ func (o *opening) bid(s *session, c *shoalpb.Open, conn newConn) *shoalpb.Answer
 	s.more().bid = b
 	o.lifecycle.schedule(s)
 	a := &shoalpb.OpenAnswer{
-		Bid: true, Present: b.present, Conn: conn.number, Former: s.others(conn.number), Durable: b.present || c.ExpiryS > 0,
+		Bid: true, Present: b.present, Conn: conn.number, Durable: b.present || c.ExpiryS > 0,
+		Former:  o.addExchanges(s.others(conn.number), s),
 		WillDue: s.hasWill() && !(b.present && s.willDelay() > 0),
 	}
 	if b.present {

@@ -149,6 +149,9 @@ func (r *registry) Others(client string, conn uint64) (others []*shoalpb.Owner, 
 			others = append(others, o)
 		}
 	}
+	if conn != 0 {
+		others = r.addExchanges(others, s)
+	}
 	return others, owner, known
 }
 

@@ -107,7 +107,7 @@ func runScript(t *testing.T, file string, restored bool) {
 	s := &script{
 		t: t, config: Config{Group: 1, Life: 1, limits: Limits{QueueMessages: 200_000}},
 		boots: map[string]uint64{}, numbers: map[string]uint64{},
-		conns: map[string]scriptConn{}, names: map[uint64]string{}, format: stream.LastFormat,
+		conns: map[string]scriptConn{}, names: map[uint64]string{ExchangesConn: "exchanges"}, format: stream.LastFormat,
 	}
 	if restored {
 		s.config.RestoreBytes = 1

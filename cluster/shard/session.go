@@ -65,7 +65,8 @@ type former struct {
 	will    *lastWill // nil until the Will is dispatched
 }
 
-// lastWill is a dispatched Will that waits for the answers of its targets.
+// lastWill is a dispatched Will that waits for the answers of its targets. That of ExchangesConn waits for
+// QoS 2 messages.
 type lastWill struct {
 	session *session
 	conn    uint64

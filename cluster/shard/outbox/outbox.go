@@ -107,6 +107,22 @@ func (w *Waiter) Left(p Pending) {
 	w.Pending = slices.DeleteFunc(w.Pending, func(x Pending) bool { return x == p })
 }
 
+// Take makes w the Waiter of an entry. Entries are answered in order, so w keeps only the last one of each outbox.
+func (w *Waiter) Take(p Pending) {
+	switch i := slices.IndexFunc(w.Pending, func(x Pending) bool { return x.outbox == p.outbox }); {
+	case i < 0:
+		w.Pending = append(w.Pending, p)
+	case w.Pending[i].n < p.n:
+		w.Pending[i].entry().Waiter = nil
+		w.Pending[i] = p
+	default:
+		return
+	}
+	p.entry().Waiter = w
+}
+
+func (p Pending) entry() *Entry { return &p.outbox.entries[p.n-p.outbox.base] }
+
 // CompareTargets orders targets by group, node and boot.
 func CompareTargets(a, b *shoalpb.Target) int {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), strings.Compare(a.Node, b.Node), cmp.Compare(a.Boot, b.Boot))
