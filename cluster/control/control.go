@@ -34,7 +34,8 @@ type Controller struct {
 	rebalance task.Signal
 	waiting   atomic.Pointer[string]
 	// wishes is held while a command compares what operators want of the nodes, and changes it.
-	wishes sync.Mutex
+	wishes   sync.Mutex
+	absences absences
 }
 
 // Config has what a controller needs from its node. It does not change.
@@ -46,6 +47,11 @@ type Config struct {
 	Birth func(ctx context.Context, g routing.Replica)
 	Late  *prometheus.CounterVec // late lease renewals, by node
 	Step  func(ctx context.Context, what string)
+	// RepairAfter is how long a node may be down before its replicas are made again on other nodes.
+	// 0 means 10 minutes, and a negative value never.
+	RepairAfter time.Duration
+	// Survey asks all nodes that are up. nil: nobody answers.
+	Survey func(context.Context) Survey
 	// Settle and Transfer handle requests to the shards that this node leads.
 	Settle   func(context.Context, *shoalpb.SettleRequest) *shoalpb.SettleReply
 	Transfer func(context.Context, *shoalpb.Transfer) *shoalpb.TransferReply

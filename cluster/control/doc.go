@@ -4,17 +4,17 @@
 //
 // While this node leads the directory, Controller has the leases of all processes and a
 // reconciler. When the lease of a process has run out, the process is recorded as down, which
-// fences it. The reconciler moves replicas to where they should be, one step at a time. It
-// takes no step while another replica of the group is down or behind. A divider gives shards that
+// fences it. The reconciler moves replicas to where they should be, one step at a time, also away
+// from nodes that stay down. Each step needs a quorum of the group before and after it. A divider gives shards that
 // were added their part of the sessions; DESIGN.md says how. None of them has state that a successor
 // needs: unfinished moves are recorded in the directory and in the groups' configurations.
 //
 // On every node, Controller changes the configuration of the groups that this node leads when
-// the directory's leader asks for it, and forwards operators' commands.
+// the directory's leader asks for it, forwards operators' commands, and counts how long nodes are down.
 //
 // # Locks and goroutines
 //
-// leaseServer.mu guards the leases. Controller.wishes is held while an operator's command is
+// leaseServer.mu guards the leases, absences.mu the counts. Controller.wishes is held while an operator's command is
 // checked and committed. Controller.Lead starts the goroutines of the leader, and returns a function
 // that waits for them.
 package control

@@ -1,9 +1,11 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 
@@ -67,30 +69,38 @@ func lostLead(err error) bool {
 	return errors.Is(err, raftgroup.ErrNotLeader) || errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost)
 }
 
-// othersHealthy waits until all voters of a group, except those on node, are alive and caught up.
-// Replicas may be moving: because of a drain, or of the removal of another node.
-func (n *Groups) othersHealthy(ctx context.Context, id uint32, node string) error {
+// canSpare waits until a group has a quorum, and would have one after the removal of node. up are the other
+// nodes that are up and stay: one of them that has no vote would get that of node.
+func (n *Groups) canSpare(ctx context.Context, id uint32, node string, up []string) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout/2)
 	defer cancel()
-	for {
+	var why error
+	for ctx.Err() == nil {
 		reply, err := n.AskReconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_LOOK, "")
-		if err == nil {
-			s := raftgroup.GroupStatusOf(reply)
-			var rest []string
-			for _, x := range s.Members {
-				if !x.Voter || raftgroup.NodeOf(x.Server) == node {
-					rest = append(rest, x.Server)
-				}
-			}
-			err = healthyBut(s, rest...)
-		}
-		if err == nil {
+		if err != nil {
+			why = cmp.Or(why, fmt.Errorf("no leader answers, so it may have lost its quorum: %w", err))
+		} else if why = quorumAfterRemoval(raftgroup.GroupStatusOf(reply), node, up); why == nil {
 			return nil
 		}
-		if task.Pause(ctx, 5*peers.RetryDelay); ctx.Err() != nil {
-			return err
+		task.Pause(ctx, 5*peers.RetryDelay)
+	}
+	return cmp.Or(why, ctx.Err())
+}
+
+// quorumAfterRemoval is one look of canSpare.
+func quorumAfterRemoval(s *raftgroup.GroupStatus, node string, up []string) error {
+	if err := s.Quorum(); err != nil {
+		return err
+	}
+	hasSuccessor := slices.ContainsFunc(up, func(other string) bool {
+		return !slices.ContainsFunc(s.Members, func(x raftgroup.Member) bool { return x.Voter && raftgroup.NodeOf(x.Server) == other })
+	})
+	for _, x := range s.Members {
+		if x.Voter && raftgroup.NodeOf(x.Server) == node && !hasSuccessor {
+			return s.QuorumWithout(x.Server)
 		}
 	}
+	return nil
 }
 
 // groupWithout waits until a quorum of a group's voters is alive and has all entries that

@@ -18,6 +18,17 @@ const (
 	// data, and the vote can move again.
 	voteTime = 30 * time.Second
 
+	// defaultRepairAfter is longer than the restart of a machine, which should not cause copies of
+	// all its replicas.
+	defaultRepairAfter = 10 * time.Minute
+
+	// joinTime is how long other shards wait for a move whose joining replica does not answer the
+	// shard's leader, although its node is up.
+	joinTime = 30 * time.Second
+
+	// surveyEvery is how often the nodes are asked for their disk space while no move can begin.
+	surveyEvery = 5 * time.Second
+
 	// shardsOfNode is how many shards a cluster may have for each of its nodes before a mistake is more
 	// likely than a reason.
 	shardsOfNode = 8

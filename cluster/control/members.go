@@ -40,12 +40,16 @@ type census struct {
 	here []string
 	// lost are the nodes that have been down for voteTime.
 	lost []string
+	// away counts the nodes that stay members, and have been down for RepairAfter. They are lost, too.
+	away int
+	// replicas is how many each shard should have.
+	replicas int
 }
 
 func (r *reconciler) census() (c census) {
 	heard := r.n.c.Heard()
 	r.g.Read(func(d *routing.Machine) {
-		c.nodes = d.Nodes()
+		c.nodes, c.replicas = d.Nodes(), d.ReplicaCount()
 		for _, m := range heard {
 			server := m.Node + "/" + m.Disk
 			if m.ClusterID == d.ClusterID() && m.Disk != "" && !d.Refused(m.Node, m.Disk) && !slices.Contains(c.here, server) {
@@ -53,7 +57,21 @@ func (r *reconciler) census() (c census) {
 			}
 		}
 	})
+	for _, n := range c.nodes {
+		away := r.n.isAway(n)
+		if away || r.n.DownFor(n) > voteTime {
+			c.lost = append(c.lost, n.Info.Node)
+		}
+		if away && !n.Leaving {
+			c.away++
+		}
+	}
 	return c
+}
+
+// isUp reports whether a server's node is up with this disk.
+func (c *census) isUp(server string) bool {
+	return slices.ContainsFunc(c.nodes, func(n directory.Node) bool { return n.Up && routing.ServerOf(n) == server })
 }
 
 // current reports whether a server has the present disk of its node.
@@ -64,6 +82,8 @@ func (c *census) current(server string) bool {
 // voters returns the servers that should vote. Only nodes that stay are chosen, and present
 // voters come first. A node that is only down keeps its vote for voteTime, unless there are too many
 // votes: then it loses its own before a node that is up does. When it comes back, it does not vote.
+// Nodes that are away do not count while as many are left as a shard has replicas: three voters that
+// are up survive another failure, and three of five do not.
 // Votes are spread, so that no host and no zone has a majority if that is possible.
 func (c *census) voters(s *raftgroup.GroupStatus) (wanted []string) {
 	type choice struct {
@@ -88,9 +108,10 @@ func (c *census) voters(s *raftgroup.GroupStatus) (wanted []string) {
 	}
 	rank := func(b bool) int { return map[bool]int{false: 0, true: 1}[b] }
 	slices.SortStableFunc(choices, func(a, b choice) int {
-		return cmp.Or(cmp.Compare(rank(a.drained), rank(b.drained)), cmp.Compare(rank(b.votes), rank(a.votes)), cmp.Compare(rank(b.up), rank(a.up)))
+		return cmp.Or(cmp.Compare(rank(a.lost), rank(b.lost)), cmp.Compare(rank(a.drained), rank(b.drained)),
+			cmp.Compare(rank(b.votes), rank(a.votes)), cmp.Compare(rank(b.up), rank(a.up)))
 	})
-	seats := min(len(choices), votersOf(staying))
+	seats := min(len(choices), votersOf(max(staying-c.away, min(staying, c.replicas))))
 	votes := make(map[string]int) // in each place
 	full := func(place string) bool { return votes[place] >= (seats-1)/2 }
 	for spread := 2; spread >= 0; spread-- { // by zones and hosts, then by hosts, then as it comes
@@ -114,7 +135,7 @@ func placesOf(n *shoalpb.NodeInfo) []string {
 
 // step is the next change of the directory's configuration, if one is due. Missing servers are
 // first added as non-voters. Servers that should vote get their vote when they have caught up.
-// Only then do others lose their vote or get removed.
+// Only then do others lose their vote or get removed, those that are down first: the quorum may need the others until then.
 func (c *census) step(s *raftgroup.GroupStatus) (what shoalpb.ReconfigureRequest_Change, server string) {
 	for _, server := range c.here {
 		if _, member := s.Find(server); !member {
@@ -127,7 +148,8 @@ func (c *census) step(s *raftgroup.GroupStatus) (what shoalpb.ReconfigureRequest
 			return shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, server
 		}
 	}
-	for _, x := range s.Members {
+	down := slices.DeleteFunc(slices.Clone(s.Members), func(x raftgroup.Member) bool { return c.isUp(x.Server) })
+	for _, x := range append(down, s.Members...) {
 		switch {
 		case x.Voter && !slices.Contains(wanted, x.Server) && len(wanted) > 0:
 			if c.current(x.Server) {
@@ -174,7 +196,6 @@ func (r *reconciler) members(ctx context.Context) (busy bool, err error) {
 		return false, err
 	}
 	c := r.census()
-	c.lost = r.lost(c.nodes)
 	r.prove(ctx, &c, s)
 	if what, server := c.step(s); what != shoalpb.ReconfigureRequest_CHANGE_NONE {
 		return true, r.g.Membership.Change(s, what, server)
@@ -194,26 +215,6 @@ func (r *reconciler) members(ctx context.Context) (busy bool, err error) {
 		return true, err
 	}
 	return false, nil
-}
-
-// lost returns the nodes that have been down for voteTime, as this leader has seen it.
-func (r *reconciler) lost(nodes []directory.Node) (names []string) {
-	down := make(map[string]time.Time)
-	for _, n := range nodes {
-		if n.Up {
-			continue
-		}
-		name := n.Info.Node
-		since, known := r.down[name]
-		if !known {
-			since = time.Now()
-		}
-		if down[name] = since; time.Since(since) > voteTime {
-			names = append(names, name)
-		}
-	}
-	r.down = down
-	return names
 }
 
 // serves reports whether a node may still have clients.

@@ -23,18 +23,19 @@ func nodesOf(text string) (nodes []directory.Node) {
 		server, state, _ := strings.Cut(word, ":")
 		node, disk, _ := strings.Cut(server, "/")
 		nodes = append(nodes, directory.Node{
-			Info: &shoalpb.NodeInfo{Node: node, Disk: disk}, Up: state != "down" && state != "lost", Drained: state == "drained", Leaving: state == "leaving",
+			Info: &shoalpb.NodeInfo{Node: node, Disk: disk}, Up: state != "down" && state != "lost" && state != "away", Drained: state == "drained", Leaving: state == "leaving",
 		})
 	}
 	return nodes
 }
 
-// censusOf returns a census. Nodes that are ":lost" have been down for long.
+// censusOf returns a census. Nodes that are ":lost" have been down for long, and those that are ":away" for longer.
 func censusOf(nodes, here string) census {
-	c := census{nodes: nodesOf(nodes), here: strings.Fields(here)}
+	c := census{nodes: nodesOf(nodes), here: strings.Fields(here), replicas: 3}
 	for _, word := range strings.Fields(nodes) {
-		if server, lost := strings.CutSuffix(word, ":lost"); lost {
+		if server, state, _ := strings.Cut(word, ":"); state == "lost" || state == "away" {
 			c.lost = append(c.lost, raftgroup.NodeOf(server))
+			c.away += strings.Count(state, "away")
 		}
 	}
 	return c
@@ -97,6 +98,10 @@ func TestDirectoryMembers(t *testing.T) {
 		{"a node that leaves hands its vote on", "a/1 b/1:leaving c/1 d/1", "", "a/1* b/1* c/1* d/1", "vote d/1, demote b/1"},
 		{"so does one that is drained", "a/1 b/1:drained c/1 d/1", "", "a/1* b/1* c/1* d/1", "vote d/1, demote b/1"},
 		{"of two votes too many, that of the node that is down goes first", "a/1:down b/1 c/1 d/1 e/1:leaving", "", "a/1* b/1* c/1* d/1* e/1*", "demote a/1, demote e/1"},
+		{"votes that are down go first, because the quorum needs the others", "a/1:leaving b/1 c/1 d/1:down e/1:down", "", "a/1* b/1* c/1* d/1* e/1*", "demote e/1, demote a/1"},
+		{"two of five stay away: the others can lose another one", "a/1:away b/1 c/1:away d/1 e/1", "", "a/1* b/1* c/1* d/1* e/1*", "demote a/1, demote c/1"},
+		{"a drained node votes rather than one that is away", "a/1:away b/1:drained c/1:away d/1 e/1", "", "a/1* b/1* c/1* d/1* e/1*", "demote a/1, demote c/1"},
+		{"one of three stays away", "a/1:away b/1 c/1", "", "a/1* b/1* c/1*", ""},
 		{"if nobody else can vote, a drained node does", "a/1 b/1:drained c/1", "", "a/1* b/1* c/1*", ""},
 		{"a removed node loses its copy", "a/1 b/1 c/1", "", "a/1* b/1* c/1* d/1", "remove d/1"},
 		{"the last vote stays", "a/1:leaving", "", "a/1*", ""},

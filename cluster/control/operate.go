@@ -30,6 +30,7 @@ import (
 //	rebalance       replicas and leaderships are spread now, without waiting for
 //	                nodes to have been up for a while
 //	shards          the cluster gets more shards; see AddShards
+//	replicas        each shard gets another number of replicas; see SetReplicas
 //
 // It returns when the command is recorded, not when everything has moved; text says what will
 // happen. With force, remove works although fewer replicas remain or the node is in use.
@@ -147,6 +148,8 @@ func (n *Controller) command(ctx context.Context, g routing.Replica, req *shoalp
 		return "replicas and leaderships are being spread", nil
 	case "shards":
 		return n.addShards(ctx, g, req.Shards, req.Force)
+	case "replicas":
+		return n.setReplicas(ctx, g, req.Replicas)
 	case "ban":
 		return "", n.commitBan(ctx, g, req.SetBan)
 	default:
@@ -208,7 +211,15 @@ func (n *Controller) mayRemove(ctx context.Context, g routing.Replica, req *shoa
 		return err
 	}
 	var node directory.Node
-	g.Read(func(d *routing.Machine) { node, _ = d.Node(req.Node) })
+	var up []string
+	g.Read(func(d *routing.Machine) {
+		node, _ = d.Node(req.Node)
+		for _, x := range d.Nodes() {
+			if x.Up && !x.Leaving && x.Info.Node != req.Node {
+				up = append(up, x.Info.Node)
+			}
+		}
+	})
 	switch {
 	case node.Up && !node.Drained && !req.Force:
 		return errors.New("it is up and serves: drain it first, or use --force")
@@ -216,7 +227,7 @@ func (n *Controller) mayRemove(ctx context.Context, g routing.Replica, req *shoa
 		return nil
 	}
 	for _, id := range groupsOn(g, req.Node) {
-		if err := n.Groups.othersHealthy(ctx, id, req.Node); err != nil {
+		if err := n.Groups.canSpare(ctx, id, req.Node, up); err != nil {
 			return fmt.Errorf("%s: %w", raftgroup.Name(id), err)
 		}
 	}
@@ -226,8 +237,9 @@ func (n *Controller) mayRemove(ctx context.Context, g routing.Replica, req *shoa
 // enoughStay returns an error if too few nodes would be left without the one that is to be removed,
 // and those that leave already.
 func enoughStay(g routing.Replica, req *shoalpb.OperateRequest) error {
-	staying := 0
+	staying, replicas := 0, 0
 	g.Read(func(d *routing.Machine) {
+		replicas = d.ReplicaCount()
 		for _, x := range d.Nodes() {
 			if !x.Leaving && x.Info.Node != req.Node {
 				staying++
@@ -237,7 +249,7 @@ func enoughStay(g routing.Replica, req *shoalpb.OperateRequest) error {
 	switch {
 	case staying == 0:
 		return errors.New("it is the last node")
-	case staying < directory.Replicas && !req.Force:
+	case staying < replicas && !req.Force:
 		return fmt.Errorf("%d nodes would be left, so each shard would have %d replicas: with --force it is removed all the same", staying, staying)
 	}
 	return nil

@@ -56,7 +56,16 @@ func TestOperate(t *testing.T) {
 		{name: "remove one of two that are down", before: func(x *rig) {
 			x.die("b")
 			x.die("c")
-		}, command: "remove b", err: "remove b: shard-1: its replica on c must be up and have caught up first"},
+		}, command: "remove b", err: "remove b: shard-1: it has no quorum: its replicas on b and c are down or behind"},
+		{name: "remove a drained node while another is down", before: func(x *rig) {
+			x.set("b", true, false)
+			x.die("c")
+		}, command: "remove b", text: "b is leaving", wish: "leaving"},
+		{name: "remove a drained node that a quorum needs", before: func(x *rig) {
+			x.set("b", true, false)
+			x.die("a")
+			x.die("c")
+		}, command: "remove b", err: "remove b: shard-1: it has no quorum without b: the replicas on c are down or behind", wish: "drained"},
 		{name: "remove one of two that are down by force", before: func(x *rig) {
 			x.die("b")
 			x.die("c")
@@ -140,7 +149,7 @@ func TestManyShards(t *testing.T) {
 }
 
 // TestOthersHaveAll: a node may give up a damaged disk, or be removed, only when other disks have
-// all that it has helped to commit. So the answer waits for a replica that is behind.
+// all that it has helped to commit, or another node can get it. So the answer waits for a replica that is behind.
 func TestOthersHaveAll(t *testing.T) {
 	for command, want := range map[string]string{"": "every group has a quorum without it", "remove": "b is leaving"} {
 		t.Run(command, func(t *testing.T) {
@@ -148,6 +157,7 @@ func TestOthersHaveAll(t *testing.T) {
 			x := newRig(t, false, "a", "b", "c", "d")
 			x.place("b c d")
 			x.set("b", true, false)
+			x.Down("a", 1)
 			x.mu.Lock()
 			x.asked = func(*shoalpb.ReconfigureRequest) { x.ill["c/d"] = x.looks < 2 }
 			x.mu.Unlock()

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -28,10 +28,10 @@ import (
 //	REMOVE leaving
 //	Place{replicas}            the leaving node deletes its replica
 //
-// No move begins, and no step is taken, while another replica of the group is down or behind.
-// So a move never reduces the number of failures that the group can survive. If the joining
-// process dies, the move is given up. If another replica is down and has to leave as well, it
-// leaves first, because the group would wait for it for ever.
+// Each step needs a quorum of healthy voters before and after it; other replicas may be down. The
+// joining replica is healthy when it gets its vote, and when a healthy one leaves. So a move never reduces
+// the number of failures that the group can survive. If the joining process dies, the move is given up. If the
+// quorum has come to need the leaving replica, that stays, and the next plan decides anew.
 //
 // A step may be taken too late, after another leader has ended the move: see compare.
 type reconciler struct {
@@ -53,8 +53,9 @@ type reconciler struct {
 	// unproved has the servers that gossip has shown but that did not confirm their identity,
 	// and when they were asked.
 	unproved map[string]time.Time
-	// down says since when nodes have been down, as seen by this leader.
-	down map[string]time.Time
+	// survey is what the nodes have said of their disks at surveyed. A move makes it outdated.
+	survey   Survey
+	surveyed time.Time
 }
 
 func newReconciler(n *Controller, g routing.Replica) *reconciler {
@@ -105,7 +106,6 @@ func (r *reconciler) round(ctx context.Context) (busy bool, err error) {
 	}
 	var moving []uint32
 	placed := make(map[uint32]directory.Placement)
-	var plan []*shoalpb.Place
 	settled := r.settled()
 	r.g.Read(func(d *routing.Machine) {
 		for id := uint32(1); id <= d.Shards(); id++ {
@@ -113,7 +113,6 @@ func (r *reconciler) round(ctx context.Context) (busy bool, err error) {
 				moving, placed[id] = append(moving, id), p
 			}
 		}
-		plan = d.Plan(func(node string) bool { return r.spread || slices.Contains(settled, node) })
 	})
 	for _, id := range moving {
 		if r.began[id].IsZero() {
@@ -130,12 +129,46 @@ func (r *reconciler) round(ctx context.Context) (busy bool, err error) {
 	if r.compare(ctx) {
 		return true, err
 	}
+	plan, noRoom := r.plan(ctx, settled)
 	if len(plan) > 0 {
 		begun, stuck := r.begin(ctx, plan)
 		return busy || begun || len(moving) > 0, errors.Join(err, stuck)
 	}
 	r.spread = false
-	return busy || len(moving) > 0, err
+	return busy || len(moving) > 0, errors.Join(err, noRoom)
+}
+
+// plan returns the moves that should be made, and for which the nodes have room. noRoom names a move that
+// is needed, and left out.
+func (r *reconciler) plan(ctx context.Context, settled []string) (plan []*shoalpb.Place, noRoom error) {
+	var nodes []directory.Node
+	r.g.Read(func(d *routing.Machine) { nodes = d.Nodes() })
+	away := make(map[string]bool)
+	for _, n := range nodes {
+		away[n.Info.Node] = r.n.isAway(n)
+	}
+	planWith := func(c directory.Conditions) (plan []*shoalpb.Place) {
+		c.Away = func(node string) bool { return away[node] }
+		r.g.Read(func(d *routing.Machine) { plan = d.PlanWith(c) })
+		return plan
+	}
+	adds := func(move *shoalpb.Place) bool { return move.Joining != "" }
+	c := directory.Conditions{Settled: func(node string) bool { return r.spread || slices.Contains(settled, node) }}
+	if plan = planWith(c); !slices.ContainsFunc(plan, adds) {
+		return plan, nil
+	}
+	if time.Since(r.surveyed) > surveyEvery {
+		r.survey, r.surveyed = r.n.survey(ctx), time.Now()
+	}
+	c.Fits = r.survey.fits
+	for _, move := range planWith(directory.Conditions{}) {
+		if adds(move) && !c.Fits(raftgroup.NodeOf(move.Joining), move.Group) {
+			noRoom = fmt.Errorf("%s, %s: it needs %d MiB of disk space beyond the reserve of min-free-bytes",
+				raftgroup.Name(move.Group), moveText(move.Joining, move.Leaving), r.survey.Size[move.Group]>>20+1)
+			break
+		}
+	}
+	return planWith(c), noRoom
 }
 
 // awayError is the error of a move that waits for a replica, or for a majority of them, that may never come
@@ -225,37 +258,25 @@ func (r *reconciler) begin(ctx context.Context, plan []*shoalpb.Place) (begun bo
 		} else {
 			var s *raftgroup.GroupStatus
 			if s, err = r.look(ctx, move.Group); err == nil {
-				err = healthyBut(s, move.Leaving)
+				err = s.Quorum()
+			}
+			if err == nil && move.Joining == "" {
+				err = s.QuorumWithout(move.Leaving)
 			}
 			if err != nil {
 				err = fmt.Errorf("%s, %s: %w", raftgroup.Name(move.Group), moveText(move.Joining, move.Leaving), err)
 				continue
 			}
-			r.n.c.Log.Info("moving a replica", "group", raftgroup.Name(move.Group), "joining", move.Joining, "leaving", move.Leaving)
+			what := "moving a replica"
+			if move.Joining != "" && move.Leaving != "" && r.countUp(move.Leaving) == 0 {
+				what = "repairing a shard: a replica that is down is made again"
+			}
+			r.n.c.Log.Info(what, "group", raftgroup.Name(move.Group), "joining", move.Joining, "leaving", move.Leaving)
+			r.surveyed = time.Time{}
 		}
 		return true, r.place(ctx, move)
 	}
 	return false, err
-}
-
-// healthyBut returns nil if all replicas except servers are alive and caught up.
-func healthyBut(s *raftgroup.GroupStatus, servers ...string) error {
-	if ill := s.Ill(servers...); len(ill) > 0 {
-		for i, server := range ill {
-			ill[i] = raftgroup.NodeOf(server)
-		}
-		return fmt.Errorf("its replica on %s must be up and have caught up first", strings.Join(ill, " and on "))
-	}
-	return nil
-}
-
-// othersWell returns nil if all replicas of a shard that moves are alive and caught up, except the leaving one.
-func othersWell(s *raftgroup.GroupStatus, p directory.Placement) error {
-	err := healthyBut(s, p.Leaving)
-	if len(s.Ill(p.Leaving, p.Joining)) > 0 { // not only the joining one, which is still getting the state
-		return &awayError{err}
-	}
-	return err
 }
 
 func (r *reconciler) step(ctx context.Context, what string) { r.n.c.Step(ctx, what) }
@@ -279,66 +300,96 @@ func (r *reconciler) advance(ctx context.Context, id uint32, p directory.Placeme
 	}
 	joining, joined := s.Find(p.Joining)
 	_, remains := s.Find(p.Leaving)
-	abandoned := r.abandoned(p)
-	end := func(replicas []string) error {
-		err := r.place(ctx, &shoalpb.Place{Group: id, Version: p.Version, Replicas: replicas})
-		if err == nil {
-			what := "moved a replica"
-			if !slices.Equal(replicas, p.Finished()) {
-				what = "gave up moving a replica: the joining node is down or leaves"
-			}
-			r.n.c.Log.Info(what, "group", raftgroup.Name(id), "replicas", replicas, "took", time.Since(r.began[id]).Round(time.Millisecond))
-			delete(r.began, id)
-		}
-		return err
-	}
 	switch {
 	case p.Joining != "" && joining.Voter && !remains:
-		return end(p.Finished())
-	case p.Joining != "" && !r.alive(p.Joining):
+		return r.end(ctx, id, p, p.Finished(), "moved a replica")
+	case p.Joining != "" && (!r.alive(p.Joining) || !joining.Voter && r.isFull(p)):
 		if joined {
 			return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Joining)
 		}
-		return end(p.Replicas)
-	case remains && abandoned != "":
-		return r.place(ctx, p.Move(id, p.Joining, abandoned))
-	case p.Joining != "" && !joined:
-		if err := othersWell(s, p); err != nil {
-			return err
-		}
-		return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_ADD_NONVOTER, p.Joining)
+		return r.end(ctx, id, p, p.Replicas, "gave up moving a replica: the joining node is down, leaves, or has no disk space")
 	case p.Joining != "" && !joining.Voter:
-		if err := othersWell(s, p); err != nil {
+		if err := s.Quorum(); err != nil {
+			return &awayError{err}
+		}
+		if !joined {
+			return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_ADD_NONVOTER, p.Joining)
+		}
+		if err := r.caughtUp(id, s, joining); err != nil {
 			return err
 		}
 		return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, p.Joining)
 	case remains:
-		if err := othersWell(s, p); err != nil {
+		return r.removeLeaving(ctx, id, p, s)
+	}
+	return r.end(ctx, id, p, p.Finished(), "moved a replica")
+}
+
+// removeLeaving takes the last step of a move in the group. The joining replica, if there is one, votes.
+func (r *reconciler) removeLeaving(ctx context.Context, id uint32, p directory.Placement, s *raftgroup.GroupStatus) error {
+	if err := s.QuorumWithout(p.Leaving); err != nil {
+		if rest := p.Finished(); 2*r.countUp(rest...) <= len(rest) {
+			return r.end(ctx, id, p, p.Homes(), "a replica stays, because the quorum needs it while others are down")
+		}
+		return &awayError{err}
+	}
+	if joining, joined := s.Find(p.Joining); joined && !slices.Contains(s.Ill(), p.Leaving) {
+		if err := r.caughtUp(id, s, joining); err != nil {
 			return err
 		}
-		return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Leaving)
 	}
-	return end(p.Finished())
+	return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Leaving)
+}
+
+// caughtUp returns nil if the joining replica of a shard is alive and caught up.
+func (r *reconciler) caughtUp(id uint32, s *raftgroup.GroupStatus, joining raftgroup.Member) error {
+	node := raftgroup.NodeOf(joining.Server)
+	switch {
+	case !slices.Contains(s.Ill(), joining.Server):
+		return nil
+	case min(joining.Silent, time.Since(r.began[id])) > joinTime:
+		return &awayError{fmt.Errorf("%s does not answer the shard's leader", node)}
+	}
+	return fmt.Errorf("its replica on %s is catching up", node)
+}
+
+// end ends the move of a shard with these replicas, and logs what has happened.
+func (r *reconciler) end(ctx context.Context, id uint32, p directory.Placement, replicas []string, what string) error {
+	err := r.place(ctx, &shoalpb.Place{Group: id, Version: p.Version, Replicas: replicas})
+	if err == nil {
+		r.n.c.Log.Info(what, "group", raftgroup.Name(id), "replicas", replicas, "took", time.Since(r.began[id]).Round(time.Millisecond))
+		delete(r.began, id)
+	}
+	return err
 }
 
 // alive reports whether a joining server can still get its replica: its process is up with the
 // same disk, and the node is not being removed.
 func (r *reconciler) alive(server string) (ok bool) {
 	r.g.Read(func(m *routing.Machine) {
-		n, known := m.Node(raftgroup.NodeOf(server))
-		ok = known && n.Up && !n.Leaving && n.Info.Node+"/"+n.Info.Disk == server
+		n, _ := m.Node(raftgroup.NodeOf(server))
+		ok = m.IsUp(server) && !n.Leaving
 	})
 	return ok
 }
 
-// abandoned returns a replica that has to leave before the one that is leaving now, "" if there is none.
-func (r *reconciler) abandoned(p directory.Placement) (server string) {
+// isFull reports whether gossip says that the joining node has no disk space for new messages. A node
+// with a new disk gets its own replicas back all the same.
+func (r *reconciler) isFull(p directory.Placement) bool {
+	node := raftgroup.NodeOf(p.Joining)
+	return node != raftgroup.NodeOf(p.Leaving) && slices.ContainsFunc(r.n.c.Heard(), func(m gossip.Member) bool { return m.Low && m.Node == node })
+}
+
+// countUp counts the servers that the directory has as up.
+func (r *reconciler) countUp(servers ...string) (n int) {
 	r.g.Read(func(m *routing.Machine) {
-		if i := slices.IndexFunc(p.Replicas, m.IsAbandoned); i >= 0 && !m.IsAbandoned(p.Leaving) {
-			server = p.Replicas[i]
+		for _, server := range servers {
+			if m.IsUp(server) {
+				n++
+			}
 		}
 	})
-	return server
+	return n
 }
 
 // settled are the nodes whose processes have been up for settleTime, as seen by this leader.

@@ -76,7 +76,17 @@ func TestMoves(t *testing.T) {
 		{name: "another replica is down", change: func(x *rig) {
 			x.die("d")
 			x.set("b", true, false)
-		}, homes: "c/d b/d d/d", waits: "shard-1, moving from b to a: its replica on d must be up and have caught up first"},
+		}, steps: replaced, homes: "c/d a/d d/d"},
+		{name: "both other replicas are down", change: func(x *rig) {
+			x.die("c")
+			x.die("d")
+			x.set("b", true, false)
+		}, homes: "c/d b/d d/d", waits: "shard-1, moving from b to a: it has no quorum: its replicas on c and d are down or behind"},
+		{name: "a node that is down is removed, and nobody can take its replica", change: func(x *rig) {
+			x.die("a")
+			x.die("b")
+			x.set("b", true, true)
+		}, steps: "place, remove b/d, place", homes: "c/d d/d"},
 		{name: "two of four nodes leave", change: func(x *rig) {
 			x.set("a", true, true)
 			x.set("b", true, true)
@@ -99,15 +109,15 @@ func TestMoves(t *testing.T) {
 // either a dies, or d does.
 func TestInterruptedMoves(t *testing.T) {
 	for _, tc := range []struct {
-		done            string // before the node dies
-		joiningDies     string // what happens then if it is a
-		homes           string
-		otherDies, text string // what happens if it is d, and what the reconciler waits for
+		done        string // before the node dies
+		joiningDies string // what happens then if it is a
+		homes       string
+		otherDies   string // what happens if it is d
 	}{
-		{"place", "place", "c/d b/d d/d", "", "moving from b to a: its replica on d must be up and have caught up first"},
-		{"place, add a/d", "remove a/d, place", "c/d b/d d/d", "", "moving from b to a: its replica on d must be up and have caught up first"},
-		{"place, add a/d, vote a/d", "remove a/d, place", "c/d b/d d/d", "", "moving from b to a: its replica on d must be up and have caught up first"},
-		{"place, add a/d, vote a/d, remove b/d", "place", "c/d a/d d/d", "place", ""},
+		{"place", "place", "c/d b/d d/d", "add a/d, vote a/d, remove b/d, place"},
+		{"place, add a/d", "remove a/d, place", "c/d b/d d/d", "vote a/d, remove b/d, place"},
+		{"place, add a/d, vote a/d", "remove a/d, place", "c/d b/d d/d", "remove b/d, place"},
+		{"place, add a/d, vote a/d, remove b/d", "place", "c/d a/d d/d", "place"},
 	} {
 		begin := func(t *testing.T) *rig {
 			t.Parallel()
@@ -135,27 +145,17 @@ func TestInterruptedMoves(t *testing.T) {
 		t.Run("another node dies after "+tc.done, func(t *testing.T) {
 			x := begin(t)
 			x.die("d")
-			waits := x.finish()
-			if _, text, _ := strings.Cut(waits, "shard-1, "); text != tc.text {
-				t.Errorf("waits for %q, want %q", waits, tc.text)
-			}
-			if steps := x.taken(); steps != tc.otherDies {
-				t.Errorf("did %q while d was down, want %q", steps, tc.otherDies)
-			}
-			x.revive("d")
 			if waits := x.finish(); waits != "" {
-				t.Errorf("waits for %q although all are well", waits)
+				t.Error(waits)
 			}
-			if p := x.placed(); strings.Join(p.Replicas, " ") != "c/d a/d d/d" || p.Moving() {
-				t.Errorf("after all the shard is on %+v", p)
-			}
+			x.expect(tc.otherDies, "c/d a/d d/d")
 		})
 	}
 }
 
 // TestRandomMoves: nodes fall ill, die, come back and are drained at any moment. Whatever the
-// reconciler does then, the shard always has three voters, and none of the others is ill when
-// a healthy one gets or loses its vote.
+// reconciler does then, the shard always has three voters, only a healthy replica gets a vote, and
+// a healthy one loses its own only to a healthy one, and if a quorum is left.
 func TestRandomMoves(t *testing.T) {
 	seed := rand.Uint64()
 	defer func() {
@@ -181,8 +181,17 @@ func TestRandomMoves(t *testing.T) {
 		if voters < 3 && r.Change == shoalpb.ReconfigureRequest_CHANGE_REMOVE {
 			t.Errorf("%v leaves %d voters", r, voters)
 		}
-		if ill := x.status(1).Ill(x.placed().Leaving, r.Server); len(ill) > 0 {
-			t.Errorf("%v while %v are ill", r, ill)
+		s := x.status(1)
+		voter, _ := s.Find(r.Server)
+		switch r.Change {
+		case shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER:
+			if x.ill[r.Server] || s.Quorum() != nil {
+				t.Errorf("%v while %v are ill", r, s.Ill())
+			}
+		case shoalpb.ReconfigureRequest_CHANGE_REMOVE:
+			if p := x.placed(); voter.Voter && r.Server == p.Leaving && (x.ill[p.Joining] || s.QuorumWithout(r.Server) != nil) {
+				t.Errorf("%v while %v are ill", r, s.Ill())
+			}
 		}
 	}
 	x.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -80,6 +81,33 @@ func (s *GroupStatus) Rest(node string) (voters, healthy int) {
 		}
 	}
 	return voters, healthy
+}
+
+// Quorum returns an error unless a quorum of the voters is alive and caught up.
+func (s *GroupStatus) Quorum() error {
+	if ill, ok := s.illAmong(s.votersAfter("", false)); !ok {
+		return fmt.Errorf("it has no quorum: its replicas on %s are down or behind", ill)
+	}
+	return nil
+}
+
+// QuorumWithout returns an error unless there would be such a quorum after server loses its vote.
+func (s *GroupStatus) QuorumWithout(server string) error {
+	if ill, ok := s.illAmong(s.votersAfter(server, false)); !ok {
+		return fmt.Errorf("it has no quorum without %s: the replicas on %s are down or behind", NodeOf(server), ill)
+	}
+	return nil
+}
+
+// illAmong names the nodes of the voters that are not healthy, and reports whether the others are a quorum.
+func (s *GroupStatus) illAmong(voters []Member) (nodes string, quorum bool) {
+	var ill []string
+	for _, r := range voters {
+		if !s.healthy(r) {
+			ill = append(ill, NodeOf(r.Server))
+		}
+	}
+	return strings.Join(ill, " and "), 2*len(ill) < len(voters)
 }
 
 // quorum returns an error unless a quorum of voters would be healthy after server gets a vote

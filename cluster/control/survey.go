@@ -1,0 +1,31 @@
+package control
+
+import (
+	"context"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/lease"
+)
+
+// Survey is what the nodes say that the directory does not know. What nobody has said is missing.
+type Survey struct {
+	// Room is how many bytes each node has for more replicas.
+	Room map[string]uint64
+	// Size is how many bytes a replica of each shard takes on a disk.
+	Size map[uint32]uint64
+	// Down is the longest time that any node has counted since a process has ended: see DownFor.
+	Down map[lease.Member]time.Duration
+}
+
+// fits reports whether a node has room for a replica of a shard, or has not said how much it has.
+func (s Survey) fits(node string, group uint32) bool {
+	room, known := s.Room[node]
+	return !known || room > s.Size[group]
+}
+
+func (n *Controller) survey(ctx context.Context) Survey {
+	if n.c.Survey == nil {
+		return Survey{}
+	}
+	return n.c.Survey(ctx)
+}
