@@ -43,11 +43,12 @@ const (
 	// timeouts, and one more for a split vote.
 	abstainTime = 3 * time.Second
 	// When a leader's process has ended, the remaining voters start elections in turn, one
-	// every standEvery. Only the first few do so: candidates is their number. A candidate asks
+	// every standEvery. Of five voters, any of the other four may be the only one that can win, so
+	// candidates is four. A candidate asks
 	// for votes only after an fsync. If the next one stood by then, votes would split, which
 	// costs an election timeout, far more than this pause.
 	standEvery = 300 * time.Millisecond
-	candidates = 3
+	candidates = 4
 	// voteTick is how often a server whose turn it is looks whether it has voted for another.
 	voteTick = 5 * time.Millisecond
 	// A port that may be about to close is tried portCloses times, every portClosesIn.
