@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/birth"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -59,10 +60,18 @@ func (n *births) birthConfig() birth.Config {
 		shards = id.Shards
 	}
 	return birth.Config{
-		Self: string(n.self), Nonce: id.Nonce, Expect: n.config.BootstrapExpect, Shards: shards,
+		Self: string(n.self), Nonce: id.Nonce, Expect: n.config.BootstrapExpect, Shards: shards, Replicas: n.config.chosenReplicas(),
 		Joining: len(n.config.Join) > 0, Disk: birthDisk{n.dir}, Peers: birthPeers{n.common},
 		Log: n.log, Wake: n.met, Look: n.config.lookForOthers(),
 	}
+}
+
+// chosenReplicas returns Replicas, or 0 for the default: that is how older builds say it.
+func (c *Config) chosenReplicas() int {
+	if c.Replicas == directory.Replicas {
+		return 0
+	}
+	return c.Replicas
 }
 
 // lookForOthers is how long a node that may create a cluster alone first looks for one. Nobody else
@@ -134,7 +143,10 @@ func (n *births) giveBirth(ctx context.Context, g routing.Replica) {
 	if err != nil || !r.Founder {
 		return
 	}
-	b := &shoalpb.Birth{ClusterId: r.ClusterID, Shards: uint32(r.Shards), Version: n.config.serves()}
+	b := &shoalpb.Birth{ClusterId: r.ClusterID, Shards: uint32(r.Shards), Version: n.config.serves(), Replicas: uint32(n.config.chosenReplicas())}
+	if b.Replicas != 0 { // an entry of the first format would lose the field; all founders know it, because they agree on it
+		n.view.RaiseVersion(b.Version)
+	}
 	for _, m := range r.Members {
 		node, disk, _ := strings.Cut(m, "/")
 		b.Members = append(b.Members, &shoalpb.NodeDisk{Node: node, Disk: disk})

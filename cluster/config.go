@@ -8,11 +8,13 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftnet"
@@ -50,6 +52,12 @@ type Config struct {
 	BootstrapExpect int
 	// Shards is the number of shards of a new cluster; ignored once the cluster exists.
 	Shards int
+	// Replicas is the number of replicas of each shard in a new cluster, 3 or 5; 0 means 3. It is
+	// ignored once the cluster exists.
+	Replicas int
+	// RepairAfter is how long a node may be down before its replicas are made again on other
+	// nodes. 0 means 10 minutes, and a negative value never. The value of the directory's leader counts.
+	RepairAfter time.Duration
 	// LogEngine is the format of the raft log; "" means the default of package storage.
 	LogEngine string
 	// QueueMemory is how many bytes stored messages may take in memory. Above it, messages
@@ -136,6 +144,9 @@ func (c *Config) check() error {
 		return fmt.Errorf("shards is %d: must be 1 to %d", c.Shards, maxShards)
 	case c.BootstrapExpect < 1:
 		return fmt.Errorf("bootstrap-expect is %d: must be at least 1", c.BootstrapExpect)
+	}
+	if err := directory.CheckReplicas(c.Replicas); err != nil && c.Replicas != 0 {
+		return fmt.Errorf("replicas: %w", err)
 	}
 	for key, addr := range map[string]string{"gossip-addr": c.GossipAddr, "rpc-addr": c.RPCAddr} {
 		if _, _, err := net.SplitHostPort(addr); err != nil {

@@ -28,6 +28,7 @@ func (n *Node) live(ctx context.Context) {
 		n.tasks.Run(n.shards.runShards)
 		n.tasks.Run(n.shards.maintain)
 		n.tasks.Run(n.births.settleBirth)
+		n.tasks.Run(n.control.CountAbsences)
 		n.tasks.Run(n.view.Visible.Run)
 		n.tasks.Run(func(ctx context.Context) {
 			task.Every(ctx, time.Second, func() { n.view.Visible.Expire(time.Now().Add(-leader.AwayTimeout)) })

@@ -182,7 +182,10 @@ func (n *Node) openNetwork() (err error) {
 		Dropped: n.metrics.Dropped, Events: n.config.Events, Step: n.config.step, Fatal: n.fatal,
 	})
 	n.control = control.New(control.Config{
-		Settle: n.AcceptSettle, Transfer: n.Leads.AcceptTransfer,
+		Settle: n.AcceptSettle, Transfer: n.Leads.AcceptTransfer, RepairAfter: n.config.RepairAfter,
+		Survey: func(ctx context.Context) control.Survey { // a node is low until it has half as much again as the reserve
+			return report.Survey(ctx, n.Reporter, n.config.MinFreeBytes*3/2)
+		},
 		Log: n.log, Heard: func() []gossip.Member { return n.gossip.Heard() }, Birth: n.births.giveBirth, Late: n.metrics.Late, Step: n.config.step,
 	}, others, &n.replicas)
 	n.Reporter = report.New(report.Config{

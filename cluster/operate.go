@@ -45,6 +45,11 @@ func (n *Node) AddShards(ctx context.Context, shards uint32, force bool) (text s
 	return n.control.AddShards(ctx, shards, force)
 }
 
+// SetReplicas changes how many replicas each shard has: see control.Controller.
+func (n *Node) SetReplicas(ctx context.Context, replicas uint32) (text string, err error) {
+	return n.control.SetReplicas(ctx, replicas)
+}
+
 // Operate carries out an operator's command: see control.Controller.Operate.
 func (n *Node) Operate(ctx context.Context, command, node string, force bool) (text string, err error) {
 	return n.control.Operate(ctx, command, node, force)

@@ -42,12 +42,17 @@ func newLoss(ctx context.Context, node string, own Status, said map[string]Statu
 		l.Reasons = append(l.Reasons, "it is the only node")
 		return l, nil
 	}
-	l.others(&o, said)
-	alone := l.groups(lookAtGroups(ctx, leaders, len(o.Shards)), &o)
-	l.moves(&o)
-	l.Can = len(l.Reasons) == 0
-	l.effects(&o, alone)
+	l.judge(&o, said, lookAtGroups(ctx, leaders, len(o.Shards)))
 	return l, nil
+}
+
+// judge fills in the answer.
+func (l *Loss) judge(o *Overview, said map[string]Status, all []groupNow) {
+	l.others(o, said, all)
+	alone := l.groups(all, o)
+	l.moves(o)
+	l.Can = len(l.Reasons) == 0
+	l.effects(o, alone)
 }
 
 // groupNow is the state of a group, or the reason why it is unknown.
@@ -55,6 +60,25 @@ type groupNow struct {
 	name   string
 	status *raftgroup.GroupStatus
 	err    error
+}
+
+// isShort reports whether a group may have no majority of voters that are up if a node stops. Otherwise nodes
+// that are down are no reason against it: their replicas were made again, or enough others are left.
+func (g groupNow) isShort(stopping string, o *Overview) bool {
+	if g.err != nil {
+		return true
+	}
+	voters, left := 0, 0
+	for _, x := range g.status.Members {
+		if !x.Voter {
+			continue
+		}
+		voters++
+		if m := o.Member(raftgroup.NodeOf(x.Server)); m != nil && m.Node != stopping && m.State != "down" {
+			left++
+		}
+	}
+	return 2*left <= voters
 }
 
 // lookAtGroups asks the leaders of the directory and of all shards.
@@ -84,14 +108,16 @@ func (l *Loss) no(format string, args ...any) {
 }
 
 // others checks the nodes that would have to do the work.
-func (l *Loss) others(o *Overview, said map[string]Status) {
+func (l *Loss) others(o *Overview, said map[string]Status, all []groupNow) {
 	for _, m := range o.Members {
 		if m.Node == l.Node {
 			continue
 		}
 		switch {
 		case m.State == "down":
-			l.no("node %s is down: start it first, or remove it for good", m.Node)
+			if slices.ContainsFunc(all, func(g groupNow) bool { return g.isShort(l.Node, o) }) {
+				l.no("node %s is down: start it first, or remove it for good", m.Node)
+			}
 		case m.State != "up":
 			l.no("node %s does not answer", m.Node)
 		case !m.Ready:

@@ -43,11 +43,7 @@ func cluster() (own Status, said map[string]Status, groups []groupNow) {
 // lossOf is what newLoss does, with these answers of the groups' leaders.
 func lossOf(node string, own Status, said map[string]Status, groups []groupNow) Loss {
 	o, l := overviewOf(own, said), Loss{Node: node}
-	l.others(&o, said)
-	alone := l.groups(groups, &o)
-	l.moves(&o)
-	l.Can = len(l.Reasons) == 0
-	l.effects(&o, alone)
+	l.judge(&o, said, groups)
 	return l
 }
 
@@ -66,6 +62,16 @@ func TestReasonsAgainstStopping(t *testing.T) {
 		"none": {func(*Status, map[string]Status, []groupNow) {}, ""},
 		"another node is down": {func(own *Status, _ map[string]Status, _ []groupNow) { own.Nodes[2].Up = false },
 			"node c is down: start it first, or remove it for good"},
+		"a node is down, and its replicas were made again": {func(own *Status, _ map[string]Status, _ []groupNow) {
+			own.Nodes = append(own.Nodes, NodeStatus{Node: "d", Disk: "1"})
+		}, ""},
+		"one of five replicas is down": {func(own *Status, said map[string]Status, groups []groupNow) {
+			own.Nodes = append(own.Nodes, NodeStatus{Node: "d", Disk: "1"}, NodeStatus{Node: "e", Disk: "1", Up: true})
+			said["e"] = Status{Ready: true}
+			for _, g := range groups {
+				g.status.Members = append(g.status.Members, raftgroup.Member{Server: "d/1", Voter: true}, raftgroup.Member{Server: "e/1", Voter: true, Matched: g.status.Last})
+			}
+		}, ""},
 		"another node is silent": {func(_ *Status, said map[string]Status, _ []groupNow) { delete(said, "c") }, "node c does not answer"},
 		"another node is not ready": {func(_ *Status, said map[string]Status, _ []groupNow) {
 			change(said, "c", func(s *Status) { s.Ready, s.Reason = false, "no lease" })

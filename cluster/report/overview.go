@@ -24,6 +24,13 @@ type Overview struct {
 	Version   uint32   `json:"version"`
 	Members   []Member `json:"members"`
 	Shards    []Shard  `json:"shards"`
+	// ReplicaCount is how many replicas each shard has if there are enough nodes.
+	ReplicaCount int `json:"replica_count"`
+	// CanLose is how many more nodes may fail at once, whichever they are. It is -1 if the directory or a
+	// shard has no majority.
+	CanLose int `json:"can_lose"`
+	// Repairs has the nodes that are down and still have replicas.
+	Repairs []Repair `json:"repairs,omitempty"`
 	// Waiting says what keeps replicas from moving to where they should be, "" if nothing
 	// does.
 	Waiting string `json:"waiting,omitempty"`
@@ -124,9 +131,14 @@ func overviewOf(own Status, said map[string]Status) Overview {
 			o.Waiting = s.Waiting
 		}
 	}
+	var silent []string
 	for _, x := range own.Nodes {
 		o.Members = append(o.Members, member(x, own, said))
+		if _, answers := said[x.Node]; !answers {
+			silent = append(silent, x.Node)
+		}
 	}
+	o.ReplicaCount, o.CanLose, o.Repairs = own.ReplicaCount, redundancyOf(&own, silent...).canLose, leadersRepairs(own, said)
 	for _, p := range own.Placement {
 		o.Shards = append(o.Shards, shardOverview(p, said))
 	}

@@ -38,6 +38,12 @@ type Status struct {
 	Groups  []GroupStatus      `json:"groups"`
 	// Placement says where the replicas of shards should be.
 	Placement []PlacementStatus `json:"placement"`
+	// ReplicaCount is how many replicas each shard has if there are enough nodes.
+	ReplicaCount int `json:"replica_count"`
+	// Voters are the servers, "node/disk", that vote in the directory.
+	Voters []string `json:"voters,omitempty"`
+	// Repairs has the nodes that are down and still have replicas.
+	Repairs []Repair `json:"repairs,omitempty"`
 	// Slow names what has kept others waiting for more than a second, as this node sees it.
 	Slow []string `json:"slow,omitempty"`
 	// Waiting says what keeps replicas from moving to where they should be. Only the
@@ -77,6 +83,8 @@ type NodeStatus struct {
 	Disk string `json:"disk"`
 	Boot uint64 `json:"boot"`
 	Up   bool   `json:"up"`
+	// DownSeconds is how long it has been down, not counting times in which the cluster did not work.
+	DownSeconds int `json:"down_seconds,omitempty"`
 	// Drained and Leaving are what an operator has asked for.
 	Drained bool `json:"drained,omitempty"`
 	Leaving bool `json:"leaving,omitempty"`
@@ -109,6 +117,8 @@ type GroupStatus struct {
 	Retained      int    `json:"retained"`
 	Outbox        int    `json:"outbox"`
 	Bytes         int    `json:"bytes"`
+	// FileBytes is how much of its state file is in use.
+	FileBytes uint64 `json:"file_bytes"`
 }
 
 // Status returns the present status of this node.
@@ -130,11 +140,21 @@ func (n *Reporter) Status() Status {
 		s.Boot = p.Boot()
 	}
 	s.Waiting = n.control.WaitsFor()
+	n.readDirectory(&s)
+	for _, g := range n.replicas.All() {
+		s.Groups = append(s.Groups, groupStatus(g))
+	}
+	return s
+}
+
+// readDirectory adds to s what this node's copy of the directory says.
+func (n *Reporter) readDirectory(s *Status) {
+	s.Voters = n.directoryVoters()
 	n.view.Read(func(d *routing.Machine) {
-		s.Version = d.Version()
+		s.Version, s.ReplicaCount, s.Repairs = d.Version(), d.ReplicaCount(), n.repairs(d)
 		for _, x := range d.Nodes() {
 			s.Nodes = append(s.Nodes, NodeStatus{
-				Node: x.Info.Node, Disk: x.Info.Disk, Boot: x.Info.Boot, Up: x.Up,
+				Node: x.Info.Node, Disk: x.Info.Disk, Boot: x.Info.Boot, Up: x.Up, DownSeconds: int(n.control.DownFor(x).Seconds()),
 				Drained: x.Drained, Leaving: x.Leaving, Build: x.Info.Build, Version: x.Info.Version,
 				RPC: x.Info.RpcAddr, HTTP: x.Info.HttpAddr, MQTT: x.Info.MqttAddr, Host: x.Info.Host, Zone: x.Info.Zone,
 			})
@@ -148,10 +168,6 @@ func (n *Reporter) Status() Status {
 			s.Placement = append(s.Placement, PlacementStatus{raftgroup.Name(id), p.Replicas, p.Version, p.Joining, p.Leaving, slots[id]})
 		}
 	})
-	for _, g := range n.replicas.All() {
-		s.Groups = append(s.Groups, groupStatus(g))
-	}
-	return s
 }
 
 func groupStatus(g *raftgroup.Replica) GroupStatus {
@@ -161,6 +177,8 @@ func groupStatus(g *raftgroup.Replica) GroupStatus {
 		s.Replicas = append(s.Replicas, fmt.Sprintf("%s (%s)", raftgroup.NodeOf(string(x.ID)), suffrage(x.Suffrage)))
 	}
 	if g.ID() != 0 {
+		size, free := g.State().Usage()
+		s.FileBytes = size - min(size, free)
 		leader.Replica{Replica: g}.Read(func(m *leader.Machine) {
 			stats := m.Stats()
 			s.Sessions, s.Queued, s.Retained, s.Outbox = stats.Sessions, stats.Queued, stats.Retained, stats.OutboxEntries

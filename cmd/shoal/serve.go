@@ -229,7 +229,7 @@ func (d *daemon) open() (err error) {
 	i := inventory{d.node}
 	api := admin.Node{
 		Ready: d.readiness.why, Live: d.node.Live,
-		Status: d.node.Status, Digest: d.node.Digests, Overview: d.node.Overview, Operate: d.node.Operate, AddShards: d.node.AddShards,
+		Status: d.node.Status, Digest: d.node.Digests, Overview: d.node.Overview, Operate: d.node.Operate, AddShards: d.node.AddShards, SetReplicas: d.node.SetReplicas,
 		Session: d.node.Session, Sessions: i.sessions, Subscriptions: i.subscriptions, Retained: i.retained, Message: i.message,
 		Kick: i.kick, DeleteSessions: i.deleteSessions, ClearRetained: i.clearRetained, Publish: i.publish, Trace: d.node.Trace,
 		Backups: d.node.Backups,
@@ -268,7 +268,7 @@ func (d *daemon) clusterConfig(memory int64) cluster.Config {
 		HTTPAddr: d.announced(d.http.addr()), MQTTAddr: cmp.Or(c.AdvertiseMQTT, d.announced(d.listeners.announced())),
 		Listeners: d.listeners.describe(d.announced), Answer: d.answer,
 		Host: c.Host, Zone: c.Zone, FencingSocket: c.FencingSocket,
-		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards,
+		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards, Replicas: c.Replicas, RepairAfter: c.RepairAfter,
 		Trust: trust.Config{
 			CAFile: c.ClusterCA, CertFile: c.ClusterCert, KeyFile: c.ClusterKey, GossipKeyFile: c.GossipKeyFile,
 			Stage: trust.Stage(c.ClusterSecurity), Wildcards: c.ClusterWildcards, Watch: d.watcher,

@@ -65,6 +65,8 @@ type Node struct {
 	Overview func(context.Context) cluster.Overview
 	// Operate carries out an operator's command and describes what happens next.
 	Operate func(ctx context.Context, command, node string, force bool) (text string, err error)
+	// SetReplicas changes how many replicas each shard has, and describes what happens next.
+	SetReplicas func(ctx context.Context, replicas uint32) (text string, err error)
 	// AddShards gives the cluster more shards, and describes what happens next.
 	AddShards func(ctx context.Context, shards uint32, force bool) (text string, err error)
 	// MoveClients begins to move clients from nodes with many of them to others, at most rate per

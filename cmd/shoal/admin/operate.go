@@ -10,9 +10,8 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 )
 
-// operations are the commands of POST /api/v1/cluster/{operation}. All but rebalance and shards need
-// a node.
-var operations = []string{"drain", "undrain", "remove", "rebalance", "shards"}
+// operations are the commands of POST /api/v1/cluster/{operation}. The first three need a node.
+var operations = []string{"drain", "undrain", "remove", "rebalance", "shards", "replicas"}
 
 // Operation is the body of a request to change the cluster.
 type Operation struct {
@@ -21,6 +20,8 @@ type Operation struct {
 	Force bool `json:"force,omitempty"`
 	// Shards is how many shards the cluster is to have.
 	Shards uint32 `json:"shards,omitempty"`
+	// Replicas is how many replicas each shard is to have.
+	Replicas uint32 `json:"replicas,omitempty"`
 	// Clients is for rebalance: MoveClients moves clients, too, and StopClients only ends that.
 	Clients string `json:"clients,omitempty"`
 	// Rate is how many clients may be disconnected per second; 0 means as configured.
@@ -36,7 +37,9 @@ const (
 // check returns an error if the fields do not fit the command.
 func (o *Operation) check(command string) error {
 	switch {
-	case (o.Node == "") != (command == "rebalance" || command == "shards"):
+	case command == "replicas" && (o.Node != "" || o.Replicas != 3 && o.Replicas != 5), command != "replicas" && o.Replicas != 0:
+		return &Refusal{http.StatusBadRequest, "body: want 3 or 5 replicas and no node for replicas, and a number of replicas for nothing else"}
+	case (o.Node == "") != (command == "rebalance" || command == "shards" || command == "replicas"):
 		return &Refusal{http.StatusBadRequest, "body: want the name of a node, and for rebalance and shards none"}
 	case (o.Shards > 0) != (command == "shards"):
 		return &Refusal{http.StatusBadRequest, "body: want the number of shards for shards, and for nothing else"}
@@ -64,14 +67,14 @@ func operate(r *request, o Operation) (Operated, error) {
 	if err := o.check(command); err != nil {
 		return Operated{}, err
 	}
-	if command == "remove" || command == "shards" || o.Force { // shards cannot be taken away again
+	if command == "remove" || command == "shards" || command == "replicas" || o.Force { // shards cannot be taken away again
 		if err := r.by.may(Admin); err != nil {
 			r.record(err, "member", o.Node, "force", o.Force)
 			return Operated{}, err
 		}
 	}
 	text, err := carryOut(r, command, o)
-	r.record(err, "member", o.Node, "force", o.Force, "clients", o.Clients, "shards", o.Shards)
+	r.record(err, "member", o.Node, "force", o.Force, "clients", o.Clients, "shards", o.Shards, "replicas", o.Replicas)
 	switch {
 	case errors.Is(err, cluster.ErrNoDirectory): // it may work later
 		return Operated{}, err
@@ -86,6 +89,8 @@ func carryOut(r *request, command string, o Operation) (text string, err error) 
 	switch {
 	case command == "shards":
 		return r.node.AddShards(r.Context(), o.Shards, o.Force)
+	case command == "replicas":
+		return r.node.SetReplicas(r.Context(), o.Replicas)
 	case o.Clients == StopClients:
 		return r.node.MoveClients(r.Context(), 0, true)
 	}

@@ -77,6 +77,11 @@ type Config struct {
 	BootstrapExpect int
 	// Shards is the number of shards of a new cluster.
 	Shards int
+	// Replicas is the number of replicas of each shard in a new cluster.
+	Replicas int
+	// RepairAfter is how long a node may be down before its replicas are made again on other
+	// nodes; negative means never.
+	RepairAfter time.Duration
 	// ClusterCA, ClusterCert and ClusterKey are PEM files for mutual TLS between nodes.
 	// GossipKeyFile has the keys that encrypt gossip. Either all four are set or none.
 	ClusterCA, ClusterCert, ClusterKey, GossipKeyFile string

@@ -85,6 +85,20 @@ var keys = []key{
 	text("failure-detection", "normal", "how soon the cluster gives up a node that does not answer: fast (0.8 s, with false alarms on busy machines), normal (2 s, tolerates pauses of a second), or slow (4 s); nodes may differ", oneOf("fast", "normal", "slow"), func(c *Config) *string { return &c.FailureDetection }),
 	fixed(number("bootstrap-expect", "1", "number of nodes that create the cluster; ignored once the cluster exists", 1, maxNodes, func(c *Config) *int { return &c.BootstrapExpect })),
 	fixed(number("shards", "6", "number of shards (raft groups) of a new cluster, which divide the sessions; shoal cluster shards --count adds some later", 1, maxShards, func(c *Config) *int { return &c.Shards })),
+	{
+		name: "replicas", fallback: "3", change: Never,
+		usage: "replicas of each shard in a new cluster: 3 (any one node may fail), or 5 (any two at once, if there are five nodes); shoal cluster replicas --count changes it later",
+		parse: func(c *Config, v string) error {
+			c.Replicas, _ = strconv.Atoi(v)
+			return oneOf("3", "5")(v)
+		},
+		format: func(c *Config) string { return strconv.Itoa(c.Replicas) },
+	},
+	{
+		name: "repair-after", fallback: "10m0s", usage: `how long a node may be down before its replicas are made again on other nodes, or "off"; give all nodes the same value`,
+		parse:  parseRepairAfter,
+		format: func(c *Config) string { return formatRepairAfter(c.RepairAfter) },
+	},
 	yesNo("insecure-cluster", "allow connections between nodes without TLS; anybody who can reach their ports can read and change everything", func(c *Config) *bool { return &c.InsecureCluster }),
 	file("cluster-ca", "PEM file with the CA that signed the nodes' certificates", func(c *Config) *string { return &c.ClusterCA }),
 	file("cluster-cert", "PEM file with this node's certificate", func(c *Config) *string { return &c.ClusterCert }),

@@ -66,6 +66,8 @@ var keyCases = []keyCase{
 	{name: "failure-detection", fallback: "normal", value: "slow", bad: "3s", want: "want fast, normal or slow"},
 	{name: "bootstrap-expect", fallback: "1", value: "3", bad: "10", want: "want a whole number from 1 to 9"},
 	{name: "shards", fallback: "6", value: "128", bad: "129", want: "want a whole number from 1 to 128"},
+	{name: "replicas", fallback: "3", value: "5", bad: "4", want: "want 3 or 5"},
+	{name: "repair-after", fallback: "10m0s", value: "off", bad: "0s", want: `want a time of at least 1s, such as 10m, or "off"`},
 	{name: "insecure-cluster", fallback: "false", value: "true", bad: "True", want: wantBool},
 	{name: "cluster-ca", fallback: "", value: "plain", with: secrets, bad: "absent", want: wantFile},
 	{name: "cluster-cert", fallback: "", value: "plain", with: secrets, bad: "absent", want: wantFile},

@@ -45,6 +45,8 @@ join: b,c:7000 # c.yaml:3: join
 failure-detection: normal # default
 bootstrap-expect: 3 # SHOAL_BOOTSTRAP_EXPECT
 shards: 6 # default
+replicas: 3 # default
+repair-after: 10m0s # default
 insecure-cluster: false # default
 cluster-ca: "" # default
 cluster-cert: "" # default

@@ -88,6 +88,26 @@ func duration(name, fallback, usage string, least, most time.Duration, field fun
 	}
 }
 
+func parseRepairAfter(c *Config, v string) error {
+	if v == off {
+		c.RepairAfter = -1
+		return nil
+	}
+	d, err := time.ParseDuration(v)
+	if err != nil || d < time.Second {
+		return fmt.Errorf("want a time of at least 1s, such as 10m, or %q", off)
+	}
+	c.RepairAfter = d
+	return nil
+}
+
+func formatRepairAfter(d time.Duration) string {
+	if d < 0 {
+		return off
+	}
+	return d.String()
+}
+
 func number(name, fallback, usage string, low, high int, field func(*Config) *int) key {
 	return key{
 		name: name, fallback: fallback, usage: usage,

@@ -18,8 +18,8 @@ func canLoseCommand() *cobra.Command {
 		Long: `Say whether a node can be stopped now, and why not.
 
 The answer is yes if the directory and every shard keep a majority of replicas without
-the node, its clients can connect elsewhere, all other nodes are healthy and have
-memory and disk space, and no replica is being moved.
+the node, its clients can connect elsewhere, all other nodes that are up are healthy
+and have memory and disk space, and no replica is being moved.
 
 Exit codes: 0 yes, 3 no, 1 if nobody could answer. So a script can write
 

@@ -37,7 +37,7 @@ func writeMembers(out io.Writer, o *cluster.Overview) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	return writeWaiting(out, o)
+	return writeRedundancy(out, o)
 }
 
 // writeSilent names the nodes that silent has returned.
@@ -91,7 +91,7 @@ func writeShards(out io.Writer, o *cluster.Overview) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	return writeWaiting(out, o)
+	return writeRedundancy(out, o)
 }
 
 // replicaText returns the node of a replica, and what is unusual about the replica.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -200,13 +201,8 @@ func stoppedWaiting(node string) error {
 }
 
 // moving reports whether any replica is being moved.
-func moving(o *cluster.Overview) bool {
-	for _, s := range o.Shards {
-		for _, r := range s.Replicas {
-			if r.Change != "" {
-				return true
-			}
-		}
-	}
-	return false
+func moving(o *cluster.Overview) bool { return slices.ContainsFunc(o.Shards, isMoving) }
+
+func isMoving(s cluster.Shard) bool {
+	return slices.ContainsFunc(s.Replicas, func(r cluster.Replica) bool { return r.Change != "" })
 }

@@ -20,7 +20,7 @@ func clusterCommand() *cobra.Command {
 	cmd.AddCommand(
 		apiCommand("status", "Show the cluster as one node sees it", (*api).status, writeStatus),
 		apiCommand("members", "List the nodes of the cluster and their state", (*api).overview, writeMembers),
-		shardsCommand(),
+		shardsCommand(), replicasCommand(),
 		canLoseCommand(), dropsCommand(), drainCommand(), undrainCommand(), removeCommand(), rebalanceCommand(), clusterSecretsCommand(), clusterRecoverCommand(),
 	)
 	return cmd

@@ -1,0 +1,179 @@
+package report
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/shoalmq/shoal/cluster/control"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/lease"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/routing"
+)
+
+// Repair says what becomes of the replicas of a node that is down.
+type Repair struct {
+	Node string `json:"node"`
+	// Shards are those that still have a replica on the node.
+	Shards []string `json:"shards"`
+	// State is waiting (for repair-after), running, blocked, or off.
+	State string `json:"state"`
+	// StartsIn is how many seconds it still waits.
+	StartsIn int `json:"starts_in_seconds,omitempty"`
+	// Reason says why it is blocked.
+	Reason string `json:"reason,omitempty"`
+}
+
+// repairs returns a Repair for each node that is down and has replicas.
+func (n *Reporter) repairs(d *routing.Machine) (list []Repair) {
+	for _, x := range d.Nodes() {
+		if x.Up {
+			continue
+		}
+		if r := repairOf(d.Machine, x, n.control.DownFor(x), n.control.RepairAfter()); len(r.Shards) > 0 {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// repairOf describes the repair of a node. after is 0 if repairs are off.
+func repairOf(d *directory.Machine, x directory.Node, down, after time.Duration) Repair {
+	r := Repair{Node: x.Info.Node}
+	var obstacle error
+	possible, moving := false, false
+	for id := uint32(1); id <= d.Shards(); id++ {
+		for _, server := range d.Missing(id) {
+			if raftgroup.NodeOf(server) != r.Node {
+				continue
+			}
+			r.Shards = append(r.Shards, raftgroup.Name(id))
+			moving = moving || d.Placed(id).Leaving == server
+			if err := d.CheckRepair(id, server); err != nil {
+				obstacle = err
+			} else {
+				possible = true
+			}
+		}
+	}
+	switch {
+	case moving || possible && (x.Drained || x.Leaving || after > 0 && down >= after):
+		r.State = "running"
+	case !possible && obstacle != nil:
+		r.State, r.Reason = "blocked", obstacle.Error()
+	case after == 0:
+		r.State = "off"
+	default:
+		r.State, r.StartsIn = "waiting", int(math.Ceil((after - down).Seconds()))
+	}
+	return r
+}
+
+// directoryVoters returns the servers that vote in the directory, as this node's copy has them.
+func (n *Reporter) directoryVoters() (voters []string) {
+	if g := n.replicas.Get(0); g != nil {
+		for _, x := range g.Status().Servers {
+			if x.Suffrage == raft.Voter {
+				voters = append(voters, string(x.ID))
+			}
+		}
+	}
+	return voters
+}
+
+// redundancy is how well a cluster is prepared for more failures.
+type redundancy struct {
+	// canLose is how many more nodes may fail at once, whichever they are, while every group keeps its
+	// majority. It is -1 if a group has none.
+	canLose int
+	// down counts nodes. missing counts the replicas of shards on nodes that are down, or on disks that are gone.
+	down, missing int
+	// moving counts the shards whose replicas are being moved.
+	moving int
+}
+
+// redundancyOf counts by the nodes, voters and placement of s. Nodes in silent count as down.
+func redundancyOf(s *Status, silent ...string) (r redundancy) {
+	up := make(map[string]bool)
+	for _, x := range s.Nodes {
+		if x.Up && !slices.Contains(silent, x.Node) {
+			up[x.Node+"/"+x.Disk] = true
+		}
+	}
+	r.down = len(s.Nodes) - len(up)
+	count := func(servers []string) (missing, spare int) {
+		missing = len(slices.DeleteFunc(slices.Clone(servers), func(server string) bool { return up[server] }))
+		return missing, max(len(servers)-missing-(len(servers)/2+1), -1)
+	}
+	_, r.canLose = count(s.Voters)
+	for _, p := range s.Placement {
+		missing, spare := count(p.Replicas)
+		r.missing, r.canLose = r.missing+missing, min(r.canLose, spare)
+		if p.Joining != "" || p.Leaving != "" {
+			r.moving++
+		}
+	}
+	return r
+}
+
+// redundancyGauge is a figure that a node tells only while it has a lease: without one its copy of the
+// directory may be outdated.
+func redundancyGauge(name, help string, read func(redundancy) int) figure[*Reporter] {
+	return figure[*Reporter]{name, help, nil, func(n *Reporter, tell tell) {
+		if n.view.Lease.IsValid() {
+			var s Status
+			n.readDirectory(&s)
+			tell(float64(read(redundancyOf(&s))))
+		}
+	}}
+}
+
+// leadersRepairs returns the repairs as the directory's leader sees them, because it decides. If it does not
+// say, they are this node's.
+func leadersRepairs(own Status, said map[string]Status) []Repair {
+	for _, s := range said {
+		leads := slices.ContainsFunc(s.Groups, func(g GroupStatus) bool { return g.Group == raftgroup.Name(0) && g.State == raft.Leader.String() })
+		if leads && s.Lease && s.ReplicaCount > 0 {
+			return s.Repairs
+		}
+	}
+	return own.Repairs
+}
+
+// Survey asks all nodes what a plan of moves needs to know. reserve is the disk space that a node must
+// have left after it has got a replica.
+func Survey(ctx context.Context, n *Reporter, reserve uint64) control.Survey {
+	own := n.Status()
+	s := surveyOf(len(own.Placement), n.askStatus(ctx, own), reserve)
+	for _, m := range n.c.Members() {
+		if m.Low {
+			s.Room[m.Node] = 0
+		}
+	}
+	return s
+}
+
+func surveyOf(shards int, said map[string]Status, reserve uint64) control.Survey {
+	s := control.Survey{Room: map[string]uint64{}, Size: map[uint32]uint64{}, Down: map[lease.Member]time.Duration{}}
+	sizes := make(map[string]uint64)
+	for node, status := range said {
+		if status.DiskFree > 0 {
+			s.Room[node] = status.DiskFree - min(status.DiskFree, reserve)
+		}
+		for _, g := range status.Groups {
+			sizes[g.Group] = max(sizes[g.Group], g.FileBytes, uint64(g.Bytes)) // the file lacks the newest messages
+		}
+		for _, x := range status.Nodes {
+			m := lease.Member{Node: x.Node, Boot: x.Boot}
+			s.Down[m] = max(s.Down[m], time.Duration(x.DownSeconds)*time.Second)
+		}
+	}
+	for id := range uint32(shards) {
+		s.Size[id+1] = sizes[raftgroup.Name(id+1)]
+	}
+	return s
+}

@@ -1,0 +1,97 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+)
+
+// replicasCommand shows how many replicas the shards have, or changes it.
+func replicasCommand() *cobra.Command {
+	var count uint32
+	cmd := apiCommand("replicas", "Show or change how many replicas each shard has", func(a *api, ctx context.Context) (*cluster.Overview, error) {
+		if count > 0 {
+			text, err := a.operate(ctx, "replicas", admin.Operation{Replicas: count})
+			if err != nil {
+				return nil, err
+			}
+			count = 0 // with --watch, only the state is repeated
+			fmt.Fprintln(a.cmd.ErrOrStderr(), text)
+		}
+		return a.overview(ctx)
+	}, writeReplicas)
+	cmd.Long = `Show or change how many replicas each shard has.
+
+With 3 replicas any one node may fail, and with 5 any two at once. Five need five nodes,
+and each message is written to five disks. --count changes the number while clients are
+connected: replicas are added or removed one at a time. --watch shows how far it is.`
+	cmd.Flags().Uint32Var(&count, "count", 0, "give each shard this many replicas: 3 or 5")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if cmd.Flags().Changed("count") && count != 3 && count != 5 {
+			return cli.Usage(fmt.Errorf("--count: %d: want 3 or 5", count))
+		}
+		return nil
+	}
+	return cmd
+}
+
+// writeReplicas prints how many shards have the number of replicas that is set.
+func writeReplicas(out io.Writer, o *cluster.Overview) error {
+	if o.ReplicaCount == 0 {
+		_, err := fmt.Fprintln(out, "the node that is asked runs an older version of shoal, with 3 replicas of each shard")
+		return err
+	}
+	have := 0
+	for _, s := range o.Shards {
+		if len(s.Replicas) == o.ReplicaCount && !isMoving(s) {
+			have++
+		}
+	}
+	if _, err := fmt.Fprintf(out, "replicas: %d, in place for %d of %d shards\n", o.ReplicaCount, have, len(o.Shards)); err != nil {
+		return err
+	}
+	return writeRedundancy(out, o)
+}
+
+// writeRedundancy prints how many more nodes may fail, what is being repaired, and what moves wait for.
+func writeRedundancy(out io.Writer, o *cluster.Overview) error {
+	var text strings.Builder
+	if o.ReplicaCount > 0 && len(o.Members) > 0 { // older nodes do not say it
+		fmt.Fprintf(&text, "\ncan lose: %s\n", canLoseText(o.CanLose))
+	}
+	for _, r := range o.Repairs {
+		fmt.Fprintf(&text, "repair of %s, which is down and has %s: ", r.Node, count(len(r.Shards), "replica"))
+		switch r.State {
+		case "waiting":
+			fmt.Fprintf(&text, "starts in %v\n", time.Duration(r.StartsIn)*time.Second)
+		case "blocked":
+			fmt.Fprintf(&text, "not possible, because %s\n", r.Reason)
+		case "off":
+			text.WriteString("none, because repair-after is off\n")
+		default:
+			fmt.Fprintf(&text, "%s\n", r.State)
+		}
+	}
+	if _, err := io.WriteString(out, text.String()); err != nil {
+		return err
+	}
+	return writeWaiting(out, o)
+}
+
+func canLoseText(nodes int) string {
+	switch {
+	case nodes < 0:
+		return "no node: the directory or a shard has lost its majority already"
+	case nodes == 0:
+		return "no node: the next failure may stop the cluster or a shard"
+	}
+	return "any " + count(nodes, "node")
+}
