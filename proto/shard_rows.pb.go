@@ -1464,7 +1464,13 @@ type LiveRow struct {
 	// given: the first of it was delivered as the replay's value, with RETAIN 1.
 	Given bool `protobuf:"varint,4,opt,name=given,proto3" json:"given,omitempty"`
 	// older is as in ReplayRow.
-	Older         bool `protobuf:"varint,5,opt,name=older,proto3" json:"older,omitempty"`
+	Older bool `protobuf:"varint,5,opt,name=older,proto3" json:"older,omitempty"`
+	// body, of format 13, is the number of the latest message that the queue took; 0 if unknown.
+	Body uint64 `protobuf:"varint,6,opt,name=body,proto3" json:"body,omitempty"`
+	// missed, of format 13: the queue has lost the latest message. owed: the replay has passed
+	// the topic, and has to come back to it.
+	Missed        bool `protobuf:"varint,7,opt,name=missed,proto3" json:"missed,omitempty"`
+	Owed          bool `protobuf:"varint,8,opt,name=owed,proto3" json:"owed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1530,6 +1536,27 @@ func (x *LiveRow) GetGiven() bool {
 func (x *LiveRow) GetOlder() bool {
 	if x != nil {
 		return x.Older
+	}
+	return false
+}
+
+func (x *LiveRow) GetBody() uint64 {
+	if x != nil {
+		return x.Body
+	}
+	return 0
+}
+
+func (x *LiveRow) GetMissed() bool {
+	if x != nil {
+		return x.Missed
+	}
+	return false
+}
+
+func (x *LiveRow) GetOwed() bool {
+	if x != nil {
+		return x.Owed
 	}
 	return false
 }
@@ -1829,7 +1856,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x05after\x18\x04 \x01(\tR\x05after\x12\x12\n" +
 	"\x04live\x18\x05 \x03(\tR\x04live\x12\x14\n" +
 	"\x05older\x18\x06 \x03(\tR\x05older\x12%\n" +
-	"\x04seen\x18\a \x03(\v2\x11.shoal.v1.LiveRowR\x04seen\"\x7f\n" +
+	"\x04seen\x18\a \x03(\v2\x11.shoal.v1.LiveRowR\x04seen\"\xbf\x01\n" +
 	"\aLiveRow\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
@@ -1837,7 +1864,10 @@ const file_shard_rows_proto_rawDesc = "" +
 	"publishers\x12\x12\n" +
 	"\x04last\x18\x03 \x01(\x04R\x04last\x12\x14\n" +
 	"\x05given\x18\x04 \x01(\bR\x05given\x12\x14\n" +
-	"\x05older\x18\x05 \x01(\bR\x05older\"\xf3\x01\n" +
+	"\x05older\x18\x05 \x01(\bR\x05older\x12\x12\n" +
+	"\x04body\x18\x06 \x01(\x04R\x04body\x12\x16\n" +
+	"\x06missed\x18\a \x01(\bR\x06missed\x12\x12\n" +
+	"\x04owed\x18\b \x01(\bR\x04owed\"\xf3\x01\n" +
 	"\vReceivedRow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x12\n" +

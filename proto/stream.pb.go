@@ -2373,7 +2373,12 @@ type Page struct {
 	// read_index is the index of the shard's state when the page was asked for, before
 	// all that was under way to the registers was waited for; 0 if it was not waited
 	// for. From format 2 on.
-	ReadIndex     uint64 `protobuf:"varint,8,opt,name=read_index,json=readIndex,proto3" json:"read_index,omitempty"`
+	ReadIndex uint64 `protobuf:"varint,8,opt,name=read_index,json=readIndex,proto3" json:"read_index,omitempty"`
+	// topics, of format 13, are those that were read one by one, because the replay owes them.
+	// Then group is 2^32-2, and the replay does not move.
+	Topics []string `protobuf:"bytes,9,rep,name=topics,proto3" json:"topics,omitempty"`
+	// force, of format 13: the queue takes the page even if it is full.
+	Force         bool `protobuf:"varint,10,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2462,6 +2467,20 @@ func (x *Page) GetReadIndex() uint64 {
 		return x.ReadIndex
 	}
 	return 0
+}
+
+func (x *Page) GetTopics() []string {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+func (x *Page) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // Live gives a message of QoS 0 in effect to one session whose replay of retained
@@ -4927,7 +4946,7 @@ const file_stream_proto_rawDesc = "" +
 	"\tuptime_ms\x18\x03 \x01(\x04R\buptimeMs\x12\x17\n" +
 	"\awall_ms\x18\x04 \x01(\x04R\x06wallMs\x12\x1e\n" +
 	"\vset_back_ms\x18\x05 \x01(\x04R\tsetBackMs\x12%\n" +
-	"\x0fset_back_for_ms\x18\x06 \x01(\x04R\fsetBackForMs\"\xee\x01\n" +
+	"\x0fset_back_for_ms\x18\x06 \x01(\x04R\fsetBackForMs\"\x9c\x02\n" +
 	"\x04Page\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x16\n" +
 	"\x06replay\x18\x02 \x01(\x04R\x06replay\x12\x14\n" +
@@ -4939,7 +4958,10 @@ const file_stream_proto_rawDesc = "" +
 	"\n" +
 	"next_after\x18\a \x01(\tR\tnextAfter\x12\x1d\n" +
 	"\n" +
-	"read_index\x18\b \x01(\x04R\treadIndex\"_\n" +
+	"read_index\x18\b \x01(\x04R\treadIndex\x12\x16\n" +
+	"\x06topics\x18\t \x03(\tR\x06topics\x12\x14\n" +
+	"\x05force\x18\n" +
+	" \x01(\bR\x05force\"_\n" +
 	"\x04Live\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12+\n" +
