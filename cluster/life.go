@@ -50,10 +50,12 @@ func (n *Node) live(ctx context.Context) {
 // openDirectory opens this node's copy of the directory.
 func (n *Node) openDirectory(founders []string) error {
 	n.setPhase("opening the directory")
+	clock := raftgroup.NewClock(n.clocks.Boot)
 	return n.shards.openReplica(raftgroup.Config{
 		Founders: raftgroup.Voters(founders),
-		Fresh:    n.view.Fresh(n.directoryMoved),
-		Lead:     n.control.Lead,
+		Clock:    clock,
+		Fresh:    n.view.FreshWithClock(n.directoryMoved, clock),
+		Lead:     n.leadDirectory,
 		SetBack:  n.view.Lease.SetBack, // the lease was granted for a copy that knew more
 		Known:    func() (bool, <-chan struct{}) { return n.view.Lease.IsVisible(n.view.Index()) },
 	})

@@ -75,7 +75,7 @@ func (s *peerServer) Arrive(ctx context.Context, r *shoalpb.ArriveRequest) (*sho
 
 func (s *peerServer) Hello(_ context.Context, r *shoalpb.HelloRequest) (*shoalpb.HelloReply, error) {
 	reply := s.n.births.birth.Answer(r)
-	reply.WallMs = s.n.clocks.Wall()
+	s.n.clocks.Tell(reply)
 	status, err := json.Marshal(s.n.Status())
 	if err == nil {
 		reply.Status = status

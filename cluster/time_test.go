@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -10,7 +12,9 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -25,6 +29,8 @@ type testTime struct {
 	mu     sync.Mutex
 	passed time.Duration
 	wrong  map[string]time.Duration // wall clocks alone
+	// machine is that of all nodes that start. With 0, every start of a node is one of its machine.
+	machine uint64
 }
 
 func (t *testTime) pass(d time.Duration) {
@@ -55,7 +61,7 @@ func (t *testTime) hooks(name string) *peers.ClockHooks {
 			defer t.mu.Unlock()
 			return task.BootTime() + t.passed
 		},
-		Look: 5 * time.Millisecond,
+		Look: 5 * time.Millisecond, Machine: t.machine,
 	}
 }
 
@@ -98,7 +104,7 @@ func (c *testCluster) anchored(last uint64) (wall uint64) {
 	c.t.Helper()
 	eventually(c.t, "the wall time is noted", func() error {
 		c.shard(1, func(m *shard.Machine) { wall, _ = m.Anchor() })
-		if wall == last {
+		if wall == last || wall >= 1<<62 { // the nodes have not agreed yet
 			return fmt.Errorf("still %d", wall)
 		}
 		return nil
@@ -371,4 +377,151 @@ func TestClocksThatAgreeLate(t *testing.T) {
 	if !c.node("n2").open(t, "new", false, 3600).opened.Present {
 		t.Error("a session of one hour has ended after some seconds")
 	}
+}
+
+// setAll makes the wall clocks of all nodes wrong by d.
+func (c *testCluster) setAll(d time.Duration) {
+	for _, name := range c.names {
+		c.time.set(name, d)
+	}
+}
+
+// awaitAnchor waits until the anchor of the first shard has the wall clocks that all nodes have now.
+func (c *testCluster) awaitAnchor() {
+	c.t.Helper()
+	eventually(c.t, "the anchor has all clocks", func() error {
+		var anchor *shoalpb.Tick
+		c.shard(1, func(m *shard.Machine) { anchor = m.LastAnchor() })
+		current := slices.DeleteFunc(slices.Clone(anchor.GetReadings()), func(r *shoalpb.ClockReading) bool {
+			now := c.node(r.Node).clocks.Own()
+			return (time.Duration(int64(now.WallMs-r.WallMs-now.UptimeMs+r.UptimeMs)) * time.Millisecond).Abs() > clockSlack
+		})
+		if len(current) < len(c.names) {
+			return fmt.Errorf("it is %v", anchor)
+		}
+		return nil
+	})
+}
+
+// visitAndLeave leaves a session of the first shard that expires after an hour. It returns whether there was one.
+func (c *testCluster) visitAndLeave() (present bool) {
+	c.t.Helper()
+	x := c.node("n1").open(c.t, "device", false, 3600)
+	c.hangUp(x)
+	return x.opened.Present
+}
+
+// TestWallClocksAreSet: wall clocks are set before all nodes stop, or while they are down. A session that expires
+// after an hour stays unless the nodes were down for longer, and ends if that can be known.
+func TestWallClocksAreSet(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	const day = 24 * time.Hour
+	for _, tc := range []struct {
+		name    string
+		nodes   int
+		machine uint64
+		// By how much all wall clocks are wrong: at the first start, at the stop, and at the second start.
+		first, atStop, second time.Duration
+		down                  time.Duration
+		stays                 bool
+	}{
+		{"corrected while one runs", 1, 0, -day, 0, 0, 0, true},
+		{"corrected while three run", 3, 0, -day, 0, 0, 0, true},
+		{"corrected, and down for long", 1, 0, -day, 0, 0, 2 * time.Hour, false},
+		{"set back until the machine restarts", 1, 0, 0, -day, 0, 0, true},
+		{"set forward while down", 3, 7, 0, 0, day, 0, true},
+		{"set back while down for long", 1, 7, 0, 0, -day, 2 * time.Hour, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			clocks := &testTime{machine: tc.machine}
+			for i := range tc.nodes {
+				clocks.set(fmt.Sprint("n", i+1), tc.first)
+			}
+			c := startTimed(t, tc.nodes, 1, newNetwork(), clocks)
+			c.awaitAnchor()
+			c.setAll(tc.atStop)
+			c.awaitAnchor() // nothing depends on the time yet
+			c.visitAndLeave()
+			c.stopAll()
+			c.time.pass(tc.down)
+			c.setAll(tc.second)
+			c.startAll()
+			if stays := c.visitAndLeave(); stays != tc.stays {
+				t.Errorf("the session is present: %t", stays)
+			}
+		})
+	}
+}
+
+// TestDowntimeThatDidNotCount: a day does not count, because the wall clocks differ. It does not count at the next
+// restart either, when they are right: the session is younger.
+func TestDowntimeThatDidNotCount(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := newTimed(t, 3, 1)
+	c.awaitAnchor()
+	c.stopAll()
+	c.time.pass(24 * time.Hour)
+	for i, name := range c.names {
+		c.time.set(name, time.Duration(i+1)*time.Hour)
+	}
+	c.startAll()
+	c.visitAndLeave()
+	c.stopAll()
+	c.setAll(0)
+	c.startAll()
+	if !c.visitAndLeave() {
+		t.Error("a session of one hour has ended after some seconds")
+	}
+}
+
+// TestBanLastsItsTime: a ban of an hour ends after an hour, including a restart, whatever the wall clocks say.
+func TestBanLastsItsTime(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := startTimed(t, 3, 1, newNetwork(), &testTime{machine: 7})
+	ban := func(client string, lasts time.Duration) {
+		eventually(t, "a ban", func() error {
+			n := c.node("n1")
+			if n.view.Format() < stream.FormatFlow {
+				return errors.New("the cluster's format is still an older one")
+			}
+			now := n.clocks.Wall()
+			return n.SetBan(t.Context(), &shoalpb.SetBan{Ban: &shoalpb.Ban{Client: client, SinceMs: now, UntilMs: now + uint64(lasts.Milliseconds())}})
+		})
+	}
+	c.time.set("n1", -24*time.Hour)
+	ban("a", time.Hour)
+	eventually(t, "the directory has an anchor", func() (err error) {
+		c.node("n1").view.Read(func(d *routing.Machine) {
+			if _, anchor, _ := d.Time(); len(anchor.GetReadings()) < 3 {
+				err = fmt.Errorf("it is %v", anchor)
+			}
+		})
+		return err
+	})
+	c.stopAll()
+	c.time.pass(40 * time.Minute)
+	c.setAll(24 * time.Hour)
+	c.startAll()
+	ban("b", 3*time.Hour)
+	n := c.node("n1")
+	a := n.OperatorBans().Find(&shoalpb.Ban{Client: "a"})
+	if a == nil {
+		t.Fatal("the ban has ended after 40 minutes")
+	}
+	if left, over := n.BanLeft(a); over || (left-20*time.Minute).Abs() > clockSlack {
+		t.Errorf("%v of the ban are left, want 20 minutes", left)
+	}
+	c.time.pass(21 * time.Minute)
+	for _, n := range c.up() {
+		eventually(t, "only the first ban ends", func() error {
+			if list := n.OperatorBans().Bans; len(list) != 1 || list[0].Client != "b" {
+				return fmt.Errorf("the bans are %v", list)
+			}
+			return nil
+		})
+	}
+	c.settled()
 }

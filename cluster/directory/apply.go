@@ -36,7 +36,7 @@ func (e *Effects) Reset() { *e = Effects{Routed: e.Routed[:0]} }
 // Apply applies the entry at index and returns one result per proposal. It ignores an index
 // that is not above Applied. After an error the state is unchanged and the node must stop:
 // a committed entry must not be skipped or applied in part. eff may be nil. The entry's
-// clock has no meaning here. Strings of e may be kept.
+// clock only ends bans. Strings of e may be kept.
 func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result, error) {
 	if index <= m.applied {
 		return nil, nil
@@ -47,6 +47,7 @@ func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	if eff == nil {
 		eff = &Effects{}
 	}
+	m.passTime(e)
 	results := make([]Result, len(e.Proposals))
 	for i, p := range e.Proposals {
 		results[i] = proposalKinds.Apply(p)(m, p, eff)

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -14,6 +17,8 @@ import (
 type BanList struct {
 	Bans []*shoalpb.Ban
 	row  []byte // for the state file
+	// next is the earliest EndsMs, 0 if no ban has one.
+	next uint64
 }
 
 // Find returns the ban of the same client, user or network, nil if there is none. A nil list is
@@ -28,16 +33,53 @@ func (l *BanList) Find(b *shoalpb.Ban) *shoalpb.Ban {
 	return nil
 }
 
-// bans owns the bans that operators have set. The directory only stores them. The nodes apply
-// them to their clients, and decide by their own clocks when a ban ends.
+// bans owns the bans that operators have set; the nodes apply them to their clients. The directory
+// removes a ban when its time has passed, by a clock like that of a shard. A ban from before
+// stream.FormatFlow has no EndsMs: each node decides by its wall clock when it ends.
 type bans struct {
 	list *BanList // nil before the first ban
+	// clock is the highest time of the entries, and anchor the last Tick with a wall time. Both are
+	// kept only while a ban has EndsMs.
+	clock  uint64
+	anchor *shoalpb.Tick
+	// entry is the entry that is being applied.
+	entry struct {
+		clock  uint64
+		format uint32
+	}
+}
+
+// Time returns the directory's clock, its last anchor, and when the next ban ends. next is 0 if none does.
+func (b *bans) Time() (clockMs uint64, anchor *shoalpb.Tick, next uint64) {
+	if b.list == nil {
+		return 0, nil, 0
+	}
+	return b.clock, b.anchor, b.list.next
+}
+
+// passTime begins an entry, and removes the bans that have ended.
+func (b *bans) passTime(e *shoalpb.Entry) {
+	b.entry.clock, b.entry.format = max(b.clock, e.ClockMs), e.Format
+	if b.list == nil || b.list.next == 0 {
+		return
+	}
+	if b.clock = b.entry.clock; b.list.next <= b.clock {
+		b.set(slices.DeleteFunc(slices.Clone(b.list.Bans), func(x *shoalpb.Ban) bool { return x.EndsMs != 0 && x.EndsMs <= b.clock }))
+	}
+}
+
+// applyTick records an anchor: see package timekeeper.
+func (b *bans) applyTick(t *shoalpb.Tick, _ *Effects) string {
+	if t.WallMs != 0 && b.list != nil && b.list.next != 0 {
+		b.anchor = t
+	}
+	return ""
 }
 
 // Bans returns the present list, nil if there was never a ban.
 func (b *bans) Bans() *BanList { return b.list }
 
-// applySetBan adds, replaces or lifts a ban, and removes those that had ended when the new one
+// applySetBan adds, replaces or lifts a ban, and removes those without EndsMs that had ended when the new one
 // was set. It returns the reason of a refusal, or "".
 func (b *bans) applySetBan(s *shoalpb.SetBan, eff *Effects) string {
 	var old []*shoalpb.Ban
@@ -45,27 +87,42 @@ func (b *bans) applySetBan(s *shoalpb.SetBan, eff *Effects) string {
 		old = b.list.Bans
 	}
 	i, found := slices.BinarySearchFunc(old, s.Ban, compareBans)
-	now := slices.Clone(old)
+	now, ban := slices.Clone(old), s.Ban
+	if b.entry.format >= stream.FormatFlow && ban.UntilMs > ban.SinceMs {
+		ban = proto.CloneOf(ban)
+		ban.EndsMs = b.entry.clock + ban.UntilMs - ban.SinceMs
+	}
 	switch {
 	case s.Lift && !found:
 		return "there is no such ban"
 	case s.Lift:
 		now = slices.Delete(now, i, i+1)
 	case found:
-		now[i] = s.Ban
+		now[i] = ban
 	default:
-		now = slices.Insert(now, i, s.Ban)
+		now = slices.Insert(now, i, ban)
 	}
-	now = slices.DeleteFunc(now, func(x *shoalpb.Ban) bool { return x != s.Ban && x.UntilMs != 0 && x.UntilMs <= s.Ban.SinceMs })
+	now = slices.DeleteFunc(now, func(x *shoalpb.Ban) bool {
+		return x != ban && x.EndsMs == 0 && x.UntilMs != 0 && x.UntilMs <= ban.SinceMs
+	})
 	if len(now) > maxBans {
 		return fmt.Sprintf("there are %d bans already, and more are not possible", maxBans)
 	}
+	b.clock = b.entry.clock
 	b.set(now)
 	return ""
 }
 
 func (b *bans) set(list []*shoalpb.Ban) {
-	b.list = &BanList{list, encode(&shoalpb.BansRow{Format: rowFormat, Bans: list})}
+	b.list = &BanList{Bans: list, row: encode(&shoalpb.BansRow{Format: rowFormat, Bans: list})}
+	for _, x := range list {
+		if x.EndsMs != 0 {
+			b.list.next = min(x.EndsMs, cmp.Or(b.list.next, x.EndsMs))
+		}
+	}
+	if b.list.next == 0 {
+		b.clock, b.anchor = 0, nil
+	}
 }
 
 // compareBans orders bans by what is banned.
@@ -88,7 +145,8 @@ func (b *bans) rows() []row {
 	if b.list == nil {
 		return nil
 	}
-	return []row{{bucketBans, onlyKey, b.list.row}}
+	// Two encoded messages in a row are one with the fields of both.
+	return []row{{bucketBans, onlyKey, slices.Concat(b.list.row, encode(&shoalpb.BansRow{ClockMs: b.clock, Anchor: b.anchor}))}}
 }
 
 func (b *bans) load(_, v []byte) error {
@@ -96,6 +154,7 @@ func (b *bans) load(_, v []byte) error {
 	if err := decode(v, &r); err != nil {
 		return err
 	}
+	b.clock, b.anchor = r.ClockMs, r.Anchor
 	b.set(r.Bans)
 	return nil
 }

@@ -4,7 +4,7 @@
 // Name belongs to, the bans that operators have set, and the routes: for each Topic Filter,
 // the shards with durable subscribers and the processes with transient ones.
 //
-// Machine is that state. It is pure: a function of the entries applied, without clock,
+// Machine is that state. It is pure: a function of the entries applied, without a clock of its own,
 // randomness, goroutine or lock. After the same index it is the same on every replica;
 // Digest lets tests compare it. Each part of the state has a type of its own, which Machine
 // embeds.

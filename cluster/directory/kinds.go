@@ -32,6 +32,8 @@ var proposalKinds = stream.NewKinds(
 	proposal("remove_node", (*shoalpb.Proposal).GetRemoveNode, complete, (*Machine).applyRemoveNode),
 	// From stream.FormatBans on.
 	proposal("set_ban", (*shoalpb.Proposal).GetSetBan, checkSetBan, (*Machine).applySetBan),
+	// From stream.FormatFlow on.
+	proposal("tick", (*shoalpb.Proposal).GetTick, complete, (*Machine).applyTick),
 	// From stream.FormatTransfers on.
 	proposal("add_shards", (*shoalpb.Proposal).GetAddShards, complete, (*Machine).applyAddShards),
 	proposal("transfer", (*shoalpb.Proposal).GetTransfer, complete, (*Machine).applyTransfer),

@@ -78,14 +78,6 @@ const (
 
 	announceRest = 500 * time.Millisecond
 
-	// anchorInterval is how often a leader records the wall time. If all nodes restart and
-	// their clocks do not agree, the shard's clock may lose this much time.
-	anchorInterval = time.Minute
-
-	// anchorRetry is the first delay before a leader tries again, if the clocks did not agree.
-	// Other nodes may be about to start.
-	anchorRetry = time.Second
-
 	// relieveInterval is how often a shard's leader checks which members of Shared Subscriptions
 	// are behind. A member is reported to have caught up at most once in that time.
 	relieveInterval = 300 * time.Millisecond

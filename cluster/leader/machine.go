@@ -52,6 +52,9 @@ func (s *Machine) Apply(index, term uint64, e *shoalpb.Entry) ([]raftgroup.Resul
 		clear(eff.Stored)
 		eff.Stored = eff.Stored[:0]
 	}
+	if follows {
+		s.clock.Follow(term, s.Clock())
+	}
 	switch now := s.Clock(); {
 	case follows && now > before:
 		s.clock.Heard(index, now)
@@ -85,7 +88,10 @@ func (s *Machine) Fresh(scan raftgroup.Scan) (raftgroup.Machine, error) {
 	return m, m.Restore(scan)
 }
 
-func (s *Machine) Adopted(_, term uint64) { s.term = term }
+func (s *Machine) Adopted(_, term uint64) {
+	s.term = term
+	s.clock.Follow(term, s.Clock())
+}
 
 func (s *Machine) Publish() {
 	if l := s.leading(); l != nil {

@@ -3,8 +3,10 @@ package leader
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -48,7 +50,8 @@ func (d *departures) send(ctx context.Context, t *shoalpb.Transfer) (moved *shoa
 			return nil, err
 		}
 		d.c.Step(ctx, "arrival")
-		if len(page.Sessions)+len(page.Queues)+len(page.Retained)+len(page.Statuses) == 0 { // thousands that stay
+		empty := len(page.Sessions)+len(page.Queues)+len(page.Retained)+len(page.Statuses) == 0 // thousands may stay
+		if empty && (number > 1 || !d.isNew(t.To)) {
 			continue
 		}
 		page.Transfer, page.Page = t.Number, number
@@ -60,6 +63,15 @@ func (d *departures) send(ctx context.Context, t *shoalpb.Transfer) (moved *shoa
 		moved.Retained += uint64(len(page.Retained))
 	}
 	return moved, nil
+}
+
+// isNew reports whether a shard has no slots yet. It gets a page even if nothing moves, because it needs this shard's
+// clock before it has sessions: it cannot store that a client has been away for longer than its clock has run.
+func (d *departures) isNew(group uint32) (yes bool) {
+	d.view.Read(func(m *routing.Machine) {
+		yes = !slices.ContainsFunc(m.SlotsOf(group), func(b byte) bool { return b != 0 })
+	})
+	return yes
 }
 
 // complete adds the messages to a page that are not in memory.

@@ -53,7 +53,7 @@ func TestQuietAfterMatch(t *testing.T) {
 }
 
 // TestPagesOfATransfer: a page costs a commit while the cluster pauses. So there is none for sessions and retained
-// messages that stay.
+// messages that stay, except for the page that tells a new shard the time.
 func TestPagesOfATransfer(t *testing.T) {
 	t.Parallel()
 	x := newRig(t)
@@ -68,11 +68,12 @@ func TestPagesOfATransfer(t *testing.T) {
 	}}
 	for _, tc := range []struct {
 		slot     uint32 // in this rig, all clients and topics have slot 0
+		to       uint32 // 2 has no slots yet
 		retained bool
 		want     string
-	}{{0, false, "sessions:1 on 1 pages"}, {0, true, "sessions:1 retained:1 on 2 pages"}, {1, true, " on 0 pages"}} {
+	}{{0, 2, false, "sessions:1 on 1 pages"}, {0, 2, true, "sessions:1 retained:1 on 2 pages"}, {1, 1, true, " on 0 pages"}, {1, 2, true, " on 1 pages"}} {
 		pages = 0
-		moved, err := d.send(clustertest.Context(t), &shoalpb.Transfer{Number: 1, To: 2, Slots: []uint32{tc.slot}, Retained: tc.retained})
+		moved, err := d.send(clustertest.Context(t), &shoalpb.Transfer{Number: 1, To: tc.to, Slots: []uint32{tc.slot}, Retained: tc.retained})
 		text := strings.ReplaceAll(fmt.Sprintf("%v on %d pages", moved, pages), "  ", " ")
 		if err != nil || text != tc.want {
 			t.Errorf("slot %d of %d: %q, want %q: %v", tc.slot, directory.Slots, text, tc.want, err)

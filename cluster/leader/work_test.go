@@ -132,6 +132,9 @@ func TestDeadlines(t *testing.T) {
 // TestWallTime: the shard knows which wall time belongs to its clock, in case all nodes restart. That
 // costs no entries while nothing depends on the time.
 func TestWallTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for the leader to look at its clocks")
+	}
 	t.Parallel()
 	x := newRig(t)
 	anchor := func() (wall, clock uint64) {
@@ -144,15 +147,13 @@ func TestWallTime(t *testing.T) {
 		t.Errorf("recorded is %d, now it is %d", wall, now)
 	}
 	x.later(time.Hour)
-	keeper := timekeeper{l: x.leads.of(1).clock}
-	noted := keeper.note(t.Context())
-	if now, _ := anchor(); !noted || now != wall {
+	time.Sleep(2 * time.Second) // the leader looks at its clocks every second
+	if now, _ := anchor(); now != wall {
 		t.Error("the wall time is recorded again, although nothing depends on it")
 	}
 	x.send("b", &shoalpb.Command{Retain: &shoalpb.Retain{Message: &shoalpb.Message{Topic: "t", Payload: []byte("x")}}})
-	if !keeper.note(t.Context()) {
-		t.Error("the wall time is not recorded")
-	}
+	x.later(time.Hour)
+	clustertest.Eventually(t, "the wall time is recorded again", func() bool { now, _ := anchor(); return now != wall })
 	if now, later := anchor(); now < wall+3_600_000 || later < clock+3_600_000 {
 		t.Errorf("an hour later, the wall time is %d ms later, the shard's clock %d ms", now-wall, later-clock)
 	}

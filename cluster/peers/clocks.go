@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,8 @@ type Clocks struct {
 	peers *Peers
 	Boot  func() time.Duration // the boot-time clock
 	real  func() time.Time     // the wall clock
+	// machine is as in ClockHooks.
+	machine uint64
 	// Look is how often a leader checks a boot-time clock that may jump in tests; 0 for a real
 	// one.
 	Look time.Duration
@@ -26,15 +29,85 @@ type Clocks struct {
 }
 
 func NewClocks(p *Peers, hooks *ClockHooks) *Clocks {
-	c := &Clocks{peers: p, Boot: task.BootTime, real: time.Now}
+	c := &Clocks{peers: p, Boot: task.BootTime, real: time.Now, machine: thisMachine()}
 	if hooks != nil {
-		c.Boot, c.real, c.Look = hooks.Boot, hooks.Wall, hooks.Look
+		c.Boot, c.real, c.Look, c.machine = hooks.Boot, hooks.Wall, hooks.Look, hooks.Machine
 	}
 	return c
 }
 
 // Wall is the wall clock in milliseconds since 1970, and 0 before that.
 func (c *Clocks) Wall() uint64 { return uint64(max(c.real().UnixMilli(), 0)) }
+
+// Own reads this node's clocks.
+func (c *Clocks) Own() *shoalpb.ClockReading {
+	return &shoalpb.ClockReading{Node: c.peers.Node(), Machine: c.machine, UptimeMs: uint64(c.Boot().Milliseconds()), WallMs: c.Wall()}
+}
+
+// Tell adds this node's clocks to the answer to a Hello.
+func (c *Clocks) Tell(reply *shoalpb.HelloReply) {
+	own := c.Own()
+	reply.Machine, reply.UptimeMs, reply.WallMs = own.Machine, own.UptimeMs, own.WallMs
+}
+
+// Ask reads the clocks of other nodes, and leaves out those that do not answer. Once half of them have
+// answered, which is a majority with this node, it waits only stragglerWait for the rest.
+func (c *Clocks) Ask(parent context.Context, nodes []string) (list []*shoalpb.ClockReading) {
+	ctx, cancel := context.WithCancel(parent)
+	defer cancel()
+	answers := make(chan *shoalpb.ClockReading, len(nodes))
+	for _, node := range nodes {
+		go func() { answers <- c.read(ctx, node) }()
+	}
+	for range nodes {
+		r := <-answers
+		if r == nil {
+			continue
+		}
+		if list = append(list, r); len(list) == (len(nodes)+1)/2 {
+			defer time.AfterFunc(stragglerWait, cancel).Stop()
+		}
+	}
+	return list
+}
+
+// read asks another node for its clocks. It returns nil if there is no answer.
+func (c *Clocks) read(ctx context.Context, node string) *shoalpb.ClockReading {
+	peer, err := c.peers.Client(node)
+	if err != nil {
+		return nil
+	}
+	r, err := peer.Hello(ctx, &shoalpb.HelloRequest{ClusterId: c.peers.Cluster()})
+	if err != nil || r.WallMs == 0 {
+		return nil
+	}
+	return &shoalpb.ClockReading{Node: node, Machine: r.Machine, UptimeMs: r.UptimeMs, WallMs: r.WallMs}
+}
+
+// Median returns the wall time of the cluster, which one wrong clock among three does not change: the median
+// of the nodes that are up and answer. With an even number of them, early and late are the two in the middle.
+func (c *Clocks) Median(parent context.Context) (early, late time.Time) {
+	ctx, cancel := context.WithTimeout(parent, WallTimeout)
+	defer cancel()
+	walls := []uint64{c.Wall()}
+	for _, r := range c.Ask(ctx, c.others()) {
+		walls = append(walls, r.WallMs)
+	}
+	slices.Sort(walls)
+	return time.UnixMilli(int64(walls[(len(walls)-1)/2])), time.UnixMilli(int64(walls[len(walls)/2]))
+}
+
+// others returns the other nodes that are up.
+func (c *Clocks) others() (nodes []string) {
+	c.peers.View().Read(func(d *routing.Machine) {
+		for _, x := range d.Nodes() {
+			if x.Up && x.Info.Node != c.peers.Node() {
+				nodes = append(nodes, x.Info.Node)
+			}
+		}
+	})
+	return nodes
+}
 
 // Agree reports whether another node's wall clock is close to this one's (wallTolerance).
 func (c *Clocks) Agree(ctx context.Context, node string) bool {
@@ -45,13 +118,9 @@ func (c *Clocks) Agree(ctx context.Context, node string) bool {
 // offset asks another node for its time, and returns by how much its wall clock is ahead of
 // this one's. That is the least difference: the exact moment of the answer is not known.
 func (c *Clocks) offset(ctx context.Context, node string) (ahead time.Duration, ok bool) {
-	peer, err := c.peers.Client(node)
-	if err != nil {
-		return 0, false
-	}
 	asked := c.Wall()
-	r, err := peer.Hello(ctx, &shoalpb.HelloRequest{ClusterId: c.peers.Cluster()})
-	if err != nil || r.WallMs == 0 {
+	r := c.read(ctx, node)
+	if r == nil {
 		return 0, false
 	}
 	between := func(from, to uint64) time.Duration { return time.Duration(to-from) * time.Millisecond }
@@ -71,18 +140,10 @@ func (c *Clocks) offset(ctx context.Context, node string) (ahead time.Duration, 
 func (c *Clocks) Compare(parent context.Context) {
 	ctx, cancel := context.WithTimeout(parent, WallTimeout)
 	defer cancel()
-	var others []string
-	c.peers.View().Read(func(d *routing.Machine) {
-		for _, x := range d.Nodes() {
-			if x.Up && x.Info.Node != c.peers.Node() {
-				others = append(others, x.Info.Node)
-			}
-		}
-	})
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	offsets := make(map[string]time.Duration)
-	for _, node := range others {
+	for _, node := range c.others() {
 		asking.Go(func() {
 			if ahead, ok := c.offset(ctx, node); ok {
 				mu.Lock()
@@ -101,6 +162,9 @@ type ClockHooks struct {
 	// Wall is the wall clock, Boot the boot-time clock.
 	Wall func() time.Time
 	Boot func() time.Duration
+	// Machine names the run of the Boot clock: it changes when the machine restarts. With 0, Boot says
+	// nothing about the time between two processes, as if the machine restarted with each.
+	Machine uint64
 	// Look is how often a leader checks a Boot clock that may jump.
 	Look time.Duration
 }

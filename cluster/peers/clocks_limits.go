@@ -10,4 +10,7 @@ const (
 	wallTolerance = 5 * time.Second
 
 	WallTimeout = 2 * time.Second
+
+	// stragglerWait is how long a node that is down keeps the others waiting, when they have told their time.
+	stragglerWait = 250 * time.Millisecond
 )

@@ -14,7 +14,7 @@ const clockDrift = 5000 // 1 / 5000, 200 ppm
 // Clock is one replica's estimate of its shard's clock, measured with this node's boot-time
 // clock. The clock in an entry was right when the leader made the entry. Adding the time since
 // this replica applied it gives an estimate that is a little low, never high except for drift.
-// So the highest estimate is the best. While this node leads the shard, the estimate is the
+// So the highest estimate from the entries of one leader is the best. While this node leads the shard, the estimate is the
 // clock.
 type Clock struct {
 	// boot is this node's boot-time clock.
@@ -28,6 +28,8 @@ type Clock struct {
 	// estimate. live: see IsLive.
 	at, noted   time.Duration
 	known, live bool
+	// term is that of the leader whose clock the estimate follows.
+	term uint64
 }
 
 // NewClock returns a clock without an estimate; boot is the boot-time clock.
@@ -58,6 +60,17 @@ func (c *Clock) Heard(index, clockMs uint64) {
 	}
 	c.at, c.noted, c.known = at, now, true
 	c.live = c.live || index > c.old
+}
+
+// Follow is called with the term of an entry, and the clock after it. The first entry of a leader replaces the
+// estimate. That leader may know of less time than this replica does, and what it has begun would end
+// early if this replica went on with its own estimate later.
+func (c *Clock) Follow(term, clockMs uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if term != c.term {
+		c.term, c.at, c.noted, c.known = term, time.Duration(clockMs)*time.Millisecond, c.boot(), true
+	}
 }
 
 // Raise moves the estimate forward to clockMs, never back.

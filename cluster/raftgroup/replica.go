@@ -154,7 +154,7 @@ func (g *Replica) Name() string { return Name(g.c.ID) }
 // Log is the logger for messages about this replica.
 func (g *Replica) Log() *slog.Logger { return g.c.Log }
 
-// Clock is the estimate of the shard's clock, nil for the directory.
+// Clock is the estimate of the group's clock, nil if it has none.
 func (g *Replica) Clock() *Clock { return g.c.Clock }
 
 // State is the replica's state file.

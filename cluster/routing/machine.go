@@ -18,11 +18,17 @@ type Machine struct {
 	// seen is called for every entry, with the replica's lock held.
 	seen  func(index, term uint64)
 	shown uint64 // generation up to which changed has been called
+	// clock, if not nil, follows the time in the entries.
+	clock *raftgroup.Clock
 }
 
 func (d *Machine) Apply(index, term uint64, e *shoalpb.Entry) ([]raftgroup.Result, error) {
 	rs, err := d.Machine.Apply(index, e, &d.eff)
 	d.seen(index, term)
+	if d.clock != nil {
+		d.clock.Follow(term, e.ClockMs)
+		d.clock.Heard(index, e.ClockMs)
+	}
 	for now := d.Generation(); d.shown < now; {
 		d.shown++
 		filter := d.Changed(d.shown)
@@ -57,12 +63,15 @@ func (d *Machine) Freeze() raftgroup.Checkpoint {
 }
 
 func (d *Machine) Fresh(scan raftgroup.Scan) (raftgroup.Machine, error) {
-	m := &Machine{Machine: directory.New(), tell: d.tell, changed: d.changed, seen: d.seen}
+	m := &Machine{Machine: directory.New(), tell: d.tell, changed: d.changed, seen: d.seen, clock: d.clock}
 	return m, m.Restore(scan)
 }
 
 func (d *Machine) Adopted(index, term uint64) {
 	d.seen(index, term)
+	if clockMs, _, _ := d.Time(); d.clock != nil {
+		d.clock.Follow(term, clockMs)
+	}
 	d.shown = d.Generation()
 	d.changed("")
 	d.eff.All = true

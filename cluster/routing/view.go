@@ -205,7 +205,12 @@ func (v *View) RaiseVersion(version uint32) {
 // called after entries were applied, with their effects and the fence number; it has to call
 // Moved.
 func (v *View) Fresh(tell func(*directory.Effects, uint64)) func(raftgroup.Scan) (raftgroup.Machine, error) {
-	return (&Machine{tell: tell, changed: v.Routes.changed, seen: v.Lease.entry}).Fresh
+	return v.FreshWithClock(tell, nil)
+}
+
+// FreshWithClock is like Fresh. The machines set clock to the time in their entries.
+func (v *View) FreshWithClock(tell func(*directory.Effects, uint64), clock *raftgroup.Clock) func(raftgroup.Scan) (raftgroup.Machine, error) {
+	return (&Machine{tell: tell, changed: v.Routes.changed, seen: v.Lease.entry, clock: clock}).Fresh
 }
 
 // Moved handles the effects of applied directory entries, and reports whether a process was

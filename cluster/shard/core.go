@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"cmp"
+
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
@@ -16,9 +18,11 @@ type present struct {
 	// applied is the index of the last entry.
 	applied uint64
 	// clock is the shard's time in milliseconds: the highest of all entries. The shard
-	// reads no other clock. wallClock is the value of clock at the wall time wall.
+	// reads no other clock. wallClock is the value of clock at the wall time wall, when the
+	// nodes' clocks showed readings.
 	clock           uint64
 	wall, wallClock uint64
+	readings        []*shoalpb.ClockReading
 	// format is the highest format of the entries so far, at most newestFormat. All nodes
 	// can read it.
 	format uint32
@@ -42,9 +46,16 @@ func (p *present) Applied() uint64 { return p.applied }
 func (p *present) Clock() uint64 { return p.clock }
 
 // Anchor returns the wall time, in milliseconds since 1970, that belonged to clockMs of the
-// shard's clock when a majority of nodes last agreed on the time. wallMs is 0 if they never
-// did.
+// shard's clock at the last anchor. wallMs is 0 if there was none.
 func (p *present) Anchor() (wallMs, clockMs uint64) { return p.wall, p.wallClock }
+
+// LastAnchor returns the whole anchor, nil if there is none. Its readings are shared: read only.
+func (p *present) LastAnchor() *shoalpb.Tick {
+	if p.wall == 0 {
+		return nil
+	}
+	return &shoalpb.Tick{WallMs: p.wall, ClockMs: p.wallClock, Readings: p.readings}
+}
 
 // Limits returns the limits in force.
 func (p *present) Limits() Limits { return p.bounds }
@@ -56,11 +67,11 @@ func (p *present) begin(index uint64, e *shoalpb.Entry) {
 	p.format = max(p.format, min(e.Format, newestFormat))
 }
 
-// tick records the wall time that belongs to the shard's clock. A Tick also advances the
+// tick records an anchor: see package timekeeper. A Tick also advances the
 // clock and lets deadlines pass, but every entry does that.
 func (p *present) tick(t *shoalpb.Tick) {
 	if t.WallMs != 0 {
-		p.wall, p.wallClock = t.WallMs, p.clock
+		p.wall, p.wallClock, p.readings = t.WallMs, cmp.Or(t.ClockMs, p.clock), t.Readings
 	}
 }
 

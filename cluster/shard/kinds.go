@@ -31,7 +31,7 @@ var proposalKinds = stream.NewKinds(
 		Apply: func(m *Machine, p *shoalpb.Proposal) Result { return m.applyBatch(p.Batch) },
 	},
 	proposal("outbox_answered", (*shoalpb.Proposal).GetOutboxAnswered, check.OutboxAnswered, (*Machine).outboxAnswered),
-	proposal("tick", (*shoalpb.Proposal).GetTick, check.Known, (*Machine).tick),
+	proposal("tick", (*shoalpb.Proposal).GetTick, check.Tick, (*Machine).tick),
 	unlessPaused(proposal("dispatch", (*shoalpb.Proposal).GetDispatch, check.Dispatch, (*Machine).dispatch)),
 	unlessPaused(proposal("page", (*shoalpb.Proposal).GetPage, check.Page, (*Machine).page)),
 	proposal("live", (*shoalpb.Proposal).GetLive, check.Live, (*Machine).live),

@@ -39,7 +39,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	}
 	m.format = row.Format
 	m.applied, m.clock = row.Applied, row.ClockMs
-	m.wall, m.wallClock = row.WallMs, row.WallClockMs
+	m.wall, m.wallClock, m.readings = row.WallMs, row.WallClockMs, row.Readings
 	m.nextReplay = row.NextReplay
 	m.due.Restore(row.NextDue)
 	m.presence.Restore(row.FirstStatus, row.Statuses)

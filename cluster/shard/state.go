@@ -59,6 +59,7 @@ func (m *Machine) metaRow() []byte {
 
 		WallMs:      m.wall,
 		WallClockMs: m.wallClock,
+		Readings:    m.readings,
 		NextReplay:  m.nextReplay,
 		NextDue:     m.due.Next(),
 		Limits:      m.said,

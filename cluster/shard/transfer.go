@@ -131,7 +131,7 @@ func (x *transfers) arrive(c *shoalpb.Arrival) {
 	}
 	x.arrived++
 	x.file.Changed()
-	if len(x.registry.sessions)+x.registers.topics.Len() == 0 { // a new shard: nothing depends on its time yet
+	if x.isTimeless() {
 		if ahead := c.ClockMs - min(x.clock, c.ClockMs); x.format >= stream.FormatPatterns {
 			x.wallClock += ahead // no time has passed
 		}
@@ -168,6 +168,11 @@ func (x *transfers) arrive(c *shoalpb.Arrival) {
 	}
 	x.fences.unswept = nil
 	x.fences.restored() // a process may have died since the pause began
+}
+
+// isTimeless reports whether nothing depends on the shard's time yet, as in a new shard.
+func (x *transfers) isTimeless() bool {
+	return len(x.registry.sessions)+x.registers.topics.Len() == 0 && (x.format < stream.FormatFlow || x.bodies.Count() == 0)
 }
 
 // arrival is a page that is being taken.

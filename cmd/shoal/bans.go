@@ -32,7 +32,7 @@ func (b *barrier) look() {
 				continue // a newer version can set a ban that this one does not understand
 			}
 		}
-		if x.UntilMs != 0 {
+		if x.UntilMs != 0 && x.EndsMs == 0 { // otherwise the directory removes it
 			ban.Until = time.UnixMilli(int64(x.UntilMs))
 		}
 		list = append(list, ban)

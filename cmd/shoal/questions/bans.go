@@ -39,7 +39,7 @@ func bans(n *Node, q *bansQuery, lift bool) []admin.Ban {
 	n.Broker.Bans(func(b admission.Ban) bool {
 		x := admin.Ban{
 			Node: n.ID, Limit: names[b.Limit], Address: b.Address, Client: b.Client, User: b.User,
-			EndsSeconds: secondsUntil(b.Until, now),
+			EndsSeconds: wholeSeconds(b.Until.Sub(now)),
 		}
 		selected := q.selects(&x)
 		if selected {
@@ -56,9 +56,9 @@ func bans(n *Node, q *bansQuery, lift bool) []admin.Ban {
 
 func compareBans(a, b admin.Ban) int { return a.Compare(&b) }
 
-// secondsUntil returns how long a ban still lasts, at least 1.
-func secondsUntil(end, now time.Time) uint64 {
-	return uint64(max(end.Sub(now).Round(time.Second).Seconds(), 1))
+// wholeSeconds rounds how long a ban still lasts, to 1 at least.
+func wholeSeconds(left time.Duration) uint64 {
+	return uint64(max(left.Round(time.Second).Seconds(), 1))
 }
 
 // setBan bans clients on all nodes.
@@ -81,18 +81,18 @@ func banRecord(b *admin.Ban, now time.Time) *shoalpb.Ban {
 
 // operatorBans returns the bans by operators that have not ended.
 func operatorBans(n *Node, query *bansQuery) (list []admin.Ban) {
-	all, now := n.Cluster.OperatorBans(), time.Now()
+	all := n.Cluster.OperatorBans()
 	if all == nil {
 		return nil
 	}
 	for _, x := range all.Bans {
 		b := admin.Ban{Limit: admin.ByOperator, Address: x.Network, Client: x.Client, User: x.User, Reason: x.Reason, By: x.By}
 		if x.UntilMs != 0 {
-			end := time.UnixMilli(int64(x.UntilMs))
-			if !now.Before(end) {
+			left, over := n.Cluster.BanLeft(x)
+			if over {
 				continue
 			}
-			b.EndsSeconds = secondsUntil(end, now)
+			b.EndsSeconds = wholeSeconds(left)
 		}
 		if query.selects(&b) {
 			list = append(list, b)

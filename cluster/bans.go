@@ -1,0 +1,59 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/internal/timekeeper"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// bansEvery is how often the directory's leader checks whether a ban has ended.
+const bansEvery = 300 * time.Millisecond
+
+// leadDirectory starts the work of the directory's leader: that of the controller, and the clock by which
+// bans end. It is used as raftgroup.Config.Lead.
+func (n *Node) leadDirectory(ctx context.Context, replica *raftgroup.Replica, term uint64) (wait func()) {
+	g := routing.Replica{Replica: replica}
+	read := func() (s timekeeper.State, next uint64) {
+		g.Read(func(d *routing.Machine) { s.ClockMs, s.Anchor, next = d.Time() })
+		s.Timed, s.Off = next != 0, next == 0
+		return s, next
+	}
+	keeper := &timekeeper.Keeper{Replica: replica, Clocks: n.clocks, Format: n.view.Format, State: func() timekeeper.State {
+		s, _ := read()
+		return s
+	}}
+	keeper.Begin(ctx)
+	tasks := task.NewSet(ctx)
+	tasks.Run(keeper.Run)
+	tasks.Run(func(ctx context.Context) {
+		task.Every(ctx, bansEvery, func() {
+			if _, next := read(); next != 0 && next <= g.Clock().Now() {
+				_, _ = g.Commit(ctx, &shoalpb.Proposal{Tick: &shoalpb.Tick{}}) // the next beat tries again
+			}
+		})
+	})
+	controlled := n.control.Lead(ctx, replica, term)
+	return func() {
+		controlled()
+		tasks.Wait()
+	}
+}
+
+// BanLeft returns how long a ban of OperatorBans with an end still lasts. over is true if it has ended, although
+// the list has it.
+func (n *Node) BanLeft(b *shoalpb.Ban) (left time.Duration, over bool) {
+	if b.EndsMs == 0 {
+		left = time.Duration(int64(b.UntilMs-n.clocks.Wall())) * time.Millisecond
+		return left, left <= 0
+	}
+	var now uint64
+	if g := n.replicas.Get(0); g != nil {
+		now = g.Clock().Now()
+	}
+	return time.Duration(b.EndsMs-min(now, b.EndsMs)) * time.Millisecond, false
+}

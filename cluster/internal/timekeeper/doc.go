@@ -1,0 +1,18 @@
+// Package timekeeper carries the clock of a group over the time during which the group has no leader.
+//
+// A group's clock counts the time that passes, on the boot-time clock of its leader (raftgroup.Clock).
+// Nobody can set that clock, so wall clocks do not matter while nodes run. After all nodes were down, the
+// new leader has to find out for how long.
+//
+// For that the group stores an anchor: what the clocks of its voters showed at one moment of its own clock.
+// The leader compares the anchor with what they show now:
+//
+//   - If a machine has not restarted, its boot-time clock has the answer.
+//   - Otherwise the wall clocks of a majority must have advanced equally. The clock that has advanced
+//     least counts, even if it is not among these.
+//   - Otherwise the downtime does not count.
+//
+// An anchor that is out of date would turn a step of a wall clock, or time that did not count, into downtime
+// at the next restart. So a leader replaces it before it serves, and whenever a clock has moved against the
+// group's. A clock that is set back may have been right before, so the anchor keeps its former time for a day.
+package timekeeper
