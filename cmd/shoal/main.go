@@ -32,7 +32,11 @@ func main() {
 func run(args []string) int {
 	ctx, stop := untilSignal()
 	defer stop()
-	return execute(ctx, rootCommand(), args)
+	root := rootCommand()
+	if cmd, _, err := root.Find(args); err == nil && isService(cmd) {
+		abortOnCrash()
+	}
+	return execute(ctx, root, args)
 }
 
 // execute executes a command line, prints its error, and returns the exit code.

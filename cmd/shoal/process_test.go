@@ -38,6 +38,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 3 && os.Args[1] == idleClients {
 		os.Exit(beIdleClients(os.Args[2], os.Args[3]))
 	}
+	if len(os.Args) > 2 && os.Args[1] == crashing {
+		beCrashing(os.Args[2])
+	}
 	os.Exit(m.Run())
 }
 

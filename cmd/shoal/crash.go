@@ -1,0 +1,27 @@
+package main
+
+import (
+	"os"
+	"runtime/debug"
+	"syscall"
+
+	"github.com/spf13/cobra"
+)
+
+// isService reports whether a command runs under a service manager, which starts it again if it fails.
+func isService(cmd *cobra.Command) bool {
+	return cmd.Name() == "serve" || cmd.Name() == "fencing-agent"
+}
+
+// abortOnCrash makes a panic or a fatal error of the runtime end the process with SIGABRT. Go's
+// default is exit code 2, which is cli.ExitUsage: the unit files of all releases tell systemd not
+// to restart after it.
+func abortOnCrash() {
+	if os.Getenv("GOTRACEBACK") == "crash" { // the user wants a core file
+		return
+	}
+	// A core file holds keys and messages, and the process keeps its ports and its lock until the
+	// file is written.
+	_ = syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}) // lowering a limit cannot fail
+	debug.SetTraceback("crash")
+}
