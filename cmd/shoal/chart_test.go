@@ -270,7 +270,7 @@ func TestChartWithLongName(t *testing.T) {
 				t.Errorf("the name of the %s %s has %d characters", o.Kind, o.Metadata.Name, n)
 			}
 		}
-		if jobs != 3 {
+		if jobs != 4 {
 			t.Errorf("%d jobs", jobs)
 		}
 	}

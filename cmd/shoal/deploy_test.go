@@ -177,7 +177,7 @@ func TestManifestIsCurrent(t *testing.T) {
 # kubectl apply -n default -f deploy/manifests/shoal.yaml
 `
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if strings.HasSuffix(name, ".yaml") && !strings.HasPrefix(name, "tests/") {
+		if strings.HasSuffix(name, ".yaml") && !strings.Contains(files[name], "helm.sh/hook:") {
 			text += "---\n" + files[name]
 		}
 	}

@@ -108,8 +108,15 @@ func firstUser(dir, name string) error {
 
 // kubernetes is a client of the API server for use inside a pod.
 type kubernetes struct {
-	base, token string // base is the URL of the namespace's secrets
-	client      *http.Client
+	base      string // the server's URL
+	namespace string // the pod's
+	token     string
+	client    *http.Client
+}
+
+// path returns the path of an object of the core API, or of all of its kind if name is "".
+func (k *kubernetes) path(resource, name string) string {
+	return strings.TrimSuffix("/api/v1/namespaces/"+k.namespace+"/"+resource+"/"+name, "/")
 }
 
 const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
@@ -130,9 +137,10 @@ func inCluster() (*kubernetes, error) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(files[2]))
 	return &kubernetes{
-		base:   "https://" + net.JoinHostPort(host, port) + "/api/v1/namespaces/" + files[1] + "/secrets",
-		token:  files[0],
-		client: &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}},
+		base:      "https://" + net.JoinHostPort(host, port),
+		namespace: files[1],
+		token:     files[0],
+		client:    &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}},
 	}, nil
 }
 
@@ -150,7 +158,7 @@ type secret struct {
 // again.
 func (k *kubernetes) ensure(ctx context.Context, name string, fill func(dir string) error) (done string, err error) {
 	s := &secret{APIVersion: "v1", Kind: "Secret", Metadata: map[string]any{"name": name}, Type: "Opaque"}
-	code, err := k.call(ctx, http.MethodGet, "/"+name, nil, s)
+	code, err := k.call(ctx, http.MethodGet, k.path("secrets", name), nil, s)
 	if err != nil && code != http.StatusNotFound {
 		return "", err
 	}
@@ -177,10 +185,10 @@ func (k *kubernetes) ensure(ctx context.Context, name string, fill func(dir stri
 	}
 	s.Data = data
 	if exists {
-		_, err = k.call(ctx, http.MethodPut, "/"+name, s, nil)
+		_, err = k.call(ctx, http.MethodPut, k.path("secrets", name), s, nil)
 		return "renewed", err
 	}
-	_, err = k.call(ctx, http.MethodPost, "", s, nil)
+	_, err = k.call(ctx, http.MethodPost, k.path("secrets", ""), s, nil)
 	return "made", err
 }
 

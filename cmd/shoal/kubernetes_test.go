@@ -59,7 +59,7 @@ func TestKubernetesSecrets(t *testing.T) {
 	api := &fakeAPI{secrets: map[string]secret{}}
 	server := httptest.NewServer(api)
 	defer server.Close()
-	k := &kubernetes{base: server.URL + "/secrets", token: "token", client: server.Client()}
+	k := &kubernetes{base: server.URL, namespace: "default", token: "token", client: server.Client()}
 	ensure := func(name, want string, fill func(string) error) map[string][]byte {
 		t.Helper()
 		done, err := k.ensure(context.Background(), name, fill)

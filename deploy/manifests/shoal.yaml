@@ -346,6 +346,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.1.0
+    checksum/pods: 75a2e976db392954
     helm.sh/chart: shoal-0.3.0
 spec:
   serviceName: shoal-headless

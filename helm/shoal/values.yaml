@@ -190,6 +190,19 @@ startupSeconds: null  # 1800
 # The same in periods of 5 s; startupSeconds replaces it.
 startupFailureThreshold: null
 
+# With OnDelete, an upgrade restarts no pod: each gets the change when you delete it.
+updateStrategy:
+  type: RollingUpdate
+
+# Refuses an upgrade or a rollback that would stop a node while another one is not ready, or whose
+# image does not start.
+upgradeCheck:
+  enabled: true
+  timeoutSeconds: 180  # for its job, the pull of the image included
+  # Also refuses kubectl rollout restart. It needs Kubernetes 1.30, and the right to create a
+  # ValidatingAdmissionPolicy, which belongs to no namespace.
+  admissionPolicy: false
+
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1

@@ -32,6 +32,7 @@ affinity: {podAntiAffinity: {}}
 topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: ScheduleAnyway}]
 priorityClassName: high
 lifecycle: {preStop: {sleep: {seconds: 5}}}
+upgradeCheck: {admissionPolicy: true}
 metrics: {serviceMonitor: {enabled: true, labels: {e: f}}, prometheusRule: {enabled: true}, dashboard: {enabled: true}}
 networkPolicy: {enabled: true}
 initContainers: [{name: first, image: busybox}]

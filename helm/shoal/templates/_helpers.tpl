@@ -171,6 +171,7 @@ ports:
 {{- include "shoal.checkService" . }}
 {{- include "shoal.checkFormerSecrets" . }}
 {{- include "shoal.checkUpgrade" . }}
+{{- include "shoal.checkRollout" . }}
 {{- end }}
 
 {{/* Refuses values with which nobody can connect, or everybody could: no node starts like that. */}}

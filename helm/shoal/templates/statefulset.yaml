@@ -3,7 +3,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "shoal.metadata" (dict "top" . "name" (include "shoal.fullname" .)) | nindent 2 }}
+  {{- include "shoal.metadata" (dict "top" . "name" (include "shoal.fullname" .) "labels" (dict "checksum/pods" (include "shoal.podsChecksum" .))) | nindent 2 }}
 spec:
   serviceName: {{ include "shoal.headless" . }}
   {{- if not .Values.autoscaling.enabled }}
@@ -16,11 +16,13 @@ spec:
   # Parallel: no node can be ready before a quorum runs.
   podManagementPolicy: Parallel
   updateStrategy:
-    type: RollingUpdate
+    type: {{ .Values.updateStrategy.type }}
   selector:
     matchLabels:
       {{- include "shoal.selector" . | nindent 6 }}
   template:
+    {{- include "shoal.pod" . }}
+    {{- define "shoal.pod" }}
     metadata:
       # Not the chart's version: a new chart alone must not restart nodes.
       labels:
@@ -333,6 +335,7 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+    {{- end }}{{/* of shoal.pod */}}
   {{- if .Values.persistence.enabled }}
   persistentVolumeClaimRetentionPolicy:
     {{- toYaml .Values.persistence.retentionPolicy | nindent 4 }}
