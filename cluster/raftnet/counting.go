@@ -9,7 +9,7 @@ import (
 )
 
 // kinds are the values of the label "kind" of what a node sends to others.
-var kinds = [...]string{"other", "heartbeat", "entries", "lease", "commands", "queues", "forward", "retained"}
+var kinds = [...]string{"other", "heartbeat", "entries", "lease", "commands", "queues", "forward", "retained", "probe", "relayed"}
 
 const (
 	kindOther = iota
@@ -20,6 +20,8 @@ const (
 	kindQueues
 	kindForward
 	kindRetained
+	kindProbe
+	kindRelayed
 )
 
 // Counting returns a Codec that counts what it encodes: messages and their bytes, without the
@@ -67,6 +69,10 @@ func kindOf(v any) int {
 		return kindForward
 	case *shoalpb.SettleRequest, *shoalpb.SettleReply, *shoalpb.RetainedRequest, *shoalpb.RetainedReply:
 		return kindRetained
+	case *shoalpb.ProbeRequest, *shoalpb.ProbeReply:
+		return kindProbe
+	case *shoalpb.TunnelFrame:
+		return kindRelayed
 	}
 	return kindOther
 }

@@ -104,15 +104,40 @@ func (d *dialer) dialOne(ctx context.Context, p place, timeout time.Duration) (*
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var c net.Conn
-	if d.pool.cfg.Dial != nil {
-		c, err = d.pool.cfg.Dial(ctx, d.node, d.class, p.at)
+	if route := d.pool.cfg.Route; route != nil && d.class != Probe {
+		c, err = route(ctx, d.node, d.class, p.at)
 	} else {
-		c, err = tcpDialer.DialContext(ctx, "tcp", p.at)
+		c, err = d.pool.dialTCP(ctx, d.node, d.class, p.at)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dial node %s at %s: %w", d.node, p.at, err)
 	}
-	return &dialledConn{early.Conn(quiet.Conn(c)), host}, nil
+	return &dialledConn{c, host}, nil
+}
+
+// DialDirect connects to a node over the link to it, without TLS or gRPC. It refuses an address that is not
+// one of the node's.
+func (p *Pool) DialDirect(ctx context.Context, node string, class Class, hostport string) (net.Conn, error) {
+	places, err := (&dialer{pool: p, node: node}).places()
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(places, func(x place) bool { return x.at == hostport }) {
+		return nil, fmt.Errorf("node %s is not known to be at %s", node, hostport)
+	}
+	return p.dialTCP(ctx, node, class, hostport)
+}
+
+func (p *Pool) dialTCP(ctx context.Context, node string, class Class, hostport string) (c net.Conn, err error) {
+	if p.cfg.Dial != nil {
+		c, err = p.cfg.Dial(ctx, node, class, hostport)
+	} else {
+		c, err = tcpDialer.DialContext(ctx, "tcp", hostport)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return early.Conn(quiet.Conn(c)), nil
 }
 
 // tcpDialer detects dead peers: by TCP keep-alives on idle connections, and by

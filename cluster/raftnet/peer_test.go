@@ -582,6 +582,8 @@ func TestCountingKinds(t *testing.T) {
 		"queues":    &shoalpb.FeedRequest{Node: "n"},
 		"forward":   &Raw{Data: []byte("encoded")},
 		"retained":  &shoalpb.SettleRequest{Group: 1},
+		"probe":     &shoalpb.ProbeRequest{To: "n"},
+		"relayed":   &shoalpb.TunnelFrame{Data: []byte("bytes")},
 		"other":     &shoalpb.HelloRequest{ClusterId: "c"},
 	} {
 		b, err := counting.Marshal(m)

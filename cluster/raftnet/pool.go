@@ -26,6 +26,8 @@ const (
 	Append
 	// Data carries the callers' own services.
 	Data
+	// Probe finds out whether the link to a node works. It is always direct: see PoolConfig.Route.
+	Probe
 )
 
 func (c Class) String() string {
@@ -36,6 +38,8 @@ func (c Class) String() string {
 		return "append"
 	case Data:
 		return "data"
+	case Probe:
+		return "probe"
 	}
 	return fmt.Sprintf("class %d", int(c))
 }
@@ -62,6 +66,8 @@ type PoolConfig struct {
 	Cluster func() string
 	// Codec, if not nil, replaces the Codec of this package: see Counting.
 	Codec encoding.CodecV2
+	// Route, if not nil, makes all connections but those of Probe: with DialDirect, or through other nodes.
+	Route func(ctx context.Context, node string, class Class, hostport string) (net.Conn, error)
 	// Dial, if not nil, replaces the TCP dial. Tests use it to cut and slow down links.
 	Dial func(ctx context.Context, node string, class Class, hostport string) (net.Conn, error)
 	// Fault, if not nil, sees every raft message. Tests use it to drop, delay and hold
@@ -157,17 +163,26 @@ func (p *Pool) Redial(node string, class Class) {
 }
 
 // Forget closes the connections to node; calls on them fail.
-func (p *Pool) Forget(node string) {
+func (p *Pool) Forget(node string) { p.drop(node, Control, Append, Data, Probe) }
+
+// Reconnect closes the connections to node that PoolConfig.Route has made. Calls on them fail, and
+// the next ones dial at once.
+func (p *Pool) Reconnect(node string) { p.drop(node, Control, Append, Data) }
+
+func (p *Pool) drop(node string, classes ...Class) {
 	var old []*peerConn
 	p.mu.Lock()
-	for k, c := range p.conns {
-		if k.node == node {
+	for _, class := range classes {
+		if c := p.conns[connKey{node, class}]; c != nil {
 			old = append(old, c)
-			delete(p.conns, k)
+			delete(p.conns, connKey{node, class})
 		}
 	}
 	p.mu.Unlock()
 	for _, c := range old {
+		if socket := c.dialer.conn.Load(); socket != nil {
+			socket.Close() // or gRPC waits for seconds to say goodbye on a link that takes no bytes
+		}
 		c.Close()
 	}
 }

@@ -138,7 +138,7 @@ func TestNewFieldsNeedANewFormat(t *testing.T) {
 func TestBytesAreKnown(t *testing.T) {
 	opaque := strings.Fields(`Message.payload Message.properties Fence.slots ShardMeta.slots
 		LoadQueue.queue QueueRow.queue SessionRow.queue RouteChange.seats RouteTarget.seats
-		AskRequest.query AskReply.answer HelloReply.status WatchReply.events`)
+		AskRequest.query AskReply.answer HelloReply.status WatchReply.events TunnelFrame.data`)
 	found := map[string]bool{}
 	eachMessage(func(m protoreflect.MessageDescriptor) {
 		for i := 0; m.ParentFile().Path() != "storage.proto" && i < m.Fields().Len(); i++ {

@@ -1,0 +1,172 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
+)
+
+// watch probes a node in rounds until ctx ends. A direct probe may last for several rounds. So a link is
+// not given up because a timer has run out, which happens on every busy machine, but because later
+// probes have overtaken that one.
+func (r *Router) watch(ctx context.Context, p *peer) {
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	var direct chan bool // the result of the direct probe that is under way; nil if there is none
+	for w := (way{}); ctx.Err() == nil; {
+		speed := lateAnswer
+		if direct == nil {
+			if w.doubts > 0 { // the node is there: gRPC's pause between dials must not hide that
+				r.c.Pool.Redial(p.node, raftnet.Probe)
+			}
+			result := make(chan bool, 1)
+			probes.Go(func() { result <- r.probe(ctx, p, p.node, probeTimeout) })
+			direct, speed = result, promptAnswer
+		}
+		a, via := noAnswer, ""
+		take := func(answered bool) {
+			if direct = nil; answered {
+				a = speed
+			}
+		}
+		late := time.NewTimer(quickPace)
+		select {
+		case answered := <-direct:
+			take(answered)
+		case <-late.C:
+			speed = lateAnswer
+		}
+		late.Stop()
+		if a == noAnswer || w.via != "" {
+			via = r.search(ctx, p, w.via)
+		}
+		select {
+		case answered := <-direct:
+			take(answered)
+		default:
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		w = r.update(ctx, p, a, via)
+		switch {
+		case w.isSettled(task.BootTime()) && !r.c.IsUrgent(p.node):
+			task.Pause(ctx, task.Beat(slowPace))
+		case direct == nil:
+			task.Pause(ctx, task.Beat(quickPace))
+		}
+	}
+}
+
+// search returns a neighbour through which a node answers, "" if there is none. It prefers present, the one
+// that relays now, and then the quickest.
+func (r *Router) search(parent context.Context, p *peer, present string) string {
+	neighbours := r.neighbours(p.node)
+	if slices.Contains(neighbours, present) && r.probe(parent, p, present, searchTimeout) {
+		return present
+	}
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	ctx, cancel := context.WithCancel(parent)
+	defer cancel()
+	found := make(chan string, len(neighbours))
+	for _, via := range neighbours {
+		probes.Go(func() {
+			if !r.probe(ctx, p, via, searchTimeout) {
+				via = ""
+			}
+			found <- via
+		})
+	}
+	for range neighbours {
+		if via := <-found; via != "" {
+			return via
+		}
+	}
+	return ""
+}
+
+// neighbours returns the nodes to which connections are direct, and have worked lately, except one.
+func (r *Router) neighbours(except string) (nodes []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for node, p := range r.peers {
+		if node != except && p.way.via == "" && !p.way.lost {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// probe reports whether a node answers a probe that is sent to first: itself, or a neighbour.
+func (r *Router) probe(parent context.Context, p *peer, first string, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(parent, timeout)
+	defer cancel()
+	reply, err := r.send(ctx, first, p.node, nil)
+	if err != nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p.complaint.hear(task.BootTime(), reply.Unreachable)
+	return true
+}
+
+// send sends a probe for the node to, which has passed some others, to the node next.
+func (r *Router) send(ctx context.Context, next, to string, passed []string) (*shoalpb.ProbeReply, error) {
+	conn, err := r.c.Pool.Conn(next, raftnet.Probe)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := peerpb.NewRelayClient(conn).Probe(ctx, &shoalpb.ProbeRequest{To: to, Passed: append(passed, r.c.Node)})
+	if status.Code(err) != codes.Unimplemented {
+		return reply, err
+	}
+	if next == to { // an older build: that is an answer, too
+		return &shoalpb.ProbeReply{}, nil
+	}
+	return nil, errNoWay // it cannot relay, which the next caller must not take for an answer
+}
+
+var errNoWay = status.Error(codes.Unavailable, "no way to that node")
+
+// server implements the calls of other nodes.
+type server struct {
+	peerpb.UnimplementedRelayServer
+	r *Router
+}
+
+// Server returns the service for other nodes.
+func (r *Router) Server() peerpb.RelayServer { return server{r: r} }
+
+// Probe answers a probe for this node, and passes others on.
+func (s server) Probe(ctx context.Context, q *shoalpb.ProbeRequest) (*shoalpb.ProbeReply, error) {
+	r := s.r
+	if q.To == r.c.Node {
+		return &shoalpb.ProbeReply{Unreachable: len(q.Passed) > 0 && r.IsLost(q.Passed[0])}, nil
+	}
+	next := r.nextHop(q.To)
+	if next == "" || slices.Contains(q.Passed, next) {
+		return nil, errNoWay
+	}
+	return r.send(ctx, next, q.To, q.Passed)
+}
+
+// nextHop returns the node that gets a probe for another one, "" if no way works.
+func (r *Router) nextHop(to string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.peers[to]; p != nil {
+		return p.way.next(to)
+	}
+	return ""
+}

@@ -1,0 +1,152 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/task"
+)
+
+// Config is what a Router needs of its node. The functions must be fast, and safe for concurrent use.
+type Config struct {
+	// Node is the name of this node.
+	Node string
+	// Pool has the connections. Its PoolConfig.Route must be the Router's Dial.
+	Pool *raftnet.Pool
+	// Nodes returns the nodes to watch. They may repeat, and include this one.
+	Nodes func() []string
+	// IsUrgent reports whether a lease depends on the link to a node.
+	IsUrgent func(node string) bool
+	Log      *slog.Logger
+}
+
+// Router finds and keeps the ways to the other nodes. Safe for concurrent use.
+type Router struct {
+	c Config
+
+	mu    sync.Mutex
+	peers map[string]*peer
+}
+
+// peer is what a Router knows of another node. Router.mu guards it. Only the peer's goroutine changes way.
+type peer struct {
+	node      string
+	way       way
+	complaint complaint
+	// tunnels ends when the way changes, or the node is forgotten; closeTunnels ends it.
+	tunnels      context.Context
+	closeTunnels context.CancelFunc
+	forget       context.CancelFunc // ends its goroutine
+}
+
+// New returns a Router that dials directly until Run has found a better way.
+func New(c Config) *Router { return &Router{c: c, peers: make(map[string]*peer)} }
+
+// Run watches the links to all other nodes until ctx ends.
+func (r *Router) Run(ctx context.Context) {
+	watchers := task.NewSet(ctx)
+	defer watchers.Wait()
+	task.Every(ctx, slowPace, func() { r.setNodes(watchers, r.c.Nodes()) })
+}
+
+// setNodes starts to watch new nodes, and forgets those that are gone.
+func (r *Router) setNodes(watchers *task.Set, nodes []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for node, p := range r.peers {
+		if !slices.Contains(nodes, node) {
+			p.forget()
+			delete(r.peers, node)
+		}
+	}
+	for _, node := range nodes {
+		if node == r.c.Node || r.peers[node] != nil {
+			continue
+		}
+		ctx, forget := context.WithCancel(watchers.Context())
+		p := &peer{node: node, way: newWay(task.BootTime()), forget: forget}
+		p.tunnels, p.closeTunnels = context.WithCancel(ctx)
+		r.peers[node] = p
+		watchers.Run(func(context.Context) { r.watch(ctx, p) })
+	}
+}
+
+// update records the result of a round, and moves the connections if the way has changed. ctx is that of
+// the peer's goroutine.
+func (r *Router) update(ctx context.Context, p *peer, a answer, via string) way {
+	r.mu.Lock()
+	was := p.way
+	p.way.update(task.BootTime(), a, via)
+	now := p.way
+	if now.via != was.via {
+		p.closeTunnels()
+		p.tunnels, p.closeTunnels = context.WithCancel(ctx)
+	}
+	r.mu.Unlock()
+
+	link := r.c.Node + " -> " + p.node
+	switch {
+	case now.cut && !was.cut:
+		r.c.Log.Warn("the link to a node is cut: another node relays the traffic. Check the network and the firewalls between the two",
+			"link", link, "peer", p.node, "via", now.via)
+	case was.cut && !now.cut:
+		r.c.Log.Info("the link to a node works again", "link", link, "peer", p.node)
+	case now.via != was.via:
+		r.c.Log.Info("the way to a node has changed", "link", link, "peer", p.node, "via", cmp.Or(now.via, "direct"))
+	}
+	if now.via != was.via {
+		r.c.Pool.Reconnect(p.node)
+	}
+	return now
+}
+
+// Cut is a link from this node that does not work.
+type Cut struct {
+	// To is the node at its other end.
+	To string
+	// Via is the node that relays the traffic; "" if To answers on no way, for example because it is down.
+	Via string
+}
+
+// Cuts returns the links that do not work, sorted by node.
+func (r *Router) Cuts() (cuts []Cut) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for node, p := range r.peers {
+		switch {
+		case p.way.lost:
+			cuts = append(cuts, Cut{To: node})
+		case p.way.cut:
+			cuts = append(cuts, Cut{node, p.way.via})
+		}
+	}
+	slices.SortFunc(cuts, func(a, b Cut) int { return cmp.Compare(a.To, b.To) })
+	return cuts
+}
+
+// IsLost reports whether a node has answered on no way for some time.
+func (r *Router) IsLost(node string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.peers[node]
+	return p != nil && p.way.lost
+}
+
+// UnreachableFrom returns the nodes that this node reaches, but that have found no way to it for some
+// time, sorted.
+func (r *Router) UnreachableFrom() (nodes []string) {
+	now := task.BootTime()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for node, p := range r.peers {
+		if p.complaint.holds(now) {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
