@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/fencing"
 	"github.com/shoalmq/shoal/cluster/gossip"
+	"github.com/shoalmq/shoal/cluster/internal/relay"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -29,6 +30,7 @@ type contact struct {
 	rpcName  string // where others reach this node
 	server   *grpc.Server
 	pool     *raftnet.Pool
+	router   *relay.Router
 	mux      *raftnet.Mux
 	book     *gossip.Book
 	gossip   *gossip.Gossip
@@ -137,6 +139,7 @@ func (n *contact) meta() gossip.Meta {
 	return gossip.Meta{
 		Node: n.config.NodeID, Disk: n.disk, ClusterID: n.clusterID(), RPCAddr: n.rpcName, Boot: n.bootNow.Load(),
 		Expect: n.config.BootstrapExpect, Shards: n.config.Shards, Draining: n.hasSteppedDown() || n.watch.unfit(), Low: n.watch.low.Load(),
+		Stalls: n.watch.stalls.Load(), Hangs: n.watch.hangs.Load(),
 	}
 }
 

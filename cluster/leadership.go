@@ -52,6 +52,7 @@ func (n *leadership) leadOrLeave(ctx context.Context) {
 		n.behind = 0
 	}
 	switch {
+	case n.watch.hangs.Load(): // raft is blocked: see silence.go
 	case n.hasSteppedDown() || n.behind >= 2:
 		n.leave(ctx)
 	case n.watch.unsteady.Load():

@@ -66,7 +66,7 @@ func (a *leaseAsker) Wake() <-chan struct{} { return a.c.Applied }
 // Tick implements sender.Stream.
 func (a *leaseAsker) Tick() { a.say, a.renew = true, true }
 
-// Next implements sender.Stream. A node whose disk hangs still reports, but asks for no lease.
+// Next implements sender.Stream. A node that is silent still reports, but asks for no lease.
 func (a *leaseAsker) Next() (*shoalpb.LeaseRequest, bool) {
 	if a.c.IsDue() {
 		a.say, a.renew = true, a.renew || !a.c.IsValid()
@@ -75,9 +75,9 @@ func (a *leaseAsker) Next() (*shoalpb.LeaseRequest, bool) {
 	if !a.say || p == nil {
 		return nil, false
 	}
-	if a.n.watch.hangs.Load() {
+	if why := a.n.watch.silence(); why != nil {
 		a.renew = false
-		a.c.Fail(errDiskHangs.Error())
+		a.c.Fail(why.Error())
 	}
 	over := p.IsRetired()
 	r := &shoalpb.LeaseRequest{

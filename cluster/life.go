@@ -31,7 +31,11 @@ func (n *Node) live(ctx context.Context) {
 		n.tasks.Run(n.control.CountAbsences)
 		n.tasks.Run(n.view.Visible.Run)
 		n.tasks.Run(func(ctx context.Context) {
-			task.Every(ctx, time.Second, func() { n.view.Visible.Expire(time.Now().Add(-leader.AwayTimeout)) })
+			task.Every(ctx, time.Second, func() {
+				if !n.watch.IsAwaited() {
+					n.view.Visible.Expire(time.Now().Add(-leader.AwayTimeout))
+				}
+			})
 		})
 		n.tasks.Run(n.leadership.runLeaders)
 		n.tasks.Run(func(ctx context.Context) { task.Every(ctx, compareEvery, func() { n.clocks.Compare(ctx) }) })

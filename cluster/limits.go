@@ -19,6 +19,9 @@ const (
 	hangTime     = 2500 * time.Millisecond
 	slowHangTime = 4 * time.Second
 	hangTick     = 300 * time.Millisecond
+	// stallTime is how long a commit takes before the other nodes are told. If their disks
+	// began to hang up to a second earlier, they know that by their own hangTime.
+	stallTime = time.Second
 
 	// pulseTick is how often a process checks that it is running (pulse.go). If a tick
 	// comes late by more than standTime, the process has stood still. standTime is more

@@ -171,11 +171,11 @@ func (n *Node) openNetwork() (err error) {
 	if h := n.config.Net; h != nil {
 		pc.Fault, pc.Dial = h.Fault, h.Dial
 	}
-	n.pool = raftnet.NewPool(pc)
+	n.openPool(pc)
 	others := peers.New(n.config.NodeID, n.pool, &n.replicas, n.view, func() []gossip.Member { return n.gossip.Members() }, n.clusterID)
 	n.clocks = peers.NewClocks(others, n.config.Clocks)
 	n.Links = link.New(outbound.Config{
-		Tasks: n.tasks, Log: n.log, Ready: n.Ready, Space: n.watch, MaxWillBytes: n.config.MaxWillBytes,
+		Tasks: n.tasks, Log: n.log, Ready: n.Ready, Space: n.watch, AwaitsDisk: n.watch.IsAwaited, MaxWillBytes: n.config.MaxWillBytes,
 		OpensRefused: n.metrics.OpensRefused, TakeoverAsked: n.metrics.TakeoverAsked,
 	}, &n.replicas, leader.Config{
 		Peers: others, Clocks: n.clocks, Limits: n.shards.shardLimits, MaxQueued: n.config.MaxQueued,
@@ -190,7 +190,7 @@ func (n *Node) openNetwork() (err error) {
 	}, others, &n.replicas)
 	n.Reporter = report.New(report.Config{
 		DiskID: n.disk, Boot: n.boot, Build: n.config.Build, Log: n.log, Ready: n.Ready, Disk: n.watch, Clocks: n.clocks,
-		Members: others.Members, Listeners: n.config.Listeners,
+		Members: others.Members, Listeners: n.config.Listeners, CutLinks: n.cutLinks,
 	}, n.Links, n.control, &n.replicas)
 	n.Inventory = report.NewInventory(n.Links, n.log)
 	n.Questions = report.NewQuestions(n.config.Answer, n.Links.Peers)
@@ -204,9 +204,11 @@ func (n *Node) openNetwork() (err error) {
 	n.mux.CheckEnds(n.suspicions.raftEnds())
 	n.births.birth = birth.New(n.births.birthConfig())
 	peerpb.RegisterPeerServer(n.server, newPeerServer(n))
+	peerpb.RegisterRelayServer(n.server, n.router.Server())
 	if err := n.startGossip(); err != nil {
 		return err
 	}
+	n.tasks.Run(n.router.Run)
 	n.tasks.Run(n.watch.run)
 	n.tasks.Run(n.suspicions.runSuspicions)
 	n.tasks.Run(func(context.Context) {

@@ -24,6 +24,7 @@ type (
 	Subscription      = report.Subscription
 	SubscriptionQuery = report.SubscriptionQuery
 	BanList           = directory.BanList
+	CutLink           = report.CutLink
 	Loss              = report.Loss
 	// Refused is returned by SetBan, with the reason.
 	Refused = control.Refused

@@ -25,6 +25,11 @@ type network struct {
 	raft func(raftnet.Message) (wait <-chan struct{}, drop bool)
 	// step is NetHooks.Step of all nodes; nil for nothing.
 	step func(ctx context.Context, node, what string)
+	// relays lets the nodes notice what is done to links, and relay their traffic. Otherwise their probes
+	// always pass, so that a test can keep from a node what another one sends.
+	relays bool
+	// walls are the pairs of which the first cannot connect to the second, as with a firewall.
+	walls map[[2]string]bool
 }
 
 type linkState int
@@ -62,10 +67,30 @@ func (w *network) setAll(name string, s linkState) {
 	}
 }
 
+// wall breaks and refuses the connections that one node makes to another. Those in the other direction work.
+func (w *network) wall(from, to string) {
+	var broken []*faultConn
+	w.mu.Lock()
+	if w.walls == nil {
+		w.walls = make(map[[2]string]bool)
+	}
+	w.walls[[2]string{from, to}] = true
+	for c := range w.conns {
+		if c.from == from && c.link == pairOf(from, to) {
+			broken = append(broken, c)
+		}
+	}
+	w.mu.Unlock()
+	for _, c := range broken {
+		c.Close()
+	}
+}
+
 // heal ends all that a test has done to the network.
 func (w *network) heal() {
 	w.mu.Lock()
 	clear(w.links)
+	clear(w.walls)
 	w.raft, w.step = nil, nil
 	w.mu.Unlock()
 	w.moved.Wake()
@@ -152,7 +177,10 @@ func (w *network) hooks(from string) *NetHooks {
 			f(ctx, from, what)
 		}
 	}
-	return &NetHooks{Fault: w, Step: step, Dial: func(ctx context.Context, to string, _ raftnet.Class, hostport string) (net.Conn, error) {
+	return &NetHooks{Fault: w, Step: step, Dial: func(ctx context.Context, to string, class raftnet.Class, hostport string) (net.Conn, error) {
+		if class == raftnet.Probe && !w.relays {
+			return (&net.Dialer{}).DialContext(ctx, "tcp", hostport)
+		}
 		link := pairOf(from, to)
 		if err := w.pass(link, ctx.Done()); err != nil {
 			return nil, err
@@ -161,10 +189,10 @@ func (w *network) hooks(from string) *NetHooks {
 		if err != nil {
 			return nil, err
 		}
-		c := &faultConn{Conn: inner, w: w, link: link, closed: make(chan struct{})}
+		c := &faultConn{Conn: inner, w: w, from: from, link: link, closed: make(chan struct{})}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.links[link] == linkCut {
+		if w.links[link] == linkCut || w.walls[[2]string{from, to}] {
 			inner.Close()
 			return nil, errCut
 		}
@@ -178,6 +206,7 @@ func (w *network) hooks(from string) *NetHooks {
 type faultConn struct {
 	net.Conn
 	w      *network
+	from   string
 	link   nodePair
 	once   sync.Once
 	closed chan struct{}

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -13,33 +11,30 @@ import (
 
 // diskWatch watches the disk of a running node, which may hang without an error, be slow,
 // or fill up. It also watches the process itself, which may freeze again and again
-// (pulse.go).
-//
-// A node whose disk hangs can do nothing, but its raft heartbeats continue, so no other
-// node would take over. Its raft instances are blocked in a write: they can neither
-// commit nor hand a leadership over. So the node asks other replicas directly, without
-// raft, to take over its leaderships. Then it falls silent: it sends nothing more for
-// raft and answers nothing, which raft sees as lost messages. It asks for no lease, and
-// tells everybody that it does not lead. The other nodes fence it, and its clients are
-// closed when its lease has run out. When the disk answers again, raft continues and
-// learns of the later terms, and the process takes its next boot.
+// (pulse.go). silence.go says what becomes of a node whose disk hangs.
 //
 // A node that is low on space still serves every request that may free some (space.go).
 // It gives its leaderships to nodes that have space, if there are any.
 type diskWatch struct {
-	n     *common
-	hangs atomic.Bool
-	low   atomic.Bool
-	slow  atomic.Int64 // BootTime until which the disk counts as slow
+	n *common
+	// stalls: the present commit has taken stallTime; hangs: it has taken too long.
+	stalls, hangs atomic.Bool
+	silent        atomic.Pointer[error]    // see silence
+	awaited       atomic.Pointer[[]string] // see setAwaited
+	patient       atomic.Int64             // BootTime until which IsAwaited is true
+	low           atomic.Bool
+	slow          atomic.Int64 // BootTime until which the disk counts as slow
 	// full has the shards that cannot store anything more; nil means none.
 	full atomic.Pointer[map[uint32]bool]
 	// unsteady is explained at pulse. While it is true, stood wakes runLeaders.
 	unsteady atomic.Bool
 	stood    task.Signal
 
-	looked  time.Time // last call of lookHang
-	near    bool      // the disk may be low on space soon; owned by watchSpace
-	trimmed time.Time // last call of trim; owned by watchSpace
+	looked time.Time // last call of lookHang
+	// yields, unreached: this node is silent because of its disk, or because others cannot reach it; owned by lookHang.
+	yields, unreached bool
+	near              bool      // the disk may be low on space soon; owned by watchSpace
+	trimmed           time.Time // last call of trim; owned by watchSpace
 	// compactAgain is when a group's state file may be compacted again; owned by compact.
 	compactAgain map[uint32]time.Time
 }
@@ -61,35 +56,6 @@ func (w *diskWatch) run(ctx context.Context) {
 	t.Run(w.feel)
 	<-ctx.Done()
 	t.Wait()
-}
-
-func (w *diskWatch) lookHang() {
-	now := time.Now()
-	asleep := now.Sub(w.looked) > 4*hangTick
-	if w.looked = now; asleep {
-		return // this process was paused or short of processors, which also delayed the commit
-	}
-	busy := w.n.logs.Busy()
-	hangs := busy > w.limit()
-	if w.hangs.Swap(hangs) == hangs {
-		return
-	}
-	w.mute(hangs)
-	if hangs {
-		w.n.metrics.DiskHangs.Inc()
-		w.n.log.Error("the disk does not respond: this node stops answering other nodes, so that they take over its leaderships", "for", busy.Round(time.Millisecond))
-	} else {
-		w.n.log.Warn("the disk responds again: this node answers other nodes again")
-	}
-	w.n.gossip.SetMeta(w.n.meta())
-}
-
-// mute makes this node silent, so that others take over its leaderships, or ends that.
-func (w *diskWatch) mute(on bool) {
-	w.n.mux.Mute(on)
-	for _, g := range w.n.replicas.All() {
-		g.Mute(on)
-	}
 }
 
 func (w *diskWatch) lookSpace() {
@@ -154,17 +120,9 @@ func (w *diskWatch) limit() time.Duration {
 func (w *diskWatch) IsSlow() bool { return w.wasSlow() || w.n.logs.Busy() > slowTime }
 
 // unfit reports whether this node should lead nothing.
-func (w *diskWatch) unfit() bool { return w.low.Load() || w.hangs.Load() || w.unsteady.Load() }
-
-// trouble returns nil while the disk can serve clients, and the reason if it cannot.
-func (w *diskWatch) trouble() error {
-	if w.hangs.Load() {
-		return fmt.Errorf("the disk has not answered for %v", w.n.logs.Busy().Round(time.Second))
-	}
-	return nil
+func (w *diskWatch) unfit() bool {
+	return w.low.Load() || w.hangs.Load() || w.unsteady.Load() || w.silence() != nil
 }
-
-var errDiskHangs = errors.New("the disk of this node does not answer")
 
 func (w *diskWatch) Busy() time.Duration { return w.n.logs.Busy() }
 

@@ -315,6 +315,7 @@ func TestMeta(t *testing.T) {
 			RPCAddr: text.Draw(t, "addr"), Boot: rapid.Uint64().Draw(t, "boot"), Expect: rapid.IntRange(0, 15).Draw(t, "expect"),
 			Shards: rapid.IntRange(0, 1024).Draw(t, "shards"), Format: rapid.IntRange(0, 9).Draw(t, "format"),
 			Draining: rapid.Bool().Draw(t, "draining"), Low: rapid.Bool().Draw(t, "low"),
+			Stalls: rapid.Bool().Draw(t, "stalls"), Hangs: rapid.Bool().Draw(t, "hangs"),
 		}
 		b, err := m.encode()
 		if err != nil {
@@ -323,8 +324,8 @@ func TestMeta(t *testing.T) {
 		if got, err := decodeMeta(append(b, 1, 2)); err != nil || got != m { // a later program adds fields
 			t.Fatalf("got %+v, %v, want %+v", got, err, m)
 		}
-		old := b[:len(b)-1] // an earlier program did not tell of its disk
-		m.Low = false
+		old := b[:len(b)-3] // an earlier program did not tell of its disk
+		m.Low, m.Stalls, m.Hangs = false, false, false
 		if got, err := decodeMeta(old); err != nil || got != m {
 			t.Fatalf("of an earlier program: got %+v, %v, want %+v", got, err, m)
 		}

@@ -29,6 +29,9 @@ type Meta struct {
 	Draining bool
 	// Low: the node's disk has no space for new messages. Older builds do not send it.
 	Low bool
+	// Stalls: a write to the node's disk has taken long so far. Hangs: it has taken so long that the
+	// node cannot serve. Older builds send neither.
+	Stalls, Hangs bool
 }
 
 // encode returns the encoded metadata. It returns an error if the metadata is too long, or
@@ -42,7 +45,7 @@ func (m Meta) encode() ([]byte, error) {
 		b = binary.AppendUvarint(b, uint64(len(s)))
 		b = append(b, s...)
 	}
-	for _, v := range []uint64{m.Boot, uint64(m.Expect), uint64(m.Shards), uint64(m.Format), flag(m.Draining), flag(m.Low)} {
+	for _, v := range []uint64{m.Boot, uint64(m.Expect), uint64(m.Shards), uint64(m.Format), flag(m.Draining), flag(m.Low), flag(m.Stalls), flag(m.Hangs)} {
 		b = binary.AppendUvarint(b, v)
 	}
 	if most := metaBytes - max(0, clusterIDBytes-len(m.ClusterID)); len(b) > most {
@@ -95,8 +98,10 @@ func decodeMeta(b []byte) (Meta, error) {
 	}
 	m.Boot, m.Expect, m.Shards, m.Format = numbers[0], int(numbers[1]), int(numbers[2]), int(numbers[3])
 	m.Draining = numbers[4] != 0
-	low, _ := binary.Uvarint(b)
-	m.Low = low != 0
+	for _, later := range []*bool{&m.Low, &m.Stalls, &m.Hangs} {
+		v, k := binary.Uvarint(b)
+		*later, b = v != 0, b[max(k, 0):]
+	}
 	if err := m.check(); err != nil {
 		return Meta{}, err
 	}

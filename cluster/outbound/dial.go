@@ -13,13 +13,15 @@ import (
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/routing"
+	formats "github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Two nodes may be out of each other's reach while both reach the others. Nobody is fenced then, so messages
 // for the subscribers of one of them would wait for ever at the other one, and everybody who waits for such
 // messages with them: their publishers' next connections, and new subscriptions. So a third node passes them on.
-// The target recognises repeats by their numbers, whichever way they come.
+// The target recognises repeats by their numbers, whichever way they come. This is for upgrades only: nodes of
+// stream.FormatFlow and later relay whole connections (cluster/internal/relay).
 
 const (
 	// relayKey is in the header of a stream that another node is to pass on, with the name of the target. The
@@ -81,7 +83,7 @@ func (n *Node) openForward(parent context.Context, to routing.Process) (stream f
 	if err == nil {
 		stream, err = peer.Forward(ctx)
 	}
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && n.View.Format() < formats.FormatFlow {
 		if relayed, failed := n.openRelay(ctx, cancel, to.Node); failed == nil {
 			stream, err = relayed, nil
 		}

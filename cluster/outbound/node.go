@@ -96,6 +96,8 @@ type Config struct {
 	// Ready returns nil if clients can be served, and the reason if not.
 	Ready func() error
 	Space space
+	// AwaitsDisk, if not nil, reports whether the cluster waits for a disk. Commands do not time out meanwhile.
+	AwaitsDisk func() bool
 	// MaxWillBytes bounds the payload of a Will; 0 for no bound.
 	MaxWillBytes uint64
 	// OpensRefused counts CONNECTs that admission refused. TakeoverAsked counts calls to other

@@ -23,12 +23,13 @@ type source struct {
 	backlog
 	flights flights
 
-	name   string
-	log    *slog.Logger
-	met    func(fence uint64)              // receives the target's fence number
-	heard  func(index uint64)              // receives an index of the target's log
-	fenced func()                          // called when the boot is fenced
-	full   func(targets []*shoalpb.Target) // receives the targets whose outboxes are full
+	name    string
+	log     *slog.Logger
+	met     func(fence uint64)              // receives the target's fence number
+	heard   func(index uint64)              // receives an index of the target's log
+	fenced  func()                          // called when the boot is fenced
+	full    func(targets []*shoalpb.Target) // receives the targets whose outboxes are full
+	patient func() bool                     // Config.AwaitsDisk
 
 	leader  peers.Search  // of the group
 	over    bool          // the boot is fenced
@@ -175,6 +176,9 @@ func (s *source) complete(a *shoalpb.BatchAnswer) {
 
 // expire ends the wait for commands that were queued more than AwayTimeout ago.
 func (s *source) expire() {
+	if s.patient != nil && s.patient() {
+		return
+	}
 	limit := time.Now().Add(-leader.AwayTimeout)
 	s.flights.expire(limit)
 	for _, c := range s.backlog.takeOld(limit) {

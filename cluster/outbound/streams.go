@@ -170,7 +170,7 @@ func NewStreams(n *Node, boot uint64, shards int, heard func(group uint32, index
 		s.met = n.View.MetFence
 		s.leader = peers.NewSearch(n.Peers, id)
 		s.heard = func(index uint64) { heard(id, index) }
-		s.fenced = fenced
+		s.fenced, s.patient = fenced, n.Config.AwaitsDisk
 		s.full = func(targets []*shoalpb.Target) { p.setFull(id, targets) }
 		if id > 0 {
 			s.accepts = func(c *Command) bool { return c.Slot == 0 || p.ShardOf(c.Slot-1) == id }

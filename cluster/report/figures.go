@@ -46,6 +46,11 @@ var nodeFigures = []figure[*Reporter]{
 			tell(behind.Seconds(), node)
 		}
 	}},
+	{"shoal_cluster_link_cut", "1 while this node cannot connect to another member directly; via is the node that relays, empty if there is no way.", []string{"node", "via"}, func(n *Reporter, tell tell) {
+		for _, l := range n.cutLinks() {
+			tell(1, l.To, l.Via)
+		}
+	}},
 	{"shoal_clock_offset_seconds", "By how much another node's wall clock is ahead of this one's; negative if it is behind.", []string{"node"}, func(n *Reporter, tell tell) {
 		if offsets := n.c.Clocks.Offsets.Load(); offsets != nil {
 			for node, ahead := range *offsets {

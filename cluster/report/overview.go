@@ -63,6 +63,8 @@ type Member struct {
 	HTTP     string `json:"http_addr"`
 	// Listeners are reported by the node itself.
 	Listeners []Listener `json:"listeners,omitempty"`
+	// CutLinks are the links from it that do not work, as it reports them.
+	CutLinks []CutLink `json:"cut_links,omitempty"`
 	// Figures are those of Status; nil if the node does not answer.
 	Figures map[string]float64 `json:"figures,omitempty"`
 }
@@ -189,6 +191,7 @@ func member(x NodeStatus, own Status, said map[string]Status) Member {
 	case x.Up && answers:
 		m.State, m.Ready, m.Reason = "up", s.Ready, s.Reason
 		m.Lease, m.DiskFree, m.Listeners, m.Figures = s.Lease, s.DiskFree, s.Listeners, s.Figures
+		m.CutLinks = s.CutLinks
 	case x.Up:
 		m.State = "silent"
 	}

@@ -38,6 +38,7 @@ type Config struct {
 	Clocks    *peers.Clocks
 	Members   func() []gossip.Member // those that gossip knows
 	Listeners []Listener             // those for clients
+	CutLinks  func() []CutLink       // the links from this node that do not work; nil for none
 }
 
 // disk reports the state of this node's disk.

@@ -46,6 +46,8 @@ type Status struct {
 	Repairs []Repair `json:"repairs,omitempty"`
 	// Slow names what has kept others waiting for more than a second, as this node sees it.
 	Slow []string `json:"slow,omitempty"`
+	// CutLinks are the links from this node that do not work.
+	CutLinks []CutLink `json:"cut_links,omitempty"`
 	// Waiting says what keeps replicas from moving to where they should be. Only the
 	// directory's leader sets it.
 	Waiting string `json:"waiting,omitempty"`
@@ -131,7 +133,7 @@ func (n *Reporter) Status() Status {
 		s.Reason = err.Error()
 	}
 	s.Ready = s.Reason == ""
-	s.Slow = n.slow()
+	s.Slow, s.CutLinks = n.slow(), n.cutLinks()
 	s.Lease = n.view.Lease.IsValid()
 	if free, err := n.c.Disk.FreeBytes(); err == nil {
 		s.DiskFree = free

@@ -37,7 +37,29 @@ func writeMembers(out io.Writer, o *cluster.Overview) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	if err := writeCutLinks(out, o); err != nil {
+		return err
+	}
 	return writeRedundancy(out, o)
+}
+
+// writeCutLinks names the links between nodes that do not work.
+func writeCutLinks(out io.Writer, o *cluster.Overview) error {
+	var lines string
+	for _, m := range o.Members {
+		for _, l := range m.CutLinks {
+			way := "relayed by " + l.Via
+			if l.Via == "" {
+				way = "no way through other nodes"
+			}
+			lines += fmt.Sprintf("cut link: %s -> %s, %s\n", l.From, l.To, way)
+		}
+	}
+	if lines == "" {
+		return nil
+	}
+	_, err := fmt.Fprint(out, "\n", lines)
+	return err
 }
 
 // writeSilent names the nodes that silent has returned.
