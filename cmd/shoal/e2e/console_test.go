@@ -60,6 +60,7 @@ func TestConsole(t *testing.T) {
 	p.shows(".health", "All is well")
 	p.shows("main", "Leads")
 	p.shows(".tiles", "Connected clients")
+	p.shows(".tiles", "Nodes that may fail")
 	p.look("cluster")
 	p.click("Drain c")
 	p.shows("dialog", "a and b will lead")

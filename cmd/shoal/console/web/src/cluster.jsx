@@ -15,6 +15,7 @@ export function Cluster({ cluster, status }) {
       <Stale error={error} at={at} />
       {data && <>
         {status.slow?.map((delay) => <Notice key={delay}>Slow, as node {status.node} sees it: {delay}</Notice>)}
+        {data.repairs?.map((r) => <Notice key={r.node}>{repairText(r)}</Notice>)}
         {data.waiting && <Notice>Replicas are not yet where they should be: {data.waiting}</Notice>}
         <Totals {...data} />
         <h2>Nodes</h2>
@@ -29,7 +30,18 @@ export function Cluster({ cluster, status }) {
   );
 }
 
-function Totals({ members, shards }) {
+// repairText says what becomes of the replicas of a node that is down.
+function repairText(r) {
+  const outlook = {
+    waiting: `The repair starts in ${r.starts_in_seconds > 90 ? plural(Math.round(r.starts_in_seconds / 60), "minute") : plural(r.starts_in_seconds, "second")}.`,
+    running: "The repair is running.",
+    blocked: `No repair is possible, because ${r.reason}.`,
+    off: "There is no repair, because repair-after is off.",
+  };
+  return `Node ${r.node} is down, and has ${plural(r.shards.length, "replica")}. ${outlook[r.state]}`;
+}
+
+function Totals({ members, shards, can_lose: canLose }) {
   const sum = (figure) => brief(shards.reduce((n, s) => n + s[figure], 0));
   return (
     <dl class="tiles">
@@ -37,6 +49,7 @@ function Totals({ members, shards }) {
       <Tile label="Sessions" value={sum("sessions")} />
       <Tile label="Queued messages" value={sum("queued")} />
       <Tile label="Retained messages" value={sum("retained")} />
+      <Tile label="Nodes that may fail" value={canLose < 0 ? "Majority lost" : count(canLose)} />
     </dl>
   );
 }
