@@ -2,10 +2,10 @@
 # more about users, certificates and upgrades. Some defaults are null, with their
 # meaning beside them, so that the chart can tell what you have set.
 
-# Nodes of the cluster: 3 survive the loss of one, 5 of two. Raising it adds
-# nodes, which get replicas by themselves. Before you lower it, remove nodes as
-# docs/kubernetes.md describes. From 1, raise it here and not with kubectl scale:
-# the new nodes have to be told of the first.
+# Nodes of the cluster: 3 survive the loss of one; 5 of two, one after the other, or with
+# shardReplicas: 5 at once. Raising it adds nodes, which get replicas by themselves.
+# Before you lower it, remove nodes as docs/kubernetes.md describes. From 1, raise it
+# here and not with kubectl scale: the new nodes have to be told of the first.
 replicaCount: 3
 
 # Adds nodes when there are more connections, and never removes any. It takes the place of
@@ -36,6 +36,13 @@ commonAnnotations: {}
 # Number of shards (raft groups) that a new cluster has. `shoal cluster shards --count` adds
 # shards to a cluster; leave this as it is then.
 shards: 6
+
+# Replicas of each shard in a new cluster, 3 or 5; replicaCount is the number of pods. Five need five
+# pods. `shoal cluster replicas --count` changes a running cluster; leave this as it is then.
+shardReplicas: 3
+
+# How long a node may be down before its replicas are made again on other nodes, such as 30m, or "off".
+repairAfter: ""  # 10m
 
 # Who may connect. A job makes this user once, with a password, in the secret
 # <release>-users.

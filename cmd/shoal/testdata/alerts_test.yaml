@@ -30,6 +30,28 @@ tests:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalMemberMissing"}', value: 1}]}
 
+  # One of five nodes dies, and is repaired within twelve minutes. Later a second one dies, and the directory needs all others.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_cluster_nodes_down{instance="a"}', values: '0x99 1x199 2x120'}
+      - {series: 'shoal_cluster_replicas_missing{instance="a"}', values: '0x99 4x11 0x187 4x11 0x108'}
+      - {series: 'shoal_cluster_can_lose_nodes{instance="a"}', values: '1x99 0x11 1x187 0x120'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalCannotLoseNode"}', value: 1}]}
+
+  # A single node can lose none, which is no fault. Later it is one of five with five replicas, of which one stays away.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_cluster_nodes_down{instance="a"}', values: '0x299 1x120'}
+      - {series: 'shoal_cluster_replicas_missing{instance="a"}', values: '0x299 6x120'}
+      - {series: 'shoal_cluster_can_lose_nodes{instance="a"}', values: '0x299 1x120'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalReplicasNotRepaired"}', value: 1}]}
+
   # The leader changes. Later there is none.
   - interval: 1m
     input_series:

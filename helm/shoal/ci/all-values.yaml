@@ -1,5 +1,7 @@
 # Every branch of the templates, for make helm-check.
 replicaCount: 5
+shardReplicas: 5
+repairAfter: 30m
 image: {repository: example.org/shoal, tag: v1, pullPolicy: Always}
 imagePullSecrets: [{name: pull}]
 fullnameOverride: broker

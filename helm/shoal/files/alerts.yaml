@@ -26,7 +26,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} does not answer the others"
-          description: Its replicas are missing, so the loss of another node may stop shards. Start it again. If its machine is lost for good, follow "A lost host" in docs/kubernetes.md, or `shoal cluster remove` it.
+          description: Until its replicas are made again on other nodes, the loss of another node may stop shards; `shoal cluster members` shows how far that is. Start it again. If its machine is lost for good, follow "A lost host" in docs/kubernetes.md, or `shoal cluster remove` it.
+
+      - alert: ShoalCannotLoseNode
+        expr: min by (namespace, job) (shoal_cluster_can_lose_nodes) < 1 and max by (namespace, job) (shoal_cluster_nodes_down) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Nodes are down, and the next failure may stop the cluster or a shard
+          description: Stop no other node. `shoal cluster members` shows which nodes are down, and whether their replicas are being made again. Start these nodes, or add others.
+
+      - alert: ShoalReplicasNotRepaired
+        expr: max by (namespace, job) (shoal_cluster_replicas_missing) > 0
+        for: 1h # longer than repair-after and the copies
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} replicas have been missing for an hour"
+          description: "`shoal cluster members` says why they are not made again: no other node is up, has disk space, or is on another host and in another zone; or repair-after is off. Start the nodes that are down, or add others."
 
       - alert: ShoalShardWithoutLeader
         expr: sum by (namespace, job, group) (shoal_raft_leader) == 0

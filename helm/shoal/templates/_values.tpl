@@ -23,6 +23,8 @@
 chart's values.yaml in place of this one's. A new value belongs here too. */}}
 {{- define "shoal.addedValues" -}}
 autoscaling: {enabled: false, minReplicas: 3, maxReplicas: 9, connectionsPerNode: 10000}
+shardReplicas: 3
+repairAfter: ""
 commonLabels: {}
 commonAnnotations: {}
 auth: {user: shoal, existingSecret: "", acl: false}

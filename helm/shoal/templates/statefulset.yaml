@@ -113,6 +113,13 @@ spec:
             {{- end }}
             - --bootstrap-expect={{ include "shoal.founders" . }}
             - --shards={{ .Values.shards }}
+            {{- /* Older images refuse these two flags, so defaults are left out. YAML reads a bare off as false. */}}
+            {{- if ne (int .Values.shardReplicas) 3 }}
+            - --replicas={{ .Values.shardReplicas }}
+            {{- end }}
+            {{- with toString .Values.repairAfter | replace "false" "off" }}
+            - --repair-after={{ . }}
+            {{- end }}
             - --log-level={{ .Values.log.level }}
             - --log-format={{ .Values.log.format }}
             {{- if .Values.nodes.insecure }}
