@@ -83,6 +83,7 @@ func TestRoles(t *testing.T) {
 	n.Digest = func() []cluster.GroupDigest { return nil }
 	n.Operate = func(context.Context, string, string, bool) (string, error) { return "done", nil }
 	n.AddShards = func(context.Context, uint32, bool) (string, error) { return "done", nil }
+	n.SetReplicas = func(context.Context, uint32) (string, error) { return "done", nil }
 	n.Publish = func(context.Context, Message) error { return nil }
 	n.Configuration = func(context.Context, string) (Configuration, error) { return Configuration{}, nil }
 	n.Backups = noBackups{}
@@ -122,7 +123,7 @@ func TestRoles(t *testing.T) {
 			}
 		}
 	}
-	for body, path := range map[string]string{`{"node": "b"}`: "remove", `{"node": "b", "force": true}`: "drain", `{"shards": 12}`: "shards"} {
+	for body, path := range map[string]string{`{"node": "b"}`: "remove", `{"node": "b", "force": true}`: "drain", `{"shards": 12}`: "shards", `{"replicas": 5}`: "replicas"} {
 		if got := ask(tokens[1], "POST", "/api/v1/cluster/"+path, body); got != http.StatusForbidden {
 			t.Errorf("ann may %s with %s: %d", path, body, got)
 		}
@@ -132,6 +133,7 @@ func TestRoles(t *testing.T) {
 	}
 	for _, want := range []string{
 		`"msg":"operator's request carried out","request":"POST /api/v1/publish","remote":"127.0.0.1:`, `"by":"ann","role":"operate","topic":"a"`,
+		`"request":"POST /api/v1/cluster/replicas"`, `"replicas":5`,
 		`"by":"grafana","role":"view","error":"grafana has the role view, and this needs operate"`,
 	} {
 		if !strings.Contains(audit.String(), want) {
