@@ -3,6 +3,7 @@ package raftnet
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -106,31 +107,46 @@ func TestFollowedLeader(t *testing.T) {
 	}
 }
 
-// TestDefeatedCandidates: the server c stands out of turn only if nobody else may do so at the same time.
+// TestDefeatedCandidates: the candidate b passes its turn on once, when it cannot win any more. a was the leader.
 func TestDefeatedCandidates(t *testing.T) {
-	refused := &raft.RequestVoteResponse{Term: 3}
-	for _, tc := range []struct {
-		name, voters, leader, from string
-		term                       uint64 // of the request; that of the leader is 2
-		response                   any
-		defeated                   bool
-	}{
-		{"its log is shorter", "abc", "a", "b", 3, refused, true},
-		{"others may elect it", "abcde", "a", "b", 3, refused, false},
-		{"this server has voted, or stands itself", "abc", "", "b", 3, refused, false},
-		{"it is the leader", "abc", "a", "a", 3, refused, false},
-		{"it is no voter", "abcX", "a", "X", 3, refused, false},
-		{"this server is none", "abd", "a", "b", 3, refused, false},
-		{"it has the vote", "abc", "a", "b", 3, &raft.RequestVoteResponse{Term: 3, Granted: true}, false},
-		{"raft stays with its leader", "abc", "a", "b", 4, refused, false},
-		{"it has lost against the leader", "abc", "a", "b", 2, &raft.RequestVoteResponse{Term: 2}, false},
-		{"no answer", "abc", "a", "b", 3, nil, false},
+	answers := map[byte]*raft.RequestVoteResponse{'+': {Term: 3, Granted: true}, '-': {Term: 3}, '<': {Term: 2}, '>': {Term: 4}, '?': nil}
+	for _, tc := range []struct{ name, voters, answers, passed string }{
+		{"its log is shorter", "abc", "c-", "c"},
+		{"it has the vote", "abc", "a? c+", ""},
+		{"the voter stays with its leader", "abc", "c<", ""},
+		{"the voter is in a later election", "abc", "c>", ""},
+		{"only the leader has refused", "abc", "a- c?", ""},
+		{"others may elect it", "abcde", "a? c- d+", ""},
+		{"two of five refuse", "abcde", "c- d- e-", "d"},
+		{"one refuses, and another is dead", "abcde", "c- d+ e?", "c"},
 	} {
 		var e elections
 		e.setVoters(1, servers(tc.voters))
-		e.setLeader(1, 2, tc.leader)
-		if _, defeated := e.hasDefeated(1, "c", tc.from, &raft.RequestVoteRequest{Term: tc.term}, tc.response); defeated != tc.defeated {
-			t.Errorf("%s: want defeated %t", tc.name, tc.defeated)
+		e.setLeader(1, 2, "a")
+		e.setLeader(1, 3, "")
+		passed := ""
+		for a := range strings.FieldsSeq(tc.answers) {
+			passed += e.count(1, 3, a[:1], answers[a[1]])
+		}
+		if passed != tc.passed {
+			t.Errorf("%s: the turn goes to %q, want %q", tc.name, passed, tc.passed)
+		}
+	}
+}
+
+// TestTurnIsTaken: a server takes the turn of a candidate of term 3 only if nothing has happened since it followed a.
+func TestTurnIsTaken(t *testing.T) {
+	for _, tc := range []struct {
+		name         string
+		term         uint64
+		leader, want string
+	}{{"nothing", 2, "a", "a"}, {"it has voted, or stands itself", 3, "", ""}, {"another has won", 3, "d", ""}} {
+		var e elections
+		e.setVoters(1, servers("abcde"))
+		e.setLeader(1, 2, "a")
+		e.setLeader(1, tc.term, tc.leader)
+		if got := e.followedBefore(1, 3); got != tc.want {
+			t.Errorf("%s: it replaces %q, want %q", tc.name, got, tc.want)
 		}
 	}
 }

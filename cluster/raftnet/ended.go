@@ -1,6 +1,7 @@
 package raftnet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -18,10 +19,7 @@ import (
 // and its port is closed. Then its followers start elections without waiting, one after the
 // other, so that votes do not split. They may be wrong, for example because a firewall
 // refuses connections in the machine's name. That does no harm: it only causes one more
-// election (Raft §3.10).
-//
-// Under load, the first of them may lack the leader's last entry, and then gets no vote from a server that has it
-// (Raft §5.4.1). Of three voters, only that server can win, so it does not wait for its turn.
+// election (Raft §3.10). One that cannot win passes its turn on: see defeat.go.
 
 // elections is what this node knows about the leaders of its groups, so that it can stand
 // for election as soon as a leader's process has ended. It also knows whether this node
@@ -46,6 +44,9 @@ type lead struct {
 	// asked counts the candidates that wait for this server's vote. Raft answers them after an
 	// fsync.
 	asked int
+	// former is the last server that was leader, and tally this server's latest candidacy.
+	former string
+	tally  tally
 }
 
 // ErrAbstains is the error of this node's own pre-vote requests while it abstains.
@@ -106,22 +107,6 @@ func (e *elections) follow(group uint32, from string, cmd, response any) {
 	}
 }
 
-// hasDefeated reports whether the answer of self, this server, has ended the candidacy of another follower, and no third one
-// is left. The leader, which it returns, refuses its vote too if it lives: its log is not shorter than this server's.
-func (e *elections) hasDefeated(group uint32, self, from string, cmd, response any) (leader string, defeated bool) {
-	r, vote := response.(*raft.RequestVoteResponse)
-	if !vote || r.Granted || r.Term != cmd.(*raft.RequestVoteRequest).Term {
-		return "", false
-	}
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	l := e.leads[group]
-	if l == nil || l.leader == "" || l.term >= r.Term {
-		return "", false
-	}
-	return l.leader, len(l.voters) == 3 && l.rank(group, from) >= 0 && l.rank(group, self) >= 0
-}
-
 // ask notes that a vote request has come (n is 1) or is answered (n is -1). It ignores other
 // requests.
 func (e *elections) ask(group uint32, cmd any, n int) {
@@ -161,7 +146,7 @@ func (e *elections) setLeader(group uint32, term uint64, leader string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if l := e.leadOf(group); !l.knows(term, leader) {
-		l.term, l.leader = term, leader
+		l.term, l.leader, l.former = term, leader, cmp.Or(leader, l.former)
 	}
 }
 
@@ -241,16 +226,6 @@ func (m *Mux) replace(leader string, t *Transport) {
 			return
 		}
 		time.Sleep(voteTick)
-	}
-}
-
-// outrun stands for election in place of a candidate that this server has defeated. Raft may have refused the
-// vote because of another request, whose answer is not recorded yet. So outrun waits a moment, and looks again.
-func (m *Mux) outrun(candidate, leader string, t *Transport) {
-	time.Sleep(voteTick)
-	if follows, _ := m.elections.follows(t.group, leader); follows && !m.elections.abstains.Load() {
-		m.log.Info("a candidate lacks entries: this node stands for election", "peer", candidate, "group", t.group)
-		m.replace(leader, t)
 	}
 }
 

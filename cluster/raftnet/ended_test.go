@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -34,28 +35,35 @@ func TestLeaderEnds(t *testing.T) {
 	t.Errorf("two elections took %v", took)
 }
 
-// TestCandidateLacksEntries: the follower that has refused its vote is elected next. Here it has no turn
+// TestCandidateLacksEntries: a follower that has refused its vote is elected next. Here it has no turn
 // of its own, because the leader's port stays open.
 func TestCandidateLacksEntries(t *testing.T) {
 	t.Parallel()
-	var took []time.Duration
-	for range 5 {
-		l := &links{}
-		ms, _ := startPatient(t, 3, l)
-		first := commit(t, ms, "for all")
-		rest, names := others(ms, first)
-		behind, ahead := rest[0], rest[1]
-		l.isolate(true, first.self, behind.self)
-		apply(t, first, "for two")
-		l.isolate(true, first.self, names...)
-		began := time.Now()
-		behind.mux.Group(1).stand(t.Context())
-		await(t, "the follower with all entries leads", func() bool { return ahead.raft.State() == raft.Leader })
-		if took = append(took, time.Since(began)); took[len(took)-1] < calm/2 {
-			return
-		}
+	for _, voters := range []int{3, 5} {
+		t.Run(fmt.Sprint(voters, " voters"), func(t *testing.T) {
+			t.Parallel()
+			var took []time.Duration
+			for range 5 {
+				l := &links{}
+				ms, _ := startPatient(t, voters, l)
+				first := commit(t, ms, "for all")
+				rest, names := others(ms, first)
+				l.isolate(true, first.self, names[:voters/2]...)
+				apply(t, first, "for a bare majority")
+				l.isolate(true, first.self, names...)
+				began := time.Now()
+				rest[0].mux.Group(1).stand(t.Context())
+				await(t, "a follower with all entries leads", func() bool {
+					return slices.ContainsFunc(rest[voters/2:], func(m *member) bool { return m.raft.State() == raft.Leader })
+				})
+				if took = append(took, time.Since(began)); took[len(took)-1] < calm/2 {
+					t.Log("elected after", took)
+					return
+				}
+			}
+			t.Errorf("the elections took %v", took)
+		})
 	}
-	t.Errorf("the elections took %v", took)
 }
 
 // TestFormerLeaderEnds: the end of a process that has handed its leadership over changes

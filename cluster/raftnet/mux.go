@@ -152,7 +152,7 @@ func (m *Mux) serveCalls(_ any, s grpc.ServerStream) error {
 		}
 		a := raft.RPCResponse{Error: errNotOpen}
 		if t := m.lookup(h.group); t != nil && kind != KindSnapshot {
-			if a, ok := answer(m, t, cmd); ok {
+			if a, ok := answer(m, t, h.from, cmd); ok {
 				if err := s.SendMsg(encodeAnswer(kind, a)); err != nil {
 					return err
 				}
@@ -164,9 +164,6 @@ func (m *Mux) serveCalls(_ any, s grpc.ServerStream) error {
 			}
 			m.ends.led(h.group, h.from, cmd, a.Response)
 			m.elections.follow(h.group, h.from, cmd, a.Response)
-			if leader, ok := m.elections.hasDefeated(h.group, m.identity.self, h.from, cmd, a.Response); ok {
-				go m.outrun(h.from, leader, t)
-			}
 			m.elections.ask(h.group, cmd, -1)
 		}
 		if err := s.SendMsg(encodeAnswer(kind, a)); err != nil {

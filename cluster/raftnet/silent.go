@@ -137,14 +137,17 @@ func isLeaderless(ctx context.Context, t *Transport, leader string, voters []str
 	return true
 }
 
-// answer answers a question of isLeaderless. ok is false for any other request.
-func answer(m *Mux, t *Transport, cmd any) (a raft.RPCResponse, ok bool) {
+// answer answers a question of isLeaderless, or the message of passTurn. ok is false for any other request.
+func answer(m *Mux, t *Transport, from string, cmd any) (a raft.RPCResponse, ok bool) {
 	q, vote := cmd.(*raft.RequestPreVoteRequest)
-	if !vote || q.LastLogIndex != question {
+	if !vote || q.LastLogIndex != question && q.LastLogIndex != yourTurn {
 		return a, false
 	}
 	if err := m.identity.silence(t.group); err != nil {
 		return raft.RPCResponse{Error: err}, true
+	}
+	if q.LastLogIndex == yourTurn {
+		go m.takeTurn(from, q.Term, t)
 	}
 	return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(m.identity.self), Addr: []byte(m.identity.self)},

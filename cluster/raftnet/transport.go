@@ -227,7 +227,15 @@ func (t *Transport) Unmatch(peer raft.ServerAddress) {
 func (t *Transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	t.role.unsettle()
 	t.mux.elections.setLeader(t.group, args.Term, "")
-	return t.streams.ask(to, KindVote, controlTimeout, encodeVote(args), resp)
+	err := t.streams.ask(to, KindVote, controlTimeout, encodeVote(args), resp)
+	answer := resp
+	if err != nil {
+		answer = nil
+	}
+	if ahead := t.mux.elections.count(t.group, args.Term, string(to), answer); ahead != "" {
+		t.passTurn(ahead, args.Term)
+	}
+	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
