@@ -1,6 +1,7 @@
 # make run        a node on 127.0.0.1:1883 with its store in ./data
 # make quick      the fast tests of all packages, for every change
 # make test       everything that must pass, after installing what it needs
+# make sim        whole nodes under faults in virtual time: make sim SIM='-time=15m -jobs=2'
 # make test-long  the rest: long tests, more under the race detector, chaos for long
 
 GO          ?= go
@@ -8,6 +9,7 @@ STATICCHECK  = honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK  = golang.org/x/vuln/cmd/govulncheck@v1.11.0
 HELM         = helm.sh/helm/v3/cmd/helm@v3.22.1 helm.sh/helm/v4/cmd/helm@v4.3.2
 FUZZTIME    ?= 20s
+SIM         ?= -time=5m
 
 # Tests say themselves to which size they belong, and how they are run: see docs/TESTING.md.
 RUNTEST = $(GO) run ./cmd/internal/runtest
@@ -15,7 +17,7 @@ RUNTEST = $(GO) run ./cmd/internal/runtest
 # The race detector needs a C compiler; .ci/setup installs one where it can.
 RACE = $(if $(shell command -v $$($(GO) env CC)),-race)
 
-.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console bench microbench chaos e2e-k8s race fuzz vuln openapi release helm-check clean
+.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console bench microbench chaos sim e2e-k8s race fuzz vuln openapi release helm-check clean
 
 run: build
 	bin/shoal serve --data-dir ./data
@@ -50,6 +52,10 @@ race: setup
 # frozen and cut off under load.
 chaos:
 	$(RUNTEST) chaos
+
+# sim runs new seeds of the simulator, or one seed again. SIM has flags: see docs/TESTING.md.
+sim:
+	cd cmd/shoal/internal/sim && $(GO) test -count=1 -timeout=0 -tags=simulator -ldflags=-checklinkname=0 -run '^TestSearch$$' $(SIM)
 
 setup:
 	.ci/setup

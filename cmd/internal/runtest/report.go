@@ -93,7 +93,7 @@ func (r *report) fail(what string) {
 	r.failed = append(r.failed, what)
 }
 
-// skip remembers a skipped test with its last message. A message that names a variable SHOAL_…
+// skip remembers a skipped test with its last message. A message that names a variable SHOAL_…, or says so,
 // is of a test that runs only on request, such as a measurement: nothing is missing for it.
 func (r *report) skip(test string, lines []string) {
 	var why string
@@ -105,7 +105,7 @@ func (r *report) skip(test string, lines []string) {
 			why = strings.TrimSpace(line)
 		}
 	}
-	if strings.Contains(why, "SHOAL_") {
+	if strings.Contains(why, "SHOAL_") || strings.Contains(why, "on request") {
 		return
 	}
 	r.mu.Lock()

@@ -1,0 +1,175 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"strings"
+	"time"
+)
+
+const mostNodes, mostShards = 7, 6
+
+// command runs an operator's command at any ready node. It ends when that node dies.
+func (w *world) command(r *rand.Rand, what string, f func(context.Context, *process) error) error {
+	p := pick(r, w.ready()...)
+	if p == nil {
+		return errors.New("no node is ready")
+	}
+	ctx, cancel := context.WithTimeout(p.alive, time.Minute)
+	defer cancel()
+	w.note("operator at %s: %s", p, what)
+	err := f(ctx, p)
+	if err = errors.Join(err, p.alive.Err()); err != nil {
+		w.note("operator at %s: %s has failed: %v", p, what, err)
+	}
+	return err
+}
+
+func (w *world) operate(r *rand.Rand, command string, m *machine, force bool) error {
+	return w.command(r, command+" "+m.name, func(ctx context.Context, p *process) error {
+		_, err := p.node.Operate(ctx, command, m.name, force)
+		return err
+	})
+}
+
+// insist repeats a command until it works, for about 5 minutes.
+func (w *world) insist(command func() error) error {
+	err := command()
+	for wait := time.Second; err != nil && wait < 3*time.Minute; wait *= 2 {
+		time.Sleep(wait)
+		err = command()
+	}
+	return err
+}
+
+// undrain repeats the command until it has worked, or the node is no member any more.
+func (w *world) undrain(r *rand.Rand, m *machine) {
+	err := w.insist(func() error {
+		if err := w.operate(r, "undrain", m, false); err != nil && !strings.Contains(err.Error(), "there is no node") {
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		w.violate(healing, "", "undrain %s fails for 5 minutes: %v", m, err)
+	}
+}
+
+func addShards(w *world, r *rand.Rand, span time.Duration) bool {
+	err := w.command(r, "add a shard", func(ctx context.Context, p *process) error {
+		shards := len(p.node.Status().Placement)
+		if shards >= mostShards {
+			return errors.New("there are enough")
+		}
+		_, err := p.node.AddShards(ctx, uint32(shards+1), false)
+		return err
+	})
+	return err == nil
+}
+
+func drain(w *world, r *rand.Rand, span time.Duration) bool {
+	if !w.members.TryLock() {
+		return false
+	}
+	defer w.members.Unlock()
+	m := pick(r, w.machines()...)
+	err := w.operate(r, "drain", m, false)
+	time.Sleep(span)
+	w.undrain(r, m) // a command that has failed may have had its effect
+	return err == nil
+}
+
+func join(w *world, _ *rand.Rand, _ time.Duration) bool {
+	if !w.members.TryLock() {
+		return false
+	}
+	defer w.members.Unlock()
+	if len(w.machines()) >= min(w.nodes+2, mostNodes) {
+		return false
+	}
+	m := w.addMachine()
+	defer m.power.Unlock()
+	w.start(m)
+	return true
+}
+
+// takeAway calls f with a machine of which can-lose says that the cluster can do without it.
+func (w *world) takeAway(r *rand.Rand, f func(m *machine) bool) bool {
+	if !w.members.TryLock() {
+		return false
+	}
+	defer w.members.Unlock()
+	m := pick(r, w.machines()...)
+	if !m.power.TryLock() {
+		return false
+	}
+	defer m.power.Unlock()
+	err := w.command(r, "can-lose "+m.name, func(ctx context.Context, p *process) error {
+		loss, err := p.node.CanLose(ctx, m.name)
+		if err == nil && !loss.Can {
+			err = errors.New(strings.Join(loss.Reasons, "; "))
+		}
+		return err
+	})
+	return err == nil && m.process.Load() != nil && f(m)
+}
+
+// wipe replaces the disk of a node.
+func wipe(w *world, r *rand.Rand, span time.Duration) bool {
+	return w.takeAway(r, func(m *machine) bool {
+		w.kill(m)
+		w.wipe(m)
+		time.Sleep(span)
+		w.start(m)
+		return true
+	})
+}
+
+// remove takes a node out of the cluster. Later it joins again with an empty disk.
+func remove(w *world, r *rand.Rand, span time.Duration) bool {
+	return w.takeAway(r, func(m *machine) bool {
+		node := m.process.Load().node
+		isGone := func() error {
+			if !node.IsGone() {
+				return errors.New("it is still a member")
+			}
+			return nil
+		}
+		if w.operate(r, "remove", m, true) != nil {
+			if w.undrain(r, m); until(grace, isGone) != nil {
+				return false
+			}
+		}
+		if err := until(5*time.Minute, isGone); err != nil {
+			w.violate(healing, "", "5 minutes after the removal of %s, %v", m, err)
+			return false
+		}
+		w.stop(m)
+		w.wipe(m)
+		time.Sleep(span)
+		w.start(m)
+		return true
+	})
+}
+
+// backupFile is a backup, and when it was taken.
+type backupFile struct {
+	data         []byte
+	began, ended time.Time
+}
+
+func takeBackup(w *world, r *rand.Rand, _ time.Duration) bool {
+	var file bytes.Buffer
+	began := time.Now()
+	err := w.command(r, "backup", func(ctx context.Context, p *process) error {
+		_, err := p.node.Backups.Take(ctx, &file)
+		return err
+	})
+	if err == nil {
+		w.note("the backup is complete")
+		w.backup.Store(&backupFile{file.Bytes(), began, time.Now()})
+	}
+	return err == nil
+}

@@ -1,0 +1,156 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/routing"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// plan is what a seed has chosen.
+type plan struct {
+	settings
+	seed    uint64
+	acts    []string
+	overlap int           // how many acts may go on at a time
+	gap     time.Duration // the longest time between two acts of a series
+	lasts   time.Duration // for so long acts begin
+}
+
+// newPlan makes the choices of a seed. A seed uses only some kinds of acts, so that each of them comes often.
+func newPlan(seed uint64) plan {
+	r := rand.New(rand.NewPCG(seed, 0))
+	p := plan{settings: newSettings(r), seed: seed, overlap: pick(r, 1, 2, 2, 3), gap: pick(r, 3*time.Second, 10*time.Second), lasts: 80 * time.Second}
+	names := slices.Sorted(maps.Keys(acts))
+	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	p.acts = names[:pick(r, 3, 5, 8, len(names))]
+	slices.Sort(p.acts)
+	return p
+}
+
+func newSettings(r *rand.Rand) settings {
+	return settings{
+		nodes: pick(r, 1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7), shards: pick(r, 1, 2, 2, 3, 4),
+		detection:   pick(r, "fast", "normal", "normal", "normal", "slow"),
+		queueMemory: pick(r, 4<<10, 0), logEngine: pick(r, "segments", "segments", "segments", "bbolt"),
+		strategy:    pick(r, routing.ShareStrategies...),
+		overflow:    pick(r, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW),
+		clockBehind: pick(r, 0, 0, 0, 24*time.Hour),
+	}
+}
+
+func (s settings) String() string {
+	return fmt.Sprintf("%d nodes, %d shards, %s detection, %s log", s.nodes, s.shards, s.detection, s.logEngine)
+}
+
+func (p plan) String() string {
+	return fmt.Sprintf("seed %d: %v; %d at a time of %s", p.seed, p.settings, p.overlap, strings.Join(p.acts, ","))
+}
+
+// run runs a cluster under load and faults, lets it heal, and checks it. If a backup was taken, it goes on with a new cluster.
+func (p plan) run(t *testing.T, h *history) {
+	r := rand.New(rand.NewPCG(p.seed, 1))
+	h.note("%v", p)
+	w := newWorld(t, h, r, p.settings)
+	l := w.newLoad()
+	if w.awaitHealed() {
+		l.addClients(r)
+		l.addProbes(r)
+		time.Sleep(3 * time.Second)
+		if after := between(r, 0, 20*time.Second); p.clockBehind > 0 {
+			time.AfterFunc(after, func() { w.setClocks(p.clockBehind, w.machines()...) })
+		}
+		ctx, cancel := context.WithTimeout(w.running, p.lasts)
+		w.disturb(ctx, r, p)
+		cancel()
+		w.finish(l)
+	}
+	l.stop()
+	w.close()
+	h.counts["messages"] = len(w.ledger.messages)
+	if file := w.backup.Load(); file != nil && !h.hasFailed() {
+		p.runRestore(t, r, w, l.clients, file)
+	}
+}
+
+// finish checks all that can be known only when the faults are over.
+func (w *world) finish(l *load) {
+	for _, check := range []func(){func() { w.awaitHealed() }, l.drain, w.checkSettled} {
+		if !w.hasFailed() {
+			check()
+		}
+	}
+}
+
+// runRestore restores the backup of a cluster to another one, which has the same kinds of faults meanwhile.
+func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*client, file *backupFile) {
+	s := newSettings(r)
+	s.nodes, s.clockBehind = min(s.nodes, 4), 0
+	old.note("a new cluster for the backup: %v", s)
+	w := newWorld(t, old.history, r, s)
+	defer w.close()
+	if !w.awaitHealed() {
+		return
+	}
+	p.acts, p.gap = slices.DeleteFunc(slices.Clone(p.acts), func(name string) bool { return name == "backup" }), 300*time.Millisecond
+	ctx, cancel := context.WithTimeout(w.running, time.Second)
+	defer cancel()
+	var faults sync.WaitGroup
+	forFaults := fork(r)
+	faults.Go(func() { w.disturb(ctx, forFaults, p) })
+	time.Sleep(between(r, 0, p.gap))
+	restored := w.restore(r, file)
+	if faults.Wait(); !restored || !w.awaitHealed() {
+		return
+	}
+	time.Sleep(grace)
+	if w.checkRestored(r, old.ledger, clients, file); !w.hasFailed() {
+		w.checkRestoredAgain(r, old.ledger, clients, file)
+	}
+	w.count("restores")
+}
+
+// disturb begins acts until ctx ends or a promise is broken, and returns when all are undone.
+func (w *world) disturb(ctx context.Context, r *rand.Rand, p plan) {
+	var series sync.WaitGroup
+	began := time.Now()
+	for range min(p.overlap, len(p.acts)) {
+		r := fork(r)
+		series.Go(func() {
+			for w.awaitTurn(ctx, began, between(r, 0, p.gap)) {
+				// Short faults meet elections and fences. Long ones show whether the cluster serves meanwhile.
+				span := between(r, 0, pick(r, 500*time.Millisecond, 3*time.Second, 8*time.Second))
+				if oneIn(r, 3) {
+					span = between(r, grace+2*patience, 40*time.Second)
+				}
+				if name := pick(r, p.acts...); acts[name](w, fork(r), span) {
+					w.count(name)
+				}
+			}
+		})
+	}
+	series.Wait()
+}
+
+// awaitTurn waits for the time of the next act, or until the cluster is in the middle of something. Now and
+// then it leaves the faults as they are, until the nodes have shown that they serve.
+func (w *world) awaitTurn(ctx context.Context, began time.Time, gap time.Duration) bool {
+	select {
+	case <-w.steps:
+	case <-time.After(gap):
+	case <-ctx.Done():
+	}
+	const period, still = 50 * time.Second, grace + 2*patience
+	if at := time.Since(began) % period; at > period-still {
+		pause(ctx, period-at)
+	}
+	return ctx.Err() == nil && !w.hasFailed()
+}

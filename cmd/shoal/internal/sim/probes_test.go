@@ -1,0 +1,195 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+)
+
+// A probe is a short visit of new clients that tests one promise. Probes run during all faults. One that
+// loses its connection proves nothing, and ends.
+type probe struct {
+	*world
+	ctx  context.Context
+	rand *rand.Rand
+	name string
+}
+
+// addProbes starts probes until the load ends. Whenever the nodes begin to have to serve, all of them get some.
+func (l *load) addProbes(r *rand.Rand) {
+	r = fork(r)
+	l.running.Go(func() {
+		w, count := l.w, 0
+		start := func(kind string, f func(*probe)) {
+			count++
+			p := &probe{w, l.ctx, fork(r), fmt.Sprint(kind, count)}
+			l.running.Go(func() { f(p) })
+		}
+		surveyed := map[*process]time.Time{}
+		for pause(l.ctx, between(r, 0, 2*time.Second)) && !l.ending.Load() {
+			for _, at := range w.ready() {
+				if since, ok := w.servingSince(at); ok && !surveyed[at].Equal(since) {
+					surveyed[at] = since
+					start("exchange", func(p *probe) { p.exchange(at) })
+					start("exchange", func(p *probe) { p.exchange(at) })
+					start("replay", func(p *probe) { p.replay(at) })
+				}
+			}
+			switch at := pick(r, w.processes()...); r.IntN(10) {
+			case 0, 1, 2:
+				start("exchange", func(p *probe) { p.exchange(at) })
+			case 3, 4:
+				start("replay", func(p *probe) { p.replay(at) })
+			case 5, 6:
+				start("twin", (*probe).takeover)
+			case 7:
+				start("will", (*probe).delayedWill)
+			case 8:
+				start("expiry", (*probe).expiry)
+			}
+		}
+	})
+}
+
+// visit connects with a new session, which is transient or ends soon after the connection.
+func (p *probe) visit(at *process, name string) *conn {
+	hello := &packet.Connect{Version: packet.V5, ClientID: name, CleanStart: true, HasSessionExpiry: true, SessionExpiry: pick[uint32](p.rand, 0, 5)}
+	return p.connect(p.ctx, at, mqttPort, hello, time.Minute)
+}
+
+func (p *probe) anyReady() *process { return pick(p.rand, p.ready()...) }
+
+// exchange subscribes to a new topic at one node, and publishes to it at any node as soon as it has SUBACK.
+func (p *probe) exchange(at *process) {
+	sub := p.visit(at, p.name)
+	if sub == nil {
+		return
+	}
+	defer sub.disconnect()
+	pub := p.visit(p.anyReady(), p.name+"-pub")
+	if pub == nil {
+		return
+	}
+	defer pub.disconnect()
+	topic := "probe/" + p.name
+	if !sub.subscribe(p.ctx, topic, packet.QoS2, nil) {
+		return
+	}
+	for _, qos := range []packet.QoS{packet.QoS1, packet.QoS2} {
+		if !pub.publish(p.ctx, &packet.Publish{Topic: []byte(topic), QoS: qos, Retain: oneIn(p.rand, 2), Payload: fmt.Append(nil, int(qos))}) {
+			return
+		}
+		if _, ok := awaitAs(p.ctx, sub, visible, "an acknowledged message", func(m *packet.Publish) bool { return m.QoS == qos }); !ok {
+			return
+		}
+	}
+	if pub.publish(p.ctx, &packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, Retain: true}) {
+		p.count("exchanges")
+	}
+}
+
+// replay subscribes to all retained topics. It has to get the last acknowledged value of each, or a later one.
+func (p *probe) replay(at *process) {
+	if c := p.visit(at, p.name); c != nil {
+		defer c.disconnect()
+		if c.expectRetained(p.ctx, p.ledger, register, p.ledger.lastRetained(time.Now())) {
+			p.count("replays")
+		}
+	}
+}
+
+// expectRetained subscribes, and waits for messages with at least these numbers.
+func (c *conn) expectRetained(ctx context.Context, l *ledger, promise string, least map[string]int) bool {
+	lacking := maps.Clone(least)
+	see := func(p *packet.Publish) {
+		switch m := l.find(c.client, p); {
+		case m == nil:
+		case m.number >= least[m.topic]:
+			delete(lacking, m.topic)
+		case p.Retain:
+			l.violateAt(promise, time.Now(), []string{c.client, m.publisher}, "%s gets %s as the retained message, but #%d was acknowledged", c.client, m, least[m.topic])
+		}
+	}
+	if !c.subscribe(ctx, "t/kept/#", packet.QoS1, see) {
+		return false
+	}
+	if len(lacking) > 0 {
+		awaitAs(ctx, c, promise, fmt.Sprint("the retained messages ", lacking), func(p *packet.Publish) bool { see(p); return len(lacking) == 0 })
+	}
+	return len(lacking) == 0
+}
+
+// takeover connects twice with one Client Identifier. Once the cluster has accepted a message of the second
+// connection, it must accept none of the first, and must close it.
+func (p *probe) takeover() {
+	old := p.visit(p.anyReady(), p.name)
+	if old == nil {
+		return
+	}
+	defer old.Close()
+	old.doomed = true
+	pause(p.ctx, between(p.rand, 0, pick(p.rand, 10*time.Millisecond, 5*time.Second)))
+	c := p.visit(p.anyReady(), p.name)
+	if c == nil {
+		return
+	}
+	defer c.disconnect()
+	message := packet.Publish{Topic: []byte("probe/" + p.name), QoS: packet.QoS1, PacketID: 1}
+	if !c.publish(p.ctx, &message) {
+		return
+	}
+	old.send(&message)
+	if _, accepted := awaitAs(p.ctx, old, oneOwner, "the end of its former connection", func(a *packet.Ack) bool { return !a.Code.Failed() }); accepted {
+		p.violate(oneOwner, p.name, "%s acknowledges a message of %s, whose session a connection to %s has taken over", old.to, p.name, c.to)
+	}
+	p.count("takeovers")
+}
+
+// delayedWill leaves a Will with a delay. It has to arrive, and not before its time.
+func (p *probe) delayedWill() {
+	const delay = 8 * time.Second
+	m := p.ledger.newMessage(message{topic: "t/will/" + p.name, qos: packet.QoS2, publisher: p.name, isWill: true})
+	doubts := p.doubts()
+	c := p.connect(p.ctx, p.anyReady(), mqttPort, &packet.Connect{
+		Version: packet.V5, ClientID: p.name, HasSessionExpiry: true, SessionExpiry: 20,
+		Will: &packet.Will{Topic: m.topic, Payload: m.payload(0), QoS: m.qos, DelaySeconds: uint32(delay.Seconds())},
+	}, time.Minute)
+	if c == nil {
+		return
+	}
+	c.Close()
+	p.ledger.with(func() { m.owed = time.Now() })
+	// The shard's clock may be a little behind when it notes the end of the connection.
+	if early := c.opened.Add(delay - 2*time.Second); pause(p.ctx, time.Until(early)) && time.Since(early) < time.Millisecond && p.doubts() == doubts {
+		if p.ledger.hasArrived(m) {
+			p.violate(wills, p.name, "%s arrives before its delay of %v is over", m, delay)
+		}
+		p.count("delayed Wills")
+	}
+}
+
+// expiry leaves a session with an hour's expiry, and finds it again within a minute.
+func (p *probe) expiry() {
+	hello := &packet.Connect{Version: packet.V5, ClientID: p.name, HasSessionExpiry: true, SessionExpiry: 3600}
+	doubts := p.doubts()
+	c := p.connect(p.ctx, p.anyReady(), mqttPort, hello, time.Minute)
+	if c == nil {
+		return
+	}
+	c.disconnect()
+	for c = nil; c == nil && pause(p.ctx, between(p.rand, time.Second, 30*time.Second)); {
+		c = p.connect(p.ctx, p.anyReady(), mqttPort, hello, time.Minute)
+	}
+	if c == nil {
+		return
+	}
+	defer c.disconnect()
+	if !c.connack.SessionPresent && p.doubts() == doubts {
+		p.violate(sessionKept, p.name, "the session of %s is gone, long before its expiry of an hour", p.name)
+	}
+	p.count("resumed sessions")
+}

@@ -1,0 +1,274 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"math/bits"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/report"
+)
+
+const (
+	// grace is how long the cluster may take to adapt when a fault begins or ends.
+	grace = 10 * time.Second
+	// patience is how long a node that has to serve may take for an answer, if nothing is slow.
+	patience = 5 * time.Second
+	// A node without a majority acknowledges nothing after longestLease, and has closed its clients after grace.
+	longestLease = 3500 * time.Millisecond
+	// A slow disk or link adds its delay to an answer so many times at most.
+	roundTrips = 30
+)
+
+// progress is what the cluster has to do, given its faults. The world's mu guards it.
+type progress struct {
+	lastChange time.Time
+	// ableSince is since when no fault has begun or ended, and a majority of each group can talk. It is zero
+	// if one cannot.
+	ableSince time.Time
+	slowest   time.Duration // the delay of the slowest disk or link
+	shortOf   time.Time     // the value of ableSince for which too few nodes were ready
+}
+
+// changed notes that a fault begins or ends.
+func (w *world) changed(format string, args ...any) {
+	w.note(format, args...)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.lastChange, w.ableSince = time.Now(), time.Time{}
+	for _, m := range w.all {
+		if p := m.process.Load(); p != nil {
+			p.minoritySince = time.Time{}
+		}
+	}
+}
+
+func (w *world) setReady(p *process, ready bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !ready || p.stopping {
+		p.readySince = time.Time{}
+	} else if p.readySince.IsZero() {
+		p.readySince = time.Now()
+	}
+}
+
+// servingSince returns since when a process has had to serve everything. ok is false if it need not now.
+func (w *world) servingSince(p *process) (since time.Time, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	since = latest(p.readySince, w.ableSince.Add(grace))
+	return since, !p.readySince.IsZero() && !w.ableSince.IsZero() && !since.After(time.Now())
+}
+
+// isOverdue reports whether a process should have answered by now what it was asked at a time.
+func (w *world) isOverdue(p *process, asked time.Time) bool {
+	since, ok := w.servingSince(p)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return ok && time.Since(latest(since, asked)) > patience+roundTrips*w.slowest
+}
+
+// refused notes that a process has refused a request of a time, or closed a connection. That is a violation
+// if the process has to serve. It has a second to report that it is not ready.
+func (w *world) refused(p *process, client string, asked time.Time, what string) {
+	at := time.Now()
+	w.tasks.Go(func() {
+		if !pause(w.running, time.Second) {
+			return
+		}
+		if since, ok := w.servingSince(p); ok && since.Before(asked) {
+			w.violateAt(readyIsAble, at, []string{client}, "%s is ready, but %s", p, what)
+		}
+	})
+}
+
+// inMinority reports whether a process had been cut off from the majority for longer than d at a time, and still is.
+func (w *world) inMinority(p *process, at time.Time, d time.Duration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !p.minoritySince.IsZero() && at.Sub(p.minoritySince) > d
+}
+
+// isUndisturbed reports whether a process has had to serve for all the time since t.
+func (w *world) isUndisturbed(p *process, t time.Time) bool {
+	since, ok := w.servingSince(p)
+	return ok && since.Before(t)
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// hosts is a set of hosts, a bit for each.
+type hosts uint
+
+func (s hosts) has(h host) bool { return s&(1<<h) != 0 }
+func (s hosts) count() int      { return bits.OnesCount(uint(s)) }
+
+// group has the voters of a raft group.
+type group struct {
+	voters int
+	on     hosts // those that run with the disk that has the replica
+	named  hosts // the machines of all voters
+}
+
+func (g group) hasMajority(among hosts) bool { return 2*(g.on&among).count() > g.voters }
+
+// groupsOf returns all groups by name, each as its most advanced replica knows it.
+func groupsOf(list []*process) map[string]group {
+	newest, holders := map[string]report.GroupStatus{"directory": {}}, map[string]hosts{}
+	for _, p := range list {
+		s := p.node.Status()
+		for _, placed := range s.Placement {
+			newest[placed.Group] = newest[placed.Group] // also if no replica runs
+		}
+		for _, g := range s.Groups {
+			if slices.Contains(g.Replicas, p.name+" (voter)") && !slices.Contains(g.Replicas, p.name+" (non-voter)") {
+				holders[g.Group] |= 1 << p.host
+			}
+			if old := newest[g.Group]; cmp.Or(cmp.Compare(g.Applied, old.Applied), cmp.Compare(g.Term, old.Term)) > 0 {
+				newest[g.Group] = g
+			}
+		}
+	}
+	groups := map[string]group{}
+	for name, s := range newest {
+		var g group
+		for _, replica := range s.Replicas {
+			var h host
+			if _, err := fmt.Sscanf(replica, "n%d", &h); err == nil && strings.HasSuffix(replica, "(voter)") {
+				g.voters++
+				g.named |= 1 << h
+			}
+		}
+		g.on = g.named & holders[name]
+		groups[name] = g
+	}
+	return groups
+}
+
+// watchProgress finds out every second what the cluster has to do, and checks that enough nodes are ready.
+func (w *world) watchProgress() {
+	for pause(w.running, time.Second) {
+		began, list := time.Now(), w.processes()
+		groups := groupsOf(list)
+		talks, healthy, slowest := w.hardware(list)
+		team := largestTeam(talks, healthy, groups)
+
+		w.mu.Lock()
+		if !w.lastChange.Before(began) {
+			w.mu.Unlock()
+			continue
+		}
+		if w.slowest = slowest; team == 0 {
+			w.ableSince = time.Time{}
+		} else if w.ableSince.IsZero() {
+			w.ableSince = began
+		}
+		for _, p := range list {
+			if d := groups["directory"]; d.voters == 0 || 2*(d.named&reachable(talks, p.host)).count() > d.voters {
+				p.minoritySince = time.Time{}
+			} else if p.minoritySince.IsZero() {
+				p.minoritySince = began
+			}
+		}
+		since := w.ableSince
+		due := team != 0 && time.Since(since) >= grace && !w.shortOf.Equal(since)
+		w.mu.Unlock()
+
+		for _, p := range list {
+			if w.inMinority(p, began, longestLease) && p.node.Ready() == nil {
+				w.violate(minority, "", "%s is ready without a majority", p)
+			}
+		}
+		if err := enoughReady(list, talks, team, groups["directory"]); due && err != nil {
+			w.violate(available, "", "a majority of each group has been able to talk since %s, but %v", w.clock(since), err)
+			w.mu.Lock()
+			w.shortOf = since
+			w.mu.Unlock()
+		}
+	}
+}
+
+// hardware returns with whom each process can talk, and the processes whose disks and links are in order.
+func (w *world) hardware(list []*process) (talks map[host]hosts, healthy hosts, slowest time.Duration) {
+	talks = map[host]hosts{}
+	for _, p := range list {
+		for _, other := range list {
+			if w.net.canTalk(p.host, other.host) {
+				talks[p.host] |= 1 << other.host
+			}
+		}
+		w.net.mu.Lock()
+		slow := w.net.delays[p.host]
+		w.net.mu.Unlock()
+		w.mu.Lock()
+		fit := !p.stopping
+		w.mu.Unlock()
+		p.disk.with(func() {
+			slow += p.disk.slow
+			fit = fit && p.disk.full == 0 && p.disk.paused.Before(time.Now())
+		})
+		if slowest = max(slowest, slow); fit && slow == 0 {
+			healthy |= 1 << p.host
+		}
+	}
+	return talks, healthy, slowest
+}
+
+// largestTeam returns the largest set of healthy hosts that can all talk to each other and have a
+// majority of each group, 0 if there is none.
+func largestTeam(talks map[host]hosts, healthy hosts, groups map[string]group) (best hosts) {
+	for team := healthy; team != 0; team = (team - 1) & healthy {
+		ok := team.count() > best.count()
+		for h, peers := range talks {
+			ok = ok && (!team.has(h) || team&^peers == 0)
+		}
+		for _, g := range groups {
+			ok = ok && g.hasMajority(team)
+		}
+		if ok {
+			best = team
+		}
+	}
+	return best
+}
+
+// reachable returns the hosts that h reaches, also through others.
+func reachable(talks map[host]hosts, h host) hosts {
+	found := talks[h]
+	for range talks {
+		for other, peers := range talks {
+			if found.has(other) {
+				found |= peers
+			}
+		}
+	}
+	return found
+}
+
+// enoughReady returns an error unless all of the team are ready. If only some links are cut, the cluster may choose
+// another team: then as many nodes have to be ready as make a majority of the directory.
+func enoughReady(list []*process, talks map[host]hosts, team hosts, directory group) error {
+	var reasons []string
+	ready, partial := 0, false
+	for _, p := range list {
+		partial = partial || talks[p.host] != reachable(talks, p.host)
+		_, leaving, _ := p.node.Wish()
+		if err := p.node.Ready(); err == nil || leaving || p.node.IsGone() {
+			ready++
+		} else if team.has(p.host) {
+			reasons = append(reasons, fmt.Sprintf("%s is not ready (%v)", p, err))
+		}
+	}
+	if len(reasons) == 0 || partial && 2*ready > directory.voters {
+		return nil
+	}
+	return fmt.Errorf("%s", strings.Join(reasons, ", "))
+}

@@ -1,0 +1,153 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/backup"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// restore loads a backup, and repeats that until it has worked, as the manual says.
+func (w *world) restore(r *rand.Rand, file *backupFile) bool {
+	contents, err := backup.Read(bytes.NewReader(file.data))
+	if err == nil {
+		err = w.insist(func() error {
+			return w.command(r, "restore", func(ctx context.Context, p *process) error { return restoreAt(ctx, p.node.Backups, file, contents) })
+		})
+	}
+	if err != nil {
+		w.violate(backups, "", "the backup cannot be restored: %v", err)
+	}
+	return err == nil
+}
+
+// restoreAt does what shoal restore does.
+func restoreAt(ctx context.Context, at *backup.Taker, file *backupFile, contents *backup.Contents) (err error) {
+	r := &backup.Restore{File: bytes.NewReader(file.data), Contents: contents, Progress: func(string) {}}
+	r.Look = func(ctx context.Context) (slots, retained []uint32, err error) {
+		if slots, retained = at.Slots(ctx); slots == nil {
+			err = fmt.Errorf("the node does not know the shards")
+		}
+		return slots, retained, err
+	}
+	r.Load = func(ctx context.Context, shard uint32, load *shoalpb.Load) (_ *shoalpb.LoadReply, err error) {
+		var part []byte
+		if load != nil {
+			if part, err = load.MarshalVT(); err != nil {
+				return nil, err
+			}
+		}
+		return at.Load(ctx, shard, part)
+	}
+	if r.Slots, r.Retained, err = r.Look(ctx); err != nil {
+		return err
+	}
+	return r.Run(ctx)
+}
+
+// checkRestored connects the persistent subscribers of the former cluster, whose ledger is old. Each message that was
+// acknowledged before the backup began has to arrive now, unless it had arrived when the backup ended.
+func (w *world) checkRestored(r *rand.Rand, old *ledger, clients []*client, file *backupFile) {
+	var visits sync.WaitGroup
+	var mu sync.Mutex
+	got := map[*reader]map[*message]int{}
+	for _, c := range clients {
+		if c.clean || c.reader == nil || c.reader.since.IsZero() || c.reader.since.After(file.began) {
+			continue
+		}
+		if got[c.reader] == nil {
+			got[c.reader] = map[*message]int{}
+		}
+		at := pick(r, w.ready()...)
+		visits.Go(func() {
+			w.collect(at, c, func(p *packet.Publish) {
+				if m := old.find(c.name, p); m != nil {
+					mu.Lock()
+					defer mu.Unlock()
+					if got[c.reader][m]++; got[c.reader][m] > 1 && p.QoS == packet.QoS2 && !p.Retain {
+						w.violate(backups, c.name, "%s gets %s twice after the restore", c.reader.name, m)
+					}
+				}
+			})
+		})
+	}
+	visits.Wait()
+	for reader, now := range got {
+		for _, m := range old.messages {
+			before := reader.got[m] != nil && reader.got[m].first.Before(file.ended)
+			if reader.qos > 0 && !reader.lossy && reader.covers(m) && !m.isWill && !m.owed.IsZero() && m.owed.Before(file.began) && !before && now[m] == 0 {
+				w.violateAt(backups, m.owed, []string{m.publisher}, "the backup lacks %s for %s", m, reader.name)
+				break
+			}
+		}
+	}
+	p := &probe{w, w.running, r, "retained"}
+	if c := p.visit(p.anyReady(), p.name); c != nil {
+		defer c.disconnect()
+		c.expectRetained(w.running, old, backups, old.lastRetained(file.began))
+	}
+}
+
+// collect resumes the session of a client, and passes on its messages until no more come.
+func (w *world) collect(at *process, c *client, see func(*packet.Publish)) {
+	hello := &packet.Connect{Version: c.version, ClientID: c.name, HasSessionExpiry: true, SessionExpiry: math.MaxUint32}
+	x := w.connect(w.running, at, mqttPort, hello, time.Minute)
+	if x == nil {
+		w.violate(backups, c.name, "%s cannot connect after the restore", c.name)
+		return
+	}
+	defer x.disconnect()
+	if !x.connack.SessionPresent && c.group == nil {
+		w.violate(backups, c.name, "the backup lacks the session of %s", c.name)
+	}
+	for p := x.next(time.Now().Add(patience)); p != nil; p = x.next(time.Now().Add(patience)) {
+		x.answer(p)
+		if m, is := p.(*packet.Publish); is {
+			see(m)
+		}
+	}
+}
+
+// checkRestoredAgain deletes the retained messages, adds a shard, and restores the same file again. That changes nothing.
+func (w *world) checkRestoredAgain(r *rand.Rand, old *ledger, clients []*client, file *backupFile) {
+	p := &probe{w, w.running, r, "cleaner"}
+	c := p.visit(p.anyReady(), p.name)
+	if c == nil {
+		return
+	}
+	defer c.disconnect()
+	for topic := range old.lastRetained(time.Now()) {
+		c.publish(w.running, &packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, Retain: true})
+	}
+	addShards(w, r, 0)
+	if !w.awaitHealed() || !w.restore(r, file) {
+		return
+	}
+	again := func(name string) func(*packet.Publish) {
+		return func(p *packet.Publish) {
+			if len(p.Payload) > 0 {
+				w.violate(backups, name, "%s gets %v after the second restore", name, shown{p})
+			}
+		}
+	}
+	var visits sync.WaitGroup
+	for _, c := range clients {
+		if !c.clean && c.group == nil && c.reader != nil && !c.reader.since.IsZero() && c.reader.since.Before(file.began) {
+			at := pick(r, w.ready()...)
+			visits.Go(func() { w.collect(at, c, again(c.name)) })
+		}
+	}
+	if c.subscribe(w.running, "t/kept/#", packet.QoS1, again(p.name)) {
+		if m, is := c.next(time.Now().Add(patience)).(*packet.Publish); is {
+			again(p.name)(m)
+		}
+	}
+	visits.Wait()
+}

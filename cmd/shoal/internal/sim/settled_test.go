@@ -1,0 +1,162 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/report"
+)
+
+// replicas is how many each shard should have.
+func (w *world) replicas(nodes int) int { return min(3, nodes) }
+
+// awaitHealed checks that a cluster without faults gets into good order by itself.
+func (w *world) awaitHealed() bool {
+	err := until(2*time.Minute, w.isHealed)
+	if err != nil {
+		w.violate(healing, "", "after two minutes without faults, %v", err)
+	}
+	return err == nil
+}
+
+func (w *world) isHealed() error {
+	all := w.machines()
+	for _, m := range all {
+		if p := m.process.Load(); p == nil {
+			return fmt.Errorf("%s does not run", m)
+		} else if err := p.node.Ready(); err != nil {
+			return fmt.Errorf("%s is not ready: %w", m, err)
+		}
+	}
+	if len(w.ready()) < len(all) {
+		return errors.New("a node is drained")
+	}
+	o := all[0].process.Load().node.Overview(w.running)
+	for _, s := range o.Shards {
+		ok := s.Leader != "" && s.Slots > 0 && len(s.Replicas) == w.replicas(len(all))
+		for _, r := range s.Replicas {
+			ok = ok && r.Change == "" && (r.State == "leader" || r.State == "follower")
+		}
+		if !ok {
+			return fmt.Errorf("%s has %d slots, the leader %q and the replicas %v (%s)", s.Shard, s.Slots, s.Leader, s.Replicas, o.Waiting)
+		}
+	}
+	return nil
+}
+
+// checkSettled checks a cluster whose clients have got everything. Nothing is left in it, replicas are equal,
+// and the counters add up.
+func (w *world) checkSettled() {
+	var promise string
+	err := until(time.Minute, func() error {
+		promise = healing
+		if err := w.replicasAgree(); err != nil {
+			return err
+		}
+		promise = accounts
+		return w.accountsBalance()
+	})
+	if err != nil {
+		w.violate(promise, "", "in the end %v", err)
+	}
+}
+
+// replicasAgree returns an error unless all replicas of each group have the same state.
+func (w *world) replicasAgree() error {
+	seen := map[string]report.GroupDigest{}
+	for _, p := range w.processes() {
+		for _, d := range p.node.Digests() {
+			other, ok := seen[d.Group]
+			if ok && other.Applied == d.Applied && other.Digest != d.Digest {
+				w.violate(healing, "", "replicas of %s differ at index %d", d.Group, d.Applied)
+				return nil
+			}
+			if seen[d.Group] = d; ok && other.Applied != d.Applied {
+				return fmt.Errorf("%s has %s at index %d, another node at %d", p, d.Group, d.Applied, other.Applied)
+			}
+		}
+	}
+	return nil
+}
+
+// accountsBalance checks the equations of docs/ACCOUNTING.md, and compares the counted losses with the real ones.
+func (w *world) accountsBalance() error {
+	var overflowed float64
+	for _, p := range w.processes() {
+		sum := p.figures()
+		if in, out := sum("messages_matched_total"), sum("messages_delivered_total")+sum("messages_queued")+sum("messages_dropped_total"); in != out {
+			return fmt.Errorf("%s has matched %v messages, but delivered, queued and dropped %v", p, in, out)
+		}
+		if lost := sum("messages_dropped_total", "output_full", "queue_full", "dropped_oldest", "memory"); lost > 0 {
+			return fmt.Errorf("%s has dropped %v messages for clients that keep up", p, lost)
+		}
+		for _, g := range p.node.Status().Groups {
+			if g.Group == "directory" || g.State != "Leader" {
+				continue
+			}
+			if g.Outbox > 0 {
+				return fmt.Errorf("%s has %d messages in its outboxes", g.Group, g.Outbox)
+			}
+			of := func(name string, labels ...string) float64 { return sum("shard_"+name+"/"+g.Group, labels...) }
+			out := of("messages_acked_total") + of("messages_redispatched_total") + of("messages_transferred_total") + of("queued_messages") +
+				of("messages_dropped_total", "expired", "session_ended", "dropped_oldest")
+			if in := of("messages_enqueued_total"); in != out {
+				return fmt.Errorf("%s has enqueued %v messages, but accounts for %v", g.Group, in, out)
+			}
+			overflowed += of("messages_dropped_total", "dropped_oldest", "queue_full", "rejected")
+		}
+	}
+	if least, most := w.ledger.overflowed(); overflowed < float64(least) || overflowed > float64(most) {
+		return fmt.Errorf("full queues have lost %d to %d messages, but the shards count %v", least, most, overflowed)
+	}
+	return nil
+}
+
+// overflowed returns how many messages the small queues have lost. Whether a message was meant for a queue is not
+// certain if it was sent before SUBACK, or refused.
+func (l *ledger) overflowed() (least, most int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.readers {
+		for _, m := range l.topics[limitedTopic] {
+			if r.filter == limitedTopic && r.got[m] == nil {
+				if most++; r.covers(m) && !m.owed.IsZero() {
+					least++
+				}
+			}
+		}
+	}
+	return least, most
+}
+
+// figures returns a function that adds up the samples of a metric: all, or those with one of some reasons. The name has no
+// prefix, and is followed by /group for a metric of a shard.
+func (p *process) figures() func(name string, reasons ...string) float64 {
+	sums := map[[2]string]float64{}
+	families, _ := p.metrics.Gather() // what is missing does not balance
+	for _, f := range families {
+		for _, m := range f.Metric {
+			name, value := f.GetName(), m.GetCounter().GetValue()+m.GetGauge().GetValue()
+			labels := map[string]string{}
+			for _, l := range m.Label {
+				labels[l.GetName()] = l.GetValue()
+			}
+			if g := labels["group"]; g != "" {
+				name += "/" + g
+			}
+			if sums[[2]string{name}] += value; labels["reason"] != "" {
+				sums[[2]string{name, labels["reason"]}] += value
+			}
+		}
+	}
+	return func(name string, reasons ...string) (sum float64) {
+		if len(reasons) == 0 {
+			reasons = []string{""}
+		}
+		for _, reason := range reasons {
+			sum += sums[[2]string{"shoal_" + name, reason}]
+		}
+		return sum
+	}
+}
