@@ -28,6 +28,7 @@ var acts = map[string]act{
 	"skew":       skewClock,
 	"step":       stepClocks,
 	"add-shards": addShards,
+	"replicas":   setReplicas,
 	"drain":      drain,
 	"join":       join,
 	"remove":     remove,

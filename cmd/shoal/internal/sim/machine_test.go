@@ -40,6 +40,9 @@ type machine struct {
 	power   sync.Mutex
 	founder bool      // it creates the cluster, or has the disk with which it did
 	stopped time.Time // when its last process ended
+	// boots counts how often it was turned on, and booted is when, by task.BootTime. booted is 0 while it is off.
+	boots  uint64
+	booted time.Duration
 }
 
 func (m *machine) String() string { return m.name }
@@ -68,6 +71,9 @@ func (w *world) start(m *machine) {
 	p.alive, p.die = context.WithCancel(context.Background())
 	m.disk.with(func() { p.dir = m.disk.dir })
 	w.net.change(func() { w.net.off[m.host] = false })
+	if m.booted == 0 {
+		m.boots, m.booted = m.boots+1, task.BootTime()-time.Second
+	}
 	w.noteStart(m)
 	c := w.clusterConfig(p)
 	var err error
@@ -85,11 +91,11 @@ func (w *world) start(m *machine) {
 }
 
 func (w *world) clusterConfig(p *process) cluster.Config {
-	booted := task.BootTime() - time.Minute
+	booted := p.booted
 	c := cluster.Config{
 		NodeID: p.name, DataDir: p.dir, GossipAddr: p.host.at(gossipPort).String(), RPCAddr: p.host.at(rpcPort).String(),
 		BootstrapExpect: 1, Shards: w.shards, Detection: lease.Detections[w.detection], QueueMemory: w.queueMemory, LogEngine: w.logEngine,
-		SharedStrategy: w.strategy, MinFreeBytes: minFreeBytes, Metrics: p.metrics,
+		Replicas: w.replicas, RepairAfter: w.repairAfter, SharedStrategy: w.strategy, MinFreeBytes: minFreeBytes, Metrics: p.metrics,
 		Log: w.logger(logLevel, func() bool { return p.alive.Err() == nil }),
 		Net: &cluster.NetHooks{
 			Step: w.step,
@@ -105,8 +111,9 @@ func (w *world) clusterConfig(p *process) cluster.Config {
 		},
 		Disk: &cluster.DiskHooks{BeforeSync: func(file string) { p.disk.flush(p.alive, file) }, Free: p.disk.free},
 		Clocks: &peers.ClockHooks{
-			Boot: func() time.Duration { return task.BootTime() - booted },
-			Wall: func() time.Time { return time.Now().Add(time.Duration(p.skew.Load())) },
+			Machine: uint64(p.host)<<32 | p.boots,
+			Boot:    func() time.Duration { return task.BootTime() - booted },
+			Wall:    func() time.Time { return time.Now().Add(time.Duration(p.skew.Load())) },
 		},
 	}
 	if p.founder {
@@ -206,7 +213,9 @@ func (w *world) end(how string, tear *rand.Rand, machines ...*machine) {
 		}
 	}
 	for _, p := range ended {
-		p.stopped = time.Now()
+		if p.stopped = time.Now(); tear != nil {
+			p.booted = 0
+		}
 		w.setReady(p, false)
 		w.changed("%s %s", p, how)
 		if torn, err := p.disk.moveTo(w.newDir(), tear); err != nil {

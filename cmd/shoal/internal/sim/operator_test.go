@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -57,7 +58,7 @@ func (w *world) undrain(r *rand.Rand, m *machine) {
 	}
 }
 
-func addShards(w *world, r *rand.Rand, span time.Duration) bool {
+func addShards(w *world, r *rand.Rand, _ time.Duration) bool {
 	err := w.command(r, "add a shard", func(ctx context.Context, p *process) error {
 		shards := len(p.node.Status().Placement)
 		if shards >= mostShards {
@@ -67,6 +68,14 @@ func addShards(w *world, r *rand.Rand, span time.Duration) bool {
 		return err
 	})
 	return err == nil
+}
+
+func setReplicas(w *world, r *rand.Rand, _ time.Duration) bool {
+	n := pick[uint32](r, 3, 5)
+	return nil == w.command(r, fmt.Sprint("replicas ", n), func(ctx context.Context, p *process) error {
+		_, err := p.node.SetReplicas(ctx, n)
+		return err
+	})
 }
 
 func drain(w *world, r *rand.Rand, span time.Duration) bool {

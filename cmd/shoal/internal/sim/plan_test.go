@@ -44,11 +44,13 @@ func newSettings(r *rand.Rand) settings {
 		strategy:    pick(r, routing.ShareStrategies...),
 		overflow:    pick(r, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW),
 		clockBehind: pick(r, 0, 0, 0, 24*time.Hour),
+		replicas:    pick(r, 3, 3, 5), repairAfter: pick(r, 3*time.Second, 10*time.Second, 10*time.Minute),
 	}
 }
 
 func (s settings) String() string {
-	return fmt.Sprintf("%d nodes, %d shards, %s detection, %s log", s.nodes, s.shards, s.detection, s.logEngine)
+	return fmt.Sprintf("%d nodes, %d shards, %d replicas, repair after %v, %s detection, %s log",
+		s.nodes, s.shards, s.replicas, s.repairAfter, s.detection, s.logEngine)
 }
 
 func (p plan) String() string {

@@ -18,6 +18,8 @@ const (
 	patience = 5 * time.Second
 	// A node without a majority acknowledges nothing after longestLease, and has closed its clients after grace.
 	longestLease = 3500 * time.Millisecond
+	// repairTime is how long it may take, after repair-after, until all replicas of a node are made again.
+	repairTime = 20 * time.Second
 	// A slow disk or link adds its delay to an answer so many times at most.
 	roundTrips = 30
 )
@@ -29,7 +31,7 @@ type progress struct {
 	// if one cannot.
 	ableSince time.Time
 	slowest   time.Duration // the delay of the slowest disk or link
-	shortOf   time.Time     // the value of ableSince for which too few nodes were ready
+	shortOf   time.Time     // the value of ableSince for which a violation was reported
 }
 
 // changed notes that a fault begins or ends.
@@ -187,8 +189,15 @@ func (w *world) watchProgress() {
 				w.violate(minority, "", "%s is ready without a majority", p)
 			}
 		}
-		if err := enoughReady(list, talks, team, groups["directory"]); due && err != nil {
-			w.violate(available, "", "a majority of each group has been able to talk since %s, but %v", w.clock(since), err)
+		if !due {
+			continue
+		}
+		promise, err := available, enoughReady(list, talks, team, groups["directory"])
+		if err == nil && time.Since(since) > w.repairAfter+repairTime && team.count() == len(list) {
+			promise, err = healing, isRepaired(list, team, groups)
+		}
+		if err != nil {
+			w.violate(promise, "", "a majority of each group has been able to talk since %s, but %v", w.clock(since), err)
 			w.mu.Lock()
 			w.shortOf = since
 			w.mu.Unlock()
@@ -271,4 +280,20 @@ func enoughReady(list []*process, talks map[host]hosts, team hosts, directory gr
 		return nil
 	}
 	return fmt.Errorf("%s", strings.Join(reasons, ", "))
+}
+
+// isRepaired returns an error if a shard has fewer living replicas than it should, although there are enough nodes.
+func isRepaired(list []*process, team hosts, groups map[string]group) error {
+	want, takers := list[0].node.Status().ReplicaCount, 0
+	for _, p := range list {
+		if drained, leaving, _ := p.node.Wish(); !drained && !leaving && !p.node.IsGone() {
+			takers++
+		}
+	}
+	for name, g := range groups {
+		if has := (g.on & team).count(); name != "directory" && has < min(want, takers) && g.named&^team != 0 {
+			return fmt.Errorf("%s has only %d living replicas", name, has)
+		}
+	}
+	return nil
 }

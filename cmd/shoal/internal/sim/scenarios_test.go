@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -37,7 +38,7 @@ func scenario(t *testing.T, s settings, f func(scene)) {
 
 // usual returns the default settings.
 func usual(nodes, shards int) settings {
-	return settings{nodes: nodes, shards: shards, detection: "normal", logEngine: "segments"}
+	return settings{nodes: nodes, shards: shards, replicas: 3, repairAfter: 10 * time.Minute, detection: "normal", logEngine: "segments"}
 }
 
 // leaderOf returns the machine that leads a group, and the others.
@@ -91,6 +92,26 @@ func TestOneLinkIsCut(t *testing.T) {
 		defer s.cut(others[:1], others[1:], true)()
 		s.expectService()
 	})
+}
+
+// TestTwoOfFiveDie: the second death harms nothing, because the replicas of the first node were made again, or because there are five.
+func TestTwoOfFiveDie(t *testing.T) {
+	for replicas, between := range map[int]time.Duration{3: 30 * time.Second, 5: 0} {
+		set := usual(5, 3)
+		set.replicas, set.repairAfter = replicas, 5*time.Second
+		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
+			scenario(t, set, func(s scene) {
+				// With three replicas, the two have a shard in common.
+				for _, replica := range s.ready()[0].node.Overview(s.running).Shards[0].Replicas[:2] {
+					m := s.machines()[slices.IndexFunc(s.machines(), func(m *machine) bool { return m.name == replica.Node })]
+					s.powerOff(s.r, m)
+					defer s.start(m)
+					time.Sleep(between)
+				}
+				s.expectService()
+			})
+		})
+	}
 }
 
 // TestClockIsCorrected: the machines start with a clock that is a day behind, which is soon corrected. When they

@@ -8,9 +8,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/report"
 )
 
-// replicas is how many each shard should have.
-func (w *world) replicas(nodes int) int { return min(3, nodes) }
-
 // awaitHealed checks that a cluster without faults gets into good order by itself.
 func (w *world) awaitHealed() bool {
 	err := until(2*time.Minute, w.isHealed)
@@ -34,7 +31,7 @@ func (w *world) isHealed() error {
 	}
 	o := all[0].process.Load().node.Overview(w.running)
 	for _, s := range o.Shards {
-		ok := s.Leader != "" && s.Slots > 0 && len(s.Replicas) == w.replicas(len(all))
+		ok := s.Leader != "" && s.Slots > 0 && len(s.Replicas) == min(o.ReplicaCount, len(all))
 		for _, r := range s.Replicas {
 			ok = ok && r.Change == "" && (r.State == "leader" || r.State == "follower")
 		}

@@ -16,6 +16,8 @@ import (
 // settings are those of a new cluster.
 type settings struct {
 	nodes, shards int
+	replicas      int
+	repairAfter   time.Duration
 	detection     string
 	queueMemory   int
 	logEngine     string
