@@ -21,7 +21,7 @@ import (
 
 const (
 	// mostCopies bounds the second descriptors of a process, because strangers may connect too. A node needs
-	// six for each other node.
+	// eight for each other node.
 	mostCopies = 128
 	// highest bounds their numbers: the kernel's table takes 8 bytes for each number below. Closing more
 	// sockets than that takes about as long as raft's timeout.

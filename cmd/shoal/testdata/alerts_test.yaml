@@ -70,6 +70,14 @@ tests:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalNodeFenced"}', value: 1}]}
 
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_cluster_link_cut{instance="a", node="b", via="c"}', values: '_x400 1x20'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalLinkCut"}', value: 1}]}
+
   # Many messages wait, but no more than before. Later their clients stay away.
   - interval: 1m
     input_series:

@@ -59,6 +59,14 @@ groups:
           summary: "The others took {{ $labels.instance }} for dead although it runs"
           description: It did not answer for seconds, and its clients had to connect again. Look for a processor limit, a slow disk, or a network that loses packets.
 
+      - alert: ShoalLinkCut
+        expr: shoal_cluster_link_cut == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot connect to {{ $labels.node }}"
+          description: Other nodes relay their traffic if they can; `shoal cluster members` says which. Check the routes, firewalls and network policies between the two.
+
       - alert: ShoalLoginsFail
         expr: increase(shoal_authentications_total{result="unavailable"}[5m]) > 0
         for: 5m
