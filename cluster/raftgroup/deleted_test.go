@@ -17,24 +17,7 @@ func TestDeletedReplicasElectNobody(t *testing.T) {
 	g.expect(1)
 	for _, name := range g.names {
 		g.stop(name)
-		dir, err := storage.Open(filepath.Join(g.dir, name), storage.Options{NodeID: name})
-		if err != nil {
-			t.Fatal(err)
-		}
-		logs, err := dir.OpenLog(storage.LogOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		// As shards.dropShard does it.
-		if err := logs.EmptyGroup(1); err != nil {
-			t.Fatal(err)
-		}
-		if err := dir.RemoveState(1); err != nil {
-			t.Fatal(err)
-		}
-		if err := dir.Close(); err != nil {
-			t.Fatal(err)
-		}
+		g.deleteReplica(name)
 	}
 	g.startAll()
 	for end := time.Now().Add(2 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
@@ -43,5 +26,52 @@ func TestDeletedReplicasElectNobody(t *testing.T) {
 				t.Fatalf("%s leads an empty group", name)
 			}
 		}
+	}
+}
+
+// Node c stays away while its group goes on, and b deletes its replica after a move. Both start, and b opens an
+// empty replica: the shard is to come back, or its copy of the directory is old. With the vote of b, c would
+// lead by a configuration that is long gone, and overwrite what the others have committed.
+func TestDeletedReplicaElectsNoStaleOne(t *testing.T) {
+	g := newGroup(t, "a", "b", "c")
+	g.commit(1)
+	g.expect(1)
+	g.stop("c")
+	g.commit(2)
+	g.stop("a")
+	g.stop("b")
+	g.deleteReplica("b")
+	b, c := g.start("b"), g.start("c")
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if b.Leads() || c.Leads() {
+			t.Fatal("the group has a leader that lacks a committed entry")
+		}
+	}
+	g.start("a")
+	g.expect(1, 2)
+	g.stop("a") // b has entries again, and votes
+	g.commit(3)
+	g.expect(1, 2, 3)
+}
+
+// deleteReplica deletes the replica of a stopped server, as shards.dropShard does it.
+func (g *group) deleteReplica(name string) {
+	t := g.t
+	dir, err := storage.Open(filepath.Join(g.dir, name), storage.Options{NodeID: name})
+	if err != nil {
+		t.Fatal(err)
+	}
+	logs, err := dir.OpenLog(storage.LogOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := logs.EmptyGroup(1); err != nil {
+		t.Fatal(err)
+	}
+	if err := dir.RemoveState(1); err != nil {
+		t.Fatal(err)
+	}
+	if err := dir.Close(); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
 	"sync/atomic"
@@ -21,7 +22,14 @@ type receiver struct {
 	installs atomic.Int32 // how many snapshots of leaders are being served
 	// heartbeat is raft's handler for the fast path.
 	heartbeat atomic.Pointer[func(raft.RPC)]
+	// withholds is the argument of WithholdVotes.
+	withholds atomic.Pointer[func() bool]
 }
+
+var errNoVote = errors.New("this server has deleted its replica of the group, and does not vote until it has entries again")
+
+// WithholdVotes refuses the requests for votes and pre-votes as long as while returns true.
+func (r *receiver) WithholdVotes(while func() bool) { r.withholds.Store(&while) }
 
 // Consumer implements raft.Transport.
 func (r *receiver) Consumer() <-chan raft.RPC { return r.consumer }
@@ -44,6 +52,9 @@ func (r *receiver) Installing() bool { return r.installs.Load() > 0 }
 func (r *receiver) serve(ctx context.Context, kind Kind, cmd any, data io.Reader) (raft.RPCResponse, error) {
 	if err := r.identity.silence(r.group); err != nil {
 		return raft.RPCResponse{}, err
+	}
+	if while := r.withholds.Load(); while != nil && (kind == KindVote || kind == KindPreVote) && (*while)() {
+		return raft.RPCResponse{}, errNoVote
 	}
 	if kind == KindSnapshot {
 		r.installs.Add(1)
