@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -94,4 +96,39 @@ func TestPausedFollowerCatchesUp(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A follower answers heartbeats, but takes no entries, as when its disk pauses. Attempts to hand the leadership
+// to it fail, and must not stop the group.
+func TestHandoversToPausedFollower(t *testing.T) {
+	var net pausedFollower
+	g := newGroupWith(t, time.Second, &net, "a", "b", "c")
+	for i := range uint64(3) {
+		g.commit(i)
+	}
+	g.expect(0, 1, 2)
+	l := g.leader()
+	term := l.term.Load()
+	name, _ := g.follower()
+	net.pause(name + "/d")
+	defer net.resume()
+	for i := range uint64(5) { // they fill the pipeline
+		g.commit(3 + i)
+	}
+	for range 3 {
+		if err := l.Transfer(raft.ServerID(name + "/d")); l.term.Load() != term {
+			t.Skip("the machine is too busy: another leads")
+		} else if err == nil {
+			t.Fatal("a follower that lacks entries has taken over")
+		}
+	}
+	// The pipeline waits for longer than these attempts take together.
+	for range 100 {
+		_, err := l.Commit(t.Context(), &shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: 8}})
+		if err == nil || l.term.Load() != term {
+			return
+		}
+		time.Sleep(transferTick) // raft ends a handover a moment after it has reported its failure
+	}
+	t.Error("the group accepts nothing any more")
 }

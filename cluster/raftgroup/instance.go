@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,7 +25,12 @@ type instance struct {
 	first *time.Timer   // calls lookForLeader
 	// unwatch ends watchLeadership and waits for it.
 	unwatch func()
+	// stuck has the last failed transfer to each voter: a raft.ServerID and a failedTransfer.
+	stuck sync.Map
 }
+
+// failedTransfer is the term of a leadership transfer that has failed, and the leader's last index then.
+type failedTransfer struct{ term, last uint64 }
 
 func (c *Config) raft(notify chan bool) *raft.Config {
 	r := raft.DefaultConfig()
@@ -259,11 +265,29 @@ func (i *instance) successor(asked raft.ServerID) (to raft.ServerID, err error) 
 // election timeout has passed, so a frozen node would stop the group with each attempt. The
 // wait is limited, because raft 1.8 does not answer if its leadership ends or its main loop
 // blocks meanwhile.
+//
+// After a failure, the voter gets no other chance before it has the entries that it lacked. Raft 1.8 has left a
+// request for the goroutine that sends them. A second one would block, and raft would accept no
+// commands until that goroutine goes on: never again, if this leadership ends first.
 func (i *instance) transfer(ctx context.Context, to raft.ServerID) error {
 	to, err := i.successor(to)
 	if err != nil {
 		return fmt.Errorf("leadership transfer: %w", err)
 	}
+	term := i.CurrentTerm()
+	if failed, ok := i.stuck.Load(to); ok && failed.(failedTransfer).term == term {
+		if matched, _ := i.trans.Progress(term, raft.ServerAddress(to)); matched < failed.(failedTransfer).last {
+			return fmt.Errorf("leadership transfer: %s still lacks entries that it lacked at the last attempt", to)
+		}
+	}
+	if err = i.handOver(ctx, to); err != nil {
+		i.stuck.Store(to, failedTransfer{term, i.LastIndex()})
+	}
+	return err
+}
+
+// handOver makes raft transfer the leadership, and waits for the outcome.
+func (i *instance) handOver(ctx context.Context, to raft.ServerID) error {
 	f := i.LeadershipTransferToServer(to, raft.ServerAddress(to))
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
