@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
+	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
@@ -33,16 +34,21 @@ type feeds struct {
 	// overdue is the last transfer whose end the shard did not learn of in time: see knowsSlots.
 	overdue atomic.Uint64
 
-	// replacing guards latest, and is taken before any other lock. latest ends the last stream of each node.
+	// replacing guards latest and numbers, and is taken before any other lock. latest ends the last stream of each node.
 	replacing sync.Mutex
 	latest    map[string]func()
+	numbers   map[routing.Process]peers.StreamNumber // of the last stream of each process
 }
 
 // replace makes s the only feed of a node. A node leaves a stream that is stuck, and opens another one. What still
 // arrives on the former must not follow newer messages. replace returns false if the node has left s already.
-func (l *feeds) replace(ctx context.Context, node string, s *nodeFeed, cancel func()) bool {
+func (l *feeds) replace(ctx context.Context, from routing.Process, s *nodeFeed, cancel func()) bool {
 	l.replacing.Lock()
 	defer l.replacing.Unlock()
+	node, number := from.Node, l.numbers[from]
+	if !number.Advance(peers.NumberOf(ctx)) {
+		return false
+	}
 	if end := l.latest[node]; end != nil {
 		if ctx.Err() != nil {
 			return false
@@ -50,8 +56,9 @@ func (l *feeds) replace(ctx context.Context, node string, s *nodeFeed, cancel fu
 		end()
 	}
 	if l.latest == nil {
-		l.latest = make(map[string]func())
+		l.latest, l.numbers = make(map[string]func()), make(map[routing.Process]peers.StreamNumber)
 	}
+	l.numbers[from] = number
 	l.latest[node] = func() {
 		cancel()
 		l.rest(s)
@@ -285,7 +292,7 @@ func (x *Leads) ServeFeed(stream grpc.BidiStreamingServer[shoalpb.FeedRequest, s
 	l, s := lead.feeds, newNodeFeed()
 	l.enter(s)
 	defer l.leave(s)
-	if !l.replace(ctx, first.Node, s, cancel) {
+	if !l.replace(ctx, routing.Process{Node: first.Node, Boot: first.Boot}, s, cancel) {
 		return ctx.Err()
 	}
 	go func() {

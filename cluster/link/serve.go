@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"google.golang.org/grpc"
@@ -138,11 +139,12 @@ func (n *Links) ServeForward(stream grpc.BidiStreamingServer[shoalpb.ForwardRequ
 		return err
 	}
 	var reader outbound.ForwardReader
+	number := peers.NumberOf(stream.Context())
 	for {
 		if err := stream.RecvMsg(&reader); err != nil {
 			return err
 		}
-		if err := stream.Send(n.acceptForward(&reader.Request)); err != nil {
+		if err := stream.Send(n.acceptForwardOn(number, &reader.Request)); err != nil {
 			return err
 		}
 	}
@@ -152,6 +154,12 @@ func (n *Links) ServeForward(stream grpc.BidiStreamingServer[shoalpb.ForwardRequ
 // the run if the source is fenced, if it is for another boot, if its sender knows fences that
 // this node does not know yet, or if there is a gap before it.
 func (n *Links) acceptForward(r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
+	return n.acceptForwardOn(0, r)
+}
+
+// acceptForwardOn is acceptForward for a stream with a number. It delivers no QoS 0 messages of a stream that the
+// source has left: newer ones may have been delivered, and the source has counted these as lost.
+func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
 	p := n.proc.Load()
 	if p == nil || r.Target != n.Peers.Node() || r.TargetBoot != p.Boot() {
 		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_LIFE}
@@ -185,8 +193,10 @@ func (n *Links) acceptForward(r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
 			n.Deliver(m, picks.At(i))
 		}
 	}
-	for i, m := range r.Volatiles {
-		n.Deliver(m, loose.At(i))
+	if in.stream.Advance(stream) {
+		for i, m := range r.Volatiles {
+			n.Deliver(m, loose.At(i))
+		}
 	}
 	return &shoalpb.ForwardReply{Last: in.last}
 }
@@ -218,8 +228,9 @@ type inboxKey struct {
 
 // inbox is the target's side of one stream of forwards.
 type inbox struct {
-	mu   lockorder.Mutex[inbox]
-	last uint64 // number of the last message that was delivered
+	mu     lockorder.Mutex[inbox]
+	last   uint64             // number of the last message that was delivered
+	stream peers.StreamNumber // the latest
 }
 
 func (x *inboxes) from(k inboxKey) *inbox {

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -27,6 +28,20 @@ func (l *local) Deliver(m *shoalpb.Message, picks []*shoalpb.Pick) []*shoalpb.Pi
 }
 
 func (l *local) Figures() map[string]float64 { return nil }
+
+// TestLateForwardsOfFormerStream: QoS 0 messages that were stuck on a cut link do not follow those that took another way.
+func TestLateForwardsOfFormerStream(t *testing.T) {
+	x := newRig(t)
+	here := &local{}
+	x.links.Attach(here)
+	for i, stream := range []peers.StreamNumber{1, 3, 1, 2, 3, 0} {
+		r := &shoalpb.ForwardRequest{Node: "b", Boot: 1, Target: "a", TargetBoot: 7, Volatiles: []*shoalpb.Message{{Topic: string(rune('a' + i))}}}
+		x.links.acceptForwardOn(stream, r)
+	}
+	if here.got != "abef" {
+		t.Errorf("delivered are %q", here.got)
+	}
+}
 
 // TestForwardsAreDeliveredOnce: this process delivers each message of a stream once and in order,
 // and refuses what could be for another process, or comes too early.

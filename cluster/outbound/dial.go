@@ -81,7 +81,7 @@ func (n *Node) openForward(parent context.Context, to routing.Process) (stream f
 	ctx, cancel := n.View.WhileAlive(parent, to)
 	peer, err := n.Peers.Client(to.Node)
 	if err == nil {
-		stream, err = peer.Forward(ctx)
+		stream, err = peer.Forward(n.Peers.Numbered(ctx))
 	}
 	if err != nil && ctx.Err() == nil && n.View.Format() < formats.FormatFlow {
 		if relayed, failed := n.openRelay(ctx, cancel, to.Node); failed == nil {

@@ -247,7 +247,7 @@ func (f *feedClient) Dial(ctx context.Context) (leader.FeedPipe, error) {
 		return n.Leads.OpenFeed(ctx, f.group)
 	}
 	pipe, err := peers.DialLeader(ctx, &f.leader, leader.FeedLinger, func(ctx context.Context, p peerpb.PeerClient) (grpc.BidiStreamingClient[shoalpb.FeedRequest, shoalpb.FeedReply], error) {
-		return p.Feed(ctx)
+		return p.Feed(n.Peers.Numbered(ctx))
 	})
 	return &remoteFeed{pipe}, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -27,6 +28,7 @@ type Peers struct {
 	replicas *raftgroup.Replicas
 	view     *routing.View
 	guesses  *guesses
+	streams  atomic.Uint64          // the last number of Numbered
 	Members  func() []gossip.Member // those that gossip knows
 	Cluster  func() string          // the cluster's id, "" if the node has none yet
 	// Cycle says when the clients of this node take their steps.

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
 )
 
 // boots returns the boot of each node. A node that is fenced takes the next one.
@@ -64,6 +66,42 @@ func TestLinkOfLeaseIsCut(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if now := s.boots(); !slices.Equal(now, boots) {
 			t.Errorf("a node was fenced: boots %v, then %v", boots, now)
+		}
+	})
+}
+
+// TestShortCut: a link comes back just after it was relayed. A QoS 0 message that was stuck on it arrives then, and
+// must not follow a newer one.
+func TestShortCut(t *testing.T) {
+	scenario(t, usual(3, 3), func(s scene) {
+		at := s.processes()
+		visit := func(p *process, name string) *conn {
+			return s.connect(s.running, p, mqttPort, &packet.Connect{Version: packet.V5, ClientID: name, CleanStart: true}, time.Minute)
+		}
+		sub, pub := visit(at[0], "reader"), visit(at[1], "writer")
+		if sub == nil || pub == nil || !sub.subscribe(s.running, "short", packet.QoS0, nil) {
+			t.Fatal("the clients are not served")
+		}
+		defer sub.disconnect()
+		defer pub.disconnect()
+		publish := func(payload string, then time.Duration) {
+			pub.send(&packet.Publish{Topic: []byte("short"), Payload: []byte(payload)})
+			time.Sleep(then)
+		}
+		publish("a", time.Second)
+		heal := s.cut([]*machine{at[0].machine}, []*machine{at[1].machine}, true)
+		publish("b", 2200*time.Millisecond)
+		publish("c", 100*time.Millisecond)
+		heal()
+		time.Sleep(3 * time.Second)
+		publish("d", 0)
+		got := ""
+		await(s.running, sub, "the last message", func(m *packet.Publish) bool {
+			got += string(m.Payload)
+			return string(m.Payload) == "d"
+		})
+		if got != "acd" {
+			t.Errorf("the subscriber gets %q", got)
 		}
 	})
 }
