@@ -165,14 +165,10 @@ func (c *client) leave(x *conn, will *message) {
 		w.ledger.with(func() { c.reader.ended = true })
 	}
 	if how == 0 && !x.ended {
-		x.disconnect()
-		if left := time.Now(); will != nil {
-			w.tasks.Go(func() {
-				if pause(w.running, patience) && w.isUndisturbed(x.to, left) {
-					w.ledger.with(func() { will.forbidden = "its client has sent DISCONNECT" })
-				}
-			})
+		if will != nil {
+			x.discardWill(will)
 		}
+		x.disconnect()
 		return
 	}
 	if will != nil {

@@ -107,7 +107,9 @@ func (c *conn) next(deadline time.Time) packet.Packet {
 		} else if err != nil {
 			c.ended = true
 			c.w.add(c.client, "loses its connection to %s: %v", c.to, err)
-			if !c.doomed {
+			if !c.doomed && c.connack != nil && c.w.isAlone(c.to) {
+				c.w.violate(available, c.client, "%s is the only node, but closes the connection of %s", c.to, c.client)
+			} else if !c.doomed {
 				c.w.refused(c.to, c.client, time.Now(), "closes the connection of "+c.client)
 			}
 		}

@@ -213,9 +213,8 @@ func skewClock(w *world, r *rand.Rand, span time.Duration) bool {
 }
 
 // stepClocks sets all wall clocks, as a time server does.
-func stepClocks(w *world, r *rand.Rand, span time.Duration) bool {
+func stepClocks(w *world, r *rand.Rand, _ time.Duration) bool {
 	w.setClocks(between(r, -24*time.Hour, 24*time.Hour).Round(time.Second), w.machines()...)
-	time.Sleep(span)
 	return true
 }
 

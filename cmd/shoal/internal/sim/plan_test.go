@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,7 +29,7 @@ type plan struct {
 // newPlan makes the choices of a seed. A seed uses only some kinds of acts, so that each of them comes often.
 func newPlan(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, 0))
-	p := plan{settings: newSettings(r), seed: seed, overlap: pick(r, 1, 2, 2, 3), gap: pick(r, 3*time.Second, 10*time.Second), lasts: 80 * time.Second}
+	p := plan{settings: newSettings(r), seed: seed, overlap: pick(r, 1, 2, 2, 3), gap: pick(r, 2*time.Second, 6*time.Second), lasts: 80 * time.Second}
 	names := slices.Sorted(maps.Keys(acts))
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	p.acts = names[:pick(r, 3, 5, 8, len(names))]
@@ -85,7 +86,7 @@ func (p plan) run(t *testing.T, h *history) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, l.drain, w.checkSettled} {
+	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, l.drain, w.checkSettled} {
 		if !w.hasFailed() {
 			check()
 		}
@@ -123,36 +124,36 @@ func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*clie
 // disturb begins acts until ctx ends or a promise is broken, and returns when all are undone.
 func (w *world) disturb(ctx context.Context, r *rand.Rand, p plan) {
 	var series sync.WaitGroup
-	began := time.Now()
+	var still atomic.Int32 // long acts during which no others begin
 	for range min(p.overlap, len(p.acts)) {
 		r := fork(r)
 		series.Go(func() {
-			for w.awaitTurn(ctx, began, between(r, 0, p.gap)) {
-				// Short faults meet elections and fences. Long ones show whether the cluster serves meanwhile.
-				span := between(r, 0, pick(r, 500*time.Millisecond, 3*time.Second, 8*time.Second))
-				if oneIn(r, 3) {
-					span = between(r, grace+2*patience, 40*time.Second)
+			for w.awaitTurn(ctx, between(r, 0, p.gap), &still) {
+				// Short faults meet elections and fences. Long ones show whether the cluster serves meanwhile, and repairs itself.
+				span, holds := between(r, 0, pick(r, 500*time.Millisecond, 3*time.Second, 8*time.Second)), int32(0)
+				if oneIn(r, 5) {
+					span, holds = between(r, grace+2*patience, 40*time.Second), pick[int32](r, 0, 1, 1)
 				}
-				if name := pick(r, p.acts...); acts[name](w, fork(r), span) {
+				name := pick(r, p.acts...)
+				still.Add(holds)
+				if acts[name](w, fork(r), span) {
 					w.count(name)
 				}
+				still.Add(-holds)
 			}
 		})
 	}
 	series.Wait()
 }
 
-// awaitTurn waits for the time of the next act, or until the cluster is in the middle of something. Now and
-// then it leaves the faults as they are, until the nodes have shown that they serve.
-func (w *world) awaitTurn(ctx context.Context, began time.Time, gap time.Duration) bool {
+// awaitTurn waits for the time of the next act, or until the cluster is in the middle of something.
+func (w *world) awaitTurn(ctx context.Context, gap time.Duration, still *atomic.Int32) bool {
 	select {
 	case <-w.steps:
 	case <-time.After(gap):
 	case <-ctx.Done():
 	}
-	const period, still = 50 * time.Second, grace + 2*patience
-	if at := time.Since(began) % period; at > period-still {
-		pause(ctx, period-at)
+	for still.Load() > 0 && pause(ctx, time.Second) {
 	}
 	return ctx.Err() == nil && !w.hasFailed()
 }

@@ -29,6 +29,9 @@ func (l *load) addProbes(r *rand.Rand) {
 			p := &probe{w, l.ctx, fork(r), fmt.Sprint(kind, count)}
 			l.running.Go(func() { f(p) })
 		}
+		for range 12 { // some in each shard
+			start("keep", (*probe).keep)
+		}
 		surveyed := map[*process]time.Time{}
 		for pause(l.ctx, between(r, 0, 2*time.Second)) && !l.ending.Load() {
 			for _, at := range w.ready() {
@@ -37,6 +40,7 @@ func (l *load) addProbes(r *rand.Rand) {
 					start("exchange", func(p *probe) { p.exchange(at) })
 					start("exchange", func(p *probe) { p.exchange(at) })
 					start("replay", func(p *probe) { p.replay(at) })
+					start("goodbye", func(p *probe) { p.goodbye(at) })
 				}
 			}
 			switch at := pick(r, w.processes()...); r.IntN(10) {
@@ -50,6 +54,8 @@ func (l *load) addProbes(r *rand.Rand) {
 				start("will", (*probe).delayedWill)
 			case 8:
 				start("expiry", (*probe).expiry)
+			case 9:
+				start("keep", (*probe).keep)
 			}
 		}
 	})
@@ -89,6 +95,17 @@ func (p *probe) exchange(at *process) {
 	}
 	if pub.publish(p.ctx, &packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, Retain: true}) {
 		p.count("exchanges")
+	}
+}
+
+// keep leaves a retained message that nobody replaces, so only a replay can deliver it later.
+func (p *probe) keep() {
+	if c := p.visit(p.anyReady(), p.name); c != nil {
+		defer c.disconnect()
+		m := p.ledger.newMessage(message{topic: "t/kept/" + p.name, qos: pick(p.rand, packet.QoS1, packet.QoS2), retain: true, publisher: p.name, via: c})
+		if c.publish(p.ctx, &packet.Publish{Topic: []byte(m.topic), QoS: m.qos, Retain: true, Payload: m.payload(0)}) {
+			p.ledger.with(func() { m.owed = time.Now() })
+		}
 	}
 }
 
@@ -147,6 +164,26 @@ func (p *probe) takeover() {
 		p.violate(oneOwner, p.name, "%s acknowledges a message of %s, whose session a connection to %s has taken over", old.to, p.name, c.to)
 	}
 	p.count("takeovers")
+}
+
+// goodbye leaves with DISCONNECT, so its Will is not published.
+func (p *probe) goodbye(at *process) {
+	m := p.ledger.newMessage(message{topic: "t/will/" + p.name, qos: packet.QoS2, publisher: p.name, isWill: true})
+	hello := &packet.Connect{Version: packet.V311, ClientID: p.name, CleanStart: true, Will: &packet.Will{Topic: m.topic, Payload: m.payload(0), QoS: m.qos}}
+	if c := p.connect(p.ctx, at, mqttPort, hello, time.Minute); c != nil {
+		c.discardWill(m)
+	}
+}
+
+// discardWill ends a connection with DISCONNECT. That holds only if the node lives on to tell the others.
+func (c *conn) discardWill(will *message) {
+	c.disconnect()
+	w, left := c.w, time.Now()
+	w.tasks.Go(func() {
+		if pause(w.running, time.Second) && w.isUndisturbed(c.to, left) && !w.isSlow() {
+			w.ledger.with(func() { will.forbidden = "its client has sent DISCONNECT" })
+		}
+	})
 }
 
 // delayedWill leaves a Will with a delay. It has to arrive, and not before its time.

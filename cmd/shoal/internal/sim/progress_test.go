@@ -19,7 +19,7 @@ const (
 	// A node without a majority acknowledges nothing after longestLease, and has closed its clients after grace.
 	longestLease = 3500 * time.Millisecond
 	// repairTime is how long it may take, after repair-after, until all replicas of a node are made again.
-	repairTime = 20 * time.Second
+	repairTime = 15 * time.Second
 	// A slow disk or link adds its delay to an answer so many times at most.
 	roundTrips = 30
 )
@@ -98,6 +98,20 @@ func (w *world) inMinority(p *process, at time.Time, d time.Duration) bool {
 func (w *world) isUndisturbed(p *process, t time.Time) bool {
 	since, ok := w.servingSince(p)
 	return ok && since.Before(t)
+}
+
+func (w *world) isSlow() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.slowest > 0
+}
+
+// isAlone reports whether a process is the only one that the cluster has had a machine for, and is not stopping.
+// Nobody could take over from it, so it has no reason to close a client.
+func (w *world) isAlone(p *process) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.all) == 1 && p.process.Load() == p && !p.stopping
 }
 
 func latest(a, b time.Time) time.Time {

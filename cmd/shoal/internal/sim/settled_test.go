@@ -42,6 +42,21 @@ func (w *world) isHealed() error {
 	return nil
 }
 
+// awaitServing returns when all nodes have had to serve for so long that each has been probed.
+func (w *world) awaitServing() {
+	err := until(time.Minute, func() error {
+		for _, p := range w.processes() {
+			if !w.isUndisturbed(p, time.Now().Add(-3*time.Second)) {
+				return fmt.Errorf("%s does not stay ready, or a group has no majority", p)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		w.violate(healing, "", "without faults, %v", err)
+	}
+}
+
 // checkSettled checks a cluster whose clients have got everything. Nothing is left in it, replicas are equal,
 // and the counters add up.
 func (w *world) checkSettled() {
