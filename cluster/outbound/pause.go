@@ -56,9 +56,9 @@ func (p *Streams) Resume(shards *[directory.Slots]uint32) {
 			g.feed.resume()
 		}
 	}
-	p.later.end(func(m *shoalpb.Message) {
-		for _, s := range p.N.View.Picked(p.N.View.Routes.Match(m.Topic), m).Shards {
-			p.Feed(s.Group).Volatile(m, s.Picks, nil)
+	p.later.end(func(x postponed) {
+		for _, s := range p.N.View.Picked(x.targets(p.N.View.Routes.Match(x.m.Topic)), x.m).Shards {
+			p.Feed(s.Group).Volatile(x.m, s.Picks, nil)
 		}
 	})
 }
@@ -125,8 +125,27 @@ type later struct {
 	on atomic.Bool
 
 	mu    lockorder.Mutex[later]
-	list  []*shoalpb.Message
+	list  []postponed
 	bytes int
+}
+
+// postponed is a message that has gone to the processes among its targets, and not yet to the shards.
+type postponed struct {
+	m *shoalpb.Message
+	// shares are the Shared Subscriptions for which a shard was picked. The others have their copy.
+	shares []string
+}
+
+// targets returns those of all, a new match, that still have to get the message.
+func (x postponed) targets(all *directory.Targets) *directory.Targets {
+	t := &directory.Targets{Shards: all.Shards}
+	for _, s := range all.Shares {
+		if slices.Contains(x.shares, s.Share) {
+			s.Candidates = slices.DeleteFunc(slices.Clone(s.Candidates), func(c directory.ShareCandidate) bool { return c.Node != "" })
+			t.Shares = append(t.Shares, s)
+		}
+	}
+	return t
 }
 
 func (l *later) begin() {
@@ -136,7 +155,7 @@ func (l *later) begin() {
 }
 
 // add returns false if the pause is over.
-func (l *later) add(n *Node, m *shoalpb.Message) bool {
+func (l *later) add(n *Node, t *directory.Targets, m *shoalpb.Message) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.on.Load() {
@@ -147,16 +166,22 @@ func (l *later) add(n *Node, m *shoalpb.Message) bool {
 		n.Lose("volatile_full", m)
 		return true
 	}
-	l.list, l.bytes = append(l.list, m), l.bytes+size
+	x := postponed{m: m}
+	for _, s := range t.Shards {
+		for _, p := range s.Picks {
+			x.shares = append(x.shares, p.Share)
+		}
+	}
+	l.list, l.bytes = append(l.list, x), l.bytes+size
 	return true
 }
 
 // end calls send for each message. It holds the lock, so that later ones follow them.
-func (l *later) end(send func(*shoalpb.Message)) {
+func (l *later) end(send func(postponed)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, m := range l.list {
-		send(m)
+	for _, x := range l.list {
+		send(x)
 	}
 	l.list, l.bytes = nil, 0
 	l.on.Store(false)
@@ -164,7 +189,7 @@ func (l *later) end(send func(*shoalpb.Message)) {
 
 // VolatileToShards passes a QoS 0 message on to the shards among its targets. It keeps m.
 func (p *Streams) VolatileToShards(t *directory.Targets, m *shoalpb.Message) {
-	if p.later.on.Load() && p.later.add(p.N, m) {
+	if p.later.on.Load() && p.later.add(p.N, t, m) {
 		return
 	}
 	for _, s := range t.Shards {
