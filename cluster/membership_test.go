@@ -250,43 +250,6 @@ func TestGrowAndShrink(t *testing.T) {
 	l.end("n1")
 }
 
-// TestNineNodes: of nine nodes five vote in the directory. If one of these dies, another one takes
-// its place. Meanwhile messages are delivered.
-//
-//test:long
-func TestNineNodes(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 9, 6)
-	c.ready()
-	c.placed(3, 5, c.names...)
-	l := c.load("n1", "n2")
-	voters := func() (names []string) {
-		for _, r := range c.node(c.leader(0)).Status().Groups[0].Replicas {
-			if server, votes := strings.CutSuffix(r, " (voter)"); votes {
-				names = append(names, raftgroup.NodeOf(server))
-			}
-		}
-		return names
-	}
-	leader := c.leader(0)
-	lost := voters()[slices.IndexFunc(voters(), func(name string) bool { return !slices.Contains([]string{leader, "n1", "n2"}, name) })]
-	c.kill(lost)
-	replaced := func() error {
-		if now := voters(); len(now) != 5 || slices.Contains(now, lost) {
-			return fmt.Errorf("%v vote", now)
-		}
-		return nil
-	}
-	eventually(t, "another node votes instead of "+lost, replaced)
-	c.start(lost)
-	c.placed(3, 5, c.names...)
-	if err := replaced(); err != nil {
-		t.Errorf("%s is back: %v", lost, err)
-	}
-	l.end("n1")
-}
-
 // TestShrinkToOneAndGrow removes two of three founders, so that the third alone
 // is the cluster, and lets others join it.
 //

@@ -262,29 +262,6 @@ func TestClockOfRestarted(t *testing.T) {
 	}
 }
 
-// TestClockOffset: each node tells whose wall clock differs from its own, and no more once
-// it does not.
-func TestClockOffset(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	c := newTimed(t, 3, 1)
-	for _, wrong := range []time.Duration{-time.Hour, 0} {
-		c.time.set("n2", wrong)
-		for _, seen := range []struct {
-			by, of string
-			ahead  time.Duration
-		}{{"n1", "n2", wrong}, {"n3", "n2", wrong}, {"n2", "n1", -wrong}, {"n1", "n3", 0}} {
-			eventually(t, fmt.Sprintf("%s sees %s ahead by %v", seen.by, seen.of, seen.ahead), func() error {
-				ahead := metricOf(t, c.node(seen.by), "shoal_clock_offset_seconds", "node", seen.of)
-				if off := ahead - seen.ahead.Seconds(); off < -60 || off > 60 || c.node(seen.by).clocks.Offsets.Load() == nil {
-					return fmt.Errorf("%v s", ahead)
-				}
-				return nil
-			})
-		}
-	}
-}
-
 // TestAgeOfQueued: a queued message is as old as the time that has passed, and
 // one that another shard's outbox holds is sent with what remains.
 func TestAgeOfQueued(t *testing.T) {

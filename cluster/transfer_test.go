@@ -4,10 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"os"
-	"slices"
-	"sync"
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -61,68 +57,4 @@ func TestShardsAreAdded(t *testing.T) {
 	if moved != 3*directory.Slots/2 {
 		t.Error(errors.New("the new shards do not have half of the slots"))
 	}
-}
-
-// transferSteps are those at which a node may die. Most of them are the directory's leader's; the
-// sessions arrive at the leader of the new shard.
-var transferSteps = []string{"begin", "quiet", "copy", "arrival", "routes", "end"}
-
-// TestNodesDieInATransfer kills a node, sometimes all, while sessions and retained messages move to another
-// shard and clients go on with what they do. SHOAL_CHAOS=long kills at every step, also in clusters of 5 and 7 nodes.
-func TestNodesDieInATransfer(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	seed := fromEnv(t, "SHOAL_TEST_SEED", rand.Uint64N(1<<32))
-	t.Logf("SHOAL_TEST_SEED=%d", seed)
-	long, nodes := os.Getenv("SHOAL_CHAOS") == "long", 3
-	if long {
-		nodes += 2 * int(seed%3)
-	}
-	r := newRun(t, nodes, 2, seed)
-	a := r.startArchive()
-	rng := r.rng(1000)
-	steps := slices.Clone(transferSteps)
-	rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
-	if !long {
-		steps = steps[:2]
-	}
-	for _, step := range steps {
-		victims := []string{r.anyNode(rng)}
-		if rng.IntN(4) == 0 {
-			victims = slices.Clone(r.c.names)
-		}
-		r.dieAt(step, victims)
-	}
-	r.finish()
-	a.finish()
-	t.Log(r.h.summary())
-}
-
-// dieAt adds a shard, kills nodes at the next transfer's step, and starts them again.
-func (r *run) dieAt(step string, victims []string) {
-	at, dead := make(chan struct{}), make(chan struct{})
-	var once sync.Once
-	r.c.net.mu.Lock()
-	r.c.net.step = func(ctx context.Context, _, what string) {
-		if what != step {
-			return
-		}
-		once.Do(func() { close(at) })
-		select {
-		case <-dead:
-		case <-ctx.Done():
-		}
-	}
-	r.c.net.mu.Unlock()
-	divided := r.c.addShards(r.c.parts + 1)
-	wait(r.t, "a transfer gets to "+step, at)
-	r.t.Logf("%q: %v die", step, victims)
-	for _, name := range victims {
-		r.kill(name)
-	}
-	close(dead)
-	for _, name := range victims {
-		r.c.start(name)
-	}
-	divided()
 }

@@ -22,7 +22,7 @@ type conn struct {
 	opened  time.Time
 	buf     []byte
 	ended   bool
-	// doomed: another connection takes its session over, so the node is right to close it.
+	// doomed: the node may close it, for example because another connection takes its session over.
 	doomed bool
 }
 
@@ -44,13 +44,15 @@ func (w *world) connect(ctx context.Context, to *process, port uint16, hello *pa
 		c.Close()
 		return nil
 	}
+	c.doomed = w.isSlow() // a node gives a CONNECT up after 2 s. See probe.visit
 	c.send(hello)
 	c.connack, _ = await[*packet.Connack](ctx, c, "CONNACK", nil)
 	switch {
-	case c.connack == nil:
+	case c.connack == nil, c.doomed && c.connack.Code == packet.CodeServerUnavailable:
 	case c.connack.Code.Failed():
 		w.refused(to, c.client, c.opened, fmt.Sprintf("refuses the CONNECT of %s: %v", c.client, c.connack.Code))
 	default:
+		c.doomed = false
 		c.acknowledged(c.opened, "CONNECT")
 		if hello.CleanStart && c.connack.SessionPresent {
 			w.violate(protocol, c.client, "%s gets Session Present after Clean Start", c.client)

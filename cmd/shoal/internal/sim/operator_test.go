@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 const mostNodes, mostShards = 7, 6
@@ -45,17 +48,19 @@ func (w *world) insist(command func() error) error {
 	return err
 }
 
-// undrain repeats the command until it has worked, or the node is no member any more.
-func (w *world) undrain(r *rand.Rand, m *machine) {
+// undrain repeats the command until it has worked. It returns false if the node is no member any more.
+func (w *world) undrain(r *rand.Rand, m *machine) (isMember bool) {
 	err := w.insist(func() error {
-		if err := w.operate(r, "undrain", m, false); err != nil && !strings.Contains(err.Error(), "there is no node") {
-			return err
+		err := w.operate(r, "undrain", m, false)
+		if isMember = err == nil || !strings.Contains(err.Error(), "there is no node"); !isMember {
+			return nil
 		}
-		return nil
+		return err
 	})
 	if err != nil {
-		w.violate(healing, "", "undrain %s fails for 5 minutes: %v", m, err)
+		w.violate(healing, "", "undrain %s fails for minutes: %v", m, err)
 	}
+	return isMember
 }
 
 func addShards(w *world, r *rand.Rand, _ time.Duration) bool {
@@ -87,6 +92,9 @@ func drain(w *world, r *rand.Rand, span time.Duration) bool {
 	err := w.operate(r, "drain", m, false)
 	time.Sleep(span)
 	w.undrain(r, m) // a command that has failed may have had its effect
+	if oneIn(r, 2) {
+		_ = w.operate(r, "rebalance", m, false) // the history has the error
+	}
 	return err == nil
 }
 
@@ -136,22 +144,19 @@ func wipe(w *world, r *rand.Rand, span time.Duration) bool {
 	})
 }
 
-// remove takes a node out of the cluster. Later it joins again with an empty disk.
+// remove takes a node out of the cluster, which may be dead by then. Later it joins again with an empty disk.
 func remove(w *world, r *rand.Rand, span time.Duration) bool {
 	return w.takeAway(r, func(m *machine) bool {
-		node := m.process.Load().node
-		isGone := func() error {
-			if !node.IsGone() {
-				return errors.New("it is still a member")
-			}
-			return nil
+		if oneIn(r, 2) {
+			w.kill(m)
 		}
-		if w.operate(r, "remove", m, true) != nil {
-			if w.undrain(r, m); until(grace, isGone) != nil {
-				return false
+		if w.operate(r, "remove", m, true) != nil && w.undrain(r, m) {
+			if m.process.Load() == nil {
+				w.start(m)
 			}
+			return false
 		}
-		if err := until(5*time.Minute, isGone); err != nil {
+		if err := until(5*time.Minute, func() error { return w.isForgotten(m) }); err != nil {
 			w.violate(healing, "", "5 minutes after the removal of %s, %v", m, err)
 			return false
 		}
@@ -161,6 +166,23 @@ func remove(w *world, r *rand.Rand, span time.Duration) bool {
 		w.start(m)
 		return true
 	})
+}
+
+// isForgotten returns nil once the removal of a node is over.
+func (w *world) isForgotten(m *machine) error {
+	if p := m.process.Load(); p != nil && !p.node.IsGone() {
+		return errors.New("it has not been told")
+	}
+	ready := w.ready()
+	for _, p := range ready {
+		if slices.ContainsFunc(p.node.Status().Nodes, func(n report.NodeStatus) bool { return n.Node == m.name }) {
+			return fmt.Errorf("%s still has it as a member", p)
+		}
+	}
+	if len(ready) == 0 {
+		return errors.New("no node is ready")
+	}
+	return nil
 }
 
 // backupFile is a backup, and when it was taken.

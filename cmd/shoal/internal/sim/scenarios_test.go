@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -15,7 +16,8 @@ import (
 // scene is a cluster under the load and the checks of a seed, to which a test does what it wants.
 type scene struct {
 	*world
-	r *rand.Rand
+	load *load
+	r    *rand.Rand
 }
 
 // scenario runs f once the cluster serves. Then the cluster has to heal, and nothing may be lost.
@@ -30,7 +32,7 @@ func scenario(t *testing.T, s settings, f func(scene)) {
 			l.addClients(r)
 			l.addProbes(r)
 			time.Sleep(3 * time.Second)
-			f(scene{w, r})
+			f(scene{w, l, r})
 			w.finish(l)
 		}
 	})
@@ -95,6 +97,8 @@ func TestOneLinkIsCut(t *testing.T) {
 }
 
 // TestTwoOfFiveDie: the second death harms nothing, because the replicas of the first node were made again, or because there are five.
+//
+//test:long
 func TestTwoOfFiveDie(t *testing.T) {
 	for replicas, between := range map[int]time.Duration{3: 30 * time.Second, 5: 0} {
 		set := usual(5, 3)
@@ -144,4 +148,125 @@ func TestClockIsCorrected(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestNodesDieInATransfer kills a node, or all, at each step in which sessions and retained messages move to a new shard.
+func TestNodesDieInATransfer(t *testing.T) {
+	scenario(t, usual(3, 1), func(s scene) {
+		for i := range 30 { // so that each transfer has sessions with queues
+			s.load.add(s.r, role{name: fmt.Sprint("away", i), version: packet.V5, filter: "t/kept/#", qos: 2, absent: true})
+		}
+		time.Sleep(2 * time.Second)
+		for i, step := range []string{"begin", "quiet", "copy", "arrival", "routes", "end"} {
+			reached, dead := make(chan struct{}), make(chan struct{})
+			tell := sync.OnceFunc(func() { close(reached) })
+			hold := func(ctx context.Context, what string) {
+				if what == step {
+					tell()
+					select {
+					case <-dead:
+					case <-ctx.Done():
+					}
+				}
+			}
+			s.atStep.Store(&hold)
+			shards := uint32(i + 2)
+			_ = s.insist(func() error { // otherwise no transfer begins
+				return s.command(s.r, "add a shard", func(ctx context.Context, p *process) error {
+					_, err := p.node.AddShards(ctx, shards, true)
+					return err
+				})
+			})
+			select {
+			case <-reached:
+			case <-time.After(time.Minute):
+				s.violate(healing, "", "no transfer gets to the step %q", step)
+				return
+			}
+			victims := s.machines()
+			if oneIn(s.r, 2) {
+				victims = []*machine{pick(s.r, victims...)}
+			}
+			s.note("a transfer is at the step %q", step)
+			s.kill(victims...)
+			close(dead)
+			for _, m := range victims {
+				s.start(m)
+			}
+			if !s.awaitHealed() {
+				return
+			}
+		}
+	})
+}
+
+// TestNineNodes: of nine nodes five vote in the directory. If one of these dies, another one takes its place, and keeps it.
+//
+//test:long
+func TestNineNodes(t *testing.T) {
+	scenario(t, usual(9, 6), func(s scene) {
+		hasVoters := func(without *machine) func() error {
+			return func() error {
+				if g := groupsOf(s.processes())["directory"]; g.voters != 5 || without != nil && g.named.has(without.host) {
+					return fmt.Errorf("the directory has %d voters, on the hosts %b", g.voters, g.named)
+				}
+				return nil
+			}
+		}
+		expect := func(when string, check func() error) {
+			if err := until(time.Minute, check); err != nil {
+				s.violate(healing, "", "%s %v", when, err)
+			}
+		}
+		expect("at first", hasVoters(nil))
+		_, others := s.leaderOf("directory")
+		voters := groupsOf(s.processes())["directory"].named
+		lost := others[slices.IndexFunc(others, func(m *machine) bool { return voters.has(m.host) })]
+		s.kill(lost)
+		expect("after the death of "+lost.name, hasVoters(lost))
+		s.start(lost)
+		s.expectService()
+		if err := hasVoters(lost)(); err != nil {
+			s.violate(healing, "", "%s is back, and %v", lost, err)
+		}
+	})
+}
+
+// TestClockOffset: each node tells whose wall clock differs from its own, and no more once it does not.
+func TestClockOffset(t *testing.T) {
+	scenario(t, usual(3, 1), func(s scene) {
+		all := s.machines()
+		for _, by := range []time.Duration{-time.Hour, time.Hour} {
+			s.setClocks(by, all[1])
+			time.Sleep(11 * time.Second)
+			for _, p := range s.processes() {
+				for _, other := range all {
+					want := time.Duration(other.skew.Load() - p.skew.Load()).Seconds()
+					if got := p.figures()("clock_offset_seconds", other.name); got < want-1 || got > want+1 {
+						t.Errorf("%s sees %s ahead by %v s, want %v s", p, other, got, want)
+					}
+				}
+			}
+		}
+	})
+}
+
+// TestSharedQoS0InATransfer: a message that waits while sessions move does not go to a second member of a Shared Subscription.
+func TestSharedQoS0InATransfer(t *testing.T) {
+	scenario(t, usual(1, 1), func(s scene) {
+		group := s.ledger.newReader(reader{name: "the group", filter: "fast", shared: true})
+		for _, clean := range []bool{false, true} {
+			s.load.add(s.r, role{name: fmt.Sprint("member-clean-", clean), version: packet.V5, filter: "$share/fast/fast", group: group, clean: clean})
+		}
+		s.load.add(s.r, role{name: "plain", version: packet.V5, filter: "fast"}) // so that every message goes to a shard
+		for i := range 20 {
+			s.load.add(s.r, role{name: fmt.Sprint("fast", i), version: packet.V5, topic: "fast", clean: true})
+		}
+		time.Sleep(2 * time.Second)
+		slow := func(ctx context.Context, _ string) { pause(ctx, 50*time.Millisecond) }
+		s.atStep.Store(&slow)
+		if !addShards(s.world, s.r, 0) {
+			t.Error("no shard was added")
+		}
+	})
 }

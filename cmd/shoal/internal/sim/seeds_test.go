@@ -101,8 +101,8 @@ func TestSeeds(t *testing.T) {
 		acts  string
 	}{
 		{1, 1, "blackout,full-disk,kill,slow-disk"},
-		{2, 3, "isolate,pause-disk,power,stop,wipe"},
-		{3, 3, "add-shards,blackout,drain,join,remove"},
+		{2, 3, "add-shards,blackout,join,partition,pause-disk,power,stop"},
+		{4, 5, "drain,isolate,kill,remove,wipe"},
 	} {
 		t.Run(fmt.Sprint(c.seed), func(t *testing.T) {
 			p := newPlan(c.seed)

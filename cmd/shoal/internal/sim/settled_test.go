@@ -142,7 +142,7 @@ func (l *ledger) overflowed() (least, most int) {
 	return least, most
 }
 
-// figures returns a function that adds up the samples of a metric: all, or those with one of some reasons. The name has no
+// figures returns a function that adds up the samples of a metric: all, or those with one of some reasons or nodes. The name has no
 // prefix, and is followed by /group for a metric of a shard.
 func (p *process) figures() func(name string, reasons ...string) float64 {
 	sums := map[[2]string]float64{}
@@ -157,17 +157,17 @@ func (p *process) figures() func(name string, reasons ...string) float64 {
 			if g := labels["group"]; g != "" {
 				name += "/" + g
 			}
-			if sums[[2]string{name}] += value; labels["reason"] != "" {
-				sums[[2]string{name, labels["reason"]}] += value
+			if sums[[2]string{name}] += value; len(labels) > 0 {
+				sums[[2]string{name, "=" + labels["reason"] + labels["node"]}] += value
 			}
 		}
 	}
 	return func(name string, reasons ...string) (sum float64) {
 		if len(reasons) == 0 {
-			reasons = []string{""}
+			return sums[[2]string{"shoal_" + name}]
 		}
 		for _, reason := range reasons {
-			sum += sums[[2]string{"shoal_" + name, reason}]
+			sum += sums[[2]string{"shoal_" + name, "=" + reason}]
 		}
 		return sum
 	}

@@ -39,7 +39,8 @@ type world struct {
 	running context.Context
 	cancel  context.CancelFunc
 	dirs    atomic.Int32
-	steps   chan struct{} // see step
+	steps   chan struct{}                                          // see step
+	atStep  atomic.Pointer[func(ctx context.Context, what string)] // of a scenario
 
 	// members is held by an operator who takes a disk away: two at once might take a majority.
 	members sync.Mutex
@@ -121,7 +122,10 @@ func (w *world) ready() []*process {
 
 // step is called before each step of a move, a transfer, a replay or a backup. It makes some steps
 // slow, and lets faults begin in them.
-func (w *world) step(ctx context.Context, _ string) {
+func (w *world) step(ctx context.Context, what string) {
+	if f := w.atStep.Load(); f != nil {
+		(*f)(ctx, what)
+	}
 	w.mu.Lock()
 	chance, slow := w.rand.IntN(8), between(w.rand, 0, 150*time.Millisecond)
 	w.mu.Unlock()
