@@ -137,6 +137,7 @@ func (l *replayer) beginTogether(ctx context.Context, list []shard.Replay) {
 		pages := make([]*shoalpb.Page, n)
 		_ = task.Parallel(n, func(i int) error {
 			r := list[i]
+			r.Group = shard.AllRegisters // owed topics wait for turnPages
 			r.Messages, r.Bytes = max(room/n, 1), max(bytes/n, 1)
 			pages[i] = l.page(ctx, r)
 			return nil
@@ -252,13 +253,16 @@ func (l *replayer) page(ctx context.Context, r shard.Replay) *shoalpb.Page {
 	if r.After == "" && l.view.Visible.Wait(ctx, routing.Source{Group: l.g.ID()}, r.Route) != nil {
 		return nil
 	}
-	if r.Group != shard.AllRegisters && l.view.Format() >= stream.FormatRegisters { // it begins anew
+	if r.Group < shard.OwedTopics && l.view.Format() >= stream.FormatRegisters { // it begins anew
 		return &shoalpb.Page{Client: r.Client, Replay: r.ID, Group: shard.AllRegisters, NextGroup: shard.AllRegisters}
 	}
 	// What the session has got may come from shards that know more than this node. The others must know it, too,
 	// or they answer with retained messages that have moved, and are older.
 	l.view.MetFence(l.shardFence())
-	p := &shoalpb.Page{Client: r.Client, Replay: r.ID, Group: r.Group, After: r.After}
+	p := &shoalpb.Page{Client: r.Client, Replay: r.ID, Group: r.Group, After: r.After, Force: r.Force}
+	if r.Group == shard.OwedTopics {
+		return l.owedPage(ctx, r, p)
+	}
 	list, group, next, err := l.c.Registers.Page(ctx, r.Filter, session.RetainedCursor{Group: r.Group, After: r.After, Settle: r.Live}, r.Messages)
 	if err != nil {
 		l.g.Log().Debug("could not read a page of retained messages", "err", err)
@@ -272,5 +276,34 @@ func (l *replayer) page(ctx context.Context, r shard.Replay) *shoalpb.Page {
 		next = session.RetainedCursor{Group: group, After: p.Messages[len(p.Messages)-1].Topic}
 	}
 	p.NextGroup, p.NextAfter = next.Group, next.After
+	return p
+}
+
+// owedPage fills p with topics that a replay has to come back to, nil if it cannot. Their reads share the waits for
+// retained publishes.
+func (l *replayer) owedPage(ctx context.Context, r shard.Replay, p *shoalpb.Page) *shoalpb.Page {
+	more := l.takePages(min(r.Messages, replaysFirst) - 1)
+	defer l.givePages(more)
+	var names []string
+	l.g.Read(func(m *Machine) { names = m.Owed(r.Client, r.ID, 1+more) })
+	found := make([][]*shoalpb.Message, len(names))
+	err := task.Parallel(len(names), func(i int) (err error) {
+		found[i], _, _, err = l.c.Registers.Page(ctx, names[i], session.RetainedCursor{}, 1)
+		return err
+	})
+	if err != nil {
+		l.g.Log().Debug("could not read retained messages", "err", err)
+		return nil
+	}
+	p.ReadIndex = r.Index
+	for i, name := range names {
+		for _, m := range found[i] {
+			if r.Bytes -= body.ContentBytes(m); r.Bytes < 0 && len(p.Messages) > 0 {
+				return p
+			}
+			p.Messages = append(p.Messages, m)
+		}
+		p.Topics = append(p.Topics, name)
+	}
 	return p
 }

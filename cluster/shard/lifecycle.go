@@ -126,6 +126,7 @@ func (l *lifecycle) detach(s *session) {
 	s.queue.OpenSentHi = 0
 	s.window = 0
 	s.detachedAt = l.clock
+	l.queues.weighReplay(s)
 	l.filters.shares.attend(s)
 	l.queues.strand(s, "")
 }

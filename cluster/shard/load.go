@@ -154,6 +154,9 @@ func (l *loader) fill(row *session, q *shoalpb.LoadQueue) {
 	// Check has decoded the queue without an error.
 	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
 		if kept := row.queue.Find(number); kept != nil && seq >= s.queue.NextSeq {
+			if l.format < stream.FormatFlow { // replicas on older nodes do not know it
+				flag &^= queue.Value
+			}
 			b := kept.Body
 			l.give(s, seq, queue.Ref{Body: l.use(&b, nil), From: from, Flag: flag})
 		}

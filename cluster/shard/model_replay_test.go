@@ -26,10 +26,13 @@ type modelLive struct {
 	publishers map[string]bool
 	last       uint64
 	given      bool
+	// Of format 13: entry has the latest message that the queue took.
+	missed, owed bool
+	entry        *modelEntry
 }
 
 func (l *modelLive) String() string {
-	return fmt.Sprint(l.publishers != nil, slices.Sorted(maps.Keys(l.publishers)), l.last, l.given)
+	return fmt.Sprint(l.publishers != nil, slices.Sorted(maps.Keys(l.publishers)), l.last, l.given, l.missed, l.owed)
 }
 
 // replay begins the replay that a subscription asks for.
@@ -48,6 +51,9 @@ func (s *modelSession) endReplay(filter string) {
 
 // waitsFor tells whether r has not passed a topic. All registers are in shard 1.
 func (r *modelReplay) waitsFor(name string) bool {
+	if l := r.live[name]; l != nil && l.owed {
+		return true
+	}
 	if r.group == AllRegisters {
 		return topic.MatchOne(r.filter, name) && topic.CompareNames(name, r.after) > 0
 	}
@@ -55,7 +61,7 @@ func (r *modelReplay) waitsFor(name string) bool {
 }
 
 // live notes a message that the session got, as a replay's value or not.
-func (m *model) live(s *modelSession, msg *shoalpb.Message, value bool) {
+func (m *model) live(s *modelSession, msg *shoalpb.Message, value bool, e *modelEntry) {
 	for _, r := range s.replays {
 		if !msg.Retain || !topic.MatchOne(r.filter, msg.Topic) {
 			continue
@@ -78,6 +84,11 @@ func (m *model) live(s *modelSession, msg *shoalpb.Message, value bool) {
 			l.last, l.given = m.index, l.given || value
 			l.publishers[msg.Publisher] = true
 		}
+		if m.format >= stream.FormatFlow {
+			if l.entry, l.missed = e, false; l.owed {
+				delete(r.live, msg.Topic)
+			}
+		}
 	}
 }
 
@@ -96,6 +107,7 @@ func (m *model) missed(s *modelSession, msg *shoalpb.Message) {
 			l.last = m.index
 			delete(l.publishers, msg.Publisher)
 		}
+		l.missed = m.format >= stream.FormatFlow
 	}
 }
 
@@ -103,10 +115,40 @@ func (m *model) missed(s *modelSession, msg *shoalpb.Message) {
 // came until now. The empty topic stands for all.
 func (m *model) forgetLive(s *modelSession, e *modelEntry) {
 	for _, r := range s.replays {
-		if m.format >= stream.FormatRegisters && e.message.Retain && e.share == "" {
+		l := r.live[e.message.Topic]
+		switch {
+		case m.format < stream.FormatRegisters || !e.message.Retain || e.share != "":
+		case m.format < stream.FormatFlow:
 			r.live = map[string]*modelLive{"": {publishers: map[string]bool{}, last: m.index}}
+		case l != nil && l.entry == e:
+			l.publishers, l.entry, l.missed, l.given = map[string]bool{}, nil, true, l.given && !e.value
+		case slices.ContainsFunc(slices.Collect(maps.Values(r.live)), (*modelLive).isUnnumbered):
+			maps.DeleteFunc(r.live, func(_ string, l *modelLive) bool {
+				l.publishers, l.entry = map[string]bool{}, nil
+				return !l.owed
+			})
+			r.live[""] = &modelLive{publishers: map[string]bool{}, last: m.index, missed: true}
 		}
 	}
+}
+
+func (l *modelLive) isUnnumbered() bool {
+	return l.entry == nil && (l.publishers == nil || len(l.publishers) > 0)
+}
+
+// isLate tells whether a page may lack a message that the session has missed.
+func (l *modelLive) isLate(p *shoalpb.Page) bool { return l != nil && l.missed && l.last > p.ReadIndex }
+
+// mayHaveValue tells whether another live message may be safe from newer ones.
+func (m *model) mayHaveValue(s *modelSession) bool {
+	messages, bytes := m.limitsOf(s)
+	messages, bytes = messages/2, bytes/2
+	for _, e := range s.queue {
+		if e.value && e.seq > s.sentHi {
+			messages, bytes = messages-1, bytes-body.ContentBytes(e.message)
+		}
+	}
+	return m.format >= stream.FormatFlow && messages >= 0 && bytes >= 0
 }
 
 // isValue tells whether a message is the value of a replay.
@@ -139,13 +181,13 @@ func (m *model) page(p *shoalpb.Page) {
 		return
 	}
 	for _, r := range s.replays {
-		if r.id == p.Replay && r.group != AllRegisters && p.Group == AllRegisters && len(p.Messages) == 0 {
+		if r.id == p.Replay && r.group < OwedTopics && p.Group == AllRegisters && len(p.Messages) == 0 {
 			r.group, r.after = AllRegisters, ""
 			return
 		}
 	}
 	i := slices.IndexFunc(s.replays, func(r *modelReplay) bool {
-		return r.id == p.Replay && r.group == p.Group && r.after == p.After
+		return r.id == p.Replay && (p.Group == OwedTopics || r.group == p.Group && r.after == p.After)
 	})
 	if i < 0 {
 		return
@@ -154,8 +196,15 @@ func (m *model) page(p *shoalpb.Page) {
 	sub := s.subs[r.filter]
 	var list []*modelEntry
 	passed := len(p.Messages)
+	settled := func(name string) bool {
+		l := r.live[name]
+		return l != nil && l.owed && !l.isLate(p) && slices.Contains(p.Topics, name)
+	}
 	for i, msg := range p.Messages {
 		l := cmp.Or(r.live[msg.Topic], r.live[""])
+		if p.Group == OwedTopics && !settled(msg.Topic) || r.group == AllRegisters && l.isLate(p) {
+			continue
+		}
 		if m.until(msg) <= m.clock || sub.NoLocal && msg.Publisher == s.client || l != nil && (l.publishers == nil || l.publishers[msg.Publisher]) {
 			continue
 		}
@@ -164,22 +213,40 @@ func (m *model) page(p *shoalpb.Page) {
 			break
 		}
 		e := &modelEntry{message: msg, until: m.until(msg), qos: min(sub.Qos, msg.Qos), retain: l == nil || !l.given || sub.RetainAsPublished}
+		e.value = m.format >= stream.FormatFlow
 		if sub.Identifier != 0 {
 			e.ids = []uint32{sub.Identifier}
 		}
 		list = append(list, e)
 	}
 	alone := len(s.queue) == 0 && len(list) == 1 && m.mayQueue(s, 0) // whatever its size
-	if len(list) > 0 && !alone && !m.hasRoom(s, list...) {
+	moves := p.Group == AllRegisters && (passed > 0 || len(p.Messages) == 0)
+	if len(list) > 0 && !alone && !p.Force && !m.hasRoom(s, list...) || moves && r.live[""].isLate(p) {
 		return
 	}
 	for _, e := range list {
-		m.enqueue(s, e)
+		if _, bytes := m.limitsOf(s); p.Force && body.ContentBytes(e.message) <= bytes {
+			s.seq++
+			e.seq, s.queue = s.seq, append(s.queue, e)
+			m.advance(s, 0)
+		} else {
+			m.enqueue(s, e)
+		}
 	}
-	for _, msg := range p.Messages[:passed] {
-		delete(r.live, msg.Topic)
+	for name, l := range r.live {
+		within := passed == len(p.Messages) && (p.NextGroup == 0 || topic.CompareNames(name, p.NextAfter) <= 0) ||
+			passed < len(p.Messages) && passed > 0 && topic.CompareNames(name, p.Messages[passed-1].Topic) <= 0
+		l.owed = l.owed || moves && within && l.isLate(p)
+		inPage := slices.ContainsFunc(p.Messages[:passed], func(msg *shoalpb.Message) bool { return msg.Topic == name })
+		if p.Group == OwedTopics && settled(name) || p.Group != OwedTopics && inPage && !l.owed {
+			delete(r.live, name)
+		}
 	}
 	switch {
+	case p.Group == OwedTopics:
+		if r.group == OwedTopics {
+			r.group = 0
+		}
 	case passed == len(p.Messages):
 		r.group, r.after = p.NextGroup, p.NextAfter
 	case passed > 0:
@@ -190,6 +257,9 @@ func (m *model) page(p *shoalpb.Page) {
 	}
 	if r.group == 0 {
 		s.endReplay(r.filter)
+		if slices.ContainsFunc(slices.Collect(maps.Values(r.live)), func(l *modelLive) bool { return l.owed }) {
+			r.group, r.after, s.replays = OwedTopics, "", append(s.replays, r)
+		}
 	}
 }
 
@@ -223,7 +293,7 @@ func replayLines(s *session) (lines []string) {
 			live[name] = &modelLive{}
 		}
 		for _, l := range row.Seen {
-			live[l.Topic] = &modelLive{last: l.Last, given: l.Given, publishers: map[string]bool{}}
+			live[l.Topic] = &modelLive{last: l.Last, given: l.Given, missed: l.Missed, owed: l.Owed, publishers: map[string]bool{}}
 			for _, p := range l.Publishers {
 				live[l.Topic].publishers[p] = true
 			}

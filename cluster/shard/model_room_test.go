@@ -29,7 +29,7 @@ func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 		return len(list) < messages && size(list)+body.ContentBytes(e.message) <= bytes
 	}
 	sent := slices.Clone(s.queue)
-	sent = slices.DeleteFunc(sent, func(e *modelEntry) bool { return e.seq > s.sentHi })
+	sent = slices.DeleteFunc(sent, func(e *modelEntry) bool { return e.seq > s.sentHi && !e.value })
 	policy := s.limits.GetPolicy()
 	if policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
 		if !m.mayQueue(s, 0) {
@@ -43,6 +43,10 @@ func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 		i := slices.IndexFunc(s.queue, func(e *modelEntry) bool { return e.seq > s.sentHi })
 		expired := i >= 0 && s.queue[i].until <= m.clock
 		oldest := policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && fits(sent)
+		if oldest && !expired {
+			i = slices.IndexFunc(s.queue, func(e *modelEntry) bool { return e.seq > s.sentHi && !e.value })
+			expired = i >= 0 && s.queue[i].until <= m.clock
+		}
 		if i < 0 || !expired && !oldest {
 			s.dropped++
 			return policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT

@@ -69,6 +69,7 @@ type modelEntry struct {
 	seq, until       uint64
 	qos              uint32
 	released, retain bool
+	value            bool // newer messages do not push it out
 	ids              []uint32
 	share            string
 	passed           []string // who passed it on
@@ -513,7 +514,7 @@ func (m *model) appendUntil(msg *shoalpb.Message, until uint64, picks []*shoalpb
 		}
 		if e.qos == 0 {
 			if m.attached(s) && m.format < stream.FormatOrder {
-				m.live(s, msg, false)
+				m.live(s, msg, false, nil)
 			}
 			if !m.joins(s, msg.Topic) {
 				continue
@@ -525,13 +526,13 @@ func (m *model) appendUntil(msg *shoalpb.Message, until uint64, picks []*shoalpb
 			}
 		}
 		value := m.isValue(s, msg)
-		e.retain = e.retain || value
+		e.retain, e.value = e.retain || value, value && m.mayHaveValue(s)
 		slices.Sort(e.ids)
 		if m.enqueue(s, e) {
 			rejected = true
 		}
 		if e.seq > 0 {
-			m.live(s, msg, value)
+			m.live(s, msg, value, e)
 		} else {
 			m.missed(s, msg)
 		}

@@ -23,7 +23,7 @@ func (m *model) lines() (lines []string) {
 		}
 		for _, e := range s.queue {
 			lines = append(lines, fmt.Sprintf("session %s entry %d q%d %v %v %v %s %s",
-				s.client, e.seq, e.qos, e.released, e.retain, e.ids, sharedText(e.share, e.passed, nil), e.message.Payload))
+				s.client, e.seq, e.qos, e.released, []bool{e.retain, e.value}, e.ids, sharedText(e.share, e.passed, nil), e.message.Payload))
 		}
 		lines = append(lines, s.replayLines()...)
 		if s.announced {
@@ -82,7 +82,7 @@ func stateLines(t failer, m *Machine, rows memRows) (lines []string) {
 				message, _ = rows.message(t, r.Body.Seq)
 			}
 			lines = append(lines, fmt.Sprintf("session %s entry %d q%d %v %v %v %s %s", s.client, seq, r.Flag.QoS(),
-				r.Flag&queue.Released != 0, r.Flag&queue.Retain != 0, r.From.List(), sharedText(PickOf(r.From.Text()).Share, PickOf(r.From.Text()).Passed, nil), message.Payload))
+				r.Flag&queue.Released != 0, []bool{r.Flag&queue.Retain != 0, r.Flag&queue.Value != 0}, r.From.List(), sharedText(PickOf(r.From.Text()).Share, PickOf(r.From.Text()).Passed, nil), message.Payload))
 		}
 		if s.announced {
 			lines = append(lines, fmt.Sprintf("session %s announced", s.client))

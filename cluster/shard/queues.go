@@ -56,11 +56,18 @@ func (q *queues) enqueue(s *session, b **body.Body, message *shoalpb.Message, fr
 			q.counters.QueueFull++
 		}
 		q.tellLost(s, message, why, q.limitReached(s, size))
+		q.weighReplay(s)
 		return rejected
 	}
 	if owes && s.queue.Len() == had {
 		q.debt++
 	}
+	q.add(s, b, message, from, flag)
+	return false
+}
+
+// add is enqueue without limits. The caller has touched s.
+func (q *queues) add(s *session, b **body.Body, message *shoalpb.Message, from *queue.Origin, flag queue.Flag) {
 	if q.format >= stream.FormatRegisters && len(from.List()) > queue.FewIDs || q.format >= stream.FormatPatterns && from.IsLarge() {
 		flag |= queue.ManyIDs
 	}
@@ -68,7 +75,7 @@ func (q *queues) enqueue(s *session, b **body.Body, message *shoalpb.Message, fr
 	if q.eff != nil && q.eff.TellStored {
 		q.eff.Stored = append(q.eff.Stored, Lost{Client: s.client, Message: (*b).Message})
 	}
-	q.book.CountQueued(q.payerOf(s), 1, heavy)
+	q.book.CountQueued(q.payerOf(s), 1, (&queue.Ref{From: from}).Heavy())
 	q.counters.Enqueued++
 	if q.advance(s, 0) {
 		q.ready(s)
@@ -78,7 +85,6 @@ func (q *queues) enqueue(s *session, b **body.Body, message *shoalpb.Message, fr
 	}
 	q.weighReplay(s)
 	q.weighBlock(s)
-	return false
 }
 
 // ready adds s to eff.Ready, once. The owner's readyAt has the index of each connection in
@@ -150,7 +156,7 @@ func (q *queues) hasRoom(s *session, messages, size int) bool {
 // says. It returns false if the new message must be dropped.
 //
 // Messages that may have been sent are never dropped: the client may still answer them, and
-// their identifiers are not free. Expired messages are dropped first if they are the
+// their identifiers are not free. Nor are the retained messages for a new subscription. Expired messages are dropped first if they are the
 // oldest. heavy is how many entries more the new one counts for. With credit, only the session's own
 // limits count. For transient sessions, subscriber.makeRoom of package broker decides.
 func (q *queues) makeRoom(s *session, size, heavy int, credit bool) bool {
@@ -178,9 +184,13 @@ func (q *queues) makeRoom(s *session, size, heavy int, credit bool) bool {
 	}
 	// Drop unsent entries only if that makes enough room.
 	sent, sentBytes := s.queue.Sent()
-	helps := l.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && sent < l.messages && sentBytes+size <= l.bytes
+	values, valueBytes := s.queue.UnsentValues()
+	helps := l.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && sent+values < l.messages && sentBytes+valueBytes+size <= l.bytes
 	for s.queue.Len() > 0 && (s.queue.Len() >= l.messages || s.queue.Bytes()+size > l.bytes || owed > 0) {
 		seq, r := s.queue.OldestUnsent()
+		if r != nil && helps && !r.Body.IsExpired(q.clock) {
+			seq, r = s.queue.OldestDroppable()
+		}
 		if r == nil || !helps && !r.Body.IsExpired(q.clock) {
 			return false
 		}
@@ -224,10 +234,14 @@ func canFree(s *session, owed int) bool {
 	return owed <= 0
 }
 
-// forgetLive makes the replays of s forget which new retained messages it got, because one of them is
-// dropped. A replay has to bring it if it is still retained.
+// forgetLive tells the replays of s that a message is dropped. A replay has to bring it if it is still retained. Before
+// stream.FormatFlow they forget all new retained messages that the session got.
 func (q *queues) forgetLive(s *session, dropped *queue.Ref) {
 	if q.format < stream.FormatRegisters || !dropped.Body.Retain || dropped.From.IsShared() {
+		return
+	}
+	if q.format >= stream.FormatFlow {
+		q.pushedOut(s, dropped)
 		return
 	}
 	for _, r := range s.extra.replays {
@@ -279,7 +293,7 @@ func (q *queues) weighReplay(s *session) {
 		return
 	}
 	r := s.extra.replays[0]
-	if room, bytes := q.replayRoom(s); room <= 0 || bytes <= 0 {
+	if room, bytes, _ := q.replayRoom(s); room <= 0 || bytes <= 0 {
 		r.full = r.full || s.queue.Len() > r.most/2
 		if _, was := q.roomy[s]; was {
 			q.tellReplayed(s) // the replay now waits for the client
@@ -304,12 +318,17 @@ func (q *queues) tellReplayed(s *session) {
 }
 
 // replayRoom returns how many messages and bytes a page for s may have by the limits of its
-// own queue.
-func (q *queues) replayRoom(s *session) (messages, bytes int) {
-	l, queued, size := q.limitsOf(s), s.queue.Len(), s.queue.Bytes()
-	most := min(s.extra.replays[0].most, l.messages)
-	if queued > most/2 || queued > 0 && l.bytes-size < s.extra.replays[0].needs {
-		return 0, 0
+// own queue. force is as for turnRoom.
+func (q *queues) replayRoom(s *session) (messages, bytes int, force bool) {
+	r, l, queued, size := s.extra.replays[0], q.limitsOf(s), s.queue.Len(), s.queue.Bytes()
+	most := min(r.most, l.messages)
+	messages, bytes = most-queued, max(l.bytes-size, isSet(queued == 0))
+	if q.format >= stream.FormatFlow && s.dropsOldest() { // new messages cannot push these out, and need room too
+		values, valueBytes := s.queue.UnsentValues()
+		messages, bytes = min(messages, max(l.messages/2, queue.MinSendable)-values), min(bytes, max(l.bytes/2, 1)-valueBytes)
 	}
-	return most - queued, max(l.bytes-size, isSet(queued == 0))
+	if queued > most/2 || queued > 0 && l.bytes-size < r.needs || messages <= 0 || bytes <= 0 {
+		return q.turnRoom(s, r)
+	}
+	return messages, bytes, false
 }

@@ -307,7 +307,7 @@ func checkRoomy(t *rapid.T, m *Machine) {
 		want := false
 		if s.replays() {
 			replaying++
-			room, bytes := m.replayRoom(s)
+			room, bytes, _ := m.replayRoom(s)
 			want = room > 0 && bytes > 0
 		}
 		if roomy != want {

@@ -38,6 +38,10 @@ type replay struct {
 	// the client. Both are hints like needs.
 	most int
 	full bool
+	// nextSeq and dropped are those of the session after the last page: see turnRoom. stuck: a page was refused, and
+	// the owed topics are read before the next one. These are hints, too.
+	nextSeq, dropped uint64
+	stuck            bool
 }
 
 // AllRegisters is the group of a replay that goes through the topics of all shards in one order, that of
@@ -91,7 +95,7 @@ func (rs *replays) replayFor(s *session, sub *subscription, retainHandling uint3
 	x := s.more()
 	rs.replaying += isSet(len(x.replays) == 0)
 	sub.options |= optReplays
-	x.replays = append(x.replays, &replay{id: rs.nextReplay, sub: sub, group: group, most: replayQueue})
+	x.replays = append(x.replays, &replay{id: rs.nextReplay, sub: sub, group: group, most: replayQueue, nextSeq: s.queue.NextSeq, dropped: x.dropped})
 	rs.queues.weighReplay(s)
 }
 
@@ -125,11 +129,14 @@ func (rs *replays) endAll(s *session, gone func(*subscription) bool) {
 	rs.queues.weighReplay(s)
 }
 
-// waitsFor reports whether r has not reached a topic yet. The topic may have no retained
-// message.
+// waitsFor reports whether r has not reached a topic yet, or has to come back to it. The topic may have no
+// retained message.
 func (rs *replays) waitsFor(r *replay, name string) bool {
 	if !topic.MatchOne(r.sub.filter.name, name) {
 		return false
+	}
+	if r.live.Owes(name) {
+		return true
 	}
 	if r.group == AllRegisters {
 		return topic.CompareNames(name, r.after) > 0
@@ -155,8 +162,9 @@ func (rs *replays) isValue(s *session, message *shoalpb.Message) bool {
 }
 
 // seenLive records in the replays of s that a new message with RETAIN was queued. given
-// says whether it took the place of the topic's retained message. The caller has touched s.
-func (rs *replays) seenLive(s *session, message *shoalpb.Message, given bool) {
+// says whether it took the place of the topic's retained message, body is its number. The caller has
+// touched s.
+func (rs *replays) seenLive(s *session, message *shoalpb.Message, given bool, body uint64) {
 	if s.extra == nil {
 		return
 	}
@@ -173,7 +181,10 @@ func (rs *replays) seenLive(s *session, message *shoalpb.Message, given bool) {
 			r.live.Age(message.Topic)
 			r.live.Add(message.Topic, message.Publisher, rs.applied, given)
 		case rs.mayNote(s, r, message):
-			r.live.Add(rs.noteOf(r, message), message.Publisher, rs.applied, given)
+			name := rs.noteOf(r, message)
+			if r.live.Add(name, message.Publisher, rs.applied, given); rs.format >= stream.FormatFlow {
+				r.live.Queued(name, body)
+			}
 		}
 		rs.book.CountNoted(rs.payerOf(s), r.live.Bytes()-before)
 	}
@@ -183,19 +194,23 @@ func (rs *replays) seenLive(s *session, message *shoalpb.Message, given bool) {
 // of a message either. All replays may wait for clients that are away, and get the same messages. So a user has a
 // share of what they may remember, and above it each session only a little.
 func (rs *replays) mayNote(s *session, r *replay, message *shoalpb.Message) bool {
-	most := live.MaxBytes
-	if rs.format >= stream.FormatCharges {
-		if p := rs.payerOf(s); p.Noted >= userNoted && !rs.book.MayNote(max(rs.bounds.HeldBytes/notedPart, leastNoted), p) {
-			most = fewNoted
-		}
-		// A message counts only after all sessions have got it.
-		if live.Size(rs.noteOf(r, message), message.Publisher) > most/len(s.extra.replays) {
-			r.live.Forget(rs.applied)
-			return false
-		}
+	most := rs.noteRoom(s)
+	// A message counts only after all sessions have got it.
+	if rs.format >= stream.FormatCharges && live.Size(rs.noteOf(r, message), message.Publisher) > most && !r.live.Owes(message.Topic) {
+		r.live.Forget(rs.applied)
+		return false
 	}
-	r.live.Bound(most/len(s.extra.replays), rs.applied)
+	r.live.Bound(most, rs.applied)
 	return true
+}
+
+// noteRoom returns how many bytes each replay of s may remember. It may owe as many.
+func (rs *replays) noteRoom(s *session) int {
+	most := live.MaxBytes
+	if p := rs.payerOf(s); rs.format >= stream.FormatCharges && p.Noted >= userNoted && !rs.book.MayNote(max(rs.bounds.HeldBytes/notedPart, leastNoted), p) {
+		most = fewNoted
+	}
+	return most / len(s.extra.replays)
 }
 
 // noteOf returns the name under which r remembers the topic of a message.
@@ -217,6 +232,9 @@ func (rs *replays) missedLive(s *session, message *shoalpb.Message) {
 			before := r.live.Bytes()
 			if rs.mayNote(s, r, message) {
 				r.live.Missed(rs.noteOf(r, message), message.Publisher, rs.applied)
+			}
+			if rs.format >= stream.FormatFlow {
+				r.live.Refused(rs.noteOf(r, message))
 			}
 			rs.book.CountNoted(rs.payerOf(s), r.live.Bytes()-before)
 		}
@@ -242,7 +260,11 @@ func (rs *replays) joins(s *session, name string) bool {
 // A replay that has begun before stream.FormatRegisters begins anew, with a page without messages.
 func (rs *replays) takePage(s *session, c *shoalpb.Page) {
 	r := s.findReplay(c.Replay)
-	if r != nil && r.group != AllRegisters && c.Group == AllRegisters && len(c.Messages) == 0 {
+	if r != nil && c.Group == OwedTopics && rs.format >= stream.FormatFlow {
+		rs.takeOwed(s, r, c)
+		return
+	}
+	if r != nil && r.group < OwedTopics && c.Group == AllRegisters && len(c.Messages) == 0 {
 		rs.file.Touch(s)
 		r.group, r.after = AllRegisters, ""
 		rs.queues.weighReplay(s)
@@ -252,22 +274,23 @@ func (rs *replays) takePage(s *session, c *shoalpb.Page) {
 		return
 	}
 	taken, passed := rs.choosePage(s, r, c)
-	if !rs.fits(s, r, taken) {
+	owed, ok := rs.lacking(s, r, c, passed)
+	if !ok {
+		r.stuck = r.live.OwesAny()
 		rs.queues.weighReplay(s)
 		return
 	}
-	rs.file.Touch(s)
-	for _, x := range taken {
-		var b *body.Body
-		flag := queue.Flag(min(uint8(x.message.Qos), r.sub.options.qos()))
-		if x.retain {
-			flag |= queue.Retain
-		}
-		rs.queues.enqueue(s, &b, x.message, r.sub.from, flag)
+	if !rs.enqueuePage(s, r, taken, c.Force) {
+		return
 	}
 	noted := r.live.Bytes()
+	for _, name := range owed {
+		r.live.Owe(name)
+	}
 	for _, message := range c.Messages[:passed] {
-		r.live.Passed(message.Topic)
+		if !r.live.Owes(message.Topic) {
+			r.live.Passed(message.Topic)
+		}
 	}
 	rs.book.CountNoted(rs.payerOf(s), r.live.Bytes()-noted)
 	switch {
@@ -281,10 +304,37 @@ func (rs *replays) takePage(s *session, c *shoalpb.Page) {
 		}
 	}
 	if r.group == 0 {
-		rs.end(s, r.sub)
-		return
+		rs.finishPass(s, r)
 	}
 	rs.queues.weighReplay(s)
+}
+
+// enqueuePage adds the chosen messages of a page to the queue, and touches s. It returns false if they do not fit.
+func (rs *replays) enqueuePage(s *session, r *replay, taken []replayed, force bool) bool {
+	if force = force && rs.format >= stream.FormatFlow; !force && !rs.fits(s, r, taken) {
+		rs.queues.weighReplay(s)
+		return false
+	}
+	rs.file.Touch(s)
+	for _, x := range taken {
+		var b *body.Body
+		flag := queue.Flag(min(uint8(x.message.Qos), r.sub.options.qos()))
+		if x.retain {
+			flag |= queue.Retain
+		}
+		if rs.format >= stream.FormatFlow {
+			flag |= queue.Value
+		}
+		if force && body.ContentBytes(x.message) <= rs.queues.limitsOf(s).bytes {
+			rs.queues.add(s, &b, x.message, r.sub.from, flag)
+		} else {
+			rs.queues.enqueue(s, &b, x.message, r.sub.from, flag)
+		}
+	}
+	if len(taken) > 0 || force {
+		beginTurn(s)
+	}
+	return true
 }
 
 // replayed is a message of a page that the session gets.
@@ -310,6 +360,8 @@ type replayed struct {
 //   - Messages of others, the last one not after c.ReadIndex. These had reached the
 //     register before the page was read, so this message is newer. The session gets it.
 //   - Messages of others, the last one later. This message may be older or newer.
+//
+// If the queue has lost the last one, and that came later, the replay comes back to the topic: see lacking.
 func (rs *replays) choosePage(s *session, r *replay, c *shoalpb.Page) (taken []replayed, passed int) {
 	for i, message := range c.Messages {
 		if !r.takes(s, message) {
@@ -319,7 +371,7 @@ func (rs *replays) choosePage(s *session, r *replay, c *shoalpb.Page) (taken []r
 		switch {
 		case t == nil:
 			taken = append(taken, replayed{message, true})
-		case t.IsFrom(message.Publisher):
+		case t.IsFrom(message.Publisher), t.IsMissed(c.ReadIndex) && r.group == AllRegisters:
 		case c.ReadIndex == 0 || t.Last > c.ReadIndex:
 			return taken, i
 		default:
@@ -355,12 +407,15 @@ type Replay struct {
 	Client string
 	ID     uint64
 	// Filter is the Topic Filter. The next page begins after the topic After, in the
-	// registers of Group: AllRegisters, or, before stream.FormatRegisters, those of a shard.
+	// registers of Group: AllRegisters, or, before stream.FormatRegisters, those of a shard. With
+	// OwedTopics it has the topics of Machine.Owed.
 	Filter string
 	Group  uint32
 	After  string
 	// Messages and Bytes are how much the queue has room for. Messages may be 0.
 	Messages, Bytes int
+	// Force: the queue is full, and takes the page if that says so.
+	Force bool
 	// Route is the number of the subscription's route change. No page may be read before
 	// that change is visible.
 	Route uint64
@@ -386,10 +441,19 @@ func (rs *replays) Replays(yield func(Replay) bool) {
 
 // stateOf describes a replay of s.
 func (rs *replays) stateOf(s *session, r *replay) Replay {
-	room, bytes := rs.queues.replayRoom(s)
+	room, bytes, force := rs.queues.replayRoom(s)
+	if free := rs.queues.queueRoom(s); force { // as much as any connected client may have
+		room = min(room, max(free, queue.MinSendable))
+	} else {
+		room = min(room, free)
+	}
+	group := r.group
+	if r.stuck {
+		group = OwedTopics
+	}
 	return Replay{
-		Client: s.client, ID: r.id, Filter: r.sub.filter.name, Group: r.group, After: r.after,
-		Messages: max(min(room, rs.queues.queueRoom(s)), 0), Bytes: bytes,
+		Client: s.client, ID: r.id, Filter: r.sub.filter.name, Group: group, After: r.after,
+		Messages: max(room, 0), Bytes: bytes, Force: force,
 		Route: r.sub.filter.route, Index: rs.applied, Live: r.live.Len() > 0,
 	}
 }
@@ -401,7 +465,7 @@ func (rs *replays) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
 		if !ok || row.Group == 0 {
 			return fmt.Errorf("replay %d of %q: %w", row.Id, row.Subscription.GetFilter(), statefile.ErrCorrupt)
 		}
-		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, most: replayQueue}
+		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, most: replayQueue, nextSeq: s.queue.NextSeq, dropped: s.more().dropped}
 		x.stand(row.After)
 		x.sub.options |= optReplays
 		x.live = live.Restore(row)

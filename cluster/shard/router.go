@@ -156,11 +156,11 @@ func (r *router) give(b **body.Body, message *shoalpb.Message, f *match) (reject
 	live := !f.from.IsShared() && message.Retain
 	value := live && r.replays.isValue(f.session, message)
 	before := r.counters.Enqueued // not NextSeq, which may fall: see queue.Queue.CloseHoles
-	rejected = r.queues.enqueue(f.session, b, message, f.from, flagOf(f, value))
+	rejected = r.queues.enqueue(f.session, b, message, f.from, r.flagOf(f, value))
 	switch {
 	case !live:
 	case r.counters.Enqueued > before:
-		r.replays.seenLive(f.session, message, value)
+		r.replays.seenLive(f.session, message, value, (*b).Seq)
 	default:
 		r.replays.missedLive(f.session, message)
 	}
@@ -169,10 +169,13 @@ func (r *router) give(b **body.Body, message *shoalpb.Message, f *match) (reject
 
 // flagOf returns the flags of the queue entry for f. value says that the message takes the
 // place of the retained one in a replay.
-func flagOf(f *match, value bool) queue.Flag {
+func (r *router) flagOf(f *match, value bool) queue.Flag {
 	flag := queue.Flag(f.qos)
 	if f.retain || value {
 		flag |= queue.Retain
+	}
+	if value {
+		flag |= r.queues.valueFlag(f.session)
 	}
 	return flag
 }
@@ -191,15 +194,16 @@ func (r *router) giveVolatile(f *match, b **body.Body, message *shoalpb.Message)
 		r.counters.QueueFull++
 		s.more().dropped++
 		r.queues.tellLost(s, message, lostNew, r.queues.limitReached(s, body.ContentBytes(message)))
+		r.queues.weighReplay(s)
 		if message.Retain {
 			r.replays.missedLive(s, message)
 		}
 		return
 	}
 	value := r.replays.isValue(s, message)
-	r.queues.enqueue(s, b, message, f.from, flagOf(f, value))
+	r.queues.enqueue(s, b, message, f.from, r.flagOf(f, value))
 	if message.Retain {
-		r.replays.seenLive(s, message, value)
+		r.replays.seenLive(s, message, value, (*b).Seq)
 	}
 }
 
@@ -217,7 +221,7 @@ func (r *router) sendVolatile(f *match, message *shoalpb.Message) {
 	}
 	if r.format < stream.FormatOrder && !f.from.IsShared() && message.Retain && s.replays() {
 		r.file.Touch(s)
-		r.replays.seenLive(s, message, false)
+		r.replays.seenLive(s, message, false, 0)
 	}
 	if r.eff != nil {
 		r.eff.Volatile = append(r.eff.Volatile, f.volatile(message))

@@ -234,6 +234,11 @@ func (a *arrival) session(row *shoalpb.SessionRow) {
 		a.filters.replays.nextReplay = max(a.filters.replays.nextReplay, r.Id)
 	}
 	_ = a.restorer.extra(s, row) // Check has found nothing that could be an error here
+	if s.replays() {
+		for _, r := range s.extra.replays {
+			r.live.Unnumber()
+		}
+	}
 	l.schedule(s)
 	a.queues.strand(s, "")
 }

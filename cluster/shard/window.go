@@ -27,7 +27,9 @@ func (q *queues) advance(s *session, acked int) bool {
 	if q.isCrowded() {
 		most = queue.MaxSendable
 	}
-	return s.queue.AdvanceWithin(s.window, q.fast(s, acked), min(l.messages/2, most), min(l.bytes/2, windowBytes), acked > 0)
+	more := s.queue.AdvanceWithin(s.window, q.fast(s, acked), min(l.messages/2, most), min(l.bytes/2, windowBytes), acked > 0)
+	q.weighReplay(s)
+	return more
 }
 
 // ack finishes three sorts of entries: those that the client acknowledged, which must have

@@ -160,6 +160,12 @@ func (w *world) page() *shoalpb.Page {
 		m.Retain = true
 		p.Messages = append(p.Messages, m)
 	}
+	if w.format >= stream.FormatFlow {
+		p.Force = w.choose(4, "force") == 0
+		if p.Group == OwedTopics || w.choose(8, "owed") == 0 {
+			p.Group, p.Topics = OwedTopics, []string{w.message().Topic, w.message().Topic}
+		}
+	}
 	return p
 }
 

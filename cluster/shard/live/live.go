@@ -39,10 +39,16 @@ type Topics struct {
 	// rest stands for all other topics, if some were forgotten; else it is nil. Nobody knows who
 	// published them, only that the session got them until rest.Last.
 	rest *Topic
+
+	// See index. byBody has the topics by the number of their latest message in the queue; unnumbered counts
+	// those whose number is not known.
+	byBody                        map[uint64]string
+	unnumbered, missed, owedBytes int
 }
 
 // Topic says which new messages of one topic the session got.
 type Topic struct {
+	name string // its key in Topics.named
 	// publishers are the clients that published the messages, ascending. nil means that any
 	// client may have: the entry was older than stream.FormatOrder.
 	publishers []string
@@ -52,6 +58,10 @@ type Topic struct {
 	// RETAIN 1.
 	Given bool
 	older bool // see Age
+	// missed: the queue has lost the latest message. owed: the replay has passed the topic all the same.
+	missed, owed bool
+	// body is the number of the latest message that the queue took, 0 if it is not known.
+	body uint64
 }
 
 // Len returns the number of topics. Those that were forgotten count as one.
@@ -109,6 +119,8 @@ func (l *Topics) Add(name, client string, index uint64, given bool) {
 	if t.publishers == nil {
 		return // any client may have published them
 	}
+	l.index(t.name, t, -1)
+	defer l.index(t.name, t, 1)
 	t.Last, t.Given = index, t.Given || given
 	if i, known := slices.BinarySearch(t.publishers, client); !known {
 		t.publishers = slices.Insert(t.publishers, i, strings.Clone(client))
@@ -123,6 +135,8 @@ func (l *Topics) Missed(name, client string, index uint64) {
 	if t.publishers == nil {
 		return
 	}
+	l.index(t.name, t, -1)
+	defer l.index(t.name, t, 1)
 	t.Last = index
 	if i, known := slices.BinarySearch(t.publishers, client); known {
 		t.publishers = slices.Delete(t.publishers, i, i+1)
@@ -134,9 +148,9 @@ func (l *Topics) Missed(name, client string, index uint64) {
 // without its publisher.
 func (l *Topics) AddOfAnybody(name string) { l.add(name, nil) }
 
-// Bound forgets all topics if they take most bytes. index is as for Forget.
+// Bound forgets the topics that are not owed if they take most bytes. index is as for Forget.
 func (l *Topics) Bound(most int, index uint64) {
-	if l.bytes >= most {
+	if l.bytes-l.owedBytes >= most {
 		l.Forget(index)
 	}
 }
@@ -156,12 +170,21 @@ func (l *Topics) Age(name string) {
 	l.young = 0
 }
 
-// Forget forgets all topics. index is that of the present entry: only a page that is read later can
+// Forget forgets all topics but the owed ones. index is that of the present entry: only a page that is read later can
 // tell what is newer than the messages that the session got.
 func (l *Topics) Forget(index uint64) {
+	was := *l
 	*l = Topics{}
 	if index > 0 { // pages older than stream.FormatOrder do not say when they were read
-		l.rest = &Topic{publishers: []string{}, Last: index}
+		l.rest = &Topic{publishers: []string{}, Last: index, missed: was.missed > 0 || was.rest != nil && was.rest.missed}
+	}
+	if was.owedBytes == 0 {
+		return
+	}
+	for name, t := range was.named {
+		if t.owed {
+			l.put(name, &Topic{publishers: []string{}, Last: t.Last, Given: t.Given, missed: true, owed: true})
+		}
 	}
 }
 
@@ -179,7 +202,8 @@ func (l *Topics) put(name string, t *Topic) {
 	if l.named == nil {
 		l.named = map[string]*Topic{}
 	}
-	l.named[name] = t
+	l.named[name], t.name = t, name
+	l.index(name, t, 1)
 	l.bytes += t.size(name)
 	if !t.older {
 		l.young++
@@ -191,6 +215,7 @@ func (l *Topics) Passed(name string) {
 	name = l.Key(name)
 	if t := l.named[name]; t != nil {
 		l.bytes -= t.size(name)
+		l.index(name, t, -1)
 		delete(l.named, name)
 		if !t.older {
 			l.young--
@@ -219,12 +244,12 @@ func (t *Topic) IsFrom(client string) bool {
 // Record adds the topics to the row of the replay.
 func (l *Topics) Record(row *shoalpb.ReplayRow) {
 	if l.rest != nil {
-		row.Seen = append(row.Seen, &shoalpb.LiveRow{Last: l.rest.Last})
+		row.Seen = append(row.Seen, &shoalpb.LiveRow{Last: l.rest.Last, Missed: l.rest.missed})
 	}
 	var older []*shoalpb.LiveRow
 	for _, name := range slices.Sorted(maps.Keys(l.named)) {
 		t := l.named[name]
-		seen := &shoalpb.LiveRow{Topic: name, Publishers: t.publishers, Last: t.Last, Given: t.Given, Older: t.older}
+		seen := &shoalpb.LiveRow{Topic: name, Publishers: t.publishers, Last: t.Last, Given: t.Given, Older: t.older, Body: t.body, Missed: t.missed, Owed: t.owed}
 		switch {
 		case t.publishers == nil && t.older:
 			row.Older = append(row.Older, name)
@@ -248,7 +273,7 @@ func Restore(row *shoalpb.ReplayRow) (l Topics) {
 		l.put(name, &Topic{older: true})
 	}
 	for _, r := range row.Seen {
-		t := &Topic{publishers: append([]string{}, r.Publishers...), Last: r.Last, Given: r.Given, older: r.Older}
+		t := &Topic{publishers: append([]string{}, r.Publishers...), Last: r.Last, Given: r.Given, older: r.Older, body: r.Body, missed: r.Missed, owed: r.Owed}
 		if r.Topic == "" {
 			l.rest = t
 			continue

@@ -72,6 +72,10 @@ type entries struct {
 	// unsent is a lower bound for the seq of the oldest unsent entry. It saves a search and
 	// is not part of the state.
 	unsent uint64
+	// droppable is the same for the oldest unsent entry without the flag Value. values and valueBytes count the unsent
+	// ones that have it.
+	droppable          uint64
+	values, valueBytes int
 	// unseen is 0, or the number that Resume gave the next entry. The client may have seen any
 	// lower one, although SentHi is lower.
 	unseen uint64
@@ -110,6 +114,14 @@ func (q *Queue) Sent() (entries, bytes int) {
 		return 0, 0
 	}
 	return q.entries.sent, q.entries.sentBytes
+}
+
+// UnsentValues returns how many unsent entries have the flag Value, and the size of their messages.
+func (q *Queue) UnsentValues() (entries, bytes int) {
+	if q.entries == nil {
+		return 0, 0
+	}
+	return q.entries.values, q.entries.valueBytes
 }
 
 // HasVolatile reports whether there are entries with QoS 0.
@@ -166,16 +178,20 @@ func (q *Queue) Resume(next, sentHi uint64) {
 // Continue sets the numbers of a queue that was filled with Push: the number of the next entry, the
 // highest one that may have been sent, and what Unseen returns.
 func (q *Queue) Continue(next, sentHi, unseen uint64) {
+	was := q.SentHi
 	q.NextSeq, q.SentHi = next, sentHi
 	e := q.entries
 	if e == nil {
 		return
 	}
 	e.unseen = unseen
-	e.sent, e.sentBytes = 0, 0
-	for seq, r := e.next(0, false); r != nil && seq <= q.SentHi; seq, r = e.next(seq+1, false) {
-		e.sent++
-		e.sentBytes += r.size()
+	for seq, r := e.next(0, false); r != nil && seq <= max(was, sentHi); seq, r = e.next(seq+1, false) {
+		if seq <= was {
+			e.countSent(r, -1)
+		}
+		if seq <= sentHi {
+			e.countSent(r, 1)
+		}
 	}
 }
 
@@ -224,8 +240,7 @@ func (q *Queue) AdvanceWithin(window uint16, acked, most, mostBytes int, ahead b
 			break
 		}
 		q.SentHi = seq
-		e.sent++
-		e.sentBytes += r.size()
+		e.countSent(r, 1)
 	}
 	return e.sent > before
 }
@@ -244,10 +259,9 @@ func (q *Queue) Recede(sent uint64) {
 		}
 	}
 	for seq, r := e.next(sent+1, false); r != nil && seq <= q.SentHi; seq, r = e.next(seq+1, false) {
-		e.sent--
-		e.sentBytes -= r.size()
+		e.countSent(r, -1)
 	}
-	q.SentHi, e.unsent = sent, 0
+	q.SentHi, e.unsent, e.droppable = sent, 0, 0
 }
 
 // Finish removes the entry seq and drops its reference to the message.
@@ -267,9 +281,9 @@ func (q *Queue) Finish(p *Pool, seq uint64) {
 	e.heavy -= r.Heavy()
 	e.bytes -= size
 	if seq <= q.SentHi {
-		e.sent--
-		e.sentBytes -= size
+		e.countSent(r, -1)
 	}
+	e.countValue(r, -1)
 	e.finish(p, g, seq)
 	switch {
 	case e.unfinished == 0:
@@ -322,6 +336,22 @@ func (q *Queue) OldestUnsent() (seq uint64, r *Ref) {
 	return seq, r
 }
 
+// OldestDroppable is OldestUnsent for the entries without the flag Value.
+func (q *Queue) OldestDroppable() (seq uint64, r *Ref) {
+	e := q.entries
+	if e == nil || e.values == 0 {
+		return q.OldestUnsent()
+	}
+	if e.unfinished == e.sent+e.values {
+		return 0, nil
+	}
+	for seq, r = e.next(max(e.droppable, q.SentHi+1), false); r.Flag&Value != 0; {
+		seq, r = e.next(seq+1, false)
+	}
+	e.droppable = seq
+	return seq, r
+}
+
 // CloseHoles renumbers the unsent entries if more than half of their numbers are unused.
 // Otherwise the queue of a connected client that does not read would grow with every
 // message that is dropped from it. Renumbering is safe because nobody has seen a number
@@ -337,6 +367,6 @@ func (q *Queue) CloseHoles(p *Pool) {
 		return
 	}
 	p.file.Touch(e.session)
-	e.unsent = 0
+	e.unsent, e.droppable = 0, 0
 	q.NextSeq = e.closeUp(p, from)
 }

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -44,7 +45,7 @@ func (r *Ref) Heavy() int {
 	return (4*len(r.From.IDs) + r.From.passedBytes()) / HeavyBytes
 }
 
-// Flag holds the QoS of delivery and three flags.
+// Flag holds the QoS of delivery and four flags.
 type Flag uint8
 
 const (
@@ -54,7 +55,28 @@ const (
 	hasIDs   Flag = 1 << 4 // only in rows: identifiers follow
 	isShared Flag = 1 << 5 // only in rows: the Shared Subscription follows
 	ManyIDs  Flag = 1 << 6 // the entry's size includes its Origin: see IsLarge
+	// Value: the entry is the retained message for a new subscription, so newer messages do not push it out.
+	Value Flag = 1 << 7
+
+	// rowValue stands for Value in rows. Builds that do not know it ignore it, so they can read backups.
+	rowValue = 1 << 8
 )
+
+// appendTo encodes f.
+func (f Flag) appendTo(b []byte) []byte {
+	if f&Value == 0 {
+		return append(b, byte(f))
+	}
+	return binary.AppendUvarint(b, uint64(f&^Value)|rowValue)
+}
+
+// flagOf undoes appendTo.
+func flagOf(number uint64) Flag {
+	if number&rowValue != 0 {
+		return Flag(number) | Value
+	}
+	return Flag(number) &^ Value
+}
 
 // QoS returns the QoS of delivery.
 func (f Flag) QoS() uint8 { return uint8(f & qosBits) }

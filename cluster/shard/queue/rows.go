@@ -89,7 +89,7 @@ func (c *coder) add(first uint64, refs []Ref) {
 // origin encodes the flags and the Origin of an entry.
 func (c *coder) origin(o *Origin, flag Flag) {
 	if o == nil {
-		c.b = append(c.b, byte(flag))
+		c.b = flag.appendTo(c.b)
 		return
 	}
 	if o.IDs != nil {
@@ -98,7 +98,7 @@ func (c *coder) origin(o *Origin, flag Flag) {
 	if o.Share != "" {
 		flag |= isShared
 	}
-	c.b = append(c.b, byte(flag))
+	c.b = flag.appendTo(c.b)
 	if o.IDs != nil {
 		c.b = binary.AppendUvarint(c.b, uint64(len(o.IDs)))
 		for _, id := range o.IDs {
@@ -234,7 +234,7 @@ func Decode(b []byte, shares []string, add func(seq, number uint64, from *Origin
 		step := d.unsigned()
 		seq += step
 		bodySeq += uint64(d.signed())
-		flag := Flag(d.unsigned())
+		flag := flagOf(d.unsigned())
 		from := d.origin(flag, shares, last)
 		if from != nil {
 			last = from

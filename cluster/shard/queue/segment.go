@@ -102,9 +102,23 @@ func (e *entries) count(sentHi, seq uint64, r *Ref) {
 		e.volatile++
 	}
 	e.bytes += r.size()
-	if seq <= sentHi {
-		e.sent++
-		e.sentBytes += r.size()
+	if e.countValue(r, 1); seq <= sentHi {
+		e.countSent(r, 1)
+	}
+}
+
+// countSent counts an entry as sent (sign 1), or as unsent again (-1).
+func (e *entries) countSent(r *Ref, sign int) {
+	e.sent += sign
+	e.sentBytes += sign * r.size()
+	e.countValue(r, -sign)
+}
+
+// countValue adds an unsent entry to the counts of values (sign 1), or removes it (-1).
+func (e *entries) countValue(r *Ref, sign int) {
+	if r.Flag&Value != 0 {
+		e.values += sign
+		e.valueBytes += sign * r.size()
 	}
 }
 
