@@ -38,6 +38,8 @@ type Registers struct {
 	// twice, and no retained message was on its way.
 	passed []passing
 	still  bool
+
+	overdue overdue
 }
 
 // retainer answers for the shards that this node leads. Leads implements it.
@@ -342,13 +344,16 @@ var errMoved = errors.New("topics have moved to other shards")
 // ReadRetained asks the leader of a shard, on whichever node it is, until ctx ends or the topics that the
 // question is about have moved.
 func (r *Registers) ReadRetained(ctx context.Context, req *shoalpb.RetainedRequest) (*shoalpb.RetainedReply, error) {
-	for {
+	for began := task.BootTime(); ; {
 		reply, err := r.askRetained(ctx, req)
 		if err == nil && !reply.NotLeader {
 			return reply, nil
 		}
 		if req.Moves != 0 && req.Moves != r.view.Moves()+1 {
 			return nil, errMoved
+		}
+		if req.Moves != 0 { // for a subscription
+			r.overdue.check(began, raftgroup.Name(req.Group))
 		}
 		task.Pause(ctx, 2*peers.RetryDelay)
 		if ctx.Err() != nil {

@@ -206,7 +206,7 @@ func (r *Registers) settleProcess(parent context.Context, p routing.Process, reg
 	ctx, over := r.view.WhileAlive(parent, p)
 	defer over()
 	req := &shoalpb.SettleRequest{Register: register, Node: p.Node, Boot: p.Boot}
-	for ctx.Err() == nil {
+	for began := task.BootTime(); ctx.Err() == nil; r.overdue.check(began, p.Node) {
 		reply, err := r.askSettle(ctx, p.Node, req)
 		if err == nil && !reply.Other && !reply.Pending {
 			return nil
@@ -232,7 +232,7 @@ func (r *Registers) askSettle(parent context.Context, node string, req *shoalpb.
 // settleShard asks the leader of a shard, on whichever node it is, until it has answered.
 func (r *Registers) settleShard(ctx context.Context, group uint32, fence uint64) error {
 	req := &shoalpb.SettleRequest{Group: group, Fence: fence}
-	for {
+	for began := task.BootTime(); ; r.overdue.check(began, raftgroup.Name(group)) {
 		reply := r.accept(ctx, req)
 		var err error
 		if reply.NotLeader {

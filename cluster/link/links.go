@@ -30,6 +30,7 @@ func New(c outbound.Config, replicas *raftgroup.Replicas, lead leader.Config) *L
 	n.searches.n = n.Node
 	n.ToMember, n.Takes = n.Refused, n.acceptForward
 	n.RetainedReader = leader.NewRegisters(c.Tasks, n.Peers, n.AcceptSettle)
+	n.RetainedReader.WarnTo(c.Log)
 	lead.Registers, lead.Processes = n.RetainedReader, n
 	lead.Slow = func(s *shoalpb.Slowdown) {
 		n.slowFor(n.Peers.Node(), s)
