@@ -11,11 +11,8 @@ import (
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
-
-const replayFormat = stream.FormatFlow
 
 // lastValues is a session that is owed retained messages while others publish new ones, one after another. A message
 // reaches its register before or after the session, and pages are read as the leader does it.
@@ -145,7 +142,6 @@ func TestLastValues(outer *testing.T) {
 		v := &lastValues{T: t, registers: map[string]*shoalpb.Message{}, last: map[string]string{}, excused: map[string]bool{}}
 		v.fixture = newFixture(outer, New(config))
 		v.fixture.eff = &v.eff
-		v.format = replayFormat
 		for range rapid.IntRange(0, 6).Draw(t, "before") {
 			v.publish()
 		}
@@ -208,7 +204,6 @@ func TestReplayWhileQueueStaysFull(t *testing.T) {
 		for policy := range shoalpb.QueuePolicy_name {
 			name := fmt.Sprint(hot, " ", shoalpb.QueuePolicy(policy))
 			f := newFixture(t, New(testConfig()))
-			f.format = replayFormat
 			registers, got := map[string]*shoalpb.Message{}, map[string][]string{}
 			for i := range 100 {
 				m := value(fmt.Sprintf("m/%03d", i), "old", "q")
