@@ -75,7 +75,8 @@ func pendingRows(list []outbox.Pending) (rows []*shoalpb.PendingRow) {
 // is part of its session's row until it ends.
 type exchanges struct {
 	*core
-	router *router
+	router    *router
+	lifecycle *lifecycle
 }
 
 // receive handles a QoS 2 PUBLISH. It distributes the message the first time only.
@@ -175,7 +176,7 @@ func (x *exchanges) end(r *received) {
 	more := r.session.extra
 	x.book.CountExchanges(x.payerOf(r.session), -1)
 	more.received = slices.DeleteFunc(more.received, func(o *received) bool { return o == r })
-	x.abandon(r)
+	x.lifecycle.abandon(r)
 }
 
 // ExchangesConn stands in lists of former owners for the client's QoS 2 messages that are still in the outbox, from
@@ -185,14 +186,14 @@ const ExchangesConn = 1
 
 // abandon separates an exchange from its session. If targets have not answered, the session keeps that under
 // ExchangesConn. The caller has touched the session.
-func (c *core) abandon(r *received) {
+func (l *lifecycle) abandon(r *received) {
 	s := r.session
 	r.session = nil
-	if len(r.Pending) == 0 || c.format < stream.FormatFlow {
+	if len(r.Pending) == 0 || l.format < stream.FormatFlow {
 		return
 	}
 	if !s.isFormer(ExchangesConn) {
-		s.extra.former = append(s.extra.former, former{conn: ExchangesConn, will: newLastWill(s, ExchangesConn)})
+		l.addFormer(s, former{conn: ExchangesConn, will: newLastWill(s, ExchangesConn)})
 	}
 	w := s.formerOf(ExchangesConn).will
 	for _, p := range r.Pending {

@@ -60,9 +60,9 @@ type Machine struct {
 	*filters   // Topic Filters and their subscribers
 	*registers // retained messages
 	*router    // passes a message to all of the above
-	*exchanges // QoS 2 messages of durable publishers
 	*registry  // the rows of sessions
 	*lifecycle // present and former owners, deadlines, Wills
+	*exchanges // QoS 2 messages of durable publishers
 	*outgoing  // due messages, and answers to outboxes
 	*fences    // removes what is left of dead processes
 	*opening   // opens and closes connections
@@ -105,9 +105,9 @@ func New(c Config) *Machine {
 		core: m.core, processes: m.processes, queues: m.queues, shares: m.shares, replays: m.replays,
 		filters: m.filters, registers: m.registers, matcher: newMatcher(),
 	}
-	m.exchanges = &exchanges{core: m.core, router: m.router}
 	m.registry = newRegistry(m.core, m.queues)
 	m.lifecycle = newLifecycle(m.core, m.processes, m.queues, m.filters, m.registry)
+	m.exchanges = &exchanges{core: m.core, router: m.router, lifecycle: m.lifecycle}
 	m.outgoing = &outgoing{core: m.core, processes: m.processes, router: m.router, exchanges: m.exchanges, lifecycle: m.lifecycle}
 	m.fences = &fences{core: m.core, processes: m.processes, shares: m.shares, lifecycle: m.lifecycle, outgoing: m.outgoing}
 	m.transfers = &transfers{
