@@ -107,6 +107,7 @@ type accepted struct {
 	behindWill bool
 	since      time.Duration // when CONNACK was sent, by metrics.clock
 	sentHi     uint64        // see session.Opened
+	restored   uint64        // session.Opened.RestoredSeq
 	// taken is when the client of a durable session last acknowledged something, or got a message while
 	// nothing was unacknowledged, or made room for a retained message of QoS 0. In the form of transport.Times;
 	// guarded by the connection's lock.

@@ -183,7 +183,7 @@ func (q *connect) opened(a *accepted, l session.Link, o session.Opened, err erro
 func (q *connect) serve(a *accepted, l session.Link, o session.Opened) bool {
 	a.link, a.payer = l, o.Payer
 	a.durable, a.resumed, a.sentHi, a.since = o.Durable, o.Present && o.Durable, o.SentHi, q.node.metrics.clock()
-	a.behindWill = o.BehindWill
+	a.behindWill, a.restored = o.BehindWill, o.RestoredSeq
 	c := q.client
 	c.io.Lock()
 	defer c.unlock()

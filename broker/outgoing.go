@@ -287,6 +287,8 @@ func (c *subscriber) pumpQueue(now time.Duration) {
 		}
 		if !c.accepted.durable {
 			c.node.metrics.queued.Add(-1)
+		} else if from := c.accepted.restored; from != 0 && s.Seq >= from && s.QoS == 2 && !s.Dup {
+			c.appendAck(packet.TypePubrel, s.ID, packet.CodeSuccess) // its PUBCOMP comes before PUBREC, and is ignored
 		}
 		if c.sendPublish(&s) {
 			if now == 0 {

@@ -197,8 +197,8 @@ func (n *Node) openNetwork() (err error) {
 	n.Traces = report.NewTraces(n.config.Events, n.Links.Peers)
 	n.server = grpc.NewServer(append(raftnet.ServerOptions(n.config.NodeID, n.clusterID, n.trust.Server()), grpc.ForceServerCodecV2(codec))...)
 	n.Backups = &backup.Taker{Source: &backup.Source{
-		Node: n.config.NodeID, Replicas: &n.replicas, Leads: n.Leads, Free: n.watch.FreeBytes, Reserved: 2 * n.config.MinFreeBytes, Full: n.watch.IsFull,
-	}, Peers: n.Links.Peers, Build: n.config.Build, Log: n.log}
+		Node: n.config.NodeID, Replicas: &n.replicas, Leads: n.Leads, Visible: n.view.Visible, Free: n.watch.FreeBytes, Reserved: 2 * n.config.MinFreeBytes, Full: n.watch.IsFull,
+	}, Peers: n.Links.Peers, Clocks: n.clocks, Build: n.config.Build, Log: n.log}
 	n.mux = raftnet.NewMux(string(n.self), n.clusterID, n.pool, n.server, n.log)
 	n.mux.CheckBoots(raftnet.Boots{Own: n.bootNow.Load, Told: n.bootTold.Load, Known: n.view.KnownBoot, RolledBack: n.disks.rolledBack})
 	n.mux.CheckEnds(n.suspicions.raftEnds())

@@ -288,7 +288,14 @@ func (c *Cluster) open(r session.OpenRequest, l *link) session.Opened {
 	d.queue = slices.DeleteFunc(d.queue, func(e session.Delivery) bool { return e.QoS == 0 && e.Seq <= d.sentHi })
 	d.opened = d.sentHi
 	l.durable = d
-	return session.Opened{Present: present, Durable: true, SentHi: d.sentHi}
+	return session.Opened{Present: present, Durable: true, SentHi: d.sentHi, RestoredSeq: d.restored}
+}
+
+// SetRestored sets Opened.RestoredSeq for the next connections of a durable session.
+func (c *Cluster) SetRestored(client string, seq uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sessions[client].restored = seq
 }
 
 // AddRoutes is part of broker.Cluster. Each route can be delayed alone.

@@ -11,14 +11,15 @@ import (
 
 // durable is a durable session, guarded by Cluster.mu.
 type durable struct {
-	client  string
-	subs    map[string]*shoalpb.Subscription
-	ids     map[uint16]bool // unfinished QoS 2 messages from the client
-	queue   []session.Delivery
-	seq     uint64
-	sentHi  uint64
-	opened  uint64 // sentHi when owner connected
-	expires bool
+	restored uint64 // see SetRestored
+	client   string
+	subs     map[string]*shoalpb.Subscription
+	ids      map[uint16]bool // unfinished QoS 2 messages from the client
+	queue    []session.Delivery
+	seq      uint64
+	sentHi   uint64
+	opened   uint64 // sentHi when owner connected
+	expires  bool
 
 	owner    *link
 	fetching bool     // owner has called Fetch

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/leader"
@@ -16,6 +17,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
+
+// routesWait is how long a shard's leader waits for its routes before it says that they are not visible yet.
+const routesWait = 250 * time.Millisecond
 
 var errTooOld = errors.New("a node of the cluster runs a version of shoal that knows no backups: upgrade it first")
 
@@ -56,7 +60,20 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 			r = &shoalpb.LoadReply{NotLeader: true}
 		}
 	})
+	if load == nil && r.Outbox == 0 && !s.awaitRoutes(ctx, replica) {
+		r.Outbox = 1
+	}
 	return r
+}
+
+// awaitRoutes reports whether the routes of a shard that is being restored have become visible. That the directory has
+// them is not enough: a node whose copy lags would acknowledge messages without them.
+func (s *Source) awaitRoutes(parent context.Context, g leader.Replica) bool {
+	var last uint64
+	g.Read(func(m *leader.Machine) { last = m.RestoredRoutes() })
+	ctx, cancel := context.WithTimeout(parent, routesWait)
+	defer cancel()
+	return last == 0 || s.Visible.Wait(ctx, routing.Source{Group: g.ID()}, last) == nil
 }
 
 // lacksSpace reports whether a part of a backup must not be stored, because the disks would run full
@@ -126,4 +143,10 @@ func (t *Taker) Slots(ctx context.Context) (slots, retained []uint32) {
 		}
 	}
 	return slots, retained
+}
+
+// Now returns the cluster's wall time, for Restore.Now.
+func (t *Taker) Now(ctx context.Context) time.Time {
+	early, _ := t.Clocks.Median(ctx)
+	return early
 }

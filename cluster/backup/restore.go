@@ -39,14 +39,17 @@ type Restore struct {
 	Load func(ctx context.Context, shard uint32, load *shoalpb.Load) (*shoalpb.LoadReply, error)
 	// Progress is called with what is done now.
 	Progress func(text string)
-	// Before is set by Run if the cluster was restored from this backup earlier. Then Run changes nothing.
+	// Now, if not zero, is the new cluster's wall time just before Run. Messages age by that or by this
+	// machine's, whichever is earlier.
+	Now time.Time
+	// Before is set by Run if an earlier one has loaded all of this backup. Then Run only lets clients in.
 	Before bool
 
-	shards  []uint32 // of the new cluster
+	shards  []uint32 // of the new cluster, ascending
 	batches map[uint32]*batch
-	done    map[uint32]bool // shards that have all of the backup from an earlier run
-	copied  time.Time       // when the shard whose records are being read was copied
-	due     uint64          // number of the last due message
+	began   time.Time     // of Run
+	passed  time.Duration // from the copy of the shard whose records are being read until began
+	due     uint64        // number of the last due message
 }
 
 // batch collects what is loaded into one shard with the next log entry.
@@ -67,11 +70,12 @@ func (r *Restore) Run(ctx context.Context) error {
 	if len(r.Retained) < len(r.Slots) {
 		return errOlder
 	}
+	r.began, r.Before = time.Now(), false
 	if err := r.begin(ctx); err != nil {
 		return err
 	}
-	if r.Before = !slices.ContainsFunc(r.shards, func(shard uint32) bool { return !r.done[shard] }); r.Before {
-		return nil
+	if r.Before { // the earlier run may have been interrupted while it let clients in
+		return r.end(ctx)
 	}
 	for i := range r.Contents.Shards {
 		r.Progress(fmt.Sprintf("shard %d of %d", i+1, len(r.Contents.Shards)))
@@ -95,13 +99,14 @@ func (r *Restore) Run(ctx context.Context) error {
 }
 
 func (r *Restore) listShards() {
-	r.batches, r.done, r.shards, r.due = make(map[uint32]*batch), make(map[uint32]bool), nil, 0
+	r.batches, r.shards, r.due = make(map[uint32]*batch), nil, 0
 	for _, shard := range r.Slots {
 		if r.batches[shard] == nil {
 			r.batches[shard] = &batch{load: &shoalpb.Load{}}
 			r.shards = append(r.shards, shard)
 		}
 	}
+	slices.Sort(r.shards)
 }
 
 // begin makes all shards refuse clients. From then on, no slots can move to other shards. Some may have moved until
@@ -109,7 +114,7 @@ func (r *Restore) listShards() {
 func (r *Restore) begin(ctx context.Context) error {
 	for {
 		r.listShards()
-		if err := r.occupy(ctx); err != nil || r.Look == nil {
+		if err := r.occupy(ctx); err != nil || r.Before || r.Look == nil {
 			return err
 		}
 		was := r.Slots
@@ -121,6 +126,10 @@ func (r *Restore) begin(ctx context.Context) error {
 }
 
 // occupy makes the shards refuse clients. If one has sessions, it lets the others go.
+//
+// No shard is told that the backup is loaded before all have their parts. So if one says so, nothing may be
+// loaded any more: shards that were added since do not know the backup, and clients have changed what it had.
+// The first shard is the first to be told, and it is asked first.
 func (r *Restore) occupy(ctx context.Context) error {
 	for _, shard := range r.shards {
 		reply, err := r.send(ctx, shard, &shoalpb.Load{})
@@ -128,21 +137,11 @@ func (r *Restore) occupy(ctx context.Context) error {
 			return err
 		}
 		if reply.Refused != "" {
-			return errors.Join(fmt.Errorf("%w: %s", ErrNotEmpty, reply.Refused), r.letGo(ctx, shard))
+			letGo := r.allDone(ctx, func() *shoalpb.Load { return &shoalpb.Load{End: true} })
+			return errors.Join(fmt.Errorf("%w: %s", ErrNotEmpty, reply.Refused), letGo)
 		}
-		r.done[shard] = reply.Loaded
-	}
-	return nil
-}
-
-// letGo makes the shards before one that has refused the backup accept clients again.
-func (r *Restore) letGo(ctx context.Context, refused uint32) error {
-	for _, shard := range r.shards {
-		if shard == refused {
-			return nil
-		}
-		if err := r.untilDone(ctx, shard, func() *shoalpb.Load { return &shoalpb.Load{End: true} }); err != nil {
-			return err
+		if r.Before = reply.Loaded; r.Before {
+			break
 		}
 	}
 	return nil
@@ -156,7 +155,10 @@ func (r *Restore) send(ctx context.Context, shard uint32, l *shoalpb.Load) (*sho
 // records calls take with all records of a shard of the backup.
 func (r *Restore) records(source uint32, take func(*shoalpb.Load) error) error {
 	shard := &r.Contents.Shards[source-1]
-	r.copied = time.UnixMilli(cmp.Or(shard.Begin.AtMs, r.Contents.Head.AtMs))
+	copied := time.UnixMilli(cmp.Or(shard.Begin.AtMs, r.Contents.Head.AtMs))
+	if r.passed = r.began.Sub(copied); !r.Now.IsZero() {
+		r.passed = min(r.passed, r.Now.Sub(copied))
+	}
 	from, err := continueAt(r.File, shard.rows, func(f io.Reader) io.Reader { return bufio.NewReaderSize(f, readBuffer) })
 	for err == nil {
 		var b *shoalpb.BackupBlock
@@ -246,7 +248,7 @@ func (r *Restore) age(m *shoalpb.Message) bool {
 	if m == nil || m.ExpiryMs == nil { // the cluster refuses records without a message
 		return true
 	}
-	passed := max(0, time.Since(r.copied).Milliseconds())
+	passed := max(0, r.passed.Milliseconds()) + time.Since(r.began).Milliseconds()
 	left := *m.ExpiryMs - min(*m.ExpiryMs, uint64(passed))
 	m.ExpiryMs = &left
 	return left > 0
@@ -305,9 +307,6 @@ func (r *Restore) wake(ctx context.Context, source uint32, l *shoalpb.Load) erro
 
 // add adds a record to the batch of a shard, and loads the batch if it is full.
 func (r *Restore) add(ctx context.Context, shard, source uint32, size int, put func(*shoalpb.Load)) error {
-	if r.done[shard] {
-		return nil
-	}
 	b := r.batches[shard]
 	put(b.load)
 	if b.size += size; b.size < loadBytes {
@@ -343,7 +342,7 @@ func (r *Restore) flushAll(ctx context.Context, source uint32) error {
 // untilDone sends a part to a shard until the shard has removed all messages that it kept for
 // queues.
 func (r *Restore) untilDone(ctx context.Context, shard uint32, part func() *shoalpb.Load) error {
-	for left := !r.done[shard]; left; {
+	for left := true; left; {
 		reply, err := r.send(ctx, shard, part())
 		if err != nil {
 			return err
@@ -362,12 +361,11 @@ func (r *Restore) allDone(ctx context.Context, part func() *shoalpb.Load) error 
 	return nil
 }
 
-// awaitRoutes waits until the nodes know all subscriptions. They know those of a shard that is done,
-// which has clients again.
+// awaitRoutes waits until all nodes know all subscriptions: see Source.awaitRoutes.
 func (r *Restore) awaitRoutes(ctx context.Context) error {
 	r.Progress("waiting until all nodes know the subscriptions")
 	for _, shard := range r.shards {
-		for !r.done[shard] {
+		for {
 			reply, err := r.Load(ctx, shard, nil)
 			if err != nil {
 				return err

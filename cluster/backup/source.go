@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -25,6 +26,7 @@ type Source struct {
 	Node     string
 	Replicas *raftgroup.Replicas
 	Leads    *leader.Leads
+	Visible  *routing.Visibility
 	// Free is the free space of the disk, Reserved how much of it backups must leave.
 	Free     func() (uint64, error)
 	Reserved uint64

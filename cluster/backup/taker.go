@@ -44,6 +44,7 @@ const (
 type Taker struct {
 	Source *Source
 	Peers  *peers.Peers
+	Clocks *peers.Clocks
 	Build  string
 	Log    *slog.Logger
 }
@@ -77,6 +78,12 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 		copies, err := t.begin(ctx)
 		if err != nil {
 			return nil, err
+		}
+		_, now := t.Clocks.Median(ctx) // if this node's clock were behind, messages would expire early after a restore
+		for _, c := range copies {
+			if c.first.Shard != nil {
+				c.first.Shard.AtMs = now.UnixMilli()
+			}
 		}
 		if out == nil {
 			head.Shards = uint32(len(copies))
@@ -292,9 +299,7 @@ func (c *copying) begun(ctx context.Context) error {
 		if !ok {
 			return c.failed
 		}
-		if c.first = b; b.Shard != nil {
-			b.Shard.AtMs = time.Now().UnixMilli()
-		}
+		c.first = b
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

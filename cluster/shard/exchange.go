@@ -85,6 +85,9 @@ func (x *exchanges) receive(s *session, c *shoalpb.Received) *shoalpb.Answer {
 		switch {
 		case r.isRefused() && !c.Dup: // the client knows of the refusal and reuses the identifier
 			x.end(r)
+		case r.isFromBackup() && !c.Dup && x.format >= stream.FormatFlow: // a new message, even with the same contents
+			x.end(r)
+			x.counters.ReceivedReplaced++
 		case r.hash == c.Hash: // a repeat, whatever its DUP flag is
 			x.file.Touch(s)
 			r.conn = c.Conn
@@ -128,7 +131,7 @@ func (x *exchanges) receive(s *session, c *shoalpb.Received) *shoalpb.Answer {
 }
 
 // mayReceive reports whether s may begin another exchange. If there are too many, it first
-// ends the oldest one that was refused.
+// ends the oldest one that was refused, or else is left from a backup.
 func (x *exchanges) mayReceive(s *session) bool {
 	limit := maxReceived
 	if x.format < stream.FormatRefusals {
@@ -138,6 +141,9 @@ func (x *exchanges) mayReceive(s *session) bool {
 		return true
 	}
 	i := slices.IndexFunc(s.extra.received, (*received).isRefused)
+	if i < 0 && x.format >= stream.FormatFlow { // a client repeats what it has begun before it sends new messages
+		i = slices.IndexFunc(s.extra.received, (*received).isFromBackup)
+	}
 	if i < 0 {
 		return false
 	}

@@ -88,8 +88,10 @@ func (l *loader) loadPart(c *shoalpb.Load) {
 			l.complete(s)
 		}
 	}
-	for _, x := range c.Retained {
-		l.registers.restore(x.Message, quota.Key{User: x.Payer, Client: x.Client})
+	if c.Source == 0 || c.Source == row.expiry || l.format < stream.FormatFlow { // a Will may have deleted them since
+		for _, x := range c.Retained {
+			l.registers.restore(x.Message, quota.Key{User: x.Payer, Client: x.Client})
+		}
 	}
 	for _, w := range c.Wakes {
 		l.wake(w)
@@ -104,6 +106,9 @@ func (l *loader) loadPart(c *shoalpb.Load) {
 	}
 	if c.End && row.queue.Len() == 0 {
 		r.remove(row)
+		if l.eff != nil {
+			l.eff.ReplayMoved = true
+		}
 		if c.Done {
 			l.loaded = c.Backup
 		}
@@ -176,6 +181,7 @@ func (l *loader) complete(c *shoalpb.LoadSession) {
 	l.lifecycle.setPayer(s, c.Payer)
 	l.lifecycle.setDurable(s, true)
 	s.queue.Resume(c.NextSeq+newIdentifiers, c.SentHi)
+	l.noteRestored(s, c)
 	s.expiry, s.detachedAt = c.ExpiryS, l.clock+asleep
 	s.setLimits(l.lifecycle.queues.limits(c.Limits))
 	for _, want := range c.Subscriptions {

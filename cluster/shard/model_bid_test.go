@@ -48,7 +48,7 @@ func (m *model) askFirst(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner)
 		a.Former = append(a.Former, &shoalpb.Owner{Conn: ExchangesConn})
 	}
 	if a.Present {
-		a.SentHi = s.sentHi
+		a.SentHi, a.RestoredSeq = s.sentHi, s.restored
 	}
 	a.WillDue = s.will != nil && (!a.Present || min(s.will.DelayS, s.expiry) == 0)
 	return &shoalpb.Answer{Open: a}

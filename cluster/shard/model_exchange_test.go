@@ -24,6 +24,7 @@ func (m *model) receive(s *modelSession, c *shoalpb.Received) *shoalpb.Answer {
 	if x := s.exchange(uint64(c.Id), false); x != nil {
 		switch {
 		case x.refused && !x.whole && !c.Dup:
+		case x.conn == 0 && !c.Dup && m.format >= stream.FormatFlow:
 		case x.hash == c.Hash:
 			x.conn = c.Conn
 			return x.standing()

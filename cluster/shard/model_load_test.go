@@ -35,7 +35,9 @@ func (m *model) load(c *shoalpb.Load) {
 	if c.Source == l.source {
 		m.loadSource(c)
 	}
-	m.loadRetained(c.Retained)
+	if c.Source == 0 || c.Source == l.source || m.format < stream.FormatFlow {
+		m.loadRetained(c.Retained)
+	}
 	for _, w := range c.Wakes {
 		if s := m.sessions[w.Client]; s != nil && s.durable && s.detached > m.clock {
 			s.detached, s.will, s.willConn = m.clock, w.Will, 0
@@ -112,6 +114,9 @@ func (m *model) loadSession(c *shoalpb.LoadSession, s *modelSession) {
 	s.seq = max(s.seq, c.NextSeq+newIdentifiers-1)
 	s.sentHi, s.unseen = min(c.SentHi, s.seq), s.seq+1
 	for _, sub := range c.Subscriptions {
+		if sub.Qos == 2 && m.format >= stream.FormatFlow {
+			s.restored = s.unseen
+		}
 		s.subs[sub.Filter] = sub
 		m.route(sub.Filter)
 	}

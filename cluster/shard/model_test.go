@@ -62,6 +62,7 @@ type modelSession struct {
 	payer                        uint64
 	announced                    bool
 	partly                       bool   // a backup has loaded a part of its queue, and nothing else
+	restored                     uint64 // see loader.noteRestored
 	unseen                       uint64 // the client may have seen lower numbers: see queue.Queue.Resume
 }
 
@@ -329,7 +330,7 @@ func (m *model) open(o *shoalpb.Open, owner *shoalpb.Owner) *shoalpb.Answer {
 	present := m.present(s, o)
 	m.attach(s, o, owner, present)
 	return &shoalpb.Answer{Open: &shoalpb.OpenAnswer{
-		Present: present, Conn: owner.Conn, SentHi: s.openHi, Former: slices.Clone(s.former), Durable: s.durable,
+		Present: present, Conn: owner.Conn, SentHi: s.openHi, RestoredSeq: s.restored, Former: slices.Clone(s.former), Durable: s.durable,
 	}}
 }
 

@@ -56,6 +56,8 @@ func (o *opening) open(c *shoalpb.Open, conn newConn) *shoalpb.Answer {
 		SentHi:  s.queue.OpenSentHi,
 		Former:  s.formerOwners(),
 		Durable: s.durable,
+
+		RestoredSeq: s.restoredSeq(present),
 	}}
 }
 
@@ -134,7 +136,7 @@ func (o *opening) bid(s *session, c *shoalpb.Open, conn newConn) *shoalpb.Answer
 	a := &shoalpb.OpenAnswer{
 		Bid: true, Present: b.present, Conn: conn.number, Durable: b.present || c.ExpiryS > 0,
 		Former:  o.addExchanges(s.others(conn.number), s),
-		WillDue: s.hasWill() && !(b.present && s.willDelay() > 0),
+		WillDue: s.hasWill() && !(b.present && s.willDelay() > 0), RestoredSeq: s.restoredSeq(b.present),
 	}
 	if b.present {
 		a.SentHi = s.queue.SentHi

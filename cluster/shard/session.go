@@ -51,6 +51,7 @@ type extra struct {
 	received []*received // in order of arrival
 	replays  []*replay
 	dropped  uint64  // messages dropped at the queue's limits in this incarnation
+	restored uint64  // see loader.noteRestored
 	limits   *limits // limits of the queue; nil for the shard's
 }
 

@@ -48,6 +48,8 @@ type Slots struct {
 	// of topics.
 	Slots    []uint32 `json:"slots"`
 	Retained []uint32 `json:"retained"`
+	// WallMs is the time by the clocks of most nodes, in milliseconds since 1970.
+	WallMs int64 `json:"wall_ms,omitempty"`
 }
 
 const (
@@ -61,7 +63,7 @@ const (
 
 // restore loads a part of a backup. The audit log has the first and the last part of each shard.
 func restore(r *request, p Restore) (done Restored, err error) {
-	list, err := slots(r)
+	list, err := slotsOf(r)
 	if err != nil {
 		return done, err
 	}
@@ -95,12 +97,23 @@ func stepOf(l *shoalpb.Load) string {
 	return ""
 }
 
+// slots answers with what the command has to know before it loads a backup.
 func slots(r *request) (Slots, error) {
+	s, err := slotsOf(r)
+	if clock, ok := r.node.Backups.(interface {
+		Now(context.Context) time.Time
+	}); ok && err == nil {
+		s.WallMs = clock.Now(r.Context()).UnixMilli()
+	}
+	return s, err
+}
+
+func slotsOf(r *request) (Slots, error) {
 	list, retained := r.node.Backups.Slots(r.Context())
 	if list == nil {
 		return Slots{}, errors.New("this node does not know its cluster yet")
 	}
-	return Slots{list, retained}, nil
+	return Slots{Slots: list, Retained: retained}, nil
 }
 
 // takeBackup writes a backup to w.

@@ -115,6 +115,9 @@ What clients notice:
 			return err
 		}
 		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.load, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
+		if slots.WallMs != 0 {
+			r.Now = time.UnixMilli(slots.WallMs)
+		}
 		if err := r.Run(cmd.Context()); err != nil {
 			return advise(err)
 		}

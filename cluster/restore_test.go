@@ -1,0 +1,80 @@
+package cluster
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/backup"
+	"github.com/shoalmq/shoal/cluster/raftnet"
+)
+
+// TestRestoreAfterShardsWereAdded: a client deletes a retained message after a restore, its topic moves to a new
+// shard, and the same file is restored again. The message stays deleted.
+func TestRestoreAfterShardsWereAdded(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	retain := func(c *testCluster, payload string) {
+		x := c.node("n1").open(t, "pub", true, 0)
+		for _, topic := range []string{"a", "b", "c", "d", "e", "f", "g", "h"} {
+			done := make(chan error, 1)
+			x.link.Publish(retainedMessage(topic, 1, payload), func(err error) { done <- err })
+			c.must(wait(t, "retain", done))
+		}
+		c.hangUp(x)
+	}
+	from, file := newCluster(t, 1, 1), &bytes.Buffer{}
+	retain(from, "x")
+	from.backup("n1", file)
+	to := newCluster(t, 1, 1)
+	to.restore(file.Bytes())
+	retain(to, "")
+	to.addShards(2)()
+	to.restore(file.Bytes())
+	if got := to.retained(); got != "" {
+		t.Errorf("the cluster has\n%s", got)
+	}
+}
+
+// TestRestoreWaitsForAllNodes: the directory's entries do not reach one node. A restore does not end while that node has
+// a lease and lacks the subscription.
+func TestRestoreWaitsForAllNodes(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	from, file := newCluster(t, 1, 1), &bytes.Buffer{}
+	d := newDevice(from, "sub")
+	d.subscribes("t", 1, "n1")
+	d.hangUp()
+	from.backup("n1", file)
+	to := newScenario(t, 3, 1)
+	to.lead(0, "n1")
+	to.lead(1, "n1")
+	late, held := to.node("n3"), make(chan struct{})
+	defer close(held)
+	to.net.filter(func(m raftnet.Message) (wait <-chan struct{}, drop bool) {
+		if m.Group == 0 && m.To == string(late.self) && m.Kind == raftnet.KindAppend {
+			return held, false
+		}
+		return nil, false
+	})
+	to.restore(file.Bytes())
+	if late.view.Lease.IsValid() && len(late.view.Routes.Match("t").Shards) == 0 {
+		t.Error("a node would acknowledge a message without the restored subscription")
+	}
+}
+
+// TestBackupAtWrongClock: the clock of the node that writes a backup is a day behind. The messages are not older for that.
+func TestBackupAtWrongClock(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c, file := newTimed(t, 3, 1), &bytes.Buffer{}
+	c.time.pass(48 * time.Hour)
+	c.time.set("n1", -24*time.Hour)
+	c.backup("n1", file)
+	contents, err := backup.Read(bytes.NewReader(file.Bytes()))
+	c.must(err)
+	begin := contents.Shards[0].Begin
+	if age := time.Duration(int64(c.node("n2").clocks.Wall())-begin.AtMs) * time.Millisecond; age.Abs() > clockSlack {
+		t.Errorf("the backup is %v old", age)
+	}
+}
