@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -54,17 +55,25 @@ func upgradeOf(getenv func(string) string) upgrade {
 	return upgrade{set: getenv("SHOAL_UPGRADE_STATEFULSET"), checksum: getenv("SHOAL_UPGRADE_CHECKSUM"), image: getenv("SHOAL_UPGRADE_IMAGE")}
 }
 
-// await returns nil as soon as the upgrade is safe, or the reason why it is not after patience.
+// await returns nil if the upgrade is safe. While nodes are not ready, it watches them for patience, and
+// one moment of danger counts: nodes without a spare one may all be unready now and then.
 func (u upgrade) await(ctx context.Context, k *kubernetes, patience time.Duration, out io.Writer) error {
+	var danger error
 	for end := time.Now().Add(patience); ; time.Sleep(time.Second) {
-		why, err := u.check(ctx, k)
-		if err == nil {
-			_, err = fmt.Fprintln(out, "the upgrade may go on:", why)
+		r, err := u.read(ctx, k)
+		if err == nil && !slices.Contains(r.ready, false) {
+			_, err = fmt.Fprintf(out, "the upgrade may go on: it restarts %d pods, and none of them is down\n", len(r.ready))
 			return err
 		}
-		if !time.Now().Before(end) || ctx.Err() != nil {
+		danger = cmp.Or(r.danger(), danger)
+		if time.Now().Before(end) && ctx.Err() == nil {
+			continue
+		}
+		if err = cmp.Or(err, danger); err != nil {
 			return fmt.Errorf("%w. %s", err, upgradeAnyway)
 		}
+		_, err = fmt.Fprintln(out, "the upgrade may go on: it begins with a node that is not ready")
+		return err
 	}
 }
 
@@ -117,28 +126,27 @@ func (p *nodePod) node() (image, addr string) {
 	return image, addr
 }
 
-// check returns why the upgrade is safe now, or an error.
-func (u upgrade) check(ctx context.Context, k *kubernetes) (why string, err error) {
+// read returns the state of the pods that the upgrade restarts: all of them, or none.
+func (u upgrade) read(ctx context.Context, k *kubernetes) (rollout, error) {
 	var set statefulSet
 	code, err := k.call(ctx, http.MethodGet, "/apis/apps/v1/namespaces/"+k.namespace+"/statefulsets/"+u.set, nil, &set)
-	if code == http.StatusNotFound {
-		return "this is the first installation", nil
+	if code == http.StatusNotFound { // the first installation
+		return rollout{}, nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("ask Kubernetes for the StatefulSet %s, which network policies must allow: %w", u.set, err)
+		return rollout{}, fmt.Errorf("ask Kubernetes for the StatefulSet %s, which network policies must allow: %w", u.set, err)
 	}
 	if image, _ := set.Spec.Template.node(); image == u.image && set.Metadata.Labels["checksum/pods"] == u.checksum {
-		return "it restarts no pod", nil
+		return rollout{}, nil
 	}
 	pods := make([]nodePod, set.Spec.Replicas)
 	for i := range pods {
 		name := fmt.Sprint(u.set, "-", i)
 		if code, err := k.call(ctx, http.MethodGet, k.path("pods", name), nil, &pods[i]); err != nil && code != http.StatusNotFound {
-			return "", fmt.Errorf("ask Kubernetes for the pod %s: %w", name, err)
+			return rollout{}, fmt.Errorf("ask Kubernetes for the pod %s: %w", name, err)
 		}
 	}
-	r := rollout{set: u.set, ready: readyPods(ctx, pods), unfinished: set.Status.CurrentRevision != set.Status.UpdateRevision}
-	return "it stops no ready node while another one is down", r.danger()
+	return rollout{set: u.set, ready: readyPods(ctx, pods), unfinished: set.Status.CurrentRevision != set.Status.UpdateRevision}, nil
 }
 
 // readyPods reports which pods are ready. It also asks the nodes themselves, because Kubernetes takes

@@ -9,7 +9,9 @@ import (
 	"net/http/httptest"
 	"path"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -154,6 +156,33 @@ func TestUpgradeCheckWithoutAnswer(t *testing.T) {
 	defer api.Close()
 	err := upgrade{set: "shoal"}.await(t.Context(), &kubernetes{base: api.URL, client: api.Client()}, 0, io.Discard)
 	expectRefusal(t, "forbidden", err, "403")
+}
+
+// TestUpgradeCheckWatches: a node that comes back lets the upgrade pass. Others that turn unready too do not.
+func TestUpgradeCheckWatches(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a second look")
+	}
+	t.Parallel()
+	for later, refused := range map[string]string{"rrr": "", "nnn": "(shoal-0)"} {
+		looks := []map[string]map[string]any{runningRelease(t, chartDir, "nrr", false), runningRelease(t, chartDir, later, false)}
+		var look atomic.Int32
+		api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			name := "Pod/" + path.Base(r.URL.Path)
+			if name == "Pod/shoal" {
+				name = "StatefulSet/shoal"
+				look.Add(1)
+			}
+			_ = json.NewEncoder(w).Encode(looks[min(look.Load()-1, 1)][name])
+		}))
+		defer api.Close()
+		patience := time.Second
+		if refused == "" {
+			patience = deadline
+		}
+		err := upgrade{set: "shoal"}.await(t.Context(), &kubernetes{base: api.URL, client: api.Client()}, patience, io.Discard)
+		expectRefusal(t, later, err, refused)
+	}
 }
 
 // TestUpgradeJobRunsTheCheck: the job's arguments and variables start the check, and all its objects
