@@ -17,12 +17,23 @@ func TestOrderWhileQoSFalls(t *testing.T) {
 		t.Skip("repeats races many times")
 	}
 	check(t, []rule{
-		{"order of QoS 1 while others unsubscribe [MQTT-4.6.0-6]", v311 | durable, func(s *scene) { s.whileQoSFalls(1) }},
-		{"order of QoS 2 while others unsubscribe [MQTT-4.6.0-6]", v311 | durable, func(s *scene) { s.whileQoSFalls(2) }},
+		{"order of QoS 1 while others unsubscribe [MQTT-4.6.0-6]", v311 | durable, func(s *scene) { s.whileQoSChanges(1, false) }},
+		{"order of QoS 2 while others unsubscribe [MQTT-4.6.0-6]", v311 | durable, func(s *scene) { s.whileQoSChanges(2, false) }},
 	})
 }
 
-func (s *scene) whileQoSFalls(qos packet.QoS) {
+// TestOrderWhileQoSRises is the same while the first subscriber with QoS 1 comes.
+func TestOrderWhileQoSRises(t *testing.T) {
+	if testing.Short() {
+		t.Skip("repeats races many times")
+	}
+	check(t, []rule{
+		{"order of QoS 1 while others subscribe [MQTT-4.6.0-6]", v311 | durable, func(s *scene) { s.whileQoSChanges(1, true) }},
+		{"order of QoS 2 while others subscribe [MQTT-4.6.0-6]", v311 | durable, func(s *scene) { s.whileQoSChanges(2, true) }},
+	})
+}
+
+func (s *scene) whileQoSChanges(qos packet.QoS, rises bool) {
 	s0 := s.connect(s.there, "zero")
 	s0.Subscribe(s.topic("t"), 0)
 	pub := s.connect(s.here, "p")
@@ -48,15 +59,17 @@ func (s *scene) whileQoSFalls(qos packet.QoS) {
 	for range 10 {
 		for _, c := range others {
 			c.Write(&packet.Subscribe{PacketID: c.NextID(), Subscriptions: []packet.Subscription{{Filter: s.topic("t"), QoS: 1}}})
-			for visible := false; !visible; { // late messages may come before SUBACK
+			for visible := rises; !visible; { // late messages may come before SUBACK
 				for _, p := range c.Ping() {
 					_, is := p.(*packet.Suback)
 					visible = visible || is
 				}
 			}
 		}
-		for _, c := range others {
-			c.Write(&packet.Unsubscribe{PacketID: c.NextID(), Filters: []string{s.topic("t")}})
+		if !rises {
+			for _, c := range others {
+				c.Write(&packet.Unsubscribe{PacketID: c.NextID(), Filters: []string{s.topic("t")}})
+			}
 		}
 		for range 100 {
 			n++
@@ -69,7 +82,16 @@ func (s *scene) whileQoSFalls(qos packet.QoS) {
 			}
 		}
 		for _, c := range others {
-			c.Ping()
+			if rises {
+				c.Write(&packet.Unsubscribe{PacketID: c.NextID(), Filters: []string{s.topic("t")}})
+			}
+			for gone := false; !gone; {
+				gone = !rises
+				for _, p := range c.Ping() {
+					_, is := p.(*packet.Unsuback)
+					gone = gone || is
+				}
+			}
 		}
 		look()
 	}
