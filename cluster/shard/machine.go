@@ -141,8 +141,14 @@ func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	if err := Check(e); err != nil {
 		return nil, fmt.Errorf("apply to shard %d: %w", m.cfg.Group, err)
 	}
+	before := m.format
 	m.begin(index, e)
 	m.eff = eff
+	if before < stream.FormatFlow && m.format >= stream.FormatFlow && m.replaying > 0 { // once: see turnRoom
+		for _, s := range m.sessions {
+			m.weighReplay(s)
+		}
+	}
 	m.pool.HasRows = m.format >= stream.FormatOrder
 	m.running.conn = index << positionBits
 	if m.beginPage(); m.paused == 0 {
