@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"sync"
 	"time"
 
@@ -193,21 +194,22 @@ func (i *instance) barrier() error {
 }
 
 // future is raft's future with a way out: when raft 1.8 is shut down, it never answers futures
-// that wait for the machine.
+// that wait for the machine, or in the queue of leadership transfers.
 type future struct {
 	raft.Future
-	over <-chan struct{}
+	over chan struct{}
 }
 
 // wait returns the outcome; response is nil if there is none.
 func (f future) wait() (response any, err error) {
-	done := make(chan error, 1)
-	go func() { done <- f.Error() }()
-	select {
-	case err = <-done:
-	case <-f.over:
-		return nil, raft.ErrRaftShutdown
+	// Error gives up when the field ShutdownCh is closed, but raft sets it only in futures that it waits for
+	// itself, and does not export their types. Those that are no pointers have failed already.
+	if v := reflect.ValueOf(f.Future); v.Kind() == reflect.Pointer {
+		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() {
+			field.Set(reflect.ValueOf(f.over))
+		}
 	}
+	err = f.Error()
 	if a, ok := f.Future.(raft.ApplyFuture); ok && err == nil {
 		response = a.Response()
 	}
@@ -288,9 +290,12 @@ func (i *instance) transfer(ctx context.Context, to raft.ServerID) error {
 
 // handOver makes raft transfer the leadership, and waits for the outcome.
 func (i *instance) handOver(ctx context.Context, to raft.ServerID) error {
-	f := i.LeadershipTransferToServer(to, raft.ServerAddress(to))
+	f := future{i.LeadershipTransferToServer(to, raft.ServerAddress(to)), i.over}
 	done := make(chan error, 1)
-	go func() { done <- f.Error() }()
+	go func() {
+		_, err := f.wait()
+		done <- err
+	}()
 	t := time.NewTimer(transferElections * i.c.Election)
 	defer t.Stop()
 	select {
