@@ -20,6 +20,6 @@
 //
 // # Locks and goroutines
 //
-// Each stream has one goroutine, driven by sender.Run. It also has a lock for its queues,
-// which is not held while anything is sent or answered.
+// Each stream has one goroutine, driven by sender.Run; a feed sends its requests on another one. A stream
+// also has a lock for its queues, which is not held while anything is sent or answered.
 package outbound

@@ -206,7 +206,7 @@ func (f *feedClient) adopt(client string, x *fetching) {
 
 // run keeps a stream to the shard's leader.
 func (f *feedClient) run(ctx context.Context) {
-	sender.Run(ctx, f, peers.ToGroup)
+	sender.Run(ctx, f, peers.ToFeed)
 	f.mu.Lock()
 	f.over = true
 	left := f.volatiles.list

@@ -160,6 +160,10 @@ func (p *RemotePipe[Req, Rep]) Close() { p.cancel() }
 // ToGroup are the options for streams to the leaders of groups.
 var ToGroup = sender.Options{Silence: SilentTimeout, Retry: RetryDelay, RetryMax: retryMax}
 
+// ToFeed are the options for feeds. A leader takes no QoS 0 messages while a feed is congested, and that may
+// be the feed of the node that sends them.
+var ToFeed = sender.Options{Silence: SilentTimeout, Retry: RetryDelay, RetryMax: retryMax, Duplex: true}
+
 // ToProcess are the options for streams to processes. Such a stream is over when the process
 // is fenced: no other process can take its place before.
 var ToProcess = sender.Options{Retry: RetryDelay, RetryMax: retryMax}

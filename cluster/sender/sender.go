@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/task"
@@ -60,6 +61,9 @@ type Options struct {
 	Retry, RetryMax time.Duration
 	// Tick is how often Stream.Tick is called, on the beats of package task; 0 is never.
 	Tick time.Duration
+	// Duplex makes another goroutine call Send, so that replies are taken while it waits. It is
+	// for targets that take no more requests until their replies are taken.
+	Duplex bool
 }
 
 // ErrSilent is the reason for leaving a target that was silent for longer than
@@ -108,6 +112,11 @@ type exchange[Req, Rep any] struct {
 	// waits: the timer is running.
 	waits  bool
 	served bool
+	// With Options.Duplex, requests go to the goroutine that calls Send, and sent has its results.
+	// sending: a result is due.
+	requests chan Req
+	sent     chan error
+	sending  bool
 }
 
 // expect starts the timer, unless it is running. The loop itself cannot measure the time,
@@ -136,7 +145,7 @@ func (x *exchange[Req, Rep]) relax() {
 // something and the time begins anew.
 func (x *exchange[Req, Rep]) settle(heard bool) {
 	switch {
-	case !x.s.Owed():
+	case !x.sending && !x.s.Owed():
 		x.relax()
 	case heard && x.waits:
 		x.timer.Reset(x.silence)
@@ -154,6 +163,9 @@ func (x *exchange[Req, Rep]) serve(pipe Pipe[Req, Rep], o Options) error {
 		defer close(replies)
 		broken = receive(pipe, replies)
 	}()
+	if o.Duplex {
+		defer x.startSending(pipe)()
+	}
 	x.s.Begin()
 	x.relax()
 	x.settle(false)
@@ -168,6 +180,21 @@ func (x *exchange[Req, Rep]) serve(pipe Pipe[Req, Rep], o Options) error {
 		err = broken
 	}
 	return err
+}
+
+// startSending starts the goroutine that calls Send. stop waits for it.
+func (x *exchange[Req, Rep]) startSending(pipe Pipe[Req, Rep]) (stop func()) {
+	x.requests, x.sent = make(chan Req, 1), make(chan error, 1)
+	var sends sync.WaitGroup
+	sends.Go(func() {
+		for req := range x.requests {
+			x.sent <- pipe.Send(req)
+		}
+	})
+	return func() {
+		close(x.requests)
+		sends.Wait()
+	}
 }
 
 func receive[Req, Rep any](pipe Pipe[Req, Rep], replies chan<- Rep) error {
@@ -192,10 +219,17 @@ func (x *exchange[Req, Rep]) converse(pipe Pipe[Req, Rep], replies <-chan Rep, e
 	}
 	sendable := true
 	for {
-		if sendable {
+		if sendable && !x.sending {
 			sendable = x.sendAll(pipe)
 		}
+		wake := x.s.Wake()
+		if x.sending { // Next is called after that anyway
+			wake = nil
+		}
 		select {
+		case err := <-x.sent:
+			x.sending, sendable = false, err == nil
+			x.settle(false)
 		case r, ok := <-replies:
 			if !ok {
 				return nil
@@ -205,7 +239,7 @@ func (x *exchange[Req, Rep]) converse(pipe Pipe[Req, Rep], replies <-chan Rep, e
 			}
 			x.served = true
 			x.settle(true)
-		case <-x.s.Wake():
+		case <-wake:
 		case <-tick:
 			ticker.Reset(task.Beat(every))
 			x.s.Tick()
@@ -213,8 +247,8 @@ func (x *exchange[Req, Rep]) converse(pipe Pipe[Req, Rep], replies <-chan Rep, e
 	}
 }
 
-// sendAll sends all available requests. It returns false if sending has failed: then
-// nothing more can be sent on this pipe, but replies may still come.
+// sendAll sends all available requests; with Options.Duplex it begins to send one. It returns false if
+// sending has failed: then nothing more can be sent on this pipe, but replies may still come.
 func (x *exchange[Req, Rep]) sendAll(pipe Pipe[Req, Rep]) (sendable bool) {
 	for {
 		req, some := x.s.Next()
@@ -222,6 +256,11 @@ func (x *exchange[Req, Rep]) sendAll(pipe Pipe[Req, Rep]) (sendable bool) {
 			return true
 		}
 		x.expect()
+		if x.requests != nil {
+			x.sending = true
+			x.requests <- req
+			return true
+		}
 		if pipe.Send(req) != nil {
 			return false
 		}

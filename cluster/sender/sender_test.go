@@ -344,3 +344,35 @@ func TestTicks(t *testing.T) {
 		}
 	})
 }
+
+// TestDuplex: a target that reads no requests is not left while it replies, and its replies are taken. It is left
+// when it falls silent, and has got the requests in their order.
+func TestDuplex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, o := newScript(), options
+		o.Duplex = true
+		run(t, s, o, func() {
+			p := <-s.dialled
+			for n := range 3 {
+				s.send(n)
+			}
+			for range 10 {
+				time.Sleep(time.Second)
+				p.replies <- "entry"
+			}
+			for n := range 2 {
+				select {
+				case got := <-p.requests:
+					if got != n {
+						t.Errorf("request %d, want %d", got, n)
+					}
+				case <-p.ctx.Done():
+				}
+			}
+			<-s.dialled
+		})
+		if len(s.taken) != 10 || !errors.Is(s.why[0], ErrSilent) || s.left[0] != 10*time.Second+o.Silence {
+			t.Errorf("%d replies are taken, and the target is left after %v: %v", len(s.taken), s.left[0], s.why[0])
+		}
+	})
+}
