@@ -63,6 +63,11 @@ function condition(m) {
   return m.ready ? ["good", "Ready"] : ["warn", "Not ready"];
 }
 
+// cutText says what becomes of the traffic on a link that does not work.
+function cutText(l) {
+  return `The link to ${l.to} is cut. ${l.via ? `Node ${l.via} relays the traffic.` : "There is no way through other nodes."}`;
+}
+
 function Node({ node: m, total, ask }) {
   const [tone, text] = condition(m);
   return (
@@ -72,6 +77,7 @@ function Node({ node: m, total, ask }) {
         <Badge tone={tone}>{text}</Badge>
       </header>
       {m.reason && !m.wish && <p class="reason">{m.reason}</p>}
+      {m.cut_links?.map((l) => <p class="reason" key={l.to}>{cutText(l)}</p>)}
       <dl class="facts">
         {m.figures && <><dt>Clients</dt><dd>{count(m.figures["clients/connected"])}</dd></>}
         <dt>Leads</dt><dd>{m.leads} of {plural(total, "shard")}</dd>

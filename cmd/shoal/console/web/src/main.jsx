@@ -118,8 +118,10 @@ function Health({ cluster: { data, error } }) {
   if (!data) return <span class="health" />;
   const unready = data.members.filter((m) => !m.ready && !m.wish).length;
   const headless = data.shards.filter((s) => !s.leader).length;
+  const cut = new Set(data.members.flatMap((m) => m.cut_links ?? []).map((l) => [l.from, l.to].sort().join())).size; // both directions are one link
   const [tone, text] = headless ? ["bad", `${plural(headless, "shard")} without leader`]
-    : unready ? ["warn", `${plural(unready, "node")} not ready`] : ["good", "All is well"];
+    : unready ? ["warn", `${plural(unready, "node")} not ready`]
+    : cut ? ["warn", `${plural(cut, "link")} cut`] : ["good", "All is well"];
   return <a class={`health ${tone}`} href={href("cluster")}>{text}</a>;
 }
 
