@@ -231,9 +231,9 @@ func (w *world) setClocks(by time.Duration, machines ...*machine) {
 	}
 }
 
-// noteStart counts the starts at which a node cannot know for how long it was off: most clocks were set
+// noteBoot counts the times at which a machine cannot know for how long it was off: most clocks were set
 // meanwhile, or just before. Sessions and Will delays may then end early.
-func (w *world) noteStart(m *machine) {
+func (w *world) noteBoot(m *machine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !m.stopped.IsZero() && w.clockSet.After(m.stopped.Add(-grace)) {

@@ -73,8 +73,8 @@ func (w *world) start(m *machine) {
 	w.net.change(func() { w.net.off[m.host] = false })
 	if m.booted == 0 {
 		m.boots, m.booted = m.boots+1, task.BootTime()-time.Second
+		w.noteBoot(m)
 	}
-	w.noteStart(m)
 	c := w.clusterConfig(p)
 	var err error
 	if p.node, err = cluster.Open(c); err != nil {

@@ -51,7 +51,7 @@ type world struct {
 	all  []*machine
 	progress
 	clockSet    time.Time // when the clocks of a majority were last set
-	clockDoubts int       // see noteStart
+	clockDoubts int       // see noteBoot
 }
 
 // newWorld starts a cluster. It ends with close.
