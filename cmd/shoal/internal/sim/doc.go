@@ -14,6 +14,7 @@
 //	ledger_test.go    what was published and who got it: losses, duplicates, order
 //	progress_test.go  when a node has to serve, and when it must not
 //	settled_test.go   what has to hold in the end: replicas and accounts
+//	seeds_test.go     runs seeds; scenarios_test.go shows how to write out one course of events
 //
 // A seed repeats the plan and the random choices, but not the order in which the runtime
 // runs goroutines. So a violation may need several runs of its seed.

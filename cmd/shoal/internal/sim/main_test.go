@@ -71,13 +71,17 @@ func rebuild() int {
 func TestRuntime(t *testing.T) {
 	watchdog := time.AfterFunc(time.Minute, func() { panic(newGo) })
 	defer watchdog.Stop()
-	synctest.Test(t, func(*testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var plain sync.Mutex
 		var rw sync.RWMutex
 		for _, locks := range [][2]sync.Locker{{&plain, &plain}, {&rw, rw.RLocker()}, {rw.RLocker(), &rw}} {
+			began := time.Now()
 			locks[0].Lock()
 			time.AfterFunc(time.Hour, locks[0].Unlock)
 			locks[1].Lock()
+			if waited := time.Since(began); waited != time.Hour {
+				t.Errorf("waited for %v, not an hour: %s", waited, newGo)
+			}
 			locks[1].Unlock()
 		}
 	})

@@ -142,7 +142,9 @@ func groupsOf(list []*process) map[string]group {
 	for _, p := range list {
 		s := p.node.Status()
 		for _, placed := range s.Placement {
-			newest[placed.Group] = newest[placed.Group] // also if no replica runs
+			if _, known := newest[placed.Group]; !known { // no replica of it may run
+				newest[placed.Group] = report.GroupStatus{}
+			}
 		}
 		for _, g := range s.Groups {
 			if slices.Contains(g.Replicas, p.name+" (voter)") && !slices.Contains(g.Replicas, p.name+" (non-voter)") {
