@@ -65,7 +65,11 @@ func (k *kube) install() {
 	k.logs.follow(maxPods)
 	k.t.Cleanup(k.uninstall)
 	k.apply(fmt.Sprintf(besideManifest, releaseNamespace, faultsNamespace, filepath.Base(self)))
-	k.helm("install", "image.tag=first", "service.type=NodePort", "persistence.size=1Gi", "tls.hosts={"+k.machines[0].ip+"}")
+	values := []string{"image.tag=first", "service.type=NodePort", "persistence.size=1Gi", "tls.hosts={" + k.machines[0].ip + "}"}
+	k.helm("install", append(values, strings.Fields(os.Getenv("SHOAL_K8S_VALUES"))...)...)
+	if _, err := fmt.Sscan(k.kubectl("get", "statefulset/shoal", "-o", "jsonpath={.spec.replicas}"), &k.replicas); err != nil {
+		k.t.Fatal(err)
+	}
 	k.ready()
 	k.run("helm", "test", "shoal", "--namespace", releaseNamespace)
 	roots := x509.NewCertPool()
@@ -187,6 +191,10 @@ func (k *kube) image(name, program string) { k.t.Helper(); k.run(k.load, name, p
 
 func (k *kube) helm(verb string, values ...string) {
 	k.t.Helper()
+	k.run("helm", helmArgs(verb, values...)...)
+}
+
+func helmArgs(verb string, values ...string) []string {
 	args := inRelease([]string{verb, "shoal", filepath.Join("..", "..", "..", "helm", "shoal")})
 	if verb == "upgrade" {
 		args = append(args, "--reuse-values")
@@ -194,7 +202,7 @@ func (k *kube) helm(verb string, values ...string) {
 	for _, v := range values {
 		args = append(args, "--set", v)
 	}
-	k.run("helm", args...)
+	return args
 }
 
 func (k *kube) upgrade(values ...string) {

@@ -28,7 +28,9 @@ type move struct {
 	stays bool
 	// planned: nothing goes wrong, so no log warns.
 	planned bool
-	do      func(k *kube)
+	// machines is how many the move needs, if they are more than three.
+	machines int
+	do       func(k *kube)
 }
 
 const (
@@ -60,6 +62,8 @@ var moves = []move{
 	}},
 	{name: "a machine off", away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).powerCut},
 	{name: "`helm upgrade` to another image", away: soon, silent: brief, planned: true, do: func(k *kube) { k.upgrade("image.tag=next") }},
+	{name: "upgrades refused while a machine is off", away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).upgradeWithMachineOff},
+	{name: "`helm rollback` of a pod that does not start", away: soon, silent: brief, do: (*kube).repairBrokenPod},
 	{name: "each machine drained", away: soon, silent: brief, planned: true, do: func(k *kube) {
 		for _, m := range k.machines {
 			k.kubectl("drain", m.name, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout="+kubeTime.String())
@@ -69,6 +73,7 @@ var moves = []move{
 	}},
 	{name: "from 3 nodes to 5", away: soon, silent: brief, planned: true, do: func(k *kube) { k.grow(5) }},
 	{name: "a machine off, 5 nodes on 3 machines", away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).powerCut},
+	{name: "two of 5 machines stay off", machines: 5, away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).machinesStayOff},
 	{name: "from 5 nodes to 3", away: soon, silent: brief, planned: true, do: func(k *kube) { k.shrink(3) }},
 	{name: "from 3 nodes to 9", away: soon, silent: 2 * brief, planned: true, do: func(k *kube) { k.grow(maxPods) }},
 	{name: "from 9 nodes to 3", away: soon, silent: brief, planned: true, do: func(k *kube) { k.shrink(3) }},
@@ -119,9 +124,9 @@ func pod(i int) string { return fmt.Sprint("shoal-", i) }
 // SHOAL_K8S_LOAD is a command: with the name of an image and the path of a static program
 // it makes the image and has all machines know it. SHOAL_K8S_POWER, if set, is one that
 // gets "off" or "on" and a machine's name. SHOAL_K8S_MOVES is a regular expression that picks
-// moves by their names.
+// moves by their names. SHOAL_K8S_VALUES has more values for helm install, with spaces between them.
 func TestKubernetes(t *testing.T) {
-	k := &kube{t: t, load: os.Getenv("SHOAL_K8S_LOAD"), power: os.Getenv("SHOAL_K8S_POWER"), replicas: 3}
+	k := &kube{t: t, load: os.Getenv("SHOAL_K8S_LOAD"), power: os.Getenv("SHOAL_K8S_POWER")}
 	if k.load == "" {
 		t.Skip("a real Kubernetes is for make e2e-k8s (SHOAL_K8S_LOAD)")
 	}
@@ -130,7 +135,9 @@ func TestKubernetes(t *testing.T) {
 	l := startLoad(t, &cluster{t: t, balancers: []string{k.balancer, k.balancer, k.balancer}, access: k.access}, loadConfig{seed: 1, window: 30, pace: 100 * time.Millisecond})
 	rows := []string{"| move | a client away | a publisher without PUBACK | connects refused |", "|---|---|---|---|"}
 	for _, m := range moves {
-		if picked.MatchString(m.name) {
+		if len(k.machines) < m.machines {
+			t.Logf("left out, because it needs %d machines: %s", m.machines, m.name)
+		} else if picked.MatchString(m.name) {
 			rows = append(rows, k.try(m))
 			t.Log(rows[len(rows)-1])
 		}
@@ -144,40 +151,56 @@ const (
 	startTimes    = `jsonpath={range .items[*]}{.status.containerStatuses[?(@.name=="shoal")].state.running.startedAt}{" "}{end}`
 )
 
-// powerCut turns the last machine off for a minute: clients are elsewhere by then, and
+// powerCut turns the last machine that has a pod off for a minute: clients are elsewhere by then, and
 // Kubernetes has noticed.
 func (k *kube) powerCut() {
+	used := strings.Fields(k.kubectl("get", "pods", "-l", "app.kubernetes.io/name=shoal", "-o", "jsonpath={..spec.nodeName}"))
+	for _, m := range slices.Backward(k.machines[1:]) {
+		if slices.Contains(used, m.name) {
+			k.turnOff(m.name, func() {})
+			time.Sleep(30 * time.Second)
+			k.turnOn(m.name)
+			return
+		}
+	}
+	k.t.Fatal("all pods are on the first machine")
+}
+
+// turnOff turns a machine off, calls meanwhile, and waits until Kubernetes has noticed.
+func (k *kube) turnOff(machine string, meanwhile func()) {
 	if k.power == "" {
 		k.t.Skip("nothing can turn a machine off (SHOAL_K8S_POWER)")
 	}
-	last := k.machines[len(k.machines)-1].name
-	if k.kubectl("get", "pods", "-l", "app.kubernetes.io/name=shoal", "--field-selector=spec.nodeName="+last, "-o", "name") == "" {
-		k.t.Fatalf("%s has no pod to lose", last)
-	}
 	k.excuse(10*time.Second, func() { // until its pods are out of the service, and the machines know
-		k.run(k.power, "off", last)
-		k.kubectl("wait", "node/"+last, "--for=condition=Ready=unknown", "--timeout="+kubeTime.String())
-		within(k.t, kubeTime, "no client is sent to "+last, func() error {
-			if served := k.kubectl("get", "endpointslices", "-l", "kubernetes.io/service-name=shoal", "-o", readyMachines); slices.Contains(strings.Fields(served), last) {
+		k.run(k.power, "off", machine)
+		meanwhile()
+		k.kubectl("wait", "node/"+machine, "--for=condition=Ready=unknown", "--timeout="+kubeTime.String())
+		within(k.t, kubeTime, "no client is sent to "+machine, func() error {
+			if served := k.kubectl("get", "endpointslices", "-l", "kubernetes.io/service-name=shoal", "-o", readyMachines); slices.Contains(strings.Fields(served), machine) {
 				time.Sleep(100 * time.Millisecond)
 				return fmt.Errorf("the service has pods on %s", served)
 			}
 			return nil
 		})
 	})
-	time.Sleep(30 * time.Second)
+}
+
+// turnOn turns machines on, and waits until all pods are ready.
+func (k *kube) turnOn(machines ...string) {
 	k.excuse(0, func() {
 		on := time.Now().Truncate(time.Second)
-		k.run(k.power, "on", last)
-		within(k.t, kubeTime, "the pods of "+last+" have been started anew", func() error { // till then they count as ready as they were
-			for _, at := range strings.Fields(k.kubectl("get", "pods", "-l", "app.kubernetes.io/name=shoal", "--field-selector=spec.nodeName="+last, "-o", startTimes)) {
-				if began, err := time.Parse(time.RFC3339, at); err != nil || began.Before(on) {
-					time.Sleep(time.Second)
-					return fmt.Errorf("one runs since %s (%v)", at, err)
+		for _, machine := range machines {
+			k.run(k.power, "on", machine)
+			within(k.t, kubeTime, "the pods of "+machine+" have been started anew", func() error { // till then they count as ready as they were
+				for _, at := range strings.Fields(k.kubectl("get", "pods", "-l", "app.kubernetes.io/name=shoal", "--field-selector=spec.nodeName="+machine, "-o", startTimes)) {
+					if began, err := time.Parse(time.RFC3339, at); err != nil || began.Before(on) {
+						time.Sleep(time.Second)
+						return fmt.Errorf("one runs since %s (%v)", at, err)
+					}
 				}
-			}
-			return nil
-		})
+				return nil
+			})
+		}
 		k.ready()
 	})
 }
