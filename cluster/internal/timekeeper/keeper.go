@@ -91,7 +91,7 @@ func (k *Keeper) downtime(parent context.Context, anchor *shoalpb.Tick) (now sur
 			passed, known = byWall(anchor, now.readings, now.voters)
 			if known && passed > uint64(time.Hour.Milliseconds()) {
 				k.Replica.Log().Info("all nodes were down: the time counts for what expires, as their wall clocks tell it",
-					"time", time.Duration(passed/1000)*time.Second)
+					"downtime", time.Duration(passed/1000)*time.Second)
 			}
 		}
 		if known {
