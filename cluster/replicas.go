@@ -138,7 +138,7 @@ func (n *shards) dropShard(ctx context.Context, id uint32) error {
 		return err
 	}
 	// The log goes first: log entries without the state before them would count as a bad disk.
-	if err := n.logs.EmptyGroup(id); err != nil {
+	if err := raftgroup.DeleteLog(n.logs.Group(id)); err != nil {
 		return err
 	}
 	if err := n.dir.RemoveState(id); err != nil {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -17,7 +19,7 @@ func TestDeletedReplicasElectNobody(t *testing.T) {
 	g.expect(1)
 	for _, name := range g.names {
 		g.stop(name)
-		g.deleteReplica(name)
+		g.deleteReplica(name, 0)
 	}
 	g.startAll()
 	for end := time.Now().Add(2 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
@@ -32,7 +34,13 @@ func TestDeletedReplicasElectNobody(t *testing.T) {
 // Node c stays away while its group goes on, and b deletes its replica after a move. Both start, and b opens an
 // empty replica: the shard is to come back, or its copy of the directory is old. With the vote of b, c would
 // lead by a configuration that is long gone, and overwrite what the others have committed.
+// The same holds if b has got its first entries again.
 func TestDeletedReplicaElectsNoStaleOne(t *testing.T) {
+	t.Run("empty", func(t *testing.T) { electNoStaleOne(t, 0) })
+	t.Run("partly caught up", func(t *testing.T) { electNoStaleOne(t, 2) })
+}
+
+func electNoStaleOne(t *testing.T, regained int) {
 	g := newGroup(t, "a", "b", "c")
 	g.commit(1)
 	g.expect(1)
@@ -40,7 +48,7 @@ func TestDeletedReplicaElectsNoStaleOne(t *testing.T) {
 	g.commit(2)
 	g.stop("a")
 	g.stop("b")
-	g.deleteReplica("b")
+	g.deleteReplica("b", regained)
 	b, c := g.start("b"), g.start("c")
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if b.Leads() || c.Leads() {
@@ -54,8 +62,9 @@ func TestDeletedReplicaElectsNoStaleOne(t *testing.T) {
 	g.expect(1, 2, 3)
 }
 
-// deleteReplica deletes the replica of a stopped server, as shards.dropShard does it.
-func (g *group) deleteReplica(name string) {
+// deleteReplica deletes the replica of a stopped server, as shards.dropShard does it. Then it stores
+// so many of its first entries again.
+func (g *group) deleteReplica(name string, regained int) {
 	t := g.t
 	dir, err := storage.Open(filepath.Join(g.dir, name), storage.Options{NodeID: name})
 	if err != nil {
@@ -65,7 +74,17 @@ func (g *group) deleteReplica(name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := logs.EmptyGroup(1); err != nil {
+	first := make([]*raft.Log, regained)
+	for i := range first {
+		first[i] = new(raft.Log)
+		if err := logs.Group(1).GetLog(uint64(i+1), first[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := DeleteLog(logs.Group(1)); err != nil {
+		t.Fatal(err)
+	}
+	if err := logs.Group(1).StoreLogs(first); err != nil {
 		t.Fatal(err)
 	}
 	if err := dir.RemoveState(1); err != nil {

@@ -68,14 +68,12 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	if err := bootstrap(c.Logs, c.State, founders); err != nil {
 		return nil, nil, fmt.Errorf("bootstrap: %w", err)
 	}
-	// An empty replica would vote for anybody. If this server has deleted an earlier one, the configuration of a
-	// node that was away still names it, and the two could elect a second leader. Only the term is left of it.
-	term, err := c.Logs.GetUint64(KeyCurrentTerm)
+	deleted, err := c.deletedEnd()
 	if err != nil {
 		return nil, nil, err
 	}
-	if term > 0 && c.isEmpty() {
-		i.trans.WithholdVotes(c.isEmpty)
+	if c.endsBefore(deleted) {
+		i.trans.WithholdVotes(func() bool { return c.endsBefore(deleted) })
 	}
 	if i.Raft, err = raft.NewRaft(c.raft(notify), &fsm{g: g, installs: c.State.Installs()}, c.Logs, c.Logs, c.State.SnapshotStore(), i.trans); err != nil {
 		return nil, nil, err
@@ -91,13 +89,6 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	}))
 	i.first = time.AfterFunc(i.firstWait(), i.lookForLeader)
 	return i, notify, nil
-}
-
-// isEmpty reports whether the replica has neither an entry nor a checkpoint.
-func (c *Config) isEmpty() bool {
-	last, _ := c.Logs.LastIndex()
-	_, has := c.State.Marker()
-	return last == 0 && !has
 }
 
 // firstWait is how long a replica that has just started waits for a leader. A leader finds it

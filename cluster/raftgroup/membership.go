@@ -105,7 +105,7 @@ func (m *Membership) Change(s *GroupStatus, what shoalpb.ReconfigureRequest_Chan
 			return nil
 		case !member:
 			return fmt.Errorf("%s is not a member of the group", server)
-		case !s.healthy(now) || now.Matched == 0: // an empty replica may not vote: see newInstance
+		case !s.healthy(now) || now.Matched == 0: // an empty replica may not vote: see deleted.go
 			return fmt.Errorf("%s is not caught up yet", server)
 		}
 		if err := m.quorum(s, server, true); err != nil {

@@ -26,7 +26,7 @@ type receiver struct {
 	withholds atomic.Pointer[func() bool]
 }
 
-var errNoVote = errors.New("this server has deleted its replica of the group, and does not vote until it has entries again")
+var errNoVote = errors.New("this server has deleted its replica of the group, and does not vote until it has caught up")
 
 // WithholdVotes refuses the requests for votes and pre-votes as long as while returns true.
 func (r *receiver) WithholdVotes(while func() bool) { r.withholds.Store(&while) }
