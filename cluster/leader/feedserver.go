@@ -84,14 +84,7 @@ func (l *feeds) request(s *nodeFeed, r *shoalpb.FeedRequest) (taken bool) {
 	if len(r.Volatiles) == 0 {
 		return true
 	}
-	// A process that was frozen may have been declared dead since its stream was opened. Its clients have
-	// published newer messages elsewhere.
-	fenced := l.view.IsFenced(routing.Process{Node: r.Node, Boot: r.Boot})
-	if !fenced && l.knowsSlots(r.Fence) {
-		l.spread(r.Volatiles, r.Picks)
-	} else {
-		l.lose("", r.Volatiles...)
-	}
+	l.spread(r)
 	s.took(r.Volatiles)
 	s.wake.Set()
 	return true
@@ -124,11 +117,16 @@ func (l *feeds) knowsSlots(fence uint64) bool {
 
 // spread delivers messages with QoS 0, or for QoS 0 subscriptions, to the feeds of the
 // matching sessions. It does so in portions, and waits for congested feeds before each.
-func (l *feeds) spread(messages []*shoalpb.Message, picks []*shoalpb.MessagePick) {
-	of := routing.PicksOf(picks)
-	for next := 0; next < len(messages); {
+func (l *feeds) spread(r *shoalpb.FeedRequest) {
+	of := routing.PicksOf(r.Picks)
+	for next := 0; next < len(r.Volatiles); next = l.spreadFrom(next, r.Volatiles, &of) {
 		l.awaitRoom()
-		next = l.spreadFrom(next, messages, &of)
+		// A process that was frozen may have been declared dead since its stream was opened. Its clients have
+		// published newer messages elsewhere.
+		if l.view.IsFenced(routing.Process{Node: r.Node, Boot: r.Boot}) || !l.knowsSlots(r.Fence) {
+			l.lose("", r.Volatiles[next:]...)
+			return
+		}
 	}
 }
 
