@@ -37,6 +37,8 @@ func (r *Router) wayTo(node string) (via string, lasts context.Context) {
 func (r *Router) dial(ctx context.Context, via string, lasts context.Context, open *shoalpb.TunnelFrame) (net.Conn, error) {
 	class := raftnet.Class(open.Class)
 	switch {
+	case open.Class > uint32(raftnet.Probe):
+		return nil, fmt.Errorf("unknown class of connections: %d", open.Class)
 	case via == "":
 		return r.c.Pool.DialDirect(ctx, open.To, class, open.Address)
 	case slices.Contains(open.Passed, via):
