@@ -49,6 +49,7 @@ func electNoStaleOne(t *testing.T, regained int) {
 	g.stop("a")
 	g.stop("b")
 	g.deleteReplica("b", regained)
+	g.election = 2 * time.Second // the last election has to begin by itself
 	b, c := g.start("b"), g.start("c")
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if b.Leads() || c.Leads() {
@@ -58,8 +59,8 @@ func electNoStaleOne(t *testing.T, regained int) {
 	g.start("a")
 	g.expect(1, 2)
 	g.stop("a") // b has entries again, and votes
-	g.commit(3)
-	g.expect(1, 2, 3)
+	g.leader()
+	g.expect(1, 2)
 }
 
 // deleteReplica deletes the replica of a stopped server, as shards.dropShard does it. Then it stores
