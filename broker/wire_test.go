@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/internal/ostest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
@@ -148,7 +149,7 @@ func visit(addr string, v packet.Version, id string, r *rand.Rand) error {
 
 // TestPark: a connection between two packets has no goroutine.
 func TestPark(t *testing.T) {
-	if runtime.GOOS != "linux" {
+	if !ostest.Linux {
 		t.Skip("sockets are watched on Linux only")
 	}
 	n := start(t)
@@ -262,7 +263,7 @@ func TestFarewellIsRead(t *testing.T) {
 //
 //test:norace
 func TestIdleMemory(t *testing.T) {
-	if testing.Short() || runtime.GOOS != "linux" {
+	if testing.Short() || !ostest.Linux {
 		t.Skip("takes 2,000 connections, and /proc")
 	}
 	n := start(t)

@@ -15,23 +15,6 @@ import (
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
-// fillState writes n rows of 10 KB in one checkpoint, and drops those of the
-// former one that are not among them.
-func fillState(t testing.TB, s *StateFile, index uint64, n, former int) {
-	t.Helper()
-	must(t, s.Checkpoint(markerAt(index), func(r Rows) error {
-		for i := range max(n, former) {
-			key := fmt.Appendf(nil, "%05d", i)
-			if i >= n {
-				must(t, r.Delete("a", key))
-				continue
-			}
-			must(t, r.Put("a", key, bytes.Repeat([]byte{byte(i), byte(index)}, 5000)))
-		}
-		return r.Put("at", []byte("index"), fmt.Append(nil, index))
-	}))
-}
-
 func blocks(t testing.TB, path string) int64 {
 	t.Helper()
 	var st unix.Stat_t

@@ -12,6 +12,23 @@ import (
 	"time"
 )
 
+// fillState writes n rows of 10 KB in one checkpoint, and drops those of the
+// former one that are not among them.
+func fillState(t testing.TB, s *StateFile, index uint64, n, former int) {
+	t.Helper()
+	must(t, s.Checkpoint(markerAt(index), func(r Rows) error {
+		for i := range max(n, former) {
+			key := fmt.Appendf(nil, "%05d", i)
+			if i >= n {
+				must(t, r.Delete("a", key))
+				continue
+			}
+			must(t, r.Put("a", key, bytes.Repeat([]byte{byte(i), byte(index)}, 5000)))
+		}
+		return r.Put("at", []byte("index"), fmt.Append(nil, index))
+	}))
+}
+
 // TestCrashLeavesNoState: the state file of a group that has left the disk is gone after a crash, too.
 // Nobody would ever delete it otherwise.
 func TestCrashLeavesNoState(t *testing.T) {

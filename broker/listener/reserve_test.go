@@ -2,9 +2,9 @@ package listener_test
 
 import (
 	"net"
-	"runtime"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/internal/ostest"
 	"github.com/shoalmq/shoal/broker/listener"
 )
 
@@ -12,7 +12,7 @@ import (
 // until Listen, is given back by Close, and can be taken again at once although
 // connections linger.
 func TestReserve(t *testing.T) {
-	if runtime.GOOS != "linux" {
+	if !ostest.Linux {
 		t.Skip("an address can be reserved on Linux only")
 	}
 	for _, host := range []string{"127.0.0.1:0", ":0", "0.0.0.0:0", "[::]:0", "localhost:0", "[::1]:0"} {

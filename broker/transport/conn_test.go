@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/internal/ostest"
 )
 
 // peer is a User whose packets are a length and as many bytes. It answers each with
@@ -343,7 +345,7 @@ func TestFinish(t *testing.T) {
 // A client that has gone with everything read shows as hung up, unlike one that has
 // left something.
 func TestHungUp(t *testing.T) {
-	if runtime.GOOS != "linux" {
+	if !ostest.Linux {
 		t.Skip("it cannot be known without epoll")
 	}
 	p := &peer{holds: true}

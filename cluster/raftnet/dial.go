@@ -6,10 +6,8 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
-	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
@@ -147,19 +145,6 @@ var tcpDialer = &net.Dialer{
 	KeepAliveConfig: net.KeepAliveConfig{
 		Enable: true, Idle: time.Second, Interval: time.Second, Count: int(deadAfter / time.Second),
 	},
-}
-
-// setDeadAfter makes the kernel close a connection when sent bytes stay unacknowledged for
-// deadAfter.
-func setDeadAfter(_, _ string, c syscall.RawConn) error {
-	var failed error
-	err := c.Control(func(fd uintptr) {
-		failed = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadAfter.Milliseconds()))
-	})
-	if err != nil {
-		return err
-	}
-	return failed
 }
 
 // dialledConn is a connection that knows which host was dialled.

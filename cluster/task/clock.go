@@ -3,9 +3,6 @@ package task
 import (
 	"sync/atomic"
 	"time"
-	"unsafe"
-
-	"golang.org/x/sys/unix"
 )
 
 // BootTime reads the boot-time clock. It continues while the machine is suspended or the
@@ -15,13 +12,7 @@ func BootTime() time.Duration {
 	if now := time.Now(); isVirtual(now) {
 		return now.Sub(virtualBoot)
 	}
-	var t unix.Timespec
-	// Like the calls of package quiet, this one does not wake the runtime's watching thread.
-	_, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&t)), 0)
-	if errno != 0 {
-		panic("read the boot-time clock: " + errno.Error()) // every supported kernel has it
-	}
-	return time.Duration(t.Nano())
+	return readBootClock()
 }
 
 // virtualBoot is a day before the clock of a bubble begins.

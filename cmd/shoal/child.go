@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"os/exec"
-	"runtime"
 	"syscall"
 	"time"
 )
 
 // childGrace is how long a node may take to drain and close. Then it is killed.
 const childGrace = 40 * time.Second
+
+// childMark is set in the environment of a child. Its standard input is a pipe that nobody writes to.
+const childMark = "_SHOAL_DEV_CHILD"
 
 // child is a running node of shoal dev.
 type child struct {
@@ -25,22 +28,27 @@ func startChild(program string, args []string, log io.Writer) (*child, error) {
 	c := &child{cmd: exec.Command(program, args...), done: make(chan error, 1)}
 	c.cmd.Stdout, c.cmd.Stderr = log, log
 	c.cmd.SysProcAttr = childAttr()
-	started := make(chan error)
-	go func() {
-		// Linux sends the parent-death signal when the *thread* that started the child ends,
-		// so this thread must live as long as the child.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		err := c.cmd.Start()
-		started <- err
-		if err == nil {
-			c.done <- c.cmd.Wait()
-		}
-	}()
-	if err := <-started; err != nil {
+	c.cmd.Env = append(os.Environ(), childMark+"=1")
+	if _, err := c.cmd.StdinPipe(); err != nil { // Wait closes it, or the end of this process
 		return nil, err
 	}
+	if err := c.cmd.Start(); err != nil {
+		return nil, err
+	}
+	go func() { c.done <- c.cmd.Wait() }()
 	return c, nil
+}
+
+// stopWithParent calls stop when the process that has called startChild is gone, however it ended.
+// In other processes it does nothing.
+func stopWithParent(stop func()) {
+	if os.Getenv(childMark) == "" {
+		return
+	}
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		stop()
+	}()
 }
 
 func (c *child) pid() int { return c.cmd.Process.Pid }
@@ -68,7 +76,7 @@ func (c *child) stop() error {
 		return <-c.done // the process has ended already
 	}
 	// A suspended process handles SIGTERM only after SIGCONT.
-	_ = c.cmd.Process.Signal(syscall.SIGCONT)
+	resume(c.cmd.Process)
 	select {
 	case err := <-c.done:
 		return err

@@ -3,7 +3,6 @@ package main
 import (
 	"os"
 	"runtime/debug"
-	"syscall"
 
 	"github.com/spf13/cobra"
 )
@@ -22,6 +21,6 @@ func abortOnCrash() {
 	}
 	// A core file holds keys and messages, and the process keeps its ports and its lock until the
 	// file is written.
-	_ = syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}) // lowering a limit cannot fail
+	disableCoreFiles()
 	debug.SetTraceback("crash")
 }

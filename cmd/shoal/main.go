@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -32,7 +33,9 @@ func main() {
 func run(args []string) int {
 	ctx, stop := untilSignal()
 	defer stop()
+	stopWithParent(stop)
 	root := rootCommand()
+	refuseNodes(root, runtime.GOOS)
 	if cmd, _, err := root.Find(args); err == nil && isService(cmd) {
 		abortOnCrash()
 	}

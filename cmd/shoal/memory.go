@@ -84,7 +84,7 @@ func groupLimits(of string) (files []string) {
 func totalMemory(meminfo string) uint64 {
 	text, err := os.ReadFile(meminfo)
 	if err != nil {
-		return 0
+		return memoryWithoutProc()
 	}
 	r := bufio.NewReader(bytes.NewReader(text))
 	for {

@@ -26,7 +26,7 @@ import (
 // These tests run the real program: the test binary is one when its first
 // argument is a command.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == "serve" {
+	if len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "dev") {
 		os.Exit(run(os.Args[1:]))
 	}
 	if len(os.Args) > 1 && os.Args[1] == aboutToExit {

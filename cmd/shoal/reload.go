@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
@@ -91,16 +89,6 @@ func (d *daemon) settings() map[string]string {
 	}
 	values["log-level"] = strings.ToLower(d.log.level.Level().String())
 	return values
-}
-
-// monotonic returns the time in microseconds. systemd needs it to match the answer with its
-// reload request.
-func monotonic() int64 {
-	var t unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &t); err != nil {
-		return 0
-	}
-	return t.Nano() / 1000
 }
 
 // notifyTimeout limits the wait for a service manager that does not read.

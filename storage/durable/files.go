@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
+	"syscall"
 )
 
 // OpenFunc opens a file like os.OpenFile.
@@ -31,14 +33,22 @@ func TempName(path, infix string) string {
 	return path + infix + RandomHex(6)
 }
 
-// SyncDir makes creations, renames and deletions in a directory durable.
-func SyncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
+// WritePid writes this process's id into the lock file. It only serves error messages.
+func WritePid(lock *os.File) {
+	if lock.Truncate(0) == nil {
+		_, _ = lock.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
 	}
-	defer d.Close()
-	return d.Sync()
+}
+
+// retryEINTR repeats a system call while signals interrupt it. Package os does that by itself,
+// package unix does not. FUSE, CIFS and tmpfs return EINTR despite SA_RESTART, and the Go runtime
+// sends signals to its own threads.
+func retryEINTR(call func() error) error {
+	for {
+		if err := call(); !errors.Is(err, syscall.EINTR) {
+			return err
+		}
+	}
 }
 
 // MakeDir creates a directory and its missing parents, and makes each of them durable.

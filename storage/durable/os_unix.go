@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -44,11 +43,14 @@ func Lock(dir string, create bool) (*os.File, error) {
 	return nil, fmt.Errorf("lock %s: %w", dir, ErrLocked)
 }
 
-// WritePid writes this process's id into the lock file. It only serves error messages.
-func WritePid(lock *os.File) {
-	if lock.Truncate(0) == nil {
-		_, _ = lock.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
+// SyncDir makes creations, renames and deletions in a directory durable.
+func SyncDir(path string) error {
+	d, err := os.Open(path)
+	if err != nil {
+		return err
 	}
+	defer d.Close()
+	return d.Sync()
 }
 
 // FreeBytes returns how many bytes an unprivileged process may still write to the file system
@@ -59,17 +61,6 @@ func FreeBytes(path string) (uint64, error) {
 		return 0, fmt.Errorf("read free space of %s: %w", path, err)
 	}
 	return uint64(s.Bavail) * blockBytes(&s), nil
-}
-
-// retryEINTR repeats a system call while signals interrupt it. Package os does that by itself,
-// package unix does not. FUSE, CIFS and tmpfs return EINTR despite SA_RESTART, and the Go runtime
-// sends signals to its own threads.
-func retryEINTR(call func() error) error {
-	for {
-		if err := call(); !errors.Is(err, unix.EINTR) {
-			return err
-		}
-	}
 }
 
 // hasPlenty reports whether this 64-bit process may reserve plenty of addresses. "ulimit -v" may

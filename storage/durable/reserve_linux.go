@@ -1,7 +1,8 @@
+//go:build !portable
+
 package durable
 
 import (
-	"cmp"
 	"errors"
 	"os"
 
@@ -17,10 +18,6 @@ func reserve(f *os.File, size int64) error {
 	}
 	return err
 }
-
-// blockBytes returns the unit in which a file system counts its blocks. Bsize is only the best size
-// of a transfer: on virtiofs it may be 256 times as much.
-func blockBytes(s *unix.Statfs_t) uint64 { return uint64(cmp.Or(s.Frsize, s.Bsize)) }
 
 // syncData makes the contents of a file durable, and of its metadata only what is needed to read
 // them.

@@ -1,20 +1,13 @@
-//go:build unix && !linux
+//go:build !linux || portable
 
 package durable
 
-import (
-	"os"
+import "os"
 
-	"golang.org/x/sys/unix"
-)
+// reserve only sets the length of the file. APFS writes each change to new blocks, so reserved ones
+// would not keep a write from failing on a full disk.
+func reserve(f *os.File, size int64) error { return f.Truncate(size) }
 
-// reserve sets the length of the file. It cannot reserve blocks on this system.
-func reserve(f *os.File, size int64) error {
-	return f.Truncate(size)
-}
-
-// blockBytes returns the unit in which a file system counts its blocks.
-func blockBytes(s *unix.Statfs_t) uint64 { return uint64(s.Bsize) }
-
-// syncData makes the contents of a file durable.
+// syncData makes the contents of a file durable. On macOS, Sync uses F_FULLFSYNC, which also empties
+// the cache of the drive; fsync does not.
 func syncData(f *os.File) error { return f.Sync() }

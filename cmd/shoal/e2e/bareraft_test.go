@@ -26,6 +26,11 @@ import (
 const bareRaftCommand = "bare-raft"
 
 const (
+	warmUp     = measureFor / 4 // as bench.Flow does
+	measureFor = 10 * time.Second
+)
+
+const (
 	// bareMessageBytes is a message of 256 B as a log has it, with its topic.
 	bareMessageBytes = 256 + 48
 	// bareInFlight entries of each group are proposed and not applied.

@@ -6,14 +6,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	bench "github.com/shoalmq/shoal/cmd/bench/load"
-)
-
-const (
-	warmUp     = measureFor / 4 // as bench.Flow does
-	measureFor = 10 * time.Second
 )
 
 // TestBesideBareRaft prints the first table of docs/measurements.md: what durable messages cost on

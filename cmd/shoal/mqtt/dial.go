@@ -11,12 +11,12 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/coder/websocket"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 )
 
 // Dialer says how to reach a server.
@@ -46,7 +46,7 @@ func (d *Dialer) dial(ctx context.Context, server string) (net.Conn, error) {
 		secured := tls.Client(nc, config)
 		if err := secured.HandshakeContext(ctx); err != nil {
 			nc.Close()
-			if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+			if errors.Is(err, io.EOF) || neterr.IsReset(err) {
 				err = errors.New("the server has closed the connection; does it speak TLS there?")
 			}
 			return nil, fmt.Errorf("TLS with %s: %w", server, err)

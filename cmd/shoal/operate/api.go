@@ -18,7 +18,6 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,6 +25,7 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 )
 
 const (
@@ -227,7 +227,7 @@ func reason(err error) error {
 		err = of.Err
 	}
 	switch {
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+	case errors.Is(err, io.EOF), neterr.IsReset(err):
 		return errors.New("it has closed the connection; is that its port for MQTT?")
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return fmt.Errorf("%w; give the CA of the node with --ca", err)

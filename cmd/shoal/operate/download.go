@@ -12,8 +12,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/storage/durable"
 )
@@ -26,10 +24,10 @@ func (a *api) downloadTo(ctx context.Context, name string, keep int) (c *backup.
 		return nil, fmt.Errorf("write %s: %w", name, cause(err))
 	}
 	defer func() {
+		file.Close() // first, for Windows deletes no open file
 		if err != nil {
 			os.Remove(file.Name())
 		}
-		file.Close()
 	}()
 	if c, err = a.download(ctx, name, file); err != nil {
 		return nil, err
@@ -44,6 +42,9 @@ func (a *api) downloadTo(ctx context.Context, name string, keep int) (c *backup.
 // they have no space.
 func keepPart(file *os.File, name string, keep int, cluster string) error {
 	if err := file.Sync(); err != nil {
+		return err
+	}
+	if err := allowRename(file); err != nil {
 		return err
 	}
 	return putInPlace(file.Name(), name, keep, cluster)
@@ -67,22 +68,14 @@ func createPart(name string) (*os.File, error) {
 			continue
 		}
 		if old, err := os.Open(filepath.Join(dir, e.Name())); err == nil {
-			if lock(old) {
+			isLeft := lock(old)
+			old.Close()
+			if isLeft {
 				os.Remove(old.Name())
 			}
-			old.Close()
 		}
 	}
 	return file, nil
-}
-
-// lock locks a file until it is closed. It returns false if another command has locked it.
-func lock(f *os.File) bool {
-	for {
-		if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != unix.EINTR {
-			return err == nil
-		}
-	}
 }
 
 // clusterOf returns the cluster of the backup that has the name now, "" if there is none. It returns an

@@ -13,13 +13,13 @@ import (
 	"math"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
@@ -160,7 +160,7 @@ func advise(err error) error {
 		return errors.New("interrupted")
 	case errors.As(err, &refusal):
 		advice = adviceFor[refusal.Code]
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case neterr.IsRefused(err):
 		advice = "no broker listens there: check -h and -p"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		advice = "give the CA of the server with --cafile"

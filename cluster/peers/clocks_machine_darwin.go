@@ -1,0 +1,19 @@
+package peers
+
+import (
+	"hash/fnv"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// thisMachine names the present run of the boot-time clock, 0 if the kernel does not tell.
+var thisMachine = sync.OnceValue(func() uint64 {
+	id, err := unix.Sysctl("kern.bootsessionuuid")
+	if err != nil || id == "" {
+		return 0
+	}
+	h := fnv.New64a()
+	h.Write([]byte(id))
+	return h.Sum64()
+})

@@ -1,0 +1,8 @@
+package neterr
+
+import "golang.org/x/sys/windows"
+
+const (
+	refused = windows.WSAECONNREFUSED
+	reset   = windows.WSAECONNRESET
+)
