@@ -998,8 +998,15 @@ type Recover struct {
 	Server *NodeDisk `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`
 	// shards of the cluster, and those of them that the disk has, ascending; the
 	// others begin empty.
-	Shards        uint32   `protobuf:"varint,3,opt,name=shards,proto3" json:"shards,omitempty"`
-	Kept          []uint32 `protobuf:"varint,4,rep,packed,name=kept,proto3" json:"kept,omitempty"`
+	Shards uint32   `protobuf:"varint,3,opt,name=shards,proto3" json:"shards,omitempty"`
+	Kept   []uint32 `protobuf:"varint,4,rep,packed,name=kept,proto3" json:"kept,omitempty"`
+	// The fields below, of format 13, are for a directory that disagrees with the
+	// shards. added has the last log index of each shard that it does not know.
+	Added []uint64 `protobuf:"varint,5,rep,packed,name=added,proto3" json:"added,omitempty"`
+	// slots has the shard of each slot, and transfers the highest number of a
+	// transfer that a shard knows.
+	Slots         []uint32 `protobuf:"varint,6,rep,packed,name=slots,proto3" json:"slots,omitempty"`
+	Transfers     uint64   `protobuf:"varint,7,opt,name=transfers,proto3" json:"transfers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1060,6 +1067,27 @@ func (x *Recover) GetKept() []uint32 {
 		return x.Kept
 	}
 	return nil
+}
+
+func (x *Recover) GetAdded() []uint64 {
+	if x != nil {
+		return x.Added
+	}
+	return nil
+}
+
+func (x *Recover) GetSlots() []uint32 {
+	if x != nil {
+		return x.Slots
+	}
+	return nil
+}
+
+func (x *Recover) GetTransfers() uint64 {
+	if x != nil {
+		return x.Transfers
+	}
+	return 0
 }
 
 var File_directory_proto protoreflect.FileDescriptor
@@ -1137,13 +1165,16 @@ const file_directory_proto_rawDesc = "" +
 	"\rSTEP_GIVEN_UP\x10\x02\"2\n" +
 	"\bNodeDown\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04boot\x18\x02 \x01(\x04R\x04boot\"\x80\x01\n" +
+	"\x04boot\x18\x02 \x01(\x04R\x04boot\"\xca\x01\n" +
 	"\aRecover\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12*\n" +
 	"\x06server\x18\x02 \x01(\v2\x12.shoal.v1.NodeDiskR\x06server\x12\x16\n" +
 	"\x06shards\x18\x03 \x01(\rR\x06shards\x12\x12\n" +
-	"\x04kept\x18\x04 \x03(\rR\x04keptB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\x04kept\x18\x04 \x03(\rR\x04kept\x12\x14\n" +
+	"\x05added\x18\x05 \x03(\x04R\x05added\x12\x14\n" +
+	"\x05slots\x18\x06 \x03(\rR\x05slots\x12\x1c\n" +
+	"\ttransfers\x18\a \x01(\x04R\ttransfersB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_directory_proto_rawDescOnce sync.Once

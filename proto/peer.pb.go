@@ -4343,9 +4343,12 @@ type HelloReply struct {
 	WallMs uint64 `protobuf:"varint,12,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
 	// replicas that this node would give the shards of a new cluster; 0 means 3.
 	Replicas uint32 `protobuf:"varint,30,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	// machine and uptime_ms are as in ClockReading.
+	// These are as in ClockReading.
 	Machine       uint64 `protobuf:"fixed64,20,opt,name=machine,proto3" json:"machine,omitempty"`
 	UptimeMs      uint64 `protobuf:"varint,21,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
+	SetBackMs     uint64 `protobuf:"varint,22,opt,name=set_back_ms,json=setBackMs,proto3" json:"set_back_ms,omitempty"`
+	SetBackForMs  uint64 `protobuf:"varint,23,opt,name=set_back_for_ms,json=setBackForMs,proto3" json:"set_back_for_ms,omitempty"`
+	SetForwardMs  uint64 `protobuf:"varint,24,opt,name=set_forward_ms,json=setForwardMs,proto3" json:"set_forward_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4481,6 +4484,27 @@ func (x *HelloReply) GetMachine() uint64 {
 func (x *HelloReply) GetUptimeMs() uint64 {
 	if x != nil {
 		return x.UptimeMs
+	}
+	return 0
+}
+
+func (x *HelloReply) GetSetBackMs() uint64 {
+	if x != nil {
+		return x.SetBackMs
+	}
+	return 0
+}
+
+func (x *HelloReply) GetSetBackForMs() uint64 {
+	if x != nil {
+		return x.SetBackForMs
+	}
+	return 0
+}
+
+func (x *HelloReply) GetSetForwardMs() uint64 {
+	if x != nil {
+		return x.SetForwardMs
 	}
 	return 0
 }
@@ -4819,7 +4843,9 @@ type LoadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	// load is an encoded Load.
-	Load          []byte `protobuf:"bytes,2,opt,name=load,proto3" json:"load,omitempty"`
+	Load []byte `protobuf:"bytes,2,opt,name=load,proto3" json:"load,omitempty"`
+	// only_ask asks for LoadReply.restoring alone.
+	OnlyAsk       bool `protobuf:"varint,3,opt,name=only_ask,json=onlyAsk,proto3" json:"only_ask,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4868,6 +4894,13 @@ func (x *LoadRequest) GetLoad() []byte {
 	return nil
 }
 
+func (x *LoadRequest) GetOnlyAsk() bool {
+	if x != nil {
+		return x.OnlyAsk
+	}
+	return false
+}
+
 type LoadReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NotLeader bool                   `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
@@ -4879,7 +4912,9 @@ type LoadReply struct {
 	// left: messages are left to be removed (Load.done).
 	Left bool `protobuf:"varint,5,opt,name=left,proto3" json:"left,omitempty"`
 	// loaded: the shard has all of the backup.
-	Loaded        bool `protobuf:"varint,6,opt,name=loaded,proto3" json:"loaded,omitempty"`
+	Loaded bool `protobuf:"varint,6,opt,name=loaded,proto3" json:"loaded,omitempty"`
+	// restoring answers only_ask: a restore has begun, and has not ended.
+	Restoring     bool `protobuf:"varint,7,opt,name=restoring,proto3" json:"restoring,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4952,6 +4987,13 @@ func (x *LoadReply) GetLeft() bool {
 func (x *LoadReply) GetLoaded() bool {
 	if x != nil {
 		return x.Loaded
+	}
+	return false
+}
+
+func (x *LoadReply) GetRestoring() bool {
+	if x != nil {
+		return x.Restoring
 	}
 	return false
 }
@@ -5330,7 +5372,7 @@ const file_peer_proto_rawDesc = "" +
 	"\fHelloRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12+\n" +
-	"\apromise\x18\x02 \x01(\v2\x11.shoal.v1.PromiseR\apromise\"\x90\x03\n" +
+	"\apromise\x18\x02 \x01(\v2\x11.shoal.v1.PromiseR\apromise\"\xfd\x03\n" +
 	"\n" +
 	"HelloReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -5349,7 +5391,10 @@ const file_peer_proto_rawDesc = "" +
 	"\awall_ms\x18\f \x01(\x04R\x06wallMs\x12\x1a\n" +
 	"\breplicas\x18\x1e \x01(\rR\breplicas\x12\x18\n" +
 	"\amachine\x18\x14 \x01(\x06R\amachine\x12\x1b\n" +
-	"\tuptime_ms\x18\x15 \x01(\x04R\buptimeMs\"7\n" +
+	"\tuptime_ms\x18\x15 \x01(\x04R\buptimeMs\x12\x1e\n" +
+	"\vset_back_ms\x18\x16 \x01(\x04R\tsetBackMs\x12%\n" +
+	"\x0fset_back_for_ms\x18\x17 \x01(\x04R\fsetBackForMs\x12$\n" +
+	"\x0eset_forward_ms\x18\x18 \x01(\x04R\fsetForwardMs\"7\n" +
 	"\aPromise\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x12\n" +
 	"\x04void\x18\x02 \x01(\bR\x04void\"q\n" +
@@ -5368,10 +5413,11 @@ const file_peer_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\"7\n" +
 	"\vCopyRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"7\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"R\n" +
 	"\vLoadRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
-	"\x04load\x18\x02 \x01(\fR\x04load\"\xa0\x01\n" +
+	"\x04load\x18\x02 \x01(\fR\x04load\x12\x19\n" +
+	"\bonly_ask\x18\x03 \x01(\bR\aonlyAsk\"\xbe\x01\n" +
 	"\tLoadReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -5379,7 +5425,8 @@ const file_peer_proto_rawDesc = "" +
 	"\arefused\x18\x03 \x01(\tR\arefused\x12\x16\n" +
 	"\x06outbox\x18\x04 \x01(\x04R\x06outbox\x12\x12\n" +
 	"\x04left\x18\x05 \x01(\bR\x04left\x12\x16\n" +
-	"\x06loaded\x18\x06 \x01(\bR\x06loadedB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\x06loaded\x18\x06 \x01(\bR\x06loaded\x12\x1c\n" +
+	"\trestoring\x18\a \x01(\bR\trestoringB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_peer_proto_rawDescOnce sync.Once

@@ -2274,8 +2274,11 @@ type ClockReading struct {
 	WallMs uint64 `protobuf:"varint,4,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
 	// set_back_ms is by how much the wall clock was set back lately. That is
 	// remembered for another set_back_for_ms.
-	SetBackMs     uint64 `protobuf:"varint,5,opt,name=set_back_ms,json=setBackMs,proto3" json:"set_back_ms,omitempty"`
-	SetBackForMs  uint64 `protobuf:"varint,6,opt,name=set_back_for_ms,json=setBackForMs,proto3" json:"set_back_for_ms,omitempty"`
+	SetBackMs    uint64 `protobuf:"varint,5,opt,name=set_back_ms,json=setBackMs,proto3" json:"set_back_ms,omitempty"`
+	SetBackForMs uint64 `protobuf:"varint,6,opt,name=set_back_for_ms,json=setBackForMs,proto3" json:"set_back_for_ms,omitempty"`
+	// set_forward_ms is the sum of all steps forward that the node has seen its
+	// wall clock make, since its disk was empty.
+	SetForwardMs  uint64 `protobuf:"varint,7,opt,name=set_forward_ms,json=setForwardMs,proto3" json:"set_forward_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2348,6 +2351,13 @@ func (x *ClockReading) GetSetBackMs() uint64 {
 func (x *ClockReading) GetSetBackForMs() uint64 {
 	if x != nil {
 		return x.SetBackForMs
+	}
+	return 0
+}
+
+func (x *ClockReading) GetSetForwardMs() uint64 {
+	if x != nil {
+		return x.SetForwardMs
 	}
 	return 0
 }
@@ -4939,14 +4949,15 @@ const file_stream_proto_rawDesc = "" +
 	"\x04Tick\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x122\n" +
-	"\breadings\x18\x03 \x03(\v2\x16.shoal.v1.ClockReadingR\breadings\"\xb9\x01\n" +
+	"\breadings\x18\x03 \x03(\v2\x16.shoal.v1.ClockReadingR\breadings\"\xdf\x01\n" +
 	"\fClockReading\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\amachine\x18\x02 \x01(\x06R\amachine\x12\x1b\n" +
 	"\tuptime_ms\x18\x03 \x01(\x04R\buptimeMs\x12\x17\n" +
 	"\awall_ms\x18\x04 \x01(\x04R\x06wallMs\x12\x1e\n" +
 	"\vset_back_ms\x18\x05 \x01(\x04R\tsetBackMs\x12%\n" +
-	"\x0fset_back_for_ms\x18\x06 \x01(\x04R\fsetBackForMs\"\x9c\x02\n" +
+	"\x0fset_back_for_ms\x18\x06 \x01(\x04R\fsetBackForMs\x12$\n" +
+	"\x0eset_forward_ms\x18\a \x01(\x04R\fsetForwardMs\"\x9c\x02\n" +
 	"\x04Page\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x16\n" +
 	"\x06replay\x18\x02 \x01(\x04R\x06replay\x12\x14\n" +

@@ -1957,6 +1957,11 @@ func (m *ClockReading) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.SetForwardMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SetForwardMs))
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.SetBackForMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SetBackForMs))
 		i--
@@ -4904,6 +4909,9 @@ func (m *ClockReading) SizeVT() (n int) {
 	}
 	if m.SetBackForMs != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.SetBackForMs))
+	}
+	if m.SetForwardMs != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.SetForwardMs))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -11053,6 +11061,25 @@ func (m *ClockReading) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.SetBackForMs |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SetForwardMs", wireType)
+			}
+			m.SetForwardMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SetForwardMs |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -21720,6 +21747,25 @@ func (m *ClockReading) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.SetBackForMs |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SetForwardMs", wireType)
+			}
+			m.SetForwardMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SetForwardMs |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
