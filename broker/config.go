@@ -150,6 +150,8 @@ type Listener struct {
 	Authenticator access.Authenticator
 	Enhanced      access.EnhancedAuthenticator
 	Authorizer    access.Authorizer
+	// ClientIDs says where the Client Identifiers of its clients come from.
+	ClientIDs ClientIDs
 	// Unannounced: clients of this listener are not told Config.Elsewhere, because that
 	// is the address of another kind of listener.
 	Unannounced bool
@@ -157,12 +159,26 @@ type Listener struct {
 	Limits admission.ListenerLimits
 }
 
+// ClientIDs says where Client Identifiers come from.
+type ClientIDs int
+
+const (
+	// AnyClientID lets the client choose, and assigns a Client Identifier if it sends none.
+	AnyClientID ClientIDs = iota
+	// RequiredClientID refuses a client that sends none.
+	RequiredClientID
+	// UsernameAsClientID replaces the Client Identifier by the authenticated user name, and
+	// refuses clients that have none.
+	UsernameAsClientID
+)
+
 // listener is a Listener that is served, with Config's values filled in for empty fields. Its
 // fields do not change; limits and counts may be used from any goroutine.
 type listener struct {
 	net.Listener
 	name        string
 	unannounced bool
+	clientIDs   ClientIDs
 	policy      admission.Policy
 	limits      *admission.Listener
 	counts      *listenerCounts
@@ -188,7 +204,7 @@ func (l *listener) next() (transport.Incoming, error) {
 func newListener(n *node, l *Listener) *listener {
 	c := &n.config
 	full := &listener{
-		Listener: l.Listener, name: l.Name, unannounced: l.Unannounced,
+		Listener: l.Listener, name: l.Name, unannounced: l.Unannounced, clientIDs: l.ClientIDs,
 		policy: admission.Policy{AllowAnonymous: c.AllowAnonymous, Authenticator: l.Authenticator, Enhanced: l.Enhanced, Authorizer: l.Authorizer},
 		limits: n.admission.Config().NewListener(&l.Limits),
 	}

@@ -48,7 +48,7 @@ func (q *connect) begin() error {
 	switch policy := &q.listener.policy; {
 	case q.packet.HasAuthMethod:
 		return q.prove()
-	case !policy.AsksNobody():
+	case !policy.AsksNobody() || q.listener.clientIDs == UsernameAsClientID:
 		q.admit()
 		return nil
 	case !policy.AllowAnonymous:
@@ -67,7 +67,7 @@ func (q *connect) check() error {
 	switch {
 	case len(p.ClientID) > access.MaxNameBytes: // [MQTT-3.1.3-8]
 		return refuse(packet.CodeClientIdentifierNotValid, "client identifier is too long")
-	case p.ClientID == "" && (p.Version == packet.V31 || p.Version == packet.V311 && !p.CleanStart):
+	case p.ClientID == "" && (q.listener.clientIDs == RequiredClientID || p.Version == packet.V31 || p.Version == packet.V311 && !p.CleanStart):
 		return refuse(packet.CodeClientIdentifierNotValid, "client identifier is empty")
 	}
 	if will != nil {
@@ -172,6 +172,12 @@ func (q *connect) authorize(who *access.Identity) error {
 			p.ClientID = who.ClientID
 		}
 	}
+	if q.listener.clientIDs == UsernameAsClientID {
+		if who == nil || who.Username == "" {
+			return q.refusal(fmt.Errorf("%w without a user name", access.ErrNotAuthorized))
+		}
+		p.ClientID = who.Username
+	}
 	may, err := q.permissions(p.ClientID, who)
 	if err != nil {
 		return q.refusal(err)
@@ -196,7 +202,12 @@ func (q *connect) enter() (err error) {
 	if q.bounds, err = q.node.admission.AdmitClient(q.listener.limits, q.packet.ClientID, q.who, q.from(), !q.node.cluster.IsAway(q.packet.ClientID)); err != nil {
 		return err
 	}
-	if err = q.open(); err != nil {
+	if w := q.packet.Will; w != nil && q.bounds.IsTooLarge(w.Payload) {
+		err = &packet.Error{Code: packet.CodeQuotaExceeded, Packet: packet.TypeConnect, Reason: "the payload of the will is too large"}
+	} else {
+		err = q.open()
+	}
+	if err != nil {
 		q.leave()
 	}
 	return err

@@ -113,10 +113,12 @@ const (
 	refusedRetainFull
 	// refusedNoSpace: there was no disk space to store the message. MQTT 5 clients get 0x97.
 	refusedNoSpace
+	// refusedTooLarge: the payload is larger than the client's limit. MQTT 5 clients get 0x97.
+	refusedTooLarge
 	refusals
 )
 
-var refusalNames = [refusals]string{"not_authorized", "connection_ended", "retain_full", "no_space"}
+var refusalNames = [refusals]string{"not_authorized", "connection_ended", "retain_full", "no_space", "too_large"}
 
 // metrics are plain counters. Collect converts them to Prometheus metrics.
 type metrics struct {

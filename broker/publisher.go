@@ -157,6 +157,10 @@ func (c *publisher) checkPublish(p *packet.Publish, name string) packet.Code {
 	if IsReserved(name) {
 		return packet.CodeTopicNameInvalid
 	}
+	if c.accepted.bounds.IsTooLarge(p.Payload) {
+		c.node.noteTopic(event.Deny, c.accepted.client, name, "the payload is larger than max-payload-bytes")
+		return packet.CodeQuotaExceeded // a PUBACK cannot have 0x95
+	}
 	if may := c.may.Load(); may != nil && !(*may).Publish(name, p.QoS, p.Retain) {
 		c.node.noteTopic(event.Deny, c.accepted.client, name, "not authorized to publish to it")
 		return packet.CodeNotAuthorized
@@ -183,6 +187,10 @@ func (c *publisher) noting(m *shoalpb.Message, id uint16, done func(error)) func
 // refusePublish counts a PUBLISH that the client may not send. It returns the error that ends
 // the connection, if Config.DisconnectDenied asks for that.
 func (c *publisher) refusePublish(code packet.Code) error {
+	if code == packet.CodeQuotaExceeded {
+		c.node.metrics.publishRefused[refusedTooLarge].Add(1)
+		return nil
+	}
 	c.node.metrics.publishRefused[refusedNotAuthorized].Add(1)
 	if !c.node.config.DisconnectDenied {
 		return nil

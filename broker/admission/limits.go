@@ -28,6 +28,9 @@ type Limits struct {
 	Pause bool
 	// MaxPacketBytes is the Maximum Packet Size for the client.
 	MaxPacketBytes int
+	// MaxPayloadBytes limits the payload of a PUBLISH and of a Will. Unlike a packet that is too large,
+	// such a PUBLISH does not end the connection: it is refused (0x97).
+	MaxPayloadBytes int
 	// MaxInFlight limits the unfinished deliveries to the client. The client's Receive
 	// Maximum may limit them further.
 	MaxInFlight uint16
@@ -209,6 +212,11 @@ func (l *Limits) TransientSubscriptions() int {
 func (l *Limits) IsTooLong(name string) bool {
 	return l.MaxTopicBytes > 0 && len(name) > l.MaxTopicBytes ||
 		l.MaxTopicLevels > 0 && strings.Count(name, "/") >= l.MaxTopicLevels
+}
+
+// IsTooLarge reports whether a payload has too many bytes.
+func (l *Limits) IsTooLarge(payload []byte) bool {
+	return l.MaxPayloadBytes > 0 && len(payload) > l.MaxPayloadBytes
 }
 
 // SessionExpiry returns the Session Expiry Interval, in seconds, that is granted to a client

@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -14,7 +15,7 @@ import (
 type Config struct {
 	// Name is used in logs and errors.
 	Name string
-	// Network is tcp or unix. Addr is host:port, or the path of the socket.
+	// Network is tcp, tcp4, tcp6 or unix. Addr is host:port, or the path of the socket.
 	Network, Addr string
 	// Mode is the file mode of a Unix socket, which says who may connect: 0660 by default.
 	Mode os.FileMode
@@ -69,7 +70,7 @@ func Reserve(c Config) (*Reserved, error) {
 	if c.Network == "unix" {
 		r.addr = &net.UnixAddr{Name: c.Addr, Net: "unix"}
 		err = removeStale(c.Addr)
-	} else if r.tcp, err = reserveTCP(c.Addr); err == nil {
+	} else if r.tcp, err = reserveTCP(cmp.Or(c.Network, "tcp"), c.Addr); err == nil {
 		r.addr = r.tcp.addr
 	}
 	if err != nil {

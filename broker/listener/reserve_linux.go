@@ -16,20 +16,23 @@ import (
 
 // reservedTCP is a socket that is bound but does not listen.
 type reservedTCP struct {
-	fd   int
-	addr net.Addr
+	fd      int
+	addr    net.Addr
+	network string
 }
 
 // reserveTCP binds a socket. Its errors look like those of net.Listen.
-func reserveTCP(addr string) (*reservedTCP, error) {
-	a, err := net.ResolveTCPAddr("tcp", addr)
+func reserveTCP(network, addr string) (*reservedTCP, error) {
+	a, err := net.ResolveTCPAddr(network, addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen tcp: %w", err)
 	}
-	everywhere := len(a.IP) == 0 || a.IP.IsUnspecified()
-	if everywhere { // like net.Listen
-		a.IP = net.IPv6unspecified
+	if len(a.IP) == 0 || a.IP.IsUnspecified() { // like net.Listen
+		if a.IP = net.IPv6unspecified; network == "tcp4" {
+			a.IP = net.IPv4zero
+		}
 	}
+	everywhere := a.IP.IsUnspecified() && network == "tcp"
 	r, err := bind(a, !everywhere)
 	if everywhere && (errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EADDRNOTAVAIL)) { // IPv4 only
 		a.IP = net.IPv4zero
@@ -38,6 +41,7 @@ func reserveTCP(addr string) (*reservedTCP, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen tcp %s: %w", addr, err)
 	}
+	r.network = network
 	return r, nil
 }
 
@@ -125,7 +129,7 @@ func (r *reservedTCP) listen() (net.Listener, error) {
 	}
 	lc := net.ListenConfig{KeepAlive: -1, Control: setOptions}
 	lc.SetMultipathTCP(false) // like the sockets of reserveTCP
-	return lc.Listen(context.Background(), "tcp", r.addr.String())
+	return lc.Listen(context.Background(), r.network, r.addr.String())
 }
 
 // notSent is how many bytes the kernel takes for a client before it has sent them. With more, a slow

@@ -13,7 +13,7 @@ import (
 // Accepted connections find out that a client's machine is gone, and send small packets at once.
 func TestOptions(t *testing.T) {
 	for _, addr := range []string{"127.0.0.1:0", ":0"} {
-		r, err := reserveTCP(addr)
+		r, err := reserveTCP("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}

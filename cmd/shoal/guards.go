@@ -22,6 +22,8 @@ type guards struct {
 	chain   auth.Chain
 	rules   *acl.Set // nil if there are none
 	closers []func()
+	// own has the guards of the listeners that have their own, by name.
+	own map[string]ownGuards
 }
 
 // openGuards opens the configured guards and gives them to the broker.
@@ -35,6 +37,10 @@ func openGuards(c *config.Config, log *slog.Logger, w *watch.Watcher, b *broker.
 		b.Authenticator, b.Enhanced = g.chain, g.chain
 	}
 	if err := g.authorization(c, b); err != nil {
+		g.close()
+		return nil, err
+	}
+	if err := g.openOwn(c, b); err != nil {
 		g.close()
 		return nil, err
 	}

@@ -41,6 +41,9 @@ func (d *daemon) reserveListeners() error {
 	return nil
 }
 
+// clientIDs has the values of a listener's key client-id, but for the default.
+var clientIDs = map[string]broker.ClientIDs{"required": broker.RequiredClientID, "username": broker.UsernameAsClientID}
+
 // openListeners opens all listeners, so that clients can connect until ctx ends.
 func (d *daemon) openListeners(ctx context.Context) error {
 	told := d.listeners.advertised(d.config.AdvertiseMQTT)
@@ -53,11 +56,12 @@ func (d *daemon) openListeners(ctx context.Context) error {
 		d.log.Info("listening", "listener", c.Name, "protocol", c.Protocol, "tls", c.TLS != nil, "addr", open.Addr())
 		l := &broker.Listener{
 			Listener: open, Name: c.Name, AllowAnonymous: c.AllowAnonymous,
-			Unannounced: each.Addr() != told,
+			Unannounced: each.Addr() != told, ClientIDs: clientIDs[c.ClientID],
 			Limits: admission.ListenerLimits{
 				Quota: quota(&c.Limits.Quota), ConnectRate: c.Limits.ConnectRate, Each: clientLimits(&c.Limits.Client, nil),
 			},
 		}
+		d.guards.guard(l)
 		d.tasks.Go(func() { d.tasks.fail(d.broker.Serve(ctx, l)) })
 	}
 	return nil
@@ -119,6 +123,9 @@ func (d *listeners) close() {
 func listenerConfig(c *config.Listener, w *watch.Watcher) listener.Config {
 	l := listener.Config{Name: c.Name, Mode: fs.FileMode(c.Mode), Watch: w}
 	l.Network, l.Addr = c.Endpoint()
+	if c.IPVersion != 0 {
+		l.Network = fmt.Sprintf("tcp%d", c.IPVersion)
+	}
 	for _, n := range c.ProxyFrom {
 		l.ProxyFrom = append(l.ProxyFrom, netip.Prefix(n.Prefix))
 	}

@@ -220,7 +220,8 @@ func (d *daemon) open() (err error) {
 	d.readiness = &readiness{node: d.node, broker: d.broker, log: d.log.Logger, drainDelay: d.config.DrainDelay}
 	d.questions = &questions.Node{
 		ID: d.config.NodeID, Cluster: d.node, Broker: d.broker, Metrics: d.surface.Registry(), Settings: d.settings, SetLogLevel: d.log.setLevel, Rules: d.guards.rules,
-		Ready: d.readiness.why,
+		ListenersHaveRules: d.config.ListenersHaveRules(),
+		Ready:              d.readiness.why,
 	}
 	d.questions.Mover = rebalance.New(rebalance.Config{
 		Cluster: questions.Clients{Node: d.questions}, Node: d.config.NodeID, Rate: d.config.RebalanceRate,

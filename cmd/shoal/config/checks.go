@@ -10,12 +10,18 @@ import (
 
 func (c *draft) checkAuthentication() error {
 	var errs []error
-	methods := 0
 	if c.ACLFile != "" && c.ACLRules != "" {
 		errs = append(errs, fmt.Errorf("%s: %s is there too: which of them decides would not be clear; put all rules into one", c.origin["acl-rules"].where, c.origin["acl-file"].where))
 	}
-	for i, a := range c.Authentication {
-		part := c.section("authentication").item(i, fmt.Sprintf("part %d", i+1))
+	return errors.Join(append(errs, checkChain(c.section("authentication"), c.PasswordFile, c.Authentication))...)
+}
+
+// checkChain checks the parts of authentication, which are asked after passwordFile.
+func checkChain(at place, passwordFile string, parts []Authentication) error {
+	var errs []error
+	methods := 0
+	for i, a := range parts {
+		part := at.item(i, fmt.Sprintf("part %d", i+1))
 		n := 0
 		for _, set := range []bool{a.PasswordFile != "", a.Certificate != nil, a.JWT != nil, a.HTTP != nil, a.SCRAM != nil} {
 			if set {
@@ -33,10 +39,10 @@ func (c *draft) checkAuthentication() error {
 				errs = append(errs, part.key("scram").key("file").errorf("want a password file"))
 			}
 		}
-		if a.Certificate != nil && a.Certificate.ClientID != "" && c.PasswordFile != "" {
+		if a.Certificate != nil && a.Certificate.ClientID != "" && passwordFile != "" {
 			errs = append(errs, part.key("certificate").key("client-id").errorf("would not hold for users of password-file, which is asked first: make that file a part behind this one"))
 		}
-		if a.Certificate != nil && a.Certificate.Username == "" && i == len(c.Authentication)-1 {
+		if a.Certificate != nil && a.Certificate.Username == "" && i == len(parts)-1 {
 			errs = append(errs, part.key("certificate").errorf("without username it only checks the client identifier: say username, or add a part that finds out who the user is"))
 		}
 		if a.JWT != nil && a.JWT.From != "" && a.JWT.From != "password" && a.JWT.From != "username" {
@@ -102,28 +108,34 @@ func (c *draft) checkHTTP() error {
 // checkPorts reports two listeners with the same address, or one within the other: 0.0.0.0 has all
 // addresses. The kernel's error would name only the second, and look like that of another process.
 func (c *draft) checkPorts() (errs []error) {
-	type listening struct{ name, addr string }
+	type listening struct {
+		name, addr string
+		ipVersion  int
+	}
 	var seen []listening
-	listens := func(name, where, addr string) {
+	listens := func(name, where, addr string, ipVersion int) {
 		if _, port, err := net.SplitHostPort(addr); err == nil && port == "0" {
 			return // the kernel chooses a free port
 		}
 		for _, other := range seen {
+			if ipVersion != 0 && other.ipVersion != 0 && ipVersion != other.ipVersion {
+				continue
+			}
 			if other.addr == addr {
 				errs = append(errs, fmt.Errorf("%s: %q: %s listens there already", where, addr, other.name))
 			} else if overlap(addr, other.addr) {
 				errs = append(errs, fmt.Errorf("%s: %q: %s listens there already, at %s", where, addr, other.name, other.addr))
 			}
 		}
-		seen = append(seen, listening{name, addr})
+		seen = append(seen, listening{name, addr, ipVersion})
 	}
 	for i := range c.AllListeners {
 		l := &c.AllListeners[i]
-		listens(nameOf(l), l.where.String(), l.Addr)
+		listens(nameOf(l), l.where.String(), l.Addr, l.IPVersion)
 	}
 	for _, name := range []string{"http-addr", "gossip-addr", "rpc-addr"} {
 		if addr := keyByName(name).format(c.Config); addr != off {
-			listens(name, c.origin[name].where, addr)
+			listens(name, c.origin[name].where, addr, 0)
 		}
 	}
 	return errs

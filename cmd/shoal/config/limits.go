@@ -41,6 +41,7 @@ type ClientLimits struct {
 	RequestRate       float64  `yaml:"request-rate,omitempty" doc:"SUBSCRIBE, UNSUBSCRIBE and PINGREQ packets per second"`
 	OnExcess          string   `yaml:"on-excess,omitempty" doc:"beyond these rates: pause (do not read from the client for a while, the default) or disconnect"`
 	MaxPacketBytes    Size     `yaml:"max-packet-bytes,omitempty" doc:"maximum size of a packet; 1MiB if missing"`
+	MaxPayloadBytes   Size     `yaml:"max-payload-bytes,omitempty" doc:"maximum size of a payload; a larger message is refused, and the connection stays"`
 	MaxInFlight       uint16   `yaml:"max-in-flight,omitempty" doc:"maximum unacknowledged messages to the client; if missing, 128 at first and then as many as it needs and allows"`
 	ReceiveMaximum    uint16   `yaml:"receive-maximum,omitempty" doc:"maximum unacknowledged messages from the client; 1,024 if missing"`
 	NoTopicAliases    bool     `yaml:"no-topic-aliases,omitempty" doc:"allow the client no Topic Aliases, for libraries that use those of a lost connection again"`

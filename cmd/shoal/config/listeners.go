@@ -19,6 +19,8 @@ type Listener struct {
 	Name string `yaml:"name" doc:"name in logs, metrics and access rules"`
 	// Addr is host:port, or unix: followed by a path.
 	Addr string `yaml:"addr" doc:"host:port, or unix: and the path of a socket"`
+	// IPVersion is 4, 6, or 0 for both.
+	IPVersion int `yaml:"ip-version,omitempty" doc:"4 or 6: accept only this version of IP; if missing, 0.0.0.0 and [::] accept both"`
 	// Protocol is mqtt or ws.
 	Protocol string `yaml:"protocol,omitempty" doc:"mqtt (the default) or ws"`
 	// Path is the URL path for WebSocket. Origins are patterns for the hosts whose web pages
@@ -32,6 +34,13 @@ type Listener struct {
 	ProxyFrom []Network `yaml:"proxy-protocol-from,omitempty" doc:"addresses and ranges of proxies that send a PROXY header"`
 	// AllowAnonymous is never nil after the configuration was checked.
 	AllowAnonymous *bool `yaml:"allow-anonymous,omitempty" doc:"accept clients without user name, password and certificate; the key allow-anonymous if missing"`
+	// PasswordFile and Authentication replace both of Config, if one of them is set. So do ACLFile and ACLRules.
+	PasswordFile   string           `yaml:"password-file,omitempty" doc:"users of this listener, instead of the node's password-file and authentication"`
+	Authentication []Authentication `yaml:"authentication,omitempty" doc:"authentication of this listener, instead of the node's password-file and authentication"`
+	ACLFile        string           `yaml:"acl-file,omitempty" doc:"access rules of this listener in Mosquitto's format, instead of the node's rules"`
+	ACLRules       string           `yaml:"acl-rules,omitempty" doc:"access rules of this listener in YAML, instead of the node's rules"`
+	// ClientID is any, required, username, or empty for any.
+	ClientID string `yaml:"client-id,omitempty" doc:"Client Identifiers: any (the default), required (refuse empty ones), or username (replace them by the authenticated user name)"`
 	// Limits are the limits of the listener as a whole and of each client there.
 	Limits ListenerLimits `yaml:"limits,omitempty" doc:"limits of the listener"`
 
@@ -170,6 +179,7 @@ func (c *draft) deriveListeners() error {
 		if err := l.complete(); err != nil {
 			errs = append(errs, err)
 		}
+		errs = append(errs, l.checkAccess(c.Config))
 		if seen[l.Name] {
 			errs = append(errs, l.where.errorf("another listener has this name"))
 		}
@@ -192,6 +202,9 @@ func (l *Listener) complete() error {
 	} else if err := address(l.Addr); err != nil {
 		return l.where.key("addr").errorf("%q: %w, or unix:/path", l.Addr, err)
 	}
+	if err := l.checkIPVersion(); err != nil {
+		return l.where.key("ip-version").errorf("%d: %w", l.IPVersion, err)
+	}
 	or(&l.Protocol, "mqtt")
 	if err := oneOf("mqtt", "ws")(l.Protocol); err != nil {
 		return l.where.key("protocol").errorf("%q: %w", l.Protocol, err)
@@ -208,6 +221,18 @@ func (l *Listener) complete() error {
 		}
 	}
 	return l.Limits.check(l.where.key("limits"))
+}
+
+func (l *Listener) checkIPVersion() error {
+	at, err := netip.ParseAddrPort(l.Addr)
+	switch {
+	case l.IPVersion == 0:
+	case l.IPVersion != 4 && l.IPVersion != 6:
+		return errors.New("want 4 or 6")
+	case l.unixPath() != "" || err == nil && at.Addr().Is4() != (l.IPVersion == 4):
+		return fmt.Errorf("%s is no address of this version", l.Addr)
+	}
+	return nil
 }
 
 // completePath sets and checks the values that only WebSocket listeners have.
@@ -306,13 +331,13 @@ func (c *draft) checkAnonymous() error {
 	for i := range c.AllListeners {
 		l := &c.AllListeners[i]
 		if l.AllowAnonymous == nil {
-			allow := c.AllowAnonymous
+			allow := c.AllowAnonymous && (said || !l.Authenticates())
 			l.AllowAnonymous = &allow
 			if !said && allow && !l.guarded() {
 				errs = append(errs, fmt.Errorf("%s: %q: this listener would let anyone in from beyond this host; bind to 127.0.0.1, configure authentication (password-file), or say that it is meant with --allow-anonymous", l.where, l.Addr))
 			}
 		}
-		open = open || *l.AllowAnonymous
+		open = open || *l.AllowAnonymous || l.Authenticates()
 	}
 	if !open && !c.Authenticates() && len(c.AllListeners) > 0 {
 		where := c.AllListeners[0].where.key("allow-anonymous").String() // each listener refuses them itself

@@ -330,7 +330,7 @@ func neverPublished(f *facts) *verdict {
 	for i := len(f.about) - 1; i >= 0; i-- {
 		if e := &f.about[i]; e.Kind == event.Deny && !isSubscription(e) {
 			return &verdict{PublisherDenied, fmt.Sprintf("Client %q tried to publish to %q %s and was refused: %s.", e.Client, e.Topic, f.ago(e.Time), e.Reason),
-				"Let the publisher publish to the topic in the access rules, or correct its topic."}
+				"Let the publisher publish to the topic in the access rules, or correct its topic. For a payload that is too large, raise max-payload-bytes."}
 		}
 	}
 	if p := f.Rules.Publish; p != nil && !p.Allowed {

@@ -156,7 +156,7 @@ func (x explainer) bans(f *explain.Facts) (bans []explain.Ban) {
 // is not connected, this node's rules are asked about the user that it had last.
 func (x explainer) rules(f *explain.Facts) (r explain.Rules) {
 	set := x.Rules
-	if set != nil {
+	if set != nil && !x.ListenersHaveRules {
 		p := set.Publishers(f.Topic)
 		r.Publish = &p
 	}
@@ -172,6 +172,9 @@ func (x explainer) rules(f *explain.Facts) (r explain.Rules) {
 				last = e
 			}
 		}
+	}
+	if x.ListenersHaveRules { // and nobody knows at which one the client will come back
+		return r
 	}
 	if r.Known = set == nil || last.Client != "" && !set.AsksMore(); set == nil || !r.Known {
 		return r

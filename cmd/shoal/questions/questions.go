@@ -38,6 +38,8 @@ type Node struct {
 	SetLogLevel func(slog.Level)
 	// Rules say what clients may do; nil allows everything.
 	Rules *acl.Set
+	// ListenersHaveRules means that Rules do not hold for all clients.
+	ListenersHaveRules bool
 	// Ready returns nil if this node takes clients. Mover moves them to other nodes.
 	Ready func() error
 	Mover *rebalance.Mover
