@@ -145,6 +145,21 @@ func TestTakeover(t *testing.T) {
 	}
 }
 
+// TestConnectWaitsForSlowShard: Open and Confirm together take longer than openTimeout, but the shard answers.
+func TestConnectWaitsForSlowShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newRig(t)
+		c, _ := x.connect("c")
+		x.expect("CONNECT", "open")
+		time.Sleep(openTimeout * 3 / 4)
+		x.answer(&shoalpb.Answer{Open: &shoalpb.OpenAnswer{Conn: 3, Bid: true}})
+		x.expect("the bid", "confirm 3")
+		time.Sleep(openTimeout * 3 / 4)
+		x.answer(nil)
+		x.got(c, "the shard is slow", "connack")
+	})
+}
+
 // TestConnectTimesOut: the client gets an error only if the shard will never open the session.
 // Otherwise the connection closes without CONNACK, and a session that is opened late is given
 // back.

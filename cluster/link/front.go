@@ -35,9 +35,9 @@ func (n *Links) Open(r session.OpenRequest, sink session.Sink, done func(session
 		done(nil, session.Opened{}, session.ErrBusy)
 		return
 	}
-	o := &opening{p: p, l: l, admission: admission, waits: r.Waits, done: done, open: n.OpenCommand(&r)}
+	o := &opening{p: p, l: l, admission: admission, waits: r.Waits, done: done, began: time.Now(), open: n.OpenCommand(&r)}
 	l.opening.Store(o)
-	o.timer = time.AfterFunc(openTimeout, o.giveUp)
+	o.timer = time.AfterFunc(openTimeout, o.checkTimeout)
 	p.begin(o)
 	o.try(stepOpen, false)
 }

@@ -266,9 +266,9 @@ func (x *rig) begun(name string) (*client, *opening) {
 		}
 		c.note("connack")
 	}
-	o := &opening{p: x.Process, l: l, admission: x.groups.Of(x.group).admission, waits: func() bool { return !c.gone }, done: done, open: &shoalpb.Open{Client: name, Ask: true}}
+	o := &opening{p: x.Process, l: l, admission: x.groups.Of(x.group).admission, waits: func() bool { return !c.gone }, done: done, began: time.Now(), open: &shoalpb.Open{Client: name, Ask: true}}
 	l.opening.Store(o)
-	o.timer = time.AfterFunc(openTimeout, o.giveUp)
+	o.timer = time.AfterFunc(openTimeout, o.checkTimeout)
 	x.begin(o)
 	return c, o
 }

@@ -32,9 +32,11 @@ const (
 	// connections until openTimeout: its bid must still be committed.
 	confirmTime = 150 * time.Millisecond
 
-	// openTimeout is how long a CONNECT may wait for its shard. The client shall have its
-	// answer within 2 s.
+	// openTimeout is how long a CONNECT waits for a shard that answers nothing. The client shall then have its
+	// answer within 2 s. A shard that is merely slow gets up to openLongest, because another attempt would be no
+	// faster. Many clients give up after 10 s.
 	openTimeout = 1800 * time.Millisecond
+	openLongest = 8 * time.Second
 
 	// takeoverMost is how long a new connection waits for the old one if its process has
 	// answered, and is about to end it.

@@ -81,7 +81,7 @@ func (n *Links) EndSession(ctx context.Context, client string) (conn uint64, err
 		done := make(chan outcome, 1)
 		request := session.OpenRequest{Client: client, CleanStart: true, Window: 1}
 		n.Open(request, nobody{}, func(l session.Link, _ session.Opened, err error) { done <- outcome{l, err} })
-		o := <-done // within openTimeout
+		o := <-done // within openLongest
 		if o.err == nil {
 			l := o.l.(*Link)
 			l.Close(session.CloseRequest{})

@@ -28,7 +28,8 @@ type opening struct {
 	l     *Link
 	waits func() bool // see session.OpenRequest
 	done  func(session.Link, session.Opened, error)
-	timer *time.Timer // openTimeout
+	began time.Time
+	timer *time.Timer // calls checkTimeout
 	// admission is that of the shard which had the session at first.
 	admission *admission
 
@@ -133,6 +134,18 @@ func (o *opening) try(at openingStep, force bool) {
 		c.Queued = time.Now()
 		o.answered(0, nil, fmt.Errorf("%w: another CONNECT of this client was faster", session.ErrUnavailable))
 	}
+}
+
+// checkTimeout gives the opening more time if it waits for a shard that is slow, but answers. Otherwise its time is up.
+func (o *opening) checkTimeout() {
+	o.mu.Lock()
+	waitsForShard := !o.over && (o.stage.step != stepSettle || o.bid.wanted)
+	o.mu.Unlock()
+	if more := min(openTimeout-o.p.Source(o.l.shard()).SinceAnswer(), openLongest-time.Since(o.began)); waitsForShard && more > 0 {
+		o.timer.Reset(more)
+		return
+	}
+	o.giveUp()
 }
 
 // giveUp ends the opening when its time is up. It cancels an Open that has no number yet,

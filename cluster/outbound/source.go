@@ -3,6 +3,7 @@ package outbound
 import (
 	"context"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,8 @@ type source struct {
 	// silent is since when no leader of the group has taken anything, on the boot-time clock; 0 if one has.
 	// tried is when something has last waited in vain.
 	silent, tried atomic.Int64
+	// answered is when the group last took a batch, on the same clock.
+	answered atomic.Int64
 }
 
 func newSource(target uint32, cycle *round.Cycle) *source {
@@ -135,6 +138,7 @@ func (s *source) Take(r *shoalpb.AppendReply) error {
 	case shoalpb.Refusal_REFUSAL_NONE:
 		s.trouble, s.retry = "", 0
 		s.silent.Store(0)
+		s.answered.Store(int64(task.BootTime()))
 		s.complete(a)
 		return nil
 	case shoalpb.Refusal_REFUSAL_FENCED:
@@ -155,6 +159,15 @@ func (s *source) Take(r *shoalpb.AppendReply) error {
 func (s *source) isAway() bool {
 	since, now := s.silent.Load(), task.BootTime()
 	return since != 0 && now-time.Duration(since) > leaderless && now-time.Duration(s.tried.Load()) < outdated
+}
+
+// SinceAnswer returns how long ago the group last took a batch. Safe for concurrent use.
+func (s *source) SinceAnswer() time.Duration {
+	at := s.answered.Load()
+	if at == 0 {
+		return math.MaxInt64
+	}
+	return task.BootTime() - time.Duration(at)
 }
 
 // complain logs a problem that will not end by itself, once, and doubles the delay before the

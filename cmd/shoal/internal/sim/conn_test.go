@@ -44,15 +44,13 @@ func (w *world) connect(ctx context.Context, to *process, port uint16, hello *pa
 		c.Close()
 		return nil
 	}
-	c.doomed = w.isSlow() // a node gives a CONNECT up after 2 s. See probe.visit
 	c.send(hello)
 	c.connack, _ = await[*packet.Connack](ctx, c, "CONNACK", nil)
 	switch {
-	case c.connack == nil, c.doomed && c.connack.Code == packet.CodeServerUnavailable:
+	case c.connack == nil:
 	case c.connack.Code.Failed():
 		w.refused(to, c.client, c.opened, fmt.Sprintf("refuses the CONNECT of %s: %v", c.client, c.connack.Code))
 	default:
-		c.doomed = false
 		c.acknowledged(c.opened, "CONNECT")
 		if hello.CleanStart && c.connack.SessionPresent {
 			w.violate(protocol, c.client, "%s gets Session Present after Clean Start", c.client)

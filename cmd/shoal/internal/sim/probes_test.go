@@ -61,20 +61,10 @@ func (l *load) addProbes(r *rand.Rand) {
 	})
 }
 
-// visit connects with a new session, which is transient or ends soon after the connection. While a disk or a link
-// is slow, that may need several attempts.
+// visit connects with a new session, which is transient or ends soon after the connection.
 func (p *probe) visit(at *process, name string) *conn {
 	hello := &packet.Connect{Version: packet.V5, ClientID: name, CleanStart: true, HasSessionExpiry: true, SessionExpiry: pick[uint32](p.rand, 0, 5)}
-	for began := time.Now(); ; {
-		c := p.connect(p.ctx, at, mqttPort, hello, time.Minute)
-		if c != nil || at == nil || !p.isUndisturbed(at, began) || !p.isSlow() || !pause(p.ctx, 500*time.Millisecond) {
-			return c
-		}
-		if p.isOverdue(at, began) {
-			p.violate(readyIsAble, name, "%s is ready, but %s has tried to connect since %s", at, name, p.clock(began))
-			return nil
-		}
-	}
+	return p.connect(p.ctx, at, mqttPort, hello, time.Minute)
 }
 
 func (p *probe) anyReady() *process { return pick(p.rand, p.ready()...) }
