@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/fencing"
 	"github.com/shoalmq/shoal/cluster/gossip"
@@ -139,7 +140,7 @@ func (n *contact) meta() gossip.Meta {
 	return gossip.Meta{
 		Node: n.config.NodeID, Disk: n.disk, ClusterID: n.clusterID(), RPCAddr: n.rpcName, Boot: n.bootNow.Load(),
 		Expect: n.config.BootstrapExpect, Shards: n.config.Shards, Draining: n.hasSteppedDown() || n.watch.unfit(), Low: n.watch.low.Load(),
-		Stalls: n.watch.stalls.Load(), Hangs: n.watch.hangs.Load(),
+		Stalls: n.watch.stalls.Load(), Hangs: n.watch.hangs.Load(), Commit: time.Duration(n.watch.toldCommit.Load()),
 	}
 }
 

@@ -23,6 +23,8 @@ type leadership struct {
 	*common
 	settled control.Settled
 	behind  int // seconds for which this node has been unfit to lead
+	// leftDirectory is when leaveDirectory last succeeded. If all links are slow, it must not repeat at once.
+	leftDirectory time.Time
 }
 
 // runLeaders checks this node's leaderships until ctx ends.
@@ -55,15 +57,29 @@ func (n *leadership) leadOrLeave(ctx context.Context) {
 	case n.watch.hangs.Load(): // raft is blocked: see silence.go
 	case n.hasSteppedDown() || n.behind >= 2:
 		n.leave(ctx)
-	case n.watch.unsteady.Load():
+	case n.watch.unsteady.Load() || n.watch.slower.Load():
 		n.hand(n.steadyNodes())
 	case n.watch.unfit():
 		n.hand(n.settledNodes())
+	case n.control.GrantsTooLate() && time.Since(n.leftDirectory) > calmTime:
+		n.leaveDirectory()
 	case n.behind == 0 && n.drained():
 		n.hand(n.undrained())
 	case n.behind == 0:
 		n.balanceLeaders()
 	}
+}
+
+// leaveDirectory gives the directory to another leader, which may have a faster link to the others.
+func (n *leadership) leaveDirectory() {
+	g := n.replicas.Get(0)
+	if err := g.Transfer(""); err != nil {
+		g.Log().Debug("give leadership away", "err", err)
+		return
+	}
+	n.leftDirectory = time.Now()
+	g.Log().Warn("other nodes answer this node too slowly for their leases, so another node leads the directory now. " +
+		"Check this node's network. If all nodes log this, choose a slower failure-detection")
 }
 
 // drained reports whether an operator has drained or is removing this node.

@@ -42,8 +42,8 @@ const (
 	// leaseTick is how often a process without a lease checks whether it has lacked it for too long.
 	leaseTick = 50 * time.Millisecond
 
-	// calmTime is how long a process still refuses leaderships after it was unsteady. It is
-	// longer than standWindow, so that leaderships do not move back and forth.
+	// calmTime is how long a process still refuses leaderships after it was unsteady, or its disk
+	// was slower than the others. It is longer than standWindow, so that leaderships do not move back and forth.
 	calmTime = 2 * standWindow
 
 	// spaceTick is how often the free disk space is measured. Below spaceNear times
@@ -79,6 +79,15 @@ const (
 	// slowMemory.
 	slowTime   = 500 * time.Millisecond
 	slowMemory = 10 * time.Second
+
+	// A disk is slower than the others (slowdisk.go) if its commits take slowerLeast or more, and slowerFactor
+	// times as long as theirs, for slowerTime. By then gossip has told whether the others have become slow, too.
+	// A CONNECT takes several commits in a row, so clients begin to notice slowerLeast.
+	slowerLeast  = 100 * time.Millisecond
+	slowerFactor = 4
+	slowerTime   = 2 * time.Second
+	// commitMemory is how long the last commits of an idle disk count.
+	commitMemory = time.Minute
 
 	// replaceTimeout is how long a node with a bad disk asks the others whether they have all
 	// acknowledged data, before it gives up and exits. It is longer than gossip needs to find

@@ -30,6 +30,12 @@ type diskWatch struct {
 	unsteady atomic.Bool
 	stood    task.Signal
 
+	// slower is explained in slowdisk.go. toldCommit is the usual commit that gossip tells the others.
+	slower     atomic.Bool
+	toldCommit atomic.Int64
+	commits    commitTimes
+	rank       diskRank // owned by compareDisks
+
 	looked time.Time // last call of lookHang
 	// yields, unreached: this node is silent because of its disk, or because others cannot reach it; owned by lookHang.
 	yields, unreached bool
@@ -51,6 +57,7 @@ type DiskHooks struct {
 func (w *diskWatch) run(ctx context.Context) {
 	t := task.NewSet(ctx)
 	t.Run(func(ctx context.Context) { task.Every(ctx, hangTick, w.lookHang) })
+	t.Run(func(ctx context.Context) { task.Every(ctx, hangTick, w.compareDisks) })
 	t.Run(w.watchSpace)
 	t.Run(func(ctx context.Context) { task.Every(ctx, compactTick, w.compact) })
 	t.Run(w.feel)
@@ -97,6 +104,7 @@ func (w *diskWatch) FreeBytes() (uint64, error) {
 // committed records how long a commit of the raft log took.
 func (w *diskWatch) committed(took time.Duration) {
 	w.n.metrics.Disk.Observe(took.Seconds())
+	w.commits.add(task.BootTime(), took)
 	if took < slowTime {
 		return
 	}
@@ -121,7 +129,7 @@ func (w *diskWatch) IsSlow() bool { return w.wasSlow() || w.n.logs.Busy() > slow
 
 // unfit reports whether this node should lead nothing.
 func (w *diskWatch) unfit() bool {
-	return w.low.Load() || w.hangs.Load() || w.unsteady.Load() || w.silence() != nil
+	return w.low.Load() || w.hangs.Load() || w.unsteady.Load() || w.slower.Load() || w.silence() != nil
 }
 
 func (w *diskWatch) Busy() time.Duration { return w.n.logs.Busy() }

@@ -86,6 +86,13 @@ func (n *Controller) Behind() map[string]time.Duration {
 	return nil
 }
 
+// GrantsTooLate reports whether this node leads the directory, and the others answer it so slowly
+// that their leases lapse.
+func (n *Controller) GrantsTooLate() bool {
+	s := n.leases.Load()
+	return s != nil && s.tooLate.Load()
+}
+
 // Lead starts the work of the directory's leader. The function that it returns waits until
 // that has ended.
 func (n *Controller) Lead(ctx context.Context, replica *raftgroup.Replica, term uint64) (wait func()) {

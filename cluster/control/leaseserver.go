@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
@@ -34,6 +35,8 @@ type leaseServer struct {
 	g    routing.Replica
 	term uint64
 	over chan struct{} // closed when the lead ends
+	// tooLate: all confirmations of the last lateTime have taken so long that leases lapse.
+	tooLate atomic.Bool
 
 	mu      lockorder.Mutex[leaseServer]
 	table   *lease.Table
@@ -181,6 +184,7 @@ func (s *leaseServer) awaitWord(ctx context.Context, node string) (heard bool) {
 // run grants the waiting renewals. One confirmation of leadership covers all that came before
 // it.
 func (s *leaseServer) run(ctx context.Context) {
+	var slow time.Duration // sum of the slow confirmations since the last quick one
 	for {
 		select {
 		case <-s.wake:
@@ -196,8 +200,15 @@ func (s *leaseServer) run(ctx context.Context) {
 		t.Stop()
 		asked := s.takeAsked()
 		confirm, cancel := context.WithTimeout(ctx, lease.Slow.Lease)
+		began := task.BootTime()
 		err := s.g.Confirm(confirm)
 		cancel()
+		if took, most := task.BootTime()-began, s.n.view.Detection.RoundTrip(); took > most {
+			slow += min(took, lateTime/2) // one pause is not enough
+		} else {
+			slow = 0
+		}
+		s.tooLate.Store(slow > lateTime)
 		for _, a := range asked {
 			s.answer(a, err)
 		}

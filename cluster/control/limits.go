@@ -5,6 +5,9 @@ import (
 )
 
 const (
+	// lateTime is how long the directory's leader grants leases too late before another node should try.
+	lateTime = 2 * time.Second
+
 	// operateTimeout bounds an operator's command. It is longer than the directory needs to
 	// elect a leader.
 	operateTimeout = 15 * time.Second

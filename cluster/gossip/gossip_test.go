@@ -316,6 +316,7 @@ func TestMeta(t *testing.T) {
 			Shards: rapid.IntRange(0, 1024).Draw(t, "shards"), Format: rapid.IntRange(0, 9).Draw(t, "format"),
 			Draining: rapid.Bool().Draw(t, "draining"), Low: rapid.Bool().Draw(t, "low"),
 			Stalls: rapid.Bool().Draw(t, "stalls"), Hangs: rapid.Bool().Draw(t, "hangs"),
+			Commit: time.Duration(rapid.IntRange(0, 100_000).Draw(t, "commit")) * time.Millisecond,
 		}
 		b, err := m.encode()
 		if err != nil {
@@ -324,8 +325,9 @@ func TestMeta(t *testing.T) {
 		if got, err := decodeMeta(append(b, 1, 2)); err != nil || got != m { // a later program adds fields
 			t.Fatalf("got %+v, %v, want %+v", got, err, m)
 		}
-		old := b[:len(b)-3] // an earlier program did not tell of its disk
-		m.Low, m.Stalls, m.Hangs = false, false, false
+		m.Low, m.Stalls, m.Hangs, m.Commit = false, false, false, 0
+		b, _ = m.encode()
+		old := b[:len(b)-4] // an earlier program did not tell of its disk
 		if got, err := decodeMeta(old); err != nil || got != m {
 			t.Fatalf("of an earlier program: got %+v, %v, want %+v", got, err, m)
 		}

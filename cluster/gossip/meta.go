@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
+	"time"
 )
 
 // metaVersion is the first byte of encoded metadata. Newer builds may add fields at the end
@@ -32,6 +34,9 @@ type Meta struct {
 	// Stalls: a write to the node's disk has taken long so far. Hangs: it has taken so long that the
 	// node cannot serve. Older builds send neither.
 	Stalls, Hangs bool
+	// Commit is how long the node's disk usually takes for a commit, in whole milliseconds. It is 0 if
+	// that is short. Older builds do not send it.
+	Commit time.Duration
 }
 
 // encode returns the encoded metadata. It returns an error if the metadata is too long, or
@@ -45,7 +50,7 @@ func (m Meta) encode() ([]byte, error) {
 		b = binary.AppendUvarint(b, uint64(len(s)))
 		b = append(b, s...)
 	}
-	for _, v := range []uint64{m.Boot, uint64(m.Expect), uint64(m.Shards), uint64(m.Format), flag(m.Draining), flag(m.Low), flag(m.Stalls), flag(m.Hangs)} {
+	for _, v := range []uint64{m.Boot, uint64(m.Expect), uint64(m.Shards), uint64(m.Format), flag(m.Draining), flag(m.Low), flag(m.Stalls), flag(m.Hangs), uint64(m.Commit.Milliseconds())} {
 		b = binary.AppendUvarint(b, v)
 	}
 	if most := metaBytes - max(0, clusterIDBytes-len(m.ClusterID)); len(b) > most {
@@ -102,6 +107,8 @@ func decodeMeta(b []byte) (Meta, error) {
 		v, k := binary.Uvarint(b)
 		*later, b = v != 0, b[max(k, 0):]
 	}
+	commit, _ := binary.Uvarint(b)
+	m.Commit = time.Duration(min(commit, math.MaxInt32)) * time.Millisecond
 	if err := m.check(); err != nil {
 		return Meta{}, err
 	}

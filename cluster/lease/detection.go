@@ -72,6 +72,11 @@ type Detection struct {
 // Slow waits no longer than Normal, because the leader also serves nodes with shorter leases than its own.
 func (d Detection) Gather() time.Duration { return min(d.Renew, Normal.Renew) * 2 / 3 }
 
+// RoundTrip is the longest round trip between the directory's leader and the others with which leases do not
+// lapse. A lease has to last until the next one arrives: that takes the way there and back, and two
+// confirmations of the leadership.
+func (d Detection) RoundTrip() time.Duration { return (d.Lease - d.Renew) / 3 }
+
 // The possible values of the configuration key failure-detection. Nodes with different values
 // can run in one cluster: see the package comment. No lease may run for longer than that of
 // Slow: builds that do not know Patience count so much.

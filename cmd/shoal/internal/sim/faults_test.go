@@ -155,23 +155,33 @@ func oneWay(w *world, r *rand.Rand, span time.Duration) bool {
 }
 
 func slowLink(w *world, r *rand.Rand, span time.Duration) bool {
-	m, delay := pick(r, w.machines()...), between(r, 5*time.Millisecond, 150*time.Millisecond).Round(time.Millisecond)
-	w.net.change(func() { w.net.delays[m.host] += delay })
-	w.changed("the packets of %s take %v longer", m, delay)
+	defer w.delayPackets(pick(r, w.machines()...), between(r, 5*time.Millisecond, 150*time.Millisecond).Round(time.Millisecond))()
 	time.Sleep(span)
-	w.net.change(func() { w.net.delays[m.host] -= delay })
-	w.changed("the packets of %s are faster again", m)
 	return true
 }
 
+func (w *world) delayPackets(m *machine, delay time.Duration) (mend func()) {
+	w.net.change(func() { w.net.delays[m.host] += delay })
+	w.changed("the packets of %s take %v longer", m, delay)
+	return func() {
+		w.net.change(func() { w.net.delays[m.host] -= delay })
+		w.changed("the packets of %s are faster again", m)
+	}
+}
+
 func slowDisk(w *world, r *rand.Rand, span time.Duration) bool {
-	m, delay := pick(r, w.machines()...), between(r, 10*time.Millisecond, 400*time.Millisecond).Round(time.Millisecond)
+	defer w.slowDown(pick(r, w.machines()...), between(r, 10*time.Millisecond, 400*time.Millisecond).Round(time.Millisecond))()
+	time.Sleep(span)
+	return true
+}
+
+func (w *world) slowDown(m *machine, delay time.Duration) (mend func()) {
 	m.disk.with(func() { m.disk.slow += delay })
 	w.changed("each flush of %s takes %v longer", m, delay)
-	time.Sleep(span)
-	m.disk.with(func() { m.disk.slow -= delay })
-	w.changed("the disk of %s is faster again", m)
-	return true
+	return func() {
+		m.disk.with(func() { m.disk.slow -= delay })
+		w.changed("the disk of %s is faster again", m)
+	}
 }
 
 func pauseDisk(w *world, r *rand.Rand, span time.Duration) bool {

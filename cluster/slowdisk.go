@@ -1,0 +1,100 @@
+package cluster
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/gossip"
+	"github.com/shoalmq/shoal/cluster/task"
+)
+
+// A raft leader flushes each entry before it sends it to its followers, so a slow disk delays every
+// group that its node leads. As a follower it delays nobody. Nodes therefore tell each other by gossip how long
+// their commits take, and one whose disk is much slower than most others gives its leaderships away. If all
+// disks are slow, nothing moves.
+
+// commitTimes remembers the last commits of the raft log. Safe for concurrent use.
+type commitTimes struct {
+	mu   sync.Mutex
+	last [3]time.Duration // newest first
+	at   time.Duration    // when the newest ended, on the boot-time clock
+}
+
+func (c *commitTimes) add(now, took time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	copy(c.last[1:], c.last[:])
+	c.last[0], c.at = took, now
+}
+
+// usual returns the shortest of the last commits, so that one pause does not count. It is 0 if the disk
+// is fast, or has had nothing to do for long.
+func (c *commitTimes) usual(now time.Duration) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if least := slices.Min(c.last[:]); least >= slowerLeast/slowerFactor && now-c.at < commitMemory {
+		return least
+	}
+	return 0
+}
+
+// diskRank decides whether this node's disk counts as slower than the others. It is owned by one goroutine.
+type diskRank struct {
+	since time.Duration // from when the disk has looked slower, 0 if it does not now
+	until time.Duration // it counts as slower until then
+}
+
+// update compares this node's usual commit with those of the other nodes.
+func (r *diskRank) update(now, own time.Duration, others []time.Duration) (slower bool) {
+	faster := 0
+	for _, other := range others {
+		if other*slowerFactor <= own {
+			faster++
+		}
+	}
+	switch {
+	case own < slowerLeast || faster <= (len(others)+1)/2: // without a faster majority, the quorum needs this disk anyway
+		r.since = 0
+	case r.since == 0:
+		r.since = now
+	case now-r.since >= slowerTime:
+		r.until = now + calmTime
+	}
+	return now < r.until
+}
+
+// compareDisks is called every hangTick.
+func (w *diskWatch) compareDisks() {
+	now := task.BootTime()
+	own, told := w.commits.usual(now), time.Duration(w.toldCommit.Load())
+	changed := own > 2*told || 2*own < told // smaller changes are not worth a message to all nodes
+	if changed {
+		w.toldCommit.Store(int64(own))
+	}
+	var others []time.Duration
+	if own >= slowerLeast {
+		others = commitsOfOthers(w.n.gossip.Members(), w.n.config.NodeID)
+	}
+	if slower := w.rank.update(now, own, others); w.slower.Swap(slower) != slower {
+		changed = true
+		if slower {
+			w.n.log.Warn("the disk is much slower than those of the other nodes, so this node hands its leaderships to them. Check the disk, and what else uses it",
+				"commit", own.Round(time.Millisecond))
+		} else {
+			w.n.log.Info("the disk is no longer slower than those of the other nodes")
+		}
+	}
+	if changed {
+		w.n.gossip.SetMeta(w.n.meta())
+	}
+}
+
+func commitsOfOthers(members []gossip.Member, self string) (commits []time.Duration) {
+	for _, m := range members {
+		if m.Node != self {
+			commits = append(commits, m.Commit)
+		}
+	}
+	return commits
+}

@@ -1,0 +1,98 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// leaders returns the node that leads each group.
+func (s scene) leaders() map[string]string {
+	leaders := map[string]string{}
+	for _, p := range s.processes() {
+		for _, g := range p.node.Status().Groups {
+			if g.State == "Leader" {
+				leaders[g.Group] = p.name
+			}
+		}
+	}
+	return leaders
+}
+
+// TestOneDiskIsSlow: the node with the slow disk leads nothing until the disk is fast again.
+func TestOneDiskIsSlow(t *testing.T) {
+	set := usual(3, 3)
+	set.logEngine = "bbolt" // two flushes for each commit
+	scenario(t, set, func(s scene) {
+		time.Sleep(15 * time.Second) // leaders are spread
+		slow, _ := s.leaderOf("directory")
+		leads := func() (groups []string) {
+			for group, node := range s.leaders() {
+				if node == slow.name {
+					groups = append(groups, group)
+				}
+			}
+			return groups
+		}
+		mend := s.slowDown(slow, 300*time.Millisecond)
+		s.expectService()
+		if groups := leads(); len(groups) > 0 {
+			s.violate(available, "", "%s still leads %v", slow, groups)
+		}
+		mend()
+		for mended := time.Now(); len(leads()) == 0; time.Sleep(time.Second) {
+			if time.Since(mended) > time.Minute {
+				s.violate(healing, "", "%s gets no leadership back", slow)
+				break
+			}
+		}
+	})
+}
+
+// TestAllDisksAreSlow: no other leader would be faster, so leaderships stay. Clients connect all the same.
+func TestAllDisksAreSlow(t *testing.T) {
+	for name, set := range map[string]settings{"one node": usual(1, 2), "three nodes": usual(3, 2)} {
+		set.logEngine = "bbolt"
+		t.Run(name, func(t *testing.T) {
+			scenario(t, set, func(s scene) {
+				time.Sleep(15 * time.Second)
+				before := s.leaders()
+				for _, m := range s.machines() {
+					defer s.slowDown(m, 200*time.Millisecond)()
+				}
+				time.Sleep(grace)
+				for i, at := range slices.Concat(s.processes(), s.processes()) {
+					p := &probe{s.world, s.running, fork(s.r), "patient" + string(rune('a'+i))}
+					if c := p.visit(at, p.name); c == nil {
+						s.violate(readyIsAble, p.name, "%s cannot connect to %s", p.name, at)
+					} else {
+						c.disconnect()
+					}
+				}
+				for group, node := range s.leaders() {
+					if before[group] != node {
+						s.violate(available, "", "the leadership of %s has moved from %s to %s", group, before[group], node)
+					}
+				}
+			})
+		})
+	}
+}
+
+// TestDirectoryLeaderHasSlowLink: the leases that it grants end before they arrive, so another node has to lead.
+func TestDirectoryLeaderHasSlowLink(t *testing.T) {
+	for _, delay := range []time.Duration{90 * time.Millisecond, 134 * time.Millisecond} {
+		set := usual(3, 1)
+		set.detection = "fast"
+		t.Run(delay.String(), func(t *testing.T) {
+			scenario(t, set, func(s scene) {
+				slow, _ := s.leaderOf("directory")
+				defer s.delayPackets(slow, delay)()
+				s.expectService()
+				if now, _ := s.leaderOf("directory"); now == slow {
+					s.violate(available, "", "%s still leads the directory", slow)
+				}
+			})
+		})
+	}
+}
