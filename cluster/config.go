@@ -89,7 +89,7 @@ type Config struct {
 	// ShareStrategies, or empty for the first of them.
 	SharedStrategy string
 	// Trust says where this node's certificates and gossip key are. Set its files, Stage,
-	// Wildcards and Watch.
+	// Wildcards, Names and Watch. Without Names, a pod of Kubernetes admits only its Service's pods.
 	Trust trust.Config
 	// Deprecated: Set the fields of Trust with the same names.
 	CAFile, CertFile, KeyFile, GossipKeyFile string

@@ -66,6 +66,9 @@ func (n *contact) openFencing() (err error) {
 func (n *contact) trustConfig() trust.Config {
 	c := n.config.Trust
 	c.Host, c.Nodes, c.Log = n.config.advertised(n.config.RPCAddr), n.knownHosts, n.log
+	if c.Members = n.memberHosts; len(c.Names) == 0 {
+		c.Names = trust.SiblingNames(c.Host)
+	}
 	c.Changed = func(keys [][]byte) error {
 		if g := n.book.Gossip(); g != nil {
 			return g.SetKeys(keys)
@@ -97,22 +100,30 @@ func (n *contact) startGossip() (err error) {
 }
 
 // knownHosts are the hosts of all nodes that gossip or the directory knows.
-func (n *contact) knownHosts() (hosts []string) {
-	add := func(addr string) {
-		if host, _, err := net.SplitHostPort(addr); err == nil {
-			hosts = append(hosts, host)
-		}
-	}
+func (n *contact) knownHosts() []string {
+	hosts := n.memberHosts()
 	if g := n.book.Gossip(); g != nil {
 		for _, m := range g.Heard() {
-			add(m.RPCAddr)
+			hosts = appendHost(hosts, m.RPCAddr)
 		}
 	}
+	return hosts
+}
+
+// memberHosts are the hosts of the nodes in the directory.
+func (n *contact) memberHosts() (hosts []string) {
 	n.view.Read(func(d *routing.Machine) {
 		for _, x := range d.Nodes() {
-			add(x.Info.GetRpcAddr())
+			hosts = appendHost(hosts, x.Info.GetRpcAddr())
 		}
 	})
+	return hosts
+}
+
+func appendHost(hosts []string, addr string) []string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		return append(hosts, host)
+	}
 	return hosts
 }
 

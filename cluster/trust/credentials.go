@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -121,7 +120,7 @@ func (t *Trust) client(host string) *tls.Config {
 			if !t.names(leaf, host) {
 				return fmt.Errorf("its certificate names %s, not %s%s", namesOf(leaf), host, t.wildcardHint(leaf))
 			}
-			return nil
+			return t.admit(host)
 		},
 	}
 }
@@ -137,12 +136,11 @@ func (t *Trust) server() *tls.Config {
 				return err
 			}
 			// A node that has just started may connect before gossip knows it.
-			for end := time.Now().Add(untilKnown); !t.isKnown(leaf); time.Sleep(untilKnown / 50) {
-				if time.Now().After(end) {
-					return fmt.Errorf("its certificate names %s, and no node is known by that name%s", namesOf(leaf), t.wildcardHint(leaf))
+			for end := time.Now().Add(untilKnown); ; time.Sleep(untilKnown / 50) {
+				if err := t.checkKnown(leaf); err == nil || time.Now().After(end) {
+					return err
 				}
 			}
-			return nil
 		},
 	}
 }
@@ -150,9 +148,17 @@ func (t *Trust) server() *tls.Config {
 // untilKnown is how long a connection waits until gossip knows its node.
 const untilKnown = 2 * time.Second
 
-// isKnown reports whether a certificate names a node that this node knows.
-func (t *Trust) isKnown(leaf *x509.Certificate) bool {
-	return slices.ContainsFunc(t.c.Nodes(), func(host string) bool { return t.names(leaf, host) })
+// checkKnown returns an error unless a certificate names a node that this node knows and admits.
+func (t *Trust) checkKnown(leaf *x509.Certificate) (err error) {
+	err = fmt.Errorf("its certificate names %s, and no node is known by that name%s", namesOf(leaf), t.wildcardHint(leaf))
+	for _, host := range t.c.Nodes() {
+		if t.names(leaf, host) {
+			if err = t.admit(host); err == nil {
+				break
+			}
+		}
+	}
+	return err
 }
 
 // explain translates an error of crypto/tls into the terms of the configuration.

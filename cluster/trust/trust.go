@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,10 @@ type Config struct {
 	Host string
 	// Nodes returns the hosts of all nodes that this node knows.
 	Nodes func() []string `json:"-"`
+	// Names are patterns for the hosts of new nodes, in which * stands for any characters. Empty allows all.
+	// Members returns the hosts of the nodes that the cluster has accepted already; it may be nil.
+	Names   []string        `json:"-"`
+	Members func() []string `json:"-"`
 	// Watch, if not nil, reads the files again when they change. Changed then gets the new
 	// gossip keys.
 	Watch   *watch.Watcher                  `json:"-"`
@@ -140,6 +145,9 @@ func (t *Trust) checkOwn(s *secrets) error {
 	}
 	if t.c.Host != "" && !t.names(leaf, t.c.Host) {
 		return fmt.Errorf("it names %s, and others dial this node as %s (advertise-host)%s", namesOf(leaf), t.c.Host, t.wildcardHint(leaf))
+	}
+	if t.c.Host != "" && !t.c.matches(t.c.Host) {
+		return fmt.Errorf("advertise-host %s does not match cluster-names (%s)", t.c.Host, strings.Join(t.c.Names, ","))
 	}
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: s.pool, Intermediates: others, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
 		return fmt.Errorf("it is not valid by cluster-ca %s: %w", t.c.CAFile, err)

@@ -272,7 +272,7 @@ func (d *daemon) clusterConfig(memory int64) cluster.Config {
 		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards, Replicas: c.Replicas, RepairAfter: c.RepairAfter,
 		Trust: trust.Config{
 			CAFile: c.ClusterCA, CertFile: c.ClusterCert, KeyFile: c.ClusterKey, GossipKeyFile: c.GossipKeyFile,
-			Stage: trust.Stage(c.ClusterSecurity), Wildcards: c.ClusterWildcards, Watch: d.watcher,
+			Stage: trust.Stage(c.ClusterSecurity), Wildcards: c.ClusterWildcards, Names: c.ClusterNames, Watch: d.watcher,
 		},
 		Detection:      lease.Detections[c.FailureDetection],
 		SharedStrategy: c.SharedStrategy,

@@ -89,6 +89,8 @@ type Config struct {
 	// certificates.
 	ClusterSecurity  string
 	ClusterWildcards bool
+	// ClusterNames are patterns for the hosts of new nodes; empty means auto.
+	ClusterNames []string
 	// InsecureCluster lets other hosts reach the ports between nodes without TLS.
 	InsecureCluster bool
 	// DrainDelay is how long a stopping node still serves clients.

@@ -105,6 +105,10 @@ var keys = []key{
 	file("cluster-key", "PEM file with this node's private key", func(c *Config) *string { return &c.ClusterKey }),
 	text("cluster-security", "require", "TLS between nodes; to turn it on in a running cluster, set accept on all nodes, then speak, then require. accept: takes both, connects without TLS; speak: takes both, connects with TLS; require: TLS only", oneOf("require", "speak", "accept"), func(c *Config) *string { return &c.ClusterSecurity }),
 	yesNo("cluster-wildcards", "accept wildcard names such as *.example.org in the nodes' certificates", func(c *Config) *bool { return &c.ClusterWildcards }),
+	{
+		name: "cluster-names", fallback: "auto", parse: parseClusterNames, format: formatClusterNames,
+		usage: "host names that new nodes may have, comma-separated; * stands for any characters (auto: in a StatefulSet the pods of this node's Service, otherwise any)",
+	},
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
 	reloaded(countOrAuto("max-queued-messages", "maximum queued messages of a persistent session (auto: max-total-queued-messages, at least 100,000; transient sessions: 1,000)", func(c *Config) *int { return &c.MaxQueuedMessages })),
 	reloaded(size("max-queued-bytes", "default", "default", "maximum size of the queued messages of a persistent session; \"default\" is 2GiB, which is the most", func(c *Config) *int64 { return &c.MaxQueuedBytes })),

@@ -74,6 +74,7 @@ var keyCases = []keyCase{
 	{name: "cluster-key", fallback: "", value: "plain", with: secrets, bad: "absent", want: wantFile},
 	{name: "cluster-security", fallback: "require", value: "speak", with: secrets, bad: "none", want: "want require, speak or accept"},
 	{name: "cluster-wildcards", fallback: "false", value: "true", bad: "on", want: wantBool},
+	{name: "cluster-names", fallback: "auto", value: "mq-*.example.org,10.0.1.*", bad: "10.0.1.0/24", want: `"10.0.1.0/24": want a host name or address in which * stands for any characters, such as mq-*.example.org or 10.0.1.*`},
 	{name: "gossip-key-file", fallback: "", value: "plain", with: secrets, bad: "absent", want: wantFile},
 	{name: "max-queued-messages", fallback: "auto", value: "1", bad: "0", want: wantCount},
 	{name: "max-queued-bytes", fallback: "default", value: "1GiB", bad: "1GB", want: wantSize + `, or "default"`},

@@ -53,6 +53,7 @@ cluster-cert: "" # default
 cluster-key: "" # default
 cluster-security: require # default
 cluster-wildcards: false # default
+cluster-names: auto # default
 gossip-key-file: "" # default
 max-queued-messages: auto # default
 max-queued-bytes: default # default

@@ -1,0 +1,40 @@
+package trust
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// podName matches the DNS name of a StatefulSet's pod, and captures that of its Service.
+var podName = regexp.MustCompile(`^[^.]+-\d+\.([^.]+\.[^.]+\.svc)(\.|$)`)
+
+// SiblingNames returns the Config.Names that admit the pods of one Kubernetes Service, if host is the name of
+// such a pod. Otherwise it returns nil.
+func SiblingNames(host string) []string {
+	m := podName.FindStringSubmatch(host)
+	if m == nil {
+		return nil
+	}
+	return []string{"*." + m[1], "*." + m[1] + ".*"}
+}
+
+// admit returns an error if a node may not have this host. Members stay members, so that new
+// patterns cannot split a cluster.
+func (t *Trust) admit(host string) error {
+	if t.c.matches(host) || t.c.Members != nil && slices.Contains(t.c.Members(), host) {
+		return nil
+	}
+	return fmt.Errorf("%s is not let in: it is no member, and does not match cluster-names (%s)", host, strings.Join(t.c.Names, ","))
+}
+
+// matches reports whether Names allows a host.
+func (c *Config) matches(host string) bool {
+	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	return len(c.Names) == 0 || slices.ContainsFunc(c.Names, func(pattern string) bool {
+		ok, _ := path.Match(strings.ToLower(strings.TrimSuffix(pattern, ".")), host) // a malformed pattern matches nothing
+		return ok
+	})
+}
