@@ -4,9 +4,11 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
-	"os"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/watch"
 )
 
 // Role says what somebody may do with the API. Each Role may also do what those before it may.
@@ -39,22 +41,22 @@ type Token struct {
 const leastToken = 16
 
 // ReadTokens reads a token file. Each line has the form role:name:token, or is a token with the
-// role admin. Empty lines, and those that begin with #, are ignored.
+// role admin. Empty lines, and those that begin with #, are ignored. Errors quote nothing of the
+// file, because any part of a wrong line may be a secret.
 func ReadTokens(path string) ([]Token, error) {
-	b, err := os.ReadFile(path)
+	text, err := watch.ReadText(path)
 	if err != nil {
 		return nil, fmt.Errorf("read token (http-token-file): %w", err)
 	}
 	var all []Token
-	text := strings.TrimPrefix(string(b), "\ufeff") // some editors write a byte order mark
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(string(text), "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
 		}
-		t := parseToken(line)
-		if role, _, colon := strings.Cut(line, ":"); colon && t.secret == line && slices.Index(roles, role) > 0 { // it would have the role admin
-			return nil, fmt.Errorf("read token (http-token-file): line %d of %s has a role and no name; want role:name:token", i+1, path)
+		t, err := parseToken(line)
+		if err != nil {
+			return nil, fmt.Errorf("read token (http-token-file): line %d of %s %w; want role:name:token, where role is view, operate or admin", i+1, path, err)
 		}
 		if len(t.secret) < leastToken {
 			return nil, fmt.Errorf("read token (http-token-file): in line %d of %s the token has %d characters; want at least %d", i+1, path, len(t.secret), leastToken)
@@ -67,13 +69,30 @@ func ReadTokens(path string) ([]Token, error) {
 	return all, nil
 }
 
-func parseToken(line string) Token {
-	role, rest, _ := strings.Cut(line, ":")
-	name, secret, found := strings.Cut(rest, ":")
-	if i := slices.Index(roles, role); found && i > 0 {
-		return Token{Name: name, Role: Role(i), secret: secret}
+// A line without a role is a token of an admin. These match lines that were not meant so.
+var (
+	wordAndColon   = regexp.MustCompile(`^["']?\pL[\pL\s_-]*:`)
+	otherSeparator = regexp.MustCompile(`(?i)^\PL?(view|operat|read)[\pL_-]*[\s\pZ;,=|："']`)
+)
+
+// parseToken reads a line. Its error continues the words "line 3".
+func parseToken(line string) (Token, error) {
+	fields := strings.SplitN(line, ":", 3)
+	for i := range fields {
+		fields[i] = strings.TrimSpace(fields[i])
 	}
-	return Token{Name: "token", Role: Admin, secret: line}
+	role := Role(slices.Index(roles, fields[0]))
+	switch {
+	case role >= View && len(fields) == 3:
+		return Token{Name: fields[1], Role: role, secret: fields[2]}, nil
+	case role >= View && len(fields) == 2:
+		return Token{}, errors.New("has a role and no name")
+	case len(fields) == 3 || wordAndColon.MatchString(line):
+		return Token{}, errors.New("begins with an unknown role")
+	case otherSeparator.MatchString(line):
+		return Token{}, errors.New("has no colon after its role")
+	}
+	return Token{Name: "token", Role: Admin, secret: line}, nil
 }
 
 // ReadToken returns the first token of a file, for requests to the API. It returns "" if path

@@ -28,13 +28,18 @@ func TestReadTokens(t *testing.T) {
 		rules + "\n":                           "token admin " + rules,
 		"\ufeffview:grafana:" + looks + "\r\n": "grafana view " + looks, // as some editors begin a file
 		"# who may what\n\nview:grafana:" + looks + "\r\n operate:ann:" + operates + "\n" + rules: "grafana view " + looks + ", ann operate " + operates + ", token admin " + rules,
-		"view:with:colons:0123456789": "with view colons:0123456789",
-		"owner:ann:0123456789abcdef":  "token admin owner:ann:0123456789abcdef", // no role, so all of it is the token
-		"view:0123456789abcdef":       "line 1 of ",
-		"":                            "has no token; want at least 16",
-		"# " + rules:                  "has no token; want at least 16",
-		rules + "\nview:a:short":      "in line 2 of ",
-		":ann:0123456789abcdef":       "token admin :ann:0123456789abcdef",
+		"view:with:colons:0123456789":       "with view colons:0123456789",
+		"owner:ann:0123456789abcdef":        "unknown role",
+		"view:0123456789abcdef":             "line 1 of ",
+		"":                                  "has no token; want at least 16",
+		"# " + rules:                        "has no token; want at least 16",
+		rules + "\nview:a:short":            "in line 2 of ",
+		":ann:0123456789abcdef":             "unknown role",
+		"view : grafana :\t" + looks:        "grafana view " + looks,
+		"k9$x:0123456789abcdef":             "token admin k9$x:0123456789abcdef",
+		"admin:old:owner:ann:0123456789":    "old admin owner:ann:0123456789",
+		"# caf\xe9\rview:a:" + looks + "\r": "a view " + looks,
+		"\xff\xfe" + strings.Join(strings.Split("view:a:"+looks+"\r\n", ""), "\x00") + "\x00": "a view " + looks,
 	} {
 		path := filepath.Join(t.TempDir(), "tokens")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -56,6 +61,28 @@ func TestReadTokens(t *testing.T) {
 		}
 		if first, err := ReadToken(path); err != nil || first != all[0].secret {
 			t.Errorf("%q: the first token is %q, %v", text, first, err)
+		}
+	}
+}
+
+// TestMistypedRoleIsNoAdmin: a line that was meant to have a role is an error that names the roles
+// and quotes no secret.
+func TestMistypedRoleIsNoAdmin(t *testing.T) {
+	const secret = "n8RcJ4hTfLq6Wv0B"
+	for _, begins := range []string{
+		"viewer:grafana:", "View:grafana:", "VIEW:grafana:", "Admin:ann:", "read-only:grafana:", "grafana:view:", "view2:grafana:",
+		`"view:grafana:`, "- view:grafana:", "\u200bview:grafana:", "viewer:", "view :", "grafana: ",
+		"view grafana ", "view\tgrafana\t", "view;grafana;", `"view","grafana","`, "operator=", "view：grafana：", "view\u00a0grafana:",
+	} {
+		path := filepath.Join(t.TempDir(), "tokens")
+		if err := os.WriteFile(path, []byte(rules+"\n"+begins+secret+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		all, err := ReadTokens(path)
+		if err == nil {
+			t.Errorf("%q: has the role %s", begins, all[1].Role)
+		} else if text := err.Error(); !strings.Contains(text, "line 2 of") || !strings.Contains(text, "view, operate or admin") || strings.Contains(text, secret) {
+			t.Errorf("%q: %v", begins, err)
 		}
 	}
 }
