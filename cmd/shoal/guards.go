@@ -55,6 +55,9 @@ func (g *guards) close() {
 
 // authentication opens the chain of authentication methods.
 func (g *guards) authentication(c *config.Config) error {
+	for _, warning := range c.AuthenticationWarnings() {
+		g.log.Warn(warning)
+	}
 	parts := c.Authentication
 	if c.PasswordFile != "" {
 		parts = append([]config.Authentication{{PasswordFile: c.PasswordFile}}, parts...)

@@ -1,5 +1,10 @@
 package config
 
+import (
+	"fmt"
+	"strings"
+)
+
 // Authentication is one method of the chain. Exactly one of its fields is set.
 type Authentication struct {
 	PasswordFile string       `yaml:"password-file,omitempty" doc:"file with users and hashed passwords"`
@@ -59,4 +64,26 @@ type HTTPClient struct {
 	Cert    string `yaml:"cert,omitempty" doc:"PEM file with a client certificate for the server"`
 	Key     string `yaml:"key,omitempty" doc:"PEM file with its private key"`
 	Headers string `yaml:"headers-file,omitempty" doc:"file with headers for each request"`
+}
+
+// AuthenticationWarnings returns what is allowed in the section authentication, but probably lets
+// in more clients than was meant.
+func (c *Config) AuthenticationWarnings() (warnings []string) {
+	for i, a := range c.Authentication {
+		if a.JWT == nil {
+			continue
+		}
+		var missing, accepted []string
+		if a.JWT.Audience == "" && a.JWT.Required["aud"] == "" {
+			missing, accepted = append(missing, "audience"), append(accepted, "for any other application")
+		}
+		if a.JWT.Issuer == "" && a.JWT.Required["iss"] == "" {
+			missing, accepted = append(missing, "issuer"), append(accepted, "by any issuer or tenant with the same keys")
+		}
+		if len(missing) > 0 {
+			warnings = append(warnings, fmt.Sprintf("authentication: part %d: jwt: accepts tokens made %s; set %s",
+				i+1, strings.Join(accepted, ", and "), strings.Join(missing, " and ")))
+		}
+	}
+	return warnings
 }
