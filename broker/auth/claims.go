@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -64,18 +65,36 @@ func texts(v any) ([]string, bool) {
 	return words, true
 }
 
-// holds reports whether a claim is equal to want, or is a list that contains it.
-func holds(v any, want string) bool {
-	words, ok := texts(v)
-	if !ok {
-		return false
+// isScope reports whether a claim has OAuth scopes, which one string separates by spaces
+// (RFC 8693 §4.2).
+func isScope(name string) bool {
+	name = name[strings.LastIndexAny(name, "./")+1:]
+	return name == "scope" || name == "scp" || name == "scopes"
+}
+
+// claimValues returns the values of a claim that may have several.
+func claimValues(claims map[string]any, name string) ([]string, bool) {
+	v := claim(claims, name)
+	if s, ok := v.(string); ok && isScope(name) {
+		scopes := splitScopes(s)
+		return scopes, len(scopes) <= maxGroups
 	}
-	for _, w := range words {
-		if w == want {
-			return true
-		}
+	return texts(v)
+}
+
+func splitScopes(s string) []string {
+	return strings.FieldsFunc(s, func(r rune) bool { return r == ' ' })
+}
+
+// holds reports whether a claim is equal to want, or is a list that contains it. Of scopes, want
+// may name several, and all must be there. names fills in the placeholders of want.
+func holds(claims map[string]any, name, want string, names *strings.Replacer) bool {
+	have, ok := claimValues(claims, name)
+	wanted := []string{want}
+	if isScope(name) {
+		wanted = splitScopes(want) // before the client's names are in it, which may have spaces
 	}
-	return false
+	return ok && len(wanted) > 0 && !slices.ContainsFunc(wanted, func(w string) bool { return !slices.Contains(have, names.Replace(w)) })
 }
 
 // textClaims returns the claims that rules can use. It returns an error if there are too many: without some of them, a

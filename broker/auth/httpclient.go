@@ -13,6 +13,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/internal/textfile"
 )
 
 // HTTPConfig configures the requests to an HTTP server.
@@ -44,7 +46,7 @@ func (c *HTTPConfig) open(address string) (*http.Client, error) {
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {
-		data, err := readSmall(c.CAFile)
+		data, err := textfile.ReadPEM(c.CAFile)
 		if err != nil {
 			return nil, err
 		}
@@ -53,7 +55,7 @@ func (c *HTTPConfig) open(address string) (*http.Client, error) {
 		}
 	}
 	if c.CertFile != "" || c.KeyFile != "" {
-		pair, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
+		pair, err := textfile.ReadKeyPair(c.CertFile, c.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("certificate for %s: %w", u.Host, err)
 		}
@@ -75,12 +77,18 @@ func (c *HTTPConfig) open(address string) (*http.Client, error) {
 }
 
 func (c *HTTPConfig) readHeaders() error {
-	data, err := readSmall(c.HeadersFile)
+	data, err := textfile.ReadAtMost(c.HeadersFile, maxKeysBytes)
 	if err != nil {
 		return err
 	}
-	data = append(bytes.TrimRight(data, "\r\n"), "\r\n\r\n"...)
-	headers, err := textproto.NewReader(bufio.NewReader(bytes.NewReader(data))).ReadMIMEHeader()
+	var lines bytes.Buffer
+	for line := range bytes.Lines(data) {
+		if text := bytes.TrimSpace(line); len(text) > 0 && text[0] != '#' { // an empty line would end the headers
+			lines.Write(line)
+		}
+	}
+	lines.WriteString("\n\n")
+	headers, err := textproto.NewReader(bufio.NewReader(&lines)).ReadMIMEHeader()
 	if err != nil || len(headers) == 0 { // err has the line, which may be a secret
 		return fmt.Errorf("%s: want lines \"Name: value\"", c.HeadersFile)
 	}

@@ -150,7 +150,8 @@ func (r *remoteKeys) fetch() ([]key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fetch keys: %s: %w", withoutQuery(r.url), err)
 	}
-	return parseJWKS(data, false)
+	keys, _, err := parseJWKS(data, false)
+	return keys, err
 }
 
 // readBounded reads everything, but fails above limit bytes.

@@ -203,7 +203,7 @@ func (j *JWT) name(c *access.Credentials, who *access.Identity, claims map[strin
 		}
 	}
 	if j.config.GroupsClaim != "" {
-		if who.Groups, ok = texts(claim(claims, j.config.GroupsClaim)); !ok {
+		if who.Groups, ok = claimValues(claims, j.config.GroupsClaim); !ok {
 			return fmt.Errorf("%w: claim %s of the token is not a list of names", access.ErrNotAuthorized, j.config.GroupsClaim)
 		}
 	}
@@ -212,9 +212,9 @@ func (j *JWT) name(c *access.Credentials, who *access.Identity, claims map[strin
 
 // require checks the required claims.
 func (j *JWT) require(c *access.Credentials, _ *access.Identity, claims map[string]any) error {
+	names := strings.NewReplacer("%c", c.ClientID, "%u", c.Username)
 	for name, want := range j.config.Required {
-		want = strings.NewReplacer("%c", c.ClientID, "%u", c.Username).Replace(want)
-		if !holds(claim(claims, name), want) {
+		if !holds(claims, name, want, names) {
 			return fmt.Errorf("%w: claim %s of the token is not as demanded", access.ErrNotAuthorized, name)
 		}
 	}

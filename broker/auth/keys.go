@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/ed25519"
@@ -12,12 +13,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/shoalmq/shoal/broker/internal/textfile"
 )
 
 // KeysConfig says where the keys that verify tokens are.
@@ -127,12 +129,13 @@ func (k *key) fits(id string, algorithm jose.SignatureAlgorithm) bool {
 // keyring holds the keys from files and from a URL. It is safe for concurrent use.
 type keyring struct {
 	config KeysConfig
+	log    *slog.Logger
 	files  atomic.Pointer[[]key]
 	remote *remoteKeys // nil for none
 }
 
 func newKeyring(c KeysConfig, log *slog.Logger, now func() time.Time) (*keyring, error) {
-	r := &keyring{config: c}
+	r := &keyring{config: c, log: log}
 	if len(c.Files()) == 0 && c.JWKSURL == "" {
 		return nil, errors.New("no keys: name secret-file, key-files, jwks-file or jwks-url")
 	}
@@ -162,7 +165,7 @@ func (r *keyring) read() error {
 		if err != nil {
 			return err
 		}
-		keys = append(keys, more)
+		keys = append(keys, more...)
 	}
 	for _, f := range r.config.KeyFiles {
 		more, err := readPEM(f)
@@ -172,13 +175,16 @@ func (r *keyring) read() error {
 		keys = append(keys, more...)
 	}
 	if f := r.config.JWKSFile; f != "" {
-		data, err := readSmall(f)
+		data, err := textfile.ReadAtMost(f, maxKeysBytes)
 		if err != nil {
 			return err
 		}
-		more, err := parseJWKS(data, true)
+		more, unusable, err := parseJWKS(data, true)
 		if err != nil {
 			return fmt.Errorf("%s: %w", f, err)
+		}
+		for _, why := range unusable {
+			r.log.Warn("a key of jwks-file cannot verify tokens, and is left out", "file", f, "error", why)
 		}
 		keys = append(keys, more...)
 	}
@@ -218,25 +224,32 @@ func fitting(keys []key, id string, algorithm jose.SignatureAlgorithm) (found []
 	return found
 }
 
-func readSecret(path string) (key, error) {
-	data, err := readSmall(path)
+// readSecret reads a secret. It may be binary, so its bytes count as they are. If an editor has
+// saved it with a byte order mark or as UTF-16, its text counts too: the issuer may have either.
+func readSecret(path string) ([]key, error) {
+	raw, err := textfile.ReadBytes(path, maxKeysBytes)
 	if err != nil {
-		return key{}, err
+		return nil, err
 	}
-	for len(data) > 0 && (data[len(data)-1] == '\n' || data[len(data)-1] == '\r') {
-		data = data[:len(data)-1]
+	forms := [][]byte{bytes.TrimRight(raw, "\r\n")}
+	if text, err := textfile.Decode(raw); err == nil {
+		if text = bytes.TrimRight(text, "\n"); !bytes.Equal(text, forms[0]) {
+			forms = append(forms, text)
+		}
 	}
-	k, err := newKey("", data)
-	if err != nil {
-		return k, fmt.Errorf("%s: %w", path, err)
+	keys := make([]key, len(forms))
+	for i, secret := range forms {
+		if keys[i], err = newKey("", secret); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
 	}
-	return k, nil
+	return keys, nil
 }
 
 // readPEM reads public keys and certificates. It refuses a private key, which should not be
 // stored here.
 func readPEM(path string) (keys []key, err error) {
-	data, err := readSmall(path)
+	data, err := textfile.ReadPEM(path)
 	if err != nil {
 		return nil, err
 	}
@@ -279,55 +292,60 @@ func pemKey(block *pem.Block) (key, error) {
 	return newKey("", material)
 }
 
-// parseJWKS reads a set of keys (RFC 7517 §5). As §5 requires, it ignores keys for
-// encryption, and keys of unknown types and algorithms. Secrets are accepted only from files.
-func parseJWKS(data []byte, mayHaveSecrets bool) (keys []key, err error) {
+// parseJWKS reads a set of keys (RFC 7517 §5). As §5 requires, it goes on after keys that it
+// cannot use; unusable says why, unless they are for encryption. Secrets are accepted only from
+// files: whoever can fetch one from a URL could sign tokens.
+func parseJWKS(data []byte, mayHaveSecrets bool) (keys []key, unusable []error, err error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(data, &set); err != nil {
-		return nil, fmt.Errorf("read key set: %w", err)
+		return nil, nil, fmt.Errorf("read key set: %w", err)
 	}
 	if len(set.Keys) > maxKeys {
-		return nil, fmt.Errorf("read key set: %d keys: want %d at most", len(set.Keys), maxKeys)
+		return nil, nil, fmt.Errorf("read key set: %d keys: want %d at most", len(set.Keys), maxKeys)
 	}
-	for _, raw := range set.Keys {
-		if k, ok := jwk(raw, mayHaveSecrets); ok {
+	for i, raw := range set.Keys {
+		switch k, err := jwk(raw, mayHaveSecrets); {
+		case err == nil:
 			keys = append(keys, k)
+		case !errors.Is(err, errNotForSignatures):
+			unusable = append(unusable, fmt.Errorf("key %d: %w", i+1, err))
 		}
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("read key set: no key in it can verify a token")
+		return nil, nil, errors.Join(errors.New(`read key set: no key in it can verify a token; want {"keys": [...]}`), errors.Join(unusable...))
 	}
-	return keys, nil
+	return keys, unusable, nil
 }
 
-func jwk(raw []byte, maySecret bool) (key, bool) {
+var errNotForSignatures = errors.New("the key is not for signatures")
+
+func jwk(raw []byte, maySecret bool) (key, error) {
 	var j jose.JSONWebKey
-	if j.UnmarshalJSON(raw) != nil || !j.Valid() || j.Use != "" && j.Use != "sig" {
-		return key{}, false
+	if err := j.UnmarshalJSON(raw); err != nil {
+		return key{}, err
 	}
-	material := j.Key
-	if secret, ok := material.([]byte); !ok {
-		if material = j.Public().Key; material == nil {
-			return key{}, false
-		}
-	} else if !maySecret || len(secret) == 0 {
-		return key{}, false
+	secret, isSecret := j.Key.([]byte)
+	var material any = secret
+	switch {
+	case j.Use != "" && j.Use != "sig":
+		return key{}, errNotForSignatures
+	case isSecret && !maySecret:
+		return key{}, errors.New("a secret (kty oct) counts only in jwks-file")
+	case isSecret: // Valid knows no secrets
+	case !j.Valid():
+		return key{}, errors.New("the key is not complete")
+	default:
+		material = j.Public().Key
 	}
 	k, err := newKey(j.KeyID, material)
-	k.algorithm = jose.SignatureAlgorithm(j.Algorithm)
-	return k, err == nil
-}
-
-// readSmall reads a file with keys. It refuses large files.
-func readSmall(path string) ([]byte, error) {
-	st, err := os.Stat(path)
 	if err != nil {
-		return nil, err
+		return key{}, err
 	}
-	if st.Size() > maxKeysBytes {
-		return nil, fmt.Errorf("%s: larger than %d bytes; is it the right file?", path, maxKeysBytes)
+	k.algorithm = jose.SignatureAlgorithm(j.Algorithm)
+	if of, known := algorithms[k.algorithm]; j.Algorithm != "" && (!known || of != k.family) {
+		return key{}, fmt.Errorf("alg %.20q is no signature algorithm for this type of key", j.Algorithm)
 	}
-	return os.ReadFile(path)
+	return k, nil
 }

@@ -4,6 +4,8 @@ package auth
 const (
 	// maxPasswordBytes is longer than any real password. Each byte must be hashed.
 	maxPasswordBytes = 4096
+	// maxUserFileBytes is enough for several million users.
+	maxUserFileBytes = 1 << 30
 	// maxIterations is the largest number of iterations of PBKDF2. They take some seconds.
 	maxIterations = 10_000_000
 	// maxArgonKiB (256 MiB), maxArgonPasses and maxArgonThreads are far above all

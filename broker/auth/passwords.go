@@ -9,13 +9,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
 	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/internal/textfile"
 )
 
 // Passwords is an Authenticator for the users in a password file with Mosquitto's format: one
@@ -57,13 +57,9 @@ func NewPasswords(path string) *Passwords {
 
 // Load reads the file. After an error the old users stay in use.
 func (p *Passwords) Load() error {
-	data, err := os.ReadFile(p.path)
+	f, err := readPasswords(p.path)
 	if err != nil {
-		return fmt.Errorf("read password file: %w", err)
-	}
-	f, err := parsePasswords(data)
-	if err != nil {
-		return fmt.Errorf("password file %s: %w", p.path, err)
+		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,9 +68,17 @@ func (p *Passwords) Load() error {
 	return nil
 }
 
-// byteOrderMark is what some editors write at the beginning of a file. It is no part of the first
-// user's name.
-const byteOrderMark = "\ufeff"
+func readPasswords(path string) (*passwordFile, error) {
+	data, err := textfile.Read(path)
+	if err != nil {
+		return nil, fmt.Errorf("read password file: %w", err)
+	}
+	f, err := parsePasswords(data)
+	if err != nil {
+		return nil, fmt.Errorf("password file %s: %w", path, err)
+	}
+	return f, nil
+}
 
 // parsePasswords reads lines "user:hash". It skips empty lines and those that begin with #.
 // The error joins the errors of up to 10 lines.
@@ -82,7 +86,6 @@ func parsePasswords(data []byte) (*passwordFile, error) {
 	f := &passwordFile{users: make(map[string]entry)}
 	var errs []error
 	n := 0
-	data = bytes.TrimPrefix(data, []byte(byteOrderMark))
 	for line := range bytes.Lines(data) {
 		n++
 		text := strings.TrimSpace(string(line))

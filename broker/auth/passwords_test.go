@@ -85,7 +85,7 @@ func TestPasswords(t *testing.T) {
 //
 //test:norace
 func TestPasswordsWithByteOrderMark(t *testing.T) {
-	p := newTestPasswords(t, byteOrderMark+"ann:"+hashed(t, "pbkdf2", "secret")+"\r\n")
+	p := newTestPasswords(t, "\ufeffann:"+hashed(t, "pbkdf2", "secret")+"\r\n")
 	if _, err := p.Authenticate(context.Background(), login("ann", "secret")); err != nil {
 		t.Error(err)
 	}

@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync/atomic"
 	"unicode/utf8"
@@ -68,13 +67,9 @@ func NewSCRAM(path string) *SCRAM {
 
 // Load reads the file. After an error the old users stay in use.
 func (s *SCRAM) Load() error {
-	data, err := os.ReadFile(s.path)
+	f, err := readPasswords(s.path)
 	if err != nil {
-		return fmt.Errorf("read password file: %w", err)
-	}
-	f, err := parsePasswords(data)
-	if err != nil {
-		return fmt.Errorf("password file %s: %w", s.path, err)
+		return err
 	}
 	s.users.Store(newSCRAMFile(f))
 	return nil

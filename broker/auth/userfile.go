@@ -1,20 +1,33 @@
 package auth
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/internal/textfile"
 )
 
-// UserFile is a password file for editing. It keeps comments, and lines that it does not
-// understand. It is not safe for concurrent use.
+// UserFile is a password file for editing. Lines that are not edited keep their bytes, whatever
+// their encoding is; only UTF-16 and UTF-32 become UTF-8. It is not safe for concurrent use.
 type UserFile struct {
 	path  string
-	lines []string
+	lines []userLine
+	eol   string // the first end of a line in the file, for new lines
 }
+
+// userLine is a line without its end: decoded, and as it is in the file.
+type userLine struct{ text, raw, eol string }
+
+// rawLine matches a line and its end, as textfile counts lines.
+var rawLine = regexp.MustCompile(`([^\r\n]*)(\r\r\n|\r\n|\r|\n|$)`)
 
 // User is a user in a UserFile.
 type User struct {
@@ -26,16 +39,29 @@ type User struct {
 // ReadUserFile reads the file at path. If it does not exist and mayBeNew is true, the result
 // is an empty UserFile.
 func ReadUserFile(path string, mayBeNew bool) (*UserFile, error) {
-	f := &UserFile{path: path}
-	data, err := os.ReadFile(path)
+	f := &UserFile{path: path, eol: "\n"}
+	data, err := textfile.ReadBytes(path, maxUserFileBytes)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && mayBeNew:
 		return f, nil
 	case err != nil:
 		return nil, fmt.Errorf("read password file: %w", err)
 	}
-	if text := strings.TrimSuffix(strings.TrimPrefix(string(data), byteOrderMark), "\n"); text != "" {
-		f.lines = strings.Split(text, "\n")
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("read password file: %s: %w", path, err)
+	}
+	if bytes.IndexByte(data, 0) >= 0 { // UTF-16 or UTF-32
+		data = text
+	}
+	for line := range strings.Lines(string(text)) {
+		m := rawLine.FindSubmatch(data)
+		data = data[len(m[0]):]
+		raw := strings.TrimRight(string(m[1]), "\x1a") // a Ctrl-Z is allowed only at the end of the file
+		f.lines = append(f.lines, userLine{strings.TrimSuffix(line, "\n"), raw, string(m[2])})
+	}
+	if len(f.lines) > 0 {
+		f.eol = cmp.Or(f.lines[0].eol, f.eol)
 	}
 	return f, nil
 }
@@ -56,12 +82,12 @@ func EditUserFile(path string, mayBeNew bool, edit func(*UserFile) error) error 
 
 // find returns the index of a user's line, or -1.
 func (f *UserFile) find(name string) int {
-	for i, line := range f.lines {
-		if user, _, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(user) == name && !isComment(line) {
-			return i
-		}
-	}
-	return -1
+	return slices.IndexFunc(f.lines, func(l userLine) bool { return l.isOf(name) })
+}
+
+func (l userLine) isOf(name string) bool {
+	user, _, ok := strings.Cut(l.text, ":")
+	return ok && strings.TrimSpace(user) == name && !isComment(l.text)
 }
 
 func isComment(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "#") }
@@ -75,32 +101,33 @@ func (f *UserFile) Set(name, hash string) error {
 		return fmt.Errorf("user %q: a name has no colon and no line break, does not begin with #, and has no blanks around it", name)
 	}
 	line := name + ":" + hash
+	if text, err := textfile.Decode([]byte(line)); err != nil || string(text) != line { // the file could not be read back
+		return fmt.Errorf("user %q: want a name in UTF-8, without control characters", name)
+	}
 	if _, _, err := parseLine(line); err != nil {
 		return err
 	}
 	if i := f.find(name); i >= 0 {
-		f.lines[i] = line
+		f.lines[i].text, f.lines[i].raw = line, line
 	} else {
-		f.lines = append(f.lines, line)
+		f.lines = append(f.lines, userLine{text: line, raw: line})
 	}
 	return nil
 }
 
 // Remove removes a user, and reports whether there was one.
 func (f *UserFile) Remove(name string) bool {
-	i := f.find(name)
-	if i >= 0 {
-		f.lines = append(f.lines[:i], f.lines[i+1:]...)
-	}
-	return i >= 0
+	had := f.Has(name)
+	f.lines = slices.DeleteFunc(f.lines, func(l userLine) bool { return l.isOf(name) })
+	return had
 }
 
 // Users returns the users in the order of the file.
 func (f *UserFile) Users() []User {
 	users := []User{}
 	for _, line := range f.lines {
-		name, hash, ok := strings.Cut(line, ":")
-		if !ok || isComment(line) {
+		name, hash, ok := strings.Cut(line.text, ":")
+		if !ok || isComment(line.text) {
 			continue
 		}
 		name, hash = strings.TrimSpace(name), strings.TrimSpace(hash)
@@ -119,7 +146,7 @@ func (f *UserFile) Check(name string, password []byte) bool {
 	if i < 0 {
 		return false
 	}
-	_, e, err := parseLine(strings.TrimRight(f.lines[i], " \t\r"))
+	_, e, err := parseLine(f.lines[i].text)
 	return err == nil && e.hash.verify(password)
 }
 
@@ -160,7 +187,7 @@ func (f *UserFile) fill(t *os.File, path string) error {
 		return err
 	}
 	for _, line := range f.lines {
-		if _, err := t.WriteString(line + "\n"); err != nil {
+		if _, err := t.WriteString(line.raw + cmp.Or(line.eol, f.eol)); err != nil {
 			return err
 		}
 	}

@@ -3,8 +3,9 @@ package watch
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"os"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/internal/textfile"
 )
 
 // Certificates returns for each watched file with certificates when the first of them
@@ -27,7 +28,7 @@ func (w *Watcher) Certificates() map[string]time.Time {
 func certificates(paths []string) map[string]time.Time {
 	ends := make(map[string]time.Time)
 	for _, path := range paths {
-		file, _ := os.ReadFile(path) // a missing file has no certificates
+		file, _ := textfile.ReadPEM(path) // a missing file has no certificates
 		for block, rest := pem.Decode(file); block != nil; block, rest = pem.Decode(rest) {
 			if block.Type != "CERTIFICATE" {
 				continue

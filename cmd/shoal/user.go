@@ -163,7 +163,7 @@ func askPassword(in io.Reader, prompt io.Writer, stdin, twice bool) ([]byte, err
 		if err != nil && !errors.Is(err, io.EOF) {
 			return nil, fmt.Errorf("read password: %w", err)
 		}
-		return bytes.TrimRight(line, "\r\n"), nil
+		return bytes.TrimRight(bytes.TrimPrefix(line, []byte("\ufeff")), "\r\n"), nil // PowerShell may send a byte order mark
 	}
 	terminal, ok := in.(*os.File)
 	if !ok || !term.IsTerminal(int(terminal.Fd())) {
