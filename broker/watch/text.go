@@ -2,6 +2,9 @@ package watch
 
 import (
 	"crypto/tls"
+	"math/big"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/broker/internal/textfile"
 )
@@ -27,3 +30,23 @@ func ReadPEM(path string) ([]byte, error) { return textfile.ReadPEM(path) }
 func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return textfile.ReadKeyPair(certFile, keyFile)
 }
+
+// ReadBytes returns a file that may be binary, and has at most limit bytes.
+func ReadBytes(path string, limit int64) ([]byte, error) { return textfile.ReadBytes(path, limit) }
+
+// GuessedLine returns the first line of a file's contents that is not UTF-8 outside a comment, or 0.
+// ReadText reads such lines as Windows-1252.
+func GuessedLine(data []byte) int { return textfile.GuessedLine(data) }
+
+// Lookalike names the first character that only looks like a space, a quote or a hyphen, or
+// cannot be seen. The result is empty if there is none.
+func Lookalike(text string) string { return textfile.Lookalike(text) }
+
+// ParseYAML returns the root of the one document in text, or nil if it has none.
+func ParseYAML(text []byte) (*yaml.Node, error) { return textfile.ParseYAML(text) }
+
+// ParseBool reads true, yes, on or 1, and their opposites, in any case.
+func ParseBool(text string) (value, ok bool) { return textfile.ParseBool(text) }
+
+// ParseNumber reads a number exactly. Zeros at the beginning do not make it octal.
+func ParseNumber(text string) (n *big.Rat, ok bool) { return textfile.ParseNumber(text) }
