@@ -221,7 +221,7 @@ func TestYAML(t *testing.T) {
 func TestYAMLErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"rules:\n- allow: [publish]\n  topics: [a]\n  user: [x]\n": `line 2: unknown key "user"`,
-		"rule: []\n":              "field rule not found",
+		"rule: []\n":              `line 1: unknown key "rule"`,
 		"default: yes please\n":   "default",
 		"rules:\n- topics: [a]\n": "want either allow or deny",
 		"rules:\n- {allow: [publish], deny: [publish], topics: [a]}\n":                "want either allow or deny",
@@ -235,12 +235,12 @@ func TestYAMLErrors(t *testing.T) {
 		"rules:\n- {allow: [subscribe], topics: [a], qos: [0]}\n":                     "conditions of a publish",
 		"rules:\n- {allow: [publish], topics: [a], qos: [3]}\n":                       "qos 3",
 		"rules:\n- allow: [publish]\n  topics: [a]\n  users:\n":                       "users: is empty",
-		"rules:\n- {allow: [publish], topics: &t [*t]}\n":                             "cannot unmarshal",
+		"rules:\n- {allow: [publish], topics: &t [*t]}\n":                             "topics: want a plain value or a list",
 		"rules:\n- {allow: [publish], topics: [a], qos: [~]}\n":                       "qos: is empty",
 		"rules:\n- {allow: [publish], topics: [a], addresses: [\"::ffff:0:0/95\"]}\n": "want IPv4",
-		"rules:\n- allow\n":     "want keys and values",
-		"---\n---\nrules: []\n": "more than one",
-		"topic read a/#\n":      "for acl-file",
+		"rules:\n- allow\n":           "want keys and values",
+		"rules: []\n---\nrules: []\n": "more than one",
+		"topic read a/#\n":            "for acl-file",
 	} {
 		if _, err := ParseYAML("f", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: want %q, got %v", text, want, err)

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode"
 
+	"github.com/shoalmq/shoal/broker/internal/textfile"
 	"github.com/shoalmq/shoal/broker/topic"
 )
 
@@ -42,7 +44,7 @@ func ParseMosquitto(name string, data []byte) (*Rules, error) {
 
 // mosquittoFile is the state while a file is read.
 type mosquittoFile struct {
-	user                                       string // empty for clients without one
+	user, userWhere                            string // empty for clients without one
 	denials, allowed, patternDenials, patterns []rule
 }
 
@@ -50,31 +52,47 @@ func (p *mosquittoFile) line(where, text string) error {
 	if text == "" || text[0] == '#' {
 		return nil
 	}
-	word, rest, _ := strings.Cut(text, " ")
-	rest = strings.TrimSpace(rest)
-	switch word {
+	word, rest := cutWord(text)
+	switch strings.ToLower(word) {
 	case "user":
 		if rest == "" {
 			return errors.New("user: want a name")
 		}
-		p.user = rest
+		p.user, p.userWhere = rest, where
 		return nil
 	case "topic", "pattern":
-		return p.topic(where, word == "pattern", rest)
+		return p.topic(where, strings.EqualFold(word, "pattern"), rest)
+	case "rules:", "default:":
+		return fmt.Errorf("%q: want user, topic or pattern; a file in YAML is for acl-rules", word)
 	}
-	return fmt.Errorf("%q: want user, topic or pattern", word)
+	return fmt.Errorf("%s: want user, topic or pattern", quoted(word))
+}
+
+// cutWord returns the first word and the rest. Tabs and no-break spaces separate words too.
+func cutWord(text string) (word, rest string) {
+	if i := strings.IndexFunc(text, unicode.IsSpace); i >= 0 {
+		return text[:i], strings.TrimSpace(text[i:])
+	}
+	return text, ""
+}
+
+// quoted returns text for an error, with the name of a character that people would overlook.
+func quoted(text string) string {
+	if what := textfile.Lookalike(text); what != "" {
+		return fmt.Sprintf("%q has %s", text, what)
+	}
+	return fmt.Sprintf("%q", text)
 }
 
 // topic reads the part after the word "topic" or "pattern": an access type, readwrite if it
 // is missing, and a filter, which may contain spaces.
 func (p *mosquittoFile) topic(where string, pattern bool, rest string) error {
-	access, filter, two := strings.Cut(rest, " ")
-	filter = strings.TrimSpace(filter)
+	word, filter := cutWord(rest)
+	access := strings.ToLower(word)
 	r := rule{where: where, pattern: pattern}
 	switch {
-	case !two:
-		access, filter = "readwrite", rest
-		fallthrough
+	case filter == "":
+		r.publish, r.receive, filter = true, true, rest
 	case access == "readwrite":
 		r.publish, r.receive = true, true
 	case access == "read":
@@ -84,7 +102,7 @@ func (p *mosquittoFile) topic(where string, pattern bool, rest string) error {
 	case access == "deny":
 		r.deny, r.publish, r.receive = true, true, true
 	default: // the filter contains a space after its first word
-		return fmt.Errorf("%q: want read, write, readwrite or deny before the topic", access)
+		return fmt.Errorf("%s: want read, write, readwrite or deny before the topic", quoted(word))
 	}
 	if filter == "" {
 		return errors.New("want a topic")
@@ -94,7 +112,10 @@ func (p *mosquittoFile) topic(where string, pattern bool, rest string) error {
 		check = checkPlaces
 	}
 	if err := check(filter); err != nil {
-		return fmt.Errorf("topic %q: %w", filter, err)
+		if strings.Contains(filter, " #") || strings.Contains(filter, "\t#") {
+			return fmt.Errorf("topic %q: %w; a comment needs a line of its own", filter, err)
+		}
+		return fmt.Errorf("topic %s: %w", quoted(filter), err)
 	}
 	r.filters = []string{filter}
 	if pattern {
@@ -102,7 +123,7 @@ func (p *mosquittoFile) topic(where string, pattern bool, rest string) error {
 		return nil
 	}
 	user := p.user
-	r.user, r.literal = &user, true
+	r.user, r.userWhere, r.literal = &user, p.userWhere, true
 	p.add(&p.denials, &p.allowed, r)
 	return nil
 }

@@ -28,6 +28,7 @@ type rule struct {
 	// The clients to which the rule applies. Every condition that is set must be true. In a
 	// list one entry must match.
 	user         *string // exact name; empty means a client without a user name
+	userWhere    string  // the line that names user
 	anonymous    *bool
 	users        []string
 	clients      []string

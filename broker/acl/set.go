@@ -3,10 +3,10 @@ package acl
 import (
 	"fmt"
 	"log/slog"
-	"os"
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/internal/textfile"
 )
 
 // Set is an access.Authorizer with the rules of a file. Without a file, clients may do what
@@ -30,7 +30,7 @@ func NewSet(path string, parse func(string, []byte) (*Rules, error), log *slog.L
 // Load reads the file. After an error the old rules stay in use. New rules apply to connected
 // clients from their next packet on.
 func (s *Set) Load() error {
-	data, err := os.ReadFile(s.path)
+	data, err := textfile.Read(s.path)
 	if err != nil {
 		return fmt.Errorf("read rules: %w", err)
 	}

@@ -1,16 +1,15 @@
 package acl
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/shoalmq/shoal/broker/internal/textfile"
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
@@ -30,39 +29,38 @@ import (
 //	  anonymous: false       # true: without a user name, false: with one
 //	  qos: [0, 1]            # of a publish
 //	  retain: false          # of a publish
+//
+// A single value may stand in place of a list.
 type file struct {
 	Default string      `yaml:"default"`
 	Rules   []yaml.Node `yaml:"rules"`
 }
 
 type fileRule struct {
-	Allow        []string          `yaml:"allow"`
-	Deny         []string          `yaml:"deny"`
-	Topics       []string          `yaml:"topics"`
-	Users        []string          `yaml:"users"`
-	Clients      []string          `yaml:"clients"`
-	Groups       []string          `yaml:"groups"`
-	Certificates []string          `yaml:"certificates"`
-	Addresses    []string          `yaml:"addresses"`
-	Listeners    []string          `yaml:"listeners"`
+	Allow        words             `yaml:"allow"`
+	Deny         words             `yaml:"deny"`
+	Topics       names             `yaml:"topics"`
+	Users        names             `yaml:"users"`
+	Clients      names             `yaml:"clients"`
+	Groups       names             `yaml:"groups"`
+	Certificates names             `yaml:"certificates"`
+	Addresses    words             `yaml:"addresses"`
+	Listeners    words             `yaml:"listeners"`
 	Claims       map[string]string `yaml:"claims"`
-	Anonymous    *bool             `yaml:"anonymous"`
-	QoS          []int             `yaml:"qos"`
-	Retain       *bool             `yaml:"retain"`
+	Anonymous    *yesNo            `yaml:"anonymous"`
+	QoS          words             `yaml:"qos"`
+	Retain       *yesNo            `yaml:"retain"`
 }
 
 // ParseYAML reads rules in YAML; name is used in errors and the log. An unknown key is an
 // error, because it may be meant to restrict a rule.
 func ParseYAML(name string, data []byte) (*Rules, error) {
-	var f file
-	if err := strict(data, &f); err != nil {
-		if strings.Contains(err.Error(), "into acl.file") {
-			err = errors.New("want the keys default and rules; a file in Mosquitto's format is for acl-file")
-		}
+	f, err := decodeFile(data)
+	if err != nil {
 		return nil, err
 	}
 	out := &Rules{}
-	switch f.Default {
+	switch strings.ToLower(f.Default) {
 	case "", "deny":
 	case "allow":
 		out.allow = true
@@ -85,16 +83,30 @@ func ParseYAML(name string, data []byte) (*Rules, error) {
 	return out, errors.Join(errs...)
 }
 
-func strict(data []byte, out any) error {
-	d := yaml.NewDecoder(bytes.NewReader(data))
-	d.KnownFields(true)
-	if err := d.Decode(out); err != nil && !errors.Is(err, io.EOF) {
-		return err
+func decodeFile(data []byte) (f file, err error) {
+	root, err := textfile.ParseYAML(data)
+	if root == nil {
+		return f, err
 	}
-	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return errors.New("more than one document")
+	if root.Kind != yaml.MappingNode {
+		return f, errors.New("want the keys default and rules; a file in Mosquitto's format is for acl-file")
 	}
-	return nil
+	for i := 0; i < len(root.Content); i += 2 {
+		key, value := root.Content[i], root.Content[i+1]
+		switch {
+		case key.Value == "rules" && value.Kind == yaml.MappingNode:
+			root.Content[i+1] = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{value}}
+		case key.Value == "rules" && value.Kind == yaml.ScalarNode && value.Tag != "!!null":
+			return f, fmt.Errorf("line %d: rules: want a list of rules", key.Line)
+		case key.Value == "default" && len(value.Content) > 0:
+			return f, fmt.Errorf("line %d: default: want allow or deny", key.Line)
+		case slices.Contains(ruleKeys, key.Value):
+			return f, fmt.Errorf("line %d: unknown key %q here; it belongs to a rule in the list rules", key.Line, key.Value)
+		case key.Value != "default" && key.Value != "rules":
+			return f, fmt.Errorf("line %d: unknown key %s: known are default and rules", key.Line, quoted(key.Value))
+		}
+	}
+	return f, root.Decode(&f)
 }
 
 func parseRule(node *yaml.Node) (*rule, error) {
@@ -104,13 +116,13 @@ func parseRule(node *yaml.Node) (*rule, error) {
 	}
 	r := &rule{
 		filters: f.Topics, users: f.Users, clients: f.Clients, groups: f.Groups, certificates: f.Certificates,
-		listeners: f.Listeners, claims: f.Claims, anonymous: f.Anonymous, retain: f.Retain, deny: f.Deny != nil,
+		listeners: f.Listeners, claims: f.Claims, anonymous: (*bool)(f.Anonymous), retain: (*bool)(f.Retain), deny: f.Deny != nil,
 	}
 	if (f.Allow == nil) == (f.Deny == nil) {
 		return nil, errors.New("want either allow or deny, with a list of publish, subscribe and connect")
 	}
 	for _, action := range append(f.Allow, f.Deny...) {
-		switch action {
+		switch strings.ToLower(action) {
 		case "publish":
 			r.publish = true
 		case "subscribe":
@@ -118,7 +130,7 @@ func parseRule(node *yaml.Node) (*rule, error) {
 		case "connect":
 			r.connect = true
 		default:
-			return nil, fmt.Errorf("%q: want publish, subscribe or connect", action)
+			return nil, fmt.Errorf("%s: want publish, subscribe or connect", quoted(action))
 		}
 	}
 	return r, errors.Join(r.parseTopics(), r.parseAddresses(f.Addresses), r.parseConditions(f.QoS), checkLists(&f))
@@ -134,18 +146,22 @@ func decodeStrict(node *yaml.Node, out *fileRule) error {
 	}
 	for i := 0; i < len(node.Content); i += 2 {
 		if !slices.Contains(ruleKeys, node.Content[i].Value) {
-			return fmt.Errorf("unknown key %q: known are %s", node.Content[i].Value, strings.Join(ruleKeys, ", "))
+			return fmt.Errorf("unknown key %s: known are %s", quoted(node.Content[i].Value), strings.Join(ruleKeys, ", "))
 		}
-	}
-	if err := node.Decode(out); err != nil {
-		return err
 	}
 	for i := 0; i < len(node.Content); i += 2 {
+		key := node.Content[i].Value
+		one := yaml.Node{Kind: yaml.MappingNode, Content: node.Content[i : i+2]} // so that the error can name the key
+		if err := one.Decode(new(fileRule)); err != nil && key == "claims" {
+			return errors.New("claims: want names with one value each, such as {site: north}")
+		} else if err != nil {
+			return fmt.Errorf("%s: %w", key, err)
+		}
 		if empty(node.Content[i+1]) {
-			return fmt.Errorf("%s: is empty, or has an empty entry; leave the key out for all", node.Content[i].Value)
+			return fmt.Errorf("%s: is empty, or has an empty entry; leave the key out for all", key)
 		}
 	}
-	return nil
+	return node.Decode(out)
 }
 
 // empty reports whether a value is empty or contains an empty value. Such a value is refused:
@@ -191,7 +207,7 @@ func (r *rule) parseTopics() error {
 	}
 	for _, f := range r.filters {
 		if err := checkPlaces(f); err != nil {
-			return fmt.Errorf("topic %q: %w", f, err)
+			return fmt.Errorf("topic %s: %w", quoted(f), err)
 		}
 	}
 	return nil
@@ -219,15 +235,16 @@ func (r *rule) parseAddresses(list []string) error {
 	return nil
 }
 
-func (r *rule) parseConditions(qos []int) error {
+func (r *rule) parseConditions(qos []string) error {
 	if (qos != nil || r.retain != nil) && (r.receive || r.connect) {
 		return errors.New("qos and retain are conditions of a publish; make a rule for publish alone")
 	}
-	for _, q := range qos {
-		if q < 0 || q > 2 {
-			return fmt.Errorf("qos %d: want 0, 1 or 2", q)
+	for _, text := range qos {
+		q, ok := textfile.ParseNumber(text)
+		if !ok || !slices.Contains([]string{"0", "1", "2"}, q.RatString()) {
+			return fmt.Errorf("qos %s: want 0, 1 or 2", text)
 		}
-		r.qos = append(r.qos, packet.QoS(q))
+		r.qos = append(r.qos, packet.QoS(q.Num().Int64()))
 	}
 	return nil
 }

@@ -1,0 +1,133 @@
+package acl
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/internal/textfile"
+)
+
+// Surroundings are what the rules can refer to on a node.
+type Surroundings struct {
+	// HasUser reports whether a user can log in; nil if there is no list of all users.
+	HasUser func(name string) bool
+	// Listeners are the names of all listeners.
+	Listeners []string
+	// Anonymous is true if a listener accepts clients without a user name.
+	Anonymous bool
+}
+
+// Warnings returns what is valid in the file but probably not meant: most of all, rules that can
+// match nothing. Each begins with the file and the line.
+func (s *Set) Warnings(on Surroundings) (all []string) {
+	rules := s.rules.Load()
+	if s.path != "" && len(rules.rules) == 0 && !rules.allow {
+		return []string{s.path + ": has no rules, so no client may publish or subscribe"}
+	}
+	seen := map[string]bool{}
+	warn := func(where, kind, text, doubt string) {
+		if w := fmt.Sprintf("%s: %s %q %s", where, kind, text, doubt); doubt != "" && !seen[w] {
+			all, seen[w] = append(all, w), true
+		}
+	}
+	for i := range rules.rules {
+		r := &rules.rules[i]
+		for _, f := range r.filters {
+			warn(r.where, "topic", f, r.doubtOfFilter(f))
+			if r.user != nil && *r.user == "" && !on.Anonymous {
+				warn(r.where, "topic", f, `is before the first "user" line, so it is for clients without a user name, which no listener accepts; "pattern" is for everybody`)
+			}
+		}
+		if r.user != nil && *r.user != "" {
+			warn(r.userWhere, "user", *r.user, on.doubtOfUser(*r.user, true))
+		}
+		for _, name := range r.users {
+			warn(r.where, "user", name, on.doubtOfUser(name, false))
+		}
+		for _, name := range slices.Concat(r.clients, r.groups, r.certificates) {
+			warn(r.where, "name", name, doubtOfName(name))
+		}
+		for _, name := range r.listeners {
+			if !strings.ContainsAny(name, "*%") && !slices.Contains(on.Listeners, name) {
+				warn(r.where, "listener", name, "does not exist; this node has "+strings.Join(on.Listeners, ", "))
+			}
+		}
+	}
+	return all
+}
+
+var (
+	// foreignPlace matches the placeholders of other brokers and of templates.
+	foreignPlace = regexp.MustCompile(`\$\{[^}]*\}|\{\{[^}]*\}\}|%[UC]|(?i:[{<$%](user_?(name)?|client_?id)[}>%]?)`)
+	ownPlace     = regexp.MustCompile(`%[uc]`)
+	claimPlace   = regexp.MustCompile(`%\{[^}]*\}`)
+)
+
+// doubtOfText says what is suspicious in a filter or a name, or returns "".
+func doubtOfText(text string) string {
+	if found := foreignPlace.FindString(claimPlace.ReplaceAllString(text, "")); found != "" {
+		return "has " + found + ", which is no placeholder here: write %u for the user name, %c for the Client Identifier"
+	}
+	if what := textfile.Lookalike(text); what != "" {
+		return "has " + what + ", which is matched like any other character"
+	}
+	switch {
+	case strings.TrimSpace(text) != text:
+		return "begins or ends with a space, which is matched like any other character"
+	case strings.HasPrefix(text, `"`) || strings.HasPrefix(text, "'"):
+		return "is in quotes, which are matched like any other character"
+	}
+	return ""
+}
+
+func (r *rule) doubtOfFilter(filter string) string {
+	if doubt := doubtOfText(filter); doubt != "" {
+		return doubt
+	}
+	levels := strings.Split(filter, "/")
+	isMosquitto := r.literal || r.pattern
+	switch {
+	case strings.Contains(filter, "*"), levels[len(levels)-1] == ">":
+		return "has a character that is no wildcard in MQTT: write + for one level, # for all further ones"
+	case slices.ContainsFunc(levels, func(level string) bool { return strings.TrimSpace(level) != level }):
+		return "has a space beside a /, which is matched like any other character"
+	case strings.HasPrefix(filter, "$share/"):
+		return "does not match Shared Subscriptions: they are checked without $share/NAME/"
+	case r.literal && ownPlace.MatchString(filter):
+		return `has %u or %c, which only "pattern" lines replace`
+	case isMosquitto && claimPlace.MatchString(filter):
+		return "has %{…}, which only the rules of acl-rules replace"
+	case isMosquitto && slices.Contains([]string{"read", "write", "readwrite", "deny"}, filter):
+		return "is taken as the name of a topic: the topic after it is missing"
+	case strings.HasPrefix(filter, "eq "):
+		return "begins with eq, which is matched like any other text"
+	}
+	return ""
+}
+
+func doubtOfName(name string) string {
+	if name == "#" || name == "+" || strings.HasPrefix(name, "^") || strings.HasSuffix(name, ".*") {
+		return "is no pattern of names: only * stands for any text"
+	}
+	return doubtOfText(name)
+}
+
+// doubtOfUser looks at the name in a "user" line of Mosquitto's format, or in users of YAML.
+func (on *Surroundings) doubtOfUser(name string, isMosquitto bool) string {
+	isPattern := strings.Contains(name, "*") || ownPlace.MatchString(name)
+	switch {
+	case on.HasUser != nil && on.HasUser(name):
+		return ""
+	case isMosquitto && (isPattern || name == "#"):
+		return `is taken as it is: "user" lines have no wildcards or placeholders, and "pattern" is for everybody`
+	case isMosquitto && strings.Contains(name, " #"):
+		return "includes the comment, which needs a line of its own"
+	case doubtOfName(name) != "":
+		return doubtOfName(name)
+	case on.HasUser != nil && !isPattern:
+		return "is in no password file"
+	}
+	return ""
+}
