@@ -1,38 +1,55 @@
 package trust
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"slices"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/watch"
 )
+
+// maxKeysBytes is enough for thousands of keys.
+const maxKeysBytes = 1 << 20
 
 // readKeys reads the keys that encrypt gossip (AES), one in each line: 16, 24 or 32 bytes
 // in hexadecimal, or in base64 as `openssl rand -base64 32` writes them. A file with a
 // single key may also contain its raw bytes.
-func readKeys(path string) (keys [][]byte, err error) {
-	data, err := os.ReadFile(path)
+func readKeys(path string) ([][]byte, error) {
+	data, err := watch.ReadBytes(path, maxKeysBytes)
 	if err != nil {
 		return nil, err
 	}
-	lines := bytes.Fields(data)
-	for _, line := range lines {
-		key := decodeKey(string(line))
-		if key == nil {
-			keys = nil
-			break
+	if isKey(data) { // raw bytes must not be taken for text in another encoding
+		if key := decodeKey(strings.TrimSpace(string(data))); key != nil {
+			return [][]byte{key}, nil
 		}
-		keys = append(keys, key)
-	}
-	switch {
-	case len(keys) > 0:
-		return keys, nil
-	case isKey(data):
 		return [][]byte{data}, nil
 	}
-	return nil, fmt.Errorf("%s has no keys of 16, 24 or 32 bytes, in hexadecimal or base64, one in each line", path)
+	const want = "keys of 16, 24 or 32 bytes, in hexadecimal or base64, one in each line"
+	text, err := watch.DecodeText(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w; want %s", path, err, want)
+	}
+	var keys [][]byte
+	for i, line := range strings.Split(string(text), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		for _, word := range strings.Fields(line) {
+			key := decodeKey(word)
+			if key != nil {
+				keys = append(keys, key)
+			} else if what := watch.Lookalike(word); what != "" {
+				return nil, fmt.Errorf("%s: line %d has %s; want %s", path, i+1, what, want)
+			} else {
+				return nil, fmt.Errorf("%s: line %d has no key; want %s", path, i+1, want)
+			}
+		}
+	}
+	if len(keys) == 0 {
+		return nil, fmt.Errorf("%s has no %s", path, want)
+	}
+	return keys, nil
 }
 
 func decodeKey(text string) []byte {

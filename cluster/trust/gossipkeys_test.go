@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -17,9 +18,12 @@ func TestReadKeys(t *testing.T) {
 		hex.EncodeToString(key[:16]):                  key[:16],
 		string(key[:24]):                              key[:24],
 		hex.EncodeToString(key) + "\n" + base64.StdEncoding.EncodeToString(key[:16]) + "\n": append(key[:32:32], key[:16]...),
-		"":         nil,
-		"c2hvcnQ=": nil,
-		"!":        nil,
+		"\ufeff# Gr\xfc\xdfe\r\n" + hex.EncodeToString(key) + "\r\n\x1a":                    key,
+		"\xff\xfe" + strings.Repeat("f\x00e\x00", 16):                                       key[:16],
+		"\xff\xfe\r\n" + string(key[:12]):                                                   append([]byte("\xff\xfe\r\n"), key[:12]...),
+		"":                                                                                  nil,
+		"c2hvcnQ=":                                                                          nil,
+		"!":                                                                                 nil,
 	} {
 		path := filepath.Join(dir, "key")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

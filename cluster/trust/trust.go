@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -100,7 +99,7 @@ func (t *Trust) Guarded() bool { return t.now.Load() != nil }
 // read reads the files and puts their contents in force, all or nothing.
 func (t *Trust) read() error {
 	s := &secrets{pool: x509.NewCertPool()}
-	pem, err := os.ReadFile(t.c.CAFile)
+	pem, err := watch.ReadPEM(t.c.CAFile)
 	if err != nil {
 		return fmt.Errorf("read cluster-ca: %w", err)
 	}
@@ -123,7 +122,7 @@ func (t *Trust) read() error {
 }
 
 func loadPair(c Config) (tls.Certificate, error) {
-	cert, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
+	cert, err := watch.ReadKeyPair(c.CertFile, c.KeyFile)
 	if err != nil {
 		return cert, fmt.Errorf("read cluster-cert and cluster-key: %w", err)
 	}

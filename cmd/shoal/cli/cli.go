@@ -6,12 +6,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
@@ -118,7 +118,7 @@ func noCommand(cmd *cobra.Command, args []string) error {
 // Authorities reads the CA certificates in a PEM file. flag is the name of the flag, for
 // errors.
 func Authorities(flag, path string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(path)
+	pem, err := watch.ReadPEM(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}

@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/shoalmq/shoal/broker/watch"
 )
 
 // clientTLS are the TLS flags.
@@ -33,7 +36,7 @@ func (t *clientTLS) add(fs *pflag.FlagSet) {
 var tlsVersions = map[string]uint16{"": 0, "tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}
 
 func (t *clientTLS) check() error {
-	if _, ok := tlsVersions[t.version]; !ok {
+	if _, ok := tlsVersions[strings.ToLower(t.version)]; !ok {
 		return fmt.Errorf("--tls-version %q: want tlsv1.2 or tlsv1.3", t.version)
 	}
 	return nil
@@ -49,10 +52,10 @@ func (t *clientTLS) config() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	version := tlsVersions[t.version]
+	version := tlsVersions[strings.ToLower(t.version)]
 	c := &tls.Config{RootCAs: roots, NextProtos: t.alpn, MinVersion: version, MaxVersion: version}
 	if t.cert != "" || t.key != "" {
-		pair, err := tls.LoadX509KeyPair(t.cert, t.key)
+		pair, err := watch.ReadKeyPair(t.cert, t.key)
 		if err != nil {
 			return nil, fmt.Errorf("--cert and --key: %w", err)
 		}
@@ -107,7 +110,7 @@ func (t *clientTLS) authorities() (*x509.CertPool, error) {
 
 // addAuthorities reports whether the file has a certificate.
 func addAuthorities(pool *x509.CertPool, path string) (found bool, err error) {
-	pem, err := os.ReadFile(path)
+	pem, err := watch.ReadPEM(path)
 	return err == nil && pool.AppendCertsFromPEM(pem), err
 }
 
