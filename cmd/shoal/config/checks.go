@@ -39,13 +39,16 @@ func checkChain(at place, passwordFile string, parts []Authentication) error {
 				errs = append(errs, part.key("scram").key("file").errorf("want a password file"))
 			}
 		}
+		if from := a.Certificate; from != nil {
+			from.Username, from.ClientID = plainName(from.Username), plainName(from.ClientID)
+		}
 		if a.Certificate != nil && a.Certificate.ClientID != "" && passwordFile != "" {
 			errs = append(errs, part.key("certificate").key("client-id").errorf("would not hold for users of password-file, which is asked first: make that file a part behind this one"))
 		}
 		if a.Certificate != nil && a.Certificate.Username == "" && i == len(parts)-1 {
 			errs = append(errs, part.key("certificate").errorf("without username it only checks the client identifier: say username, or add a part that finds out who the user is"))
 		}
-		if a.JWT != nil && a.JWT.From != "" && a.JWT.From != "password" && a.JWT.From != "username" {
+		if a.JWT != nil && a.JWT.From != "" && choose(&a.JWT.From, "password", "username") != nil {
 			errs = append(errs, part.key("jwt").key("from").errorf("%q: want password or username", a.JWT.From))
 		}
 	}

@@ -165,6 +165,8 @@ type Config struct {
 	// origin contains the source of each value, by key.
 	origin map[string]source
 	again  func() (*Config, error)
+	// file is the path of the file, or "".
+	file string
 	// blank is the path of the file if it has not even an empty mapping.
 	blank string
 }

@@ -46,7 +46,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%q is %q, want %q", v, got, want)
 		}
 	}
-	for _, v := range []string{"-1", "1.5GiB", "GiB", "1GB", "1Mi", "99999999TiB", "much", "2048"} {
+	for _, v := range []string{"-1", "1,5GiB", "GiB", "1g", "1Mi", "99999999TiB", "much", "2048"} {
 		if _, err := load(t, nil, "--node-id=a", "--memory-limit="+v); err == nil {
 			t.Errorf("%q was taken", v)
 		}
@@ -190,14 +190,14 @@ func TestBadInput(t *testing.T) {
 		{name: "shards", args: []string{"--shards=129"}, want: `--shards: "129": want a whole number from 1 to 128`},
 		{name: "unknown in file", file: "node-id: a\nmqtt-adr: x\n", want: `bad.yaml:2: unknown key "mqtt-adr"; the nearest known one is "mqtt-addr"`},
 		{name: "unknown in environment", env: []string{"SHOAL_GOSSIP_KEY=x"}, want: `environment: unknown key "SHOAL_GOSSIP_KEY"; the nearest known one is "SHOAL_GOSSIP_KEY_FILE"`},
-		{name: "section", file: "mqtt:\n  addr: x\n", want: `bad.yaml:1: unknown key "mqtt"; the nearest known one is "mqtt-addr"`},
+		{name: "section", file: "mqtt:\n  addr: x\n", want: `bad.yaml:1: unknown key "mqtt"; these keys are not nested: write mqtt-addr`},
 		{name: "nested value", file: "join:\n  a: b\n", want: `bad.yaml:1: join: want a plain value or a list of them`},
 		{name: "nested list", file: "join: [[a]]\n", want: `bad.yaml:1: join: want a list of plain values`},
 		{name: "twice", file: "shards: 1\nshards: 2\n", want: `bad.yaml:2: shards: given twice`},
 		{name: "no value", file: "shards:\n", want: `bad.yaml:1: shards: has no value; leave the line out for the default`},
 		{name: "empty number", file: "shards: ''\n", want: `bad.yaml:1: shards: "": want a whole number from 1 to 128`},
 		{name: "no mapping", file: "- a\n", want: `bad.yaml:1: want lines of the form "key: value"`},
-		{name: "two documents", file: "shards: 1\n---\nshards: 2\n", want: `read configuration: bad.yaml: more than one document`},
+		{name: "two documents", file: "shards: 1\n---\nshards: 2\n", want: `read configuration: bad.yaml: line 2: more than one document`},
 		{name: "no YAML", file: "a: b: c\n", want: `read configuration: bad.yaml: yaml: mapping values are not allowed in this context`},
 		{name: "no file", args: []string{"--config=absent.yaml"}, want: `read configuration: open absent.yaml: no such file or directory`},
 		{name: "node id", args: []string{"--node-id=a/b"}, want: `--node-id: "a/b": want 1 to 128 letters, digits, '.', '_' or '-', a letter or digit at both ends`},
@@ -209,7 +209,7 @@ func TestBadInput(t *testing.T) {
 		{name: "join", args: []string{"--join=a,,b"}, want: `--join: "a,,b": "": want a host name or host:port, such as node-1:7946`},
 		{name: "level", env: []string{"SHOAL_LOG_LEVEL=loud"}, want: `SHOAL_LOG_LEVEL: "loud": want debug, info, warn or error`},
 		{name: "format", args: []string{"--log-format=xml"}, want: `--log-format: "xml": want text or json`},
-		{name: "bool", args: []string{"--allow-anonymous=yes"}, want: `--allow-anonymous: "yes": want true or false`},
+		{name: "bool", args: []string{"--allow-anonymous=maybe"}, want: `--allow-anonymous: "maybe": want true or false`},
 		{name: "open to the network", args: []string{"--mqtt-addr=0.0.0.0:1883"}, want: `--mqtt-addr: "0.0.0.0:1883": this listener would let anyone in from beyond this host; bind to 127.0.0.1, configure authentication (password-file), or say that it is meant with --allow-anonymous`},
 		{name: "nobody could connect", env: []string{"SHOAL_ALLOW_ANONYMOUS=false"}, want: `SHOAL_ALLOW_ANONYMOUS: "false": nobody could connect: configure authentication (password-file) too`},
 		{name: "two files of rules", args: []string{"--acl-file=plain", "--acl-rules=plain"}, want: `--acl-rules: --acl-file is there too: which of them decides would not be clear; put all rules into one`},

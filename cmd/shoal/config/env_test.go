@@ -35,7 +35,7 @@ func TestEnvironment(t *testing.T) {
 		{name: "a value", environ: []string{"SHOAL_SHARDS=3"}, key: "shards", want: "3"},
 		{name: "an empty one is none", environ: []string{"SHOAL_SHARDS="}, key: "shards", want: "6"},
 		{name: "a sign of equality in the value", environ: []string{"SHOAL_HOST=a=b"}, key: "host", want: "a=b"},
-		{name: "blanks belong to the value", environ: []string{"SHOAL_SHARDS= 3"}, err: `SHOAL_SHARDS: " 3": want a whole number from 1 to 128`},
+		{name: "blanks around a number", environ: []string{"SHOAL_SHARDS= 3\r"}, key: "shards", want: "3"},
 		{name: "names are in capitals", environ: []string{"shoal_shards=3"}, key: "shards", want: "6"},
 		{name: "those of others", environ: []string{"SHOALS=3", "MY_SHOAL_SHARDS=4", "PATH=/bin"}, key: "shards", want: "6"},
 		{name: "the last of two", environ: []string{"SHOAL_SHARDS=3", "SHOAL_SHARDS=4"}, key: "shards", want: "4"},

@@ -1,14 +1,13 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/broker/watch"
 )
 
 // maxFileBytes is more than any configuration needs. A larger file is the wrong one.
@@ -24,52 +23,31 @@ type contents struct {
 
 // readFile reads a YAML mapping. Its values are scalars, lists of scalars, or sections.
 func readFile(path string) (*contents, error) {
-	data, err := readBounded(path)
+	text, err := watch.ReadTextAtMost(path, maxFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
-	dec := yaml.NewDecoder(bytes.NewReader(data))
-	var doc yaml.Node
-	switch err := dec.Decode(&doc); {
-	case errors.Is(err, io.EOF):
-		return &contents{}, nil // empty, or comments only
+	root, err := watch.ParseYAML(text)
+	switch {
 	case err != nil:
-		return nil, fmt.Errorf("read configuration: %s: %w", path, err)
+		return nil, fmt.Errorf("read configuration: %s: %w%s", path, err, otherFormat(text))
+	case root == nil:
+		return &contents{}, nil // empty, or comments only
+	case root.Kind != yaml.MappingNode:
+		return nil, fmt.Errorf("%s:%d: want lines of the form \"key: value\"%s", path, root.Line, otherFormat(text))
 	}
-	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("read configuration: %s: more than one document", path)
-	}
-	return readMapping(path, doc.Content[0])
-}
-
-func readBounded(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if err == nil && len(data) > maxFileBytes {
-		err = fmt.Errorf("%s: larger than %d bytes; is it the right file?", path, maxFileBytes)
-	}
-	return data, err
+	return readMapping(path, root)
 }
 
 func readMapping(path string, root *yaml.Node) (*contents, error) {
 	at := func(n *yaml.Node) string { return fmt.Sprintf("%s:%d", path, n.Line) }
-	if root.Kind == yaml.ScalarNode && root.Tag == "!!null" {
-		return &contents{}, nil
-	}
-	if root.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s: want lines of the form \"key: value\"", at(root))
-	}
 	in := &contents{path: path, values: map[string]source{}, sections: map[string]*yaml.Node{}}
 	var errs []error
 	for i := 0; i < len(root.Content); i += 2 {
 		name, node := root.Content[i].Value, root.Content[i+1]
 		where := at(root.Content[i]) + ": " + name
 		if keyByName(name) == nil && sectionByName(name) == nil {
-			errs = append(errs, unknown(at(root.Content[i]), name, nearestKey(name)))
+			errs = append(errs, unknownAtTop(at(root.Content[i]), name, node))
 			continue
 		}
 		if in.has(name) {
@@ -77,7 +55,7 @@ func readMapping(path string, root *yaml.Node) (*contents, error) {
 			continue
 		}
 		if sectionByName(name) != nil {
-			in.sections[name] = node
+			in.sections[name] = resolve(node)
 			continue
 		}
 		value, err := scalar(node)

@@ -1,10 +1,11 @@
 package config
 
 import (
-	"errors"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // key is one row of the table. It has the name that the flag, the environment variable and
@@ -43,9 +44,9 @@ var keys = []key{
 	file("tls-cert", "PEM file with the certificate of mqtts-addr and wss-addr, and its intermediate certificates", func(c *Config) *string { return &c.TLS.Cert }),
 	file("tls-key", "PEM file with the private key of tls-cert", func(c *Config) *string { return &c.TLS.Key }),
 	file("tls-client-ca", "PEM file with the CAs that sign client certificates", func(c *Config) *string { return &c.TLS.ClientCA }),
-	text("tls-client-cert", "", "client certificates: none, request (optional) or require (default: require if tls-client-ca is set, else none)", oneOf("none", "request", "require"), func(c *Config) *string { return &c.TLS.ClientCert }),
+	word("tls-client-cert", "", "client certificates: none, request (optional) or require (default: require if tls-client-ca is set, else none)", func(c *Config) *string { return &c.TLS.ClientCert }, "none", "request", "require"),
 	file("tls-crl", "PEM file with the revocation lists (CRLs) of the CAs in tls-client-ca", func(c *Config) *string { return &c.TLS.CRL }),
-	text("tls-min-version", "1.2", "lowest TLS version for clients: 1.2 or 1.3", oneOf("1.2", "1.3"), func(c *Config) *string { return &c.TLS.MinVersion }),
+	word("tls-min-version", "1.2", "lowest TLS version for clients: 1.2 or 1.3", func(c *Config) *string { return &c.TLS.MinVersion }, "1.2", "1.3"),
 	{
 		name: "proxy-protocol-from", usage: "addresses and ranges of proxies that send a PROXY header, comma-separated, such as 10.0.0.0/8",
 		parse: func(c *Config, v string) (err error) {
@@ -82,15 +83,18 @@ var keys = []key{
 		parse:  func(c *Config, v string) error { return parseJoin(c, v) },
 		format: func(c *Config) string { return strings.Join(c.Join, ",") },
 	},
-	text("failure-detection", "normal", "how soon the cluster gives up a node that does not answer: fast (0.8 s, with false alarms on busy machines), normal (2 s, tolerates pauses of a second), or slow (4 s); nodes may differ", oneOf("fast", "normal", "slow"), func(c *Config) *string { return &c.FailureDetection }),
+	word("failure-detection", "normal", "how soon the cluster gives up a node that does not answer: fast (0.8 s, with false alarms on busy machines), normal (2 s, tolerates pauses of a second), or slow (4 s); nodes may differ", func(c *Config) *string { return &c.FailureDetection }, "fast", "normal", "slow"),
 	fixed(number("bootstrap-expect", "1", "number of nodes that create the cluster; ignored once the cluster exists", 1, maxNodes, func(c *Config) *int { return &c.BootstrapExpect })),
 	fixed(number("shards", "6", "number of shards (raft groups) of a new cluster, which divide the sessions; shoal cluster shards --count adds some later", 1, maxShards, func(c *Config) *int { return &c.Shards })),
 	{
 		name: "replicas", fallback: "3", change: Never,
 		usage: "replicas of each shard in a new cluster: 3 (any one node may fail), or 5 (any two at once, if there are five nodes); shoal cluster replicas --count changes it later",
 		parse: func(c *Config, v string) error {
-			c.Replicas, _ = strconv.Atoi(v)
-			return oneOf("3", "5")(v)
+			n, err := value.Int(v)
+			if c.Replicas = int(n); n != 3 && n != 5 {
+				return value.Want(err, "3 or 5")
+			}
+			return nil
 		},
 		format: func(c *Config) string { return strconv.Itoa(c.Replicas) },
 	},
@@ -103,7 +107,7 @@ var keys = []key{
 	file("cluster-ca", "PEM file with the CA that signed the nodes' certificates", func(c *Config) *string { return &c.ClusterCA }),
 	file("cluster-cert", "PEM file with this node's certificate", func(c *Config) *string { return &c.ClusterCert }),
 	file("cluster-key", "PEM file with this node's private key", func(c *Config) *string { return &c.ClusterKey }),
-	text("cluster-security", "require", "TLS between nodes; to turn it on in a running cluster, set accept on all nodes, then speak, then require. accept: takes both, connects without TLS; speak: takes both, connects with TLS; require: TLS only", oneOf("require", "speak", "accept"), func(c *Config) *string { return &c.ClusterSecurity }),
+	word("cluster-security", "require", "TLS between nodes; to turn it on in a running cluster, set accept on all nodes, then speak, then require. accept: takes both, connects without TLS; speak: takes both, connects with TLS; require: TLS only", func(c *Config) *string { return &c.ClusterSecurity }, "require", "speak", "accept"),
 	yesNo("cluster-wildcards", "accept wildcard names such as *.example.org in the nodes' certificates", func(c *Config) *bool { return &c.ClusterWildcards }),
 	{
 		name: "cluster-names", fallback: "auto", parse: parseClusterNames, format: formatClusterNames,
@@ -112,7 +116,7 @@ var keys = []key{
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
 	reloaded(countOrAuto("max-queued-messages", "maximum queued messages of a persistent session (auto: max-total-queued-messages, at least 100,000; transient sessions: 1,000)", func(c *Config) *int { return &c.MaxQueuedMessages })),
 	reloaded(size("max-queued-bytes", "default", "default", "maximum size of the queued messages of a persistent session; \"default\" is 2GiB, which is the most", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
-	reloaded(text("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject (drops the new message and tells its QoS 1 publisher), or block (publishers wait)", oneOf(dropOldest, "drop-new", "reject", "block"), func(c *Config) *string { return &c.QueueOverflow })),
+	reloaded(word("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject (drops the new message and tells its QoS 1 publisher), or block (publishers wait)", func(c *Config) *string { return &c.QueueOverflow }, dropOldest, "drop-new", "reject", "block")),
 	countOrAuto("max-retained-messages", "maximum retained messages in the cluster; further ones are refused (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxRetainedMessages }),
 	size("max-retained-bytes", "4GiB", off, "maximum size of all retained messages in the cluster, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxRetainedBytes }),
 	countOrAuto("max-sessions", "maximum persistent sessions in the cluster; further ones are refused at CONNECT (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxSessions }),
@@ -120,15 +124,15 @@ var keys = []key{
 	size("max-sessions-bytes", "auto", "auto", "maximum memory for the subscriptions of all persistent sessions and the Wills of all clients; further ones are refused (auto: a quarter of memory-limit)", func(c *Config) *int64 { return &c.MaxSessionsBytes }),
 	size("max-subscription-bytes", "1MiB", off, "maximum total size of the Topic Filters over 100 bytes in a persistent session, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxSubscriptionBytes }),
 	size("max-will-bytes", "16KiB", off, "maximum size of a Will (topic, payload and properties), or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxWillBytes }),
-	text("denied-publish", "drop", "what happens when a client publishes without permission: drop (the message; MQTT 5 clients get an error for QoS 1 and 2), or disconnect (the client)", oneOf("drop", "disconnect"), func(c *Config) *string { return &c.DeniedPublish }),
-	text("session-owner", "anybody", "who may connect with the Client Identifier of an existing session: anybody, or only the user that the session belongs to", oneOf("anybody", "user"), func(c *Config) *string { return &c.SessionOwner }),
-	text("shared-strategy", "round-robin", "which member of a shared subscription gets a message: round-robin, random, sticky (one member for each publisher), hash (one member for each topic), or local (clients of this node first)", oneOf("round-robin", "random", "sticky", "hash", "local"), func(c *Config) *string { return &c.SharedStrategy }),
+	word("denied-publish", "drop", "what happens when a client publishes without permission: drop (the message; MQTT 5 clients get an error for QoS 1 and 2), or disconnect (the client)", func(c *Config) *string { return &c.DeniedPublish }, "drop", "disconnect"),
+	word("session-owner", "anybody", "who may connect with the Client Identifier of an existing session: anybody, or only the user that the session belongs to", func(c *Config) *string { return &c.SessionOwner }, "anybody", "user"),
+	word("shared-strategy", "round-robin", "which member of a shared subscription gets a message: round-robin, random, sticky (one member for each publisher), hash (one member for each topic), or local (clients of this node first)", func(c *Config) *string { return &c.SharedStrategy }, "round-robin", "random", "sticky", "hash", "local"),
 	size("queue-memory", "auto", "auto", "maximum memory for stored messages, at most half of memory-limit; the rest is read from disk when needed (auto: 512MiB, or an eighth of memory-limit if that is less)", func(c *Config) *int64 { return &c.QueueMemory }),
 	size("min-free-bytes", "256MiB", off, "minimum free disk space; below it, messages that must be stored are refused, or \"off\"", func(c *Config) *int64 { return &c.MinFreeBytes }),
-	text("log-engine", "segments", "format of the raft log: segments (one flush of the disk for each commit), or bbolt (two); a start converts an existing log, but not during an upgrade", oneOf("segments", "bbolt"), func(c *Config) *string { return &c.LogEngine }),
+	word("log-engine", "segments", "format of the raft log: segments (one flush of the disk for each commit), or bbolt (two); a start converts an existing log, but not during an upgrade", func(c *Config) *string { return &c.LogEngine }, "segments", "bbolt"),
 	size("memory-limit", "auto", "auto", "maximum memory of the process; near it, new clients are refused, then publishers slowed, then clients disconnected (auto: GOMEMLIMIT, or three quarters of the container's or the machine's memory)", func(c *Config) *int64 { return &c.MemoryLimit }),
 	number("connect-rate", "0", "maximum new connections per second; 0 means 1,000 for each processor", 0, 1_000_000, func(c *Config) *int { return &c.ConnectRate }),
-	text("rebalance-clients", off, "what happens if some nodes have many more clients than others after nodes have come or gone: off (they stay until \"shoal cluster rebalance --clients\"), or auto (they are moved)", oneOf(off, "auto"), func(c *Config) *string { return &c.RebalanceClients }),
+	word("rebalance-clients", off, "what happens if some nodes have many more clients than others after nodes have come or gone: off (they stay until \"shoal cluster rebalance --clients\"), or auto (they are moved)", func(c *Config) *string { return &c.RebalanceClients }, off, "auto"),
 	number("rebalance-rate", "100", "maximum clients that the whole cluster disconnects per second to move them to other nodes", 1, 1_000_000, func(c *Config) *int { return &c.RebalanceRate }),
 	duration("drain-delay", "0s", "how long a stopping node still serves clients while it reports \"not ready\", so that load balancers notice in time", 0, time.Minute, func(c *Config) *time.Duration { return &c.DrainDelay }),
 	duration("sys-interval", "10s", "how often the values of the topics below $SYS are published, 0s for never", leastSysInterval, time.Hour, func(c *Config) *time.Duration { return &c.SysInterval }),
@@ -138,14 +142,14 @@ var keys = []key{
 		parse:  func(c *Config, v string) error { return parseLevel(c, v) },
 		format: func(c *Config) string { return strings.ToLower(c.LogLevel.String()) },
 	},
-	text("log-format", "text", "format of the log: text or json", oneOf("text", "json"), func(c *Config) *string { return &c.LogFormat }),
+	word("log-format", "text", "format of the log: text or json", func(c *Config) *string { return &c.LogFormat }, "text", "json"),
 	text("tracing-endpoint", "", "URL of the OpenTelemetry collector (OTLP over HTTP) that gets traces of messages (default: none, and no traces)", collector, func(c *Config) *string { return &c.TracingEndpoint }),
 	{
 		name: "tracing-sample", fallback: "0.01", usage: "share of the messages to trace, of those whose publisher sends no traceparent; with one, the publisher decides",
 		parse: func(c *Config, v string) (err error) {
-			c.TracingSample, err = strconv.ParseFloat(v, 64)
+			c.TracingSample, err = value.Float(v)
 			if err != nil || !(c.TracingSample >= 0 && c.TracingSample <= 1) {
-				return errors.New("want a number from 0 to 1, such as 0.01")
+				return value.Want(err, "a number from 0 to 1, such as 0.01")
 			}
 			return nil
 		},

@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"maps"
-	"math"
 	"slices"
 	"time"
 )
@@ -91,10 +90,10 @@ type AddressBan struct {
 	Exempt []Network `yaml:"exempt,omitempty" doc:"addresses and ranges that are never banned"`
 }
 
-// check reports invalid values.
+// check reports invalid values, and writes words in their plain form.
 func (l *ClientLimits) check(at place) error {
 	switch {
-	case l.OnExcess != "" && l.OnExcess != "pause" && l.OnExcess != "disconnect":
+	case l.OnExcess != "" && choose(&l.OnExcess, "pause", "disconnect") != nil:
 		return at.key("on-excess").errorf("%q: want pause or disconnect", l.OnExcess)
 	case l.MaxSessionExpiry != 0 && l.MaxSessionExpiry < Duration(time.Second):
 		return at.key("max-session-expiry").errorf("want 1s at least")
@@ -114,12 +113,8 @@ func (l *ClientLimits) check(at place) error {
 		notNegative(at, "reserved-messages", l.ReservedMessages))
 }
 
-// notNegative reports a limit below 0. It also reports the floating-point values that are no
-// numbers: a limit that compares with them would limit nothing.
+// notNegative reports a limit below 0.
 func notNegative[N int | float64](at place, key string, n N) error {
-	if f := float64(n); math.IsNaN(f) || math.IsInf(f, 1) {
-		return at.key(key).errorf("%v: want a number; leave the line out for no bound", n)
-	}
 	if n < 0 {
 		return at.key(key).errorf("%v is below 0; leave the line out for no bound", n)
 	}
@@ -134,6 +129,7 @@ func (l *Limits) check(at place) error {
 	for _, name := range slices.Sorted(maps.Keys(l.Users)) {
 		u, at := l.Users[name], at.key("users").key(name)
 		errs = append(errs, u.Client.check(at.key("client")), u.Quota.check(at), notNegative(at, "max-sessions", u.MaxSessions))
+		l.Users[name] = u
 	}
 	return errors.Join(append(errs,
 		l.Addresses.check(at.key("addresses")), l.FailedLogins.check(at.key("failed-logins")),

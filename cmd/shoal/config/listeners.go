@@ -206,7 +206,7 @@ func (l *Listener) complete() error {
 		return l.where.key("ip-version").errorf("%d: %w", l.IPVersion, err)
 	}
 	or(&l.Protocol, "mqtt")
-	if err := oneOf("mqtt", "ws")(l.Protocol); err != nil {
+	if err := choose(&l.Protocol, "mqtt", "ws"); err != nil {
 		return l.where.key("protocol").errorf("%q: %w", l.Protocol, err)
 	}
 	if err := l.completePath(); err != nil {
@@ -273,10 +273,10 @@ func (t *ListenerTLS) complete(where place) error {
 		}
 	}
 	or(&t.MinVersion, "1.2")
-	if err := oneOf("none", "request", "require")(t.ClientCert); err != nil {
+	if err := choose(&t.ClientCert, "none", "request", "require"); err != nil {
 		return at.key("client-cert").errorf("%q: %w", t.ClientCert, err)
 	}
-	if err := oneOf("1.2", "1.3")(t.MinVersion); err != nil {
+	if err := choose(&t.MinVersion, "1.2", "1.3"); err != nil {
 		return at.key("min-version").errorf("%q: %w", t.MinVersion, err)
 	}
 	switch {

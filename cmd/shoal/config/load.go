@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -18,7 +19,7 @@ const FileFlag = "config"
 
 // AddFlags defines a flag for every key, and --config.
 func AddFlags(fs *pflag.FlagSet) {
-	fs.String(FileFlag, "", "YAML file with any of these keys")
+	fs.StringP(FileFlag, "c", "", "YAML file with any of these keys")
 	for _, k := range keys {
 		usage := k.usage
 		if k.fallback != "" {
@@ -52,7 +53,25 @@ func (g *given) Type() string {
 // an environment in the form of os.Environ, the YAML file that one of these names, and
 // defaults. The error joins all problems that were found.
 func Load(fs *pflag.FlagSet, environ []string) (*Config, error) {
+	c, unread, combined := build(fs, environ)
+	if unread != nil {
+		return nil, unread
+	}
+	return c, combined
+}
+
+// LoadPartly is Load for those who look for further problems: beside an error it returns what it
+// could read, with defaults in place of wrong values and sections. Such a Config must not run a
+// node. It is nil if the file cannot be read at all.
+func LoadPartly(fs *pflag.FlagSet, environ []string) (*Config, error) {
+	c, unread, combined := build(fs, environ)
+	return c, errors.Join(unread, combined)
+}
+
+// build returns the errors of single values, and those of their combinations.
+func build(fs *pflag.FlagSet, environ []string) (_ *Config, unread, combined error) {
 	values, path, errs := readEnv(environ)
+	isReadable := true
 	if f := fs.Lookup(FileFlag); f != nil && f.Changed {
 		path = f.Value.String()
 	} else if path == "" {
@@ -62,7 +81,7 @@ func Load(fs *pflag.FlagSet, environ []string) (*Config, error) {
 	if path != "" {
 		found, err := readFile(path)
 		errs = append(errs, err)
-		if found != nil {
+		if isReadable = found != nil; isReadable {
 			in = found
 		}
 		for name, s := range in.values {
@@ -78,18 +97,24 @@ func Load(fs *pflag.FlagSet, environ []string) (*Config, error) {
 	}
 	// A default file that was read must still be there at a reload.
 	again := append(slices.Clone(environ), EnvName(FileFlag)+"="+path)
-	c := &draft{Config: &Config{origin: values, again: func() (*Config, error) { return Load(fs, again) }}, in: in, volume: lookupEnv(environ, envDefaultDataDir)}
+	c := &draft{Config: &Config{file: path, origin: values, again: func() (*Config, error) { return Load(fs, again) }}, in: in, volume: lookupEnv(environ, envDefaultDataDir)}
 	if in.path == "" {
 		c.blank = path
 	}
 	errs = append(errs, c.parse()...)
+	if !isReadable {
+		return nil, errors.Join(errs...), nil
+	}
+	isWhole := true
 	for _, s := range sections {
-		errs = append(errs, c.section(s.name).decode(s.field(c.Config)))
+		err := c.section(s.name).decode(s.field(c.Config))
+		errs, isWhole = append(errs, err), isWhole && err == nil
 	}
-	if err := errors.Join(errs...); err != nil {
-		return nil, err
+	combined = errors.Join(c.check()...)
+	if !isWhole || c.lacksAccess { // the errors might only follow from what is missing
+		combined = nil
 	}
-	return c.Config, errors.Join(c.check()...)
+	return c.Config, errors.Join(errs...), combined
 }
 
 // draft is a Config that Load is still building. Load first parses the values, then derives
@@ -101,6 +126,8 @@ type draft struct {
 	volume string
 	// nameIsGiven is true if node-id is set, and not derived.
 	nameIsGiven bool
+	// lacksAccess is true if a key that says where and how clients or nodes connect has a wrong value.
+	lacksAccess bool
 }
 
 // section returns the place of a section in the file, for errors.
@@ -123,18 +150,32 @@ func (c *draft) parse() (errs []error) {
 			s = source{fromDefault, k.name + " (default)", k.fallback}
 			c.origin[k.name] = s
 		}
-		if err := k.parse(c.Config, s.value); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %q: %w", s.where, withoutSecrets(s.value), err))
+		if err := k.set(c.Config, s.value); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %s: %w", s.where, value.Quoted(withoutSecrets(s.value)), err))
+			c.lacksAccess = c.lacksAccess || k.isBool || strings.HasSuffix(k.name, "-addr") || k.name == "tls-client-cert"
 		}
 	}
 	return errs
 }
 
+// set parses a value. Blanks and quotes around it count only if it is valid with them, as a path
+// may be. After an error the key has its default, if it has one.
+func (k *key) set(c *Config, text string) error {
+	err := k.parse(c, text)
+	if trimmed := value.Trim(text); err == nil || trimmed != "" && trimmed != text && k.parse(c, trimmed) == nil {
+		return nil
+	}
+	if k.fallback != "" {
+		_ = k.parse(c, k.fallback)
+	}
+	return err
+}
+
 // withoutSecrets returns a value that is wrong, for the error: a URL without its password and query.
-func withoutSecrets(value string) string {
-	scheme, rest, isURL := strings.Cut(value, "://")
+func withoutSecrets(text string) string {
+	scheme, rest, isURL := strings.Cut(text, "://")
 	if !isURL {
-		return value
+		return text
 	}
 	rest, _, _ = strings.Cut(rest, "?")
 	return scheme + "://" + rest[strings.LastIndex(rest, "@")+1:]

@@ -1,13 +1,6 @@
 package config
 
-import (
-	"fmt"
-	"strings"
-)
-
-func unknown(where, name, nearest string) error {
-	return fmt.Errorf("%s: unknown key %q; the nearest known one is %q", where, name, nearest)
-}
+import "strings"
 
 // nearestKey returns the known key that differs from name by the fewest edits.
 func nearestKey(name string) string {
@@ -18,7 +11,7 @@ func nearestKey(name string) string {
 	for _, s := range sections {
 		names = append(names, s.name)
 	}
-	return Nearest(name, names)
+	return Nearest(plainName(name), names)
 }
 
 // Nearest returns the known name that differs from name by the fewest edits. It prefers names
@@ -44,21 +37,6 @@ func Similar(name string, known []string) string {
 		return nearest
 	}
 	return ""
-}
-
-// InsteadOf says what to write instead of a flag that does not exist.
-func InsteadOf(flag string) string {
-	return insteadOf(flag, "--"+FileFlag, func(key string) string { return "--" + key })
-}
-
-// insteadOf says what to write instead of name, where only single keys can be given. written
-// returns a key as it is written there, and file names the file, which alone can have sections.
-func insteadOf(name, file string, written func(key string) string) string {
-	nearest := nearestKey(name)
-	if sectionByName(nearest) != nil {
-		return fmt.Sprintf("%s can only be given in the file that %s names", nearest, file)
-	}
-	return "the nearest known one is " + written(nearest)
 }
 
 // distance counts the insertions, deletions and replacements between two

@@ -39,8 +39,11 @@ func (p place) key(name string) place {
 // item returns the place of an item of this list. Errors use the given name for it.
 func (p place) item(i int, name string) place {
 	at := place{p.file, p.node, p.name + ": " + name}
-	if p.node != nil && i < len(p.node.Content) {
-		at.node = resolve(p.node.Content[i])
+	if p.node == nil {
+		return at
+	}
+	if items := asList(p.node).Content; i < len(items) {
+		at.node = resolve(items[i])
 	}
 	return at
 }

@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // section is a part of the file that cannot be given as a flag: a mapping or a list, decoded
@@ -50,45 +53,70 @@ func (p place) decode(into any) error {
 	if p.node == nil {
 		return nil
 	}
-	if err := p.fits(reflect.TypeOf(into)); err != nil {
+	plain, err := p.read(reflect.TypeOf(into))
+	if err != nil {
 		return err
 	}
-	if err := p.node.Decode(into); err != nil {
+	if err := plain.Decode(into); err != nil {
 		return p.errorf("%w", err)
 	}
 	return nil
 }
 
-// fits reports keys that the type does not have, and values that do not fit the type.
-func (p place) fits(t reflect.Type) error {
+// read returns a copy of the part in which each value has the form that the decoder of YAML takes
+// for the type. It reports keys that the type does not have, and values that do not fit it.
+func (p place) read(t reflect.Type) (*yaml.Node, error) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	node := p.node
 	switch {
 	case node.Tag == "!!null":
-		return nil // like a missing key
+		return node, nil // like a missing key
 	case reflect.PointerTo(t).Implements(unmarshaler):
 		if err := reflect.New(t).Interface().(yaml.Unmarshaler).UnmarshalYAML(node); err != nil {
-			return p.errorf("%q: %w", node.Value, err)
+			return nil, p.errorf("%s: %w", value.Quoted(node.Value), err)
 		}
-		return nil
+		return node, nil
 	case t.Kind() == reflect.Slice:
-		return p.fitsList(t.Elem())
+		return p.readList(t.Elem())
 	case t.Kind() == reflect.Map || t.Kind() == reflect.Struct:
-		return p.fitsMapping(t)
+		return p.readMapping(t)
 	case node.Kind != yaml.ScalarNode:
-		return p.errorf("want %s", plainValue(t))
-	case isWhole(t) && node.Tag != "!!int", node.Decode(reflect.New(t).Interface()) != nil:
-		return p.errorf("%q: want %s", node.Value, plainValue(t))
+		return nil, p.errorf("want %s", plainValue(t))
 	}
-	return nil
+	plain, err := readScalar(node, t)
+	if err != nil || plain.Decode(reflect.New(t).Interface()) != nil {
+		return nil, p.errorf("%s: %w", value.Quoted(node.Value), value.Want(err, "%s", plainValue(t)))
+	}
+	return plain, nil
 }
 
-func (p place) fitsList(item reflect.Type) error {
-	if p.node.Kind != yaml.SequenceNode {
-		return p.errorf("want a list")
+// readScalar reads numbers and booleans as those of flags. The decoder would take 020 for octal,
+// and "20" for text.
+func readScalar(node *yaml.Node, t reflect.Type) (*yaml.Node, error) {
+	plain := &yaml.Node{Kind: yaml.ScalarNode}
+	switch zero := reflect.Zero(t); {
+	case zero.CanInt() || zero.CanUint():
+		n, err := value.Int(node.Value)
+		plain.Value = strconv.FormatInt(n, 10)
+		return plain, err
+	case zero.CanFloat():
+		f, err := value.Float(node.Value)
+		plain.Value = strconv.FormatFloat(f, 'e', -1, 64)
+		return plain, err
+	case t.Kind() == reflect.Bool:
+		if b, err := value.Bool(node.Value); err == nil {
+			plain.Value = strconv.FormatBool(b)
+			return plain, nil
+		}
 	}
+	return node, nil
+}
+
+func (p place) readList(item reflect.Type) (*yaml.Node, error) {
+	p.node = asList(p.node)
+	plain := &yaml.Node{Kind: yaml.SequenceNode}
 	var errs []error
 	for i, n := range p.node.Content {
 		at := p.item(i, itemName(n, i))
@@ -99,9 +127,30 @@ func (p place) fitsList(item reflect.Type) error {
 		if n.Kind == yaml.ScalarNode { // errors show the value itself
 			at.name = p.name
 		}
-		errs = append(errs, at.fits(item))
+		read, err := at.read(item)
+		plain.Content, errs = append(plain.Content, read), append(errs, err)
 	}
-	return errors.Join(errs...)
+	return plain, errors.Join(errs...)
+}
+
+// asList returns the list that a single value stands for. Commas separate items, as in flags.
+func asList(n *yaml.Node) *yaml.Node {
+	list := &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line}
+	switch n.Kind {
+	case yaml.SequenceNode:
+		return n
+	case yaml.ScalarNode:
+		for text := range strings.SplitSeq(n.Value, ",") {
+			item := &yaml.Node{Kind: yaml.ScalarNode, Line: n.Line, Tag: "!!str", Value: strings.TrimSpace(text)}
+			if item.Value == "" {
+				item.Tag = "!!null"
+			}
+			list.Content = append(list.Content, item)
+		}
+	default:
+		list.Content = []*yaml.Node{n}
+	}
+	return list
 }
 
 // itemName returns the name of a list item for errors: its own name if it has one, else its
@@ -113,9 +162,9 @@ func itemName(n *yaml.Node, i int) string {
 	return fmt.Sprintf("part %d", i+1)
 }
 
-func (p place) fitsMapping(t reflect.Type) error {
+func (p place) readMapping(t reflect.Type) (*yaml.Node, error) {
 	if p.node.Kind != yaml.MappingNode {
-		return p.errorf("want lines of the form \"key: value\"")
+		return nil, p.errorf("want lines of the form \"key: value\"")
 	}
 	var fields map[string]reflect.Type
 	var names []string
@@ -124,28 +173,31 @@ func (p place) fitsMapping(t reflect.Type) error {
 	}
 	var errs []error
 	seen := map[string]bool{}
+	plain := &yaml.Node{Kind: yaml.MappingNode}
+	section, _, _ := strings.Cut(p.name, ":")
 	for i := 0; i < len(p.node.Content); i += 2 {
 		key := p.node.Content[i]
-		value := place{p.file, resolve(p.node.Content[i+1]), p.name + ": " + key.Value}
+		at := place{p.file, resolve(p.node.Content[i+1]), p.name + ": " + key.Value}
 		of, known := fields[key.Value]
 		if t.Kind() == reflect.Map {
 			of, known = t.Elem(), true
 		}
 		switch {
 		case !known:
-			errs = append(errs, unknown(fmt.Sprintf("%s:%d", p.file, key.Line), key.Value, Nearest(key.Value, names)))
+			errs = append(errs, unknownInSection(fmt.Sprintf("%s:%d", p.file, key.Line), section, key.Value, names))
 		case key.Tag == "!!null": // the decoder would leave it out
-			errs = append(errs, fmt.Errorf("%s:%d: %s: means no name here; write it in quotes", p.file, key.Line, value.name))
+			errs = append(errs, fmt.Errorf("%s:%d: %s: means no name here; write it in quotes", p.file, key.Line, at.name))
 		case seen[key.Value]:
-			errs = append(errs, fmt.Errorf("%s:%d: %s: given twice", p.file, key.Line, value.name))
-		case slices.Contains(guards, t) && isEmpty(value.node, of):
-			errs = append(errs, value.errorf("is empty; leave the line out if it is not wanted"))
+			errs = append(errs, fmt.Errorf("%s:%d: %s: given twice", p.file, key.Line, at.name))
+		case slices.Contains(guards, t) && isEmpty(at.node, of):
+			errs = append(errs, at.errorf("is empty; leave the line out if it is not wanted"))
 		default:
-			errs = append(errs, value.fits(of))
+			read, err := at.read(of)
+			plain.Content, errs = append(plain.Content, key, read), append(errs, err)
 		}
 		seen[key.Value] = true
 	}
-	return errors.Join(errs...)
+	return plain, errors.Join(errs...)
 }
 
 // guards are the types whose keys say who is let in. If such a key is there but has no value, somebody may have
@@ -162,10 +214,6 @@ func isEmpty(n *yaml.Node, of reflect.Type) bool {
 	}
 	return n.Kind == yaml.ScalarNode && (n.Value == "" || n.Tag == "!!null") || n.Kind == yaml.SequenceNode && len(n.Content) == 0 && of.Kind() == reflect.Slice
 }
-
-// isWhole reports whether t is an integer type. For these the decoder would silently drop a
-// fraction.
-func isWhole(t reflect.Type) bool { return t.Kind() == reflect.Int || t.Kind() == reflect.Uint16 }
 
 // plainValue describes the values of a type without keys.
 func plainValue(t reflect.Type) string {
@@ -210,9 +258,9 @@ type Duration time.Duration
 
 // UnmarshalYAML implements yaml.Unmarshaler.
 func (d *Duration) UnmarshalYAML(n *yaml.Node) error {
-	v, err := time.ParseDuration(n.Value)
+	v, err := value.Duration(n.Value)
 	if err != nil || v < 0 {
-		return errors.New("want a duration such as 30s or 5m")
+		return value.Want(err, "a duration such as 30s or 5m")
 	}
 	*d = Duration(v)
 	return nil

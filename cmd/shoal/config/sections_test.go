@@ -50,7 +50,7 @@ var clientCases = []sectionCase{
 var quotaCases = []sectionCase{
 	{key: "max-connections", value: "5", bad: "-1", want: belowZero},
 	{key: "publish-rate", value: "100", bad: "-1", want: belowZero},
-	{key: "publish-bytes-rate", value: "1MiB", bad: "1mb", want: `"1mb": ` + wantSize},
+	{key: "publish-bytes-rate", value: "1MiB", bad: "much", want: `"much": ` + wantSize},
 }
 
 var banCases = []sectionCase{
@@ -75,7 +75,7 @@ var sectionCases = map[string][]sectionCase{
 	"limits": {
 		{key: "max-connect-bytes", value: "8KiB", bad: "1000", want: "want 1KiB to 268435460"},
 		{key: "packet-timeout", value: "10s", bad: "never", want: `"never": ` + wantDuration},
-		{key: "stall-timeout", value: "1m0s", bad: "1 minute", want: `"1 minute": ` + wantDuration},
+		{key: "stall-timeout", value: "1m0s", bad: "1 year", want: `"1 year": ` + wantDuration},
 	},
 	"limits: client":             clientCases,
 	"limits: users: ann":         append([]sectionCase{{key: "max-sessions", value: "7", bad: "-1", want: belowZero}}, quotaCases...),
@@ -127,9 +127,9 @@ var sectionCases = map[string][]sectionCase{
 	}, httpClientCases...),
 	"authentication: part 1: jwt": append([]sectionCase{
 		{key: "from", value: "username", bad: "header", want: `"header": want password or username`},
-		{key: "algorithms", value: "[RS256, ES256]", bad: "RS256", want: "want a list"},
+		{key: "algorithms", value: "[RS256, ES256]", bad: "[[RS256]]", want: "part 1: want a plain value"},
 		{key: "secret-file", value: "secret", bad: "[]", want: "want a plain value"},
-		{key: "key-files", value: "[a.pem]", bad: "a.pem", want: "want a list"},
+		{key: "key-files", value: "[a.pem]", bad: "[[a.pem]]", want: "part 1: want a plain value"},
 		{key: "jwks-file", value: "jwks.json", bad: "[]", want: "want a plain value"},
 		{key: "jwks-url", value: "https://id.example.com/jwks", bad: "[]", want: "want a plain value"},
 		{key: "refresh", value: "5m0s", bad: "often", want: `"often": ` + wantDuration},
@@ -137,7 +137,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "issuer", value: "id", bad: "[]", want: "want a plain value"},
 		{key: "audience", value: "mqtt", bad: "[]", want: "want a plain value"},
 		{key: "leeway", value: "30s", bad: "some", want: `"some": ` + wantDuration},
-		{key: "allow-endless", value: "true", bad: "1", want: `"1": want true or false`},
+		{key: "allow-endless", value: "true", bad: "2", want: `"2": want true or false`},
 		{key: "required", value: "{plant: north}", bad: "north", want: `want lines of the form "key: value"`},
 		{key: "username-claim", value: "sub", bad: "[]", want: "want a plain value"},
 		{key: "client-id-claim", value: "device", bad: "[]", want: "want a plain value"},

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // The functions below make rows of the table of keys. Each row parses a value as users write
@@ -38,6 +40,18 @@ func text(name, fallback, usage string, check func(string) error, field func(*Co
 	}
 }
 
+// word makes a key for one of several words.
+func word(name, fallback, usage string, field func(*Config) *string, words ...string) key {
+	return key{
+		name: name, fallback: fallback, usage: usage,
+		parse: func(c *Config, v string) error {
+			*field(c) = v
+			return choose(field(c), words...)
+		},
+		format: func(c *Config) string { return *field(c) },
+	}
+}
+
 // file makes a key for the path of an existing file.
 func file(name, usage string, field func(*Config) *string) key {
 	k := text(name, "", usage, readable, field)
@@ -50,7 +64,7 @@ func listens(name, fallback, usage string, field func(*Config) *string) key {
 	return key{
 		name: name, fallback: fallback, usage: usage + `, or "off"`,
 		parse: func(c *Config, v string) error {
-			if v == off {
+			if value.Is(v, off) {
 				*field(c) = ""
 				return nil
 			}
@@ -74,12 +88,12 @@ func duration(name, fallback, usage string, least, most time.Duration, field fun
 	return key{
 		name: name, fallback: fallback, usage: usage,
 		parse: func(c *Config, v string) error {
-			d, err := time.ParseDuration(v)
+			d, err := value.Duration(v)
 			if err != nil || d != 0 && d < least || d > most {
 				if least > 0 {
-					return fmt.Errorf("want 0s, or a time from %v to %v, such as 5s", least, most)
+					return value.Want(err, "0s, or a time from %v to %v, such as 5s", least, most)
 				}
-				return fmt.Errorf("want a time from 0s to %v, such as 5s", most)
+				return value.Want(err, "a time from 0s to %v, such as 5s", most)
 			}
 			*field(c) = d
 			return nil
@@ -89,13 +103,13 @@ func duration(name, fallback, usage string, least, most time.Duration, field fun
 }
 
 func parseRepairAfter(c *Config, v string) error {
-	if v == off {
+	if value.Is(v, off) {
 		c.RepairAfter = -1
 		return nil
 	}
-	d, err := time.ParseDuration(v)
+	d, err := value.Duration(v)
 	if err != nil || d < time.Second {
-		return fmt.Errorf("want a time of at least 1s, such as 10m, or %q", off)
+		return value.Want(err, "a time of at least 1s, such as 10m, or %q", off)
 	}
 	c.RepairAfter = d
 	return nil
@@ -112,11 +126,11 @@ func number(name, fallback, usage string, low, high int, field func(*Config) *in
 	return key{
 		name: name, fallback: fallback, usage: usage,
 		parse: func(c *Config, v string) error {
-			n, err := strconv.Atoi(v)
-			if err != nil || n < low || n > high {
-				return fmt.Errorf("want a whole number from %d to %d", low, high)
+			n, err := value.Int(v)
+			if err != nil || n < int64(low) || n > int64(high) {
+				return value.Want(err, "a whole number from %d to %d", low, high)
 			}
-			*field(c) = n
+			*field(c) = int(n)
 			return nil
 		},
 		format: func(c *Config) string { return strconv.Itoa(*field(c)) },
@@ -128,7 +142,7 @@ func yesNo(name, usage string, field func(*Config) *bool) key {
 	return key{
 		name: name, usage: usage, isBool: true,
 		parse: func(c *Config, v string) (err error) {
-			*field(c), err = parseBool(v)
+			*field(c), err = value.Bool(v)
 			return err
 		},
 		format: func(c *Config) string { return strconv.FormatBool(*field(c)) },
@@ -142,7 +156,7 @@ func countOrAuto(name, usage string, field func(*Config) *int) key {
 	return key{
 		name: name, fallback: auto, usage: usage,
 		parse: func(c *Config, v string) error {
-			if v == auto {
+			if value.Is(v, auto) {
 				*field(c) = 0
 				return nil
 			}
@@ -165,7 +179,7 @@ func size(name, fallback, zero, usage string, field func(*Config) *int64) key {
 	return key{
 		name: name, fallback: fallback, usage: usage,
 		parse: func(c *Config, v string) (err error) {
-			if v == zero {
+			if value.Is(v, zero) {
 				*field(c) = 0
 				return nil
 			}
@@ -190,18 +204,11 @@ var sizeUnits = []struct {
 }{{"TiB", 40}, {"GiB", 30}, {"MiB", 20}, {"KiB", 10}, {"", 0}}
 
 func parseSize(v string) (int64, error) {
-	for _, u := range sizeUnits {
-		digits, ok := strings.CutSuffix(v, u.name)
-		if !ok {
-			continue
-		}
-		n, err := strconv.ParseUint(strings.TrimSpace(digits), 10, 63)
-		if err != nil || n > uint64(maxSize)>>u.shift {
-			break
-		}
-		return int64(n << u.shift), nil
+	n, err := value.Size(v)
+	if err != nil || n > maxSize {
+		return 0, value.Want(err, "a size such as 512MiB or 2GiB")
 	}
-	return 0, errors.New("want a size such as 512MiB or 2GiB")
+	return n, nil
 }
 
 func formatSize(n int64) string {
@@ -213,18 +220,8 @@ func formatSize(n int64) string {
 	return "0"
 }
 
-func parseBool(v string) (bool, error) {
-	switch v {
-	case "true":
-		return true, nil
-	case "false":
-		return false, nil
-	}
-	return false, errors.New("want true or false")
-}
-
 func parseLevel(c *Config, v string) error {
-	if err := oneOf("debug", "info", "warn", "error")(v); err != nil {
+	if err := choose(&v, "debug", "info", "warn", "error"); err != nil {
 		return err
 	}
 	return c.LogLevel.UnmarshalText([]byte(v))
@@ -280,7 +277,10 @@ func hostName(v string) error {
 func address(v string) error {
 	host, port, err := net.SplitHostPort(v)
 	if err != nil {
-		return errors.New("want host:port, such as 127.0.0.1:1883")
+		return noAddress(v)
+	}
+	if strings.HasPrefix(port, "//") {
+		return noAddress(v)
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
 		return fmt.Errorf("port %q: want a number from 0 to 65535", port)
@@ -292,6 +292,22 @@ func address(v string) error {
 		return fmt.Errorf("host %q: %w", host, err)
 	}
 	return nil
+}
+
+// noAddress is the error for a value that is not host:port. Its example is what was probably meant.
+func noAddress(v string) error {
+	if _, rest, isURL := strings.Cut(withoutSecrets(v), "://"); isURL {
+		rest, _, _ = strings.Cut(rest, "/")
+		if address(rest) != nil {
+			rest = "127.0.0.1:1883"
+		}
+		return errors.New("want host:port without a scheme, such as " + rest)
+	}
+	port := "1883"
+	if _, err := strconv.ParseUint(v, 10, 16); err == nil {
+		port = v
+	}
+	return errors.New("want host:port, such as 127.0.0.1:" + port)
 }
 
 // placeName checks the name of a host or zone.
@@ -361,13 +377,20 @@ func appendable(v string) error {
 	return nil
 }
 
-func oneOf(words ...string) func(string) error {
-	return func(v string) error {
-		for _, w := range words {
-			if v == w {
-				return nil
-			}
-		}
-		return errors.New("want " + strings.Join(words[:len(words)-1], ", ") + " or " + words[len(words)-1])
+// synonyms are what other programs call our words.
+var synonyms = map[string]string{
+	"warning": "warn", "information": "info", "websocket": "ws", "websockets": "ws",
+	"tlsv1.2": "1.2", "tls1.2": "1.2", "tlsv1.3": "1.3", "tls1.3": "1.3", "required": "require", "optional": "request",
+}
+
+// choose replaces *v with the one of the words that it means. After an error *v is unchanged.
+func choose(v *string, words ...string) error {
+	w, err := value.Word(*v, words...)
+	if err != nil {
+		w, err = value.Word(synonyms[strings.ToLower(value.Trim(*v))], words...)
 	}
+	if err == nil {
+		*v = w
+	}
+	return err
 }

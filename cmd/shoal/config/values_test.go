@@ -66,8 +66,8 @@ func TestValues(t *testing.T) {
 		},
 		{
 			what: "size", check: func(v string) error { _, err := parseSize(v); return err },
-			good: []string{"0", "1", "1KiB", "1 MiB", "1024TiB"},
-			bad:  []string{"", "-1", "+1", "1.5GiB", "GiB", "1GB", "1Mi", "1025TiB", "99999999999999999999"},
+			good: []string{"0", "1", "1KiB", "1 MiB", "1024TiB", "1.5GiB", "1GB", "1Mi"},
+			bad:  []string{"", "-1", "1.5", "GiB", "1g", "1025TiB", "99999999999999999999"},
 		},
 	} {
 		for _, v := range tc.good {
