@@ -52,7 +52,18 @@ var keyGroups = map[string]string{
 	"tracing-endpoint":    "Traces",
 }
 
-const configurationIntro = `# Configuration
+// configurationValues has ' in place of `.
+var configurationValues = strings.ReplaceAll(`| kind | forms | refused as ambiguous |
+|---|---|---|
+| size | '4096'; '64KiB', '1Gi', '1.5GiB' (powers of 1024); '10MB', '1G' (powers of 1000) | '512m', '10Mb', '1,5GB' |
+| time | '500ms', '90s', '1.5h', '7d', '1d12h', '2 weeks'; flags that count seconds also take these | '30', '1M' |
+| number | '20', '"20"', '020' (all are twenty), '1_000_000', '1e6'. Only file modes are octal | '1,000'; '1.000' for a whole number |
+| yes or no | 'true', 'yes', 'on', '1'; 'false', 'no', 'off', '0'; in any case | |
+| word | in any case: 'DEBUG'. 'false' and 'no' also mean 'off' | |
+| list | '[a, b]', 'a, b', or a single value | 'a, b' for topics and names in rules |
+`, "'", "`")
+
+var configurationIntro = `# Configuration
 
 All keys and all commands. A test writes this page from the program
 (` + "`go test ./cmd/shoal -run ConfigurationPage -update`" + `), so it is never out of date.
@@ -61,6 +72,18 @@ Each key can be a flag (` + "`--node-id=a`" + `), an environment variable (` + "
 YAML file that ` + "`--config` or `SHOAL_CONFIG`" + ` names (` + "`node-id: a`" + `). Flags win over the environment, the
 environment over the file, and the file over the defaults. ` + "`shoal config`" + ` prints the result, and where each
 value comes from. [Sections](#sections) can only be in the file.
+
+## Values
+
+Values are written alike in the flags of all commands, in variables, at every level of the file, and in the rules of ` + "`acl-rules`" + `.
+
+` + configurationValues + `
+## Text files
+
+Files may be UTF-8, UTF-16 or UTF-32, with or without a byte order mark, with LF, CRLF or CR at the ends of lines. Bytes that are not UTF-8 are read as
+Windows-1252, with a warning if they are outside a comment. Certificates, keys and CRLs may be PEM or DER. YAML must be indented with spaces.
+
+## Changing a value
 
 The column *change* says when a node takes a new value:
 

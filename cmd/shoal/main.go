@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -44,11 +45,15 @@ func run(args []string) int {
 
 // execute executes a command line, prints its error, and returns the exit code.
 func execute(ctx context.Context, root *cobra.Command, args []string) int {
+	if len(args) > 0 && slices.Contains(versionFlags, args[0]) {
+		args = slices.Concat([]string{"version"}, args[1:])
+	}
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return 0
 	}
+	err = cli.Misspelled(cmd, args, err)
 	if text := cli.Plain(err); text != "" {
 		fmt.Fprintln(root.ErrOrStderr(), "shoal:", text)
 	}

@@ -36,6 +36,27 @@ var mistakes = []mistake{
 	{"client lsit", 2, `unknown command "lsit"|did you mean list?`},
 	{"serve now", 2, `unexpected argument "now"`},
 	{"serve --mqtt-adr=:1883", 2, "unknown flag: --mqtt-adr|--mqtt-addr"},
+	{"serve --port 1884", 2, "unknown flag: --port|--mqtt-addr, which takes host:port"},
+	{"serve -p 1884", 2, "--mqtt-addr, which takes host:port"},
+	{"serve -v", 2, "--log-level"},
+	{"serve -d", 2, "always runs in the foreground"},
+	{"serve --certfile=c", 2, "--tls-cert"},
+	{"serve --allow_anonymous", 2, "--allow-anonymous"},
+	{"serve --publish-rate=5", 2, `in the file that --config names, under "limits: client:"`},
+	{"serve --allow-anonymous false", 2, "--allow-anonymous=false"},
+	{"serve shoal.yaml", 2, "a file is given with -c"},
+	{"serve -config shoal.yaml", 2, "write --config, with two hyphens"},
+	{"serve –node-id=a", 2, "a typographic dash|write --node-id"},
+	{"serve --version", 2, "shoal version"},
+	{"--config=shoal.yaml", 2, "shoal serve -c"},
+	{"start", 2, "did you mean serve?"},
+	{"status", 2, "did you mean cluster status?"},
+	{"pub --password x", 2, "did you mean --pw?"},
+	{"pub -t a -m on -h mqtt://127.0.0.1/a", 2, "takes no topic: give it with -t"},
+	{"pub -t a -m on -h http://127.0.0.1", 2, "mqtt://, mqtts://"},
+	{"pub -t a -m on -k 1d", 2, `-k, --keepalive "1d": want a whole number from 0 to 65535`},
+	{"client list --limit 1,000", 2, "is ambiguous|want a whole number"},
+	{"client list --port 1", 2, "did you mean --http-addr?"},
 	{"serve --node-id", 2, "--node-id needs a value"},
 	{"client list --limti 5", 2, "unknown flag: --limti|did you mean --limit?"},
 	{"client list --limit many", 2, `--limit "many": want a whole number`},
@@ -79,7 +100,7 @@ var mistakes = []mistake{
 	{"pub -t a -m on -p {mqtts} --cafile {cert} -h localhost", 1, "use a name that is in the server's certificate"},
 	{"pub -t a -m on -p {mqtts} --cafile {othercert}", 1, "signed by unknown authority; give the CA of the server with --cafile"},
 	{"pub -t a -m on -p {mqtts} --cafile {dir}/passwords", 1, "--cafile {dir}/passwords: no PEM certificate"},
-	{"pub -t a -m on -p {mqtts} --cafile {cert} --cert {cert} --key {otherkey}", 1, "--cert and --key: the key belongs to another certificate"},
+	{"pub -t a -m on -p {mqtts} --cafile {cert} --cert {cert} --key {otherkey}", 1, "--cert and --key: |{otherkey}|the key belongs to another certificate"},
 	{"pub -t a -m on -p {mqtt} -u ann -P wrong", 1, "refused with|check -u and -P"},
 	{"client list --http-addr 127.0.0.1:{free}", 1, "nothing listens at 127.0.0.1:{free}|--http-addr"},
 	{"client list --http-addr 127.0.0.1:{mqtt}", 1, "is that its port for MQTT?"},
@@ -113,7 +134,7 @@ var mistakes = []mistake{
 	{"retained show a/# --http-addr 127.0.0.1:{http}", 2, `TOPIC "a/#": topic name`},
 	{"retained delete a# --http-addr 127.0.0.1:{http}", 2, `FILTER "a#": topic filter has '#'`},
 	{"client list --backlog-gt x --http-addr 127.0.0.1:{http}", 2, `--backlog-gt "x": want a number of messages`},
-	{"session list --connected yes --http-addr 127.0.0.1:{http}", 2, `--connected "yes": want true or false`},
+	{"session list --connected maybe --http-addr 127.0.0.1:{http}", 2, `--connected "maybe": want true or false`},
 	{"session list --cursor x --http-addr 127.0.0.1:{http}", 2, "this cursor is not one that a list has given"},
 	{"subscription list a --prefix b --http-addr 127.0.0.1:{http}", 2, `--prefix "b": cannot be combined with client`},
 	{"explain --client a --topic b/# --http-addr 127.0.0.1:{http}", 2, `--topic "b/#": topic name`},
@@ -141,6 +162,31 @@ var mistakes = []mistake{
 	{"serve {free ports} --data-dir={foreign}", 1, `{foreign}|belongs to another node: "other", not "a"`},
 	{"serve {free ports} --data-dir=/proc/shoal", 1, "/proc/shoal"},
 	{"serve {free ports} --mqtts-addr=127.0.0.1:0 --tls-cert={cert} --tls-key={otherkey} --data-dir={dir}/new", 1, "{cert}|the key belongs to another certificate"},
+}
+
+// TestSpellingsOfCommands: what people try first works.
+func TestSpellingsOfCommands(t *testing.T) {
+	t.Parallel()
+	scene := newScene(t)
+	for line, want := range map[string]string{
+		"--version": "shoal devel", "-v": "shoal devel", "-V": "shoal devel", "-version": "shoal devel",
+		"cluster status --help":                                            "Usage:",
+		"cluster status --http-addr :{http}":                               "a",
+		"cluster status --http-addr http://0.0.0.0:{http}/ -o JSON":        "{",
+		"session list --connected Yes --limit 09 --http-addr :{http}":      "",
+		"retained list --older-than 7d --http-addr :{http}":                "",
+		"pub -t a -m on -h mqtt://127.0.0.1:{mqtt} --retain=no -k 1m":      "",
+		"pub -t a -m on -h tcp://127.0.0.1 -p 0{mqtt} --message-expiry 7d": "",
+		"pub -t a -m on -h mqtts://:{mqtts} --cafile {cert}":               "",
+	} {
+		var out buffer
+		root := rootCommand()
+		root.SetOut(&out)
+		root.SetErr(&out)
+		if code := execute(testContext(t), root, strings.Fields(scene.Replace(line))); code != 0 || !strings.Contains(out.String(), want) {
+			t.Errorf("shoal %s: exit code %d\n%s", line, code, out.String())
+		}
+	}
 }
 
 // jargon are words of programmers that a message must not have.

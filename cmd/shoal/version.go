@@ -56,10 +56,13 @@ func buildInfo() prometheus.Collector {
 	return g
 }
 
+// versionFlags stand for the command version.
+var versionFlags = []string{"--version", "-version", "-v", "-V"}
+
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "Print the version, and the commit that it was built from",
+		Short: "Print the version, and the commit that it was built from (also: shoal --version)",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from := "unknown"
 			if info, ok := debug.ReadBuildInfo(); ok {

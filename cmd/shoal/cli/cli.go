@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/watch"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
 // Exit codes.
@@ -81,8 +80,9 @@ func Root(short string, commands ...[]*cobra.Command) *cobra.Command {
 }
 
 // strictArgs makes unexpected arguments a usage error, in the command and all its
-// subcommands.
+// subcommands. It also gives their flags the readers of values.
 func strictArgs(cmd *cobra.Command) {
+	readValues(cmd)
 	allowed := cmd.Args
 	switch {
 	case allowed != nil:
@@ -108,9 +108,10 @@ func noCommand(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	text := fmt.Sprintf("unknown command %q for %q", args[0], cmd.CommandPath())
-	cmd.SuggestionsMinimumDistance = 2
-	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
-		text += "; did you mean " + config.Nearest(args[0], similar) + "?"
+	if meant := insteadOfCommand(cmd, args[0]); meant != "" {
+		text += "; did you mean " + meant + "?"
+	} else {
+		text += insteadOfArg(cmd, args[0])
 	}
 	return Usage(fmt.Errorf("%s (see %s --help)", text, cmd.CommandPath()))
 }

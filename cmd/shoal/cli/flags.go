@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // flagError says what is wrong with a flag, and what to write instead.
@@ -21,31 +21,14 @@ func flagError(cmd *cobra.Command, err error) error {
 	var bare *pflag.ValueRequiredError
 	var invalid *pflag.InvalidValueError
 	switch {
-	case errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "":
-		text += insteadOf(cmd, unknown.GetSpecifiedName())
+	case errors.As(err, &unknown):
+		text += insteadOfFlag(cmd, unknown)
 	case errors.As(err, &bare):
 		text = names(bare.GetFlag()) + " needs a value"
 	case errors.As(err, &invalid):
-		text = fmt.Sprintf("%s %q: %s", names(invalid.GetFlag()), invalid.GetValue(), wanted(invalid))
+		text = fmt.Sprintf("%s %s: %s", names(invalid.GetFlag()), value.Quoted(invalid.GetValue()), invalid.Unwrap())
 	}
 	return Usage(fmt.Errorf("%s (see %s --help)", text, cmd.CommandPath()))
-}
-
-// insteadOf names the flag that is probably meant, if there is one.
-func insteadOf(cmd *cobra.Command, name string) string {
-	if cmd.Flags().Lookup(config.FileFlag) != nil {
-		return "; " + config.InsteadOf(name)
-	}
-	var known []string
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden {
-			known = append(known, f.Name)
-		}
-	})
-	if similar := config.Similar(name, known); similar != "" {
-		return "; did you mean --" + similar + "?"
-	}
-	return ""
 }
 
 var (
@@ -68,10 +51,7 @@ func argsError(cmd *cobra.Command, args []string, err error) error {
 		most, _ = strconv.Atoi(m[1]) // none for a command without arguments
 	}
 	if m != nil && len(args) > most {
-		text = fmt.Sprintf("unexpected argument %q", args[most])
-		if w := cmd.Flags().Lookup("watch"); w != nil && w.Changed {
-			text += "; a time for --watch is written --watch=5s"
-		}
+		text = fmt.Sprintf("unexpected argument %q", args[most]) + insteadOfArg(cmd, args[most])
 	} else if names := strings.Fields(cmd.Use)[1:]; len(args) < len(names) {
 		text = names[len(args)] + " is missing"
 	}
@@ -95,25 +75,4 @@ func names(f *pflag.Flag) string {
 		return "-" + f.Shorthand + ", --" + f.Name
 	}
 	return "--" + f.Name
-}
-
-// wanted says which values a flag takes. The flags of our own types say it themselves.
-func wanted(e *pflag.InvalidValueError) string {
-	switch e.GetFlag().Value.Type() {
-	case "duration":
-		return "want a time such as 30s, 5m or 1h"
-	case "uint8":
-		return "want 0, 1 or 2" // each such flag is a QoS
-	case "uint16":
-		return "want a whole number from 0 to 65535"
-	case "uint32", "uint":
-		return "want a whole number, 0 or more"
-	case "int", "int64":
-		return "want a whole number"
-	case "float64":
-		return "want a number"
-	case "bool":
-		return "want true or false"
-	}
-	return e.Unwrap().Error()
 }

@@ -42,7 +42,7 @@ func (o *Output) String() string { return o.chosen }
 func (o *Output) Type() string   { return "form" }
 
 func (o *Output) Set(v string) error {
-	if !slices.Contains(o.forms, v) {
+	if v = strings.ToLower(v); !slices.Contains(o.forms, v) {
 		return fmt.Errorf("want %s", o.list())
 	}
 	o.chosen = v

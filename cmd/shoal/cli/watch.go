@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 const (
@@ -40,7 +42,7 @@ func (w *Watch) String() string {
 func (w *Watch) Type() string { return "time" }
 
 func (w *Watch) Set(v string) (err error) {
-	if w.every, err = time.ParseDuration(v); err != nil || w.every < leastWatch {
+	if w.every, err = value.Duration(v); err != nil || w.every < leastWatch {
 		return fmt.Errorf("want a time such as 5s, at least %v", leastWatch)
 	}
 	return nil

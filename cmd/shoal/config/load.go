@@ -32,6 +32,12 @@ func AddFlags(fs *pflag.FlagSet) {
 	}
 }
 
+// IsKey reports whether AddFlags has defined the flag for a key.
+func IsKey(f *pflag.Flag) bool {
+	_, is := f.Value.(*given)
+	return is
+}
+
 // given keeps a flag's value as text. The table of keys parses it later, so that a value is
 // parsed in the same way wherever it comes from.
 type given struct {

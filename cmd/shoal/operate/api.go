@@ -67,6 +67,9 @@ func (a *api) target() (base string, client *http.Client, err error) {
 		}
 		base = scheme + base
 	}
+	if scheme, addr, _ := strings.Cut(base, "://"); strings.Contains(addr, ":") {
+		base = scheme + "://" + reachable(addr) // people give commands the address that they gave to serve
+	}
 	if a.ca == "" || a.client != nil {
 		return base, cmp.Or(a.client, http.DefaultClient), nil
 	}

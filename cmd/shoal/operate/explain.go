@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 func explainCommand() *cobra.Command {
@@ -57,7 +58,7 @@ forgets them when it restarts.`,
 
 // parseTime reads a point in time: a time of the last 24 hours, a full time, or how long ago.
 func parseTime(text string, now time.Time) (time.Time, error) {
-	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
+	if d, err := value.Duration(text); err == nil && d >= 0 {
 		return now.Add(-d), nil
 	}
 	for _, form := range []string{"15:04", "15:04:05"} {

@@ -102,6 +102,9 @@ var ofSessions = []selector{
 	{"backlog-gt", "backlog_gt", "list only sessions with more queued messages than this"},
 }
 
+// selectorReaders has the selectors whose values are no text.
+var selectorReaders = map[string]cli.Reader{"connected": cli.Bool, "backlog-gt": cli.Whole, "older-than": cli.Duration}
+
 func (l list[T]) command() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: l.short, Long: l.long, Args: cobra.NoArgs}
 	if l.arg.name != "" {
@@ -112,6 +115,9 @@ func (l list[T]) command() *cobra.Command {
 	given := make([]string, len(l.flags))
 	for i, f := range l.flags {
 		cmd.Flags().StringVar(&given[i], f.name, "", f.usage)
+		if read := selectorReaders[f.name]; read != nil {
+			cli.ReadWith(cmd.Flags(), read, f.name)
+		}
 	}
 	var cursor string
 	var limit int

@@ -101,6 +101,7 @@ func (s scenario) command() *cobra.Command {
 	} else {
 		fs.DurationVar(&f.duration, "time", s.duration, "how long to publish")
 		fs.IntVar(&f.size, "size", 64, "bytes of each message, at least 16")
+		cli.ReadWith(fs, cli.Bytes, "size")
 		fs.IntVarP(&f.window, "max-inflight", "M", 100, "how many messages of one publisher may be unacknowledged")
 	}
 	output := cli.OutputFlag(cmd, "text")

@@ -57,6 +57,7 @@ func (f *clientFlags) add(cmd *cobra.Command) {
 	fs.Uint8Var((*uint8)(&f.will.QoS), "will-qos", 0, "QoS of the Will")
 	fs.BoolVar(&f.will.Retain, "will-retain", false, "retain the Will")
 	fs.Uint32Var(&f.will.DelaySeconds, "will-delay", 0, "seconds between the loss of the connection and the Will, MQTT 5 only; none is sent if the client reconnects before")
+	cli.ReadWith(fs, cli.Seconds, "session-expiry-interval", "will-delay")
 	fs.StringArrayVarP(&f.topics, "topic", "t", nil, "topic")
 	fs.StringArrayVarP(&f.properties.packets, "property", "D", nil, "MQTT 5 property: `packet` name value, such as -D publish content-type text/plain; user-property has two values")
 	fs.BoolVarP(&f.debug, "debug", "d", false, "show each packet on standard error")

@@ -58,6 +58,8 @@ it arrives once; before MQTT 5 this needs -c.`,
 	fs.Uint32Var(&f.messageExpiry, "message-expiry", 0, "seconds until the message expires, MQTT 5 only (0: never)")
 	fs.Uint32Var(&f.repeated, "repeat", 1, "how many times to publish the message")
 	fs.Float64Var(&f.pause, "repeat-delay", 0, "seconds to wait between repeats")
+	cli.ReadWith(fs, cli.Seconds, "message-expiry")
+	cli.ReadWith(fs, cli.Fraction, "repeat-delay")
 	fs.Uint16VarP(&f.window, "max-inflight", "M", 20, "how many lines of -l may be unacknowledged at QoS 1 and 2")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := cmp.Or(f.check(), f.oneMessage(), f.checkMessage()); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
@@ -50,14 +51,15 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	fs.BoolVar(&f.scram, "scram", false, "prove the password by SCRAM-SHA-256 instead of sending it, MQTT 5 only (needs -u and -P)")
 	fs.StringVarP(&f.version, "protocol-version", "V", "5", "5, 311 or 31 (also mqttv5, mqttv311, mqttv31)")
 	fs.Uint16VarP(&f.alive, "keepalive", "k", 60, "Keep Alive in seconds")
+	cli.ReadWith(fs, cli.Seconds, "keepalive")
 	fs.Uint8VarP(&f.qos, "qos", "q", 0, "QoS: 0, 1 or 2")
 	fs.BoolVar(&f.quiet, "quiet", false, "do not tell when a connection is lost and regained")
 }
 
 // protocol returns the protocol version, or 0 if the flag is invalid.
 func (f *serverFlags) protocol() packet.Version {
-	switch strings.TrimPrefix(f.version, "mqttv") {
-	case "5":
+	switch strings.TrimPrefix(strings.ToLower(f.version), "mqttv") {
+	case "5", "5.0":
 		return packet.V5
 	case "311", "3.1.1":
 		return packet.V311
@@ -81,6 +83,8 @@ func (f *serverFlags) check() error {
 		if err := f.readURL(); err != nil {
 			return err
 		}
+	} else if err := f.readHosts(); err != nil {
+		return err
 	}
 	f.tls.system = f.tls.system || f.port == 8883 && !f.tls.wanted() && f.unix == "" // as Mosquitto does
 	switch {
@@ -98,17 +102,54 @@ func (f *serverFlags) check() error {
 	return f.tls.check()
 }
 
+// useScheme reports whether it knows the scheme of a URL. tcp and ssl are those of Paho.
+func (f *serverFlags) useScheme(scheme string) bool {
+	switch scheme = strings.ToLower(scheme); scheme {
+	case "mqtt", "tcp", "ws":
+	case "mqtts", "ssl", "tls", "wss":
+		f.tls.system = f.tls.system || !f.tls.wanted()
+	default:
+		return false
+	}
+	f.webSocket = f.webSocket || strings.HasPrefix(scheme, "ws")
+	return true
+}
+
+// readHosts reads the URLs in -h, which other clients take there.
+func (f *serverFlags) readHosts() error {
+	hosts := strings.Split(f.hosts, ",")
+	first, _, _ := strings.Cut(hosts[0], "://")
+	for i, host := range hosts {
+		scheme, rest, isURL := strings.Cut(strings.TrimSpace(host), "://")
+		if !isURL {
+			hosts[i] = scheme
+			continue
+		}
+		addr, path, _ := strings.Cut(rest, "/")
+		switch {
+		case strings.Contains(rest, "@"):
+			return errors.New("-h takes no user name: give it with -u and -P")
+		case scheme != first:
+			return fmt.Errorf("-h %q: want the same scheme for all hosts", f.hosts)
+		case !f.useScheme(scheme):
+			return fmt.Errorf("-h %q: want a host, or a URL that begins with mqtt://, mqtts://, ws:// or wss://", host)
+		case f.webSocket && path != "" && path != "mqtt":
+			return fmt.Errorf("-h %q: the path of the WebSocket is always /mqtt", host)
+		case !f.webSocket && path != "":
+			return fmt.Errorf("-h %q takes no topic: give it with -t", host)
+		}
+		hosts[i] = addr
+	}
+	f.hosts = strings.Join(hosts, ",")
+	return nil
+}
+
 // readURL reads -L. The topic is taken as it is, because "#" and "?" have no other meaning there.
 func (f *serverFlags) readURL() error {
 	scheme, rest, _ := strings.Cut(f.url, "://")
-	switch scheme {
-	case "mqtt", "ws":
-	case "mqtts", "wss":
-		f.tls.system = f.tls.system || !f.tls.wanted()
-	default:
+	if !f.useScheme(scheme) {
 		return fmt.Errorf("-L %q: want mqtt://, mqtts://, ws:// or wss://, and then host/topic", f.url)
 	}
-	f.webSocket = f.webSocket || strings.HasPrefix(scheme, "ws")
 	f.hosts, f.topic, _ = strings.Cut(rest, "/")
 	at := strings.LastIndexByte(f.hosts, '@')
 	if at < 0 {
@@ -139,7 +180,9 @@ func (f *serverFlags) servers() []string {
 	}
 	all := strings.Split(f.hosts, ",")
 	for i, host := range all {
-		if _, _, err := net.SplitHostPort(host); err != nil { // it has no port
+		if name, _, err := net.SplitHostPort(host); err == nil && name == "" {
+			all[i] = "127.0.0.1" + host
+		} else if err != nil { // it has no port
 			all[i] = net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(int(port)))
 		}
 	}

@@ -76,6 +76,7 @@ Packet Identifier, %j all as JSON, %J the same for payloads that are JSON, %I ti
 	fs.BoolVarP(&f.once, "exit-after-subscribe", "E", false, "exit when the subscription is acknowledged")
 	fs.UintVarP(&f.count, "count", "C", 0, "exit after this number of messages (0: never)")
 	fs.UintVarP(&f.seconds, "timeout", "W", 0, "exit after this number of seconds, with exit code 27 (0: never)")
+	cli.ReadWith(fs, cli.Seconds, "timeout")
 	fs.BoolVarP(&f.verbose, "verbose", "v", false, "print the topic before each message")
 	fs.BoolVarP(&f.unended, "no-newline", "N", false, "print no end of line after each message")
 	fs.StringVarP(&f.format, "format", "F", "", "print each message in this format, see above")
