@@ -193,6 +193,9 @@ func (q *connect) authorize(who *access.Identity) error {
 // cannot be served at the moment comes again and again, and must not be banned for that. So it does not
 // count.
 func (q *connect) enter() (err error) {
+	if err := q.refuseWithdrawn(); err != nil {
+		return err
+	}
 	if err := q.node.admission.AdmitUnbanned(q.packet.ClientID, q.who, q.from); err != nil {
 		return err
 	}

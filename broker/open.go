@@ -169,6 +169,7 @@ func (q *connect) opened(a *accepted, l session.Link, o session.Opened, err erro
 			q.node.memory.PutOffCollection()
 		}
 		q.endIfBanned() // the ban may have come after enter
+		q.endIfWithdrawn()
 		if o.Durable {
 			l.Fetch()
 		}

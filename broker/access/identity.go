@@ -32,6 +32,8 @@ type Identity struct {
 	// part of the chain decided who the client is. Only the same user may
 	// re-authenticate.
 	MethodUser string
+	// Proof, if not nil, says whether the identity still holds. MethodProof is that of MethodUser.
+	Proof, MethodProof Proof
 }
 
 // Grant allows or denies actions on the topics that a Topic Filter matches. In a list the

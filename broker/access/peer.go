@@ -21,6 +21,8 @@ type Peer struct {
 	// CommonName is the Common Name of the client certificate, if a trusted proxy has
 	// verified one and reports it; otherwise empty.
 	CommonName string
+	// Proof, if not nil, says whether the client certificate is still valid.
+	Proof Proof
 }
 
 // HasCertificate reports whether the client has shown a certificate that has been

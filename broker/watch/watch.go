@@ -36,7 +36,8 @@ type Watcher struct {
 	log   *slog.Logger
 	quiet time.Duration // the constant, or more in tests
 
-	looking sync.Mutex // held by Look while it checks and loads files
+	looking  sync.Mutex // held by Look while it checks and loads files
+	settling settling
 
 	mu      sync.Mutex
 	entries []*entry
@@ -104,15 +105,20 @@ func (w *Watcher) look(wait bool) {
 	w.mu.Lock()
 	entries := w.entries
 	w.mu.Unlock()
+	loaded, changed := false, false
 	for _, e := range entries {
+		before := e.seen
 		if e.mayLoad(w, wait) {
+			loaded = true
 			ends := certificates(e.paths)
 			w.warn(ends)
 			w.mu.Lock()
 			e.ends = ends
 			w.mu.Unlock()
 		}
+		changed = changed || e.waited > 0 || !same(before, e.seen)
 	}
+	w.settling.note(loaded, wait && changed)
 }
 
 // mayLoad loads the files if they have changed, and reports whether it has loaded them.

@@ -216,6 +216,7 @@ func (d *daemon) open() (err error) {
 	b.Sys = survey{d.node}
 	d.broker = broker.New(b)
 	d.broker.Attach(d.node)
+	d.watcher.OnSettled(d.broker.CheckProofs)
 	d.node.Attach(d.broker)
 	d.readiness = &readiness{node: d.node, broker: d.broker, log: d.log.Logger, drainDelay: d.config.DrainDelay}
 	d.questions = &questions.Node{
