@@ -121,7 +121,7 @@ func (s *settled) Step(ctx context.Context, data []byte) ([]byte, *access.Identi
 	}
 	if who != nil {
 		known := *s.who
-		known.MethodUser = who.Username
+		known.MethodUser, known.MethodProof = who.Username, who.Proof
 		who = &known
 	}
 	return reply, who, err

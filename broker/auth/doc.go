@@ -7,8 +7,9 @@
 // asked. So a back end that fails never admits a client, and never leaves its decision to a
 // weaker part.
 //
-// Secrets are compared in constant time. They are not logged, and not kept longer than the
-// CONNECT with which they came. Caches store only a digest with a key of this process.
+// Secrets are compared in constant time. They are not logged, and not kept in clear text longer than
+// the CONNECT with which they came. Caches store only a digest with a key of this process. A right
+// password of a password file is kept encrypted while it is the user's (proof.go).
 //
 // Each part may be called from any goroutine, and has its own locks, which guard memory only. The only
 // goroutine fetches the keys of tokens (jwks.go); JWT.Close waits for it.

@@ -3,6 +3,7 @@ package auth
 import (
 	"bytes"
 	"context"
+	"crypto/cipher"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -31,8 +32,10 @@ type Passwords struct {
 	turns *turns
 
 	secret [32]byte
+	seal   cipher.AEAD
 	mu     sync.Mutex
-	known  map[[32]byte]struct{} // for the present file
+	known  map[[32]byte]struct{}     // for the present file
+	proofs map[string]*passwordProof // by user; all match the present file
 }
 
 // passwordFile is the contents of a file.
@@ -50,6 +53,7 @@ type entry struct {
 // NewPasswords returns a Passwords without users; Load reads them.
 func NewPasswords(path string) *Passwords {
 	p := &Passwords{path: path, turns: newTurns(max(1, runtime.GOMAXPROCS(0)-1)), known: make(map[[32]byte]struct{})}
+	p.seal, p.proofs = newSeal(), make(map[string]*passwordProof)
 	p.users.Store(&passwordFile{})
 	rand.Read(p.secret[:])
 	return p
@@ -61,10 +65,7 @@ func (p *Passwords) Load() error {
 	if err != nil {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.users.Store(f)
-	clear(p.known)
+	p.use(f)
 	return nil
 }
 
@@ -137,37 +138,50 @@ func (p *Passwords) Authenticate(ctx context.Context, c *access.Credentials) (*a
 	if bytes.IndexByte(c.Password, 0) >= 0 { // some hashes do not distinguish "x" and "x\0"
 		return nil, fmt.Errorf("%w: the password has a zero byte", access.ErrBadCredentials)
 	}
+	for { // again if the user's line has changed during the check
+		line, err := p.verify(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if proof := p.prove(c.Username, line, c.Password); proof != nil {
+			return &access.Identity{Username: c.Username, By: "password file", Proof: proof}, nil
+		}
+	}
+}
+
+// verify returns the hash that the client's password matches.
+func (p *Passwords) verify(ctx context.Context, c *access.Credentials) (line string, err error) {
 	f := p.users.Load()
 	e, known := f.users[c.Username]
 	sum := p.digest(c, e.text)
 	if known && p.remembered(sum) {
-		return p.identity(c), nil
+		return e.text, nil
 	}
 	h := e.hash
 	if !known {
 		h = p.standIn(f, c.Username)
 	}
 	if h == nil { // the file has no users
-		return nil, ErrNotMine
+		return "", ErrNotMine
 	}
 	if err := p.turns.take(ctx, c.Peer.Host()); err != nil {
-		return nil, fmt.Errorf("check password: %w", err)
+		return "", fmt.Errorf("check password: %w", err)
 	}
 	defer p.turns.give()
 	// When a node has started, many clients with the same password come at once. One hash is
 	// enough for all of them.
 	if known && p.remembered(sum) {
-		return p.identity(c), nil
+		return e.text, nil
 	}
 	ok := h.verify(c.Password)
 	switch {
 	case !known:
-		return nil, ErrNotMine
+		return "", ErrNotMine
 	case !ok || !c.HasPassword:
-		return nil, access.ErrBadCredentials
+		return "", access.ErrBadCredentials
 	}
 	p.remember(f, sum)
-	return p.identity(c), nil
+	return e.text, nil
 }
 
 // standIn returns a hash to check for an unknown user, so that the time does not reveal which
@@ -179,10 +193,6 @@ func (p *Passwords) standIn(f *passwordFile, name string) hash {
 	}
 	sum := p.digest(&access.Credentials{Username: name}, "")
 	return f.hashes[binary.BigEndian.Uint64(sum[:])%uint64(len(f.hashes))]
-}
-
-func (p *Passwords) identity(c *access.Credentials) *access.Identity {
-	return &access.Identity{Username: c.Username, By: "password file"}
 }
 
 func (p *Passwords) digest(c *access.Credentials, line string) (sum [32]byte) {

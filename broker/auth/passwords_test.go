@@ -336,7 +336,7 @@ func TestChainMethod(t *testing.T) {
 			continue
 		}
 		who, err := dance(t, c.chain, nil, "user", "pencil", "")
-		if err != nil || !reflect.DeepEqual(who, c.want) {
+		if err != nil || !reflect.DeepEqual(withoutProofs(who), c.want) {
 			t.Errorf("%s: %+v, %v", c.name, who, err)
 		}
 		if _, err := dance(t, c.chain, nil, "user", "pen", ""); !errors.Is(err, access.ErrBadCredentials) {
@@ -391,4 +391,14 @@ func FuzzPasswordLine(f *testing.F) {
 			}
 		}
 	})
+}
+
+// withoutProofs returns a copy of an identity that can be compared.
+func withoutProofs(who *access.Identity) *access.Identity {
+	if who == nil {
+		return nil
+	}
+	plain := *who
+	plain.Proof, plain.MethodProof = nil, nil
+	return &plain
 }

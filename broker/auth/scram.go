@@ -226,7 +226,7 @@ func (x *scramExchange) prove() (*access.Identity, error) {
 		}
 		return nil, fmt.Errorf("%w: the User Name is not that of %s", access.ErrNotAuthorized, scramMethod)
 	}
-	return &access.Identity{Username: h.name, By: scramMethod}, nil
+	return &access.Identity{Username: h.name, By: scramMethod, Proof: &scramProof{x.scram, x.name, h.StoredKey}}, nil
 }
 
 // isUser reports whether a name is that of the exchange's user.

@@ -26,8 +26,8 @@ func userCommand() *cobra.Command {
 
 The file has Mosquitto's format: one line user:hash for each user. Hashes from
 mosquitto_passwd work here, and Mosquitto can read hashes made with --hash pbkdf2.
-A running node reads a changed file again within seconds; connected clients stay
-connected.
+A running node reads a changed file again within seconds, and disconnects the
+clients of users who were removed or have a new password.
 
 The commands ask for a new password twice; with --stdin they read the password from
 the first line of standard input.`,
