@@ -54,7 +54,7 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 			return nil, describeTLS(err)
 		}
 		state := over.ConnectionState()
-		c.Conn, peer.TLS = over, &state
+		c.Conn, peer.TLS, peer.Proof = over, &state, k.proof(&state)
 	}
 	if ws := c.listener.config.WebSocket; ws != nil {
 		f, err := ws.accept(c.Conn, peer.CommonName != "" || peer.TLS != nil && len(peer.TLS.VerifiedChains) > 0)

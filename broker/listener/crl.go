@@ -4,157 +4,208 @@ import (
 	"bytes"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
+	"encoding/asn1"
 	"errors"
 	"fmt"
-	"math/big"
 	"slices"
-	"time"
+	"sync"
 )
 
-// revocations are the revocation lists, by the name of their authority. Several authorities
-// may have the same name, for example before and after a change of the key. Then each has its
-// own list. revocations does not change.
-//
-// The rules are those of OpenSSL. The authority of a client's certificate must have a list,
-// and the list must not be out of date: otherwise somebody who holds back the next list could
-// undo a revocation. For the authorities between this one and the root, a list is checked if
-// there is one.
-type revocations struct{ lists map[string][]*revocationList }
-
+// revocationList is a complete CRL (RFC 5280 §5). It is safe for concurrent use.
 type revocationList struct {
-	by      []byte // public key of the authority that has signed the list
-	number  *big.Int
-	until   time.Time // zero means for ever
-	serials map[string]struct{}
+	*x509.RevocationList // without its entries
+	serials              map[string]struct{}
+	scope                scope
+	// signers remembers the results of isBy, by certificate. Only CAs of verified chains get here.
+	signers sync.Map
 }
 
-// readRevocations reads revocation lists. One of the authorities must have signed each list.
-func readRevocations(file []byte, authorities []*x509.Certificate) (*revocations, error) {
-	r := &revocations{lists: make(map[string][]*revocationList)}
-	err := eachBlock(file, "X509 CRL", func(der []byte) error {
-		l, err := x509.ParseRevocationList(der)
-		if err != nil {
-			return err
+// scope says which certificates of its CA a list is about: its Issuing Distribution Point
+// (RFC 5280 §5.2.5). The zero value means all.
+type scope struct {
+	raw                string
+	onlyUsers, onlyCAs bool
+	names              [][]byte // of the distribution point, in DER
+}
+
+var (
+	oidDeltaIndicator           = asn1.ObjectIdentifier{2, 5, 29, 27}
+	oidIssuingDistributionPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
+	oidCertificateIssuer        = asn1.ObjectIdentifier{2, 5, 29, 29}
+	oidDistributionPoints       = asn1.ObjectIdentifier{2, 5, 29, 31}
+)
+
+// parseLists reads the lists in a PEM file. There must be at least one.
+func parseLists(file []byte) (lists []*revocationList, err error) {
+	blocks := 0
+	err = eachBlock(file, "X509 CRL", func(der []byte) error {
+		for blocks++; len(der) > 0; { // joined DER files come as one block
+			var one asn1.RawValue
+			rest, err := asn1.Unmarshal(der, &one)
+			if err != nil {
+				return fmt.Errorf("not a revocation list: %w", err)
+			}
+			l, err := parseList(one.FullBytes)
+			if err != nil {
+				return err
+			}
+			lists, der = append(lists, l), rest
 		}
-		by := signer(l, authorities)
-		if by == nil {
-			return fmt.Errorf("list of %q: none of the client authorities has signed it", l.Issuer)
-		}
-		if !complete(l) {
-			return fmt.Errorf("list of %q: has a critical extension, as lists have that name changes, or a part of what is revoked, only; want a complete one", l.Issuer)
-		}
-		r.add(l, by)
 		return nil
 	})
-	if err == nil && len(r.lists) == 0 {
-		err = errors.New("no revocation list (X509 CRL) in the file")
+	switch {
+	case err != nil:
+		return nil, err
+	case blocks < bytes.Count(file, []byte("-----BEGIN X509 CRL")): // pem.Decode skips such a block
+		return nil, errors.New("a list is cut off or damaged")
+	case len(lists) == 0:
+		return nil, errors.New("no revocation list (X509 CRL) in the file")
 	}
-	return r, err
+	return lists, nil
 }
 
-// signer returns the authority that has signed a list, nil if none of them has.
-func signer(l *x509.RevocationList, authorities []*x509.Certificate) *x509.Certificate {
-	for _, a := range authorities {
-		if bytes.Equal(a.RawSubject, l.RawIssuer) && l.CheckSignatureFrom(a) == nil {
-			return a
+func parseList(der []byte) (*revocationList, error) {
+	parsed, err := parseAnyVersion(der)
+	if err != nil {
+		return nil, err
+	}
+	l := &revocationList{RevocationList: parsed, serials: make(map[string]struct{}, len(parsed.RevokedCertificateEntries))}
+	extensions := slices.Clone(parsed.Extensions)
+	for _, e := range parsed.RevokedCertificateEntries {
+		l.serials[e.SerialNumber.Text(16)] = struct{}{}
+		extensions = append(extensions, e.Extensions...)
+	}
+	for _, e := range extensions {
+		if err := l.readExtension(e); err != nil {
+			return nil, fmt.Errorf("list of %q: %w", l.Issuer, err)
 		}
+	}
+	l.RevocationList = &x509.RevocationList{
+		RawTBSRevocationList: parsed.RawTBSRevocationList, Signature: parsed.Signature, SignatureAlgorithm: parsed.SignatureAlgorithm,
+		RawIssuer: parsed.RawIssuer, Issuer: parsed.Issuer, Number: parsed.Number, ThisUpdate: parsed.ThisUpdate, NextUpdate: parsed.NextUpdate,
+	}
+	return l, nil
+}
+
+// parseAnyVersion is x509.ParseRevocationList, which refuses version 1. Such a list differs from one
+// of version 2 only in that it has no version field, so it is parsed with that field added.
+func parseAnyVersion(der []byte) (*x509.RevocationList, error) {
+	var list struct{ Signed, Algorithm, Signature asn1.RawValue }
+	if _, err := asn1.Unmarshal(der, &list); err != nil || bytes.HasPrefix(list.Signed.Bytes, []byte{asn1.TagInteger}) {
+		return x509.ParseRevocationList(der)
+	}
+	signed := list.Signed.FullBytes
+	list.Signed.FullBytes, list.Signed.Bytes = nil, slices.Concat([]byte{asn1.TagInteger, 1, 1}, list.Signed.Bytes)
+	der, err := asn1.Marshal(list)
+	if err != nil {
+		return nil, err
+	}
+	l, err := x509.ParseRevocationList(der)
+	if err != nil {
+		return nil, err
+	}
+	l.RawTBSRevocationList = signed
+	return l, nil
+}
+
+var errIndirect = errors.New("is an indirect list, which names certificates of other CAs; want a list that each CA has signed itself")
+
+// readExtension refuses an extension with which the list would miss revoked certificates. A program
+// must not use a list with a critical extension that it does not know (RFC 5280 §5.2).
+func (l *revocationList) readExtension(e pkix.Extension) (err error) {
+	switch {
+	case e.Id.Equal(oidIssuingDistributionPoint):
+		l.scope, err = parseScope(e.Value)
+		return err
+	case e.Id.Equal(oidDeltaIndicator):
+		return errors.New("is a delta list (critical extension deltaCRLIndicator), which names only changes; want a complete one")
+	case e.Id.Equal(oidCertificateIssuer):
+		return errIndirect
+	case e.Critical:
+		return fmt.Errorf("has the unknown critical extension %s; want a list without it", e.Id)
 	}
 	return nil
 }
 
-// complete reports whether a list names all certificates that its authority has revoked.
-// Other lists say so with a critical extension (RFC 5280 §5.2.4, §5.2.5, §5.3.3). A program
-// that does not know a critical extension must not use the list.
-func complete(l *x509.RevocationList) bool {
-	critical := func(e pkix.Extension) bool { return e.Critical }
-	return !slices.ContainsFunc(l.Extensions, critical) &&
-		!slices.ContainsFunc(l.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return slices.ContainsFunc(e.Extensions, critical) })
-}
-
-// add adds a list, unless there is a newer one of the same authority.
-func (r *revocations) add(l *x509.RevocationList, by *x509.Certificate) {
-	n := &revocationList{
-		by: by.RawSubjectPublicKeyInfo, number: l.Number, until: l.NextUpdate,
-		serials: make(map[string]struct{}, len(l.RevokedCertificateEntries)),
+func parseScope(der []byte) (scope, error) {
+	var fields []asn1.RawValue
+	if _, err := asn1.Unmarshal(der, &fields); err != nil {
+		return scope{}, fmt.Errorf("its Issuing Distribution Point: %w", err)
 	}
-	for _, e := range l.RevokedCertificateEntries {
-		n.serials[string(e.SerialNumber.Bytes())] = struct{}{}
-	}
-	name := string(l.RawIssuer)
-	i := slices.IndexFunc(r.lists[name], func(old *revocationList) bool { return bytes.Equal(old.by, n.by) })
-	if i < 0 {
-		r.lists[name] = append(r.lists[name], n)
-		return
-	}
-	old := r.lists[name][i]
-	if old.number == nil || l.Number == nil || old.number.Cmp(l.Number) <= 0 {
-		r.lists[name][i] = n
-	}
-}
-
-// of returns the lists of the authority that has signed chain[i]. That is the next
-// certificate in the chain. For the last certificate it returns all lists of that name.
-func (r *revocations) of(chain []*x509.Certificate, i int) (found []*revocationList) {
-	for _, l := range r.lists[string(chain[i].RawIssuer)] {
-		if i == len(chain)-1 || bytes.Equal(l.by, chain[i+1].RawSubjectPublicKeyInfo) {
-			found = append(found, l)
-		}
-	}
-	return found
-}
-
-// certificateError says why a certificate is refused that is valid apart from revocation.
-type certificateError struct{ why string }
-
-func (e *certificateError) Error() string { return "client certificate: " + e.why }
-
-// check returns nil if there is a chain in which nothing is revoked. It also returns nil if
-// there are no chains: then the client has shown no certificate, and others decide whether it
-// needs one.
-func (r *revocations) check(chains [][]*x509.Certificate, now time.Time) (err error) {
-	for _, chain := range chains {
-		if err = r.checkChain(chain, now); err == nil {
-			return nil
-		}
-	}
-	return err
-}
-
-func (r *revocations) checkChain(chain []*x509.Certificate, now time.Time) error {
-	for i, c := range chain {
-		if i == len(chain)-1 && len(chain) > 1 {
-			return nil // the root, which is trusted because it is in the file
-		}
-		lists := r.of(chain, i)
-		if len(lists) == 0 && i == 0 {
-			return &certificateError{fmt.Sprintf("its authority %q has no revocation list", c.Issuer)}
-		}
-		for _, l := range lists {
-			if !l.until.IsZero() && now.After(l.until) {
-				return &certificateError{fmt.Sprintf("the revocation list of %q is out of date since %s", c.Issuer, l.until.Format(time.RFC3339))}
+	s := scope{raw: string(der)}
+	for _, f := range fields {
+		isTrue := !bytes.Equal(f.Bytes, []byte{0})
+		switch {
+		case f.Tag == 0:
+			var err error
+			if s.names, err = pointNames(f.Bytes); err != nil {
+				return scope{}, fmt.Errorf("its Issuing Distribution Point: %w", err)
 			}
-			if _, revoked := l.serials[string(c.SerialNumber.Bytes())]; revoked {
-				return &certificateError{fmt.Sprintf("%q, serial number %x, is revoked", c.Subject, c.SerialNumber)}
-			}
+		case f.Tag == 1:
+			s.onlyUsers = isTrue
+		case f.Tag == 2:
+			s.onlyCAs = isTrue
+		case f.Tag == 3:
+			return scope{}, errors.New("is only about some reasons of revocation (onlySomeReasons); want a complete one")
+		case f.Tag == 4 && isTrue:
+			return scope{}, errIndirect
+		case isTrue:
+			return scope{}, errors.New("is only about attribute certificates; want a complete one")
 		}
 	}
-	return nil
+	return s, nil
 }
 
-// eachBlock calls f for each PEM block of a type. Errors name the line of the file on which
-// the block ends.
-func eachBlock(file []byte, kind string, f func(der []byte) error) error {
-	for rest := file; ; {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			return nil
-		}
-		if block.Type != kind {
-			continue
-		}
-		if err := f(block.Bytes); err != nil {
-			return fmt.Errorf("before line %d: %w", blockLine(file, rest), err)
-		}
+// pointNames returns the names in a DistributionPointName.
+func pointNames(der []byte) (names [][]byte, err error) {
+	var choice asn1.RawValue
+	if _, err := asn1.Unmarshal(der, &choice); err != nil {
+		return nil, err
 	}
+	for rest := choice.Bytes; len(rest) > 0; {
+		var name asn1.RawValue
+		if rest, err = asn1.Unmarshal(rest, &name); err != nil {
+			return nil, err
+		}
+		names = append(names, name.FullBytes)
+	}
+	return names, nil
+}
+
+// covers reports whether the list would name a certificate of its CA if that were revoked. A CA that
+// splits its list tells each certificate its part. So one that names no distribution point, as
+// those of step-ca, is covered by every list.
+func (s *scope) covers(c *x509.Certificate) bool {
+	if c.IsCA && s.onlyUsers || !c.IsCA && s.onlyCAs {
+		return false
+	}
+	i := slices.IndexFunc(c.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(oidDistributionPoints) })
+	return i < 0 || len(s.names) == 0 ||
+		slices.ContainsFunc(s.names, func(name []byte) bool { return bytes.Contains(c.Extensions[i].Value, name) })
+}
+
+// isBy reports whether a CA with the list's issuer as its name has signed the list.
+func (l *revocationList) isBy(ca *x509.Certificate) bool {
+	is, known := l.signers.Load(string(ca.Raw))
+	if !known {
+		is = l.CheckSignatureFrom(ca) == nil
+		l.signers.Store(string(ca.Raw), is)
+	}
+	return is.(bool)
+}
+
+// replaces reports whether l is a later edition of another list of the same CA.
+func (l *revocationList) replaces(other *revocationList) bool {
+	switch {
+	case l.scope.raw != other.scope.raw:
+		return false
+	case l.Number != nil && other.Number != nil && l.Number.Cmp(other.Number) != 0:
+		return l.Number.Cmp(other.Number) > 0
+	}
+	return l.ThisUpdate.After(other.ThisUpdate)
+}
+
+func (l *revocationList) revokes(c *x509.Certificate) bool {
+	_, is := l.serials[c.SerialNumber.Text(16)]
+	return is
 }

@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/internal/textfile"
 	"github.com/shoalmq/shoal/broker/watch"
 )
 
@@ -27,7 +28,7 @@ const (
 	RequireClientCert
 )
 
-// TLS names the keys and certificates of a listener. The files are PEM, and are read again
+// TLS names the keys and certificates of a listener. The files are PEM or DER, and are read again
 // when they change.
 type TLS struct {
 	CertFile, KeyFile string
@@ -46,7 +47,14 @@ type TLS struct {
 // refuse it.
 type keys struct {
 	from *TLS
-	now  atomic.Pointer[tls.Config]
+	now  atomic.Pointer[trust]
+}
+
+// trust is one version of the files. It does not change.
+type trust struct {
+	config      *tls.Config
+	authorities map[string]bool // the clients' CAs, in DER
+	revocations *revocations    // nil for none
 }
 
 // readKeys reads the files. If there is a watcher, it reads them again when they change.
@@ -61,59 +69,36 @@ func readKeys(from *TLS, name string, w *watch.Watcher) (*keys, error) {
 }
 
 // config returns the tls.Config for one handshake.
-func (k *keys) config() *tls.Config { return k.now.Load() }
+func (k *keys) config() *tls.Config { return k.now.Load().config }
 
 // reload reads the files and uses them if all are valid. Otherwise nothing changes.
-func (k *keys) reload() (err error) {
-	var f pemFiles
-	for _, file := range []struct {
-		path string
-		into *[]byte
-	}{{k.from.CertFile, &f.cert}, {k.from.KeyFile, &f.key}, {k.from.ClientCAFile, &f.ca}, {k.from.CRLFile, &f.crl}} {
-		if file.path == "" {
-			continue
-		}
-		if *file.into, err = readFile(file.path); err != nil {
-			return err
-		}
-	}
-	config, err := k.from.config(&f)
+func (k *keys) reload() error {
+	next, err := k.from.read()
 	if err != nil {
 		return err
 	}
-	k.now.Store(config)
+	// Lists of unknown CAs may be those of intermediate ones. Here they are more likely the wrong file,
+	// with which all clients would be refused.
+	if old := k.now.Load(); old != nil && old.revocations != nil && old.revocations.hasOwn && !next.revocations.hasOwn {
+		return fmt.Errorf("revocation lists %s: none of the client authorities has signed one; add their CA to client-ca", k.from.CRLFile)
+	}
+	k.now.Store(next)
 	return nil
 }
 
-// pemFiles are the contents of the files.
-type pemFiles struct{ cert, key, ca, crl []byte }
-
-func readFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
+func (t *TLS) read() (*trust, error) {
+	cert, err := textfile.ReadKeyPair(t.CertFile, t.KeyFile)
 	if err != nil {
 		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-	if err == nil && len(b) > maxFileBytes {
-		err = fmt.Errorf("%s: larger than %d bytes", path, maxFileBytes)
-	}
-	return b, err
-}
-
-// config builds a tls.Config from the contents of the files.
-func (t *TLS) config(f *pemFiles) (*tls.Config, error) {
-	cert, err := tls.X509KeyPair(f.cert, f.key)
-	if err != nil {
-		return nil, fmt.Errorf("certificate %s and key %s: %w", t.CertFile, t.KeyFile, err)
 	}
 	c := &tls.Config{
 		Certificates: []tls.Certificate{cert},
 		MinVersion:   max(t.MinVersion, tls.VersionTLS12),
 	}
+	next := &trust{config: c, authorities: make(map[string]bool)}
 	switch t.ClientCert {
 	case NoClientCert:
-		return c, nil
+		return next, nil
 	case RequestClientCert:
 		c.ClientAuth = tls.VerifyClientCertIfGiven
 	case RequireClientCert:
@@ -122,29 +107,72 @@ func (t *TLS) config(f *pemFiles) (*tls.Config, error) {
 	if t.ClientCAFile == "" {
 		return nil, errors.New("client certificates are asked for, but there are no authorities (client-ca) to check them with")
 	}
-	authorities, err := certificates(f.ca)
+	file, err := textfile.ReadPEM(t.ClientCAFile)
+	if err != nil {
+		return nil, err
+	}
+	authorities, err := certificates(file)
 	if err != nil {
 		return nil, fmt.Errorf("client authorities %s: %w", t.ClientCAFile, err)
 	}
 	c.ClientCAs = x509.NewCertPool()
 	for _, a := range authorities {
 		c.ClientCAs.AddCert(a)
+		next.authorities[string(a.Raw)] = true
 	}
 	if t.CRLFile == "" {
-		return c, nil
+		return next, nil
 	}
-	r, err := readRevocations(f.crl, authorities)
-	if err != nil {
+	if file, err = textfile.ReadPEM(t.CRLFile); err != nil {
+		return nil, err
+	}
+	if next.revocations, err = readRevocations(file, authorities); err != nil {
 		return nil, fmt.Errorf("revocation lists %s: %w", t.CRLFile, err)
 	}
 	// Unlike VerifyPeerCertificate, this is also called for resumed sessions.
-	c.VerifyConnection = func(s tls.ConnectionState) error { return r.check(s.VerifiedChains, time.Now()) }
-	return c, nil
+	c.VerifyConnection = func(s tls.ConnectionState) error { return next.revocations.admit(s.VerifiedChains, time.Now()) }
+	return next, nil
+}
+
+// certificateProof is the access.Proof of a client's certificate.
+type certificateProof struct {
+	keys  *keys
+	state *tls.ConnectionState
+}
+
+// proof returns nil for a client without a certificate.
+func (k *keys) proof(state *tls.ConnectionState) access.Proof {
+	if len(state.VerifiedChains) == 0 {
+		return nil
+	}
+	return &certificateProof{k, state}
+}
+
+// Check is part of access.Proof. It verifies signatures again only if the client's CA has left the
+// file, where a renewed certificate of that CA may have replaced it.
+func (p *certificateProof) Check() (err error) {
+	t := p.keys.now.Load()
+	chains := slices.DeleteFunc(slices.Clone(p.state.VerifiedChains), func(chain []*x509.Certificate) bool {
+		return !t.authorities[string(chain[len(chain)-1].Raw)]
+	})
+	if len(chains) == 0 {
+		options := x509.VerifyOptions{Roots: t.config.ClientCAs, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+		for _, c := range p.state.PeerCertificates[1:] {
+			options.Intermediates.AddCert(c)
+		}
+		if chains, err = p.state.PeerCertificates[0].Verify(options); err != nil {
+			return &certificateError{"its CA is no longer trusted"}
+		}
+	}
+	if t.revocations == nil {
+		return nil
+	}
+	return t.revocations.keep(chains)
 }
 
 // certificates returns the certificates of a PEM file. There must be at least one.
-func certificates(pem []byte) (all []*x509.Certificate, err error) {
-	err = eachBlock(pem, "CERTIFICATE", func(der []byte) error {
+func certificates(file []byte) (all []*x509.Certificate, err error) {
+	err = eachBlock(file, "CERTIFICATE", func(der []byte) error {
 		c, err := x509.ParseCertificate(der)
 		all = append(all, c)
 		return err
@@ -153,6 +181,23 @@ func certificates(pem []byte) (all []*x509.Certificate, err error) {
 		err = errors.New("no certificate in the file")
 	}
 	return all, err
+}
+
+// eachBlock calls f for each PEM block of a type. Errors name the line of the file on which
+// the block ends.
+func eachBlock(file []byte, kind string, f func(der []byte) error) error {
+	for rest := file; ; {
+		var block *pem.Block
+		if block, rest = pem.Decode(rest); block == nil {
+			return nil
+		}
+		if block.Type != kind {
+			continue
+		}
+		if err := f(block.Bytes); err != nil {
+			return fmt.Errorf("before line %d: %w", blockLine(file, rest), err)
+		}
+	}
 }
 
 // blockLine returns the line of a file on which rest, its unread end, begins.

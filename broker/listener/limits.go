@@ -3,10 +3,6 @@ package listener
 import "time"
 
 const (
-	// maxFileBytes is enough for the authorities and revocation lists of large fleets, which
-	// have some MiB.
-	maxFileBytes = 64 << 20
-
 	// maxProxyBytes bounds a PROXY header. It is enough for addresses, a name, and a
 	// certificate of 2 KiB.
 	maxProxyBytes = 4 << 10

@@ -40,6 +40,7 @@ func startTLS(t *testing.T, change ...func(*tlsListener)) *tlsListener {
 	t.Helper()
 	d := &tlsListener{node: start(t), ca: newAuthority(t, "ca"), files: newFiles(t), config: &listener.TLS{}}
 	d.watcher = watch.New(slog.New(slog.NewTextHandler(d.log, nil)))
+	d.watcher.OnSettled(d.broker.CheckProofs)
 	d.config.CertFile, d.config.KeyFile = d.files.keyPair(d.ca.issue("server"))
 	for _, f := range change {
 		f(d)
@@ -207,14 +208,7 @@ func TestRevocation(t *testing.T) {
 		d.files.write("crl.pem", d.ca.revoke(later, 3, bad, good))
 		d.watcher.Look()
 		d.refused(resuming, access.FailedCertificate, "serial number 4, is revoked")
-		// The connection from before goes on.
-		c := mqtttest.NewConn(before, packet.V5)
-		if err := c.Send(&packet.Pingreq{}); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Receive(mqtttest.Timeout); err != nil {
-			t.Errorf("connection of before: %v", err)
-		}
+		mqtttest.Over(t, before, packet.V5).ExpectDisconnect(packet.CodeAdministrativeAction)
 	}
 
 	d.files.write("crl.pem", d.ca.revoke(time.Now().Add(-time.Minute), 4))
@@ -324,12 +318,7 @@ func TestReload(t *testing.T) {
 	if serial() == first {
 		t.Error("the new certificate is not used")
 	}
-	if _, err := old.Write((&packet.Pingreq{}).Append(nil, packet.V5)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.ReadFull(old, make([]byte, 2)); err != nil {
-		t.Errorf("connection of before: %v", err)
-	}
+	mqtttest.Over(t, old, packet.V5).ExpectDisconnect(packet.CodeAdministrativeAction)
 }
 
 // TestWrongListener: those who speak something else are told, in the log, and counted.
