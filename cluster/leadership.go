@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/control"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -137,9 +138,11 @@ func (n *leadership) awaitSuccessors(parent context.Context) {
 // hand gives this node's leaderships to replicas on suitable nodes. A leadership stays
 // here if there is no such replica.
 func (n *leadership) hand(fit []string) {
+	var transfers sync.WaitGroup // all at once: on a slow disk each takes several commits
 	for _, g := range n.replicas.All() {
-		g.TransferTo(func(node string) bool { return slices.Contains(fit, node) })
+		transfers.Go(func() { g.TransferTo(func(node string) bool { return slices.Contains(fit, node) }) })
 	}
+	transfers.Wait()
 }
 
 // balanceLeaders moves the leadership of a shard to its preferred replica, the first in its
@@ -196,4 +199,10 @@ func (n *common) steadyNodes() (nodes []string) {
 		}
 	}
 	return nodes
+}
+
+// isUnwilling reports whether a node has said that it wants no leaderships.
+func (n *contact) isUnwilling(node string) bool {
+	g := n.book.Gossip()
+	return g != nil && slices.ContainsFunc(g.Members(), func(m gossip.Member) bool { return m.Node == node && m.Draining })
 }

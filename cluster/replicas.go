@@ -212,7 +212,7 @@ func (n *shards) openReplica(c raftgroup.Config) (err error) {
 	}
 	commits := n.metrics.Commits.WithLabelValues(report.GroupKind(c.ID))
 	c.Self, c.Logs, c.Mux = n.self, n.logs.Group(c.ID), n.mux
-	c.Election, c.Format = n.view.Detection.Election, n.view.Format
+	c.Election, c.Format, c.Unwilling = n.view.Detection.Election, n.view.Format, n.isUnwilling
 	c.DirtyLimit, c.Unsaved = n.dirtyLimit(), n.unsaved
 	c.Took = func(d time.Duration) { commits.Observe(d.Seconds()) }
 	c.Log, c.Fatal = n.log.With("group", raftgroup.Name(c.ID)), n.fatal

@@ -125,6 +125,8 @@ type group struct {
 	fault    raftnet.Fault
 	// fatal gets what stops a server. If it is nil, the test fails.
 	fatal chan error
+	// unwilling has the nodes that want no leadership.
+	unwilling sync.Map
 }
 
 // server is one of them; its replica is open.
@@ -222,6 +224,7 @@ func (g *group) start(name string) *server {
 	s.Replica, err = Open(context.Background(), Config{
 		ID: 1, Self: raft.ServerID(name + "/d"), Founders: Voters(members), Logs: s.logs.Group(1), State: state, Mux: s.mux,
 		Election: election, Format: func() uint32 { return stream.FirstFormat },
+		Unwilling:  func(node string) bool { _, is := g.unwilling.Load(node); return is },
 		Fresh:      (&numbers{}).Fresh,
 		Lead:       func(context.Context, *Replica, uint64) func() { return func() {} },
 		DirtyLimit: CheckpointBytes, Unsaved: task.NewSignal(),

@@ -221,8 +221,12 @@ func (i *instance) voters() (voters []raft.ServerAddress, err error) {
 	return voters, nil
 }
 
+func (c *Config) isUnwilling(server raft.ServerID) bool {
+	return c.Unwilling != nil && c.Unwilling(NodeOf(string(server)))
+}
+
 // successor is the voter that this leader can hand its leadership to: asked, or if that is ""
-// the one with the most log entries. It must have answered this leader within an election
+// the willing one with the most log entries. It must have answered this leader within an election
 // timeout, and be caught up: raft accepts no commands while it sends what the voter lacks. If the
 // voter is receiving a snapshot, raft 1.8 waits for the end of that, even after the transfer has failed.
 func (i *instance) successor(asked raft.ServerID) (to raft.ServerID, err error) {
@@ -243,7 +247,8 @@ func (i *instance) successor(asked raft.ServerID) (to raft.ServerID, err error) 
 		case silent >= i.c.Election:
 		case matched+caughtUpEntries < last:
 			why = "the log is not complete yet on"
-		case to == "" || matched > furthest:
+		case to == "" || i.c.isUnwilling(to) && !i.c.isUnwilling(id),
+			matched > furthest && i.c.isUnwilling(to) == i.c.isUnwilling(id):
 			to, furthest = id, matched
 		}
 	}

@@ -172,13 +172,19 @@ func (m *Membership) quorum(s *GroupStatus, server string, voter bool) error {
 
 // handOver hands the leadership to server, or to any healthy voter if server is "".
 func (m *Membership) handOver(s *GroupStatus, server string) error {
+	var to raft.ServerID
 	for _, x := range s.Members {
 		if x.Server == string(m.g.c.Self) || !x.Voter || !s.healthy(x) || server != "" && x.Server != server {
 			continue
 		}
-		return m.g.Transfer(raft.ServerID(x.Server)) // Transfer limits the wait
+		if to == "" || m.g.c.isUnwilling(to) {
+			to = raft.ServerID(x.Server)
+		}
 	}
-	return errors.New("no other voter is alive and caught up")
+	if to == "" {
+		return errors.New("no other voter is alive and caught up")
+	}
+	return m.g.Transfer(to) // Transfer limits the wait
 }
 
 // changed waits until a change is committed.

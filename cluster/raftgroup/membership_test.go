@@ -120,6 +120,43 @@ func TestLeaderIsRemovedByItsSuccessor(t *testing.T) {
 	}
 }
 
+// TestUnwillingSuccessor: a node that wants no leadership gets it only if no other one can.
+func TestUnwillingSuccessor(t *testing.T) {
+	g := newGroup(t, "a", "b", "c")
+	others := func(leader *server) []string {
+		return slices.DeleteFunc(slices.Clone(g.names), func(name string) bool { return g.servers[name] == leader })
+	}
+	for round := range 6 {
+		l, _ := g.look()
+		g.commit(uint64(round))
+		eventually(t, "both followers have all entries", func() (all bool) {
+			all = true
+			l.Followers(func(_ string, lag uint64, _ time.Duration) { all = all && lag == 0 })
+			return all
+		})
+		unwilling, willing := others(l)[round%2], others(l)[1-round%2]
+		g.unwilling.Clear()
+		g.unwilling.Store(unwilling, true)
+		if round >= 4 {
+			g.unwilling.Store(willing, true)
+		}
+		var err error
+		if _, s := g.look(); round < 2 {
+			err = l.Membership.handOver(s, "")
+		} else {
+			err = l.Transfer("")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		var next *server
+		eventually(t, "another server leads", func() bool { next = g.leader(); return next != l })
+		if round < 4 && next != g.servers[willing] {
+			t.Errorf("round %d: %s leads, although %s is willing", round, next.c.Self, willing)
+		}
+	}
+}
+
 // TestInstall: a replica that lacks more than the others' logs have gets the whole state, and takes part again.
 func TestInstall(t *testing.T) {
 	if testing.Short() {

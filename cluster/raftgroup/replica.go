@@ -41,6 +41,8 @@ type Config struct {
 	Clock *Clock
 	// Format returns the format for new entries.
 	Format func() uint32
+	// Unwilling, if not nil, reports whether a node wants no leaderships. It gets one only if no other node can.
+	Unwilling func(node string) bool
 
 	// Fresh creates the machine from the state that scan reads.
 	Fresh func(scan Scan) (Machine, error)

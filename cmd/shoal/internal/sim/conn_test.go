@@ -44,9 +44,15 @@ func (w *world) connect(ctx context.Context, to *process, port uint16, hello *pa
 		c.Close()
 		return nil
 	}
+	// A CONNECT that the client has given up may still be on its way to the shard, and supersede this one.
+	last, _ := w.gaveUp.Load(c.client)
+	c.doomed = last != nil && time.Since(last.(time.Time)) < patience
 	c.send(hello)
 	c.connack, _ = await[*packet.Connack](ctx, c, "CONNACK", nil)
+	c.doomed = false
 	switch {
+	case c.connack == nil && !c.ended:
+		w.gaveUp.Store(c.client, time.Now())
 	case c.connack == nil:
 	case c.connack.Code.Failed():
 		w.refused(to, c.client, c.opened, fmt.Sprintf("refuses the CONNECT of %s: %v", c.client, c.connack.Code))

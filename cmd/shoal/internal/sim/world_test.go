@@ -42,6 +42,8 @@ type world struct {
 	steps   chan struct{}                                          // see step
 	atStep  atomic.Pointer[func(ctx context.Context, what string)] // of a scenario
 
+	gaveUp sync.Map // by Client Identifier, the time.Time at which the client last gave up waiting for CONNACK
+
 	// members is held by an operator who takes a disk away: two at once might take a majority.
 	members sync.Mutex
 	backup  atomic.Pointer[backupFile] // the latest
