@@ -157,6 +157,17 @@ func TestConnectWaitsForSlowShard(t *testing.T) {
 		time.Sleep(openTimeout * 3 / 4)
 		x.answer(nil)
 		x.got(c, "the shard is slow", "connack")
+
+		c, _ = x.connect("d")
+		for range openLongest/time.Second - 1 {
+			x.expect("CONNECT", "open")
+			time.Sleep(time.Second)
+			x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_STALE})
+		}
+		x.got(c, "the shard still answers", "")
+		time.Sleep(time.Second)
+		synctest.Wait()
+		x.got(c, "it has taken too long all the same", session.ErrUnavailable.Error())
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -52,6 +53,9 @@ func (p *Streams) Resume(shards *[directory.Slots]uint32) {
 	}
 	for group, g := range p.groups.All {
 		if group > 0 {
+			if g.source.isPaused() {
+				g.source.answered.Store(int64(task.BootTime()))
+			}
 			g.source.resume()
 			g.feed.resume()
 		}
@@ -78,6 +82,12 @@ func (b *backlog) pause() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.paused = true
+}
+
+func (b *backlog) isPaused() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.paused
 }
 
 // hasPaused reports whether nothing is on the way.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -32,5 +33,20 @@ func TestMovedCommandsGoFirst(t *testing.T) {
 	}
 	if got != "older newer " {
 		t.Errorf("sent are %s", got)
+	}
+}
+
+// TestPauseIsNoSilence: a shard is not asked while slots move, so CONNECTs must not give up on it.
+func TestPauseIsNoSilence(t *testing.T) {
+	p, _ := wired(t)
+	shards := (*[directory.Slots]uint32)(slices.Repeat([]uint32{1}, directory.Slots))
+	if p.Resume(shards); p.Source(1).SinceAnswer() < time.Hour {
+		t.Error("the shard counts as having answered, although there was no pause")
+	}
+	if p.Pause(); p.Source(1).SinceAnswer() != 0 {
+		t.Error("the shard counts as silent during the pause")
+	}
+	if p.Resume(shards); p.Source(1).SinceAnswer() >= time.Hour {
+		t.Error("its silence is not counted from the end of the pause")
 	}
 }

@@ -39,7 +39,7 @@ type source struct {
 	// silent is since when no leader of the group has taken anything, on the boot-time clock; 0 if one has.
 	// tried is when something has last waited in vain.
 	silent, tried atomic.Int64
-	// answered is when the group last took a batch, on the same clock.
+	// answered is when the group last took a batch, or a pause ended, on the same clock.
 	answered atomic.Int64
 }
 
@@ -161,8 +161,12 @@ func (s *source) isAway() bool {
 	return since != 0 && now-time.Duration(since) > leaderless && now-time.Duration(s.tried.Load()) < outdated
 }
 
-// SinceAnswer returns how long ago the group last took a batch. Safe for concurrent use.
+// SinceAnswer returns how long ago the group last took a batch. A pause counts as an answer, because
+// the group is not asked meanwhile. Safe for concurrent use.
 func (s *source) SinceAnswer() time.Duration {
+	if s.isPaused() {
+		return 0
+	}
 	at := s.answered.Load()
 	if at == 0 {
 		return math.MaxInt64
