@@ -82,6 +82,9 @@ type Config struct {
 	// Presence: subscribers are told when clients connect and go. A shard does what its leader is
 	// configured for, so all nodes should have the same value.
 	Presence bool
+	// SingleCopy is broker.Config.SingleCopy for durable sessions. As with Presence, a shard does what its
+	// leader is configured for.
+	SingleCopy bool
 	// RouteCacheBytes is the size of the cache that knows where the messages of each topic go.
 	// 0 means 16 MiB. Without the cache, a match takes a few µs.
 	RouteCacheBytes int

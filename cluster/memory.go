@@ -85,6 +85,7 @@ func (n *shards) shardLimits(group, format uint32) shard.Limits {
 		l.QueueMessages, l.QueueBytes = max(n.config.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
 	}
 	l.Presence = n.config.Presence && format >= stream.FormatPresence
+	l.SeparateCopies = !n.config.SingleCopy && format >= stream.FormatFlow
 	return l.Or(shard.FirstLimits)
 }
 

@@ -2580,9 +2580,12 @@ type ShardLimits struct {
 	// queued, of format 4, bounds the entries of all queues of the shard.
 	Queued uint64 `protobuf:"varint,10,opt,name=queued,proto3" json:"queued,omitempty"`
 	// presence, of format 5: subscribers are told when clients connect and go.
-	Presence      bool `protobuf:"varint,11,opt,name=presence,proto3" json:"presence,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Presence bool `protobuf:"varint,11,opt,name=presence,proto3" json:"presence,omitempty"`
+	// separate_copies, of format 13: each matching subscription with a Subscription
+	// Identifier gets its own copy of a message.
+	SeparateCopies bool `protobuf:"varint,12,opt,name=separate_copies,json=separateCopies,proto3" json:"separate_copies,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ShardLimits) Reset() {
@@ -2688,6 +2691,13 @@ func (x *ShardLimits) GetQueued() uint64 {
 func (x *ShardLimits) GetPresence() bool {
 	if x != nil {
 		return x.Presence
+	}
+	return false
+}
+
+func (x *ShardLimits) GetSeparateCopies() bool {
+	if x != nil {
+		return x.SeparateCopies
 	}
 	return false
 }
@@ -4976,7 +4986,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x04Live\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12+\n" +
-	"\amessage\x18\x03 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\x8c\x03\n" +
+	"\amessage\x18\x03 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xb5\x03\n" +
 	"\vShardLimits\x12%\n" +
 	"\x0equeue_messages\x18\x01 \x01(\x04R\rqueueMessages\x12\x1f\n" +
 	"\vqueue_bytes\x18\x02 \x01(\x04R\n" +
@@ -4992,7 +5002,8 @@ const file_stream_proto_rawDesc = "" +
 	"held_bytes\x18\t \x01(\x04R\theldBytes\x12\x16\n" +
 	"\x06queued\x18\n" +
 	" \x01(\x04R\x06queued\x12\x1a\n" +
-	"\bpresence\x18\v \x01(\bR\bpresence\":\n" +
+	"\bpresence\x18\v \x01(\bR\bpresence\x12'\n" +
+	"\x0fseparate_copies\x18\f \x01(\bR\x0eseparateCopies\":\n" +
 	"\x06Budget\x12\x16\n" +
 	"\x06queued\x18\x01 \x01(\x04R\x06queued\x12\x18\n" +
 	"\areclaim\x18\x02 \x01(\x04R\areclaim\"\x81\x01\n" +

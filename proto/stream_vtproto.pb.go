@@ -2188,6 +2188,16 @@ func (m *ShardLimits) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.SeparateCopies {
+		i--
+		if m.SeparateCopies {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x60
+	}
 	if m.Presence {
 		i--
 		if m.Presence {
@@ -5024,6 +5034,9 @@ func (m *ShardLimits) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Queued))
 	}
 	if m.Presence {
+		n += 2
+	}
+	if m.SeparateCopies {
 		n += 2
 	}
 	n += len(m.unknownFields)
@@ -11792,6 +11805,26 @@ func (m *ShardLimits) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Presence = bool(v != 0)
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SeparateCopies", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.SeparateCopies = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -22498,6 +22531,26 @@ func (m *ShardLimits) UnmarshalVTUnsafe(dAtA []byte) error {
 				}
 			}
 			m.Presence = bool(v != 0)
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SeparateCopies", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.SeparateCopies = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -28,7 +28,7 @@ func (l *core) sayLimits(ctx context.Context) {
 			l.g.Log().Debug("limits", "now", want, "before", have)
 			continue
 		}
-		if format >= stream.FormatPresence {
+		if format >= stream.FormatFlow {
 			changed = moved
 		}
 		select {

@@ -160,6 +160,9 @@ func (l *feeds) join(all []shard.Volatile, joining map[string]int) []shard.Volat
 		if !v.Joins && (v.Share != "" || joining[v.Client] == 0) {
 			return false
 		}
+		if v.Extra {
+			return true
+		}
 		if joining == nil {
 			joining = make(map[string]int)
 		}

@@ -23,7 +23,7 @@
 //
 // # Queues
 //
-// A matched message is stored once, as a body, with one reference for each session.
+// A matched message is stored once, as a body, with one reference for each copy (match.go).
 // References are numbered by seq from 1 in each incarnation of a session. The Packet
 // Identifier is a function of seq, so an entry may be sent only while no unfinished entry
 // has the same identifier. Only apply raises the highest seq that may have been sent, and

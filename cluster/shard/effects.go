@@ -75,6 +75,9 @@ type Volatile struct {
 	// Joins: the message must take its place among retained messages in the session's
 	// queue, so it has to be proposed as a Live. Only MatchVolatile sets it.
 	Joins bool
+	// Extra: an earlier delivery has another copy of the message for the same session. One Live brings
+	// all of them.
+	Extra bool
 	// Share is the text of the pick by which the member was chosen, empty for none: see
 	// PickOf.
 	Share   string

@@ -31,6 +31,9 @@ type Limits struct {
 	// Presence is no limit, but must also be the same on all replicas: subscribers are told when
 	// clients connect and go. Log entries have it from stream.FormatPresence on.
 	Presence bool
+	// SeparateCopies is like Presence: each matching subscription with a Subscription Identifier gets
+	// its own copy of a message. Log entries have it from stream.FormatFlow on.
+	SeparateCopies bool
 }
 
 // FirstLimits are in force in a shard until a leader proposes others. They must never
@@ -64,6 +67,7 @@ func (l Limits) Or(others Limits) Limits {
 		RetainedMessages:  cmp.Or(l.RetainedMessages, others.RetainedMessages),
 		RetainedBytes:     cmp.Or(l.RetainedBytes, others.RetainedBytes),
 		Presence:          l.Presence || others.Presence,
+		SeparateCopies:    l.SeparateCopies || others.SeparateCopies,
 	}
 }
 
@@ -81,7 +85,7 @@ func (l Limits) Proposal() *shoalpb.Proposal {
 		QueueMessages: l.QueueMessages, QueueBytes: l.QueueBytes, Subscriptions: l.Subscriptions,
 		RetainedMessages: l.RetainedMessages, RetainedBytes: l.RetainedBytes,
 		SubscriptionBytes: l.SubscriptionBytes, WillBytes: l.WillBytes, Sessions: l.Sessions, HeldBytes: l.HeldBytes, Queued: l.Queued,
-		Presence: l.Presence,
+		Presence: l.Presence, SeparateCopies: l.SeparateCopies,
 	}}
 }
 
@@ -90,7 +94,7 @@ func limitsIn(c *shoalpb.ShardLimits) Limits {
 		QueueMessages: c.QueueMessages, QueueBytes: c.QueueBytes, Subscriptions: c.Subscriptions,
 		RetainedMessages: c.RetainedMessages, RetainedBytes: c.RetainedBytes,
 		SubscriptionBytes: c.SubscriptionBytes, WillBytes: c.WillBytes, Sessions: c.Sessions, HeldBytes: c.HeldBytes, Queued: c.Queued,
-		Presence: c.Presence,
+		Presence: c.Presence, SeparateCopies: c.SeparateCopies,
 	}
 }
 

@@ -1,24 +1,48 @@
 package shard
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"sync"
 
+	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// match is one session that gets a message: one copy at the highest granted QoS
-// of its matching subscriptions, with the identifiers of all of them
-// ([MQTT-3.3.4-2], [MQTT-3.3.4-3]).
+// match is one copy of a message for a session. It has the highest granted QoS and the identifiers
+// of the matching subscriptions that it is for ([MQTT-3.3.4-2] to [MQTT-3.3.4-5]).
 type match struct {
 	session *session
 	from    *queue.Origin
-	qos     uint8 // min(published, granted)
+	filter  *filter // orders copies with the same identifier
+	qos     uint8   // min(published, granted)
 	retain  bool
 	merged  bool // from belongs to this match alone
 	queued  bool // it goes through the queue even with QoS 0
+	// separate: the session gets several copies, and this one is only for the subscriptions with this from.
+	// extra: it is not the first of them.
+	separate, extra bool
+}
+
+// isFor reports whether the copy is for a subscription of its session, provided that its filter matches.
+func (f *match) isFor(sub *subscription) bool { return !f.separate || sub.from == f.from }
+
+// identifier returns the Subscription Identifier of a copy that has at most one, 0 for none.
+func (f *match) identifier() uint32 {
+	if f.from == nil {
+		return 0
+	}
+	return f.from.IDs[0]
+}
+
+// merge makes f the copy for the subscriptions of other, too.
+func (f *match) merge(other *match) {
+	f.qos = max(f.qos, other.qos)
+	f.retain = f.retain || other.retain
+	f.through(other.from)
 }
 
 // through adds the identifiers of another subscription.
@@ -41,6 +65,15 @@ type matcher struct {
 	collect func(*filter) bool // appends to filters
 	found   []match
 	at      map[*session]int // index in found, if more than one filter matched
+	// overlaps are the matches that may become separate copies. copies has those of one session.
+	overlaps []overlap
+	copies   []match
+}
+
+// overlap is another match of the session that has the index first in matcher.found.
+type overlap struct {
+	first int
+	match match
 }
 
 func newMatcher() *matcher {
@@ -55,19 +88,20 @@ func newMatcher() *matcher {
 // matchers are for the methods that only read, which may run at the same time.
 var matchers = sync.Pool{New: func() any { return newMatcher() }}
 
-// match returns the sessions that get a message, in no order. The result is
-// valid until the next call or clear.
-func (mt *matcher) match(tree *topic.Trie[*filter], message *shoalpb.Message) []match {
+// match returns the copies of a message. Sessions are in no order, but the copies for one session are.
+// separate is Limits.SeparateCopies. The result is valid until the next call or clear.
+func (mt *matcher) match(tree *topic.Trie[*filter], message *shoalpb.Message, separate bool) []match {
 	tree.Match(message.Topic, mt.collect)
 	for _, f := range mt.filters {
 		for _, sub := range f.subs {
 			if sub.options&optNoLocal != 0 && sub.session.client == message.Publisher {
 				continue // [MQTT-3.8.3-3]
 			}
-			mt.add(sub, message)
+			mt.add(sub, message, separate)
 		}
 	}
 	if len(mt.filters) > 1 {
+		mt.resolveOverlaps()
 		for i := range mt.found {
 			if f := &mt.found[i]; f.merged { // the order of the filters must not matter
 				slices.Sort(f.from.IDs)
@@ -78,21 +112,64 @@ func (mt *matcher) match(tree *topic.Trie[*filter], message *shoalpb.Message) []
 	return mt.found
 }
 
-// add adds one matching subscription to its session's match.
-func (mt *matcher) add(sub *subscription, message *shoalpb.Message) {
-	qos := min(uint8(message.Qos), sub.options.qos())
-	retain := message.Retain && sub.options&optRetainAsPublished != 0
+// add adds one matching subscription.
+func (mt *matcher) add(sub *subscription, message *shoalpb.Message, separate bool) {
+	f := match{
+		session: sub.session, from: sub.from, filter: sub.filter,
+		qos: min(uint8(message.Qos), sub.options.qos()), retain: message.Retain && sub.options&optRetainAsPublished != 0,
+	}
 	if len(mt.filters) > 1 {
 		if i, ok := mt.at[sub.session]; ok {
-			f := &mt.found[i]
-			f.qos = max(f.qos, qos)
-			f.retain = f.retain || retain
-			f.through(sub.from)
+			if first := &mt.found[i]; separate && (f.from != nil || first.from != nil) {
+				mt.overlaps = append(mt.overlaps, overlap{i, f})
+			} else {
+				first.merge(&f)
+			}
 			return
 		}
 		mt.at[sub.session] = len(mt.found)
 	}
-	mt.found = append(mt.found, match{session: sub.session, from: sub.from, qos: qos, retain: retain})
+	mt.found = append(mt.found, f)
+}
+
+// resolveOverlaps adds the overlaps to found, session by session.
+func (mt *matcher) resolveOverlaps() {
+	slices.SortFunc(mt.overlaps, func(a, b overlap) int { return a.first - b.first })
+	for rest := mt.overlaps; len(rest) > 0; {
+		first := rest[0].first
+		mt.copies = append(empty(mt.copies), mt.found[first])
+		for ; len(rest) > 0 && rest[0].first == first; rest = rest[1:] {
+			mt.copies = append(mt.copies, rest[0].match)
+		}
+		list := copiesOf(mt.copies)
+		mt.found[first] = list[0]
+		mt.found = append(mt.found, list[1:]...)
+	}
+}
+
+// copiesOf turns the matches of one session, in place, into its copies: one for all subscriptions without
+// an identifier, then one for each of the others. The result does not depend on the order of list.
+func copiesOf(list []match) []match {
+	identified := 0
+	for i := range list {
+		identified += isSet(list[i].from != nil)
+	}
+	if identified > mqtt.MaxCopies {
+		for i := 1; i < len(list); i++ {
+			list[0].merge(&list[i])
+		}
+		return list[:1]
+	}
+	slices.SortFunc(list, func(a, b match) int {
+		return cmp.Or(cmp.Compare(a.identifier(), b.identifier()), strings.Compare(a.filter.name, b.filter.name))
+	})
+	for ; len(list) > identified+1; list = list[1:] {
+		list[1].merge(&list[0])
+	}
+	for i := range list {
+		list[i].separate, list[i].extra = true, i > 0
+	}
+	return list
 }
 
 // clear removes the matches of the last message.
@@ -102,6 +179,7 @@ func (mt *matcher) clear() {
 	clear(mt.found)
 	mt.found = mt.found[:0]
 	clear(mt.at)
+	mt.overlaps, mt.copies = empty(mt.overlaps), empty(mt.copies)
 }
 
 // volatile returns the delivery of a message whose effective QoS is 0.
@@ -114,6 +192,7 @@ func (f *match) volatile(message *shoalpb.Message) Volatile {
 		Boot:        s.owner.boot,
 		Identifiers: f.from.List(),
 		Retain:      f.retain,
+		Extra:       f.extra,
 		Share:       f.from.Text(),
 		Message:     message,
 	}

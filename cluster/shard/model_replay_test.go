@@ -61,8 +61,8 @@ func (r *modelReplay) waitsFor(name string) bool {
 }
 
 // live notes a message that the session got, as a replay's value or not.
-func (m *model) live(s *modelSession, msg *shoalpb.Message, value bool, e *modelEntry) {
-	for _, r := range s.replays {
+func (m *model) live(replays []*modelReplay, msg *shoalpb.Message, value bool, e *modelEntry) {
+	for _, r := range replays {
 		if !msg.Retain || !topic.MatchOne(r.filter, msg.Topic) {
 			continue
 		}
@@ -93,8 +93,8 @@ func (m *model) live(s *modelSession, msg *shoalpb.Message, value bool, e *model
 }
 
 // missed notes a message that did not fit into the queue.
-func (m *model) missed(s *modelSession, msg *shoalpb.Message) {
-	for _, r := range s.replays {
+func (m *model) missed(replays []*modelReplay, msg *shoalpb.Message) {
+	for _, r := range replays {
 		if !msg.Retain || m.format < stream.FormatRegisters || !r.waitsFor(msg.Topic) {
 			continue
 		}
@@ -152,8 +152,8 @@ func (m *model) mayHaveValue(s *modelSession) bool {
 }
 
 // isValue tells whether a message is the value of a replay.
-func (m *model) isValue(s *modelSession, msg *shoalpb.Message) bool {
-	for _, r := range s.replays {
+func (m *model) isValue(s *modelSession, replays []*modelReplay, msg *shoalpb.Message) bool {
+	for _, r := range replays {
 		l := r.live[msg.Topic]
 		if m.format >= stream.FormatCharges && msg.Publisher == s.client && s.subs[r.filter].NoLocal {
 			continue

@@ -497,45 +497,11 @@ func (m *model) appendUntil(msg *shoalpb.Message, until uint64, picks []*shoalpb
 		if only {
 			break
 		}
-		e := &modelEntry{message: msg, until: until}
-		matched := false
-		for _, sub := range s.subs {
-			if isShared(sub.Filter) || !topic.MatchOne(sub.Filter, msg.Topic) || sub.NoLocal && s.client == msg.Publisher {
-				continue
-			}
-			matched = true
-			e.qos = max(e.qos, min(sub.Qos, msg.Qos))
-			e.retain = e.retain || msg.Retain && sub.RetainAsPublished
-			if sub.Identifier != 0 {
-				e.ids = append(e.ids, sub.Identifier)
-			}
-		}
-		if !matched || until <= m.clock {
+		if until <= m.clock {
 			continue
 		}
-		if e.qos == 0 {
-			if m.attached(s) && m.format < stream.FormatOrder {
-				m.live(s, msg, false, nil)
-			}
-			if !m.joins(s, msg.Topic) {
-				continue
-			}
-			if !m.hasRoom(s, e) {
-				s.dropped++
-				m.missed(s, msg)
-				continue
-			}
-		}
-		value := m.isValue(s, msg)
-		e.retain, e.value = e.retain || value, value && m.mayHaveValue(s)
-		slices.Sort(e.ids)
-		if m.enqueue(s, e) {
-			rejected = true
-		}
-		if e.seq > 0 {
-			m.live(s, msg, value, e)
-		} else {
-			m.missed(s, msg)
+		for _, c := range m.copies(s, msg) {
+			rejected = m.giveCopy(s, c, msg, until) || rejected
 		}
 	}
 	m.queued = nil

@@ -165,6 +165,7 @@ func randomLimits(t *rapid.T) Limits {
 		Queued:            rapid.SampledFrom([]uint64{5, 80, 1 << 20}).Draw(t, "all queued"),
 		HeldBytes:         rapid.SampledFrom([]uint64{500, 2000, 5000, 1 << 20}).Draw(t, "held bytes"),
 		Presence:          rapid.Bool().Draw(t, "presence"),
+		SeparateCopies:    rapid.IntRange(0, 3).Draw(t, "single copy") < 3,
 	}
 }
 

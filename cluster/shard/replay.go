@@ -145,30 +145,35 @@ func (rs *replays) waitsFor(r *replay, name string) bool {
 	return group > r.group || group == r.group && name > r.after
 }
 
-// isValue reports whether a new message for s takes the place of the topic's retained
+// isValue reports whether a copy of a new message takes the place of the topic's retained
 // message in a running replay. It does if the replay has not reached the topic yet and no
 // earlier message has taken that place. It is then delivered with RETAIN 1, and the page
 // leaves the topic out.
-func (rs *replays) isValue(s *session, message *shoalpb.Message) bool {
+func (rs *replays) isValue(f *match, message *shoalpb.Message) bool {
+	s := f.session
 	if s.extra == nil || !message.Retain || len(message.Payload) == 0 || rs.format < stream.FormatOrder {
 		return false
 	}
 	return slices.ContainsFunc(s.extra.replays, func(r *replay) bool {
-		if !rs.waitsFor(r, message.Topic) || rs.format >= stream.FormatCharges && r.isOwn(s, message) {
+		if !f.isFor(r.sub) || !rs.waitsFor(r, message.Topic) || rs.format >= stream.FormatCharges && r.isOwn(s, message) {
 			return false
 		}
 		return r.live.Find(message.Topic).MayBeValue()
 	})
 }
 
-// seenLive records in the replays of s that a new message with RETAIN was queued. given
+// seenLive records in the replays that f is for that a new message with RETAIN was queued. given
 // says whether it took the place of the topic's retained message, body is its number. The caller has
-// touched s.
-func (rs *replays) seenLive(s *session, message *shoalpb.Message, given bool, body uint64) {
+// touched the session.
+func (rs *replays) seenLive(f *match, message *shoalpb.Message, given bool, body uint64) {
+	s := f.session
 	if s.extra == nil {
 		return
 	}
 	for _, r := range s.extra.replays {
+		if !f.isFor(r.sub) {
+			continue
+		}
 		before := r.live.Bytes()
 		switch {
 		case rs.format < stream.FormatOrder:
@@ -221,13 +226,14 @@ func (rs *replays) noteOf(r *replay, message *shoalpb.Message) string {
 	return r.live.Key(message.Topic)
 }
 
-// missedLive records in the replays of s that a new message with RETAIN did not fit into the queue.
-func (rs *replays) missedLive(s *session, message *shoalpb.Message) {
+// missedLive records in the replays that f is for that a new message with RETAIN did not fit into the queue.
+func (rs *replays) missedLive(f *match, message *shoalpb.Message) {
+	s := f.session
 	if s.extra == nil || rs.format < stream.FormatRegisters {
 		return
 	}
 	for _, r := range s.extra.replays {
-		if rs.waitsFor(r, message.Topic) {
+		if f.isFor(r.sub) && rs.waitsFor(r, message.Topic) {
 			rs.file.Touch(s)
 			before := r.live.Bytes()
 			if rs.mayNote(s, r, message) {

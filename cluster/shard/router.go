@@ -72,18 +72,32 @@ func (r *router) deliver(b **body.Body, message *shoalpb.Message, picks []*shoal
 		message = (*b).Remaining(r.clock)
 	}
 	if len(picks) == 0 || !picks[0].Only {
-		found := r.matcher.match(&r.filters.tree, message)
-		r.book.Suspend()
-		for i := range found {
-			rejected = r.give(b, message, &found[i]) || rejected
-		}
-		r.book.Resume()
+		rejected = r.giveAll(b, message, r.matcher.match(&r.filters.tree, message, r.bounds.SeparateCopies))
 		r.matcher.clear()
 	}
 	for _, p := range picks {
 		rejected = r.deliverPick(b, message, p) || rejected
 	}
 	r.queues.payDebt()
+	return rejected
+}
+
+// giveAll gives the copies of a message to their sessions. The state must not depend on the order of the sessions.
+func (r *router) giveAll(b **body.Body, message *shoalpb.Message, copies []match) (rejected bool) {
+	// A copy may push an earlier one out of a short queue. Whether the body would then get another number depends
+	// on which other sessions have it already.
+	var held *body.Body
+	r.book.Suspend()
+	for i := range copies {
+		if copies[i].extra && held == nil && *b != nil {
+			held = r.use(b, message)
+		}
+		rejected = r.give(b, message, &copies[i]) || rejected
+	}
+	r.book.Resume()
+	if held != nil {
+		r.bodies.Drop(held)
+	}
 	return rejected
 }
 
@@ -140,7 +154,7 @@ func (r *router) missProcess(b **body.Body, message *shoalpb.Message, picks []*s
 	}
 }
 
-// give gives a message to one session. message is nil if it has left memory;
+// give gives one copy of a message to its session. message is nil if it has left memory;
 // then *b is its body.
 func (r *router) give(b **body.Body, message *shoalpb.Message, f *match) (rejected bool) {
 	expired := *b != nil && (*b).IsExpired(r.clock) || *b == nil && message.ExpiryMs != nil && *message.ExpiryMs == 0
@@ -154,15 +168,15 @@ func (r *router) give(b **body.Body, message *shoalpb.Message, f *match) (reject
 		return false
 	}
 	live := !f.from.IsShared() && message.Retain
-	value := live && r.replays.isValue(f.session, message)
+	value := live && r.replays.isValue(f, message)
 	before := r.counters.Enqueued // not NextSeq, which may fall: see queue.Queue.CloseHoles
 	rejected = r.queues.enqueue(f.session, b, message, f.from, r.flagOf(f, value))
 	switch {
 	case !live:
 	case r.counters.Enqueued > before:
-		r.replays.seenLive(f.session, message, value, (*b).Seq)
+		r.replays.seenLive(f, message, value, (*b).Seq)
 	default:
-		r.replays.missedLive(f.session, message)
+		r.replays.missedLive(f, message)
 	}
 	return rejected
 }
@@ -196,14 +210,14 @@ func (r *router) giveVolatile(f *match, b **body.Body, message *shoalpb.Message)
 		r.queues.tellLost(s, message, lostNew, r.queues.limitReached(s, body.ContentBytes(message)))
 		r.queues.weighReplay(s)
 		if message.Retain {
-			r.replays.missedLive(s, message)
+			r.replays.missedLive(f, message)
 		}
 		return
 	}
-	value := r.replays.isValue(s, message)
+	value := r.replays.isValue(f, message)
 	r.queues.enqueue(s, b, message, f.from, r.flagOf(f, value))
 	if message.Retain {
-		r.replays.seenLive(s, message, value, (*b).Seq)
+		r.replays.seenLive(f, message, value, (*b).Seq)
 	}
 }
 
@@ -221,7 +235,7 @@ func (r *router) sendVolatile(f *match, message *shoalpb.Message) {
 	}
 	if r.format < stream.FormatOrder && !f.from.IsShared() && message.Retain && s.replays() {
 		r.file.Touch(s)
-		r.replays.seenLive(s, message, false, 0)
+		r.replays.seenLive(f, message, false, 0)
 	}
 	if r.eff != nil {
 		r.eff.Volatile = append(r.eff.Volatile, f.volatile(message))
@@ -232,20 +246,19 @@ func (r *router) sendVolatile(f *match, message *shoalpb.Message) {
 // have been published with QoS 1 or 2, if the shard's route had QoS 0 until a moment ago.
 func (r *router) deliverLive(s *session, message *shoalpb.Message) {
 	defer r.matcher.clear()
-	for _, f := range r.matcher.match(&r.filters.tree, message) {
+	var b *body.Body
+	for _, f := range r.matcher.match(&r.filters.tree, message, r.bounds.SeparateCopies) {
 		if f.session == s {
-			var b *body.Body
 			if r.format < stream.FormatRegisters {
 				f.qos = 0
 			}
 			r.give(&b, message, &f)
-			return
 		}
 	}
 }
 
-// MatchVolatile visits the deliveries of a QoS 0 message to attached durable sessions: one
-// for each matching session, and one to a member of each Shared Subscription in picks. It
+// MatchVolatile visits the deliveries of a QoS 0 message to attached durable sessions: the
+// copies for each matching session, and one to a member of each Shared Subscription in picks. It
 // returns the picks for which there is no member.
 func (r *router) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick, yield func(Volatile) bool) (missed []*shoalpb.Pick) {
 	mt := matchers.Get().(*matcher)
@@ -253,7 +266,7 @@ func (r *router) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick, 
 	defer mt.clear()
 	var found []match
 	if len(picks) == 0 || !picks[0].Only {
-		found = mt.match(&r.filters.tree, message)
+		found = mt.match(&r.filters.tree, message, r.bounds.SeparateCopies)
 	}
 	for i := range found {
 		if !found[i].session.attached() {

@@ -57,6 +57,7 @@ func (s *script) limits(a *args) []string {
 	s.config.limits = Limits{
 		QueueMessages: a.number("queue", 0), QueueBytes: a.number("queuebytes", 0),
 		Subscriptions: a.number("subscriptions", 0), RetainedMessages: a.number("retained", 0), Presence: a.has("presence"),
+		SeparateCopies: a.has("copies"),
 	}
 	s.config.outboxEntries = int(a.number("outbox", 0))
 	s.config.outboxBytes = int(a.number("bytes", 0))

@@ -1,0 +1,77 @@
+package shard
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// modelCopy is the subscriptions that get one copy of a message together, and the replays that learn of it.
+type modelCopy struct {
+	subs    []*shoalpb.Subscription
+	replays []*modelReplay
+}
+
+// copies returns the copies of a message for s, in order.
+func (m *model) copies(s *modelSession, msg *shoalpb.Message) (list []modelCopy) {
+	var all []*shoalpb.Subscription
+	for _, filter := range slices.Sorted(maps.Keys(s.subs)) {
+		if sub := s.subs[filter]; !isShared(filter) && topic.MatchOne(filter, msg.Topic) && (!sub.NoLocal || s.client != msg.Publisher) {
+			all = append(all, sub)
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(all, func(a, b *shoalpb.Subscription) int { return int(a.Identifier) - int(b.Identifier) })
+	if !m.limits.SeparateCopies || len(all) == 1 || all[len(all)-1].Identifier == 0 {
+		return []modelCopy{{all, s.replays}}
+	}
+	for i, sub := range all {
+		if i > 0 && sub.Identifier == 0 {
+			list[0].subs = append(list[0].subs, sub)
+			continue
+		}
+		list = append(list, modelCopy{[]*shoalpb.Subscription{sub}, slices.DeleteFunc(slices.Clone(s.replays), func(r *modelReplay) bool {
+			return r.filter != sub.Filter && sub.Identifier+s.subs[r.filter].Identifier > 0
+		})})
+	}
+	return list
+}
+
+// giveCopy gives s one copy of a message, and tells whether it was refused.
+func (m *model) giveCopy(s *modelSession, c modelCopy, msg *shoalpb.Message, until uint64) (rejected bool) {
+	e := &modelEntry{message: msg, until: until}
+	for _, sub := range c.subs {
+		e.qos = max(e.qos, min(sub.Qos, msg.Qos))
+		e.retain = e.retain || msg.Retain && sub.RetainAsPublished
+		if sub.Identifier != 0 {
+			e.ids = append(e.ids, sub.Identifier)
+		}
+	}
+	if e.qos == 0 {
+		if m.attached(s) && m.format < stream.FormatOrder {
+			m.live(c.replays, msg, false, nil)
+		}
+		if !m.joins(s, msg.Topic) {
+			return false
+		}
+		if !m.hasRoom(s, e) {
+			s.dropped++
+			m.missed(c.replays, msg)
+			return false
+		}
+	}
+	value := m.isValue(s, c.replays, msg)
+	e.retain, e.value = e.retain || value, value && m.mayHaveValue(s)
+	rejected = m.enqueue(s, e)
+	if e.seq > 0 {
+		m.live(c.replays, msg, value, e)
+	} else {
+		m.missed(c.replays, msg)
+	}
+	return rejected
+}
