@@ -283,7 +283,10 @@ type Delivery struct {
 	Report bool
 	// Refused: other members of the Shared Subscription may not receive the message. Only for transient sessions.
 	Refused bool
-	// Identifiers are the Subscription Identifiers of all matching subscriptions; may be
+	// Value: it is the retained message for a new subscription, or takes its place. Outbound.DropOldest
+	// leaves it in the queue. Only for transient sessions.
+	Value bool
+	// Identifiers are the Subscription Identifiers of the subscriptions that this copy is for; may be
 	// empty.
 	Identifiers []uint32
 	// Age is how long the message has waited in the shard. It is deducted from the Message
@@ -311,6 +314,12 @@ type RetainedCursor struct {
 	Settle bool
 	// Done: there are no more messages.
 	Done bool
+}
+
+// RetainedPage is a page of retained messages, and the position of the next one.
+type RetainedPage struct {
+	Messages []*shoalpb.Message
+	Next     RetainedCursor
 }
 
 // PacketID returns the Packet Identifier with which the queue entry seq (≥ 1) is sent. It is

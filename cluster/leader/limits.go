@@ -116,6 +116,13 @@ const (
 
 	retainedPageBytes = 256 << 10
 
+	// firstPagesBytes bounds the first pages that are read together for a transient session; the last page may exceed it.
+	// They are read in steps of firstPagesStep to firstPagesMostStep pages. No step begins after firstPagesTime.
+	firstPagesBytes    = 1 << 20
+	firstPagesStep     = 8
+	firstPagesMostStep = 128
+	firstPagesTime     = 5 * time.Second
+
 	// retainedParts is how often shards are asked for more messages of a page, one after the other.
 	retainedParts = 16
 

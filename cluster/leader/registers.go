@@ -38,6 +38,8 @@ type Registers struct {
 	// twice, and no retained message was on its way.
 	passed []passing
 	still  bool
+	// extraPages bounds what all calls of FirstPages read at the same time, beyond one page each.
+	extraPages pageQuota
 
 	overdue overdue
 }
@@ -372,5 +374,8 @@ func (r *Registers) askRetained(ctx context.Context, req *shoalpb.RetainedReques
 }
 
 func NewRegisters(tasks *task.Set, p *peers.Peers, accept func(context.Context, *shoalpb.SettleRequest) *shoalpb.SettleReply) *Registers {
-	return &Registers{tasks: tasks, view: p.View(), peers: p, accept: accept, searches: newQuestions(), questions: newQuestions()}
+	return &Registers{
+		tasks: tasks, view: p.View(), peers: p, accept: accept, searches: newQuestions(), questions: newQuestions(),
+		extraPages: make(pageQuota, replaysTogether),
+	}
 }

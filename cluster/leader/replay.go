@@ -21,8 +21,8 @@ type replayer struct {
 	replayMoved task.Signal
 	// reading has a value for each session whose pages are being read.
 	reading chan struct{}
-	// pages has a value for each page that beginTogether holds.
-	pages chan struct{}
+	// pages bounds those that beginTogether holds.
+	pages pageQuota
 }
 
 // runReplays continues the replays of retained messages, while this node leads the sessions'
@@ -133,7 +133,7 @@ func (l *replayer) endEmpty(ctx context.Context, client string) (matching []shar
 func (l *replayer) beginTogether(ctx context.Context, list []shard.Replay) {
 	room, bytes := list[0].Messages, list[0].Bytes
 	for step := replaysFirst; len(list) > 1 && room > 0 && bytes > 0 && ctx.Err() == nil; step *= 2 {
-		n := l.takePages(min(step, len(list), room))
+		n := l.pages.take(min(step, len(list), room))
 		pages := make([]*shoalpb.Page, n)
 		_ = task.Parallel(n, func(i int) error {
 			r := list[i]
@@ -153,30 +153,11 @@ func (l *replayer) beginTogether(ctx context.Context, list []shard.Replay) {
 			fit--
 		}
 		l.commitPages(ctx, pages[:fit])
-		l.givePages(n)
+		l.pages.give(n)
 		if fit < n || n == 0 {
 			return
 		}
 		list = list[n:]
-	}
-}
-
-// takePages returns how many pages may be read now, up to most. All sessions together hold a bounded number, because a
-// message may be large. givePages has to be called for them.
-func (l *replayer) takePages(most int) (n int) {
-	for ; n < most; n++ {
-		select {
-		case l.pages <- struct{}{}:
-		default:
-			return n
-		}
-	}
-	return n
-}
-
-func (l *replayer) givePages(n int) {
-	for range n {
-		<-l.pages
 	}
 }
 
@@ -282,8 +263,8 @@ func (l *replayer) page(ctx context.Context, r shard.Replay) *shoalpb.Page {
 // owedPage fills p with topics that a replay has to come back to, nil if it cannot. Their reads share the waits for
 // retained publishes.
 func (l *replayer) owedPage(ctx context.Context, r shard.Replay, p *shoalpb.Page) *shoalpb.Page {
-	more := l.takePages(min(r.Messages, replaysFirst) - 1)
-	defer l.givePages(more)
+	more := l.pages.take(min(r.Messages, replaysFirst) - 1)
+	defer l.pages.give(more)
 	var names []string
 	l.g.Read(func(m *Machine) { names = m.Owed(r.Client, r.ID, 1+more) })
 	found := make([][]*shoalpb.Message, len(names))

@@ -214,6 +214,20 @@ func (n *Links) Retained(filter string, from session.RetainedCursor, done func([
 	}
 }
 
+// FirstRetained reads the first pages of several filters for the broker: see leader.Registers.FirstPages.
+func (n *Links) FirstRetained(filters []string, done func([]session.RetainedPage, error)) {
+	started := n.Config.Tasks.Run(func(ctx context.Context) {
+		pages, err := n.RetainedReader.FirstPages(ctx, filters)
+		if err != nil {
+			err = fmt.Errorf("%w: %v", session.ErrUnavailable, err)
+		}
+		done(pages, err)
+	})
+	if !started {
+		done(nil, session.ErrClosed)
+	}
+}
+
 // AnyRetained implements broker.Cluster.
 func (n *Links) AnyRetained(filters []string, done func([]bool, error)) {
 	n.searches.add(filters, done)
