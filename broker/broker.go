@@ -93,6 +93,7 @@ func New(config Config) *Broker {
 	b.burstPatience.Store(int64(burstPatience))
 	b.hub = transport.NewHub(b.config.MaxOutputBytes)
 	b.subs = subscriptions.New[*subscriber](b.config.subscriptionBytes(), b.config.CacheBytes)
+	b.subs.SingleCopy = b.config.SingleCopy
 	b.admission = admission.New(&b.config.Config, b.log)
 	b.halfOpen = admission.NewHalfOpen(b.config.MaxHalfOpen, b.config.MaxHalfOpenBytes, func(c *conn) bool { return c.phase.Load() <= proving })
 	b.memory = memory.New(memory.Config{

@@ -358,6 +358,7 @@ func (c *client) handleDisconnect(p *packet.Disconnect) error {
 
 // Written is part of transport.User.
 func (c *client) Written() {
+	c.subscriber.replays.written()
 	c.subscriber.pump()
 	c.subscriber.unlock()
 }

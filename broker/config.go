@@ -54,6 +54,10 @@ type Config struct {
 	// OwnSessions refuses a client (0x85) if the session of its Client Identifier belongs to
 	// another user.
 	OwnSessions bool
+	// SingleCopy: a transient session gets one copy of a message, with the Subscription Identifiers of all
+	// matching subscriptions. Otherwise each subscription with an identifier gets its own, up to
+	// session.MaxCopies. For durable sessions the Cluster decides.
+	SingleCopy bool
 
 	// LetGoRate is how many connections are ended per second when the broker closes:
 	// 1,000, or more if the time is too short for that rate.

@@ -10,9 +10,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Deliver is part of Local. It hands m to the transient subscribers of this node, one copy
-// for each ([MQTT-3.3.4-2] to [MQTT-3.3.4-4]), and to one member of each Shared Subscription
-// in picks.
+// Deliver is part of Local. It hands m to the transient subscribers of this node
+// ([MQTT-3.3.4-2] to [MQTT-3.3.4-5]), and to one member of each Shared Subscription in picks.
 func (b *Broker) Deliver(m *shoalpb.Message, picks []*shoalpb.Pick) (refused []*shoalpb.Pick) {
 	if len(picks) == 0 || !picks[0].Only {
 		b.deliverAll(m)
@@ -33,26 +32,37 @@ func (b *Broker) deliverAll(m *shoalpb.Message) {
 	}
 	var live *liveMark
 	if m.Retain {
-		live = &liveMark{m, stamp}
+		live = &liveMark{message: m, stamp: stamp}
 	}
 	f := message.NewFanout(m)
 	defer f.Free()
 	matched := uint64(0)
 	for i := range targets {
 		t := &targets[i]
-		g := subscriptions.GrantOf(t, m.Publisher)
-		if g == nil {
+		if t.Copies == nil {
+			matched += deliverCopy(t, f, live)
 			continue
 		}
-		matched++
-		qos := min(uint8(m.Qos), g.QoS)
-		if qos == 0 {
-			t.To.deliver(f, m.Retain && g.Retain, g.IDs, live)
-		} else {
-			t.To.send(f, &session.Delivery{QoS: qos, Retain: m.Retain && g.Retain, Identifiers: g.IDs, Message: m}, live)
+		for k := range *t.Copies {
+			matched += deliverCopy(&(*t.Copies)[k].Target, f, live.ofCopy(*t.Copies, k))
 		}
 	}
 	b.metrics.matched.Add(matched)
+}
+
+// deliverCopy hands the message of f to a target. It returns 1, or 0 if No Local leaves the message out.
+func deliverCopy(t *subscriptions.Target[*subscriber], f *message.Fanout, live *liveMark) (matched uint64) {
+	m := f.Message
+	g := subscriptions.GrantOf(t, m.Publisher)
+	if g == nil {
+		return 0
+	}
+	if qos := min(uint8(m.Qos), g.QoS); qos == 0 {
+		t.To.deliver(f, m.Retain && g.Retain, g.IDs, live)
+	} else {
+		t.To.send(f, &session.Delivery{QoS: qos, Retain: m.Retain && g.Retain, Identifiers: g.IDs, Message: m}, live)
+	}
+	return 1
 }
 
 // Figures is part of Local.

@@ -97,8 +97,13 @@ const (
 	// enough for full TCP segments, and so little that PINGRESP and live messages are not
 	// delayed much.
 	replayOutputBytes = 64 << 10
+	// replayTurnPart: if a client is behind all the time, one turn of its retained messages takes one of so many parts
+	// of its queue. Live messages then wait little longer.
+	replayTurnPart = 8
+	// maxMissedBytes bounds the topics that the replays of a session come back to: some ten thousand.
+	maxMissedBytes = 1 << 20
 	// anyRetainedFilters and anyRetainedBytes bound one question about new subscriptions:
-	// whether there are retained messages for them.
+	// whether there are retained messages for them, or their first pages.
 	anyRetainedFilters = 512
 	anyRetainedBytes   = 64 << 10
 	// shortSubscribe is how many Topic Filters and retained messages a SUBSCRIBE may have if other

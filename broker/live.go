@@ -3,18 +3,21 @@ package broker
 import (
 	"hash/maphash"
 
+	"github.com/shoalmq/shoal/broker/subscriptions"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// liveTopics remembers the live messages with RETAIN 1 that a session got while it waits for
-// a replay. Its keys are hashes of the topic, and of topic and publisher. A collision of 64
-// bits, once in 10^9 replays of 100,000 topics, would leave a topic out of the replay. It
-// keeps between maxLiveTopics and twice that many topics. Older ones can be forgotten: their
-// messages reached the registers long ago.
+// liveTopics remembers the live messages with RETAIN 1 that a session got while replays wait for
+// their topics. Its keys are hashes of the replay's filter and the topic, and of these and the
+// publisher. A collision of 64 bits, once in 10^9 replays of 100,000 topics, would leave a topic
+// out of the replay. It keeps between maxLiveTopics and twice that many. Older ones can be
+// forgotten: their messages have reached the registers before a later page is read.
 type liveTopics struct {
 	young, old map[uint64]liveTopic
-	count      uint64 // messages noted so far
+	count      uint64 // messages noted or missed so far
+	// oldCount is count when old was completed. Messages up to forgotten may have been forgotten.
+	oldCount, forgotten uint64
 }
 
 // liveTopic describes the latest message of a topic. stamp is when it was matched, in the
@@ -23,10 +26,21 @@ type liveTopics struct {
 type liveTopic struct{ stamp, given, count uint64 }
 
 // liveMark is a live message with RETAIN 1 that is being delivered. stamp is when it was
-// matched, in the time of subscriptions.Index.
+// matched, in the time of subscriptions.Index. If the session gets several copies, this is
+// copies[index].
 type liveMark struct {
 	message *shoalpb.Message
 	stamp   uint64
+	copies  subscriptions.Copies[*subscriber]
+	index   int
+}
+
+// ofCopy returns the mark for one of several copies. m may be nil.
+func (m *liveMark) ofCopy(copies subscriptions.Copies[*subscriber], index int) *liveMark {
+	if m == nil {
+		return nil
+	}
+	return &liveMark{m.message, m.stamp, copies, index}
 }
 
 var topicSeed = maphash.MakeSeed()
@@ -46,6 +60,7 @@ func hashOf(parts ...string) uint64 {
 func (l *liveTopics) note(hash, stamp uint64, given bool) {
 	if len(l.young) >= maxLiveTopics {
 		l.young, l.old = nil, l.young
+		l.oldCount, l.forgotten = l.count, l.oldCount
 	}
 	if l.young == nil {
 		l.young = make(map[uint64]liveTopic)
@@ -77,64 +92,70 @@ func (l *liveTopics) since(hash, born uint64) *liveTopic {
 	return &t
 }
 
+// eachWaiting calls visit for the replays that wait for the topic of m, among those of the subscriptions that
+// m is for. rs and m may be nil.
+func (rs *replays) eachWaiting(m *liveMark, visit func(*replay)) {
+	if m == nil || rs == nil {
+		return
+	}
+	name := m.message.Topic
+	try := func(r *replay) bool {
+		if m.stamp >= r.born && r.waitsFor(name) && (m.copies == nil || m.copies.IsFor(m.index, r.filter)) {
+			visit(r)
+		}
+		return true
+	}
+	rs.owed.match(name, try)
+	for _, r := range rs.subscribing {
+		if topic.MatchOne(r.filter, name) {
+			try(r)
+		}
+	}
+}
+
+// isValue reports whether a live message replaces the retained message of a replay: it is the
+// first of its topic, and the replay waits for the topic. rs and m may be nil. Locked.
+func (rs *replays) isValue(m *liveMark) (value bool) {
+	if m == nil || rs == nil || len(m.message.Payload) == 0 {
+		return false
+	}
+	rs.eachWaiting(m, func(r *replay) {
+		if !value && (!r.noLocal || m.message.Publisher != rs.accepted.client) {
+			live := rs.live.since(hashOf(r.filter, m.message.Topic), r.born)
+			value = live == nil || live.given < r.born
+		}
+	})
+	return value
+}
+
 // note records a live message that the client will get. value: it is delivered as a replay's
 // value. rs and m may be nil. Locked.
 func (rs *replays) note(m *liveMark, value bool) {
 	if m == nil || rs == nil {
 		return
 	}
-	l := &rs.live
-	l.count++
-	l.note(hashOf(m.message.Topic), m.stamp, value)
-	l.note(hashOf(m.message.Topic, m.message.Publisher), m.stamp, value)
-}
-
-// missed records that the client does not get a message, because its queue or its output is full. The replay has
-// to bring it, or a newer one, from a page that is requested later. stamp is when a live message was matched. It is
-// 0 if newer ones have pushed the message out of the queue. rs may be nil. Locked.
-func (rs *replays) missed(m *shoalpb.Message, stamp uint64) {
-	if rs == nil || !m.Retain {
-		return
-	}
-	l, name, own := &rs.live, hashOf(m.Topic), hashOf(m.Topic, m.Publisher)
-	l.count++
-	l.note(name, stamp, false)
-	if stamp == 0 { // it may have taken the place of the retained one
-		t := l.young[name]
-		t.given = 0
-		l.young[name] = t
-	}
-	delete(l.young, own)
-	delete(l.old, own)
-	if r := rs.current; stamp == 0 && r != nil && !rs.asking && r.passed == m.Topic { // the replay itself has sent it
-		r.passed = r.before
-		rs.again()
-	}
-}
-
-// isValue reports whether a live message replaces the retained message of a replay: it is the
-// first of its topic, and the replay has not reached the topic yet. rs and m may be nil.
-// Locked.
-func (rs *replays) isValue(m *liveMark) (value bool) {
-	if m == nil || rs == nil || len(m.message.Payload) == 0 {
-		return false
-	}
-	name := m.message.Topic
-	live := rs.live.since(hashOf(name), 0)
-	waits := func(r *replay) bool {
-		if m.stamp < r.born || live != nil && live.given >= r.born || r.noLocal && m.message.Publisher == rs.accepted.client {
-			return false
-		}
-		return r.reading == nil || r.passed == "" || topic.CompareNames(name, r.passed) > 0
-	}
-	rs.owed.match(name, func(r *replay) bool {
-		value = value || waits(r)
-		return !value
+	rs.eachWaiting(m, func(r *replay) {
+		l, name := &rs.live, m.message.Topic
+		l.count++
+		l.note(hashOf(r.filter, name), m.stamp, value)
+		l.note(hashOf(r.filter, name, m.message.Publisher), m.stamp, value)
+		rs.settle(r, name)
 	})
-	for _, r := range rs.subscribing {
-		value = value || topic.MatchOne(r.filter, name) && waits(r)
-	}
-	return value
+}
+
+// miss records that the client does not get a live message, because its queue or its output is full. Replays that wait
+// for the topic have to bring the message, or a newer one, from a page that is requested later. rs may be nil. Locked.
+func (rs *replays) miss(m *liveMark) {
+	rs.eachWaiting(m, func(r *replay) {
+		l, own := &rs.live, hashOf(r.filter, m.message.Topic, m.message.Publisher)
+		l.count++
+		delete(l.young, own)
+		delete(l.old, own)
+		r.hasMissed = true
+		if r.reading != nil && (rs.asking || !r.isUnread(m.message.Topic)) {
+			rs.revisit(r, m.message.Topic)
+		}
+	})
 }
 
 // owedReplays is the unfinished replays of a session, at most one for each filter. A client may

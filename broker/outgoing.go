@@ -142,23 +142,26 @@ func (out *outgoing) left(d *session.Delivery) (m *shoalpb.Message, ok bool) {
 
 // enqueue queues a delivery for a transient session, or drops and counts it. Locked.
 func (c *subscriber) enqueue(d session.Delivery) bool {
-	out := c.outgoingState()
-	now, seq := c.node.metrics.clock(), uint64(0)
+	out, now := c.outgoingState(), c.node.metrics.clock()
 	if out.session.Queued() == 0 {
 		out.progressed = now
 	}
-	if c.makeRoom(&d) {
-		seq = out.session.Enqueue(stamped(d, now))
-	}
-	if seq == 0 {
+	if !c.makeRoom(&d) {
 		c.node.lose(c.accepted.client, d.Message, dropQueueFull)
 		return false
 	}
+	c.push(d, now)
+	return true
+}
+
+// push queues a delivery for a transient session, whatever the queue's limits are. now is the time by
+// metrics.clock. Locked.
+func (c *subscriber) push(d session.Delivery, now time.Duration) {
+	seq := c.outgoing.session.Enqueue(stamped(d, now))
 	c.node.metrics.queued.Add(1)
-	out.expire(seq, &d)
+	c.outgoing.expire(seq, &d)
 	c.pumpQueue(now)
 	c.noteBacklog()
-	return true
 }
 
 // start sends a message to a transient session without queueing it. It returns false, and does
@@ -176,7 +179,8 @@ func (c *subscriber) start(d *session.Delivery) bool {
 
 // makeRoom drops the oldest queued messages of a transient session until d fits, if the
 // queue's policy allows that. It reports whether d fits. A queue that a burst has left above its limits
-// does not grow, and loses no more than makes room for d. Locked.
+// does not grow, and loses no more than makes room for d. The retained messages for new subscriptions
+// stay. Locked.
 func (c *subscriber) makeRoom(d *session.Delivery) bool {
 	config, out := c.accepted.bounds.Limits, c.outgoing
 	size := session.ContentBytes(d)
@@ -185,7 +189,7 @@ func (c *subscriber) makeRoom(d *session.Delivery) bool {
 		if c.queueTakesBurst(d) {
 			return true
 		}
-		if size > config.MaxQueuedBytes || config.Queue.GetPolicy() != shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
+		if size > config.MaxQueuedBytes || out.session.ValueBytes()+size > mostBytes || config.Queue.GetPolicy() != shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
 			return false
 		}
 		oldest, ok := out.session.DropOldest()
@@ -194,7 +198,9 @@ func (c *subscriber) makeRoom(d *session.Delivery) bool {
 		}
 		delete(out.deadlines, oldest.Seq)
 		c.node.metrics.queued.Add(-1)
-		c.replays.missed(oldest.Message, 0)
+		if oldest.Message.Retain && oldest.Share == "" {
+			c.replays.miss(&liveMark{message: oldest.Message, stamp: math.MaxUint64})
+		}
 		c.node.lose(c.accepted.client, oldest.Message, dropOldest)
 	}
 	return true

@@ -14,13 +14,14 @@ import (
 // replays sends retained messages to the new subscriptions of a transient session. For a
 // durable session its shard does that. Its fields are locked.
 //
-// The messages are read page by page, one filter after the other in the order of the SUBACKs,
-// and sent while little else waits for the client. So a replay of any length takes the memory
-// of one page, and live messages and PINGRESP wait behind at most replayOutputBytes of it.
+// The messages are read page by page (replay_read.go). They are sent one filter after the other in
+// the order of the SUBACKs, while little else waits for the client (hasRoom). So a replay of any
+// length takes the memory of a few pages, and live messages and PINGRESP wait behind little of it.
 //
 // If a live message with RETAIN 1 arrives before the replay has reached its topic, it
 // replaces the retained message: it is delivered with RETAIN 1, and the replay leaves the
-// topic out ([MQTT-4.6.0-6]).
+// topic out ([MQTT-4.6.0-6]). If the client loses such a message after the page with its topic
+// was requested, the replay comes back to the topic at its end (replay_missed.go).
 type replays struct {
 	*subscriber
 	// owed are the unfinished replays. queue are the replays to read next, in order; some may
@@ -34,41 +35,28 @@ type replays struct {
 	// subscribing are the replays between announce and owe. Their subscriptions may exist
 	// already.
 	subscribing []*replay
-	filterBytes int // memory of owed
+	// filterBytes is the memory of owed, pageBytes that of their pages, missedBytes that of their missed topics.
+	filterBytes, pageBytes, missedBytes int
 
-	// current is the replay that is being read, nil for none. page is the unsent rest of its
-	// last page.
+	// current is the replay that is being sent, nil for none.
 	current *replay
-	page    page
 	// asking: something was requested and has not arrived, or a timer will request it again.
-	// asked is how many live messages had been noted when the last page was requested. wanted
-	// is the request that unlock must make.
+	// wanted is the request that unlock must make.
 	asking  bool
-	asked   uint64
 	wanted  func()
 	backoff time.Duration
+
+	// turn is how many messages may be sent although the queue is not empty. The next turn begins when the client
+	// has got past the entry turnAfter. outputTurn is up to how many bytes a long output may be filled.
+	turn, outputTurn int
+	turnAfter        uint64
 
 	live liveTopics
 }
 
-// page are retained messages for one subscription.
-type page struct {
-	messages []*shoalpb.Message
-	bytes    int       // of the whole page
-	at       time.Time // when it arrived
-	sub      subscriptions.Subscription
-	// settled: before the page was read, the messages that were on their way at the time of
-	// the request had arrived.
-	settled bool
-}
-
 // bytes estimates the memory of all replays.
 func (rs *replays) bytes() int {
-	n := rs.filterBytes + (len(rs.live.young)+len(rs.live.old))*liveTopicBytes
-	if len(rs.page.messages) > 0 {
-		n += rs.page.bytes
-	}
-	return n
+	return rs.filterBytes + rs.pageBytes + rs.missedBytes + (len(rs.live.young)+len(rs.live.old))*liveTopicBytes
 }
 
 // replay sends the retained messages for one subscription.
@@ -76,22 +64,17 @@ type replay struct {
 	among    *replays // nil if the connection has ended
 	filter   string
 	born     uint64 // when the subscription was made
-	*reading        // nil until the replay is the current one
+	*reading        // nil until its first page is wanted
 	ended    bool
 	listed   bool // is or was in replays.unsure
 	place    int  // in replays.owed
 	noLocal  bool // the subscription has No Local
+	// hasMissed: the client has lost a message that the replay has to bring.
+	hasMissed bool
 	// early: SUBACK has not been sent yet. ready, if not nil, is called when the first page
 	// has arrived, with the number of its messages.
 	early bool
 	ready func(messages int)
-}
-
-// reading says how far a replay is. Most replays end before, because there are no messages for them.
-type reading struct {
-	from   session.RetainedCursor // end of the last page that was read
-	passed string                 // the last topic that was sent, "" for none
-	before string                 // the one before it
 }
 
 // announce is called before a subscription is made. From now on live retained messages are
@@ -174,7 +157,7 @@ func (rs *replays) start(list []*replay, granted bool) {
 func (rs *replays) prefetch(list []*replay, finish func()) (waits bool) {
 	rs.io.Lock()
 	i := slices.IndexFunc(list, func(r *replay) bool { return !r.ended })
-	if i < 0 || rs.hasEnded() || rs.current != nil || len(rs.queue) > 0 || !rs.hasRoom() {
+	if i < 0 || rs.hasEnded() || rs.current != nil || len(rs.queue) > 0 || !rs.isIdle() {
 		rs.unlock()
 		return false
 	}
@@ -211,6 +194,7 @@ func (rs *replays) enqueue(r *replay) {
 	}
 	rs.queue = append(rs.queue, r)
 	rs.suspect([]*replay{r})
+	rs.endTurn() // older messages of its topics may be queued
 }
 
 // suspect adds replays to unsure. Their subscriptions must be visible on every node.
@@ -257,8 +241,12 @@ func (rs *replays) end(r *replay) {
 	r.ended = true
 	rs.owed.remove(r)
 	rs.filterBytes -= subscriptions.Bytes(r.filter)
+	if r.reading != nil {
+		rs.dropPage(r)
+		rs.forgetMissed(r)
+	}
 	if rs.current == r {
-		rs.current, rs.page = nil, page{}
+		rs.current = nil
 	}
 }
 
@@ -270,22 +258,16 @@ func (rs *replays) goOn() {
 		return
 	}
 	for rs.hasRoom() {
-		switch page := &rs.page; {
-		case len(page.messages) > 0 && rs.current.early:
+		switch r := rs.current; {
+		case r != nil && r.page != nil && r.early:
 			return
-		case len(page.messages) > 0:
-			m := page.messages[0]
-			page.messages[0], page.messages = nil, page.messages[1:]
-			if !rs.send(m) {
-				rs.again()
-				continue
-			}
-			rs.current.before, rs.current.passed = rs.current.passed, m.Topic
+		case r != nil && r.page != nil:
+			rs.sendNext(r)
 		case rs.asking:
 			return
-		case rs.current != nil && rs.current.from.Done:
-			rs.end(rs.current)
-		case rs.current != nil:
+		case r != nil && r.from.Done && (!r.revisits || len(r.missed) == 0):
+			rs.finishPass(r)
+		case r != nil:
 			rs.ask()
 			return
 		case !rs.advance():
@@ -297,63 +279,6 @@ func (rs *replays) goOn() {
 	}
 }
 
-// ask makes unlock request the next page of the current replay. If there are others behind it,
-// it asks first which of them have messages at all.
-//
-// Live messages may be newer than the page. To find out, the read must first wait for messages
-// that are on their way.
-func (rs *replays) ask() {
-	rs.asking = true
-	if list := rs.takeUnsure(); len(list) > 0 {
-		rs.wanted = func() { rs.probe(list) }
-		return
-	}
-	r := rs.current
-	r.from.Settle = r.from.Settle || rs.live.count > 0
-	rs.asked, rs.wanted = rs.live.count, func() { rs.read(r) }
-}
-
-// probe ends those replays that have no messages. If it fails, the others are read page by
-// page. The caller must not hold the lock.
-func (rs *replays) probe(list []*replay) {
-	filters := make([]string, len(list))
-	for i, r := range list {
-		filters[i] = r.filter
-	}
-	rs.node.cluster.AnyRetained(filters, func(some []bool, err error) {
-		rs.io.Lock()
-		defer rs.unlock()
-		if rs.hasEnded() {
-			return
-		}
-		rs.asking = false
-		for i, r := range list {
-			if err == nil && !some[i] && !r.ended {
-				rs.end(r)
-			}
-			if r.ended {
-				r.begun(0)
-			}
-		}
-		rs.goOn()
-	})
-}
-
-// begun tells prefetch that the first page has arrived, or that there is none.
-func (r *replay) begun(messages int) {
-	if r.ready != nil {
-		r.ready(messages)
-		r.ready = nil
-	}
-}
-
-// again makes the rest of the page be read once more, starting after the topic that was sent
-// last.
-func (rs *replays) again() {
-	rs.page = page{}
-	rs.current.from = session.RetainedCursor{After: rs.current.passed, Settle: true}
-}
-
 // advance makes the next replay in the queue the current one. It returns false if there is
 // none.
 func (rs *replays) advance() bool {
@@ -361,7 +286,7 @@ func (rs *replays) advance() bool {
 		r := rs.queue[0]
 		rs.queue[0], rs.queue = nil, rs.queue[1:]
 		if !r.ended {
-			r.reading = &reading{}
+			r.begin()
 			rs.current = r
 			return true
 		}
@@ -369,61 +294,69 @@ func (rs *replays) advance() bool {
 	return false
 }
 
-// hasRoom reports whether little output waits for the client. Locked.
-func (rs *replays) hasRoom() bool {
+// isIdle reports whether little waits for the client.
+func (rs *replays) isIdle() bool {
 	return rs.io.Pending() < replayOutputBytes && (rs.outgoing == nil || rs.outgoing.session.Queued() == 0)
 }
 
-// read requests a page. The caller must not hold the lock.
-func (rs *replays) read(r *replay) {
-	rs.node.cluster.Retained(r.filter, r.from, func(messages []*shoalpb.Message, next session.RetainedCursor, err error) {
-		sub, stands := rs.node.subs.Lookup(rs.subscriber, r.filter)
-		rs.io.Lock()
-		defer rs.unlock()
-		if rs.hasEnded() {
-			return
-		}
-		rs.asking = false
-		r.begun(len(messages))
-		switch {
-		case r.ended:
-		case !stands:
-			rs.end(r)
-		case err != nil:
-			rs.retry(err)
-		default:
-			rs.take(r, messages, next, sub)
-		}
-		rs.goOn()
-	})
+// hasRoom reports whether a retained message may be sent. Live messages go first. But a client that is behind all the
+// time must get its retained messages too, so they get a turn whenever it has read through its queue once.
+func (rs *replays) hasRoom() bool {
+	if rs.io.Pending() >= max(replayOutputBytes, rs.outputTurn) {
+		return false
+	}
+	if rs.outgoing == nil || rs.outgoing.session.Queued() == 0 {
+		return true
+	}
+	s := rs.outgoing.session
+	if s.ValueBytes() > rs.accepted.bounds.MaxQueuedBytes/replayTurnPart {
+		return false
+	}
+	if rs.turn == 0 && s.FirstQueued() > rs.turnAfter {
+		rs.turn = max(s.Queued()/replayTurnPart, 1)
+	}
+	return rs.turn > 0
 }
 
-// take stores a page that has arrived. Locked.
-func (rs *replays) take(r *replay, messages []*shoalpb.Message, next session.RetainedCursor, sub subscriptions.Subscription) {
-	rs.backoff = 0
-	rs.page = page{messages: slices.Clone(messages), at: time.Now(), sub: sub, settled: r.from.Settle || r.from.After == ""}
-	r.from = next
-	for _, m := range messages {
-		rs.page.bytes += len(m.Topic) + len(m.Payload) + len(m.Properties) + messageBytes
+// endTurn makes retained messages wait for all that is in the queue now.
+func (rs *replays) endTurn() {
+	if rs.turn = 0; rs.outgoing != nil {
+		rs.turnAfter = rs.outgoing.session.LastSeq()
 	}
 }
 
-// retry requests the page again later, because the shard has no leader at the moment. Locked.
-func (rs *replays) retry(err error) {
-	rs.backoff = min(max(2*rs.backoff, minReplayBackoff), maxReplayBackoff)
-	rs.asking = true
-	rs.node.log.Debug("retained messages are not available", "client", rs.accepted.client, "filter", rs.current.filter, "error", err)
-	time.AfterFunc(rs.backoff, func() {
-		rs.io.Lock()
-		defer rs.unlock()
-		if !rs.hasEnded() {
-			rs.asking = false
-			rs.goOn()
-		}
-	})
+// written gives retained messages a turn in an output that is never empty, because the client has read a part of it. rs
+// may be nil. Locked.
+func (rs *replays) written() {
+	if rs == nil {
+		return
+	}
+	most := rs.node.config.MaxOutputBytes
+	if rs.node.outputGrows && rs.node.hasBurstMemory() {
+		most = max(most, rs.node.burstBytes)
+	}
+	rs.outputTurn = min(rs.io.Pending(), most) + replayOutputBytes/replayTurnPart
 }
 
-// send sends a retained message for the subscription of the current page ([MQTT-3.3.1-8],
+// sendNext sends the next message of the page of r, or drops the page if it has to be read again.
+func (rs *replays) sendNext(r *replay) {
+	p := r.page
+	m := p.messages[0]
+	if p.asked < rs.live.forgotten || !rs.send(r, m) {
+		if rs.dropPage(r); !p.revisits {
+			r.from = session.RetainedCursor{After: r.passed}
+		}
+		return
+	}
+	if !p.revisits {
+		r.passed = m.Topic
+	}
+	if p.messages[0], p.messages = nil, p.messages[1:]; len(p.messages) == 0 {
+		rs.dropPage(r)
+	}
+}
+
+// send sends a retained message of the page of r ([MQTT-3.3.1-8],
 // [MQTT-3.8.3-3]), unless the client has this message or a newer one. It reports false if
 // that is unknown: then the page must be read again. Locked.
 //
@@ -435,46 +368,66 @@ func (rs *replays) retry(err error) {
 //     because the messages of one publisher reach register and subscribers in the same order.
 //   - Only messages from other publishers have arrived: this message was matched before the
 //     subscription was made. It is newer than the live messages that had arrived when the
-//     page was requested, if the read waited for messages that were on their way then.
-//     Otherwise the order is unknown.
-func (rs *replays) send(m *shoalpb.Message) bool {
-	if rs.page.sub.NoLocal && m.Publisher == rs.accepted.client {
+//     page was requested, because the read waited for messages that were on their way then.
+//     Against later ones the order is unknown.
+//
+// If the client has lost a message of the topic since the page was requested, the replay comes back to it.
+func (rs *replays) send(r *replay, m *shoalpb.Message) bool {
+	page := r.page
+	if lost, missed := r.missed[m.Topic]; lost > page.asked || page.revisits && !missed {
 		return true
 	}
-	retain := true
-	if live := rs.live.since(hashOf(m.Topic), rs.page.sub.Born); live != nil {
-		switch {
-		case rs.live.since(hashOf(m.Topic, m.Publisher), rs.page.sub.Born) != nil:
-			return true
-		case !rs.page.settled || live.count > rs.asked:
-			return false
-		}
-		retain = live.given < rs.page.sub.Born || rs.page.sub.Retain
+	live := rs.live.since(hashOf(r.filter, m.Topic), page.sub.Born)
+	switch {
+	case page.sub.NoLocal && m.Publisher == rs.accepted.client:
+	case live == nil:
+		rs.give(page, m, true)
+	case rs.live.since(hashOf(r.filter, m.Topic, m.Publisher), page.sub.Born) != nil:
+	case live.count > page.asked:
+		return false
+	default:
+		rs.give(page, m, live.given < page.sub.Born || page.sub.Retain)
 	}
+	rs.settle(r, m.Topic)
+	return true
+}
+
+// give queues a message of a page, or puts it into the output, or drops and counts it.
+func (rs *replays) give(page *page, m *shoalpb.Message, retain bool) {
 	rs.node.metrics.matched.Add(1)
 	if rs.withheld(m) {
-		return true
+		return
 	}
-	d := session.Delivery{QoS: min(uint8(m.Qos), rs.page.sub.QoS), Retain: retain, Age: time.Since(rs.page.at), Message: m}
-	if rs.page.sub.ID != 0 {
-		d.Identifiers = []uint32{rs.page.sub.ID}
+	d := session.Delivery{QoS: min(uint8(m.Qos), page.sub.QoS), Retain: retain, Value: true, Age: time.Since(page.at), Message: m}
+	if page.sub.ID != 0 {
+		d.Identifiers = []uint32{page.sub.ID}
 	}
-	if d.QoS > 0 {
+	switch {
+	case d.QoS == 0:
+		rs.putRetained(&d)
+	case rs.turn > 0 && session.ContentBytes(&d) <= rs.accepted.bounds.MaxQueuedBytes: // the queue may be full
+		rs.push(d, rs.node.metrics.clock())
+	default:
 		rs.subscriber.enqueue(d)
-		return true
 	}
-	p := packet.Publish{Retain: retain, SubscriptionIDs: d.Identifiers}
-	message.FillPublish(&p, m)
+	if rs.turn--; rs.turn <= 0 {
+		rs.endTurn()
+	}
+}
+
+// putRetained puts a retained message of QoS 0 into the output, or drops and counts it.
+func (rs *replays) putRetained(d *session.Delivery) {
+	p := packet.Publish{Retain: d.Retain, SubscriptionIDs: d.Identifiers}
+	message.FillPublish(&p, d.Message)
 	if p.HasExpiry {
-		left := remaining(&d)
+		left := remaining(d)
 		if left <= 0 { // [MQTT-3.3.2-5]
 			rs.node.metrics.dropped[dropExpired].Add(1)
-			return true
+			return
 		}
 		p.MessageExpiry = message.ExpirySeconds(left)
 	}
 	if !rs.appendPublish(&p) {
 		rs.node.metrics.dropped[dropTooLarge].Add(1)
 	}
-	return true
 }

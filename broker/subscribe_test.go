@@ -179,8 +179,8 @@ func TestResubscribe(t *testing.T) {
 	})
 }
 
-// TestOverlapping: [MQTT-3.3.4-2] [MQTT-3.3.4-3] [MQTT-3.3.4-4]: one copy with
-// the highest QoS and all identifiers.
+// TestOverlapping: [MQTT-3.3.4-2] [MQTT-3.3.4-3] [MQTT-3.3.4-5]: one copy for
+// each identifier, with the QoS of its subscription.
 func TestOverlapping(t *testing.T) {
 	sessions(t, func(t *testing.T, n *node, sub *mqtttest.Client) {
 		sub.AutoAck = true
@@ -190,10 +190,9 @@ func TestOverlapping(t *testing.T) {
 		pub := n.connect(packet.V5, "p")
 		for qos := packet.QoS0; qos <= packet.QoS1; qos++ {
 			pub.Publish("a/b", "x", qos)
-			p := sub.ExpectPublish("a/b", "x")
-			slices.Sort(p.SubscriptionIDs)
-			if !slices.Equal(p.SubscriptionIDs, []uint32{1, 2, 3, 4}) || p.QoS != qos {
-				t.Errorf("got %+v", p)
+			want := fmt.Sprintf("[1] q0, [2] q%d, [3] q%d, [4] q0", qos, qos)
+			if got := copies(sub, 4); got != want {
+				t.Errorf("got %s, want %s", got, want)
 			}
 		}
 		sub.ExpectNothing()
@@ -221,8 +220,8 @@ func TestNoLocal(t *testing.T) {
 			t.Errorf("got %+v", p)
 		}
 		other.Publish("a", "theirs", 1)
-		if p := c.ExpectPublish("a", "theirs"); len(p.SubscriptionIDs) != 3 || p.QoS != 1 {
-			t.Errorf("got %+v", p)
+		if got := copies(c, 3); got != "[1] q1, [2] q0, [3] q1" {
+			t.Errorf("got %s", got)
 		}
 		c.ExpectNothing()
 	})

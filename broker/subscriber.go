@@ -135,7 +135,7 @@ func (c *subscriber) deliver(f *message.Fanout, retain bool, ids []uint32, live 
 		c.replays.note(live, value)
 	default:
 		if live != nil && (why == dropOutputFull || why == dropMemory) { // for other reasons it would never get it
-			c.replays.missed(live.message, live.stamp)
+			c.replays.miss(live)
 		}
 		c.node.lose(c.accepted.client, f.Message, why)
 	}
@@ -243,7 +243,7 @@ func (c *subscriber) send(f *message.Fanout, d *session.Delivery, live *liveMark
 		return
 	}
 	value := c.replays.isValue(live)
-	d.Retain = d.Retain || value
+	d.Retain, d.Value = d.Retain || value, value
 	if c.withheld(d.Message) {
 		return
 	}
@@ -256,7 +256,7 @@ func (c *subscriber) send(f *message.Fanout, d *session.Delivery, live *liveMark
 	case sent:
 		c.replays.note(live, value)
 	case live != nil && session.ContentBytes(d) <= c.accepted.bounds.MaxQueuedBytes: // a larger one never fits
-		c.replays.missed(live.message, live.stamp)
+		c.replays.miss(live)
 	}
 }
 

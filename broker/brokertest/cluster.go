@@ -56,6 +56,7 @@ type Cluster struct {
 	messages []*shoalpb.Message
 	retained map[string]*shoalpb.Message
 	names    []string // sorted topics of retained; nil after a change
+	reads    int
 	expired  []uint64
 	again    []Redispatched
 	refused  []Redispatched
@@ -461,25 +462,49 @@ func (c *Cluster) RetainedMessage(name string) *shoalpb.Message {
 func (c *Cluster) Retained(filter string, from session.RetainedCursor, done func([]*shoalpb.Message, session.RetainedCursor, error)) {
 	c.mu.Lock()
 	err := c.begin(Retained)
-	next := session.RetainedCursor{Done: true}
-	var page []*shoalpb.Message
-	for _, name := range c.topics(from.After) {
+	page := session.RetainedPage{Next: from}
+	if c.reads++; err == nil {
+		page = c.page(filter, from.After)
+	}
+	c.finish(Retained, func() { done(page.Messages, page.Next, err) })
+}
+
+// FirstRetained reads the first pages of several filters, until they have firstPages messages. Its Op is Retained.
+func (c *Cluster) FirstRetained(filters []string, done func([]session.RetainedPage, error)) {
+	c.mu.Lock()
+	err := c.begin(Retained)
+	c.reads++
+	var pages []session.RetainedPage
+	for i, count := 0, 0; err == nil && i < len(filters) && count < firstPages; i++ {
+		pages = append(pages, c.page(filters[i], ""))
+		count += len(pages[i].Messages)
+	}
+	c.finish(Retained, func() { done(pages, err) })
+}
+
+// Reads returns the number of calls of Retained and FirstRetained.
+func (c *Cluster) Reads() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.reads
+}
+
+// page returns the page of a filter that follows a topic. mu is held.
+func (c *Cluster) page(filter, after string) (page session.RetainedPage) {
+	for _, name := range c.topics(after) {
 		if !topic.MatchOne(filter, name) {
 			continue
 		}
-		if len(page) == retainedPage {
-			next.Done = false
-			break
+		if len(page.Messages) == retainedPage {
+			return page
 		}
-		page, next.After = append(page, c.retained[name]), name
+		page.Messages, page.Next.After = append(page.Messages, c.retained[name]), name
 	}
-	if err != nil {
-		page, next = nil, from
-	}
-	c.finish(Retained, func() { done(page, next, err) })
+	page.Next.Done = true
+	return page
 }
 
-const retainedPage = 100
+const retainedPage, firstPages = 100, 400
 
 // AnyRetained is part of broker.Cluster.
 func (c *Cluster) AnyRetained(filters []string, done func([]bool, error)) {

@@ -36,8 +36,10 @@ func newDurable(client string) *durable {
 // enqueue adds a message to the queues of the matching sessions. mu is held.
 func (c *Cluster) enqueue(m *shoalpb.Message) (touched []*durable) {
 	for _, d := range c.sessions {
-		if entry, ok := d.match(m); ok {
-			d.append(entry)
+		if copies := d.match(m); len(copies) > 0 {
+			for _, entry := range copies {
+				d.append(entry)
+			}
 			touched = append(touched, d)
 		}
 	}
@@ -80,27 +82,30 @@ func (c *Cluster) replay(d *durable, s *shoalpb.Subscription) {
 	}
 }
 
-// match returns one delivery for all matching subscriptions.
-func (d *durable) match(m *shoalpb.Message) (e session.Delivery, ok bool) {
+// match returns one delivery for all matching subscriptions without an identifier, then one for each of the others.
+func (d *durable) match(m *shoalpb.Message) (copies []session.Delivery) {
 	filters := make([]string, 0, len(d.subs))
 	for f := range d.subs {
 		filters = append(filters, f)
 	}
 	sort.Strings(filters)
+	sort.SliceStable(filters, func(i, j int) bool { return d.subs[filters[i]].Identifier < d.subs[filters[j]].Identifier })
 	for _, f := range filters {
 		s := d.subs[f]
 		if !topic.MatchOne(f, m.Topic) || s.NoLocal && m.Publisher == d.client {
 			continue
 		}
-		ok = true
+		if s.Identifier != 0 || len(copies) == 0 {
+			copies = append(copies, session.Delivery{Message: m})
+		}
+		e := &copies[len(copies)-1]
 		e.QoS = max(e.QoS, uint8(min(s.Qos, m.Qos)))
 		e.Retain = e.Retain || s.RetainAsPublished && m.Retain
 		if s.Identifier != 0 {
 			e.Identifiers = append(e.Identifiers, s.Identifier)
 		}
 	}
-	e.Message = m
-	return e, ok
+	return copies
 }
 
 // pump delivers entries to the Sinks of the sessions. Only one goroutine at a time does that

@@ -33,6 +33,10 @@ type Outbound struct {
 	queuedBytes int
 	// content is the size of the contents of all entries that still have their message.
 	content int
+	// valueBytes is the part of queuedBytes for entries with Value. droppable is a lower bound for the Seq of
+	// the other queued entries; it saves a search.
+	valueBytes int
+	droppable  uint64
 
 	window   int
 	maxQueue int
@@ -114,6 +118,9 @@ func (o *Outbound) Queued() int { return o.queued }
 // QueuedBytes returns the size of their topics, payloads and properties.
 func (o *Outbound) QueuedBytes() int { return o.queuedBytes }
 
+// ValueBytes returns the part of QueuedBytes that DropOldest cannot free.
+func (o *Outbound) ValueBytes() int { return o.valueBytes }
+
 // Bytes estimates the memory of all messages, including those in flight.
 func (o *Outbound) Bytes() int { return o.content + o.entries.len()*entryBytes }
 
@@ -167,9 +174,18 @@ func (o *Outbound) Start(d *Delivery) (s Send, ok bool) {
 
 func (o *Outbound) enqueue(d Delivery) {
 	o.entries.push(entry{d, queued})
-	o.queued++
-	o.queuedBytes += ContentBytes(&d)
+	o.countQueued(&d, 1)
 	o.content += ContentBytes(&d)
+}
+
+// countQueued counts a delivery that enters the stage queued (sign 1) or leaves it (-1).
+func (o *Outbound) countQueued(d *Delivery, sign int) {
+	size := sign * ContentBytes(d)
+	o.queued += sign
+	o.queuedBytes += size
+	if d.Value {
+		o.valueBytes += size
+	}
 }
 
 // fewIdentifiers is up to how many Subscription Identifiers ContentBytes leaves out. A client may have a thousand
@@ -202,8 +218,7 @@ func (o *Outbound) Next() (Send, bool) {
 	}
 	e.stage = published
 	o.unsent++
-	o.queued--
-	o.queuedBytes -= ContentBytes(&e.Delivery)
+	o.countQueued(&e.Delivery, -1)
 	o.inFlight++
 	return Send{Delivery: e.Delivery, ID: PacketID(e.Seq), Dup: e.Seq <= o.sentHi}, true
 }

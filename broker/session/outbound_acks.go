@@ -141,18 +141,35 @@ func (o *Outbound) Unacknowledged(id uint16) *shoalpb.Message {
 	return nil
 }
 
-// DropOldest drops the oldest queued message, which Next has not returned yet, and returns
-// its Seq. ok is false if there is none.
+// DropOldest drops the oldest queued message that is no Value, and returns it. ok is false if there is
+// none.
 func (o *Outbound) DropOldest() (d Delivery, ok bool) {
 	if o.queued == 0 {
 		return d, false
 	}
 	e := o.nextQueued()
+	if e.Value {
+		if e = o.oldestDroppable(); e == nil {
+			return d, false
+		}
+	}
 	d = e.Delivery
-	o.queued--
-	o.queuedBytes -= ContentBytes(&e.Delivery)
+	o.countQueued(&d, -1)
 	o.retire(e)
 	return d, true
+}
+
+// oldestDroppable returns the first queued entry that is no Value, nil if there is none.
+func (o *Outbound) oldestDroppable() *entry {
+	n := o.entries.len()
+	for i := max(o.unsent, sort.Search(n, func(i int) bool { return o.entries.at(i).Seq >= o.droppable })); i < n; i++ {
+		if e := o.entries.at(i); e.stage == queued && !e.Value {
+			o.droppable = e.Seq
+			return e
+		}
+	}
+	o.droppable = o.taken + 1
+	return nil
 }
 
 // Withdraw removes the queued messages for which wanted returns true, and returns them in the
@@ -164,8 +181,7 @@ func (o *Outbound) Withdraw(wanted func(*Delivery) bool) (list []Delivery) {
 		}
 	}
 	for i := range list {
-		o.queued--
-		o.queuedBytes -= ContentBytes(&list[i])
+		o.countQueued(&list[i], -1)
 		o.retire(o.find(list[i].Seq))
 	}
 	return list

@@ -46,6 +46,8 @@ type Subscriber[S any] interface {
 type Index[S Subscriber[S]] struct {
 	// Count is the number of subscriptions, Shared the number of those that are shared.
 	Count, Shared atomic.Int64
+	// SingleCopy: no Target has Copies. Set it before the first Match.
+	SingleCopy bool
 
 	maxBytes int // for one session
 

@@ -2,11 +2,14 @@ package subscriptions
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -22,12 +25,13 @@ func (s *client) Subscriptions() *Set[*client] { return &s.set }
 
 // TestSubscriptionsModel: whatever was added and removed, and whatever the cache
 // remembers, a message reaches each client once, with what its matching
-// subscriptions come to.
+// subscriptions come to, or once for each subscription with an identifier and once for the others.
 func TestSubscriptionsModel(t *testing.T) {
 	filters := []string{"a", "b", "a/b", "+", "#", "a/+", "a/#", "+/b", "$s/+"}
 	names := []string{"a", "b", "a/b", "a/b/c", "$s/x", "other"}
 	rapid.Check(t, func(t *rapid.T) {
 		x := New[*client](1<<20, 1<<20)
+		x.SingleCopy = rapid.Bool().Draw(t, "single copy")
 		var sessions []*client
 		model := make(map[*client]map[string]*shoalpb.Subscription)
 		for i := range 3 {
@@ -99,6 +103,7 @@ func checkMatch(t *rapid.T, x *Index[*client], name string, sessions []*client, 
 					t.Fatalf("%s: %s is there twice", name, c.client)
 				}
 				got = GrantOf(&targets[i], publisher)
+				checkCopies(t, &targets[i], model[c], name, publisher, x.SingleCopy)
 			}
 			if (got == nil) != (want == nil) {
 				t.Fatalf("%s from %s to %s: got %+v, want %+v", name, publisher, c.client, got, want)
@@ -110,6 +115,57 @@ func checkMatch(t *rapid.T, x *Index[*client], name string, sessions []*client, 
 			if got.QoS != want.QoS || got.Retain != want.Retain || !slices.Equal(ids, want.IDs) {
 				t.Fatalf("%s from %s to %s: got %+v, want %+v", name, publisher, c.client, got, want)
 			}
+		}
+	}
+}
+
+// checkCopies compares the Copies of a target with its subscriptions.
+func checkCopies(t *rapid.T, target *Target[*client], subs map[string]*shoalpb.Subscription, name, publisher string, single bool) {
+	groups, matching := map[string]map[string]*shoalpb.Subscription{}, 0 // by identifier and filter
+	for filter, s := range subs {
+		if !topic.MatchOne(filter, name) {
+			continue
+		}
+		key := ""
+		if matching++; s.Identifier != 0 {
+			key = fmt.Sprint(s.Identifier, filter)
+		}
+		if groups[key] == nil {
+			groups[key] = map[string]*shoalpb.Subscription{}
+		}
+		groups[key][filter] = s
+	}
+	if single || len(groups) == 1 {
+		if target.Copies != nil {
+			t.Fatalf("%s: %d subscriptions have the copies %+v", name, matching, *target.Copies)
+		}
+		return
+	}
+	if target.Copies == nil || len(*target.Copies) != len(groups) {
+		t.Fatalf("%s: got %+v, want %d copies", name, target.Copies, len(groups))
+	}
+	for i, key := range slices.Sorted(maps.Keys(groups)) {
+		got, want := GrantOf(&(*target.Copies)[i].Target, publisher), expected(groups[key], name, publisher == target.To.client)
+		if (got == nil) != (want == nil) || got != nil && (got.QoS != want.QoS || got.Retain != want.Retain || !slices.Equal(got.IDs, want.IDs)) {
+			t.Fatalf("%s from %s, copy %d: got %+v, want %+v", name, publisher, i, got, want)
+		}
+		for filter := range subs {
+			if is := target.Copies.IsFor(i, filter); topic.MatchOne(filter, name) && is != (groups[key][filter] != nil) {
+				t.Fatalf("%s: copy %d is for %s: %t", name, i, filter, is)
+			}
+		}
+	}
+}
+
+// TestCopiesAreBounded: above MaxCopies a session gets one copy with all identifiers.
+func TestCopiesAreBounded(t *testing.T) {
+	x, c := New[*client](1<<20, 1<<20), &client{client: "c"}
+	for n := 1; n <= session.MaxCopies+2; n++ {
+		x.Add(c, &shoalpb.Subscription{Filter: strings.Repeat("a/", n) + "#", Identifier: uint32(n)}, 100)
+		targets, _ := x.Match(strings.Repeat("a/", 100))
+		copies := targets[0].Copies
+		if len(targets[0].IDs) != n || (copies != nil) != (n > 1 && n <= session.MaxCopies) || copies != nil && len(*copies) != n {
+			t.Fatalf("%d subscriptions: got %+v", n, targets)
 		}
 	}
 }

@@ -3,24 +3,28 @@ package subscriptions
 import (
 	"slices"
 	"unsafe"
+
+	"github.com/shoalmq/shoal/broker/session"
 )
 
-// Target is a session that gets one copy of a message, no matter how many of its
-// subscriptions match. Targets are read without a lock and never changed.
+// Target is a session with matching subscriptions. It gets one copy of a message, unless it has
+// Copies. Targets are read without a lock and never changed.
 type Target[S any] struct {
 	To S
 	Grant
-	// noLocal: one of the subscriptions has No Local. For messages that the client itself has
-	// published own applies instead of Grant; nil means that nothing matches.
-	noLocal bool
-	own     *Grant
+	// own applies instead of Grant to messages that the client itself has published, if one of the
+	// subscriptions has No Local; nil means that nothing matches.
+	own *Grant
+	// Copies is nil unless several subscriptions match, and some have an identifier.
+	Copies *Copies[S]
 }
 
 // Grant is the combined result of overlapping subscriptions.
 type Grant struct {
-	QoS    uint8
-	Retain bool // Retain As Published
-	IDs    []uint32
+	QoS     uint8
+	Retain  bool // Retain As Published
+	noLocal bool // one of the subscriptions has No Local
+	IDs     []uint32
 }
 
 // Match returns the targets of a message, and the clock at the time of the match. The slice
@@ -58,7 +62,7 @@ func (x *Index[S]) find(name string) (targets []Target[S], bytes int) {
 	case 1:
 		return filters[0].all(), 0
 	}
-	targets = merge(filters)
+	targets = merge(filters, !x.SingleCopy)
 	return targets, targetsBytes(targets)
 }
 
@@ -77,8 +81,8 @@ func (of *subscribers[S]) all() []Target[S] {
 	return targets
 }
 
-// merge combines all subscriptions of a session into one target.
-func merge[S Subscriber[S]](filters []*subscribers[S]) []Target[S] {
+// merge combines all subscriptions of a session into one target. With separate, it also sets Copies.
+func merge[S Subscriber[S]](filters []*subscribers[S], separate bool) []Target[S] {
 	most, n := filters[0], 0
 	for _, of := range filters {
 		n += len(of.list)
@@ -92,19 +96,43 @@ func merge[S Subscriber[S]](filters []*subscribers[S]) []Target[S] {
 		m.index = make(map[S]int)
 	}
 	m.targets = append(make([]Target[S], 0, n), most.all()...)
+	identified := false // some session has overlapping subscriptions, and an identifier
 	for _, of := range filters {
 		if of == most {
 			continue
 		}
 		for i, t := range of.all() {
 			if at, known := m.place(t.To); known {
-				m.targets[at].add(&of.list[i].Subscription, true)
+				target := &m.targets[at]
+				target.add(&of.list[i].Subscription, true)
+				if n := len(target.IDs); separate && n > session.MaxCopies {
+					target.Copies = nil
+				} else if separate && n > 0 && target.Copies == nil {
+					target.Copies, identified = new(Copies[S]), true
+				}
 			} else {
 				m.append(t)
 			}
 		}
 	}
+	if identified {
+		m.fillCopies(filters)
+	}
 	return m.targets
+}
+
+// fillCopies adds each subscription to the Copies of its target, if that has some.
+func (m *merged[S]) fillCopies(filters []*subscribers[S]) {
+	for _, of := range filters {
+		for i, sub := range of.list {
+			if of != m.most {
+				i, _ = m.place(sub.to)
+			}
+			if copies := m.targets[i].Copies; copies != nil {
+				copies.add(sub)
+			}
+		}
+	}
 }
 
 // merged holds the targets of several filters. Those of the filter with the most
@@ -144,10 +172,21 @@ func (m *merged[S]) append(t Target[S]) {
 func targetsBytes[S any](targets []Target[S]) int {
 	n := cap(targets) * int(unsafe.Sizeof(Target[S]{}))
 	for i := range targets {
-		t := &targets[i]
-		n += 4 * cap(t.IDs)
-		if t.own != nil {
-			n += int(unsafe.Sizeof(Grant{})) + 4*cap(t.own.IDs)
+		n += targets[i].extraBytes()
+	}
+	return n
+}
+
+// extraBytes returns the memory that t points to.
+func (t *Target[S]) extraBytes() int {
+	n := 4 * cap(t.IDs)
+	if t.own != nil {
+		n += int(unsafe.Sizeof(Grant{})) + 4*cap(t.own.IDs)
+	}
+	if t.Copies != nil {
+		n += int(unsafe.Sizeof(*t.Copies)) + cap(*t.Copies)*int(unsafe.Sizeof(Copy[S]{}))
+		for i := range *t.Copies {
+			n += (*t.Copies)[i].extraBytes()
 		}
 	}
 	return n

@@ -3,10 +3,12 @@ package conformance
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/session"
 )
 
 func TestSubscribe(t *testing.T) {
@@ -79,7 +81,7 @@ func TestSubscribe(t *testing.T) {
 			sub.ExpectNothing()
 		}},
 		{"117 No Local by Client Identifier, over nodes and resumed sessions [MQTT-3.8.3-3]", every5, noLocal},
-		{"119 overlapping subscriptions: one copy, the highest QoS, all identifiers [MQTT-3.3.4-2] [MQTT-3.3.4-3] [MQTT-3.3.4-4]", every5, func(s *scene) {
+		{"119 overlapping subscriptions: a copy for each identifier, with its own QoS [MQTT-3.3.4-2] [MQTT-3.3.4-3] [MQTT-3.3.4-5]", every5, func(s *scene) {
 			pub, sub := s.pair()
 			filters := []string{s.topic("a", "b"), s.topic("+", "b"), s.topic("#"), s.topic("a", "#"), s.topic("other")}
 			for highest := range filters {
@@ -92,20 +94,33 @@ func TestSubscribe(t *testing.T) {
 				}
 				for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
 					pub.Publish(s.topic("a", "b"), "x", qos)
-					p := sub.ExpectPublish(s.topic("a", "b"), "x")
-					slices.Sort(p.SubscriptionIDs)
-					want := qos
-					if highest == len(filters)-1 { // which does not match
-						want = min(qos, 1)
+					var want []string
+					for i := range len(filters) - 1 { // the last one does not match
+						granted := packet.QoS(i % 2)
+						if i == highest {
+							granted = 2
+						}
+						want = append(want, fmt.Sprintf("[%d] q%d", i+1, min(qos, granted)))
 					}
-					if !slices.Equal(p.SubscriptionIDs, []uint32{1, 2, 3, 4}) || p.QoS != want {
-						s.Errorf("got %+v, want QoS %d", p, want)
-					}
-					finish(sub, p)
+					s.expectCopies(sub, "x", want...)
 				}
 			}
 			sub.ExpectNothing()
 		}},
+		{"119 overlapping subscriptions without an identifier share a copy, beside those with one and a Shared Subscription [MQTT-3.3.4-2] [MQTT-3.3.4-5]", every5, mixedOverlap},
+		{"119 overlapping subscriptions: more than 64 identifiers come in one copy [MQTT-3.3.4-4]", every5, func(s *scene) {
+			pub, sub := s.pair()
+			var ids []uint32
+			for id := uint32(1); id <= session.MaxCopies+1; id++ {
+				filter := s.topic(strings.Repeat("a/", int(id)) + "#")
+				sub.SubscribeWith(packet.Subscribe{SubscriptionID: id, Subscriptions: []packet.Subscription{{Filter: filter, QoS: 1, RetainHandling: 2}}})
+				ids = append(ids, id)
+			}
+			pub.Publish(s.topic(strings.Repeat("a/", len(ids))+"a"), "x", 1)
+			s.expectCopies(sub, "x", fmt.Sprint(ids, " q1"))
+			sub.ExpectNothing()
+		}},
+		{"119 overlapping subscriptions: each copy is queued, and sent again on another node with its Packet Identifier [MQTT-3.3.4-5] [MQTT-4.4.0-1]", durable5, resentCopies},
 		{"119 overlapping subscriptions of MQTT 3.1.1: one copy at the highest QoS [MQTT-3.3.5-1]", v311 | transient | durable, func(s *scene) {
 			pub, sub := s.pair()
 			for i, f := range []string{s.topic("a"), s.topic("+"), s.topic("#")} {
@@ -276,6 +291,6 @@ func noLocal(s *scene) {
 	c.Publish(s.topic("a"), "mine", 0)
 	heard("mine", 0, 2)
 	other.Publish(s.topic("a"), "theirs", 2)
-	heard("theirs", 2, 1, 2)
+	s.expectCopies(c, "theirs", "[1] q2", "[2] q0")
 	c.ExpectNothing()
 }
