@@ -24,6 +24,7 @@ type role struct {
 	qos     packet.QoS
 
 	filter  string  // subscribes to it
+	overlap string  // subscribes to it first; the two subscriptions have the identifiers 2 and 1
 	group   *reader // is a member of this Shared Subscription
 	fickle  bool    // leaves its group now and then
 	absent  bool    // stays away from its SUBACK until the load ends
@@ -96,6 +97,7 @@ type client struct {
 
 	hasSession bool
 	reader     *reader
+	second     *reader // for overlap
 	subscribed bool
 	asked      time.Time       // of the SUBSCRIBE or UNSUBSCRIBE that is not answered
 	received   map[uint16]bool // QoS 2 messages before their PUBREL
@@ -154,6 +156,9 @@ func (c *client) connect() (x *conn, will *message) {
 	}
 	if c.filter != "" && c.reader == nil {
 		c.reader = w.ledger.newReader(reader{name: c.name, clients: []string{c.name}, filter: c.filter, qos: c.qos, lossy: c.limited})
+		if c.overlap != "" {
+			c.second = w.ledger.newReader(reader{name: c.name + " (second)", clients: []string{c.name}, filter: c.overlap, qos: c.qos})
+		}
 	}
 	return x, will
 }
@@ -162,7 +167,7 @@ func (c *client) connect() (x *conn, will *message) {
 func (c *client) leave(x *conn, will *message) {
 	w, how := c.w, c.rand.IntN(3)
 	if c.clean && c.reader != nil && c.group == nil {
-		w.ledger.with(func() { c.reader.ended = true })
+		w.ledger.with(func() { c.reader.ended, cmp.Or(c.second, c.reader).ended = true, true })
 	}
 	if how == 0 && !x.ended {
 		if will != nil {
@@ -232,7 +237,25 @@ func (c *client) resume(x *conn) {
 
 func (c *client) subscribe(x *conn) {
 	c.asked = time.Now()
-	x.send(&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: c.filter, QoS: c.qos}}})
+	p := &packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: c.filter, QoS: c.qos}}}
+	if c.overlap != "" {
+		if p.SubscriptionID = 1; c.second.since.IsZero() { // only this goroutine sets it
+			p.PacketID, p.SubscriptionID, p.Subscriptions[0].Filter = 2, 2, c.overlap
+		}
+	}
+	x.send(p)
+}
+
+// readerOf returns the subscription that a message is for.
+func (c *client) readerOf(p *packet.Publish) *reader {
+	switch {
+	case c.overlap == "":
+	case len(p.SubscriptionIDs) != 1:
+		c.w.violate(protocol, c.name, "%s gets a message with the Subscription Identifiers %v", c.name, p.SubscriptionIDs)
+	case p.SubscriptionIDs[0] == 2:
+		return c.second
+	}
+	return c.reader
 }
 
 // isServed checks that the node answers in time.
@@ -279,7 +302,7 @@ func (c *client) handle(x *conn, p packet.Packet) {
 		if c.reader == nil {
 			c.w.violate(protocol, c.name, "%s gets a message without a subscription", c.name)
 		} else if p.QoS != packet.QoS2 || !c.received[p.PacketID] {
-			c.w.ledger.received(c.reader, x, p)
+			c.w.ledger.received(c.readerOf(p), x, p)
 		}
 		if p.QoS == packet.QoS2 {
 			c.received[p.PacketID] = true
@@ -293,6 +316,11 @@ func (c *client) handle(x *conn, p packet.Packet) {
 	case *packet.Suback:
 		if !x.succeeded(c.asked, "SUBSCRIBE", p.Codes[0]) {
 			pause(c.ctx, time.Second)
+			c.subscribe(x)
+			return
+		}
+		if p.PacketID == 2 {
+			c.w.ledger.with(func() { c.second.since = time.Now() })
 			c.subscribe(x)
 			return
 		}

@@ -1,0 +1,25 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+)
+
+// TestOverlappingSubscriptions: each of a client's subscriptions with an identifier gets each message of QoS 2 exactly once and
+// in order, while one node after the other dies.
+func TestOverlappingSubscriptions(t *testing.T) {
+	scenario(t, usual(3, 3), func(s scene) {
+		for _, c := range []role{{name: "flow"}, {name: "flow-absent", absent: true}, {name: "flow-clean", clean: true}} {
+			c.version, c.qos, c.filter, c.overlap = packet.V5, 2, "t/#", "t/+/+"
+			s.load.add(s.r, c)
+		}
+		for _, m := range s.machines() {
+			time.Sleep(8 * time.Second)
+			s.powerOff(s.r, m)
+			time.Sleep(8 * time.Second)
+			s.start(m)
+		}
+	})
+}
