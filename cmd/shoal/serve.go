@@ -255,6 +255,7 @@ func (d *daemon) brokerConfig(memory int64) broker.Config {
 		Log: d.log.With("component", "broker", "node", d.config.NodeID), Metrics: d.surface.Registry(),
 		NodeID: d.config.NodeID, AllowAnonymous: d.config.AllowAnonymous,
 		DisconnectDenied: d.config.DeniedPublish == "disconnect", OwnSessions: d.config.SessionOwner == "user",
+		SingleCopy:  d.config.OverlappingSubscriptions == "single",
 		MemoryLimit: memory, MemoryUsed: d.memoryUsed, CacheBytes: cacheMemory(memory),
 		SysInterval: d.config.SysInterval, Events: event.New(d.config.NodeID),
 	}
@@ -283,6 +284,7 @@ func (d *daemon) clusterConfig(memory int64) cluster.Config {
 		MaxSessions: most(c.MaxSessions, memory, 4<<10), MaxSubscriptionBytes: uint64(c.MaxSubscriptionBytes), MaxWillBytes: uint64(c.MaxWillBytes),
 		MaxHeldBytes: heldMemory(c.MaxSessionsBytes, memory), MaxQueued: most(c.MaxTotalQueued, memory, 512),
 		Presence:        c.ClientStatus,
+		SingleCopy:      c.OverlappingSubscriptions == "single",
 		RouteCacheBytes: cacheMemory(memory),
 		Build:           build(), Log: d.log.Logger, Metrics: d.surface.Registry(),
 	}

@@ -128,6 +128,9 @@ type Config struct {
 	DeniedPublish string
 	// SessionOwner says who may take over a session: anybody, or only the user that owns it.
 	SessionOwner string
+	// OverlappingSubscriptions says whether subscriptions with a Subscription Identifier get
+	// separate copies of a message, or a single one.
+	OverlappingSubscriptions string
 	// SharedStrategy says how the member of a Shared Subscription is chosen for a message.
 	SharedStrategy string
 	// QueueMemory limits the memory for stored messages; 0 means that it depends on

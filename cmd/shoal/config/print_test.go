@@ -67,6 +67,7 @@ max-subscription-bytes: 1MiB # default
 max-will-bytes: 16KiB # default
 denied-publish: drop # default
 session-owner: anybody # default
+overlapping-subscriptions: separate # default
 shared-strategy: round-robin # default
 queue-memory: auto # default
 min-free-bytes: 256MiB # default
