@@ -39,7 +39,7 @@ const (
 	maxNames = 1 << 16
 	// longestName is the longest name that is kept as it is.
 	longestName = 128
-	// logEvery is how often the log may report refused or failed logins, so that somebody who
-	// tries passwords cannot fill it.
+	// logEvery is how often the log may have a line that a Throttle limits, so that clients
+	// cannot fill it.
 	logEvery = time.Second
 )

@@ -29,7 +29,8 @@ type Control struct {
 	hits    [limits]atomic.Uint64
 	results [logins]atomic.Uint64
 	// Each limits one log line with which clients could fill the log.
-	banned, barred, refused, unavailable Throttle
+	banned, barred, unavailable Throttle
+	refused                     FailureThrottle
 }
 
 // New returns the Control of a node. c must have its defaults.

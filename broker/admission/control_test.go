@@ -21,7 +21,7 @@ func slogDiscard() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard
 func serves() bool { return true }
 
 // TestLoginFailed: failed logins ban their address, but not when the Authenticator itself
-// failed. The log does not grow with them.
+// failed.
 func TestLoginFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
@@ -43,7 +43,7 @@ func TestLoginFailed(t *testing.T) {
 		if a.AdmitAddress(&net.UnixAddr{Name: "x"}, serves) != nil {
 			t.Error("a socket is banned")
 		}
-		if n := strings.Count(log.String(), "\n"); n != 2 { // a refusal, and the ban
+		if n := strings.Count(log.String(), "\n"); n != 4 { // three refusals, and the ban
 			t.Errorf("%d lines:\n%s", n, &log)
 		}
 		if a.Logins()[loginBadCredentials].Load() != 3 || a.Logins()[loginUnavailable].Load() != 10 || a.Hits()[LimitFailedLogins].Load() != 1 {

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -56,8 +57,8 @@ func (a *Control) LoginFailed(c *access.Credentials, err error) {
 	r := loginOf(err)
 	a.results[r].Add(1)
 	if r != loginUnavailable {
-		if others, ok := a.refused.Allow(time.Now()); ok {
-			a.log.Info("login refused", "client", c.ClientID, "user", access.LoggedName(c.Username), "remote", client.Remote, "listener", client.Listener, "reason", err, "others", others)
+		if others, ok := a.refused.Allow(fmt.Sprint(client.Remote), time.Now()); ok { // deploy/fail2ban reads this line
+			a.log.Info("login refused", "client", access.Logged(c.ClientID), "user", access.LoggedName(c.Username), "remote", client.Remote, "listener", client.Listener, "reason", err, "others", others)
 		}
 	}
 	if !errors.Is(err, access.ErrBadCredentials) && !errors.Is(err, access.ErrNotAuthorized) {

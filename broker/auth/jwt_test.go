@@ -263,7 +263,7 @@ func TestJWTClaims(t *testing.T) {
 		"acl of unknown keys":      func(c map[string]any) { c["acl"] = map[string]any{"publish": []string{"#"}} },
 		"acl with bad filter":      func(c map[string]any) { c["acl"] = map[string]any{"pub": []string{"a/#/b"}} },
 		"rule of unknown kind": func(c map[string]any) {
-			c["acl"] = []any{map[string]any{"permission": "allow", "action": "all", "topic": "#", "retain": false}}
+			c["acl"] = []any{map[string]any{"permission": "allow", "action": "all", "topic": "#", "ipaddr": "10.0.0.1"}}
 		},
 		"rule of unknown permission": func(c map[string]any) {
 			c["acl"] = []any{map[string]any{"permission": "Deny", "action": "all", "topic": "#"}}
@@ -327,7 +327,7 @@ func TestJWTRefusalLogged(t *testing.T) {
 			}
 		}
 	})
-	most := int(time.Since(begin)/time.Second) + 1 // one a second
+	most := 20 * (int(time.Since(begin)/(10*time.Second)) + 1) // of one address
 	lines := strings.Count(said.String(), "level=INFO")
 	if lines == 0 || lines > most || lines != strings.Count(said.String(), "the token cannot be verified: ") {
 		t.Errorf("%d lines:\n%s", lines, said.String())

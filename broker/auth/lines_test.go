@@ -14,7 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestStrangersWriteShortLines: the log has one line a second about refused logins, so that nobody can fill it. A User
+// TestStrangersWriteShortLines: the log has a limited number of lines about refused logins, so that nobody can fill it. A User
 // Name of 64 KiB, which the log would have in four times as many characters, must not be in it as a whole.
 func TestStrangersWriteShortLines(t *testing.T) {
 	var said strings.Builder

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/admission"
 )
 
 // guard decides which requests are allowed. It logs refused requests and changes. It is safe
@@ -20,6 +22,7 @@ type guard struct {
 	audit    *slog.Logger
 	tokens   func() []Token // nil for none
 	refusals refusals
+	guesses  admission.FailureThrottle // of wrong tokens
 	denials  denials
 	crowd    crowd
 }
@@ -109,11 +112,19 @@ func loopback(addr string) bool {
 
 // refuse answers a request that is not allowed, and logs it.
 func (g *guard) refuse(w http.ResponseWriter, r *http.Request, why string, status int) {
-	if others, ok := g.refusals.mayLog(time.Now()); ok {
+	if others, ok := g.mayLogRefusal(r, why); ok { // deploy/fail2ban reads this line
 		what := r.Method + " " + r.URL.Path
 		g.log.Info("request refused", "request", what[:min(len(what), maxLogged)], "remote", r.RemoteAddr, "reason", why, "others", others)
 	}
 	problem(w, why, status)
+}
+
+func (g *guard) mayLogRefusal(r *http.Request, why string) (others int, ok bool) {
+	if why != errWrongToken.Error() {
+		return g.refusals.mayLog(time.Now())
+	}
+	skipped, ok := g.guesses.Allow(r.RemoteAddr, time.Now())
+	return int(skipped), ok
 }
 
 // record logs a request that was to change something: its sender, whose token it had, and the
