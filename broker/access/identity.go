@@ -25,6 +25,8 @@ type Identity struct {
 	// Grants are permissions that came with the proof, such as a token's. If they are nil,
 	// only the Authorizer decides; otherwise both must allow an action.
 	Grants []Grant
+	// Superuser exempts the client from the Authorizer's rules about topics, but not from Grants.
+	Superuser bool
 	// By names the source of the identity: "password file", "JWT", or an Authentication
 	// Method.
 	By string
@@ -42,4 +44,10 @@ type Grant struct {
 	Filter             string
 	Deny               bool
 	Publish, Subscribe bool
+	// Exact limits the Grant to a SUBSCRIBE with Filter itself.
+	Exact bool
+	// QoS has the bit 1<<n for each QoS n of PUBLISH and SUBSCRIBE to which the Grant applies; 0 for all.
+	QoS uint8
+	// Retain, if not nil, limits the Grant's Publish to messages with this RETAIN flag.
+	Retain *bool
 }

@@ -40,6 +40,9 @@ func (r *Rules) choose(c *access.Client) (*clauses, bool) {
 		}
 		out.own.fill(of, int32(i), c)
 	}
+	if c.Identity.Superuser {
+		return &clauses{common: &list{}, allow: true}, connect
+	}
 	out.own.makeIndex()
 	out.common = r.common(common)
 	return out, connect

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"slices"
 	"strings"
 	"sync"
 
@@ -94,20 +95,22 @@ func (p *permissions) decide(s *clauses, topic string, what about, qos packet.Qo
 }
 
 // Subscribe is part of access.Permissions.
-func (p *permissions) Subscribe(filter string, _ packet.QoS, shared bool) bool {
+func (p *permissions) Subscribe(filter string, qos packet.QoS, shared bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.renew()
-	for _, s := range []*clauses{p.chosen, p.granted} {
-		if s == nil {
-			continue
-		}
-		if allow, by := s.subscribe(filter, shared); !allow {
-			p.tell("subscription denied", filter, by)
-			return false
-		}
+	allow, by := p.chosen.subscribe(filter, shared)
+	switch grants := p.client.Identity.Grants; {
+	case !allow || grants == nil:
+	case slices.ContainsFunc(grants, isConditional):
+		allow, by = subscribeGranted(grants, filter, qos, shared)
+	default:
+		allow, by = p.granted.subscribe(filter, shared)
 	}
-	return true
+	if !allow {
+		p.tell("subscription denied", filter, by)
+	}
+	return allow
 }
 
 // renew takes over new rules. A client that may not connect by the new rules may do

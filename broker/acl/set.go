@@ -55,18 +55,3 @@ func (s *Set) Permissions(c *access.Client) (access.Permissions, error) {
 	}
 	return newPermissions(s, c, rules, chosen), nil
 }
-
-// granted returns grants as clauses.
-func granted(grants []access.Grant) *clauses {
-	if grants == nil {
-		return nil
-	}
-	out := &clauses{common: &list{}}
-	for i := range grants {
-		g := &grants[i]
-		r := &rule{where: "the identity's own rights", deny: g.Deny, publish: g.Publish, receive: g.Subscribe}
-		out.common.add(newClause(r, g.Filter, int32(i)))
-	}
-	out.common.makeIndex()
-	return out
-}

@@ -63,7 +63,6 @@ var misbehaviours = map[string]http.HandlerFunc{
 	"500": say(500, "application/json", `{"result":"allow"}`),
 	"404": say(404, "text/html", "<html>not found"),
 	"201": say(201, "application/json", `{"result":"allow"}`),
-	"204": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) },
 	"redirect": func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
 	},
@@ -199,7 +198,7 @@ func TestCallbackIll(t *testing.T) {
 // it alone, and ends a row of failures; all else that is no answer is.
 func TestCallbackRefuses(t *testing.T) {
 	server := newBackend(t)
-	for _, status := range []int{200, 204, 301, 400, 401, 403, 404, 408, 422, 429, 499, 500, 502, 503, 504} {
+	for _, status := range []int{200, 201, 301, 400, 401, 403, 404, 408, 422, 429, 499, 500, 502, 503, 504} {
 		b := newTestCallback(t, CallbackConfig{URL: server.URL, Now: (&clock{at: today}).now})
 		ask := func(h http.HandlerFunc) error {
 			server.behave(h)

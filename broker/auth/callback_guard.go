@@ -134,6 +134,9 @@ func identityBytes(who *access.Identity) int {
 	for _, g := range who.Groups {
 		n += len(g)
 	}
+	for name, value := range who.Claims {
+		n += len(name) + len(value) + 2*int(unsafe.Sizeof(""))
+	}
 	for i := range who.Grants {
 		n += len(who.Grants[i].Filter)
 	}

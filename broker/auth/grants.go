@@ -1,8 +1,10 @@
 package auth
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/access"
@@ -18,11 +20,11 @@ import (
 //
 //	[{"permission": "deny", "action": "publish", "topic": "a/secret"}]
 //
-// In filters %c, or ${clientid}, is the Client Identifier, and %u, or ${username}, the user
-// name. The result is never nil: everything that is not allowed is denied. If v is invalid,
+// As in EMQX, a rule may have qos and retain, and a filter after "eq " is taken literally. Other
+// filters may have the placeholders of grantNames. The result is never nil: everything that is not allowed is denied. If v is invalid,
 // readGrants returns an error, not an empty list.
-func readGrants(v any, client, user string) ([]access.Grant, error) {
-	l := &grantList{grants: []access.Grant{}, client: client, user: user}
+func readGrants(v any, names map[string]string) ([]access.Grant, error) {
+	l := &grantList{grants: []access.Grant{}, names: names}
 	var err error
 	switch v := v.(type) {
 	case nil:
@@ -45,18 +47,24 @@ func readGrants(v any, client, user string) ([]access.Grant, error) {
 
 // grantList is the state while grants are read.
 type grantList struct {
-	grants       []access.Grant
-	client, user string
+	grants []access.Grant
+	names  map[string]string
 }
 
 func (l *grantList) add(g access.Grant, filter string) (err error) {
 	if len(l.grants) == maxGrants {
 		return fmt.Errorf("more than %d rules", maxGrants)
 	}
-	if g.Filter, err = fill(filter, l.client, l.user); err == nil {
-		l.grants = append(l.grants, g)
+	if literal, is := strings.CutPrefix(filter, "eq "); is {
+		g.Filter, g.Exact = literal, strings.ContainsAny(literal, "+#")
+	} else if g.Filter, err = fill(filter, l.names, g.Deny); err != nil {
+		return err
 	}
-	return err
+	if err := topic.ValidateFilter(g.Filter); err != nil {
+		return fmt.Errorf("%q: %w", g.Filter, err)
+	}
+	l.grants = append(l.grants, g)
+	return nil
 }
 
 // addLists reads the object with lists.
@@ -89,10 +97,10 @@ func (l *grantList) addRule(item any) error {
 	}
 	for name := range object {
 		switch name {
-		case "permission", "action", "topic", "topics":
+		case "permission", "action", "topic", "topics", "qos", "retain":
 		default:
 			// The unknown key may be meant to restrict the rule, so it must not be ignored.
-			return fmt.Errorf("rule with %q: known are permission, action, topic and topics", name)
+			return fmt.Errorf("rule with %q: known are permission, action, topic, topics, qos and retain", name)
 		}
 	}
 	var g access.Grant
@@ -104,14 +112,17 @@ func (l *grantList) addRule(item any) error {
 		return fmt.Errorf("permission %v: want allow or deny", object["permission"])
 	}
 	switch object["action"] {
-	case "publish":
+	case "publish", "pub":
 		g.Publish = true
-	case "subscribe":
+	case "subscribe", "sub":
 		g.Subscribe = true
 	case "all":
 		g.Publish, g.Subscribe = true, true
 	default:
 		return fmt.Errorf("action %v: want publish, subscribe or all", object["action"])
+	}
+	if err := readConditions(&g, object["qos"], object["retain"]); err != nil {
+		return err
 	}
 	one, ok1 := texts(object["topic"])
 	more, ok2 := texts(object["topics"])
@@ -126,17 +137,56 @@ func (l *grantList) addRule(item any) error {
 	return nil
 }
 
-// fill replaces the placeholders of a filter with names. It refuses a name with a wildcard or
-// separator, because the filter would match more topics.
-func fill(filter, client, user string) (string, error) {
-	for _, place := range []struct{ mark, name string }{{"%c", client}, {"${clientid}", client}, {"%u", user}, {"${username}", user}} {
-		if strings.Contains(filter, place.mark) && (place.name == "" || strings.ContainsAny(place.name, "+#/$%\x00")) {
-			return "", fmt.Errorf("%q: the name for %s is empty or has one of + # / $ %%", filter, place.mark)
+// readConditions reads qos, which is a list or a text such as "0,1", and retain. nil means all.
+func readConditions(g *access.Grant, qos, retain any) error {
+	if is, ok := truth(retain); ok {
+		g.Retain = &is
+	} else if retain != nil && retain != "all" {
+		return fmt.Errorf("retain %v: want true or false", retain)
+	}
+	if qos == nil {
+		return nil
+	}
+	levels, _ := texts(qos)
+	for level := range strings.SplitSeq(strings.Join(levels, ","), ",") {
+		if level = strings.TrimSpace(level); level != "0" && level != "1" && level != "2" {
+			return fmt.Errorf("qos %v: want a list of 0, 1 and 2", qos)
 		}
+		g.QoS |= 1 << (level[0] - '0')
 	}
-	filter = strings.NewReplacer("%c", client, "${clientid}", client, "%u", user, "${username}", user).Replace(filter)
-	if err := topic.ValidateFilter(filter); err != nil {
-		return "", fmt.Errorf("%q: %w", filter, err)
+	if g.QoS == 0b111 {
+		g.QoS = 0
 	}
-	return filter, nil
+	return nil
+}
+
+// grantNames returns the values of the placeholders in filters.
+func grantNames(c *access.Credentials, who *access.Identity, attributes map[string]any) map[string]string {
+	id := cmp.Or(who.ClientID, c.ClientID)
+	names := map[string]string{"%c": id, "${clientid}": id, "%u": who.Username, "${username}": who.Username, "${cert_common_name}": c.Peer.CertifiedName()}
+	for name, v := range attributes {
+		names["${client_attrs."+name+"}"], _ = text(v)
+	}
+	return names
+}
+
+var grantPlaceholder = regexp.MustCompile(`%[cu]|` + placeholder.String())
+
+// fill replaces the placeholders of a filter with names. It refuses a name with a wildcard or
+// separator, because the filter would match more topics. An unknown placeholder stays as it is,
+// except in a denial, which would then deny nothing.
+func fill(filter string, names map[string]string, denies bool) (filled string, err error) {
+	filled = grantPlaceholder.ReplaceAllStringFunc(filter, func(mark string) string {
+		name, known := names[mark]
+		switch {
+		case !known && !denies:
+			return mark
+		case !known:
+			err = fmt.Errorf("%q: %s is unknown", filter, mark)
+		case name == "" || strings.ContainsAny(name, "+#/$%\x00"):
+			err = fmt.Errorf("%q: the name for %s is empty or has one of + # / $ %%", filter, mark)
+		}
+		return name
+	})
+	return filled, err
 }

@@ -226,11 +226,8 @@ func (j *JWT) grant(c *access.Credentials, who *access.Identity, claims map[stri
 	if j.config.ACLClaim == "" {
 		return nil
 	}
-	id := who.ClientID
-	if id == "" {
-		id = c.ClientID
-	}
-	if who.Grants, err = readGrants(claim(claims, j.config.ACLClaim), id, who.Username); err != nil {
+	attributes, _ := claims["client_attrs"].(map[string]any)
+	if who.Grants, err = readGrants(claim(claims, j.config.ACLClaim), grantNames(c, who, attributes)); err != nil {
 		return fmt.Errorf("%w: claim %s of the token: %w", access.ErrNotAuthorized, j.config.ACLClaim, err)
 	}
 	return nil

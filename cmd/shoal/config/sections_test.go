@@ -122,6 +122,8 @@ var sectionCases = map[string][]sectionCase{
 	"authentication: part 1: http": append([]sectionCase{
 		{key: "url", value: "https://auth.example.com", bad: "[]", want: "want a plain value"},
 		{key: "timeout", value: "2s", bad: "2", want: `"2": ` + wantDuration},
+		{key: "method", value: "get", bad: "[]", want: "want a plain value"},
+		{key: "body", value: "{site: north}", bad: "north", want: `want lines of the form "key: value"`},
 		{key: "cache-allowed", value: "1m0s", bad: "yes", want: `"yes": ` + wantDuration},
 		{key: "cache-denied", value: "10s", bad: "no", want: `"no": ` + wantDuration},
 	}, httpClientCases...),

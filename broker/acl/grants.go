@@ -1,0 +1,50 @@
+package acl
+
+import (
+	"slices"
+
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/topic"
+)
+
+// granted returns grants as clauses for PUBLISH and for deliveries. A delivery does not know its
+// subscription, so conditions on that are left to subscribeGranted.
+func granted(grants []access.Grant) *clauses {
+	if grants == nil {
+		return nil
+	}
+	return clausesOf(grants, func(g *access.Grant) bool { return !g.Deny || !isConditional(*g) })
+}
+
+// clausesOf returns grants as clauses. Only those for which receives is true apply to receiving.
+func clausesOf(grants []access.Grant, receives func(*access.Grant) bool) *clauses {
+	out := &clauses{common: &list{}}
+	for i := range grants {
+		g := &grants[i]
+		r := &rule{where: "the identity's own rights", deny: g.Deny, publish: g.Publish && !g.Exact, receive: g.Subscribe && receives(g), retain: g.Retain}
+		for qos := range packet.QoS(3) {
+			if g.QoS != 0 && hasQoS(g, qos) {
+				r.qos = append(r.qos, qos)
+			}
+		}
+		out.common.add(newClause(r, g.Filter, int32(i)))
+	}
+	out.common.makeIndex()
+	return out
+}
+
+// isConditional reports whether a grant applies only to some subscriptions to its topics.
+func isConditional(g access.Grant) bool { return g.Subscribe && (g.Exact || g.QoS != 0) }
+
+func hasQoS(g *access.Grant, qos packet.QoS) bool { return g.QoS == 0 || g.QoS&(1<<qos) != 0 }
+
+// subscribeGranted decides about a subscription by the grants that apply to it. If a grant with
+// conditions lets through deliveries that this subscription may not get, all its topics must be allowed.
+func subscribeGranted(grants []access.Grant, filter string, qos packet.QoS, shared bool) (bool, *rule) {
+	applies := func(g *access.Grant) bool { return hasQoS(g, qos) && (!g.Exact || g.Filter == filter) }
+	whole := shared || slices.ContainsFunc(grants, func(g access.Grant) bool {
+		return isConditional(g) && applies(&g) == g.Deny && topic.Intersects(g.Filter, filter)
+	})
+	return clausesOf(grants, applies).subscribe(filter, whole)
+}

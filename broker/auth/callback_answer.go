@@ -1,0 +1,148 @@
+package auth
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"mime"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/access"
+)
+
+// answer is the body of a response.
+type answer struct {
+	Result   string   `json:"result"`
+	Username *string  `json:"username"`
+	ClientID string   `json:"client_id"`
+	Groups   []string `json:"groups"`
+	// ACL is nil if it is missing. A JSON null is not missing: it allows nothing.
+	ACL json.RawMessage `json:"acl"`
+
+	// These are EMQX's. ExpireAt is in seconds since 1970.
+	ExpireAt         *int64         `json:"expire_at"`
+	Superuser        any            `json:"is_superuser"`
+	Attributes       map[string]any `json:"client_attrs"`
+	ClientIDOverride string         `json:"clientid_override"`
+	Zone             string         `json:"zone_override"`
+}
+
+// knownKeys are those of answer, and those that only explain a result.
+var knownKeys = []string{
+	"result", "username", "client_id", "groups", "acl", "expire_at", "is_superuser", "client_attrs", "clientid_override", "zone_override",
+	"message", "msg", "reason",
+}
+
+// maxExpireAt is in the year 33658. A later time is one in milliseconds.
+const maxExpireAt = 1e12
+
+// errRequest means that the back end works, but refuses this request (4xx).
+var errRequest = errors.New("the back end does not take the request")
+
+func readAnswer(response *http.Response) (*answer, error) {
+	kind, _, _ := mime.ParseMediaType(response.Header.Get("Content-Type"))
+	switch status := response.StatusCode; {
+	case status == http.StatusNoContent:
+		return &answer{Result: "allow"}, nil
+	case status == http.StatusUnauthorized, status == http.StatusForbidden:
+		return &answer{Result: "deny"}, nil
+	case status/100 == 4:
+		return nil, fmt.Errorf("%w: %s", errRequest, response.Status)
+	case status != http.StatusOK:
+		return nil, fmt.Errorf("%s: want 200 or 204", response.Status)
+	case kind != "application/json" && kind != formType:
+		return nil, fmt.Errorf("content type %.40q: want application/json", response.Header.Get("Content-Type"))
+	}
+	data, err := readBounded(response.Body, maxAnswerBytes)
+	if err == nil && kind == formType {
+		data, err = formAsJSON(data)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return parseAnswer(data)
+}
+
+func formAsJSON(data []byte) ([]byte, error) {
+	form, err := url.ParseQuery(strings.TrimSpace(string(data)))
+	if err != nil {
+		return nil, fmt.Errorf("read the answer: %w", err)
+	}
+	object := make(map[string]string, len(form))
+	for name, values := range form {
+		object[name] = strings.Join(values, ",")
+	}
+	return json.Marshal(object)
+}
+
+// parseAnswer refuses unknown keys in an answer that allows, because they may be meant to restrict
+// what the client may do. But an answer with is_superuser was written for EMQX, which ignores them.
+func parseAnswer(data []byte) (*answer, error) {
+	a, keys := &answer{}, map[string]json.RawMessage{}
+	if err := json.Unmarshal(data, &keys); err != nil {
+		return nil, fmt.Errorf("read the answer: %w", err)
+	}
+	if json.Unmarshal(keys["result"], &a.Result) == nil && a.Result != "allow" {
+		return a, nil
+	}
+	if err := json.Unmarshal(data, a); err != nil {
+		return nil, fmt.Errorf("read the answer: %w", err)
+	}
+	if a.Zone != "" {
+		return nil, errors.New("read the answer: zone_override: there are no zones; give the user limits instead")
+	}
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		if keys["is_superuser"] == nil && !slices.Contains(knownKeys, strings.ToLower(key)) {
+			return nil, fmt.Errorf("read the answer: unknown key %.40q", key)
+		}
+	}
+	return a, nil
+}
+
+// identity returns the Identity for an answer that allows the client.
+func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Identity, err error) {
+	who = &access.Identity{By: "http", Username: c.Username, ClientID: cmp.Or(a.ClientID, a.ClientIDOverride), Groups: a.Groups}
+	who.Superuser, _ = truth(a.Superuser)
+	if a.Username != nil {
+		who.Username = *a.Username
+	}
+	if err := validNames(who); err != nil || len(a.Groups) > maxGroups {
+		return nil, errors.Join(errors.New("http: the answer has names that cannot be"), err)
+	}
+	if len(a.Attributes) > 0 {
+		if who.Claims, err = textClaims(a.Attributes); err != nil {
+			return nil, fmt.Errorf("http: client_attrs of the answer: want %d at most", maxClaims)
+		}
+	}
+	if a.ExpireAt != nil {
+		if *a.ExpireAt > maxExpireAt {
+			return nil, fmt.Errorf("http: expire_at %d of the answer: want seconds since 1970", *a.ExpireAt)
+		}
+		if who.Expires = time.Unix(*a.ExpireAt, 0); !who.Expires.After(b.config.Now()) {
+			return nil, fmt.Errorf("%w: expired", access.ErrNotAuthorized)
+		}
+	}
+	if a.ACL != nil {
+		var acl any
+		if err = json.Unmarshal(a.ACL, &acl); err == nil {
+			who.Grants, err = readGrants(acl, grantNames(c, who, a.Attributes))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("http: acl of the answer: %w", err)
+		}
+	}
+	return who, nil
+}
+
+// truth reads true and false, also as 1 and 0 and in strings, as databases return them.
+func truth(v any) (is, ok bool) {
+	s, _ := text(v)
+	is = s == "true" || s == "1"
+	return is, is || s == "false" || s == "0"
+}
