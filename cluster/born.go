@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -63,6 +64,7 @@ func (n *births) birthConfig() birth.Config {
 		Self: string(n.self), Nonce: id.Nonce, Expect: n.config.BootstrapExpect, Shards: shards, Replicas: n.config.chosenReplicas(),
 		Joining: len(n.config.Join) > 0, Disk: birthDisk{n.dir}, Peers: birthPeers{n.common},
 		Log: n.log, Wake: n.met, Look: n.config.lookForOthers(),
+		OnProblem: func(problem string) { n.setPhase(cmp.Or(problem, n.config.birthPhase())) },
 	}
 }
 
@@ -84,19 +86,24 @@ func (c *Config) lookForOthers() time.Duration {
 	return othersTimeout
 }
 
+// birthPhase says what a node without a cluster does.
+func (c *Config) birthPhase() string {
+	switch {
+	case c.BootstrapExpect > 1:
+		return fmt.Sprintf("waiting for %d nodes to create a cluster, or for a cluster to join", c.BootstrapExpect)
+	case len(c.Join) > 0:
+		return "waiting for a cluster to join; to create one, its first nodes need bootstrap-expect"
+	case c.lookForOthers() > 0:
+		return fmt.Sprintf("creating a cluster, unless one comes within %v that has this node in its join", othersTimeout)
+	default:
+		return "creating a cluster"
+	}
+}
+
 // beBorn returns when this node belongs to a cluster. If the node is one of the founders,
 // it returns their names.
 func (n *births) beBorn(ctx context.Context) (founders []string, err error) {
-	switch {
-	case n.config.BootstrapExpect > 1:
-		n.setPhase(fmt.Sprintf("waiting for %d nodes to create a cluster, or for a cluster to join", n.config.BootstrapExpect))
-	case len(n.config.Join) > 0:
-		n.setPhase("waiting for a cluster to join; to create one, its first nodes need bootstrap-expect")
-	case n.config.lookForOthers() > 0:
-		n.setPhase(fmt.Sprintf("creating a cluster, unless one comes within %v that has this node in its join", othersTimeout))
-	default:
-		n.setPhase("creating a cluster")
-	}
+	n.setPhase(n.config.birthPhase())
 	r, err := n.birth.Run(ctx)
 	if err != nil {
 		return nil, err

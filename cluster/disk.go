@@ -67,7 +67,7 @@ func wayOut(why error) string {
 
 // readDisk opens all files and checks that each group's log fits its state file.
 func (n *disks) readDisk() (err error) {
-	so := storage.Options{NodeID: n.config.NodeID, Logger: n.config.Log.With("node", n.config.NodeID), OnFatal: n.diskFailed, SpareBytes: n.config.MinFreeBytes / copySparePart}
+	so := storage.Options{NodeID: n.config.NodeID, MayRename: true, Logger: n.config.Log.With("node", n.config.NodeID), OnFatal: n.diskFailed, SpareBytes: n.config.MinFreeBytes / copySparePart}
 	if h := n.config.Disk; h != nil {
 		so.BeforeSync = h.BeforeSync
 	}

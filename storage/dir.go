@@ -19,6 +19,8 @@ import (
 type Options struct {
 	// NodeID is the node's stable name, required.
 	NodeID string
+	// MayRename lets NodeID replace the name of a directory that is unbound (Identity.IsUnbound).
+	MayRename bool
 	// ReserveBytes is the minimum size of the log file. OpenLog reserves the space.
 	ReserveBytes int64
 	// SpareBytes is how much of the disk copies of states must leave free, because everything else needs it
@@ -111,19 +113,44 @@ func (d *Dir) load() error {
 	if err != nil {
 		return err
 	}
-	if id.NodeID != d.opt.NodeID {
-		return fmt.Errorf("%s %w: %q, not %q; a new node needs a data directory of its own", d.path, ErrOtherNode, id.NodeID, d.opt.NodeID)
-	}
-	if reason := durable.ReadTaint(d.path); reason != "" {
-		return durable.BadDisk(filepath.Join(d.path, durable.TaintName), "%s", reason)
-	}
-	for _, name := range id.Files {
-		if _, err := os.Stat(filepath.Join(d.path, name)); err != nil {
-			return durable.BadDisk(filepath.Join(d.path, name), "missing: %v", err)
-		}
+	if err := checkIdentity(d.path, id, d.opt); err != nil {
+		return err
 	}
 	d.id, d.disk = id, id.DiskID
-	return removeLeftovers(d.path, &id)
+	if err := removeLeftovers(d.path, &id); err != nil || id.NodeID == d.opt.NodeID {
+		return err
+	}
+	d.log.Info("the node is in no cluster yet, and takes its new name", "former", id.NodeID)
+	id.NodeID = d.opt.NodeID
+	return d.save(id)
+}
+
+// Check returns the error for which Open would refuse the directory, apart from its lock. It changes
+// nothing, and another process may be using the directory.
+func Check(path string, o Options) error {
+	id, err := readIdentity(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return checkIdentity(path, id, o)
+}
+
+func checkIdentity(path string, id Identity, o Options) error {
+	if id.NodeID != o.NodeID && !(o.MayRename && id.IsUnbound()) {
+		return fmt.Errorf("%s %w: %q, not %q; a new node needs a data directory of its own", path, ErrOtherNode, id.NodeID, o.NodeID)
+	}
+	if reason := durable.ReadTaint(path); reason != "" {
+		return durable.BadDisk(filepath.Join(path, durable.TaintName), "%s", reason)
+	}
+	for _, name := range id.Files {
+		if _, err := os.Stat(filepath.Join(path, name)); err != nil {
+			return durable.BadDisk(filepath.Join(path, name), "missing: %v", err)
+		}
+	}
+	return nil
 }
 
 // readIdentity returns fs.ErrNotExist if the directory has never been used.

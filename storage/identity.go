@@ -49,6 +49,12 @@ type Identity struct {
 // may be damaged.
 func ReadIdentity(path string) (Identity, error) { return readIdentity(path) }
 
+// IsUnbound reports whether the node has neither been in a cluster nor promised to found one. Then
+// nothing that it has stored or promised depends on its name.
+func (id Identity) IsUnbound() bool {
+	return id.ClusterID == "" && id.Former == "" && len(id.Promise) == 0 && !slices.ContainsFunc(id.Files, isStateName)
+}
+
 func newIdentity(nodeID string) Identity {
 	return Identity{Format: boltFormat, NodeID: nodeID, DiskID: durable.RandomHex(8), Nonce: durable.RandomHex(16)}
 }

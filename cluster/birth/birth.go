@@ -61,6 +61,9 @@ type Config struct {
 	Log   *slog.Logger
 	// Wake, if not nil, receives when Members has changed.
 	Wake <-chan struct{}
+	// OnProblem, if not nil, gets each problem that an operator must solve, and "" when this node
+	// waits for something else.
+	OnProblem func(problem string)
 }
 
 // Result says which cluster this node belongs to.
@@ -159,6 +162,7 @@ func (s seen) result() Result {
 func (b *Birth) wait(format string, args ...any) {
 	if b.isNews(format, args...) {
 		b.c.Log.Info("waiting to create or join a cluster", "for", b.waiting)
+		b.tell("")
 	}
 }
 
@@ -166,6 +170,13 @@ func (b *Birth) wait(format string, args ...any) {
 func (b *Birth) complain(format string, args ...any) {
 	if b.isNews(format, args...) {
 		b.c.Log.Error("cannot create a cluster", "reason", b.waiting)
+		b.tell(b.waiting)
+	}
+}
+
+func (b *Birth) tell(problem string) {
+	if b.c.OnProblem != nil {
+		b.c.OnProblem(problem)
 	}
 }
 

@@ -2,6 +2,8 @@ package birth
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +18,9 @@ func (b *Birth) freeRound(ctx context.Context, s seen) error {
 	}
 	var clusters, born, unborn []string
 	var unequal *Peer
-	for _, p := range b.c.Peers.Members() {
+	members := b.c.Peers.Members()
+	twice := b.nameTwice(members)
+	for _, p := range members {
 		switch {
 		case p.Node == b.node:
 		case p.ClusterID != "":
@@ -36,6 +40,9 @@ func (b *Birth) freeRound(ctx context.Context, s seen) error {
 	case alone:
 		b.wait("nodes that have this one in their join, for %v: if none comes, it creates a cluster", b.c.Look)
 		return nil
+	case twice != "" && (b.c.Expect == 1 || len(unborn)+1 < b.c.Expect):
+		b.complain("%s: give each its own node-id, or host name, and start it again; a node that is in no cluster yet can keep its data directory", twice)
+		return nil
 	case b.c.Expect == 1:
 		b.wait("a cluster to join: a node with join creates none unless bootstrap-expect says how many do")
 		return nil
@@ -45,6 +52,22 @@ func (b *Birth) freeRound(ctx context.Context, s seen) error {
 		return nil
 	}
 	return b.propose(ctx, s, unborn)
+}
+
+// nameTwice says which name several nodes have, or returns "".
+func (b *Birth) nameTwice(members []Peer) string {
+	disks := map[string][]string{b.node: {b.disk}}
+	for _, p := range members {
+		if !slices.Contains(disks[p.Node], p.Disk) {
+			disks[p.Node] = append(disks[p.Node], p.Disk)
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(disks)) {
+		if n := len(disks[node]); n > 1 {
+			return fmt.Sprintf("%d nodes have the same name, %s", n, node)
+		}
+	}
+	return ""
 }
 
 // create makes this node the only founder of a cluster.

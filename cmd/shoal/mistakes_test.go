@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -264,7 +265,7 @@ func newScene(t *testing.T) *strings.Replacer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := owned.Close(); err != nil {
+	if err := errors.Join(owned.SetBirth("cluster", 1), owned.Close()); err != nil {
 		t.Fatal(err)
 	}
 	free, err := listener.UnusedPort()

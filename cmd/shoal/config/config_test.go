@@ -157,6 +157,12 @@ func TestNameOfTheDataDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close() // in use, as by the node whose configuration is printed
+	if c, err := load(t, nil, "--data-dir="+dir); err != nil || c.NodeID == "former-host" {
+		t.Errorf("a node that is in no cluster yet keeps its name: %v", err)
+	}
+	if err := d.SetBirth("cluster", 1); err != nil {
+		t.Fatal(err)
+	}
 	for _, tc := range []struct {
 		args                []string
 		id, advertise, from string

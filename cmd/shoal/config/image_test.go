@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ func storeNode(t *testing.T, dir, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Close(); err != nil {
+	if err := errors.Join(d.SetBirth("cluster", 1), d.Close()); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -205,13 +205,13 @@ func (c *draft) check() []error {
 
 // deriveNodeID takes the name that is stored in the data directory. So a container that is
 // created again on the same volume with another host name is still the same node. If the
-// directory is new, or its name cannot be read, default-node-id or the host name is used.
+// node is in no cluster yet, or its name cannot be read, default-node-id or the host name is used.
 func (c *draft) deriveNodeID() error {
 	if c.NodeID != "" {
 		c.nameIsGiven = true
 		return nil
 	}
-	if id, err := storage.ReadIdentity(c.DataDir); err == nil {
+	if id, err := storage.ReadIdentity(c.DataDir); err == nil && !id.IsUnbound() {
 		c.NodeID = id.NodeID
 		c.origin["node-id"] = source{fromFile, "the data directory", id.NodeID}
 		return nil
