@@ -99,24 +99,32 @@ func (t *Trust) Guarded() bool { return t.now.Load() != nil }
 // read reads the files and puts their contents in force, all or nothing.
 func (t *Trust) read() error {
 	s := &secrets{pool: x509.NewCertPool()}
-	pem, err := watch.ReadPEM(t.c.CAFile)
-	if err != nil {
-		return fmt.Errorf("read cluster-ca: %w", err)
+	var keysErr error
+	if s.gossipKeys, keysErr = readKeys(t.c.GossipKeyFile); keysErr != nil {
+		keysErr = fmt.Errorf("read gossip-key-file: %w", keysErr)
 	}
-	if !s.pool.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("read cluster-ca: no PEM certificate in %s", t.c.CAFile)
-	}
-	if s.cert, err = loadPair(t.c); err != nil {
+	if err := errors.Join(t.readCertificates(s), keysErr); err != nil {
 		return err
-	}
-	if err := t.checkOwn(s); err != nil {
-		return fmt.Errorf("cluster-cert %s: %w", t.c.CertFile, err)
-	}
-	if s.gossipKeys, err = readKeys(t.c.GossipKeyFile); err != nil {
-		return fmt.Errorf("read gossip-key-file: %w", err)
 	}
 	if again := t.now.Swap(s) != nil; again && t.c.Changed != nil {
 		return t.c.Changed(s.gossipKeys)
+	}
+	return nil
+}
+
+func (t *Trust) readCertificates(s *secrets) error {
+	pem, caErr := watch.ReadPEM(t.c.CAFile)
+	if caErr != nil {
+		caErr = fmt.Errorf("read cluster-ca: %w", caErr)
+	} else if !s.pool.AppendCertsFromPEM(pem) {
+		caErr = fmt.Errorf("read cluster-ca: no PEM certificate in %s", t.c.CAFile)
+	}
+	var pairErr error
+	if s.cert, pairErr = loadPair(t.c); caErr != nil || pairErr != nil {
+		return errors.Join(caErr, pairErr)
+	}
+	if err := t.checkOwn(s); err != nil {
+		return fmt.Errorf("cluster-cert %s: %w", t.c.CertFile, err)
 	}
 	return nil
 }

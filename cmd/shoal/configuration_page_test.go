@@ -71,7 +71,7 @@ All keys and all commands. A test writes this page from the program
 Each key can be a flag (` + "`--node-id=a`" + `), an environment variable (` + "`SHOAL_NODE_ID=a`" + `), or a line in the
 YAML file that ` + "`--config` or `SHOAL_CONFIG`" + ` names (` + "`node-id: a`" + `). Flags win over the environment, the
 environment over the file, and the file over the defaults. ` + "`shoal config`" + ` prints the result, and where each
-value comes from. [Sections](#sections) can only be in the file.
+value comes from. [Sections](#sections) can only be in the file. [` + "`shoal config check`" + `](#shoal-config-check) finds mistakes in all files before a start.
 
 ## Values
 

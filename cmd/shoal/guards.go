@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -26,21 +27,14 @@ type guards struct {
 	own map[string]ownGuards
 }
 
-// openGuards opens the configured guards and gives them to the broker.
+// openGuards opens the configured guards and gives them to the broker. Its error has those of all guards.
 func openGuards(c *config.Config, log *slog.Logger, w *watch.Watcher, b *broker.Config) (*guards, error) {
 	g := &guards{log: log, watcher: w}
-	if err := g.authentication(c); err != nil {
-		g.close()
-		return nil, err
-	}
+	err := g.authentication(c)
 	if c.Authenticates() {
 		b.Authenticator, b.Enhanced = g.chain, g.chain
 	}
-	if err := g.authorization(c, b); err != nil {
-		g.close()
-		return nil, err
-	}
-	if err := g.openOwn(c, b); err != nil {
+	if err := errors.Join(err, g.authorization(c, b), g.openOwn(c, b)); err != nil {
 		g.close()
 		return nil, err
 	}
@@ -62,14 +56,16 @@ func (g *guards) authentication(c *config.Config) error {
 	if c.PasswordFile != "" {
 		parts = append([]config.Authentication{{PasswordFile: c.PasswordFile}}, parts...)
 	}
+	var errs []error
 	for i := range parts {
 		part, err := g.part(&parts[i])
 		if err != nil {
-			return fmt.Errorf("open authentication: %w", err)
+			errs = append(errs, fmt.Errorf("open authentication: %w", err))
+			continue
 		}
 		g.chain = append(g.chain, part)
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 // authorization gives the configured access rules to the broker. If there are none but
@@ -108,6 +104,9 @@ func (g *guards) part(a *config.Authentication) (access.Authenticator, error) {
 		return g.tokens(a.JWT)
 	}
 	h := a.HTTP
+	if h == nil { // config check goes on after errors
+		return nil, errors.New("a part names no method")
+	}
 	b, err := auth.NewCallback(auth.CallbackConfig{
 		URL: h.URL, Method: h.Method, Body: h.Body, Client: httpClient(&h.Client), Timeout: time.Duration(h.Timeout),
 		CacheAllowed: time.Duration(h.CacheAllowed), CacheDenied: time.Duration(h.CacheDenied),

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/shoalmq/shoal/broker"
@@ -18,6 +19,7 @@ type ownGuards struct {
 // openOwn opens the guards of the listeners that have their own. node has those of the node.
 func (g *guards) openOwn(c *config.Config, node *broker.Config) error {
 	g.own = map[string]ownGuards{}
+	var errs []error
 	for _, l := range c.AllListeners {
 		if !l.Authenticates() && !l.HasRules() {
 			continue
@@ -26,7 +28,8 @@ func (g *guards) openOwn(c *config.Config, node *broker.Config) error {
 		keys := &config.Config{PasswordFile: l.PasswordFile, Authentication: l.Authentication, ACLFile: l.ACLFile, ACLRules: l.ACLRules}
 		opened, err := openGuards(keys, g.log, g.watcher, &b)
 		if err != nil {
-			return fmt.Errorf("listener %s: %w", l.Name, err)
+			errs = append(errs, fmt.Errorf("listener %s: %w", l.Name, err))
+			continue
 		}
 		g.closers = append(g.closers, opened.close)
 		if !l.HasRules() && node.Authorizer != nil {
@@ -34,7 +37,7 @@ func (g *guards) openOwn(c *config.Config, node *broker.Config) error {
 		}
 		g.own[l.Name] = ownGuards{b.Authenticator, b.Enhanced, b.Authorizer}
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 // guard gives a listener its own guards, if it has any.

@@ -69,31 +69,11 @@ func (s *httpListener) open(c *config.Config, w *watch.Watcher) (err error) {
 			return fmt.Errorf("open the audit log (http-audit-file): %w", err)
 		}
 	}
-	if c.HTTPTokenFile != "" {
-		load := func() error {
-			tokens, err := admin.ReadTokens(c.HTTPTokenFile)
-			if err == nil {
-				s.tokens.Store(&tokens)
-			}
-			return err
-		}
-		if err := w.Add("tokens of the HTTP API", []string{c.HTTPTokenFile}, load); err != nil {
-			return err
-		}
+	if err := s.readFiles(c, w); err != nil {
+		return err
 	}
 	if c.HTTPTLSCert == "" {
 		s.Listener, err = net.Listen("tcp", c.HTTPAddr)
-		return err
-	}
-	load := func() error {
-		cert, err := tls.LoadX509KeyPair(c.HTTPTLSCert, c.HTTPTLSKey)
-		if err != nil {
-			return fmt.Errorf("certificate %s and key %s: %w", c.HTTPTLSCert, c.HTTPTLSKey, err)
-		}
-		s.cert.Store(&cert)
-		return nil
-	}
-	if err := w.Add("TLS of the HTTP listener", []string{c.HTTPTLSCert, c.HTTPTLSKey}, load); err != nil {
 		return err
 	}
 	s.Listener, err = tls.Listen("tcp", c.HTTPAddr, &tls.Config{
@@ -101,6 +81,30 @@ func (s *httpListener) open(c *config.Config, w *watch.Watcher) (err error) {
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.cert.Load(), nil },
 	})
 	return err
+}
+
+// readFiles reads the tokens and the certificate, and has w read them again when they change.
+func (s *httpListener) readFiles(c *config.Config, w *watch.Watcher) error {
+	var tokensErr, certErr error
+	if c.HTTPTokenFile != "" {
+		tokensErr = w.Add("tokens of the HTTP API", []string{c.HTTPTokenFile}, func() error {
+			tokens, err := admin.ReadTokens(c.HTTPTokenFile)
+			if err == nil {
+				s.tokens.Store(&tokens)
+			}
+			return err
+		})
+	}
+	if c.HTTPTLSCert != "" && c.HTTPTLSKey != "" {
+		certErr = w.Add("TLS of the HTTP listener", []string{c.HTTPTLSCert, c.HTTPTLSKey}, func() error {
+			cert, err := watch.ReadKeyPair(c.HTTPTLSCert, c.HTTPTLSKey)
+			if err == nil {
+				s.cert.Store(&cert)
+			}
+			return err
+		})
+	}
+	return errors.Join(tokensErr, certErr)
 }
 
 // addr returns the listener's address, or nil if there is no listener.

@@ -178,6 +178,7 @@ type daemon struct {
 func (d *daemon) open() (err error) {
 	d.watcher = watch.New(d.log.With("component", "files", "node", d.config.NodeID))
 	d.surface.Registry().MustRegister(certificates{d.watcher}, buildInfo())
+	warn(d.config, d.log.With("component", "config", "node", d.config.NodeID))
 	if err := d.reserveListeners(); err != nil {
 		return err
 	}
@@ -188,7 +189,7 @@ func (d *daemon) open() (err error) {
 		d.tasks.Go(func() { d.tasks.fail(d.surface.Serve(d.http.Listener)) })
 	}
 	memory := limitMemory(d.config.MemoryLimit)
-	if most := int64(queueMemory(d.config.QueueMemory, memory)); most < d.config.QueueMemory {
+	if most := int64(queueMemory(d.config.QueueMemory, memory)); most < d.config.QueueMemory && d.config.MemoryLimit == 0 { // else warn has said so
 		d.log.Warn("queue-memory is more than half of memory-limit: stored messages get that half", "queue_memory", d.config.QueueMemory, "memory_limit", memory, "used", most)
 	}
 	b := d.brokerConfig(memory)
@@ -201,9 +202,6 @@ func (d *daemon) open() (err error) {
 	}
 	if d.guards, err = openGuards(d.config, b.Log, d.watcher, &b); err != nil {
 		return err
-	}
-	if d.config.InsecureCluster {
-		d.log.Warn("insecure-cluster: whoever reaches this node's ports for nodes can become one, and read and change everything", "gossip", d.config.GossipAddr, "rpc", d.config.RPCAddr)
 	}
 	c := d.clusterConfig(memory)
 	c.Events = b.Events
@@ -272,10 +270,7 @@ func (d *daemon) clusterConfig(memory int64) cluster.Config {
 		Listeners: d.listeners.describe(d.announced), Answer: d.answer,
 		Host: c.Host, Zone: c.Zone, FencingSocket: c.FencingSocket,
 		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards, Replicas: c.Replicas, RepairAfter: c.RepairAfter,
-		Trust: trust.Config{
-			CAFile: c.ClusterCA, CertFile: c.ClusterCert, KeyFile: c.ClusterKey, GossipKeyFile: c.GossipKeyFile,
-			Stage: trust.Stage(c.ClusterSecurity), Wildcards: c.ClusterWildcards, Names: c.ClusterNames, Watch: d.watcher,
-		},
+		Trust:          trustConfig(c, d.watcher),
 		Detection:      lease.Detections[c.FailureDetection],
 		SharedStrategy: c.SharedStrategy,
 		LogEngine:      c.LogEngine,
@@ -287,6 +282,13 @@ func (d *daemon) clusterConfig(memory int64) cluster.Config {
 		SingleCopy:      c.OverlappingSubscriptions == "single",
 		RouteCacheBytes: cacheMemory(memory),
 		Build:           build(), Log: d.log.Logger, Metrics: d.surface.Registry(),
+	}
+}
+
+func trustConfig(c *config.Config, w *watch.Watcher) trust.Config {
+	return trust.Config{
+		CAFile: c.ClusterCA, CertFile: c.ClusterCert, KeyFile: c.ClusterKey, GossipKeyFile: c.GossipKeyFile,
+		Stage: trust.Stage(c.ClusterSecurity), Wildcards: c.ClusterWildcards, Names: c.ClusterNames, Watch: w,
 	}
 }
 

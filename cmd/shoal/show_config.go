@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -21,8 +23,14 @@ func configCommand() *cobra.Command {
 		if err != nil {
 			return cli.Usage(err)
 		}
-		return output.Write(cmd.OutOrStdout(), c.Values(), c.WriteYAML)
+		if err := output.Write(cmd.OutOrStdout(), c.Values(), c.WriteYAML); err != nil {
+			return err
+		}
+		if found := examine(c, nil, fileChecks).Errors; len(found) > 0 {
+			return cli.Usage(errors.New(strings.Join(found, "\n")))
+		}
+		return nil
 	}
-	cmd.AddCommand(fromMosquittoCommand())
+	cmd.AddCommand(configCheckCommand(), fromMosquittoCommand())
 	return cmd
 }

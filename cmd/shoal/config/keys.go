@@ -24,7 +24,7 @@ type key struct {
 // keys is the table of all keys, in the order in which the help and the effective
 // configuration show them.
 var keys = []key{
-	fixed(text("node-id", "", "stable name of this node (default: the name stored in data-dir, or if data-dir is new, default-node-id or the host name)", nodeID, func(c *Config) *string { return &c.NodeID })),
+	fixed(text("node-id", "", "stable name of this node (default: the name stored in data-dir, or until the node is in a cluster, default-node-id or the host name)", nodeID, func(c *Config) *string { return &c.NodeID })),
 	fixed(text("default-node-id", "", "name of this node if node-id is not set and data-dir is new; nodes of a cluster take their host names instead (default: none)", nodeID, func(c *Config) *string { return &c.defaultNodeID })),
 	text("data-dir", "./data", "directory for all data of this node", dataDir, func(c *Config) *string { return &c.DataDir }),
 	listens("mqtt-addr", "127.0.0.1:1883", "MQTT listener", func(c *Config) *string { return &c.MQTTAddr }),

@@ -1,0 +1,138 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/listener"
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cluster/trust"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/storage"
+)
+
+// check examines one part of a configuration with the code that serve runs for it. It opens no
+// port, contacts nobody and changes no file. It returns all errors that it finds, joined, and logs
+// warnings as serve does. The configuration may be one of config.LoadPartly.
+type check func(c *config.Config, log *slog.Logger, w *watch.Watcher) error
+
+// fileChecks read the files that the configuration names. A new part of the node that reads files
+// adds its check here, and what is only suspicious to warners.
+var fileChecks = []check{checkListeners, checkHTTP, checkGuards, checkTrust}
+
+// diskChecks look at what the node writes to. Their result holds for the user who runs them.
+var diskChecks = []check{checkDataDir, checkOutputs}
+
+func checkListeners(c *config.Config, _ *slog.Logger, w *watch.Watcher) error {
+	var errs []error
+	for i := range c.AllListeners {
+		if l := &c.AllListeners[i]; l.TLS == nil || l.TLS.Cert != "" && l.TLS.Key != "" { // else config has said so
+			errs = append(errs, listener.Check(listenerConfig(l, w)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func checkHTTP(c *config.Config, _ *slog.Logger, w *watch.Watcher) error {
+	if c.HTTPAddr == "" {
+		return nil
+	}
+	return new(httpListener).readFiles(c, w)
+}
+
+func checkGuards(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
+	g, err := openGuards(c, log, w, new(broker.Config))
+	if err == nil {
+		g.close()
+	}
+	return err
+}
+
+func checkTrust(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
+	t := trustConfig(c, w)
+	if slices.Contains([]string{t.CAFile, t.CertFile, t.KeyFile, t.GossipKeyFile}, "") {
+		return nil // there are none, or config has said which one is missing
+	}
+	t.Host, t.Log = c.AdvertiseHost, log
+	_, err := trust.Open(t)
+	return err
+}
+
+func checkDataDir(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
+	err := writableTree(c.DataDir)
+	if err == nil && c.NodeID != "" {
+		err = storage.Check(c.DataDir, storage.Options{NodeID: c.NodeID, MayRename: true})
+	}
+	if err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
+	return nil
+}
+
+// checkOutputs checks the places of the audit log and of Unix sockets.
+func checkOutputs(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
+	var errs []error
+	look := func(key, path string) {
+		if err := writable(path); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", key, err))
+		}
+	}
+	lookBeside := func(key, path string) {
+		dir := filepath.Dir(path)
+		if path != "" && path[0] != '@' && dir != filepath.Clean(c.DataDir) { // @ begins the name of an abstract socket
+			look(key, dir)
+		}
+	}
+	if _, err := os.Stat(c.HTTPAuditFile); c.HTTPAddr != "" && err == nil {
+		look("http-audit-file", c.HTTPAuditFile)
+	} else if c.HTTPAddr != "" && c.HTTPAuditFile != "" {
+		look("http-audit-file", filepath.Dir(c.HTTPAuditFile))
+	}
+	lookBeside("fencing-socket", c.FencingSocket)
+	for i := range c.AllListeners {
+		if network, path := c.AllListeners[i].Endpoint(); network == "unix" {
+			lookBeside("listener "+c.AllListeners[i].Name, path)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// writableTree checks a directory with all that is in it, or the one in which it would be made.
+func writableTree(dir string) error {
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+		for errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir) {
+			dir = filepath.Dir(dir)
+			_, err = os.Stat(dir)
+		}
+		return writable(dir)
+	}
+	return filepath.WalkDir(dir+string(filepath.Separator), func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Name() == "lost+found" {
+			return fs.SkipDir
+		}
+		if err == nil && (entry.IsDir() || entry.Type().IsRegular()) {
+			err = writable(path)
+		}
+		if errors.Is(err, fs.ErrNotExist) { // a running node has removed it
+			return nil
+		}
+		return err
+	})
+}
+
+func writable(path string) error {
+	err := mayWrite(path)
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("user %d cannot write to %s: %w; change its owner, or check as the user of the node", os.Getuid(), path, err)
+	case err != nil:
+		return fmt.Errorf("cannot write to %s: %w", path, err)
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package config
+
+import (
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+)
+
+// File returns the path of the configuration file, or "" if there is none.
+func (c *Config) File() string { return c.file }
+
+// unexpanded matches what a shell or a template would have replaced.
+var unexpanded = regexp.MustCompile(`\$\{[^}]*\}|\{\{[^}]*\}\}|^~/|^\$[A-Z_]+`)
+
+// Warnings returns the values that are valid but probably not meant, and those without effect.
+func (c *Config) Warnings() (all []string) {
+	warn := func(name, format string, args ...any) {
+		if s := c.origin[name]; s.kind != fromDefault {
+			all = append(all, s.where+": "+fmt.Sprintf(format, args...))
+		}
+	}
+	for _, k := range keys {
+		text := k.format(c)
+		if found := unexpanded.FindString(text); found != "" {
+			warn(k.name, "%s is taken as it is: Shoal replaces no variables and no ~", found)
+		} else if value.Trim(text) != text {
+			warn(k.name, "%q: the blanks or quotes are a part of the value", text)
+		}
+	}
+	for _, s := range sections {
+		if found := unexpanded.FindString(s.format(c)); found != "" {
+			all = append(all, fmt.Sprintf("%s: %s: %s is taken as it is: Shoal replaces no variables", c.file, s.name, found))
+		}
+	}
+	if c.MQTTSAddr == "" && c.WSSAddr == "" {
+		for _, name := range []string{"tls-cert", "tls-client-ca"} {
+			warn(name, "has no effect, and the file is not read: it is for mqtts-addr and wss-addr, which are off")
+		}
+	}
+	if c.TLS.ClientCA != "" && c.TLS.ClientCert == "none" {
+		warn("tls-client-ca", "has no effect: tls-client-cert is none")
+	}
+	if c.InsecureCluster {
+		warn("insecure-cluster", "whoever reaches this node's ports for nodes can become one, and read and change everything")
+	}
+	if c.MaxQueuedBytes > mostQueuedBytes {
+		warn("max-queued-bytes", "a queue gets %s at most", formatSize(mostQueuedBytes))
+	}
+	if c.MemoryLimit > 0 && c.QueueMemory > c.MemoryLimit/2 {
+		warn("queue-memory", "is more than half of memory-limit: stored messages get that half")
+	}
+	if i := slices.IndexFunc(c.Join, isRemoteIP); i >= 0 && (Loopback(c.GossipAddr) || Loopback(c.RPCAddr)) {
+		warn("join", "%s cannot reach this node: gossip-addr or rpc-addr is on loopback", c.Join[i])
+	}
+	for _, l := range c.AllListeners {
+		if c.namesByCertificate(&l) && l.TLS != nil && l.TLS.ClientCert == "none" {
+			all = append(all, fmt.Sprintf("listener %s: authentication by certificate has no effect here: the listener asks for none (client-ca)", l.Name))
+		}
+	}
+	return all
+}
+
+// mostQueuedBytes is the size at which a queue is full, whatever its limit says.
+const mostQueuedBytes = 2 << 30
+
+func isRemoteIP(target string) bool {
+	if host, _, err := net.SplitHostPort(target); err == nil {
+		target = host
+	}
+	ip := net.ParseIP(target)
+	return ip != nil && !ip.IsLoopback()
+}
+
+// namesByCertificate reports whether certificates are the only way to log in at the listener.
+func (c *Config) namesByCertificate(l *Listener) bool {
+	file, parts := c.PasswordFile, c.Authentication
+	if l.Authenticates() {
+		file, parts = l.PasswordFile, l.Authentication
+	}
+	return file == "" && len(parts) > 0 && !slices.ContainsFunc(parts, func(a Authentication) bool { return a.Certificate == nil })
+}
