@@ -120,8 +120,8 @@ spec:
             {{- with toString .Values.repairAfter | replace "false" "off" }}
             - --repair-after={{ . }}
             {{- end }}
-            - --log-level={{ .Values.log.level }}
-            - --log-format={{ .Values.log.format }}
+            - --log-level={{ lower .Values.log.level }}
+            - --log-format={{ lower .Values.log.format }}
             {{- if .Values.nodes.insecure }}
             - --insecure-cluster=true
             {{- else }}
@@ -141,7 +141,9 @@ spec:
             - --config=/etc/shoal/config/shoal.yaml
             {{- end }}
             {{- range $key, $value := .Values.config }}
-            - {{ printf "--%s=%v" $key (kindIs "float64" $value | ternary (int64 $value) $value) | quote }}
+            {{- if kindIs "slice" $value }}{{ $value = join "," $value }}{{ end }}
+            {{- if and (kindIs "float64" $value) (eq (floor $value) $value) }}{{ $value = int64 $value }}{{ end }}
+            - {{ printf "--%s=%v" $key $value | quote }}
             {{- end }}
             {{- with .Values.extraArgs }}
             {{- toYaml . | nindent 12 }}
@@ -243,7 +245,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
-          args: [fencing-agent, --fencing-socket=/run/shoal/fencing, --log-format={{ .Values.log.format }}]
+          args: [fencing-agent, --fencing-socket=/run/shoal/fencing, --log-format={{ lower .Values.log.format }}]
           {{- with .Values.fencingAgent.resources }}
           resources:
             {{- toYaml . | nindent 12 }}
