@@ -39,6 +39,7 @@ func (n *Node) live(ctx context.Context) {
 		})
 		n.tasks.Run(n.leadership.runLeaders)
 		n.tasks.Run(func(ctx context.Context) { task.Every(ctx, compareEvery, func() { n.clocks.Compare(ctx) }) })
+		n.tasks.Run(func(ctx context.Context) { n.clockSteps.Run(ctx, func() { n.clocks.Own() }) })
 		err = n.runProcesses(ctx)
 	}
 	switch removed := (*removedError)(nil); {

@@ -24,6 +24,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/early"
 	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/internal/compat"
+	"github.com/shoalmq/shoal/cluster/internal/timekeeper"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/peers"
@@ -57,6 +58,7 @@ type Node struct {
 	announcer  *announcer
 	suspicions *suspicions
 	reach      reach
+	clockSteps *timekeeper.Steps
 
 	clients atomic.Bool // set by ServesClients
 	once    sync.Once
@@ -173,7 +175,11 @@ func (n *Node) openNetwork() (err error) {
 	}
 	n.openPool(pc)
 	others := peers.New(n.config.NodeID, n.pool, &n.replicas, n.view, func() []gossip.Member { return n.gossip.Members() }, n.clusterID)
+	if n.clockSteps, err = timekeeper.OpenSteps(n.logs.Group(0)); err != nil {
+		return err
+	}
 	n.clocks = peers.NewClocks(others, n.config.Clocks)
+	n.clocks.Steps = n.clockSteps.Read
 	n.Links = link.New(outbound.Config{
 		Tasks: n.tasks, Log: n.log, Ready: n.Ready, Space: n.watch, AwaitsDisk: n.watch.IsAwaited, MaxWillBytes: n.config.MaxWillBytes,
 		OpensRefused: n.metrics.OpensRefused, TakeoverAsked: n.metrics.TakeoverAsked,

@@ -23,6 +23,8 @@ type Clocks struct {
 	// Look is how often a leader checks a boot-time clock that may jump in tests; 0 for a real
 	// one.
 	Look time.Duration
+	// Steps, if not nil, calls read and adds how the wall clock was set. It is set before the first call of Own.
+	Steps func(read func() *shoalpb.ClockReading) *shoalpb.ClockReading
 	// Offsets says by how much the wall clock of each other node is ahead; nil before the
 	// first comparison.
 	Offsets atomic.Pointer[map[string]time.Duration]
@@ -41,13 +43,26 @@ func (c *Clocks) Wall() uint64 { return uint64(max(c.real().UnixMilli(), 0)) }
 
 // Own reads this node's clocks.
 func (c *Clocks) Own() *shoalpb.ClockReading {
-	return &shoalpb.ClockReading{Node: c.peers.Node(), Machine: c.machine, UptimeMs: uint64(c.Boot().Milliseconds()), WallMs: c.Wall()}
+	if c.Steps == nil {
+		return c.readOwn()
+	}
+	return c.Steps(c.readOwn)
+}
+
+// readOwn reads both clocks at one moment. A pause of the process between them would look like a step.
+func (c *Clocks) readOwn() *shoalpb.ClockReading {
+	for {
+		if up, wall := c.Boot(), c.Wall(); c.Boot()-up < 100*time.Millisecond {
+			return &shoalpb.ClockReading{Node: c.peers.Node(), Machine: c.machine, UptimeMs: uint64(up.Milliseconds()), WallMs: wall}
+		}
+	}
 }
 
 // Tell adds this node's clocks to the answer to a Hello.
 func (c *Clocks) Tell(reply *shoalpb.HelloReply) {
 	own := c.Own()
 	reply.Machine, reply.UptimeMs, reply.WallMs = own.Machine, own.UptimeMs, own.WallMs
+	reply.SetBackMs, reply.SetBackForMs, reply.SetForwardMs = own.SetBackMs, own.SetBackForMs, own.SetForwardMs
 }
 
 // Ask reads the clocks of other nodes, and leaves out those that do not answer. Once half of them have
@@ -81,7 +96,10 @@ func (c *Clocks) read(ctx context.Context, node string) *shoalpb.ClockReading {
 	if err != nil || r.WallMs == 0 {
 		return nil
 	}
-	return &shoalpb.ClockReading{Node: node, Machine: r.Machine, UptimeMs: r.UptimeMs, WallMs: r.WallMs}
+	return &shoalpb.ClockReading{
+		Node: node, Machine: r.Machine, UptimeMs: r.UptimeMs, WallMs: r.WallMs,
+		SetBackMs: r.SetBackMs, SetBackForMs: r.SetBackForMs, SetForwardMs: r.SetForwardMs,
+	}
 }
 
 // Median returns the wall time of the cluster, which one wrong clock among three does not change: the median

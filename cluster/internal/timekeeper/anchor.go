@@ -63,12 +63,13 @@ func byUptime(anchor *shoalpb.Tick, now []*reading) (passed uint64, ok bool) {
 func byWall(anchor *shoalpb.Tick, now []*reading, voters int) (passed uint64, ok bool) {
 	var advances []int64
 	for _, r := range now {
-		from := anchor.WallMs
+		from, stepped := anchor.WallMs, int64(0)
 		if then := readingOf(anchor, r.Node); then != nil {
 			from = then.WallMs + then.SetBackMs
+			stepped = max(setForwardSince(then, r)-int64(then.SetBackMs), 0) // from has the steps that undo one back
 		}
 		if since := between(from, r.WallMs); since >= -agreement { // otherwise the clock is wrong, or was
-			advances = append(advances, max(since, 0))
+			advances = append(advances, max(since-stepped, 0))
 		}
 	}
 	slices.Sort(advances)
@@ -78,6 +79,14 @@ func byWall(anchor *shoalpb.Tick, now []*reading, voters int) (passed uint64, ok
 		}
 	}
 	return 0, false
+}
+
+// setForwardSince returns by how much a node has seen its wall clock being set forward between two readings.
+func setForwardSince(then, now *reading) int64 {
+	if now.SetForwardMs < then.SetForwardMs { // it has another disk
+		return int64(now.SetForwardMs)
+	}
+	return between(then.SetForwardMs, now.SetForwardMs)
 }
 
 // fits reports whether a reading is what an anchor predicts for this time of the group's clock. If the
@@ -92,7 +101,7 @@ func fits(anchor *shoalpb.Tick, clockMs uint64, r *reading, readings bool) bool 
 	}
 	then := readingOf(anchor, r.Node)
 	switch {
-	case then == nil, then.Machine != r.Machine, then.SetBackMs > 0 && passed >= int64(then.SetBackForMs):
+	case then == nil, then.Machine != r.Machine, then.SetForwardMs != r.SetForwardMs, then.SetBackMs > 0 && passed >= int64(then.SetBackForMs):
 		return false
 	case r.Machine != 0 && isOff(between(then.UptimeMs, r.UptimeMs)-passed):
 		return false
@@ -103,11 +112,13 @@ func fits(anchor *shoalpb.Tick, clockMs uint64, r *reading, readings bool) bool 
 // noteSetBack notes in a new reading how far its wall clock is behind the latest time that it has shown, given an
 // earlier anchor.
 func noteSetBack(anchor *shoalpb.Tick, clockMs uint64, r *reading) {
-	then := readingOf(anchor, r.Node)
-	if then == nil {
-		return
+	if then := readingOf(anchor, r.Node); then != nil {
+		carrySetBack(then, max(between(anchor.ClockMs, clockMs), 0), r)
 	}
-	passed := max(between(anchor.ClockMs, clockMs), 0)
+}
+
+// carrySetBack does the same, given an earlier reading and the time since. It keeps a larger step that r has already.
+func carrySetBack(then *reading, passed int64, r *reading) {
 	step, earlier, left := between(r.WallMs, then.WallMs)+passed, int64(then.SetBackMs), int64(then.SetBackForMs)-passed
 	if left <= 0 {
 		earlier = 0
@@ -115,7 +126,7 @@ func noteSetBack(anchor *shoalpb.Tick, clockMs uint64, r *reading) {
 	if step > agreement {
 		left = setBackMemory
 	}
-	if total := step + earlier; total > agreement && left > 0 {
+	if total := step + earlier; total > max(agreement, int64(r.SetBackMs)) && left > 0 {
 		r.SetBackMs, r.SetBackForMs = uint64(total), uint64(left)
 	}
 }

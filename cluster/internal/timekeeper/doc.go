@@ -15,4 +15,7 @@
 // An anchor that is out of date would turn a step of a wall clock, or time that did not count, into downtime
 // at the next restart. So a leader replaces it before it serves, and whenever a clock has moved against the
 // group's. A clock that is set back may have been right before, so the anchor keeps its former time for a day.
+//
+// A group without a leader cannot replace its anchor. So each node also records the steps of its own wall clock
+// on its disk (Steps), and its readings include them. What it has seen as a step is no downtime.
 package timekeeper

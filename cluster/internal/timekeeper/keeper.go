@@ -72,10 +72,12 @@ func (k *Keeper) Begin(ctx context.Context) {
 		return
 	}
 	if known && passed > margin {
-		clock.Raise(state.Anchor.ClockMs + passed - margin)
+		// The survey keeps its distance to the clock. With the present time, its readings would seem younger than they are.
+		to := state.Anchor.ClockMs + passed - margin
+		now.clockMs += to - min(to, clock.Now())
+		clock.Raise(to)
 	}
 	clock.SetLive()
-	now.clockMs, now.readings[0] = clock.Now(), k.Clocks.Own()
 	// Proposals keep their order, so nothing of this leader is committed before it.
 	k.Replica.Propose(ctx, k.anchor(state.Anchor, now), func(raftgroup.Result, error) {})
 }
