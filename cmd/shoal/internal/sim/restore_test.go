@@ -115,6 +115,19 @@ func (w *world) collect(at *process, c *client, see func(*packet.Publish)) {
 	}
 }
 
+// retainedTopics returns the topics that may have a retained message: also one that was never acknowledged may be stored.
+func (l *ledger) retainedTopics() map[string]bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	topics := map[string]bool{}
+	for _, m := range l.messages {
+		if m.retain {
+			topics[m.topic] = true
+		}
+	}
+	return topics
+}
+
 // checkRestoredAgain deletes the retained messages, adds a shard, and restores the same file again. That changes nothing.
 func (w *world) checkRestoredAgain(r *rand.Rand, old *ledger, clients []*client, file *backupFile) {
 	p := &probe{w, w.running, r, "cleaner"}
@@ -123,8 +136,10 @@ func (w *world) checkRestoredAgain(r *rand.Rand, old *ledger, clients []*client,
 		return
 	}
 	defer c.disconnect()
-	for topic := range old.lastRetained(time.Now()) {
-		c.publish(w.running, &packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, Retain: true})
+	for topic := range old.retainedTopics() {
+		if !c.publish(w.running, &packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, Retain: true}) {
+			return
+		}
 	}
 	addShards(w, r, 0)
 	if !w.awaitHealed() || !w.restore(r, file) {
