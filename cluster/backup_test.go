@@ -40,6 +40,13 @@ func (c *testCluster) backup(node string, w io.Writer) {
 // restore loads a backup.
 func (c *testCluster) restore(file []byte) {
 	c.t.Helper()
+	r := c.restoring(file)
+	eventually(c.t, "the backup is restored", func() error { return r.Run(c.t.Context()) })
+}
+
+// restoring returns what restore runs.
+func (c *testCluster) restoring(file []byte) *backup.Restore {
+	c.t.Helper()
 	contents, err := backup.Read(bytes.NewReader(file))
 	c.must(err)
 	b := c.up()[0].Backups
@@ -54,7 +61,7 @@ func (c *testCluster) restore(file []byte) {
 		}
 		return b.Load(ctx, shard, part)
 	}
-	eventually(c.t, "the backup is restored", func() error { return r.Run(c.t.Context()) })
+	return r
 }
 
 // retained returns the retained messages of all shards, and the routes of durable sessions.

@@ -2,11 +2,15 @@ package cluster
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/shard"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // TestRestoreAfterShardsWereAdded: a client deletes a retained message after a restore, its topic moves to a new
@@ -77,4 +81,49 @@ func TestBackupAtWrongClock(t *testing.T) {
 	if age := time.Duration(int64(c.node("n2").clocks.Wall())-begin.AtMs) * time.Millisecond; age.Abs() > clockSlack {
 		t.Errorf("the backup is %v old", age)
 	}
+}
+
+// TestPublishDuringRestore: at no node and at no step of a restore can a message without a client pass a subscription that is
+// still to come. Directly after the restore, it is accepted.
+func TestPublishDuringRestore(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	from, file := newCluster(t, 1, 1), &bytes.Buffer{}
+	d := newDevice(from, "sub")
+	d.subscribes("t", 1, "n1")
+	d.hangUp()
+	from.backup("n1", file)
+	to := newScenario(t, 3, 2)
+	to.lead(1, "n1")
+	to.lead(2, "n1") // so the others have to ask
+	r, refused := to.restoring(file.Bytes()), 0
+	load := r.Load
+	r.Load = func(ctx context.Context, shard uint32, l *shoalpb.Load) (*shoalpb.LoadReply, error) {
+		for _, n := range to.up() {
+			if l.GetSource() == 0 && l != nil { // the restore begins or ends
+				break
+			}
+			for _, err := range []error{
+				n.Publish(ctx, &shoalpb.Message{Topic: "t", Qos: 1, Payload: []byte("during")}),
+				n.ClearRetained(ctx, []string{"t"}),
+			} {
+				if refused++; !errors.Is(err, backup.ErrRestoring) {
+					t.Fatalf("%s answers %v", n.config.NodeID, err)
+				}
+			}
+		}
+		return load(ctx, shard, l)
+	}
+	eventually(t, "the backup is restored", func() error { return r.Run(t.Context()) })
+	if refused == 0 {
+		t.Error("nothing was published")
+	}
+	for _, name := range to.names {
+		to.must(to.node(name).Publish(t.Context(), &shoalpb.Message{Topic: "t", Qos: 1, Payload: []byte(name)}))
+	}
+	to.shard(to.node("n1").view.ShardOf("sub"), func(m *shard.Machine) {
+		if queued := m.Stats().Queued; queued != 3 {
+			t.Errorf("%d messages are queued, want 3", queued)
+		}
+	})
 }

@@ -33,6 +33,9 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 		}
 		return r
 	}
+	if req.OnlyAsk {
+		return tellRestoring(ctx, g)
+	}
 	replica := raftgroup.Group[*leader.Machine]{Replica: g}
 	var load *shoalpb.Load
 	if len(req.Load) > 0 {

@@ -45,24 +45,13 @@ func (s *Source) Hold(ctx context.Context, req *shoalpb.HoldRequest, send func(*
 	if g == nil {
 		return raftgroup.ErrNotLeader
 	}
-	if err := isWhole(g); err != nil {
-		return err
+	if isLoading(g) { // a backup of it could replace the one that is being restored
+		return status.Error(codes.FailedPrecondition, ErrRestoring.Error())
 	}
 	if err := checkpoint(ctx, g); err != nil {
 		return err
 	}
 	return s.Leads.Hold(ctx, req.Group, func(term uint64) error { return send(&shoalpb.HoldReply{Term: term}) })
-}
-
-// isWhole returns an error if a shard has only a part of its sessions, because they are being
-// restored. A backup of it could replace the one that is needed for that.
-func isWhole(g *raftgroup.Replica) (err error) {
-	raftgroup.Group[*leader.Machine]{Replica: g}.Read(func(m *leader.Machine) {
-		if m.Loading().Backup != "" {
-			err = status.Error(codes.FailedPrecondition, "the cluster is being restored: wait for the end of \"shoal restore\"")
-		}
-	})
-	return err
 }
 
 // Copy sends a shard's part of a backup. The first block comes when it is decided which state

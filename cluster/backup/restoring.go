@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
+)
+
+// ErrRestoring is returned for what has to wait for the end of a restore.
+var ErrRestoring = errors.New(`the cluster is being restored: wait for the end of "shoal restore", or run it again if it was interrupted`)
+
+// CheckNoRestore returns ErrRestoring during a restore, and another error if no shard has answered before ctx ends.
+//
+// Any shard with slots can tell: a restore loads nothing before all of them have begun, and ends none before all nodes know
+// all subscriptions. So a shard without a leader delays nothing.
+func (t *Taker) CheckNoRestore(ctx context.Context) error {
+	for {
+		for _, group := range t.nearestShards() {
+			switch r := t.askRestoring(ctx, group); {
+			case r.NotLeader:
+			case r.Restoring:
+				return ErrRestoring
+			default:
+				return nil
+			}
+		}
+		if task.Pause(ctx, peers.RetryDelay); ctx.Err() != nil {
+			return fmt.Errorf("nothing was published, because no shard's leader answers: %w", ctx.Err())
+		}
+	}
+}
+
+// nearestShards returns shards with slots: first those that this node leads, and last those without a known leader.
+func (t *Taker) nearestShards() []uint32 {
+	var all, own, others, unknown []uint32
+	t.Peers.View().Read(func(d *routing.Machine) { all = d.Registers() })
+	for _, group := range all {
+		switch t.Peers.Leader(group) {
+		case t.Peers.Node():
+			own = append(own, group)
+		case "":
+			unknown = append(unknown, group)
+		default:
+			others = append(others, group)
+		}
+	}
+	return slices.Concat(own, others, unknown)
+}
+
+// askRestoring asks the leader of a shard once. The reply has NotLeader if there is no answer.
+func (t *Taker) askRestoring(ctx context.Context, group uint32) *shoalpb.LoadReply {
+	req := &shoalpb.LoadRequest{Group: group, OnlyAsk: true}
+	if r := t.Source.AcceptLoad(ctx, req); !r.NotLeader {
+		return r
+	}
+	r, err := peers.AskLeader(ctx, t.Peers, group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.LoadReply, error) {
+		return p.Load(ctx, req)
+	})
+	if err != nil {
+		return &shoalpb.LoadReply{NotLeader: true}
+	}
+	return r
+}
+
+// tellRestoring answers askRestoring. A leader that was replaced may not know of a restore, so it has to be confirmed.
+func tellRestoring(parent context.Context, g *raftgroup.Replica) *shoalpb.LoadReply {
+	ctx, cancel := context.WithTimeout(parent, peers.AskTimeout)
+	defer cancel()
+	if !g.LeadsAlone() && g.Confirm(ctx) != nil {
+		return &shoalpb.LoadReply{NotLeader: true}
+	}
+	return &shoalpb.LoadReply{Restoring: isLoading(g)}
+}
+
+// isLoading reports whether a shard has only a part of its sessions, because they are being restored.
+func isLoading(g *raftgroup.Replica) (yes bool) {
+	leader.Replica{Replica: g}.Read(func(m *leader.Machine) { yes = m.Loading().Backup != "" })
+	return yes
+}
