@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster/stream"
-
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/cluster/raftgroup"
@@ -31,6 +29,9 @@ type Recovered struct {
 	Lost []string `json:"lost"`
 	// Copied has the groups that came from other disks, and the node of each.
 	Copied map[string]string `json:"copied,omitempty"`
+	// Incomplete has the kept shards that may lack sessions and retained messages which had moved between shards, and in
+	// how many of the directory.Slots slots.
+	Incomplete map[string]int `json:"incomplete,omitempty"`
 }
 
 // Recover makes a cluster of one node from a data directory, when the majority of its cluster, or of
@@ -41,8 +42,8 @@ type Recovered struct {
 // may be delivered twice.
 //
 // The result is a new cluster with a new id, so it refuses nodes of the old cluster that turn
-// up later: they may join after their disks have been emptied. Recover appends two entries to
-// the log of each group: a configuration with this server alone, and a Recover. Before that it gives
+// up later: they may join after their disks have been emptied. Recover appends entries to the log of each
+// group: a configuration with this server alone, a Recover, and what planSlots finds missing. Before that it gives
 // the disk its new cluster, because a disk with one such entry must never meet the others again. If it
 // is interrupted, no node starts with the disk until Recover has run again, from the beginning. The
 // other disks do not change.
@@ -100,6 +101,13 @@ type recovery struct {
 	out    Recovered
 	entry  shoalpb.Recover
 	from   map[uint32]remains // the groups that come from other disks
+
+	// planSlots sets these. The first three are fields of the directory's Recover, and returns has the proposals
+	// that follow the Recover of a shard.
+	added     []uint64
+	slots     []uint32
+	transfers uint64
+	returns   map[uint32][]*shoalpb.Proposal
 }
 
 // identify returns the identity of a disk that was part of a cluster.
@@ -173,7 +181,7 @@ func (r *recovery) plan() error {
 	}
 	r.entry = shoalpb.Recover{ClusterId: r.out.ClusterID, Server: &shoalpb.NodeDisk{Node: r.out.Node, Disk: r.out.Disk}, Shards: uint32(shards)}
 	r.from, r.out.Copied = make(map[uint32]remains), make(map[string]string)
-	inDirectory := uint32(0)
+	newest := map[uint32]remains{}
 	for group := range r.entry.Shards + 1 {
 		d, known, err := r.newest(group)
 		switch {
@@ -184,20 +192,15 @@ func (r *recovery) plan() error {
 		case !known:
 			r.out.Lost = append(r.out.Lost, raftgroup.Name(group))
 			continue
-		case group == 0:
-			inDirectory = uint32(d.dir.Identity().Shards)
-		case group > inDirectory: // it was added later, so nobody finds what it has
-			r.entry.Kept = append(r.entry.Kept, group)
-			r.out.Lost = append(r.out.Lost, raftgroup.Name(group))
-		default:
+		case group > 0:
 			r.entry.Kept = append(r.entry.Kept, group)
 			r.out.Kept = append(r.out.Kept, raftgroup.Name(group))
 		}
-		if d != r.remains {
+		if newest[group] = d; d != r.remains {
 			r.from[group], r.out.Copied[raftgroup.Name(group)] = d, d.dir.Identity().NodeID
 		}
 	}
-	return nil
+	return r.planSlots(newest)
 }
 
 func (r *recovery) run() error {
@@ -279,7 +282,7 @@ func isRecovery(l *raft.Log) bool {
 		return true
 	}
 	var e shoalpb.Entry
-	return l.Type == raft.LogCommand && e.UnmarshalVT(l.Data) == nil && len(e.Proposals) == 1 && e.Proposals[0].Recover != nil
+	return l.Type == raft.LogCommand && e.UnmarshalVT(l.Data) == nil && len(e.Proposals) == 1 && (e.Proposals[0].Recover != nil || isReturn(&e))
 }
 
 // copyFrom makes this disk's copy of a group like that of another disk, which knows more. Until then this disk
@@ -400,7 +403,7 @@ func cutAfter(log *storage.GroupLog, index uint64) error {
 // copyBytes is the size of the parts in which copyLog writes entries.
 const copyBytes = 4 << 20
 
-// extend appends the two entries, in a higher term than the group ever had. They replace those of an interrupted
+// extend appends the entries of the recovery, in a higher term than the group ever had. They replace those of an interrupted
 // recovery, which may have lacked shards that are here now.
 func (r *recovery) extend(group uint32) error {
 	end, last, err := r.ends(group)
@@ -416,17 +419,22 @@ func (r *recovery) extend(group uint32) error {
 	if err := log.SetUint64(raftgroup.KeyCurrentTerm, term); err != nil {
 		return err
 	}
-	e := &shoalpb.Entry{Format: stream.FirstFormat, Proposals: []*shoalpb.Proposal{{Recover: &r.entry}}}
-	data, err := e.MarshalVT()
-	if err != nil {
-		return err
+	alone := raft.Configuration{Servers: raftgroup.Voters([]string{r.out.Node + "/" + r.out.Disk})}
+	list := []*raft.Log{{Index: last.index + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)}}
+	for i, e := range r.entries(group) {
+		data, err := e.MarshalVT()
+		if err != nil {
+			return err
+		}
+		list = append(list, &raft.Log{Index: last.index + 2 + uint64(i), Term: term, Type: raft.LogCommand, Data: data})
 	}
 	if err := cutAfter(log, last.index); err != nil {
 		return err
 	}
-	alone := raft.Configuration{Servers: raftgroup.Voters([]string{r.out.Node + "/" + r.out.Disk})}
-	return log.StoreLogs([]*raft.Log{
-		{Index: last.index + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)},
-		{Index: last.index + 2, Term: term, Type: raft.LogCommand, Data: data},
-	})
+	for part := range slices.Chunk(list, copyBytes/returnBytes) {
+		if err := log.StoreLogs(part); err != nil {
+			return err
+		}
+	}
+	return nil
 }

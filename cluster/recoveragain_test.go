@@ -18,10 +18,9 @@ func halfRecover(t *testing.T, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opened := 0
 	dir, err := storage.Open(path, storage.Options{NodeID: id.NodeID, OpenFile: func(name string, flag int, perm os.FileMode) (*os.File, error) {
 		if filepath.Base(name) == "state-1.db" {
-			if opened++; opened > 1 { // to read it, and to extend it
+			if now, _ := storage.ReadIdentity(path); now.Recovering { // to extend it
 				return nil, &fs.PathError{Op: "open", Path: name, Err: syscall.EMFILE}
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -69,9 +70,12 @@ func TestRecoverAfterEachStep(t *testing.T) {
 				t.Fatalf("n3 is not older: %v, %v", own, best)
 			}
 			var steps []string
+			var copying sync.Mutex // the log also flushes in the background
 			id, err := storage.ReadIdentity(n3)
 			c.must(err)
 			dir, err := storage.Open(n3, storage.Options{NodeID: "n3", BeforeSync: func(string) {
+				copying.Lock()
+				defer copying.Unlock()
 				step := filepath.Join(c.dir, fmt.Sprint("step", len(steps)))
 				if err := os.CopyFS(step, os.DirFS(n3)); err != nil {
 					t.Error(err)
@@ -168,7 +172,7 @@ func TestRecoverAgainWithMoreDisks(t *testing.T) {
 }
 
 // TestRecoverWithOlderDirectory: the only copy of the directory that is left does not know of a shard that was added later.
-// The shard is lost, and the operator is told. It can be added again.
+// The shard keeps its sessions all the same, and more shards can be added.
 //
 //test:long
 func TestRecoverWithOlderDirectory(t *testing.T) {
@@ -190,14 +194,15 @@ func TestRecoverWithOlderDirectory(t *testing.T) {
 	})
 	r, err := Recover(n2, nil, filepath.Join(c.dir, "n1"))
 	c.must(err)
-	if !slices.Equal(r.Kept, []string{"shard-1"}) || !slices.Equal(r.Lost, []string{"shard-2"}) {
+	if !slices.Equal(r.Kept, []string{"shard-1", "shard-2"}) || len(r.Lost)+len(r.Incomplete) > 0 {
 		t.Errorf("recovered %+v", r)
 	}
 	n := c.start("n2")
 	eventually(t, "n2 is ready", n.Ready)
-	c.addShards(2)()
-	late, pub := newDevice(c, c.clientIn(2, "late")), newDevice(c, c.clientIn(1, "pub"))
+	c.addShards(3)()
+	late, pub := newDevice(c, c.clientIn(3, "late")), newDevice(c, c.clientIn(1, "pub"))
 	late.subscribes("a", 2, "n2")
 	pub.publishes("a", 2, "one", "n2")
 	late.gets("n2", "one")
+	sub.gets("n2", "one")
 }

@@ -110,6 +110,10 @@ func (m *Machine) applyRecover(r *shoalpb.Recover, eff *Effects) string {
 	if m.clusterID == "" {
 		return "the cluster is not born"
 	}
+	if reason := m.refuseCorrection(r); reason != "" {
+		return reason
+	}
+	m.correct(r)
 	shards := m.Shards()
 	if m.version >= stream.FormatCharges {
 		shards = max(shards, r.Shards) // this copy may not know of shards that were added later; they may be added again

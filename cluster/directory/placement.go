@@ -122,7 +122,7 @@ func (p *placements) RegisterOfSlot(slot int) uint32 {
 	if p.retained {
 		return p.ShardOfSlot(slot)
 	}
-	return firstShardOf(slot, p.founded)
+	return FirstShardOf(slot, p.founded)
 }
 
 // Registers returns the shards that keep retained messages. Shards that were just added are not among
@@ -147,11 +147,11 @@ func (p *placements) FirstRegisterOf(topic string) uint32 {
 
 // FirstRegisterOf returns the same for a cluster that was born with this many shards.
 func FirstRegisterOf(topic string, founded uint32) uint32 {
-	return firstShardOf(RegisterSlot(topic), founded)
+	return FirstShardOf(RegisterSlot(topic), founded)
 }
 
-// firstShardOf returns the shard that a slot has at birth.
-func firstShardOf(slot int, founded uint32) uint32 {
+// FirstShardOf returns the shard that a slot has at birth.
+func FirstShardOf(slot int, founded uint32) uint32 {
 	if founded == 0 {
 		return 0
 	}
@@ -198,7 +198,7 @@ func (p *placements) shardOn(node string) uint32 {
 func (p *placements) create(b *shoalpb.Birth) {
 	p.slots, p.founded, p.replicas = make([]uint32, Slots), b.Shards, b.Replicas
 	for i := range p.slots {
-		p.slots[i] = firstShardOf(i, p.founded)
+		p.slots[i] = FirstShardOf(i, p.founded)
 	}
 	for _, replicas := range Place(b.Shards, p.ReplicaCount(), b.Members) {
 		p.placement = append(p.placement, Placement{Replicas: replicas, Version: 1, Founders: replicas})

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 )
 
@@ -74,6 +75,10 @@ func groupsText(r cluster.Recovered) string {
 		lost = strings.Join(r.Lost, ", ") + " (they begin empty)"
 	}
 	text := fmt.Sprintf("Kept: %s. Lost: %s.\n", strings.Join(r.Kept, ", "), lost)
+	for _, shard := range slices.Sorted(maps.Keys(r.Incomplete)) {
+		text += fmt.Sprintf("Incomplete: %s may lack the sessions and retained messages of %d of the cluster's %d slots. They had moved between shards, and these disks have no complete copy.\n",
+			shard, r.Incomplete[shard], directory.Slots)
+	}
 	for _, group := range slices.Sorted(maps.Keys(r.Copied)) {
 		text += fmt.Sprintf("From the disk of node %s: %s.\n", r.Copied[group], group)
 	}

@@ -27,11 +27,13 @@ func TestClusterRecoverRefuses(t *testing.T) {
 func TestWriteRecovered(t *testing.T) {
 	var out bytes.Buffer
 	r := cluster.Recovered{Node: "n3", Former: "old", ClusterID: "new", Kept: []string{"shard-1", "shard-2"}, Lost: []string{"shard-3"}, Copied: map[string]string{"shard-2": "n1"}}
+	r.Incomplete = map[string]int{"shard-1": 16}
 	if err := writeRecovered(&out, r); err != nil {
 		t.Fatal(err)
 	}
 	want := `Cluster old is now cluster new, of node n3 alone.
 Kept: shard-1, shard-2. Lost: shard-3 (they begin empty).
+Incomplete: shard-1 may lack the sessions and retained messages of 16 of the cluster's 1024 slots. They had moved between shards, and these disks have no complete copy.
 From the disk of node n1: shard-2.
 Start this node; then start the others with empty data directories.
 `

@@ -1,0 +1,30 @@
+package directory
+
+import (
+	"slices"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// refuseCorrection returns what is wrong with the shards and slots of a Recover, or "".
+func (x *transfers) refuseCorrection(r *shoalpb.Recover) string {
+	shards := x.Shards() + uint32(len(r.Added))
+	if shards > MaxShards || r.Slots != nil && (len(r.Slots) != Slots || slices.Min(r.Slots) == 0 || slices.Max(r.Slots) > shards) {
+		return "the slots of the recovery do not fit its shards"
+	}
+	return ""
+}
+
+// correct takes over what a recovery has found in the shards themselves. The caller places the added shards.
+func (x *transfers) correct(r *shoalpb.Recover) {
+	for _, last := range r.Added {
+		addition := last / indexSpan
+		x.additions = max(x.additions, uint32(addition))
+		x.placement = append(x.placement, Placement{Version: 1, Before: addition * indexSpan})
+	}
+	if r.Slots == nil {
+		return
+	}
+	x.slots, x.retained = slices.Clone(r.Slots), x.retained || x.count == 0
+	x.count = max(x.count, r.Transfers, 1) // shards are told their slots only after a transfer
+}
