@@ -60,6 +60,9 @@ type Node struct {
 	reach      reach
 	clockSteps *timekeeper.Steps
 
+	// awaitsRoutes: the disk was recovered, and checkRecoveredRoutes has not succeeded yet.
+	awaitsRoutes atomic.Bool
+
 	clients atomic.Bool // set by ServesClients
 	once    sync.Once
 	closed  error
@@ -147,6 +150,7 @@ func (n *Node) open() (err error) {
 	}
 	id := n.dir.Identity()
 	n.disk, n.born = id.DiskID, id.ClusterID
+	n.awaitsRoutes.Store(id.Former != "")
 	n.self = raft.ServerID(n.config.NodeID + "/" + n.disk)
 	if err := n.openNetwork(); err != nil {
 		return err
@@ -267,6 +271,9 @@ func (n *Node) Ready() error {
 		return n.watch.trouble()
 	case !n.view.Lease.IsValid():
 		return withoutMajority(n, fmt.Errorf("no lease from the directory's leader: %s", n.view.Lease.Why()))
+	}
+	if err := n.checkRecoveredRoutes(); err != nil {
+		return err
 	}
 	return n.reach.why()
 }

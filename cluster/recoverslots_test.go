@@ -143,12 +143,15 @@ func TestRecoverInATransfer(t *testing.T) {
 			}
 			n := c.start("n1")
 			eventually(t, "n1 is ready", n.Ready)
+			isOwner := func(s directory.ShardTarget) bool { return s.Group == n.view.ShardOf(client) }
+			if !tc.gone && !slices.ContainsFunc(n.view.Routes.Match("a").Shards, isOwner) {
+				t.Fatal("the node is ready, and messages would miss the session")
+			}
 			sub := newDevice(c, client)
 			if tc.gone {
 				sub.subscribes("a", 1, "n1")
 				return
 			}
-			sub.gets("n1", "queued")
 			c.must(n.Publish(t.Context(), &shoalpb.Message{Topic: "a", Qos: 1, Payload: []byte("later")}))
 			sub.gets("n1", "queued", "later")
 			eventually(t, "the retained message is in its shard", func() (err error) {

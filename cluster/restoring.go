@@ -33,5 +33,10 @@ func (n *Node) unlessRestoring(parent context.Context, publish func(context.Cont
 	if err := n.Backups.CheckNoRestore(ctx); err != nil {
 		return err
 	}
+	if n.awaitsRoutes.Load() {
+		if err := n.Ready(); err != nil {
+			return err
+		}
+	}
 	return publish(ctx)
 }

@@ -40,6 +40,16 @@ func (m *Machine) Replays(yield func(Replay) bool) {
 	}
 }
 
+// HasUnsentRoutes reports whether the directory has yet to confirm route changes of this shard.
+func (m *Machine) HasUnsentRoutes() bool {
+	o := m.outboxes.Find(outbox.Directory)
+	if o == nil {
+		return false
+	}
+	first, next := o.Range()
+	return first < next
+}
+
 // RestoredRoutes returns the number of the shard's last route change while it loads a backup, and 0 otherwise.
 func (m *Machine) RestoredRoutes() uint64 {
 	o := m.outboxes.Find(outbox.Directory)
