@@ -112,7 +112,7 @@ func TestChartStarts(t *testing.T) {
 		"{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}, mqtts: {enabled: false}}}",
 		"auth: {existingSecret: people, acl: true}",
 		"{auth: {user: ''}, tls: {clientCert: require, existingSecret: certificate}}",
-		"{auth: {user: ''}, configFile: {authentication: [{jwt: {algorithms: [ES256], jwks-url: 'https://login.example.com/keys'}}]}}",
+		"{auth: {user: ''}, configFile: {authentication: [{jwt: {algorithms: [ES256], jwks-url: 'https://login.example.com/keys', issuer: 'https://login.example.com', audience: mqtt}}]}}",
 		"{listeners: {mqtts: {enabled: false}}, configFile: {listeners: [{name: factory, addr: ':8885', tls: {cert: /etc/shoal/clients/tls.crt, key: /etc/shoal/clients/tls.key}}]}}",
 		"nodes: {insecure: true}",
 		"nodes: {existingSecret: n, gossipSecret: y, security: accept}",
