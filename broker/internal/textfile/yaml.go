@@ -33,15 +33,30 @@ func ParseYAML(text []byte) (*yaml.Node, error) {
 	}
 }
 
-var tabIndent = regexp.MustCompile(`^( *| *- *)\t\s*\S`)
+// causes are lines that the parser refuses without saying why.
+var causes = []struct {
+	line *regexp.Regexp
+	is   string
+}{
+	{regexp.MustCompile(`^( *| *- *)\t\s*\S`), "is indented with a tab; YAML wants spaces"},
+	{regexp.MustCompile("^```"), "is a code fence of Markdown; remove it"},
+	{regexp.MustCompile(`^(<<<<<<<|>>>>>>>) `), "marks a conflict of a merge"},
+	{regexp.MustCompile(`"[A-Za-z]:\\[^\\]`), "has a backslash in double quotes, where it begins an escape; use single quotes"},
+	{regexp.MustCompile(`^[^"']*(: |- )\[?([%@]|\*([^\w]|$)|\[[\da-f:]*\]:)`), "has a value that begins with %, @, * or [; put it in quotes"},
+}
 
 // withCause replaces or completes an error of the parser, which often has the wrong line.
 func withCause(err error, text []byte) error {
 	n := 0
 	for line := range bytes.Lines(text) {
 		n++
-		if !bytes.HasPrefix(line, []byte("#")) && tabIndent.Match(line) {
-			return fmt.Errorf("line %d: is indented with a tab; YAML wants spaces", n)
+		if bytes.HasPrefix(line, []byte("#")) {
+			continue
+		}
+		for _, cause := range causes {
+			if found := cause.line.FindIndex(line); found != nil && found[1] <= len(beforeComment(line))+1 {
+				return fmt.Errorf("line %d: %s", n, cause.is)
+			}
 		}
 		if what := Lookalike(string(beforeComment(line))); what != "" {
 			return fmt.Errorf("%w; line %d has %s", err, n, what)
