@@ -28,10 +28,15 @@ func (*stream) reported() {}
 
 func (*stream) renew() {}
 
-// hungUp asks the socket below, if there is one.
-func (s *stream) hungUp() bool { return s.ask(hungUp) }
+// hungUp asks the connection if it can tell, and otherwise the socket below it.
+func (s *stream) hungUp() bool {
+	if c, ok := s.Conn.(interface{ HungUp() bool }); ok {
+		return c.HungUp()
+	}
+	return s.ask(hungUp)
+}
 
-// unread does the same.
+// unread asks the socket below the connection.
 func (s *stream) unread() bool { return s.ask(unread) }
 
 // ask calls question for the socket below the connection. Without one it returns false.

@@ -223,6 +223,13 @@ func (s *socket) take(b []byte) (n int, until time.Time, err error) {
 	}
 }
 
+// HungUp reports whether the next Read would return the end, as the kernel tells of a real socket.
+func (s *socket) HungUp() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.incoming) > 0 && s.incoming[0].data == nil && !s.incoming[0].arrives.After(time.Now())
+}
+
 func (s *socket) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
