@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/internal/ostest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
@@ -343,6 +344,9 @@ func TestEnoughMemoryAgain(t *testing.T) {
 //
 //test:norace
 func TestLongTopicsAreForgotten(t *testing.T) {
+	if !ostest.Linux {
+		t.Skip("a connection that waits in Read keeps its last topic for some more reads")
+	}
 	const clients = 200
 	_, used := bounded(1 << 30)
 	n := start(t)

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/brokertest"
+	"github.com/shoalmq/shoal/broker/internal/ostest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
@@ -157,6 +158,9 @@ func TestShortOfMemoryPausesPublishers(t *testing.T) {
 
 // QoS 0 goes to who is up to date; the slowest go when nothing else helps.
 func TestShortOfMemoryDropsQoS0AndClosesTheSlowest(t *testing.T) {
+	if !ostest.Linux {
+		t.Skip("without TCP_NOTSENT_LOWAT the kernel holds these messages, not the node")
+	}
 	n, use := shortOfMemory(t)
 	slow := n.connectNarrow(packet.V5, "slow")
 	slow.Subscribe("a", packet.QoS0)

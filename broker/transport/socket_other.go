@@ -32,9 +32,3 @@ type Socket struct {
 }
 
 func socketOf(Incoming) (*Socket, error) { return nil, nil }
-
-// hungUp returns false: the answer would require reading from the socket.
-func hungUp(int) bool { return false }
-
-// unread returns false: the answer is unknown.
-func unread(int) bool { return false }

@@ -24,6 +24,14 @@ func (s *stream) waits() bool { return s.reading.Load() }
 
 func (*stream) arm(*Conn, bool, bool, bool) {}
 
+// RemoteAddr returns the address of the listener for a client of a Unix socket, which has none.
+func (s *stream) RemoteAddr() net.Addr {
+	if _, ok := s.Conn.(*net.UnixConn); ok {
+		return s.LocalAddr()
+	}
+	return s.Conn.RemoteAddr()
+}
+
 func (*stream) reported() {}
 
 func (*stream) renew() {}
