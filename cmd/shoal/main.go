@@ -90,5 +90,6 @@ func untilSignal() (context.Context, context.CancelFunc) {
 func rootCommand() *cobra.Command {
 	return cli.Root("A clustered MQTT broker that acknowledges only what a majority of nodes has stored", pubsub.Commands(), operate.Commands(), []*cobra.Command{
 		serveCommand(), devCommand(), configCommand(), userCommand(), kubernetesSecretsCommand(), withUpgradeCheck(versionCommand()),
+		completionCommand(), manPagesCommand(),
 	})
 }
