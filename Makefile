@@ -17,7 +17,7 @@ RUNTEST = $(GO) run ./cmd/internal/runtest
 # The race detector needs a C compiler; .ci/setup installs one where it can.
 RACE = $(if $(shell command -v $$($(GO) env CC)),-race)
 
-.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console bench microbench chaos sim e2e-k8s race fuzz vuln openapi release helm-check clean
+.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console bench microbench chaos sim e2e-k8s race fuzz vuln openapi release install-check portable helm-check clean
 
 run: build
 	bin/shoal serve --data-dir ./data
@@ -42,7 +42,7 @@ test-analyses:
 
 # A part that fails does not keep the others from running.
 test-long: setup
-	$(RUNTEST) long; failed=$$?; $(MAKE) --no-print-directory -k -j1 race chaos && exit $$failed
+	$(RUNTEST) long; failed=$$?; $(MAKE) --no-print-directory -k -j1 portable race chaos && exit $$failed
 
 # race gives the race detector what the other sizes run without it, except whole processes.
 race: setup
@@ -128,9 +128,21 @@ fuzz:
 vuln:
 	$(GO) run $(GOVULNCHECK) ./cmd/shoal
 
-# release makes bin/release: programs, lists of their modules, checksums.
+# release makes bin/release: archives, packages, the chart, lists of modules, checksums.
+#   make release VERSION=v1.2.3 PLATFORMS='linux/amd64 darwin/arm64'
 release:
 	.ci/release $(VERSION)
+
+# install-check installs the .deb, and the program with go install, and uses both. It needs root.
+install-check:
+	.ci/install-check
+
+# portable runs the code that macOS has in place of Linux's own, on either system.
+portable:
+	$(GO) test -tags portable -short -count=1 -vet=off ./broker ./broker/listener ./broker/transport ./storage/... \
+		./cluster/raftnet ./cluster/task ./cmd/shoal/operate ./cmd/shoal/pubsub
+	$(GO) build -tags portable -trimpath -o bin/shoal-portable ./cmd/shoal
+	.ci/smoke bin/shoal-portable
 
 # openapi checks the document of the HTTP API as others would. It is not part of check: npx
 # downloads the program.

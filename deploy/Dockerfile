@@ -3,13 +3,15 @@
 #
 # Without --allow-anonymous it wants to know who may connect. Say that and all else in a
 # file of your own, mounted in place of /etc/shoal/shoal.yaml.
-FROM golang:1.26 AS build
+# Go compiles for other processors itself, so an image for several needs no emulator.
+FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION=devel
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/shoal ./cmd/shoal \
+ARG TARGETARCH
+RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/shoal ./cmd/shoal \
  && mkdir -p /out/data
 
 # Nothing but the program: no shell, no package to patch. The authorities are for back ends

@@ -77,7 +77,7 @@ func TestChartsKeysExist(t *testing.T) {
 }
 
 // dockers are flags of the Dockerfile's own instructions.
-var dockers = map[string]bool{"--from": true, "--chown": true}
+var dockers = map[string]bool{"--from": true, "--chown": true, "--platform": true}
 
 const deployDir = "../../deploy"
 

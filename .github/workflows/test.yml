@@ -1,0 +1,81 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  linux:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # Root on Debian, where .ci/setup installs the tools. Tests mount disks and make networks.
+    container:
+      image: golang:1.26
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests build earlier releases
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: make test
+
+  install:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: make portable
+      - run: sudo env "PATH=$PATH" make install-check
+
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: make portable
+        env:
+          TMPDIR: /tmp # the usual one is too long for the paths of Unix sockets
+
+  windows:
+    runs-on: windows-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: go build -o bin/shoal.exe ./cmd/shoal
+      - run: go test -short ./broker/packet ./broker/topic ./cmd/shoal/cli ./cmd/shoal/mqtt
+      - name: Use the program
+        run: |
+          bin/shoal.exe version
+          echo secret | bin/shoal.exe user -f passwords add ann --stdin
+          echo secret | bin/shoal.exe user -f passwords check ann --stdin
+          [[ $(bin/shoal.exe pub -t a -m b 2>&1) == *"no broker listens there"* ]]
+          [[ $(bin/shoal.exe serve 2>&1) == *"needs Linux or macOS"* ]]
