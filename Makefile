@@ -10,6 +10,7 @@ GOVULNCHECK  = golang.org/x/vuln/cmd/govulncheck@v1.11.0
 HELM         = helm.sh/helm/v3/cmd/helm@v3.22.1 helm.sh/helm/v4/cmd/helm@v4.3.2
 FUZZTIME    ?= 20s
 SIM         ?= -time=5m
+INTEROP     ?= all
 
 # Tests say themselves to which size they belong, and how they are run: see docs/TESTING.md.
 RUNTEST = $(GO) run ./cmd/internal/runtest
@@ -17,7 +18,7 @@ RUNTEST = $(GO) run ./cmd/internal/runtest
 # The race detector needs a C compiler; .ci/setup installs one where it can.
 RACE = $(if $(shell command -v $$($(GO) env CC)),-race)
 
-.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console bench microbench chaos sim e2e-k8s race fuzz vuln openapi release install-check portable helm-check clean
+.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console bench microbench chaos sim interop e2e-k8s race fuzz vuln openapi release install-check portable helm-check clean
 
 run: build
 	bin/shoal serve --data-dir ./data
@@ -107,6 +108,11 @@ bench:
 # microbench runs the benchmarks of single functions.
 microbench:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
+
+# interop installs other people's software, and compares what it does with Shoal and with
+# Mosquitto. INTEROP chooses programs: make interop INTEROP='node-red spring'.
+interop:
+	SHOAL_INTEROP='$(or $(INTEROP),all)' $(GO) test -count=1 -timeout 3h -v -run '^TestInterop$$' ./cmd/shoal/e2e
 
 # e2e-k8s tries the chart on the Kubernetes of KUBECONFIG, see docs/TESTING.md. The
 # programs are static: their images have nothing else.

@@ -1,0 +1,72 @@
+package com.example.readings;
+
+import org.eclipse.paho.client.mqttv3.MqttConnectOptions;
+import org.eclipse.paho.mqttv5.client.MqttConnectionOptions;
+import org.eclipse.paho.mqttv5.client.persist.MemoryPersistence;
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.SpringBootApplication;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.context.annotation.Bean;
+import org.springframework.integration.mqtt.core.DefaultMqttPahoClientFactory;
+import org.springframework.integration.mqtt.inbound.AbstractMqttMessageDrivenChannelAdapter;
+import org.springframework.integration.mqtt.inbound.MqttPahoMessageDrivenChannelAdapter;
+import org.springframework.integration.mqtt.inbound.Mqttv5PahoMessageDrivenChannelAdapter;
+import org.springframework.integration.mqtt.support.DefaultPahoMessageConverter;
+
+/** Subscribes with a persistent session, and passes each message to {@link ReadingStore}. */
+@SpringBootApplication
+@EnableConfigurationProperties(Application.Mqtt.class)
+public class Application {
+    private static final String FILTER = "factory/+/readings";
+    private static final long SESSION_EXPIRY_SECONDS = 7L * 24 * 3600;
+
+    @ConfigurationProperties("mqtt")
+    record Mqtt(String[] urls, String clientId) {}
+
+    public static void main(String[] args) {
+        SpringApplication.run(Application.class, args);
+    }
+
+    @Bean
+    @ConditionalOnProperty(name = "mqtt.version", havingValue = "5")
+    Mqttv5PahoMessageDrivenChannelAdapter mqtt5(Mqtt mqtt) {
+        MqttConnectionOptions options = new MqttConnectionOptions();
+        options.setServerURIs(mqtt.urls());
+        options.setAutomaticReconnect(true);
+        options.setCleanStart(false);
+        options.setSessionExpiryInterval(SESSION_EXPIRY_SECONDS);
+        // With more messages on their way, Paho does not read the SUBACK that the adapter waits for.
+        options.setReceiveMaximum(10);
+
+        var adapter = new Mqttv5PahoMessageDrivenChannelAdapter(options, mqtt.clientId(), FILTER);
+        adapter.setPersistence(new MemoryPersistence());
+        configure(adapter);
+        return adapter;
+    }
+
+    @Bean
+    @ConditionalOnProperty(name = "mqtt.version", havingValue = "3")
+    MqttPahoMessageDrivenChannelAdapter mqtt3(Mqtt mqtt) {
+        MqttConnectOptions options = new MqttConnectOptions();
+        options.setServerURIs(mqtt.urls());
+        options.setAutomaticReconnect(true);
+        options.setCleanSession(false);
+        DefaultMqttPahoClientFactory factory = new DefaultMqttPahoClientFactory();
+        factory.setConnectionOptions(options);
+        DefaultPahoMessageConverter converter = new DefaultPahoMessageConverter();
+        converter.setPayloadAsBytes(true);
+
+        var adapter = new MqttPahoMessageDrivenChannelAdapter(mqtt.clientId(), factory, FILTER);
+        adapter.setConverter(converter);
+        configure(adapter);
+        return adapter;
+    }
+
+    private static void configure(AbstractMqttMessageDrivenChannelAdapter<?, ?> adapter) {
+        adapter.setQos(1);
+        adapter.setManualAcks(true);
+        adapter.setOutputChannelName(ReadingStore.CHANNEL);
+    }
+}
