@@ -12,7 +12,7 @@ COPY . .
 ARG VERSION=devel
 ARG TARGETARCH
 RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/shoal ./cmd/shoal \
- && mkdir -p /out/data
+ && mkdir -p /out/root/data && chmod 0770 /out/root/data
 
 # Nothing but the program: no shell, no package to patch. The authorities are for back ends
 # that know the clients.
@@ -20,7 +20,9 @@ FROM scratch
 COPY --from=build /out/shoal /shoal
 COPY LICENSE NOTICE /
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-COPY --from=build --chown=65532:65532 /out/data /data
+# Group 0 may write to /data, because OpenShift runs images with that group and any user id.
+# The parent is copied: COPY keeps the mode of a directory only below its source.
+COPY --from=build --chown=65532:0 /out/root/ /
 COPY deploy/shoal.yaml /etc/shoal/shoal.yaml
 USER 65532:65532
 # Defaults only: a mount may hide the file, and a file of the user's may name another directory.

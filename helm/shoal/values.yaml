@@ -76,7 +76,7 @@ nodes:
 httpAPI:
   existingSecret: ""
 
-# Ways in. port and nodePort are the service's. WebSocket is at /mqtt. mqtt and ws are
+# Ways in. port and nodePort are the service's. WebSocket has any path. mqtt and ws are
 # not encrypted: passwords can be read on the way.
 listeners:
   mqtt: {enabled: null, port: 1883, nodePort: null}  # enabled: false
@@ -127,9 +127,11 @@ ingress:
   annotations: {}
   hosts: []
   tls: []  # such as {hosts: [mqtt.example.org], secretName: mqtt-example-org}
+  anyPath: false  # true: all paths of the hosts lead to Shoal, not only /mqtt
 gateway:
   parentRefs: []  # the Gateways of an HTTPRoute
   hostnames: []
+  anyPath: false
 
 persistence:
   enabled: true  # without it, a node that moves comes back as a new server
@@ -147,6 +149,10 @@ serviceAccount:
 
 podAnnotations: {}
 podLabels: {}
+
+# On OpenShift the pods do not name the user and group 65532, and get the ids of their namespace.
+# auto: if the cluster has the API security.openshift.io/v1; or true, or false.
+openShift: auto
 
 podSecurityContext:
   runAsNonRoot: true

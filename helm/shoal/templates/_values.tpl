@@ -16,6 +16,7 @@
 {{- include "shoal.fill" (dict "to" $values.listeners.mqtts "from" (dict "enabled" true)) }}
 {{- include "shoal.fill" (dict "to" $values "from" (dict "startupSeconds" 1800)) }}
 {{- include "shoal.fitRequests" ($values.resources | default dict) }}
+{{- include "shoal.fitIDs" . }}
 {{- end }}
 {{- end }}
 
@@ -33,8 +34,9 @@ listeners: {mqtt: {port: 1883}}
 tls: {hosts: []}
 configFile: {}
 service: {nodePorts: {}, spec: {}}
-ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
-gateway: {parentRefs: [], hostnames: []}
+ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: [], anyPath: false}
+gateway: {parentRefs: [], hostnames: [], anyPath: false}
+openShift: auto
 persistence: {retentionPolicy: {whenDeleted: Retain, whenScaled: Retain}}
 fencingAgent: {enabled: true, resources: {requests: {cpu: 10m, memory: 32Mi}}}
 drainDelay: 5
@@ -67,6 +69,21 @@ limit is then the request too. */}}
 {{- if and $limit (eq (index ($.requests | default dict) $name | toString) $default) }}
 {{- if lt (include "shoal.quantity" $limit | float64) (include "shoal.quantity" $default | float64) }}
 {{- $_ := unset $.requests $name }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Drops the chart's own user and group ids on OpenShift, which gives each namespace a range of
+ids and refuses others. Ids of the user's choice stay. Also drops ids that are null. */}}
+{{- define "shoal.fitIDs" -}}
+{{- $choice := toString .Values.openShift }}
+{{- $openShift := or (eq $choice "true") (and (eq $choice "auto") (.Capabilities.APIVersions.Has "security.openshift.io/v1")) }}
+{{- range $context := list (.Values.podSecurityContext | default dict) (.Values.securityContext | default dict) }}
+{{- range $key := list "runAsUser" "runAsGroup" "fsGroup" }}
+{{- $id := index $context $key }}
+{{- if or (kindIs "invalid" $id) (and $openShift (eq (int64 $id) 65532)) }}
+{{- $_ := unset $context $key }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -18,8 +18,13 @@ spec:
     - host: {{ . | quote }}
       http:
         paths:
+          {{- if $.Values.ingress.anyPath }}
+          - path: /
+            pathType: Prefix
+          {{- else }}
           - path: {{ include "shoal.webSocketPath" $ }}
             pathType: Exact
+          {{- end }}
             backend:
               service: {name: {{ include "shoal.fullname" $ }}, port: {name: {{ $backend }}}}
     {{- end }}
@@ -38,6 +43,10 @@ spec:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   rules:
+    {{- if .Values.gateway.anyPath }}
+    - matches: [{path: {type: PathPrefix, value: /}}]
+    {{- else }}
     - matches: [{path: {type: Exact, value: {{ include "shoal.webSocketPath" . }}}}]
+    {{- end }}
       backendRefs: [{name: {{ include "shoal.fullname" . }}, port: {{ (get .Values.listeners $backend | default dict).port }}}]
 {{- end }}

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/template"
 
@@ -36,6 +37,8 @@ type Upgrade struct {
 	// Reuse is the directory of the installed chart for --reuse-values, which takes the defaults
 	// from there.
 	Reuse string
+	// APIs are those that the cluster has beyond the usual ones, such as security.openshift.io/v1.
+	APIs []string
 }
 
 // Render is like the function Render.
@@ -48,6 +51,8 @@ func (u Upgrade) Render(dir, values string) (files map[string]string, err error)
 		"Chart":   map[string]any{"Name": about["name"], "Version": about["version"], "AppVersion": about["appVersion"]},
 		"Release": map[string]any{"Name": "shoal", "Namespace": "default", "Service": "kubectl", "IsInstall": u.Running == nil},
 		"Files":   chartFiles(dir),
+
+		"Capabilities": map[string]any{"APIVersions": apiVersions(u.APIs)},
 	}
 	t := template.New("chart").Option("missingkey=zero")
 	t.Funcs(sprig.TxtFuncMap()).Funcs(template.FuncMap{
@@ -90,6 +95,11 @@ func (u Upgrade) Render(dir, values string) (files map[string]string, err error)
 	}
 	return files, err
 }
+
+// apiVersions is helm's .Capabilities.APIVersions.
+type apiVersions []string
+
+func (a apiVersions) Has(api string) bool { return slices.Contains(a, api) }
 
 // chartFiles is helm's .Files.
 type chartFiles string
