@@ -193,12 +193,8 @@ func (d *daemon) open() (err error) {
 		d.log.Warn("queue-memory is more than half of memory-limit: stored messages get that half", "queue_memory", d.config.QueueMemory, "memory_limit", memory, "used", most)
 	}
 	b := d.brokerConfig(memory)
-	if c := d.config; c.TracingEndpoint != "" {
-		sample := otlp.SampleOf(c.TracingSample, c.Origin("tracing-sample") == "default")
-		if d.tracer, err = otlp.Open(otlp.Config{Endpoint: c.TracingEndpoint, Sample: sample, Node: c.NodeID, Build: build(), Log: b.Log}); err != nil {
-			return err
-		}
-		b.Tracer = d.tracer
+	if err := d.openTracer(&b); err != nil {
+		return err
 	}
 	if d.guards, err = openGuards(d.config, b.Log, d.watcher, &b); err != nil {
 		return err

@@ -1,4 +1,4 @@
-// Package otlp sends traces of messages to an OpenTelemetry collector, over HTTP. It follows the
+// Package otlp sends traces of messages to an OpenTelemetry collector, by OTLP. It follows the
 // semantic conventions for messaging.
 //
 // A message that was published with the User Properties traceparent and tracestate belongs to the
@@ -15,11 +15,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
-	"os"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
+	"github.com/go-logr/logr"
+	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
@@ -34,11 +36,14 @@ const flushTimeout = 2 * time.Second
 // Config configures a Tracer. The standard variables OTEL_* hold for everything else, such as
 // headers, certificates, resource attributes and the sizes of batches.
 type Config struct {
-	// Endpoint is the URL of the collector. Without a path it gets /v1/traces.
+	// Endpoint is the URL of a collector for OTLP over HTTP. Without a path it gets /v1/traces.
+	// If it is empty, the variables decide whether traces are sent, where, and how.
 	Endpoint string
 	// Sample is the share of the messages to trace, of those without trace context. If it is
 	// negative, OTEL_TRACES_SAMPLER decides.
 	Sample float64
+	// SampleIsDefault says that Sample holds only if OTEL_TRACES_SAMPLER names no sampler.
+	SampleIsDefault bool
 	// Node and Build describe this process.
 	Node, Build string
 	Log         *slog.Logger
@@ -53,45 +58,74 @@ type Tracer struct {
 
 var _ tracing.Tracer = (*Tracer)(nil)
 
-// Open starts to send traces. It does not connect to the collector yet.
+// Open starts to send traces. It does not connect to the collector yet. The Tracer is nil if
+// neither c nor the variables name a collector. No variable causes an error, only a warning.
 func Open(c Config) (*Tracer, error) {
-	u, err := url.Parse(c.Endpoint)
-	if err != nil {
-		return nil, fmt.Errorf("open traces: %w", err)
+	var own *url.URL
+	if c.Endpoint != "" {
+		var err error
+		if own, err = url.Parse(c.Endpoint); err != nil {
+			return nil, fmt.Errorf("open traces: %w", err)
+		}
+		if own.Path == "" || own.Path == "/" {
+			own.Path = tracesPath
+		}
 	}
-	if u.Path == "" || u.Path == "/" {
-		u.Path = "/v1/traces"
+	env := environment{c.Log}
+	s := env.settings(own)
+	if s == nil {
+		return nil, nil
 	}
+	silenceLibrary()
 	ctx := context.Background()
-	// Without retries the log tells at once that the collector does not answer.
-	client, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(u.String()), otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
+	client, err := newClient(ctx, s)
 	if err != nil {
-		return nil, fmt.Errorf("open traces: %w", err)
+		c.Log.Warn("no traces are sent", "endpoint", s.endpoint.String(), "error", err)
+		return nil, nil
 	}
 	about, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
 		semconv.ServiceName("shoal"), semconv.ServiceVersion(c.Build), semconv.ServiceInstanceID(c.Node)), resource.WithFromEnv())
 	if err != nil {
 		c.Log.Warn("traces lack some of the attributes in OTEL_RESOURCE_ATTRIBUTES", "error", err)
 	}
-	options := []sdktrace.TracerProviderOption{
-		sdktrace.WithBatcher(&exporter{SpanExporter: client, log: c.Log, endpoint: u.String()}), sdktrace.WithResource(about),
-	}
-	if c.Sample >= 0 {
-		options = append(options, sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(c.Sample))))
-	}
-	t := &Tracer{provider: sdktrace.NewTracerProvider(options...)}
+	sampler := c.sampler(env)
+	t := &Tracer{provider: sdktrace.NewTracerProvider(
+		sdktrace.WithBatcher(&exporter{SpanExporter: client, log: c.Log, endpoint: s.endpoint.String()}, func(o *sdktrace.BatchSpanProcessorOptions) { *o = s.batches }),
+		sdktrace.WithResource(about), sdktrace.WithSampler(sampler),
+	)}
 	t.tracer = t.provider.Tracer("github.com/shoalmq/shoal", trace.WithInstrumentationVersion(c.Build), trace.WithSchemaURL(semconv.SchemaURL))
+	if own == nil { // the configuration does not show it
+		c.Log.Info("sending traces", "endpoint", s.endpoint.String(), "grpc", s.grpc, "sampler", samplerName(sampler))
+	}
 	return t, nil
 }
 
-// SampleOf returns the value for Config.Sample: the configured share, unless it is only the
-// default and OTEL_TRACES_SAMPLER is set.
-func SampleOf(share float64, isDefault bool) float64 {
-	if isDefault && os.Getenv("OTEL_TRACES_SAMPLER") != "" {
-		return -1
+func (c *Config) sampler(env environment) sdktrace.Sampler {
+	if c.Sample < 0 || c.SampleIsDefault {
+		if s := env.sampler(); s != nil {
+			return s
+		}
 	}
-	return share
+	if c.Sample < 0 { // the default of the specification
+		return sdktrace.ParentBased(sdktrace.AlwaysSample())
+	}
+	return sdktrace.ParentBased(sdktrace.TraceIDRatioBased(c.Sample))
 }
+
+// samplerName describes a sampler without what all parent-based ones have in common.
+func samplerName(s sdktrace.Sampler) string {
+	if name, _, cut := strings.Cut(s.Description(), ",remoteParentSampled"); cut {
+		return name + "}"
+	}
+	return s.Description()
+}
+
+// silenceLibrary keeps the library from writing to the standard error, outside the log's format.
+// What it would say, environment and exporter have logged.
+var silenceLibrary = sync.OnceFunc(func() {
+	otel.SetLogger(logr.Discard())
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {}))
+})
 
 // Close sends the spans that are left, for at most flushTimeout.
 func (t *Tracer) Close() {
@@ -114,7 +148,7 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpa
 	switch failed := err != nil; {
 	case failed == e.failing.Swap(failed):
 	case failed:
-		e.log.Warn("traces are lost until the collector accepts them (tracing-endpoint)", "endpoint", e.endpoint, "error", err)
+		e.log.Warn("traces are lost until the collector accepts them (tracing-endpoint, or OTEL_EXPORTER_OTLP_ENDPOINT)", "endpoint", e.endpoint, "error", err)
 	default:
 		e.log.Info("the collector accepts traces again", "endpoint", e.endpoint)
 	}
