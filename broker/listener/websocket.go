@@ -20,7 +20,7 @@ import (
 
 // WebSocket configures MQTT over WebSocket.
 type WebSocket struct {
-	// Path is the path of the URL: /mqtt.
+	// Path is the only path of the URL that is accepted; if it is empty, all are. A query is ignored.
 	Path string
 	// Origins are patterns of hosts (path.Match), such as *.example.com. Web pages from these
 	// hosts may connect, and pages from the server's own host. If there are none, pages from
@@ -73,6 +73,9 @@ func (w *WebSocket) accept(nc net.Conn, certified bool) (*frames, error) {
 		first, _ = in.Peek(min(in.Buffered(), 8))
 		return nil, fmt.Errorf("%s on a WebSocket listener", guess(first))
 	}
+	if w.Path == "" {
+		addSlash(in, limited)
+	}
 	r, err := http.ReadRequest(in)
 	if err != nil {
 		if limited.N <= 0 {
@@ -109,10 +112,22 @@ func (w *WebSocket) accept(nc net.Conn, certified bool) (*frames, error) {
 	return f, nil
 }
 
+// addSlash puts a slash before a request's path that lacks one, because net/http would refuse it.
+// Some libraries send the path as their user has written it: "mqtt", or nothing. in reads from rest.
+func addSlash(in *bufio.Reader, rest io.Reader) {
+	const method = "GET "
+	start, _ := in.Peek(len(method) + 1)
+	if len(start) <= len(method) || string(start[:len(method)]) != method || start[len(method)] == '/' {
+		return
+	}
+	read, _ := in.Peek(in.Buffered())
+	in.Reset(io.MultiReader(strings.NewReader(method+"/"+string(read[len(method):])), rest))
+}
+
 // check refuses requests that the library would accept: for another path, or without a
 // subprotocol for MQTT.
 func (w *WebSocket) check(a *answer, r *http.Request) error {
-	if r.URL.Path != w.Path {
+	if w.Path != "" && r.URL.Path != w.Path {
 		http.Error(a, fmt.Sprintf("Nothing is here. MQTT over WebSocket is at %s.", w.Path), http.StatusNotFound)
 		return fmt.Errorf("request for %q; WebSockets are at %s", r.URL.Path, w.Path)
 	}

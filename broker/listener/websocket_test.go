@@ -72,28 +72,37 @@ func TestWebSocketRequests(t *testing.T) {
 	n := start(t)
 	addr := n.listen(listener.Config{WebSocket: &listener.WebSocket{Path: "/mqtt"}})
 	picky := n.listen(listener.Config{Name: "picky", WebSocket: &listener.WebSocket{Path: "/x", Origins: []string{"*.example.com"}}})
+	open := n.listen(listener.Config{Name: "open", WebSocket: &listener.WebSocket{}})
 	const mqtt = "Sec-WebSocket-Protocol: mqtt\r\n"
 	for name, tc := range map[string]struct {
 		addr, request string
 		status        int
 		want          string // in the body, or the subprotocol
 	}{
-		"mqtt":              {addr, "GET /mqtt HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
-		"3.1":               {addr, "GET /mqtt HTTP/1.1\r\n" + hello + "Sec-WebSocket-Protocol: mqttv3.1\r\n\r\n", 101, "mqttv3.1"},
-		"several":           {addr, "GET /mqtt?token=1 HTTP/1.1\r\n" + hello + "Sec-WebSocket-Protocol: chat, mqttv3.1\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n", 101, "mqtt"},
-		"any origin":        {addr, "GET /mqtt HTTP/1.1\r\nOrigin: https://evil.example\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
-		"compression":       {addr, "GET /mqtt HTTP/1.1\r\nSec-WebSocket-Extensions: permessage-deflate\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
-		"good origin":       {picky, "GET /x HTTP/1.1\r\nOrigin: https://a.example.com\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
-		"no origin":         {picky, "GET /x HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
-		"bad origin":        {picky, "GET /x HTTP/1.1\r\nOrigin: https://evil.example\r\n" + hello + mqtt + "\r\n", 403, "not authorized"},
-		"elsewhere":         {addr, "GET / HTTP/1.1\r\n" + hello + mqtt + "\r\n", 404, "at /mqtt"},
-		"below":             {addr, "GET /mqtt/x HTTP/1.1\r\n" + hello + mqtt + "\r\n", 404, "at /mqtt"},
-		"no subprotocol":    {addr, "GET /mqtt HTTP/1.1\r\n" + hello + "\r\n", 400, "subprotocol"},
-		"other subprotocol": {addr, "GET /mqtt HTTP/1.1\r\n" + hello + "Sec-WebSocket-Protocol: mqtt5, chat\r\n\r\n", 400, "subprotocol"},
-		"no upgrade":        {addr, "GET /mqtt HTTP/1.1\r\nHost: x\r\n\r\n", 426, "Upgrade"},
-		"post":              {addr, "POST /mqtt HTTP/1.1\r\n" + hello + mqtt + "\r\n", 405, "GET"},
-		"bad key":           {addr, "GET /mqtt HTTP/1.1\r\n" + strings.Replace(hello, "dGhl", "", 1) + mqtt + "\r\n", 400, "Key"},
-		"version 8":         {addr, "GET /mqtt HTTP/1.1\r\n" + strings.Replace(hello, ": 13", ": 8", 1) + mqtt + "\r\n", 400, "version"},
+		"mqtt":               {addr, "GET /mqtt HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"3.1":                {addr, "GET /mqtt HTTP/1.1\r\n" + hello + "Sec-WebSocket-Protocol: mqttv3.1\r\n\r\n", 101, "mqttv3.1"},
+		"several":            {addr, "GET /mqtt?token=1 HTTP/1.1\r\n" + hello + "Sec-WebSocket-Protocol: chat, mqttv3.1\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n", 101, "mqtt"},
+		"any origin":         {addr, "GET /mqtt HTTP/1.1\r\nOrigin: https://evil.example\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"compression":        {addr, "GET /mqtt HTTP/1.1\r\nSec-WebSocket-Extensions: permessage-deflate\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"good origin":        {picky, "GET /x HTTP/1.1\r\nOrigin: https://a.example.com\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"no origin":          {picky, "GET /x HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"bad origin":         {picky, "GET /x HTTP/1.1\r\nOrigin: https://evil.example\r\n" + hello + mqtt + "\r\n", 403, "not authorized"},
+		"elsewhere":          {addr, "GET / HTTP/1.1\r\n" + hello + mqtt + "\r\n", 404, "at /mqtt"},
+		"below":              {addr, "GET /mqtt/x HTTP/1.1\r\n" + hello + mqtt + "\r\n", 404, "at /mqtt"},
+		"any path: root":     {open, "GET / HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"any path: usual":    {open, "GET /mqtt HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"any path: query":    {open, "GET //ws/a%20b/?token=x;y&z=% HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"any path: relative": {open, "GET mqtt HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"any path: empty":    {open, "GET  HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"any path: long":     {open, "GET ?a=" + strings.Repeat("b", 5000) + " HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"any path: URL":      {open, "GET ws://x/mqtt HTTP/1.1\r\n" + hello + mqtt + "\r\n", 101, "mqtt"},
+		"any path: a page":   {open, "GET / HTTP/1.1\r\nHost: x\r\n\r\n", 426, "Upgrade"},
+		"no subprotocol":     {addr, "GET /mqtt HTTP/1.1\r\n" + hello + "\r\n", 400, "subprotocol"},
+		"other subprotocol":  {addr, "GET /mqtt HTTP/1.1\r\n" + hello + "Sec-WebSocket-Protocol: mqtt5, chat\r\n\r\n", 400, "subprotocol"},
+		"no upgrade":         {addr, "GET /mqtt HTTP/1.1\r\nHost: x\r\n\r\n", 426, "Upgrade"},
+		"post":               {addr, "POST /mqtt HTTP/1.1\r\n" + hello + mqtt + "\r\n", 405, "GET"},
+		"bad key":            {addr, "GET /mqtt HTTP/1.1\r\n" + strings.Replace(hello, "dGhl", "", 1) + mqtt + "\r\n", 400, "Key"},
+		"version 8":          {addr, "GET /mqtt HTTP/1.1\r\n" + strings.Replace(hello, ": 13", ": 8", 1) + mqtt + "\r\n", 400, "version"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			resp, body, _ := request(t, tc.addr, tc.request)

@@ -39,7 +39,7 @@ func TestServeOverEveryTransport(t *testing.T) {
 	}
 	clients := map[string]*mqtttest.Client{
 		"mqtts": mqtttest.TLS(t, addr["mqtts"], nil, packet.V5),
-		"ws":    mqtttest.WebSocketTest(t, "ws://"+addr["ws"]+"/mqtt", nil, packet.V311),
+		"ws":    mqtttest.WebSocketTest(t, "ws://"+addr["ws"]+"/", nil, packet.V311),
 		"wss":   mqtttest.WebSocketTest(t, "wss://"+addr["wss"]+"/mqtt", nil, packet.V5),
 		"extra": mqtttest.WebSocketTest(t, "ws://"+addr["extra"]+"/extra", nil, packet.V5),
 	}

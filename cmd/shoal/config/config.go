@@ -27,7 +27,7 @@ type Config struct {
 	// MQTTAddr, MQTTSAddr, WSAddr and WSSAddr are the listeners for clients over TCP, TLS,
 	// WebSocket, and WebSocket over TLS, as host:port; empty means none.
 	MQTTAddr, MQTTSAddr, WSAddr, WSSAddr string
-	// WSPath is the URL path of WSAddr and WSSAddr.
+	// WSPath is the URL path of WSAddr and WSSAddr; empty means any.
 	WSPath string
 	// UnixSocket is the path of a Unix socket for clients; empty means none.
 	UnixSocket     string

@@ -31,7 +31,7 @@ var keys = []key{
 	listens("mqtts-addr", off, "listener for MQTT over TLS", func(c *Config) *string { return &c.MQTTSAddr }),
 	listens("ws-addr", off, "listener for MQTT over WebSocket", func(c *Config) *string { return &c.WSAddr }),
 	listens("wss-addr", off, "listener for MQTT over WebSocket over TLS", func(c *Config) *string { return &c.WSSAddr }),
-	text("ws-path", "/mqtt", "URL path of ws-addr and wss-addr", urlPath, func(c *Config) *string { return &c.WSPath }),
+	text("ws-path", "", "the only URL path that ws-addr and wss-addr accept (default: any path)", urlPath, func(c *Config) *string { return &c.WSPath }),
 	text("unix-socket", "", "path of a Unix socket for clients on this host", socketOrNone, func(c *Config) *string { return &c.UnixSocket }),
 	{
 		name: "unix-socket-mode", fallback: "0660", usage: "file mode of unix-socket; clients need write permission to connect",
@@ -144,7 +144,7 @@ var keys = []key{
 		format: func(c *Config) string { return strings.ToLower(c.LogLevel.String()) },
 	},
 	word("log-format", "text", "format of the log: text or json", func(c *Config) *string { return &c.LogFormat }, "text", "json"),
-	text("tracing-endpoint", "", "URL of the OpenTelemetry collector (OTLP over HTTP) that gets traces of messages (default: none, and no traces)", collector, func(c *Config) *string { return &c.TracingEndpoint }),
+	text("tracing-endpoint", "", "URL of the OpenTelemetry collector (OTLP over HTTP) that gets traces of messages (default: that of OTEL_EXPORTER_OTLP_ENDPOINT, else no traces)", collector, func(c *Config) *string { return &c.TracingEndpoint }),
 	{
 		name: "tracing-sample", fallback: "0.01", usage: "share of the messages to trace, of those whose publisher sends no traceparent; with one, the publisher decides",
 		parse: func(c *Config, v string) (err error) {

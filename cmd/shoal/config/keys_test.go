@@ -35,7 +35,7 @@ var keyCases = []keyCase{
 	{name: "mqtts-addr", fallback: "off", value: "127.0.0.1:1", with: certified, bad: "localhost", want: wantAddress + `, or "off"`},
 	{name: "ws-addr", fallback: "off", value: "localhost:0", bad: ":http", want: `port "http": want a number from 0 to 65535, or "off"`},
 	{name: "wss-addr", fallback: "off", value: "127.0.0.1:1", with: certified, bad: "a b:1", want: `host "a b": want a host name or an IP address, without a port, or "off"`},
-	{name: "ws-path", fallback: "/mqtt", value: "/", bad: "mqtt", want: "want the path of a URL, such as /mqtt"},
+	{name: "ws-path", fallback: "", value: "/", bad: "mqtt", want: "want the path of a URL, such as /mqtt"},
 	{name: "unix-socket", fallback: "", value: "/run/shoal", bad: strings.Repeat("s", 108), want: "want a path of 1 to 107 bytes"},
 	{name: "unix-socket-mode", fallback: "0660", value: "0600", bad: "rw", want: "want permissions in octal, such as 0660"},
 	{name: "tls-cert", fallback: "", value: "plain", bad: "absent", want: wantFile},

@@ -25,7 +25,7 @@ type Listener struct {
 	Protocol string `yaml:"protocol,omitempty" doc:"mqtt (the default) or ws"`
 	// Path is the URL path for WebSocket. Origins are patterns for the hosts whose web pages
 	// may connect; if there are none, all may.
-	Path    string   `yaml:"path,omitempty" doc:"path of the URL, for ws; /mqtt if missing"`
+	Path    string   `yaml:"path,omitempty" doc:"the only path of the URL that is accepted, for ws; any if missing"`
 	Origins []string `yaml:"origins,omitempty" doc:"hosts whose web pages may connect, for ws, such as *.example.com; all if missing"`
 	// Mode is the file mode of a Unix socket.
 	Mode FileMode     `yaml:"mode,omitempty" doc:"file mode of a Unix socket"`
@@ -243,7 +243,6 @@ func (l *Listener) completePath() error {
 		}
 		return nil
 	}
-	or(&l.Path, "/mqtt")
 	if err := urlPath(l.Path); err != nil {
 		return l.where.key("path").errorf("%q: %w", l.Path, err)
 	}
@@ -312,8 +311,9 @@ func socketOrNone(v string) error {
 	return socketPath(v)
 }
 
+// urlPath checks the path of a WebSocket listener. An empty one stands for any path.
 func urlPath(v string) error {
-	if !strings.HasPrefix(v, "/") || strings.ContainsAny(v, "?# \t") {
+	if v != "" && !strings.HasPrefix(v, "/") || strings.ContainsAny(v, "?# \t") {
 		return errors.New("want the path of a URL, such as /mqtt")
 	}
 	return nil

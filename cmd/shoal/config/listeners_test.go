@@ -53,7 +53,7 @@ listeners:
 		want := []string{
 			"mqtts tcp 0.0.0.0:8883 mqtt true " + anonymous + " [10.0.0.0/8 ::1/128]",
 			"unix unix /run/s mqtt false " + anonymous + " []",
-			"web tcp 127.0.0.1:0 ws/mqtt false " + anonymous + " []",
+			"web tcp 127.0.0.1:0 ws false " + anonymous + " []",
 			"open tcp 0.0.0.0:1 mqtt false true []",
 			"local unix /s mqtt false " + anonymous + " []",
 		}

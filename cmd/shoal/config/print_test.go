@@ -14,7 +14,7 @@ mqtt-addr: off # c.yaml:1: mqtt-addr
 mqtts-addr: 127.0.0.1:8883 # SHOAL_MQTTS_ADDR
 ws-addr: off # default
 wss-addr: off # default
-ws-path: /mqtt # default
+ws-path: "" # default
 unix-socket: "" # default
 unix-socket-mode: 0660 # default
 tls-cert: plain # --tls-cert

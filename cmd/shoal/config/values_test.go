@@ -46,8 +46,8 @@ func TestValues(t *testing.T) {
 		},
 		{
 			what: "path of a URL", check: urlPath,
-			good: []string{"/", "/mqtt", "/a/b"},
-			bad:  []string{"", "mqtt", "/a?b", "/a#b", "/a b"},
+			good: []string{"", "/", "/mqtt", "/a/b"},
+			bad:  []string{"mqtt", "/a?b", "/a#b", "/a b"},
 		},
 		{
 			what: "path of a socket", check: socketPath,
