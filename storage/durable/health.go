@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 )
@@ -66,7 +67,7 @@ func (h *Health) sync(file string) {
 // A signal that interrupts an fsync drops no data either. bbolt does not repeat the call, and gives
 // up its transaction.
 func isHarmless(err error) bool {
-	if errors.Is(err, syscall.EINTR) {
+	if errors.Is(err, syscall.EINTR) || isTooLarge(err) {
 		return true
 	}
 	var at *fs.PathError
@@ -74,6 +75,16 @@ func isHarmless(err error) bool {
 }
 
 func noSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+
+// isTooLarge reports whether a file could not grow because of a limit for its size, such as "ulimit -f".
+// That is a lack of space too.
+func isTooLarge(err error) bool {
+	if at := (*fs.PathError)(nil); errors.As(err, &at) {
+		return (at.Op == "write" || at.Op == "truncate") && errors.Is(err, syscall.EFBIG)
+	}
+	text := err.Error() // bbolt passes on only the text
+	return errors.Is(err, syscall.EFBIG) || strings.Contains(text, "file resize error: ") && strings.HasSuffix(text, syscall.EFBIG.Error())
+}
 
 // noDescriptors reports whether a file could not be opened because too many are open, for example the
 // connections of clients.
@@ -115,7 +126,7 @@ func ReadTaint(dir string) string {
 // CopyFailed handles a failed write to a copy. If the disk is full, or no file can be opened, only the
 // copy is lost. Any other error ends the use of the disk.
 func (h *Health) CopyFailed(err error) error {
-	if noSpace(err) || noDescriptors(err) {
+	if noSpace(err) || isTooLarge(err) || noDescriptors(err) {
 		return err
 	}
 	return h.Fail(err)
