@@ -73,14 +73,14 @@ func (c *subscriber) follow() {
 
 // backlogHere returns the bytes that wait for a transient session. Locked.
 func (c *subscriber) backlogHere() flowcontrol.Backlog {
-	b := flowcontrol.Backlog{Waiting: c.io.Pending(), Room: c.node.burstBytes - c.io.Pending(), Burst: c.node.burstBytes / burstPart}
+	b := flowcontrol.Backlog{Waiting: c.io.Pending(), Room: c.node.burstBytes() - c.io.Pending(), Burst: c.node.burstBytes() / burstPart}
 	if c.outgoing == nil || c.outgoing.session.Queued() == 0 {
 		return b
 	}
 	s, limits := c.outgoing.session, c.accepted.bounds
 	queued := s.QueuedBytes() + s.Queued()*messageBytes
 	b.Waiting += queued
-	if b.Room = c.node.burstBytes - s.Bytes(); !limits.QueueGrows {
+	if b.Room = c.node.burstBytes() - s.Bytes(); !limits.QueueGrows {
 		b.Room = min((limits.MaxQueuedMessages-s.Queued())*(queued/s.Queued()), limits.MaxQueuedBytes-s.QueuedBytes())
 	}
 	return b

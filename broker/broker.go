@@ -45,8 +45,8 @@ type node struct {
 	laggards   laggards
 	throttles  throttles
 	lossLogged logGate
-	// burstBytes is how much may wait for one client in a burst. outputGrows: that holds for its output, too.
-	burstBytes  int
+	// burstLimit is what burstBytes returns. outputGrows: that holds for a client's output, too.
+	burstLimit  atomic.Int64
 	outputGrows bool
 	// burstPatience is the constant of that name, unless a test changes it.
 	burstPatience atomic.Int64
@@ -89,7 +89,8 @@ func New(config Config) *Broker {
 	}
 	b.log = b.config.Log
 	b.forget = b.disown
-	b.slowdowns, b.burstBytes, b.outputGrows = newSlowdowns(&b.node), b.config.burstBytes(), config.MaxOutputBytes == 0
+	b.slowdowns, b.outputGrows = newSlowdowns(&b.node), config.MaxOutputBytes == 0
+	b.burstLimit.Store(int64(b.config.burstBytes()))
 	b.burstPatience.Store(int64(burstPatience))
 	b.hub = transport.NewHub(b.config.MaxOutputBytes)
 	b.subs = subscriptions.New[*subscriber](b.config.subscriptionBytes(), b.config.CacheBytes)
@@ -144,6 +145,10 @@ func (b *Broker) Serve(ctx context.Context, at *Listener) error {
 				pace.GiveBack()
 				l.limits.Pace.GiveBack()
 				continue
+			}
+			if !b.awaitFile(ctx) {
+				nc.Close()
+				return nil
 			}
 			if pace.Accepted() {
 				b.tasks.Go(func() { pace.Probe(b.done, b.metrics.acksAbove) })

@@ -58,13 +58,14 @@ const (
 	stopping departure = iota
 	drained
 	crowded
+	noFiles
 	departures
 )
 
 // departureNames are for metrics, departureReasons for clients and events.
 var (
-	departureNames   = [departures]string{"stopping", "drained", "rebalance"}
-	departureReasons = [departures]string{"server is shutting down", "this server is taken out of service", "this server has more clients than others"}
+	departureNames   = [departures]string{"stopping", "drained", "rebalance", "open_files"}
+	departureReasons = [departures]string{"server is shutting down", "this server is taken out of service", "this server has more clients than others", "this server has too many open files"}
 )
 
 // farewell is what disconnected clients are told. The Reason Code is moved if there is the address
@@ -296,6 +297,7 @@ func (c *conn) refuseConnect(code packet.Code, why string) {
 		c.append(packet.TypeConnack, func(dst []byte) []byte { return p.AppendLimit(dst, c.format.version, c.format.maxPacket) })
 	}
 	c.endLocked(ending{code: code, farewell: true, why: why})
+	c.hurryIfFull()
 }
 
 // undecided ends a connection without CONNACK, because it is unknown whether the client's

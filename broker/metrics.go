@@ -211,6 +211,7 @@ func qosNames() []string {
 
 var descriptions = []description{
 	gauge("connections", "Connections that are open.", func(m *metrics) *atomic.Int64 { return &m.connections }),
+	single("connections_limit", "Clients that the limit of open files has room for, 0 for no limit.", prometheus.GaugeValue, func(m *metrics) float64 { return float64(m.broker.admission.FileBudget().Clients) }),
 	total("connections_accepted_total", "Connections that clients have opened.", func(m *metrics) *atomic.Uint64 { return &m.accepted }),
 	gauge("subscriptions_transient", "Subscriptions of transient sessions.", func(m *metrics) *atomic.Int64 { return &m.broker.subs.Count }),
 	gauge("messages_queued", "QoS 1 and 2 messages that wait for the window of a transient client.", func(m *metrics) *atomic.Int64 { return &m.queued }),
@@ -225,7 +226,7 @@ var descriptions = []description{
 	total("keep_alive_timeouts_total", "Connections closed for want of packets.", func(m *metrics) *atomic.Uint64 { return &m.keepAliveEnded }),
 	total("identities_expired_total", "Connections closed because what proved who the client is had expired.", func(m *metrics) *atomic.Uint64 { return &m.proofEnded }),
 	vector("clients_let_go_total", "Clients that were disconnected so that they use other nodes.", "reason", departureNames[:], func(m *metrics) []atomic.Uint64 { return m.letGo[:] }),
-	total("half_open_closed_total", "Connections closed because too many had sent no CONNECT, or were not through with AUTH, or because those without CONNACK held too much memory.", func(m *metrics) *atomic.Uint64 { return &m.halfOpenClosed }),
+	total("half_open_closed_total", "Connections closed because too many had sent no CONNECT, or were not through with AUTH, or because those without CONNACK held too much memory, or others waited for their file descriptors.", func(m *metrics) *atomic.Uint64 { return &m.halfOpenClosed }),
 	single("connections_half_open", "Connections that have not sent CONNECT, or are not through with AUTH.", prometheus.GaugeValue, func(m *metrics) float64 { return float64(m.broker.halfOpen.Count()) }),
 	single("connect_rate", "Connections that are accepted per second at most, now; 0 for no bound.", prometheus.GaugeValue, func(m *metrics) float64 { return m.broker.admission.Pace.Rate() }),
 	single("memory_limit_bytes", "Memory that the process may use, 0 for no limit.", prometheus.GaugeValue, func(m *metrics) float64 { return float64(m.broker.memory.Limit()) }),

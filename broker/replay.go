@@ -333,7 +333,7 @@ func (rs *replays) written() {
 	}
 	most := rs.node.config.MaxOutputBytes
 	if rs.node.outputGrows && rs.node.hasBurstMemory() {
-		most = max(most, rs.node.burstBytes)
+		most = max(most, rs.node.burstBytes())
 	}
 	rs.outputTurn = min(rs.io.Pending(), most) + replayOutputBytes/replayTurnPart
 }

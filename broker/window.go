@@ -47,20 +47,20 @@ func (c *subscriber) applyWindow() {
 // mayKeepMore reports whether there is memory for more messages in flight than the first window allows. Locked.
 func (c *subscriber) mayKeepMore() bool {
 	s := c.outgoing.session
-	return s.Bytes()-s.QueuedBytes()-s.Queued()*messageBytes < c.node.burstBytes && c.node.hasBurstMemory()
+	return s.Bytes()-s.QueuedBytes()-s.Queued()*messageBytes < c.node.burstBytes() && c.node.hasBurstMemory()
 }
 
 // hasBurstMemory reports whether a connection may hold more than its usual limits.
 func (n *node) hasBurstMemory() bool {
 	held := n.ledger[memory.Output].Load() + n.ledger[memory.Queue].Load()
-	return held < int64(burstClients*n.burstBytes) && !n.memory.IsShort(memory.RefuseConnects)
+	return held < int64(burstClients*n.burstBytes()) && !n.memory.IsShort(memory.RefuseConnects)
 }
 
 // outputTakesBurst reports whether a packet may be added to an output that is above MaxOutputBytes: a client that reads
 // is not slow because much has come at once. Locked.
 func (c *subscriber) outputTakesBurst(size int) bool {
 	stuck := c.io.Stuck.Load()
-	return c.node.outputGrows && c.io.Pending()+size <= c.node.burstBytes && c.node.hasBurstMemory() &&
+	return c.node.outputGrows && c.io.Pending()+size <= c.node.burstBytes() && c.node.hasBurstMemory() &&
 		(stuck == 0 || time.Since(transport.At(stuck)) < time.Duration(c.node.burstPatience.Load()))
 }
 
@@ -68,5 +68,5 @@ func (c *subscriber) outputTakesBurst(size int) bool {
 // takes what comes until its publishers wait. Locked.
 func (c *subscriber) queueTakesBurst(d *session.Delivery) bool {
 	takes := c.accepted.blocks() || c.accepted.bounds.QueueGrows && c.node.metrics.clock()-c.outgoing.progressed < time.Duration(c.node.burstPatience.Load())
-	return takes && c.outgoing.session.Bytes()+session.ContentBytes(d) <= c.node.burstBytes && c.node.hasBurstMemory()
+	return takes && c.outgoing.session.Bytes()+session.ContentBytes(d) <= c.node.burstBytes() && c.node.hasBurstMemory()
 }

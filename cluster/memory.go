@@ -20,11 +20,13 @@ import (
 // dirtyLimit is how many bytes of new messages make a checkpoint due. It is lower if the
 // memory budget is small.
 func (n *shards) dirtyLimit() int {
-	return max(min(raftgroup.CheckpointBytes, n.config.QueueMemory/(4*max(n.view.Shards(), 1))), minDirty)
+	return max(min(raftgroup.CheckpointBytes, n.budgets.Load().QueueMemory/(4*max(n.view.Shards(), 1))), minDirty)
 }
 
 // restoreBytes is how many bytes of messages one shard may keep in memory when it is restored.
-func (n *shards) restoreBytes() int { return max(n.config.QueueMemory/max(n.view.Shards(), 1), 1) }
+func (n *shards) restoreBytes() int {
+	return max(n.budgets.Load().QueueMemory/max(n.view.Shards(), 1), 1)
+}
 
 // relieve drops messages from memory until the budget is kept. Each shard drops a part in
 // proportion to what it can drop.
@@ -39,7 +41,7 @@ func (n *shards) relieve() {
 			spare += evictable
 		})
 	}
-	excess := min(total-n.config.QueueMemory, spare)
+	excess := min(total-n.budgets.Load().QueueMemory, spare)
 	if excess <= 0 {
 		return
 	}
@@ -70,19 +72,20 @@ const longQueueBytes = math.MaxInt32
 func (n *shards) shardLimits(group, format uint32) shard.Limits {
 	parts, registers := uint64(1), uint64(1)
 	n.view.Read(func(d *routing.Machine) { parts, registers = d.Parts(group), d.RetainedParts(group) })
+	b := n.budgets.Load()
 	l := shard.Limits{
-		RetainedMessages:  share(n.config.MaxRetainedMessages, registers),
+		RetainedMessages:  share(b.MaxRetainedMessages, registers),
 		RetainedBytes:     share(n.config.MaxRetainedBytes, registers),
-		Sessions:          share(n.config.MaxSessions, parts),
+		Sessions:          share(b.MaxSessions, parts),
 		WillBytes:         n.config.MaxWillBytes,
 		SubscriptionBytes: n.config.MaxSubscriptionBytes,
 	}
 	if format >= stream.FormatPayers {
-		l.HeldBytes = share(n.config.MaxHeldBytes, parts)
-		l.Queued = share(n.config.MaxQueued, parts)
+		l.HeldBytes = share(b.MaxHeldBytes, parts)
+		l.Queued = share(b.MaxQueued, parts)
 	}
-	if format >= stream.FormatFlow && n.config.MaxQueued > 0 { // the limit for all queues protects the memory
-		l.QueueMessages, l.QueueBytes = max(n.config.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
+	if format >= stream.FormatFlow && b.MaxQueued > 0 { // the limit for all queues protects the memory
+		l.QueueMessages, l.QueueBytes = max(b.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
 	}
 	l.Presence = n.config.Presence && format >= stream.FormatPresence
 	l.SeparateCopies = !n.config.SingleCopy && format >= stream.FormatFlow

@@ -78,6 +78,10 @@ type common struct {
 	clocks   *peers.Clocks
 	replicas raftgroup.Replicas
 
+	// budgets replace the same fields of config.
+	budgets        atomic.Pointer[Budgets]
+	budgetsChanged *task.Broadcast
+
 	fatalC chan error
 	failed atomic.Pointer[error] // the first fatal error
 }
@@ -122,6 +126,8 @@ func newNode(c Config) *Node {
 		},
 		metrics: report.NewMetrics(), tasks: task.NewSet(context.Background()), fatalC: make(chan error, 1),
 	}
+	x.budgets.Store(c.budgets())
+	x.budgetsChanged = task.NewBroadcast()
 	x.watch = &diskWatch{n: x, stood: task.NewSignal(), compactAgain: make(map[uint32]time.Time)}
 	x.view = routing.New(c.NodeID, &x.replicas, routing.Config{
 		Strategy: c.SharedStrategy, CacheBytes: c.RouteCacheBytes, Visible: x.metrics.Visible, Detection: c.Detection,
@@ -188,8 +194,9 @@ func (n *Node) openNetwork() (err error) {
 		Tasks: n.tasks, Log: n.log, Ready: n.Ready, Space: n.watch, AwaitsDisk: n.watch.IsAwaited, MaxWillBytes: n.config.MaxWillBytes,
 		OpensRefused: n.metrics.OpensRefused, TakeoverAsked: n.metrics.TakeoverAsked,
 	}, &n.replicas, leader.Config{
-		Peers: others, Clocks: n.clocks, Limits: n.shards.shardLimits, MaxQueued: n.config.MaxQueued,
-		Dropped: n.metrics.Dropped, Events: n.config.Events, Step: n.config.step, Fatal: n.fatal,
+		Peers: others, Clocks: n.clocks, Limits: n.shards.shardLimits, LimitsChanged: n.budgetsChanged,
+		MaxQueued: func() uint64 { return n.budgets.Load().MaxQueued },
+		Dropped:   n.metrics.Dropped, Events: n.config.Events, Step: n.config.step, Fatal: n.fatal,
 	})
 	n.control = control.New(control.Config{
 		Settle: n.AcceptSettle, Transfer: n.Leads.AcceptTransfer, RepairAfter: n.config.RepairAfter,

@@ -24,6 +24,7 @@ type Control struct {
 	// These ban clients that connect too often, or whose logins fail too often.
 	addresses, logins, flapping *Bans
 	users                       users
+	files                       files
 	operator                    atomic.Pointer[operatorBans] // nil if there are none
 
 	hits    [limits]atomic.Uint64
@@ -88,7 +89,7 @@ func (a *Control) AdmitAddress(client net.Addr, serves func() bool) error {
 		return nil
 	}
 	if !a.addresses.IsExempt(client) {
-		if a.addresses.isOn() && serves() && a.addresses.Count(from, now) {
+		if a.addresses.isOn() && serves() && !a.IsFull() && a.addresses.Count(from, now) {
 			a.logBan("it connects too often", from, a.addresses)
 		}
 		if a.addresses.IsBanned(from, now) {
@@ -111,12 +112,20 @@ func (a *Control) logBan(why, address string, by *Bans) {
 	}
 }
 
-// AdmitClient counts a client against the limits of its listener and its user, and returns the
+// AdmitClient counts a client against the FileBudget and the limits of its listener and its user, and returns the
 // Bounds of its connection until Leave. It refuses a client that is banned because it reconnects too often.
 // Such a ban is for client, user and address together, so that nobody can get another user's
 // client banned by using its Client Identifier. who is nil for an anonymous client. served reports whether
 // the client can get its session: otherwise it comes again and again, as in AdmitAddress.
-func (a *Control) AdmitClient(l *Listener, client string, who *access.Identity, from *access.Peer, served bool) (*Bounds, error) {
+func (a *Control) AdmitClient(l *Listener, client string, who *access.Identity, from *access.Peer, served bool) (_ *Bounds, err error) {
+	if !a.takeFile() {
+		return nil, a.Refuse(LimitOpenFiles, packet.TypeConnect)
+	}
+	defer func() {
+		if err != nil {
+			a.files.clients.Add(-1)
+		}
+	}()
 	user := ""
 	if who != nil {
 		user = who.Username
@@ -143,6 +152,7 @@ func (a *Control) AdmitClient(l *Listener, client string, who *access.Identity, 
 
 // Leave undoes AdmitClient. b may also be the Bounds of the listener.
 func (a *Control) Leave(l *Listener, b *Bounds, client string) {
+	a.files.clients.Add(-1)
 	l.leave(client)
 	a.users.leave(b, client)
 }

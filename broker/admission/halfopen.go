@@ -39,17 +39,32 @@ func NewHalfOpen[C comparable](max, maxBytes int, waits func(C) bool) *HalfOpen[
 func (h *HalfOpen[C]) Enter(c C) (oldest C, tooMany bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var none C
-	for len(h.accepted) > 0 && !h.waits(h.accepted[0]) {
-		h.accepted[0] = none // for the garbage collector
-		h.accepted = h.accepted[1:]
-	}
+	h.skipFinished()
 	h.accepted = append(h.accepted, c)
 	h.waiting++
 	if h.waiting > h.max && h.accepted[0] != c {
 		return h.accepted[0], true
 	}
-	return none, false
+	return oldest, false
+}
+
+// Oldest returns the connection that has waited longest for its client, if any does.
+func (h *HalfOpen[C]) Oldest() (oldest C, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.skipFinished(); len(h.accepted) == 0 {
+		return oldest, false
+	}
+	return h.accepted[0], true
+}
+
+// skipFinished removes the first connections as long as they do not wait. mu is held.
+func (h *HalfOpen[C]) skipFinished() {
+	var none C
+	for len(h.accepted) > 0 && !h.waits(h.accepted[0]) {
+		h.accepted[0] = none // for the garbage collector
+		h.accepted = h.accepted[1:]
+	}
 }
 
 // Leave records that a connection no longer waits: it has sent CONNECT and finished any

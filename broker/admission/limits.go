@@ -129,6 +129,7 @@ const (
 	LimitStalled
 	LimitTopicAliases
 	LimitOperatorBan
+	LimitOpenFiles
 	limits
 )
 
@@ -154,6 +155,7 @@ var table = [limits]struct {
 	LimitStalled:             {name: "stalled"},
 	LimitTopicAliases:        {"topic_aliases", packet.CodeQuotaExceeded, "the topic names of the connection's topic aliases are too long together"},
 	LimitOperatorBan:         {"operator_ban", packet.CodeBanned, "banned by an operator"},
+	LimitOpenFiles:           {"open_files", packet.CodeServerBusy, "the server has as many clients as its limit of open files allows"},
 }
 
 // LimitNames returns the names of all limits, in the order of Limit.

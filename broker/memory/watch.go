@@ -110,6 +110,7 @@ type Watch struct {
 	// Pauses counts how often publishers were paused, Closed the clients that were closed.
 	Pauses, Closed atomic.Uint64
 
+	limit atomic.Int64
 	level atomic.Int32
 	last  atomic.Uint64 // bytes in use at the last measurement
 	// scarce: memory is short, no matter what uses it. Nothing may be added that outlives its
@@ -136,6 +137,7 @@ type state struct {
 func New(c Config) *Watch {
 	now := time.Now()
 	m := &Watch{config: c, state: state{collected: now, enough: now}}
+	m.limit.Store(c.Limit)
 	if m.config.Used == nil {
 		process := used()
 		m.config.Used = func() (bytes, held, cycles uint64) {
@@ -147,7 +149,10 @@ func New(c Config) *Watch {
 }
 
 // Limit returns how many bytes the process may use, 0 for no limit.
-func (m *Watch) Limit() uint64 { return uint64(max(m.config.Limit, 0)) }
+func (m *Watch) Limit() uint64 { return uint64(max(m.limit.Load(), 0)) }
+
+// SetLimit replaces Config.Limit from the next measurement on. It must be above 0.
+func (m *Watch) SetLimit(bytes int64) { m.limit.Store(bytes) }
 
 // Last returns how many bytes were in use at the last measurement.
 func (m *Watch) Last() uint64 { return m.last.Load() }

@@ -49,9 +49,8 @@ type Index[S Subscriber[S]] struct {
 	// SingleCopy: no Target has Copies. Set it before the first Match.
 	SingleCopy bool
 
-	maxBytes int // for one session
-
 	mu       lockorder.RWMutex[Index[S]]
+	maxBytes int // for one session
 	trie     topic.Trie[*subscribers[S]]
 	patterns topic.Patterns[S]
 	// shares are the members of Shared Subscriptions, by the whole filter with $share.
@@ -324,6 +323,14 @@ func (x *Index[S]) List(s S, prefix string) (list []*shoalpb.Subscription, all i
 		}
 	}
 	return list, int(set.count)
+}
+
+// SetLimits replaces the arguments of New. A session that has more keeps its subscriptions.
+func (x *Index[S]) SetLimits(maxBytes, cacheBytes int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.maxBytes, x.maxStale = maxBytes, cacheBytes
+	x.cache.SetLimit(cacheBytes)
 }
 
 // CacheBytes returns the memory of the cached matches.

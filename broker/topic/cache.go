@@ -17,7 +17,7 @@ import (
 // A Cache is not safe for concurrent use. Get, Now and Bytes may run at the same time as each
 // other, but not at the same time as other methods.
 type Cache[V any] struct {
-	limit int
+	limit atomic.Int64
 	bytes int
 	// slots is a hash table with open addressing: an entry is in the first slot from its key on that
 	// was free. Their number is a power of two, and a quarter or more of them are free.
@@ -71,7 +71,16 @@ func (c *Cache[V]) grow() {
 
 // NewCache makes a Cache that holds at most limit bytes.
 func NewCache[V any](limit int) *Cache[V] {
-	return &Cache[V]{limit: limit, seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
+	c := &Cache[V]{seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
+	c.SetLimit(limit)
+	return c
+}
+
+// SetLimit changes how many bytes the Cache holds at most.
+func (c *Cache[V]) SetLimit(limit int) {
+	if c.limit.Store(int64(limit)); c.bytes > limit {
+		c.Clear()
+	}
 }
 
 // Now returns the number of changes so far, for Put.
@@ -107,7 +116,9 @@ func (c *Cache[V]) Get(name string) (v V, ok bool) {
 
 // Fits reports whether Put would store an entry. bytes is the size of the data that the value
 // points to. It may be called at any time.
-func (c *Cache[V]) Fits(bytes int) bool { return bytes+c.entryBytes() <= c.limit/cacheShare }
+func (c *Cache[V]) Fits(bytes int) bool {
+	return bytes+c.entryBytes() <= int(c.limit.Load())/cacheShare
+}
 
 // entryBytes is what an entry takes: two slots on average, because half of them are free.
 func (c *Cache[V]) entryBytes() int { return 2 * int(unsafe.Sizeof(cached[V]{})) }
@@ -119,7 +130,7 @@ func (c *Cache[V]) Put(name string, v V, bytes int, now uint64) {
 		return
 	}
 	bytes += c.entryBytes()
-	if c.bytes+bytes > c.limit {
+	if c.bytes+bytes > int(c.limit.Load()) {
 		c.Clear()
 	}
 	if 4*(c.count+1) > 3*len(c.slots) {

@@ -11,10 +11,14 @@ import (
 
 // sayLimits proposes this node's limits if the shard has different ones. It leaves out limits
 // that some nodes do not understand. Only a leader changes the limits. When all nodes understand
-// all of them, they change only with the shard's part of the sessions.
+// all of them, they change only with the shard's part of the sessions, or with the configuration.
 func (l *core) sayLimits(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed, moved := l.view.Changed.Next(), l.view.Fences.Next()
+		var configured <-chan struct{}
+		if l.c.LimitsChanged != nil {
+			configured = l.c.LimitsChanged.Next()
+		}
 		format := l.view.Format()
 		var have shard.Limits
 		l.g.Read(func(m *Machine) { have = m.Limits() })
@@ -33,6 +37,7 @@ func (l *core) sayLimits(ctx context.Context) {
 		}
 		select {
 		case <-changed:
+		case <-configured:
 		case <-ctx.Done():
 		}
 	}

@@ -18,6 +18,13 @@ type budgeter struct {
 	low    task.Signal
 }
 
+func (c *Config) maxQueued() uint64 {
+	if c.MaxQueued == nil {
+		return 0
+	}
+	return c.MaxQueued()
+}
+
 // runBudget does not ask other shards while this one uses little of its own part.
 func (l *budgeter) runBudget(ctx context.Context) {
 	var plan budgetPlan
@@ -25,12 +32,12 @@ func (l *budgeter) runBudget(ctx context.Context) {
 		var own shard.QueueUsage
 		var part uint64
 		l.g.Read(func(m *Machine) { own, part = m.QueueUsage(), m.Limits().Queued })
-		every := budgetRest
+		every, total := budgetRest, l.c.maxQueued()
 		var want *shoalpb.Budget
 		switch {
 		case l.view.Format() < stream.FormatFlow:
-		case l.c.MaxQueued > 0 && own.Used > part/4:
-			every, want = budgetEvery, plan.next(l.c.MaxQueued, part, own, l.census.without(ctx, l.g.ID()))
+		case total > 0 && own.Used > part/4:
+			every, want = budgetEvery, plan.next(total, part, own, l.census.without(ctx, l.g.ID()))
 		default:
 			if plan = (budgetPlan{}); own.Budget != part {
 				want = &shoalpb.Budget{}

@@ -56,8 +56,8 @@ func (l *forecaster) measure(ctx context.Context) (x levels) {
 		})
 	}
 	most := own.Budget
-	if len(x.queues) > 0 && l.c.MaxQueued > 0 && l.view.Format() >= stream.FormatFlow {
-		most = mostBudget(l.c.MaxQueued, part, l.census.without(ctx, l.g.ID()).known())
+	if total := l.c.maxQueued(); len(x.queues) > 0 && total > 0 && l.view.Format() >= stream.FormatFlow {
+		most = mostBudget(total, part, l.census.without(ctx, l.g.ID()).known())
 	}
 	x.used, x.left = own.Used, own.Left(most)
 	return x

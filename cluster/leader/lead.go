@@ -271,8 +271,10 @@ type Config struct {
 	// Limits returns the limits that this node's configuration gives a shard. It leaves out
 	// limits that nodes cannot read in entries of this format.
 	Limits func(group, format uint32) shard.Limits
-	// MaxQueued limits the queue entries of all shards together; 0 means no limit.
-	MaxQueued uint64
+	// LimitsChanged wakes when the configuration has changed; nil if it never does.
+	LimitsChanged *task.Broadcast
+	// MaxQueued returns the limit for the queue entries of all shards together; nil or 0 means no limit.
+	MaxQueued func() uint64
 	Dropped   *prometheus.CounterVec // by reason
 	// Events records what sessions lose; nil records nothing.
 	Events *event.Recorder

@@ -99,6 +99,13 @@ func (c *Cache) Clear() {
 	c.topics.Clear()
 }
 
+// SetLimit changes how many bytes the cache may take.
+func (c *Cache) SetLimit(bytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.topics.SetLimit(bytes)
+}
+
 // Bytes is the memory that the cache takes.
 func (c *Cache) Bytes() int {
 	c.mu.RLock()

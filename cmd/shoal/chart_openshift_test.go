@@ -12,7 +12,7 @@ import (
 // TestChartIDs: OpenShift's policy restricted-v2 refuses a pod that names an id outside the range
 // of its namespace. That holds for hooks, tests and jobs too.
 func TestChartIDs(t *testing.T) {
-	const allPods = "backup: {schedule: '0 0 * * *', existingClaim: backups}\n"
+	const allPods = "httpAPI: {existingSecret: token}\nbackup: {schedule: '0 0 * * *', existingClaim: backups}\n"
 	openShift := []string{"security.openshift.io/v1"}
 	own := []string{"fsGroup: 65532", "runAsGroup: 65532", "runAsUser: 65532"}
 	anID := regexp.MustCompile(`(runAsUser|runAsGroup|fsGroup):.*`)

@@ -25,6 +25,7 @@ import (
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
+		ignoreReloadSignals()
 		slacken()
 	}
 	os.Exit(run(os.Args[1:]))
@@ -32,13 +33,27 @@ func main() {
 
 // run executes the command of this process and returns the exit code.
 func run(args []string) int {
-	ctx, stop := untilSignal()
-	defer stop()
-	stopWithParent(stop)
 	root := rootCommand()
 	refuseNodes(root, runtime.GOOS)
-	if cmd, _, err := root.Find(args); err == nil && isService(cmd) {
+	cmd, _, err := root.Find(args)
+	service, dev := err == nil && isService(cmd), err == nil && cmd.Name() == "dev"
+	flush := func() {}
+	if service || dev {
+		flush = queueOutput(root)
+	}
+	defer flush()
+	ctx, stop := untilSignal(func() {
+		fmt.Fprintln(root.ErrOrStderr(), "shoal: second signal, ending without a drain")
+		flush()
+	})
+	defer stop()
+	stopWithParent(stop)
+	switch {
+	case service:
+		ignoreReloadSignals()
 		abortOnCrash()
+	case dev:
+		stopWithTerminal(stop)
 	}
 	return execute(ctx, root, args)
 }
@@ -65,12 +80,12 @@ func execute(ctx context.Context, root *cobra.Command, args []string) int {
 const sameSignal = 500 * time.Millisecond
 
 // untilSignal returns a context that ends with the first SIGINT or SIGTERM. A later signal
-// ends the process at once: the user does not want to wait for the drain, and acknowledged
-// messages are on disk.
+// calls beforeExit and ends the process: the user does not want to wait for the drain, and
+// acknowledged messages are on disk.
 //
 // The process catches these signals until it has ended. Otherwise a second signal could kill
 // a process that has already stopped in order, and its exit code would report a failure.
-func untilSignal() (context.Context, context.CancelFunc) {
+func untilSignal(beforeExit func()) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
@@ -81,7 +96,7 @@ func untilSignal() (context.Context, context.CancelFunc) {
 		for time.Since(first) < sameSignal {
 			<-signals
 		}
-		fmt.Fprintln(os.Stderr, "shoal: second signal, ending without a drain")
+		beforeExit()
 		os.Exit(cli.ExitFailed)
 	}()
 	return ctx, cancel

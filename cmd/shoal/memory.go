@@ -1,9 +1,8 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
-	"io"
+	"errors"
+	"io/fs"
 	"math"
 	"os"
 	"path"
@@ -16,63 +15,97 @@ import (
 // The rest is for the kernel's buffers and the cache of the data files.
 const memoryPart = 0.75
 
-// limitMemory sets the memory limit of the Go runtime and returns it: the configured bytes,
-// else GOMEMLIMIT, else a part of the available memory. 0 means no limit.
-func limitMemory(configured int64) int64 {
-	if configured == 0 {
-		if os.Getenv("GOMEMLIMIT") != "" {
-			if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 { // -1 only reads the limit
-				return limit
-			}
-			return 0
-		}
-		configured = int64(memoryPart * float64(machineMemory("/")))
-	}
-	if configured > 0 {
+// memoryLimit is how much memory the process may use: the configured bytes, else GOMEMLIMIT, else a
+// part of the available memory.
+type memoryLimit struct {
+	bytes     int64  // 0 means no limit
+	available uint64 // as machineMemory last returned it
+	follows   bool   // bytes depends on available
+	root      string // where /proc and /sys are; only tests set it
+}
+
+// start finds the limit, and gives it to the Go runtime.
+func (m *memoryLimit) start(configured int64) {
+	switch {
+	case configured > 0:
+		m.bytes = configured
 		debug.SetMemoryLimit(configured)
+	case os.Getenv("GOMEMLIMIT") == "":
+		m.follows = true
+	case debug.SetMemoryLimit(-1) < math.MaxInt64: // -1 only reads the limit
+		m.bytes = debug.SetMemoryLimit(-1)
 	}
-	return configured
+	m.update()
+	m.follows = m.follows && m.bytes > 0 // a broker that begins without a limit cannot get one
+}
+
+// update reads the available memory again, and reports whether it has changed. If a file cannot be
+// read at the moment, all stays as it is.
+func (m *memoryLimit) update() (changed bool) {
+	now, err := machineMemory(path.Join("/", m.root))
+	if now == 0 || now == m.available || err != nil && m.available > 0 {
+		return false
+	}
+	if m.available = now; m.follows {
+		m.bytes = max(int64(memoryPart*float64(now)), 1)
+		debug.SetMemoryLimit(m.bytes)
+	}
+	return true
 }
 
 // machineMemory returns the memory that this process can use: the machine's, or the lowest
-// limit of its control groups if that is less. It returns 0 if the system does not tell.
-func machineMemory(root string) (bytes uint64) {
-	bytes = totalMemory(path.Join(root, "proc/meminfo"))
-	for _, file := range groupLimits(path.Join(root, "proc/self/cgroup")) {
-		text, err := os.ReadFile(path.Join(root, file))
-		if err != nil {
+// limit of its control groups if that is less. It returns 0 if the system does not tell. With an
+// error, a limit may be lower than the result.
+func machineMemory(root string) (bytes uint64, err error) {
+	read := func(file string) string {
+		text, failed := os.ReadFile(path.Join(root, file))
+		if !errors.Is(failed, fs.ErrNotExist) && !errors.Is(failed, fs.ErrPermission) {
+			err = errors.Join(err, failed)
+		}
+		return string(text)
+	}
+	if bytes = numberAfter("MemTotal:", read("proc/meminfo")) << 10; bytes == 0 {
+		bytes = memoryWithoutProc()
+	}
+	inherited := false // the limit that version 1 reports for a group with all its parents was read
+	for _, f := range groupLimits(read("proc/self/cgroup")) {
+		if inherited && f.key != "" { // for a large group the kernel takes long to write this file
 			continue
 		}
-		// "max" means no limit; it does not parse as a number.
-		if limit, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63); err == nil && limit > 0 && (bytes == 0 || limit < bytes) {
+		text := read(f.path)
+		inherited = inherited || f.key != "" && text != ""
+		if limit := numberAfter(f.key, text); limit > 0 && (bytes == 0 || limit < bytes) {
 			bytes = limit
 		}
 	}
-	return bytes
+	return bytes, err
 }
 
-// groupLimits returns the files that may contain a memory limit of the process's control
-// group or of its parents.
-func groupLimits(of string) (files []string) {
-	text, err := os.ReadFile(of)
-	if err != nil {
-		return nil
-	}
-	for line := range strings.Lines(string(text)) {
+// limitFile may contain a memory limit: after key, or alone if key is empty.
+type limitFile struct{ path, key string }
+
+// groupLimits returns the files with the memory limits of the process's control group and of its
+// parents. groups is the text of /proc/self/cgroup. Above memory.high the kernel slows a process
+// down so much that it is a limit too.
+func groupLimits(groups string) (files []limitFile) {
+	for line := range strings.Lines(groups) {
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(parts) != 3 {
 			continue
 		}
-		mount, name := "sys/fs/cgroup", "memory.max"
+		mount, names := "sys/fs/cgroup", []limitFile{{path: "memory.max"}, {path: "memory.high"}}
 		switch {
 		case parts[1] == "": // version 2
 		case strings.Contains(parts[1], "memory"):
-			mount, name = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
+			// memory.stat also knows the parents that a container cannot see.
+			mount, names = "sys/fs/cgroup/memory", []limitFile{{path: "memory.limit_in_bytes"}, {path: "memory.high"}, {"memory.stat", "hierarchical_memory_limit "}}
 		default:
 			continue
 		}
 		for group := parts[2]; ; group = path.Dir(group) {
-			files = append(files, path.Join(mount, group, name))
+			for _, f := range names {
+				files = append(files, limitFile{path.Join(mount, group, f.path), f.key})
+			}
 			if group == "/" || group == "." {
 				break
 			}
@@ -81,22 +114,18 @@ func groupLimits(of string) (files []string) {
 	return files
 }
 
-func totalMemory(meminfo string) uint64 {
-	text, err := os.ReadFile(meminfo)
-	if err != nil {
-		return memoryWithoutProc()
-	}
-	r := bufio.NewReader(bytes.NewReader(text))
-	for {
-		line, err := r.ReadString('\n')
-		if f := strings.Fields(line); len(f) >= 2 && f[0] == "MemTotal:" {
-			kib, _ := strconv.ParseUint(f[1], 10, 53)
-			return kib << 10
-		}
-		if err == io.EOF {
-			return 0
+// numberAfter returns the number that follows key at the start of a line. It returns 0 if there is
+// none, as for "max", or if it is so large that it stands for no limit.
+func numberAfter(key, text string) uint64 {
+	for line := range strings.Lines(text) {
+		if rest, found := strings.CutPrefix(line, key); found {
+			digits, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
+			if n, err := strconv.ParseUint(digits, 10, 53); err == nil {
+				return n
+			}
 		}
 	}
+	return 0
 }
 
 // queueMemory returns how much memory stored messages may take: the configured size, but at most

@@ -24,6 +24,21 @@ func TestMachineMemory(t *testing.T) {
 			"proc/meminfo": "MemTotal: 8000 kB\n", "proc/self/cgroup": "0::/a/b\n",
 			"sys/fs/cgroup/a/b/memory.max": "max\n", "sys/fs/cgroup/a/memory.max": "4096\n",
 		}, 4096},
+		{"high is below max", map[string]string{
+			"proc/meminfo": "MemTotal: 8000 kB\n", "proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "8192\n", "sys/fs/cgroup/memory.high": "4096\n",
+		}, 4096},
+		{"high is above max", map[string]string{
+			"proc/meminfo": "MemTotal: 8000 kB\n", "proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "4096\n", "sys/fs/cgroup/memory.high": "8192\n",
+		}, 4096},
+		{"high of a group above", map[string]string{
+			"proc/meminfo": "MemTotal: 8000 kB\n", "proc/self/cgroup": "0::/a/b\n",
+			"sys/fs/cgroup/a/b/memory.max": "8192\n", "sys/fs/cgroup/a/b/memory.high": "max\n", "sys/fs/cgroup/a/memory.high": "4096\n",
+		}, 4096},
+		{"version 1, a parent that the container cannot see", map[string]string{
+			"proc/meminfo": "MemTotal: 8000 kB\n", "proc/self/cgroup": "2:memory:/pod/container\n0::/\n",
+			"sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
+			"sys/fs/cgroup/memory/memory.stat":           "cache 1\nhierarchical_memory_limit 8192\nhierarchical_memsw_limit 4096\n",
+		}, 8192},
 		{"version 1", map[string]string{
 			"proc/meminfo": "MemTotal: 8000 kB\n", "proc/self/cgroup": "3:cpu:/x\n2:memory:/a\n",
 			"sys/fs/cgroup/memory/a/memory.limit_in_bytes": "8192\n",
@@ -34,17 +49,17 @@ func TestMachineMemory(t *testing.T) {
 		}, 8000 << 10},
 	} {
 		root := t.TempDir()
-		for name, text := range tt.files {
-			file := filepath.Join(root, name)
-			if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
+		writeSystemFiles(root, tt.files)
+		if got, err := machineMemory(root); got != tt.want || err != nil {
+			t.Errorf("%s: %d, %v, want %d", tt.name, got, err, tt.want)
 		}
-		if got := machineMemory(root); got != tt.want {
-			t.Errorf("%s: %d, want %d", tt.name, got, tt.want)
-		}
+	}
+}
+
+func writeSystemFiles(root string, files map[string]string) {
+	for name, text := range files {
+		file := filepath.Join(root, name)
+		must(os.MkdirAll(filepath.Dir(file), 0o700))
+		must(os.WriteFile(file, []byte(text), 0o600))
 	}
 }

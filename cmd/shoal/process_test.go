@@ -177,7 +177,7 @@ func TestSignalsStayCaught(t *testing.T) {
 const aboutToExit = "about-to-exit"
 
 func beAboutToExit() int {
-	_, stop := untilSignal()
+	_, stop := untilSignal(func() {})
 	stop()
 	fmt.Print("x")
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {

@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -15,12 +16,12 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
-// hangups catches SIGHUP until the process ends. Otherwise the signal would end the process.
-func hangups() <-chan os.Signal {
+// hangups catches SIGHUP from its first call until the process ends.
+var hangups = sync.OnceValue(func() <-chan os.Signal {
 	c := make(chan os.Signal, 1) // one reload answers all signals that have come before it
 	signal.Notify(c, syscall.SIGHUP)
 	return c
-}
+})
 
 // reloadOnHangup reloads at each SIGHUP until ctx is done.
 func (d *daemon) reloadOnHangup(ctx context.Context, hangups <-chan os.Signal) {

@@ -54,6 +54,7 @@ environment, the environment over the file, the file over defaults.`,
 	}
 	config.AddFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		hangups() // a signal that comes after the file was read must not be missed
 		c, err := config.Load(cmd.Flags(), os.Environ())
 		if err != nil {
 			return cli.Usage(err)
@@ -68,9 +69,9 @@ environment, the environment over the file, the file over defaults.`,
 // write nothing may be acknowledged any more.
 func serve(ctx context.Context, c *config.Config, stderr io.Writer) error {
 	d := &daemon{config: c, tasks: tasks{failed: make(chan error, 2+len(c.AllListeners))}}
-	hangups := hangups()
 	d.log = newLogger(c, stderr)
 	d.surface = admin.New(d.http.guard(c, d.log.With("component", "api", "node", c.NodeID)))
+	d.surface.Registry().MustRegister(droppedLines(stderr))
 	if err := d.open(); err != nil {
 		return errors.Join(err, d.close())
 	}
@@ -78,7 +79,8 @@ func serve(ctx context.Context, c *config.Config, stderr io.Writer) error {
 	var watching sync.WaitGroup
 	watching.Go(func() { d.watchReady(watch) })
 	watching.Go(func() { d.watcher.Run(watch) })
-	watching.Go(func() { d.reloadOnHangup(watch, hangups) })
+	watching.Go(func() { d.reloadOnHangup(watch, hangups()) })
+	watching.Go(func() { d.followResources(watch) })
 	watching.Go(func() { d.surface.RememberLosses(watch) })
 	watching.Go(func() { d.questions.Mover.Run(watch) })
 	stop := func() {
@@ -112,7 +114,7 @@ func serve(ctx context.Context, c *config.Config, stderr io.Writer) error {
 // linger serves clients for the drain delay, so that load balancers notice that the node is
 // not ready and stop sending new clients.
 func (d *daemon) linger() error {
-	if d.config.DrainDelay == 0 {
+	if d.config.DrainDelay == 0 || !d.readiness.listening.Load() {
 		return nil
 	}
 	d.log.Info("stopping: reporting not ready, and still serving clients until load balancers notice", "for", d.config.DrainDelay)
@@ -166,6 +168,7 @@ type daemon struct {
 	memoryUsed func() (bytes, held, cycles uint64)
 	readiness  *readiness // set once node and broker are open
 	questions  *questions.Node
+	resources  resources
 
 	// latest is the configuration as it was last read. It is nil until node and broker are set.
 	latest atomic.Pointer[config.Config]
@@ -176,6 +179,8 @@ type daemon struct {
 // anything on disk changes. The HTTP listener answers probes while the node opens. Clients
 // are refused until watchReady opens the listeners.
 func (d *daemon) open() (err error) {
+	d.resources.needs = newFileNeeds(d.config)
+	d.followFiles()
 	d.watcher = watch.New(d.log.With("component", "files", "node", d.config.NodeID))
 	d.surface.Registry().MustRegister(certificates{d.watcher}, buildInfo())
 	warn(d.config, d.log.With("component", "config", "node", d.config.NodeID))
@@ -188,10 +193,9 @@ func (d *daemon) open() (err error) {
 		}
 		d.tasks.Go(func() { d.tasks.fail(d.surface.Serve(d.http.Listener)) })
 	}
-	memory := limitMemory(d.config.MemoryLimit)
-	if most := int64(queueMemory(d.config.QueueMemory, memory)); most < d.config.QueueMemory && d.config.MemoryLimit == 0 { // else warn has said so
-		d.log.Warn("queue-memory is more than half of memory-limit: stored messages get that half", "queue_memory", d.config.QueueMemory, "memory_limit", memory, "used", most)
-	}
+	d.resources.memory.start(d.config.MemoryLimit)
+	d.warnOfMemory()
+	memory := d.resources.memory.bytes
 	b := d.brokerConfig(memory)
 	if err := d.openTracer(&b); err != nil {
 		return err
@@ -212,6 +216,7 @@ func (d *daemon) open() (err error) {
 	d.broker.Attach(d.node)
 	d.watcher.OnSettled(d.broker.CheckProofs)
 	d.node.Attach(d.broker)
+	d.followFiles()
 	d.readiness = &readiness{node: d.node, broker: d.broker, log: d.log.Logger, drainDelay: d.config.DrainDelay}
 	d.questions = &questions.Node{
 		ID: d.config.NodeID, Cluster: d.node, Broker: d.broker, Metrics: d.surface.Registry(), Settings: d.settings, SetLogLevel: d.log.setLevel, Rules: d.guards.rules,
@@ -258,7 +263,7 @@ func (d *daemon) brokerConfig(memory int64) broker.Config {
 }
 
 func (d *daemon) clusterConfig(memory int64) cluster.Config {
-	c := d.config
+	c, b := d.config, clusterBudgets(d.config, memory)
 	return cluster.Config{
 		NodeID: c.NodeID, DataDir: c.DataDir,
 		GossipAddr: c.GossipAddr, RPCAddr: c.RPCAddr, AdvertiseHost: c.AdvertiseHost,
@@ -270,13 +275,13 @@ func (d *daemon) clusterConfig(memory int64) cluster.Config {
 		Detection:      lease.Detections[c.FailureDetection],
 		SharedStrategy: c.SharedStrategy,
 		LogEngine:      c.LogEngine,
-		MinFreeBytes:   uint64(c.MinFreeBytes), QueueMemory: queueMemory(c.QueueMemory, memory),
-		MaxRetainedMessages: most(c.MaxRetainedMessages, memory, 4<<10), MaxRetainedBytes: uint64(c.MaxRetainedBytes),
-		MaxSessions: most(c.MaxSessions, memory, 4<<10), MaxSubscriptionBytes: uint64(c.MaxSubscriptionBytes), MaxWillBytes: uint64(c.MaxWillBytes),
-		MaxHeldBytes: heldMemory(c.MaxSessionsBytes, memory), MaxQueued: most(c.MaxTotalQueued, memory, 512),
+		MinFreeBytes:   uint64(c.MinFreeBytes), QueueMemory: b.QueueMemory,
+		MaxRetainedMessages: b.MaxRetainedMessages, MaxRetainedBytes: uint64(c.MaxRetainedBytes),
+		MaxSessions: b.MaxSessions, MaxSubscriptionBytes: uint64(c.MaxSubscriptionBytes), MaxWillBytes: uint64(c.MaxWillBytes),
+		MaxHeldBytes: b.MaxHeldBytes, MaxQueued: b.MaxQueued,
 		Presence:        c.ClientStatus,
 		SingleCopy:      c.OverlappingSubscriptions == "single",
-		RouteCacheBytes: cacheMemory(memory),
+		RouteCacheBytes: b.RouteCacheBytes,
 		Build:           build(), Log: d.log.Logger, Metrics: d.surface.Registry(),
 	}
 }

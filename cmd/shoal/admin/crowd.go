@@ -15,11 +15,23 @@ const maxStrangers = 256
 
 // crowd bounds the connections of strangers: probes and /metrics need no token, so anybody can
 // open connections, and keep them. If there are too many, the oldest is closed: so a probe always
-// gets its answer. Safe for concurrent use.
+// gets its answer. With a limit for all connections, half of it is for those that are known; further
+// ones count as strangers. Safe for concurrent use.
 type crowd struct {
 	mu    sync.Mutex
 	order list.List // of net.Conn, the oldest first
 	at    map[net.Conn]*list.Element
+	known map[net.Conn]bool
+	limit int // of strangers and known connections together; 0 for none
+}
+
+// LimitConnections limits the open connections of the server, and so its file descriptors; 0 means
+// no limit. New connections above the limit close old ones.
+func (s *Server) LimitConnections(most int) {
+	c := &s.guard.crowd
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.limit = most
 }
 
 // connKey is the key of a request's net.Conn in its context.
@@ -33,38 +45,54 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 func (s *crowd) changed(c net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
-		switch oldest := s.enter(c).(type) {
-		case nil:
-		case *tls.Conn:
-			oldest.NetConn().Close() // without a farewell, for which the client might let us wait
-		default:
-			oldest.Close()
+		for _, old := range s.enter(c) {
+			if over, ok := old.(*tls.Conn); ok {
+				old = over.NetConn() // without a farewell, for which the client might let us wait
+			}
+			old.Close()
 		}
 	case http.StateClosed, http.StateHijacked:
 		s.leave(c)
 	}
 }
 
-// enter counts a connection. It returns the one to close, nil for none.
-func (s *crowd) enter(c net.Conn) (oldest net.Conn) {
+// enter counts a connection. It returns those to close.
+func (s *crowd) enter(c net.Conn) (oldest []net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.at == nil {
-		s.at = make(map[net.Conn]*list.Element)
+		s.at, s.known = make(map[net.Conn]*list.Element), make(map[net.Conn]bool)
 	}
 	s.at[c] = s.order.PushBack(c)
-	if s.order.Len() <= maxStrangers {
-		return nil
+	room := maxStrangers
+	if s.limit > 0 {
+		for old := range s.known { // there are too many only after the limit was lowered
+			if len(s.known) <= s.limit/2 {
+				break
+			}
+			delete(s.known, old)
+			oldest = append(oldest, old)
+		}
+		room = min(room, s.limit-len(s.known))
 	}
-	oldest = s.order.Remove(s.order.Front()).(net.Conn)
-	delete(s.at, oldest)
+	for s.order.Len() > room {
+		old := s.order.Front().Value.(net.Conn)
+		s.forgetStranger(old)
+		oldest = append(oldest, old)
+	}
 	return oldest
 }
 
-// leave no longer counts a connection: it is closed, or no stranger's.
+// leave no longer counts a connection that is closed.
 func (s *crowd) leave(c net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.forgetStranger(c)
+	delete(s.known, c)
+}
+
+// forgetStranger is called with mu held.
+func (s *crowd) forgetStranger(c net.Conn) {
 	if e := s.at[c]; e != nil {
 		s.order.Remove(e)
 		delete(s.at, c)
@@ -73,7 +101,11 @@ func (s *crowd) leave(c net.Conn) {
 
 // know says that a request has come from somebody who may use the API.
 func (s *crowd) know(r *http.Request) {
-	if c, ok := r.Context().Value(connKey{}).(net.Conn); ok {
-		s.leave(c)
+	c, _ := r.Context().Value(connKey{}).(net.Conn)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.at[c] != nil && (s.limit == 0 || len(s.known) < s.limit/2) {
+		s.forgetStranger(c)
+		s.known[c] = true
 	}
 }

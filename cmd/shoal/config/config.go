@@ -158,8 +158,8 @@ type Config struct {
 	LogLevel slog.Level
 	// LogFormat is "text" or "json".
 	LogFormat string
-	// TracingEndpoint is the URL of the collector that gets traces; empty means that there are
-	// none. TracingSample is the share of the messages without trace context that are traced.
+	// TracingEndpoint is the URL of the collector that gets traces; empty leaves that to
+	// the variables of OpenTelemetry. TracingSample is the share of the messages without trace context that are traced.
 	TracingEndpoint string
 	TracingSample   float64
 

@@ -162,6 +162,15 @@ tests:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalMemoryShort"}', value: 1}]}
 
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_connections_limit{instance="a"}', values: '1000x420'}
+      - {series: 'shoal_connections{instance="a"}', values: '800x300 950x120'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalOpenFilesShort"}', value: 1}]}
+
   # Commits take up to 10 ms, later up to a second.
   - interval: 1m
     input_series:

@@ -145,6 +145,14 @@ groups:
           summary: "{{ $labels.instance }} is short of memory and refuses new clients"
           description: Level {{ $value }} of 4. shoal_memory_held_bytes tells what holds the memory. Give the nodes more, or add nodes.
 
+      - alert: ShoalOpenFilesShort
+        expr: shoal_connections_limit > 0 and shoal_connections > 0.9 * shoal_connections_limit
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is near its limit of open files, at which it refuses new clients"
+          description: Raise the limit (LimitNOFILE, ulimit -n, or that of the container runtime), or add nodes.
+
       - alert: ShoalCommitsSlow
         expr: histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(shoal_commit_seconds_bucket[5m]))) > 0.5
         for: 10m

@@ -1,0 +1,36 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+
+	"golang.org/x/term"
+)
+
+// ignoreOutputSignals keeps a write from ending the process if nobody reads (SIGPIPE), and from
+// suspending it in the background of a terminal (SIGTTOU).
+func ignoreOutputSignals() { signal.Ignore(syscall.SIGPIPE, syscall.SIGTTOU) }
+
+// ignoreReloadSignals ignores what logrotate and init scripts send to daemons, until a command
+// asks for one of these signals. Go's own handlers would not last through slacken.
+func ignoreReloadSignals() { signal.Ignore(syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2) }
+
+// stopWithTerminal calls stop on SIGHUP if the process runs in a terminal, and not under nohup:
+// then the signal says that the user has left. Otherwise the process ignores SIGHUP.
+func stopWithTerminal(stop func()) {
+	inTerminal := slices.ContainsFunc([]int{syscall.Stdin, syscall.Stdout, syscall.Stderr}, term.IsTerminal)
+	if !inTerminal || signal.Ignored(syscall.SIGHUP) {
+		signal.Ignore(syscall.SIGHUP)
+		return
+	}
+	hangup := make(chan os.Signal, 1)
+	signal.Notify(hangup, syscall.SIGHUP)
+	go func() {
+		<-hangup
+		stop()
+	}()
+}
