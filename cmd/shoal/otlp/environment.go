@@ -15,6 +15,8 @@ import (
 	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/shoalmq/shoal/broker/watch"
 )
 
 const (
@@ -154,7 +156,7 @@ func (e environment) authorities() *x509.CertPool {
 		return nil
 	}
 	pool := x509.NewCertPool()
-	text, err := os.ReadFile(path)
+	text, err := watch.ReadText(path)
 	if err == nil && !pool.AppendCertsFromPEM(text) {
 		err = errors.New(path + " has no certificate in PEM")
 	}
@@ -178,8 +180,8 @@ func (e environment) clientCertificate() []tls.Certificate {
 		e.ignore(certName, keyName+" is missing")
 		return nil
 	}
-	cert, certErr := os.ReadFile(certPath)
-	key, keyErr := os.ReadFile(keyPath)
+	cert, certErr := watch.ReadText(certPath)
+	key, keyErr := watch.ReadText(keyPath)
 	pair, err := tls.X509KeyPair(cert, key)
 	if err = cmp.Or(certErr, keyErr, err); err != nil {
 		e.ignore(certName, err.Error())
