@@ -150,16 +150,17 @@ func TestReplayMissesTooMany(t *testing.T) {
 
 // TestReplayUnderFloodOfQoS0: the client's output is full all the time.
 func TestReplayUnderFloodOfQoS0(t *testing.T) {
-	n := start(t, func(c *broker.Config) { c.MaxOutputBytes = 200 << 10 })
+	t.Parallel()
+	n := start(t, func(c *broker.Config) { c.MaxOutputBytes = 4 << 20 })
 	n.cluster.SetRetained(retained("t/a", "value", 0))
 	n.piped = true
 	sub := n.connect(packet.V5, "s")
 	sub.Subscribe("flood", 0)
-	flood := &shoalpb.Message{Topic: "flood", Payload: make([]byte, 10_000)}
+	flood := &shoalpb.Message{Topic: "flood", Payload: make([]byte, 100_000)}
 	n.cluster.Hold(brokertest.Retained)
 	sub.Subscribe("t/+", 0)
 	for round := range 200 {
-		for range 30 {
+		for range 50 {
 			n.broker.Deliver(flood, nil)
 		}
 		if round == 0 {

@@ -84,7 +84,7 @@ func TestCopiesInAnyOrderOfSessions(t *testing.T) {
 		f := newCopiesFixture(t)
 		for _, client := range []string{"short", "long"} {
 			conn := f.open(client)
-			f.identify(client, conn, "#", 1, false)
+			f.subscribe(client, conn, "#", uint32(isSet(client == "short"))) // only one queue has the first copy
 			f.identify(client, conn, "a", 2, false)
 			f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: client, Conn: conn}})
 		}
@@ -94,7 +94,7 @@ func TestCopiesInAnyOrderOfSessions(t *testing.T) {
 			slices.Reverse(f.m.filters.lookup("a").subs)
 		}
 		f.append("a", 1)
-		if short, long := f.copies("short"), f.copies("long"); len(short) != 1 || len(long) != 2 {
+		if short, long := f.copies("short"), f.copies("long"); len(short) != 1 || len(long) != 1 {
 			t.Fatalf("the queues have %v and %v", short, long)
 		}
 		return fmt.Sprintf("%x", f.m.Digest())

@@ -16,9 +16,9 @@ func TestOverlappingSubscriptions(t *testing.T) {
 			s.load.add(s.r, c)
 		}
 		for _, m := range s.machines() {
-			time.Sleep(8 * time.Second)
+			time.Sleep(3 * time.Second)
 			s.powerOff(s.r, m)
-			time.Sleep(8 * time.Second)
+			time.Sleep(6 * time.Second)
 			s.start(m)
 		}
 	})
