@@ -24,6 +24,7 @@ func TestClockIsSetWithoutMajority(t *testing.T) {
 	scenario(t, usual(3, 1), func(s scene) {
 		all := s.machines()
 		s.resumes("device")
+		time.Sleep(2 * time.Second) // until the shard knows that the device has left
 		s.kill(all[1:]...)
 		time.Sleep(5 * time.Second)
 		s.setClocks(24*time.Hour, all...)
