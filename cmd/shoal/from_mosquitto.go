@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -10,16 +11,18 @@ import (
 )
 
 func fromMosquittoCommand() *cobra.Command {
-	return &cobra.Command{
+	var strict bool
+	cmd := &cobra.Command{
 		Use:   "from-mosquitto FILE",
 		Short: "Convert a mosquitto.conf into a configuration file for Shoal",
 		Long: `Convert a mosquitto.conf into a configuration file for Shoal, and print it.
 
 Files of passwords, access rules and certificates stay where they are: Shoal reads
-the same formats. What is different from Mosquitto is said on standard error, and
-in comments at the end of the new file.
+the same formats. Standard error and the comments of the new file say first what
+blocks the move, such as a plugin that authenticates, and then what else is
+different. A listener that would let clients do more than before stays closed.
 
-  shoal config from-mosquitto /etc/mosquitto/mosquitto.conf >shoal.yaml
+  shoal config from-mosquitto --strict /etc/mosquitto/mosquitto.conf >shoal.yaml
   shoal serve --config=shoal.yaml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -27,11 +30,33 @@ in comments at the end of the new file.
 			if err != nil {
 				return cli.Usage(err)
 			}
-			for _, note := range r.Notes {
-				fmt.Fprintln(cmd.ErrOrStderr(), note)
+			printFindings(cmd.ErrOrStderr(), r)
+			if _, err := cmd.OutOrStdout().Write(r.YAML); err != nil {
+				return err
 			}
-			_, err = cmd.OutOrStdout().Write(r.YAML)
-			return err
+			if strict && len(r.Blockers) > 0 {
+				return cli.Silent(cli.ExitNo)
+			}
+			return nil
 		},
+	}
+	cmd.Flags().BoolVar(&strict, "strict", false, "exit with code 3 if something blocks the move; the file is still printed")
+	return cmd
+}
+
+// printFindings prints the blockers, the notes, and whether clients can move.
+func printFindings(w io.Writer, r *mosquitto.Result) {
+	for _, text := range r.Blockers {
+		fmt.Fprintf(w, "BLOCKER: %s\n\n", text)
+	}
+	for _, text := range r.Notes {
+		fmt.Fprintf(w, "note: %s\n", text)
+	}
+	switch n := len(r.Blockers); n {
+	case 0:
+	case 1:
+		fmt.Fprintln(w, "\nNOT READY: settle the blocker above before clients move.")
+	default:
+		fmt.Fprintf(w, "\nNOT READY: settle the %d blockers above before clients move.\n", n)
 	}
 }

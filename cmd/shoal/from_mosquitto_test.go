@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/clitest"
 )
 
 // TestFromMosquitto gives the same file to Debian's Mosquitto and, converted, to Shoal: both let
@@ -135,5 +136,24 @@ func TestFromMosquittoRefuses(t *testing.T) {
 	out, err := shoal(testContext(t), nil, "config", "from-mosquitto", file)
 	if want := fmt.Sprintf(`%s:2: unknown key "listen"; the nearest known one is "listener"`, file); !hasCode(err, cli.ExitUsage) || err.Error() != want || out != "" {
 		t.Errorf("got %v, want %s\n%s", err, want, out)
+	}
+}
+
+// TestFromMosquittoStrict: blockers come first, and only --strict makes them an exit code.
+func TestFromMosquittoStrict(t *testing.T) {
+	dir := t.TempDir()
+	const text = "log_dest syslog\nlistener 1883\nallow_anonymous true\n"
+	writeFilesInto(t, dir, map[string]string{"notes": text, "blocked": text + "plugin /lib/go-auth.so\n"})
+	for _, c := range []struct {
+		file, strict, first string
+		code                int
+	}{{"notes", "true", "note: ", 0}, {"blocked", "false", "BLOCKER: ", 0}, {"blocked", "true", "BLOCKER: ", cli.ExitNo}} {
+		var said strings.Builder
+		root := rootCommand()
+		root.SetErr(&said)
+		out, err := clitest.Run(testContext(t), root, nil, "config", "from-mosquitto", "--strict="+c.strict, filepath.Join(dir, c.file))
+		if cli.ExitCode(err) != c.code || !strings.HasPrefix(said.String(), c.first) || !strings.Contains(out, "mqtt-addr:") {
+			t.Errorf("%+v: %v\n%s\n%s", c, err, &said, out)
+		}
 	}
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"crypto/sha512"
+	"encoding/base64"
 	"fmt"
 	"net"
 	"os"
@@ -8,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
@@ -21,12 +22,10 @@ func loginAs(name string) mqtttest.Option {
 }
 
 // usersFile returns the text of a password file that Mosquitto can read, too.
-func usersFile(t *testing.T, users ...string) (text string) {
-	t.Helper()
-	hash, err := auth.NewHash("pbkdf2", []byte("secret"))
-	if err != nil {
-		t.Fatal(err)
-	}
+func usersFile(users ...string) (text string) {
+	const salt = "twelve bytes"
+	sum, encode := sha512.Sum512([]byte("secret"+salt)), base64.StdEncoding.EncodeToString
+	hash := "$6$" + encode([]byte(salt)) + "$" + encode(sum[:]) // the kind that is quick to check
 	for _, user := range users {
 		text += user + ":" + hash + "\n"
 	}
@@ -50,7 +49,7 @@ func TestListenersWithOwnSettings(t *testing.T) {
 	dir := t.TempDir()
 	users, rules, names, strict := unusedAddr(t), unusedAddr(t), unusedAddr(t), unusedAddr(t)
 	writeFilesInto(t, dir, map[string]string{
-		"ann": usersFile(t, "ann"), "bob": usersFile(t, "bob"),
+		"ann": usersFile("ann"), "bob": usersFile("bob"),
 		"node.acl": "pattern readwrite node/#\n", "own.acl": "pattern readwrite own/#\n",
 		"shoal.yaml": fmt.Sprintf(`password-file: DIR/ann
 acl-file: DIR/node.acl
@@ -91,6 +90,10 @@ listeners:
 		}
 	}
 
+	removed, _ := try(users, loginAs("bob"), mqtttest.ID("removed"))
+	writeFilesInto(t, dir, map[string]string{"bob": usersFile("carl")})
+	removed.ExpectDisconnect(packet.CodeAdministrativeAction)
+
 	first, _ := try(names, loginAs("ann"), mqtttest.ID("one"))
 	try(names, loginAs("ann"), mqtttest.ID("another"))
 	first.ExpectDisconnect(packet.CodeSessionTakenOver)
@@ -129,7 +132,7 @@ func TestListenerIPVersion(t *testing.T) {
 	}
 	dir, four, six := t.TempDir(), portOf(unusedAddr(t)), portOf(unusedAddr(t))
 	writeFilesInto(t, dir, map[string]string{
-		"users": usersFile(t, "ann"),
+		"users": usersFile("ann"),
 		"shoal.yaml": fmt.Sprintf(`password-file: DIR/users
 listeners:
 - {name: four, addr: "0.0.0.0:%s", ip-version: 4}

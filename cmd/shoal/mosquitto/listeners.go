@@ -1,309 +1,334 @@
 package mosquitto
 
 import (
-	"cmp"
-	"fmt"
-	"net"
-	"reflect"
+	"net/netip"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
+// defaultPort is the port of the listener without a listener line.
+const defaultPort = 1883
+
 // listener is an address at which Mosquitto listens, with the settings that belong to it.
 type listener struct {
-	from       *setting // its line, or the first setting of the implied listener; nil if that does not exist
-	host       string
-	port       int // 0 for a Unix socket
-	socket     string
-	webSockets bool
-	origins    []string
+	from  *setting   // the line that opens it; nil if there is none, for the implied listener
+	lines []*setting // its other lines
+
+	host      string
+	port      int // 0 for a Unix socket
+	socket    string
+	ipVersion int    // of socket_domain; 0 for both
+	protocol  string // mqtt, websockets, http_api, or "" for mqtt
+	origins   []string
+	proxied   bool
 
 	tls              config.ListenerTLS // ClientCA and CRL count only with wantsCertificate
 	caPath           string
 	wantsCertificate bool
-	username         string // the part of the certificate that is the user name: cn, dn, or ""
+	nameFromCN       bool
+	nameFromDN       bool
 
-	maxConnections int
+	usernameAsID   bool
+	maxConnections int // 0 for no limit
+	noTopicAliases bool
 	security       security
-	leftOut        bool // it must not open as it is
+	remarks        remarks
+}
+
+// opensImplied has the keys that make Mosquitto 2.0 open the implied listener, each with the values
+// that do not. Mosquitto 2.1 opens it for those too; the conversion opens no more than both do.
+var opensImplied = map[string]string{
+	"max_connections": "-1", "max_qos": "2", "maximum_qos": "2", "protocol": "mqtt", "socket_domain": "", "mount_point": "",
+	"cafile": "", "capath": "", "certfile": "", "keyfile": "", "crlfile": "", "ciphers": "", "ciphers_tls1.3": "", "psk_hint": "",
+	"tls_engine": "", "tls_engine_kpass_sha1": "", "tls_keyform": "pem", "require_certificate": "false 0",
+	"use_identity_as_username": "false 0", "use_subject_as_username": "false 0", "use_username_as_clientid": "false 0",
+	// With per_listener_settings.
+	"password_file": "", "plugin": "", "auth_plugin": "", "allow_zero_length_clientid": "true 1",
+}
+
+// listenerOf returns the listener that a setting belongs to.
+func (c *conversion) listenerOf(s *setting) *listener {
+	l := c.current
+	l.remarks.forget(s)
+	l.lines = append(l.lines, s)
+	if defaults, opens := opensImplied[s.key]; opens && l.from == nil && !s.is(defaults) {
+		l.from = s
+	}
+	if c.afterPort {
+		const text = "both listeners are closed: below port or bind_address, Mosquitto 2.0 gives this to the listener line above, and 2.1 to the port. Write a listener line instead of port and bind_address"
+		l.remarks.add(closing, s, text)
+		c.implied.remarks.add(closing, s, text)
+	}
+	return l
 }
 
 // ofListener makes an apply for a setting of the current listener.
-func ofListener(f func(*listener, *setting) error) apply {
-	return func(c *conversion, s *setting) error {
-		before := *c.current
-		err := f(c.current, s)
-		if !reflect.DeepEqual(before, *c.current) { // a default value opens no listener
-			c.use(s)
-		}
-		return err
-	}
+func ofListener(f func(*conversion, *listener, *setting) error) apply {
+	return func(c *conversion, s *setting) error { return f(c, c.listenerOf(s), s) }
 }
 
-// use notes that the current listener exists, even if it is the implied one.
-func (c *conversion) use(s *setting) {
-	if c.current.from == nil {
-		c.current.from = s
-	}
+// listenerUnless is unless for a setting of the current listener.
+func listenerUnless(same string, v severity, text string) apply {
+	return ofListener(func(_ *conversion, l *listener, s *setting) error { return remarkUnless(&l.remarks, s, same, v, text) })
 }
 
-func file(field func(*listener) *string) apply {
-	return ofListener(func(l *listener, s *setting) error { return once(field(l), s) })
+func listenerFile(field func(*listener) *string) apply {
+	return ofListener(func(c *conversion, l *listener, s *setting) error { return c.replaceFile(field(l), s) })
 }
 
-// leavesOut is for a setting without which the listener would let clients do more than before.
-func leavesOut(why string) apply {
-	return func(c *conversion, s *setting) error {
-		c.use(s)
-		c.current.leftOut = true
-		c.note(s, "the listener is left out. %s", why)
-		_, err := s.text()
-		return err
-	}
-}
-
-// nameFrom is for settings that take the user name from the client's certificate.
-func nameFrom(part string) apply {
-	return ofListener(func(l *listener, s *setting) error {
-		take, err := s.truth()
-		if take && l.username != "cn" { // which wins if both are set
-			l.username = part
-		}
+func listenerFlag(field func(*listener) *bool) apply {
+	return ofListener(func(_ *conversion, l *listener, s *setting) (err error) {
+		*field(l), err = s.truth()
 		return err
 	})
 }
 
+// replaceFile sets the name of a file.
+func (c *conversion) replaceFile(to *string, s *setting) (err error) {
+	if *to != "" {
+		c.report(note, s, "given twice; the last one counts, as in Mosquitto 2.1")
+	}
+	*to, err = c.nodeFile(s)
+	return err
+}
+
 func addListener(c *conversion, s *setting) error {
+	l := &listener{from: s}
+	c.localOnly, c.current, c.afterPort = false, l, false
+	c.listeners = append(c.listeners, l)
 	words, err := s.words()
 	if err != nil {
 		return err
 	}
-	port, err := s.number(0, 65535)
+	if l.port, err = c.number(s, 0, 65535); err != nil {
+		return err
+	}
+	switch {
+	case l.port == 0 && len(words) < 2:
+		return s.errorf("port 0 is for a Unix socket: its path is missing")
+	case l.port == 0:
+		l.socket, err = c.nodeFile(&setting{s.file, s.line, s.key, words[1]})
+	case len(words) > 1:
+		l.host = printable(words[1])
+	}
+	return err
+}
+
+// impliedAddress takes port and bind_address.
+func impliedAddress(c *conversion, s *setting) error {
+	c.localOnly, c.afterPort, c.implied.from = false, c.current != &c.implied, s
+	words, err := s.words()
+	switch {
+	case err != nil:
+	case s.key == "port":
+		c.implied.port, err = c.number(s, 1, 65535)
+	default:
+		c.implied.host = printable(words[0])
+	}
+	return err
+}
+
+func protocol(_ *conversion, l *listener, s *setting) error {
+	words, err := s.words()
 	if err != nil {
 		return err
 	}
-	l := &listener{from: s, port: port}
-	switch {
-	case port == 0 && len(words) < 2:
-		return s.errorf("port 0 is for a Unix socket: its path is missing")
-	case port == 0:
-		l.socket = words[1]
-	case len(words) > 1:
-		l.host = words[1]
-	}
-	c.localOnly, c.current = false, l
-	c.listeners = append(c.listeners, l)
-	return nil
-}
-
-func impliedPort(c *conversion, s *setting) (err error) {
-	c.localOnly = false
-	c.implied.port, err = s.number(1, 65535)
-	c.implied.from = s
-	return err
-}
-
-func impliedHost(c *conversion, s *setting) (err error) {
-	c.localOnly = false
-	c.implied.host, err = s.text()
-	c.implied.from = s
-	return err
-}
-
-func bindInterface(c *conversion, s *setting) error {
-	if c.current.host != "" {
-		return nil // which says the same
-	}
-	return leavesOut("Shoal listens on addresses, not on interfaces: give it the address of this one")(c, s)
-}
-
-func protocol(c *conversion, s *setting) error {
-	switch words, err := s.words(); {
-	case err != nil:
-		return err
-	case words[0] == "websockets":
-		c.use(s)
-		c.current.webSockets = true
-		c.note(s, "clients must use the path /mqtt of the URL, while Mosquitto accepts any; ws-path, or path of the listener, sets another one")
-	case words[0] != "mqtt":
-		return s.errorf("%q: want mqtt or websockets", words[0])
+	if l.protocol = words[0]; !s.is("mqtt websockets http_api") {
+		return s.errorf("%q: want mqtt, websockets or http_api", words[0])
 	}
 	return nil
 }
 
-func socketDomain(c *conversion, s *setting) error {
-	c.use(s)
-	switch words, err := s.words(); {
-	case err != nil:
+func socketDomain(_ *conversion, l *listener, s *setting) error {
+	words, err := s.words()
+	if err != nil {
 		return err
-	case words[0] != "ipv4" && words[0] != "ipv6":
+	}
+	if l.ipVersion = map[string]int{"ipv4": 4, "ipv6": 6}[words[0]]; l.ipVersion == 0 {
 		return s.errorf("%q: want ipv4 or ipv6", words[0])
-	case c.current.host != "":
-	case words[0] == "ipv4":
-		c.current.host = "0.0.0.0"
-	default:
-		c.note(s, "the listener accepts IPv4 too")
 	}
 	return nil
 }
 
-// origin adds the host of an origin such as https://example.com.
-func origin(c *conversion, s *setting) error {
-	text, err := s.text()
-	if _, host, ok := strings.Cut(text, "://"); ok {
-		text = host
+// origin adds an origin such as https://example.com. Mosquitto has no wildcards in them.
+func origin(_ *conversion, l *listener, s *setting) error {
+	words, err := s.words()
+	if err == nil {
+		l.origins = append(l.origins, literal.Replace(printable(words[0])))
 	}
-	c.current.origins = append(c.current.origins, text)
 	return err
 }
 
-func tlsVersion(c *conversion, s *setting) error {
+// literal makes a pattern match its own text only.
+var literal = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
+
+func maxConnections(c *conversion, l *listener, s *setting) (err error) {
+	l.maxConnections, err = c.limit(s, maxCount)
+	return err
+}
+
+func maxQoS(c *conversion, l *listener, s *setting) error {
+	n, err := c.number(s, 0, 2)
+	if err == nil && n < 2 {
+		l.remarks.add(closing, s, "the listener is closed, because Shoal grants every QoS. Rules with qos in acl-rules can refuse messages (docs/SECURITY.md)")
+	}
+	return err
+}
+
+// maxTopicAlias keeps a 0: it lets libraries in that cannot use Topic Aliases.
+func maxTopicAlias(c *conversion, l *listener, s *setting) error {
+	n, err := c.number(s, 0, 65535)
+	if l.noTopicAliases = n == 0; n > 0 {
+		l.remarks.add(note, s, insteadOfAliases)
+	}
+	return err
+}
+
+func protocolVersions(_ *conversion, l *listener, s *setting) error {
+	words, err := s.words()
+	versions := strings.Split(strings.Join(words, ","), ",")
+	if !slices.Contains(versions, "3") || !slices.Contains(versions, "4") || !slices.Contains(versions, "5") {
+		l.remarks.add(closing, s, "the listener is closed, because Shoal accepts MQTT 3.1, 3.1.1 and 5 at every listener")
+	}
+	return err
+}
+
+func proxyProtocol(c *conversion, l *listener, s *setting) error {
+	_, err := c.number(s, 1, 2)
+	l.proxied = true
+	l.remarks.add(note, s, "as in Mosquitto, every address may send a PROXY header; name only your proxies in proxy-protocol-from")
+	return err
+}
+
+func tlsVersion(_ *conversion, l *listener, s *setting) error {
+	l.tls.MinVersion = ""
 	switch words, err := s.words(); {
 	case err != nil:
 		return err
-	case words[0] == "tlsv1.3":
-		c.current.tls.MinVersion = "1.3"
-	case words[0] == "tlsv1.1" || words[0] == "tlsv1":
-		c.note(s, "Shoal accepts TLS 1.2 and 1.3 only")
-	case words[0] != "tlsv1.2":
+	case s.is("tlsv1.3"):
+		l.tls.MinVersion = "1.3"
+	case s.is("tlsv1.1 tlsv1"):
+		l.remarks.add(note, s, "Shoal accepts TLS 1.2 and 1.3 only")
+	case !s.is("tlsv1.2"):
 		return s.errorf("%q: want tlsv1.2 or tlsv1.3", words[0])
 	}
 	return nil
 }
 
-// usernameAsClientID keeps what the setting is for: nobody can take over the session of another
-// user.
-func usernameAsClientID(c *conversion, s *setting) error {
-	yes, err := s.truth()
-	if yes {
-		c.use(s)
-		c.set("session-owner", "user")
-		c.note(s, "clients keep the Client Identifiers that they send, but session-owner: user protects the sessions of each user from others")
-	}
-	return err
-}
-
-// open returns the listeners that Mosquitto opens and Shoal can open.
-func (c *conversion) open() (all []*listener) {
+// opened returns the listeners for MQTT that Mosquitto opens.
+func (c *conversion) opened() []*listener {
 	if c.localOnly {
-		if c.implied.from != nil {
-			c.note(c.implied.from, "Mosquitto ignores this without a listener line, and listens on 127.0.0.1:%d only; so does Shoal now", defaultPort)
+		for _, s := range c.implied.lines {
+			c.report(note, s, "left out, because Mosquitto ignores it without a listener line")
 		}
-		return []*listener{{from: &setting{file: c.path}, host: "127.0.0.1", port: defaultPort}}
+		c.report(note, c.whole(), "without a listener line Mosquitto 2 accepts clients of this host only, and so does Shoal. For other hosts set mqtt-addr")
+		return []*listener{{from: c.whole(), host: "127.0.0.1", port: defaultPort}}
 	}
-	all = slices.Clone(c.listeners)
-	if c.implied.from != nil {
+	all := slices.Clone(c.listeners)
+	switch from := c.implied.from; {
+	case from == nil:
+		for _, s := range c.implied.lines {
+			c.report(note, s, "left out: it stands above the first listener line of its file, so it holds for none of the listeners")
+		}
+	case from.key != "port" && from.key != "bind_address":
+		c.report(note, from, "this stands above the first listener line of its file, so it opens another listener, on port %d", defaultPort)
+		fallthrough
+	default:
 		all = append(all, &c.implied)
 	}
-	return slices.DeleteFunc(all, func(l *listener) bool { return l.leftOut })
+	return slices.DeleteFunc(all, func(l *listener) bool {
+		if l.protocol == "http_api" {
+			c.report(note, l.from, "left out, because it serves Mosquitto's HTTP API. Shoal has its own API and console at http-addr (docs/API.md)")
+		}
+		return l.protocol == "http_api"
+	})
+}
+
+// certificateName returns the part of the client's certificate that is its user name, "" for none.
+func (l *listener) certificateName() string {
+	switch {
+	case l.nameFromCN: // which wins if both are set
+		return "cn"
+	case l.nameFromDN:
+		return "dn"
+	}
+	return ""
 }
 
 // check reports settings that do not fit together.
 func (l *listener) check() error {
 	switch {
+	case l.remarks.closes(): // pre-shared keys, for example, give user names without certificates
 	case (l.tls.Cert == "") != (l.tls.Key == ""):
 		return l.from.errorf("this listener has only one of certfile and keyfile; without the other one Mosquitto listens without TLS")
-	case l.username != "" && (!l.wantsCertificate || l.tls.Cert == ""):
+	case l.certificateName() != "" && (!l.wantsCertificate || l.tls.Cert == "" && !l.proxied):
 		return l.from.errorf("this listener takes user names from certificates, but asks for none: it needs certfile, keyfile and require_certificate true")
 	}
 	return nil
 }
 
-// key returns the key that can have the address of a listener of this kind.
-func (l *listener) key() string {
-	switch {
+var hostName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]*$`)
+
+// nodePorts are the default ports of Shoal's other listeners, with their keys.
+var nodePorts = map[int]string{18083: "http-addr", 7946: "gossip-addr", 7947: "rpc-addr"}
+
+// maxSocketPath is the longest path of a Unix socket.
+const maxSocketPath = 107
+
+// version returns the only version of IP that the listener accepts, 0 if that is not known or it accepts both.
+func (l *listener) version() int {
+	switch ip, err := netip.ParseAddr(l.host); {
 	case l.socket != "":
-		return "unix-socket"
-	case l.webSockets && l.tls.Cert != "":
-		return "wss-addr"
-	case l.webSockets:
-		return "ws-addr"
-	case l.tls.Cert != "":
-		return "mqtts-addr"
+		return 0
+	case err != nil:
+		return l.ipVersion
+	case ip.Is4():
+		return 4
 	}
-	return "mqtt-addr"
+	return 6
 }
 
-// convert returns the listener as Shoal has it. anonymous is nil if the same holds for all
-// listeners.
-func (l *listener) convert(o *output, anonymous *bool) config.Listener {
-	name := strings.TrimSuffix(l.key(), "-addr") + "-" + strconv.Itoa(l.port)
-	out := config.Listener{Name: name, Addr: net.JoinHostPort(l.host, strconv.Itoa(l.port)), Origins: l.origins, AllowAnonymous: anonymous}
-	if l.socket != "" {
-		out.Name, out.Addr = "unix", "unix:"+l.socket
-	}
-	if l.webSockets {
-		out.Protocol = "ws"
-	}
-	if l.maxConnections > 0 {
-		out.Limits.MaxConnections = l.maxConnections
-	}
-	if l.tls.Cert != "" {
-		out.TLS = l.convertTLS(o)
-	}
-	return out
+// isEverywhere reports whether the listener has all addresses of its version of IP.
+func (l *listener) isEverywhere() bool {
+	ip, _ := netip.ParseAddr(l.host)
+	return l.host == "" || ip.IsUnspecified()
 }
 
-func (l *listener) convertTLS(o *output) *config.ListenerTLS {
-	t := l.tls
+// overlaps reports whether two listeners need the same address.
+func (l *listener) overlaps(other *listener) bool {
+	host := func(l *listener) string { return strings.Replace(l.host, "localhost", "127.0.0.1", 1) }
 	switch {
-	case l.wantsCertificate:
-		t.ClientCert = "require"
-		if t.ClientCA == "" {
-			o.note(l.from, "write the CAs of the client certificates into one file (cat %s/*.pem), and name it as client CA: the node does not start without it", cmp.Or(l.caPath, "DIRECTORY"))
-		}
-	case t.ClientCA != "" || l.caPath != "":
-		o.note(l.from, "cafile is left out, because the listener asks for no client certificates. If it has intermediate certificates of the server, certfile needs them too (Let's Encrypt: fullchain.pem)")
-		t.ClientCA, t.CRL = "", ""
-	default:
-		t.CRL = ""
+	case l.port != other.port || l.socket != other.socket:
+		return false
+	case l.version() != 0 && other.version() != 0 && l.version() != other.version():
+		return false
 	}
-	return &t
+	return l.isEverywhere() || other.isEverywhere() || host(l) == host(other)
 }
 
-// writeListeners gives each listener a key of its own if that says everything, and an item of
-// the section listeners otherwise.
-func writeListeners(c *conversion, open []*listener, anonymous func(*listener) *bool) {
-	count, names := map[string]int{}, map[string]int{}
-	for _, l := range open {
-		count[l.key()]++
-	}
-	var list []config.Listener
-	var shared *config.ListenerTLS // what tls-cert and the keys beside it say
-	c.set("mqtt-addr", "off")
-	for _, l := range open {
-		item := l.convert(&c.output, anonymous(l))
-		if names[item.Name]++; names[item.Name] > 1 {
-			item.Name = fmt.Sprintf("%s-%d", item.Name, names[item.Name])
-		}
-		own := item.AllowAnonymous != nil || len(item.Origins) > 0 || item.Limits != config.ListenerLimits{} ||
-			item.TLS != nil && shared != nil && *item.TLS != *shared
+// checkAddresses closes the listeners that no broker can open.
+func checkAddresses(all []*listener) {
+	for i, l := range all {
+		_, notIP := netip.ParseAddr(l.host)
 		switch {
-		case own || count[l.key()] > 1:
-			list = append(list, item)
-		case l.socket != "":
-			c.set("unix-socket", l.socket)
-		default:
-			c.set(l.key(), item.Addr)
-			if item.TLS != nil {
-				shared = item.TLS
+		case l.host != "" && notIP != nil && !hostName.MatchString(l.host):
+			l.remarks.add(closing, l.from, "the listener is closed, because %q is neither an IP address nor a host name", l.host)
+		case l.socket == "" && l.ipVersion != 0 && l.ipVersion != l.version():
+			l.remarks.add(closing, l.from, "the listener is closed, because %s is no address of its socket_domain", l.host)
+		case len(l.socket) > maxSocketPath:
+			l.remarks.add(closing, l.from, "the listener is closed, because the path of a Unix socket has %d bytes at most", maxSocketPath)
+		case l.socket != "" && l.proxied:
+			l.remarks.add(closing, l.from, "the listener is closed, because Shoal reads no PROXY headers from a Unix socket")
+		case nodePorts[l.port] != "":
+			l.remarks.add(closing, l.from, "the listener is closed, because Shoal uses port %d itself: give %s another one", l.port, nodePorts[l.port])
+		}
+		if j := slices.IndexFunc(all[:i], l.overlaps); j >= 0 {
+			for _, each := range []*listener{all[j], l} {
+				each.remarks.add(closing, each.from, "both listeners are closed, because they have the same address; Mosquitto does not start with them either. Settings of a listener belong below its listener line")
 			}
 		}
-	}
-	if t := shared; t != nil {
-		for _, k := range []struct{ key, value string }{
-			{"tls-cert", t.Cert}, {"tls-key", t.Key}, {"tls-client-ca", t.ClientCA}, {"tls-client-cert", t.ClientCert},
-			{"tls-crl", t.CRL}, {"tls-min-version", t.MinVersion},
-		} {
-			if k.value != "" {
-				c.set(k.key, k.value)
-			}
-		}
-	}
-	if len(list) > 0 {
-		c.set("listeners", list)
 	}
 }

@@ -1,6 +1,7 @@
 package mosquitto
 
 import (
+	"errors"
 	"flag"
 	"os"
 	"path/filepath"
@@ -10,27 +11,33 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
 var update = flag.Bool("update", false, "write the converted files in testdata")
 
-// files are the configurations in testdata, in forms that people have. The value is why a node
-// does not start with the result before somebody decides; "" if it starts.
-var files = map[string]string{
-	"bridge":      "",
-	"debian":      "",
-	"devices":     "",
-	"docker":      "",
-	"dynamic":     "nobody could connect: configure authentication",
-	"letsencrypt": "",
-	"local":       "",
-	"old":         "nobody could connect: configure authentication",
-	"plugins":     "",
-	"rooms":       "",
-	"tenants":     "rules.yaml: no such file",
+// files are the configurations in testdata, in forms that people have, with the number of their
+// blockers and why a node does not start with the result before somebody decides.
+var files = map[string]struct {
+	blockers int
+	problem  string
+}{
+	"bridge":      {blockers: 3},
+	"debian":      {},
+	"devices":     {blockers: 1},
+	"docker":      {},
+	"dynamic":     {1, noListener},
+	"letsencrypt": {},
+	"local":       {},
+	"old":         {2, noListener},
+	"plugins":     {},
+	"rooms":       {},
+	"tenants":     {blockers: 2},
 }
+
+const noListener = "there is no listener at all"
 
 // TestFiles converts each file to the one beside it, and lets Shoal load that.
 func TestFiles(t *testing.T) {
@@ -39,7 +46,7 @@ func TestFiles(t *testing.T) {
 	if err != nil || len(all) != len(files) {
 		t.Fatalf("%d files, %v", len(all), err)
 	}
-	for name, problem := range files {
+	for name, file := range files {
 		r, err := Convert(name + ".conf")
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -58,39 +65,46 @@ func TestFiles(t *testing.T) {
 			t.Errorf("%s.conf became\n%s\nwant\n%s", name, r.YAML, want)
 		}
 		said := strings.Join(strings.Fields(strings.ReplaceAll(string(want), "\n#", "")), " ")
-		for _, note := range r.Notes {
+		if len(r.Blockers) != file.blockers {
+			t.Errorf("%s.conf has the blockers %q, want %d", name, r.Blockers, file.blockers)
+		}
+		for _, note := range slices.Concat(r.Blockers, r.Notes) {
 			if !strings.Contains(said, note) {
 				t.Errorf("%s.yaml does not say %s", name, note)
 			}
 		}
-		if err := load(t, string(r.YAML)); problem == "" && err != nil || problem != "" && (err == nil || !strings.Contains(err.Error(), problem)) {
+		problem := file.problem
+		if _, err := load(t, r.YAML); problem == "" && err != nil || problem != "" && (err == nil || !strings.Contains(err.Error(), problem)) {
 			t.Errorf("%s.yaml: %v, want %q", name, err, problem)
 		}
 	}
 }
 
-// load reads a configuration as a node does, on a machine that has the files that it names.
-func load(t *testing.T, text string) error {
+// load reads a configuration as a node does. An empty file stands in for those that it names.
+func load(t testing.TB, text []byte) (*config.Config, error) {
 	t.Helper()
-	root, err := os.MkdirTemp("", "shoal") // short enough for a socket
-	if err != nil {
-		t.Fatal(err)
+	dir := t.TempDir()
+	var doc yaml.Node
+	if err := yaml.Unmarshal(text, &doc); err != nil {
+		t.Fatalf("%v\n%s", err, text)
 	}
-	t.Cleanup(func() { os.RemoveAll(root) })
-	text = regexp.MustCompile(`(?m)^([^#\n]* (?:unix:)?)/`).ReplaceAllString(text, "${1}"+root+"/")
-	for _, path := range regexp.MustCompile(`(?m)^[^#\n]* (`+regexp.QuoteMeta(root)+`/\S+)$`).FindAllStringSubmatch(text, -1) {
-		if strings.Contains(path[0], "data-dir") {
-			continue
-		}
-		if err := os.MkdirAll(filepath.Dir(path[1]), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path[1], nil, 0o600); err != nil {
-			t.Fatal(err)
+	var replace func(*yaml.Node)
+	replace = func(n *yaml.Node) {
+		for i, child := range n.Content {
+			switch key := n.Content[max(i-1, 0)].Value; {
+			case n.Kind != yaml.MappingNode || i%2 == 0:
+			case key == "data-dir":
+				child.SetString(filepath.Join(dir, "data"))
+			case fileKey.MatchString(key):
+				child.SetString(filepath.Join(dir, "empty"))
+			}
+			replace(child)
 		}
 	}
-	file := filepath.Join(root, "shoal.yaml")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+	replace(&doc)
+	text, err := yaml.Marshal(&doc)
+	file := filepath.Join(dir, "shoal.yaml")
+	if err := errors.Join(err, os.WriteFile(file, text, 0o600), os.WriteFile(filepath.Join(dir, "empty"), nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	fs := pflag.NewFlagSet("serve", pflag.ContinueOnError)
@@ -98,8 +112,23 @@ func load(t *testing.T, text string) error {
 	if err := fs.Parse([]string{"--node-id=a", "--config=" + file}); err != nil {
 		t.Fatal(err)
 	}
-	_, err = config.Load(fs, nil)
-	return err
+	return config.Load(fs, nil)
+}
+
+var fileKey = regexp.MustCompile(`^(tls-)?(cert|key|client-ca|crl)$|-file$`)
+
+// convert converts a text as the file m.conf, in a directory of its own.
+func convert(t *testing.T, text string) *Result {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("m.conf", []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, err := Convert("m.conf")
+	if err != nil {
+		t.Fatalf("%q: %v", text, err)
+	}
+	return r
 }
 
 // TestWrongLines: each error has the file, the line and the key.
@@ -112,15 +141,14 @@ func TestWrongLines(t *testing.T) {
 		"listener":                            `m.conf:1: listener: has no value`,
 		"listener 65536":                      `m.conf:1: listener: "65536": want a whole number from 0 to 65535`,
 		"listener 0":                          `m.conf:1: listener: port 0 is for a Unix socket: its path is missing`,
-		"listener 1 # comment\nprotocol http": `m.conf:2: protocol: "http": want mqtt or websockets`,
+		"listener 1 # comment\nprotocol http": `m.conf:2: protocol: "http": want mqtt, websockets or http_api`,
 		"password_file":                       `m.conf:1: password_file: has no value`,
-		"password_file a\npassword_file b":    `m.conf:2: password_file: given twice`,
 		"address example.com":                 `m.conf:1: address: belongs to a bridge, but there is no connection line above it`,
 		"plugin_opt_a b":                      `m.conf:1: plugin_opt_a: belongs to a plugin, but there is none above it`,
 		"plugin_use x":                        `m.conf:1: plugin_use: there is no plugin_load x above`,
 		"max_queued_messages many":            `m.conf:1: max_queued_messages: "many": want a whole number from 0 to 2147483647`,
-		"persistent_client_expiration 14":     `m.conf:1: persistent_client_expiration: "14": want a number and h, d, w, m or y, such as 14d`,
-		"persistent_client_expiration 300y":   `m.conf:1: persistent_client_expiration: "300y": want a number and h, d, w, m or y, such as 14d`,
+		"persistent_client_expiration 14":     `m.conf:1: persistent_client_expiration: "14": want a number and s, h, d, w, m (months) or y, such as 14d`,
+		"persistent_client_expiration 300y":   `m.conf:1: persistent_client_expiration: "300y": want a number and s, h, d, w, m (months) or y, such as 14d`,
 		"log_type loud":                       `m.conf:1: log_type: "loud": want error, warning, notice, information, subscribe, unsubscribe, websockets, debug, none or all`,
 		"allow_anonymous true\nper_listener_settings true":                `m.conf:2: per_listener_settings: has to be above allow_anonymous in line 1 of m.conf`,
 		"listener 1\ncertfile a":                                          `m.conf:1: listener: this listener has only one of certfile and keyfile; without the other one Mosquitto listens without TLS`,
@@ -157,11 +185,18 @@ var manual = strings.Fields(`acl_file allow_anonymous allow_duplicate_messages a
 	bridge_capath bridge_certfile bridge_identity bridge_insecure bridge_keyfile bridge_psk bridge_require_ocsp
 	bridge_tls_version`)
 
+// added are the keys that version 2.1 has besides.
+var added = strings.Fields(`accept_protocol_versions bridge_ciphers bridge_ciphers_tls1.3 bridge_max_topic_alias
+	bridge_receive_maximum bridge_reload_type bridge_session_expiry_interval bridge_tcp_keepalive bridge_tcp_user_timeout
+	bridge_tls_use_os_certs disable_client_cert_date_checks enable_control_api enable_proxy_protocol global_max_clients
+	global_max_connections global_plugin listener_allow_anonymous listener_auto_id_prefix max_topic_alias_broker
+	packet_buffer_size plugin plugin_load plugin_opt_a plugin_use proxy_protocol_v2_require_tls retain_expiry_interval
+	websockets_origin`)
+
 // TestEveryKeyIsKnown: no key of the manual is called unknown.
 func TestEveryKeyIsKnown(t *testing.T) {
-	for _, key := range manual {
-		c := &conversion{plugin: &plugin{}}
-		c.current, c.bridge = &c.implied, &setting{}
+	for _, key := range slices.Concat(manual, added) {
+		c := newConversion("m.conf")
 		if err := c.apply(&setting{key: key, value: "1"}); key != "include_dir" && err != nil && strings.Contains(err.Error(), "unknown key") {
 			t.Error(err)
 		}
@@ -171,7 +206,7 @@ func TestEveryKeyIsKnown(t *testing.T) {
 // TestNoSecretIsSaid: notes and the new file have nothing of the passwords in the old one.
 func TestNoSecretIsSaid(t *testing.T) {
 	t.Chdir(t.TempDir())
-	text := "connection a\naddress b\nremote_password hidden\nbridge_psk hidden\npassword hidden\n"
+	text := "connection a\naddress b\nremote_password hidden\nbridge_psk hidden\npassword hidden\nplugin a.so\nplugin_opt_password hidden\n"
 	if err := os.WriteFile("m.conf", []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +214,7 @@ func TestNoSecretIsSaid(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if strings.Contains(string(r.YAML)+strings.Join(r.Notes, "\n"), "hidden") {
+	if strings.Contains(string(r.YAML)+strings.Join(slices.Concat(r.Blockers, r.Notes), "\n"), "hidden") {
 		t.Errorf("%s\n%q", r.YAML, r.Notes)
 	}
 }
@@ -207,7 +242,7 @@ func TestIncludeOrder(t *testing.T) {
 	if err := os.Mkdir("[d]", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"00", "01", "A", "a", "B", "b"}
+	want := []string{"00", "01", "Ab", "aa", "B", "b", "_"}
 	for _, name := range want {
 		if err := os.WriteFile("[d]/"+name+".conf", []byte("bad"+name), 0o600); err != nil {
 			t.Fatal(err)
@@ -226,23 +261,6 @@ func TestIncludeOrder(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("read in the order %q, want %q", got, want)
-	}
-}
-
-// TestCertificateAndPassword: a listener that wants both is not opened with a certificate alone.
-func TestCertificateAndPassword(t *testing.T) {
-	t.Chdir(t.TempDir())
-	const tls = "cafile ca\ncertfile crt\nkeyfile key\nrequire_certificate true\n"
-	text := "allow_anonymous false\npassword_file p\nlistener 1\n" + tls + "listener 2\n" + tls + "use_identity_as_username true\n"
-	if err := os.WriteFile("m.conf", []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r, err := Convert("m.conf")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if text := string(r.YAML); strings.Contains(text, ":1\n") || !strings.Contains(text, "mqtts-addr: :2\n") || !strings.Contains(strings.Join(r.Notes, "\n"), "m.conf:3: listener: the listener is left out") {
-		t.Errorf("%s\n%q", text, r.Notes)
 	}
 }
 

@@ -1,238 +1,159 @@
 package mosquitto
 
 import (
-	"path/filepath"
+	"cmp"
+	"os"
+	"regexp"
 	"slices"
-	"strings"
 
+	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
 // security says who may connect, and do what: on all listeners, or on one.
 type security struct {
 	anonymous        *bool // nil if no line says it
+	requiresID       bool
 	passwords, rules string
 	plugins          []*plugin
+	// checksRetained is the line check_retain_source true, which holds for all listeners.
+	checksRetained *setting
 }
 
-// plugin is a plugin of Mosquitto. The two that read password files and access rules are known.
-type plugin struct {
-	name             string // of plugin_load, for plugin_use
-	known            bool
-	passwords, rules string
+// securityOf returns what a setting belongs to: the current listener with per_listener_settings, and
+// all listeners otherwise.
+func (c *conversion) securityOf(s *setting) *security {
+	if c.perListener {
+		return &c.listenerOf(s).security
+	}
+	return &c.security
 }
 
-// ofSecurity makes an apply for a setting that belongs to the current listener with
-// per_listener_settings, and to all otherwise.
-func ofSecurity(f func(*security, *setting) error) apply {
-	return func(c *conversion, s *setting) error { return f(c.currentSecurity(s), s) }
-}
-
-func (c *conversion) currentSecurity(s *setting) *security {
-	if c.secured == nil {
-		c.secured = s
+// ofSecurity makes an apply for a setting that per_listener_settings has to be above.
+func ofSecurity(f func(*conversion, *security, *setting) error) apply {
+	return func(c *conversion, s *setting) error {
+		c.secured = cmp.Or(c.secured, s)
+		return f(c, c.securityOf(s), s)
 	}
-	if !c.perListener {
-		return &c.security
-	}
-	if s.key != "allow_anonymous" && s.key != "acl_file" { // which alone open no listener
-		c.use(s)
-	}
-	return &c.current.security
 }
 
 func perListenerSettings(c *conversion, s *setting) error {
 	per, err := s.truth()
 	if per && !c.perListener && c.secured != nil {
-		return s.errorf("has to be above %s in line %d of %s", c.secured.key, c.secured.line, c.secured.file)
+		return s.errorf("has to be above %s in line %d of %s", c.secured.key, c.secured.line, printable(c.secured.file))
 	}
 	c.perListener = c.perListener || per
 	return err
 }
 
-// usePlugin takes a plugin for all listeners, for the current one, or for plugin_use lines.
-func usePlugin(c *conversion, s *setting) error {
-	words, err := s.words()
-	if err != nil {
-		return err
-	}
-	if s.key == "plugin_use" {
-		i := slices.IndexFunc(c.loaded, func(p *plugin) bool { return p.name == words[0] })
-		if i < 0 {
-			return s.errorf("there is no plugin_load %s above", words[0])
-		}
-		c.use(s)
-		c.current.security.plugins = append(c.current.security.plugins, c.loaded[i])
-		return nil
-	}
-	path := filepath.Base(words[len(words)-1])
-	c.plugin = &plugin{name: words[0]}
-	c.plugin.known = strings.HasPrefix(path, "mosquitto_password_file.") || strings.HasPrefix(path, "mosquitto_acl_file.")
-	if !c.plugin.known {
-		c.note(s, insteadOfPlugins)
-	}
-	switch s.key {
-	case "plugin_load":
-		c.loaded = append(c.loaded, c.plugin)
-	case "global_plugin":
-		c.security.plugins = append(c.security.plugins, c.plugin)
-	default:
-		y := c.currentSecurity(s)
-		y.plugins = append(y.plugins, c.plugin)
-	}
-	return nil
+func allowAnonymous(_ *conversion, y *security, s *setting) error {
+	allow, err := s.truth()
+	y.anonymous = &allow
+	return err
 }
 
-func pluginOption(c *conversion, s *setting, option string) error {
-	text, err := s.text()
-	switch {
-	case err != nil:
-		return err
-	case c.plugin == nil:
-		return s.errorf("belongs to a plugin, but there is none above it")
-	case c.plugin.known && option == "password_file":
-		c.plugin.passwords = text
-	case c.plugin.known && option == "acl_file":
-		c.plugin.rules = text
-	}
-	return nil
+func allowEmptyClientID(c *conversion, s *setting) error {
+	allow, err := s.truth()
+	c.securityOf(s).requiresID = !allow
+	return err
 }
 
-// securityOf returns what holds on the listener.
-func (c *conversion) securityOf(l *listener) security {
-	y := l.security
-	y.plugins = slices.Concat(c.security.plugins, y.plugins)
-	if !c.perListener {
-		y.passwords, y.rules = c.security.passwords, c.security.rules
-		if y.anonymous == nil {
-			y.anonymous = c.security.anonymous
-		}
+func checkRetainSource(c *conversion, s *setting) error {
+	check, err := s.truth()
+	if c.security.checksRetained = nil; check {
+		c.security.checksRetained = s
 	}
-	for _, p := range y.plugins {
-		if p.passwords != "" {
-			y.passwords = p.passwords
-		}
-		if p.rules != "" {
-			y.rules = p.rules
-		}
-	}
-	return y
+	return err
 }
 
-// withPasswords leaves out the listeners that want a certificate and a password, if another one takes
-// the user name from the certificate: Shoal would do so at all of them, and ask for no password.
-func (c *conversion) withPasswords(open []*listener) []*listener {
-	if !slices.ContainsFunc(open, func(l *listener) bool { return l.username != "" }) {
-		return open
+// convertSecurity gives the item the users and rules of the listener.
+func (c *conversion) convertSecurity(l *listener, item *config.Listener) {
+	anonymous := c.localOnly
+	if said := cmp.Or(l.security.anonymous, c.security.anonymous); said != nil {
+		anonymous = *said
 	}
-	return slices.DeleteFunc(open, func(l *listener) bool {
-		anonymous := c.securityOf(l).anonymous
-		weaker := l.username == "" && l.wantsCertificate && l.tls.Cert != "" && (anonymous == nil || !*anonymous)
-		if weaker {
-			c.note(l.from, "the listener is left out. Its clients need a certificate and a password, but Shoal takes user names from certificates at all listeners or at none, and would ask for no password here: run a Shoal of its own for it, or decide for one way")
-		}
-		return weaker
-	})
-}
-
-// writeSecurity writes who may connect and do what. It returns what each listener says about
-// anonymous clients, nil if it says nothing.
-func writeSecurity(c *conversion, open []*listener) (anonymous func(*listener) *bool) {
-	authenticated := writeAuthentication(c, open)
-	writeRules(c, open)
-	allows := func(l *listener) bool {
-		if y := c.securityOf(l); y.anonymous != nil && (authenticated || !c.localOnly) {
-			return *y.anonymous
-		}
-		return c.localOnly
-	}
-	var allowing, refusing *listener
-	for _, l := range open {
-		if y := c.securityOf(l); allows(l) && authenticated && y.passwords == "" && l.username == "" && len(y.plugins) == 0 {
-			c.note(l.from, "Mosquitto lets clients in here with any user name and password. Shoal refuses those that it does not know: add these users to the password file, or let the clients send none")
-		}
-		if allows(l) {
-			allowing = l
-		} else {
-			refusing = l
-		}
-	}
-	if refusing != nil && !authenticated && len(c.securityOf(refusing).plugins) == 0 {
-		c.note(refusing.from, "nobody can connect here: there is neither a password file nor allow_anonymous true, without which only Mosquitto before 2.0 lets everybody in. Set password-file, or allow-anonymous: true")
-	}
-	if allowing != nil && refusing != nil {
-		return func(l *listener) *bool {
-			allow := allows(l)
-			return &allow
-		}
-	}
-	if authenticated || !c.localOnly {
-		c.set("allow-anonymous", allowing != nil)
-	}
-	if authenticated && c.localOnly && allowing != nil {
-		c.note(allowing.from, "without a listener line Mosquitto lets all clients of this host in, and so does allow-anonymous: true. Remove it before other hosts can connect")
-	}
-	return func(*listener) *bool { return nil }
-}
-
-// writeAuthentication writes how clients prove who they are, and reports whether they can.
-func writeAuthentication(c *conversion, open []*listener) bool {
-	var files, names []string
-	var other *listener // asks for certificates, but not for their names
-	for _, l := range open {
-		if file := c.securityOf(l).passwords; file != "" && !slices.Contains(files, file) {
-			if files = append(files, file); len(files) > 1 {
-				c.note(l.from, "the users of all password files can log in at every listener; rules with listeners in acl-rules can limit them (docs/SECURITY.md)")
+	// Mosquitto asks in this order, and the first file decides.
+	var passwords, rules []string
+	for _, y := range []*security{&c.security, &l.security} {
+		for _, p := range y.plugins {
+			passwords, rules = append(passwords, p.passwords), append(rules, p.rules)
+			if v, text := p.difference(); text != "" {
+				l.remarks.add(v, p.from, "%s", text)
+				anonymous = anonymous && v != closing // the plugin may have refused or limited them
 			}
 		}
-		if l.username != "" && !slices.Contains(names, l.username) {
-			names = append(names, l.username)
-		}
-		if l.username == "" && l.wantsCertificate {
-			other = l
-		}
+		passwords, rules = append(passwords, y.passwords), append(rules, y.rules)
 	}
-	if len(names) > 1 || len(names) > 0 && other != nil {
-		c.note(open[0].from, "the listeners take user names from certificates in different ways; Shoal has one way for all: the part certificate of authentication")
+	item.AllowAnonymous, item.ACLFile = &anonymous, l.firstFile(rules)
+	if name := l.certificateName(); name != "" { // Mosquitto then asks for no password
+		item.Authentication = []config.Authentication{{Certificate: &config.Certificate{Username: name}}}
+	} else {
+		item.PasswordFile = l.firstFile(passwords)
 	}
-	authenticated := len(files)+len(names) > 0
-	var parts []config.Authentication
-	for _, name := range names {
-		parts = append(parts, config.Authentication{Certificate: &config.Certificate{Username: name}})
-	}
-	if len(names) == 0 && len(files) > 0 { // a certificate's name would come too late behind this key
-		c.set("password-file", files[0])
-		files = files[1:]
-	}
-	for _, file := range files {
-		parts = append(parts, config.Authentication{PasswordFile: file})
-	}
-	if len(parts) > 0 {
-		c.set("authentication", parts)
-	}
-	return authenticated
-}
 
-// writeRules writes the access rules. Shoal has one file for all listeners.
-func writeRules(c *conversion, open []*listener) {
-	var files []string
-	var without []*listener
-	for _, l := range open {
-		switch file := c.securityOf(l).rules; {
-		case file == "":
-			without = append(without, l)
-		case !slices.Contains(files, file):
-			files = append(files, file)
-		}
+	switch {
+	case l.usernameAsID:
+		item.ClientID = "username"
+	case c.security.requiresID || l.security.requiresID:
+		item.ClientID = "required"
 	}
 	switch {
-	case len(files) > 1:
-		c.set("acl-rules", "rules.yaml")
-		c.note(open[0].from, "the listeners have different access rules: write %s into one file rules.yaml, with the names of the listeners (docs/SECURITY.md). The node does not start without it", strings.Join(files, " and "))
-	case len(files) == 1:
-		c.set("acl-file", files[0])
-		for _, l := range without {
-			c.note(l.from, "here were no access rules; now those of %s hold on all listeners", files[0])
+	case item.Authenticates():
+		if c.localOnly && anonymous {
+			l.remarks.add(note, l.from, "without a listener line Mosquitto lets anonymous clients in. Remove allow-anonymous before other hosts can connect")
 		}
+	case l.usernameAsID:
+		l.remarks.add(closing, l.from, "the listener is closed: use_username_as_clientid needs user names, and Shoal believes only those that it has authenticated. Add password-file")
+	case anonymous && item.ACLFile != "" && mayNameUsers(item.ACLFile):
+		l.remarks.add(blocker, l.from, "without a password file, Mosquitto believes every user name. Shoal takes all clients for anonymous, so user lines and %%u in %s would allow nothing. Add password-file", item.ACLFile)
+	}
+}
+
+// firstFile returns the first of the names that is not empty.
+func (l *listener) firstFile(names []string) string {
+	first := cmp.Or(names...)
+	for _, name := range names {
+		if name != "" && name != first {
+			l.remarks.add(note, l.from, "%s is left out, because Mosquitto lets %s decide", name, first)
+		}
+	}
+	return first
+}
+
+var userRule = regexp.MustCompile(`(?m)^\s*(user\s|pattern\s.*%u)`)
+
+// mayNameUsers reports whether an ACL file has rules for users, or cannot be read.
+func mayNameUsers(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // reading a pipe would wait
+		return true
+	}
+	text, err := watch.ReadText(path)
+	return err != nil || userRule.Match(text)
+}
+
+// checkReachable reports the listeners that refuse everybody. A node does not start if all do.
+func (c *conversion) checkReachable(all []*listener, items []config.Listener) {
+	if len(all) == 0 {
+		c.report(blocker, c.whole(), "there is no listener for MQTT: set mqtt-addr")
+	}
+	var refusing []*listener
+	for i, l := range all {
+		if !*items[i].AllowAnonymous && !items[i].Authenticates() && !l.remarks.closes() {
+			refusing = append(refusing, l)
+		}
+	}
+	v := note
+	if len(refusing) == len(all) {
+		v = blocker
+	}
+	for _, l := range refusing {
+		l.remarks.add(v, l.from, "nobody can connect here, as with Mosquitto 2: there is neither a password file nor allow_anonymous true. Set password-file, or allow-anonymous: true to let everybody in")
+	}
+}
+
+// checkRetainSource reports check_retain_source, which means nothing without rules.
+func (c *conversion) checkRetainSource(items []config.Listener) {
+	if s := c.security.checksRetained; s != nil && slices.ContainsFunc(items, func(l config.Listener) bool { return l.HasRules() }) {
+		c.remarks.add(closing, s, "all listeners are closed, because Shoal still delivers a retained message after its publisher has lost the right to the topic. Remove this line if shoal retained delete is enough for you")
 	}
 }

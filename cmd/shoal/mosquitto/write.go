@@ -2,10 +2,10 @@ package mosquitto
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -18,7 +18,9 @@ import (
 type output struct {
 	path    string // of the old one
 	entries []entry
-	notes   []*note
+	// open and closed are the items of the section listeners. The closed ones are written as comments.
+	open, closed []config.Listener
+	findings     []*finding
 }
 
 // entry is a key of the new file.
@@ -29,44 +31,48 @@ type entry struct {
 
 // set gives a key of the new file a value, instead of a former one.
 func (o *output) set(key string, value any) {
-	o.entries = slices.DeleteFunc(o.entries, func(e entry) bool { return e.key == key })
+	o.unset(key)
 	o.entries = append(o.entries, entry{key, value})
 }
 
-// note says what is different from Mosquitto because of one or more settings of a file.
-type note struct {
-	file        string
-	lines, keys []string // empty for the file as a whole
-	text        string
+func (o *output) unset(key string) {
+	o.entries = slices.DeleteFunc(o.entries, func(e entry) bool { return e.key == key })
 }
 
-func (n *note) String() string {
-	if len(n.lines) == 0 {
-		return fmt.Sprintf("%s: %s", n.file, n.text)
-	}
-	return fmt.Sprintf("%s:%s: %s: %s", n.file, strings.Join(n.lines, ","), strings.Join(n.keys, ", "), n.text)
-}
+// whole stands for the old file as a whole.
+func (o *output) whole() *setting { return &setting{file: o.path} }
 
-// note adds a note. Settings with the same text share one.
-func (o *output) note(s *setting, format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	i := slices.IndexFunc(o.notes, func(n *note) bool { return n.file == s.file && n.text == text })
-	if i < 0 {
-		i = len(o.notes)
-		o.notes = append(o.notes, &note{file: s.file, text: text})
-	}
-	n := o.notes[i]
-	if s.line == 0 {
-		return
-	}
-	n.lines = append(n.lines, strconv.Itoa(s.line))
-	if !slices.Contains(n.keys, s.key) {
-		n.keys = append(n.keys, s.key)
-	}
-}
-
-// result returns the new file: its keys in the order of docs/configuration.md, then the notes.
+// result returns the new file: the blockers, the keys, the listeners, the notes.
 func (o *output) result() (*Result, error) {
+	r := &Result{}
+	slices.SortStableFunc(o.findings, func(a, b *finding) int { return cmp.Compare(b.severity, a.severity) })
+	for _, f := range o.findings {
+		if f.severity == note {
+			r.Notes = append(r.Notes, f.String())
+		} else {
+			r.Blockers = append(r.Blockers, f.String())
+		}
+	}
+	keys, err := encode(o.sorted()...)
+	listeners, err2 := o.listenerSection()
+	if err := errors.Join(err, err2); err != nil {
+		return nil, fmt.Errorf("write configuration: %w", err)
+	}
+	var out bytes.Buffer
+	fmt.Fprintf(&out, "# Converted from %s by shoal config from-mosquitto.\n", printable(o.path))
+	if len(r.Blockers) > 0 {
+		out.WriteString("\n# BLOCKERS. Settle these before clients move:\n" + comments(r.Blockers) + "\n")
+	}
+	out.WriteString(keys + listeners)
+	if len(r.Notes) > 0 {
+		out.WriteString("\n# Notes. What is different from Mosquitto:\n" + comments(r.Notes))
+	}
+	r.YAML = out.Bytes()
+	return r, nil
+}
+
+// sorted returns the entries in the order of docs/configuration.md.
+func (o *output) sorted() []entry {
 	var order []string
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	flags.SortFlags = false
@@ -78,44 +84,58 @@ func (o *output) result() (*Result, error) {
 		}
 		return len(order) // a section
 	}
-	slices.SortStableFunc(o.entries, func(a, b entry) int { return position(a.key) - position(b.key) })
+	return slices.SortedStableFunc(slices.Values(o.entries), func(a, b entry) int { return position(a.key) - position(b.key) })
+}
 
+// listenerSection returns the section listeners. Removing "# " from the lines of a closed one opens it.
+func (o *output) listenerSection() (text string, err error) {
+	const key = "listeners"
+	if len(o.open) > 0 {
+		if text, err = encode(entry{key, o.open}); err != nil {
+			return "", err
+		}
+	}
+	if len(o.closed) == 0 {
+		return text, nil
+	}
+	closed, err := encode(entry{key, o.closed})
+	if len(o.open) > 0 {
+		closed = strings.TrimPrefix(closed, key+":\n")
+	}
+	text += "\n# CLOSED. Settle the blockers above, and only then remove \"# \" from the lines of a listener:\n"
+	return text + "# " + strings.ReplaceAll(strings.TrimSuffix(closed, "\n"), "\n", "\n# ") + "\n", err
+}
+
+func encode(entries ...entry) (string, error) {
 	doc := &yaml.Node{Kind: yaml.MappingNode}
-	for _, e := range o.entries {
+	for _, e := range entries {
 		value := &yaml.Node{}
 		if err := value.Encode(e.value); err != nil {
-			return nil, fmt.Errorf("write %s: %w", e.key, err)
+			return "", fmt.Errorf("%s: %w", e.key, err)
 		}
 		doc.Content = append(doc.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: e.key}, value)
 	}
-	var out bytes.Buffer
-	fmt.Fprintf(&out, "# Converted from %s by shoal config from-mosquitto.\n", o.path)
+	var out strings.Builder
 	enc := yaml.NewEncoder(&out)
 	enc.SetIndent(2)
-	if err := errors.Join(enc.Encode(doc), enc.Close()); err != nil {
-		return nil, fmt.Errorf("write configuration: %w", err)
-	}
-	r := &Result{}
-	out.WriteString("\n# What is different from Mosquitto:\n")
-	for _, n := range o.notes {
-		r.Notes = append(r.Notes, n.String())
-		out.WriteString(comment(n.String()))
-	}
-	r.YAML = out.Bytes()
-	return r, nil
+	err := errors.Join(enc.Encode(doc), enc.Close())
+	return out.String(), err
 }
 
-// comment returns the text as an item of a list in comments, with lines of at most 100 bytes if
-// its words allow.
-func comment(text string) string {
+// comments returns the texts as a list in comments, with lines of at most 100 bytes if their words
+// allow.
+func comments(texts []string) string {
 	var b strings.Builder
-	line := "# *"
-	for _, word := range strings.Fields(text) {
-		if len(line)+1+len(word) > 100 {
-			b.WriteString(line + "\n")
-			line = "#  "
+	for _, text := range texts {
+		line := "# *"
+		for i, word := range strings.Fields(text) {
+			if i > 0 && len(line)+1+len(word) > 100 {
+				b.WriteString(line + "\n")
+				line = "#  "
+			}
+			line += " " + word
 		}
-		line += " " + word
+		b.WriteString(line + "\n")
 	}
-	return b.String() + line + "\n"
+	return b.String()
 }

@@ -1,9 +1,25 @@
 # Converted from dynamic.conf by shoal config from-mosquitto.
-mqtt-addr: :1883
-allow-anonymous: false
 
-# What is different from Mosquitto:
-# * dynamic.conf:2: plugin: Shoal loads no plugins; docs/SECURITY.md has its ways to authenticate
-#   clients (files, certificates, tokens, HTTP) and to limit them
-# * dynamic.conf: without max_packet_size Mosquitto accepts packets of any size, Shoal of 1MiB at
-#   most; limits: client: max-packet-bytes sets more
+# BLOCKERS. Settle these before clients move:
+# * dynamic.conf:2: plugin: its listeners are closed, because the users and roles of dynamic
+#   security are not converted. Give them password-file, or authentication with certificates, tokens
+#   or an HTTP back end, and access rules (docs/SECURITY.md)
+
+mqtt-addr: "off"
+allow-anonymous: false
+limits:
+  client:
+    max-packet-bytes: "2000000"
+
+# CLOSED. Settle the blockers above, and only then remove "# " from the lines of a listener:
+# listeners:
+#   - name: mqtt-1883
+#     addr: :1883
+
+# Notes. What is different from Mosquitto:
+# * dynamic.conf: max-packet-bytes is the default of Mosquitto 2.1. Earlier versions accept packets
+#   of any size: raise it if clients send larger ones
+# * dynamic.conf: without max_queued_messages Mosquitto keeps 1,000 messages for an absent client,
+#   Shoal many more: max-queued-messages limits them
+# * dynamic.conf: without max_inflight_messages Mosquitto sends a client 20 messages at once, Shoal
+#   more: max-in-flight limits them

@@ -7,14 +7,19 @@ tls-key: /etc/letsencrypt/live/mqtt.example.com/privkey.pem
 allow-anonymous: false
 password-file: /etc/mosquitto/passwd
 acl-file: /etc/mosquitto/acl
+limits:
+  client:
+    max-packet-bytes: "2000000"
 
-# What is different from Mosquitto:
-# * letsencrypt.conf:10,11: dhparamfile, ciphers: not needed: Shoal offers only cipher suites that
-#   are considered secure
-# * letsencrypt.conf:14: protocol: clients must use the path /mqtt of the URL, while Mosquitto
-#   accepts any; ws-path, or path of the listener, sets another one
-# * letsencrypt.conf:6,13: listener: cafile is left out, because the listener asks for no client
-#   certificates. If it has intermediate certificates of the server, certfile needs them too (Let's
-#   Encrypt: fullchain.pem)
-# * letsencrypt.conf: without max_packet_size Mosquitto accepts packets of any size, Shoal of 1MiB
-#   at most; limits: client: max-packet-bytes sets more
+# Notes. What is different from Mosquitto:
+# * letsencrypt.conf:11: ciphers: the cipher suites cannot be chosen: Shoal offers those that Go
+#   considers secure. With min-version 1.3 only those of TLS 1.3 remain
+# * letsencrypt.conf:6,13: listener: cafile and capath are left out, because the listener asks for
+#   no client certificates. If they have intermediate certificates of the server, certfile needs
+#   them too (Let's Encrypt: fullchain.pem)
+# * letsencrypt.conf: max-packet-bytes is the default of Mosquitto 2.1. Earlier versions accept
+#   packets of any size: raise it if clients send larger ones
+# * letsencrypt.conf: without max_queued_messages Mosquitto keeps 1,000 messages for an absent
+#   client, Shoal many more: max-queued-messages limits them
+# * letsencrypt.conf: without max_inflight_messages Mosquitto sends a client 20 messages at once,
+#   Shoal more: max-in-flight limits them

@@ -2,11 +2,19 @@
 mqtt-addr: 127.0.0.1:1883
 allow-anonymous: true
 password-file: /etc/mosquitto/passwd
+limits:
+  client:
+    max-packet-bytes: "2000000"
 
-# What is different from Mosquitto:
-# * local.conf:3: max_connections: Mosquitto ignores this without a listener line, and listens on
-#   127.0.0.1:1883 only; so does Shoal now
-# * local.conf: without a listener line Mosquitto lets all clients of this host in, and so does
-#   allow-anonymous: true. Remove it before other hosts can connect
-# * local.conf: without max_packet_size Mosquitto accepts packets of any size, Shoal of 1MiB at
-#   most; limits: client: max-packet-bytes sets more
+# Notes. What is different from Mosquitto:
+# * local.conf:3: max_connections: left out, because Mosquitto ignores it without a listener line
+# * local.conf: without a listener line Mosquitto 2 accepts clients of this host only, and so does
+#   Shoal. For other hosts set mqtt-addr
+# * local.conf: without a listener line Mosquitto lets anonymous clients in. Remove allow-anonymous
+#   before other hosts can connect
+# * local.conf: max-packet-bytes is the default of Mosquitto 2.1. Earlier versions accept packets of
+#   any size: raise it if clients send larger ones
+# * local.conf: without max_queued_messages Mosquitto keeps 1,000 messages for an absent client,
+#   Shoal many more: max-queued-messages limits them
+# * local.conf: without max_inflight_messages Mosquitto sends a client 20 messages at once, Shoal
+#   more: max-in-flight limits them

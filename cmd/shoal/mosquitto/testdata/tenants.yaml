@@ -1,27 +1,41 @@
 # Converted from tenants.conf by shoal config from-mosquitto.
+
+# BLOCKERS. Settle these before clients move:
+# * tenants.conf:4: mount_point: the listener is closed, because Shoal has no mount points, and its
+#   clients would get at all topics. Let them use the whole topics, and write access rules
+# * tenants.conf:8: psk_hint: the listener is closed, because Shoal has no pre-shared keys. Give the
+#   clients certificates or passwords (docs/SECURITY.md)
+
 mqtt-addr: "off"
 allow-anonymous: false
-password-file: /etc/mosquitto/a
-acl-rules: rules.yaml
-authentication:
-  - password-file: /etc/mosquitto/b
+limits:
+  client:
+    max-packet-bytes: "2000000"
 listeners:
   - name: mqtt-1885
     addr: :1885
+    password-file: /etc/mosquitto/a
+    acl-file: /etc/mosquitto/acl-a
   - name: mqtt-1886
     addr: :1886
+    password-file: /etc/mosquitto/b
+    acl-file: /etc/mosquitto/acl-b
 
-# What is different from Mosquitto:
-# * tenants.conf:4: mount_point: the listener is left out. Shoal has none, and the clients of this
-#   listener would get at all topics: let them use the whole topics, and write access rules
-# * tenants.conf:8: psk_hint: the listener is left out. Shoal has no pre-shared keys: give the
-#   clients certificates (docs/SECURITY.md)
-# * tenants.conf:9: psk_file: Shoal has no pre-shared keys: give the clients certificates
-#   (docs/SECURITY.md)
-# * tenants.conf:16: listener: the users of all password files can log in at every listener; rules
-#   with listeners in acl-rules can limit them (docs/SECURITY.md)
-# * tenants.conf:12: listener: the listeners have different access rules: write /etc/mosquitto/acl-a
-#   and /etc/mosquitto/acl-b into one file rules.yaml, with the names of the listeners
-#   (docs/SECURITY.md). The node does not start without it
-# * tenants.conf: without max_packet_size Mosquitto accepts packets of any size, Shoal of 1MiB at
-#   most; limits: client: max-packet-bytes sets more
+# CLOSED. Settle the blockers above, and only then remove "# " from the lines of a listener:
+#   - name: mqtt-1883
+#     addr: :1883
+#     password-file: /etc/mosquitto/a
+#   - name: mqtt-8884
+#     addr: :8884
+#     authentication:
+#       - certificate:
+#           username: cn
+
+# Notes. What is different from Mosquitto:
+# * tenants.conf:9: psk_file: left out: it counts only at listeners with psk_hint
+# * tenants.conf: max-packet-bytes is the default of Mosquitto 2.1. Earlier versions accept packets
+#   of any size: raise it if clients send larger ones
+# * tenants.conf: without max_queued_messages Mosquitto keeps 1,000 messages for an absent client,
+#   Shoal many more: max-queued-messages limits them
+# * tenants.conf: without max_inflight_messages Mosquitto sends a client 20 messages at once, Shoal
+#   more: max-in-flight limits them
