@@ -186,3 +186,29 @@ func TestFromMosquittoKeepAlive(t *testing.T) {
 		}
 	}
 }
+
+// TestFromMosquittoDuplicates: allow_duplicate_messages false takes no copy from an MQTT 5 client.
+func TestFromMosquittoDuplicates(t *testing.T) {
+	t.Parallel()
+	theirs, ours := startBoth(t, "allow_anonymous true\nallow_duplicate_messages false", nil)
+	for _, addr := range []string{theirs[0], ours[0]} {
+		for v, want := range map[packet.Version]int{packet.V311: 1, packet.V5: 2} {
+			reader, writer := mqtttest.DialTest(t, addr, v), mqtttest.DialTest(t, addr, v)
+			reader.Connect(mqtttest.ID("reader"))
+			writer.Connect(mqtttest.ID("writer"))
+			for i, filter := range []string{"x/#", "x/door"} {
+				p := packet.Subscribe{Subscriptions: []packet.Subscription{{Filter: filter}}}
+				if v == packet.V5 {
+					p.SubscriptionID = uint32(i + 1)
+				}
+				reader.SubscribeWith(p)
+			}
+			writer.Publish("x/door", "open", packet.QoS0)
+			writer.Publish("x/end", "end", packet.QoS0)
+			for range want {
+				reader.ExpectPublish("x/door", "open")
+			}
+			reader.ExpectPublish("x/end", "end")
+		}
+	}
+}

@@ -2,6 +2,7 @@ package mosquitto
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,6 +59,14 @@ func (f *finding) String() string {
 		lines = append(lines, strconv.Itoa(n))
 	}
 	return printable(fmt.Sprintf("%s:%s: %s: %s", f.file, strings.Join(lines, ","), strings.Join(f.keys, ", "), f.text))
+}
+
+// firstLine puts findings about the whole file after the others.
+func (f *finding) firstLine() int {
+	if len(f.lines) == 0 {
+		return math.MaxInt
+	}
+	return slices.Min(f.lines)
 }
 
 // report adds a finding. Settings of a file with the same text share one.

@@ -45,7 +45,12 @@ func (o *output) whole() *setting { return &setting{file: o.path} }
 // result returns the new file: the blockers, the keys, the listeners, the notes.
 func (o *output) result() (*Result, error) {
 	r := &Result{}
-	slices.SortStableFunc(o.findings, func(a, b *finding) int { return cmp.Compare(b.severity, a.severity) })
+	slices.SortStableFunc(o.findings, func(a, b *finding) int {
+		if a.severity == note && b.severity == note && a.file == b.file {
+			return cmp.Compare(a.firstLine(), b.firstLine())
+		}
+		return cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(a.file, b.file))
+	})
 	for _, f := range o.findings {
 		if f.severity == note {
 			r.Notes = append(r.Notes, f.String())

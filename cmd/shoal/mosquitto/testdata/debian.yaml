@@ -8,10 +8,10 @@ limits:
     max-packet-bytes: "2000000"
 
 # Notes. What is different from Mosquitto:
-# * debian.conf:9: persistence_location: Shoal cannot read Mosquitto's database; docs/migration.md
-#   says how to move retained messages and sessions
 # * debian.conf:6: pid_file: not needed: the service manager knows the process and its user
 #   (deploy/shoal.service)
+# * debian.conf:9: persistence_location: Shoal cannot read Mosquitto's database; docs/migration.md
+#   says how to move retained messages and sessions
 # * debian.conf:11: log_dest: Shoal logs to standard error, which systemd and containers keep; it
 #   only has log-level and log-format
 # * debian.conf: max-packet-bytes is the default of Mosquitto 2.1. Earlier versions accept packets

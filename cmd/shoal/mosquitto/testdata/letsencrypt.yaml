@@ -12,11 +12,11 @@ limits:
     max-packet-bytes: "2000000"
 
 # Notes. What is different from Mosquitto:
-# * letsencrypt.conf:11: ciphers: the cipher suites cannot be chosen: Shoal offers those that Go
-#   considers secure. With min-version 1.3 only those of TLS 1.3 remain
 # * letsencrypt.conf:6,13: listener: cafile and capath are left out, because the listener asks for
 #   no client certificates. If they have intermediate certificates of the server, certfile needs
 #   them too (Let's Encrypt: fullchain.pem)
+# * letsencrypt.conf:11: ciphers: the cipher suites cannot be chosen: Shoal offers those that Go
+#   considers secure. With min-version 1.3 only those of TLS 1.3 remain
 # * letsencrypt.conf: max-packet-bytes is the default of Mosquitto 2.1. Earlier versions accept
 #   packets of any size: raise it if clients send larger ones
 # * letsencrypt.conf: without max_queued_messages Mosquitto keeps 1,000 messages for an absent
