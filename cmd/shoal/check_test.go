@@ -2,7 +2,12 @@ package main
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
 	"encoding/json"
+	"errors"
+	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -39,7 +44,8 @@ func checkScene(t *testing.T) (dir string, run func(line string) (code int, outp
 	}
 	cert, key := keyPairUntil(t, t.TempDir(), time.Now().Add(time.Hour))
 	expired, expiredKey := keyPairUntil(t, t.TempDir(), time.Now().Add(-time.Minute))
-	scene := strings.NewReplacer(append(names, "{cert}", cert, "{key}", key, "{expired}", expired, "{expiredkey}", expiredKey)...)
+	ca, crl := outdatedCRL(t)
+	scene := strings.NewReplacer(append(names, "{cert}", cert, "{key}", key, "{expired}", expired, "{ca}", ca, "{crl}", crl, "{expiredkey}", expiredKey)...)
 	return dir, func(line string) (int, string) {
 		var out buffer
 		root := rootCommand()
@@ -48,6 +54,21 @@ func checkScene(t *testing.T) (dir string, run func(line string) (code int, outp
 		code := execute(testContext(t), root, strings.Fields(scene.Replace(line)))
 		return code, strings.ReplaceAll(out.String(), dir+"/", "")
 	}
+}
+
+// outdatedCRL writes a CA and its list, both as DER.
+func outdatedCRL(t *testing.T) (caFile, crlFile string) {
+	t.Helper()
+	public, private, err := ed25519.GenerateKey(rand.Reader)
+	must(err)
+	ca := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1}}
+	caDER, err := x509.CreateCertificate(rand.Reader, ca, ca, public, private)
+	must(err)
+	list, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Hour), NextUpdate: time.Now().Add(-time.Minute)}, ca, private)
+	must(err)
+	caFile, crlFile = filepath.Join(t.TempDir(), "ca.der"), filepath.Join(t.TempDir(), "crl.der")
+	must(errors.Join(os.WriteFile(caFile, caDER, 0o600), os.WriteFile(crlFile, list, 0o600)))
+	return caFile, crlFile
 }
 
 func TestConfigCheck(t *testing.T) {
@@ -85,6 +106,8 @@ func TestConfigCheck(t *testing.T) {
 		{args: "--password-file={empty}", warnings: []string{"empty: has no users"}},
 		{args: "{jwt}", warnings: []string{"set audience and issuer"}},
 		{args: tls + "--tls-cert={expired} --tls-key={expiredkey}", warnings: []string{"a certificate has expired"}},
+		{args: tls + "--tls-cert={cert} --tls-key={key} --tls-client-ca={ca} --tls-crl={crl}", warnings: []string{"is out of date since"}},
+		{args: tls + "--tls-cert={cert} --tls-key={key} --tls-client-ca={ca} --tls-crl={garbage}", errors: []string{"no revocation list"}},
 		{args: "--tls-cert={cert} --tls-key={key} --data-dir={dir}/${NODE}", warnings: []string{"${NODE} is taken as it is", "--tls-cert: has no effect"}},
 	} {
 		code, out := run("config check -o json --node-id=a --data-dir={dir}/data " + tc.args)

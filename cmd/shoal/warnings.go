@@ -13,13 +13,14 @@ import (
 
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
 // warners return what is valid in a configuration and its files, but probably not meant. They skip
 // files that they cannot read: those who open them report that.
-var warners = []func(*config.Config) []string{(*config.Config).Warnings, warnOfEncodings, warnOfUsersAndRules, warnOfCertificates}
+var warners = []func(*config.Config) []string{(*config.Config).Warnings, warnOfEncodings, warnOfUsersAndRules, warnOfCertificates, warnOfCRLs}
 
 // maxWarnings keeps a generated file with one mistake in each line from filling the log.
 const maxWarnings = 50
@@ -195,6 +196,16 @@ func warnOfCertificates(c *config.Config) (all []string) {
 			} else if time.Now().Before(cert.NotBefore) {
 				all = append(all, fmt.Sprintf("%s: the certificate of %q is not valid before %s", path, cert.Subject, cert.NotBefore.Format(time.RFC3339)))
 			}
+		}
+	}
+	return all
+}
+
+func warnOfCRLs(c *config.Config) (all []string) {
+	seen := map[string]bool{}
+	for _, l := range c.AllListeners {
+		if l.TLS != nil && l.TLS.CRL != "" && !seen[l.TLS.CRL] {
+			all, seen[l.TLS.CRL] = append(all, listener.OutdatedLists(l.TLS.CRL)...), true
 		}
 	}
 	return all
