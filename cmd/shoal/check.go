@@ -24,7 +24,7 @@ type check func(c *config.Config, log *slog.Logger, w *watch.Watcher) error
 
 // fileChecks read the files that the configuration names. A new part of the node that reads files
 // adds its check here, and what is only suspicious to warners.
-var fileChecks = []check{checkListeners, checkHTTP, checkGuards, checkTrust}
+var fileChecks = []check{checkListeners, checkHTTP, checkGuards, checkTrust, checkTracing}
 
 // diskChecks look at what the node writes to. Their result holds for the user who runs them.
 var diskChecks = []check{checkDataDir, checkOutputs}
@@ -61,6 +61,16 @@ func checkTrust(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
 	}
 	t.Host, t.Log = c.AdvertiseHost, log
 	_, err := trust.Open(t)
+	return err
+}
+
+// checkTracing reads OpenTelemetry's variables and files. A tracer without spans sends nothing.
+func checkTracing(c *config.Config, log *slog.Logger, _ *watch.Watcher) error {
+	d := &daemon{config: c}
+	err := d.openTracer(&broker.Config{Log: log})
+	if d.tracer != nil {
+		d.tracer.Close()
+	}
 	return err
 }
 
