@@ -56,7 +56,7 @@ type Config struct {
 	OwnSessions bool
 	// SingleCopy: a transient session gets one copy of a message, with the Subscription Identifiers of all
 	// matching subscriptions. Otherwise each subscription with an identifier gets its own, up to
-	// session.MaxCopies. For durable sessions the Cluster decides.
+	// topic.MaxCopies. For durable sessions the Cluster decides.
 	SingleCopy bool
 
 	// LetGoRate is how many connections are ended per second when the broker closes:

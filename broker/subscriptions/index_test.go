@@ -9,7 +9,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -160,11 +159,11 @@ func checkCopies(t *rapid.T, target *Target[*client], subs map[string]*shoalpb.S
 // TestCopiesAreBounded: above MaxCopies a session gets one copy with all identifiers.
 func TestCopiesAreBounded(t *testing.T) {
 	x, c := New[*client](1<<20, 1<<20), &client{client: "c"}
-	for n := 1; n <= session.MaxCopies+2; n++ {
+	for n := 1; n <= topic.MaxCopies+2; n++ {
 		x.Add(c, &shoalpb.Subscription{Filter: strings.Repeat("a/", n) + "#", Identifier: uint32(n)}, 100)
 		targets, _ := x.Match(strings.Repeat("a/", 100))
 		copies := targets[0].Copies
-		if len(targets[0].IDs) != n || (copies != nil) != (n > 1 && n <= session.MaxCopies) || copies != nil && len(*copies) != n {
+		if len(targets[0].IDs) != n || (copies != nil) != (n > 1 && n <= topic.MaxCopies) || copies != nil && len(*copies) != n {
 			t.Fatalf("%d subscriptions: got %+v", n, targets)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 )
 
 // Target is a session with matching subscriptions. It gets one copy of a message, unless it has
@@ -105,7 +105,7 @@ func merge[S Subscriber[S]](filters []*subscribers[S], separate bool) []Target[S
 			if at, known := m.place(t.To); known {
 				target := &m.targets[at]
 				target.add(&of.list[i].Subscription, true)
-				if n := len(target.IDs); separate && n > session.MaxCopies {
+				if n := len(target.IDs); separate && n > topic.MaxCopies {
 					target.Copies = nil
 				} else if separate && n > 0 && target.Copies == nil {
 					target.Copies, identified = new(Copies[S]), true

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -34,7 +35,7 @@ func (f *fixture) copies(client string) (list []string) {
 
 // TestCopiesAreBounded: above MaxCopies a session gets one copy with all identifiers.
 func TestCopiesAreBounded(t *testing.T) {
-	for identified, want := range map[int]int{mqtt.MaxCopies: mqtt.MaxCopies + 1, mqtt.MaxCopies + 1: 1} {
+	for identified, want := range map[int]int{topic.MaxCopies: topic.MaxCopies + 1, topic.MaxCopies + 1: 1} {
 		f := newCopiesFixture(t)
 		conn := f.open("s")
 		f.identify("s", conn, "#", 0, false)

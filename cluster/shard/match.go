@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 
-	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -154,7 +153,7 @@ func copiesOf(list []match) []match {
 	for i := range list {
 		identified += isSet(list[i].from != nil)
 	}
-	if identified > mqtt.MaxCopies {
+	if identified > topic.MaxCopies {
 		for i := 1; i < len(list); i++ {
 			list[0].merge(&list[i])
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 )
 
 func TestSubscribe(t *testing.T) {
@@ -111,7 +111,7 @@ func TestSubscribe(t *testing.T) {
 		{"119 overlapping subscriptions: more than 64 identifiers come in one copy [MQTT-3.3.4-4]", every5, func(s *scene) {
 			pub, sub := s.pair()
 			var ids []uint32
-			for id := uint32(1); id <= session.MaxCopies+1; id++ {
+			for id := uint32(1); id <= topic.MaxCopies+1; id++ {
 				filter := s.topic(strings.Repeat("a/", int(id)) + "#")
 				sub.SubscribeWith(packet.Subscribe{SubscriptionID: id, Subscriptions: []packet.Subscription{{Filter: filter, QoS: 1, RetainHandling: 2}}})
 				ids = append(ids, id)
