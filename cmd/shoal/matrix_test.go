@@ -482,9 +482,10 @@ func TestMatrixCertificateBefore(t *testing.T) {
 			if _, code := m.connect(p); code != packet.CodeNotAuthorized {
 				t.Errorf("%s, SCRAM %t: the identifier of dev2: CONNACK %s", names, scram, code)
 			}
-			if log := m.said.String(); !strings.Contains(log, `msg="login refused"`) || !strings.Contains(log, "the certificate is for another client identifier") {
-				t.Errorf("%s, SCRAM %t: the log does not say why:\n%s", names, scram, log)
-			}
+			eventually(t, names+": the log says why", &m.said, func() bool {
+				log := m.said.String()
+				return strings.Contains(log, `msg="login refused"`) && strings.Contains(log, "the certificate is for another client identifier")
+			})
 			p.id = "dev1"
 			c, code := m.connect(p)
 			if code.Failed() {

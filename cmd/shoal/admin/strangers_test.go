@@ -95,3 +95,40 @@ func TestManyConnectionsOfStrangers(t *testing.T) {
 		t.Errorf("the connection of somebody with a token was closed: %v", err)
 	}
 }
+
+// TestLimitConnections: also those with a token cannot take more descriptors than the limit, and they
+// cannot keep a probe out.
+func TestLimitConnections(t *testing.T) {
+	s := New(Config{Log: slog.New(slog.DiscardHandler)})
+	s.Opened(Node{Live: func() error { return nil }, Status: func() cluster.Status { return cluster.Status{} }})
+	s.http.ReadHeaderTimeout, s.http.ReadTimeout, s.http.IdleTimeout = time.Hour, time.Hour, time.Hour
+	addr := strings.TrimPrefix(start(t, s), "http://")
+	ask := func(c net.Conn, path string) bool {
+		fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n", path)
+		r, err := http.ReadResponse(bufio.NewReader(c), nil)
+		return err == nil && r.Body.Close() == nil && r.StatusCode == http.StatusOK
+	}
+	var conns []net.Conn
+	for _, limit := range []int{40, 8} {
+		s.LimitConnections(limit)
+		for range 50 {
+			c, err := net.Dial("tcp", addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			if conns = append(conns, c); !ask(c, "/api/v1/status") {
+				t.Fatal("a new connection gets no answer")
+			}
+		}
+		open := 0
+		for _, c := range conns {
+			if ask(c, "/livez") {
+				open++
+			}
+		}
+		if open != limit {
+			t.Errorf("%d connections are open, want %d", open, limit)
+		}
+	}
+}
