@@ -12,7 +12,7 @@ FUZZTIME    ?= 20s
 SIM         ?= -time=5m
 INTEROP     ?= all
 
-# Tests say themselves to which size they belong, and how they are run: see docs/TESTING.md.
+# Tests say themselves to which size they belong, and how they are run: see docs/contributing.md#testing.
 RUNTEST = $(GO) run ./cmd/internal/runtest
 
 # The race detector needs a C compiler; .ci/setup installs one where it can.
@@ -54,7 +54,7 @@ race: setup
 chaos:
 	$(RUNTEST) chaos
 
-# sim runs new seeds of the simulator, or one seed again. SIM has flags: see docs/TESTING.md.
+# sim runs new seeds of the simulator, or one seed again. SIM has flags: see docs/contributing.md#testing.
 sim:
 	cd cmd/shoal/internal/sim && $(GO) test -count=1 -timeout=0 -tags=simulator -ldflags=-checklinkname=0 -run '^TestSearch$$' $(SIM)
 
@@ -99,7 +99,7 @@ licences:
 notice:
 	.ci/notice >NOTICE
 
-# bench measures Shoal beside other brokers, and writes docs/PERFORMANCE.md, which says how to
+# bench measures Shoal beside other brokers, and writes docs/benchmarks.md, which says how to
 # choose what is measured. BENCH has flags.
 bench:
 	$(GO) build -trimpath -buildvcs=auto -o bin/ ./cmd/shoal ./cmd/bench
@@ -114,7 +114,7 @@ microbench:
 interop:
 	SHOAL_INTEROP='$(or $(INTEROP),all)' $(GO) test -count=1 -timeout 3h -v -run '^TestInterop$$' ./cmd/shoal/e2e
 
-# e2e-k8s tries the chart on the Kubernetes of KUBECONFIG, see docs/TESTING.md. The
+# e2e-k8s tries the chart on the Kubernetes of KUBECONFIG, see docs/contributing.md#testing. The
 # programs are static: their images have nothing else.
 e2e-k8s:
 	CGO_ENABLED=0 $(GO) test -count=1 -timeout 4h -v -run TestKubernetes ./cmd/shoal/e2e

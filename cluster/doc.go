@@ -10,7 +10,7 @@
 // end, and the next process takes the next boot number. The operating system's process
 // continues.
 //
-// The packages below do the work (docs/ARCHITECTURE.md has the map): raftgroup replicates
+// The packages below do the work (docs/architecture.md has the map): raftgroup replicates
 // state, routing finds out where messages go, link serves client connections, leader and
 // control do the work of leaders, report shows the state to operators.
 //

@@ -26,7 +26,7 @@ type work struct {
 	messages float64 // between nodes, besides these copies and their answers
 }
 
-// expected is the most work that an operation takes in a cluster, if nothing else goes on: docs/scaling.md
+// expected is the most work that an operation takes in a cluster, if nothing else goes on: docs/performance.md#scaling
 // has this table.
 func expected(operation string, nodes, shards int) work {
 	others := float64(nodes - 1)
@@ -57,7 +57,7 @@ func idle(nodes, shards int) float64 {
 }
 
 // What a device takes, in bytes. It has a connection over TLS, a durable session and a subscription of its
-// own: see docs/sizing.md. The route is on every node, the session on three.
+// own: see docs/limits.md#sizing. The route is on every node, the session on three.
 const (
 	connectionBytes = 17 << 10
 	sessionBytes    = 800
@@ -81,9 +81,9 @@ func fleet(devices float64, nodes int) (gib, processors, megabytes, dollars floa
 	return gib, rate * messageSeconds, rate * messageBytes / 1e6, gib * gibPrice * float64(nodes)
 }
 
-// TestScalingPage compares the tables of docs/scaling.md with the model.
+// TestScalingPage compares the tables of docs/performance.md#scaling with the model.
 func TestScalingPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/scaling.md")
+	page, err := os.ReadFile("../docs/performance.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestScalingPage(t *testing.T) {
 	}
 	for table := range strings.SplitSeq(b.String(), "\n\n") {
 		if !strings.Contains(string(page), table) {
-			t.Errorf("docs/scaling.md lacks this table:\n%s", table)
+			t.Errorf("docs/performance.md#scaling lacks this table:\n%s", table)
 		}
 	}
 }

@@ -277,7 +277,7 @@ func startTimed(t *testing.T, size, parts int, net *network, time *testTime, cha
 		t: t, dir: dir, nodes: make(map[string]*testNode), size: size, parts: parts, net: net, time: time, changes: changes,
 		log: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug})).With("test", t.Name()),
 	}
-	if os.Getenv("SHOAL_TEST_CHURN") != "" { // every test out of memory, see docs/TESTING.md
+	if os.Getenv("SHOAL_TEST_CHURN") != "" { // every test out of memory, see docs/contributing.md#testing
 		c.changes = append([]func(*Config){func(c *Config) { c.QueueMemory = 1 }}, c.changes...)
 	}
 	for i := range size {

@@ -240,7 +240,7 @@ func (c *testCluster) restartAll() {
 }
 
 // TestQueueFigures stores a million messages on one node and drains them, for the
-// figures in docs/measurements.md.
+// figures in docs/performance.md.
 func TestQueueFigures(t *testing.T) {
 	if os.Getenv("SHOAL_FIGURES") == "" {
 		t.Skip("takes long: SHOAL_FIGURES=1")
@@ -409,7 +409,7 @@ func TestDrainThroughTrouble(t *testing.T) {
 }
 
 // TestRetainedFigures retains a gigabyte on one node with a tenth of it for memory,
-// restarts it and reads all, for the figures in docs/measurements.md.
+// restarts it and reads all, for the figures in docs/performance.md.
 func TestRetainedFigures(t *testing.T) {
 	if os.Getenv("SHOAL_FIGURES") == "" {
 		t.Skip("takes long: SHOAL_FIGURES=1")

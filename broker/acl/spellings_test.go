@@ -62,7 +62,7 @@ func TestWarnings(t *testing.T) {
 	t.Chdir(t.TempDir())
 	on := Surroundings{HasUser: func(name string) bool { return name == "ann" }, Listeners: []string{"mqtt"}}
 	for text, want := range map[string]string{
-		"user ann\ntopic read a b/#\ntopic $SYS/#\npattern %u/%c/100%\npattern all/#":                                        "",
+		"user ann\ntopic read a b/#\ntopic $SYS/#\npattern %u/%c/100%\npattern all/#":                                   "",
 		"rules: [{allow: publish, topics: ['%{username}/%u'], users: [ann, 'a*'], clients: '%u-*', listeners: [mqtt]}]": "",
 
 		"# nothing":                    "r: has no rules",

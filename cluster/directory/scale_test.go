@@ -21,7 +21,7 @@ var scaleRoutes = flag.Int("routes", 100_000, "how many routes BenchmarkScale ma
 
 // BenchmarkScale gives a directory many exact routes, as a node does it: it decodes log entries,
 // applies them, and writes a checkpoint now and then. Then it restores the directory from its state
-// file. docs/scaling.md has the results of
+// file. docs/performance.md#scaling has the results of
 //
 //	GOMEMLIMIT=2400MiB go test ./cluster/directory -run '^$' -bench Scale -benchtime 1x -routes 10000000
 func BenchmarkScale(b *testing.B) {

@@ -11,6 +11,6 @@
 //
 // A Trust owns the contents of the files, and reads them again when they change; existing
 // connections stay open. A file may have several CAs or several keys, so that both can be
-// replaced while nodes run: see docs/SECURITY.md. The methods of a Trust are safe for
+// replaced while nodes run: see docs/security.md. The methods of a Trust are safe for
 // concurrent use, and it has no goroutines.
 package trust

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Command bench measures Shoal beside other brokers, and writes docs/PERFORMANCE.md from what it
+// Command bench measures Shoal beside other brokers, and writes docs/benchmarks.md from what it
 // has measured. "make bench" runs it.
 //
 // Package load has the clients. product.go has the brokers, scenario.go what is measured. A new
@@ -43,7 +43,7 @@ func command(ctx context.Context, args []string) error {
 	flags.DurationVar(&o.duration, "for", 2*time.Second, "how long to measure each time")
 	flags.DurationVar(&o.within, "within", 25*time.Minute, "do fewer rounds, but at least one, to end in about this `time`")
 	flags.BoolVar(&o.resume, "resume", false, "leave out what has been measured with the same versions")
-	docs := flags.String("docs", "docs", "the `folder` in which to write PERFORMANCE.md")
+	docs := flags.String("docs", "docs", "the `folder` in which to write benchmarks.md")
 	list := flags.Bool("list", false, "only print the names of the scenarios")
 	render := flags.Bool("render", false, "only write the page again, from the results that are there")
 	growth := flags.Bool("growth", false, "only print what the same load costs Shoal on 3 and on 9 nodes; -only then matches the titles of loads")

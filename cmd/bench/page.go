@@ -17,7 +17,7 @@ import (
 
 // What a run writes, below the folder of the documentation.
 const (
-	pageFile    = "PERFORMANCE.md"
+	pageFile    = "benchmarks.md"
 	resultsFile = "performance/results.json"
 )
 

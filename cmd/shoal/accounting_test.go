@@ -9,11 +9,11 @@ import (
 )
 
 // TestReasonsAreDocumented: every reason for which a message may be dropped has a
-// row in docs/ACCOUNTING.md.
+// row in docs/monitoring.md.
 //
 //test:norace
 func TestReasonsAreDocumented(t *testing.T) {
-	doc := string(read(t, "../../docs/ACCOUNTING.md"))
+	doc := string(read(t, "../../docs/monitoring.md"))
 	reasons := map[string]bool{}
 	add := func(file string, within, each *regexp.Regexp) {
 		for _, m := range within.FindAllStringSubmatch(string(read(t, file)), -1) {
@@ -39,7 +39,7 @@ func TestReasonsAreDocumented(t *testing.T) {
 	}
 	for r := range reasons {
 		if !strings.Contains(doc, "`"+r+"`") {
-			t.Errorf("docs/ACCOUNTING.md does not say what %q means", r)
+			t.Errorf("docs/monitoring.md does not say what %q means", r)
 		}
 	}
 }

@@ -18,13 +18,13 @@ var (
 )
 
 // TestWatchedMetricsExist: alerts and dashboard name metrics, labels and reasons that there
-// are. docs/METRICS.md lists them, which TestMetricsPage holds to what a node registers.
+// are. docs/metrics.md lists them, which TestMetricsPage holds to what a node registers.
 func TestWatchedMetricsExist(t *testing.T) {
 	labels := map[string]string{}
 	for _, row := range metricRow.FindAllStringSubmatch(string(read(t, metricsPage)), -1) {
 		labels[row[1]] = row[2] + "`namespace`, `job`, `instance`"
 	}
-	reasons := string(read(t, "../../docs/ACCOUNTING.md"))
+	reasons := string(read(t, "../../docs/monitoring.md"))
 	for file, least := range map[string]int{"alerts.yaml": 15, "dashboard.json": 30} {
 		found := selector.FindAllStringSubmatch(string(read(t, chartDir+"/files/"+file)), -1)
 		if len(found) < least {
@@ -41,7 +41,7 @@ func TestWatchedMetricsExist(t *testing.T) {
 				}
 				for reason := range strings.SplitSeq(l[2], "|") {
 					if l[1] == "reason" && !strings.Contains(reasons, "`"+reason+"`") {
-						t.Errorf("%s: %s: docs/ACCOUNTING.md has no reason %s", file, m[1], reason)
+						t.Errorf("%s: %s: docs/monitoring.md has no reason %s", file, m[1], reason)
 					}
 				}
 			}

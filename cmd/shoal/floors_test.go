@@ -24,7 +24,7 @@ type floor struct {
 	tests  []string
 }
 
-// The floors of docs/ARCHITECTURE.md. Imports point down only, and broker and
+// The floors of docs/architecture.md. Imports point down only, and broker and
 // cluster never see each other: cmd/shoal joins them.
 var floors = []floor{
 	{prefix: "proto/peer", ours: []string{"proto"}},

@@ -73,7 +73,7 @@ func inUse() (heap, stacks int) {
 }
 
 // TestIdleConnections measures what a node has in memory for a connection that does
-// nothing, for the table in docs/measurements.md, and compares it with what the node
+// nothing, for the table in docs/performance.md, and compares it with what the node
 // says.
 //
 //test:norace

@@ -148,7 +148,7 @@ func queueMemory(configured, memory int64) int {
 
 // most returns how many items of a kind the cluster may keep: the configured number, else one
 // for each so many bytes of the process's memory. On every replica an item takes a tenth to a
-// seventh of these bytes (docs/OVERLOAD.md). It returns 0 if the memory is unknown.
+// seventh of these bytes (docs/limits.md). It returns 0 if the memory is unknown.
 func most(configured int, memory, bytes int64) uint64 {
 	if configured > 0 {
 		return uint64(configured)

@@ -19,7 +19,7 @@ import (
 
 var update = flag.Bool("update", false, "write the pages in docs that tests generate")
 
-const metricsPage = "../../docs/METRICS.md"
+const metricsPage = "../../docs/metrics.md"
 
 // descriptions is a Registerer that notes what is registered.
 type descriptions struct {
@@ -62,7 +62,7 @@ func (d *descriptions) MustRegister(all ...prometheus.Collector) {
 	}
 }
 
-// TestMetricsPage: docs/METRICS.md lists every metric of a node, with what its
+// TestMetricsPage: docs/metrics.md lists every metric of a node, with what its
 // help says.
 func TestMetricsPage(t *testing.T) {
 	d := &descriptions{}
@@ -79,7 +79,7 @@ func TestMetricsPage(t *testing.T) {
 	defer d.mu.Unlock()
 	slices.Sort(d.rows)
 	page := "# Metrics\n\nWhat `/metrics` has besides those of the Go runtime and the process. Counters are of one process's life, unless they say that they are\n" +
-		"part of the replicated state. [Words](ARCHITECTURE.md#words) explains fence, lease and outbox.\n`go test ./cmd/shoal -run MetricsPage -update` writes this page.\n\n" +
+		"part of the replicated state. [Words](architecture.md#words) explains fence, lease and outbox.\n`go test ./cmd/shoal -run MetricsPage -update` writes this page.\n\n" +
 		"| metric | labels | |\n|---|---|---|\n" + strings.Join(slices.Compact(d.rows), "\n") + "\n"
 	if *update {
 		if err := os.WriteFile(metricsPage, []byte(page), 0o644); err != nil {
@@ -92,15 +92,15 @@ func TestMetricsPage(t *testing.T) {
 	}
 	for _, row := range d.rows {
 		if !strings.Contains(string(have), row) {
-			t.Errorf("docs/METRICS.md lacks or tells otherwise:\n%s", row)
+			t.Errorf("docs/metrics.md lacks or tells otherwise:\n%s", row)
 		}
 	}
 	if strings.Count(string(have), "\n| `") != strings.Count(page, "\n| `") {
-		t.Error("docs/METRICS.md has metrics that do not exist")
+		t.Error("docs/metrics.md has metrics that do not exist")
 	}
 }
 
-// TestNamedMetricsExist: a page that names a metric names one of METRICS.md,
+// TestNamedMetricsExist: a page that names a metric names one of metrics.md,
 // which TestMetricsPage holds to the program.
 func TestNamedMetricsExist(t *testing.T) {
 	known := map[string]bool{}
@@ -108,7 +108,7 @@ func TestNamedMetricsExist(t *testing.T) {
 		known[m[1]] = true
 	}
 	named := 0
-	for _, page := range []string{"../../README.md", "../../docs/ACCOUNTING.md", "../../docs/ARCHITECTURE.md", "../../docs/OVERLOAD.md", "../../docs/TESTING.md", "../../docs/operations.md", "../../docs/sizing.md"} {
+	for _, page := range []string{"../../README.md", "../../docs/monitoring.md", "../../docs/architecture.md", "../../docs/limits.md", "../../docs/contributing.md", "../../docs/operations.md"} {
 		for _, name := range regexp.MustCompile(`\bshoal_\w+`).FindAllString(string(read(t, page)), -1) {
 			if named++; !known[strings.TrimSuffix(name, "_bucket")] {
 				t.Errorf("%s names %s, which does not exist", page, name)

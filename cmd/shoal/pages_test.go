@@ -105,7 +105,7 @@ func TestCommandsOfPages(t *testing.T) {
 	t.Parallel()
 	found := 0
 	for name, page := range pages(t) {
-		if name == "docs/configuration.md" || name == "docs/ROADMAP.md" {
+		if name == "docs/configuration.md" || name == "docs/roadmap.md" {
 			continue // written by the program; has commands that are to come
 		}
 		for _, line := range append(blockLines(page), codeSpans(page)...) {

@@ -10,11 +10,11 @@ import (
 	"github.com/shoalmq/shoal/broker/acl"
 )
 
-// TestSecurityPage: the program reads the examples of docs/SECURITY.md, docs/OVERLOAD.md,
+// TestSecurityPage: the program reads the examples of docs/security.md, docs/limits.md,
 // docs/migration.md and docs/install.md.
 func TestSecurityPage(t *testing.T) {
-	page := string(read(t, "../../docs/SECURITY.md"))
-	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(page+string(read(t, "../../docs/OVERLOAD.md"))+string(read(t, "../../docs/migration.md"))+string(read(t, "../../docs/install.md")), -1)
+	page := string(read(t, "../../docs/security.md"))
+	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(page+string(read(t, "../../docs/limits.md"))+string(read(t, "../../docs/migration.md"))+string(read(t, "../../docs/install.md")), -1)
 	if len(blocks) < 8 {
 		t.Fatalf("only %d examples", len(blocks))
 	}

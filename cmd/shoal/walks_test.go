@@ -9,12 +9,12 @@ import (
 	"testing"
 )
 
-// TestWalksExist: the walks in docs/ARCHITECTURE.md list functions as `package.Type.function`
+// TestWalksExist: the walks in docs/architecture.md list functions as `package.Type.function`
 // (`file`). Each must be in its file.
 func TestWalksExist(t *testing.T) {
 	t.Parallel()
 	step := regexp.MustCompile("(?m)^\\d+\\. `(\\w+)\\.(\\w+)\\.(\\w+)` \\(`([\\w/]+\\.go)`\\)")
-	steps := step.FindAllStringSubmatch(string(read(t, "../../docs/ARCHITECTURE.md")), -1)
+	steps := step.FindAllStringSubmatch(string(read(t, "../../docs/architecture.md")), -1)
 	for _, s := range steps {
 		f, err := parser.ParseFile(gotoken.NewFileSet(), "../../"+s[4], nil, parser.SkipObjectResolution)
 		if err != nil {
@@ -25,7 +25,7 @@ func TestWalksExist(t *testing.T) {
 			fn, ok := d.(*ast.FuncDecl)
 			return ok && fn.Name.Name == s[3] && receiverOf(fn) == s[2]
 		}) {
-			t.Errorf("docs/ARCHITECTURE.md: there is no %s", s[0])
+			t.Errorf("docs/architecture.md: there is no %s", s[0])
 		}
 	}
 	if len(steps) < 50 {

@@ -41,7 +41,7 @@ func TestEverySystemCompiles(t *testing.T) {
 		}
 	}
 	if t.Failed() {
-		t.Log(`see "Code for one system" in docs/CONTRIBUTING.md`)
+		t.Log(`see "Code for one system" in docs/contributing.md`)
 	}
 }
 

@@ -1,6 +1,6 @@
 // Runtest runs the tests of one size for the Makefile. It reads the marks that tests and
 // packages carry, calls go test, and ends with the tests that failed or were skipped.
-// docs/TESTING.md describes the sizes and the marks.
+// docs/contributing.md#testing describes the sizes and the marks.
 //
 //	go run ./cmd/internal/runtest [-list] test|long|race|chaos [packages]
 package main

@@ -11,7 +11,7 @@ type Drop struct {
 	// Node has counted them. A shard's leader reports for the shard.
 	Node string `json:"node"`
 	// Where is client for messages to clients of the node, cluster for messages between nodes,
-	// or the name of a shard. docs/ACCOUNTING.md has the reasons of each.
+	// or the name of a shard. docs/monitoring.md has the reasons of each.
 	Where  string `json:"where"`
 	Reason string `json:"reason"`
 	// Messages are counted since the node's process began, and in shards for ever.

@@ -21,7 +21,7 @@ type SCRAM struct {
 }
 
 // Certificate takes the user name and Client Identifier from the client's certificate
-// (docs/SECURITY.md).
+// (docs/security.md).
 type Certificate struct {
 	Username string `yaml:"username,omitempty" doc:"what becomes the user name: cn, dn, san-dns, san-email or san-uri"`
 	ClientID string `yaml:"client-id,omitempty" doc:"what becomes the Client Identifier, in the same way; the client chooses it if missing"`

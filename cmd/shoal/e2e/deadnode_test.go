@@ -10,7 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestDeadNode measures, for docs/measurements.md: from kill -9 of a node to SUBACK and PUBACK for
+// TestDeadNode measures, for docs/performance.md: from kill -9 of a node to SUBACK and PUBACK for
 // its clients, which reconnect to other nodes at once. Each node dies once, and comes back with the same state as the others.
 func TestDeadNode(t *testing.T) {
 	onlyForBench(t)

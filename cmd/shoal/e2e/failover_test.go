@@ -14,7 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestFailover measures, for docs/measurements.md: from kill -9 of a node to the first
+// TestFailover measures, for docs/performance.md: from kill -9 of a node to the first
 // acknowledgement of each publisher to a shard that it led. SHOAL_FAILOVERS says
 // how many kills (50).
 func TestFailover(t *testing.T) {

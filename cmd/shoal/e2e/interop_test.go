@@ -47,7 +47,7 @@ type exception struct {
 	name    string
 	version int    // the protocol level that it applies to; 0 for all
 	shoal   string // what Shoal must give; empty if that depends on the moment of the failure
-	manual  string // the words with which docs/CLIENTS.md names it
+	manual  string // the words with which docs/clients.md names it
 }
 
 // singleCopy is the exception for a program that subscribes without Subscription Identifiers.
@@ -71,7 +71,7 @@ var allSoftware = []software{
 }
 
 // TestInterop runs each program against Mosquitto, and against three nodes of which the
-// program's own is killed, and compares what happens. See "make interop" in docs/TESTING.md.
+// program's own is killed, and compares what happens. See "make interop" in docs/contributing.md#testing.
 func TestInterop(t *testing.T) {
 	for _, sw := range chosenSoftware(t) {
 		t.Run(sw.name, func(t *testing.T) {
@@ -194,12 +194,12 @@ func TestInteropFindsFaults(t *testing.T) {
 }
 
 func TestInteropExceptionsAreInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/CLIENTS.md")
+	page, err := os.ReadFile("../../../docs/clients.md")
 	must(t, err)
 	for _, sw := range allSoftware {
 		for _, e := range sw.exceptions {
 			if e.manual == "" || !strings.Contains(string(page), e.manual) {
-				t.Errorf("%s, %s: docs/CLIENTS.md does not say %q", sw.name, e.name, e.manual)
+				t.Errorf("%s, %s: docs/clients.md does not say %q", sw.name, e.name, e.manual)
 			}
 		}
 	}

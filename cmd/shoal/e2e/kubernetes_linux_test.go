@@ -206,7 +206,7 @@ func (k *kube) turnOn(machines ...string) {
 }
 
 // rotate changes all by which nodes know each other, in the three steps that
-// docs/SECURITY.md tells of.
+// docs/security.md tells of.
 func (k *kube) rotate() {
 	old, renewed := k.secret(nodesSecret), k.newNodesSecret()
 	both := func(name string, first, second map[string][]byte) []byte {

@@ -10,7 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestMoveMeasure measures, for docs/measurements.md, what a million queued messages add to
+// TestMoveMeasure measures, for docs/performance.md, what a million queued messages add to
 // the replacement of a disk: a node is killed, its data directory deleted, and it
 // starts again. And what they take in memory, by the budget.
 func TestMoveMeasure(t *testing.T) {

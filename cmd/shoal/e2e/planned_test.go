@@ -14,7 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestPlannedStops measures, for docs/measurements.md: nodes are told to stop, one after the other,
+// TestPlannedStops measures, for docs/performance.md: nodes are told to stop, one after the other,
 // and each stays away for a while. How long is a client without a node, and a publisher
 // without its PUBACK?
 func TestPlannedStops(t *testing.T) {

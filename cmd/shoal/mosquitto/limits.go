@@ -30,7 +30,7 @@ const (
 	defaultPacketBytes = 2_000_000
 	// headerBytes is room for the longest topic, and as much for properties.
 	headerBytes = 128 << 10
-	// leastMemory is the smallest limit that docs/sizing.md has.
+	// leastMemory is the smallest limit that docs/limits.md#sizing has.
 	leastMemory = 512 << 20
 )
 
@@ -113,7 +113,7 @@ func memoryLimit(c *conversion, s *setting) error {
 	case n >= leastMemory:
 		c.set("memory-limit", config.Size(min(int64(n), 1<<50)))
 	case n > 0:
-		c.remarks.add(note, s, "left out, because Shoal needs more than Mosquitto: docs/sizing.md says how much. Without memory-limit it takes three quarters of the machine's memory at most")
+		c.remarks.add(note, s, "left out, because Shoal needs more than Mosquitto: docs/limits.md#sizing says how much. Without memory-limit it takes three quarters of the machine's memory at most")
 	}
 	return err
 }

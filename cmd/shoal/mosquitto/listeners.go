@@ -173,7 +173,7 @@ func maxConnections(c *conversion, l *listener, s *setting) (err error) {
 func maxQoS(c *conversion, l *listener, s *setting) error {
 	n, err := c.number(s, 0, 2)
 	if err == nil && n < 2 {
-		l.remarks.add(closing, s, "the listener is closed, because Shoal grants every QoS. Rules with qos in acl-rules can refuse messages (docs/SECURITY.md)")
+		l.remarks.add(closing, s, "the listener is closed, because Shoal grants every QoS. Rules with qos in acl-rules can refuse messages (docs/security.md)")
 	}
 	return err
 }
@@ -241,7 +241,7 @@ func (c *conversion) opened() []*listener {
 	}
 	return slices.DeleteFunc(all, func(l *listener) bool {
 		if l.protocol == "http_api" {
-			c.report(note, l.from, "left out, because it serves Mosquitto's HTTP API. Shoal has its own API and console at http-addr (docs/API.md)")
+			c.report(note, l.from, "left out, because it serves Mosquitto's HTTP API. Shoal has its own API and console at http-addr (docs/api.md)")
 		}
 		return l.protocol == "http_api"
 	})

@@ -24,7 +24,7 @@ const (
 // difference returns what its listeners lose without the plugin, "" for nothing. A plugin that is
 // not known may authenticate.
 func (p *plugin) difference() (severity, string) {
-	const instead = "Give them password-file, or authentication with certificates, tokens or an HTTP back end, and access rules (docs/SECURITY.md)"
+	const instead = "Give them password-file, or authentication with certificates, tokens or an HTTP back end, and access rules (docs/security.md)"
 	switch {
 	case p.passwords != "" || p.rules != "":
 		return note, ""

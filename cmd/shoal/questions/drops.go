@@ -2,7 +2,7 @@ package questions
 
 import "github.com/shoalmq/shoal/cmd/shoal/admin"
 
-// dropMetrics are the metrics that count lost messages: see docs/ACCOUNTING.md. The values are
+// dropMetrics are the metrics that count lost messages: see docs/monitoring.md. The values are
 // those of admin.Drop.Where; metrics of shards name it themselves.
 var dropMetrics = map[string]string{
 	"shoal_messages_dropped_total":         "client",

@@ -1,6 +1,6 @@
 # Alerts of Prometheus, for the chart (metrics.prometheusRule) and deploy/compose.yaml.
 # Critical: clients are not served. Warning: look at it today.
-# What each metric counts: docs/METRICS.md; what else can be watched: docs/OVERLOAD.md.
+# What each metric counts: docs/metrics.md; what else can be watched: docs/limits.md.
 groups:
   - name: shoal
     rules:
@@ -102,7 +102,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} stored messages were dropped in 10 minutes: {{ $labels.reason }}"
-          description: docs/ACCOUNTING.md explains the reason. dropped_oldest, queue_full and rejected mean that a session's queue is full. `shoal session list` shows whose. subscriber_node_dead means that a node died, and with it the clients that have no persistent session.
+          description: docs/monitoring.md explains the reason. dropped_oldest, queue_full and rejected mean that a session's queue is full. `shoal session list` shows whose. subscriber_node_dead means that a node died, and with it the clients that have no persistent session.
 
       - alert: ShoalMessagesDropped
         expr: |
@@ -112,7 +112,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} messages for connected clients were dropped in 10 minutes: {{ $labels.reason }}"
-          description: docs/ACCOUNTING.md explains the reason. output_full, dropped_oldest and queue_full mean that clients read more slowly than they are written to.
+          description: docs/monitoring.md explains the reason. output_full, dropped_oldest and queue_full mean that clients read more slowly than they are written to.
 
       - alert: ShoalDiskFull
         expr: shoal_disk_low == 1

@@ -1,6 +1,6 @@
 // Package sim is the simulator: it runs whole nodes and their clients in one process and in
 // virtual time, does to them what a seed chooses, and checks what Shoal promises. The package has
-// only tests. docs/TESTING.md says how to run them.
+// only tests. docs/contributing.md#testing says how to run them.
 //
 // The broker, the cluster, raft, gRPC, memberlist and the files are the real ones. They run in a
 // bubble of testing/synctest, whose clock advances when all goroutines wait. The simulator replaces

@@ -3,7 +3,7 @@
 # BLOCKERS. Settle these before clients move:
 # * dynamic.conf:2: plugin: its listeners are closed, because the users and roles of dynamic
 #   security are not converted. Give them password-file, or authentication with certificates, tokens
-#   or an HTTP back end, and access rules (docs/SECURITY.md)
+#   or an HTTP back end, and access rules (docs/security.md)
 
 mqtt-addr: "off"
 allow-anonymous: false

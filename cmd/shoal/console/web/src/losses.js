@@ -1,4 +1,4 @@
-// Lost messages of the cluster, from /api/v1/drops. docs/ACCOUNTING.md
+// Lost messages of the cluster, from /api/v1/drops. docs/monitoring.md
 // explains the reasons.
 
 const reasons = {
