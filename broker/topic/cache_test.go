@@ -56,7 +56,7 @@ func TestCacheModel(t *testing.T) {
 						t.Fatalf("%s: remembered %q, is %q", name, v, find(name))
 					}
 				}
-				if c.Bytes() > c.limit {
+				if int64(c.Bytes()) > c.limit.Load() {
 					t.Fatalf("%d bytes", c.Bytes())
 				}
 			},
