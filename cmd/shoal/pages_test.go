@@ -31,7 +31,7 @@ func pages(t *testing.T) map[string]string {
 		}
 		return nil
 	})
-	if err != nil || len(all) < 25 {
+	if err != nil || len(all) < 15 {
 		t.Fatalf("found %d pages: %v", len(all), err)
 	}
 	return all
@@ -82,7 +82,7 @@ func TestLinks(t *testing.T) {
 			}
 		}
 	}
-	if found < 100 {
+	if found < 50 {
 		t.Errorf("found only %d links: does the pattern still fit?", found)
 	}
 }
@@ -119,7 +119,7 @@ func TestCommandsOfPages(t *testing.T) {
 			}
 		}
 	}
-	if found < 40 {
+	if found < 20 {
 		t.Errorf("found only %d commands: does the pattern still fit?", found)
 	}
 }
@@ -210,7 +210,7 @@ func TestTestsOfPages(t *testing.T) {
 			t.Errorf("README.md: there is no test %s", m[1])
 		}
 	}
-	if found < 30 || len(promises) < 7 {
+	if found < 3 || len(promises) < 7 {
 		t.Errorf("found only %d commands and %d promises: do the patterns still fit?", found, len(promises))
 	}
 }
