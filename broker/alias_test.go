@@ -74,7 +74,8 @@ func TestSentAliases(t *testing.T) {
 }
 
 // TestNoTopicAliases: a library that sends the messages of a lost connection again with its
-// Topic Aliases never gets in again, unless it is told to use none. The Paho client for Java does so.
+// Topic Aliases never gets in again, unless it is told to use none. The Paho client for Java does so. A
+// limit can therefore set the Topic Alias Maximum of a user to 0.
 func TestNoTopicAliases(t *testing.T) {
 	n := start(t, func(c *broker.Config) {
 		c.Authenticator = anyone{}

@@ -98,7 +98,7 @@ func (r *slowRules) Permissions(*access.Client) (access.Permissions, error) {
 
 // TestCloseWhileConnectIsDecided: what CONNECT sets belongs to those who decide
 // about it, while the connection is ended by somebody else. The race detector
-// tells.
+// tells. Ending a connection reads nothing that CONNECT is still writing, such as the client's name.
 func TestCloseWhileConnectIsDecided(t *testing.T) {
 	t.Parallel()
 	const clients = 20

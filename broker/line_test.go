@@ -364,7 +364,8 @@ func TestExchangesOfMQTT3(t *testing.T) {
 }
 
 // TestManyExchangesOfMQTT3: a client may write thousands of messages before it reads the first
-// PUBREC. Then its PUBRELs come behind them all, and without these no exchange ends.
+// PUBREC. Then its PUBRELs come behind them all, and without these no exchange ends. The broker reads on, and
+// all exchanges complete.
 func TestManyExchangesOfMQTT3(t *testing.T) {
 	for _, durable := range []bool{false, true} {
 		t.Run(fmt.Sprintf("durable=%t", durable), func(t *testing.T) {

@@ -122,7 +122,7 @@ func TestOrder(t *testing.T) {
 // TestBegunButNotSentAgain: a message of QoS 2 was sent, and PUBREC was lost. The client may not get it
 // again, because it takes smaller packets now or its rights have changed. It has the Packet Identifier
 // in its state until PUBREL comes ([MQTT-4.3.3-10]): without PUBREL it would take the next message with
-// that identifier for a repeat, and lose it.
+// that identifier for a repeat, and lose it. So the broker sends PUBREL in place of the message.
 func TestBegunButNotSentAgain(t *testing.T) {
 	for _, why := range []string{"packet too large", "not authorized"} {
 		t.Run(why, func(t *testing.T) {

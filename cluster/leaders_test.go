@@ -9,8 +9,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/peers"
 )
 
-// TestLeadershipGoesToNobodySilent: a leader that gave its search to a frozen node would
-// take no commands until an election timeout is over.
+// TestLeadershipGoesToNobodySilent: a leader does not hand over to a node that does not answer. Its group
+// would take no commands until an election timeout is over.
 func TestLeadershipGoesToNobodySilent(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

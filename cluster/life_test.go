@@ -15,9 +15,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestAllNodesRestart stops all nodes and starts them again: with the log
-// alone, and after checkpoints. (raft's RestoreCommittedLogs left restarted
-// servers without peers.)
+// TestAllNodesRestart stops all nodes and starts them again: with the log alone, and after checkpoints. A
+// restarted server still knows its peers.
 func TestAllNodesRestart(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

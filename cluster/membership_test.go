@@ -251,7 +251,7 @@ func TestGrowAndShrink(t *testing.T) {
 }
 
 // TestShrinkToOneAndGrow removes two of three founders, so that the third alone
-// is the cluster, and lets others join it.
+// is the cluster, and lets others join it. A cluster accepts new nodes however many of its founders have left.
 //
 //test:long
 func TestShrinkToOneAndGrow(t *testing.T) {

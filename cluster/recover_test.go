@@ -171,7 +171,8 @@ func TestRecoverFromCopiesOfDifferentAge(t *testing.T) {
 }
 
 // TestRecoverWithLostShards recovers from a disk that has some of the shards: the
-// others begin empty.
+// others begin empty. SUBACK still waits until the route is visible: numbers of a stream from before the
+// recovery do not count.
 func TestRecoverWithLostShards(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -57,8 +57,7 @@ func TestWipedDiskUnderLoad(t *testing.T) {
 	l.end("n2")
 }
 
-// TestDamagedDiskIsMovedAside flips one bit of a stopped node's files: scenario
-// 35.
+// TestDamagedDiskIsMovedAside flips one bit of a stopped node's files.
 func TestDamagedDiskIsMovedAside(t *testing.T) {
 	skipIfShort(t)
 	for _, file := range []string{"log.seg", "state-1.db", "identity"} {

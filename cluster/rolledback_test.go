@@ -112,7 +112,7 @@ func (c *testCluster) shardOn(name string) (id uint32) {
 	return id
 }
 
-// TestPutBackOfLatestBoot is scenario 54: a disk is copied while the node runs its
+// TestPutBackOfLatestBoot: a disk is copied while the node runs its
 // latest boot, messages are acknowledged, the node dies and gets the copy. It is
 // refused, comes back as a new server, and nothing is lost.
 //
@@ -144,7 +144,8 @@ func TestPutBackOfLatestBoot(t *testing.T) {
 }
 
 // TestPutBackTakesABootTwice: the node was started once more after the copy, so
-// that the process on the copy takes the very boot that was announced already.
+// that the process on the copy takes the very boot that was announced already. That process is refused, and is
+// not mistaken for the one before it.
 func TestPutBackTakesABootTwice(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

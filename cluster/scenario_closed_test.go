@@ -15,7 +15,7 @@ import (
 // TestScenarioClosed: what a connection handed over before it closed goes on to
 // its end, though the shards concerned are away at the time: messages of each QoS,
 // retained and not, and subscriptions; then the session is detached and drained. What
-// the client publishes on its next connection comes after it (scenarios 41, 44).
+// the client publishes on its next connection comes after it.
 func TestScenarioClosed(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -84,7 +84,7 @@ func testScenarioClosed(t *testing.T, size int) {
 }
 
 // TestScenarioClosedLeaderless: the register of a retained message of QoS 0 has no
-// leader when the connection ends, or is taken over (scenario 41). The message, and an
+// leader when the connection ends, or is taken over. The message, and an
 // empty one, are in their registers later. What the next connection publishes is newer.
 func TestScenarioClosedLeaderless(t *testing.T) {
 	skipIfShort(t)

@@ -175,7 +175,7 @@ func (s *crosser) check(last int64) error {
 }
 
 // TestScenarioRegisterCrossing: retained publishes cross with new subscriptions on
-// all nodes (scenario 46). Each subscriber gets a value with RETAIN 1 that is no older
+// all nodes. Each subscriber gets a value with RETAIN 1 that is no older
 // than what was acknowledged before its SUBSCRIBE, then newer ones only, and ends
 // with the last.
 func TestScenarioRegisterCrossing(t *testing.T) {

@@ -80,7 +80,7 @@ func (f *flow) count() (acked, errs int) {
 }
 
 // TestScenarioFrozenPublisherNode freezes a node while another gets a new
-// subscription (scenario 19): what is published into the frozen node after
+// subscription: what is published into the frozen node after
 // SUBACK is matched again before it is acknowledged, or never is.
 func TestScenarioFrozenPublisherNode(t *testing.T) {
 	skipIfShort(t)
@@ -153,7 +153,7 @@ func contains(all, some []string) error {
 }
 
 // TestScenarioLeftBehind has a client publish on a node that is frozen, move to
-// another and send that message again and a second one (scenarios 26 and 27):
+// another and send that message again and a second one:
 // what the frozen node still has under way is refused, so the subscriber gets
 // both once and in order.
 func TestScenarioLeftBehind(t *testing.T) {
@@ -204,7 +204,7 @@ func testScenarioLeftBehind(t *testing.T, size int) {
 	}
 }
 
-// TestScenarioMinority cuts a node off from both others (scenario 28): it stops
+// TestScenarioMinority cuts a node off from both others: it stops
 // to acknowledge within the lease, closes its clients, refuses new ones and is
 // not ready, while the others serve; then it comes back by itself.
 func TestScenarioMinority(t *testing.T) {
@@ -323,7 +323,7 @@ func (n *testNode) tryOpen(id string) error {
 	}
 }
 
-// TestScenarioNoDirectory takes the directory's leader away (scenario 29): for a
+// TestScenarioNoDirectory takes the directory's leader away: for a
 // short time that is a pause, for a longer one clients are closed, and no
 // process is fenced.
 func TestScenarioNoDirectory(t *testing.T) {

@@ -31,9 +31,10 @@ var exchangeSteps = []exchange{
 	{step: "ack"},
 }
 
-// TestScenarioQoS2 kills nodes between all steps of QoS 2 (scenario 39): the
+// TestScenarioQoS2 kills nodes between all steps of QoS 2: the
 // publishers' node n1, the subscribers' node n2, the leader of the publishers'
-// shard, the leader of the subscribers' shard, all of them.
+// shard, the leader of the subscribers' shard, all of them. Each message arrives exactly once, and nothing
+// hangs when a peer closes a raft pipeline.
 //
 //test:race
 func TestScenarioQoS2(t *testing.T) {

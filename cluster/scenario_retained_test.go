@@ -131,7 +131,7 @@ func TestRetainFull(t *testing.T) {
 
 // TestScenarioRecorded: a QoS 2 message with RETAIN, whose topic's shard has no
 // leader, gets no PUBREC; when there is one it does, and a subscriber on any node
-// gets the value (scenario 30). A notice that is lost is asked for.
+// gets the value. A notice that is lost is asked for.
 func TestScenarioRecorded(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -224,7 +224,7 @@ func (c *testCluster) gateAt(page int64) *gate {
 
 // TestScenarioReplayKills: a replay of thousands of topics to a durable session
 // goes on when the leader of its shard is killed in the middle, and the node of
-// its connection later: each topic once, with consecutive numbers (scenario 31).
+// its connection later: each topic once, with consecutive numbers.
 func TestScenarioReplayKills(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -290,7 +290,7 @@ func testScenarioReplayKills(t *testing.T, size int) {
 
 // TestScenarioReplayLive: what is published retained between the reading of a
 // page and its commit comes live, and nothing older after it; the others of the
-// page come (scenario 32).
+// page come.
 //
 //test:race
 func TestScenarioReplayLive(t *testing.T) {

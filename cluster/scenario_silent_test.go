@@ -29,7 +29,7 @@ func (c *testCluster) homes(shard uint32) (homes, away []string) {
 }
 
 // A shard's leader falls silent while clients are on nodes without a replica of
-// the shard (scenario 51): its disk hangs, its node is muted or frozen, or it is cut off
+// the shard: its disk hangs, its node is muted or frozen, or it is cut off
 // from the shard's other replicas and not from the clients' nodes. Whatever goes to the
 // shard goes on at its next leader while the former one is still silent.
 func TestScenarioSilentLeader(t *testing.T) {

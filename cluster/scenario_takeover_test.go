@@ -55,7 +55,7 @@ func (h *heldOpen) arrive(t *testing.T) {
 }
 
 // TestScenarioHeldOpen: an Open that comes to its shard after its client has given
-// up changes nothing (scenario 49).
+// up changes nothing.
 func TestScenarioHeldOpen(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -165,8 +165,8 @@ func testScenarioHeldOpen(t *testing.T, size int) {
 }
 
 // TestScenarioFrozenOwner: the node of a connection with a Will is frozen. Its
-// client is served elsewhere at once; what it publishes there comes after the Will
-// (scenario 48).
+// client is served elsewhere at once; what it publishes there comes after the Will. The new connection stays
+// open, also if an answer from before the takeover arrives late.
 //
 //test:race
 func TestScenarioFrozenOwner(t *testing.T) {
@@ -221,8 +221,7 @@ func testScenarioFrozenOwner(t *testing.T, size int) {
 }
 
 // TestScenarioManyTakeovers: thousands of clients of a frozen node come back
-// elsewhere. What that asks of others does not grow with their number
-// (scenario 56).
+// elsewhere. What that asks of others does not grow with their number.
 func TestScenarioManyTakeovers(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -305,8 +304,8 @@ func valueOf(t *testing.T, c prometheus.Counter) float64 {
 	return families[0].Metric[0].Counter.GetValue()
 }
 
-// TestScenarioFrozenOwnerQoS0 is scenario 48 for a client that says with QoS 0 that it is online, as small devices
-// do: its subscribers must not get the Will of its former connection after that.
+// TestScenarioFrozenOwnerQoS0 is TestScenarioFrozenOwner for a client that says with QoS 0 that it is online,
+// as small devices do: its subscribers must not get the Will of its former connection after that.
 func TestScenarioFrozenOwnerQoS0(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -19,7 +19,7 @@ import (
 const rounds = 300
 
 // TestSubackThenPublish subscribes a new filter on one node and publishes on
-// another as soon as SUBACK is there (scenario 15): the message always comes.
+// another as soon as SUBACK is there: the message always comes.
 func TestSubackThenPublish(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -67,7 +67,7 @@ func stays[T any](t *testing.T, what string, c <-chan T) {
 	}
 }
 
-// TestScenarioRouteHeldBack holds back the route of a new filter (scenario 16):
+// TestScenarioRouteHeldBack holds back the route of a new filter:
 // neither the first subscriber nor the second gets SUBACK before it is visible.
 func TestScenarioRouteHeldBack(t *testing.T) {
 	skipIfShort(t)
@@ -122,7 +122,7 @@ func (c *testCluster) shardFilter(shard uint32, node, filter string, want bool) 
 }
 
 // TestScenarioLeaderDiesBeforeRoute kills a shard's leader between the commit of
-// a subscription and the sending of its route (scenario 17): SUBACK comes after
+// a subscription and the sending of its route: SUBACK comes after
 // the failover, and then a publish anywhere matches.
 func TestScenarioLeaderDiesBeforeRoute(t *testing.T) {
 	skipIfShort(t)
@@ -154,7 +154,7 @@ func testScenarioLeaderDiesBeforeRoute(t *testing.T, size int) {
 }
 
 // TestScenarioResubscribe holds back the removal of a route while the same
-// filter is subscribed again and the shard's leader dies (scenario 18): the
+// filter is subscribed again and the shard's leader dies: the
 // subscription matches everywhere.
 func TestScenarioResubscribe(t *testing.T) {
 	skipIfShort(t)
@@ -192,7 +192,7 @@ func testScenarioResubscribe(t *testing.T, size int) {
 }
 
 // TestScenarioStaleLeader gives a frozen leader of the directory answers that
-// were on the way before it froze (scenario 20): they do not confirm that it
+// were on the way before it froze: they do not confirm that it
 // leads, so it grants no lease after another was elected.
 func TestScenarioStaleLeader(t *testing.T) {
 	skipIfShort(t)
@@ -249,8 +249,8 @@ func testScenarioStaleLeader(t *testing.T, size int) {
 	sub.expect("m")
 }
 
-// TestScenarioLaggingCopy keeps one node's copy of the directory behind
-// (scenario 21): subscriptions become visible without it, and neither this
+// TestScenarioLaggingCopy keeps one node's copy of the directory behind:
+// subscriptions become visible without it, and neither this
 // leader nor the next gives it a lease before it has caught up.
 func TestScenarioLaggingCopy(t *testing.T) {
 	skipIfShort(t)

@@ -20,7 +20,7 @@ func willOf(name string, delay, expiry uint32, retain bool) session.OpenRequest 
 	}}
 }
 
-// TestScenarioWills is scenario 40: the node of a hundred clients dies. Each Will
+// TestScenarioWills: the node of a hundred clients dies. Each Will
 // that is due reaches every subscriber once, and none of a client that came
 // back within its delay does; also if the node is back within a second, and if
 // the shards' leader dies while it dispatches.
@@ -89,7 +89,7 @@ func testScenarioWills(t *testing.T, size int) {
 }
 
 // TestWillCrossesDisconnect: the DISCONNECT that discards a Will reaches the
-// shard after the CONNECT that took the session over.
+// shard after the CONNECT that took the session over. The Will is not published.
 func TestWillCrossesDisconnect(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -81,7 +81,8 @@ func TestHalfAVote(t *testing.T) {
 }
 
 // The leader's first entries after an install are stored and its answer is lost:
-// they come again behind the marker's index, which the log does not hold.
+// they come again behind the marker's index, which the log does not hold. The follower accepts them, so the
+// leader does not go back through its log.
 func TestAppendAgainBehindInstall(t *testing.T) {
 	path := t.TempDir()
 	d := openDirWith(t, path, Options{NodeID: "n0"})

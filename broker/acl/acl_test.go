@@ -217,7 +217,8 @@ func TestYAML(t *testing.T) {
 	}
 }
 
-// TestYAMLErrors: what is refused, with its line.
+// TestYAMLErrors: what is refused, with its line. An empty list of users is an error, and never means
+// everybody.
 func TestYAMLErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"rules:\n- allow: [publish]\n  topics: [a]\n  user: [x]\n": `line 2: unknown key "user"`,

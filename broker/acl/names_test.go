@@ -9,7 +9,8 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 )
 
-// TestNames: what stands for whom in lists of names.
+// TestNames: what stands for whom in lists of names. Matching is fast also for a name of 64 KiB and a pattern
+// with many wildcards.
 func TestNames(t *testing.T) {
 	for _, c := range []struct {
 		pattern, name string

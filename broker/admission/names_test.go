@@ -7,6 +7,7 @@ import (
 	"time"
 )
 
+// TestLongNamesAreNotKept: what bans remember of a Client Identifier is small, however long the identifier is.
 func TestLongNamesAreNotKept(t *testing.T) {
 	b := NewBans(BanRule{Events: 3})
 	now := time.Now()

@@ -118,7 +118,8 @@ func newTestCallback(t *testing.T, c CallbackConfig) *Callback {
 	return b
 }
 
-// TestCallback: what is sent, and what an answer can say.
+// TestCallback: what is sent, and what an answer can say. An "acl" that is null or empty restricts the client;
+// only a missing one does not.
 func TestCallback(t *testing.T) {
 	server := newBackend(t)
 	var got map[string]any
@@ -195,7 +196,8 @@ func TestCallbackIll(t *testing.T) {
 }
 
 // TestCallbackRefuses: what the back end says of one client (4xx) is no reason to leave
-// it alone, and ends a row of failures; all else that is no answer is.
+// it alone, and ends a row of failures; all else that is no answer is. So a client that gets 4xx answers never
+// causes other clients to be refused.
 func TestCallbackRefuses(t *testing.T) {
 	server := newBackend(t)
 	for _, status := range []int{200, 201, 301, 400, 401, 403, 404, 408, 422, 429, 499, 500, 502, 503, 504} {

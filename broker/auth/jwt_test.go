@@ -201,7 +201,8 @@ func TestJWTForged(t *testing.T) {
 	}
 }
 
-// TestJWTClaims: what a token must say, and what becomes of it.
+// TestJWTClaims: what a token must say, and what becomes of it. A name that is a number keeps all its digits,
+// also above 2^53.
 func TestJWTClaims(t *testing.T) {
 	secret := strings.Repeat("s", 32)
 	j := newTestJWT(t, func(c *JWTConfig) {

@@ -25,7 +25,7 @@ func (s slowLine) Write(b []byte) (n int, err error) {
 }
 
 // TestSlowRecord is TestSlowFrame for TLS, whose records have up to 16 KiB. One takes longer than the client may
-// be silent, which is 6 s.
+// be silent, which is 6 s. The client is not disconnected while bytes of a record arrive.
 func TestSlowRecord(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")

@@ -147,7 +147,8 @@ func wsDial(t *testing.T, addr string) (*websocket.Conn, context.Context) {
 }
 
 // TestFrames: what is no binary frame ends the connection ([MQTT-6.0.0-1]), empty
-// frames and pings are nothing, and both sides part with a Close frame.
+// frames and pings are nothing, and both sides part with a Close frame. A ping gets its pong, also right after
+// the client has read a frame.
 func TestFrames(t *testing.T) {
 	n := start(t)
 	addr := n.listen(listener.Config{WebSocket: &listener.WebSocket{Path: "/mqtt"}})

@@ -1,5 +1,9 @@
 //go:build race
 
+// Libraries such as go-deadlock cannot replace this check. They compare single locks, not types, so they miss
+// a wrong order until the same two locks are taken both ways. They also synchronise all goroutines, which hides
+// data races. gVisor's checker compares types, but needs generated code for each.
+
 package lockorder
 
 import (

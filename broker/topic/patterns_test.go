@@ -50,8 +50,8 @@ func TestPatterns(t *testing.T) {
 	})
 }
 
-// TestPatternsFit: what people subscribe to is no matter of patterns: one client for each of many
-// devices. What makes each message expensive is.
+// TestPatternsFit: a session may have many filters with wildcards at the same levels, such as one for each
+// device. The limit counts only filters that can all match one message, because they make it expensive.
 func TestPatternsFit(t *testing.T) {
 	list := func(format string) (filters []string) {
 		for i := range MaxPatterns + 1 {

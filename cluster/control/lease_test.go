@@ -75,7 +75,8 @@ func TestLeases(t *testing.T) {
 	}
 }
 
-// TestRenewalsShareAConfirmation: renewals wait for each other, and not any longer when the last has come.
+// TestRenewalsShareAConfirmation: renewals wait for each other, and not any longer when the last has come. One
+// confirmation of leadership serves all of them.
 func TestRenewalsShareAConfirmation(t *testing.T) {
 	t.Parallel()
 	nodes := []string{"a", "b", "c"}

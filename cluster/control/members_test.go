@@ -75,7 +75,8 @@ func votersIn(s *raftgroup.GroupStatus) (n int) {
 	return n
 }
 
-// TestDirectoryMembers: who gets a copy of the directory, and who votes there.
+// TestDirectoryMembers: who gets a copy of the directory, and who votes there. If there are too many votes, a
+// node that is down loses its vote before a healthy one does.
 func TestDirectoryMembers(t *testing.T) {
 	for _, tc := range []struct {
 		name               string

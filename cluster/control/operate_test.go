@@ -29,7 +29,7 @@ func (x *rig) wish(node string) string {
 }
 
 // TestOperate: each command says what it has done, or why it has done nothing and what the
-// operator can do.
+// operator can do. Removing a node that was removed already succeeds.
 func TestOperate(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
@@ -123,7 +123,8 @@ func TestRemovalsTogether(t *testing.T) {
 	}
 }
 
-// TestManyShards: shards cannot be removed, so a zero too many is refused. It is added by force.
+// TestManyShards: shards cannot be removed, so a zero too many is refused. It is added by force. Asking again
+// for the number that the cluster has succeeds.
 func TestManyShards(t *testing.T) {
 	t.Parallel()
 	x := newRig(t, false, "a", "b", "c")

@@ -38,7 +38,8 @@ func descriptors(t *testing.T) (n int) {
 	return n
 }
 
-// TestClose: each socket has a high descriptor, which does not keep it open.
+// TestClose: each socket has a high descriptor, which does not keep it open. These descriptors let the kernel
+// close the sockets between nodes before those of clients when the process is killed.
 func TestClose(t *testing.T) {
 	l := Listener(must(net.Listen("tcp", "127.0.0.1:0")), quiet.Conn)
 	dialled := Conn(must(net.Dial("tcp", l.Addr().String())))

@@ -64,6 +64,7 @@ func TestHeldDeliveriesComeWithTheFetch(t *testing.T) {
 }
 
 // TestHeldDeliveriesAreNotOvertaken: another node's message is handed over while the Fetch is being handled.
+// It does not overtake the messages that were held for the session.
 func TestHeldDeliveriesAreNotOvertaken(t *testing.T) {
 	l, _ := newFeeds(t)
 	s := newNodeFeed()

@@ -412,6 +412,8 @@ var simSteps = []string{
 	"tell", "tell", "expire", "expire", "down", "down", "commit", "commit", "apply", "install", "freeze", "elect", "begin", "begin", "restart", "publish", "publish", "publish",
 }
 
+// TestLeasesHold: after any steps, a node with a valid lease has applied the visible index, and a deposed
+// leader reports none of its successor's entries as visible.
 func TestLeasesHold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newSim(t)

@@ -268,7 +268,7 @@ func TestHolder(t *testing.T) {
 	}
 }
 
-// TestSetBack is scenario 52: what a process reported of a copy that an install
+// TestSetBack: what a process reported of a copy that an install
 // has replaced since counts no more, however late it arrives.
 func TestSetBack(t *testing.T) {
 	l := newTable(0, 50, []Member{{"b", 1}, {"c", 1}})

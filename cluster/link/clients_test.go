@@ -60,7 +60,7 @@ func TestClientsFindsEachConnection(t *testing.T) {
 }
 
 // TestTempo: a burst is free, then calls have a steady rate. A call that was not needed does not
-// count.
+// count. A call that a fence permits does not wait.
 func TestTempo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newTempo(2, time.Second)

@@ -43,7 +43,8 @@ func TestOthersGetTimeOnce(t *testing.T) {
 }
 
 // TestEverythingAtOnce: whatever may happen to a CONNECT happens at the same moment. The shard gets one Open at a time,
-// the client gets one answer, and nothing is left of the opening. Whoever ends the connection does not miss it.
+// the client gets one answer, and nothing is left of the opening. A connection that is ended just when it
+// gets CONNACK does not stay open.
 func TestEverythingAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // so no timer fires
 		x := newRig(t)

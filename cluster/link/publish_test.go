@@ -516,7 +516,7 @@ func TestRetainedBeforeRefused(t *testing.T) {
 }
 
 // TestRetainedBeforeRepeat: the client publishes with QoS 0 on its new connection before it repeats an earlier QoS 2
-// message, which the shard has had.
+// message, which the shard has had. The QoS 0 message is not dropped in favour of the repeat.
 func TestRetainedBeforeRepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)

@@ -73,7 +73,7 @@ func TestSummons(t *testing.T) {
 }
 
 // TestSummonsOfEqualNumbers: connections of different clients may have the same number, because each shard numbers
-// its own.
+// its own. One request names all of them, so that none is asked late.
 func TestSummonsOfEqualNumbers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newSummonsRig(t)

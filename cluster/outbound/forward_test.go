@@ -196,7 +196,8 @@ func TestForwardsThatAreLeft(t *testing.T) {
 	}
 }
 
-// TestPublisherWaitsForForward is TestPublisherWaitsForFeed for another process.
+// TestPublisherWaitsForForward is TestPublisherWaitsForFeed for another process. The publisher gets its answer
+// also if that process is alive but out of reach.
 func TestPublisherWaitsForForward(t *testing.T) {
 	x := newForwardRig(t)
 	send := func(name string) {

@@ -27,6 +27,8 @@ type link struct {
 // TestTurns does random things to the commands for one group. Every command is sent or fails, once. The publishes of a
 // link keep their order, and none is sent after one that has failed: the client sends them again, in order. A batch
 // takes one publish of each link before it takes a second one, so that no link waits for another one's queue.
+// When nothing waits any more, also after timeouts, the process can pause, so that sessions can move to new
+// shards.
 func TestTurns(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b := &newSource(1, new(round.Cycle)).backlog

@@ -59,7 +59,8 @@ func TestLeadBeginsDuringHandover(t *testing.T) {
 	}
 }
 
-// A follower that answers, but is still receiving entries or a snapshot, cannot take over soon.
+// A follower that answers, but is still receiving entries or a snapshot, cannot take over soon. The leader
+// does not hand over to it, and goes on accepting commands.
 func TestHandoverToOneThatLags(t *testing.T) {
 	var net held
 	g := newGroupWith(t, time.Second, &net, "a", "b", "c")

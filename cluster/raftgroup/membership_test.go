@@ -81,7 +81,7 @@ func TestChangeMembers(t *testing.T) {
 }
 
 // TestChangeJustAfterDeaths: two of five voters have died a moment ago, and still count as alive. If a third one lost
-// its vote now, the group would never have a quorum again.
+// its vote now, the group would never have a quorum again. So the leader refuses that change.
 func TestChangeJustAfterDeaths(t *testing.T) {
 	g := newGroup(t, "a", "b", "c", "d", "e")
 	var l *server

@@ -6,7 +6,8 @@ import (
 )
 
 // TestNameOfFormerAddress: the name servers still have the address that a node had before it was started
-// again, as in Kubernetes for half a minute. Gossip has heard the node from its new one.
+// again, as in Kubernetes for half a minute. Gossip has heard the node from its new one. The node is reached
+// at the new address.
 func TestNameOfFormerAddress(t *testing.T) {
 	bk := &book{addrs: make(map[string][]string)}
 	a := startMember(t, bk, nil, "a", "d1", clusterOptions{})

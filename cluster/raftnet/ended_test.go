@@ -167,7 +167,8 @@ func TestHasEnded(t *testing.T) {
 }
 
 // TestPortClosesDuringTheDial: the first sign of a killed process is a broken stream, and its port closes a moment
-// later. A dial in that moment is neither accepted nor refused.
+// later. A dial in that moment is neither accepted nor refused. So the pool dials again, and a refusal then
+// shows that the process has ended.
 func TestPortClosesDuringTheDial(t *testing.T) {
 	for _, test := range []struct {
 		dials []error // the last one is repeated

@@ -99,7 +99,8 @@ func TestWatchedLeaders(t *testing.T) {
 	})
 }
 
-// TestLeaderIsAsked: a server that was away and asks whether the group has a leader may ask that leader.
+// TestLeaderIsAsked: a server that was away and asks whether the group has a leader may ask that leader. The
+// leader never answers that there is none.
 func TestLeaderIsAsked(t *testing.T) {
 	t.Parallel()
 	ms, _ := startPatient(t, 3, nil)

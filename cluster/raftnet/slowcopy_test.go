@@ -43,7 +43,7 @@ func (s *sentMessages) SendMsg(any) error {
 func (s *sentMessages) CloseSend() error { return nil }
 
 // TestSlowCopy: copying a state of some gigabytes takes longer than a transfer may make no progress. The
-// receiver would never get it.
+// transfer does not time out while the copy is being made.
 func TestSlowCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &sentMessages{}

@@ -190,7 +190,8 @@ func TestMetrics(t *testing.T) {
 }
 
 // TestMetricsWhileADiskIsReplaced: a node that comes back with an empty disk has two replicas of a group
-// until it has copied its data: the one of the lost disk is removed last.
+// until it has copied its data: the one of the lost disk is removed last. The leader's metrics can still be
+// gathered meanwhile.
 func TestMetricsWhileADiskIsReplaced(t *testing.T) {
 	t.Parallel()
 	x := newRig(t)

@@ -85,7 +85,7 @@ func allocated(fn func()) int {
 
 // TestBacklogCostsNothing: what a checkpoint writes for one more message, and what
 // an apply takes that comes while a checkpoint is written, do not depend on the
-// length of queues (scenario 55).
+// length of queues.
 func TestBacklogCostsNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes very many steps")

@@ -70,7 +70,9 @@ func (r *replica) crash() {
 
 // TestRandom feeds random entries to a machine, to the model, and to a replica
 // that takes and fails checkpoints, lets messages leave memory and crashes. All must stay equal, the answers
-// too; and repeating an entry must change nothing.
+// too; and repeating an entry must change nothing. A message that is assigned to a member which has it already
+// drops nothing from a full queue, and a replay never brings an older message after a live one, also if the
+// queue is renumbered.
 func TestRandom(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t)}

@@ -26,7 +26,8 @@ func BenchmarkFence(b *testing.B) {
 }
 
 // BenchmarkReplays measures one look for replays that can go on: 50,000 sessions
-// are in the middle of one, with full queues, and one has room.
+// are in the middle of one, with full queues, and one has room. The time must not grow with the number of
+// sessions that wait.
 func BenchmarkReplays(b *testing.B) {
 	f := newFixture(b, New(testConfig()))
 	for i := range 50_000 {

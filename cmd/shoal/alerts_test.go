@@ -69,7 +69,8 @@ func TestAlertsTellWhatToDo(t *testing.T) {
 	}
 }
 
-// TestAlertsFire: Prometheus takes the rules, and each alert fires for its fault alone.
+// TestAlertsFire: Prometheus takes the rules, and each alert fires for its fault alone. The alert for lost
+// messages also fires for those that are lost while a shard's leader changes.
 func TestAlertsFire(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -116,6 +116,8 @@ func (p *process) get(t *testing.T, path string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
+// TestServeFromStartToStop: a node starts, serves, and stops cleanly at SIGTERM. Two signals in quick
+// succession count as one, so the node still drains.
 func TestServeFromStartToStop(t *testing.T) {
 	t.Parallel()
 	p := startNode(t, t.TempDir())

@@ -71,6 +71,7 @@ func TestMost(t *testing.T) {
 	}
 }
 
+// TestQueueMemory: queues get at most half of memory-limit, whatever queue-memory says.
 func TestQueueMemory(t *testing.T) {
 	for _, c := range []struct{ configured, memory, want int64 }{
 		{0, 0, 512 << 20}, {0, 1 << 30, 128 << 20}, {0, 64 << 30, 512 << 20}, {1 << 20, 1 << 30, 1 << 20}, {4 << 30, 0, 4 << 30}, {4 << 30, 1 << 30, 512 << 20},

@@ -40,7 +40,8 @@ func TestViewersFillNoLog(t *testing.T) {
 }
 
 // TestManyConnectionsOfStrangers: probes need no token, so anybody can open connections and keep them by asking now and
-// then. Each takes memory and a file descriptor that the clients' connections and the disk need, too.
+// then. Each takes memory and a file descriptor that the clients' connections and the disk need, too. So their
+// number is limited, and connections with a token stay open.
 func TestManyConnectionsOfStrangers(t *testing.T) {
 	const many = 1500
 	s := New(Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []Token { return []Token{{"grafana", View, looks}} }})

@@ -112,7 +112,8 @@ func TestBans(t *testing.T) {
 }
 
 // TestNothingInAList: the decoder leaves out what is null. What remains may be an empty list, and that
-// means everybody, or nobody has to say who he is.
+// means everybody, or nobody has to say who he is. So a list item or a guarding key without a value is an
+// error.
 func TestNothingInAList(t *testing.T) {
 	for file, want := range map[string]string{
 		"authentication:\n-\n# password-file: plain\n":                                                "authentication: part 1: is empty",

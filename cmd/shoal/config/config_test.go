@@ -180,7 +180,8 @@ func TestNameOfTheDataDirectory(t *testing.T) {
 	}
 }
 
-// Each bad input, with the whole message: where, what, what to do.
+// Each bad input, with the whole message: where, what, what to do. An empty path, as in --acl-file=, is an
+// error and does not turn the feature off.
 func TestBadInput(t *testing.T) {
 	const numberNodes = "want a whole number from 1 to 9"
 	for _, tc := range []struct {

@@ -64,7 +64,8 @@ func TestDirectoryIsNoFile(t *testing.T) {
 	}
 }
 
-// TestAgain: what a node that runs finds when it reads its file once more, as at SIGHUP.
+// TestAgain: what a node that runs finds when it reads its file once more, as at SIGHUP. A file that has
+// become empty is an error, and resets nothing.
 func TestAgain(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "c.yaml", "shards: 2\nlog-level: info\nlimits: {client: {publish-rate: 5}}\n")

@@ -231,7 +231,8 @@ func TestConnect(t *testing.T) {
 	})
 }
 
-// sessionPresent goes through all that a session's next connection can find.
+// sessionPresent goes through all that a session's next connection can find. A session that ends with its
+// connection is not resumed, also not by a takeover.
 func sessionPresent(s *scene) {
 	type step struct {
 		v     packet.Version

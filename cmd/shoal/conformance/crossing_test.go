@@ -78,7 +78,7 @@ func (c *counted) end() int64 {
 	return c.values[len(c.values)-1]
 }
 
-// TestCrossing: retained publishes cross with new subscriptions (scenario 46).
+// TestCrossing: retained publishes cross with new subscriptions.
 func TestCrossing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("repeats races many times")

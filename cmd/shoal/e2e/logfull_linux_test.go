@@ -11,8 +11,9 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestDiskFilledByLog: much is published to queues that keep little of it. The raft log keeps 64 MiB of each shard for
-// replicas that are behind, which on a small disk took the space that messages need, for ever.
+// TestDiskFilledByLog: much is published to queues that keep little of it. The raft log keeps 64 MiB of each
+// shard for replicas that are behind. On a small disk it gives that space back, so that messages are accepted
+// again.
 func TestDiskFilledByLog(t *testing.T) {
 	skipIfShort(t)
 	c := newCluster(t, 1, 6)

@@ -123,7 +123,7 @@ func TestLogRowFlipped(t *testing.T) {
 	}
 }
 
-// TestSnapshotPutBack is scenario 54 with processes: the data directory of a node
+// TestSnapshotPutBack is TestPutBackOfLatestBoot with processes: the data directory of a node
 // is copied at one instant while it serves, as a snapshot of the volume is, and
 // put back after a thousand more messages. The node finds that its disk was rolled
 // back, ends, and comes back as a new server.

@@ -10,8 +10,8 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// These are the timing races of what one connection sends in order (scenarios 41 to
-// 45): packets that arrive with one read. Each round is a new connection.
+// These are the timing races of what one connection sends in order:
+// packets that arrive with one read. Each round is a new connection.
 
 // orderRounds is how often a race is tried: 20 times in go test, 1,000 times with
 // SHOAL_CHAOS=long.
@@ -419,7 +419,9 @@ func subscribeAndLeave(then ...packet.Packet) func(*orderScene, int) (func(time.
 	}
 }
 
-// TestOrderInOneWrite has each case in each form, on one node, three and five.
+// TestOrderInOneWrite has each case in each form, on one node, three and five. Packets of one write take
+// effect in their order: a PUBLISH matches the SUBSCRIBE before it, and a retained message before DISCONNECT
+// is stored.
 func TestOrderInOneWrite(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestDirectoryLeaderStutters is scenario 53: a directory's leader that is stopped
+// TestDirectoryLeaderStutters: a directory's leader that is stopped
 // for 0.9 s of each second loses its place to another node and does not come back
 // to it, and a node that is killed meanwhile is fenced.
 func TestDirectoryLeaderStutters(t *testing.T) {

@@ -42,7 +42,7 @@ func (f *Facts) note(e event.Event) {
 }
 
 // TestVerdict has causes that are hard to bring about in a cluster, and which of several causes
-// counts.
+// counts. If a disk is full, the verdict names that cause.
 func TestVerdict(t *testing.T) {
 	t.Parallel()
 	drop := event.Event{Kind: event.Drop, Client: "c", Topic: "x/y", Reason: "the queue was full, so the oldest message was dropped"}

@@ -28,6 +28,7 @@ func decoded(t *testing.T, text []byte) (keys map[string]any) {
 }
 
 // TestMeaning: these files have no blocker, and the result has these keys. A null means that a key is missing.
+// A listener that wants a certificate and a password still wants both.
 func TestMeaning(t *testing.T) {
 	const packets = "max-packet-bytes: '2000000'"
 	for text, want := range map[string]string{
