@@ -20,7 +20,8 @@ import (
 // tells everybody that it does not lead. The other nodes fence it, and its clients are
 // closed when its lease has run out. When the disk answers again, raft continues and
 // learns of the later terms, and the process takes its next boot. A node that the others
-// cannot reach does the same (reachable.go).
+// cannot reach does the same (reachable.go). A silent node also refuses the raft requests of others,
+// because a replica that cannot commit must not hold a quorum together.
 //
 // Silence helps only if the others can go on without this node. If they cannot, because there are none,
 // or too many are down, or their disks pause too, it would only end all leases. So the node goes on

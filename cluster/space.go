@@ -15,7 +15,8 @@ import (
 // When disks fill up, the node refuses only requests that need more space: messages that would
 // be stored, and new subscriptions of durable sessions. CONNECT, acknowledgements,
 // UNSUBSCRIBE, deletions and checkpoints continue, because they free space. They may use the
-// min-free-bytes that are reserved.
+// min-free-bytes that are reserved. The node stays ready, because the clients whose queues have
+// filled the disks must be able to connect and empty them.
 
 // room is how many bytes a data directory can still store.
 type room struct {

@@ -4,7 +4,8 @@ import "time"
 
 const (
 	// acceptBurst limits the connections that are accepted at once: as many as the rate
-	// allows in this time, in seconds.
+	// allows in this time, in seconds. With a whole second's worth and no probe, a storm costs
+	// the directory's leader its leadership.
 	acceptBurst = .25
 	// acceptLeast is the lowest rate after late probes: all clients must be able to
 	// connect in the end, and one connection costs less than a millisecond.

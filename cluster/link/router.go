@@ -285,7 +285,9 @@ func (l *router) pick(t *directory.Targets, settled func(error)) (func(error), b
 func (l *router) mayRepeat(p *publish) bool { return p.received && p.dup && l.tell == nil }
 
 // noSpace ends a publish for which there is no disk space. If the client cannot be told of
-// that (MQTT 3), it returns false instead, and the publish waits.
+// that (MQTT 3), it returns false instead, and the publish waits. An acknowledgement would lose the
+// message, and after a disconnect the client would send it again for ever. The connection stays
+// open, so that a client that publishes can still empty its own queue.
 func (l *router) noSpace(p *publish, settled func(error)) bool {
 	if p.starved = l.tell != nil && !l.isClosed(); p.starved {
 		return false

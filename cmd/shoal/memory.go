@@ -148,7 +148,10 @@ func queueMemory(configured, memory int64) int {
 
 // most returns how many items of a kind the cluster may keep: the configured number, else one
 // for each so many bytes of the process's memory. On every replica an item takes a tenth to a
-// seventh of these bytes (docs/limits.md). It returns 0 if the memory is unknown.
+// seventh of these bytes. The defaults are chosen to fit together: with a memory limit of 384 MiB
+// and everything full, sessions take 56 MiB, subscriptions and Wills 96, queue entries 54,
+// retained messages 38, their contents 48, the newest log entries 11, the caches of matches and
+// routes 24, and packets before CONNACK 16: 343 MiB in all. It returns 0 if the memory is unknown.
 func most(configured int, memory, bytes int64) uint64 {
 	if configured > 0 {
 		return uint64(configured)

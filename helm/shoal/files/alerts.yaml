@@ -1,6 +1,6 @@
 # Alerts of Prometheus, for the chart (metrics.prometheusRule) and deploy/compose.yaml.
 # Critical: clients are not served. Warning: look at it today.
-# What each metric counts: docs/metrics.md; what else can be watched: docs/limits.md.
+# What each metric counts: docs/metrics.md; what else can be watched: docs/monitoring.md.
 groups:
   - name: shoal
     rules:
