@@ -32,9 +32,9 @@ func expected(operation string, nodes, shards int) work {
 	others := float64(nodes - 1)
 	followers := float64(min(nodes, 3) - 1) // of a shard's leader
 	switch operation {
-	case "QoS 0 to a transient session", "QoS 1 to a transient session":
+	case "QoS 0 to a clean session", "QoS 1 to a clean session":
 		return work{messages: 2} // the message, and its answer
-	case "QoS 1 to a durable session":
+	case "QoS 1 to a persistent session":
 		// The message and its acknowledgement are an entry each, and travel to the leader. The feed
 		// brings the message to the client's node.
 		return work{entries: 2, appends: 2 * followers, messages: 8}
@@ -90,7 +90,7 @@ func TestScalingPage(t *testing.T) {
 	sizes := []int{3, 5, 7, 9}
 	var b strings.Builder
 	b.WriteString("| all nodes together, 6 shards | 3 nodes | 5 | 7 | 9 |\n|---|---|---|---|---|\n")
-	for _, operation := range []string{"QoS 0 to a transient session", "QoS 1 to a transient session", "QoS 1 to a durable session", "SUBSCRIBE with three filters"} {
+	for _, operation := range []string{"QoS 0 to a clean session", "QoS 1 to a clean session", "QoS 1 to a persistent session", "SUBSCRIBE with three filters"} {
 		b.WriteString("| " + operation)
 		for _, nodes := range sizes {
 			w := expected(operation, nodes, 6)
@@ -244,9 +244,9 @@ func countGrowth(t *testing.T, nodes, shards int) {
 			arrived(to, had+i+1)
 		}
 	}
-	measure("QoS 0 to a transient session", publish(transient, 0))
-	measure("QoS 1 to a transient session", publish(transient, 1))
-	measure("QoS 1 to a durable session", publish(durable, 1))
+	measure("QoS 0 to a clean session", publish(transient, 0))
+	measure("QoS 1 to a clean session", publish(transient, 1))
+	measure("QoS 1 to a persistent session", publish(durable, 1))
 	measure("SUBSCRIBE with three filters", func(i int) {
 		var routes []topic.Route
 		var filters []string

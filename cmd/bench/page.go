@@ -61,13 +61,18 @@ func (r *results) files() (map[string]string, error) {
 
 // Measured says when the runs were, and with which versions of Shoal.
 func (r *results) Measured() string {
-	when := make(map[string]bool)
+	versions := make(map[string][]string) // by day
 	for _, run := range r.Runs {
-		if run.Product == shoal {
-			when[run.Day+" with Shoal "+run.Version] = true
+		if run.Product == shoal && !slices.Contains(versions[run.Day], run.Version) {
+			versions[run.Day] = append(versions[run.Day], run.Version)
 		}
 	}
-	return strings.Join(slices.Sorted(maps.Keys(when)), ", ")
+	var days []string
+	for _, day := range slices.Sorted(maps.Keys(versions)) {
+		slices.Sort(versions[day])
+		days = append(days, day+" ("+strings.Join(versions[day], ", ")+")")
+	}
+	return strings.Join(days, ", ")
 }
 
 // Rounds says how often scenarios were measured: "3 runs", "2 to 3 runs".

@@ -44,7 +44,7 @@ func products(shoalProgram string) []*product {
 	all := []*product{
 		{
 			name: shoal, clusters: true, version: []string{"version"}, find: given(shoalProgram),
-			settings: "defaults. Messages for durable sessions are acknowledged after an fsync, on three nodes after that of a majority",
+			settings: "defaults. Messages for persistent sessions are acknowledged after an fsync on a majority of the nodes",
 			command:  shoalCommand,
 		},
 		{
