@@ -12,7 +12,8 @@
 //
 // The packages below do the work (docs/architecture.md has the map): raftgroup replicates
 // state, routing finds out where messages go, link serves client connections, leader and
-// control do the work of leaders, report shows the state to operators.
+// control do the work of leaders, report shows the state to operators. DESIGN.md has the rules
+// that span these packages.
 //
 // # Acknowledgements
 //

@@ -9,6 +9,11 @@
 // compiled once for all clients to which they apply (list.go). The matcher is that of the
 // subscriptions (package topic).
 //
+// A subscription is refused only if the client may receive nothing from it, and each delivery is
+// checked. People subscribe to "#" and expect to get what they may read, as with Mosquitto, and
+// rules change while subscriptions exist. Only a Shared Subscription must be covered completely,
+// because each message that a member may not receive has to go to another member.
+//
 // Rules and their compiled form are immutable. A Set replaces them with an atomic pointer,
 // and Permissions notice that at the next question. A client's own lock is held meanwhile,
 // and under it, for a short time, that of the Rules. There are no goroutines.

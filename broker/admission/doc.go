@@ -17,6 +17,14 @@
 // Control combines them for a broker and counts what they refuse. Each part can be used
 // alone.
 //
+// By default a rate limit slows a client down: the node stops reading, and nothing is lost. MQTT
+// itself could only end the connection, and then a whole fleet would reconnect at once.
+//
+// Automatic bans are off by default. A client is banned only together with its user and address,
+// after it has authenticated. Otherwise an attacker could get other clients banned, and many
+// devices share one address. Bans by operators are in the cluster's directory, because there are
+// few and every node needs them for each CONNECT.
+//
 // A new limit on clients needs a field in Limits, a row in the table of limits.go, and a call
 // of Control.Refuse where it applies.
 package admission

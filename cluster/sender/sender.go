@@ -1,6 +1,6 @@
 // Package sender has the loop that all streams between nodes use. It dials the present
 // target, sends requests, and takes the replies in order. If a target has to answer but
-// stays silent, the loop leaves it and dials again (design §3a: nobody waits for a silent
+// stays silent, the loop leaves it and dials again (../DESIGN.md: nobody waits for a silent
 // leader). Each stream itself decides what to send, to keep and to send again.
 package sender
 

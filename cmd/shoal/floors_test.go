@@ -4,10 +4,16 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"go/ast"
+	"go/parser"
+	gotoken "go/token"
 	"io"
 	"os/exec"
+	"path"
+	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -64,32 +70,97 @@ var floors = []floor{
 // replicated are the libraries of the replicated side, and that for traces.
 var replicated = []string{"github.com/hashicorp", "go.etcd.io", "google.golang.org/grpc", "go.opentelemetry.io"}
 
+// clusterGroup is a group of the packages of cluster. Its packages may import each other, and those
+// of the groups that it uses. Tests may import any group.
+type clusterGroup struct {
+	name string
+	uses []string
+	// packages are paths below cluster, and include the packages below them. "cluster" is that package alone.
+	packages []string
+}
+
+// The groups of docs/architecture.md.
+var clusterGroups = []clusterGroup{
+	{
+		name: "node", uses: []string{"messaging", "replication", "network", "state", "scheduling"},
+		packages: []string{"cluster", "birth", "control", "fencing", "report", "backup"},
+	},
+	{
+		name: "messaging", uses: []string{"replication", "network", "state", "scheduling"},
+		packages: []string{"link", "outbound", "leader"},
+	},
+	{
+		name: "replication", uses: []string{"network", "state", "scheduling"},
+		packages: []string{"raftgroup", "routing", "peers", "internal/timekeeper"},
+	},
+	{
+		name: "network", uses: []string{"state", "scheduling"},
+		packages: []string{"raftnet", "gossip", "trust", "internal/relay", "internal/compat", "early", "quiet"},
+	},
+	{name: "state", packages: []string{"shard", "directory", "stream", "lease"}},
+	{name: "scheduling", packages: []string{"task", "sender", "round"}},
+}
+
+// groupOf returns the group of a package of this module, or nil.
+func groupOf(name string) *clusterGroup {
+	for i, g := range clusterGroups {
+		if within(name, "cluster") && within(strings.TrimPrefix(name, "cluster/"), g.packages...) {
+			return &clusterGroups[i]
+		}
+	}
+	return nil
+}
+
 // listed is what go list says of a package.
 type listed struct {
-	ImportPath                         string
+	ImportPath, Dir                    string
+	GoFiles, IgnoredGoFiles            []string
 	Imports, TestImports, XTestImports []string
 }
 
-func TestImportFloors(t *testing.T) {
-	t.Parallel()
-	out, err := exec.Command("go", "list", "-e", "-json=ImportPath,Imports,TestImports,XTestImports", module+"...").Output()
+var goList = sync.OnceValues(func() ([]byte, error) {
+	const fields = "-json=ImportPath,Dir,GoFiles,IgnoredGoFiles,Imports,TestImports,XTestImports"
+	return exec.Command("go", "list", "-e", fields, module+"...").Output()
+})
+
+// listPackages returns all packages of this module.
+func listPackages(t *testing.T) (all []listed) {
+	t.Helper()
+	out, err := goList()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
-	seen := 0
-	for dec := json.NewDecoder(bytes.NewReader(out)); ; seen++ {
+	for dec := json.NewDecoder(bytes.NewReader(out)); ; {
 		var p listed
 		if err := dec.Decode(&p); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
 			t.Fatal(err)
 		}
+		all = append(all, p)
+	}
+	if len(all) < len(floors) {
+		t.Fatalf("go list knows only %d packages", len(all))
+	}
+	return all
+}
+
+// sources returns the paths of the package's Go files for all systems, without its tests.
+func (p *listed) sources() (files []string) {
+	for _, file := range slices.Concat(p.GoFiles, p.IgnoredGoFiles) {
+		if !strings.HasSuffix(file, "_test.go") {
+			files = append(files, filepath.Join(p.Dir, file))
+		}
+	}
+	return files
+}
+
+func TestImportFloors(t *testing.T) {
+	t.Parallel()
+	for _, p := range listPackages(t) {
 		for _, problem := range p.check() {
 			t.Error(problem)
 		}
-	}
-	if seen < len(floors) {
-		t.Errorf("go list knows only %d packages", seen)
 	}
 }
 
@@ -118,15 +189,34 @@ func (p *listed) check() (problems []string) {
 			problems = append(problems, name+"'s tests must not import "+short)
 		}
 	}
+	return append(problems, p.checkGroup()...)
+}
+
+// checkGroup returns what a package of cluster imports against the groups.
+func (p *listed) checkGroup() (problems []string) {
+	name := strings.TrimPrefix(p.ImportPath, module)
+	if !within(name, "cluster") || forTests(name) {
+		return nil
+	}
+	own := groupOf(name)
+	if own == nil {
+		return []string{name + " is in no group: give it one in floors_test.go and docs/architecture.md"}
+	}
+	for _, imported := range p.Imports {
+		short := strings.TrimPrefix(imported, module)
+		if g := groupOf(short); g != nil && g != own && !slices.Contains(own.uses, g.name) {
+			problems = append(problems, name+" ("+own.name+") must not import "+short+" ("+g.name+")")
+		}
+	}
 	return problems
 }
 
 // forTests: packages that tests share end in "test".
 func forTests(name string) bool { return strings.HasSuffix(name, "test") }
 
-func within(path string, prefixes ...string) bool {
+func within(name string, prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(p string) bool {
-		return path == p || strings.HasPrefix(path, p+"/")
+		return name == p || strings.HasPrefix(name, p+"/")
 	})
 }
 
@@ -148,11 +238,142 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "broker/acl", TestImports: []string{module + "broker"}}, ""},
 		{listed{ImportPath: module + "broker/access", TestImports: []string{module + "broker"}}, "broker/access's tests must not import broker"},
 		{listed{ImportPath: module + "broker/listener", XTestImports: []string{module + "broker"}}, ""},
+		{listed{ImportPath: module + "cluster/raftgroup", Imports: []string{module + "cluster/link"}}, "cluster/raftgroup (replication) must not import cluster/link (messaging)"},
+		{listed{ImportPath: module + "cluster/shard/queue", Imports: []string{module + "cluster/task"}}, "cluster/shard/queue (state) must not import cluster/task (scheduling)"},
+		{listed{ImportPath: module + "cluster/link", Imports: []string{module + "cluster"}}, "cluster/link (messaging) must not import cluster (node)"},
+		{listed{ImportPath: module + "cluster/link", Imports: []string{module + "cluster/leader", module + "cluster/shard/body"}}, ""},
+		{listed{ImportPath: module + "cluster/utils"}, "cluster/utils is in no group: give it one in floors_test.go and docs/architecture.md"},
 		{listed{ImportPath: module + "utils"}, "utils is on no floor: give it one in floors_test.go"},
 		{listed{ImportPath: module + "cmd/shoal", Imports: []string{module + "broker", module + "cluster", "net/http"}}, ""},
 	} {
 		if got := strings.Join(tc.p.check(), "\n"); got != tc.want {
 			t.Errorf("%+v: %q, want %q", tc.p, got, tc.want)
+		}
+	}
+}
+
+// isPure reports whether a package of this module is a state machine, or may be imported by one.
+func isPure(name string) bool {
+	if g := groupOf(name); g != nil {
+		return g.name == "state" && !forTests(name)
+	}
+	return name == "broker/session" || name == "broker/topic" || name == "proto"
+}
+
+// pureLibraries are what pure packages may import from other modules, with the packages below them.
+// sync is for pools and caches, which do not change a result.
+var pureLibraries = []string{
+	"bytes", "cmp", "container", "crypto/sha256", "encoding", "errors", "fmt", "hash", "maps", "math", "reflect",
+	"slices", "sort", "strconv", "strings", "sync", "time", "unicode", "unique", "unsafe",
+	"google.golang.org/protobuf", "github.com/planetscale/vtprotobuf",
+}
+
+// mayImportPure reports whether the pure package name may import a package.
+func mayImportPure(name, imported string) bool {
+	short, ours := strings.CutPrefix(imported, module)
+	switch {
+	case ours:
+		return isPure(short)
+	case imported == "hash/maphash":
+		// Its seeds are random. The matcher uses them for its hash tables, as Go's maps do.
+		return name == "broker/topic"
+	case imported == "io":
+		return name == "proto" // for io.ErrUnexpectedEOF
+	}
+	return within(imported, pureLibraries...) && !within(imported, "math/rand")
+}
+
+// isImpureName reports whether a name of one of pureLibraries reads the clock, waits, starts a
+// goroutine, or uses the terminal.
+func isImpureName(library, name string) bool {
+	switch library {
+	case "time":
+		return !slices.Contains([]string{"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour"}, name)
+	case "fmt":
+		return strings.HasPrefix(name, "Print") || strings.HasPrefix(name, "Scan")
+	case "sync":
+		return name == "WaitGroup" || name == "Cond" || name == "NewCond"
+	}
+	return false
+}
+
+// impurities returns what is not pure in a file of the package name. If src is nil, it reads the file.
+func impurities(t *testing.T, name, file string, src any) (problems []string) {
+	t.Helper()
+	f, err := parser.ParseFile(gotoken.NewFileSet(), file, src, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	libraries := map[string]string{} // by their names in the file
+	for _, spec := range f.Imports {
+		imported := strings.Trim(spec.Path.Value, `"`)
+		local := path.Base(imported)
+		if spec.Name != nil {
+			local = spec.Name.Name
+		}
+		libraries[local] = imported
+		if !mayImportPure(name, imported) || local == "." {
+			problems = append(problems, "imports "+strings.TrimPrefix(imported, module))
+		}
+	}
+	ast.Inspect(f, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.GoStmt:
+			problems = append(problems, "starts a goroutine")
+		case *ast.ChanType:
+			problems = append(problems, "has a channel")
+		case *ast.SelectorExpr:
+			if x, ok := n.X.(*ast.Ident); ok && isImpureName(libraries[x.Name], n.Sel.Name) {
+				problems = append(problems, "uses "+libraries[x.Name]+"."+n.Sel.Name)
+			}
+		}
+		return true
+	})
+	return problems
+}
+
+// TestStateMachinesArePure: all replicas must compute the same state from the same log. So the state
+// machines, and what they import, use no clock, network, file, goroutine or random number. This
+// test cannot see a dependence on the order of a map; the tests that compare digests do.
+func TestStateMachinesArePure(t *testing.T) {
+	t.Parallel()
+	checked := 0
+	for _, p := range listPackages(t) {
+		name := strings.TrimPrefix(p.ImportPath, module)
+		if !isPure(name) {
+			continue
+		}
+		for _, file := range p.sources() {
+			checked++
+			for _, problem := range impurities(t, name, file, nil) {
+				t.Errorf("%s/%s must be pure, but %s", name, filepath.Base(file), problem)
+			}
+		}
+	}
+	if checked < 50 {
+		t.Errorf("found only %d files of pure packages", checked)
+	}
+}
+
+func TestPurityCanFail(t *testing.T) {
+	for src, want := range map[string]string{
+		`import "os"`:                              "imports os",
+		`import "net"`:                             "imports net",
+		`import "math/rand/v2"`:                    "imports math/rand/v2",
+		`import "crypto/rand"`:                     "imports crypto/rand",
+		`import "hash/maphash"`:                    "imports hash/maphash",
+		`import . "time"`:                          "imports time",
+		`import "` + module + `storage"`:           "imports storage",
+		`import "time"; var now = time.Now`:        "uses time.Now",
+		`import t "time"; func f() { t.Sleep(1) }`: "uses time.Sleep",
+		`import "fmt"; func f() { fmt.Println() }`: "uses fmt.Println",
+		`import "sync"; var wg sync.WaitGroup`:     "uses sync.WaitGroup",
+		`func f() { go f() }`:                      "starts a goroutine",
+		`var c chan int`:                           "has a channel",
+		`import "time"; const d = 2 * time.Second`: "",
+	} {
+		if got := strings.Join(impurities(t, "cluster/shard", "x.go", "package shard; "+src), "\n"); got != want {
+			t.Errorf("%s: %q, want %q", src, got, want)
 		}
 	}
 }

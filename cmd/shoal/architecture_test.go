@@ -1,0 +1,68 @@
+package main
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const architecturePage = "../../docs/architecture.md"
+
+// quotedIn returns the code spans of a text.
+func quotedIn(text string) (spans []string) {
+	for _, m := range regexp.MustCompile("`([^`\n]+)`").FindAllStringSubmatch(text, -1) {
+		spans = append(spans, m[1])
+	}
+	return spans
+}
+
+// TestArchitecturePageHasGroups: the page has the groups of cluster that TestImportFloors enforces.
+func TestArchitecturePageHasGroups(t *testing.T) {
+	t.Parallel()
+	rows := regexp.MustCompile(`(?m)^\| \*\*(\w+)\*\* \|[^|]*\|(.*)\|$`).FindAllStringSubmatch(string(read(t, architecturePage)), -1)
+	if len(rows) != len(clusterGroups) {
+		t.Fatalf("the page has %d groups, floors_test.go has %d", len(rows), len(clusterGroups))
+	}
+	for i, g := range clusterGroups {
+		if got := quotedIn(rows[i][2]); rows[i][1] != g.name || !slices.Equal(got, g.packages) {
+			t.Errorf("the page has %s %v, floors_test.go has %s %v", rows[i][1], got, g.name, g.packages)
+		}
+	}
+}
+
+// TestArchitecturePageNamesTypes: each `package.Type` of the page exists.
+func TestArchitecturePageNamesTypes(t *testing.T) {
+	t.Parallel()
+	all := listPackages(t)
+	names := regexp.MustCompile("`([a-z]+)\\.([A-Z]\\w*)`").FindAllStringSubmatch(string(read(t, architecturePage)), -1)
+	for _, name := range names {
+		declaration := regexp.MustCompile(`(?m)^type ` + name[2] + `\b`)
+		declares := func(file string) bool { return declaration.Match(read(t, file)) }
+		if !slices.ContainsFunc(all, func(p listed) bool {
+			return path.Base(p.ImportPath) == name[1] && slices.ContainsFunc(p.sources(), declares)
+		}) {
+			t.Errorf("docs/architecture.md: there is no type %s", name[0])
+		}
+	}
+	if len(names) < 15 {
+		t.Errorf("found only %d types: does the pattern still fit?", len(names))
+	}
+}
+
+// TestArchitecturePageHasDependencies: the page gives a reason for each direct requirement of go.mod.
+func TestArchitecturePageHasDependencies(t *testing.T) {
+	t.Parallel()
+	_, section, _ := strings.Cut(string(read(t, architecturePage)), "\n## Dependencies\n")
+	named := quotedIn(section)
+	direct := regexp.MustCompile(`(?m)^\t(\S+) v\S+$`).FindAllStringSubmatch(string(read(t, "../../go.mod")), -1)
+	for _, m := range direct {
+		if !within(strings.TrimPrefix(m[1], "github.com/"), named...) {
+			t.Errorf("docs/architecture.md gives no reason for %s", m[1])
+		}
+	}
+	if len(direct) < 20 {
+		t.Errorf("found only %d requirements: does the pattern still fit?", len(direct))
+	}
+}
