@@ -5,35 +5,43 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
-const configurationFile = "../../docs/configuration.md"
-
-// TestConfigurationPage: docs/configuration.md says what the program itself knows of its keys
-// and commands.
+// TestConfigurationPage: docs/configuration.md lists the keys that the program has.
 func TestConfigurationPage(t *testing.T) {
-	page := configurationPage(t)
+	checkGeneratedPage(t, "docs/configuration.md", configurationPage(t))
+}
+
+// checkGeneratedPage compares a page with what the program generates. With -update it writes the
+// page first.
+func checkGeneratedPage(t *testing.T, name, want string) {
+	t.Helper()
+	path := filepath.Join(pagesDir, name)
 	if *update {
-		if err := os.WriteFile(configurationFile, []byte(page), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	have := strings.Split(string(read(t, configurationFile)), "\n")
-	for i, line := range strings.Split(page, "\n") {
-		if i >= len(have) || have[i] != line {
-			t.Fatalf("docs/configuration.md:%d is not up to date: run go test ./cmd/shoal -run ConfigurationPage -update\nwant %s", i+1, line)
+	have := string(read(t, path))
+	if have == want {
+		return
+	}
+	t.Errorf("%s is not up to date: run go test ./cmd/shoal -run %s -update", name, t.Name())
+	lines := strings.Split(have, "\n")
+	for i, line := range strings.Split(want, "\n") {
+		if i >= len(lines) || lines[i] != line {
+			t.Fatalf("%s:%d: want %s", name, i+1, line)
 		}
 	}
 }
@@ -52,49 +60,61 @@ var keyGroups = map[string]string{
 	"tracing-endpoint":    "Traces",
 }
 
-// configurationValues has ' in place of `.
-var configurationValues = strings.ReplaceAll(`| kind | forms | refused as ambiguous |
+// configurationIntro is written with ' in place of `.
+var configurationIntro = strings.ReplaceAll(`# Configuration
+
+This page lists all keys of a node; [commands.md](commands.md) lists the commands. A test generates both from the
+program: 'go test ./cmd/shoal -run "ConfigurationPage|CommandsPage" -update'.
+
+You can set a key in three ways. A flag overrides a variable, and a variable overrides the file.
+
+| way | example |
+|---|---|
+| flag | '--node-id=a' |
+| environment variable: 'SHOAL_' and the key in capitals, with '_' for '-' | 'SHOAL_NODE_ID=a' |
+| YAML file, named by '--config' or 'SHOAL_CONFIG' | 'node-id: a' |
+
+Only the file can have [sections](#sections). 'shoal config' prints the result, and where each value comes from.
+['shoal config check'](commands.md#shoal-config-check) finds mistakes in all files before a start.
+
+## Values
+
+These forms apply to the flags of all commands, to variables, to the file, and to the rules of 'acl-rules'.
+
+| kind | forms | refused as ambiguous |
 |---|---|---|
 | size | '4096'; '64KiB', '1Gi', '1.5GiB' (powers of 1024); '10MB', '1G' (powers of 1000) | '512m', '10Mb', '1,5GB' |
 | time | '500ms', '90s', '1.5h', '7d', '1d12h', '2 weeks'; flags that count seconds also take these | '30', '1M' |
 | number | '20', '"20"', '020' (all are twenty), '1_000_000', '1e6'. Only file modes are octal | '1,000'; '1.000' for a whole number |
-| yes or no | 'true', 'yes', 'on', '1'; 'false', 'no', 'off', '0'; in any case | |
+| true or false | 'true', 'yes', 'on', '1'; 'false', 'no', 'off', '0'; in any case | |
 | word | in any case: 'DEBUG'. 'false' and 'no' also mean 'off' | |
 | list | '[a, b]', 'a, b', or a single value | 'a, b' for topics and names in rules |
-`, "'", "`")
 
-var configurationIntro = `# Configuration
-
-All keys and all commands. A test writes this page from the program
-(` + "`go test ./cmd/shoal -run ConfigurationPage -update`" + `), so it is never out of date.
-
-Each key can be a flag (` + "`--node-id=a`" + `), an environment variable (` + "`SHOAL_NODE_ID=a`" + `), or a line in the
-YAML file that ` + "`--config` or `SHOAL_CONFIG`" + ` names (` + "`node-id: a`" + `). Flags win over the environment, the
-environment over the file, and the file over the defaults. ` + "`shoal config`" + ` prints the result, and where each
-value comes from. [Sections](#sections) can only be in the file. [` + "`shoal config check`" + `](#shoal-config-check) finds mistakes in all files before a start.
-
-## Values
-
-Values are written alike in the flags of all commands, in variables, at every level of the file, and in the rules of ` + "`acl-rules`" + `.
-
-` + configurationValues + `
 ## Text files
 
-Files may be UTF-8, UTF-16 or UTF-32, with or without a byte order mark, with LF, CRLF or CR at the ends of lines. Bytes that are not UTF-8 are read as
-Windows-1252, with a warning if they are outside a comment. Certificates, keys and CRLs may be PEM or DER. YAML must be indented with spaces.
+Files may be UTF-8, UTF-16 or UTF-32, with or without a byte order mark. Lines may end with LF, CRLF or CR. The node
+reads bytes that are not UTF-8 as Windows-1252, and warns if they are outside a comment. Certificates, keys and CRLs
+may be PEM or DER. YAML must be indented with spaces.
 
 ## Changing a value
 
-The column *change* says when a node takes a new value:
+The column *change* says when a node applies a new value:
 
-| | |
+| change | the node applies a new value |
 |---|---|
-| restart | when the node starts again |
-| SIGHUP | on SIGHUP (` + "`systemctl reload shoal`" + `), without a restart |
-| never | the first start of the node decides; later values have no effect, or are refused |
-| file | a new name needs a restart. If the file itself changes, the node reads it again within seconds |
+| restart | when it starts again |
+| SIGHUP | on SIGHUP ('systemctl reload shoal'), without a restart |
+| never | only at its first start. It ignores or refuses later values |
+| file | within seconds if the contents of the file change. A new file name needs a restart |
 
-`
+`, "'", "`")
+
+// withoutExamples shortens what errors say about a value. The page explains sizes and times once.
+var withoutExamples = strings.NewReplacer(
+	"a size such as 512MiB or 2GiB", "a size",
+	"a duration such as 30s or 5m", "a time",
+	"host:port, such as 127.0.0.1:1883", "host:port",
+)
 
 func configurationPage(t *testing.T) string {
 	t.Helper()
@@ -107,7 +127,7 @@ func configurationPage(t *testing.T) string {
 			return
 		}
 		if title := headings[f.Name]; title != "" {
-			fmt.Fprintf(&page, "%s## %s\n\n| key, variable | value | default | change | |\n|---|---|---|---|---|\n", between(&page), title)
+			fmt.Fprintf(&page, "%s## %s\n\n| key | value | default | change | meaning |\n|---|---|---|---|---|\n", between(&page), title)
 			delete(headings, f.Name)
 		}
 		page.WriteString(keyRow(t, f))
@@ -119,8 +139,6 @@ func configurationPage(t *testing.T) string {
 	for _, s := range configSections(t) {
 		s.write(t, &page, "")
 	}
-	page.WriteString("\n## Commands\n\nExit codes: " + cli.ExitCodes + ".\n")
-	writeCommands(t, &page, rootCommand())
 	return page.String()
 }
 
@@ -159,7 +177,10 @@ func keyRow(t *testing.T, f *pflag.Flag) string {
 	if value == "a regular file" {
 		value, change = "a file", "file"
 	}
-	return fmt.Sprintf("| `%s`<br>`%s` | %s | %s | %s | %s |\n", f.Name, config.EnvName(f.Name), cell(value), cell(fallback), change, cell(usage))
+	if name := config.EnvName(f.Name); name != "SHOAL_"+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_")) {
+		t.Errorf("the variable %s does not follow the rule on the page", name)
+	}
+	return fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", f.Name, cell(withoutExamples.Replace(value)), cell(fallback), change, cell(usage))
 }
 
 func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
@@ -233,7 +254,7 @@ func (s section) write(t *testing.T, page *strings.Builder, about string) {
 	if about != "" {
 		fmt.Fprintf(page, "%s.\n\n", strings.ToUpper(about[:1])+about[1:])
 	}
-	page.WriteString("| key | value | |\n|---|---|---|\n")
+	page.WriteString("| key | value | meaning |\n|---|---|---|\n")
 	var inner []func()
 	s.eachField(func(f reflect.StructField) {
 		name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
@@ -257,7 +278,7 @@ func (s section) write(t *testing.T, page *strings.Builder, about string) {
 			s.seen[of] = below.name
 			inner = append(inner, func() { below.write(t, page, doc) })
 		}
-		fmt.Fprintf(page, "| `%s` | %s | %s |\n", name, cell(value), cell(doc))
+		fmt.Fprintf(page, "| `%s` | %s | %s |\n", name, cell(withoutExamples.Replace(value)), cell(doc))
 	})
 	for _, write := range inner {
 		write()
@@ -318,29 +339,6 @@ func valueOf(t *testing.T, of reflect.Type) string {
 		return "keys and values"
 	}
 	return "text"
-}
-
-// writeCommands adds the help of the command and of all below it.
-func writeCommands(t *testing.T, page *strings.Builder, cmd *cobra.Command) {
-	t.Helper()
-	more := ""
-	if cmd.Flags().Lookup(config.FileFlag) != nil {
-		keyFlags().VisitAll(func(f *pflag.Flag) { cmd.Flags().Lookup(f.Name).Hidden = f.Name != config.FileFlag })
-		more = "\nAll keys above are flags of this command too.\n"
-	}
-	var help bytes.Buffer
-	cmd.InitDefaultHelpFlag()
-	cmd.SetOut(&help)
-	if err := cmd.Help(); err != nil {
-		t.Fatal(err)
-	}
-	text := regexp.MustCompile(`(?m) +$`).ReplaceAllString(strings.TrimSpace(help.String()), "")
-	fmt.Fprintf(page, "\n### %s\n\n```\n%s\n```\n%s", cmd.CommandPath(), text, more)
-	for _, sub := range cmd.Commands() {
-		if sub.IsAvailableCommand() {
-			writeCommands(t, page, sub)
-		}
-	}
 }
 
 // TestInstallKeys: the short table of docs/install.md names keys that exist, with their defaults.

@@ -30,7 +30,7 @@ var standards = []struct {
 
 // beyond is the heading, in each section, of the statements that bind no server
 // or none like this one.
-const beyond = "### No matter of this server"
+const beyond = "### Statements that do not apply to this server"
 
 var (
 	function   = regexp.MustCompile(`(?m)^func (Test\w+)\(t \*testing\.T\) \{(?s:(.*?))\n\}`)
@@ -42,7 +42,7 @@ var (
 )
 
 // TestPage: docs/conformance.md has every statement of the standards once, with
-// tests that there are, or says why it is no matter of this server; and names
+// tests that there are, or says why it does not apply to this server; and names
 // every row of the tables here.
 func TestPage(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join(root, "docs", "conformance.md"))
