@@ -96,7 +96,7 @@ func (r *libraryRun) payloads(topic string) (payloads []string) {
 
 // awaitSubscriptions publishes until the program receives. Not every program tells of SUBACK.
 func (r *libraryRun) awaitSubscriptions() {
-	r.app.awaitStart(func() bool { return r.site.balancer.connections() > 0 })
+	r.app.awaitLong("the program starts", func() bool { return r.site.balancer.connections() > 0 })
 	r.app.await("the program connects", func() bool { return len(r.peer.payloads("status")) > 0 })
 	for _, topic := range []string{"x/probe", "in/probe", "jobs"} {
 		r.app.await("the program receives "+topic, func() bool {

@@ -102,11 +102,12 @@ func (a *application) await(what string, ok func() bool) {
 	}
 }
 
-// awaitStart is like await with more time: on a busy machine a JVM may need minutes.
-func (a *application) awaitStart(started func() bool) {
+// awaitLong is like await with more time. On a busy machine a JVM needs minutes to start, and
+// Paho for Java may sit out several timeouts before it is connected again.
+func (a *application) awaitLong(what string, ok func() bool) {
 	a.t.Helper()
-	if limit := 5 * patience; !a.settlesWithin(limit, started) {
-		a.t.Fatalf("the program has not started within %v", limit)
+	if limit := 5 * patience; !a.settlesWithin(limit, ok) {
+		a.t.Fatalf("%s: not within %v", what, limit)
 	}
 }
 

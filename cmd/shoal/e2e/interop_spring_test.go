@@ -88,7 +88,7 @@ func (r *springRun) database() string { return filepath.Join(r.dir, "readings.db
 func (r *springRun) start() {
 	r.app = r.launcher.start(r.t, r.dir, "MQTT_URLS="+strings.Replace(r.site.url(), "mqtt://", "tcp://", 1),
 		"MQTT_VERSION="+map[int]string{4: "3", 5: "5"}[r.site.protocol.version], "LOGGING_LEVEL_COM_EXAMPLE=debug")
-	r.app.awaitStart(func() bool { return strings.Contains(r.app.text(), "Started Application") })
+	r.app.awaitLong("the application starts", func() bool { return strings.Contains(r.app.text(), "Started Application") })
 }
 
 func (r *springRun) kill() {
@@ -112,14 +112,15 @@ func (r *springRun) next(machine string) string {
 // springMachines are the machines of the factory, with the QoS at which they publish.
 var springMachines = map[string]byte{"press": 1, "lathe": 2}
 
-// burst starts more readings of each machine, which then repeats the first of them.
+// burst starts more readings of each machine, which then repeats the last of them. A repeat of the
+// first would hide that it was acknowledged, but not stored, while the database was locked.
 func (r *springRun) burst() {
 	for machine, qos := range springMachines {
 		var payloads []string
 		for range burstSize {
 			payloads = append(payloads, r.next(machine))
 		}
-		r.factory.enqueue("factory/"+machine+"/readings", qos, append(payloads, payloads[0]))
+		r.factory.enqueue("factory/"+machine+"/readings", qos, append(payloads, payloads[burstSize-1]))
 	}
 }
 
@@ -129,6 +130,6 @@ func (r *springRun) flush() {
 	for machine, qos := range springMachines {
 		r.factory.publish("factory/"+machine+"/readings", qos, r.next(machine))
 		line := fmt.Sprintf("Stored %s at %s", machine, r.clock.Format(time.RFC3339))
-		r.app.await(line, func() bool { return strings.Contains(r.app.text(), line) })
+		r.app.awaitLong(line, func() bool { return strings.Contains(r.app.text(), line) })
 	}
 }

@@ -65,7 +65,9 @@ var allSoftware = []software{
 		{name: "overlapping subscriptions", version: 5, shoal: twiceInEach, manual: "runs both callbacks twice"}}},
 	{"paho", installPython("with_paho.py"), libraryScenario, allProtocols, []exception{singleCopy(onceInEach)}},
 	{"aiomqtt", installPython("with_aiomqtt.py"), libraryScenario, allProtocols, []exception{singleCopy(onceInAll),
-		{name: "published without confirmation", manual: "raises `MqttError` while it is not connected"}}},
+		{name: "published without confirmation", manual: "raises `MqttError` while it is not connected"},
+		{name: "published at QoS 1: in order", manual: "new messages may overtake"},
+		{name: "published at QoS 2: in order", manual: "new messages may overtake"}}},
 	{"mqttjs", installScript("mqttjs"), libraryScenario, allProtocols, []exception{singleCopy(onceInAll)}},
 	{"sparkplug", installScript("sparkplug"), sparkplugScenario, []protocol{over311}, nil},
 }

@@ -8,7 +8,7 @@ from lines import BROKER, CLIENT, FILTERS, TRANSPORT, VERSION, persistent_sessio
 
 async def publish(client, message):
     try:
-        await client.publish(**message)
+        await client.publish(**message, timeout=120)
         say("acked", message["topic"], message["payload"])
     except aiomqtt.MqttError as error:
         say("failed", message["topic"], message["payload"], error)
@@ -30,7 +30,7 @@ async def receive(client):
 
 async def main():
     client = aiomqtt.Client(BROKER.hostname, BROKER.port, identifier=CLIENT, protocol=aiomqtt.ProtocolVersion(VERSION),
-                            transport=TRANSPORT, will=aiomqtt.Will("status", "offline", qos=1, retain=True), timeout=120,
+                            transport=TRANSPORT, will=aiomqtt.Will("status", "offline", qos=1, retain=True),
                             **(persistent_session() if VERSION == 5 else {"clean_session": False}))
     client.pending_calls_threshold = 1000  # only a warning
     async with asyncio.TaskGroup() as tasks:
