@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// maxTokenHeader is more than the header of any token needs.
-const maxTokenHeader = 16 << 10
+// maxTokenHeaderBytes is more than the header of any token needs.
+const maxTokenHeaderBytes = 16 << 10
 
 // IsToken distinguishes a JWS in compact form (RFC 7515 §7.1) from a password or a name: it has
 // three parts, and the first is a JSON object with an algorithm.
 func IsToken(text string) bool {
 	head, rest, ok := strings.Cut(text, ".")
-	if !ok || strings.Count(rest, ".") != 1 || len(head) > maxTokenHeader {
+	if !ok || strings.Count(rest, ".") != 1 || len(head) > maxTokenHeaderBytes {
 		return false
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(head)
@@ -26,19 +26,19 @@ func IsToken(text string) bool {
 	return json.Unmarshal(raw, &header) == nil && header.Alg != nil
 }
 
-// maxLogged is how much of a text that anybody can send is in a line of the log.
-const maxLogged = 200
+// maxLoggedBytes is how many bytes of an untrusted text go into a log line.
+const maxLoggedBytes = 200
 
-// Logged shortens a text from somebody who may be anybody, so that nobody can fill the log with it.
+// Logged shortens an untrusted text, so that nobody can fill the log with it.
 func Logged(text string) string {
-	if len(text) > maxLogged {
-		return strings.ToValidUTF8(text[:maxLogged], "") + "…"
+	if len(text) > maxLoggedBytes {
+		return strings.ToValidUTF8(text[:maxLoggedBytes], "") + "…"
 	}
 	return text
 }
 
-// LoggedName returns a User Name of CONNECT as the log may have it. Clients can send a token as
-// User Name, and a token is a secret.
+// LoggedName returns a User Name of CONNECT in a form that is safe to log. Clients can send a
+// token as User Name, and a token is a secret.
 func LoggedName(user string) string {
 	if IsToken(user) {
 		return "(a token)"
