@@ -25,7 +25,7 @@ func TestLongTopicsAreNotKept(t *testing.T) {
 		return m.HeapAlloc
 	}
 	before := heap()
-	for n := range answersKept {
+	for n := range maxCachedAnswers {
 		name := fmt.Sprint(n) + strings.Repeat("x", 65_000)
 		for _, p := range all {
 			if !p.Receive(name) || !p.Publish(name, 1, false) {

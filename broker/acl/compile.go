@@ -18,52 +18,52 @@ type clauses struct {
 	allow  bool
 }
 
-// choose returns the rules for a client, and whether it may connect.
-func (r *Rules) choose(c *access.Client) (*clauses, bool) {
+// clausesFor returns the rules for a client, and whether it may connect.
+func (r *Rules) clausesFor(c *access.Client) (*clauses, bool) {
 	out := &clauses{allow: r.allow}
 	connect, decided := true, false
 	var common []int32
 	for i := range r.rules {
-		of := &r.rules[i]
-		if !of.concerns(c) {
+		rule := &r.rules[i]
+		if !rule.appliesToClient(c) {
 			continue
 		}
-		if of.connect && !decided {
-			connect, decided = !of.deny, true
+		if rule.connect && !decided {
+			connect, decided = !rule.deny, true
 		}
-		if of.pattern && strings.ContainsAny(c.ID+c.Identity.Username, "+#") {
-			out.own.add(clause{rule: &unsafeName, at: int32(i)})
+		if rule.pattern && strings.ContainsAny(c.ID+c.Identity.Username, "+#") {
+			out.own.add(clause{rule: &unsafeName, ruleIndex: int32(i)})
 			break // no later rule may allow anything
 		}
-		if slices.ContainsFunc(of.filters, of.isCommon) {
+		if slices.ContainsFunc(rule.filters, rule.isCommon) {
 			common = append(common, int32(i))
 		}
-		out.own.fill(of, int32(i), c)
+		out.own.addClientFilters(rule, int32(i), c)
 	}
 	if c.Identity.Superuser {
 		return &clauses{common: &list{}, allow: true}, connect
 	}
 	out.own.makeIndex()
-	out.common = r.common(common)
+	out.common = r.commonList(common)
 	return out, connect
 }
 
 // isCommon reports whether a filter of the rule has no placeholders for client names.
-func (r *rule) isCommon(filter string) bool { return r.literal || !hasPlaces(filter) }
+func (r *rule) isCommon(filter string) bool { return r.literal || !hasPlaceholders(filter) }
 
-// fill adds the filters of a rule that have placeholders, with the client's names filled in.
-func (l *list) fill(of *rule, at int32, c *access.Client) {
-	for _, f := range of.filters {
-		if of.isCommon(f) {
+// addClientFilters adds the filters of a rule that have placeholders, with the client's names filled in.
+func (l *list) addClientFilters(rule *rule, at int32, c *access.Client) {
+	for _, f := range rule.filters {
+		if rule.isCommon(f) {
 			continue
 		}
-		f, state := fill(f, of.pattern, nameOf(c))
+		f, state := expand(f, rule.pattern, placeholderValues(c))
 		switch {
-		case state == filled && topic.ValidateFilter(f) == nil:
-			l.add(newClause(of, f, at))
-		case state != missing && of.deny: // the name is unsafe, or makes the filter too long
+		case state == expanded && topic.ValidateFilter(f) == nil:
+			l.add(newClause(rule, f, at))
+		case state != nameMissing && rule.deny: // the name is unsafe, or makes the filter too long
 			// The filter to deny cannot be built, so no later rule may allow anything.
-			l.add(clause{rule: &unsafeName, at: at})
+			l.add(clause{rule: &unsafeName, ruleIndex: at})
 		}
 	}
 }
@@ -76,7 +76,7 @@ func (s *clauses) each(f func(*clause) bool) {
 	own, common := s.own.clauses, s.common.clauses
 	for len(own)+len(common) > 0 {
 		next := &common
-		if len(common) == 0 || len(own) > 0 && own[0].at <= common[0].at {
+		if len(common) == 0 || len(own) > 0 && own[0].ruleIndex <= common[0].ruleIndex {
 			next = &own
 		}
 		if !f(&(*next)[0]) {
@@ -88,7 +88,7 @@ func (s *clauses) each(f func(*clause) bool) {
 
 // publish decides about a PUBLISH. It also returns the rule that decided, nil for none.
 func (s *clauses) publish(name string, qos packet.QoS, retain bool) (bool, *rule) {
-	return s.decide(name, func(r *rule) bool { return r.publish && r.appliesTo(qos, retain) })
+	return s.decide(name, func(r *rule) bool { return r.publish && r.appliesToPublish(qos, retain) })
 }
 
 // receive decides about a delivery, like publish.
@@ -96,10 +96,10 @@ func (s *clauses) receive(name string) (bool, *rule) {
 	return s.decide(name, func(r *rule) bool { return r.receive })
 }
 
-func (s *clauses) decide(name string, about func(*rule) bool) (allow bool, by *rule) {
-	c := s.common.first(name, about)
+func (s *clauses) decide(name string, applies func(*rule) bool) (allow bool, by *rule) {
+	c := s.common.first(name, applies)
 	// If both belong to the same rule, the one in own wins, because it may be unsafeName.
-	if own := s.own.first(name, about); own != nil && (c == nil || own.at <= c.at) {
+	if own := s.own.first(name, applies); own != nil && (c == nil || own.ruleIndex <= c.ruleIndex) {
 		c = own
 	}
 	if c == nil {
@@ -113,9 +113,9 @@ func (s *clauses) decide(name string, about func(*rule) bool) (allow bool, by *r
 // much: it does not notice that several rules together cover a filter.
 func (s *clauses) subscribe(filter string, shared bool) (allow bool, by *rule) {
 	allow = s.allow
-	plain := plainOf(filter)
+	plain := literalPrefixLen(filter)
 	s.each(func(c *clause) bool {
-		if !c.receive || !c.mayMeet(filter, plain) {
+		if !c.receive || !c.mayIntersect(filter, plain) {
 			return true
 		}
 		covers := c.filter == "" || topic.Covers(c.filter, filter)

@@ -19,13 +19,13 @@ func (p *permissions) ExplainSubscribe(filter string, shared bool) access.Decisi
 	return p.explain(func(s *clauses) (bool, *rule) { return s.subscribe(filter, shared) })
 }
 
-// explain asks the rules of the file, and then those of the client's identity. The first that
-// deny decide.
+// explain asks the rules of the file, and then those of the client's identity. The first denial
+// decides.
 func (p *permissions) explain(ask func(*clauses) (bool, *rule)) (d access.Decision) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.renew()
-	for _, s := range []*clauses{p.chosen, p.granted} {
+	p.refreshRules()
+	for _, s := range []*clauses{p.clauses, p.granted} {
 		if s == nil {
 			continue
 		}
@@ -46,7 +46,7 @@ func decision(allow bool, by *rule) access.Decision {
 }
 
 // AsksMore reports whether the rules depend on more than a client's names and address, such as its
-// groups. Then nothing can be said about a client of which only these are known.
+// groups. If they do, names and address are not enough to explain a decision.
 func (s *Set) AsksMore() bool {
 	return slices.ContainsFunc(s.rules.Load().rules, func(r rule) bool {
 		return r.groups != nil || r.certificates != nil || r.listeners != nil || len(r.claims) > 0 ||

@@ -8,9 +8,9 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 )
 
-// granted returns grants as clauses for PUBLISH and for deliveries. A delivery does not know its
+// grantClauses returns grants as clauses for PUBLISH and for deliveries. A delivery does not know its
 // subscription, so conditions on that are left to subscribeGranted.
-func granted(grants []access.Grant) *clauses {
+func grantClauses(grants []access.Grant) *clauses {
 	if grants == nil {
 		return nil
 	}

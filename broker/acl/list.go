@@ -15,26 +15,26 @@ import (
 // filter it applies to all topics.
 type clause struct {
 	*rule
-	filter string
-	at     int32 // position of the rule in the file's list
-	plain  int32 // length of filter before the first wildcard
+	filter    string
+	ruleIndex int32 // position of the rule in the file's list
+	prefixLen int32 // length of filter before the first wildcard
 }
 
 func newClause(of *rule, filter string, at int32) clause {
-	return clause{of, filter, at, int32(plainOf(filter))}
+	return clause{of, filter, at, int32(literalPrefixLen(filter))}
 }
 
-func plainOf(filter string) int {
+func literalPrefixLen(filter string) int {
 	if i := strings.IndexAny(filter, "+#"); i >= 0 {
 		return i
 	}
 	return len(filter)
 }
 
-// mayMeet returns false if no topic matches both the clause and a filter, because they begin with
-// different texts. It is a quick check for the many clauses of a long list. plain is plainOf(filter).
-func (c *clause) mayMeet(filter string, plain int) bool {
-	n := min(plain, int(c.plain))
+// mayIntersect returns false if no topic matches both the clause and a filter, because they begin with
+// different texts. It is a quick check for the many clauses of a long list. plain is literalPrefixLen(filter).
+func (c *clause) mayIntersect(filter string, plain int) bool {
+	n := min(plain, int(c.prefixLen))
 	return filter[:n] == c.filter[:n]
 }
 
@@ -51,11 +51,11 @@ type list struct {
 
 func (l *list) add(c clause) { l.clauses = append(l.clauses, c) }
 
-// indexFrom is the length from which an index is faster than checking every clause.
-const indexFrom = 32
+// minIndexedClauses is the length from which an index is faster than checking every clause.
+const minIndexedClauses = 32
 
 func (l *list) makeIndex() {
-	if len(l.clauses) < indexFrom {
+	if len(l.clauses) < minIndexedClauses {
 		return
 	}
 	l.index = &topic.Trie[[]int32]{}
@@ -69,12 +69,12 @@ func (l *list) makeIndex() {
 	}
 }
 
-// first returns the first clause that matches a Topic Name and for whose rule about returns
+// first returns the first clause that matches a Topic Name and for whose rule applies returns
 // true, nil for none.
-func (l *list) first(name string, about func(*rule) bool) *clause {
+func (l *list) first(name string, applies func(*rule) bool) *clause {
 	if l.index == nil {
 		for i := range l.clauses {
-			if c := &l.clauses[i]; about(c.rule) && c.matches(name) {
+			if c := &l.clauses[i]; applies(c.rule) && c.matches(name) {
 				return c
 			}
 		}
@@ -82,7 +82,7 @@ func (l *list) first(name string, about func(*rule) bool) *clause {
 	}
 	best := int32(len(l.clauses))
 	consider := func(at []int32) bool {
-		if i := slices.IndexFunc(at, func(i int32) bool { return about(l.clauses[i].rule) }); i >= 0 {
+		if i := slices.IndexFunc(at, func(i int32) bool { return applies(l.clauses[i].rule) }); i >= 0 {
 			best = min(best, at[i])
 		}
 		return true
@@ -95,20 +95,20 @@ func (l *list) first(name string, about func(*rule) bool) *clause {
 	return &l.clauses[best]
 }
 
-// shared holds the lists that several clients use, by the rules in them. A list stays as long
+// listCache holds the lists that several clients use, by the rules in them. A list stays as long
 // as a client uses it. A thousand rules take half a megabyte, so ten thousand similar clients
 // must share one list.
-type shared struct {
-	mu    sync.Mutex
-	lists map[[sha256.Size]byte]weak.Pointer[list]
-	full  int // number of lists from which on unused ones are removed
+type listCache struct {
+	mu      sync.Mutex
+	lists   map[[sha256.Size]byte]weak.Pointer[list]
+	sweepAt int // store removes unused lists once there are this many
 }
 
-// fullFrom is the smallest value of shared.full.
-const fullFrom = 64
+// minSweepAt is the smallest value of listCache.sweepAt.
+const minSweepAt = 64
 
-// common returns the list of those filters of these rules that have no placeholders.
-func (r *Rules) common(rules []int32) *list {
+// commonList returns the list of those filters of these rules that have no placeholders.
+func (r *Rules) commonList(rules []int32) *list {
 	numbers := make([]byte, 0, 4*len(rules))
 	for _, i := range rules {
 		numbers = binary.BigEndian.AppendUint32(numbers, uint32(i))
@@ -130,22 +130,22 @@ func (r *Rules) common(rules []int32) *list {
 		}
 	}
 	l.makeIndex()
-	s.keep(key, l)
+	s.store(key, l)
 	return l
 }
 
-// keep stores a list. mu is held.
-func (s *shared) keep(key [sha256.Size]byte, l *list) {
+// store stores a list. mu is held.
+func (s *listCache) store(key [sha256.Size]byte, l *list) {
 	if s.lists == nil {
-		s.lists, s.full = make(map[[sha256.Size]byte]weak.Pointer[list]), fullFrom
+		s.lists, s.sweepAt = make(map[[sha256.Size]byte]weak.Pointer[list]), minSweepAt
 	}
-	if len(s.lists) >= s.full {
+	if len(s.lists) >= s.sweepAt {
 		for k, w := range s.lists {
 			if w.Value() == nil {
 				delete(s.lists, k)
 			}
 		}
-		s.full = max(fullFrom, 2*len(s.lists))
+		s.sweepAt = max(minSweepAt, 2*len(s.lists))
 	}
 	s.lists[key] = weak.Make(l)
 }

@@ -14,7 +14,7 @@ import (
 func TestShared(t *testing.T) {
 	const text = "user a\ntopic read x\nuser b\ntopic read y\npattern write out/%c\npattern read all\n"
 	s := newTestSet(t, ParseMosquitto, text)
-	list := func(p access.Permissions) *list { return p.(*permissions).chosen.common }
+	list := func(p access.Permissions) *list { return p.(*permissions).clauses.common }
 	first, second := permissionsOf(t, s, client("1", "a")), permissionsOf(t, s, client("2", "a"))
 	other := permissionsOf(t, s, client("3", "b"))
 	check := func() {
@@ -59,7 +59,7 @@ func TestShared(t *testing.T) {
 // race detector.
 func TestTogether(t *testing.T) {
 	text := "user u\n"
-	for i := range 2 * indexFrom {
+	for i := range 2 * minIndexedClauses {
 		text += fmt.Sprintf("topic read a/%d\n", i)
 	}
 	s := newTestSet(t, ParseMosquitto, text+"pattern read out/%c\n")
@@ -68,7 +68,7 @@ func TestTogether(t *testing.T) {
 		p := permissionsOf(t, s, client(fmt.Sprint(i), "u"))
 		wg.Go(func() {
 			for n := range 2000 {
-				if !p.Receive(fmt.Sprintf("a/%d", n%(2*indexFrom))) || !p.Receive(fmt.Sprintf("out/%d", i)) || p.Receive(fmt.Sprintf("out/%d", i+1)) {
+				if !p.Receive(fmt.Sprintf("a/%d", n%(2*minIndexedClauses))) || !p.Receive(fmt.Sprintf("out/%d", i)) || p.Receive(fmt.Sprintf("out/%d", i+1)) {
 					t.Error("another answer while rules are read anew")
 					return
 				}

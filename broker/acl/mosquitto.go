@@ -28,7 +28,7 @@ func ParseMosquitto(name string, data []byte) (*Rules, error) {
 	n := 0
 	for line := range bytes.Lines(data) {
 		n++
-		if err := p.line(fmt.Sprintf("%s:%d", name, n), strings.TrimSpace(string(line))); err != nil && len(errs) < 10 {
+		if err := p.parseLine(fmt.Sprintf("%s:%d", name, n), strings.TrimSpace(string(line))); err != nil && len(errs) < 10 {
 			errs = append(errs, fmt.Errorf("line %d: %w", n, err))
 		}
 	}
@@ -48,7 +48,7 @@ type mosquittoFile struct {
 	denials, allowed, patternDenials, patterns []rule
 }
 
-func (p *mosquittoFile) line(where, text string) error {
+func (p *mosquittoFile) parseLine(where, text string) error {
 	if text == "" || text[0] == '#' {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (p *mosquittoFile) line(where, text string) error {
 		p.user, p.userWhere = rest, where
 		return nil
 	case "topic", "pattern":
-		return p.topic(where, strings.EqualFold(word, "pattern"), rest)
+		return p.parseTopic(where, strings.EqualFold(word, "pattern"), rest)
 	case "rules:", "default:":
 		return fmt.Errorf("%q: want user, topic or pattern; a file in YAML is for acl-rules", word)
 	}
@@ -84,9 +84,9 @@ func quoted(text string) string {
 	return fmt.Sprintf("%q", text)
 }
 
-// topic reads the part after the word "topic" or "pattern": an access type, readwrite if it
+// parseTopic reads the part after the word "topic" or "pattern": an access type, readwrite if it
 // is missing, and a filter, which may contain spaces.
-func (p *mosquittoFile) topic(where string, pattern bool, rest string) error {
+func (p *mosquittoFile) parseTopic(where string, pattern bool, rest string) error {
 	word, filter := cutWord(rest)
 	access := strings.ToLower(word)
 	r := rule{where: where, pattern: pattern}
@@ -109,7 +109,7 @@ func (p *mosquittoFile) topic(where string, pattern bool, rest string) error {
 	}
 	check := topic.ValidateFilter
 	if pattern {
-		check = checkPlaces
+		check = checkPlaceholders
 	}
 	if err := check(filter); err != nil {
 		if strings.Contains(filter, " #") || strings.Contains(filter, "\t#") {

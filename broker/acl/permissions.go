@@ -17,70 +17,70 @@ type permissions struct {
 	granted *clauses // nil for no grants; does not change
 
 	mu      sync.Mutex
-	of      *Rules // the version to which chosen belongs
-	chosen  *clauses
-	answers [answersKept]answer
+	rules   *Rules // the version of the rules from which clauses was built
+	clauses *clauses
+	answers [maxCachedAnswers]answer
 	next    uint8
 }
 
-// answersKept is how many of a client's last answers are kept. Most clients publish to a
+// maxCachedAnswers is how many of a client's last answers are kept. Most clients publish to a
 // few topics, and finding an answer here is faster than matching the rules.
-const answersKept = 8
+const maxCachedAnswers = 8
 
-// longestKept is the longest topic whose answer is kept. Every subscriber is asked about the topics that
-// somebody else has chosen, and nobody counts this memory.
-const longestKept = 256
+// maxCachedTopicBytes is the length of the longest topic whose answer is cached. Publishers choose the topics
+// that a subscriber is checked for, and no limit counts this memory.
+const maxCachedTopicBytes = 256
 
 // answer is a decision, and the question that it answers.
 type answer struct {
-	topic string // empty for none
-	about about
-	allow bool
+	topic  string // empty for none
+	action action
+	allow  bool
 }
 
-// about is the question about a topic: may the client receive from it, or publish to it
-// with this QoS and RETAIN flag?
-type about uint8
+// action is what a client wants to do with a topic: receive from it, or publish to it with a
+// certain QoS and RETAIN flag.
+type action uint8
 
-const receiving about = 0xFF
+const receiving action = 0xFF
 
-func publishing(qos packet.QoS, retain bool) about {
+func publishing(qos packet.QoS, retain bool) action {
 	if retain {
-		return about(qos) | 4
+		return action(qos) | 4
 	}
-	return about(qos)
+	return action(qos)
 }
 
 func newPermissions(s *Set, c *access.Client, rules *Rules, chosen *clauses) *permissions {
-	return &permissions{set: s, client: c, granted: granted(c.Identity.Grants), of: rules, chosen: chosen}
+	return &permissions{set: s, client: c, granted: grantClauses(c.Identity.Grants), rules: rules, clauses: chosen}
 }
 
 // Publish is part of access.Permissions.
 func (p *permissions) Publish(topic string, qos packet.QoS, retain bool) bool {
-	return p.ask(topic, publishing(qos, retain), qos, retain)
+	return p.decideCached(topic, publishing(qos, retain), qos, retain)
 }
 
 // Receive is part of access.Permissions.
-func (p *permissions) Receive(topic string) bool { return p.ask(topic, receiving, 0, false) }
+func (p *permissions) Receive(topic string) bool { return p.decideCached(topic, receiving, 0, false) }
 
-func (p *permissions) ask(topic string, what about, qos packet.QoS, retain bool) bool {
+func (p *permissions) decideCached(topic string, what action, qos packet.QoS, retain bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.renew()
+	p.refreshRules()
 	for i := range p.answers {
-		if a := &p.answers[i]; a.about == what && a.topic == topic {
+		if a := &p.answers[i]; a.action == what && a.topic == topic {
 			return a.allow
 		}
 	}
-	allow := p.decide(p.chosen, topic, what, qos, retain) && (p.granted == nil || p.decide(p.granted, topic, what, qos, retain))
-	if len(topic) <= longestKept {
-		p.answers[p.next%answersKept] = answer{strings.Clone(topic), what, allow} // topic may be reused
+	allow := p.decide(p.clauses, topic, what, qos, retain) && (p.granted == nil || p.decide(p.granted, topic, what, qos, retain))
+	if len(topic) <= maxCachedTopicBytes {
+		p.answers[p.next%maxCachedAnswers] = answer{strings.Clone(topic), what, allow} // topic may be reused
 		p.next++
 	}
 	return allow
 }
 
-func (p *permissions) decide(s *clauses, topic string, what about, qos packet.QoS, retain bool) bool {
+func (p *permissions) decide(s *clauses, topic string, what action, qos packet.QoS, retain bool) bool {
 	var allow bool
 	var by *rule
 	if what == receiving {
@@ -89,7 +89,7 @@ func (p *permissions) decide(s *clauses, topic string, what about, qos packet.Qo
 		allow, by = s.publish(topic, qos, retain)
 	}
 	if !allow {
-		p.tell("topic denied", topic, by)
+		p.logDenial("topic denied", topic, by)
 	}
 	return allow
 }
@@ -98,8 +98,8 @@ func (p *permissions) decide(s *clauses, topic string, what about, qos packet.Qo
 func (p *permissions) Subscribe(filter string, qos packet.QoS, shared bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.renew()
-	allow, by := p.chosen.subscribe(filter, shared)
+	p.refreshRules()
+	allow, by := p.clauses.subscribe(filter, shared)
 	switch grants := p.client.Identity.Grants; {
 	case !allow || grants == nil:
 	case slices.ContainsFunc(grants, isConditional):
@@ -108,28 +108,28 @@ func (p *permissions) Subscribe(filter string, qos packet.QoS, shared bool) bool
 		allow, by = p.granted.subscribe(filter, shared)
 	}
 	if !allow {
-		p.tell("subscription denied", filter, by)
+		p.logDenial("subscription denied", filter, by)
 	}
 	return allow
 }
 
-// renew takes over new rules. A client that may not connect by the new rules may do
-// nothing any more. mu is held.
-func (p *permissions) renew() {
+// refreshRules switches to the latest rules. If they forbid the client to connect, it loses all
+// permissions. mu is held.
+func (p *permissions) refreshRules() {
 	rules := p.set.rules.Load()
-	if rules == p.of {
+	if rules == p.rules {
 		return
 	}
 	connect := false
-	p.of = rules
-	p.chosen, connect = rules.choose(p.client)
+	p.rules = rules
+	p.clauses, connect = rules.clausesFor(p.client)
 	if !connect {
-		p.chosen = &clauses{common: &list{}}
+		p.clauses = &clauses{common: &list{}}
 	}
-	p.answers = [answersKept]answer{}
+	p.answers = [maxCachedAnswers]answer{}
 }
 
-func (p *permissions) tell(what, topic string, by *rule) {
+func (p *permissions) logDenial(what, topic string, by *rule) {
 	where := "no rule allows it"
 	if by != nil {
 		where = by.where

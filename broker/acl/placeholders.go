@@ -10,29 +10,29 @@ import (
 // A filter may have placeholders for names: %c is the Client Identifier, %u the user name,
 // %{x} the claim x.
 
-// hasPlaces reports whether a filter may have placeholders.
-func hasPlaces(filter string) bool { return strings.Contains(filter, "%") }
+// hasPlaceholders reports whether a filter may have placeholders.
+func hasPlaceholders(filter string) bool { return strings.Contains(filter, "%") }
 
-// checkPlaces refuses invalid placeholders, and filters that are invalid with any name.
-func checkPlaces(filter string) error {
-	plain, _ := fill(filter, false, func(string) string { return "x" })
+// checkPlaceholders refuses invalid placeholders, and filters that are invalid with any name.
+func checkPlaceholders(filter string) error {
+	plain, _ := expand(filter, false, func(string) string { return "x" })
 	return topic.ValidateFilter(plain)
 }
 
-// filling is the result of fill.
-type filling int
+// expansion is the result of expand.
+type expansion int
 
 const (
-	filled  filling = iota
-	missing         // the client has no such name, so the filter does not exist for it
-	unsafe          // with its name the filter would match other clients' topics
+	expanded    expansion = iota
+	nameMissing           // the client has no such name, so the filter does not exist for it
+	nameUnsafe            // with its name the filter would match other clients' topics
 )
 
-// fill replaces the placeholders of a filter with names. In Mosquitto's files only names with
+// expand replaces the placeholders of a filter with names. In Mosquitto's files only names with
 // + or # are unsafe, as in Mosquitto itself.
-func fill(filter string, mosquitto bool, name func(place string) string) (string, filling) {
-	if !hasPlaces(filter) {
-		return filter, filled
+func expand(filter string, mosquitto bool, name func(placeholder string) string) (string, expansion) {
+	if !hasPlaceholders(filter) {
+		return filter, expanded
 	}
 	bad := "+#/\x00"
 	if mosquitto {
@@ -43,40 +43,40 @@ func fill(filter string, mosquitto bool, name func(place string) string) (string
 		before, rest, more := strings.Cut(filter, "%")
 		b.WriteString(before)
 		if !more {
-			return b.String(), filled
+			return b.String(), expanded
 		}
-		place := ""
+		placeholder := ""
 		switch {
 		case strings.HasPrefix(rest, "c"), strings.HasPrefix(rest, "u"):
-			place, filter = rest[:1], rest[1:]
+			placeholder, filter = rest[:1], rest[1:]
 		case strings.HasPrefix(rest, "{") && !mosquitto && strings.Contains(rest, "}"):
-			place, filter, _ = strings.Cut(rest[1:], "}")
-			place = "{" + place
+			placeholder, filter, _ = strings.Cut(rest[1:], "}")
+			placeholder = "{" + placeholder
 		default: // an ordinary percent sign
 			b.WriteByte('%')
 			filter = rest
 			continue
 		}
-		n := name(place)
+		n := name(placeholder)
 		if n == "" {
-			return "", missing
+			return "", nameMissing
 		}
 		if strings.ContainsAny(n, bad) || b.Len() == 0 && n[0] == '$' {
-			return "", unsafe
+			return "", nameUnsafe
 		}
 		b.WriteString(n)
 	}
 }
 
-// nameOf returns a function that returns the client's name for a placeholder.
-func nameOf(c *access.Client) func(string) string {
-	return func(place string) string {
-		switch place {
+// placeholderValues returns a function that returns the client's name for a placeholder.
+func placeholderValues(c *access.Client) func(string) string {
+	return func(placeholder string) string {
+		switch placeholder {
 		case "c":
 			return c.ID
 		case "u":
 			return c.Identity.Username
 		}
-		return c.Identity.Claims[place[1:]]
+		return c.Identity.Claims[placeholder[1:]]
 	}
 }

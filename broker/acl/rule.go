@@ -17,7 +17,7 @@ type rule struct {
 	deny  bool
 	// The actions to which the rule applies.
 	publish, receive, connect bool
-	// filters may have placeholders for names (names.go). A rule that is only about
+	// filters may have placeholders for names (placeholders.go). A rule that is only about
 	// connecting has no filters.
 	filters []string
 	// pattern: the rule is a "pattern" line of Mosquitto. If a name of the client has + or #,
@@ -47,31 +47,31 @@ type Rules struct {
 	rules []rule
 	// allow is the decision if no rule applies.
 	allow  bool
-	shared shared
+	shared listCache
 }
 
-// concerns reports whether the rule applies to the client.
-func (r *rule) concerns(c *access.Client) bool {
+// appliesToClient reports whether the rule applies to the client.
+func (r *rule) appliesToClient(c *access.Client) bool {
 	who := c.Identity
 	switch {
 	case r.user != nil && *r.user != who.Username:
 	case r.anonymous != nil && *r.anonymous != (who.Username == ""):
-	case r.users != nil && !anyName(r.users, who.Username, c):
-	case r.clients != nil && !anyName(r.clients, c.ID, c):
-	case r.groups != nil && !slices.ContainsFunc(who.Groups, func(g string) bool { return anyName(r.groups, g, c) }):
-	case r.certificates != nil && !anyName(r.certificates, c.Peer.CertifiedName(), c):
-	case r.addresses != nil && !r.from(c.Peer):
-	case r.listeners != nil && (c.Peer == nil || !anyName(r.listeners, c.Peer.Listener, c)):
-	case !r.claimed(who):
+	case r.users != nil && !matchesAny(r.users, who.Username, c):
+	case r.clients != nil && !matchesAny(r.clients, c.ID, c):
+	case r.groups != nil && !slices.ContainsFunc(who.Groups, func(g string) bool { return matchesAny(r.groups, g, c) }):
+	case r.certificates != nil && !matchesAny(r.certificates, c.Peer.CertifiedName(), c):
+	case r.addresses != nil && !r.matchesAddress(c.Peer):
+	case r.listeners != nil && (c.Peer == nil || !matchesAny(r.listeners, c.Peer.Listener, c)):
+	case !r.matchesClaims(who):
 	default:
 		return true
 	}
 	return false
 }
 
-// anyName reports whether name matches one of a list of patterns. In a pattern * stands for
+// matchesAny reports whether name matches one of a list of patterns. In a pattern * stands for
 // any text, and %u and %c for the client's names.
-func anyName(list []string, name string, c *access.Client) bool {
+func matchesAny(list []string, name string, c *access.Client) bool {
 	return name != "" && slices.ContainsFunc(list, func(pattern string) bool {
 		return glob(pattern, name, c)
 	})
@@ -103,7 +103,7 @@ func glob(pattern, name string, c *access.Client) bool {
 	return strings.HasSuffix(name, pieces[last])
 }
 
-func (r *rule) from(p *access.Peer) bool {
+func (r *rule) matchesAddress(p *access.Peer) bool {
 	if p == nil || p.Remote == nil {
 		return false
 	}
@@ -115,7 +115,7 @@ func (r *rule) from(p *access.Peer) bool {
 	return ok && slices.ContainsFunc(r.addresses, func(net netip.Prefix) bool { return net.Contains(ip.Unmap()) })
 }
 
-func (r *rule) claimed(who *access.Identity) bool {
+func (r *rule) matchesClaims(who *access.Identity) bool {
 	for name, want := range r.claims {
 		if have, ok := who.Claims[name]; !ok || have != want {
 			return false
@@ -124,8 +124,8 @@ func (r *rule) claimed(who *access.Identity) bool {
 	return true
 }
 
-// appliesTo reports whether the rule's conditions for a PUBLISH are true.
-func (r *rule) appliesTo(qos packet.QoS, retain bool) bool {
+// appliesToPublish reports whether the rule's conditions for a PUBLISH are true.
+func (r *rule) appliesToPublish(qos packet.QoS, retain bool) bool {
 	return (r.qos == nil || slices.Contains(r.qos, qos)) && (r.retain == nil || *r.retain == retain)
 }
 
@@ -148,7 +148,7 @@ func (r *rule) deniesAll(name string) bool {
 func (r *rule) mayAllow(name string) bool {
 	for _, f := range r.filters {
 		if !r.isCommon(f) {
-			f = anyNames(f, r.pattern)
+			f = placeholdersToWildcards(f, r.pattern)
 		}
 		if topic.MatchOne(f, name) {
 			return true
@@ -157,13 +157,13 @@ func (r *rule) mayAllow(name string) bool {
 	return false
 }
 
-// anyNames returns a filter that matches at least what a filter with placeholders matches for
+// placeholdersToWildcards returns a filter that matches at least what a filter with placeholders matches for
 // any client: a level with a placeholder becomes +. In Mosquitto's files a name may have
 // slashes, so there everything from the first placeholder on becomes #.
-func anyNames(filter string, mosquitto bool) string {
+func placeholdersToWildcards(filter string, mosquitto bool) string {
 	levels := strings.Split(filter, "/")
 	for i, level := range levels {
-		if !hasPlaces(level) {
+		if !hasPlaceholders(level) {
 			continue
 		}
 		if mosquitto {

@@ -45,7 +45,7 @@ func (s *Set) Load() error {
 // Permissions is part of access.Authorizer.
 func (s *Set) Permissions(c *access.Client) (access.Permissions, error) {
 	rules := s.rules.Load()
-	chosen, connect := rules.choose(c)
+	chosen, connect := rules.clausesFor(c)
 	if !connect {
 		s.log.Debug("client may not connect", "client", c.ID, "user", c.Identity.Username)
 		return nil, fmt.Errorf("%w to connect by this name, from here", access.ErrNotAuthorized)

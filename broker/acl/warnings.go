@@ -27,27 +27,27 @@ func (s *Set) Warnings(on Surroundings) (all []string) {
 		return []string{s.path + ": has no rules, so no client may publish or subscribe"}
 	}
 	seen := map[string]bool{}
-	warn := func(where, kind, text, doubt string) {
-		if w := fmt.Sprintf("%s: %s %q %s", where, kind, text, doubt); doubt != "" && !seen[w] {
+	warn := func(where, kind, text, warning string) {
+		if w := fmt.Sprintf("%s: %s %q %s", where, kind, text, warning); warning != "" && !seen[w] {
 			all, seen[w] = append(all, w), true
 		}
 	}
 	for i := range rules.rules {
 		r := &rules.rules[i]
 		for _, f := range r.filters {
-			warn(r.where, "topic", f, r.doubtOfFilter(f))
+			warn(r.where, "topic", f, r.filterWarning(f))
 			if r.user != nil && *r.user == "" && !on.Anonymous {
 				warn(r.where, "topic", f, `is before the first "user" line, so it is for clients without a user name, which no listener accepts; "pattern" is for everybody`)
 			}
 		}
 		if r.user != nil && *r.user != "" {
-			warn(r.userWhere, "user", *r.user, on.doubtOfUser(*r.user, true))
+			warn(r.userWhere, "user", *r.user, on.userWarning(*r.user, true))
 		}
 		for _, name := range r.users {
-			warn(r.where, "user", name, on.doubtOfUser(name, false))
+			warn(r.where, "user", name, on.userWarning(name, false))
 		}
 		for _, name := range slices.Concat(r.clients, r.groups, r.certificates) {
-			warn(r.where, "name", name, doubtOfName(name))
+			warn(r.where, "name", name, nameWarning(name))
 		}
 		for _, name := range r.listeners {
 			if !strings.ContainsAny(name, "*%") && !slices.Contains(on.Listeners, name) {
@@ -59,15 +59,15 @@ func (s *Set) Warnings(on Surroundings) (all []string) {
 }
 
 var (
-	// foreignPlace matches the placeholders of other brokers and of templates.
-	foreignPlace = regexp.MustCompile(`\$\{[^}]*\}|\{\{[^}]*\}\}|%[UC]|(?i:[{<$%](user_?(name)?|client_?id)[}>%]?)`)
-	ownPlace     = regexp.MustCompile(`%[uc]`)
-	claimPlace   = regexp.MustCompile(`%\{[^}]*\}`)
+	// foreignPlaceholder matches the placeholders of other brokers and of templates.
+	foreignPlaceholder = regexp.MustCompile(`\$\{[^}]*\}|\{\{[^}]*\}\}|%[UC]|(?i:[{<$%](user_?(name)?|client_?id)[}>%]?)`)
+	clientPlaceholder  = regexp.MustCompile(`%[uc]`)
+	claimPlaceholder   = regexp.MustCompile(`%\{[^}]*\}`)
 )
 
-// doubtOfText says what is suspicious in a filter or a name, or returns "".
-func doubtOfText(text string) string {
-	if found := foreignPlace.FindString(claimPlace.ReplaceAllString(text, "")); found != "" {
+// textWarning says what is suspicious in a filter or a name, or returns "".
+func textWarning(text string) string {
+	if found := foreignPlaceholder.FindString(claimPlaceholder.ReplaceAllString(text, "")); found != "" {
 		return "has " + found + ", which is no placeholder here: write %u for the user name, %c for the Client Identifier"
 	}
 	if what := textfile.Lookalike(text); what != "" {
@@ -82,9 +82,9 @@ func doubtOfText(text string) string {
 	return ""
 }
 
-func (r *rule) doubtOfFilter(filter string) string {
-	if doubt := doubtOfText(filter); doubt != "" {
-		return doubt
+func (r *rule) filterWarning(filter string) string {
+	if warning := textWarning(filter); warning != "" {
+		return warning
 	}
 	levels := strings.Split(filter, "/")
 	isMosquitto := r.literal || r.pattern
@@ -95,9 +95,9 @@ func (r *rule) doubtOfFilter(filter string) string {
 		return "has a space beside a /, which is matched like any other character"
 	case strings.HasPrefix(filter, "$share/"):
 		return "does not match Shared Subscriptions: they are checked without $share/NAME/"
-	case r.literal && ownPlace.MatchString(filter):
+	case r.literal && clientPlaceholder.MatchString(filter):
 		return `has %u or %c, which only "pattern" lines replace`
-	case isMosquitto && claimPlace.MatchString(filter):
+	case isMosquitto && claimPlaceholder.MatchString(filter):
 		return "has %{…}, which only the rules of acl-rules replace"
 	case isMosquitto && slices.Contains([]string{"read", "write", "readwrite", "deny"}, filter):
 		return "is taken as the name of a topic: the topic after it is missing"
@@ -107,16 +107,16 @@ func (r *rule) doubtOfFilter(filter string) string {
 	return ""
 }
 
-func doubtOfName(name string) string {
+func nameWarning(name string) string {
 	if name == "#" || name == "+" || strings.HasPrefix(name, "^") || strings.HasSuffix(name, ".*") {
 		return "is no pattern of names: only * stands for any text"
 	}
-	return doubtOfText(name)
+	return textWarning(name)
 }
 
-// doubtOfUser looks at the name in a "user" line of Mosquitto's format, or in users of YAML.
-func (on *Surroundings) doubtOfUser(name string, isMosquitto bool) string {
-	isPattern := strings.Contains(name, "*") || ownPlace.MatchString(name)
+// userWarning looks at the name in a "user" line of Mosquitto's format, or in users of YAML.
+func (on *Surroundings) userWarning(name string, isMosquitto bool) string {
+	isPattern := strings.Contains(name, "*") || clientPlaceholder.MatchString(name)
 	switch {
 	case on.HasUser != nil && on.HasUser(name):
 		return ""
@@ -124,8 +124,8 @@ func (on *Surroundings) doubtOfUser(name string, isMosquitto bool) string {
 		return `is taken as it is: "user" lines have no wildcards or placeholders, and "pattern" is for everybody`
 	case isMosquitto && strings.Contains(name, " #"):
 		return "includes the comment, which needs a line of its own"
-	case doubtOfName(name) != "":
-		return doubtOfName(name)
+	case nameWarning(name) != "":
+		return nameWarning(name)
 	case on.HasUser != nil && !isPattern:
 		return "is in no password file"
 	}

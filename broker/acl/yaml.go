@@ -157,21 +157,21 @@ func decodeStrict(node *yaml.Node, out *fileRule) error {
 		} else if err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}
-		if empty(node.Content[i+1]) {
+		if hasEmptyValue(node.Content[i+1]) {
 			return fmt.Errorf("%s: is empty, or has an empty entry; leave the key out for all", key)
 		}
 	}
 	return node.Decode(out)
 }
 
-// empty reports whether a value is empty or contains an empty value. Such a value is refused:
+// hasEmptyValue reports whether a value is empty or contains an empty value. Such a value is refused:
 // if a list that restricts a rule has lost its entries, the rule would apply to more clients.
 // Decode has already refused aliases that contain themselves.
-func empty(node *yaml.Node) bool {
+func hasEmptyValue(node *yaml.Node) bool {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
 	}
-	return node.Tag == "!!null" || slices.ContainsFunc(node.Content, empty)
+	return node.Tag == "!!null" || slices.ContainsFunc(node.Content, hasEmptyValue)
 }
 
 var ruleKeys = []string{
@@ -206,7 +206,7 @@ func (r *rule) parseTopics() error {
 		return errors.New("topics: a rule about connecting has none")
 	}
 	for _, f := range r.filters {
-		if err := checkPlaces(f); err != nil {
+		if err := checkPlaceholders(f); err != nil {
 			return fmt.Errorf("topic %s: %w", quoted(f), err)
 		}
 	}
