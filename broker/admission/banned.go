@@ -42,7 +42,7 @@ func (a *Control) AdmitUnbanned(client string, who *access.Identity, from func()
 	if b == nil {
 		return nil
 	}
-	if others, ok := a.barred.Allow(time.Now()); ok { // a banned client may try again and again
+	if others, ok := a.operatorBanLog.Allow(time.Now()); ok { // a banned client may try again and again
 		a.log.Info("client refused: an operator has banned it", "client", client, "remote", from().Remote, "ban", b.String(), "reason", b.Reason, "others", others)
 	}
 	return a.Refuse(LimitOperatorBan, packet.TypeConnect)

@@ -45,36 +45,37 @@ type record struct {
 	name   string    // the whole name, while it is banned
 }
 
-// keyOf returns what a name is kept by. Clients choose names of a kilobyte, and nobody counts this memory.
+// keyOf returns the map key for a name, which is a hash if the name is long. Clients can choose names of a kilobyte,
+// and no limit counts this memory.
 func keyOf(name string) string {
-	if len(name) <= longestName {
+	if len(name) <= maxKeyBytes {
 		return name
 	}
 	sum := sha256.Sum256([]byte(name))
 	return string(sum[:])
 }
 
-// NewBans returns the bans by a rule, none so far.
+// NewBans returns a Bans that applies rule and has banned nobody yet.
 func NewBans(rule BanRule) *Bans {
 	b := &Bans{recent: make(map[string]*record)}
 	b.SetRule(rule)
 	return b
 }
 
-// SetRule replaces the rule. Bans by the former one end when it said, but at once if the new one
-// bans nobody.
+// SetRule replaces the rule. Existing bans keep their end time, unless the new rule bans nobody:
+// then they end at once.
 func (b *Bans) SetRule(rule BanRule) {
 	rule.Window = cmp.Or(rule.Window, time.Minute)
 	rule.Time = cmp.Or(rule.Time, 5*time.Minute)
 	b.rule.Store(&rule)
 }
 
-// isOn reports whether the rule may ban somebody.
-func (b *Bans) isOn() bool { return b.rule.Load().Events > 0 }
+// isEnabled reports whether the rule may ban somebody.
+func (b *Bans) isEnabled() bool { return b.rule.Load().Events > 0 }
 
 // IsBanned reports whether a name is banned now.
 func (b *Bans) IsBanned(name string, now time.Time) bool {
-	if !b.isOn() {
+	if !b.isEnabled() {
 		return false
 	}
 	b.mu.Lock()
@@ -85,7 +86,7 @@ func (b *Bans) IsBanned(name string, now time.Time) bool {
 
 // IsExempt reports whether an address is never banned.
 func (b *Bans) IsExempt(a net.Addr) bool {
-	if !b.isOn() {
+	if !b.isEnabled() {
 		return false
 	}
 	ip := ipOf(a)
@@ -107,7 +108,7 @@ func (b *Bans) Count(name string, now time.Time) (banned bool) {
 	}
 	if r == nil {
 		r = &record{at: now}
-		b.use(keyOf(name), r)
+		b.markRecent(keyOf(name), r)
 	}
 	leaked := float64(rule.Events) * now.Sub(r.at).Seconds() / rule.Window.Seconds()
 	r.events, r.at, r.name = max(r.events-leaked, 0)+1, now, ""
@@ -128,13 +129,13 @@ func (b *Bans) find(name string) *record {
 	r := b.older[name]
 	if r != nil {
 		delete(b.older, name)
-		b.use(name, r)
+		b.markRecent(name, r)
 	}
 	return r
 }
 
-// use puts a record into recent. mu is held.
-func (b *Bans) use(key string, r *record) {
+// markRecent puts a record into recent. mu is held.
+func (b *Bans) markRecent(key string, r *record) {
 	if len(b.recent) >= maxNames/2 {
 		b.recent, b.older = make(map[string]*record), b.recent
 	}
@@ -144,7 +145,7 @@ func (b *Bans) use(key string, r *record) {
 // each calls f for every name that is banned now, in no order. If f returns true, the ban ends.
 // f must not use b.
 func (b *Bans) each(now time.Time, f func(name string, until time.Time) (lift bool)) {
-	if !b.isOn() {
+	if !b.isEnabled() {
 		return
 	}
 	b.mu.Lock()

@@ -101,7 +101,7 @@ func TestBansOfAllKinds(t *testing.T) {
 	list := func(lift string) string {
 		var all []string
 		a.Bans(now, func(b Ban) bool {
-			all = append(all, fmt.Sprint(table[b.Limit].name, " ", b.Address, b.Client, b.User, " ", b.Until.Sub(now)))
+			all = append(all, fmt.Sprint(limitTable[b.Limit].name, " ", b.Address, b.Client, b.User, " ", b.Until.Sub(now)))
 			return b.Address == lift
 		})
 		slices.Sort(all)

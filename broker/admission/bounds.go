@@ -7,10 +7,10 @@ import "time"
 // Bounds, unless each connection has its own rates.
 type Bounds struct {
 	*Limits
-	shared []*meter // for publishes, shared with other connections
-	// publishes and requests are the meters of this connection alone, nil for no limit. Only
+	shared []*rateLimiter // for publishes, shared with other connections
+	// publishes and requests are the rate limiters of this connection alone, nil for no limit. Only
 	// the goroutine that reads the connection uses them.
-	publishes, requests *meter
+	publishes, requests *rateLimiter
 	user                *user // nil for a user without own limits
 }
 
@@ -20,8 +20,8 @@ func (b *Bounds) forConnection() *Bounds {
 		return b
 	}
 	own := *b
-	own.publishes = newMeter(b.PublishRate, b.PublishBytesRate, false)
-	own.requests = newMeter(b.RequestRate, 0, false)
+	own.publishes = newRateLimiter(b.PublishRate, b.PublishBytesRate, false)
+	own.requests = newRateLimiter(b.RequestRate, 0, false)
 	return &own
 }
 
@@ -33,10 +33,10 @@ func (b *Bounds) Publish(bytes int) (wait time.Duration) {
 	}
 	now := time.Now()
 	if b.publishes != nil {
-		wait = b.publishes.pass(now, bytes)
+		wait = b.publishes.take(now, bytes)
 	}
 	for _, m := range b.shared {
-		wait = max(wait, m.pass(now, bytes))
+		wait = max(wait, m.take(now, bytes))
 	}
 	return wait
 }
@@ -47,5 +47,5 @@ func (b *Bounds) Request() (wait time.Duration) {
 	if b.requests == nil {
 		return 0
 	}
-	return b.requests.pass(time.Now(), 0)
+	return b.requests.take(time.Now(), 0)
 }

@@ -43,12 +43,12 @@ type Config struct {
 
 // WithDefaults returns the Config with defaults instead of zero values.
 func (c Config) WithDefaults() Config {
-	c.Client = defaults.over(&c.Client)
+	c.Client = defaults.overriddenBy(&c.Client)
 	c.Client.MaxKeepAlive = min(c.Client.MaxKeepAlive, maxKeepAlive)
-	// A CONNECT costs about 400 µs of processor time on all nodes together. So many clients
-	// that connect at once use less than half of the processors.
+	// A CONNECT costs about 400 µs of processor time on all nodes together. At this rate, connecting
+	// clients use less than half of the processors.
 	c.ConnectRate = cmp.Or(c.ConnectRate, 1000*runtime.GOMAXPROCS(0))
-	// At the default rate there are far fewer, if clients send CONNECT at once. One in a TLS
+	// At the default rate there are far fewer, if clients send CONNECT at once. A connection in a TLS
 	// handshake takes some 30 KiB.
 	c.MaxHalfOpen = cmp.Or(c.MaxHalfOpen, 2048)
 	// A usual CONNECT has some hundred bytes, so many thousands may wait for their CONNACK.

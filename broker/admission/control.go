@@ -24,14 +24,14 @@ type Control struct {
 	// These ban clients that connect too often, or whose logins fail too often.
 	addresses, logins, flapping *Bans
 	users                       users
-	files                       files
+	files                       fileCounter
 	operator                    atomic.Pointer[operatorBans] // nil if there are none
 
-	hits    [limits]atomic.Uint64
-	results [logins]atomic.Uint64
-	// Each limits one log line with which clients could fill the log.
-	banned, barred, unavailable Throttle
-	refused                     FailureThrottle
+	hits         [numLimits]atomic.Uint64
+	loginResults [numLoginResults]atomic.Uint64
+	// Each throttles one log line that clients could trigger often enough to fill the log.
+	banLog, operatorBanLog, unavailableLog Throttle
+	failedLoginLog                         FailureThrottle
 }
 
 // New returns the Control of a node. c must have its defaults.
@@ -60,7 +60,7 @@ func (a *Control) SetLimits(c Config) {
 }
 
 // RenewUsers applies the present limits of users to their next connections.
-func (a *Control) RenewUsers() { a.users.renew(a.Config().Users) }
+func (a *Control) RenewUsers() { a.users.setLimits(a.Config().Users) }
 
 // Hits returns how often each Limit was reached, in the order of LimitNames.
 func (a *Control) Hits() []atomic.Uint64 { return a.hits[:] }
@@ -71,17 +71,17 @@ func (a *Control) Count(l Limit) { a.hits[l].Add(1) }
 // Refuse counts that a limit was reached, and returns the error that refuses the packet.
 func (a *Control) Refuse(l Limit, t packet.Type) error {
 	a.Count(l)
-	return &packet.Error{Code: table[l].code, Packet: t, Reason: table[l].reason}
+	return &packet.Error{Code: limitTable[l].code, Packet: t, Reason: limitTable[l].reason}
 }
 
 // ErrBannedAddress is the reason to close a connection without an answer.
 var ErrBannedAddress = errors.New("the address is banned")
 
-// AdmitAddress counts a connection of a client. It returns ErrBannedAddress if the client's
-// address is banned. serves reports whether the cluster can serve all clients: while it cannot, they come
-// again and again, and that is no reason for a ban.
+// AdmitAddress counts a connection of a client. It returns ErrBannedAddress if the client's address is
+// banned. serves reports whether the cluster can serve all clients: while it cannot, they keep
+// reconnecting, which must not get them banned.
 func (a *Control) AdmitAddress(client net.Addr, serves func() bool) error {
-	if !a.addresses.isOn() && !a.logins.isOn() {
+	if !a.addresses.isEnabled() && !a.logins.isEnabled() {
 		return nil
 	}
 	from, now := access.Host(client), time.Now()
@@ -89,7 +89,7 @@ func (a *Control) AdmitAddress(client net.Addr, serves func() bool) error {
 		return nil
 	}
 	if !a.addresses.IsExempt(client) {
-		if a.addresses.isOn() && serves() && !a.IsFull() && a.addresses.Count(from, now) {
+		if a.addresses.isEnabled() && serves() && !a.IsFull() && a.addresses.Count(from, now) {
 			a.logBan("it connects too often", from, a.addresses)
 		}
 		if a.addresses.IsBanned(from, now) {
@@ -107,7 +107,7 @@ func (a *Control) AdmitAddress(client net.Addr, serves func() bool) error {
 // logBan logs that an address is banned, at most once a second, because an attacker may have
 // many addresses.
 func (a *Control) logBan(why, address string, by *Bans) {
-	if others, ok := a.banned.Allow(time.Now()); ok {
+	if others, ok := a.banLog.Allow(time.Now()); ok {
 		a.log.Warn("address banned: "+why, "address", address, "for", by.rule.Load().Time, "others", others)
 	}
 }
@@ -116,7 +116,7 @@ func (a *Control) logBan(why, address string, by *Bans) {
 // Bounds of its connection until Leave. It refuses a client that is banned because it reconnects too often.
 // Such a ban is for client, user and address together, so that nobody can get another user's
 // client banned by using its Client Identifier. who is nil for an anonymous client. served reports whether
-// the client can get its session: otherwise it comes again and again, as in AdmitAddress.
+// the client can get its session: otherwise it keeps reconnecting, as in AdmitAddress.
 func (a *Control) AdmitClient(l *Listener, client string, who *access.Identity, from *access.Peer, served bool) (_ *Bounds, err error) {
 	if !a.takeFile() {
 		return nil, a.Refuse(LimitOpenFiles, packet.TypeConnect)
@@ -130,7 +130,7 @@ func (a *Control) AdmitClient(l *Listener, client string, who *access.Identity, 
 	if who != nil {
 		user = who.Username
 	}
-	if a.flapping.isOn() {
+	if a.flapping.isEnabled() {
 		name, now := client+"\x00"+user+"\x00"+access.Host(from.Remote), time.Now()
 		if served && a.flapping.Count(name, now) {
 			a.log.Warn("client banned: it connects too often", "client", client, "address", from.Remote, "for", a.flapping.rule.Load().Time)

@@ -126,7 +126,7 @@ func TestThrottle(t *testing.T) {
 		after  time.Duration
 		others uint64
 		ok     bool
-	}{{0, 0, true}, {0, 0, false}, {logEvery - 1, 0, false}, {1, 2, true}, {logEvery, 0, true}, {-time.Minute, 0, true}, {0, 0, false}} {
+	}{{0, 0, true}, {0, 0, false}, {logInterval - 1, 0, false}, {1, 2, true}, {logInterval, 0, true}, {-time.Minute, 0, true}, {0, 0, false}} {
 		now = now.Add(step.after)
 		if others, ok := l.Allow(now); others != step.others || ok != step.ok {
 			t.Errorf("%+v: %d, %v", step, others, ok)

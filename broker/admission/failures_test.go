@@ -18,7 +18,7 @@ func TestFailureThrottle(t *testing.T) {
 		return lines
 	}
 	for _, remote := range []string{"192.0.2.1", "192.0.2.2", "[2001:db8::1]", "[2001:db8::2]", "[fe80::1%eth0]", "/run/shoal"} {
-		if lines := fail(1000, remote); lines != failuresOfAddress {
+		if lines := fail(1000, remote); lines != maxLinesPerAddress {
 			t.Errorf("%s has %d lines", remote, lines)
 		}
 	}
@@ -27,25 +27,25 @@ func TestFailureThrottle(t *testing.T) {
 	}
 
 	now = now.Add(failuresWindow)
-	if others, ok := throttle.Allow("192.0.2.1:1", now); !ok || others != 1000-failuresOfAddress+1 {
+	if others, ok := throttle.Allow("192.0.2.1:1", now); !ok || others != 1000-maxLinesPerAddress+1 {
 		t.Errorf("later: %d others, %t", others, ok)
 	}
 	lines := 0
 	for i := range 5000 {
 		lines += fail(1, fmt.Sprintf("[2001:db8::%x]", i))
 	}
-	if lines != failuresOfNetwork {
+	if lines != maxLinesPerNetwork {
 		t.Errorf("one network has %d lines", lines)
 	}
 
 	now, lines = now.Add(failuresWindow), 0
 	for i := range 5000 {
 		n := fail(30, fmt.Sprintf("10.0.%d.%d", i/256, i%256))
-		if lines += n; i < 250 && n < firstFailures {
+		if lines += n; i < 250 && n < priorityLinesPerAddress {
 			t.Fatalf("address %d of a flood has %d lines", i, n)
 		}
 	}
-	if lines != failuresInAll || len(throttle.of) > failuresInAll {
-		t.Errorf("a flood has %d lines, and %d addresses are kept", lines, len(throttle.of))
+	if lines != maxLinesTotal || len(throttle.linesByPrefix) > maxLinesTotal {
+		t.Errorf("a flood has %d lines, and %d addresses are kept", lines, len(throttle.linesByPrefix))
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// filesLogEvery is how often the log says that the limit of open files keeps clients out. They
-// come again and again.
-const filesLogEvery = 10 * time.Second
+// filesLogInterval is the shortest time between two warnings that the limit of open files keeps
+// clients out. Refused clients keep reconnecting.
+const filesLogInterval = 10 * time.Second
 
 // FileBudget is the part of the process's file descriptors that connections of clients may take.
 // The zero value sets no limit.
@@ -21,8 +21,8 @@ type FileBudget struct {
 	Extra int
 }
 
-// files counts the clients against a FileBudget. It is safe for concurrent use.
-type files struct {
+// fileCounter counts the clients against a FileBudget. It is safe for concurrent use.
+type fileCounter struct {
 	budget  atomic.Pointer[FileBudget] // nil for none
 	clients atomic.Int64               // from AdmitClient to Leave
 	logged  atomic.Pointer[time.Time]
@@ -69,7 +69,7 @@ func (a *Control) takeFile() bool {
 // WarnOfFiles logs what happens to clients because of the budget, unless it has logged that lately.
 func (a *Control) WarnOfFiles(what string) {
 	now, last := time.Now(), a.files.logged.Load()
-	if last != nil && now.Sub(*last) < filesLogEvery || !a.files.logged.CompareAndSwap(last, &now) {
+	if last != nil && now.Sub(*last) < filesLogInterval || !a.files.logged.CompareAndSwap(last, &now) {
 		return
 	}
 	b := a.FileBudget()

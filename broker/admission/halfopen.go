@@ -12,9 +12,9 @@ import "sync"
 // taken while it is held.
 type HalfOpen[C comparable] struct {
 	max, maxBytes int
-	// waits reports whether a connection waits for its client: it has not sent CONNECT, or
+	// isWaiting reports whether a connection waits for its client: it has not sent CONNECT, or
 	// its exchange of AUTH before CONNACK is not finished.
-	waits func(C) bool
+	isWaiting func(C) bool
 
 	mu sync.Mutex
 	// accepted has the connections in the order in which they were accepted. One that no
@@ -31,7 +31,7 @@ type HalfOpen[C comparable] struct {
 // maxBytes of packets. waits may be called with any connection that was entered, at any later
 // time.
 func NewHalfOpen[C comparable](max, maxBytes int, waits func(C) bool) *HalfOpen[C] {
-	return &HalfOpen[C]{max: max, maxBytes: maxBytes, waits: waits, held: make(map[C]int)}
+	return &HalfOpen[C]{max: max, maxBytes: maxBytes, isWaiting: waits, held: make(map[C]int)}
 }
 
 // Enter records a new connection. If too many connections wait now, it returns the oldest of
@@ -61,7 +61,7 @@ func (h *HalfOpen[C]) Oldest() (oldest C, ok bool) {
 // skipFinished removes the first connections as long as they do not wait. mu is held.
 func (h *HalfOpen[C]) skipFinished() {
 	var none C
-	for len(h.accepted) > 0 && !h.waits(h.accepted[0]) {
+	for len(h.accepted) > 0 && !h.isWaiting(h.accepted[0]) {
 		h.accepted[0] = none // for the garbage collector
 		h.accepted = h.accepted[1:]
 	}

@@ -34,7 +34,7 @@ type Limits struct {
 	// MaxInFlight limits the unfinished deliveries to the client. The client's Receive
 	// Maximum may limit them further.
 	MaxInFlight uint16
-	// WindowGrows says that MaxInFlight is only where the window begins, and QueueGrows that the queue of a
+	// WindowGrows says that MaxInFlight is only the initial size of the window, and QueueGrows that the queue of a
 	// transient session may exceed MaxQueuedMessages and MaxQueuedBytes in a burst. Both hold for the
 	// defaults, and end with Limits that set these values.
 	WindowGrows, QueueGrows bool
@@ -42,7 +42,7 @@ type Limits struct {
 	// stops reading from such a client while so many of its publishes are unanswered.
 	ReceiveMaximum uint16
 	// NoTopicAliases announces a Topic Alias Maximum of 0. Some libraries send the messages of a
-	// lost connection again with its Topic Aliases and without Topic Names, and never get in again.
+	// lost connection again with its Topic Aliases and without Topic Names, so they are disconnected each time.
 	NoTopicAliases bool
 	// MaxKeepAlive limits the Keep Alive of MQTT 5 clients, who are told the new value.
 	MaxKeepAlive time.Duration
@@ -79,18 +79,18 @@ type Quota struct {
 	PublishRate, PublishBytesRate float64
 }
 
-// meter returns the meter for the publishes of all these clients together, nil for no limit.
-func (q *Quota) meter() *meter {
-	return newMeter(q.PublishRate, q.PublishBytesRate, true)
+// newRateLimiter returns a rate limiter for the publishes of all these clients together, nil for no limit.
+func (q *Quota) newRateLimiter() *rateLimiter {
+	return newRateLimiter(q.PublishRate, q.PublishBytesRate, true)
 }
 
 // defaults apply if nothing is configured. A value that is zero here means no limit.
 var defaults = Limits{
 	// Users expect this much of a broker, and it is far more than sensors send.
 	MaxPacketBytes: 1 << 20,
-	// Enough to fill the packets of a fast client, and for 1,000 messages per second over a
-	// mobile network: a window of 32, as others have it, makes each message cost half as much
-	// again. A client that needs more gets it.
+	// Enough to fill the packets of a fast client, and for 1,000 messages per second over a mobile
+	// network: with a window of 32, as in other brokers, each message costs 50 % more. The window
+	// grows for a client that needs more.
 	MaxInFlight: 128,
 	WindowGrows: true,
 	// Enough for a fast publisher: if a commit takes 5 ms, 1,024 unanswered messages
@@ -130,13 +130,13 @@ const (
 	LimitTopicAliases
 	LimitOperatorBan
 	LimitOpenFiles
-	limits
+	numLimits
 )
 
-// table has the name of each Limit in the metric shoal_limits_hit_total, and the code and
+// limitTable has the name of each Limit in the metric shoal_limits_hit_total, and the code and
 // reason with which Control.Refuse refuses a client. If there is no code, other packages
 // decide how to react.
-var table = [limits]struct {
+var limitTable = [numLimits]struct {
 	name   string
 	code   packet.Code
 	reason string
@@ -160,15 +160,15 @@ var table = [limits]struct {
 
 // LimitNames returns the names of all limits, in the order of Limit.
 func LimitNames() []string {
-	names := make([]string, limits)
-	for i := range table {
-		names[i] = table[i].name
+	names := make([]string, numLimits)
+	for i := range limitTable {
+		names[i] = limitTable[i].name
 	}
 	return names
 }
 
-// over returns l, with the nonzero values of the more specific m.
-func (l Limits) over(m *Limits) Limits {
+// overriddenBy returns l, with the nonzero values of the more specific m.
+func (l Limits) overriddenBy(m *Limits) Limits {
 	queue := l.Queue
 	l.Disconnect = l.Disconnect && !m.Pause
 	l.WindowGrows = l.WindowGrows && m.MaxInFlight == 0
@@ -189,9 +189,9 @@ func (l Limits) over(m *Limits) Limits {
 	return l
 }
 
-// complete returns l with MaxSubscriptions and ReservedMessages copied into Queue, because the shard of a durable
+// withQueueLimits returns l with MaxSubscriptions and ReservedMessages copied into Queue, because the shard of a durable
 // session gets only Queue.
-func (l Limits) complete() *Limits {
+func (l Limits) withQueueLimits() *Limits {
 	if l.MaxSubscriptions > 0 || l.ReservedMessages > 0 {
 		l.Queue = &shoalpb.QueueLimits{
 			Messages: l.Queue.GetMessages(), Bytes: l.Queue.GetBytes(), Policy: l.Queue.GetPolicy(),

@@ -34,14 +34,14 @@ func TestLimitsOver(t *testing.T) {
 	}
 	general.Queue = &shoalpb.QueueLimits{Messages: 1, Bytes: 1, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_REJECT}
 	specific.Queue = &shoalpb.QueueLimits{Bytes: 2}
-	got := general.over(&specific)
+	got := general.overriddenBy(&specific)
 	if q := got.Queue; q.Messages != 1 || q.Bytes != 2 || q.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_REJECT {
 		t.Errorf("the queue has %v", q)
 	}
 	if got.Queue = specific.Queue; got != specific {
 		t.Errorf("%+v, want %+v", got, specific)
 	}
-	if got := general.over(&Limits{}); got != general {
+	if got := general.overriddenBy(&Limits{}); got != general {
 		t.Errorf("nothing more specific changes %+v to %+v", general, got)
 	}
 }
@@ -61,7 +61,7 @@ func TestPauseOver(t *testing.T) {
 	} {
 		l := defaults
 		for i := range c.chain {
-			l = l.over(&c.chain[i])
+			l = l.overriddenBy(&c.chain[i])
 		}
 		if l.Disconnect != c.want {
 			t.Errorf("%+v: disconnects %t", c.chain, l.Disconnect)
@@ -73,14 +73,14 @@ func TestPauseOver(t *testing.T) {
 func TestSubscriptionsOfShard(t *testing.T) {
 	queue := &shoalpb.QueueLimits{Messages: 5, Bytes: 6}
 	l := Limits{Queue: queue}
-	if got := l.complete().Queue; got != queue {
+	if got := l.withQueueLimits().Queue; got != queue {
 		t.Error("a queue is copied without need")
 	}
 	l.MaxSubscriptions = 7
-	if got := l.complete().Queue; got.Messages != 5 || got.Bytes != 6 || got.Subscriptions != 7 || queue.Subscriptions != 0 {
+	if got := l.withQueueLimits().Queue; got.Messages != 5 || got.Bytes != 6 || got.Subscriptions != 7 || queue.Subscriptions != 0 {
 		t.Errorf("%v of %v", got, queue)
 	}
-	if got := (&Limits{}).complete().Queue; got != nil {
+	if got := (&Limits{}).withQueueLimits().Queue; got != nil {
 		t.Errorf("%v without a limit", got)
 	}
 }
@@ -118,7 +118,7 @@ func TestIsTooLong(t *testing.T) {
 func TestTable(t *testing.T) {
 	names := LimitNames()
 	slices.Sort(names)
-	if names[0] == "" || len(slices.Compact(names)) != int(limits) {
+	if names[0] == "" || len(slices.Compact(names)) != int(numLimits) {
 		t.Errorf("%q", names)
 	}
 }

@@ -21,7 +21,7 @@ type ListenerLimits struct {
 type Listener struct {
 	// Pace is nil for a listener without its own rate.
 	Pace *Pace
-	each Limits // of its clients; those of Config.Client apply where it has none
+	each Limits // limits of each client; Config.Client applies where they are zero
 	// bounds is replaced as a whole: see Bounds.
 	bounds atomic.Pointer[Bounds]
 
@@ -39,8 +39,8 @@ func (c *Config) NewListener(l *ListenerLimits) *Listener {
 		out.clients = make(map[string]int)
 	}
 	b := &Bounds{}
-	if m := l.meter(); m != nil {
-		b.shared = []*meter{m}
+	if m := l.newRateLimiter(); m != nil {
+		b.shared = []*rateLimiter{m}
 	}
 	out.bounds.Store(b)
 	out.SetClient(&c.Client)
@@ -56,7 +56,7 @@ func (l *Listener) Bounds() *Bounds { return l.bounds.Load() }
 
 // SetClient replaces the limits of every client (Config.Client) for the next connections.
 func (l *Listener) SetClient(client *Limits) {
-	l.bounds.Store(&Bounds{Limits: client.over(&l.each).complete(), shared: l.Bounds().shared})
+	l.bounds.Store(&Bounds{Limits: client.overriddenBy(&l.each).withQueueLimits(), shared: l.Bounds().shared})
 }
 
 // enter counts a connection of a client. It returns false if the listener has as many clients

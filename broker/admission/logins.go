@@ -10,24 +10,24 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// login is the result of an authentication.
-type login int
+// loginResult is the result of an authentication.
+type loginResult int
 
 const (
-	loginAccepted login = iota
+	loginAccepted loginResult = iota
 	loginBadCredentials
 	loginNotAuthorized
 	loginBanned
 	loginUnknownMethod
 	loginUnavailable
-	logins
+	numLoginResults
 )
 
 // LoginNames are the names of the results in the metric shoal_authentications_total.
-var LoginNames = [logins]string{"accepted", "bad_credentials", "not_authorized", "banned", "unknown_method", "unavailable"}
+var LoginNames = [numLoginResults]string{"accepted", "bad_credentials", "not_authorized", "banned", "unknown_method", "unavailable"}
 
-// loginOf returns the result for an Authenticator's error, which may be nil.
-func loginOf(err error) login {
+// loginResultOf returns the result for an Authenticator's error, which may be nil.
+func loginResultOf(err error) loginResult {
 	if err == nil {
 		return loginAccepted
 	}
@@ -45,19 +45,19 @@ func loginOf(err error) login {
 }
 
 // Logins returns how often each result occurred, in the order of LoginNames.
-func (a *Control) Logins() []atomic.Uint64 { return a.results[:] }
+func (a *Control) Logins() []atomic.Uint64 { return a.loginResults[:] }
 
 // LoginSucceeded counts an authenticated client.
-func (a *Control) LoginSucceeded() { a.results[loginAccepted].Add(1) }
+func (a *Control) LoginSucceeded() { a.loginResults[loginAccepted].Add(1) }
 
 // LoginFailed counts a client that an Authenticator has refused. Wrong credentials and
 // missing authorization also count against the client's address.
 func (a *Control) LoginFailed(c *access.Credentials, err error) {
 	client := c.Peer
-	r := loginOf(err)
-	a.results[r].Add(1)
+	r := loginResultOf(err)
+	a.loginResults[r].Add(1)
 	if r != loginUnavailable {
-		if others, ok := a.refused.Allow(fmt.Sprint(client.Remote), time.Now()); ok { // deploy/fail2ban reads this line
+		if others, ok := a.failedLoginLog.Allow(fmt.Sprint(client.Remote), time.Now()); ok { // deploy/fail2ban reads this line
 			a.log.Info("login refused", "client", access.Logged(c.ClientID), "user", access.LoggedName(c.Username), "remote", client.Remote, "listener", client.Listener, "reason", err, "others", others)
 		}
 	}
@@ -74,7 +74,7 @@ func (a *Control) LoginFailed(c *access.Credentials, err error) {
 func (a *Control) Refusal(client *access.Peer, err error) *packet.Error {
 	e := &packet.Error{Code: access.ReasonCode(err), Packet: packet.TypeConnect, Reason: err.Error()}
 	if e.Code == packet.CodeServerUnavailable {
-		if others, ok := a.unavailable.Allow(time.Now()); ok { // many clients may reconnect at once
+		if others, ok := a.unavailableLog.Allow(time.Now()); ok { // many clients may reconnect at once
 			a.log.Warn("clients are refused: authentication is not available", "listener", client.Listener, "remote", client.Remote, "error", err, "others", others)
 		}
 		e.Reason = "authentication is not available"

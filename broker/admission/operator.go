@@ -65,11 +65,11 @@ func (o *operatorBans) find(client string, who *access.Identity, from func() *ac
 		return nil
 	}
 	now := time.Now()
-	holds := func(b *OperatorBan) bool { return b != nil && (b.Until.IsZero() || now.Before(b.Until)) }
-	if b := o.clients[client]; holds(b) {
+	isActive := func(b *OperatorBan) bool { return b != nil && (b.Until.IsZero() || now.Before(b.Until)) }
+	if b := o.clients[client]; isActive(b) {
 		return b
 	}
-	if who != nil && holds(o.users[who.Username]) {
+	if who != nil && isActive(o.users[who.Username]) {
 		return o.users[who.Username]
 	}
 	if len(o.bits) == 0 {
@@ -77,7 +77,7 @@ func (o *operatorBans) find(client string, who *access.Identity, from func() *ac
 	}
 	ip := ipOf(from().Remote)
 	for _, bits := range o.bits {
-		if p, err := ip.Prefix(bits); err == nil && holds(o.networks[p]) { // an error: too long for IPv4
+		if p, err := ip.Prefix(bits); err == nil && isActive(o.networks[p]) { // an error: too long for IPv4
 			return o.networks[p]
 		}
 	}

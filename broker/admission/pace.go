@@ -17,23 +17,23 @@ import (
 // processors are overloaded, and fewer connections are accepted. Publishers notice long before
 // raft does. While they wait for acknowledgements, a much smaller delay counts.
 //
-// A Pace is safe for concurrent use: most does not change, mu guards the rest. A nil Pace has
+// A Pace is safe for concurrent use: maxRate does not change, mu guards the rest. A nil Pace has
 // no limit.
 type Pace struct {
-	most float64 // the highest rate per second, 0 for no limit
+	maxRate float64 // the highest rate per second, 0 for no limit
 
-	mu      sync.Mutex
-	rate    float64   // the present rate
-	tokens  float64   // how many connections may be accepted at once
-	at      time.Time // when tokens was last updated
-	scarce  time.Time // since when connections have had to wait for tokens; zero if they do not
-	probing bool
+	mu           sync.Mutex
+	rate         float64   // the present rate
+	tokens       float64   // how many connections may be accepted at once
+	refilled     time.Time // when tokens was last updated
+	starvedSince time.Time // since when connections have had to wait for tokens; zero if they do not
+	probing      bool
 }
 
 // NewPace returns a Pace for at most rate connections per second; 0 or less for no limit.
 func NewPace(rate float64, now time.Time) *Pace {
 	rate = max(rate, 0)
-	return &Pace{most: rate, rate: rate, tokens: rate, at: now}
+	return &Pace{maxRate: rate, rate: rate, tokens: rate, refilled: now}
 }
 
 // Wait returns true as soon as another connection may be accepted, and false if ctx or done
@@ -59,21 +59,21 @@ func (p *Pace) Wait(ctx context.Context, done <-chan struct{}) bool {
 
 // take takes a token, or returns how long to wait for one.
 func (p *Pace) take(now time.Time) (wait time.Duration) {
-	if p == nil || p.most == 0 {
+	if p == nil || p.maxRate == 0 {
 		return 0
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	burst := max(p.rate*acceptBurst, 1)
-	p.tokens, p.at = min(p.tokens+p.rate*now.Sub(p.at).Seconds(), burst), now
+	burst := max(p.rate*acceptBurstSeconds, 1)
+	p.tokens, p.refilled = min(p.tokens+p.rate*now.Sub(p.refilled).Seconds(), burst), now
 	if p.tokens == burst {
-		p.scarce = time.Time{}
+		p.starvedSince = time.Time{}
 	}
 	if p.tokens < 1 {
-		if p.scarce.IsZero() {
-			p.scarce = now
+		if p.starvedSince.IsZero() {
+			p.starvedSince = now
 		}
-		return max(time.Duration((1-p.tokens)/p.rate*float64(time.Second)), acceptPause)
+		return max(time.Duration((1-p.tokens)/p.rate*float64(time.Second)), minAcceptPause)
 	}
 	p.tokens--
 	return 0
@@ -82,7 +82,7 @@ func (p *Pace) take(now time.Time) (wait time.Duration) {
 // GiveBack returns the token of a connection that was closed at once, so that connections of
 // banned addresses do not use up the rate.
 func (p *Pace) GiveBack() {
-	if p == nil || p.most == 0 {
+	if p == nil || p.maxRate == 0 {
 		return
 	}
 	p.mu.Lock()
@@ -93,7 +93,7 @@ func (p *Pace) GiveBack() {
 // Accepted is called after each accept. If it returns true, no Probe is running, and the
 // caller must run one in a goroutine.
 func (p *Pace) Accepted() (probe bool) {
-	if p.most == 0 {
+	if p.maxRate == 0 {
 		return false
 	}
 	p.mu.Lock()
@@ -107,22 +107,22 @@ func (p *Pace) Accepted() (probe bool) {
 // arrived for a while and the rate is back at its maximum, or when done is closed. acksAbove
 // returns how many acknowledgements of messages have ever taken longer than some time.
 func (p *Pace) Probe(done <-chan struct{}, acksAbove func(time.Duration) uint64) {
-	slow, slowAt := acksAbove(yieldAck), time.Time{}
-	t := time.NewTimer(probeTick)
+	slow, slowAt := acksAbove(slowAckThreshold), time.Time{}
+	t := time.NewTimer(probeInterval)
 	defer t.Stop()
 	for {
-		due := time.Now().Add(probeTick)
-		t.Reset(probeTick)
+		due := time.Now().Add(probeInterval)
+		t.Reset(probeInterval)
 		select {
 		case <-t.C:
 		case <-done:
 			return
 		}
-		n, now := acksAbove(yieldAck), time.Now()
+		n, now := acksAbove(slowAckThreshold), time.Now()
 		if n != slow {
 			slow, slowAt = n, now
 		}
-		if !p.adapt(now.Sub(due), now.Sub(slowAt) < yieldMemory, now) {
+		if !p.adapt(now.Sub(due), now.Sub(slowAt) < slowAckWindow, now) {
 			return
 		}
 	}
@@ -133,32 +133,32 @@ func (p *Pace) Probe(done <-chan struct{}, acksAbove func(time.Duration) uint64)
 func (p *Pace) adapt(late time.Duration, acksSlow bool, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch least := p.leastYielding(now); {
+	switch least := p.minYieldRate(now); {
 	case late > probeLate:
-		p.slowDown(acceptLeast)
+		p.slowDown(minAcceptRate)
 	case late > yieldLate && acksSlow && p.rate > least:
 		p.slowDown(least)
 	default:
-		p.rate = min(p.rate+p.most*probeStep, p.most)
+		p.rate = min(p.rate+p.maxRate*probeStep, p.maxRate)
 	}
-	p.probing = now.Sub(p.at) < probeQuiet || p.rate < p.most
+	p.probing = now.Sub(p.refilled) < probeIdleTimeout || p.rate < p.maxRate
 	return p.probing
 }
 
-// leastYielding returns the rate that remains when connections yield to publishers. It rises while connections wait,
+// minYieldRate returns the rate that remains when connections yield to publishers. It rises while connections wait,
 // because publishers may be slow for ever. Clients would then give up in the backlog, and their dead connections
 // would use up the rate. mu is held.
-func (p *Pace) leastYielding(now time.Time) float64 {
-	part := yieldPart
-	if !p.scarce.IsZero() {
-		part *= math.Exp2(float64(now.Sub(p.scarce)) / float64(yieldDoubles))
+func (p *Pace) minYieldRate(now time.Time) float64 {
+	part := yieldMinFraction
+	if !p.starvedSince.IsZero() {
+		part *= math.Exp2(float64(now.Sub(p.starvedSince)) / float64(yieldDoublingTime))
 	}
-	return max(p.most*min(part, 1), acceptLeast)
+	return max(p.maxRate*min(part, 1), minAcceptRate)
 }
 
 // slowDown lowers the rate, but not below least. mu is held.
 func (p *Pace) slowDown(least float64) {
-	p.rate = max(p.rate*probeBackoff, min(p.most, least))
+	p.rate = max(p.rate*probeBackoff, min(p.maxRate, least))
 	p.tokens = min(p.tokens, 1)
 }
 

@@ -51,7 +51,7 @@ func TestPaceAdapts(t *testing.T) {
 	for range 50 {
 		p.adapt(time.Second, false, now)
 	}
-	if p.rate != acceptLeast {
+	if p.rate != minAcceptRate {
 		t.Errorf("%v per second at least", p.rate)
 	}
 	for n := 0; p.adapt(0, false, now.Add(time.Hour)); n++ {
@@ -77,8 +77,8 @@ func TestPaceYieldsToPublishers(t *testing.T) {
 		{busy, false, 2000, 2000, 2000},
 		{2 * time.Millisecond, true, 2000, 2000, 2000},
 		{busy, true, 2000, 125, 150},
-		{busy, true, acceptLeast, 125, 150},
-		{time.Second, true, 2000, acceptLeast, acceptLeast},
+		{busy, true, minAcceptRate, 125, 150},
+		{time.Second, true, 2000, minAcceptRate, minAcceptRate},
 	} {
 		now := time.Unix(1000, 0)
 		p := NewPace(2000, now)
@@ -99,7 +99,7 @@ func TestPublishersLockNobodyOut(t *testing.T) {
 	p := NewPace(2000, now)
 	for storm := range 2 {
 		begin := now
-		for backlog := 4096; backlog > 0; now = now.Add(probeTick) {
+		for backlog := 4096; backlog > 0; now = now.Add(probeInterval) {
 			for backlog > 0 && p.take(now) == 0 {
 				backlog--
 			}

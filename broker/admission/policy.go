@@ -34,7 +34,7 @@ func (p *Policy) Authenticate(ctx context.Context, c *access.Credentials) (*acce
 		return nil, access.ErrNotAuthorized
 	}
 	who, err := p.Authenticator.Authenticate(ctx, c)
-	if p.AllowAnonymous && errors.Is(err, access.ErrAnonymous) { // nobody asks for a user name in its certificate
+	if p.AllowAnonymous && errors.Is(err, access.ErrAnonymous) { // its certificate is not configured to supply a user name
 		return who, nil
 	}
 	if err == nil && who == nil {

@@ -16,7 +16,7 @@ type Throttle struct {
 // many lines were skipped since the last one.
 func (t *Throttle) Allow(now time.Time) (others uint64, ok bool) {
 	last := t.last.Load() // later than now if the clock was set back
-	if since := now.UnixNano() - last; since >= 0 && since < int64(logEvery) || !t.last.CompareAndSwap(last, now.UnixNano()) {
+	if since := now.UnixNano() - last; since >= 0 && since < int64(logInterval) || !t.last.CompareAndSwap(last, now.UnixNano()) {
 		t.skipped.Add(1)
 		return 0, false
 	}

@@ -34,7 +34,7 @@ type user struct {
 	// clients counts the connections by Client Identifier: a client that takes over its
 	// own session does not count twice.
 	clients map[string]int
-	meter   *meter
+	limiter *rateLimiter
 	// bounds are the Bounds of its clients, by listener.
 	bounds map[*Listener]*Bounds
 }
@@ -48,40 +48,40 @@ func (u *users) enter(name, client string, l *Listener) *Bounds {
 	if limits == nil || name == "" {
 		return bounds.forConnection()
 	}
-	of := u.byName[name]
-	if of == nil {
-		of = &user{name: name, clients: make(map[string]int), meter: limits.meter(), bounds: make(map[*Listener]*Bounds)}
-		u.byName[name] = of
+	entry := u.byName[name]
+	if entry == nil {
+		entry = &user{name: name, clients: make(map[string]int), limiter: limits.newRateLimiter(), bounds: make(map[*Listener]*Bounds)}
+		u.byName[name] = entry
 	}
-	if n := limits.MaxConnections; n > 0 && len(of.clients) >= n && of.clients[client] == 0 {
+	if n := limits.MaxConnections; n > 0 && len(entry.clients) >= n && entry.clients[client] == 0 {
 		return nil
 	}
-	of.clients[client]++
-	b := of.bounds[l]
+	entry.clients[client]++
+	b := entry.bounds[l]
 	if b == nil {
-		b = &Bounds{Limits: bounds.over(&limits.Each).complete(), shared: bounds.shared, user: of}
-		if of.meter != nil {
-			b.shared = append(b.shared[:len(b.shared):len(b.shared)], of.meter)
+		b = &Bounds{Limits: bounds.overriddenBy(&limits.Each).withQueueLimits(), shared: bounds.shared, user: entry}
+		if entry.limiter != nil {
+			b.shared = append(b.shared[:len(b.shared):len(b.shared)], entry.limiter)
 		}
-		of.bounds[l] = b
+		entry.bounds[l] = b
 	}
 	return b.forConnection()
 }
 
-// renew replaces the limits of users for their next connections. A user whose rates stay the same keeps
-// its meter: otherwise its former connections and the next ones would each have the whole rate.
-func (u *users) renew(limits map[string]*UserLimits) {
+// setLimits replaces the limits of users for their next connections. A user whose rates stay the same keeps
+// its rate limiter: otherwise its former connections and the next ones would each have the whole rate.
+func (u *users) setLimits(limits map[string]*UserLimits) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.limits = limits
-	for name, of := range u.byName {
-		clear(of.bounds)
+	for name, entry := range u.byName {
+		clear(entry.bounds)
 		if l := limits[name]; l == nil {
-			of.meter = nil
-		} else if !of.meter.has(&l.Quota) {
-			of.meter = l.meter()
+			entry.limiter = nil
+		} else if !entry.limiter.hasRates(&l.Quota) {
+			entry.limiter = l.newRateLimiter()
 		}
-		if len(of.clients) == 0 && of.meter == nil {
+		if len(entry.clients) == 0 && entry.limiter == nil {
 			delete(u.byName, name)
 		}
 	}
@@ -89,17 +89,17 @@ func (u *users) renew(limits map[string]*UserLimits) {
 
 // leave undoes enter.
 func (u *users) leave(b *Bounds, client string) {
-	of := b.user
-	if of == nil {
+	entry := b.user
+	if entry == nil {
 		return
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if of.clients[client]--; of.clients[client] == 0 {
-		delete(of.clients, client)
+	if entry.clients[client]--; entry.clients[client] == 0 {
+		delete(entry.clients, client)
 	}
-	if len(of.clients) == 0 && of.meter == nil {
-		delete(u.byName, of.name)
+	if len(entry.clients) == 0 && entry.limiter == nil {
+		delete(u.byName, entry.name)
 	}
 }
 

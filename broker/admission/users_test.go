@@ -141,8 +141,8 @@ func TestRateAfterReload(t *testing.T) {
 }
 
 func TestBytesRate(t *testing.T) {
-	m := newMeter(0, 100, false)
-	now := m.at
+	m := newRateLimiter(0, 100, false)
+	now := m.refilled
 	for _, step := range []struct {
 		after time.Duration
 		bytes int
@@ -152,11 +152,11 @@ func TestBytesRate(t *testing.T) {
 		{-time.Hour, 0, 10 * time.Second}, // a clock that goes back
 	} {
 		now = now.Add(step.after)
-		if got := m.pass(now, step.bytes); got != step.wait {
+		if got := m.take(now, step.bytes); got != step.wait {
 			t.Errorf("%+v: %s", step, got)
 		}
 	}
-	if newMeter(0, 0, true) != nil {
+	if newRateLimiter(0, 0, true) != nil {
 		t.Error("a meter without a rate")
 	}
 }
