@@ -3,30 +3,30 @@ package alias
 import "github.com/shoalmq/shoal/broker/packet"
 
 const (
-	// maxGiven limits the Topic Aliases that the server sets for a client. Most messages to
+	// maxServerAliases limits the Topic Aliases that the server sets for a client. Most messages to
 	// one client have few topics, and each alias costs the bytes of its topic here.
-	maxGiven = 32
-	// minTopic is the shortest topic that gets an alias: the alias takes three bytes of
+	maxServerAliases = 32
+	// minTopicBytes is the shortest topic that gets an alias: the alias takes three bytes of
 	// properties.
-	minTopic = 6
-	// maxTopic is the longest topic that gets an alias. All aliases of a client then take 32
+	minTopicBytes = 6
+	// maxTopicBytes is the longest topic that gets an alias. All aliases of a client then take 32
 	// KiB at most.
-	maxTopic = 1 << 10
+	maxTopicBytes = 1 << 10
 )
 
 // Given holds the Topic Aliases that the server has set for a client: at most its Topic Alias
 // Maximum ([MQTT-3.1.2-26]). When all are in use, one that was not used lately gets a new
 // topic.
 type Given struct {
-	limit   int
-	byTopic map[string]uint16
-	topics  []aliased // the alias is the index + 1
-	hand    int
+	limit     int
+	byTopic   map[string]uint16
+	topics    []aliased // the alias is the index + 1
+	clockHand int
 }
 
 type aliased struct {
 	topic string
-	used  bool // since hand last passed it
+	used  bool // since clockHand last passed it
 }
 
 // Give returns a Given for a client with this Topic Alias Maximum, nil if the client accepts
@@ -35,14 +35,14 @@ func Give(maximum uint16) *Given {
 	if maximum == 0 {
 		return nil
 	}
-	return &Given{limit: int(min(maximum, maxGiven)), byTopic: make(map[string]uint16)}
+	return &Given{limit: int(min(maximum, maxServerAliases)), byTopic: make(map[string]uint16)}
 }
 
 // Apply adds an alias to a PUBLISH. If the client knows the alias, it replaces the Topic
 // Name. Otherwise both are sent, and fresh is true: the caller must call Keep if it sends the
 // packet.
 func (a *Given) Apply(p *packet.Publish) (fresh bool) {
-	if len(p.Topic) < minTopic || len(p.Topic) > maxTopic {
+	if len(p.Topic) < minTopicBytes || len(p.Topic) > maxTopicBytes {
 		return false
 	}
 	p.HasAlias = true
@@ -55,11 +55,11 @@ func (a *Given) Apply(p *packet.Publish) (fresh bool) {
 		p.TopicAlias = uint16(len(a.topics) + 1)
 		return true
 	}
-	for a.topics[a.hand].used {
-		a.topics[a.hand].used = false
-		a.hand = (a.hand + 1) % a.limit
+	for a.topics[a.clockHand].used {
+		a.topics[a.clockHand].used = false
+		a.clockHand = (a.clockHand + 1) % a.limit
 	}
-	p.TopicAlias = uint16(a.hand + 1)
+	p.TopicAlias = uint16(a.clockHand + 1)
 	return true
 }
 
@@ -72,7 +72,7 @@ func (a *Given) Keep(p *packet.Publish) (grown int) {
 	} else {
 		grown = -len(a.topics[i].topic)
 		delete(a.byTopic, a.topics[i].topic)
-		a.hand = (i + 1) % a.limit
+		a.clockHand = (i + 1) % a.limit
 	}
 	a.topics[i] = aliased{topic: topic}
 	a.byTopic[topic] = p.TopicAlias
