@@ -178,15 +178,15 @@ func TestCallbackIll(t *testing.T) {
 	now := &clock{at: today}
 	b := newTestCallback(t, CallbackConfig{URL: "http://127.0.0.1:1", Now: now.now})
 	ask := func() string { _, err := b.Authenticate(context.Background(), bring("x")); return fmt.Sprint(err) }
-	for range breakAfter {
+	for range breakerFailures {
 		if err := ask(); !strings.Contains(err, "refused") {
 			t.Errorf("back end down: %s", err)
 		}
 	}
 	if err := ask(); !strings.Contains(err, "left alone") {
-		t.Errorf("after %d failures: %s", breakAfter, err)
+		t.Errorf("after %d failures: %s", breakerFailures, err)
 	}
-	now.advance(breakFor)
+	now.advance(breakerPause)
 	if err := ask(); !strings.Contains(err, "refused") {
 		t.Errorf("no probe: %s", err)
 	}
@@ -210,11 +210,11 @@ func TestCallbackRefuses(t *testing.T) {
 			}
 			return err
 		}
-		for range breakAfter - 1 {
+		for range breakerFailures - 1 {
 			ask(say(500, "text/plain", ""))
 		}
 		client := status/100 == 4
-		for range breakAfter {
+		for range breakerFailures {
 			if err := ask(say(status, "text/plain", "no")); err == nil || errors.Is(err, access.ErrBadCredentials) != (status == 401 || status == 403) || errors.Is(err, ErrNotMine) {
 				t.Errorf("%d: %v", status, err)
 			}
@@ -244,7 +244,7 @@ func TestCallbackFailsForOne(t *testing.T) {
 		return err
 	}
 	for range 3 {
-		for range 2 * breakAfter {
+		for range 2 * breakerFailures {
 			if ask(1, "\x00") == nil {
 				t.Fatal("let in")
 			}
@@ -253,7 +253,7 @@ func TestCallbackFailsForOne(t *testing.T) {
 			t.Fatalf("another client: %v", err)
 		}
 	}
-	for host := range byte(breakAddresses) {
+	for host := range byte(breakerAddresses) {
 		ask(10+host, "\x00")
 	}
 	if err := ask(2, "x"); err == nil || !strings.Contains(err.Error(), "left alone") {
@@ -339,7 +339,7 @@ func TestRemoteKeys(t *testing.T) {
 		if flight := func() chan struct{} {
 			j.keys.remote.mu.Lock()
 			defer j.keys.remote.mu.Unlock()
-			return j.keys.remote.flight
+			return j.keys.remote.fetchDone
 		}(); flight != nil {
 			<-flight
 		}
@@ -365,17 +365,17 @@ func TestRemoteKeys(t *testing.T) {
 		issuer.behave(ill)
 		ask("never had keys, "+name, first, errAny, 1)
 		ask("never had keys, at once, "+name, first, errAny, 0)
-		now.advance(refetchEvery)
+		now.advance(minRefetchInterval)
 	}
 	good := say(200, "application/json", keySet(t, one))
 	issuer.behave(good)
 	ask("up", first, nil, 1)
 	ask("up", first, nil, 0)
-	now.advance(refetchEvery)
+	now.advance(minRefetchInterval)
 	ask("unknown key", second, access.ErrBadCredentials, 1)
 	ask("unknown key at once", second, access.ErrBadCredentials, 0)
 	issuer.behave(say(200, "application/json", keySet(t, one, two)))
-	now.advance(refetchEvery)
+	now.advance(minRefetchInterval)
 	ask("rotated in", second, nil, 1)
 	issuer.behave(say(200, "application/json", keySet(t, two)))
 	now.advance(6 * time.Minute)
@@ -390,11 +390,11 @@ func TestRemoteKeys(t *testing.T) {
 	ask("down for a day", second, errAny, 1)
 	ask("down for a day", second, errAny, 0)
 	issuer.behave(say(200, "application/json", keySet(t, two)))
-	now.advance(refetchEvery)
+	now.advance(minRefetchInterval)
 	ask("back", second, nil, 1)
 	// Secrets from a URL are no keys, and a key is used for its algorithm alone.
 	issuer.behave(say(200, "application/json", keySet(t, two, jose.JSONWebKey{Key: []byte(strings.Repeat("s", 32)), KeyID: "3"})))
-	now.advance(refetchEvery)
+	now.advance(minRefetchInterval)
 	ask("secret from a URL", sign(t, jose.HS256, []byte(strings.Repeat("s", 32)), claims, map[string]any{"kid": "3"}), access.ErrBadCredentials, 1)
 }
 

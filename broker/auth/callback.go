@@ -49,21 +49,21 @@ type CallbackConfig struct {
 // (callback_answer.go). Any other answer, or none in time, is an error, and the client is refused.
 //
 // At most maxCallbacks requests run at the same time; more clients wait, and the addresses of
-// clients take turns (type turns). After breakAfter
-// failures in a row the back end gets no requests for breakFor, and clients are refused at
+// clients take turns (type fairQueue). After breakerFailures
+// failures in a row the back end gets no requests for breakerPause, and clients are refused at
 // once. Then one client's request tests whether it works again. A status 4xx does not count
 // as a failure of the back end: it only refuses this client.
 type Callback struct {
 	config  CallbackConfig
 	client  *http.Client
 	cache   *answerCache // nil for none
-	turns   *turns
+	queue   *fairQueue
 	breaker breaker
 }
 
 // NewCallback checks the configuration. Call Close when the Callback is no longer needed.
 func NewCallback(c CallbackConfig) (*Callback, error) {
-	or(&c.Timeout, 5*time.Second)
+	setDefault(&c.Timeout, 5*time.Second)
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -71,11 +71,11 @@ func NewCallback(c CallbackConfig) (*Callback, error) {
 	if err := c.checkRequest(); err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
-	client, err := c.Client.open(c.URL)
+	client, err := c.Client.newClient(c.URL)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
-	b := &Callback{config: c, client: client, turns: newTurns(maxCallbacks), breaker: breaker{now: c.Now}}
+	b := &Callback{config: c, client: client, queue: newFairQueue(maxCallbacks), breaker: breaker{now: c.Now}}
 	if c.CacheAllowed > 0 || c.CacheDenied > 0 {
 		b.cache = newAnswerCache(c.Now)
 	}
@@ -90,43 +90,43 @@ func (b *Callback) Authenticate(ctx context.Context, c *access.Credentials) (*ac
 	if !utf8.Valid(c.Password) { // JSON would make different passwords equal
 		return nil, fmt.Errorf("%w: the password is not UTF-8", access.ErrBadCredentials)
 	}
-	q, err := b.config.question(c)
+	q, err := b.config.fillRequest(c)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
-	// An Identity is made of names that a configured body may leave out.
+	// The Identity depends on these names, and a configured body may leave them out.
 	key := fmt.Appendf(q.key(), "%q%q%q", c.ClientID, c.Username, c.Peer.CertifiedName())
 	if b.cache != nil {
 		if who, err, ok := b.cache.find(key); ok {
 			return who, err
 		}
 	}
-	who, err := b.consult(ctx, q, c)
+	who, err := b.queryBackend(ctx, q, c)
 	if b.cache != nil {
 		switch {
 		case err == nil:
-			b.cache.keep(key, who, nil, b.config.CacheAllowed)
+			b.cache.store(key, who, nil, b.config.CacheAllowed)
 		case errors.Is(err, access.ErrBadCredentials):
-			b.cache.keep(key, nil, err, b.config.CacheDenied)
+			b.cache.store(key, nil, err, b.config.CacheDenied)
 		}
 	}
 	return who, err
 }
 
-// consult sends the request to the back end.
-func (b *Callback) consult(ctx context.Context, q *question, c *access.Credentials) (*access.Identity, error) {
-	if err := b.turns.take(ctx, c.Peer.Host()); err != nil {
+// queryBackend sends the request to the back end.
+func (b *Callback) queryBackend(ctx context.Context, q *callbackRequest, c *access.Credentials) (*access.Identity, error) {
+	if err := b.queue.acquire(ctx, c.Peer.Host()); err != nil {
 		return nil, fmt.Errorf("http: %d requests are under way: %w", maxCallbacks, err)
 	}
-	defer b.turns.give()
-	if !b.breaker.enter(c.Peer.Host()) {
+	defer b.queue.release()
+	if !b.breaker.allow(c.Peer.Host()) {
 		return nil, errors.New("http: the back end has failed several times and is left alone for a moment")
 	}
 	a, err := b.send(ctx, q)
 	if err == nil && a.Result != "allow" && a.Result != "deny" && a.Result != "ignore" {
 		err = fmt.Errorf("result %.20q: want allow, deny or ignore", a.Result)
 	}
-	b.breaker.leave(c.Peer.Host(), err == nil || errors.Is(err, errRequest), ctx.Err() != nil)
+	b.breaker.record(c.Peer.Host(), err == nil || errors.Is(err, errRequest), ctx.Err() != nil)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
@@ -139,10 +139,10 @@ func (b *Callback) consult(ctx context.Context, q *question, c *access.Credentia
 	return b.identity(a, c)
 }
 
-func (b *Callback) send(ctx context.Context, q *question) (*answer, error) {
+func (b *Callback) send(ctx context.Context, q *callbackRequest) (*answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.config.Timeout)
 	defer cancel()
-	request, err := b.config.request(ctx, q)
+	request, err := b.config.newHTTPRequest(ctx, q)
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ type answer struct {
 	// ACL is nil if it is missing. A JSON null is not missing: it allows nothing.
 	ACL json.RawMessage `json:"acl"`
 
-	// These are EMQX's. ExpireAt is in seconds since 1970.
+	// These keys come from EMQX. ExpireAt is in seconds since 1970.
 	ExpireAt         *int64         `json:"expire_at"`
 	Superuser        any            `json:"is_superuser"`
 	Attributes       map[string]any `json:"client_attrs"`
@@ -39,7 +39,7 @@ var knownKeys = []string{
 	"message", "msg", "reason",
 }
 
-// maxExpireAt is in the year 33658. A later time is one in milliseconds.
+// maxExpireAt is in the year 33658. A larger value is taken for a time in milliseconds, and refused.
 const maxExpireAt = 1e12
 
 // errRequest means that the back end works, but refuses this request (4xx).
@@ -108,11 +108,11 @@ func parseAnswer(data []byte) (*answer, error) {
 // identity returns the Identity for an answer that allows the client.
 func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Identity, err error) {
 	who = &access.Identity{By: "http", Username: c.Username, ClientID: cmp.Or(a.ClientID, a.ClientIDOverride), Groups: a.Groups}
-	who.Superuser, _ = truth(a.Superuser)
+	who.Superuser, _ = parseBool(a.Superuser)
 	if a.Username != nil {
 		who.Username = *a.Username
 	}
-	if err := validNames(who); err != nil || len(a.Groups) > maxGroups {
+	if err := validateNames(who); err != nil || len(a.Groups) > maxGroups {
 		return nil, errors.Join(errors.New("http: the answer has names that cannot be"), err)
 	}
 	if len(a.Attributes) > 0 {
@@ -131,7 +131,7 @@ func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Ident
 	if a.ACL != nil {
 		var acl any
 		if err = json.Unmarshal(a.ACL, &acl); err == nil {
-			who.Grants, err = readGrants(acl, grantNames(c, who, a.Attributes))
+			who.Grants, err = readGrants(acl, grantPlaceholderValues(c, who, a.Attributes))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("http: acl of the answer: %w", err)
@@ -140,9 +140,9 @@ func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Ident
 	return who, nil
 }
 
-// truth reads true and false, also as 1 and 0 and in strings, as databases return them.
-func truth(v any) (is, ok bool) {
-	s, _ := text(v)
+// parseBool reads true and false, also as 1 and 0 and in strings, as databases return them.
+func parseBool(v any) (is, ok bool) {
+	s, _ := asString(v)
 	is = s == "true" || s == "1"
 	return is, is || s == "false" || s == "0"
 }

@@ -11,25 +11,26 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 )
 
-// breaker stops requests to a back end that keeps failing. Somebody may send names or passwords at which
-// the back end fails, though it works for everybody else. So clients at addresses that had no failure in
-// the row are still let through, until there are breakAddresses. It is safe for concurrent use.
+// breaker is a circuit breaker: it stops requests to a back end that keeps failing. One client's names
+// or passwords may make the back end fail, though it works for everybody else. So the breaker still
+// admits addresses that have not failed since the last success, until breakerAddresses addresses have
+// failed. It is safe for concurrent use.
 type breaker struct {
 	now func() time.Time
 
-	mu      sync.Mutex
-	failed  int       // failures in a row
-	until   time.Time // no requests until then
-	probing bool
-	of      map[string]struct{} // the addresses that had a failure in the row
+	mu              sync.Mutex
+	failed          int       // failures in a row
+	until           time.Time // no requests until then
+	probing         bool
+	failedAddresses map[string]struct{} // the addresses that have failed since the last success
 }
 
-// enter reports whether a request may be sent for a client at an address. After each true the caller must
-// call leave.
-func (b *breaker) enter(from string) bool {
+// allow reports whether a request may be sent for a client at an address. After each true the caller must
+// call record.
+func (b *breaker) allow(from string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, had := b.of[from]; b.failed < breakAfter || !had && len(b.of) < breakAddresses {
+	if _, had := b.failedAddresses[from]; b.failed < breakerFailures || !had && len(b.failedAddresses) < breakerAddresses {
 		return true
 	}
 	if b.probing || b.now().Before(b.until) {
@@ -39,25 +40,25 @@ func (b *breaker) enter(from string) bool {
 	return true
 }
 
-// leave records the result of a request. If the client gave up, the result says nothing about
+// record records the result of a request. If the client gave up, the result says nothing about
 // the back end.
-func (b *breaker) leave(from string, ok, gaveUp bool) {
+func (b *breaker) record(from string, ok, gaveUp bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.probing = false
 	switch {
 	case ok:
 		b.failed = 0
-		clear(b.of)
+		clear(b.failedAddresses)
 	case !gaveUp:
-		if b.of == nil {
-			b.of = make(map[string]struct{})
+		if b.failedAddresses == nil {
+			b.failedAddresses = make(map[string]struct{})
 		}
-		if len(b.of) < breakAddresses {
-			b.of[from] = struct{}{}
+		if len(b.failedAddresses) < breakerAddresses {
+			b.failedAddresses[from] = struct{}{}
 		}
-		b.failed = min(b.failed+1, breakAfter)
-		b.until = b.now().Add(breakFor)
+		b.failed = min(b.failed+1, breakerFailures)
+		b.until = b.now().Add(breakerPause)
 	}
 }
 
@@ -69,18 +70,18 @@ type answerCache struct {
 	secret [sha256.Size]byte
 
 	mu      sync.Mutex
-	answers map[[sha256.Size]byte]cached
+	answers map[[sha256.Size]byte]cachedAnswer
 	bytes   int // of the identities in answers
 }
 
-type cached struct {
+type cachedAnswer struct {
 	who   *access.Identity
 	err   error
 	until time.Time
 }
 
 func newAnswerCache(now func() time.Time) *answerCache {
-	c := &answerCache{now: now, answers: make(map[[sha256.Size]byte]cached)}
+	c := &answerCache{now: now, answers: make(map[[sha256.Size]byte]cachedAnswer)}
 	rand.Read(c.secret[:])
 	return c
 }
@@ -103,8 +104,8 @@ func (c *answerCache) find(asked []byte) (*access.Identity, error, bool) {
 	return a.who, a.err, true
 }
 
-// keep caches an answer, at most until its identity expires. A full cache is emptied first.
-func (c *answerCache) keep(asked []byte, who *access.Identity, err error, ttl time.Duration) {
+// store caches an answer, at most until its identity expires. A full cache is emptied first.
+func (c *answerCache) store(asked []byte, who *access.Identity, err error, ttl time.Duration) {
 	if ttl <= 0 {
 		return
 	}
@@ -121,7 +122,7 @@ func (c *answerCache) keep(asked []byte, who *access.Identity, err error, ttl ti
 		clear(c.answers)
 		c.bytes = 0
 	}
-	c.answers[sum] = cached{who, err, until}
+	c.answers[sum] = cachedAnswer{who, err, until}
 	c.bytes += size
 }
 

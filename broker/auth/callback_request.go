@@ -21,8 +21,8 @@ const formType = "application/x-www-form-urlencoded"
 // placeholder matches ${name}, which stands for a fact about the client, as in EMQX.
 var placeholder = regexp.MustCompile(`\$\{[^}]*\}`)
 
-// facts returns the values of the placeholders in requests.
-func facts(c *access.Credentials) map[string]string {
+// placeholderValues returns the values of the placeholders in requests.
+func placeholderValues(c *access.Credentials) map[string]string {
 	f := map[string]string{
 		"${clientid}": c.ClientID, "${username}": c.Username, "${password}": string(c.Password), "${cert_common_name}": c.Peer.CertifiedName(),
 		"${peerhost}": "", "${peerport}": "", "${listener}": "", "${cert_subject}": "",
@@ -45,7 +45,7 @@ func (c *CallbackConfig) checkRequest() error {
 	if c.Method != http.MethodPost && c.Method != http.MethodGet {
 		return fmt.Errorf("method %q: want post or get", c.Method)
 	}
-	known, all := facts(&access.Credentials{}), c.URL
+	known, all := placeholderValues(&access.Credentials{}), c.URL
 	for _, value := range c.Body {
 		all += " " + value
 	}
@@ -60,20 +60,20 @@ func (c *CallbackConfig) checkRequest() error {
 	return nil
 }
 
-// question is the request about one client.
-type question struct {
-	url  string
-	body []byte // nil for GET
-	kind string // of body
+// callbackRequest is the request about one client.
+type callbackRequest struct {
+	url         string
+	body        []byte // nil for GET
+	contentType string // of body
 }
 
 // key is equal for equal questions.
-func (q *question) key() []byte { return append([]byte(q.url+"\n"), q.body...) }
+func (q *callbackRequest) key() []byte { return append([]byte(q.url+"\n"), q.body...) }
 
-// question fills in the request for a client.
-func (c *CallbackConfig) question(who *access.Credentials) (*question, error) {
-	f := facts(who)
-	q := &question{url: placeholder.ReplaceAllStringFunc(c.URL, func(name string) string { return escapeInURL(f[name]) })}
+// fillRequest fills in the request for a client.
+func (c *CallbackConfig) fillRequest(who *access.Credentials) (*callbackRequest, error) {
+	f := placeholderValues(who)
+	q := &callbackRequest{url: placeholder.ReplaceAllStringFunc(c.URL, func(name string) string { return escapeInURL(f[name]) })}
 	fields := c.fields(who, f)
 	form := url.Values{}
 	for name, value := range fields {
@@ -86,9 +86,9 @@ func (c *CallbackConfig) question(who *access.Credentials) (*question, error) {
 	case c.Method == http.MethodGet:
 		q.url += "?" + form.Encode()
 	case kind == formType:
-		q.kind, q.body = formType, []byte(form.Encode())
+		q.contentType, q.body = formType, []byte(form.Encode())
 	default:
-		q.kind = "application/json"
+		q.contentType = "application/json"
 		q.body, err = json.Marshal(fields)
 	}
 	return q, err
@@ -124,14 +124,14 @@ func (c *CallbackConfig) fields(who *access.Credentials, f map[string]string) ma
 	return fields
 }
 
-func (c *CallbackConfig) request(ctx context.Context, q *question) (*http.Request, error) {
+func (c *CallbackConfig) newHTTPRequest(ctx context.Context, q *callbackRequest) (*http.Request, error) {
 	r, err := http.NewRequestWithContext(ctx, c.Method, q.url, bytes.NewReader(q.body))
-	if err != nil { // it has the URL, which may have a password
+	if err != nil { // err has the URL, which may contain a password
 		return nil, errRequest
 	}
-	c.Client.sign(r)
+	c.Client.addHeaders(r)
 	if r.Header.Set("Accept", "application/json"); q.body != nil {
-		r.Header.Set("Content-Type", q.kind)
+		r.Header.Set("Content-Type", q.contentType)
 	}
 	return r, nil
 }

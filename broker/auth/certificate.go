@@ -99,7 +99,7 @@ func (s *Certificates) Authenticate(_ context.Context, c *access.Credentials) (*
 			return nil, fmt.Errorf("%w: the certificate is for another client identifier", access.ErrNotAuthorized)
 		}
 	}
-	if err := validNames(who); err != nil {
+	if err := validateNames(who); err != nil {
 		return nil, err
 	}
 	if s.username == nil {

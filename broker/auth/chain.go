@@ -76,23 +76,22 @@ func (c Chain) Begin(ctx context.Context, who *access.Credentials) (access.Excha
 		if err != nil {
 			return nil, err
 		}
-		known, err := c[:i].known(ctx, who)
+		known, err := c[:i].priorIdentity(ctx, who)
 		if err != nil {
 			return nil, err
 		}
 		if known == nil {
 			return x, nil
 		}
-		return &settled{x, known}, nil
+		return &identifiedExchange{x, known}, nil
 	}
 	return nil, access.ErrUnknownMethod
 }
 
-// known returns the client's Identity according to these parts, nil if they do not know it. If they
-// know only its Client Identifier, By is empty.
-// In a re-authentication it returns the earlier result, because the client has sent the proof
-// for these parts only with CONNECT.
-func (c Chain) known(ctx context.Context, who *access.Credentials) (*access.Identity, error) {
+// priorIdentity returns the client's Identity according to these parts, nil if they do not know the
+// client. If they know only its Client Identifier, By is empty. In a re-authentication it returns
+// the earlier result, because the client has sent the proof for these parts only with CONNECT.
+func (c Chain) priorIdentity(ctx context.Context, who *access.Credentials) (*access.Identity, error) {
 	if who.Proved != nil {
 		if who.Proved.By == who.Method {
 			return nil, nil
@@ -106,15 +105,15 @@ func (c Chain) known(ctx context.Context, who *access.Credentials) (*access.Iden
 	return identity, err
 }
 
-// settled is an exchange with a client whose Identity comes from an earlier part of the
+// identifiedExchange is an exchange with a client whose Identity comes from an earlier part of the
 // chain.
-type settled struct {
+type identifiedExchange struct {
 	access.Exchange
 	who *access.Identity
 }
 
 // Step is part of access.Exchange.
-func (s *settled) Step(ctx context.Context, data []byte) ([]byte, *access.Identity, error) {
+func (s *identifiedExchange) Step(ctx context.Context, data []byte) ([]byte, *access.Identity, error) {
 	reply, who, err := s.Exchange.Step(ctx, data)
 	if s.who.By == "" { // only a Client Identifier
 		return reply, withClientID(who, s.who), err

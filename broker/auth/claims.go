@@ -26,10 +26,10 @@ func claim(claims map[string]any, name string) any {
 	return claim(inner, rest)
 }
 
-// text returns a value as text, if it is a string, boolean or number. It refuses numbers from
+// asString returns a value as text, if it is a string, boolean or number. It refuses numbers from
 // 2^53 on: JSON numbers are read as floating point, where several of these have the same
 // value, so two user names could become one.
-func text(v any) (string, bool) {
+func asString(v any) (string, bool) {
 	switch v := v.(type) {
 	case string:
 		return v, true
@@ -44,12 +44,12 @@ func text(v any) (string, bool) {
 	return "", false
 }
 
-// texts returns a list of texts. A single value becomes a list of one, and nil an empty list.
-func texts(v any) ([]string, bool) {
+// asStrings returns a list of texts. A single value becomes a list of one, and nil an empty list.
+func asStrings(v any) ([]string, bool) {
 	if v == nil {
 		return nil, true
 	}
-	if s, ok := text(v); ok {
+	if s, ok := asString(v); ok {
 		return []string{s}, true
 	}
 	list, ok := v.([]any)
@@ -58,7 +58,7 @@ func texts(v any) ([]string, bool) {
 	}
 	words := make([]string, len(list))
 	for i := range list {
-		if words[i], ok = text(list[i]); !ok {
+		if words[i], ok = asString(list[i]); !ok {
 			return nil, false
 		}
 	}
@@ -79,20 +79,21 @@ func claimValues(claims map[string]any, name string) ([]string, bool) {
 		scopes := splitScopes(s)
 		return scopes, len(scopes) <= maxGroups
 	}
-	return texts(v)
+	return asStrings(v)
 }
 
 func splitScopes(s string) []string {
 	return strings.FieldsFunc(s, func(r rune) bool { return r == ' ' })
 }
 
-// holds reports whether a claim is equal to want, or is a list that contains it. Of scopes, want
-// may name several, and all must be there. names fills in the placeholders of want.
-func holds(claims map[string]any, name, want string, names *strings.Replacer) bool {
+// claimMatches reports whether a claim is equal to want, or is a list that contains want. For a scope
+// claim, want may name several scopes, and all must be there. names fills in the placeholders of
+// want.
+func claimMatches(claims map[string]any, name, want string, names *strings.Replacer) bool {
 	have, ok := claimValues(claims, name)
 	wanted := []string{want}
 	if isScope(name) {
-		wanted = splitScopes(want) // before the client's names are in it, which may have spaces
+		wanted = splitScopes(want) // split first: the client's names may contain spaces
 	}
 	return ok && len(wanted) > 0 && !slices.ContainsFunc(wanted, func(w string) bool { return !slices.Contains(have, names.Replace(w)) })
 }
@@ -102,7 +103,7 @@ func holds(claims map[string]any, name, want string, names *strings.Replacer) bo
 func textClaims(claims map[string]any) (map[string]string, error) {
 	found := make(map[string]string, min(len(claims), maxClaims))
 	for name, v := range claims {
-		if s, ok := text(v); ok && len(s) <= access.MaxNameBytes {
+		if s, ok := asString(v); ok && len(s) <= access.MaxNameBytes {
 			found[name] = s
 		}
 	}
@@ -112,8 +113,8 @@ func textClaims(claims map[string]any) (map[string]string, error) {
 	return found, nil
 }
 
-// validNames refuses names that are not allowed in MQTT ([MQTT-1.5.4-2]), or much too long.
-func validNames(who *access.Identity) error {
+// validateNames refuses names that are not allowed in MQTT ([MQTT-1.5.4-2]), or much too long.
+func validateNames(who *access.Identity) error {
 	for _, name := range append([]string{who.Username, who.ClientID}, who.Groups...) {
 		switch {
 		case len(name) > access.MaxNameBytes:

@@ -8,23 +8,23 @@ import (
 	"sync"
 )
 
-// turns shares the processors that compute hashes, or the requests to a back end, among the
+// fairQueue shares the processors that compute hashes, or the requests to a back end, among the
 // addresses of clients. Each
 // address has a queue, and the queues are served in turn. So somebody who tries many
 // passwords delays mostly its own logins: others wait for at most one of its hashes. It is
 // safe for concurrent use.
-type turns struct {
+type fairQueue struct {
 	mu     sync.Mutex
 	free   int // hashes that may start now; 0 while any login waits
-	queues map[string]*turnQueue
+	queues map[string]*addressQueue
 	// order has the same queues. The first one is served next.
-	order   []*turnQueue
+	order   []*addressQueue
 	waiting int // in all queues
 }
 
-// turnQueue has the waiting logins of one address. An empty queue is removed when its turn
+// addressQueue has the waiting logins of one address. An empty queue is removed when its turn
 // comes.
-type turnQueue struct {
+type addressQueue struct {
 	from    string
 	waiters []turn
 }
@@ -34,25 +34,25 @@ type turn chan error
 
 var errTooManyLogins = errors.New("too many logins wait to be checked")
 
-// newTurns returns turns that allow atOnce hashes at the same time.
-func newTurns(atOnce int) *turns {
-	return &turns{free: atOnce, queues: make(map[string]*turnQueue)}
+// newFairQueue returns a fairQueue that allows atOnce hashes at the same time.
+func newFairQueue(atOnce int) *fairQueue {
+	return &fairQueue{free: atOnce, queues: make(map[string]*addressQueue)}
 }
 
-// take waits until a client at the address from may compute a hash. If it returns nil, the
-// caller must call give afterwards.
-func (t *turns) take(ctx context.Context, from string) error {
-	w := t.join(from)
+// acquire waits until a client at the address from may compute a hash. If it returns nil, the
+// caller must call release afterwards.
+func (t *fairQueue) acquire(ctx context.Context, from string) error {
+	w := t.enqueue(from)
 	select {
 	case err := <-w:
 		return err
 	case <-ctx.Done():
-		t.leave(from, w)
+		t.cancel(from, w)
 		return fmt.Errorf("%w: %w", errTooManyLogins, ctx.Err())
 	}
 }
 
-func (t *turns) join(from string) turn {
+func (t *fairQueue) enqueue(from string) turn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	w := make(turn, 1)
@@ -63,28 +63,28 @@ func (t *turns) join(from string) turn {
 	}
 	q := t.queues[from]
 	if q == nil {
-		q = &turnQueue{from: from}
+		q = &addressQueue{from: from}
 		t.queues[from] = q
 		t.order = append(t.order, q)
 	}
 	q.waiters = append(q.waiters, w)
 	t.waiting++
 	if t.waiting > maxWaitingLogins {
-		t.refuseLast(slices.MaxFunc(t.order, func(a, b *turnQueue) int { return len(a.waiters) - len(b.waiters) }))
+		t.refuseLast(slices.MaxFunc(t.order, func(a, b *addressQueue) int { return len(a.waiters) - len(b.waiters) }))
 	}
 	return w
 }
 
 // refuseLast refuses the newest login in a queue. mu is held.
-func (t *turns) refuseLast(q *turnQueue) {
+func (t *fairQueue) refuseLast(q *addressQueue) {
 	last := len(q.waiters) - 1
 	q.waiters[last] <- errTooManyLogins
 	q.waiters = slices.Delete(q.waiters, last, last+1)
 	t.waiting--
 }
 
-// leave stops waiting. If the turn has come meanwhile, the next login gets it.
-func (t *turns) leave(from string, w turn) {
+// cancel stops waiting. If the turn has come meanwhile, the next login gets it.
+func (t *fairQueue) cancel(from string, w turn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if q := t.queues[from]; q != nil {
@@ -95,19 +95,19 @@ func (t *turns) leave(from string, w turn) {
 		}
 	}
 	if <-w == nil {
-		t.next()
+		t.grantNext()
 	}
 }
 
-// give ends a turn.
-func (t *turns) give() {
+// release ends a turn.
+func (t *fairQueue) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.next()
+	t.grantNext()
 }
 
-// next gives a free turn to the next address. mu is held.
-func (t *turns) next() {
+// grantNext gives a free turn to the next address. mu is held.
+func (t *fairQueue) grantNext() {
 	for len(t.order) > 0 {
 		q := t.order[0]
 		t.order[0] = nil

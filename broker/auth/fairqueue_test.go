@@ -41,8 +41,8 @@ func TestLoginsOfOneAddress(t *testing.T) {
 	const tries = 300
 	p := newTestPasswords(t, "u:"+quickHash(t, "secret")+"\n")
 	held := 0
-	for ; p.turns.free > 0; held++ {
-		<-p.turns.join("192.0.2.3")
+	for ; p.queue.free > 0; held++ {
+		<-p.queue.enqueue("192.0.2.3")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -55,7 +55,7 @@ func TestLoginsOfOneAddress(t *testing.T) {
 			}
 		})
 	}
-	awaitLogins(t, p.turns, tries)
+	awaitLogins(t, p.queue, tries)
 	logins.Go(func() {
 		if _, err := p.Authenticate(ctx, loginFrom("192.0.2.2", "u", "secret")); err != nil {
 			t.Error(err)
@@ -65,18 +65,18 @@ func TestLoginsOfOneAddress(t *testing.T) {
 		}
 		cancel()
 	})
-	awaitLogins(t, p.turns, tries+1)
+	awaitLogins(t, p.queue, tries+1)
 	for range held {
-		p.turns.give()
+		p.queue.release()
 	}
 	logins.Wait()
-	if w := p.turns; w.free != held || w.waiting != 0 || len(w.queues) != 0 || len(w.order) != 0 {
+	if w := p.queue; w.free != held || w.waiting != 0 || len(w.queues) != 0 || len(w.order) != 0 {
 		t.Errorf("left: %+v", w)
 	}
 }
 
 // awaitLogins returns when so many wait.
-func awaitLogins(t *testing.T, w *turns, count int) {
+func awaitLogins(t *testing.T, w *fairQueue, count int) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 		w.mu.Lock()
@@ -94,11 +94,11 @@ func awaitLogins(t *testing.T, w *turns, count int) {
 // TestTurns: addresses are served in turn, and when too many wait the address with
 // the most of them loses its last.
 func TestTurns(t *testing.T) {
-	w := newTurns(1)
-	<-w.join("a")
-	first, second, other := w.join("a"), w.join("a"), w.join("b")
+	w := newFairQueue(1)
+	<-w.enqueue("a")
+	first, second, other := w.enqueue("a"), w.enqueue("a"), w.enqueue("b")
 	for i, next := range []turn{first, other, second} {
-		w.give()
+		w.release()
 		select {
 		case err := <-next:
 			if err != nil {
@@ -110,13 +110,13 @@ func TestTurns(t *testing.T) {
 	}
 	var last turn
 	for range maxWaitingLogins {
-		last = w.join("a")
+		last = w.enqueue("a")
 	}
-	c := w.join("c")
+	c := w.enqueue("c")
 	if err := <-last; !errors.Is(err, errTooManyLogins) {
 		t.Errorf("one too many: %v", err)
 	}
-	w.leave("c", c)
+	w.cancel("c", c)
 	if w.waiting != maxWaitingLogins-1 {
 		t.Errorf("%d wait", w.waiting)
 	}

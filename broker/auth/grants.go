@@ -21,7 +21,7 @@ import (
 //	[{"permission": "deny", "action": "publish", "topic": "a/secret"}]
 //
 // As in EMQX, a rule may have qos and retain, and a filter after "eq " is taken literally. Other
-// filters may have the placeholders of grantNames. The result is never nil: everything that is not allowed is denied. If v is invalid,
+// filters may have the placeholders of grantPlaceholderValues. The result is never nil: everything that is not allowed is denied. If v is invalid,
 // readGrants returns an error, not an empty list.
 func readGrants(v any, names map[string]string) ([]access.Grant, error) {
 	l := &grantList{grants: []access.Grant{}, names: names}
@@ -57,7 +57,7 @@ func (l *grantList) add(g access.Grant, filter string) (err error) {
 	}
 	if literal, is := strings.CutPrefix(filter, "eq "); is {
 		g.Filter, g.Exact = literal, strings.ContainsAny(literal, "+#")
-	} else if g.Filter, err = fill(filter, l.names, g.Deny); err != nil {
+	} else if g.Filter, err = expandPlaceholders(filter, l.names, g.Deny); err != nil {
 		return err
 	}
 	if err := topic.ValidateFilter(g.Filter); err != nil {
@@ -76,7 +76,7 @@ func (l *grantList) addLists(object map[string]any) error {
 		}
 	}
 	for _, name := range []string{"pub", "sub", "all"} {
-		filters, ok := texts(object[name])
+		filters, ok := asStrings(object[name])
 		if !ok {
 			return fmt.Errorf("%s: want a list of topic filters, %d at most", name, maxGroups)
 		}
@@ -124,8 +124,8 @@ func (l *grantList) addRule(item any) error {
 	if err := readConditions(&g, object["qos"], object["retain"]); err != nil {
 		return err
 	}
-	one, ok1 := texts(object["topic"])
-	more, ok2 := texts(object["topics"])
+	one, ok1 := asStrings(object["topic"])
+	more, ok2 := asStrings(object["topics"])
 	if !ok1 || !ok2 || len(one)+len(more) == 0 {
 		return errors.New("a rule wants topic or topics")
 	}
@@ -139,7 +139,7 @@ func (l *grantList) addRule(item any) error {
 
 // readConditions reads qos, which is a list or a text such as "0,1", and retain. nil means all.
 func readConditions(g *access.Grant, qos, retain any) error {
-	if is, ok := truth(retain); ok {
+	if is, ok := parseBool(retain); ok {
 		g.Retain = &is
 	} else if retain != nil && retain != "all" {
 		return fmt.Errorf("retain %v: want true or false", retain)
@@ -147,7 +147,7 @@ func readConditions(g *access.Grant, qos, retain any) error {
 	if qos == nil {
 		return nil
 	}
-	levels, _ := texts(qos)
+	levels, _ := asStrings(qos)
 	for level := range strings.SplitSeq(strings.Join(levels, ","), ",") {
 		if level = strings.TrimSpace(level); level != "0" && level != "1" && level != "2" {
 			return fmt.Errorf("qos %v: want a list of 0, 1 and 2", qos)
@@ -160,22 +160,22 @@ func readConditions(g *access.Grant, qos, retain any) error {
 	return nil
 }
 
-// grantNames returns the values of the placeholders in filters.
-func grantNames(c *access.Credentials, who *access.Identity, attributes map[string]any) map[string]string {
+// grantPlaceholderValues returns the values of the placeholders in filters.
+func grantPlaceholderValues(c *access.Credentials, who *access.Identity, attributes map[string]any) map[string]string {
 	id := cmp.Or(who.ClientID, c.ClientID)
 	names := map[string]string{"%c": id, "${clientid}": id, "%u": who.Username, "${username}": who.Username, "${cert_common_name}": c.Peer.CertifiedName()}
 	for name, v := range attributes {
-		names["${client_attrs."+name+"}"], _ = text(v)
+		names["${client_attrs."+name+"}"], _ = asString(v)
 	}
 	return names
 }
 
 var grantPlaceholder = regexp.MustCompile(`%[cu]|` + placeholder.String())
 
-// fill replaces the placeholders of a filter with names. It refuses a name with a wildcard or
+// expandPlaceholders replaces the placeholders of a filter with names. It refuses a name with a wildcard or
 // separator, because the filter would match more topics. An unknown placeholder stays as it is,
 // except in a denial, which would then deny nothing.
-func fill(filter string, names map[string]string, denies bool) (filled string, err error) {
+func expandPlaceholders(filter string, names map[string]string, denies bool) (filled string, err error) {
 	filled = grantPlaceholder.ReplaceAllStringFunc(filter, func(mark string) string {
 		name, known := names[mark]
 		switch {

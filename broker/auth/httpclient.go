@@ -31,15 +31,15 @@ type HTTPConfig struct {
 	headers http.Header
 }
 
-// open checks the configuration and returns a client. The client does not follow redirects,
+// newClient checks the configuration and returns a client. The client does not follow redirects,
 // because these would send secrets to other servers. Without TLS only addresses of this
 // machine are allowed.
-func (c *HTTPConfig) open(address string) (*http.Client, error) {
+func (c *HTTPConfig) newClient(address string) (*http.Client, error) {
 	u, err := url.Parse(address)
 	switch { // the address may have secrets, so no error has it
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
 		return nil, errors.New("url: want https://host/path")
-	case u.Scheme == "http" && !onThisHost(u.Hostname()):
+	case u.Scheme == "http" && !isLoopback(u.Hostname()):
 		return nil, fmt.Errorf("url of host %s: want https: what is sent and believed must not be read or changed on its way (http is for this host only)", u.Host)
 	case u.User != nil:
 		return nil, fmt.Errorf("url of host %s: has a password in it; put it into a headers-file", u.Host)
@@ -96,8 +96,8 @@ func (c *HTTPConfig) readHeaders() error {
 	return nil
 }
 
-// sign adds the headers to a request.
-func (c *HTTPConfig) sign(r *http.Request) {
+// addHeaders adds the headers to a request.
+func (c *HTTPConfig) addHeaders(r *http.Request) {
 	for name, values := range c.headers {
 		r.Header[name] = values
 	}
@@ -117,7 +117,7 @@ func withoutQuery(address string) string {
 	return address
 }
 
-func onThisHost(host string) bool {
+func isLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }

@@ -38,18 +38,18 @@ type remoteKeys struct {
 	cancel  context.CancelFunc
 	fetches sync.WaitGroup
 
-	mu      sync.Mutex
-	keys    []key
-	fetched time.Time     // zero: never
-	tried   time.Time     // end of the last attempt
-	failed  error         // of the last attempt
-	flight  chan struct{} // closed when the present attempt ends; nil for none
+	mu          sync.Mutex
+	keys        []key
+	fetched     time.Time     // zero: never
+	lastAttempt time.Time     // end of the last attempt
+	lastErr     error         // of the last attempt
+	fetchDone   chan struct{} // closed when the present attempt ends; nil for none
 }
 
 func newRemoteKeys(url string, c RemoteConfig, log *slog.Logger, now func() time.Time) (*remoteKeys, error) {
-	or(&c.Refresh, 5*time.Minute)
-	or(&c.MaxAge, 24*time.Hour)
-	client, err := c.Client.open(url)
+	setDefault(&c.Refresh, 5*time.Minute)
+	setDefault(&c.MaxAge, 24*time.Hour)
+	client, err := c.Client.newClient(url)
 	if err != nil {
 		return nil, err
 	}
@@ -71,30 +71,30 @@ func (r *remoteKeys) current(ctx context.Context) ([]key, error) {
 	age := r.now().Sub(r.fetched)
 	if !r.fetched.IsZero() && age < r.config.MaxAge {
 		defer r.mu.Unlock()
-		if age > r.config.Refresh && r.now().Sub(r.tried) > refetchEvery {
-			r.begin()
+		if age > r.config.Refresh && r.now().Sub(r.lastAttempt) > minRefetchInterval {
+			r.startFetch()
 		}
 		return r.keys, nil
 	}
 	r.mu.Unlock()
-	keys, err := r.renew(ctx)
+	keys, err := r.refresh(ctx)
 	if err != nil { // keys may be too old
 		return nil, err
 	}
 	return keys, nil
 }
 
-// renew fetches the keys, unless the last attempt was a moment ago.
-func (r *remoteKeys) renew(ctx context.Context) ([]key, error) {
+// refresh fetches the keys, unless the last attempt was a moment ago.
+func (r *remoteKeys) refresh(ctx context.Context) ([]key, error) {
 	r.mu.Lock()
-	if r.flight == nil {
-		if !r.tried.IsZero() && r.now().Sub(r.tried) < refetchEvery {
+	if r.fetchDone == nil {
+		if !r.lastAttempt.IsZero() && r.now().Sub(r.lastAttempt) < minRefetchInterval {
 			defer r.mu.Unlock()
-			return r.keys, r.failed
+			return r.keys, r.lastErr
 		}
-		r.begin()
+		r.startFetch()
 	}
-	flight := r.flight
+	flight := r.fetchDone
 	r.mu.Unlock()
 	select {
 	case <-flight:
@@ -103,26 +103,26 @@ func (r *remoteKeys) renew(ctx context.Context) ([]key, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.keys, r.failed
+	return r.keys, r.lastErr
 }
 
-// begin starts a fetch, unless one is running. mu is held.
-func (r *remoteKeys) begin() {
-	if r.flight != nil || r.ctx.Err() != nil {
+// startFetch starts a fetch, unless one is running. mu is held.
+func (r *remoteKeys) startFetch() {
+	if r.fetchDone != nil || r.ctx.Err() != nil {
 		return
 	}
 	flight := make(chan struct{})
-	r.flight = flight
+	r.fetchDone = flight
 	r.fetches.Go(func() {
 		keys, err := r.fetch()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.flight, r.tried, r.failed = nil, r.now(), err
+		r.fetchDone, r.lastAttempt, r.lastErr = nil, r.now(), err
 		if err == nil {
-			r.keys, r.fetched = keys, r.tried
+			r.keys, r.fetched = keys, r.lastAttempt
 		} else {
 			r.log.Warn("cannot fetch the keys that verify tokens", "url", withoutQuery(r.url), "error", err, "since", r.fetched)
-			if r.tried.Sub(r.fetched) >= r.config.MaxAge {
+			if r.lastAttempt.Sub(r.fetched) >= r.config.MaxAge {
 				r.keys = nil
 			}
 		}
@@ -137,7 +137,7 @@ func (r *remoteKeys) fetch() ([]key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fetch keys: %w", err)
 	}
-	r.config.Client.sign(request)
+	r.config.Client.addHeaders(request)
 	response, err := r.config.Client.do(r.client, request)
 	if err != nil {
 		return nil, fmt.Errorf("fetch keys: %w", err)
@@ -163,8 +163,8 @@ func readBounded(r io.Reader, limit int64) ([]byte, error) {
 	return data, err
 }
 
-// or sets *v to def if *v is zero.
-func or[T comparable](v *T, def T) {
+// setDefault sets *v to def if *v is zero.
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def

@@ -111,10 +111,10 @@ func (j *JWT) Authenticate(ctx context.Context, c *access.Credentials) (*access.
 	}
 	token, err := jwt.ParseSigned(text, j.algorithms)
 	if err != nil {
-		return nil, &unverified{err}
+		return nil, &unverifiedError{err}
 	}
 	if len(token.Headers) != 1 {
-		return nil, &unverified{errors.New("the token has not one signature")}
+		return nil, &unverifiedError{errors.New("the token has not one signature")}
 	}
 	id, algorithm := token.Headers[0].KeyID, jose.SignatureAlgorithm(token.Headers[0].Algorithm)
 	claims, registered, err := verify(token, j.keys.inFiles(id, algorithm))
@@ -126,23 +126,23 @@ func (j *JWT) Authenticate(ctx context.Context, c *access.Credentials) (*access.
 		claims, registered, err = verify(token, keys)
 	}
 	if err != nil {
-		return nil, &unverified{err}
+		return nil, &unverifiedError{err}
 	}
-	return j.believe(c, claims, registered)
+	return j.identityFromClaims(c, claims, registered)
 }
 
-// unverified is the error for an invalid token. Only the log has the reason, so that an
+// unverifiedError is the error for an invalid token. Only the log has the reason, so that an
 // attacker does not learn it.
-type unverified struct{ why error }
+type unverifiedError struct{ why error }
 
-func (e *unverified) Error() string {
+func (e *unverifiedError) Error() string {
 	return access.ErrBadCredentials.Error() + ": the token cannot be verified"
 }
 
-func (e *unverified) Unwrap() error { return access.ErrBadCredentials }
+func (e *unverifiedError) Unwrap() error { return access.ErrBadCredentials }
 
 // LogValue is part of slog.LogValuer.
-func (e *unverified) LogValue() slog.Value {
+func (e *unverifiedError) LogValue() slog.Value {
 	return slog.StringValue(fmt.Sprintf("%v: %.200s", e, e.why.Error()))
 }
 
@@ -158,8 +158,8 @@ func verify(token *jwt.JSONWebToken, keys []key) (map[string]any, *jwt.Claims, e
 	return nil, nil, err
 }
 
-// believe returns the Identity for the claims of a verified token.
-func (j *JWT) believe(c *access.Credentials, claims map[string]any, registered *jwt.Claims) (*access.Identity, error) {
+// identityFromClaims returns the Identity for the claims of a verified token.
+func (j *JWT) identityFromClaims(c *access.Credentials, claims map[string]any, registered *jwt.Claims) (*access.Identity, error) {
 	expected := jwt.Expected{Issuer: j.config.Issuer, Time: j.config.Now()}
 	if j.config.Audience != "" {
 		expected.AnyAudience = jwt.Audience{j.config.Audience}
@@ -179,7 +179,7 @@ func (j *JWT) believe(c *access.Credentials, claims map[string]any, registered *
 	if registered.Expiry != nil {
 		who.Expires = registered.Expiry.Time().Add(j.config.Leeway)
 	}
-	for _, step := range []func(*access.Credentials, *access.Identity, map[string]any) error{j.name, j.require, j.grant} {
+	for _, step := range []func(*access.Credentials, *access.Identity, map[string]any) error{j.copyNames, j.checkRequired, j.copyGrants} {
 		if err := step(c, who, claims); err != nil {
 			return nil, err
 		}
@@ -187,14 +187,14 @@ func (j *JWT) believe(c *access.Credentials, claims map[string]any, registered *
 	return who, nil
 }
 
-// name copies user name, Client Identifier and groups from the claims.
-func (j *JWT) name(c *access.Credentials, who *access.Identity, claims map[string]any) error {
+// copyNames copies user name, Client Identifier and groups from the claims.
+func (j *JWT) copyNames(c *access.Credentials, who *access.Identity, claims map[string]any) error {
 	var ok bool
-	if who.Username, ok = text(claim(claims, j.config.UsernameClaim)); !ok || who.Username == "" {
+	if who.Username, ok = asString(claim(claims, j.config.UsernameClaim)); !ok || who.Username == "" {
 		return fmt.Errorf("%w: the token has no user name (claim %s)", access.ErrNotAuthorized, j.config.UsernameClaim)
 	}
 	if j.config.ClientIDClaim != "" {
-		who.ClientID, ok = text(claim(claims, j.config.ClientIDClaim))
+		who.ClientID, ok = asString(claim(claims, j.config.ClientIDClaim))
 		if !ok || who.ClientID == "" {
 			return fmt.Errorf("%w: the token has no client identifier (claim %s)", access.ErrNotAuthorized, j.config.ClientIDClaim)
 		}
@@ -207,27 +207,27 @@ func (j *JWT) name(c *access.Credentials, who *access.Identity, claims map[strin
 			return fmt.Errorf("%w: claim %s of the token is not a list of names", access.ErrNotAuthorized, j.config.GroupsClaim)
 		}
 	}
-	return validNames(who)
+	return validateNames(who)
 }
 
-// require checks the required claims.
-func (j *JWT) require(c *access.Credentials, _ *access.Identity, claims map[string]any) error {
+// checkRequired checks the required claims.
+func (j *JWT) checkRequired(c *access.Credentials, _ *access.Identity, claims map[string]any) error {
 	names := strings.NewReplacer("%c", c.ClientID, "%u", c.Username)
 	for name, want := range j.config.Required {
-		if !holds(claims, name, want, names) {
+		if !claimMatches(claims, name, want, names) {
 			return fmt.Errorf("%w: claim %s of the token is not as demanded", access.ErrNotAuthorized, name)
 		}
 	}
 	return nil
 }
 
-// grant copies the client's permissions from the claims.
-func (j *JWT) grant(c *access.Credentials, who *access.Identity, claims map[string]any) (err error) {
+// copyGrants copies the client's permissions from the claims.
+func (j *JWT) copyGrants(c *access.Credentials, who *access.Identity, claims map[string]any) (err error) {
 	if j.config.ACLClaim == "" {
 		return nil
 	}
 	attributes, _ := claims["client_attrs"].(map[string]any)
-	if who.Grants, err = readGrants(claim(claims, j.config.ACLClaim), grantNames(c, who, attributes)); err != nil {
+	if who.Grants, err = readGrants(claim(claims, j.config.ACLClaim), grantPlaceholderValues(c, who, attributes)); err != nil {
 		return fmt.Errorf("%w: claim %s of the token: %w", access.ErrNotAuthorized, j.config.ACLClaim, err)
 	}
 	return nil

@@ -120,8 +120,8 @@ func newKey(id string, material any) (key, error) {
 	return k, nil
 }
 
-// fits reports whether the key may have signed a token with this header.
-func (k *key) fits(id string, algorithm jose.SignatureAlgorithm) bool {
+// matchesHeader reports whether the key may have signed a token with this header.
+func (k *key) matchesHeader(id string, algorithm jose.SignatureAlgorithm) bool {
 	return (id == "" || k.id == "" || k.id == id) &&
 		(k.algorithm == "" || k.algorithm == algorithm) && k.family == algorithms[algorithm]
 }
@@ -197,17 +197,17 @@ var errNoKey = errors.New("no key for the token")
 
 // inFiles returns the keys from files that may have signed a token with this header.
 func (r *keyring) inFiles(id string, algorithm jose.SignatureAlgorithm) []key {
-	return fitting(*r.files.Load(), id, algorithm)
+	return matchingKeys(*r.files.Load(), id, algorithm)
 }
 
-// fromURL returns such keys from the URL, and fetches them if there are none. An error means that
-// the keys are not available.
+// fromURL is like inFiles for the keys from the URL. It fetches them again if none matches. An
+// error means that the keys are not available.
 func (r *keyring) fromURL(ctx context.Context, id string, algorithm jose.SignatureAlgorithm) ([]key, error) {
 	keys, err := r.remote.current(ctx)
-	found := fitting(keys, id, algorithm)
+	found := matchingKeys(keys, id, algorithm)
 	if len(found) == 0 && err == nil {
-		keys, err = r.remote.renew(ctx)
-		found = fitting(keys, id, algorithm)
+		keys, err = r.remote.refresh(ctx)
+		found = matchingKeys(keys, id, algorithm)
 	}
 	if len(found) > 0 {
 		return found, nil
@@ -215,9 +215,9 @@ func (r *keyring) fromURL(ctx context.Context, id string, algorithm jose.Signatu
 	return nil, err
 }
 
-func fitting(keys []key, id string, algorithm jose.SignatureAlgorithm) (found []key) {
+func matchingKeys(keys []key, id string, algorithm jose.SignatureAlgorithm) (found []key) {
 	for i := range keys {
-		if keys[i].fits(id, algorithm) {
+		if keys[i].matchesHeader(id, algorithm) {
 			found = append(found, keys[i])
 		}
 	}
@@ -306,7 +306,7 @@ func parseJWKS(data []byte, mayHaveSecrets bool) (keys []key, unusable []error, 
 		return nil, nil, fmt.Errorf("read key set: %d keys: want %d at most", len(set.Keys), maxKeys)
 	}
 	for i, raw := range set.Keys {
-		switch k, err := jwk(raw, mayHaveSecrets); {
+		switch k, err := parseJWK(raw, mayHaveSecrets); {
 		case err == nil:
 			keys = append(keys, k)
 		case !errors.Is(err, errNotForSignatures):
@@ -321,7 +321,7 @@ func parseJWKS(data []byte, mayHaveSecrets bool) (keys []key, unusable []error, 
 
 var errNotForSignatures = errors.New("the key is not for signatures")
 
-func jwk(raw []byte, maySecret bool) (key, error) {
+func parseJWK(raw []byte, maySecret bool) (key, error) {
 	var j jose.JSONWebKey
 	if err := j.UnmarshalJSON(raw); err != nil {
 		return key{}, err
@@ -333,7 +333,7 @@ func jwk(raw []byte, maySecret bool) (key, error) {
 		return key{}, errNotForSignatures
 	case isSecret && !maySecret:
 		return key{}, errors.New("a secret (kty oct) counts only in jwks-file")
-	case isSecret: // Valid knows no secrets
+	case isSecret: // Valid does not support secrets
 	case !j.Valid():
 		return key{}, errors.New("the key is not complete")
 	default:

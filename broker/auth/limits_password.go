@@ -23,8 +23,8 @@ const (
 	maxSumBytes = 64
 	// maxKnownPasswords is how many verified passwords are remembered (≈ 40 bytes each).
 	maxKnownPasswords = 1 << 20
-	// rehashTime is how long Load may compute hashes to find passwords that only have a new salt.
-	rehashTime = 5 * time.Second
+	// rehashTimeout is how long Load may compute hashes to find passwords that only have a new salt.
+	rehashTimeout = 5 * time.Second
 	// maxWaitingLogins is how many logins may wait for a processor (≈ 8 KiB each). No machine
 	// can compute so many hashes within the 10 s that a login may take. If there are more,
 	// the last login of the address with the most of them is refused.

@@ -25,9 +25,9 @@ const (
 	// fetchTimeout is how long fetching keys may take. A client waits for it only if there
 	// are no usable keys.
 	fetchTimeout = 5 * time.Second
-	// refetchEvery limits how often keys are fetched because clients send invented key names,
+	// minRefetchInterval limits how often keys are fetched because clients send invented key names,
 	// or because the issuer is down.
-	refetchEvery = 10 * time.Second
+	minRefetchInterval = 10 * time.Second
 
 	// maxCallbacks limits the requests that run at the same time. If the back end needs 10 ms
 	// for each, it still answers 6,400 clients a second.
@@ -38,11 +38,11 @@ const (
 	// the client has many rights.
 	maxCachedAnswers = 100_000
 	maxCachedBytes   = 16 << 20
-	// breakAfter is the number of failures in a row that stops requests, and breakFor the
-	// pause. It is long enough for a back end to start, and short enough for clients that try
+	// breakerFailures is the number of failures in a row that stops requests, and breakerPause is how long they
+	// stop. The pause is long enough for a back end to start, and short enough for clients that try
 	// again.
-	breakAfter = 5
-	breakFor   = 2 * time.Second
-	// breakAddresses is how many addresses must have had failures in the row before nobody is let through.
-	breakAddresses = 16
+	breakerFailures = 5
+	breakerPause    = 2 * time.Second
+	// breakerAddresses is how many addresses must have failed since the last success before the breaker stops all requests.
+	breakerAddresses = 16
 )

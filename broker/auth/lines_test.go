@@ -54,7 +54,7 @@ func TestCachedRightsAreBounded(t *testing.T) {
 		for n := range 200 {
 			who.Grants = append(who.Grants, access.Grant{Filter: strings.Repeat("x", 200) + strconv.Itoa(n), Publish: true})
 		}
-		cache.keep([]byte(strconv.Itoa(i)), who, nil, time.Minute)
+		cache.store([]byte(strconv.Itoa(i)), who, nil, time.Minute)
 	}
 	if grown := heap() - before; grown > 24<<20 {
 		t.Errorf("%d MiB after 2000 logins", grown>>20)

@@ -23,16 +23,16 @@ import (
 // line "user:hash" for each user. Load can read the file again at any time.
 //
 // Password hashes are slow on purpose. So one processor is always left free for other work,
-// and the addresses of clients take turns (type turns). A password that was right is
+// and the addresses of clients take turns (type fairQueue). A password that was right is
 // remembered, as a digest with a key of this process. So if a whole fleet reconnects, each
 // device costs only one hash in total. Wrong passwords are not remembered.
 type Passwords struct {
 	path  string
 	users atomic.Pointer[passwordFile]
-	turns *turns
+	queue *fairQueue
 
 	secret [32]byte
-	seal   cipher.AEAD
+	aead   cipher.AEAD
 	mu     sync.Mutex
 	known  map[[32]byte]struct{}     // for the present file
 	proofs map[string]*passwordProof // by user; all match the present file
@@ -52,8 +52,8 @@ type entry struct {
 
 // NewPasswords returns a Passwords without users; Load reads them.
 func NewPasswords(path string) *Passwords {
-	p := &Passwords{path: path, turns: newTurns(max(1, runtime.GOMAXPROCS(0)-1)), known: make(map[[32]byte]struct{})}
-	p.seal, p.proofs = newSeal(), make(map[string]*passwordProof)
+	p := &Passwords{path: path, queue: newFairQueue(max(1, runtime.GOMAXPROCS(0)-1)), known: make(map[[32]byte]struct{})}
+	p.aead, p.proofs = newAEAD(), make(map[string]*passwordProof)
 	p.users.Store(&passwordFile{})
 	rand.Read(p.secret[:])
 	return p
@@ -65,7 +65,7 @@ func (p *Passwords) Load() error {
 	if err != nil {
 		return err
 	}
-	p.use(f)
+	p.replaceFile(f)
 	return nil
 }
 
@@ -143,7 +143,7 @@ func (p *Passwords) Authenticate(ctx context.Context, c *access.Credentials) (*a
 		if err != nil {
 			return nil, err
 		}
-		if proof := p.prove(c.Username, line, c.Password); proof != nil {
+		if proof := p.proofFor(c.Username, line, c.Password); proof != nil {
 			return &access.Identity{Username: c.Username, By: "password file", Proof: proof}, nil
 		}
 	}
@@ -154,23 +154,23 @@ func (p *Passwords) verify(ctx context.Context, c *access.Credentials) (line str
 	f := p.users.Load()
 	e, known := f.users[c.Username]
 	sum := p.digest(c, e.text)
-	if known && p.remembered(sum) {
+	if known && p.isRemembered(sum) {
 		return e.text, nil
 	}
 	h := e.hash
 	if !known {
-		h = p.standIn(f, c.Username)
+		h = p.decoyHash(f, c.Username)
 	}
 	if h == nil { // the file has no users
 		return "", ErrNotMine
 	}
-	if err := p.turns.take(ctx, c.Peer.Host()); err != nil {
+	if err := p.queue.acquire(ctx, c.Peer.Host()); err != nil {
 		return "", fmt.Errorf("check password: %w", err)
 	}
-	defer p.turns.give()
+	defer p.queue.release()
 	// When a node has started, many clients with the same password come at once. One hash is
 	// enough for all of them.
-	if known && p.remembered(sum) {
+	if known && p.isRemembered(sum) {
 		return e.text, nil
 	}
 	ok := h.verify(c.Password)
@@ -184,10 +184,10 @@ func (p *Passwords) verify(ctx context.Context, c *access.Credentials) (line str
 	return e.text, nil
 }
 
-// standIn returns a hash to check for an unknown user, so that the time does not reveal which
+// decoyHash returns a hash to check for an unknown user, so that the time does not reveal which
 // users exist. It is the hash of a user in the file. Kinds of hashes take different times, so
 // it is always the same one for the same name.
-func (p *Passwords) standIn(f *passwordFile, name string) hash {
+func (p *Passwords) decoyHash(f *passwordFile, name string) hash {
 	if len(f.hashes) == 0 {
 		return nil
 	}
@@ -205,7 +205,7 @@ func (p *Passwords) digest(c *access.Credentials, line string) (sum [32]byte) {
 	return sum
 }
 
-func (p *Passwords) remembered(sum [32]byte) bool {
+func (p *Passwords) isRemembered(sum [32]byte) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, ok := p.known[sum]

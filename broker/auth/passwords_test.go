@@ -196,8 +196,8 @@ func TestPasswordsStandIn(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range 100 {
 		name := fmt.Sprint("nobody", i)
-		h := p.standIn(f, name)
-		if !reflect.DeepEqual(h, p.standIn(f, name)) {
+		h := p.decoyHash(f, name)
+		if !reflect.DeepEqual(h, p.decoyHash(f, name)) {
 			t.Fatalf("%s: not the same", name)
 		}
 		seen[fmt.Sprintf("%T", h)] = true
@@ -211,8 +211,8 @@ func TestPasswordsStandIn(t *testing.T) {
 // refused by an error, not by a pass to the next of the chain.
 func TestPasswordsTurns(t *testing.T) {
 	p := newTestPasswords(t, "u:"+hashed(t, "pbkdf2", "x")+"\n")
-	for p.turns.free > 0 {
-		<-p.turns.join("192.0.2.1")
+	for p.queue.free > 0 {
+		<-p.queue.enqueue("192.0.2.1")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -232,10 +232,10 @@ func (h countedHash) verify([]byte) bool { h.computed.Add(1); return true }
 // hash, not for one after the other.
 func TestPasswordsOneHashForMany(t *testing.T) {
 	p := newTestPasswords(t, "")
-	p.turns = newTurns(1)
+	p.queue = newFairQueue(1)
 	h := countedHash{new(atomic.Int32)}
 	p.users.Store(&passwordFile{users: map[string]entry{"u": {"line", h}}, hashes: []hash{h}})
-	if err := p.turns.take(t.Context(), "192.0.2.1"); err != nil {
+	if err := p.queue.acquire(t.Context(), "192.0.2.1"); err != nil {
 		t.Fatal(err)
 	}
 	const clients = 20
@@ -247,14 +247,14 @@ func TestPasswordsOneHashForMany(t *testing.T) {
 		}()
 	}
 	waiting := func() int {
-		p.turns.mu.Lock()
-		defer p.turns.mu.Unlock()
-		return p.turns.waiting
+		p.queue.mu.Lock()
+		defer p.queue.mu.Unlock()
+		return p.queue.waiting
 	}
 	for waiting() < clients {
 		runtime.Gosched()
 	}
-	p.turns.give()
+	p.queue.release()
 	for range clients {
 		if err := <-answers; err != nil {
 			t.Error(err)

@@ -12,28 +12,30 @@ import (
 
 var errUserChanged = errors.New("the user was removed, or has a new password")
 
-// passwordProof is the access.Proof of all clients that have logged in as a user with one password.
+// passwordProof is the access.Proof of all clients that have logged in as a user with one
+// password.
 //
-// Tools that write a password file anew give the same password a new salt. Only the password itself
-// tells that from a new password, so the proof keeps it, encrypted with a key of this process.
+// Tools that rewrite a password file give the same password a new salt. Only the password itself
+// can distinguish a new salt from a new password, so the proof keeps it, encrypted with a key of
+// this process.
 type passwordProof struct {
-	of     *Passwords
-	user   string
-	sealed []byte
-	line   string // the hash that the password is known to match; guarded by of.mu
+	passwords *Passwords
+	user      string
+	sealed    []byte
+	line      string // the hash that the password is known to match; guarded by passwords.mu
 }
 
 // Check is part of access.Proof.
 func (r *passwordProof) Check() error {
-	r.of.mu.Lock()
-	defer r.of.mu.Unlock()
-	if r.of.users.Load().users[r.user].text != r.line {
+	r.passwords.mu.Lock()
+	defer r.passwords.mu.Unlock()
+	if r.passwords.users.Load().users[r.user].text != r.line {
 		return errUserChanged
 	}
 	return nil
 }
 
-func newSeal() cipher.AEAD {
+func newAEAD() cipher.AEAD {
 	key := make([]byte, 32)
 	rand.Read(key)
 	block, err := aes.NewCipher(key)
@@ -47,22 +49,22 @@ func newSeal() cipher.AEAD {
 	return seal
 }
 
-// prove returns the proof for a password that matches line. It returns nil if that is no longer the
+// proofFor returns the proof for a password that matches line. It returns nil if that is no longer the
 // user's line.
-func (p *Passwords) prove(user, line string, password []byte) *passwordProof {
+func (p *Passwords) proofFor(user, line string, password []byte) *passwordProof {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.users.Load().users[user].text != line {
 		return nil
 	}
 	if p.proofs[user] == nil {
-		p.proofs[user] = &passwordProof{of: p, user: user, sealed: p.seal.Seal(nil, nil, password, nil), line: line}
+		p.proofs[user] = &passwordProof{passwords: p, user: user, sealed: p.aead.Seal(nil, nil, password, nil), line: line}
 	}
 	return p.proofs[user]
 }
 
-// rehashed returns the proofs whose user has another hash of the same password in next. It gives up
-// after rehashTime, because removed users stay connected meanwhile. The clients of the remaining
+// rehashed returns the proofs whose password is unchanged in next although its hash differs. It gives up
+// after rehashTimeout, because removed users stay connected meanwhile. The clients of the remaining
 // users have to connect again.
 func (p *Passwords) rehashed(next *passwordFile) (same []*passwordProof) {
 	var changed []*passwordProof
@@ -75,10 +77,10 @@ func (p *Passwords) rehashed(next *passwordFile) (same []*passwordProof) {
 	p.mu.Unlock()
 	begun := time.Now()
 	for _, r := range changed {
-		if time.Since(begun) > rehashTime {
+		if time.Since(begun) > rehashTimeout {
 			break
 		}
-		password, err := p.seal.Open(nil, nil, r.sealed, nil)
+		password, err := p.aead.Open(nil, nil, r.sealed, nil)
 		if err == nil && next.users[r.user].hash.verify(password) {
 			same = append(same, r)
 		}
@@ -87,8 +89,8 @@ func (p *Passwords) rehashed(next *passwordFile) (same []*passwordProof) {
 	return same
 }
 
-// use replaces the file, and forgets the passwords that do not match it.
-func (p *Passwords) use(next *passwordFile) {
+// replaceFile replaces the file, and forgets the passwords that do not match it.
+func (p *Passwords) replaceFile(next *passwordFile) {
 	same := p.rehashed(next)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,14 +104,14 @@ func (p *Passwords) use(next *passwordFile) {
 
 // scramProof is the access.Proof of a SCRAM exchange.
 type scramProof struct {
-	of        *SCRAM
-	name      string // prepared
+	scram     *SCRAM
+	name      string // after SASLprep
 	storedKey []byte
 }
 
 // Check is part of access.Proof.
 func (r *scramProof) Check() error {
-	if u := r.of.users.Load().users[r.name]; u == nil || !hmac.Equal(u.StoredKey, r.storedKey) {
+	if u := r.scram.users.Load().users[r.name]; u == nil || !hmac.Equal(u.StoredKey, r.storedKey) {
 		return errUserChanged
 	}
 	return nil

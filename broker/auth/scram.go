@@ -100,10 +100,10 @@ func newSCRAMFile(f *passwordFile) *scramFile {
 	return s
 }
 
-// add adds a user under its prepared name. Of several users with the same one, the user counts whose name in the file is
-// the prepared one, or else the first in the alphabet.
+// add adds a user under its prepared name. If several users have the same prepared name, the one whose name in the file
+// is already prepared wins, or else the first in alphabetical order.
 func (f *scramFile) add(u *scramUser) {
-	name, err := prepared(u.name)
+	name, err := prepareName(u.name)
 	if err != nil { // no client can send it
 		return
 	}
@@ -115,14 +115,14 @@ func (f *scramFile) add(u *scramUser) {
 // credentials returns the keys of a user. For an unknown user it invents keys that no proof
 // matches.
 func (f *scramFile) credentials(name string) scram.StoredCredentials {
-	made := func(what string) []byte {
+	derive := func(what string) []byte {
 		m := hmac.New(sha256.New, f.secret)
 		fmt.Fprintf(m, "shoal SCRAM %s of %s", what, name)
 		return m.Sum(nil)
 	}
 	size := len(f.model.Salt)
-	salt := slices.Concat(made("salt"), made("more salt"))[:size]
-	stored, server := made("stored key"), made("server key") // for a known user too: same time
+	salt := slices.Concat(derive("salt"), derive("more salt"))[:size]
+	stored, server := derive("stored key"), derive("server key") // also for a known user, so that both take the same time
 	if h := f.users[name]; h != nil {
 		return h.StoredCredentials
 	}
@@ -144,7 +144,7 @@ func (s *SCRAM) Begin(_ context.Context, c *access.Credentials) (access.Exchange
 	x := &scramExchange{scram: s, credentials: c}
 	server, err := scram.SHA256.NewServer(func(name string) (scram.StoredCredentials, error) {
 		var err error
-		if x.name, err = prepared(name); err != nil {
+		if x.name, err = prepareName(name); err != nil {
 			return scram.StoredCredentials{}, err
 		}
 		x.keys = file.credentials(x.name)
@@ -160,8 +160,8 @@ func (s *SCRAM) Begin(_ context.Context, c *access.Credentials) (access.Exchange
 	return x, nil
 }
 
-// prepared returns a name prepared with SASLprep (RFC 5802 §5.1).
-func prepared(name string) (string, error) {
+// prepareName returns a name prepared with SASLprep (RFC 5802 §5.1).
+func prepareName(name string) (string, error) {
 	name, err := stringprep.SASLprep.Prepare(name)
 	if err != nil || name == "" || len(name) > access.MaxNameBytes {
 		return "", errors.New("no user name")
@@ -193,26 +193,26 @@ func (x *scramExchange) Step(_ context.Context, data []byte) (reply []byte, who 
 	if len(data) > maxSCRAMBytes || !utf8.Valid(data) {
 		return nil, nil, errSCRAM
 	}
-	said, err := x.conversation.Step(string(data))
+	response, err := x.conversation.Step(string(data))
 	switch {
 	case err != nil && !x.answered:
 		return nil, nil, errSCRAM
 	case err != nil || x.answered && !x.conversation.Valid():
 		return nil, nil, access.ErrBadCredentials
 	case x.answered:
-		who, err = x.prove()
+		who, err = x.identity()
 		if err != nil {
 			return nil, nil, err
 		}
 	default:
 		x.answered = true
 	}
-	return []byte(said), who, nil
+	return []byte(response), who, nil
 }
 
-// prove returns the Identity after a correct proof. It checks the user again, because the
+// identity returns the Identity after a correct proof. It checks the user again, because the
 // file may have been read again meanwhile.
-func (x *scramExchange) prove() (*access.Identity, error) {
+func (x *scramExchange) identity() (*access.Identity, error) {
 	h := x.scram.users.Load().users[x.name]
 	if h == nil || !hmac.Equal(h.StoredKey, x.keys.StoredKey) {
 		return nil, access.ErrBadCredentials
@@ -231,6 +231,6 @@ func (x *scramExchange) prove() (*access.Identity, error) {
 
 // isUser reports whether a name is that of the exchange's user.
 func (x *scramExchange) isUser(name string) bool {
-	name, err := prepared(name)
+	name, err := prepareName(name)
 	return err == nil && name == x.name
 }

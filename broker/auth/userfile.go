@@ -66,8 +66,8 @@ func ReadUserFile(path string, mayBeNew bool) (*UserFile, error) {
 	return f, nil
 }
 
-// EditUserFile reads the file at path, lets edit change it, and writes it, unless edit returns an error. Others that do the
-// same wait meanwhile, so no change is lost. mayBeNew is that of ReadUserFile.
+// EditUserFile reads the file at path, lets edit change it, and writes it, unless edit returns an error. Concurrent calls
+// wait for each other, so no change is lost. mayBeNew is as in ReadUserFile.
 func EditUserFile(path string, mayBeNew bool, edit func(*UserFile) error) error {
 	defer lockDir(filepath.Dir(path))()
 	f, err := ReadUserFile(path, mayBeNew)
@@ -82,10 +82,10 @@ func EditUserFile(path string, mayBeNew bool, edit func(*UserFile) error) error 
 
 // find returns the index of a user's line, or -1.
 func (f *UserFile) find(name string) int {
-	return slices.IndexFunc(f.lines, func(l userLine) bool { return l.isOf(name) })
+	return slices.IndexFunc(f.lines, func(l userLine) bool { return l.isForUser(name) })
 }
 
-func (l userLine) isOf(name string) bool {
+func (l userLine) isForUser(name string) bool {
 	user, _, ok := strings.Cut(l.text, ":")
 	return ok && strings.TrimSpace(user) == name && !isComment(l.text)
 }
@@ -118,7 +118,7 @@ func (f *UserFile) Set(name, hash string) error {
 // Remove removes a user, and reports whether there was one.
 func (f *UserFile) Remove(name string) bool {
 	had := f.Has(name)
-	f.lines = slices.DeleteFunc(f.lines, func(l userLine) bool { return l.isOf(name) })
+	f.lines = slices.DeleteFunc(f.lines, func(l userLine) bool { return l.isForUser(name) })
 	return had
 }
 
@@ -165,7 +165,7 @@ func (f *UserFile) Write() error {
 		return fmt.Errorf("write password file: %w", err)
 	}
 	defer os.Remove(t.Name())
-	err = errors.Join(f.fill(t, path), t.Close())
+	err = errors.Join(f.writeTo(t, path), t.Close())
 	if err == nil {
 		err = os.Rename(t.Name(), path)
 	}
@@ -175,7 +175,7 @@ func (f *UserFile) Write() error {
 	return nil
 }
 
-func (f *UserFile) fill(t *os.File, path string) error {
+func (f *UserFile) writeTo(t *os.File, path string) error {
 	mode := fs.FileMode(0o600)
 	if st, err := os.Stat(path); err == nil {
 		mode = st.Mode().Perm()
