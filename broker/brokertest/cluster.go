@@ -41,26 +41,26 @@ const (
 type Cluster struct {
 	local broker.Local
 
-	mu       sync.Mutex
-	ready    error
-	fails    map[Op]error
-	held     map[Op][]func()
-	owners   map[string]*link
-	sessions map[string]*durable
-	routes   map[topic.Route]int
-	shared   map[topic.Route]bool // those of routes that belong to Shared Subscriptions
-	links    int
-	requests []session.OpenRequest
-	closes   []session.CloseRequest
-	wills    []*shoalpb.Will
-	messages []*shoalpb.Message
-	retained map[string]*shoalpb.Message
-	names    []string // sorted topics of retained; nil after a change
-	reads    int
-	expired  []uint64
-	again    []Redispatched
-	refused  []Redispatched
-	passed   []session.Delivery
+	mu           sync.Mutex
+	ready        error
+	fails        map[Op]error
+	held         map[Op][]func()
+	owners       map[string]*link
+	sessions     map[string]*durable
+	routes       map[topic.Route]int
+	shared       map[topic.Route]bool // the routes that belong to Shared Subscriptions
+	links        int
+	requests     []session.OpenRequest
+	closes       []session.CloseRequest
+	wills        []*shoalpb.Will
+	messages     []*shoalpb.Message
+	retained     map[string]*shoalpb.Message
+	names        []string // sorted topics of retained; nil after a change
+	reads        int
+	expired      []uint64
+	redispatched []Redispatched
+	refused      []Redispatched
+	passedOn     []session.Delivery
 }
 
 // Redispatched is one call of Redispatch.
@@ -521,7 +521,7 @@ func (c *Cluster) AnyRetained(filters []string, done func([]bool, error)) {
 func (c *Cluster) Redispatch(share string, m *shoalpb.Message) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.again = append(c.again, Redispatched{share, m})
+	c.redispatched = append(c.redispatched, Redispatched{share, m})
 }
 
 // Refused returns the messages that no member of a Shared Subscription was allowed to
@@ -536,12 +536,12 @@ func (c *Cluster) Refused() []Redispatched {
 func (c *Cluster) PassedOn() []session.Delivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.passed)
+	return slices.Clone(c.passedOn)
 }
 
 // Redispatched returns the calls of Redispatch.
 func (c *Cluster) Redispatched() []Redispatched {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.again)
+	return slices.Clone(c.redispatched)
 }

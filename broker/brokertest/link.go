@@ -59,8 +59,9 @@ func (l *link) Publish(m *shoalpb.Message, done func(error)) {
 // Hold is part of session.Link. There are no Wills of earlier connections.
 func (l *link) Hold(*shoalpb.Message) bool { return false }
 
-// Pass is part of session.Link. It leaves to Publish what durable sessions or members of Shared
-// Subscriptions might get. Nobody may keep the message, so it is cleared after the call.
+// Pass is part of session.Link. It returns PassedNot for a message that durable sessions or
+// members of Shared Subscriptions might get. Nobody may keep the message, so it is cleared after
+// the call.
 func (l *link) Pass(m *shoalpb.Message, later session.Publisher, token session.Token) session.Passed {
 	shared := len(l.cluster.picks(m.Topic)) > 0
 	err := l.begin(Publish)
@@ -164,7 +165,7 @@ func (l *link) Expired(seq uint64) {
 // PassOn is part of session.Link.
 func (l *link) PassOn(d *session.Delivery) {
 	l.cluster.mu.Lock()
-	l.cluster.passed = append(l.cluster.passed, *d)
+	l.cluster.passedOn = append(l.cluster.passedOn, *d)
 	l.cluster.mu.Unlock()
 	if d.Seq > 0 {
 		l.Ack(d.Seq)

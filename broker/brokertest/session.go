@@ -129,10 +129,10 @@ func (c *Cluster) pump(sessions []*durable) {
 	}
 }
 
-// reportEvery is how many entries have one with Delivery.Report. A real shard counts bytes.
+// reportEvery is the distance between entries that have Delivery.Report set. A real shard counts bytes.
 const reportEvery = 4
 
-// enqueue queues an entry. In the queue its Age is relative to the time.
+// enqueue queues an entry. While it is queued, Age holds the negated time of its arrival.
 func (d *durable) enqueue(e session.Delivery) {
 	e.Age = -time.Duration(time.Now().UnixNano())
 	d.queue = append(d.queue, e)
