@@ -26,7 +26,7 @@
 //
 // # Memory
 //
-// At most keptBytes are used for events that are kept, and watchBytes for each of at most
+// At most maxHistoryBytes are used for events that are kept, and maxWatchBytes for each of at most
 // maxWatches watches. Recorder.Bytes returns what is used now, for the metric
 // shoal_memory_held_bytes.
 //

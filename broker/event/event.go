@@ -35,7 +35,7 @@ type Event struct {
 	// Target is the node to which a message was forwarded.
 	Target string `json:"target,omitempty"`
 	// Reason says in words why or how it happened. Events that are kept have a fixed text for
-	// each reason: numbers in it would make all of them different, see Count. The command shoal
+	// each reason: a number in the text would keep repeats from being merged (see Count). The command shoal
 	// explain finds causes by words in it: see causes.go of package explain.
 	Reason string `json:"reason,omitempty"`
 	// Count is how often it happened since First. In events of a watch it is the number of
@@ -89,7 +89,7 @@ func AddressOf(a net.Addr) netip.AddrPort {
 }
 
 // IsKept reports whether events of this kind are always kept for Recorder.Recent: those that
-// explain why a client did not get a message, or was not there.
+// explain why a client did not get a message, or was not connected.
 func (k Kind) IsKept() bool {
 	switch k {
 	case Refuse, Disconnect, Takeover, Unsubscribe, Deny, Drop, Expire, Clear, End:
@@ -102,8 +102,8 @@ func (k Kind) IsKept() bool {
 type Filter struct {
 	// Client is the Client Identifier of the client or of the publisher.
 	Client string
-	// Topic is a Topic Filter. It selects messages and subscriptions that it has a Topic Name in
-	// common with. Events without a topic, such as Connect, match if another field selects them.
+	// Topic is a Topic Filter. It selects messages and subscriptions whose topic or filter intersects
+	// it. Events without a topic, such as Connect, match if another field selects them.
 	Topic string
 	// Address is the network of the client's address. Only events that happen at the client's
 	// connection have an address.

@@ -115,8 +115,8 @@ func TestKeptEventsAreBounded(t *testing.T) {
 		r.Note(Event{Kind: Drop, Client: fmt.Sprint("c", i), Topic: strings.Repeat("x", i%5000), Reason: "queue full"})
 		r.Note(Event{Kind: Drop, Client: "noisy", Topic: "t", Reason: "queue full"})
 	}
-	if n := r.Bytes(); n > keptBytes || n < keptBytes/4 {
-		t.Errorf("%d bytes are used, the bound is %d", n, keptBytes)
+	if n := r.Bytes(); n > maxHistoryBytes || n < maxHistoryBytes/4 {
+		t.Errorf("%d bytes are used, the bound is %d", n, maxHistoryBytes)
 	}
 	if got := r.Recent(Filter{Client: "c4999"}); len(got) != 1 || len(got[0].Topic) != 4999 {
 		t.Errorf("the last event: %d found", len(got))
@@ -185,8 +185,8 @@ func TestSlowWatch(t *testing.T) {
 		for range all {
 			r.Note(Event{Kind: Deliver, Client: "a", Topic: "t"})
 		}
-		if n := r.Bytes(); n > watchBytes || n < watchBytes/2 {
-			t.Errorf("%d bytes wait, the bound is %d", n, watchBytes)
+		if n := r.Bytes(); n > maxWatchBytes || n < maxWatchBytes/2 {
+			t.Errorf("%d bytes wait, the bound is %d", n, maxWatchBytes)
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()

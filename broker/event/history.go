@@ -8,30 +8,29 @@ import (
 )
 
 const (
-	// Kept events are divided into parts by client. So a client to which something new happens
-	// all the time displaces only what happened to a few others, and event points seldom wait for
-	// one another.
-	parts = 64
-	// partEvents and partBytes bound a part. The bytes are those of the texts of all its events,
+	// The history is partitioned by client. So a client with many different events displaces the
+	// events of only a few others, and callers of Note seldom wait for one another.
+	numPartitions = 64
+	// maxPartitionEvents and maxPartitionBytes bound a partition. The bytes are those of the texts of all its events,
 	// because Topic Names and Client Identifiers can be long. An event with more than that is not
 	// kept.
-	partEvents = 64
-	partBytes  = 16 << 10
-	// keptBytes is what all parts take at most: 2.4 MiB.
-	keptBytes = parts * (partBytes + partEvents*slotBytes)
-	slotBytes = int(unsafe.Sizeof(slot{})) + 8
+	maxPartitionEvents = 64
+	maxPartitionBytes  = 16 << 10
+	// maxHistoryBytes is the most memory that all partitions take: 2.4 MiB.
+	maxHistoryBytes = numPartitions * (maxPartitionBytes + maxPartitionEvents*slotBytes)
+	slotBytes       = int(unsafe.Sizeof(slot{})) + 8
 )
 
-// kept are the events that Recorder.Recent returns. seed is immutable.
-type kept struct {
-	seed  maphash.Seed
-	parts [parts]part
+// history holds the events that Recorder.Recent returns. seed is immutable.
+type history struct {
+	seed       maphash.Seed
+	partitions [numPartitions]partition
 }
 
-// part has the events of some of the clients. mu guards all fields.
-type part struct {
+// partition has the events of some of the clients. mu guards all fields.
+type partition struct {
 	mu sync.Mutex
-	// slots are filled in turn. When there are partEvents, next is the one to use again.
+	// slots are filled in turn. When there are maxPartitionEvents, next is the one to use again.
 	slots []slot
 	next  int
 	// keys has the hash of each slot's event, 0 for an empty slot.
@@ -44,44 +43,44 @@ type part struct {
 type slot struct {
 	event Event // without strings
 	text  []byte
-	ends  [len(textsOf{})]uint32
-	// repeated: the event happened again since free has last looked at the slot.
+	ends  [len(stringFields{})]uint32
+	// repeated: the event happened again since nextSlot has last looked at the slot.
 	repeated bool
 }
 
-// textsOf are the strings of an event that are kept.
-type textsOf [7]*string
+// stringFields points to the strings of an event that are kept.
+type stringFields [7]*string
 
 // texts returns the strings of e, first the three that isRepeatedBy compares.
-func texts(e *Event) textsOf {
-	return textsOf{&e.Client, &e.Topic, &e.Reason, &e.Publisher, &e.User, &e.Shard, &e.Target}
+func texts(e *Event) stringFields {
+	return stringFields{&e.Client, &e.Topic, &e.Reason, &e.Publisher, &e.User, &e.Shard, &e.Target}
 }
 
 // add keeps a copy of an event.
-func (k *kept) add(e *Event) {
+func (k *history) add(e *Event) {
 	size := 0
 	for _, t := range texts(e) {
 		size += len(*t)
 	}
-	if size > partBytes {
+	if size > maxPartitionBytes {
 		return
 	}
 	client := maphash.String(k.seed, e.Client)
 	key := client*31 + maphash.String(k.seed, string(e.Kind))
 	key = key*31 + maphash.String(k.seed, e.Topic)
 	key = key*31 + maphash.String(k.seed, e.Reason) | 1
-	p := &k.parts[client%parts]
+	p := &k.partitions[client%numPartitions]
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := slices.Index(p.keys, key)
 	if i >= 0 && p.slots[i].isRepeatedBy(e) {
-		p.bytes += p.slots[i].again(e, size)
+		p.bytes += p.slots[i].countRepeat(e, size)
 	} else {
-		i = p.free()
+		i = p.nextSlot()
 		p.keys[i] = key
 		p.bytes += p.slots[i].fill(e, size)
 	}
-	for next := i + 1; p.bytes > partBytes; next++ { // from the oldest on
+	for next := i + 1; p.bytes > maxPartitionBytes; next++ { // from the oldest on
 		if next %= len(p.slots); next != i {
 			p.bytes -= cap(p.slots[next].text)
 			p.slots[next], p.keys[next] = slot{}, 0
@@ -89,10 +88,10 @@ func (k *kept) add(e *Event) {
 	}
 }
 
-// free returns the slot for a new event: a new one, or that of the oldest event which has not
+// nextSlot returns the slot for a new event: a new one, or that of the oldest event which has not
 // been repeated lately.
-func (p *part) free() int {
-	if len(p.slots) < partEvents {
+func (p *partition) nextSlot() int {
+	if len(p.slots) < maxPartitionEvents {
 		p.slots, p.keys = append(p.slots, slot{}), append(p.keys, 0)
 		return len(p.slots) - 1
 	}
@@ -130,9 +129,9 @@ func (s *slot) isRepeatedBy(e *Event) bool {
 	return s.event.Kind == e.Kind && string(client) == e.Client && string(topic) == e.Topic && string(reason) == e.Reason
 }
 
-// again counts a repetition: the event is that of the last time, which may have another user or
-// publisher. It returns what fill returns.
-func (s *slot) again(e *Event, size int) int {
+// countRepeat counts a repeat and stores e as the slot's event, because e may have another user or
+// publisher. Like fill, it returns by how much text has grown.
+func (s *slot) countRepeat(e *Event, size int) int {
 	first, count := s.event.First, s.event.Count
 	grown := s.fill(e, size)
 	s.event.First, s.event.Count, s.repeated = first, count+s.event.Count, true
@@ -150,9 +149,9 @@ func (s *slot) copy() Event {
 }
 
 // matching returns the events that a filter selects, in no particular order.
-func (k *kept) matching(f *Filter) (events []Event) {
-	for i := range k.parts {
-		p := &k.parts[i]
+func (k *history) matching(f *Filter) (events []Event) {
+	for i := range k.partitions {
+		p := &k.partitions[i]
 		p.mu.Lock()
 		for j := range p.slots {
 			if p.keys[j] != 0 {
@@ -166,9 +165,9 @@ func (k *kept) matching(f *Filter) (events []Event) {
 	return events
 }
 
-func (k *kept) size() (bytes int) {
-	for i := range k.parts {
-		p := &k.parts[i]
+func (k *history) size() (bytes int) {
+	for i := range k.partitions {
+		p := &k.partitions[i]
 		p.mu.Lock()
 		bytes += p.bytes + len(p.slots)*slotBytes
 		p.mu.Unlock()

@@ -19,11 +19,11 @@ const maxWatches = 16
 // ErrTooMany means that the node already has as many watches as it may have.
 var ErrTooMany = errors.New("too many traces are running on this node: wait until one has ended")
 
-// Recorder gets the events of a node, and passes them to watches and to the memory of kept
+// Recorder gets the events of a node, and passes them to watches and to the history of kept
 // events. All methods may be called from any goroutine. A nil Recorder records nothing.
 type Recorder struct {
-	node string // immutable
-	kept kept
+	node    string // immutable
+	history history
 	// watches is nil while there is no watch. A list is immutable; mu guards its replacement.
 	watches atomic.Pointer[[]*watch]
 	mu      sync.Mutex
@@ -31,11 +31,11 @@ type Recorder struct {
 
 // New returns the Recorder of a node.
 func New(node string) *Recorder {
-	return &Recorder{node: node, kept: kept{seed: maphash.MakeSeed()}}
+	return &Recorder{node: node, history: history{seed: maphash.MakeSeed()}}
 }
 
-// Watched reports whether there is a watch. Event points of kinds that are not kept ask this
-// before they build an Event.
+// Watched reports whether there is a watch. Callers check it before they build an Event of a kind
+// that is not kept.
 func (r *Recorder) Watched() bool { return r != nil && r.watches.Load() != nil }
 
 // Note records an event. Without a watch it ignores events of kinds that are not kept.
@@ -60,7 +60,7 @@ func (r *Recorder) Note(e Event) {
 		}
 	}
 	if keep {
-		r.kept.add(&e)
+		r.history.add(&e)
 	}
 }
 
@@ -70,7 +70,7 @@ func (r *Recorder) Recent(f Filter) []Event {
 	if r == nil {
 		return nil
 	}
-	events := r.kept.matching(&f)
+	events := r.history.matching(&f)
 	slices.SortStableFunc(events, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	return events
 }
@@ -80,7 +80,7 @@ func (r *Recorder) Bytes() int {
 	if r == nil {
 		return 0
 	}
-	n := r.kept.size()
+	n := r.history.size()
 	if watches := r.watches.Load(); watches != nil {
 		for _, w := range *watches {
 			n += w.size()
@@ -96,13 +96,13 @@ func (r *Recorder) Bytes() int {
 // active. A slow pass delays nobody else.
 func (r *Recorder) Watch(ctx context.Context, f Filter, limit time.Duration, pass func(events []Event, missed uint64) error) error {
 	w := &watch{filter: f, ready: make(chan struct{}, 1)}
-	if err := r.arm(w); err != nil {
+	if err := r.addWatch(w); err != nil {
 		return err
 	}
-	defer r.disarm(w)
+	defer r.removeWatch(w)
 	ctx, cancel := context.WithTimeout(ctx, min(limit, MaxWatch))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { r.disarm(w) })() // also while pass waits
+	defer context.AfterFunc(ctx, func() { r.removeWatch(w) })() // also while pass waits
 	if err := pass(nil, 0); err != nil {
 		return err
 	}
@@ -125,8 +125,8 @@ func (r *Recorder) Watch(ctx context.Context, f Filter, limit time.Duration, pas
 	return nil
 }
 
-// arm adds a watch.
-func (r *Recorder) arm(w *watch) error {
+// addWatch adds a watch.
+func (r *Recorder) addWatch(w *watch) error {
 	if r == nil {
 		return errors.New("this node records no events")
 	}
@@ -144,8 +144,8 @@ func (r *Recorder) arm(w *watch) error {
 	return nil
 }
 
-// disarm removes a watch if it is still there.
-func (r *Recorder) disarm(w *watch) {
+// removeWatch removes a watch if it is still there.
+func (r *Recorder) removeWatch(w *watch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.watches.Load()

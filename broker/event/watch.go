@@ -5,10 +5,10 @@ import (
 	"unsafe"
 )
 
-// watchBytes is how much the events that wait in the buffer of a watch may take.
-const watchBytes = 2 << 20
+// maxWatchBytes limits the memory of the events that wait in the buffer of a watch.
+const maxWatchBytes = 2 << 20
 
-// watch is the buffer between event points and Recorder.Watch. filter and ready are immutable.
+// watch is the buffer between Recorder.Note and Recorder.Watch. filter and ready are immutable.
 type watch struct {
 	filter Filter
 	// ready has an element if there is something to take.
@@ -23,7 +23,7 @@ type watch struct {
 // add puts an event into the buffer, or counts it if the buffer is full.
 func (w *watch) add(e *Event) {
 	w.mu.Lock()
-	if n := e.Bytes(); w.bytes+n <= watchBytes {
+	if n := e.Bytes(); w.bytes+n <= maxWatchBytes {
 		w.bytes += n
 		w.events = append(w.events, *e)
 	} else {
