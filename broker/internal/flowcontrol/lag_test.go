@@ -22,10 +22,10 @@ func TestLag(t *testing.T) {
 		"a short queue": {room: 90, samples: []sample{{tick, 30, true, false}, {tick, 31, true, true}}},
 		"a slow client": {room: 1e6, samples: []sample{{tick, 5000, false, false}, {time.Minute, 500_000, false, false}}},
 		"what a slow client has let grow is old": {room: 1e6, samples: []sample{
-			{tick, 5000, false, false}, {forgiveAfter, 9000, false, false}, {tick, 10_000, true, false}, {tick, 10_001, true, true},
+			{tick, 5000, false, false}, {slowClientAfter, 9000, false, false}, {tick, 10_000, true, false}, {tick, 10_001, true, true},
 		}},
 		"short stalls do not add up": {room: 1e6, samples: []sample{
-			{tick, 900, true, false}, {forgiveAfter / 2, 5000, false, false}, {tick, 5000, true, true},
+			{tick, 900, true, false}, {slowClientAfter / 2, 5000, false, false}, {tick, 5000, true, true},
 		}},
 		"an old backlog shrinks, and grows again": {came: 50_000, room: 1e6, samples: []sample{
 			{tick, 50_500, true, false}, {tick, 40_000, true, false}, {tick, 41_000, true, false}, {tick, 41_001, true, true},

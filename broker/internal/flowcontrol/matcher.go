@@ -21,7 +21,7 @@ func NewMatcher(all []*shoalpb.Slowdown) *Matcher {
 				filters, m.blocking[s.Client] = &m.full, true
 			}
 			for _, f := range s.Filters {
-				if f = unshared(f); topic.ValidateFilter(f) == nil {
+				if f = withoutShare(f); topic.ValidateFilter(f) == nil {
 					list := filters.Grow(f)
 					*list = append(*list, s)
 				}

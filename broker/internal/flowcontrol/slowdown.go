@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// fewSubscribers is how many starved subscribers of one user on a node may slow the publishers of other
-	// users all the time. If there are more, they do so in every other turn.
-	fewSubscribers = 8
-	turn           = 100 * time.Millisecond
+	// maxStarvedPerUser is how many starved subscribers of one user on a node may slow the publishers of other
+	// users all the time. If the user has more, they slow other users only during every second turnLength.
+	maxStarvedPerUser = 8
+	turnLength        = 100 * time.Millisecond
 
 	// maxFilters bounds the Topic Filters of one subscriber in a Slowdown, and maxFilterBytes their length. Beyond
 	// them one filter stands for all. maxSlowdownBytes bounds a Slowdown.
@@ -29,16 +29,16 @@ type Subscriber struct {
 	Payer uint64
 	// Filters are a result of Cover.
 	Filters []string
-	// Blocks: it is not starved. Its queue is full, and its policy lets publishers wait.
+	// Blocks says that the subscriber is not starved, but its queue is full and its policy makes publishers wait.
 	Blocks bool
 }
 
-// Cover returns a few Topic Filters that match all topics that these match, which may be those of Shared
-// Subscriptions.
+// Cover returns a short list of Topic Filters that matches every topic that filters match. filters may
+// include Shared Subscriptions.
 func Cover(filters []string) []string {
 	plain, size := make([]string, 0, len(filters)), 0
 	for _, f := range filters {
-		plain, size = append(plain, unshared(f)), size+len(f)
+		plain, size = append(plain, withoutShare(f)), size+len(f)
 	}
 	if len(plain) <= maxFilters && size <= maxFilterBytes {
 		return plain
@@ -57,8 +57,8 @@ func Cover(filters []string) []string {
 	return []string{strings.Join(append(common[:min(len(common), topic.MaxLevels-1)], "#"), "/")}
 }
 
-// unshared returns the Topic Filter of a Shared Subscription, or filter if it is none.
-func unshared(filter string) string {
+// withoutShare returns the Topic Filter of a Shared Subscription. It returns any other filter unchanged.
+func withoutShare(filter string) string {
 	if _, rest, shared, err := topic.ParseShare(filter); shared && err == nil {
 		return rest
 	}
@@ -67,13 +67,13 @@ func unshared(filter string) string {
 
 // SlowdownFor returns what all nodes are told about the starved subscribers of this one. It sorts them.
 func SlowdownFor(starved []Subscriber, now time.Duration) *shoalpb.Slowdown {
-	ofPayer := map[uint64]int{}
+	countByPayer := map[uint64]int{}
 	for _, s := range starved {
-		ofPayer[s.Payer]++
+		countByPayer[s.Payer]++
 	}
-	// Those of a crowd come last, so that they cannot push others out.
+	// Users with many starved subscribers come last, so that they cannot push others out.
 	slices.SortFunc(starved, func(a, b Subscriber) int {
-		if more := ofPayer[a.Payer] - ofPayer[b.Payer]; more != 0 {
+		if more := countByPayer[a.Payer] - countByPayer[b.Payer]; more != 0 {
 			return more
 		}
 		return strings.Compare(a.Client, b.Client)
@@ -86,7 +86,7 @@ func SlowdownFor(starved []Subscriber, now time.Duration) *shoalpb.Slowdown {
 	out, size, seen := &shoalpb.Slowdown{}, 0, map[named]bool{}
 	for _, s := range starved {
 		one := &shoalpb.Starved{Client: s.Client, Blocks: s.Blocks}
-		if !s.Blocks && ofPayer[s.Payer] > fewSubscribers && now/turn%2 == 1 {
+		if !s.Blocks && countByPayer[s.Payer] > maxStarvedPerUser && now/turnLength%2 == 1 {
 			one.Payer = s.Payer
 		}
 		for _, f := range s.Filters {
