@@ -134,8 +134,8 @@ func isBinary(head []byte) bool {
 	return !isWide && bytes.IndexByte(head, 0) >= 0
 }
 
-// formats are what people save or download by mistake, by their first bytes.
-var formats = []struct{ begins, is string }{
+// wrongFormats are file types that people save or download by mistake, identified by their first bytes.
+var wrongFormats = []struct{ begins, is string }{
 	{`{\rtf`, "is Rich Text (RTF): save it as plain text (in TextEdit: Format, Make Plain Text)"},
 	{"PK\x03\x04", "is a ZIP archive or an office document: want plain text"},
 	{"\xd0\xcf\x11\xe0", "is an office document: save it as plain text"},
@@ -150,7 +150,7 @@ var formats = []struct{ begins, is string }{
 
 func checkFormat(data []byte) error {
 	data = bytes.TrimLeft(bytes.TrimPrefix(data, []byte(byteOrderMark)), " \r\n")
-	for _, f := range formats {
+	for _, f := range wrongFormats {
 		if bytes.HasPrefix(data, []byte(f.begins)) {
 			return errors.New(f.is)
 		}

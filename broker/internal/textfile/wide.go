@@ -8,21 +8,21 @@ import (
 	"unicode/utf8"
 )
 
-// wide is an encoding with several bytes for each character. It is decoded here because the
+// wideEncoding is an encoding with several bytes for each character. It is decoded here because the
 // decoders of x/text replace what is damaged, and do not report it.
-type wide struct {
+type wideEncoding struct {
 	name  string
 	size  int
 	order binary.ByteOrder
 }
 
 // UTF-32 is first: its byte order mark begins like that of UTF-16.
-var wides = []wide{
+var wideEncodings = []wideEncoding{
 	{"UTF-32", 4, binary.LittleEndian}, {"UTF-32", 4, binary.BigEndian},
 	{"UTF-16", 2, binary.LittleEndian}, {"UTF-16", 2, binary.BigEndian},
 }
 
-func (e wide) unit(data []byte) rune {
+func (e wideEncoding) unit(data []byte) rune {
 	if e.size == 2 {
 		return rune(e.order.Uint16(data))
 	}
@@ -31,8 +31,8 @@ func (e wide) unit(data []byte) rune {
 
 // detectWide finds the encoding by its byte order mark, or else by the first character: all our
 // files begin with ASCII.
-func detectWide(data []byte) (wide, bool) {
-	for _, e := range wides {
+func detectWide(data []byte) (wideEncoding, bool) {
+	for _, e := range wideEncodings {
 		if len(data) < e.size {
 			continue
 		}
@@ -40,14 +40,14 @@ func detectWide(data []byte) (wide, bool) {
 			return e, true
 		}
 	}
-	return wide{}, false
+	return wideEncoding{}, false
 }
 
 func isPrintableASCII(r rune) bool {
 	return r >= ' ' && r <= '~' || r == '\t' || r == '\n' || r == '\r'
 }
 
-func (e wide) decode(data []byte) ([]byte, error) {
+func (e wideEncoding) decode(data []byte) ([]byte, error) {
 	if len(data)%e.size == 1 {
 		data = bytes.TrimSuffix(data, []byte(ctrlZ))
 	}
@@ -88,7 +88,7 @@ func isNarrowLine(data []byte) bool {
 
 // isNarrowTail reports whether the text ends with the two bytes of an ASCII character and LF: a
 // line was appended to a file whose last line had no end.
-func isNarrowTail(text []byte, e wide) bool {
+func isNarrowTail(text []byte, e wideEncoding) bool {
 	last, _ := utf8.DecodeLastRune(text)
 	if e.size != 2 || last > 0xffff {
 		return false

@@ -20,21 +20,21 @@ func ParseYAML(text []byte) (*yaml.Node, error) {
 		case errors.Is(err, io.EOF):
 			return root, nil
 		case err != nil:
-			return nil, withCause(err, text)
+			return nil, withHint(err, text)
 		case doc.Content[0].Tag == "!!null": // such as after a --- at the end
 			continue
 		case root != nil:
 			return nil, fmt.Errorf("line %d: more than one document", doc.Line)
 		}
 		root = doc.Content[0]
-		if err := checkPlain(root); err != nil {
+		if err := checkLookalikes(root); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// causes are lines that the parser refuses without saying why.
-var causes = []struct {
+// errorHints describe lines that the parser refuses without saying why.
+var errorHints = []struct {
 	line *regexp.Regexp
 	is   string
 }{
@@ -45,15 +45,15 @@ var causes = []struct {
 	{regexp.MustCompile(`^[^"']*(: |- )\[?([%@]|\*([^\w]|$)|\[[\da-f:]*\]:)`), "has a value that begins with %, @, * or [; put it in quotes"},
 }
 
-// withCause replaces or completes an error of the parser, which often has the wrong line.
-func withCause(err error, text []byte) error {
+// withHint replaces or completes an error of the parser, which often has the wrong line.
+func withHint(err error, text []byte) error {
 	n := 0
 	for line := range bytes.Lines(text) {
 		n++
 		if bytes.HasPrefix(line, []byte("#")) {
 			continue
 		}
-		for _, cause := range causes {
+		for _, cause := range errorHints {
 			if found := cause.line.FindIndex(line); found != nil && found[1] <= len(beforeComment(line))+1 {
 				return fmt.Errorf("line %d: %s", n, cause.is)
 			}
@@ -65,18 +65,18 @@ func withCause(err error, text []byte) error {
 	return err
 }
 
-// falseSyntax matches values that are text for YAML, and look like quotes, a key, an item of a list
-// or a comment to people.
-var falseSyntax = regexp.MustCompile(`^[‘’‚“”„]|^[–—][\s\pZ]|(^-|:)[\x{a0}\x{2000}-\x{200a}\x{202f}]|[\x{a0}\x{202f}]#`)
+// lookalikeSyntax matches values that YAML reads as text, but that people read as quotes, a key, a
+// list item or a comment.
+var lookalikeSyntax = regexp.MustCompile(`^[‘’‚“”„]|^[–—][\s\pZ]|(^-|:)[\x{a0}\x{2000}-\x{200a}\x{202f}]|[\x{a0}\x{202f}]#`)
 
-func checkPlain(n *yaml.Node) error {
+func checkLookalikes(n *yaml.Node) error {
 	if n.Kind == yaml.ScalarNode && n.Style == 0 {
-		if found := falseSyntax.FindString(n.Value); found != "" {
+		if found := lookalikeSyntax.FindString(n.Value); found != "" {
 			return fmt.Errorf("line %d: has %s, which YAML takes for text; type it again, or put the value in plain quotes", n.Line, Lookalike(found))
 		}
 	}
 	for _, inner := range n.Content {
-		if err := checkPlain(inner); err != nil {
+		if err := checkLookalikes(inner); err != nil {
 			return err
 		}
 	}
