@@ -12,16 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bare is a TCP listener that returns connections as descriptors. Most connections never need a
+// fdListener is a TCP listener that returns connections as descriptors. Most connections never need a
 // net.Conn, which would cost five more system calls for each.
-type bare struct {
+type fdListener struct {
 	file *os.File // its poller waits for connections
 	raw  syscall.RawConn
 	addr net.Addr
 }
 
-// newBare takes the place of l.
-func newBare(l net.Listener) (net.Listener, error) {
+// newFDListener returns an fdListener on the socket of l, and closes l.
+func newFDListener(l net.Listener) (net.Listener, error) {
 	defer l.Close()
 	file, err := l.(*net.TCPListener).File()
 	if err != nil {
@@ -32,15 +32,15 @@ func newBare(l net.Listener) (net.Listener, error) {
 		file.Close()
 		return nil, err
 	}
-	return &bare{file, raw, l.Addr()}, nil
+	return &fdListener{file, raw, l.Addr()}, nil
 }
 
-func (l *bare) Addr() net.Addr { return l.addr }
-func (l *bare) Close() error   { return l.file.Close() }
+func (l *fdListener) Addr() net.Addr { return l.addr }
+func (l *fdListener) Close() error   { return l.file.Close() }
 
 // AcceptSocket returns the next connection as a descriptor that does not block, and the client's
 // address.
-func (l *bare) AcceptSocket() (fd int, from netip.AddrPort, err error) {
+func (l *fdListener) AcceptSocket() (fd int, from netip.AddrPort, err error) {
 	var sa unix.Sockaddr
 	var failed error
 	err = l.raw.Read(func(at uintptr) bool {
@@ -67,7 +67,7 @@ func (l *bare) AcceptSocket() (fd int, from netip.AddrPort, err error) {
 }
 
 // Accept is for callers that do need a net.Conn.
-func (l *bare) Accept() (net.Conn, error) {
+func (l *fdListener) Accept() (net.Conn, error) {
 	fd, _, err := l.AcceptSocket()
 	if err != nil {
 		return nil, err

@@ -20,9 +20,9 @@ type conn struct {
 	// Handshake sets the fields below.
 	remote net.Addr
 	read   []byte // read from raw after the PROXY header; nil with TLS or WebSocket
-	frames *frames
-	// records is below TLS; nil without.
-	records *records
+	frames *webSocketConn
+	// records is the layer below TLS; nil without TLS.
+	records *recordTracker
 }
 
 var _ access.Unwrapper = (*conn)(nil)
@@ -36,7 +36,7 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 	if c.proxied {
 		h, rest, err := readProxy(c.raw)
 		if err != nil {
-			return nil, &access.HandshakeError{Reason: kindOf(err, access.FailedProxy), Err: err}
+			return nil, &access.HandshakeError{Reason: failureReason(err, access.FailedProxy), Err: err}
 		}
 		if h.source != nil {
 			c.remote, peer.Remote = h.source, h.source
@@ -45,10 +45,10 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 			}
 		} // otherwise it is a health check of the proxy, which must not be banned
 		peer.CommonName = h.commonName
-		c.Conn, c.read = &prefixed{Conn: c.raw, prefix: rest}, rest
+		c.Conn, c.read = &prefixedConn{Conn: c.raw, prefix: rest}, rest
 	}
 	if k := c.listener.keys; k != nil {
-		c.records = &records{Conn: c.Conn}
+		c.records = &recordTracker{Conn: c.Conn}
 		over := tls.Server(c.records, k.config())
 		if err := over.Handshake(); err != nil {
 			return nil, describeTLS(err)
@@ -59,7 +59,7 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 	if ws := c.listener.config.WebSocket; ws != nil {
 		f, err := ws.accept(c.Conn, peer.CommonName != "" || peer.TLS != nil && len(peer.TLS.VerifiedChains) > 0)
 		if err != nil {
-			return nil, &access.HandshakeError{Reason: kindOf(err, access.FailedWebSocket), Err: err}
+			return nil, &access.HandshakeError{Reason: failureReason(err, access.FailedWebSocket), Err: err}
 		}
 		c.Conn, c.frames = f, f
 	}
@@ -101,8 +101,8 @@ func (c *conn) RemoteAddr() net.Addr { return c.remote }
 // Parts reports whether CloseWrite sends a closing message that the client waits for.
 func (c *conn) Parts() bool { return c.frames != nil }
 
-// Arriving returns when bytes last arrived of which Read has returned none yet, because they are not complete; zero
-// if there are no such bytes.
+// Arriving returns when bytes of an incomplete TLS record last arrived, zero if there is no such record. Read has
+// not returned these bytes yet.
 func (c *conn) Arriving() time.Time {
 	if c.records == nil {
 		return time.Time{}
@@ -119,13 +119,13 @@ func (c *conn) CloseWrite() error {
 	return half.CloseWrite()
 }
 
-// prefixed is a connection from which some bytes were read already. Read returns these first.
-type prefixed struct {
+// prefixedConn is a connection from which some bytes were read already. Read returns these first.
+type prefixedConn struct {
 	net.Conn
 	prefix []byte
 }
 
-func (p *prefixed) Read(b []byte) (int, error) {
+func (p *prefixedConn) Read(b []byte) (int, error) {
 	if len(p.prefix) > 0 {
 		n := copy(b, p.prefix)
 		p.prefix = p.prefix[n:]
@@ -136,7 +136,7 @@ func (p *prefixed) Read(b []byte) (int, error) {
 }
 
 // CloseWrite calls CloseWrite of the connection.
-func (p *prefixed) CloseWrite() error {
+func (p *prefixedConn) CloseWrite() error {
 	half, ok := p.Conn.(interface{ CloseWrite() error })
 	if !ok {
 		return net.ErrClosed

@@ -16,7 +16,7 @@ type revocationList struct {
 	*x509.RevocationList // without its entries
 	serials              map[string]struct{}
 	scope                scope
-	// signers remembers the results of isBy, by certificate. Only CAs of verified chains get here.
+	// signers remembers the results of isSignedBy, by certificate. Only CAs of verified chains get here.
 	signers sync.Map
 }
 
@@ -172,9 +172,9 @@ func pointNames(der []byte) (names [][]byte, err error) {
 	return names, nil
 }
 
-// covers reports whether the list would name a certificate of its CA if that were revoked. A CA that
-// splits its list tells each certificate its part. So one that names no distribution point, as
-// those of step-ca, is covered by every list.
+// covers reports whether the list would name a certificate of its CA if that were revoked. A CA
+// that splits its list tells each certificate its part. So a certificate that names no distribution
+// point, such as one from step-ca, is covered by every list.
 func (s *scope) covers(c *x509.Certificate) bool {
 	if c.IsCA && s.onlyUsers || !c.IsCA && s.onlyCAs {
 		return false
@@ -184,8 +184,8 @@ func (s *scope) covers(c *x509.Certificate) bool {
 		slices.ContainsFunc(s.names, func(name []byte) bool { return bytes.Contains(c.Extensions[i].Value, name) })
 }
 
-// isBy reports whether a CA with the list's issuer as its name has signed the list.
-func (l *revocationList) isBy(ca *x509.Certificate) bool {
+// isSignedBy reports whether a CA with the list's issuer as its name has signed the list.
+func (l *revocationList) isSignedBy(ca *x509.Certificate) bool {
 	is, known := l.signers.Load(string(ca.Raw))
 	if !known {
 		is = l.CheckSignatureFrom(ca) == nil

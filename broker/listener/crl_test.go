@@ -24,7 +24,7 @@ func FuzzRevocationList(f *testing.F) {
 	f.Add(der("v1.crl"))
 	f.Add(der("point.crl"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if l, err := parseList(data); err == nil && l.isBy(ca) && len(l.serials) != 1 {
+		if l, err := parseList(data); err == nil && l.isSignedBy(ca) && len(l.serials) != 1 {
 			t.Errorf("serial numbers %v", l.serials)
 		}
 	})

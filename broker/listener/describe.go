@@ -18,7 +18,7 @@ func describeTLS(err error) *access.HandshakeError {
 	var alert *net.OpError
 	switch {
 	case errors.As(err, &notTLS):
-		return &access.HandshakeError{Reason: access.FailedNotTLS, Err: fmt.Errorf("%s on a TLS listener: %w", guess(notTLS.RecordHeader[:]), err)}
+		return &access.HandshakeError{Reason: access.FailedNotTLS, Err: fmt.Errorf("%s on a TLS listener: %w", guessProtocol(notTLS.RecordHeader[:]), err)}
 	case errors.As(err, &unverified):
 		return &access.HandshakeError{Reason: access.FailedCertificate, Err: fmt.Errorf("client certificate: %w", unverified.Err)}
 	case errors.As(err, &refused):
@@ -28,11 +28,11 @@ func describeTLS(err error) *access.HandshakeError {
 	case errors.As(err, &alert) && alert.Op == "remote error":
 		return &access.HandshakeError{Reason: access.FailedTLS, Err: fmt.Errorf("the client ended the handshake (does it trust this server's certificate?): %w", alert.Err)}
 	}
-	return &access.HandshakeError{Reason: kindOf(err, access.FailedTLS), Err: err}
+	return &access.HandshakeError{Reason: failureReason(err, access.FailedTLS), Err: err}
 }
 
-// guess returns the protocol that the first bytes of a client look like.
-func guess(b []byte) string {
+// guessProtocol returns the protocol that the first bytes of a client look like.
+func guessProtocol(b []byte) string {
 	switch {
 	case len(b) > 0 && b[0] == 0x10:
 		return "MQTT without TLS"

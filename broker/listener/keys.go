@@ -46,12 +46,12 @@ type TLS struct {
 // session tickets. So a client cannot use an old ticket to connect if the present files would
 // refuse it.
 type keys struct {
-	from *TLS
-	now  atomic.Pointer[trust]
+	files   *TLS
+	current atomic.Pointer[tlsSnapshot]
 }
 
-// trust is one version of the files. It does not change.
-type trust struct {
+// tlsSnapshot is one version of the files. It does not change.
+type tlsSnapshot struct {
 	config      *tls.Config
 	authorities map[string]bool // the clients' CAs, in DER
 	revocations *revocations    // nil for none
@@ -59,7 +59,7 @@ type trust struct {
 
 // readKeys reads the files. If there is a watcher, it reads them again when they change.
 func readKeys(from *TLS, name string, w *watch.Watcher) (*keys, error) {
-	k := &keys{from: from}
+	k := &keys{files: from}
 	if w == nil {
 		return k, k.reload()
 	}
@@ -69,24 +69,25 @@ func readKeys(from *TLS, name string, w *watch.Watcher) (*keys, error) {
 }
 
 // config returns the tls.Config for one handshake.
-func (k *keys) config() *tls.Config { return k.now.Load().config }
+func (k *keys) config() *tls.Config { return k.current.Load().config }
 
 // reload reads the files and uses them if all are valid. Otherwise nothing changes.
 func (k *keys) reload() error {
-	next, err := k.from.read()
+	next, err := k.files.read()
 	if err != nil {
 		return err
 	}
-	// Lists of unknown CAs may be those of intermediate ones. Here they are more likely the wrong file,
-	// with which all clients would be refused.
-	if old := k.now.Load(); old != nil && old.revocations != nil && old.revocations.hasOwn && !next.revocations.hasOwn {
-		return fmt.Errorf("revocation lists %s: none of the client authorities has signed one; add their CA to client-ca", k.from.CRLFile)
+	// A list from an unknown CA may belong to an intermediate CA. But if the previous file had a list
+	// from a configured CA and this one has none, it is probably the wrong file, and all clients would
+	// be refused.
+	if old := k.current.Load(); old != nil && old.revocations != nil && old.revocations.hasConfiguredSigner && !next.revocations.hasConfiguredSigner {
+		return fmt.Errorf("revocation lists %s: none of the client authorities has signed one; add their CA to client-ca", k.files.CRLFile)
 	}
-	k.now.Store(next)
+	k.current.Store(next)
 	return nil
 }
 
-func (t *TLS) read() (*trust, error) {
+func (t *TLS) read() (*tlsSnapshot, error) {
 	cert, err := textfile.ReadKeyPair(t.CertFile, t.KeyFile)
 	if err != nil {
 		return nil, err
@@ -95,7 +96,7 @@ func (t *TLS) read() (*trust, error) {
 		Certificates: []tls.Certificate{cert},
 		MinVersion:   max(t.MinVersion, tls.VersionTLS12),
 	}
-	next := &trust{config: c, authorities: make(map[string]bool)}
+	next := &tlsSnapshot{config: c, authorities: make(map[string]bool)}
 	switch t.ClientCert {
 	case NoClientCert:
 		return next, nil
@@ -151,7 +152,7 @@ func (k *keys) proof(state *tls.ConnectionState) access.Proof {
 // Check is part of access.Proof. It verifies signatures again only if the client's CA has left the
 // file, where a renewed certificate of that CA may have replaced it.
 func (p *certificateProof) Check() (err error) {
-	t := p.keys.now.Load()
+	t := p.keys.current.Load()
 	chains := slices.DeleteFunc(slices.Clone(p.state.VerifiedChains), func(chain []*x509.Certificate) bool {
 		return !t.authorities[string(chain[len(chain)-1].Raw)]
 	})
@@ -167,7 +168,7 @@ func (p *certificateProof) Check() (err error) {
 	if t.revocations == nil {
 		return nil
 	}
-	return t.revocations.keep(chains)
+	return t.revocations.recheck(chains)
 }
 
 // certificates returns the certificates of a PEM file. There must be at least one.

@@ -11,11 +11,11 @@ const (
 	// frameBytes is the size of the buffer for each direction of a WebSocket. Frames may be
 	// larger than the buffer.
 	frameBytes = 2 << 10
-	// pingPauses is how many milliseconds a ping waits for a frame that is being written. They are counted, because
-	// a process may be held up for longer.
-	pingPauses = 1000
-	// partBytes is how much of a frame must have arrived before it is handled.
-	partBytes = 4 << 10
+	// maxPingWaitMillis is how many milliseconds a ping waits for a frame that is being written. The wait counts sleeps
+	// instead of reading the clock, because the whole process may stall for longer.
+	maxPingWaitMillis = 1000
+	// maxFrameReadBytes limits one read from a WebSocket, so that a large frame is handled before all of it has arrived.
+	maxFrameReadBytes = 4 << 10
 
 	// tlsBytes and webSocketBytes estimate the memory of TLS and WebSocket for an idle
 	// connection. TLS holds up to 16 KiB more if the client has sent records of that size.

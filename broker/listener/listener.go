@@ -92,7 +92,7 @@ func (r *Reserved) Listen() (*Listener, error) {
 		l.Listener, err = r.tcp.listen()
 		r.tcp = nil
 		if err == nil && l.isPlain() {
-			l.Listener, err = newBare(l.Listener)
+			l.Listener, err = newFDListener(l.Listener)
 		}
 	}
 	if err != nil {
@@ -135,16 +135,16 @@ func (l *Listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	proxied := l.proxied(nc.RemoteAddr())
+	proxied := l.isProxied(nc.RemoteAddr())
 	if !proxied && l.keys == nil && l.config.WebSocket == nil {
 		return nc, nil
 	}
-	return &conn{Conn: nc, raw: nc, listener: l, proxied: proxied, remote: remote(nc)}, nil
+	return &conn{Conn: nc, raw: nc, listener: l, proxied: proxied, remote: remoteAddr(nc)}, nil
 }
 
-// remote returns the client's address. Clients of a Unix socket have none, so it returns that
+// remoteAddr returns the client's address. Clients of a Unix socket have none, so it returns that
 // of the socket.
-func remote(nc net.Conn) net.Addr {
+func remoteAddr(nc net.Conn) net.Addr {
 	if _, ok := nc.(*net.UnixConn); ok {
 		return nc.LocalAddr()
 	}

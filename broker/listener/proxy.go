@@ -16,8 +16,8 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 )
 
-// header is the content of a PROXY header.
-type header struct {
+// proxyHeader is the content of a PROXY header.
+type proxyHeader struct {
 	// source is the client's address; nil if the proxy does not know it, or opened the
 	// connection itself.
 	source net.Addr
@@ -25,8 +25,8 @@ type header struct {
 	commonName string
 }
 
-// proxied reports whether connections from an address must begin with a PROXY header.
-func (l *Listener) proxied(from net.Addr) bool {
+// isProxied reports whether connections from an address must begin with a PROXY header.
+func (l *Listener) isProxied(from net.Addr) bool {
 	tcp, ok := from.(*net.TCPAddr)
 	if !ok {
 		return false
@@ -41,7 +41,7 @@ func (l *Listener) proxied(from net.Addr) bool {
 }
 
 // readProxy reads a header, which may arrive in pieces. rest is what was read after it.
-func readProxy(r io.Reader) (h header, rest []byte, err error) {
+func readProxy(r io.Reader) (h proxyHeader, rest []byte, err error) {
 	var b []byte
 	for {
 		n, err := proxyLength(b)
@@ -74,7 +74,7 @@ const (
 // needed to know it.
 func proxyLength(b []byte) (int, error) {
 	switch {
-	case begins(b, proxyproto.SIGV1):
+	case hasSignature(b, proxyproto.SIGV1):
 		line := b[:min(len(b), v1MaxBytes)]
 		if end := bytes.IndexByte(line, '\n'); end >= 0 {
 			return end + 1, nil
@@ -82,7 +82,7 @@ func proxyLength(b []byte) (int, error) {
 		if len(b) >= v1MaxBytes {
 			return 0, errors.New("PROXY header of version 1 is longer than 107 bytes")
 		}
-	case begins(b, proxyproto.SIGV2):
+	case hasSignature(b, proxyproto.SIGV2):
 		if len(b) < v2FixedBytes {
 			return 0, nil
 		}
@@ -97,15 +97,15 @@ func proxyLength(b []byte) (int, error) {
 	return 0, nil
 }
 
-// begins reports whether b begins with the signature. If b is shorter, it compares only that
+// hasSignature reports whether b begins with the signature. If b is shorter, it compares only that
 // part.
-func begins(b, signature []byte) bool {
+func hasSignature(b, signature []byte) bool {
 	n := min(len(b), len(signature))
 	return bytes.Equal(b[:n], signature[:n])
 }
 
 // parseProxy parses a complete header.
-func parseProxy(b []byte) (h header, err error) {
+func parseProxy(b []byte) (h proxyHeader, err error) {
 	if len(b) >= v2FixedBytes && b[0] == proxyproto.SIGV2[0] && b[13] == byte(proxyproto.UNSPEC) {
 		// The connection is of unknown kind. Then the spec allows us to use the address from
 		// which it comes. The library accepts an unknown kind only with the command LOCAL, so
@@ -136,8 +136,8 @@ func parseProxy(b []byte) (h header, err error) {
 	return h, nil
 }
 
-// kindOf returns kind, or FailedLost if the client has closed the connection.
-func kindOf(err error, kind string) string {
+// failureReason returns kind, or FailedLost if the client has closed the connection.
+func failureReason(err error, kind string) string {
 	var network net.Error
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, &network) || errors.Is(err, net.ErrClosed) {
 		return access.FailedLost

@@ -7,30 +7,30 @@ import (
 	"time"
 )
 
-// records is the connection below TLS. crypto/tls returns nothing of a record before all of it has arrived, and
-// a record has up to 16 KiB. On a slow line that may take longer than the client's Keep Alive. So records knows
-// when bytes of one that is not complete have arrived.
-type records struct {
+// recordTracker is the connection below TLS. crypto/tls returns nothing of a record before all of it has arrived,
+// and a record has up to 16 KiB. On a slow line that may take longer than the client's Keep Alive. So
+// recordTracker notes when bytes of an incomplete record arrive.
+type recordTracker struct {
 	net.Conn
 	head [5]byte // type, version and length of the record
 	got  int     // bytes of head that have arrived
-	left int     // bytes of the record behind head that have not
-	// at is when bytes of an incomplete record last arrived, as time since started; 0 if there is none.
-	at atomic.Int64
+	left int     // bytes of the record's body that have not arrived
+	// lastArrival is when bytes of an incomplete record last arrived, as time since started; 0 if there is none.
+	lastArrival atomic.Int64
 }
 
 var started = time.Now()
 
 // Read is part of net.Conn.
-func (r *records) Read(b []byte) (int, error) {
+func (r *recordTracker) Read(b []byte) (int, error) {
 	n, err := r.Conn.Read(b)
 	if n > 0 {
-		r.pass(b[:n])
+		r.track(b[:n])
 	}
 	return n, err
 }
 
-func (r *records) pass(b []byte) {
+func (r *recordTracker) track(b []byte) {
 	for len(b) > 0 {
 		if r.got < len(r.head) {
 			n := copy(r.head[r.got:], b)
@@ -46,15 +46,15 @@ func (r *records) pass(b []byte) {
 		}
 	}
 	if r.got == 0 {
-		r.at.Store(0)
+		r.lastArrival.Store(0)
 		return
 	}
-	r.at.Store(int64(time.Since(started)))
+	r.lastArrival.Store(int64(time.Since(started)))
 }
 
 // arriving returns when bytes of an incomplete record last arrived, zero if there is none.
-func (r *records) arriving() time.Time {
-	if at := r.at.Load(); at != 0 {
+func (r *recordTracker) arriving() time.Time {
+	if at := r.lastArrival.Load(); at != 0 {
 		return started.Add(time.Duration(at))
 	}
 	return time.Time{}

@@ -45,9 +45,9 @@ func reserveTCP(network, addr string) (*reservedTCP, error) {
 	return r, nil
 }
 
-// bind binds a socket to a. If a is an IPv6 address and alone is false, the socket also
+// bind binds a socket to a. If a is an IPv6 address and v6Only is false, the socket also
 // accepts IPv4 connections.
-func bind(a *net.TCPAddr, alone bool) (*reservedTCP, error) {
+func bind(a *net.TCPAddr, v6Only bool) (*reservedTCP, error) {
 	family, sa, err := sockaddr(a)
 	if err != nil {
 		return nil, err
@@ -59,14 +59,14 @@ func bind(a *net.TCPAddr, alone bool) (*reservedTCP, error) {
 	r := &reservedTCP{fd: fd}
 	if family == unix.AF_INET6 {
 		only := 1
-		if !alone {
+		if !v6Only {
 			only = 0
 		}
 		err = os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, only))
 	}
 	if err == nil {
 		err = unix.Bind(fd, sa)
-		if err == unix.EADDRINUSE && reuse(fd) == nil {
+		if err == unix.EADDRINUSE && setReuseAddr(fd) == nil {
 			// Old connections of an earlier process may still occupy the port. SO_REUSEADDR
 			// is only set in this case, because it also lets other processes bind the port.
 			err = unix.Bind(fd, sa)
@@ -115,16 +115,16 @@ func boundTo(fd int, a *net.TCPAddr) (net.Addr, error) {
 	return bound, nil
 }
 
-// reuse allows a socket to be bound although old connections use its port. It also allows
+// setReuseAddr allows a socket to be bound although old connections use its port. It also allows
 // that to other sockets later.
-func reuse(fd int) error {
+func setReuseAddr(fd int) error {
 	return os.NewSyscallError("setsockopt", unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1))
 }
 
 // listen replaces the socket by a listener.
 func (r *reservedTCP) listen() (net.Listener, error) {
 	defer r.close()
-	if err := reuse(r.fd); err != nil {
+	if err := setReuseAddr(r.fd); err != nil {
 		return nil, fmt.Errorf("listen tcp %s: %w", r.addr, err)
 	}
 	lc := net.ListenConfig{KeepAlive: -1, Control: setOptions}
@@ -132,9 +132,9 @@ func (r *reservedTCP) listen() (net.Listener, error) {
 	return lc.Listen(context.Background(), r.network, r.addr.String())
 }
 
-// notSent is how many bytes the kernel takes for a client before it has sent them. With more, a slow
+// maxUnsentBytes is how many unsent bytes the kernel buffers for a client. With a larger buffer, a slow
 // client that reads all the time would seem to read nothing for a minute.
-const notSent = 128 << 10
+const maxUnsentBytes = 128 << 10
 
 // setOptions sets what connections inherit from the socket on which they arrive. That saves five
 // system calls for each of them.
@@ -149,7 +149,7 @@ func setOptions(_, _ string, c syscall.RawConn) error {
 		set(unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, int(keepAlive.Interval/time.Second))
 		set(unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAlive.Count)
 		set(unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-		set(unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, notSent)
+		set(unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes)
 	})
 	return errors.Join(err, failed)
 }

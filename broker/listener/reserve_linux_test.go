@@ -19,7 +19,7 @@ func TestOptions(t *testing.T) {
 		}
 		l, err := r.listen()
 		if err == nil {
-			l, err = newBare(l)
+			l, err = newFDListener(l)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -31,7 +31,7 @@ func TestOptions(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		fd, from, err := l.(*bare).AcceptSocket()
+		fd, from, err := l.(*fdListener).AcceptSocket()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,8 +26,8 @@ func (r *reservedTCP) listen() (net.Listener, error) { return listenTCP(r.networ
 
 func (r *reservedTCP) close() {}
 
-// newBare returns l: only on Linux connections are served without a net.Conn.
-func newBare(l net.Listener) (net.Listener, error) { return l, nil }
+// newFDListener returns l: only on Linux connections are served without a net.Conn.
+func newFDListener(l net.Listener) (net.Listener, error) { return l, nil }
 
 func listenTCP(network, addr string) (net.Listener, error) {
 	lc := net.ListenConfig{KeepAliveConfig: keepAlive}

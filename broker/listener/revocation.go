@@ -20,8 +20,8 @@ type revocations struct {
 	lists map[string][]*revocationList
 	// issuers has for each configured CA the configured ones that have signed it.
 	issuers map[string][]*x509.Certificate
-	// hasOwn says that a configured CA has signed one of the lists.
-	hasOwn bool
+	// hasConfiguredSigner says that a configured CA has signed one of the lists.
+	hasConfiguredSigner bool
 }
 
 // readRevocations reads the lists for the configured CAs, and for those below them.
@@ -44,8 +44,8 @@ func readRevocations(file []byte, authorities []*x509.Certificate) (*revocations
 	}
 	for _, l := range lists {
 		switch named := byName[string(l.RawIssuer)]; {
-		case slices.ContainsFunc(named, l.isBy):
-			r.hasOwn = true
+		case slices.ContainsFunc(named, l.isSignedBy):
+			r.hasConfiguredSigner = true
 		case len(named) > 0:
 			return nil, fmt.Errorf("list of %q: none of the client authorities has signed it: %w", l.Issuer, l.CheckSignatureFrom(named[0]))
 		case slices.ContainsFunc(authorities, func(a *x509.Certificate) bool { return bytes.Equal(a.RawIssuer, l.RawIssuer) }):
@@ -80,8 +80,8 @@ func (r *revocations) admit(chains [][]*x509.Certificate, now time.Time) (err er
 	return err
 }
 
-// keep is admit for a client that is connected. A list that is missing or late ends no connection.
-func (r *revocations) keep(chains [][]*x509.Certificate) (err error) {
+// recheck is admit for a connected client. A missing or outdated list does not end a connection.
+func (r *revocations) recheck(chains [][]*x509.Certificate) (err error) {
 	for _, path := range r.paths(chains) {
 		if err = r.checkRevoked(path); err == nil {
 			return nil
@@ -125,8 +125,8 @@ func (r *revocations) appendPaths(paths [][]*x509.Certificate, chain []*x509.Cer
 func (r *revocations) listsOf(c, issuer *x509.Certificate) (latest []*revocationList) {
 	all := r.lists[string(c.RawIssuer)]
 	for _, l := range all {
-		isReplaced := slices.ContainsFunc(all, func(later *revocationList) bool { return later.replaces(l) && later.isBy(issuer) })
-		if l.isBy(issuer) && !isReplaced {
+		isReplaced := slices.ContainsFunc(all, func(later *revocationList) bool { return later.replaces(l) && later.isSignedBy(issuer) })
+		if l.isSignedBy(issuer) && !isReplaced {
 			latest = append(latest, l)
 		}
 	}

@@ -47,7 +47,8 @@ func UnusedPort() (int, error) {
 	return 0, fmt.Errorf("no unused port from %d to %d", low, high-1)
 }
 
-// reservePort takes a name for this port that only one process can have, until it ends.
+// reservePort binds an abstract Unix socket named after the port. Only one process can hold that name, and it holds it
+// until it exits.
 func reservePort(port int) bool {
 	if runtime.GOOS != "linux" { // only Linux has names for sockets that are not files
 		return true

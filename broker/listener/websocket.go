@@ -34,17 +34,17 @@ type WebSocket struct {
 // MQTT 3.1 clients.
 var subprotocols = []string{"mqtt", "mqttv3.1"}
 
-// frames presents a WebSocket as a stream of bytes. Each Write sends one binary frame.
-type frames struct {
+// webSocketConn presents a WebSocket as a stream of bytes. Each Write sends one binary frame.
+type webSocketConn struct {
 	net.Conn
 	ws      *websocket.Conn
 	writing atomic.Bool
 }
 
 // canAnswer reports whether no frame is being written. A client may send a ping as soon as it has read a
-// frame, and the write of that frame has not returned yet. So canAnswer waits for up to pingPauses milliseconds.
-func (f *frames) canAnswer() bool {
-	for range pingPauses {
+// frame, and the write of that frame has not returned yet. So canAnswer waits for up to maxPingWaitMillis milliseconds.
+func (f *webSocketConn) canAnswer() bool {
+	for range maxPingWaitMillis {
 		if !f.writing.Load() {
 			return true
 		}
@@ -55,10 +55,12 @@ func (f *frames) canAnswer() bool {
 
 // Read is part of net.Conn. The library returns only when a frame has ended or b is full. On a slow line that
 // may take longer than the client's Keep Alive, so b must be small.
-func (f *frames) Read(b []byte) (int, error) { return f.Conn.Read(b[:min(len(b), partBytes)]) }
+func (f *webSocketConn) Read(b []byte) (int, error) {
+	return f.Conn.Read(b[:min(len(b), maxFrameReadBytes)])
+}
 
 // Write is part of net.Conn.
-func (f *frames) Write(b []byte) (int, error) {
+func (f *webSocketConn) Write(b []byte) (int, error) {
 	f.writing.Store(true)
 	defer f.writing.Store(false)
 	return f.Conn.Write(b)
@@ -66,12 +68,12 @@ func (f *frames) Write(b []byte) (int, error) {
 
 // accept answers the HTTP request for a WebSocket. certified says that the client has shown a
 // certificate.
-func (w *WebSocket) accept(nc net.Conn, certified bool) (*frames, error) {
+func (w *WebSocket) accept(nc net.Conn, certified bool) (*webSocketConn, error) {
 	limited := &io.LimitedReader{R: nc, N: maxRequestBytes}
 	in := bufio.NewReaderSize(limited, frameBytes)
 	if first, err := in.Peek(1); err == nil && (first[0] < 'A' || first[0] > 'Z') {
 		first, _ = in.Peek(min(in.Buffered(), 8))
-		return nil, fmt.Errorf("%s on a WebSocket listener", guess(first))
+		return nil, fmt.Errorf("%s on a WebSocket listener", guessProtocol(first))
 	}
 	if w.Path == "" {
 		addSlash(in, limited)
@@ -83,16 +85,16 @@ func (w *WebSocket) accept(nc net.Conn, certified bool) (*frames, error) {
 		}
 		return nil, fmt.Errorf("read WebSocket request: %w", err)
 	}
-	a := &answer{nc: nc, in: in, header: make(http.Header)}
+	a := &responseWriter{nc: nc, in: in, header: make(http.Header)}
 	if refused := w.check(a, r); refused != nil {
 		return nil, errors.Join(refused, a.flush())
 	}
 	if host := (&url.URL{Host: r.Host}).Hostname(); len(w.Origins) > 0 && host != "localhost" && net.ParseIP(host) == nil {
-		// The library accepts pages of the host that the client has asked for. But a page can let a name of its
-		// own point to this listener.
+		// The library accepts pages from the host that the client has asked for. But a page can point a name of
+		// its own at this listener (DNS rebinding).
 		r.Host = "(see origins)"
 	}
-	f := &frames{}
+	f := &webSocketConn{}
 	f.ws, err = websocket.Accept(a, r, &websocket.AcceptOptions{
 		Subprotocols:       subprotocols,
 		InsecureSkipVerify: len(w.Origins) == 0 && !certified,
@@ -105,8 +107,8 @@ func (w *WebSocket) accept(nc net.Conn, certified bool) (*frames, error) {
 	if err != nil {
 		return nil, errors.Join(err, a.flush())
 	}
-	// The library sets a finalizer, and removes it when it closes the connection. But conn.Close does that. A WebSocket refers
-	// to itself, and Go never frees a cycle with a finalizer.
+	// The library sets a finalizer, and removes it when it closes the connection. But conn.Close closes the connection without
+	// the library. A WebSocket refers to itself, and Go never frees a cycle with a finalizer.
 	runtime.SetFinalizer(f.ws, nil)
 	f.Conn = websocket.NetConn(context.Background(), f.ws, websocket.MessageBinary)
 	return f, nil
@@ -126,7 +128,7 @@ func addSlash(in *bufio.Reader, rest io.Reader) {
 
 // check refuses requests that the library would accept: for another path, or without a
 // subprotocol for MQTT.
-func (w *WebSocket) check(a *answer, r *http.Request) error {
+func (w *WebSocket) check(a *responseWriter, r *http.Request) error {
 	if w.Path != "" && r.URL.Path != w.Path {
 		http.Error(a, fmt.Sprintf("Nothing is here. MQTT over WebSocket is at %s.", w.Path), http.StatusNotFound)
 		return fmt.Errorf("request for %q; WebSockets are at %s", r.URL.Path, w.Path)
@@ -149,14 +151,14 @@ func (w *WebSocket) check(a *answer, r *http.Request) error {
 
 // CloseWrite closes the WebSocket and waits for the client to close it too, because nothing
 // can be read after that. Closing the connection from NetConn interrupts it.
-func (f *frames) CloseWrite() error {
+func (f *webSocketConn) CloseWrite() error {
 	_ = f.ws.Close(websocket.StatusNormalClosure, "")
 	return net.ErrClosed
 }
 
-// answer is the http.ResponseWriter of one request. Hijack sends the switch to WebSocket, and
+// responseWriter is the http.ResponseWriter of one request. Hijack sends the switch to WebSocket, and
 // flush sends any other response.
-type answer struct {
+type responseWriter struct {
 	nc     net.Conn
 	in     *bufio.Reader
 	header http.Header
@@ -164,21 +166,21 @@ type answer struct {
 	body   bytes.Buffer
 }
 
-func (a *answer) Header() http.Header { return a.header }
+func (a *responseWriter) Header() http.Header { return a.header }
 
-func (a *answer) WriteHeader(status int) {
+func (a *responseWriter) WriteHeader(status int) {
 	if a.status == 0 {
 		a.status = status
 	}
 }
 
-func (a *answer) Write(p []byte) (int, error) {
+func (a *responseWriter) Write(p []byte) (int, error) {
 	a.WriteHeader(http.StatusOK)
 	return a.body.Write(p)
 }
 
 // Hijack is part of http.Hijacker.
-func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err := a.write(); err != nil {
 		return nil, nil, err
 	}
@@ -186,7 +188,7 @@ func (a *answer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 }
 
 // flush sends the whole response. The connection must be closed after it.
-func (a *answer) flush() error {
+func (a *responseWriter) flush() error {
 	if a.status == http.StatusSwitchingProtocols {
 		return nil
 	}
@@ -195,7 +197,7 @@ func (a *answer) flush() error {
 	return a.write()
 }
 
-func (a *answer) write() error {
+func (a *responseWriter) write() error {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "HTTP/1.1 %d %s\r\n", a.status, http.StatusText(a.status))
 	_ = a.header.Write(&b) // writing to a bytes.Buffer cannot fail
