@@ -68,30 +68,30 @@ func rankOf(t reflect.Type) int {
 	return rank
 }
 
-// hand has the locks that one goroutine holds, or waits for. Only that goroutine uses it.
-type hand struct {
+// lockSet has the locks that one goroutine holds, or waits for. Only that goroutine uses it.
+type lockSet struct {
 	goroutine atomic.Int64 // its id, 0 if it holds no lock
-	locks     []held       // in the order of their ranks
+	locks     []heldLock   // in the order of their ranks
 }
 
-type held struct {
+type heldLock struct {
 	owner reflect.Type
 	rank  int
 	place [1]uintptr // where it was taken
 }
 
-// hands are indexed by the last bits of the goroutine's id. Ids are given out in turn, so two
-// goroutines that hold locks at the same time rarely share an index. If they do, the later one is
-// not checked. There is no common lock, because it would order the goroutines, and the race
-// detector would miss data races. go:norace saves a third of the time: the data of a hand passes
-// from one goroutine to the next by its atomic field.
-var hands [1 << 14]hand
+// lockSets are indexed by the last bits of the goroutine's id. Ids are sequential, so two goroutines
+// that hold locks at the same time rarely share an index. If they do, the later one is not
+// checked. There is no common lock, because it would order the goroutines, and the race detector
+// would miss data races. go:norace saves a third of the time; it is safe because the atomic field
+// hands a lockSet from one goroutine to the next.
+var lockSets [1 << 14]lockSet
 
 //go:norace
 func take(owner reflect.Type) {
-	now := held{owner: owner, rank: rankOf(owner)}
+	now := heldLock{owner: owner, rank: rankOf(owner)}
 	id := goid.Get()
-	h := &hands[id%int64(len(hands))]
+	h := &lockSets[id%int64(len(lockSets))]
 	if h.goroutine.Load() != id && !h.goroutine.CompareAndSwap(0, id) {
 		return
 	}
@@ -107,7 +107,7 @@ func take(owner reflect.Type) {
 //go:norace
 func release(owner reflect.Type) {
 	id := goid.Get()
-	h := &hands[id%int64(len(hands))]
+	h := &lockSets[id%int64(len(lockSets))]
 	if h.goroutine.Load() != id {
 		return
 	}
@@ -123,7 +123,7 @@ func release(owner reflect.Type) {
 }
 
 // where says where the lock was taken.
-func (l *held) where() string {
+func (l *heldLock) where() string {
 	f, _ := runtime.CallersFrames(l.place[:]).Next()
 	return fmt.Sprintf("%s (%s:%d)", f.Function[strings.LastIndexByte(f.Function, '/')+1:], filepath.Base(f.File), f.Line)
 }
@@ -132,7 +132,7 @@ func (l *held) where() string {
 // be done then.
 func NoneHeld(during string) {
 	id := goid.Get()
-	if h := &hands[id%int64(len(hands))]; h.goroutine.Load() == id {
+	if h := &lockSets[id%int64(len(lockSets))]; h.goroutine.Load() == id {
 		last := h.locks[len(h.locks)-1]
 		panic(fmt.Sprintf("lockorder: %s begins while the goroutine holds the lock of %s, which it took in %s", during, order[last.rank], last.where()))
 	}
