@@ -6,44 +6,44 @@ import (
 )
 
 const (
-	// quietEvery is the least time between two looks of quiet. A process that allocates less than
-	// quietBytes between them, and less than a quietPart of its heap, is quiet.
-	quietEvery = time.Second
-	quietBytes = 512 << 10
-	quietPart  = 64
-	// burstBytes is how much a burst must have allocated, and half of the heap, before it is
-	// worth a garbage collection to give the memory back.
-	burstBytes = 8 << 20
+	// burstCheckInterval is the shortest time between two checks of burstDetector. A process is quiet if it
+	// allocates less than quietBytes plus 1/quietHeapDivisor of its heap between two checks.
+	burstCheckInterval = time.Second
+	quietBytes         = 512 << 10
+	quietHeapDivisor   = 64
+	// minBurstBytes is the least that a burst must allocate to be worth a garbage collection that returns
+	// the memory. The burst must also reach half of the heap.
+	minBurstBytes = 8 << 20
 )
 
-// quiet finds out when a burst is over, for example of clients that all connect again. Then up to
+// burstDetector finds out when a burst is over, for example of clients that all connect again. Then up to
 // half of the heap is garbage, which the runtime would keep for the next burst. While nothing
 // happens, a garbage collection disturbs nobody, and the system gets the memory back.
 //
 // Slow allocations do not count, so a process with a steady low load does not collect more often.
-type quiet struct {
-	allocated uint64 // by the process, at the last look
+type burstDetector struct {
+	allocated uint64 // by the process, at the last check
 	burst     uint64 // allocated while the process was not quiet, since the last collection
 }
 
-// isTime reports whether the memory should be given back now. allocated is how many bytes the
+// shouldRelease reports whether the memory should be given back now. allocated is how many bytes the
 // process has allocated so far, live the size of its heap after the last garbage collection.
-func (q *quiet) isTime(allocated, live uint64) bool {
+func (q *burstDetector) shouldRelease(allocated, live uint64) bool {
 	grown := allocated - q.allocated
 	q.allocated = allocated
-	if grown > quietBytes+live/quietPart {
+	if grown > quietBytes+live/quietHeapDivisor {
 		q.burst += grown
 		return false
 	}
-	if q.burst < max(burstBytes, live/2) {
+	if q.burst < max(minBurstBytes, live/2) {
 		return false
 	}
 	q.burst = 0
 	return true
 }
 
-// allocations returns a function that returns the arguments for isTime.
-func allocations() func() (allocated, live uint64) {
+// newAllocationReader returns a function that reads the arguments for shouldRelease.
+func newAllocationReader() func() (allocated, live uint64) {
 	samples := []gauges.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	return func() (allocated, live uint64) {
 		gauges.Read(samples)

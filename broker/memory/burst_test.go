@@ -19,10 +19,10 @@ func TestQuiet(t *testing.T) {
 		{"small part of the heap", 4096 * mib, []uint64{100 * mib, 1000}, ".."},
 		{"steady low load", 1024 * mib, []uint64{16 * mib, 16 * mib, 16 * mib, 16 * mib, 16 * mib, 16 * mib}, "......"},
 	} {
-		q, allocated, got := quiet{}, uint64(0), ""
+		q, allocated, got := burstDetector{}, uint64(0), ""
 		for _, grown := range test.grown {
 			allocated += grown
-			if q.isTime(allocated, test.live) {
+			if q.shouldRelease(allocated, test.live) {
 				got += "F"
 			} else {
 				got += "."

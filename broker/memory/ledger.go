@@ -2,9 +2,9 @@ package memory
 
 import "sync/atomic"
 
-// accountStep is by how much the memory of one kind that a connection holds may differ from
+// reportThresholdBytes is by how much the memory of one kind that a connection holds may differ from
 // what the Ledger knows. So a message that comes and goes causes no update.
-const accountStep = 4 << 10
+const reportThresholdBytes = 4 << 10
 
 // Ledger counts the memory that this node holds for its connections, in bytes by kind. Each
 // connection has an Account with its own sum.
@@ -36,15 +36,15 @@ const (
 	Queue                     // QoS 1 and 2 messages that are not sent or not acknowledged
 	Replays                   // retained messages for new subscriptions
 	Packets                   // incomplete packets, also before CONNECT
-	Connect                   // being decided; later the Will of a transient session
+	Connect                   // a CONNECT that is being decided; later the Will of a transient session
 	Transports                // buffers of TLS and WebSocket
 	Subscriptions             // of transient sessions
 	Aliases                   // Topic Aliases in both directions
 	Connections               // the fixed memory of each connection
 	Kinds
 
-	moving = Packets                 // the kinds before it are for Report
-	single = Subscriptions - Packets // this many kinds, from Packets on, are for Keep
+	numReportKinds = Packets                 // the kinds before it are for Report
+	numKeepKinds   = Subscriptions - Packets // this many kinds, from Packets on, are for Keep
 )
 
 // Names are the names of the kinds in metrics.
@@ -55,9 +55,9 @@ var Names = [Kinds]string{"output", "incoming", "queue", "replays", "packets", "
 type Account struct {
 	sum atomic.Int64
 	// reported holds the values that Report has passed to the Ledger; nil if there are none.
-	reported *[moving]int
+	reported *[numReportKinds]int
 	// kept holds the values that Keep has passed to the Ledger.
-	kept [single]int32
+	kept [numKeepKinds]int32
 }
 
 // Sum returns the bytes that the connection holds. Sum and Hold may be called at any time
@@ -85,16 +85,16 @@ func (a *Account) Keep(l *Ledger, kind Kind, size int) {
 func (a *Account) Kept(kind Kind) int { return int(a.kept[kind-Packets]) }
 
 // Report sets the size of a kind that changes with every message, such as the queue. It
-// updates the Ledger only if the change is larger than accountStep. So a message that comes
+// updates the Ledger only if the change is larger than reportThresholdBytes. So a message that comes
 // and goes costs only a comparison, but a connection may hold that much without being
 // counted. The caller holds the connection's lock.
 func (a *Account) Report(l *Ledger, kind Kind, bytes int) {
 	known := a.Reported(kind)
-	if d := bytes - known; d <= accountStep && d >= -accountStep && (bytes != 0 || known == 0) {
+	if d := bytes - known; d <= reportThresholdBytes && d >= -reportThresholdBytes && (bytes != 0 || known == 0) {
 		return
 	}
 	if a.reported == nil {
-		a.reported = new([moving]int)
+		a.reported = new([numReportKinds]int)
 	}
 	a.reported[kind] = bytes
 	a.Hold(l, kind, bytes-known)
@@ -112,7 +112,7 @@ func (a *Account) Reported(kind Kind) int {
 // Close subtracts everything that Keep and Report have added. Nobody may use the Account
 // after it.
 func (a *Account) Close(l *Ledger) {
-	for kind := Packets; kind < Packets+single; kind++ {
+	for kind := Packets; kind < Packets+numKeepKinds; kind++ {
 		a.Keep(l, kind, 0)
 	}
 	if a.reported != nil {

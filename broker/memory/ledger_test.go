@@ -7,14 +7,14 @@ import (
 )
 
 // Whatever is noted, in whatever order: ledger and account agree, the ledger knows each kind to
-// within accountStep, and nothing stays.
+// within reportThresholdBytes, and nothing stays.
 func TestAccount(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var l Ledger
 		var a Account
 		var held int
-		var moves [moving]int
-		size := rapid.IntRange(0, 3*accountStep)
+		var moves [numReportKinds]int
+		size := rapid.IntRange(0, 3*reportThresholdBytes)
 		t.Repeat(map[string]func(*rapid.T){
 			"hold": func(t *rapid.T) {
 				n := size.Draw(t, "bytes")
@@ -22,7 +22,7 @@ func TestAccount(t *testing.T) {
 				a.Hold(&l, Aliases, n)
 			},
 			"keep": func(t *rapid.T) {
-				kind := Packets + Kind(rapid.IntRange(0, int(single)-1).Draw(t, "kind"))
+				kind := Packets + Kind(rapid.IntRange(0, int(numKeepKinds)-1).Draw(t, "kind"))
 				n := size.Draw(t, "bytes")
 				a.Keep(&l, kind, n)
 				if a.Kept(kind) != n || l[kind].Load() != int64(n) {
@@ -30,7 +30,7 @@ func TestAccount(t *testing.T) {
 				}
 			},
 			"report": func(t *rapid.T) {
-				kind := Kind(rapid.IntRange(0, int(moving)-1).Draw(t, "kind"))
+				kind := Kind(rapid.IntRange(0, int(numReportKinds)-1).Draw(t, "kind"))
 				moves[kind] = size.Draw(t, "bytes")
 				a.Report(&l, kind, moves[kind])
 			},
@@ -39,7 +39,7 @@ func TestAccount(t *testing.T) {
 					t.Fatalf("the account has %d, the ledger %d", a.Sum(), l.Sum())
 				}
 				for kind, n := range moves {
-					if d := n - a.Reported(Kind(kind)); d > accountStep || d < -accountStep || n == 0 && d != 0 {
+					if d := n - a.Reported(Kind(kind)); d > reportThresholdBytes || d < -reportThresholdBytes || n == 0 && d != 0 {
 						t.Fatalf("%s: the ledger knows of %d, there are %d", Names[kind], a.Reported(Kind(kind)), n)
 					}
 				}

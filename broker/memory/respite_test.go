@@ -40,12 +40,12 @@ func TestRespite(t *testing.T) {
 		if used, cycles = step.used, step.cycles; step.asked {
 			m.PutOffCollection()
 		}
-		if m.look(now); gauge("/gc/gogc:percent") != usual+step.more {
+		if m.check(now); gauge("/gc/gogc:percent") != usual+step.more {
 			t.Errorf("%s: GOGC is %d, want %d", step.name, gauge("/gc/gogc:percent"), usual+step.more)
 		}
 	}
 	forced := gauge("/gc/cycles/forced:gc-cycles")
-	m.look(now.Add(respiteTime + tick))
+	m.check(now.Add(respiteTime + tick))
 	for late := time.Now().Add(2 * time.Minute); gauge("/gc/cycles/forced:gc-cycles") == forced; runtime.Gosched() {
 		if time.Now().After(late) {
 			t.Fatal("no collection ends the respite")

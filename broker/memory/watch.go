@@ -17,29 +17,29 @@ const (
 	// tick is how often memory is measured (≈ 1 µs). At full speed the node receives some ten
 	// MiB between two measurements.
 	tick = 100 * time.Millisecond
-	// quietTick replaces tick while the process allocates little. The heartbeats of a cluster have the
-	// same beat. To wake an idle process only for a measurement costs much more than the measurement.
+	// quietTick replaces tick while the process allocates little. It equals the heartbeat interval of
+	// a cluster. Waking an idle process only for a measurement costs much more than the measurement.
 	quietTick = 150 * time.Millisecond
-	// portion is for how many ticks a publisher is not read while memory is short. After that
+	// pauseTicks is the number of ticks for which a publisher is paused while memory is short. After that
 	// it may send transport.ChunkBytes again.
-	portion = 5
+	pauseTicks = 5
 	// collectAfter is the longest time without a garbage collection while memory is short.
 	// After it one is started.
 	collectAfter = 2 * time.Second
-	// shedEvery is the time between two rounds of closing clients. It is long enough for a
+	// shedInterval is the time between two rounds of closing clients. It is long enough for a
 	// garbage collection to show how much memory the last round has freed.
-	shedEvery = time.Second
+	shedInterval = time.Second
 	// Patience is how long new clients may be refused before the slowest clients are closed.
 	// It is longer than a burst.
 	Patience = 10 * time.Second
 	// Worth is the smallest amount of memory for which a client is closed. It is more than
 	// any idle connection holds.
 	Worth = 32 << 10
-	// weight is the factor for the memory of connections in felt.
-	weight = 3
-	// back is how far memory must drop below the mark of a level before the level ends, as a
-	// part of the limit.
-	back = .04
+	// connectionWeight is the factor for the memory of connections in pressureBytes.
+	connectionWeight = 3
+	// hysteresis is how far memory must drop below the threshold of a level before the level ends, as a
+	// fraction of the limit.
+	hysteresis = .04
 )
 
 // The levels of memory shortage. Each one includes the measures of the levels before it.
@@ -62,15 +62,15 @@ const (
 	CloseHeaviest
 )
 
-var levels = [...]string{"enough", "refuse_connects", "pause_publishers", "drop_qos0", "close_slowest"}
+var levelNames = [...]string{"enough", "refuse_connects", "pause_publishers", "drop_qos0", "close_slowest"}
 
-// marks are the parts of the limit at which the levels begin. A level ends when memory is
-// below its mark by back. The garbage collector needs the memory above the last mark: near
-// the limit it would use all processors.
+// thresholds are the fractions of the limit at which the levels begin. A level ends when memory is
+// below its threshold minus hysteresis. The garbage collector needs the memory above the last
+// threshold: near the limit it would use all processors.
 //
-// The levels free memory by closing connections. Memory that does not depend on connections,
-// such as durable sessions, must not make the node refuse clients for ever: see felt.
-var marks = [...]float64{0, .70, .78, .84, .90}
+// The levels free memory by closing connections. Memory that does not depend on connections, such
+// as durable sessions, must not make the node refuse clients for ever: see pressureBytes.
+var thresholds = [...]float64{0, .70, .78, .84, .90}
 
 // Config configures a Watch.
 type Config struct {
@@ -88,7 +88,7 @@ type Config struct {
 	Scarce func(bool)
 	// DropCaches is called while memory is short.
 	DropCaches func()
-	// Rest is called when a burst of work is over: what only a busy process needs may go.
+	// Rest is called when a burst of work is over, to free memory that only a busy process needs.
 	Rest func()
 }
 
@@ -126,20 +126,20 @@ type Watch struct {
 
 // state is what Run keeps from one measurement to the next.
 type state struct {
-	cycles    uint64    // garbage collections at the last measurement
-	collected time.Time // when cycles last changed
-	shed      time.Time // when clients were last closed
-	enough    time.Time // the last measurement with enough memory
-	respite   respite
+	cycles     uint64    // garbage collections at the last measurement
+	lastGC     time.Time // when cycles last changed
+	lastShed   time.Time // when clients were last closed
+	lastEnough time.Time // the last measurement with enough memory
+	respite    respite
 }
 
 // New returns a Watch that does nothing until Run.
 func New(c Config) *Watch {
 	now := time.Now()
-	m := &Watch{config: c, state: state{collected: now, enough: now}}
+	m := &Watch{config: c, state: state{lastGC: now, lastEnough: now}}
 	m.limit.Store(c.Limit)
 	if m.config.Used == nil {
-		process := used()
+		process := newUsageReader()
 		m.config.Used = func() (bytes, held, cycles uint64) {
 			bytes, cycles = process()
 			return bytes, uint64(max(c.Ledger.Sum(), 0)), cycles
@@ -172,17 +172,17 @@ func (m *Watch) Run(done <-chan struct{}) {
 	timer := time.NewTimer(tick)
 	defer timer.Stop()
 	defer m.state.respite.end()
-	q, measure, before := quiet{}, allocations(), uint64(0)
+	q, measure, before := burstDetector{}, newAllocationReader(), uint64(0)
 	for n := 1; ; n++ {
 		select {
 		case now := <-timer.C:
-			m.look(now)
+			m.check(now)
 			allocated, live := measure()
-			if n%int(quietEvery/tick) == 0 && q.isTime(allocated, live) {
-				go m.rest()
+			if n%int(burstCheckInterval/tick) == 0 && q.shouldRelease(allocated, live) {
+				go m.releaseMemory()
 			}
-			if n%portion == 0 {
-				m.readOn()
+			if n%pauseTicks == 0 {
+				m.resumeReading()
 			}
 			every := tick
 			if allocated-before < quietBytes && m.Level() == 0 {
@@ -196,78 +196,80 @@ func (m *Watch) Run(done <-chan struct{}) {
 	}
 }
 
-// rest gives the memory of a burst back to the system.
-func (m *Watch) rest() {
+// releaseMemory gives the memory of a burst back to the system.
+func (m *Watch) releaseMemory() {
 	m.config.Rest()
 	debug.FreeOSMemory()
 }
 
-// look measures the memory once and acts on the result.
-func (m *Watch) look(now time.Time) {
+// check measures the memory once and acts on the result.
+func (m *Watch) check(now time.Time) {
 	used, held, cycles := m.config.Used()
 	m.last.Store(used)
 	m.state.respite.look(now, m.putOff.Swap(false), used, m.Limit(), cycles)
-	m.scarce.Store(m.part(used) >= marks[RefuseConnects] || m.scarce.Load() && m.part(used) >= marks[RefuseConnects]-back)
+	m.scarce.Store(m.fractionOfLimit(used) >= thresholds[RefuseConnects] || m.scarce.Load() && m.fractionOfLimit(used) >= thresholds[RefuseConnects]-hysteresis)
 	m.config.Scarce(m.scarce.Load())
-	level := m.at(m.felt(used, held))
+	level := m.levelFor(m.pressureBytes(used, held))
 	if was := m.level.Swap(level); was != level {
-		m.config.Log.Warn("memory pressure has changed", "now", levels[level], "was", levels[was], "used", used, "limit", m.Limit())
+		m.config.Log.Warn("memory pressure has changed", "now", levelNames[level], "was", levelNames[was], "used", used, "limit", m.Limit())
 		if level < PausePublishers {
-			m.readOn()
+			m.resumeReading()
 		}
 	}
 	if cycles != m.state.cycles {
-		m.state.cycles, m.state.collected = cycles, now
+		m.state.cycles, m.state.lastGC = cycles, now
 	}
 	if level == Enough {
-		m.state.enough = now
+		m.state.lastEnough = now
 		return
 	}
-	m.config.DropCaches()                          // caches are the first to be emptied
-	if now.Sub(m.state.collected) > collectAfter { // shows what has been freed
-		m.state.collected = now
+	m.config.DropCaches()                       // caches are the first to be emptied
+	if now.Sub(m.state.lastGC) > collectAfter { // shows what has been freed
+		m.state.lastGC = now
 		go runtime.GC()
 	}
-	mark := marks[level] - back
-	lasts := now.Sub(m.state.enough) > Patience
-	if lasts {
-		mark = marks[RefuseConnects] - back
+	threshold := thresholds[level] - hysteresis
+	tooLong := now.Sub(m.state.lastEnough) > Patience
+	if tooLong {
+		threshold = thresholds[RefuseConnects] - hysteresis
 	}
-	if (level == CloseHeaviest || lasts) && now.Sub(m.state.shed) >= shedEvery {
-		m.state.shed = now
-		m.closeHeaviest(now, m.excess(used, held, mark))
+	if (level == CloseHeaviest || tooLong) && now.Sub(m.state.lastShed) >= shedInterval {
+		m.state.lastShed = now
+		m.closeHeaviest(now, m.excess(used, held, threshold))
 	}
 }
 
-// felt returns the number of bytes that determines the level. used is the memory in use, held
+// pressureBytes returns the number of bytes that determines the level. used is the memory in use, held
 // the part of it that connections hold. Connections must hold a fifteenth of the limit before
 // the first level can begin, and two fifteenths before the last one, no matter how much other
 // memory is in use.
-func (m *Watch) felt(used, held uint64) uint64 { return min(used, m.Limit()/2+weight*held) }
-
-// excess returns how many bytes connections must free for felt to drop below a mark.
-func (m *Watch) excess(used, held uint64, mark float64) int {
-	most := int(mark * float64(m.Limit()))
-	return min(int(used)-most, (int(m.Limit()/2+weight*held)-most)/weight)
+func (m *Watch) pressureBytes(used, held uint64) uint64 {
+	return min(used, m.Limit()/2+connectionWeight*held)
 }
 
-func (m *Watch) part(bytes uint64) float64 { return float64(bytes) / float64(m.Limit()) }
+// excess returns how many bytes connections must free for pressureBytes to drop below a threshold.
+func (m *Watch) excess(used, held uint64, threshold float64) int {
+	most := int(threshold * float64(m.Limit()))
+	return min(int(used)-most, (int(m.Limit()/2+connectionWeight*held)-most)/connectionWeight)
+}
 
-// at returns the new level for a result of felt.
-func (m *Watch) at(felt uint64) int32 {
+func (m *Watch) fractionOfLimit(bytes uint64) float64 { return float64(bytes) / float64(m.Limit()) }
+
+// levelFor returns the new level for a result of pressureBytes.
+func (m *Watch) levelFor(pressure uint64) int32 {
 	level := m.level.Load()
-	part := m.part(felt)
-	for level < CloseHeaviest && part >= marks[level+1] {
+	part := m.fractionOfLimit(pressure)
+	for level < CloseHeaviest && part >= thresholds[level+1] {
 		level++
 	}
-	for level > Enough && part < marks[level]-back {
+	for level > Enough && part < thresholds[level]-hysteresis {
 		level--
 	}
 	return level
 }
 
-// Pause registers a connection that the caller no longer reads. Its ReadOn is called with the
-// next portion.
+// Pause registers a connection that the caller no longer reads. Its ReadOn is called within
+// pauseTicks ticks.
 func (m *Watch) Pause(c Paused) {
 	m.Pauses.Add(1)
 	m.mu.Lock()
@@ -275,8 +277,8 @@ func (m *Watch) Pause(c Paused) {
 	m.mu.Unlock()
 }
 
-// readOn ends all pauses. Publishers that continue are soon paused again.
-func (m *Watch) readOn() {
+// resumeReading ends all pauses. Publishers that continue are soon paused again.
+func (m *Watch) resumeReading() {
 	m.mu.Lock()
 	list := m.paused
 	m.paused = nil
@@ -310,10 +312,10 @@ func (m *Watch) closeHeaviest(now time.Time, bytes int) {
 	}
 }
 
-// used returns a function that measures the memory in use: the objects that were alive at the
+// newUsageReader returns a function that measures the memory in use: the objects that were alive at the
 // last garbage collection, and everything outside the heap. Garbage that could be freed now
 // does not count, so the value does not rise and fall with the collections.
-func used() func() (bytes, cycles uint64) {
+func newUsageReader() func() (bytes, cycles uint64) {
 	names := []string{
 		"/gc/heap/live:bytes", "/gc/cycles/total:gc-cycles",
 		"/memory/classes/total:bytes", "/memory/classes/heap/objects:bytes", "/memory/classes/heap/free:bytes",

@@ -14,17 +14,17 @@ func TestMemoryLevels(t *testing.T) {
 		{100, Enough}, {699, Enough}, {700, RefuseConnects}, {661, RefuseConnects}, {659, Enough},
 		{950, CloseHeaviest}, {870, CloseHeaviest}, {859, DropQoS0}, {790, PausePublishers}, {0, Enough}, {1e6, CloseHeaviest},
 	} {
-		got := m.at(step.used)
+		got := m.levelFor(step.used)
 		m.level.Store(got)
 		if got != step.want {
-			t.Errorf("%d used: %s, want %s", step.used, levels[got], levels[step.want])
+			t.Errorf("%d used: %s, want %s", step.used, levelNames[got], levelNames[step.want])
 		}
 	}
 }
 
 // The measure is of this process: it sees what is alive, and not what is free.
 func TestMemoryUsed(t *testing.T) {
-	measure := used()
+	measure := newUsageReader()
 	for range 2 { // what other tests left, and their finalizers
 		runtime.GC()
 	}
