@@ -13,10 +13,10 @@ import (
 type Fanout struct {
 	Message *shoalpb.Message // read only
 	publish packet.Publish
-	// forms has the encodings, by RETAIN and by whether the version is 5; empty until needed.
-	forms   [2][2][]byte
-	scratch []byte
-	kept    *shoalpb.Message // what Keep returns, nil before
+	// encodings has the encodings, by RETAIN and by whether the version is 5; empty until needed.
+	encodings [2][2][]byte
+	scratch   []byte
+	kept      *shoalpb.Message // what Keep returns, nil before
 }
 
 var pool = sync.Pool{New: func() any { return new(Fanout) }}
@@ -31,15 +31,15 @@ func NewFanout(m *shoalpb.Message) *Fanout {
 // Reset prepares the Fanout for another message.
 func (f *Fanout) Reset(m *shoalpb.Message) {
 	f.Message, f.kept = m, nil
-	for i := range f.forms {
-		for j := range f.forms[i] {
-			f.forms[i][j] = f.forms[i][j][:0]
+	for i := range f.encodings {
+		for j := range f.encodings[i] {
+			f.encodings[i][j] = f.encodings[i][j][:0]
 		}
 	}
 }
 
-// Keep returns a copy of the message that may be used for longer than the message. It is shared
-// by all who ask, and read only.
+// Keep returns a copy of the message that may outlive it. All callers share the copy, so it is
+// read only.
 func (f *Fanout) Keep() *shoalpb.Message {
 	if f.kept == nil {
 		f.kept = shoalpb.Clone(f.Message)
@@ -50,10 +50,10 @@ func (f *Fanout) Keep() *shoalpb.Message {
 // Free returns the Fanout to the pool.
 func (f *Fanout) Free() {
 	f.Message, f.kept, f.publish = nil, nil, packet.Publish{}
-	for i := range f.forms {
-		for j := range f.forms[i] {
-			if cap(f.forms[i][j]) > transport.KeptBytes {
-				f.forms[i][j] = nil
+	for i := range f.encodings {
+		for j := range f.encodings[i] {
+			if cap(f.encodings[i][j]) > transport.KeptBytes {
+				f.encodings[i][j] = nil
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func (f *Fanout) Encode(v packet.Version, retain bool, ids []uint32) []byte {
 		f.scratch = f.write(f.scratch[:0], v, retain, ids)
 		return f.scratch
 	}
-	form := &f.forms[number(retain)][number(v == packet.V5)]
+	form := &f.encodings[boolToInt(retain)][boolToInt(v == packet.V5)]
 	if len(*form) == 0 {
 		*form = f.write(*form, v, retain, nil)
 	}
@@ -80,7 +80,7 @@ func (f *Fanout) write(dst []byte, v packet.Version, retain bool, ids []uint32) 
 	return f.publish.Append(dst, v)
 }
 
-func number(b bool) int {
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}

@@ -5,9 +5,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Slab makes messages that are soon forgotten, such as those on their way to another node. It
-// allocates memory for many of them at once, so each keeps its neighbours in memory too. The zero
-// value is ready to use. Not safe for concurrent use.
+// Slab allocates short-lived messages, such as those on their way to another node. It allocates
+// many at once, so each message keeps its neighbours in memory too. The zero value is ready to
+// use. Not safe for concurrent use.
 type Slab struct {
 	messages []shoalpb.Message
 	data     []byte
@@ -16,7 +16,7 @@ type Slab struct {
 const (
 	slabMessages = 32
 	slabBytes    = 8 << 10
-	// largeBytes is the size from which contents have memory of their own.
+	// largeBytes is the smallest size of a payload or of properties that gets its own allocation.
 	largeBytes = 1 << 10
 )
 
