@@ -18,14 +18,14 @@ type Ack struct {
 // the Reason Code too if it is success.
 func (p *Ack) Decode(h Header, body []byte, v Version) error {
 	*p = Ack{Type: h.Type}
-	if len(body) == 2 && TypePuback <= h.Type && h.Type <= TypePubcomp && h.check(v) == nil { // as most have
+	if len(body) == 2 && TypePuback <= h.Type && h.Type <= TypePubcomp && h.check(v) == nil { // the common case
 		if p.PacketID = binary.BigEndian.Uint16(body); p.PacketID != 0 {
 			return nil
 		}
 	}
 	r := newReader(h.Type, h, body, v)
 	if h.Type < TypePuback || h.Type > TypePubcomp {
-		r.protocol("packet is no acknowledgement of PUBLISH")
+		r.protocolError("packet is no acknowledgement of PUBLISH")
 	}
 	p.PacketID = r.packetID()
 	if v == V5 && len(r.rest) > 0 {
@@ -71,7 +71,7 @@ func (p *Ack) Append(dst []byte, v Version) []byte {
 	if v == V5 {
 		properties := p.ReasonString != "" || len(p.UserProperties) > 0
 		if properties || p.Code != CodeSuccess {
-			dst = append(dst, byte(p.Code.fitting(p.Type)))
+			dst = append(dst, byte(p.Code.nearestIn(p.Type)))
 		}
 		if properties {
 			dst = appendReason(dst, p.ReasonString, p.UserProperties)

@@ -15,7 +15,7 @@ func (p *Auth) Decode(h Header, body []byte, v Version) error {
 	*p = Auth{}
 	r := newReader(TypeAuth, h, body, v)
 	if len(r.rest) == 0 {
-		return r.failed()
+		return r.firstError()
 	}
 	p.Code = r.code()
 	method := false
@@ -32,7 +32,7 @@ func (p *Auth) Decode(h Header, body []byte, v Version) error {
 		}
 	}
 	if !method {
-		r.protocol("no authentication method")
+		r.protocolError("no authentication method")
 	}
 	return r.end()
 }

@@ -61,13 +61,13 @@ const (
 
 // Sets of packet types, with one bit for each Type.
 const (
-	inConnack    = 1 << TypeConnack
-	inPublished  = 1<<TypePuback | 1<<TypePubrec
-	inReleased   = 1<<TypePubrel | 1<<TypePubcomp
-	inSuback     = 1 << TypeSuback
-	inUnsuback   = 1 << TypeUnsuback
-	inDisconnect = 1 << TypeDisconnect
-	inAuth       = 1 << TypeAuth
+	inConnack       = 1 << TypeConnack
+	inPubackPubrec  = 1<<TypePuback | 1<<TypePubrec
+	inPubrelPubcomp = 1<<TypePubrel | 1<<TypePubcomp
+	inSuback        = 1 << TypeSuback
+	inUnsuback      = 1 << TypeUnsuback
+	inDisconnect    = 1 << TypeDisconnect
+	inAuth          = 1 << TypeAuth
 )
 
 // codes has the name of each Reason Code, and the packets in whose section of the standard it
@@ -78,23 +78,23 @@ var codes = [256]struct {
 	name string
 	in   uint16
 }{
-	CodeSuccess:                {"success", inConnack | inPublished | inReleased | inSuback | inUnsuback | inDisconnect | inAuth},
+	CodeSuccess:                {"success", inConnack | inPubackPubrec | inPubrelPubcomp | inSuback | inUnsuback | inDisconnect | inAuth},
 	CodeGrantedQoS1:            {"granted QoS 1", inSuback},
 	CodeGrantedQoS2:            {"granted QoS 2", inSuback},
 	CodeDisconnectWithWill:     {"disconnect with Will Message", inDisconnect},
-	CodeNoMatchingSubscribers:  {"no matching subscribers", inPublished},
+	CodeNoMatchingSubscribers:  {"no matching subscribers", inPubackPubrec},
 	CodeNoSubscriptionExisted:  {"no subscription existed", inUnsuback},
 	CodeContinueAuthentication: {"continue authentication", inAuth},
 	CodeReauthenticate:         {"re-authenticate", inAuth},
 
-	CodeUnspecifiedError:                    {"unspecified error", inConnack | inPublished | inSuback | inUnsuback | inDisconnect},
+	CodeUnspecifiedError:                    {"unspecified error", inConnack | inPubackPubrec | inSuback | inUnsuback | inDisconnect},
 	CodeMalformedPacket:                     {"malformed packet", inConnack | inDisconnect},
 	CodeProtocolError:                       {"protocol error", inConnack | inDisconnect},
-	CodeImplementationSpecificError:         {"implementation specific error", inConnack | inPublished | inSuback | inUnsuback | inDisconnect},
+	CodeImplementationSpecificError:         {"implementation specific error", inConnack | inPubackPubrec | inSuback | inUnsuback | inDisconnect},
 	CodeUnsupportedProtocolVersion:          {"unsupported protocol version", inConnack},
 	CodeClientIdentifierNotValid:            {"client identifier not valid", inConnack},
 	CodeBadUserNameOrPassword:               {"bad user name or password", inConnack},
-	CodeNotAuthorized:                       {"not authorized", inConnack | inPublished | inSuback | inUnsuback | inDisconnect},
+	CodeNotAuthorized:                       {"not authorized", inConnack | inPubackPubrec | inSuback | inUnsuback | inDisconnect},
 	CodeServerUnavailable:                   {"server unavailable", inConnack},
 	CodeServerBusy:                          {"server busy", inConnack | inDisconnect},
 	CodeBanned:                              {"banned", inConnack},
@@ -103,16 +103,16 @@ var codes = [256]struct {
 	CodeKeepAliveTimeout:                    {"keep alive timeout", inDisconnect},
 	CodeSessionTakenOver:                    {"session taken over", inDisconnect},
 	CodeTopicFilterInvalid:                  {"topic filter invalid", inSuback | inUnsuback | inDisconnect},
-	CodeTopicNameInvalid:                    {"topic name invalid", inConnack | inPublished | inDisconnect},
-	CodePacketIdentifierInUse:               {"packet identifier in use", inPublished | inSuback | inUnsuback},
-	CodePacketIdentifierNotFound:            {"packet identifier not found", inReleased},
+	CodeTopicNameInvalid:                    {"topic name invalid", inConnack | inPubackPubrec | inDisconnect},
+	CodePacketIdentifierInUse:               {"packet identifier in use", inPubackPubrec | inSuback | inUnsuback},
+	CodePacketIdentifierNotFound:            {"packet identifier not found", inPubrelPubcomp},
 	CodeReceiveMaximumExceeded:              {"receive maximum exceeded", inDisconnect},
 	CodeTopicAliasInvalid:                   {"topic alias invalid", inDisconnect},
 	CodePacketTooLarge:                      {"packet too large", inConnack | inDisconnect},
 	CodeMessageRateTooHigh:                  {"message rate too high", inDisconnect},
-	CodeQuotaExceeded:                       {"quota exceeded", inConnack | inPublished | inSuback | inDisconnect},
+	CodeQuotaExceeded:                       {"quota exceeded", inConnack | inPubackPubrec | inSuback | inDisconnect},
 	CodeAdministrativeAction:                {"administrative action", inDisconnect},
-	CodePayloadFormatInvalid:                {"payload format invalid", inConnack | inPublished | inDisconnect},
+	CodePayloadFormatInvalid:                {"payload format invalid", inConnack | inPubackPubrec | inDisconnect},
 	CodeRetainNotSupported:                  {"retain not supported", inConnack | inDisconnect},
 	CodeQoSNotSupported:                     {"QoS not supported", inConnack | inDisconnect},
 	CodeUseAnotherServer:                    {"use another server", inConnack | inDisconnect},
@@ -138,10 +138,10 @@ func (c Code) Failed() bool { return c >= 0x80 }
 // In reports whether packets of type t can carry the code.
 func (c Code) In(t Type) bool { return codes[c].in&(1<<t) != 0 }
 
-// fitting returns the code if packets of type t can carry it, otherwise the nearest one that
+// nearestIn returns the code if packets of type t can carry it, otherwise the nearest one that
 // they can carry. A peer must treat any other code as a Protocol Error, so it would not learn
 // the reason.
-func (c Code) fitting(t Type) Code {
+func (c Code) nearestIn(t Type) Code {
 	switch {
 	case c.In(t):
 		return c

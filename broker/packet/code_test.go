@@ -47,13 +47,13 @@ func TestCodeFitting(t *testing.T) {
 	for c := range 256 {
 		code := Code(c)
 		for _, typ := range []Type{TypeConnack, TypePuback, TypePubrec, TypePubrel, TypePubcomp, TypeSuback, TypeUnsuback, TypeDisconnect} {
-			got := code.fitting(typ)
+			got := code.nearestIn(typ)
 			if !got.In(typ) || code.In(typ) && got != code || !code.In(typ) && !got.Failed() {
 				t.Errorf("%#x in %s becomes %#x", c, typ, byte(got))
 			}
 		}
 	}
-	if got := CodeServerUnavailable.fitting(TypeDisconnect); got != CodeServerBusy {
+	if got := CodeServerUnavailable.nearestIn(TypeDisconnect); got != CodeServerBusy {
 		t.Errorf("server unavailable in DISCONNECT becomes %s", got)
 	}
 }

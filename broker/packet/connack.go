@@ -53,7 +53,7 @@ func (p *Connack) Decode(h Header, body []byte, v Version) error {
 		p.decodeReturnCode(&r)
 	}
 	if p.SessionPresent && p.Code != CodeSuccess { // [MQTT-3.2.2-6]
-		r.protocol("session present in a refusal")
+		r.protocolError("session present in a refusal")
 	}
 	return r.end()
 }
@@ -119,7 +119,7 @@ func (p *Connack) setUnavailable(id property, unavailable bool) {
 // must be closed without CONNACK.
 func (p *Connack) Append(dst []byte, v Version) []byte {
 	start := len(dst)
-	code := byte(p.Code.fitting(TypeConnack))
+	code := byte(p.Code.nearestIn(TypeConnack))
 	if v != V5 {
 		var ok bool
 		if code, ok = p.Code.ReturnCode(); !ok {

@@ -99,9 +99,9 @@ func (p *Connect) decodeProtocol(r *reader) {
 	if r.err != nil {
 		return
 	}
-	switch spoken := Version(level &^ levelBridge); {
-	case name == "MQIsdp" && spoken == V31, name == "MQTT" && spoken == V311:
-		p.Version, p.Bridge = spoken, level&levelBridge != 0
+	switch version := Version(level &^ levelBridge); {
+	case name == "MQIsdp" && version == V31, name == "MQTT" && version == V311:
+		p.Version, p.Bridge = version, level&levelBridge != 0
 		return
 	case name == "MQTT" && level == byte(V5):
 		p.Version = V5
@@ -129,8 +129,8 @@ func VersionOf(begun []byte) Version {
 	return p.Version
 }
 
-// checkFlags checks the Connect Flags. MQTT 3.1 §3.1 disregards those of a Will that is not there, and the
-// reserved one.
+// checkFlags checks the Connect Flags. MQTT 3.1 §3.1 ignores the reserved flag, and the Will flags if
+// there is no Will.
 func (p *Connect) checkFlags(r *reader, flags byte) {
 	if p.Version == V31 {
 		if flags &^= connectReserved; flags&connectWill == 0 {
@@ -174,7 +174,7 @@ func (p *Connect) decodeProperties(r *reader) {
 		}
 	}
 	if p.AuthData != nil && !p.HasAuthMethod { // MQTT 5 §3.1.2.11.10
-		r.protocol("authentication data without authentication method")
+		r.protocolError("authentication data without authentication method")
 	}
 }
 

@@ -65,7 +65,7 @@ func (p *Disconnect) Append(dst []byte, v Version) []byte {
 	dst = openPacket(dst, TypeDisconnect, 0)
 	if v == V5 {
 		properties := p.HasSessionExpiry || p.ReasonString != "" || len(p.UserProperties) > 0 || p.ServerReference != ""
-		if code := p.Code.fitting(TypeDisconnect); properties || code != CodeNormalDisconnection {
+		if code := p.Code.nearestIn(TypeDisconnect); properties || code != CodeNormalDisconnection {
 			dst = append(dst, byte(code))
 		}
 		if properties {

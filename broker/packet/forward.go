@@ -8,24 +8,24 @@ import "bytes"
 // ([MQTT-3.3.2-4], [MQTT-3.3.2-15] to [MQTT-3.3.2-20]). The block of a decoded packet is
 // valid.
 
-// forwarding collects a Forward block from the properties of a message. If the properties to
+// forwardBuilder collects a Forward block from the properties of a message. If the properties to
 // forward are adjacent, the block aliases the packet. Otherwise it is copied to scratch.
-type forwarding struct {
+type forwardBuilder struct {
 	block   []byte
 	scratch []byte
 	end     int // end of the block within the properties, 0 if it was copied
 }
 
 // add checks the current property, which must be one to forward, and adds it to the block.
-func (f *forwarding) add(r *reader) {
+func (f *forwardBuilder) add(r *reader) {
 	ps := &r.ps
 	switch {
 	case ps.id == propPayloadFormat && ps.num > 1:
 		r.malformed("payload format indicator is neither 0 nor 1")
 	case ps.id == propResponseTopic && len(ps.data) == 0:
-		r.protocol("response topic is empty") // [MQTT-4.7.3-1]
+		r.protocolError("response topic is empty") // [MQTT-4.7.3-1]
 	case ps.id == propResponseTopic && bytes.ContainsAny(ps.data, "+#"):
-		r.protocol("response topic has wildcards") // [MQTT-3.3.2-14]
+		r.protocolError("response topic has wildcards") // [MQTT-3.3.2-14]
 	}
 	switch {
 	case len(f.block) == 0:
@@ -61,7 +61,7 @@ type MessageProperties struct {
 // cannot happen for a decoded packet. CorrelationData aliases the block.
 func ParseForward(block []byte) (MessageProperties, error) {
 	var m MessageProperties
-	var f forwarding
+	var f forwardBuilder
 	r := reader{rest: block, packet: TypePublish, ps: properties{in: TypePublish, block: block}}
 	for r.next() {
 		switch r.ps.id {
@@ -76,11 +76,11 @@ func ParseForward(block []byte) (MessageProperties, error) {
 		case propUserProperty:
 			m.UserProperties = append(m.UserProperties, r.ps.pair())
 		default:
-			r.protocol(propertyTable[r.ps.id].name + " is not forwarded")
+			r.protocolError(propertyTable[r.ps.id].name + " is not forwarded")
 		}
 		f.add(&r)
 	}
-	return m, r.failed()
+	return m, r.firstError()
 }
 
 // FindUserProperty returns the value of the first User Property with this name in a Forward

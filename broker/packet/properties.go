@@ -64,7 +64,7 @@ const (
 	inMessage      = inPublish | 1<<inWill
 	inSubscribe    = 1 << TypeSubscribe
 	inUnsubscribe  = 1 << TypeUnsubscribe
-	inReasonString = inConnack | inPublished | inReleased | inSuback | inUnsuback | inDisconnect | inAuth
+	inReasonString = inConnack | inPubackPubrec | inPubrelPubcomp | inSuback | inUnsuback | inDisconnect | inAuth
 	inAll          = inMessage | inConnect | inSubscribe | inUnsubscribe | inReasonString
 )
 
@@ -158,8 +158,8 @@ func (r *reader) next() bool {
 		return false
 	}
 	ps.id = property(id)
-	if ps.seen&(1<<id) != 0 && !ps.repeats() {
-		r.protocol(propertyTable[id].name + " twice")
+	if ps.seen&(1<<id) != 0 && !ps.mayRepeat() {
+		r.protocolError(propertyTable[id].name + " twice")
 		return false
 	}
 	ps.seen |= 1 << id
@@ -168,9 +168,9 @@ func (r *reader) next() bool {
 	return r.err == nil
 }
 
-// repeats reports whether the current property may occur more than once: User Properties, and
+// mayRepeat reports whether the current property may occur more than once: User Properties, and
 // Subscription Identifiers in PUBLISH.
-func (ps *properties) repeats() bool {
+func (ps *properties) mayRepeat() bool {
 	return ps.id == propUserProperty || ps.id == propSubscriptionID && ps.in == TypePublish
 }
 
@@ -199,9 +199,9 @@ func (r *reader) value(k kind, name string) {
 	}
 	switch {
 	case k == kindFlag && ps.num > 1:
-		r.protocol(name + " is neither 0 nor 1")
+		r.protocolError(name + " is neither 0 nor 1")
 	case (k == kindCount || k == kindCount16 || k == kindCount32) && ps.num == 0:
-		r.protocol(name + " is 0")
+		r.protocolError(name + " is 0")
 	}
 }
 

@@ -50,21 +50,21 @@ func (p *Publish) Decode(h Header, body []byte, v Version) error {
 		p.refuseNoTopic(&r, v)
 	}
 	p.Payload = r.rest
-	return r.failed()
+	return r.firstError()
 }
 
 // refuseNoTopic returns the error for an empty Topic Name. MQTT 5 §3.3.2.1 calls it a
 // Protocol Error. In MQTT 3.1.1 [MQTT-4.7.3-1] the packet is malformed.
 func (p *Publish) refuseNoTopic(r *reader, v Version) {
 	if v == V5 {
-		r.protocol("no topic name and no topic alias")
+		r.protocolError("no topic name and no topic alias")
 	} else {
 		r.malformed("topic name is empty")
 	}
 }
 
 func (p *Publish) decodeProperties(r *reader) {
-	f := forwarding{scratch: p.scratch}
+	f := forwardBuilder{scratch: p.scratch}
 	p.SubscriptionIDs = p.ids[:0]
 	for r.properties(TypePublish); r.next(); {
 		switch r.ps.id {

@@ -37,7 +37,7 @@ func (p *Suback) Decode(h Header, body []byte, v Version) error {
 // decodeCodes reads the Reason Codes at the end of SUBACK and UNSUBACK.
 func decodeCodes(r *reader) []Code {
 	if len(r.rest) == 0 {
-		r.protocol("no reason code")
+		r.protocolError("no reason code")
 		return nil
 	}
 	codes := make([]Code, 0, len(r.rest))
@@ -62,7 +62,7 @@ func (p *Suback) Append(dst []byte, v Version) []byte {
 		case v != V5 && c.Failed():
 			c = CodeUnspecifiedError
 		}
-		dst = append(dst, byte(c.fitting(TypeSuback)))
+		dst = append(dst, byte(c.nearestIn(TypeSuback)))
 	}
 	return closePacket(dst, start)
 }

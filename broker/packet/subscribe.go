@@ -51,7 +51,7 @@ func (p *Subscribe) Decode(h Header, body []byte, v Version) error {
 		}
 	}
 	if len(r.rest) == 0 { // [MQTT-3.8.3-2]
-		r.protocol("no topic filter")
+		r.protocolError("no topic filter")
 	}
 	p.Subscriptions = make([]Subscription, 0, countFilters(r.rest))
 	for len(r.rest) > 0 {
@@ -85,9 +85,9 @@ func decodeSubscription(r *reader, v Version) Subscription {
 	case options&optionReserved != 0: // [MQTT-3.8.3-5]
 		r.malformed("reserved subscription options")
 	case s.QoS > QoS2:
-		r.protocol("maximum QoS 3")
+		r.protocolError("maximum QoS 3")
 	case s.RetainHandling > 2:
-		r.protocol("retain handling 3")
+		r.protocolError("retain handling 3")
 	}
 	return s
 }

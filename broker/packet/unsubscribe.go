@@ -23,7 +23,7 @@ func (p *Unsubscribe) Decode(h Header, body []byte, v Version) error {
 		}
 	}
 	if len(r.rest) == 0 { // [MQTT-3.10.3-2]
-		r.protocol("no topic filter")
+		r.protocolError("no topic filter")
 	}
 	for len(r.rest) > 0 {
 		p.Filters = append(p.Filters, decodeFilter(&r))

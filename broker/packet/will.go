@@ -20,7 +20,7 @@ type Will struct {
 func decodeWill(r *reader, v Version, flags byte) *Will {
 	w := &Will{QoS: QoS(flags & connectWillQoS >> 3), Retain: flags&connectWillRetain != 0}
 	if v == V5 {
-		var f forwarding
+		var f forwardBuilder
 		for r.properties(inWill); r.next(); {
 			switch r.ps.id {
 			case propWillDelay:

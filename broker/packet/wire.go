@@ -19,7 +19,7 @@ type reader struct {
 func newReader(t Type, h Header, body []byte, v Version) reader {
 	r := reader{rest: body, packet: t}
 	if h.Type != t {
-		r.protocol("packet is a " + h.Type.String())
+		r.protocolError("packet is a " + h.Type.String())
 	} else if e := h.check(v); e != nil {
 		r.fail(e)
 	}
@@ -33,18 +33,18 @@ func (r *reader) fail(e *Error) {
 	r.rest = nil
 }
 
-func (r *reader) malformed(reason string) { r.fail(malformed(r.packet, reason)) }
-func (r *reader) protocol(reason string)  { r.fail(protocolError(r.packet, reason)) }
+func (r *reader) malformed(reason string)     { r.fail(malformed(r.packet, reason)) }
+func (r *reader) protocolError(reason string) { r.fail(protocolError(r.packet, reason)) }
 
 // end returns the first error. Bytes after the end of the packet are an error too.
 func (r *reader) end() error {
 	if len(r.rest) > 0 {
 		r.malformed("bytes after the end of the packet")
 	}
-	return r.failed()
+	return r.firstError()
 }
 
-func (r *reader) failed() error {
+func (r *reader) firstError() error {
 	if r.err != nil {
 		return r.err
 	}
@@ -119,7 +119,7 @@ func (r *reader) text(what string) []byte {
 func (r *reader) packetID() uint16 {
 	id := r.uint16("packet identifier")
 	if id == 0 {
-		r.protocol("packet identifier is 0")
+		r.protocolError("packet identifier is 0")
 	}
 	return id
 }
@@ -128,7 +128,7 @@ func (r *reader) packetID() uint16 {
 func (r *reader) code() Code {
 	c := Code(r.byte("reason code"))
 	if r.err == nil && !c.In(r.packet) {
-		r.protocol("reason code is not one of this packet")
+		r.protocolError("reason code is not one of this packet")
 	}
 	return c
 }
