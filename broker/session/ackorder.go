@@ -17,7 +17,7 @@ type slot[R any] struct {
 	done   bool
 }
 
-// Push reserves the next place. result is for Confirm.
+// Push reserves the next place. Confirm later completes the place with result.
 func (a *AckOrder[R]) Push(result R) Token {
 	a.slots.push(slot[R]{result: result})
 	return a.first + Token(a.slots.len()) - 1

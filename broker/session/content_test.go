@@ -19,7 +19,7 @@ func TestIdentifiersAreCounted(t *testing.T) {
 	}
 	o.DropOldest()
 	o.DropOldest()
-	if o.QueuedBytes() != 0 || o.content != 0 {
-		t.Errorf("nothing is left, and counts for %d and %d bytes", o.QueuedBytes(), o.content)
+	if o.QueuedBytes() != 0 || o.contentBytes != 0 {
+		t.Errorf("nothing is left, and counts for %d and %d bytes", o.QueuedBytes(), o.contentBytes)
 	}
 }

@@ -53,10 +53,10 @@ func (x *exchanges) add(id uint16, s inboundStage) {
 	x.slots[x.index(id)] = exchangeSlot{id, s}
 }
 
-// remove removes an exchange that is there. The free slot must not end the search for one behind
-// it, so that one moves there, and leaves a free slot itself.
+// remove removes an exchange, which must exist. An empty slot would end the search for later
+// entries too early, so remove shifts those entries back.
 func (x *exchanges) remove(id uint16) {
-	if x.n--; x.n == 0 && len(x.slots) > 2*keptRing {
+	if x.n--; x.n == 0 && len(x.slots) > 2*maxIdleRing {
 		x.slots = nil
 		return
 	}

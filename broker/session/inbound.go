@@ -12,12 +12,12 @@ type Inbound struct {
 	// used counts the unanswered PUBLISH packets, less the exchanges of earlier connections that
 	// have ended on this one. It may be negative: see Completed.
 	used int
-	// resumed is how many exchanges of earlier connections may still return quota. A client
+	// resumedCredit is how many exchanges of earlier connections may still return quota. A client
 	// begins each connection with its full quota. PUBCOMP raises the quota, up to the full
 	// one, even if the PUBLISH was sent on an earlier connection.
-	resumed int
-	resume  bool
-	ids     exchanges
+	resumedCredit int
+	isResumed     bool
+	ids           exchanges
 	// recovered are the Packet Identifiers of exchanges that began on an earlier connection
 	// and ended on this one.
 	recovered map[uint16]struct{}
@@ -26,10 +26,10 @@ type Inbound struct {
 type inboundStage uint8
 
 const (
-	received  inboundStage = iota // PUBREC has not been sent
-	recorded                      // PUBREC has been sent
-	finishing                     // PUBREL has arrived, PUBCOMP has not been sent
-	asked                         // like finishing, but the exchange began on an earlier connection
+	received         inboundStage = iota // PUBREC has not been sent
+	recorded                             // PUBREC has been sent
+	finishing                            // PUBREL has arrived, PUBCOMP has not been sent
+	finishingResumed                     // like finishing, but the exchange began on an earlier connection
 )
 
 // InboundResult says what the caller must do after a PUBLISH or a PUBREL.
@@ -73,7 +73,7 @@ func NewInbound(receiveMaximum uint16) *Inbound {
 // InboundAsk instead of InboundUnknown.
 func NewResumedInbound(receiveMaximum uint16) *Inbound {
 	in := NewInbound(receiveMaximum)
-	in.resume, in.resumed = true, packetIDs
+	in.isResumed, in.resumedCredit = true, packetIDs
 	return in
 }
 
@@ -91,7 +91,7 @@ func (in *Inbound) Knows(id uint16) bool { return in.ids.find(id) != nil }
 func (in *Inbound) Publish(qos uint8, id uint16) InboundResult {
 	if qos == 2 {
 		if e := in.ids.find(id); e != nil {
-			return repeated(e.stage)
+			return repeatResult(e.stage)
 		}
 	}
 	if in.used >= in.receiveMaximum {
@@ -104,7 +104,7 @@ func (in *Inbound) Publish(qos uint8, id uint16) InboundResult {
 	return InboundNew
 }
 
-func repeated(s inboundStage) InboundResult {
+func repeatResult(s inboundStage) InboundResult {
 	switch s {
 	case received:
 		return InboundWait
@@ -124,7 +124,7 @@ func (in *Inbound) Answered(qos uint8, id uint16, failed bool) {
 	}
 	e := in.ids.find(id)
 	switch {
-	case e == nil || e.stage == asked:
+	case e == nil || e.stage == finishingResumed:
 	case failed:
 		in.forget(id)
 	case e.stage == received:
@@ -143,8 +143,8 @@ func (in *Inbound) Pubrel(id uint16) InboundResult {
 	case e != nil:
 		e.stage = finishing
 		return InboundKnown
-	case in.resume:
-		in.ids.add(id, asked)
+	case in.isResumed:
+		in.ids.add(id, finishingResumed)
 		return InboundAsk
 	}
 	return InboundUnknown
@@ -167,25 +167,25 @@ func (in *Inbound) Completed(id uint16, exists bool) (success bool) {
 		in.forget(id)
 	default:
 		in.ids.remove(id)
-		// Each exchange of an earlier connection returns quota once. Several broken
-		// connections may have left more exchanges than one window holds, but never more than
-		// there are identifiers. This bound keeps a client from widening its window with
-		// invented identifiers. That no PUBLISH is unanswered here does not mean that the client's
-		// quota is full: it may have sent some that are still on their way, and PUBCOMP returns the
-		// quota of one of them. So used becomes negative then.
-		if in.resumed > 0 {
-			in.resumed--
+		// Each exchange of an earlier connection returns quota once. Several broken connections may have
+		// left more exchanges than one window holds, but never more than there are identifiers. This bound
+		// keeps a client from widening its window with invented identifiers.
+		//
+		// used may become negative. Even if no PUBLISH is unanswered here, the client may have sent some
+		// that are still on their way, and this PUBCOMP returns the quota of one of them.
+		if in.resumedCredit > 0 {
+			in.resumedCredit--
 			in.used--
 		}
-		return in.recover(id) || exists
+		return in.markRecovered(id) || exists
 	}
 	return exists
 }
 
-// recover records that an exchange of an earlier connection has ended. It reports whether the
+// markRecovered records that an exchange of an earlier connection has ended. It reports whether the
 // client may still have been waiting for its PUBCOMP. A session has at most maxRecovered open
 // exchanges, so any further identifier is invented.
-func (in *Inbound) recover(id uint16) bool {
+func (in *Inbound) markRecovered(id uint16) bool {
 	if _, again := in.recovered[id]; again || len(in.recovered) >= maxRecovered {
 		return false
 	}

@@ -13,15 +13,15 @@ const (
 	// idle ones have no ring at all.
 	minRing = 8
 
-	// keptRing is the largest ring that is kept when it is empty, so that an idle connection
-	// does not hold the memory of an earlier burst for ever. It is enough for the usual
-	// window (32 by default; the shard sends up to twice that).
-	keptRing = 128
+	// maxIdleRing is the largest ring that is kept when it is empty, so that an idle connection does not
+	// hold the memory of an earlier burst for ever. It equals the default initial window;
+	// the shard sends up to twice the window.
+	maxIdleRing = 128
 
 	// entryBytes estimates the overhead of a delivery, without the contents of its message.
 	entryBytes = 256
 
-	// fewFinished is how many finished entries may stay between unfinished ones before they
+	// maxFinishedGaps is how many finished entries may stay between unfinished ones before they
 	// are removed.
-	fewFinished = 16
+	maxFinishedGaps = 16
 )

@@ -76,7 +76,7 @@ type OpenRequest struct {
 	PayerSessions int
 	// OnlyOwn refuses to open a session that belongs to another Payer: ErrOtherPayer.
 	OnlyOwn bool
-	// Waits, if not nil, reports whether the client still waits for its CONNACK. It is called
+	// Waits, if not nil, reports whether the client is still waiting for its CONNACK. The Link calls it
 	// before another connection is ended in favour of this client.
 	Waits func() bool
 	// Held, if not nil, says that the client cannot get ErrNoSpace, because it speaks MQTT 3.
@@ -120,9 +120,9 @@ type Link interface {
 	// subscribers has accepted it (PUBACK, PUBREC). Messages of one Link are routed in the
 	// order of the calls. With the RETAIN flag done also waits for the topic's register.
 	Publish(m *shoalpb.Message, done func(error))
-	// Pass is Publish for a message that concerns only transient subscribers of this node and of
-	// one other node, as most do. m is valid only during the call. If later is nil, Pass does
-	// only what can be over when it returns.
+	// Pass is Publish for a message that concerns only transient subscribers of this node and of one
+	// other node, as most do. m is valid only during the call. If later is nil, Pass takes the message
+	// only if it can finish before it returns.
 	Pass(m *shoalpb.Message, later Publisher, token Token) Passed
 	// Retain sends a message of QoS 0 with the RETAIN flag to the topic's register, after
 	// everything that was published before. It does not deliver the message to subscribers:
@@ -131,10 +131,10 @@ type Link interface {
 	// when the register has the message or a later one of this Link, or when the message is
 	// lost and counted. If several messages wait for one topic, only the last is kept.
 	Retain(m *shoalpb.Message, done func())
-	// Hold keeps a message of QoS 0 back while the Will of an earlier connection of the client is on its
-	// way: see Opened.BehindWill. So subscribers do not get "offline" after "online". m is valid only during the
-	// call. Hold returns false if the message need not wait, and has then sent all that it has kept: call
-	// Cluster.PublishQoS0.
+	// Hold keeps a message of QoS 0 back while the Will of an earlier connection of the client is on its way:
+	// see Opened.BehindWill. So subscribers do not get "offline" after "online". m is valid only during the
+	// call. Hold returns false if the message need not wait, and by then it has sent all messages that it held
+	// back. Then call Cluster.PublishQoS0.
 	Hold(m *shoalpb.Message) bool
 	// Received records a QoS 2 message of a durable publisher. After done(nil) send PUBREC
 	// with success, also for a repeat; after ErrIDInUse send PUBREC 0x91.
@@ -186,7 +186,7 @@ const (
 )
 
 // Publisher gets the answers to messages that were given to Link.Pass. The rules for done
-// functions are those for Answered too.
+// functions apply to Answered too.
 type Publisher interface {
 	// Answered is the done function of all messages with these tokens. The slice is valid only
 	// during the call.
@@ -200,7 +200,7 @@ type CloseRequest struct {
 	// DiscardWill: the client has sent DISCONNECT with Reason Code 0x00 ([MQTT-3.1.2-10]).
 	DiscardWill bool
 	// SentHi is the highest Seq of a durable session that this connection has sent, nil if it does not
-	// know. Other members of Shared Subscriptions may get what it has not sent.
+	// know. Unsent messages of Shared Subscriptions may go to other members.
 	SentHi *uint64
 }
 
@@ -218,13 +218,13 @@ type Sink interface {
 	// connection (0x88) without waiting for anything. With ErrKicked an operator has ended
 	// the connection (0x98), and packets that the client has sent still take effect.
 	Lost(err error)
-	// Describe tells operators about the client. The connection owns these facts, and the Link
-	// has no copy of them. filters is how the Topic Filters of the returned subscriptions
-	// begin. The result is empty before CONNACK.
+	// Describe tells operators about the client. The connection owns these facts, and the Link has no
+	// copy of them. Only subscriptions whose Topic Filter has the prefix filters are returned. The
+	// result is empty before CONNACK.
 	Describe(filters string) Client
 }
 
-// Client is what only its connection knows of a client.
+// Client has the facts about a client that only its connection knows.
 type Client struct {
 	// User is the authenticated user, "" for an anonymous client. Address is where the client
 	// connects from, Listener the name of the listener.
@@ -237,7 +237,7 @@ type Client struct {
 	Examined      int
 }
 
-// Waiting says for operators which messages of one topic a client has not finished.
+// Waiting tells operators which messages of one topic a client has not finished.
 type Waiting struct {
 	// Messages is their number, Expired the number of those whose Message Expiry Interval has
 	// passed: they will not be delivered. Ahead is how many other messages of the queue come
@@ -283,7 +283,7 @@ type Delivery struct {
 	Report bool
 	// Refused: other members of the Shared Subscription may not receive the message. Only for transient sessions.
 	Refused bool
-	// Value: it is the retained message for a new subscription, or takes its place. Outbound.DropOldest
+	// Value: the message is the retained message for a new subscription, or takes its place. Outbound.DropOldest
 	// leaves it in the queue. Only for transient sessions.
 	Value bool
 	// Identifiers are the Subscription Identifiers of the subscriptions that this copy is for; may be
@@ -297,7 +297,7 @@ type Delivery struct {
 	// another one (Cluster.Redispatch). For a durable session only Link.PassOn understands
 	// it.
 	Share string
-	// Backlog, in the last of some entries of a durable session, says that many more wait in its shard.
+	// Backlog is set in the last entry of a batch for a durable session if many more entries wait in its shard.
 	Backlog *shoalpb.Backlog
 	// Message is shared and read only.
 	Message *shoalpb.Message

@@ -1,6 +1,6 @@
 package session
 
-// MemberLoad is what a connected member of a Shared Subscription has to do.
+// MemberLoad is the load of a connected member of a Shared Subscription.
 type MemberLoad struct {
 	// Unfinished counts the messages in flight and those that wait, Waiting only the latter.
 	Unfinished, Waiting int
@@ -11,13 +11,14 @@ type MemberLoad struct {
 	HalfFull bool
 }
 
-// A window is what a client acknowledges in a quarter of a second, so crowdedWindows of them take it a second.
-// leastCrowded is for clients with a small Receive Maximum, whose window cannot grow.
-const crowdedWindows, leastCrowded = 4, 512
+// A client acknowledges about one window in a quarter of a second, so it needs a second for crowdedWindows
+// windows. minCrowded is the lower bound for clients with a small Receive Maximum, whose window cannot
+// grow.
+const crowdedWindows, minCrowded = 4, 512
 
 // IsCrowded reports whether the member must get no more messages, however quickly it reads.
 func (l MemberLoad) IsCrowded() bool {
-	return l.HalfFull || l.Waiting >= max(crowdedWindows*l.Window, leastCrowded)
+	return l.HalfFull || l.Waiting >= max(crowdedWindows*l.Window, minCrowded)
 }
 
 // MemberLag decides whether a member is behind: then others get its messages. A window that is full for a moment does not

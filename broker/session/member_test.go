@@ -20,7 +20,7 @@ func TestMemberLag(t *testing.T) {
 		{"its backlog has gone to others", load(950, 950, 100), true, true},
 		{"it has room between beats", load(950, 950, 50), false, true},
 		{"it has room at a beat", load(950, 950, 50), true, false},
-		{"crowded between beats", load(1000, 1000+leastCrowded, 100), false, true},
+		{"crowded between beats", load(1000, 1000+minCrowded, 100), false, true},
 	} {
 		if lag.Sample(step.load, step.beat); lag.Behind != step.behind {
 			t.Fatalf("%s: behind is %t", step.what, lag.Behind)

@@ -22,17 +22,17 @@ type Outbound struct {
 	entries ring[entry]
 	// unsent is the index of the first entry that may be in stage queued.
 	unsent int
-	// rels holds the Seq of each entry whose PUBREL has not been sent, in the
+	// pubrels holds the Seq of each entry whose PUBREL has not been sent, in the
 	// order of their PUBRECs.
-	rels ring[uint64]
+	pubrels ring[uint64]
 
 	finished int // entries in stage finished
 	inFlight int // entries sent and not finished
 	queued   int // entries in stage queued
 	// queuedBytes is the size of the contents of the entries in stage queued.
 	queuedBytes int
-	// content is the size of the contents of all entries that still have their message.
-	content int
+	// contentBytes is the size of the contents of all entries that still have their message.
+	contentBytes int
 	// valueBytes is the part of queuedBytes for entries with Value. droppable is a lower bound for the Seq of
 	// the other queued entries; it saves a search.
 	valueBytes int
@@ -41,8 +41,8 @@ type Outbound struct {
 	window   int
 	maxQueue int
 	sentHi   uint64
-	// taken is the highest Seq that Deliver or Enqueue has accepted.
-	taken uint64
+	// lastSeq is the highest Seq that Deliver or Enqueue has accepted.
+	lastSeq uint64
 }
 
 // entry is a delivery and its progress.
@@ -84,8 +84,8 @@ func NewOutbound(window uint16, sentHi uint64, maxQueue int) *Outbound {
 // SetWindow changes the window. Messages that are in flight stay so.
 func (o *Outbound) SetWindow(window uint16) { o.window = int(window) }
 
-// Owed returns the number of messages in flight for which the client has to answer next.
-func (o *Outbound) Owed() int { return o.inFlight - o.rels.len() }
+// Owed returns the number of messages in flight that wait for the client's answer.
+func (o *Outbound) Owed() int { return o.inFlight - o.pubrels.len() }
 
 // NextShared reports whether the first queued message came through a Shared Subscription.
 func (o *Outbound) NextShared() bool { return o.queued > 0 && o.nextQueued().Share != "" }
@@ -95,11 +95,11 @@ func (o *Outbound) SentHi() uint64 {
 	if o.queued > 0 {
 		return o.nextQueued().Seq - 1
 	}
-	return o.taken
+	return o.lastSeq
 }
 
 // LastSeq returns the Seq of the newest message.
-func (o *Outbound) LastSeq() uint64 { return o.taken }
+func (o *Outbound) LastSeq() uint64 { return o.lastSeq }
 
 // FirstQueued returns the Seq of the first message that Next has not returned yet, 0 if there is none.
 func (o *Outbound) FirstQueued() uint64 {
@@ -122,23 +122,23 @@ func (o *Outbound) QueuedBytes() int { return o.queuedBytes }
 func (o *Outbound) ValueBytes() int { return o.valueBytes }
 
 // Bytes estimates the memory of all messages, including those in flight.
-func (o *Outbound) Bytes() int { return o.content + o.entries.len()*entryBytes }
+func (o *Outbound) Bytes() int { return o.contentBytes + o.entries.len()*entryBytes }
 
 // Deliver accepts an entry of a durable session's queue. Entries come in ascending order of
 // Seq, with gaps. It returns false, and ignores d, if Seq is not above all earlier ones,
 // because entries come again after a change of the shard's leader. It also ignores entries of
 // QoS 0 (Seq 0).
 func (o *Outbound) Deliver(d Delivery) bool {
-	if d.Seq <= o.taken {
+	if d.Seq <= o.lastSeq {
 		return false
 	}
-	o.taken = d.Seq
+	o.lastSeq = d.Seq
 	if !d.Released {
 		o.enqueue(d)
 		return true
 	}
 	o.entries.push(entry{Delivery: Delivery{Seq: d.Seq, QoS: d.QoS}, stage: released})
-	o.rels.push(d.Seq)
+	o.pubrels.push(d.Seq)
 	o.inFlight++
 	return true
 }
@@ -150,8 +150,8 @@ func (o *Outbound) Enqueue(d Delivery) (seq uint64) {
 	if o.queued >= o.maxQueue {
 		return 0
 	}
-	o.taken++
-	d.Seq, d.Released = o.taken, false
+	o.lastSeq++
+	d.Seq, d.Released = o.lastSeq, false
 	o.enqueue(d)
 	return d.Seq
 }
@@ -159,11 +159,11 @@ func (o *Outbound) Enqueue(d Delivery) (seq uint64) {
 // Start is Enqueue and Next for a message that need not wait. It does not keep the message, so
 // nothing is copied. ok is false if the message has to wait: then call Enqueue.
 func (o *Outbound) Start(d *Delivery) (s Send, ok bool) {
-	seq := o.taken + 1
-	if o.queued > 0 || o.rels.len() > 0 || o.inFlight >= o.window || o.entries.len() > 0 && seq-o.entries.at(0).Seq >= packetIDs {
+	seq := o.lastSeq + 1
+	if o.queued > 0 || o.pubrels.len() > 0 || o.inFlight >= o.window || o.entries.len() > 0 && seq-o.entries.at(0).Seq >= packetIDs {
 		return s, false
 	}
-	o.taken = seq
+	o.lastSeq = seq
 	o.entries.push(entry{Delivery{Seq: seq, QoS: d.QoS}, published})
 	o.unsent = o.entries.len()
 	o.inFlight++
@@ -175,7 +175,7 @@ func (o *Outbound) Start(d *Delivery) (s Send, ok bool) {
 func (o *Outbound) enqueue(d Delivery) {
 	o.entries.push(entry{d, queued})
 	o.countQueued(&d, 1)
-	o.content += ContentBytes(&d)
+	o.contentBytes += ContentBytes(&d)
 }
 
 // countQueued counts a delivery that enters the stage queued (sign 1) or leaves it (-1).
@@ -188,15 +188,15 @@ func (o *Outbound) countQueued(d *Delivery, sign int) {
 	}
 }
 
-// fewIdentifiers is up to how many Subscription Identifiers ContentBytes leaves out. A client may have a thousand
-// subscriptions that match the same message.
-const fewIdentifiers = 16
+// maxUncountedIdentifiers is the largest number of Subscription Identifiers that ContentBytes ignores. Larger numbers
+// count, because a client may have a thousand subscriptions that match the same message.
+const maxUncountedIdentifiers = 16
 
 // ContentBytes returns the size of a delivery for the limits of queues.
 func ContentBytes(d *Delivery) int {
 	m := d.Message
 	size := len(m.GetTopic()) + len(m.GetPayload()) + len(m.GetProperties())
-	if n := len(d.Identifiers); n > fewIdentifiers {
+	if n := len(d.Identifiers); n > maxUncountedIdentifiers {
 		size += 4 * n
 	}
 	return size
@@ -233,14 +233,14 @@ func (o *Outbound) nextQueued() *entry {
 
 // nextPubrel returns the oldest PUBREL if its release is committed. Later ones wait for it.
 func (o *Outbound) nextPubrel() (Send, bool) {
-	if o.rels.len() == 0 {
+	if o.pubrels.len() == 0 {
 		return Send{}, false
 	}
-	e := o.find(*o.rels.at(0))
+	e := o.find(*o.pubrels.at(0))
 	if e.stage != released {
 		return Send{}, false
 	}
-	o.rels.pop()
+	o.pubrels.pop()
 	e.stage = completing
 	return Send{Delivery: e.Delivery, ID: PacketID(e.Seq), Pubrel: true}, true
 }

@@ -45,7 +45,7 @@ func (o *Outbound) Puback(id uint16) (seq uint64, ok bool) {
 func (o *Outbound) Pubrec(id uint16, failed bool) (seq uint64, r PubrecResult) {
 	e := o.findID(id)
 	if e == nil {
-		return 0, o.unseen(id)
+		return 0, o.pubrecWithoutEntry(id)
 	}
 	if e.QoS != 2 {
 		return 0, PubrecUnknown
@@ -70,17 +70,17 @@ func (o *Outbound) Pubrec(id uint16, failed bool) (seq uint64, r PubrecResult) {
 		return seq, PubrecFinished
 	}
 	e.stage = releasing
-	o.content -= ContentBytes(&e.Delivery)
+	o.contentBytes -= ContentBytes(&e.Delivery)
 	e.Message, e.Identifiers = nil, nil
-	o.rels.push(seq)
+	o.pubrels.push(seq)
 	return seq, PubrecRelease
 }
 
-// unseen returns the result for a PUBREC whose entry is not here. An earlier connection may
+// pubrecWithoutEntry returns the result for a PUBREC whose entry is not here. An earlier connection may
 // have sent it, and the shard may still deliver it to this one.
-func (o *Outbound) unseen(id uint16) PubrecResult {
+func (o *Outbound) pubrecWithoutEntry(id uint16) PubrecResult {
 	back := distance(id, PacketID(o.sentHi))
-	if o.sentHi > o.taken+back {
+	if o.sentHi > o.lastSeq+back {
 		return PubrecWait
 	}
 	return PubrecUnknown
@@ -125,11 +125,11 @@ func (o *Outbound) DropPayload(seq uint64) {
 		return
 	}
 	m := e.Message
-	o.content -= ContentBytes(&e.Delivery)
+	o.contentBytes -= ContentBytes(&e.Delivery)
 	e.Message = &shoalpb.Message{ // the strings may share their memory with the payload
 		Topic: strings.Clone(m.Topic), Publisher: strings.Clone(m.Publisher), Qos: m.Qos, Retain: m.Retain, ExpiryMs: m.ExpiryMs,
 	}
-	o.content += ContentBytes(&e.Delivery)
+	o.contentBytes += ContentBytes(&e.Delivery)
 }
 
 // Unacknowledged returns the message with a Packet Identifier, nil if there is none, or if it is
@@ -141,7 +141,7 @@ func (o *Outbound) Unacknowledged(id uint16) *shoalpb.Message {
 	return nil
 }
 
-// DropOldest drops the oldest queued message that is no Value, and returns it. ok is false if there is
+// DropOldest drops the oldest queued message that does not have Value set, and returns it. ok is false if there is
 // none.
 func (o *Outbound) DropOldest() (d Delivery, ok bool) {
 	if o.queued == 0 {
@@ -159,7 +159,7 @@ func (o *Outbound) DropOldest() (d Delivery, ok bool) {
 	return d, true
 }
 
-// oldestDroppable returns the first queued entry that is no Value, nil if there is none.
+// oldestDroppable returns the first queued entry that does not have Value set, nil if there is none.
 func (o *Outbound) oldestDroppable() *entry {
 	n := o.entries.len()
 	for i := max(o.unsent, sort.Search(n, func(i int) bool { return o.entries.at(i).Seq >= o.droppable })); i < n; i++ {
@@ -168,7 +168,7 @@ func (o *Outbound) oldestDroppable() *entry {
 			return e
 		}
 	}
-	o.droppable = o.taken + 1
+	o.droppable = o.lastSeq + 1
 	return nil
 }
 
@@ -195,7 +195,7 @@ func (o *Outbound) finish(e *entry) {
 
 // retire marks an entry as finished and frees its memory.
 func (o *Outbound) retire(e *entry) {
-	o.content -= ContentBytes(&e.Delivery)
+	o.contentBytes -= ContentBytes(&e.Delivery)
 	*e = entry{Delivery: Delivery{Seq: e.Seq}, stage: finished}
 	o.finished++
 	for o.entries.len() > 0 && o.entries.at(0).stage == finished {
@@ -203,15 +203,15 @@ func (o *Outbound) retire(e *entry) {
 		o.finished--
 		o.unsent = max(o.unsent-1, 0)
 	}
-	if o.finished > fewFinished && o.finished > o.entries.len()/2 {
-		o.closeGaps()
+	if o.finished > maxFinishedGaps && o.finished > o.entries.len()/2 {
+		o.compact()
 	}
 }
 
-// closeGaps removes finished entries between unfinished ones. Otherwise one message that the
+// compact removes finished entries between unfinished ones. Otherwise one message that the
 // client never answers would make the ring grow with every later message. It visits at most
 // twice as many entries as have finished since the last call.
-func (o *Outbound) closeGaps() {
+func (o *Outbound) compact() {
 	kept, unsent := 0, 0
 	for i := range o.entries.len() {
 		e := o.entries.at(i)
@@ -254,7 +254,7 @@ func (o *Outbound) find(seq uint64) *entry {
 	return nil
 }
 
-// distance returns how many identifiers to comes after from.
+// distance returns the number of steps from the identifier from to the identifier to, with wraparound.
 func distance(from, to uint16) uint64 {
 	return uint64(int(to)-int(from)+packetIDs) % packetIDs
 }

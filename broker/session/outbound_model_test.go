@@ -181,7 +181,7 @@ func (m *outboundPair) check(t *rapid.T) {
 	if m.o.InFlight() != inFlight || m.o.Queued() != len(m.p.entries)-inFlight {
 		t.Fatalf("in flight %d, queued %d, want %d of %d", m.o.InFlight(), m.o.Queued(), inFlight, len(want))
 	}
-	if n := m.o.entries.len(); n != len(want)+m.o.finished || n > 2*len(want)+fewFinished+1 {
+	if n := m.o.entries.len(); n != len(want)+m.o.finished || n > 2*len(want)+maxFinishedGaps+1 {
 		t.Fatalf("%d entries in the ring, %d unfinished", n, len(want))
 	}
 }
@@ -245,8 +245,8 @@ func TestOutboundLetsGo(t *testing.T) {
 	for s, ok := o.Next(); ok; s, ok = o.Next() {
 		o.Pubcomp(s.ID)
 	}
-	if len(o.entries.buf) != 0 || len(o.rels.buf) != 0 {
-		t.Errorf("rings of %d and %d places kept for nothing", len(o.entries.buf), len(o.rels.buf))
+	if len(o.entries.buf) != 0 || len(o.pubrels.buf) != 0 {
+		t.Errorf("rings of %d and %d places kept for nothing", len(o.entries.buf), len(o.pubrels.buf))
 	}
 }
 
@@ -268,7 +268,7 @@ func TestOutboundDropsOldest(t *testing.T) {
 			o.Next() // and no answer to it
 		}
 	}
-	if n := len(o.entries.buf); n > 4*fewFinished+4*waiting {
+	if n := len(o.entries.buf); n > 4*maxFinishedGaps+4*waiting {
 		t.Errorf("%d places for %d messages", n, waiting+1)
 	}
 	if o.Queued() != waiting || o.QueuedBytes() != waiting*ContentBytes(&Delivery{Message: message(all - 1)}) {
@@ -290,11 +290,11 @@ func TestOutboundDropsOldest(t *testing.T) {
 func TestRingClearsWhatLeft(t *testing.T) {
 	var r ring[*int]
 	for range 3 {
-		for range keptRing {
+		for range maxIdleRing {
 			r.push(new(int))
 		}
 		r.pop()
-		r.truncate(keptRing / 2)
+		r.truncate(maxIdleRing / 2)
 		for r.len() > 0 {
 			r.pop()
 		}
@@ -312,7 +312,7 @@ func TestOutboundAgainstModel(t *testing.T) {
 		base := rapid.OneOf(rapid.Just(uint64(0)), rapid.Uint64Range(65500, 65600), rapid.Uint64Range(1, 1<<40)).Draw(t, "base")
 		sentHi := base + rapid.Uint64Range(0, 40).Draw(t, "sentHi")
 		m.connect(t, rapid.Uint16Range(1, 20).Draw(t, "window"), sentHi)
-		m.p.taken, m.o.taken = base, base
+		m.p.taken, m.o.lastSeq = base, base
 		gap := rapid.OneOf(rapid.Just(uint64(1)), rapid.Just(uint64(1)), rapid.Uint64Range(1, 5), rapid.Uint64Range(1, 40_000))
 		deliver := func(t *rapid.T) {
 			d := Delivery{Seq: m.p.taken + gap.Draw(t, "gap"), QoS: rapid.Uint8Range(1, 2).Draw(t, "qos")}

@@ -32,7 +32,7 @@ func (r *ring[T]) pop() T {
 	*p = none
 	r.head = (r.head + 1) & (len(r.buf) - 1)
 	r.n--
-	if r.n == 0 && len(r.buf) > keptRing {
+	if r.n == 0 && len(r.buf) > maxIdleRing {
 		*r = ring[T]{}
 	}
 	return v
