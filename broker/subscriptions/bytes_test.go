@@ -77,14 +77,14 @@ func TestChangedFilter(t *testing.T) {
 // TestBytesOfPages: what Remove takes away while RemoveAll is at work is not counted twice.
 func TestBytesOfPages(t *testing.T) {
 	x, c, left := New[*client](1<<30, 0), &client{}, 0
-	for i := range 2 * removePage {
+	for i := range 2 * removeBatch {
 		filter := fmt.Sprint(i)
-		_, grown, _ := x.Add(c, &shoalpb.Subscription{Filter: filter}, 2*removePage)
+		_, grown, _ := x.Add(c, &shoalpb.Subscription{Filter: filter}, 2*removeBatch)
 		x.Routed(c, []topic.Route{{Filter: filter}})
 		left += grown
 	}
 	left -= x.RemoveAll(c, func([]topic.Route) {
-		for i := range 2 * removePage {
+		for i := range 2 * removeBatch {
 			if filter := fmt.Sprint(i); x.Remove(c, filter) >= 0 {
 				left -= Bytes(filter)
 			}

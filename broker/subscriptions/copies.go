@@ -26,9 +26,9 @@ func (c Copies[S]) IsFor(i int, filter string) bool {
 }
 
 func (c *Copies[S]) add(sub *subscription[S]) {
-	next := Copy[S]{Target: Target[S]{To: sub.to}}
+	next := Copy[S]{Target: Target[S]{To: sub.session}}
 	if sub.ID != 0 {
-		next.id, next.filter = sub.ID, sub.of.filter
+		next.id, next.filter = sub.ID, sub.group.filter
 	}
 	i, known := slices.BinarySearchFunc(*c, next, func(a, b Copy[S]) int {
 		return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.filter, b.filter))

@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	// fewTargets is the largest number of targets that are searched one by one.
-	fewTargets = 32
-	// maxGone bounds the ended sessions (≈ 1 KiB each) that cached matches may still refer
+	// maxLinearTargets is the largest number of targets that are searched one by one.
+	maxLinearTargets = 32
+	// maxEndedSessions bounds the ended sessions (≈ 1 KiB each) that cached matches may still refer
 	// to.
-	maxGone = 1024
+	maxEndedSessions = 1024
 	// subscriptionBytes estimates the overhead of a subscription, without its Topic Filter.
 	subscriptionBytes = 180
-	// fewLevels is how many levels a filter has for subscriptionBytes. Each of the others may need a node
-	// here and one among the routes of every node of the cluster: filters that differ only in their last level need half as many as
-	// they have levels.
-	fewLevels, levelBytes = 8, 45
-	// removePage is how many subscriptions of a session that ends are removed while the lock is
-	// held once. That takes about a millisecond.
-	removePage = 1024
-	// memberScan bounds the members of a Shared Subscription that one call of Members
+	// includedLevels is how many levels of a filter subscriptionBytes includes. Each further level costs levelBytes: it may need a trie
+	// node here and one among the routes of every node of the cluster. Filters that differ only in their last level need half as
+	// many trie nodes as they have levels.
+	includedLevels, levelBytes = 8, 45
+	// removeBatch is how many subscriptions RemoveAll removes before it releases the lock. That takes
+	// about a millisecond.
+	removeBatch = 1024
+	// maxMembersPerCall bounds the members of a Shared Subscription that one call of Members
 	// returns. That takes some microseconds.
-	memberScan = 16
+	maxMembersPerCall = 16
 )
 
 // Subscriber is a session with subscriptions. Each method always returns the same value.
@@ -57,10 +57,10 @@ type Index[S Subscriber[S]] struct {
 	shares map[string]*share[S]
 	// cache holds the matches of Topic Names that were used lately.
 	cache *topic.Cache[[]Target[S]]
-	// gone counts the sessions with subscriptions that have ended since cache was cleared.
-	// The cache may still refer to them. stale is the same for the targets that filters had before a
-	// change, in bytes, up to maxStale.
-	gone, stale, maxStale int
+	// endedSessions counts the sessions with subscriptions that have ended since cache was cleared. The cache
+	// may still refer to them, and to the outdated targets of changed filters. staleBytes is the size
+	// of those targets, and maxStaleBytes its limit.
+	endedSessions, staleBytes, maxStaleBytes int
 	// clock counts new subscriptions. A match at time t includes the subscriptions born at t
 	// or before.
 	clock uint64
@@ -90,10 +90,10 @@ const (
 // subscription is one client's subscription to one Topic Filter.
 type subscription[S any] struct {
 	Subscription
-	to    S
-	of    *subscribers[S]
-	index int32  // index in of.list; unused for a Shared Subscription
-	hash  uint32 // of the filter, for Set
+	session S
+	group   *subscribers[S]
+	index   int32  // index in group.list; unused for a Shared Subscription
+	hash    uint32 // of the filter, for Set
 }
 
 // subscribers are the subscriptions of one Topic Filter.
@@ -108,7 +108,7 @@ type subscribers[S any] struct {
 // New returns an Index that holds up to maxBytes of subscriptions for one session, and
 // cacheBytes of cached matches.
 func New[S Subscriber[S]](maxBytes, cacheBytes int) *Index[S] {
-	return &Index[S]{maxBytes: maxBytes, maxStale: cacheBytes, trie: topic.Trie[*subscribers[S]]{Unordered: true}, patterns: topic.Patterns[S]{}, shares: make(map[string]*share[S]), cache: topic.NewCache[[]Target[S]](cacheBytes)}
+	return &Index[S]{maxBytes: maxBytes, maxStaleBytes: cacheBytes, trie: topic.Trie[*subscribers[S]]{Unordered: true}, patterns: topic.Patterns[S]{}, shares: make(map[string]*share[S]), cache: topic.NewCache[[]Target[S]](cacheBytes)}
 }
 
 // IsShared reports whether a valid filter belongs to a Shared Subscription.
@@ -116,12 +116,12 @@ func IsShared(filter string) bool { return strings.HasPrefix(filter, "$share/") 
 
 // Bytes estimates the memory of a subscription with its Topic Filter.
 func Bytes(filter string) int {
-	return subscriptionBytes + len(filter) + levelBytes*max(strings.Count(filter, "/")-fewLevels, 0)
+	return subscriptionBytes + len(filter) + levelBytes*max(strings.Count(filter, "/")-includedLevels, 0)
 }
 
 // Add adds or replaces a subscription ([MQTT-3.8.4-3]). Then the caller requests a route and
 // calls Routed. When the new route exists, the caller removes the former one, unless it is
-// NoRoute. If it is Unrouted, Add has done nothing: the caller must first request the route of
+// NoRoute. If former is Unrouted, Add has done nothing: the caller must first request the route of
 // its earlier call. ok is false if the session has ended, or would exceed most subscriptions, the
 // limit in bytes or topic.MaxPatterns. grown is the additional memory in bytes.
 func (x *Index[S]) Add(s S, p *shoalpb.Subscription, most int) (former int8, grown int, ok bool) {
@@ -130,7 +130,7 @@ func (x *Index[S]) Add(s S, p *shoalpb.Subscription, most int) (former int8, gro
 	set := s.Subscriptions()
 	sub, former := set.find(p.Filter), NoRoute
 	switch {
-	case set.gone:
+	case set.ended:
 		return NoRoute, 0, false
 	case sub != nil && sub.route == NoRoute:
 		return Unrouted, 0, false
@@ -149,7 +149,7 @@ func (x *Index[S]) Add(s S, p *shoalpb.Subscription, most int) (former int8, gro
 	sub.route = NoRoute
 	sub.ID, sub.QoS = p.Identifier, uint8(p.Qos)
 	sub.NoLocal, sub.Retain, sub.RetainHandling = p.NoLocal, p.RetainAsPublished, uint8(p.RetainHandling)
-	x.changed(sub.of)
+	x.invalidate(sub.group)
 	return former, grown, true
 }
 
@@ -169,18 +169,18 @@ func (x *Index[S]) Routed(s S, routes []topic.Route) (gone []topic.Route) {
 }
 
 func (x *Index[S]) insert(s S, filter string) *subscription[S] {
-	sub := &subscription[S]{to: s}
+	sub := &subscription[S]{session: s}
 	if IsShared(filter) {
 		x.Shared.Add(1)
-		x.join(filter, sub)
+		x.addMember(filter, sub)
 	} else {
 		place := x.trie.Grow(filter)
 		if *place == nil {
 			*place = &subscribers[S]{filter: filter}
 		}
-		of := *place
-		sub.of, sub.index = of, int32(len(of.list))
-		of.list = append(of.list, sub)
+		group := *place
+		sub.group, sub.index = group, int32(len(group.list))
+		group.list = append(group.list, sub)
 	}
 	set := s.Subscriptions()
 	set.add(sub)
@@ -207,58 +207,58 @@ func (x *Index[S]) Remove(s S, filter string) (qos int) {
 
 func (x *Index[S]) unlink(sub *subscription[S]) {
 	x.Count.Add(-1)
-	of := sub.of
-	x.patterns.Remove(sub.to, of.filter)
-	if IsShared(of.filter) {
+	group := sub.group
+	x.patterns.Remove(sub.session, group.filter)
+	if IsShared(group.filter) {
 		x.Shared.Add(-1)
-		x.part(sub)
+		x.removeMember(sub)
 		return
 	}
-	last := len(of.list) - 1
-	of.list[sub.index] = of.list[last]
-	of.list[sub.index].index = sub.index
-	of.list[last] = nil
-	of.list = of.list[:last]
+	last := len(group.list) - 1
+	group.list[sub.index] = group.list[last]
+	group.list[sub.index].index = sub.index
+	group.list[last] = nil
+	group.list = group.list[:last]
 	if last == 0 {
-		of.list = nil
-		x.trie.Delete(of.filter)
+		group.list = nil
+		x.trie.Delete(group.filter)
 	}
-	x.changed(of)
+	x.invalidate(group)
 }
 
-// changed must be called after every change of a filter's subscriptions. mu is held.
-func (x *Index[S]) changed(of *subscribers[S]) {
-	if IsShared(of.filter) { // Match ignores these
+// invalidate must be called after every change of a filter's subscriptions. mu is held.
+func (x *Index[S]) invalidate(group *subscribers[S]) {
+	if IsShared(group.filter) { // Match ignores these
 		return
 	}
-	x.cache.Change(of.filter)
-	if old := of.targets.Swap(nil); old != nil {
-		x.stale += len(*old) * int(unsafe.Sizeof(Target[S]{}))
+	x.cache.Change(group.filter)
+	if old := group.targets.Swap(nil); old != nil {
+		x.staleBytes += len(*old) * int(unsafe.Sizeof(Target[S]{}))
 	}
-	if x.stale > x.maxStale {
-		x.forget()
+	if x.staleBytes > x.maxStaleBytes {
+		x.clearCache()
 	}
 }
 
-// forget removes all cached matches. mu is held.
-func (x *Index[S]) forget() {
+// clearCache removes all cached matches. mu is held.
+func (x *Index[S]) clearCache() {
 	x.cache.Clear()
-	x.gone, x.stale = 0, 0
+	x.endedSessions, x.staleBytes = 0, 0
 }
 
-// RemoveAll removes the subscriptions of a session that ends, and makes Add refuse new ones.
-// It calls remove, without holding its lock, with the routes that were requested for them. It
-// returns how many bytes these subscriptions took. Others can use the Index after each page: Remove
-// may still take some away.
+// RemoveAll removes the subscriptions of a session that ends, and makes Add refuse new ones. It
+// calls remove, without holding its lock, with the routes that were requested for them. It returns
+// how many bytes these subscriptions took. Others can use the Index between batches, so Remove may
+// still remove some of the subscriptions.
 func (x *Index[S]) RemoveAll(s S, remove func([]topic.Route)) (bytes int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	set := s.Subscriptions()
-	set.gone = true
+	set.ended = true
 	if set.count == 0 {
 		return 0
 	}
-	page := make([]topic.Route, 0, min(int(set.count), removePage))
+	page := make([]topic.Route, 0, min(int(set.count), removeBatch))
 	flush := func() {
 		x.mu.Unlock()
 		remove(page)
@@ -273,17 +273,17 @@ func (x *Index[S]) RemoveAll(s S, remove func([]topic.Route)) (bytes int) {
 		}
 		set.remove(sub)
 		x.unlink(sub)
-		bytes += Bytes(sub.of.filter)
+		bytes += Bytes(sub.group.filter)
 		if sub.route != NoRoute {
-			page = append(page, topic.Route{Filter: sub.of.filter, QoS: uint8(sub.route)})
+			page = append(page, topic.Route{Filter: sub.group.filter, QoS: uint8(sub.route)})
 		}
-		if len(page) == removePage {
+		if len(page) == removeBatch {
 			flush()
 		}
 	}
-	*set = Set[S]{gone: true}
-	if x.gone++; x.gone > maxGone {
-		x.forget()
+	*set = Set[S]{ended: true}
+	if x.endedSessions++; x.endedSessions > maxEndedSessions {
+		x.clearCache()
 	}
 	if len(page) > 0 {
 		flush()
@@ -315,9 +315,9 @@ func (x *Index[S]) List(s S, prefix string) (list []*shoalpb.Subscription, all i
 	defer x.mu.RUnlock()
 	set := s.Subscriptions()
 	for _, sub := range set.slots {
-		if sub != nil && strings.HasPrefix(sub.of.filter, prefix) {
+		if sub != nil && strings.HasPrefix(sub.group.filter, prefix) {
 			list = append(list, &shoalpb.Subscription{
-				Filter: sub.of.filter, Qos: uint32(sub.QoS), NoLocal: sub.NoLocal, RetainAsPublished: sub.Retain,
+				Filter: sub.group.filter, Qos: uint32(sub.QoS), NoLocal: sub.NoLocal, RetainAsPublished: sub.Retain,
 				RetainHandling: uint32(sub.RetainHandling), Identifier: sub.ID,
 			})
 		}
@@ -329,7 +329,7 @@ func (x *Index[S]) List(s S, prefix string) (list []*shoalpb.Subscription, all i
 func (x *Index[S]) SetLimits(maxBytes, cacheBytes int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.maxBytes, x.maxStale = maxBytes, cacheBytes
+	x.maxBytes, x.maxStaleBytes = maxBytes, cacheBytes
 	x.cache.SetLimit(cacheBytes)
 }
 
@@ -344,5 +344,5 @@ func (x *Index[S]) CacheBytes() int {
 func (x *Index[S]) DropCache() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.forget()
+	x.clearCache()
 }

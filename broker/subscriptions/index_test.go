@@ -38,7 +38,7 @@ func TestSubscriptionsModel(t *testing.T) {
 			sessions = append(sessions, c)
 			model[c] = make(map[string]*shoalpb.Subscription)
 		}
-		for range rapid.SampledFrom([]int{0, fewTargets}).Draw(t, "others") {
+		for range rapid.SampledFrom([]int{0, maxLinearTargets}).Draw(t, "others") {
 			c := &client{}
 			x.Add(c, &shoalpb.Subscription{Filter: "#"}, 100)
 			x.Add(c, &shoalpb.Subscription{Filter: "+"}, 100)
@@ -76,7 +76,7 @@ func TestSubscriptionsModel(t *testing.T) {
 			"leave": func(t *rapid.T) {
 				c := rapid.SampledFrom(sessions).Draw(t, "client")
 				x.RemoveAll(c, func([]topic.Route) {})
-				c.set.gone = false // and comes back
+				c.set.ended = false // and comes back
 				clear(model[c])
 			},
 			"": func(t *rapid.T) {

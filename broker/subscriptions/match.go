@@ -52,8 +52,8 @@ func (x *Index[S]) Match(name string) (targets []Target[S], clock uint64) {
 func (x *Index[S]) find(name string) (targets []Target[S], bytes int) {
 	var few [16]*subscribers[S]
 	filters := few[:0]
-	x.trie.Match(name, func(of *subscribers[S]) bool {
-		filters = append(filters, of)
+	x.trie.Match(name, func(group *subscribers[S]) bool {
+		filters = append(filters, group)
 		return true
 	})
 	switch len(filters) {
@@ -67,44 +67,44 @@ func (x *Index[S]) find(name string) (targets []Target[S], bytes int) {
 }
 
 // all returns a target for each subscription, in the order of list.
-func (of *subscribers[S]) all() []Target[S] {
-	if targets := of.targets.Load(); targets != nil {
+func (group *subscribers[S]) all() []Target[S] {
+	if targets := group.targets.Load(); targets != nil {
 		return *targets
 	}
-	targets := make([]Target[S], len(of.list))
-	for i, sub := range of.list {
-		targets[i].To = sub.to
+	targets := make([]Target[S], len(group.list))
+	for i, sub := range group.list {
+		targets[i].To = sub.session
 		targets[i].add(&sub.Subscription, false)
 		targets[i].IDs = slices.Clip(targets[i].IDs) // merge must append to a copy
 	}
-	of.targets.Store(&targets)
+	group.targets.Store(&targets)
 	return targets
 }
 
 // merge combines all subscriptions of a session into one target. With separate, it also sets Copies.
 func merge[S Subscriber[S]](filters []*subscribers[S], separate bool) []Target[S] {
-	most, n := filters[0], 0
-	for _, of := range filters {
-		n += len(of.list)
-		if len(of.list) > len(most.list) {
-			most = of
+	largest, n := filters[0], 0
+	for _, group := range filters {
+		n += len(group.list)
+		if len(group.list) > len(largest.list) {
+			largest = group
 		}
 	}
-	m := merged[S]{most: most}
-	if n > fewTargets { // there may be far fewer targets than subscriptions
-		n = len(most.list) + fewTargets
+	m := merged[S]{largest: largest}
+	if n > maxLinearTargets { // there may be far fewer targets than subscriptions
+		n = len(largest.list) + maxLinearTargets
 		m.index = make(map[S]int)
 	}
-	m.targets = append(make([]Target[S], 0, n), most.all()...)
+	m.targets = append(make([]Target[S], 0, n), largest.all()...)
 	identified := false // some session has overlapping subscriptions, and an identifier
-	for _, of := range filters {
-		if of == most {
+	for _, group := range filters {
+		if group == largest {
 			continue
 		}
-		for i, t := range of.all() {
-			if at, known := m.place(t.To); known {
+		for i, t := range group.all() {
+			if at, known := m.indexOf(t.To); known {
 				target := &m.targets[at]
-				target.add(&of.list[i].Subscription, true)
+				target.add(&group.list[i].Subscription, true)
 				if n := len(target.IDs); separate && n > topic.MaxCopies {
 					target.Copies = nil
 				} else if separate && n > 0 && target.Copies == nil {
@@ -123,10 +123,10 @@ func merge[S Subscriber[S]](filters []*subscribers[S], separate bool) []Target[S
 
 // fillCopies adds each subscription to the Copies of its target, if that has some.
 func (m *merged[S]) fillCopies(filters []*subscribers[S]) {
-	for _, of := range filters {
-		for i, sub := range of.list {
-			if of != m.most {
-				i, _ = m.place(sub.to)
+	for _, group := range filters {
+		for i, sub := range group.list {
+			if group != m.largest {
+				i, _ = m.indexOf(sub.session)
 			}
 			if copies := m.targets[i].Copies; copies != nil {
 				copies.add(sub)
@@ -138,14 +138,14 @@ func (m *merged[S]) fillCopies(filters []*subscribers[S]) {
 // merged holds the targets of several filters. Those of the filter with the most
 // subscriptions come first.
 type merged[S Subscriber[S]] struct {
-	most    *subscribers[S]
+	largest *subscribers[S]
 	targets []Target[S]
 	// index maps the other sessions to their targets; nil if there are few.
 	index map[S]int
 }
 
-// place returns the index of a session's target.
-func (m *merged[S]) place(s S) (i int, known bool) {
+// indexOf returns the index of a session's target.
+func (m *merged[S]) indexOf(s S) (i int, known bool) {
 	if m.index == nil {
 		for i := range m.targets {
 			if m.targets[i].To == s {
@@ -154,7 +154,7 @@ func (m *merged[S]) place(s S) (i int, known bool) {
 		}
 		return 0, false
 	}
-	if sub := s.Subscriptions().find(m.most.filter); sub != nil {
+	if sub := s.Subscriptions().find(m.largest.filter); sub != nil {
 		return int(sub.index), true
 	}
 	i, known = m.index[s]

@@ -5,17 +5,17 @@ import "hash/maphash"
 // Set is the part of an Index that belongs to one session. The lock of the Index guards it.
 // The zero value has no subscriptions.
 type Set[S any] struct {
-	// slots is a hash table of the session's subscriptions by filter, with open addressing: one is in
-	// the first slot from its hash on that was free. Their number is a power of two, and a quarter or
-	// more of them are free. A map would take three times as much memory.
+	// slots is a hash table of the session's subscriptions by filter, with linear probing. Its length
+	// is a power of two, and at least a quarter of the slots are free. A map would take three times as
+	// much memory.
 	slots []*subscription[S]
 	count int32
 	bytes int32
-	gone  bool
+	ended bool
 }
 
-// leastSlots is enough for most sessions.
-const leastSlots = 4
+// minSlots is enough for most sessions.
+const minSlots = 4
 
 var filterSeed = maphash.MakeSeed()
 
@@ -28,7 +28,7 @@ func (x *Set[S]) find(filter string) *subscription[S] {
 	}
 	hash := uint32(maphash.String(filterSeed, filter))
 	for i := hash & uint32(len(x.slots)-1); ; i = x.next(i) {
-		if sub := x.slots[i]; sub == nil || sub.hash == hash && sub.of.filter == filter {
+		if sub := x.slots[i]; sub == nil || sub.hash == hash && sub.group.filter == filter {
 			return sub
 		}
 	}
@@ -38,12 +38,12 @@ func (x *Set[S]) find(filter string) *subscription[S] {
 func (x *Set[S]) add(sub *subscription[S]) {
 	if x.count++; 4*int(x.count) > 3*len(x.slots) {
 		old := x.slots
-		x.slots = make([]*subscription[S], max(2*len(old), leastSlots))
+		x.slots = make([]*subscription[S], max(2*len(old), minSlots))
 		for _, sub := range old {
 			x.place(sub)
 		}
 	}
-	sub.hash = uint32(maphash.String(filterSeed, sub.of.filter))
+	sub.hash = uint32(maphash.String(filterSeed, sub.group.filter))
 	x.place(sub)
 }
 
@@ -59,7 +59,7 @@ func (x *Set[S]) place(sub *subscription[S]) {
 	x.slots[i] = sub
 }
 
-// remove removes a subscription, which must be there. It places those behind it again, up to the
+// remove removes a subscription, which must be there. It reinserts the entries that follow, up to the
 // next free slot, because the search for them would now end too early.
 func (x *Set[S]) remove(sub *subscription[S]) {
 	i := sub.hash & uint32(len(x.slots)-1)

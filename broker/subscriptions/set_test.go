@@ -19,13 +19,13 @@ func TestSet(t *testing.T) {
 				t.Fatalf("%s: %v, want %v", filter, sub, model[filter])
 			}
 			if sub == nil {
-				model[filter] = &subscription[*client]{of: &subscribers[*client]{filter: filter}}
+				model[filter] = &subscription[*client]{group: &subscribers[*client]{filter: filter}}
 				x.add(model[filter])
 			} else {
 				x.remove(sub)
 				delete(model, filter)
 			}
-			if int(x.count) != len(model) || len(x.slots) > 4*leastSlots*max(len(model), 30) {
+			if int(x.count) != len(model) || len(x.slots) > 4*minSlots*max(len(model), 30) {
 				t.Fatalf("%d in %d slots, want %d", x.count, len(x.slots), len(model))
 			}
 		}

@@ -16,29 +16,29 @@ type share[S any] struct {
 	takers topic.Takers  // remembers the latest choices
 }
 
-// join adds sub to the members of a Shared Subscription, sorted by Client Identifier: nodes
+// addMember adds sub to the members of a Shared Subscription, sorted by Client Identifier: nodes
 // that choose a member by a hash need a stable order. mu is held.
-func (x *Index[S]) join(filter string, sub *subscription[S]) {
-	of := x.shares[filter]
-	if of == nil {
-		of = &share[S]{}
-		of.filter = filter
-		x.shares[filter] = of
+func (x *Index[S]) addMember(filter string, sub *subscription[S]) {
+	group := x.shares[filter]
+	if group == nil {
+		group = &share[S]{}
+		group.filter = filter
+		x.shares[filter] = group
 	}
-	i, _ := slices.BinarySearchFunc(of.list, sub.to.ClientID(), func(m *subscription[S], client string) int {
-		return strings.Compare(m.to.ClientID(), client)
+	i, _ := slices.BinarySearchFunc(group.list, sub.session.ClientID(), func(m *subscription[S], client string) int {
+		return strings.Compare(m.session.ClientID(), client)
 	})
-	sub.of = &of.subscribers
-	of.list = slices.Insert(of.list, i, sub)
+	sub.group = &group.subscribers
+	group.list = slices.Insert(group.list, i, sub)
 }
 
-// part removes sub from the members of its Shared Subscription. mu is held.
-func (x *Index[S]) part(sub *subscription[S]) {
-	of := x.shares[sub.of.filter]
-	of.takers.Forget(sub.to.ClientID())
-	of.list = slices.DeleteFunc(of.list, func(m *subscription[S]) bool { return m == sub })
-	if len(of.list) == 0 {
-		delete(x.shares, of.filter)
+// removeMember removes sub from the members of its Shared Subscription. mu is held.
+func (x *Index[S]) removeMember(sub *subscription[S]) {
+	group := x.shares[sub.group.filter]
+	group.takers.Forget(sub.session.ClientID())
+	group.list = slices.DeleteFunc(group.list, func(m *subscription[S]) bool { return m == sub })
+	if len(group.list) == 0 {
+		delete(x.shares, group.filter)
 	}
 }
 
@@ -51,23 +51,23 @@ type Member[S any] struct {
 	Takers *topic.Takers
 }
 
-// Members returns up to memberScan members of a Shared Subscription. If hint is 0, the
+// Members returns up to maxMembersPerCall members of a Shared Subscription. If hint is 0, the
 // list begins with the member whose turn it is; otherwise hint says where it begins. To
 // get further members, call it again with from as the hint, and with skip as the number
 // of members that were returned before.
 func (x *Index[S]) Members(share string, hint uint64, skip int) (list []Member[S], from uint64) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	of := x.shares[share]
-	if of == nil {
+	group := x.shares[share]
+	if group == nil {
 		return nil, hint
 	}
-	n := len(of.list)
+	n := len(group.list)
 	if hint == 0 {
-		hint = of.turn.Add(1)
+		hint = group.turn.Add(1)
 	}
-	for i := skip; i < min(n, skip+memberScan); i++ {
-		list = append(list, of.member(of.list[(hint+uint64(i))%uint64(n)]))
+	for i := skip; i < min(n, skip+maxMembersPerCall); i++ {
+		list = append(list, group.member(group.list[(hint+uint64(i))%uint64(n)]))
 	}
 	return list, hint
 }
@@ -76,37 +76,37 @@ func (x *Index[S]) Members(share string, hint uint64, skip int) (list []Member[S
 // highest first. If they are more than topic.MaxSeats, hash is only a hint.
 func (x *Index[S]) ByAffinity(share string, hash uint64, skip int) []Member[S] {
 	x.mu.RLock()
-	of := x.shares[share]
-	if of == nil || len(of.list) > topic.MaxSeats {
+	group := x.shares[share]
+	if group == nil || len(group.list) > topic.MaxSeats {
 		x.mu.RUnlock()
 		list, _ := x.Members(share, hash, skip)
 		return list
 	}
 	defer x.mu.RUnlock()
-	if skip >= len(of.list) {
+	if skip >= len(group.list) {
 		return nil
 	}
-	affinity := func(sub *subscription[S]) uint64 { return topic.Affinity(hash, topic.Key(sub.to.ClientID())) }
+	affinity := func(sub *subscription[S]) uint64 { return topic.Affinity(hash, topic.Key(sub.session.ClientID())) }
 	if skip > 0 { // the first one has refused the message
-		rest := slices.Clone(of.list)
+		rest := slices.Clone(group.list)
 		slices.SortFunc(rest, func(a, b *subscription[S]) int { return cmp.Compare(affinity(b), affinity(a)) })
 		list := make([]Member[S], 0, len(rest)-skip)
 		for _, sub := range rest[skip:] {
-			list = append(list, of.member(sub))
+			list = append(list, group.member(sub))
 		}
 		return list
 	}
-	best, highest := of.list[0], uint64(0)
-	for _, sub := range of.list {
+	best, highest := group.list[0], uint64(0)
+	for _, sub := range group.list {
 		if a := affinity(sub); a > highest {
 			best, highest = sub, a
 		}
 	}
-	return []Member[S]{of.member(best)}
+	return []Member[S]{group.member(best)}
 }
 
-func (of *share[S]) member(sub *subscription[S]) Member[S] {
-	m := Member[S]{To: sub.to, Takers: &of.takers}
+func (group *share[S]) member(sub *subscription[S]) Member[S] {
+	m := Member[S]{To: sub.session, Takers: &group.takers}
 	m.Grant.add(&sub.Subscription)
 	return m
 }
@@ -115,9 +115,9 @@ func (of *share[S]) member(sub *subscription[S]) Member[S] {
 func (x *Index[S]) Clients(share string, most int) (clients []string) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	if of := x.shares[share]; of != nil && len(of.list) <= most {
-		for _, sub := range of.list {
-			clients = append(clients, sub.to.ClientID())
+	if group := x.shares[share]; group != nil && len(group.list) <= most {
+		for _, sub := range group.list {
+			clients = append(clients, sub.session.ClientID())
 		}
 	}
 	return clients
@@ -128,8 +128,8 @@ func (x *Index[S]) SharesOf(s S) (shares []string) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, sub := range s.Subscriptions().slots {
-		if sub != nil && IsShared(sub.of.filter) {
-			shares = append(shares, sub.of.filter)
+		if sub != nil && IsShared(sub.group.filter) {
+			shares = append(shares, sub.group.filter)
 		}
 	}
 	return shares
