@@ -9,13 +9,13 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// product begins the payload of version, as in Mosquitto's.
+// product is the prefix of the payload of the topic version, as in Mosquitto.
 const product = "shoal version "
 
 // Cluster has the figures of all nodes at one time.
 type Cluster struct {
 	Nodes []Node
-	// Stored is nil while they are not known completely, because a shard has no leader.
+	// Stored is nil while its figures are incomplete because a shard has no leader.
 	Stored *Stored
 }
 
@@ -50,17 +50,17 @@ func (c *Cluster) messages() (list []*shoalpb.Message) {
 	total := make(Figures)
 	var nodes, versions []string
 	for _, n := range c.Nodes {
-		below := "brokers/" + n.Name + "/"
+		prefix := "brokers/" + n.Name + "/"
 		switch {
 		case n.Down:
-			add(below+version, "")
+			add(prefix+version, "")
 			for _, name := range names {
-				add(below+name, "")
+				add(prefix+name, "")
 			}
 		case n.Figures != nil:
 			nodes, versions = append(nodes, n.Name), append(versions, n.Version)
-			add(below+version, product+n.Version)
-			n.Figures.each(names, func(name, payload string) { add(below+name, payload) })
+			add(prefix+version, product+n.Version)
+			n.Figures.each(names, func(name, payload string) { add(prefix+name, payload) })
 			total.add(n.Figures)
 		}
 	}
@@ -70,10 +70,10 @@ func (c *Cluster) messages() (list []*shoalpb.Message) {
 	slices.Sort(versions)
 	add("brokers", strings.Join(nodes, ","))
 	add("broker/"+version, product+strings.Join(slices.Compact(versions), ", "))
-	total.complete(c.Stored)
+	total.addStored(c.Stored)
 	total.each(names, func(name, payload string) { add("broker/"+name, payload) })
-	total.each(ofCluster, func(name, payload string) { add("broker/"+name, payload) })
-	for _, f := range former {
+	total.each(clusterOnly, func(name, payload string) { add("broker/"+name, payload) })
+	for _, f := range legacyNames {
 		total.each([]string{f.now}, func(_, payload string) { add("broker/"+f.name, payload) })
 	}
 	return list
@@ -90,9 +90,9 @@ func (f Figures) add(node Figures) {
 	}
 }
 
-// complete adds what the cluster keeps for its clients. If that is not known, it removes the
-// figures that would be too low without it.
-func (f Figures) complete(s *Stored) {
+// addStored adds the figures of what the cluster stores for its clients. If s is nil, it removes
+// the figures that would be too low without it.
+func (f Figures) addStored(s *Stored) {
 	if s == nil {
 		delete(f, Subscriptions)
 		delete(f, Shared)

@@ -19,7 +19,7 @@
 //     member. A durable session that is away gets none, as with every message of QoS 0.
 //
 // The two ways are not ordered: a value from the first may be older than one from the second that
-// arrived before it. Messages of QoS 0 may also be lost. So once in repeatEvery all values are
+// arrived before it. Messages of QoS 0 may also be lost. So once in republishInterval all values are
 // published again, changed or not.
 //
 // # How nodes know each other's figures

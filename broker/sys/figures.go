@@ -10,7 +10,7 @@ import (
 // Figures are numbers by the names of their topics, without $SYS/broker/ or $SYS/brokers/{node}/.
 type Figures map[string]float64
 
-// The figures that a node counts. The first five are present numbers, the others count since the
+// The figures that a node counts. The first five are gauges, the others are counters since the
 // node's start.
 const (
 	Connected        = "clients/connected"
@@ -41,21 +41,21 @@ const (
 	storedBytes  = "store/messages/bytes"
 )
 
-// ofCluster lists the figures that only the whole cluster has, in the order in which they are
+// clusterOnly lists the figures that only the whole cluster has, in the order in which they are
 // published.
-var ofCluster = []string{sessions, disconnected, retained, stored, storedBytes}
+var clusterOnly = []string{sessions, disconnected, retained, stored, storedBytes}
 
-// former are older names of figures that Mosquitto still publishes. Programs for monitoring use
+// legacyNames are older names of figures that Mosquitto still publishes. Programs for monitoring use
 // them, so the whole cluster has them too.
-var former = []struct{ name, now string }{
+var legacyNames = []struct{ name, now string }{
 	{"clients/active", Connected},
 	{"clients/inactive", disconnected},
 	{"messages/stored", stored},
 }
 
-// counted lists the figures of a node. load is the name of the figure's averages below load/, and
+// nodeFigures lists the figures of a node. load is the name of the figure's averages below load/, and
 // peak that of its highest value since the node's start; empty for none.
-var counted = []struct{ name, load, peak string }{
+var nodeFigures = []struct{ name, load, peak string }{
 	{name: Connected, peak: "clients/maximum"},
 	{name: Subscriptions},
 	{name: Shared},
@@ -81,13 +81,13 @@ var windows = []struct {
 // names lists all topics of a node except its version, in the order in which they are published.
 var names = func() (list []string) {
 	list = append(list, uptime)
-	for _, f := range counted {
+	for _, f := range nodeFigures {
 		list = append(list, f.name)
 		if f.peak != "" {
 			list = append(list, f.peak)
 		}
 	}
-	for _, f := range counted {
+	for _, f := range nodeFigures {
 		for _, w := range windows {
 			if f.load != "" {
 				list = append(list, load+f.load+"/"+w.name)
@@ -97,10 +97,10 @@ var names = func() (list []string) {
 	return list
 }()
 
-// past has the figures that depend on earlier ones: the highest values, and moving averages of how
+// history has the figures that depend on earlier ones: the highest values, and moving averages of how
 // much a node's counters grow in a minute. Like the load of a Unix system the averages forget
 // exponentially, as Mosquitto's do. Safe for concurrent use.
-type past struct {
+type history struct {
 	mu       sync.Mutex
 	at       time.Time // of the latest sample
 	last     Figures   // in the latest sample
@@ -109,10 +109,10 @@ type past struct {
 }
 
 // sample brings the averages up to date.
-func (l *past) sample(now time.Time, counts Figures) {
+func (l *history) sample(now time.Time, counts Figures) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.rise(counts)
+	l.updatePeaks(counts)
 	passed := now.Sub(l.at)
 	if passed <= 0 {
 		return
@@ -120,7 +120,7 @@ func (l *past) sample(now time.Time, counts Figures) {
 	if l.averages == nil {
 		l.averages = make(Figures)
 	}
-	for _, f := range counted {
+	for _, f := range nodeFigures {
 		if f.load == "" {
 			continue
 		}
@@ -133,12 +133,12 @@ func (l *past) sample(now time.Time, counts Figures) {
 	l.at, l.last = now, counts
 }
 
-// rise brings the highest values up to date. Locked.
-func (l *past) rise(counts Figures) {
+// updatePeaks brings the highest values up to date. Locked.
+func (l *history) updatePeaks(counts Figures) {
 	if l.peaks == nil {
 		l.peaks = make(Figures)
 	}
-	for _, f := range counted {
+	for _, f := range nodeFigures {
 		if v, ok := counts[f.name]; ok && f.peak != "" {
 			l.peaks[f.peak] = max(l.peaks[f.peak], v)
 		}
@@ -147,10 +147,10 @@ func (l *past) rise(counts Figures) {
 
 // addTo adds the highest values and the averages to the present figures f. There are no averages
 // before the first sample.
-func (l *past) addTo(f Figures) {
+func (l *history) addTo(f Figures) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.rise(f)
+	l.updatePeaks(f)
 	maps.Copy(f, l.peaks)
 	maps.Copy(f, l.averages)
 }

@@ -91,7 +91,7 @@ func TestTreeWithoutLeader(t *testing.T) {
 	c.Stored = nil
 	got := payloads(t, c.messages())
 	expect(t, got, map[string]string{"broker/clients/connected": "5", "brokers/a/subscriptions/count": "4"})
-	for _, name := range append([]string{Subscriptions, Shared, MessagesDropped, "clients/inactive", "messages/stored"}, ofCluster...) {
+	for _, name := range append([]string{Subscriptions, Shared, MessagesDropped, "clients/inactive", "messages/stored"}, clusterOnly...) {
 		if v, there := got["broker/"+name]; there {
 			t.Errorf("%s is %s", name, v)
 		}
@@ -101,7 +101,7 @@ func TestTreeWithoutLeader(t *testing.T) {
 // TestLoads: after a time t of an even rate, an average over w has reached 1-exp(-t/w) of it.
 func TestLoads(t *testing.T) {
 	now := time.Now()
-	l := past{at: now}
+	l := history{at: now}
 	for i := range 180 {
 		now = now.Add(10 * time.Second)
 		l.sample(now, Figures{BytesSent: float64(100 * (i + 1))})
@@ -118,7 +118,7 @@ func TestLoads(t *testing.T) {
 
 // TestPeaks: the highest value stays, also if it was only seen when somebody asked.
 func TestPeaks(t *testing.T) {
-	var l past
+	var l history
 	for _, step := range []struct{ sampled, asked, want float64 }{{3, 2, 3}, {1, 5, 5}, {4, 0, 5}, {6, 1, 6}} {
 		l.sample(time.Now(), Figures{Connected: step.sampled})
 		f := Figures{Connected: step.asked}
@@ -279,7 +279,7 @@ func TestPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range append(append(slices.Clone(names), version), ofCluster...) {
+	for _, name := range append(append(slices.Clone(names), version), clusterOnly...) {
 		if strings.HasPrefix(name, load) {
 			name = name[:strings.LastIndex(name, "/")] + "/…"
 		}

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// repeatEvery is how often values are published that have not changed: so soon a subscriber
-	// has the right value if it got an old one, or missed the last one.
-	repeatEvery = time.Minute
-	// maxAge is how old the present values may be that a new subscriber gets. Thousands of
-	// clients may subscribe in one second.
+	// republishInterval is how often unchanged values are published again. This corrects a subscriber that
+	// got an old value or missed the last one.
+	republishInterval = time.Minute
+	// maxAge limits the age of the cached values that a new subscriber gets. They are cached because
+	// thousands of clients may subscribe in one second.
 	maxAge = time.Second
 )
 
@@ -44,7 +44,7 @@ type Config struct {
 type Tree struct {
 	config  Config
 	started time.Time
-	past    past
+	history history
 
 	// mu is held during a survey, so that all who need one at the same time share it. Figures
 	// does not take it, because a survey asks this node too.
@@ -57,7 +57,7 @@ type Tree struct {
 // New makes the Tree of a node that starts now.
 func New(c Config) *Tree {
 	now := time.Now()
-	return &Tree{config: c, started: now, past: past{at: now}}
+	return &Tree{config: c, started: now, history: history{at: now}}
 }
 
 // IsOn reports whether this node shows anything below $SYS.
@@ -75,7 +75,7 @@ func Concerns(filter string) bool {
 func (t *Tree) Figures() Figures {
 	f := t.config.Count()
 	f[uptime] = time.Since(t.started).Seconds()
-	t.past.addTo(f)
+	t.history.addTo(f)
 	return f
 }
 
@@ -87,7 +87,7 @@ func (t *Tree) Run(ctx context.Context) {
 	for {
 		select {
 		case now := <-tick.C:
-			t.past.sample(now, t.config.Count())
+			t.history.sample(now, t.config.Count())
 			if !t.config.Source.Publishes() {
 				sent = published{}
 				continue
@@ -130,17 +130,17 @@ func (t *Tree) addRemoved(c *Cluster) {
 	}
 }
 
-// published knows what was published last.
+// published remembers the payloads that were published last.
 type published struct {
 	payloads map[string]string // by topic
-	whole    time.Time         // when all values were published
+	lastFull time.Time         // when all values were published
 }
 
-// changes returns the messages that have to be published now: those that are new or have changed,
-// and once in repeatEvery all.
+// changes returns the messages that have to be published now: the new and changed ones, or all of
+// them once per republishInterval.
 func (p *published) changes(now time.Time, values []*shoalpb.Message) (changed []*shoalpb.Message) {
-	if p.payloads == nil || now.Sub(p.whole) >= repeatEvery {
-		p.payloads, p.whole = make(map[string]string), now
+	if p.payloads == nil || now.Sub(p.lastFull) >= republishInterval {
+		p.payloads, p.lastFull = make(map[string]string), now
 	}
 	for _, m := range values {
 		if last, known := p.payloads[m.Topic]; !known || last != string(m.Payload) {
