@@ -19,9 +19,9 @@ import (
 type Cache[V any] struct {
 	limit atomic.Int64
 	bytes int
-	// slots is a hash table with open addressing: an entry is in the first slot from its key on that
-	// was free. Their number is a power of two, and a quarter or more of them are free.
-	slots []cached[V]
+	// slots is a hash table with linear probing. Its length is a power of two, and at least a quarter
+	// of the slots are free.
+	slots []cacheEntry[V]
 	count int
 	seeds [2]maphash.Seed
 	// changes holds the Topic Filters that changed last. now counts all changes, so the
@@ -30,17 +30,17 @@ type Cache[V any] struct {
 	now     uint64
 }
 
-// cached is an entry. Its value was correct after the change number at, and no later change
+// cacheEntry is an entry. Its value was correct after the change number at, and no later change
 // has affected it. Get raises at.
-type cached[V any] struct {
+type cacheEntry[V any] struct {
 	key   cacheKey // zero if the slot is free
 	at    atomic.Uint64
 	value V
 }
 
-// cacheKey stands for a Topic Name: two hashes with seeds that nobody knows. With a million names it
-// would take 10^20 years to find two with the same key. Each name itself would have to be read from
-// memory for a comparison, which takes longer than the rest of Get.
+// cacheKey stands for a Topic Name: two hashes with seeds that nobody knows. With a million names
+// it would take 10^20 years to find two with the same key. Comparing the names themselves would
+// mean reading them from memory, which takes longer than the rest of Get.
 type cacheKey [2]uint64
 
 func (c *Cache[V]) key(name string) cacheKey {
@@ -48,7 +48,7 @@ func (c *Cache[V]) key(name string) cacheKey {
 }
 
 // slot returns the slot that has a key, or the free one where it belongs.
-func (c *Cache[V]) slot(key cacheKey) *cached[V] {
+func (c *Cache[V]) slot(key cacheKey) *cacheEntry[V] {
 	for i := key[1]; ; i++ {
 		if s := &c.slots[i&uint64(len(c.slots)-1)]; s.key == key || s.key == (cacheKey{}) {
 			return s
@@ -59,7 +59,7 @@ func (c *Cache[V]) slot(key cacheKey) *cached[V] {
 // grow doubles the number of slots.
 func (c *Cache[V]) grow() {
 	old := c.slots
-	c.slots = make([]cached[V], max(2*len(old), minCacheSlots))
+	c.slots = make([]cacheEntry[V], max(2*len(old), minCacheSlots))
 	for i := range old {
 		if o := &old[i]; o.key != (cacheKey{}) {
 			s := c.slot(o.key)
@@ -121,7 +121,7 @@ func (c *Cache[V]) Fits(bytes int) bool {
 }
 
 // entryBytes is what an entry takes: two slots on average, because half of them are free.
-func (c *Cache[V]) entryBytes() int { return 2 * int(unsafe.Sizeof(cached[V]{})) }
+func (c *Cache[V]) entryBytes() int { return 2 * int(unsafe.Sizeof(cacheEntry[V]{})) }
 
 // Put stores v, which was correct at the time now. bytes is the size of the data that v
 // points to. It does not keep the name.
@@ -150,7 +150,7 @@ func (c *Cache[V]) Put(name string, v V, bytes int, now uint64) {
 
 // Change records that the value for a Topic Filter has changed.
 func (c *Cache[V]) Change(filter string) {
-	if len(filter) > cachedFilter {
+	if len(filter) > maxCachedFilterBytes {
 		filter = "" // affects every name
 	}
 	c.now++

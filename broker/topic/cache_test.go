@@ -13,7 +13,7 @@ import (
 // would find, and it takes no more than its bound.
 func TestCacheModel(t *testing.T) {
 	names := []string{"a", "b", "a/b", "a/b/c", "$s/x"}
-	filters := []string{"a", "b", "a/b", "+", "#", "a/+", "a/#", "+/b", "$s/+", "a/" + strings.Repeat("x", cachedFilter)}
+	filters := []string{"a", "b", "a/b", "+", "#", "a/+", "a/#", "+/b", "$s/+", "a/" + strings.Repeat("x", maxCachedFilterBytes)}
 	rapid.Check(t, func(t *rapid.T) {
 		c := NewCache[string](cacheShare * 160) // some do not fit
 		filed := make(map[string]int)           // filter → version

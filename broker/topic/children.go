@@ -9,33 +9,33 @@ import (
 // a lookup of text cannot find them.
 type children[V any] struct {
 	plus, hash *node[V]
-	// few holds up to fewChildren other nodes, in ascending order. If there are more, wide
-	// holds all of them, until half as many are left.
-	few  []*node[V]
-	wide *wide[V]
+	// few holds up to maxLinearChildren other nodes, in ascending order. If there are more, table holds all
+	// of them, until half as many are left.
+	few   []*node[V]
+	table *childTable[V]
 }
 
-// wide finds a level by its hash, and visits levels in order if it keeps runs: ascending
-// slices of 1 to maxRun nodes, one after the other. Together they are a sorted list in which
-// an insertion moves at most maxRun pointers.
+// childTable holds the children of a node that has many. It finds a level by its hash. To visit levels
+// in order it can also keep runs: ascending slices of 1 to maxRun nodes, one after the other.
+// Together they are a sorted list in which an insertion moves at most maxRun pointers.
 //
-// There may be millions of nodes, and whoever matches a topic waits for an insertion. So the hash
-// table has parts, and an insertion moves the nodes of one part at most.
-type wide[V any] struct {
-	// parts are found by the first bits of a hash. Neighbours may be the same part.
-	parts []*part[V]
-	count int
-	runs  [][]*node[V] // nil if the order does not matter
+// There may be millions of nodes, and matching waits for an insertion. So the hash table has
+// segments (extendible hashing), and an insertion moves the nodes of one segment at most.
+type childTable[V any] struct {
+	// segments are indexed by the first bits of a hash. Neighbouring elements may point to the same segment.
+	segments []*segment[V]
+	count    int
+	runs     [][]*node[V] // nil if the order does not matter
 }
 
-func (c *children[V]) empty() bool {
-	return c.plus == nil && c.hash == nil && len(c.few) == 0 && c.wide == nil
+func (c *children[V]) isEmpty() bool {
+	return c.plus == nil && c.hash == nil && len(c.few) == 0 && c.table == nil
 }
 
 // only returns the node if there is exactly one, otherwise nil.
 func (c *children[V]) only() *node[V] {
 	switch {
-	case c.wide != nil, len(c.few) > 1, c.plus != nil && c.hash != nil:
+	case c.table != nil, len(c.few) > 1, c.plus != nil && c.hash != nil:
 		return nil
 	case len(c.few) == 0 && c.hash == nil:
 		return c.plus
@@ -49,11 +49,11 @@ func (c *children[V]) only() *node[V] {
 
 // find returns the node of a level, or nil. level must not be a wildcard.
 func (c *children[V]) find(level string) *node[V] {
-	if c.wide != nil {
-		return c.wide.find(level)
+	if c.table != nil {
+		return c.table.find(level)
 	}
 	for _, n := range c.few {
-		if n.is(level) {
+		if n.hasLevel(level) {
 			return n
 		}
 	}
@@ -68,14 +68,14 @@ func (c *children[V]) insert(n *node[V], ordered bool) {
 		c.plus = n
 	case level == "#":
 		c.hash = n
-	case c.wide != nil:
-		c.wide.insert(n)
-	case len(c.few) < fewChildren:
+	case c.table != nil:
+		c.table.insert(n)
+	case len(c.few) < maxLinearChildren:
 		i, _ := search(c.few, level)
 		c.few = slices.Insert(c.few, i, n)
 	default:
-		c.wide = newWide(c.few, ordered)
-		c.wide.insert(n)
+		c.table = newChildTable(c.few, ordered)
+		c.table.insert(n)
 		c.few = nil
 	}
 }
@@ -87,9 +87,9 @@ func (c *children[V]) remove(n *node[V]) {
 		c.plus = nil
 	case n == c.hash:
 		c.hash = nil
-	case c.wide != nil:
-		if c.wide.remove(n); c.wide.count <= fewChildren/2 {
-			c.few, c.wide = c.wide.sorted(), nil
+	case c.table != nil:
+		if c.table.remove(n); c.table.count <= maxLinearChildren/2 {
+			c.few, c.table = c.table.sorted(), nil
 		}
 	default:
 		i, _ := search(c.few, n.level())
@@ -102,12 +102,12 @@ func (c *children[V]) remove(n *node[V]) {
 // matter; then from must be empty. It reports whether to continue.
 func (c *children[V]) each(from string, yield func(*node[V]) bool) bool {
 	switch {
-	case c.wide == nil:
+	case c.table == nil:
 		return eachOf(c.few, from, yield)
-	case c.wide.runs == nil:
-		return c.wide.all(yield)
+	case c.table.runs == nil:
+		return c.table.all(yield)
 	}
-	for _, run := range c.wide.runs[c.wide.run(from):] {
+	for _, run := range c.table.runs[c.table.runIndex(from):] {
 		if !eachOf(run, from, yield) {
 			return false
 		}
@@ -125,21 +125,21 @@ func eachOf[V any](nodes []*node[V], from string, yield func(*node[V]) bool) boo
 	return true
 }
 
-// newWide returns a wide with these nodes. They must be in ascending order, and at least one.
-func newWide[V any](nodes []*node[V], ordered bool) *wide[V] {
-	w := &wide[V]{parts: []*part[V]{{slots: make([]*node[V], leastSlots)}}}
+// newChildTable returns a childTable with these nodes. They must be in ascending order, and at least one.
+func newChildTable[V any](nodes []*node[V], ordered bool) *childTable[V] {
+	w := &childTable[V]{segments: []*segment[V]{{slots: make([]*node[V], minSlots)}}}
 	if ordered {
 		w.runs = [][]*node[V]{nodes}
 	}
 	for _, n := range nodes {
-		w.hold(n)
+		w.addToTable(n)
 	}
 	return w
 }
 
 // sorted returns the nodes in ascending order.
-func (w *wide[V]) sorted() []*node[V] {
-	nodes := make([]*node[V], 0, fewChildren)
+func (w *childTable[V]) sorted() []*node[V] {
+	nodes := make([]*node[V], 0, maxLinearChildren)
 	w.all(func(n *node[V]) bool {
 		i, _ := search(nodes, n.level())
 		nodes = slices.Insert(nodes, i, n)
@@ -148,8 +148,8 @@ func (w *wide[V]) sorted() []*node[V] {
 	return nodes
 }
 
-// run returns the index of the run that contains level, or into which it belongs.
-func (w *wide[V]) run(level string) int {
+// runIndex returns the index of the run that contains level, or into which it belongs.
+func (w *childTable[V]) runIndex(level string) int {
 	i, exact := slices.BinarySearchFunc(w.runs, level, func(run []*node[V], level string) int {
 		return strings.Compare(run[0].level(), level)
 	})
@@ -159,13 +159,13 @@ func (w *wide[V]) run(level string) int {
 	return max(i-1, 0)
 }
 
-func (w *wide[V]) insert(n *node[V]) {
-	w.hold(n)
+func (w *childTable[V]) insert(n *node[V]) {
+	w.addToTable(n)
 	if w.runs == nil {
 		return
 	}
 	level := n.level()
-	r := w.run(level)
+	r := w.runIndex(level)
 	i, _ := search(w.runs[r], level)
 	run := slices.Insert(w.runs[r], i, n)
 	w.runs[r] = run
@@ -176,26 +176,26 @@ func (w *wide[V]) insert(n *node[V]) {
 	}
 }
 
-func (w *wide[V]) remove(n *node[V]) {
-	w.release(n)
+func (w *childTable[V]) remove(n *node[V]) {
+	w.removeFromTable(n)
 	if w.runs == nil {
 		return
 	}
 	level := n.level()
-	r := w.run(level)
+	r := w.runIndex(level)
 	i, _ := search(w.runs[r], level)
 	w.runs[r] = slices.Delete(w.runs[r], i, i+1)
 	if len(w.runs[r]) == 0 {
 		w.runs = slices.Delete(w.runs, r, r+1)
 		return
 	}
-	w.join(r)
-	w.join(r - 1)
+	w.mergeRuns(r)
+	w.mergeRuns(r - 1)
 }
 
-// join merges the runs r and r+1 if both exist and are short together. So two short runs
+// mergeRuns merges the runs r and r+1 if both exist and are short together. So two short runs
 // never stay next to each other.
-func (w *wide[V]) join(r int) {
+func (w *childTable[V]) mergeRuns(r int) {
 	if r < 0 || r+1 >= len(w.runs) || len(w.runs[r])+len(w.runs[r+1]) > maxRun/2 {
 		return
 	}

@@ -7,7 +7,7 @@ import "strings"
 // although there is none. So for such filters Covers may return false, and Intersects true,
 // without need.
 func Covers(a, b string) bool {
-	if reserved(b) && wildcardFirst(a) {
+	if isReserved(b) && startsWithWildcard(a) {
 		return false
 	}
 	if a == "+/#" && b == "#" { // every name has a first level
@@ -33,7 +33,7 @@ func Covers(a, b string) bool {
 // Intersects reports whether there is a Topic Name that both match. Both must be valid Topic
 // Filters or Topic Names.
 func Intersects(a, b string) bool {
-	if reserved(a) && wildcardFirst(b) || reserved(b) && wildcardFirst(a) {
+	if isReserved(a) && startsWithWildcard(b) || isReserved(b) && startsWithWildcard(a) {
 		return false
 	}
 	for {
@@ -51,6 +51,6 @@ func Intersects(a, b string) bool {
 	}
 }
 
-// wildcardFirst reports whether a filter begins with a wildcard. Then it does not match names
+// startsWithWildcard reports whether a filter begins with a wildcard. Then it does not match names
 // that begin with $.
-func wildcardFirst(filter string) bool { return filter[0] == '+' || filter[0] == '#' }
+func startsWithWildcard(filter string) bool { return filter[0] == '+' || filter[0] == '#' }

@@ -10,37 +10,37 @@ const (
 	// in a Trie, and a recursion of that depth. Real topics have fewer than twenty levels.
 	MaxLevels = 128
 
-	// MaxPatterns is the largest number of Patterns of one session. With so many that match, a session
-	// takes as much of each message's time as a thousand others.
+	// MaxPatterns is the largest number of Patterns of one session. If all of them match, the session
+	// costs as much time per message as a thousand other sessions.
 	MaxPatterns = 1000
 
-	// fewChildren is the largest number of children that a node of a Trie searches one by
+	// maxLinearChildren is the largest number of children that a node of a Trie searches one by
 	// one. That is as fast as hashing a level, and needs eight pointers instead of a map.
 	// Most inner nodes have only one child, so a map would be a waste.
-	fewChildren = 8
+	maxLinearChildren = 8
 
-	// maxRun is the largest length of the sorted runs in which a wide node keeps its
+	// maxRun is the largest length of the sorted runs in which a childTable keeps its
 	// children. An insertion moves at most 2 KB of pointers, and a node with a million
 	// children has about ten thousand runs to search.
 	maxRun = 256
 
-	// partSlots is from how many slots on a part of the children of a wide node is split instead of
-	// made larger. That moves some thousand nodes, which takes less than a millisecond.
-	partSlots = 4096
-	// mostCommon bounds the table of parts if many levels have the same hash.
-	mostCommon = 20
+	// segmentSplitSlots is the size at which a segment of a childTable splits instead of growing. A split
+	// moves some thousand nodes, which takes less than a millisecond.
+	segmentSplitSlots = 4096
+	// maxPrefixBits bounds the number of segments if many levels have the same hash.
+	maxPrefixBits = 20
 
-	// nodeBytes estimates what a node of a Trie takes besides itself and its text: its place in
-	// its parent, and a share of the parent's overhead. See TestTrieBytes. Without an order
-	// there is one place less.
+	// nodeBytes estimates the memory of a Trie node besides its struct and its text: its slot in the
+	// parent, and a share of the parent's overhead. See TestTrieBytes. unorderedBytes is the same for
+	// an Unordered Trie, which needs one slot less.
 	nodeBytes, unorderedBytes = 48, 32
 
 	// cacheChanges is how many changed filters a Cache compares with a name. More comparisons
 	// would take longer than a new match.
 	cacheChanges = 32
-	// cachedFilter is the longest Topic Filter that a Cache keeps for this comparison. A
+	// maxCachedFilterBytes is the longest Topic Filter that a Cache keeps for this comparison. A
 	// change of a longer one invalidates every entry.
-	cachedFilter = 256
+	maxCachedFilterBytes = 256
 	// minCacheSlots is how many slots a Cache has at first.
 	minCacheSlots = 64
 	// cacheShare: one entry may take at most 1/64 of a Cache.

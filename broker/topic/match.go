@@ -6,7 +6,7 @@ import "strings"
 // be valid. It follows the standard literally: use it for a single filter, and as the
 // reference in tests of Trie.
 func MatchOne(filter, name string) bool {
-	if reserved(name) && (filter[:1] == "+" || filter[:1] == "#") {
+	if isReserved(name) && (filter[:1] == "+" || filter[:1] == "#") {
 		return false
 	}
 	return matchLevels(filter, name)
@@ -42,6 +42,6 @@ func IsSystem(name string) bool {
 	return name == "$SYS" || strings.HasPrefix(name, "$SYS/") && !MatchOne(bridgeState, name)
 }
 
-// reserved reports whether a Topic Name, or its first level, begins with $: wildcards at the
+// isReserved reports whether a Topic Name, or its first level, begins with $: wildcards at the
 // start of a filter must not match it ([MQTT-4.7.2-1]).
-func reserved(name string) bool { return len(name) > 0 && name[0] == '$' }
+func isReserved(name string) bool { return len(name) > 0 && name[0] == '$' }

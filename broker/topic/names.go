@@ -29,9 +29,9 @@ type walk[V any] struct {
 	place   string
 }
 
-// spent counts a node. It returns true if the limit is exceeded: then the visit ends at this
+// exceedsLimit counts a node. It returns true if the limit is exceeded: then the visit ends at this
 // node.
-func (w *walk[V]) spent(level string) bool {
+func (w *walk[V]) exceedsLimit(level string) bool {
 	if w.left--; w.left >= 0 {
 		return false
 	}
@@ -39,8 +39,8 @@ func (w *walk[V]) spent(level string) bool {
 	return true
 }
 
-// inside handles the result of a visit below a node: it adds the node's level to place.
-func (w *walk[V]) inside(level string, goOn bool) bool {
+// prependLevel handles the result of a visit below a node: it adds the node's level to place.
+func (w *walk[V]) prependLevel(level string, goOn bool) bool {
 	if w.stopped {
 		w.place = level + separator + w.place
 	}
@@ -55,22 +55,22 @@ func (n *node[V]) matchNames(filter string, c cursor, top bool, w *walk[V]) bool
 		own := child.level()
 		next := c.at(own)
 		switch {
-		case top && level != own && reserved(own):
+		case top && level != own && isReserved(own):
 			return true
 		case level == "#":
 			return child.all(next, w.yield)
-		case more && rest != "#" && w.spent(own): // with '#' there is always a match
+		case more && rest != "#" && w.exceedsLimit(own): // with '#' there is always a match
 			return false
 		case child.children == nil:
-			return (!matchLevels(filter, child.rest()) || child.self(next, w.yield)) && (more || !w.spent(own))
+			return (!matchLevels(filter, child.rest()) || child.visitSelf(next, w.yield)) && (more || !w.exceedsLimit(own))
 		case more:
-			return w.inside(own, child.matchNames(rest, next, false, w))
+			return w.prependLevel(own, child.matchNames(rest, next, false, w))
 		default:
-			return child.self(next, w.yield) && !w.spent(own)
+			return child.visitSelf(next, w.yield) && !w.exceedsLimit(own)
 		}
 	}
 	switch {
-	case level == "#" && !n.self(c, w.yield):
+	case level == "#" && !n.visitSelf(c, w.yield):
 		return false
 	case n.children == nil:
 		return true

@@ -48,7 +48,7 @@ func patternOf(filter string) uint64 {
 	return h.Sum64() | 1
 }
 
-// Add counts a filter that a session has got.
+// Add counts a new filter of a session.
 func (p Patterns[S]) Add(session S, filter string) {
 	hash := patternOf(filter)
 	if hash == 0 {
@@ -61,7 +61,7 @@ func (p Patterns[S]) Add(session S, filter string) {
 	p[session] = append(p[session], pattern{hash, 1})
 }
 
-// Remove counts a filter that a session has lost.
+// Remove undoes Add.
 func (p Patterns[S]) Remove(session S, filter string) {
 	hash := patternOf(filter)
 	if hash == 0 {

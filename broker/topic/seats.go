@@ -46,7 +46,8 @@ func Hash(name string) uint64 {
 // So a member that comes or goes changes nothing between the others.
 func Affinity(hash uint64, member uint32) uint64 { return mix(hash ^ mix(uint64(member))) }
 
-// AffinityOfMany stands for the highest Affinity among members whose keys are not known. target is a key for all of them.
+// AffinityOfMany estimates the highest Affinity among members whose keys are not known. target is one key for all of
+// them.
 func AffinityOfMany(hash uint64, target, members uint32) uint64 {
 	const bits = 52 // of a float64
 	one := float64(Affinity(hash, target)>>(64-bits)) / (1 << bits)

@@ -18,8 +18,8 @@ var (
 // OfStatus returns the topic of a client's status.
 func OfStatus(client string) string { return clientsLevel + escape.Replace(client) + statusLevel }
 
-// KeyOf returns what decides which shard keeps the retained message of a topic: the Topic Name, but for a
-// client's status the client. So the shard that has the session retains its status, too.
+// KeyOf returns the key that selects the shard for a topic's retained message. It is the Topic Name, or
+// the Client Identifier for a client's status. So the shard that has the session retains its status too.
 func KeyOf(name string) string {
 	if client, ok := ClientOf(name); ok {
 		return client
@@ -27,7 +27,7 @@ func KeyOf(name string) string {
 	return name
 }
 
-// ClientOf returns the client whose status has a topic; ok is false for all other topics.
+// ClientOf returns the client of a status topic; ok is false for all other topics.
 func ClientOf(name string) (client string, ok bool) {
 	rest, ok := strings.CutPrefix(name, clientsLevel)
 	if !ok {

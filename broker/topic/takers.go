@@ -24,7 +24,7 @@ var takerSeed = maphash.MakeSeed()
 func (t *Takers) Note(name string, client *string) {
 	h := maphash.String(takerSeed, name)
 	s := &t.slots[h%takerSlots]
-	s.topic.Store(0) // so that nobody takes the former client for the new topic's
+	s.topic.Store(0) // so that Last never pairs one topic with the client of another
 	s.client.Store(client)
 	s.topic.Store(h)
 }

@@ -36,7 +36,7 @@ type node[V any] struct {
 	// children is nil if the node is a leaf. Then it has a value.
 	children *children[V]
 	value    V
-	hash     uint32 // of the level, if the node is in a wide
+	hash     uint32 // of the level, if the node is in a childTable
 	// from is where the node's level begins in the text, or noValue.
 	size, from uint16
 }
@@ -115,11 +115,11 @@ func (t *Trie[V]) insert(n, c *node[V]) {
 		n.children = &children[V]{}
 	}
 	n.children.insert(c, !t.Unordered)
-	t.bytes += t.takes(c)
+	t.bytes += t.bytesOf(c)
 }
 
-// takes returns about how many bytes a node takes.
-func (t *Trie[V]) takes(n *node[V]) int {
+// bytesOf returns about how many bytes a node takes.
+func (t *Trie[V]) bytesOf(n *node[V]) int {
 	if t.Unordered {
 		return unorderedBytes + int(unsafe.Sizeof(*n)) + int(n.size)
 	}
@@ -193,22 +193,22 @@ func (t *Trie[V]) remove(n *node[V], filter string, at int) bool {
 		t.bytes += len(level) - int(c.size)
 		c.clear(level)
 	}
-	t.join(c)
+	t.collapse(c)
 	return true
 }
 
 // drop removes a leaf below n.
 func (t *Trie[V]) drop(n, c *node[V]) {
 	n.children.remove(c)
-	if n.children.empty() {
+	if n.children.isEmpty() {
 		n.children = nil
 	}
-	t.bytes -= t.takes(c)
+	t.bytes -= t.bytesOf(c)
 }
 
-// join undoes split: a node without a value takes the place of the leaf below it if that is
-// the only one.
-func (t *Trie[V]) join(c *node[V]) {
+// collapse undoes split: if a node has no value and its only child is a leaf, the node absorbs that
+// leaf.
+func (t *Trie[V]) collapse(c *node[V]) {
 	if c.isSet() {
 		return
 	}
@@ -239,8 +239,8 @@ func (n *node[V]) rest() string {
 // level returns the node's own level.
 func (n *node[V]) level() string { return levelAt(n.rest(), 0) }
 
-// is reports whether the node's own level is level.
-func (n *node[V]) is(level string) bool {
+// hasLevel reports whether the node's own level is level.
+func (n *node[V]) hasLevel(level string) bool {
 	rest := n.rest()
 	return strings.HasPrefix(rest, level) && (len(rest) == len(level) || rest[len(level)] == '/')
 }

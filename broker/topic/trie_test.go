@@ -110,7 +110,7 @@ func compareKeys(a, b string) int {
 // checkNode: no node without a purpose, wide nodes hold the same twice.
 func checkNode(t *rapid.T, n *node[int], root bool) {
 	switch {
-	case !root && !n.isSet() && n.children == nil, n.children != nil && n.children.empty():
+	case !root && !n.isSet() && n.children == nil, n.children != nil && n.children.isEmpty():
 		t.Fatalf("node %q is empty", n.text())
 	case n.children == nil:
 		return
@@ -120,9 +120,9 @@ func checkNode(t *rapid.T, n *node[int], root bool) {
 	if only := n.children.only(); !root && !n.isSet() && only != nil && only.children == nil {
 		t.Fatalf("node %q is there for %q alone", n.text(), only.text())
 	}
-	if w := n.children.wide; w != nil {
+	if w := n.children.table; w != nil {
 		runs := slices.Concat(w.runs...)
-		if len(runs) != w.count && w.runs != nil || w.count <= fewChildren/2 {
+		if len(runs) != w.count && w.runs != nil || w.count <= maxLinearChildren/2 {
 			t.Fatalf("%d in order, %d by level", len(runs), w.count)
 		}
 		checkParts(t, w)
@@ -140,22 +140,22 @@ func checkNode(t *rapid.T, n *node[int], root bool) {
 }
 
 // checkParts: each part has its nodes only, and neither too many slots for them nor too few.
-func checkParts(t interface{ Fatalf(string, ...any) }, l *wide[int]) {
+func checkParts(t interface{ Fatalf(string, ...any) }, l *childTable[int]) {
 	count := 0
-	for i, p := range l.parts {
+	for i, p := range l.segments {
 		used := 0
 		for _, n := range p.slots {
 			if n != nil {
 				used++
-				if l.of(n.hash) != p {
+				if l.segmentOf(n.hash) != p {
 					t.Fatalf("level %q is in the wrong part", n.level())
 				}
 			}
 		}
-		if used != p.count || 8*used < len(p.slots) && len(p.slots) > leastSlots || 4*used > 3*len(p.slots) || len(p.slots) > partSlots {
+		if used != p.count || 8*used < len(p.slots) && len(p.slots) > minSlots || 4*used > 3*len(p.slots) || len(p.slots) > segmentSplitSlots {
 			t.Fatalf("%d of %d slots for %d levels", used, len(p.slots), p.count)
 		}
-		if i == 0 || l.parts[i-1] != p {
+		if i == 0 || l.segments[i-1] != p {
 			count += used
 		}
 	}
@@ -167,7 +167,7 @@ func checkParts(t interface{ Fatalf(string, ...any) }, l *wide[int]) {
 // TestManyLevels: so many children of one node that their table is split, and fewer again. They come
 // in the order of their hashes, so that parts are split again before others are for the first time.
 func TestManyLevels(t *testing.T) {
-	const many = 10 * partSlots
+	const many = 10 * segmentSplitSlots
 	trie := Trie[int]{Unordered: true}
 	levels := make([]string, many)
 	for i := range levels {
@@ -177,7 +177,7 @@ func TestManyLevels(t *testing.T) {
 	for i, level := range levels {
 		trie.Set("device/"+level, i)
 	}
-	wide := trie.root.child("device").children.wide
+	wide := trie.root.child("device").children.table
 	checkParts(t, wide)
 	for i, level := range levels {
 		if v := trie.Find("device/" + level); v == nil || *v != i {
@@ -201,7 +201,7 @@ func TestManyLevels(t *testing.T) {
 }
 
 // wellCut: no run is empty or too long, no two neighbours are both short.
-func wellCut(w *wide[int]) bool {
+func wellCut(w *childTable[int]) bool {
 	for i, run := range w.runs {
 		if len(run) == 0 || len(run) > maxRun || i > 0 && len(run)+len(w.runs[i-1]) <= maxRun/2 {
 			return false
@@ -364,8 +364,8 @@ func fillWideNode(t *testing.T, ordered bool) {
 		if !slices.Equal(got, slices.Sorted(maps.Keys(model))) {
 			t.Fatalf("round %d: %d levels of %d, or out of order", round, len(got), len(model))
 		}
-		if c.wide != nil && !wellCut(c.wide) {
-			t.Errorf("round %d: %d runs for %d levels", round, len(c.wide.runs), len(model))
+		if c.table != nil && !wellCut(c.table) {
+			t.Errorf("round %d: %d runs for %d levels", round, len(c.table.runs), len(model))
 		}
 	}
 	for i, level := range slices.Sorted(maps.Keys(model)) {
@@ -373,14 +373,14 @@ func fillWideNode(t *testing.T, ordered bool) {
 			c.remove(c.find(level))
 			delete(model, level)
 		}
-		if c.wide != nil && !wellCut(c.wide) {
-			t.Fatalf("%d removed in order: %d runs for %d levels", i, len(c.wide.runs), len(model))
+		if c.table != nil && !wellCut(c.table) {
+			t.Fatalf("%d removed in order: %d runs for %d levels", i, len(c.table.runs), len(model))
 		}
 	}
 	for level := range model {
 		c.remove(c.find(level))
 	}
-	if !c.empty() {
+	if !c.isEmpty() {
 		t.Error("not empty")
 	}
 }

@@ -11,7 +11,7 @@ import "strings"
 // twice. So a name of L levels costs at most min(2^L, nodes whose path matches a beginning of
 // it).
 func (t *Trie[V]) Match(name string, yield func(v V) bool) {
-	t.root.match(name, true, !reserved(name), yield)
+	t.root.match(name, true, !isReserved(name), yield)
 }
 
 // match visits the filters below n that match the levels in rest. more is false if no levels
@@ -30,18 +30,18 @@ func (n *node[V]) match(rest string, more, wild bool, yield func(v V) bool) bool
 		return true
 	}
 	level, after, more := strings.Cut(rest, separator)
-	if c := below.find(level); c != nil && !c.enter(rest, after, more, yield) {
+	if c := below.find(level); c != nil && !c.matchChild(rest, after, more, yield) {
 		return false
 	}
-	if c := below.plus; wild && c != nil && !c.enter(rest, after, more, yield) {
+	if c := below.plus; wild && c != nil && !c.matchChild(rest, after, more, yield) {
 		return false
 	}
 	return true
 }
 
-// enter does what match does, for a child whose own level matches. name begins with the level
+// matchChild does what match does, for a child whose own level matches. name begins with the level
 // of the child, rest with the one after it.
-func (n *node[V]) enter(name, rest string, more bool, yield func(v V) bool) bool {
+func (n *node[V]) matchChild(name, rest string, more bool, yield func(v V) bool) bool {
 	if n.children == nil {
 		return !matchLevels(n.rest(), name) || yield(n.value)
 	}
@@ -56,7 +56,7 @@ func (t *Trie[V]) All(yield func(filter string, v V) bool) { t.root.all(cursor{}
 
 // all visits n and everything below it that comes after c. It reports whether to continue.
 func (n *node[V]) all(c cursor, yield func(string, V) bool) bool {
-	if !n.self(c, yield) {
+	if !n.visitSelf(c, yield) {
 		return false
 	}
 	children := n.children
@@ -74,8 +74,8 @@ func (n *node[V]) all(c cursor, yield func(string, V) bool) bool {
 	return children.hash == nil || children.hash.all(cursor{}, yield)
 }
 
-// self visits only n itself, unless c excludes it.
-func (n *node[V]) self(c cursor, yield func(string, V) bool) bool {
+// visitSelf visits only n itself, unless c excludes it.
+func (n *node[V]) visitSelf(c cursor, yield func(string, V) bool) bool {
 	return !n.isSet() || !n.isAfter(c) || yield(n.text(), n.value)
 }
 
