@@ -26,12 +26,12 @@ type Conn struct {
 	input
 	output
 	state atomic.Int32 // changes only under the lock, and only grows
-	// holds counts the goroutines of the connection, plus one for the connection itself until
-	// it is closed. When it becomes 0, the connection is freed, and holds stays below 0.
-	holds int32
+	// refs counts the goroutines of the connection, plus one for the connection itself until it is
+	// closed. When it becomes 0, the connection is freed, and refs stays below 0.
+	refs int32
 }
 
-// freed is the value of Conn.holds after the last goroutine has ended.
+// freed is the value of Conn.refs after the last goroutine has ended.
 const freed = -1 << 30
 
 // carrier is the wire of a Conn: stream, or own if that is nil. Most connections are sockets, and
@@ -85,7 +85,7 @@ type User interface {
 	Released()
 }
 
-// Times are what Nanos returns; 0 is never.
+// Times holds timestamps in the form that Nanos returns; 0 means never.
 type Times struct {
 	// Heard is when bytes last arrived from the client.
 	Heard atomic.Int64
@@ -103,7 +103,7 @@ type Incoming interface {
 
 // Open takes ownership of nc. Nothing is read before Resume.
 func (c *Conn) Open(h *Hub, u User, nc Incoming) (err error) {
-	c.hub, c.user, c.holds = h, u, 1
+	c.hub, c.user, c.refs = h, u, 1
 	c.stream, err = h.adopt(&c.own, nc)
 	return err
 }
@@ -161,54 +161,54 @@ func (c *Conn) Lock() { c.mu.Lock() }
 
 // Unlock releases the lock, and then does the work that must not be done under it.
 func (c *Conn) Unlock() {
-	cut, free := c.input.cut, c.holds == 0
-	c.input.cut = false
+	interrupt, free := c.input.mustInterrupt, c.refs == 0
+	c.input.mustInterrupt = false
 	switch {
 	case free:
-		c.holds = freed
-	case cut:
-		c.holds++ // otherwise the descriptor could be closed and reused before interrupt
+		c.refs = freed
+	case interrupt:
+		c.refs++ // otherwise the descriptor could be closed and reused before interrupt
 	}
 	wire := c.wire()
 	c.mu.Unlock()
-	if cut {
+	if interrupt {
 		wire.interrupt()
 	}
-	if cut && !free {
+	if interrupt && !free {
 		c.Drop()
 	}
 	if free {
 		wire.Close()
-		c.input.rest = nil // a reference to the connection may still exist
+		c.input.unhandled = nil // a reference to the connection may still exist
 		c.user.Released()
 	}
 }
 
 // Freed reports whether the last goroutine has ended. Locked.
-func (c *Conn) Freed() bool { return c.holds < 0 }
+func (c *Conn) Freed() bool { return c.refs < 0 }
 
 // Hold keeps the connection's resources until Release or Drop. Locked.
-func (c *Conn) Hold() { c.holds++ }
+func (c *Conn) Hold() { c.refs++ }
 
 // Release undoes Hold. Locked.
-func (c *Conn) Release() { c.holds-- }
+func (c *Conn) Release() { c.refs-- }
 
 // Drop undoes Hold for a caller that does not hold the lock.
 func (c *Conn) Drop() {
 	c.mu.Lock()
-	c.holds--
+	c.refs--
 	c.Unlock()
 }
 
-// ended tells the User that the connection has ended.
-func ended(u User) {
+// notifyEnded tells the User that the connection has ended.
+func notifyEnded(u User) {
 	growStack()
 	u.Ended()
 }
 
 // Spawn runs f as a goroutine of the connection. Locked.
 func (c *Conn) Spawn(f func()) {
-	c.holds++
+	c.refs++
 	go func() {
 		f()
 		c.Drop()
@@ -222,8 +222,8 @@ func (c *Conn) Finish() {
 		return
 	}
 	c.state.Store(finishing)
-	c.Spawn(func() { ended(c.user) })
-	c.touch()
+	c.Spawn(func() { notifyEnded(c.user) })
+	c.scheduleFlush()
 	c.Resume(c.Paused())
 }
 
@@ -233,16 +233,16 @@ func (c *Conn) Close() {
 	case closed:
 		return
 	case open:
-		c.Spawn(func() { ended(c.user) })
+		c.Spawn(func() { notifyEnded(c.user) })
 	}
 	c.state.Store(closed)
 	c.output.discard()
-	c.output.blocked, c.input.cut = false, true
-	c.holds--
+	c.output.blocked, c.input.mustInterrupt = false, true
+	c.refs--
 }
 
-// ready is called by the poller when the socket can be read or written. It reads a few packets
-// at once: to wake another goroutine for them would cost more than to handle them.
+// ready is called by the poller when the socket can be read or written. It handles a few packets
+// inline, because waking another goroutine for them would cost more.
 func (c *Conn) ready(read, write, last bool) {
 	c.mu.Lock()
 	if c.Freed() { // its descriptor may belong to another connection by now
@@ -263,16 +263,16 @@ func (c *Conn) ready(read, write, last bool) {
 		return
 	}
 	c.input.reading = true
-	if last { // the poller reports nothing else, so the next arm has to ask for the rest
-		c.wire().renew()
+	if last { // no further event will come, so the next arm must report the remaining input
+		c.wire().resetArm()
 	}
-	if c.input.rest != nil || c.input.heavy {
+	if c.input.unhandled != nil || c.input.heavy {
 		c.Spawn(func() { c.read(false) })
 		c.rearm()
 		c.Unlock()
 		return
 	}
-	c.holds++
+	c.refs++
 	c.Unlock()
 	c.read(true)
 	c.Drop()
@@ -287,12 +287,14 @@ func (c *Conn) rearm() {
 
 // HungUp reports whether the client has closed the connection and left nothing unread.
 // Locked.
-func (c *Conn) HungUp() bool { return !c.input.reading && c.input.rest == nil && c.wire().hungUp() }
+func (c *Conn) HungUp() bool {
+	return !c.input.reading && c.input.unhandled == nil && c.wire().hungUp()
+}
 
 // Quiet reports whether everything that has arrived is read and handled. Locked.
 func (c *Conn) Quiet() bool {
-	reads := c.input.reading && !c.wire().waits()
-	return c.Paused() == 0 && !reads && !c.wire().unread()
+	reads := c.input.reading && !c.wire().isReading()
+	return c.Paused() == 0 && !reads && !c.wire().hasUnread()
 }
 
 func now() int64 { return Nanos(time.Now()) }

@@ -224,7 +224,7 @@ func TestNothingIsForgotten(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			all := bytes.Repeat([]byte{3, 'a', 'b', 'c'}, 600+int(seed))
 			for rest := all; len(rest) > 0; {
-				n := min(len(rest), []int{1 + r.IntN(10), fewBytes, fewBytes + 1, 1 + r.IntN(2*fewBytes)}[r.IntN(4)])
+				n := min(len(rest), []int{1 + r.IntN(10), maxInlineBytes, maxInlineBytes + 1, 1 + r.IntN(2*maxInlineBytes)}[r.IntN(4)])
 				if _, err := far.Write(rest[:n]); err != nil {
 					t.Fatal(err)
 				}
@@ -365,7 +365,7 @@ func TestHungUp(t *testing.T) {
 	await(t, "the last packet has come", func() bool {
 		p.Lock()
 		defer p.Unlock()
-		return p.wire().unread()
+		return p.wire().hasUnread()
 	})
 	if hungUp() {
 		t.Error("something is unread")

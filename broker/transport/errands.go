@@ -30,7 +30,7 @@ func (h *Hub) Later(c *Conn, f func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.waiting = append(e.waiting, errand{c, f})
-	if e.runners == 0 || len(e.waiting) > e.runners*flushShare && e.runners < runtime.GOMAXPROCS(0)/2 {
+	if e.runners == 0 || len(e.waiting) > e.runners*connsPerFlush && e.runners < runtime.GOMAXPROCS(0)/2 {
 		e.runners++
 		h.tasks.Go(h.runErrands) // with the lock: until f is taken, the Hub cannot close
 	}
@@ -39,7 +39,7 @@ func (h *Hub) Later(c *Conn, f func()) {
 // runErrands is a runner. It returns when nothing is left.
 func (h *Hub) runErrands() {
 	growStack()
-	var some [flushShare]errand
+	var some [connsPerFlush]errand
 	for n := h.errands.take(some[:]); n > 0; n = h.errands.take(some[:]) {
 		h.Enter()
 		for _, x := range some[:n] {
@@ -51,7 +51,7 @@ func (h *Hub) runErrands() {
 	}
 }
 
-// take moves the oldest errands to some. If there are none, the caller is no runner any more.
+// take moves the oldest errands to some. If there are none, the calling runner must exit.
 func (e *errands) take(some []errand) (n int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

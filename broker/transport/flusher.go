@@ -50,9 +50,9 @@ func (f *flusher) Leave() {
 	f.flush(list)
 }
 
-// pass is Leave and Enter. A reader that takes long calls it, because the output of others
-// waits for it.
-func (f *flusher) pass() {
+// yield is Leave and Enter. A long-running reader calls it, because the output of other connections
+// waits for that reader.
+func (f *flusher) yield() {
 	f.Leave()
 	f.Enter()
 }
@@ -89,9 +89,9 @@ func (f *flusher) flush(list []*Conn) {
 	switch {
 	case len(list) == 0:
 		return
-	case len(list) > flushShare:
+	case len(list) > connsPerFlush:
 		f.busy()
-		flushShares(list)
+		flushParallel(list)
 	default:
 		flushAll(list)
 	}
@@ -101,11 +101,11 @@ func (f *flusher) flush(list []*Conn) {
 	f.mu.Unlock()
 }
 
-func flushShares(list []*Conn) {
+func flushParallel(list []*Conn) {
 	var others sync.WaitGroup
-	for len(list) > flushShare {
-		share := list[:flushShare]
-		list = list[flushShare:]
+	for len(list) > connsPerFlush {
+		share := list[:connsPerFlush]
+		list = list[connsPerFlush:]
 		others.Go(func() { flushAll(share) })
 	}
 	flushAll(list)

@@ -30,7 +30,7 @@ type Hub struct {
 // while more than maxOutput bytes, 1 GiB at most, wait for it.
 func NewHub(maxOutput int) *Hub {
 	h := &Hub{flusher: flusher{signal: make(chan struct{}, 1)}, maxOutput: min(maxOutput, 1<<30), done: make(chan struct{})}
-	h.busy = h.relieve
+	h.busy = h.ensureWaiters
 	return h
 }
 
@@ -72,23 +72,23 @@ func (h *Hub) adopt(s *socket, nc Incoming) (*stream, error) {
 func (h *Hub) nextPoller() (*poller, error) {
 	h.pollersMu.Lock()
 	defer h.pollersMu.Unlock()
-	for len(h.pollers)*pollerShare < runtime.GOMAXPROCS(0) {
+	for len(h.pollers)*procsPerPoller < runtime.GOMAXPROCS(0) {
 		p, err := newPoller(&h.tasks)
 		if err != nil {
 			return nil, err
 		}
 		h.pollers = append(h.pollers, p)
-		p.relieve()
+		p.ensureWaiter()
 	}
 	h.opened++
 	return h.pollers[h.opened%len(h.pollers)], nil
 }
 
-// relieve makes sure that somebody waits for events while the caller is busy.
-func (h *Hub) relieve() {
+// ensureWaiters makes sure that each poller has a goroutine waiting for events while the caller is busy.
+func (h *Hub) ensureWaiters() {
 	h.pollersMu.Lock()
 	defer h.pollersMu.Unlock()
 	for _, p := range h.pollers {
-		p.relieve()
+		p.ensureWaiter()
 	}
 }

@@ -10,8 +10,8 @@ func hungUp(fd int) bool {
 	return n <= 0 && err != unix.EAGAIN
 }
 
-// unread reports whether a socket has unread bytes.
-func unread(fd int) bool {
+// hasUnread reports whether a socket has unread bytes.
+func hasUnread(fd int) bool {
 	n, _ := peek(fd)
 	return n > 0
 }

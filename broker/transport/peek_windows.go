@@ -4,4 +4,4 @@ package transport
 
 func hungUp(int) bool { return false }
 
-func unread(int) bool { return false }
+func hasUnread(int) bool { return false }

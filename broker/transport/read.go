@@ -12,27 +12,27 @@ import (
 
 // input is the state of a Conn for reading.
 type input struct {
-	// rest was read but not handled; nil for nothing. The goroutine that reads owns it. If
+	// unhandled was read but not handled; nil for nothing. The goroutine that reads owns it. If
 	// there is none, the lock guards it.
-	rest *[]byte
+	unhandled *[]byte
 	// paused changes under the lock. The reader checks it between two packets.
 	paused  atomic.Uint32
 	reading bool // a goroutine is in read
 	// heavy: the last packets were too many for the poller, or took too long.
-	heavy bool
-	eof   bool // the client has closed its side
-	cut   bool // Unlock must interrupt the wire, so that no Read goes on
+	heavy         bool
+	eof           bool // the client has closed its side
+	mustInterrupt bool // Unlock must interrupt the wire, so that no Read goes on
 }
 
 func (in *input) keep(rest []byte) {
 	if len(rest) > 0 {
-		in.rest = &rest
+		in.unhandled = &rest
 	}
 }
 
 func (in *input) take() (rest []byte) {
-	if in.rest != nil {
-		rest, in.rest = *in.rest, nil
+	if in.unhandled != nil {
+		rest, in.unhandled = *in.unhandled, nil
 	}
 	return rest
 }
@@ -53,19 +53,19 @@ type Reader struct {
 	n       int // bytes in buf
 	read    int // bytes that the last read returned
 
-	// The Reader of a blocking wire belongs to one connection. largest is the size of the largest packet that has
-	// come there, and small how many reads in a row have found little.
+	// The Reader of a blocking wire belongs to one connection. largest is the size of its largest packet so far,
+	// and small counts the small reads in a row.
 	largest, small int
 }
 
-// verdict says how reading continues.
-type verdict int
+// readResult says how reading continues.
+type readResult int
 
 const (
-	goOn verdict = iota
-	wait         // until the wire can be read
-	held         // until Resume
-	over
+	readMore   readResult = iota
+	readWait              // until the wire can be read
+	readPaused            // until Resume
+	readEnded
 )
 
 // Paused returns the reasons why the connection is not read, 0 if it is read.
@@ -82,7 +82,7 @@ func (c *Conn) Resume(off Pause) {
 	}
 	switch {
 	case !c.mayRead():
-	case c.wire().blocks() || c.input.rest != nil:
+	case c.wire().isBlocking() || c.input.unhandled != nil:
 		c.input.reading = true
 		c.Spawn(func() { c.read(false) })
 	default:
@@ -95,26 +95,26 @@ func (c *Conn) mayRead() bool {
 	return !c.input.reading && c.Paused() == 0 && !c.input.eof && c.state.Load() != closed
 }
 
-// read reads and passes input to the User, until there is nothing to read, or reading pauses
-// or ends. In the poller's goroutine it reads few bytes, once. If that was not all, another
-// goroutine continues.
-func (c *Conn) read(few bool) {
-	most := ChunkBytes
+// read reads and passes input to the User, until there is nothing to read, or reading pauses or
+// ends. inline says that it runs in the poller's goroutine: then it reads once, at most maxInlineBytes.
+// If input is left, another goroutine continues.
+func (c *Conn) read(inline bool) {
+	maxBytes := ChunkBytes
 	switch {
-	case few:
-		most = fewBytes
-	case !c.wire().blocks(): // otherwise this goroutine may be idle for hours
+	case inline:
+		maxBytes = maxInlineBytes
+	case !c.wire().isBlocking(): // otherwise this goroutine may be idle for hours
 		growStack()
 	}
 	began, largest := time.Now(), 0
 	r := c.takeReader()
-	v := c.handle(r, few)
-	for again := true; v == goOn && again; again = !few {
-		v = c.readChunk(r, most)
+	v := c.handle(r, inline)
+	for again := true; v == readMore && again; again = !inline {
+		v = c.readChunk(r, maxBytes)
 		largest = max(largest, r.read)
 	}
-	c.giveReader(r)
-	c.stopReading(v, largest >= fewBytes || time.Since(began) > fewTime)
+	c.releaseReader(r)
+	c.stopReading(v, largest >= maxInlineBytes || time.Since(began) > maxInlineTime)
 }
 
 // growStack gives a new goroutine the stack that it needs to handle packets. Otherwise the stack
@@ -126,54 +126,54 @@ func growStack() {
 	runtime.KeepAlive(&room)
 }
 
-// readChunk reads at most so many bytes from the wire, once, and handles the input.
-func (c *Conn) readChunk(r *Reader, most int) verdict {
+// readChunk reads at most maxBytes from the wire, once, and handles the input.
+func (c *Conn) readChunk(r *Reader, maxBytes int) readResult {
 	lockorder.NoneHeld("a read from a connection")
-	room := r.buf[r.n:min(len(r.buf), r.n+most)]
+	room := r.buf[r.n:min(len(r.buf), r.n+maxBytes)]
 	n, err := c.wire().Read(room)
 	r.read = n
 	switch {
 	case errors.Is(err, errNotReady):
-		return wait
+		return readWait
 	case n == 0 && err != nil:
-		c.lost(err)
-		return over
+		c.endInput(err)
+		return readEnded
 	}
-	drained := n < len(room) && !c.wire().blocks()
+	drained := n < len(room) && !c.wire().isBlocking()
 	r.n += n
 	c.Heard.Store(now())
 	c.hub.Received.Add(uint64(n))
-	if v := c.handle(r, most == fewBytes); v != goOn {
+	if v := c.handle(r, maxBytes == maxInlineBytes); v != readMore {
 		return v
 	}
 	if drained {
-		return wait
+		return readWait
 	}
-	return goOn
+	return readMore
 }
 
 // handle passes the complete packets in the buffer to the User, and then writes the resulting
-// output. In the poller's goroutine it is brief: after fewTime it leaves the other packets to
+// output. If inline is set, it stops after maxInlineTime and leaves the other packets to
 // another goroutine, because other clients wait for the poller.
-func (c *Conn) handle(r *Reader, brief bool) verdict {
+func (c *Conn) handle(r *Reader, inline bool) readResult {
 	if r.n == 0 {
-		return goOn
+		return readMore
 	}
 	c.hub.Enter()
 	defer c.hub.Leave()
-	off, size, largest, v, arrived := 0, 0, 0, goOn, r.n
+	off, size, largest, v, arrived := 0, 0, 0, readMore, r.n
 	for packets, since := 1, time.Now(); off < r.n && c.state.Load() == open; packets++ {
 		if c.Paused() != 0 { // packets are left, so stop even if the pause ends now
-			v = held
+			v = readPaused
 			break
 		}
-		if brief && packets%4 == 2 && time.Since(since) > fewTime {
-			v = held
+		if inline && packets%4 == 2 && time.Since(since) > maxInlineTime {
+			v = readPaused
 			break
 		}
-		if packets%clockEvery == 0 && time.Since(since) > maxDelay {
+		if packets%packetsPerClockCheck == 0 && time.Since(since) > maxFlushDelay {
 			c.user.Handled(r)
-			c.hub.pass()
+			c.hub.yield()
 			since = time.Now()
 			c.Heard.Store(Nanos(since)) // the client is not late: the broker has not caught up
 			c.Begun.Store(0)
@@ -187,7 +187,7 @@ func (c *Conn) handle(r *Reader, brief bool) verdict {
 	c.user.Handled(r)
 	if c.state.Load() != open {
 		r.n = 0
-		return goOn
+		return readMore
 	}
 	r.n = copy(r.buf, r.buf[off:r.n])
 	switch {
@@ -196,12 +196,12 @@ func (c *Conn) handle(r *Reader, brief bool) verdict {
 	case off > 0 || c.Begun.Load() == 0:
 		c.Begun.Store(c.Heard.Load())
 	}
-	if v == goOn {
-		if c.wire().blocks() {
+	if v == readMore {
+		if c.wire().isBlocking() {
 			r.largest = max(r.largest, largest)
 			r.shrink(arrived)
 		}
-		if r.grow(size); len(r.buf) > ChunkBytes || c.wire().blocks() {
+		if r.grow(size); len(r.buf) > ChunkBytes || c.wire().isBlocking() {
 			c.user.HoldsInput(len(r.buf))
 		}
 	}
@@ -209,14 +209,14 @@ func (c *Conn) handle(r *Reader, brief bool) verdict {
 }
 
 // pauseForOutput stops reading from a client that does not read its output.
-func (c *Conn) pauseForOutput(v verdict) verdict {
+func (c *Conn) pauseForOutput(v readResult) readResult {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if int(c.output.pending) > c.hub.maxOutput && c.state.Load() == open && !c.output.mute {
+	if int(c.output.pending) > c.hub.maxOutput && c.state.Load() == open && !c.output.failed {
 		c.Pause(PauseOutput)
 	}
 	if c.Paused() != 0 {
-		return held
+		return readPaused
 	}
 	return v
 }
@@ -234,8 +234,8 @@ func (r *Reader) grow(needed int) {
 	r.buf = buf
 }
 
-// shrink gives back what a large packet took, because the Reader of a blocking wire may wait for hours
-// with its buffer: at once if the buffer is larger than others have, otherwise when little has arrived several times.
+// shrink frees the memory that a large packet needed, because the Reader of a blocking wire may be idle for hours. A
+// buffer above ChunkBytes shrinks at once, a smaller one after smallReads small reads.
 func (r *Reader) shrink(arrived int) {
 	if r.small++; arrived > streamReadBytes {
 		r.small = 0
@@ -251,7 +251,7 @@ func (r *Reader) shrink(arrived int) {
 // takeReader returns a Reader whose buffer begins with the unhandled rest of the last one.
 func (c *Conn) takeReader() *Reader {
 	rest := c.input.take()
-	if c.wire().blocks() {
+	if c.wire().isBlocking() {
 		r := &Reader{buf: make([]byte, max(streamReadBytes, len(rest)))}
 		r.n = copy(r.buf, rest)
 		c.user.HoldsInput(len(r.buf))
@@ -272,9 +272,9 @@ func (c *Conn) takeReader() *Reader {
 	return r
 }
 
-// giveReader returns the Reader to the pool. It copies the unhandled rest into a buffer of
+// releaseReader returns the Reader to the pool. It copies the unhandled rest into a buffer of
 // that size, or keeps the whole buffer if the rest is most of it.
-func (c *Conn) giveReader(r *Reader) {
+func (c *Conn) releaseReader(r *Reader) {
 	var rest []byte
 	if r.n > ChunkBytes/2 {
 		rest, r.buf = r.buf[:r.n], nil
@@ -287,28 +287,28 @@ func (c *Conn) giveReader(r *Reader) {
 	}
 	r.n = 0
 	c.user.HoldsInput(cap(rest))
-	if !c.wire().blocks() {
+	if !c.wire().isBlocking() {
 		c.hub.readers.Put(r)
 	}
 }
 
 // stopReading ends this goroutine's reading. If a pause was lifted meanwhile, another
 // goroutine continues.
-func (c *Conn) stopReading(v verdict, heavy bool) {
+func (c *Conn) stopReading(v readResult, heavy bool) {
 	c.mu.Lock()
 	defer c.Unlock()
 	c.input.reading, c.input.heavy = false, heavy
 	switch v {
-	case wait:
+	case readWait:
 		c.rearm()
-	case held, goOn:
-		c.wire().renew() // more may have arrived already
+	case readPaused, readMore:
+		c.wire().resetArm() // more may have arrived already
 		c.Resume(0)
 	}
 }
 
-// lost handles the end of the client's input.
-func (c *Conn) lost(err error) {
+// endInput handles the end of the client's input.
+func (c *Conn) endInput(err error) {
 	c.mu.Lock()
 	last := c.state.Load() == finishing && c.output.pending > 0 && errors.Is(err, io.EOF)
 	c.input.eof = c.input.eof || last // write closes the connection after the last byte

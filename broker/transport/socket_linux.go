@@ -21,11 +21,11 @@ import (
 type socket struct {
 	// ip and port are the client's address, in the form of netip.Addr.As16; zero for a Unix
 	// socket.
-	ip      [16]byte
-	port    uint16
-	watched bool // in the epoll set
-	fd      int32
-	epoll   int32 // the epoll set of its poller
+	ip         [16]byte
+	port       uint16
+	registered bool // in the epoll set
+	fd         int32
+	epoll      int32 // the epoll set of its poller
 	// armed has the events that the epoll set reports, guarded by the connection's lock.
 	armed uint32
 }
@@ -36,9 +36,9 @@ type poller struct {
 	// file adds the epoll set itself to the runtime's poller, so that waiting for events does
 	// not block a thread.
 	file *os.File
-	// watched: a goroutine waits for events, or will do so at once.
-	watched atomic.Bool
-	tasks   *sync.WaitGroup // of run
+	// hasWaiter: a goroutine waits for events, or will do so at once.
+	hasWaiter atomic.Bool
+	tasks     *sync.WaitGroup // of run
 }
 
 // owners has the connection of each descriptor that is a socket. Block i has the descriptors of i
@@ -56,7 +56,7 @@ func ownerOf(fd int32) *atomic.Pointer[Conn] {
 	return &(*block.Load())[fd-first]
 }
 
-// newPoller returns a poller that watches nothing until relieve. Its goroutines belong to tasks.
+// newPoller returns a poller that watches nothing until ensureWaiter. Its goroutines belong to tasks.
 func newPoller(tasks *sync.WaitGroup) (*poller, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
@@ -122,7 +122,7 @@ func socketOf(nc Incoming) (*Socket, error) {
 	return s, nil
 }
 
-// adopt takes over of, which becomes s.
+// adopt initializes s from the Socket of, and takes over its descriptor.
 func (p *poller) adopt(s *socket, of *Socket) {
 	*s = socket{fd: int32(of.FD), epoll: int32(p.fd)}
 	if of.From.IsValid() {
@@ -130,10 +130,10 @@ func (p *poller) adopt(s *socket, of *Socket) {
 	}
 }
 
-// relieve starts a goroutine that waits for events, if none does. A goroutine that handles events
+// ensureWaiter starts a goroutine that waits for events, if none does. A goroutine that handles events
 // calls it when that may take long.
-func (p *poller) relieve() {
-	if !p.watched.Swap(true) {
+func (p *poller) ensureWaiter() {
+	if !p.hasWaiter.Swap(true) {
 		p.tasks.Go(p.run)
 	}
 }
@@ -151,14 +151,14 @@ func (p *poller) run() {
 		return n > 0 || err == unix.EINTR
 	}
 	for raw.Read(arrived) == nil {
-		p.watched.Store(false)
+		p.hasWaiter.Store(false)
 		if n == len(events) { // more may wait, and another processor may be idle
-			p.relieve()
+			p.ensureWaiter()
 		}
 		for i := range events[:max(n, 0)] {
 			dispatch(&events[i])
 		}
-		if p.watched.Swap(true) {
+		if p.hasWaiter.Swap(true) {
 			return
 		}
 	}
@@ -183,9 +183,9 @@ func (s *socket) control(op int, events uint32) error {
 
 func (s *socket) wire() wire { return s }
 
-func (*socket) blocks() bool { return false }
+func (*socket) isBlocking() bool { return false }
 
-func (*socket) waits() bool { return false }
+func (*socket) isReading() bool { return false }
 
 // arm is called with the connection locked. The first call adds the socket to the epoll set.
 // If that fails because there is no memory, the connection ends at its deadline.
@@ -206,8 +206,8 @@ func (s *socket) arm(c *Conn, read, write, once bool) {
 		return
 	}
 	op := unix.EPOLL_CTL_MOD
-	if !s.watched {
-		op, s.watched = unix.EPOLL_CTL_ADD, true
+	if !s.registered {
+		op, s.registered = unix.EPOLL_CTL_ADD, true
 		ownerOf(s.fd).Store(c)
 	}
 	s.armed = events
@@ -221,8 +221,8 @@ func (s *socket) reported() {
 	}
 }
 
-// renew is called with the connection locked.
-func (s *socket) renew() { s.armed = 0 }
+// resetArm is called with the connection locked.
+func (s *socket) resetArm() { s.armed = 0 }
 
 func (s *socket) Read(p []byte) (int, error) {
 	for {
@@ -266,13 +266,13 @@ func hungUp(fd int) bool {
 	if n, err := unix.Poll(fds, 0); err != nil || n == 0 || fds[0].Revents&gone == 0 {
 		return false
 	}
-	return !unread(fd)
+	return !hasUnread(fd)
 }
 
-func (s *socket) unread() bool { return unread(int(s.fd)) }
+func (s *socket) hasUnread() bool { return hasUnread(int(s.fd)) }
 
-// unread reports whether a socket has unread bytes.
-func unread(fd int) bool {
+// hasUnread reports whether a socket has unread bytes.
+func hasUnread(fd int) bool {
 	n, err := unix.IoctlGetInt(fd, unix.TIOCINQ)
 	return err == nil && n > 0
 }

@@ -36,7 +36,7 @@ func accepted(t *testing.T) (near, far *net.TCPConn) {
 func openBy(t *testing.T, p *poller, h *Hub, u User, of *peer, nc *net.TCPConn) {
 	t.Helper()
 	of.released = make(chan struct{})
-	of.hub, of.user, of.Conn.holds = h, u, 1
+	of.hub, of.user, of.Conn.refs = h, u, 1
 	socket, err := socketOf(nc)
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func (p *slowPeer) Receive(r *Reader, b []byte) (size int) {
 	}
 	switch p.received() {
 	case 1:
-		time.Sleep(2 * fewTime)
+		time.Sleep(2 * maxInlineTime)
 	case 2:
 		<-p.served
 	}
@@ -220,11 +220,11 @@ func TestBusyPollerIsRelieved(t *testing.T) {
 	for range epollEvents {
 		connect()
 	}
-	p.relieve()
+	p.ensureWaiter()
 	<-begun // and now the first goroutine waits
 	connect()
 	<-begun
-	p.relieve()
+	p.ensureWaiter()
 	connect()
 	<-begun
 }
@@ -235,13 +235,13 @@ func TestLongFlushRelievesPoller(t *testing.T) {
 	h := NewHub(1 << 20)
 	h.Start()
 	t.Cleanup(h.Close)
-	peers := make([]peer, flushShare+1)
+	peers := make([]peer, connsPerFlush+1)
 	for i := range peers {
 		openAt(t, h, &peers[i], &peers[i], true)
 	}
 	relieved := 0
 	h.busy = func() { relieved++ }
-	for _, some := range [][]peer{peers[:flushShare], peers} {
+	for _, some := range [][]peer{peers[:connsPerFlush], peers} {
 		h.Enter()
 		for i := range some {
 			p := &some[i]

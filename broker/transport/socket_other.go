@@ -18,7 +18,7 @@ type poller struct{}
 
 func newPoller(*sync.WaitGroup) (*poller, error) { return &poller{}, nil }
 
-func (*poller) relieve() {}
+func (*poller) ensureWaiter() {}
 
 func (*poller) close() {}
 

@@ -18,9 +18,9 @@ func (s *stream) Read(p []byte) (int, error) {
 	return s.Conn.Read(p)
 }
 
-func (*stream) blocks() bool { return true }
+func (*stream) isBlocking() bool { return true }
 
-func (s *stream) waits() bool { return s.reading.Load() }
+func (s *stream) isReading() bool { return s.reading.Load() }
 
 func (*stream) arm(*Conn, bool, bool, bool) {}
 
@@ -34,21 +34,21 @@ func (s *stream) RemoteAddr() net.Addr {
 
 func (*stream) reported() {}
 
-func (*stream) renew() {}
+func (*stream) resetArm() {}
 
 // hungUp asks the connection if it can tell, and otherwise the socket below it.
 func (s *stream) hungUp() bool {
 	if c, ok := s.Conn.(interface{ HungUp() bool }); ok {
 		return c.HungUp()
 	}
-	return s.ask(hungUp)
+	return s.checkSocket(hungUp)
 }
 
-// unread asks the socket below the connection.
-func (s *stream) unread() bool { return s.ask(unread) }
+// hasUnread asks the socket below the connection.
+func (s *stream) hasUnread() bool { return s.checkSocket(hasUnread) }
 
-// ask calls question for the socket below the connection. Without one it returns false.
-func (s *stream) ask(question func(fd int) bool) (yes bool) {
+// checkSocket calls question for the socket below the connection. Without one it returns false.
+func (s *stream) checkSocket(question func(fd int) bool) (yes bool) {
 	under := s.Conn
 	for {
 		over, ok := under.(interface{ NetConn() net.Conn })

@@ -13,8 +13,8 @@ import (
 // itself. The calls here never block, so they need not be announced. While one runs, the runtime
 // cannot stop its thread, so it must be brief.
 
-// maxBrief is how many bytes a brief call may copy.
-const maxBrief = ChunkBytes
+// maxRawSyscallBytes is how many bytes one of these raw system calls may copy.
+const maxRawSyscallBytes = ChunkBytes
 
 // read is unix.Read for a descriptor that does not block.
 func read(fd int, p []byte) (n int, err error) { return transfer(unix.SYS_READ, fd, p, unix.Read) }
@@ -23,7 +23,7 @@ func read(fd int, p []byte) (n int, err error) { return transfer(unix.SYS_READ, 
 func write(fd int, p []byte) (n int, err error) { return transfer(unix.SYS_WRITE, fd, p, unix.Write) }
 
 func transfer(call uintptr, fd int, p []byte, long func(int, []byte) (int, error)) (int, error) {
-	if len(p) > maxBrief {
+	if len(p) > maxRawSyscallBytes {
 		return long(fd, p)
 	}
 	n, _, errno := unix.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))

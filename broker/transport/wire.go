@@ -12,27 +12,27 @@ type wire interface {
 	// they return errNotReady and the number of bytes so far.
 	Read(p []byte) (int, error)
 	Write(p []byte) (int, error)
-	// blocks reports whether Read and Write block.
-	blocks() bool
-	// waits reports whether a Read is in progress on a blocking wire.
-	waits() bool
+	// isBlocking reports whether Read and Write block.
+	isBlocking() bool
+	// isReading reports whether a Read is in progress on a blocking wire.
+	isReading() bool
 	// arm requests a call of c.ready when the wire can be read or written, and further ones
 	// whenever something has arrived since, unless once is set. It replaces an earlier request.
 	// It does nothing on a blocking wire.
 	arm(c *Conn, read, write, once bool)
 	// reported is called by Conn.ready.
 	reported()
-	// renew makes the next arm also report what has arrived before.
-	renew()
+	// resetArm makes the next arm also report input that arrived earlier.
+	resetArm()
 	// closeWrite tells the client that no more output follows; the client's input can still
 	// be read. It returns false if the wire cannot do that.
 	closeWrite() bool
 	// hungUp reports whether the client has closed its side and everything is read. It
 	// returns false if that is unknown.
 	hungUp() bool
-	// unread reports whether bytes have arrived that Read has not returned. It returns false
+	// hasUnread reports whether bytes have arrived that Read has not returned. It returns false
 	// if that is unknown.
-	unread() bool
+	hasUnread() bool
 	// interrupt ends present and future calls of Read and Write.
 	interrupt()
 	// Close frees the wire. It is called once, as the last method.

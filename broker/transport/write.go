@@ -16,7 +16,7 @@ type output struct {
 	writing bool    // a goroutine is in write
 	blocked bool    // unsent waits until the wire accepts more
 	dirty   bool    // on the flusher's list
-	mute    bool    // the wire accepts no more output
+	failed  bool    // the wire accepts no more output
 }
 
 // buffer is pooled output.
@@ -44,9 +44,9 @@ func (c *Conn) Output() []byte {
 	switch last := c.output.next; {
 	case last == nil:
 		c.output.next = buffers.Get().(*buffer)
-	case len(last.b) >= fullBytes: // one buffer for a long burst would be copied again and again
+	case len(last.b) >= bufferFullBytes: // one buffer for a long burst would be copied again and again
 		next := buffers.Get().(*buffer)
-		next.b = slices.Grow(next.b, fullBytes+outputBytes)
+		next.b = slices.Grow(next.b, bufferFullBytes+outputBytes)
 		next.before, last.before = append(last.before, last), nil
 		c.output.next = next
 	}
@@ -60,7 +60,7 @@ func (c *Conn) SetOutput(b []byte) (appended int) {
 	c.output.next.b = b
 	if appended > 0 {
 		c.output.pending += int32(appended)
-		c.touch()
+		c.scheduleFlush()
 	}
 	return appended
 }
@@ -69,10 +69,10 @@ func (c *Conn) SetOutput(b []byte) (appended int) {
 func (o *output) Pending() int { return int(o.pending) }
 
 // IsMute reports whether writing has failed. Locked.
-func (o *output) IsMute() bool { return o.mute }
+func (o *output) IsMute() bool { return o.failed }
 
-// touch makes sure that the output is written soon (see flusher). Locked.
-func (c *Conn) touch() {
+// scheduleFlush makes sure that the output is written soon (see flusher). Locked.
+func (c *Conn) scheduleFlush() {
 	if !c.output.dirty {
 		c.output.dirty = true
 		c.hub.add(c)
@@ -85,15 +85,15 @@ func (c *Conn) flush() {
 	c.output.dirty = false
 	switch {
 	case c.output.writing || c.output.blocked || c.state.Load() == closed:
-		c.user.HoldsOutput(c.output.held(&c.Times))
+		c.user.HoldsOutput(c.output.heldBytes(&c.Times))
 		c.Unlock()
-	case c.wire().blocks():
+	case c.wire().isBlocking():
 		c.output.writing = true
 		c.Spawn(c.write)
 		c.Unlock()
 	default:
 		c.output.writing = true
-		c.holds++
+		c.refs++
 		c.Unlock()
 		c.write()
 		c.Drop()
@@ -116,19 +116,19 @@ func (c *Conn) write() {
 		}
 		c.written(n, buf)
 		if err != nil && !errors.Is(err, errNotReady) {
-			c.silence()
+			c.failOutput()
 			c.user.WriteFailed(err)
 		}
 	}
 }
 
-// silence discards the output after writing has failed. What the client has sent before is read, also if
-// reading had to wait for the output.
-func (c *Conn) silence() {
+// failOutput discards the output after writing has failed. Input that the client has already sent is still
+// read, even if reading was paused for the output.
+func (c *Conn) failOutput() {
 	c.mu.Lock()
 	defer c.Unlock()
 	c.output.discard()
-	c.output.blocked, c.output.mute = false, true
+	c.output.blocked, c.output.failed = false, true
 	if c.state.Load() == finishing {
 		c.Close()
 	}
@@ -140,7 +140,7 @@ func (c *Conn) silence() {
 // write writes b to w and records since when there is no progress.
 func (t *Times) write(w wire, b []byte) (n int, err error) {
 	lockorder.NoneHeld("a write to a connection")
-	if !w.blocks() {
+	if !w.isBlocking() {
 		n, err = w.Write(b)
 		switch {
 		case err == nil:
@@ -168,7 +168,7 @@ func (c *Conn) nextOutput(round int) (buf *buffer) {
 	switch {
 	case c.state.Load() == closed:
 		out.writing = false
-	case out.mute:
+	case out.failed:
 		out.writing = false
 		out.discard()
 	case out.blocked:
@@ -182,10 +182,10 @@ func (c *Conn) nextOutput(round int) (buf *buffer) {
 	case out.next != nil && len(out.next.b) > 0:
 		buf, out.next = out.next, nil
 	default:
-		c.drained()
+		c.endWrite()
 		return nil
 	}
-	if buf != nil && round >= writeRounds && !c.wire().blocks() {
+	if buf != nil && round >= maxWriteRounds && !c.wire().isBlocking() {
 		// Other connections wait for this goroutine, so a separate one continues.
 		out.unsent = buf
 		c.Spawn(c.write)
@@ -210,7 +210,7 @@ func (c *Conn) written(n int, unsent *buffer) {
 	if unsent != nil {
 		c.output.unsent, c.output.blocked = unsent, true
 	}
-	c.user.HoldsOutput(c.output.held(&c.Times))
+	c.user.HoldsOutput(c.output.heldBytes(&c.Times))
 	if unsent != nil {
 		c.Unlock()
 		return
@@ -218,9 +218,9 @@ func (c *Conn) written(n int, unsent *buffer) {
 	c.user.Written()
 }
 
-// held returns the memory of output that waits because the client does not read it at once,
+// heldBytes returns the memory of output that waits because the client does not read it at once,
 // including the free room in the buffers.
-func (o *output) held(t *Times) int {
+func (o *output) heldBytes(t *Times) int {
 	if t.Stuck.Load() == 0 {
 		return 0
 	}
@@ -233,8 +233,8 @@ func (o *output) held(t *Times) int {
 	return n
 }
 
-// drained ends the writer when everything is written. It is called locked, and unlocks.
-func (c *Conn) drained() {
+// endWrite ends the writer when everything is written. It is called locked, and unlocks.
+func (c *Conn) endWrite() {
 	c.output.writing = false
 	last := c.state.Load() == finishing
 	gone := c.input.eof
