@@ -8,25 +8,24 @@ import (
 	"github.com/shoalmq/shoal/broker/internal/textfile"
 )
 
-// Certificates returns for each watched file with certificates when the first of them
-// expires. If the latest version of a file could not be loaded, the result is that of the
-// version in use.
+// Certificates returns the earliest expiry of the certificates in each watched file. If the latest
+// version of a file could not be loaded, the result describes the version in use.
 func (w *Watcher) Certificates() map[string]time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := make(map[string]time.Time)
 	for _, e := range w.entries {
-		for path, end := range e.ends {
-			note(all, path, end)
+		for path, end := range e.expiries {
+			keepEarliest(all, path, end)
 		}
 	}
 	return all
 }
 
-// certificates returns when the first certificate in each file expires. If a file changes
+// certificateExpiries returns when the first certificate in each file expires. If a file changes
 // after it was loaded, it is soon loaded and read again.
-func certificates(paths []string) map[string]time.Time {
-	ends := make(map[string]time.Time)
+func certificateExpiries(paths []string) map[string]time.Time {
+	expiries := make(map[string]time.Time)
 	for _, path := range paths {
 		file, _ := textfile.ReadPEM(path) // a missing file has no certificates
 		for block, rest := pem.Decode(file); block != nil; block, rest = pem.Decode(rest) {
@@ -34,24 +33,24 @@ func certificates(paths []string) map[string]time.Time {
 				continue
 			}
 			if c, err := x509.ParseCertificate(block.Bytes); err == nil {
-				note(ends, path, c.NotAfter)
+				keepEarliest(expiries, path, c.NotAfter)
 			}
 		}
 	}
-	return ends
+	return expiries
 }
 
-// note stores the earliest expiry for each path.
-func note(ends map[string]time.Time, path string, end time.Time) {
-	if first, known := ends[path]; !known || end.Before(first) {
-		ends[path] = end
+// keepEarliest stores the earliest expiry for each path.
+func keepEarliest(expiries map[string]time.Time, path string, end time.Time) {
+	if first, known := expiries[path]; !known || end.Before(first) {
+		expiries[path] = end
 	}
 }
 
-// warn logs which certificates have expired. They are used all the same: clients that do not check
+// warnExpired logs which certificates have expired. They are used all the same: clients that do not check
 // them still work, and others say what is wrong.
-func (w *Watcher) warn(ends map[string]time.Time) {
-	for path, end := range ends {
+func (w *Watcher) warnExpired(expiries map[string]time.Time) {
+	for path, end := range expiries {
 		if time.Now().After(end) {
 			w.log.Warn("a certificate has expired: put a new one there, and the node uses it within seconds", "file", path, "expired", end)
 		}

@@ -1,32 +1,32 @@
 package watch
 
-// settlePatience is how many checks in a row may find changes before the files count as settled.
-const settlePatience = 5
+// maxUnsettledChecks is how many checks in a row may find changes before the files count as settled.
+const maxUnsettledChecks = 5
 
-// settling tells when files that were loaded have stopped changing. Watcher.looking guards it.
+// settling tells when files that were loaded have stopped changing. Watcher.checkMu guards it.
 type settling struct {
-	then   func() // nil for nobody
-	checks int    // since the first load that is not settled, including its own; 0 for none
+	onSettled func() // nil for none
+	checks    int    // since the first load that is not settled, including its own; 0 for none
 }
 
 // OnSettled sets a function that is called after files were loaded again: by Look at once, and by Run
-// at the next check that finds no change. It is for what cannot be undone, such as disconnecting the
+// at the next check that finds no change. It is for actions that cannot be undone, such as disconnecting the
 // users that a file lacks, because an editor may pause in the middle of a file.
 func (w *Watcher) OnSettled(f func()) {
-	w.looking.Lock()
-	defer w.looking.Unlock()
-	w.settling.then = f
+	w.checkMu.Lock()
+	defer w.checkMu.Unlock()
+	w.settling.onSettled = f
 }
 
-// note is called after each check. mayGoOn says that somebody may still be writing.
-func (s *settling) note(loaded, mayGoOn bool) {
+// recordCheck is called after each check. stillWriting says that somebody may still be writing.
+func (s *settling) recordCheck(loaded, stillWriting bool) {
 	if loaded || s.checks > 0 {
 		s.checks++
 	}
-	if s.checks == 0 || mayGoOn && s.checks <= settlePatience {
+	if s.checks == 0 || stillWriting && s.checks <= maxUnsettledChecks {
 		return
 	}
-	if s.checks = 0; s.then != nil {
-		s.then()
+	if s.checks = 0; s.onSettled != nil {
+		s.onSettled()
 	}
 }

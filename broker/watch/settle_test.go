@@ -13,7 +13,7 @@ import (
 func TestOnSettled(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users")
 	w := New(slog.New(slog.DiscardHandler))
-	w.quiet = 0
+	w.quietTime = 0
 	var loaded string
 	var settled []string
 	write := func(text string) {
@@ -39,18 +39,18 @@ func TestOnSettled(t *testing.T) {
 	w.OnSettled(func() { settled = append(settled, loaded) })
 	for _, text := range []string{"", "half", "complete"} {
 		write(text)
-		w.look(true)
+		w.check(true)
 	}
 	expect()
-	w.look(true)
-	w.look(true)
+	w.check(true)
+	w.check(true)
 	expect("complete")
 	write("now")
 	w.Look()
 	expect("now")
-	for i := range settlePatience + 1 { // a file that changes all the time
+	for i := range maxUnsettledChecks + 1 { // a file that changes all the time
 		write(strings.Repeat("x", 10+i))
-		w.look(true)
+		w.check(true)
 	}
 	expect(loaded)
 }

@@ -23,20 +23,20 @@ import (
 // Kubernetes itself takes up to a minute to change a file.
 const Every = 2 * time.Second
 
-// While somebody writes to a file, it is not complete, but often looks so: half a list of rules is
-// one too. So Run leaves a file alone until nobody has written to it for quiet. After patience
-// checks it loads the file all the same.
+// A file that is being written is incomplete, but often looks valid: half a list of rules is a
+// list of rules too. So Run leaves a file alone until nobody has written to it for quietTime.
+// After maxPostponedChecks checks it loads the file anyway.
 const (
-	quiet    = Every / 2
-	patience = 15
+	quietTime          = Every / 2
+	maxPostponedChecks = 15
 )
 
 // Watcher watches files. Its methods may be called from any goroutine.
 type Watcher struct {
-	log   *slog.Logger
-	quiet time.Duration // the constant, or more in tests
+	log       *slog.Logger
+	quietTime time.Duration // the constant, or more in tests
 
-	looking  sync.Mutex // held by Look while it checks and loads files
+	checkMu  sync.Mutex // held by Look while it checks and loads files
 	settling settling
 
 	mu      sync.Mutex
@@ -49,18 +49,18 @@ type entry struct {
 	paths []string
 	load  func() error
 	seen  []os.FileInfo // nil for a missing file
-	// wrong is the error of the last load, empty if it succeeded. After an error every check
+	// lastError is the error of the last load, empty if it succeeded. After an error every check
 	// loads the files again, because the cause may not be visible as a change of the files:
 	// missing read permission, for example.
-	wrong string
-	// waited is how many checks in a row have found a change and left it to the next one.
-	waited int
-	ends   map[string]time.Time // expiry of the certificates in use, by path; guarded by Watcher.mu
+	lastError string
+	// postponed is how many checks in a row have found a change and left it to the next one.
+	postponed int
+	expiries  map[string]time.Time // expiry of the certificates in use, by path; guarded by Watcher.mu
 }
 
 // New returns a Watcher without files. It logs which files were loaded again, and which could
 // not be loaded.
-func New(log *slog.Logger) *Watcher { return &Watcher{log: log, quiet: quiet} }
+func New(log *slog.Logger) *Watcher { return &Watcher{log: log, quietTime: quietTime} }
 
 // Add calls load, and calls it again whenever one of the files has changed. If the first call
 // fails, Add returns the error and does not watch the files. Later errors are logged: load
@@ -68,12 +68,12 @@ func New(log *slog.Logger) *Watcher { return &Watcher{log: log, quiet: quiet} }
 // the log.
 func (w *Watcher) Add(what string, paths []string, load func() error) error {
 	e := &entry{what: what, paths: paths, load: load}
-	e.seen = e.look() // before load, so that a change during load is detected later
+	e.seen = e.stat() // before load, so that a change during load is detected later
 	if err := load(); err != nil {
 		return err
 	}
-	e.ends = certificates(paths)
-	w.warn(e.ends)
+	e.expiries = certificateExpiries(paths)
+	w.warnExpired(e.expiries)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.entries = append(w.entries, e)
@@ -87,7 +87,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	for {
 		select {
 		case <-tick.C:
-			w.look(true)
+			w.check(true)
 		case <-ctx.Done():
 			return
 		}
@@ -96,58 +96,58 @@ func (w *Watcher) Run(ctx context.Context) {
 
 // Look checks all files now, and returns when all changed files are loaded. The caller knows that
 // they are complete.
-func (w *Watcher) Look() { w.look(false) }
+func (w *Watcher) Look() { w.check(false) }
 
-// look is Look. If wait is true, files that somebody may still be writing are left to the next check.
-func (w *Watcher) look(wait bool) {
-	w.looking.Lock()
-	defer w.looking.Unlock()
+// check is Look. If wait is true, files that somebody may still be writing are left to the next check.
+func (w *Watcher) check(wait bool) {
+	w.checkMu.Lock()
+	defer w.checkMu.Unlock()
 	w.mu.Lock()
 	entries := w.entries
 	w.mu.Unlock()
 	loaded, changed := false, false
 	for _, e := range entries {
 		before := e.seen
-		if e.mayLoad(w, wait) {
+		if e.loadIfChanged(w, wait) {
 			loaded = true
-			ends := certificates(e.paths)
-			w.warn(ends)
+			expiries := certificateExpiries(e.paths)
+			w.warnExpired(expiries)
 			w.mu.Lock()
-			e.ends = ends
+			e.expiries = expiries
 			w.mu.Unlock()
 		}
-		changed = changed || e.waited > 0 || !same(before, e.seen)
+		changed = changed || e.postponed > 0 || !sameFiles(before, e.seen)
 	}
-	w.settling.note(loaded, wait && changed)
+	w.settling.recordCheck(loaded, wait && changed)
 }
 
-// mayLoad loads the files if they have changed, and reports whether it has loaded them.
-// Watcher.looking is held.
-func (e *entry) mayLoad(w *Watcher, wait bool) (loaded bool) {
-	now := e.look()
-	changed := !same(e.seen, now)
-	if !changed && e.wrong == "" {
+// loadIfChanged loads the files if they have changed, and reports whether it has loaded them.
+// Watcher.checkMu is held.
+func (e *entry) loadIfChanged(w *Watcher, wait bool) (loaded bool) {
+	now := e.stat()
+	changed := !sameFiles(e.seen, now)
+	if !changed && e.lastError == "" {
 		return false
 	}
-	if wait && changed && e.waited < patience && areFresh(now, w.quiet) {
-		e.waited++
+	if wait && changed && e.postponed < maxPostponedChecks && anyJustWritten(now, w.quietTime) {
+		e.postponed++
 		return false
 	}
-	e.waited = 0
+	e.postponed = 0
 	e.seen = now
 	if err := e.load(); err != nil {
-		if changed || err.Error() != e.wrong {
+		if changed || err.Error() != e.lastError {
 			w.log.Error("cannot load a changed file; its former contents stay in use", "what", e.what, "error", err)
 		}
-		e.wrong = err.Error()
+		e.lastError = err.Error()
 		return false
 	}
-	e.wrong = ""
+	e.lastError = ""
 	w.log.Info("read anew", "what", e.what, "files", e.paths)
 	return true
 }
 
-func (e *entry) look() []os.FileInfo {
+func (e *entry) stat() []os.FileInfo {
 	infos := make([]os.FileInfo, len(e.paths))
 	for i, path := range e.paths {
 		infos[i], _ = os.Stat(path) // a missing file is nil, which counts as a change
@@ -155,18 +155,18 @@ func (e *entry) look() []os.FileInfo {
 	return infos
 }
 
-// areFresh reports whether somebody has just written to one of the files.
-func areFresh(files []os.FileInfo, quiet time.Duration) bool {
+// anyJustWritten reports whether somebody has just written to one of the files.
+func anyJustWritten(files []os.FileInfo, quiet time.Duration) bool {
 	return slices.ContainsFunc(files, func(f os.FileInfo) bool {
 		if f == nil {
 			return false
 		}
 		age := time.Since(f.ModTime())
-		return 0 <= age && age < quiet // below 0 the clocks of two machines differ
+		return 0 <= age && age < quiet // a negative age means that the clocks of two machines differ
 	})
 }
 
-func same(a, b []os.FileInfo) bool {
+func sameFiles(a, b []os.FileInfo) bool {
 	for i := range a {
 		if (a[i] == nil) != (b[i] == nil) {
 			return false

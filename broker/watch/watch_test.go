@@ -102,7 +102,7 @@ func TestUnfinished(t *testing.T) {
 	write("all", 2*time.Hour)
 	var got string
 	w := New(slog.New(slog.DiscardHandler))
-	w.quiet = time.Hour
+	w.quietTime = time.Hour
 	if err := w.Add("rules", []string{path}, func() error {
 		b, err := os.ReadFile(path)
 		got = string(b)
@@ -117,20 +117,20 @@ func TestUnfinished(t *testing.T) {
 		}
 	}
 	write("ha", 0)
-	w.look(true)
+	w.check(true)
 	expect("all")
-	write("half", 2*w.quiet)
-	w.look(true)
+	write("half", 2*w.quietTime)
+	w.check(true)
 	expect("half")
 	write("now", 0)
 	w.Look()
 	expect("now")
-	for range patience {
+	for range maxPostponedChecks {
 		write("always", 0)
-		w.look(true)
+		w.check(true)
 		expect("now")
 	}
 	write("always", 0)
-	w.look(true)
+	w.check(true)
 	expect("always")
 }
