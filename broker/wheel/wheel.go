@@ -12,9 +12,9 @@ import (
 // Interval is the precision of deadlines.
 const Interval = time.Second
 
-// size is the number of buckets. An item with a later deadline is returned early, once in
+// numBuckets is the number of buckets. An item with a later deadline is returned early, once in
 // each round.
-const size = 64
+const numBuckets = 64
 
 // Item is an element of a Wheel.
 type Item[T any] interface {
@@ -34,7 +34,7 @@ type Wheel[T Item[T]] struct {
 	mu      lockorder.Mutex[Wheel[T]]
 	now     int64 // the tick of the last Advance
 	start   time.Time
-	buckets [size]T
+	buckets [numBuckets]T
 }
 
 // New returns an empty Wheel.
@@ -48,9 +48,9 @@ func (w *Wheel[T]) Schedule(item T, at time.Time) {
 	defer w.mu.Unlock()
 	w.unlink(item)
 	tick := int64((at.Sub(w.start) + Interval - 1) / Interval)
-	tick = min(max(tick, w.now+1), w.now+size-1)
+	tick = min(max(tick, w.now+1), w.now+numBuckets-1)
 	var none T
-	e, first := item.Entry(), &w.buckets[tick%size]
+	e, first := item.Entry(), &w.buckets[tick%numBuckets]
 	e.next = *first
 	if e.next != none {
 		e.next.Entry().prev = item
@@ -88,7 +88,7 @@ func (w *Wheel[T]) Advance(now time.Time) (due []T) {
 	var none T
 	for tick := int64(now.Sub(w.start) / Interval); w.now < tick; {
 		w.now++
-		for b := w.now % size; w.buckets[b] != none; {
+		for b := w.now % numBuckets; w.buckets[b] != none; {
 			due = append(due, w.buckets[b])
 			w.unlink(w.buckets[b])
 		}
