@@ -19,7 +19,7 @@ type Client struct {
 	*Conn
 	t    testing.TB
 	id   uint16
-	addr string // if it comes again, see Connect
+	addr string // for reconnecting, see Connect
 }
 
 // Option changes a CONNECT before it is sent.
@@ -49,8 +49,8 @@ func New(t testing.TB, c *Conn) *Client {
 	return &Client{Conn: c, t: t}
 }
 
-// DialTest connects to a TCP address. The Client comes again if the server has no time for its
-// CONNECT, as all clients do.
+// DialTest connects to a TCP address. Like a real client, the Client reconnects if the server is
+// busy or unavailable.
 func DialTest(t testing.TB, addr string, v packet.Version) *Client {
 	t.Helper()
 	c, err := Dial(addr, v, Timeout)

@@ -89,8 +89,8 @@ type webSocket struct {
 	frames net.Conn
 }
 
-// Write returns no error if the broker has closed the connection, as over TCP: it may have answered before the
-// library looks whether the connection is still open.
+// Write returns no error if the broker has closed the connection, as over TCP: the broker may have answered
+// before the library checks whether the connection is still open.
 func (w *webSocket) Write(b []byte) (int, error) {
 	n, err := w.frames.Write(b)
 	if errors.Is(err, net.ErrClosed) {
