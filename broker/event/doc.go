@@ -32,7 +32,7 @@
 //
 // # Locks and goroutines
 //
-// Each watch and each part of the kept events has a lock of its own. Whoever holds one takes no
+// Each watch and each partition of the history has its own lock. Whoever holds one takes no
 // other lock and calls nobody. So Note may be called from any goroutine and with any lock held.
 // The package starts no goroutines: Watch runs in the goroutine of its caller.
 package event
