@@ -40,7 +40,7 @@ func MoveAside(path string, at time.Time, reason string) (string, error) {
 		return "", fmt.Errorf("move aside: %w", err)
 	}
 	for _, e := range entries {
-		if !ours(e.Name()) {
+		if !isOwnFile(e.Name()) {
 			continue
 		}
 		if err := moveFile(path, aside, e.Name()); err != nil {

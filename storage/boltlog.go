@@ -91,8 +91,8 @@ func (b *boltLog) heads() map[uint32]head {
 	return heads
 }
 
-// commit ends the use of the disk if it fails, because b.groups may then differ from the
-// file.
+// commit writes the changes in one transaction. An error marks the disk as failed, because b.groups
+// may then differ from the file.
 func (b *boltLog) commit(changes []*change) error {
 	err := b.Update(func(tx *bolt.Tx) error {
 		for _, c := range changes {
@@ -100,7 +100,7 @@ func (b *boltLog) commit(changes []*change) error {
 				return err
 			}
 		}
-		if err := b.free(tx); err != nil {
+		if err := b.freeChunks(tx); err != nil {
 			return err
 		}
 		return b.writeHeads(tx)
@@ -123,8 +123,8 @@ func (b *boltLog) apply(tx *bolt.Tx, c *change) error {
 		return fmt.Errorf("make bucket of group %d: %w", c.group, err)
 	}
 	for _, s := range c.steps {
-		if s.cut != 0 {
-			err = g.cut(bucket, s.cut)
+		if s.truncateFrom != 0 {
+			err = g.truncateChunk(bucket, s.truncateFrom)
 		} else {
 			err = g.append(bucket, s)
 		}
@@ -145,8 +145,8 @@ func (g *groupRows) append(bucket *bolt.Bucket, s step) error {
 		r := &s.append.(rowBatch)[i]
 		n := chunkOf(r.index)
 		if chunk == nil || n != at {
-			if i == 0 && s.fresh || r.index%chunkEntries == 0 {
-				if err := g.drop(bucket, n); err != nil {
+			if i == 0 && s.wasEmpty || r.index%chunkEntries == 0 {
+				if err := g.dropChunk(bucket, n); err != nil {
 					return err
 				}
 			}
@@ -165,8 +165,8 @@ func (g *groupRows) append(bucket *bolt.Bucket, s step) error {
 	return nil
 }
 
-// drop deletes a chunk, if it exists.
-func (g *groupRows) drop(bucket *bolt.Bucket, chunk uint64) error {
+// dropChunk deletes a chunk, if it exists.
+func (g *groupRows) dropChunk(bucket *bolt.Bucket, chunk uint64) error {
 	if _, there := g.chunks[chunk]; !there {
 		return nil
 	}
@@ -174,9 +174,9 @@ func (g *groupRows) drop(bucket *bolt.Bucket, chunk uint64) error {
 	return bucket.DeleteBucket(chunkKey(chunk))
 }
 
-// cut deletes the entries from index to the end of their chunk, if earlier entries of the
-// chunk stay. Later chunks lie outside of the new head, so free deletes them.
-func (g *groupRows) cut(bucket *bolt.Bucket, index uint64) error {
+// truncateChunk deletes the entries from index to the end of their chunk, if earlier entries of the
+// chunk stay. Later chunks lie outside of the new head, so freeChunks deletes them.
+func (g *groupRows) truncateChunk(bucket *bolt.Bucket, index uint64) error {
 	n := chunkOf(index)
 	chunk := bucket.Bucket(chunkKey(n))
 	if chunk == nil || index%chunkEntries == 0 {
@@ -196,13 +196,13 @@ func (g *groupRows) cut(bucket *bolt.Bucket, index uint64) error {
 	return nil
 }
 
-// garbage reports whether chunk n contains no entry of the log.
-func (g *groupRows) garbage(n uint64) bool {
+// isGarbage reports whether chunk n contains no entry of the log.
+func (g *groupRows) isGarbage(n uint64) bool {
 	return g.head.last == 0 || n < chunkOf(g.head.first) || n > chunkOf(g.head.last)
 }
 
-// leftover reports whether there are chunks to delete.
-func (g *groupRows) leftover() bool {
+// hasGarbage reports whether there are chunks to delete.
+func (g *groupRows) hasGarbage() bool {
 	live := 0
 	if g.head.last != 0 {
 		live = int(chunkOf(g.head.last) - chunkOf(g.head.first) + 1)
@@ -212,7 +212,7 @@ func (g *groupRows) leftover() bool {
 
 func (b *boltLog) sweep() bool {
 	for _, g := range b.groups {
-		if g.leftover() {
+		if g.hasGarbage() {
 			return true
 		}
 	}
@@ -222,21 +222,21 @@ func (b *boltLog) sweep() bool {
 // seal has nothing to do: the second flush of each commit records it in a meta page.
 func (b *boltLog) seal() {}
 
-// free deletes up to sweepChunks chunks that are no longer needed.
-func (b *boltLog) free(tx *bolt.Tx) error {
+// freeChunks deletes up to sweepChunks chunks that are no longer needed.
+func (b *boltLog) freeChunks(tx *bolt.Tx) error {
 	budget := sweepChunks
 	for id, g := range b.groups {
-		if !g.leftover() {
+		if !g.hasGarbage() {
 			continue
 		}
 		for n := range g.chunks {
-			if !g.garbage(n) {
+			if !g.isGarbage(n) {
 				continue
 			}
 			if budget--; budget < 0 {
 				return nil
 			}
-			if err := g.drop(tx.Bucket(groupBucket(id)), n); err != nil {
+			if err := g.dropChunk(tx.Bucket(groupBucket(id)), n); err != nil {
 				return fmt.Errorf("free entries of group %d: %w", id, err)
 			}
 			g.dirty = true

@@ -69,7 +69,7 @@ func TestBusyTellsOfAHangingSweep(t *testing.T) {
 	l := openTestLog(t, openDir(t, t.TempDir()))
 	release := make(chan struct{})
 	defer close(release)
-	must(t, l.do(&op{group: l.Group(1), edit: func(*head, *change) error {
+	must(t, l.submit(&op{group: l.Group(1), edit: func(*head, *change) error {
 		l.eng = hangingSweep{l.eng, release}
 		return nil
 	}}))

@@ -12,30 +12,30 @@ import (
 
 // logCheck reads a log file from end to end.
 type logCheck struct {
-	bad    func(problem string)
+	report func(problem string)
 	head   *shoalpb.LogHead
 	groups map[uint32]*groupCheck
 }
 
 // groupCheck is what the check has read of one group so far.
 type groupCheck struct {
-	rows  groupRows
-	found bool   // the head was read
-	sum   uint64 // rows_sum of the head
+	rows    groupRows
+	hasHead bool   // the head was read
+	sum     uint64 // rows_sum of the head
 
 	// The entry whose rows are being read, and how many bytes of it are still missing.
-	index, need uint64
-	part        uint32
-	runs        []run
+	index, missingBytes uint64
+	part                uint32
+	runs                []indexRange
 }
 
-// run is a range of entries without a gap.
-type run struct{ first, last uint64 }
+// indexRange is a range of entries without a gap.
+type indexRange struct{ first, last uint64 }
 
 // checkLog reads a whole log file and reports each problem: structure, CRCs, sums, gaps. It
 // returns what the file holds. disk is the disk id that the file must have, "" for any.
 func checkLog(path, disk string, bad func(problem string)) map[uint32]*groupRows {
-	c := &logCheck{bad: bad, groups: make(map[uint32]*groupCheck)}
+	c := &logCheck{report: bad, groups: make(map[uint32]*groupCheck)}
 	tx, ok := durable.CheckFile(path, c.row, bad)
 	if !ok {
 		return nil
@@ -62,7 +62,7 @@ func checkLog(path, disk string, bad func(problem string)) map[uint32]*groupRows
 	return groups
 }
 
-func (c *logCheck) problem(format string, args ...any) { c.bad(fmt.Sprintf(format, args...)) }
+func (c *logCheck) problem(format string, args ...any) { c.report(fmt.Sprintf(format, args...)) }
 
 func (c *logCheck) row(path []string, key, value []byte) {
 	if len(path) == 0 {
@@ -110,7 +110,7 @@ func (c *logCheck) groupHead(id uint32, payload []byte, crc uint32) {
 		c.problem("head of group %d: %v", id, err)
 		return
 	}
-	g.found, g.sum, g.rows.headCRC = true, h.RowsSum, crc
+	g.hasHead, g.sum, g.rows.headCRC = true, h.RowsSum, crc
 	g.rows.head = head{first: h.First, last: h.Last, commit: h.Commit}
 	for _, v := range h.Stable {
 		if g.rows.head.stable == nil {
@@ -141,24 +141,24 @@ func (c *logCheck) entryRow(id uint32, chunk string, key, payload []byte, crc ui
 			c.problem("group %d, entry %d: %v", id, index, err)
 			return
 		}
-		g.index, g.part, g.need = index, 0, uint64(entryHeader+data+ext)
+		g.index, g.part, g.missingBytes = index, 0, uint64(entryHeader+data+ext)
 		g.addRun(index)
 	} else if g.part++; index != g.index || part != g.part {
 		c.problem("group %d: row %d of entry %d follows row %d of %d", id, part, index, g.part-1, g.index)
 		g.index, g.part = index, part
 	}
-	if uint64(len(payload)) > g.need {
+	if uint64(len(payload)) > g.missingBytes {
 		c.problem("group %d: entry %d has bytes too many", id, index)
-		g.need = 0
+		g.missingBytes = 0
 		return
 	}
-	g.need -= uint64(len(payload))
+	g.missingBytes -= uint64(len(payload))
 }
 
 func (c *logCheck) endEntry(id uint32, g *groupCheck) {
-	if g.need != 0 {
-		c.problem("group %d: entry %d lacks %d bytes", id, g.index, g.need)
-		g.need = 0
+	if g.missingBytes != 0 {
+		c.problem("group %d: entry %d lacks %d bytes", id, g.index, g.missingBytes)
+		g.missingBytes = 0
 	}
 }
 
@@ -167,13 +167,13 @@ func (g *groupCheck) addRun(index uint64) {
 		g.runs[n-1].last = index
 		return
 	}
-	g.runs = append(g.runs, run{index, index})
+	g.runs = append(g.runs, indexRange{index, index})
 }
 
 // finish does the checks that need all rows of a group.
 func (c *logCheck) finish(id uint32, g *groupCheck) {
 	c.endEntry(id, g)
-	if !g.found {
+	if !g.hasHead {
 		c.problem("group %d: the head is missing", id)
 		return
 	}

@@ -13,17 +13,17 @@ import (
 // of all CRCs shows that no row is missing, and the count of rows shows that there are none
 // too many.
 type stateCheck struct {
-	bad   func(problem string)
-	head  *shoalpb.StateHead
-	sum   uint64
-	wants map[string]uint64 // by bucket: how many further rows the first rows announce
-	has   map[string]uint64
+	report        func(problem string)
+	head          *shoalpb.StateHead
+	sum           uint64
+	expectedParts map[string]uint64 // by bucket: how many further rows the first rows announce
+	foundParts    map[string]uint64
 }
 
 // checkState reads a whole state file and reports each problem. It returns the file's head,
 // or nil if there is none. disk is the disk id that the file must have, "" for any.
 func checkState(path, disk string, group uint32, bad func(problem string)) *shoalpb.StateHead {
-	c := &stateCheck{bad: bad, wants: make(map[string]uint64), has: make(map[string]uint64)}
+	c := &stateCheck{report: bad, expectedParts: make(map[string]uint64), foundParts: make(map[string]uint64)}
 	tx, ok := durable.CheckFile(path, c.row, bad)
 	if !ok {
 		return nil
@@ -42,23 +42,23 @@ func checkState(path, disk string, group uint32, bad func(problem string)) *shoa
 		c.problem("pages of transaction %d are missing, the head is of %d", tx, h.Tx)
 	case h.RowsSum != c.sum:
 		c.problem("the rows do not add up")
-	case h.Marker == nil && len(c.has)+len(c.wants) > 0:
+	case h.Marker == nil && len(c.foundParts)+len(c.expectedParts) > 0:
 		c.problem("rows without a marker")
 	}
-	for name := range c.has {
-		if _, ok := c.wants[name]; !ok {
+	for name := range c.foundParts {
+		if _, ok := c.expectedParts[name]; !ok {
 			c.problem("bucket %q has parts of values only", name)
 		}
 	}
-	for name, n := range c.wants {
-		if n != c.has[name] {
-			c.problem("bucket %q has %d parts of values, not %d", name, c.has[name], n)
+	for name, n := range c.expectedParts {
+		if n != c.foundParts[name] {
+			c.problem("bucket %q has %d parts of values, not %d", name, c.foundParts[name], n)
 		}
 	}
 	return h
 }
 
-func (c *stateCheck) problem(format string, args ...any) { c.bad(fmt.Sprintf(format, args...)) }
+func (c *stateCheck) problem(format string, args ...any) { c.report(fmt.Sprintf(format, args...)) }
 
 func (c *stateCheck) row(path []string, key, value []byte) {
 	if len(path) != 1 || path[0] == "" {
@@ -83,9 +83,9 @@ func (c *stateCheck) row(path []string, key, value []byte) {
 			c.problem("row %x of bucket %q: %d bytes in the first row", key, name, len(payload))
 			return
 		}
-		c.wants[name[1:]] += uint64(valueParts(size) - 1)
+		c.expectedParts[name[1:]] += uint64(valueParts(size) - 1)
 	case 'm':
-		c.has[name[1:]]++
+		c.foundParts[name[1:]]++
 	default:
 		c.problem("bucket %q is none of ours", name)
 	}

@@ -17,12 +17,12 @@ import (
 // fails.
 //
 // Readers and checkpoints continue while the rows are copied. If readers have to wait because of that,
-// Compact ends and returns ErrInTheWay: see yield. Close waits until ctx ends. A crash leaves one of the
-// two files, and both have the same contents.
+// Compact ends and returns ErrInTheWay: see cancelWhenBlocking. Close waits until ctx ends. A crash
+// leaves one of the two files, and both have the same contents.
 func (s *StateFile) Compact(ctx context.Context) error {
 	path := durable.TempName(s.path, durable.TmpInfix)
 	var h *shoalpb.StateHead
-	err := s.yielding(ctx, func(ctx context.Context) (err error) {
+	err := s.runYielding(ctx, func(ctx context.Context) (err error) {
 		h, err = s.copyRows(ctx, path)
 		return err
 	})
@@ -39,8 +39,8 @@ func (s *StateFile) Compact(ctx context.Context) error {
 // replace puts the copy in place of the current file, unless there was a checkpoint since the
 // copy.
 func (s *StateFile) replace(path string, h *shoalpb.StateHead) error {
-	s.write.Lock()
-	defer s.write.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	s.mu.RLock()
 	closed := s.closed
 	s.mu.RUnlock()
@@ -97,7 +97,7 @@ func (c *copier) update(fn func(*bolt.Tx) error) error {
 	return err
 }
 
-// bucket copies one bucket in transactions of about compactStep bytes, because everything
+// bucket copies one bucket in transactions of about compactBatchBytes, because everything
 // that is not yet committed is in memory. It skips the head, which contains the number of the
 // last transaction and is written at the end.
 func (c *copier) bucket(name []byte, from *bolt.Bucket) error {
@@ -115,7 +115,7 @@ func (c *copier) bucket(name []byte, from *bolt.Bucket) error {
 				return err
 			}
 			to.FillPercent = stateFill
-			for size := 0; k != nil && size < compactStep; k, v = cursor.Next() {
+			for size := 0; k != nil && size < compactBatchBytes; k, v = cursor.Next() {
 				if err := to.Put(k, v); err != nil {
 					return err
 				}

@@ -173,7 +173,7 @@ func TestNoSpaceForLargeCheckpoint(t *testing.T) {
 	s := openTestState(t, d, 4)
 	fillState(t, s, 1, 1500, 0)
 	before := dumpState(t, s, "a", "at")
-	s.largeTx, fill = 1<<20, true
+	s.maxTxBytes, fill = 1<<20, true
 	err := s.Checkpoint(markerAt(2), func(r Rows) error {
 		for i := range 1000 {
 			if err := r.Put("a", fmt.Appendf(nil, "%05d", i), bytes.Repeat([]byte{2}, 9000)); err != nil {

@@ -17,8 +17,8 @@ import (
 // Copy is a copy of a state file as of one checkpoint. It can be read for as long as it takes,
 // and the state file does not grow because of that. Safe for concurrent use.
 type Copy struct {
-	current
-	// Index is that of the last log entry that the copy contains.
+	stateReader
+	// Index is the index of the last log entry that the copy contains.
 	Index uint64
 }
 
@@ -31,13 +31,13 @@ var ErrNoCheckpoint = errors.New("there is no checkpoint yet")
 //
 // Readers and checkpoints continue. The state file keeps all pages of the copied checkpoint
 // meanwhile, so it grows by what is written. If readers have to wait because of the copy, its
-// context ends and Copy returns ErrInTheWay: see yield.
+// context ends and Copy returns ErrInTheWay: see cancelWhenBlocking.
 func (s *StateFile) Copy(parent context.Context, fixed func(ctx context.Context, index uint64, bytes int64) error) (*Copy, error) {
 	s.copies.RLock()
 	defer s.copies.RUnlock()
 	path := durable.TempName(s.path, durable.SendInfix)
-	c := &Copy{current: current{group: s.group, path: path}}
-	err := s.yielding(parent, func(ctx context.Context) error {
+	c := &Copy{stateReader: stateReader{group: s.group, path: path}}
+	err := s.runYielding(parent, func(ctx context.Context) error {
 		return s.view(func(tx *bolt.Tx) error {
 			m, err := s.markerIn(tx)
 			if err != nil {
@@ -54,7 +54,7 @@ func (s *StateFile) Copy(parent context.Context, fixed func(ctx context.Context,
 			if err != nil {
 				return err
 			}
-			_, err = tx.WriteTo(&gentleWriter{ctx: ctx, f: f})
+			_, err = tx.WriteTo(&throttledWriter{ctx: ctx, f: f})
 			return errors.Join(err, f.Close())
 		})
 	})
@@ -68,12 +68,12 @@ func (s *StateFile) Copy(parent context.Context, fixed func(ctx context.Context,
 	return c, nil
 }
 
-// yielding calls fn, which reads the whole file in one transaction. The context of fn ends when others
-// have to wait for it, and then yielding returns ErrInTheWay.
-func (s *StateFile) yielding(parent context.Context, fn func(ctx context.Context) error) error {
+// runYielding calls fn, which reads the whole file in one transaction. If that blocks other users of
+// the file, the context of fn is cancelled and runYielding returns ErrInTheWay.
+func (s *StateFile) runYielding(parent context.Context, fn func(ctx context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(parent)
 	var watch sync.WaitGroup
-	watch.Go(func() { s.yield(ctx, cancel) })
+	watch.Go(func() { s.cancelWhenBlocking(ctx, cancel) })
 	defer watch.Wait()
 	defer cancel(nil)
 	err := fn(ctx)
@@ -83,14 +83,15 @@ func (s *StateFile) yielding(parent context.Context, fn func(ctx context.Context
 	return err
 }
 
-// yield ends a copy when readers have to wait for it. An install, a large checkpoint, and one for which
-// the file needs more addresses than are reserved (see package durable), wait until no read transaction
-// is left, and new readers wait for them. So yield reads now and then, and notices if that takes long.
-func (s *StateFile) yield(ctx context.Context, cancel context.CancelCauseFunc) {
-	tick := time.NewTicker(copyPatience)
+// cancelWhenBlocking cancels a copy that blocks readers. Three things wait until no read
+// transaction is left: an install, a large checkpoint, and a checkpoint that outgrows the reserved
+// address space (see package durable). New readers queue behind them. So this function opens a read
+// transaction periodically, and cancels the copy if that takes longer than maxReaderWait.
+func (s *StateFile) cancelWhenBlocking(ctx context.Context, cancel context.CancelCauseFunc) {
+	tick := time.NewTicker(maxReaderWait)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		late := time.AfterFunc(copyPatience, func() {
+		late := time.AfterFunc(maxReaderWait, func() {
 			cancel(ErrInTheWay)
 			s.dir.opt.step("gave way")
 		})
@@ -114,28 +115,28 @@ func (c *Copy) Close() error {
 	return errors.Join(c.file.Close(), os.Remove(c.path))
 }
 
-// gentleWriter rests after its writes for as long as they took.
-type gentleWriter struct {
-	ctx  context.Context
-	f    *os.File
-	owed time.Duration
+// throttledWriter pauses after its writes for as long as they took.
+type throttledWriter struct {
+	ctx      context.Context
+	f        *os.File
+	pauseDue time.Duration
 }
 
-// gentleRest is the shortest rest: shorter ones cost more than they give.
-const gentleRest = time.Millisecond
+// minThrottlePause is the shortest pause. Shorter ones cost more than they save.
+const minThrottlePause = time.Millisecond
 
-func (w *gentleWriter) Write(b []byte) (int, error) {
+func (w *throttledWriter) Write(b []byte) (int, error) {
 	if err := w.ctx.Err(); err != nil {
 		return 0, err
 	}
 	begun := time.Now()
 	n, err := w.f.Write(b)
-	if w.owed += time.Since(begun); err != nil || w.owed < gentleRest {
+	if w.pauseDue += time.Since(begun); err != nil || w.pauseDue < minThrottlePause {
 		return n, err
 	}
-	rest := time.NewTimer(w.owed)
+	rest := time.NewTimer(w.pauseDue)
 	defer rest.Stop()
-	w.owed = 0
+	w.pauseDue = 0
 	select {
 	case <-rest.C:
 		return n, nil

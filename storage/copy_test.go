@@ -108,7 +108,7 @@ func TestInstallDuringCopy(t *testing.T) {
 			return sendInstall(from, s, markerAt(20))
 		},
 		"large checkpoint": func(_ *testing.T, s *StateFile) error {
-			s.largeTx = 0
+			s.maxTxBytes = 0
 			return put(s, 20, "new")
 		},
 	} {

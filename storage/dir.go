@@ -23,8 +23,8 @@ type Options struct {
 	MayRename bool
 	// ReserveBytes is the minimum size of the log file. OpenLog reserves the space.
 	ReserveBytes int64
-	// SpareBytes is how much of the disk copies of states must leave free, because everything else needs it
-	// more: those that are sent to other nodes, and those that are received.
+	// SpareBytes is the disk space that must stay free while a copy of a state is sent or received.
+	// All other writes need that space more.
 	SpareBytes uint64
 	// OnFatal is called once, with the error that all later writes get. The cause is the
 	// first write or fsync that fails, or the first damaged row that is read. OnFatal must
@@ -41,8 +41,8 @@ type Options struct {
 
 	// step is called between two steps that a crash may separate. Tests crash there.
 	step func(name string)
-	// segmentBytes is the size of new segments of the log, and how much of the log may be of no
-	// use; 0 means segmentBytes and spareBytes. Tests have small ones.
+	// segmentBytes lets tests replace the constants segmentBytes and logSlackBytes by one small value;
+	// 0 keeps them.
 	segmentBytes int64
 }
 
@@ -55,10 +55,10 @@ type Dir struct {
 	health *durable.Health
 	disk   string // the disk id, which never changes
 
-	mu     sync.Mutex
-	id     Identity
-	parts  map[string]io.Closer // open files, by name
-	closed bool
+	mu        sync.Mutex
+	id        Identity
+	openFiles map[string]io.Closer // open files, by name
+	closed    bool
 }
 
 // Open opens the data directory at path for the node, and creates it if it does not exist. It
@@ -87,8 +87,8 @@ func Open(path string, o Options) (*Dir, error) {
 	}
 	d := &Dir{
 		path: path, opt: o, log: o.Logger.With("component", "storage"), lock: lock,
-		health: durable.NewHealth(path, o.OnFatal, o.BeforeSync),
-		parts:  make(map[string]io.Closer),
+		health:    durable.NewHealth(path, o.OnFatal, o.BeforeSync),
+		openFiles: make(map[string]io.Closer),
 	}
 	if err := d.load(); err != nil {
 		_ = lock.Close()
@@ -108,7 +108,7 @@ func (d *Dir) load() error {
 		id = newIdentity(d.opt.NodeID)
 		d.disk = id.DiskID
 		d.log.Info("new data directory", "path", d.path, "disk", id.DiskID)
-		return d.save(id)
+		return d.saveIdentity(id)
 	}
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func (d *Dir) load() error {
 	}
 	d.log.Info("the node is in no cluster yet, and takes its new name", "former", id.NodeID)
 	id.NodeID = d.opt.NodeID
-	return d.save(id)
+	return d.saveIdentity(id)
 }
 
 // Check returns the error for which Open would refuse the directory, apart from its lock. It changes
@@ -175,9 +175,9 @@ func readIdentity(dir string) (Identity, error) {
 	return Identity{}, fs.ErrNotExist
 }
 
-// save makes an identity durable and then current. The caller holds d.mu, or nobody else can
+// saveIdentity makes an identity durable and then current. The caller holds d.mu, or nobody else can
 // reach d yet.
-func (d *Dir) save(id Identity) error {
+func (d *Dir) saveIdentity(id Identity) error {
 	if err := d.health.Check(); err != nil {
 		return err
 	}
@@ -198,8 +198,8 @@ func (d *Dir) save(id Identity) error {
 	return nil
 }
 
-// change applies edit to a copy of the identity and saves the result.
-func (d *Dir) change(edit func(*Identity)) error {
+// updateIdentity applies edit to a copy of the identity and saves the result.
+func (d *Dir) updateIdentity(edit func(*Identity)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
@@ -207,7 +207,7 @@ func (d *Dir) change(edit func(*Identity)) error {
 	}
 	id := d.id.clone()
 	edit(&id)
-	return d.save(id)
+	return d.saveIdentity(id)
 }
 
 // Path returns the directory's path.
@@ -224,7 +224,7 @@ func (d *Dir) Identity() Identity {
 // the node.
 func (d *Dir) NextBoot() (uint64, error) {
 	var boot uint64
-	err := d.change(func(id *Identity) {
+	err := d.updateIdentity(func(id *Identity) {
 		id.Boot++
 		boot = id.Boot
 	})
@@ -239,7 +239,7 @@ func (d *Dir) NextBoot() (uint64, error) {
 // another disk.
 func (d *Dir) RaiseBoot(lowest uint64) (uint64, error) {
 	var boot uint64
-	err := d.change(func(id *Identity) {
+	err := d.updateIdentity(func(id *Identity) {
 		id.Boot = max(id.Boot, lowest)
 		boot = id.Boot
 	})
@@ -258,12 +258,12 @@ func (d *Dir) Condemn(reason string) error {
 // SetPromise durably records the promise to found a cluster with exactly these servers. nil
 // withdraws the promise.
 func (d *Dir) SetPromise(members []string) error {
-	return d.change(func(id *Identity) { id.Promise = slices.Clone(members) })
+	return d.updateIdentity(func(id *Identity) { id.Promise = slices.Clone(members) })
 }
 
 // SetBirth durably records the cluster that the disk belongs to, and its number of shards.
 func (d *Dir) SetBirth(clusterID string, shards int) error {
-	return d.change(func(id *Identity) {
+	return d.updateIdentity(func(id *Identity) {
 		if id.ClusterID != clusterID {
 			id.Former = strings.TrimSpace(id.Former + " " + id.ClusterID)
 		}
@@ -273,7 +273,7 @@ func (d *Dir) SetBirth(clusterID string, shards int) error {
 
 // BeginRecovery is like SetBirth, but no node may use the disk until EndRecovery. It withdraws the promise.
 func (d *Dir) BeginRecovery(clusterID string, shards int) error {
-	return d.change(func(id *Identity) {
+	return d.updateIdentity(func(id *Identity) {
 		if id.ClusterID != clusterID {
 			id.Former = strings.TrimSpace(id.Former + " " + id.ClusterID)
 		}
@@ -283,10 +283,10 @@ func (d *Dir) BeginRecovery(clusterID string, shards int) error {
 
 // EndRecovery durably records that the recovery is complete.
 func (d *Dir) EndRecovery() error {
-	return d.change(func(id *Identity) { id.Recovering = false })
+	return d.updateIdentity(func(id *Identity) { id.Recovering = false })
 }
 
-// Failed returns the error that ended the use of the disk, or nil.
+// Failed returns the error that marked the disk as failed, or nil.
 func (d *Dir) Failed() error { return d.health.Check() }
 
 // Close closes all open files and releases the lock of the directory.
@@ -297,8 +297,8 @@ func (d *Dir) Close() error {
 		return nil
 	}
 	d.closed = true
-	parts := make([]io.Closer, 0, len(d.parts))
-	for _, p := range d.parts {
+	parts := make([]io.Closer, 0, len(d.openFiles))
+	for _, p := range d.openFiles {
 		parts = append(parts, p)
 	}
 	d.mu.Unlock()

@@ -40,6 +40,6 @@
 //
 // A Log owns one goroutine, the committer. OpenLog starts it, and Close waits for it.
 // Everything else runs on the caller's goroutine. All methods may be called concurrently
-// unless they say otherwise. Lock order: StateFile.write, then current.mu. Log.mu comes
+// unless they say otherwise. Lock order: StateFile.writeMu, then stateReader.mu. Log.mu comes
 // before GroupLog.mu, and no other lock is taken under these two.
 package storage

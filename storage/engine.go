@@ -41,8 +41,8 @@ type engine interface {
 	// sweep is called when no operation waits. It reports whether there is deleted space to
 	// free. Each commit frees some of it, also a commit without changes.
 	sweep() bool
-	// seal is called when there has been no commit for sealAfter. It makes durable what shows the
-	// loss of the last commit.
+	// seal is called when there has been no commit for sealAfter. It makes the record of the log's end
+	// durable, so that a loss of the last commit can be detected.
 	seal()
 	// read returns an entry, or raft.ErrLogNotFound.
 	read(group uint32, index uint64, out *raft.Log) error
@@ -80,12 +80,12 @@ type change struct {
 // step is one append, or one deletion at the end of the log. A deletion at the front, or of
 // all entries, needs no step: only the change's head shows it.
 type step struct {
-	// cut is the first index to delete; all later entries go too. It is 0 in an append.
-	cut uint64
+	// truncateFrom is the first index to delete; all later entries go too. It is 0 in an append.
+	truncateFrom uint64
 	// append holds new entries that follow the existing ones.
 	append batch
-	// fresh reports that the log had no entries before this append.
-	fresh bool
+	// wasEmpty reports that the log had no entries before this append.
+	wasEmpty bool
 }
 
 // newEngineFile makes an empty log file at path.
@@ -126,7 +126,7 @@ func (d *Dir) chooseEngine(want LogEngine) (LogEngine, error) {
 	if logNames[want] == "" {
 		return "", fmt.Errorf("there is no log engine %q", want)
 	}
-	if have != "" && d.parts[logNames[have]] != nil {
+	if have != "" && d.openFiles[logNames[have]] != nil {
 		return have, nil // OpenLog fails
 	}
 	if have == "" || d.closed {
@@ -165,12 +165,12 @@ func (d *Dir) convertLog(have, want LogEngine) (done bool, err error) {
 	}
 	defer from.Close()
 	size, free := from.Usage()
-	if left, err := FreeBytes(d.path); err != nil || left < 2*(size-free)+convertStep { // a small log takes a segment too
+	if left, err := FreeBytes(d.path); err != nil || left < 2*(size-free)+convertBatchBytes { // a small log takes a segment too
 		d.log.Warn("the raft log keeps its format, because there is no space to convert it", "format", have, "free", left, "err", err)
 		return false, err
 	}
 	d.log.Info("converting the raft log", "from", have, "to", want)
-	err = d.create(filepath.Join(d.path, logNames[want]), func(tmp string) error {
+	err = d.createFile(filepath.Join(d.path, logNames[want]), func(tmp string) error {
 		if err := d.newEngineFile(want, tmp); err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ func (d *Dir) convertLog(have, want LogEngine) (done bool, err error) {
 	id := d.id.clone()
 	id.Files[slices.Index(id.Files, logNames[have])] = logNames[want]
 	slices.Sort(id.Files)
-	if err := d.save(id); err != nil {
+	if err := d.saveIdentity(id); err != nil {
 		return false, err
 	}
 	d.opt.step("converted")
@@ -199,7 +199,7 @@ func copyLog(from, to engine) error {
 		c := change{group: id, head: head{stable: h.stable}}
 		for next := h.first; ; {
 			var logs []*raft.Log
-			for bytes := 0; next <= h.last && next > 0 && bytes < convertStep; next++ {
+			for bytes := 0; next <= h.last && next > 0 && bytes < convertBatchBytes; next++ {
 				l := new(raft.Log)
 				if err := from.read(id, next, l); err != nil {
 					return fmt.Errorf("read entry %d of group %d: %w", next, id, err)
@@ -207,7 +207,7 @@ func copyLog(from, to engine) error {
 				logs, bytes = append(logs, l), bytes+entryBytes(l)
 			}
 			if len(logs) > 0 {
-				c.steps = []step{{append: to.encode(id, logs), fresh: c.head.last == 0}}
+				c.steps = []step{{append: to.encode(id, logs), wasEmpty: c.head.last == 0}}
 				c.head.first, c.head.last, c.head.commit = h.first, next-1, min(h.commit, next-1)
 			}
 			if err := to.commit([]*change{&c}); err != nil {

@@ -18,7 +18,6 @@ import (
 //
 //	term 8, type 1, time appended 8 (ns since 1970, or noTime),
 //	length of data 4, length of extensions 4
-//	length of data 4, of extensions 4
 const entryHeader = 25
 
 const noTime = math.MinInt64
@@ -58,14 +57,14 @@ func (b *boltLog) encode(group uint32, logs []*raft.Log) batch {
 	buf := make([]byte, 0, total+rows*durable.CRCBytes)
 	base := durable.Checksum(groupBucket(group))
 	for _, l := range logs {
-		buf = out.cut(buf, base, l)
+		buf = out.addEntry(buf, base, l)
 	}
 	return out
 }
 
-// cut appends the rows of one entry to the batch. It writes their values to buf, which must
+// addEntry appends the rows of one entry to the batch. It writes their values to buf, which must
 // have enough capacity.
-func (b *rowBatch) cut(buf []byte, base uint32, l *raft.Log) []byte {
+func (b *rowBatch) addEntry(buf []byte, base uint32, l *raft.Log) []byte {
 	rest := [3][]byte{appendEntryHead(make([]byte, 0, entryHeader), l), l.Data, l.Extensions}
 	left := entryBytes(l)
 	for part := uint32(0); left > 0; part++ {

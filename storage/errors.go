@@ -22,8 +22,8 @@ var (
 	// ErrOldMarker is returned for a checkpoint or an install that is not newer than the
 	// contents of the state file.
 	ErrOldMarker = errors.New("not newer than the last checkpoint")
-	// ErrMovedOn is returned when a state file cannot be copied because there is a newer
-	// checkpoint already, or compacted because a backup copies it. The caller may try again.
+	// ErrMovedOn is returned when a state file cannot be copied because there is a newer checkpoint
+	// already, or cannot be compacted because a backup is copying it. The caller may try again.
 	ErrMovedOn = errors.New("there is a newer checkpoint already")
 	// ErrInTheWay is returned for a copy that ended because others had to wait for it. The caller
 	// may try again.

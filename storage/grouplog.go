@@ -23,12 +23,12 @@ type GroupLog struct {
 	log *Log
 	id  uint32
 
-	mu     sync.RWMutex
-	head   head
-	tail   tail
-	staged uint64 // commit index that the next StoreLogs stores
-	keep   func() (index uint64, ok bool)
-	base   raft.Log // index and term of the entry before the first: see GetLog
+	mu           sync.RWMutex
+	head         head
+	tail         tail
+	stagedCommit uint64 // commit index that the next StoreLogs stores
+	keepFrom     func() (index uint64, ok bool)
+	base         raft.Log // index and term of the entry before the first: see GetLog
 }
 
 var (
@@ -50,9 +50,9 @@ func (g *GroupLog) LastIndex() (uint64, error) {
 	return g.head.last, nil
 }
 
-// End returns the index up to which this disk has the group: that of the last entry, or of the state
-// that the log continues if it is empty, as after an install. It is 0 if there is neither, and between
-// Empty and the next CheckStart.
+// End returns the last index of the group that this disk has. That is the index of the last entry
+// or, if the log is empty (as after an install), that of the state which the log continues. It is 0
+// if there is neither, and between Empty and the next CheckStart.
 func (g *GroupLog) End() uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -120,10 +120,10 @@ func (g *GroupLog) currentHead() head {
 	return g.head
 }
 
-// hide removes from the head the entries that a change is about to delete. Otherwise a reader
+// hideDeleted removes from the head the entries that a change is about to delete. Otherwise a reader
 // could look for an entry that is no longer in the file. Nothing restores them if the commit
 // fails, because then the disk has failed too.
-func (g *GroupLog) hide(c *change) {
+func (g *GroupLog) hideDeleted(c *change) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.head.first, g.head.last = max(g.head.first, c.head.first), min(g.head.last, c.head.last)
@@ -162,16 +162,16 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 	g.mu.RLock()
-	commit := g.staged
+	commit := g.stagedCommit
 	g.mu.RUnlock()
 
 	b := g.log.eng.encode(g.id, logs)
 	first, last := logs[0].Index, logs[len(logs)-1].Index
-	return g.log.do(&op{group: g, logs: logs, batch: b, edit: func(h *head, c *change) error {
+	return g.log.submit(&op{group: g, logs: logs, batch: b, edit: func(h *head, c *change) error {
 		if h.last != 0 && first != h.last+1 {
 			return fmt.Errorf("store entry %d of group %d after %d: %w", first, g.id, h.last, ErrNotNext)
 		}
-		c.steps = append(c.steps, step{append: b, fresh: h.last == 0})
+		c.steps = append(c.steps, step{append: b, wasEmpty: h.last == 0})
 		if h.last == 0 {
 			h.first = first
 		}
@@ -185,8 +185,8 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 // They must be at one end of the log (ErrHole). The deletion is durable on return, but the
 // space is freed later. At the front of the log, entries that KeepFor protects stay.
 func (g *GroupLog) DeleteRange(min, max uint64) error {
-	max, behind := g.front(min, max)
-	err := g.log.do(&op{group: g, edit: func(h *head, c *change) error {
+	max, behind := g.deletablePrefix(min, max)
+	err := g.log.submit(&op{group: g, edit: func(h *head, c *change) error {
 		switch {
 		case h.last == 0 || min > max || max < h.first || min > h.last:
 		case min <= h.first && max >= h.last:
@@ -194,7 +194,7 @@ func (g *GroupLog) DeleteRange(min, max uint64) error {
 		case min <= h.first:
 			h.first = max + 1
 		case max >= h.last:
-			c.steps = append(c.steps, step{cut: min})
+			c.steps = append(c.steps, step{truncateFrom: min})
 			h.last = min - 1
 			if h.commit > h.last {
 				h.commit = h.last
@@ -214,11 +214,11 @@ func (g *GroupLog) DeleteRange(min, max uint64) error {
 	return err
 }
 
-// front returns up to which index DeleteRange may delete, and the entry at this index. If the
+// deletablePrefix returns up to which index DeleteRange may delete, and the entry at this index. If the
 // range is not at the front of the log, it returns max and an empty entry.
-func (g *GroupLog) front(min, max uint64) (to uint64, behind raft.Log) {
+func (g *GroupLog) deletablePrefix(min, max uint64) (to uint64, behind raft.Log) {
 	g.mu.RLock()
-	first, last, keep := g.head.first, g.head.last, g.keep
+	first, last, keep := g.head.first, g.head.last, g.keepFrom
 	g.mu.RUnlock()
 	if min > first || max >= last {
 		return max, raft.Log{}
@@ -263,16 +263,16 @@ func (g *GroupLog) Trailing(bytes int, most uint64) (entries uint64, err error) 
 func (g *GroupLog) KeepFor(s *StateFile) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.keep = s.sends.oldest
+	g.keepFrom = s.transfers.oldest
 }
 
 // Empty deletes all entries and the commit index. Stable values stay. The owner calls it
 // after an install.
 func (g *GroupLog) Empty() error {
 	g.mu.Lock()
-	g.staged, g.base = 0, raft.Log{}
+	g.stagedCommit, g.base = 0, raft.Log{}
 	g.mu.Unlock()
-	return g.log.do(&op{group: g, edit: func(h *head, _ *change) error {
+	return g.log.submit(&op{group: g, edit: func(h *head, _ *change) error {
 		h.first, h.last, h.commit = 0, 0, 0
 		return nil
 	}})
@@ -282,7 +282,7 @@ func (g *GroupLog) Empty() error {
 func (g *GroupLog) StageCommitIndex(index uint64) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.staged = index
+	g.stagedCommit = index
 	return nil
 }
 

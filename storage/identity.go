@@ -26,8 +26,8 @@ type Identity struct {
 	Nonce string `json:"nonce"`
 	// ClusterID is the cluster that this disk belongs to; "" before the cluster is created.
 	ClusterID string `json:"cluster_id"`
-	// Former are the clusters from whose remains ClusterID was recovered, with spaces between them:
-	// more than one if that was done again. "" if it was not recovered.
+	// Former lists the clusters from which ClusterID was recovered, separated by spaces. It has
+	// several after repeated recoveries. "" if it was not recovered.
 	Former string `json:"former,omitempty"`
 	// Recovering is true while ClusterID is being recovered: the logs of some groups may still be those
 	// of the former cluster, and no node may use them.

@@ -15,17 +15,17 @@ import (
 
 // sink receives one checkpoint or one install. Raft uses it from one goroutine.
 type sink struct {
-	s      *StateFile
-	marker Marker
-	spill  *os.File // the file that an install has received so far
-	spare  spare
-	done   bool // the checkpoint is written
+	s        *StateFile
+	marker   Marker
+	received *os.File // the file that an install has received so far
+	space    spaceGuard
+	done     bool // the checkpoint is written
 }
 
 func (k *sink) ID() string { return snapshotID(k.marker) }
 
 func (k *sink) Checkpoint(write func(Rows) error) error {
-	if k.spill != nil {
+	if k.received != nil {
 		return errors.New("checkpoint: the sink holds an install")
 	}
 	if err := k.s.Checkpoint(k.marker, write); err != nil {
@@ -36,17 +36,17 @@ func (k *sink) Checkpoint(write func(Rows) error) error {
 }
 
 func (k *sink) Write(b []byte) (int, error) {
-	if k.spill == nil {
+	if k.received == nil {
 		f, err := k.s.dir.opt.OpenFile(durable.TempName(k.s.path, durable.TmpInfix), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 		if err != nil {
 			return 0, fmt.Errorf("receive snapshot: %w", k.s.dir.health.CopyFailed(err))
 		}
-		k.spill, k.spare = f, spare{dir: k.s.dir}
+		k.received, k.space = f, spaceGuard{dir: k.s.dir}
 	}
-	if err := k.spare.take(len(b)); err != nil {
+	if err := k.space.checkSpace(len(b)); err != nil {
 		return 0, fmt.Errorf("receive snapshot: %w", err)
 	}
-	n, err := k.spill.Write(b)
+	n, err := k.received.Write(b)
 	if err != nil {
 		return n, fmt.Errorf("receive snapshot: %w", k.s.dir.health.CopyFailed(err))
 	}
@@ -55,12 +55,12 @@ func (k *sink) Write(b []byte) (int, error) {
 
 // Cancel deletes a file that was received. It does not undo a checkpoint.
 func (k *sink) Cancel() error {
-	if k.spill == nil {
+	if k.received == nil {
 		return nil
 	}
-	name := k.spill.Name()
-	err := k.spill.Close()
-	k.spill = nil
+	name := k.received.Name()
+	err := k.received.Close()
+	k.received = nil
 	return errors.Join(err, os.Remove(name))
 }
 
@@ -69,12 +69,12 @@ func (k *sink) Close() error {
 	switch {
 	case k.done:
 		return nil
-	case k.spill == nil:
+	case k.received == nil:
 		return errors.New("close snapshot: nothing was written")
 	}
-	err := k.s.install(k.spill, k.marker)
+	err := k.s.install(k.received, k.marker)
 	if err == nil {
-		k.spill = nil
+		k.received = nil
 		return nil
 	}
 	_ = k.Cancel()
@@ -83,9 +83,9 @@ func (k *sink) Close() error {
 
 // install puts the received file in place of the current one.
 func (s *StateFile) install(spill *os.File, m Marker) error {
-	s.write.Lock()
-	defer s.write.Unlock()
-	if same, err := s.installed(m); err != nil || same {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	if same, err := s.isInstalled(m); err != nil || same {
 		if err == nil {
 			s.installs.Add(1)
 			err = errors.Join(spill.Close(), os.Remove(spill.Name()))
@@ -93,13 +93,13 @@ func (s *StateFile) install(spill *os.File, m Marker) error {
 		if err != nil {
 			return err
 		}
-		return s.tellOwner(m)
+		return s.notifyInstall(m)
 	}
 	if err := spill.Sync(); err != nil {
 		return s.dir.health.CopyFailed(err) // some file systems find out only now that there is no space
 	}
 	s.dir.opt.step("install received")
-	h, err := s.adopt(spill.Name(), m)
+	h, err := s.adoptReceived(spill.Name(), m)
 	if err != nil {
 		return err
 	}
@@ -112,29 +112,29 @@ func (s *StateFile) install(spill *os.File, m Marker) error {
 	}
 	s.installs.Add(1)
 	s.dir.opt.step("install after rename")
-	return s.tellOwner(m)
+	return s.notifyInstall(m)
 }
 
-// installed reports whether the file already has the marker m. Then the leader repeats an
+// isInstalled reports whether the file already has the marker m. Then the leader repeats an
 // install because it did not get the answer to the first one. An error would make the leader
 // repeat it for ever.
-func (s *StateFile) installed(m Marker) (same bool, err error) {
+func (s *StateFile) isInstalled(m Marker) (same bool, err error) {
 	if cur, ok := s.Marker(); ok && cur.Index == m.Index && cur.Term == m.Term {
 		return true, nil
 	}
-	_, err = s.newer(m)
+	_, err = s.fileIfNewer(m)
 	return false, err
 }
 
-func (s *StateFile) tellOwner(m Marker) error {
+func (s *StateFile) notifyInstall(m Marker) error {
 	if s.onInstall == nil {
 		return nil
 	}
 	return s.onInstall(m)
 }
 
-// adopt checks a received file and writes this disk's id into it.
-func (s *StateFile) adopt(path string, m Marker) (*shoalpb.StateHead, error) {
+// adoptReceived checks a received file and writes this disk's id into it.
+func (s *StateFile) adoptReceived(path string, m Marker) (*shoalpb.StateHead, error) {
 	var problem error
 	h := checkState(path, "", s.group, func(p string) {
 		if problem == nil {
@@ -170,7 +170,7 @@ func (s *StateFile) swap(path string, h *shoalpb.StateHead) error {
 		err = durable.Rename(path, s.path)
 	}
 	if err == nil {
-		err = s.use(h)
+		err = s.openChecked(h)
 	}
 	if err != nil {
 		return s.dir.health.Fail(err)
@@ -178,10 +178,10 @@ func (s *StateFile) swap(path string, h *shoalpb.StateHead) error {
 	return nil
 }
 
-// next is called when tx has changed so much that a checkpoint in one transaction takes too much
-// memory. The checkpoint then continues in a new file, in several transactions. When it is complete,
-// the new file replaces the state file, so a crash leaves one of the two.
-func (t *stateTx) next() error {
+// split is called when tx has changed so much that one transaction would take too much memory. The
+// checkpoint then continues in a new file, in several transactions. When it is complete, the new
+// file replaces the state file, so a crash leaves one of the two.
+func (t *stateTx) split() error {
 	if t.file != t.s.file {
 		if err := t.file.Commit(t.tx); err != nil {
 			return err
@@ -190,7 +190,7 @@ func (t *stateTx) next() error {
 		return t.begin()
 	}
 	size, free := t.file.Usage()
-	if part := int(size-free) / 4; t.changed() <= part {
+	if part := int(size-free) / 4; t.changedBytes() <= part {
 		t.limit = part
 		return nil
 	}
@@ -198,11 +198,11 @@ func (t *stateTx) next() error {
 		t.limit = math.MaxInt // one transaction needs less space on the disk
 		return nil
 	}
-	return t.move()
+	return t.moveToNewFile()
 }
 
-// move copies what tx sees to a new file, and continues there.
-func (t *stateTx) move() error {
+// moveToNewFile copies what tx sees to a new file, and continues there.
+func (t *stateTx) moveToNewFile() error {
 	d := t.s.dir
 	to, err := durable.OpenCopy(durable.TempName(t.s.path, durable.TmpInfix), d.health, d.opt.OpenFile)
 	if err != nil {
@@ -211,7 +211,7 @@ func (t *stateTx) move() error {
 	c := copier{ctx: context.Background(), to: to, step: d.opt.step}
 	err = t.tx.ForEach(c.bucket)
 	_ = t.tx.Rollback()
-	t.file, t.limit = to, t.s.largeTx/4
+	t.file, t.limit = to, t.s.maxTxBytes/4
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (t *stateTx) replace(h *shoalpb.StateHead) error {
 	return t.s.swap(t.file.Path, h)
 }
 
-// discard removes what a checkpoint leaves that has failed.
+// discard removes the transaction and the new file of a failed checkpoint.
 func (t *stateTx) discard() {
 	if t.tx != nil {
 		_ = t.tx.Rollback()

@@ -29,21 +29,21 @@ const (
 	// pages, and the proposals of all groups wait meanwhile.
 	sweepChunks = 8
 
-	// segmentBytes is the size of a segment of the log. The log grows by as much: a commit then
-	// also writes so many zeros. Each segment has the heads of all groups, some kilobytes.
+	// segmentBytes is the size of a segment of the log. The file grows by one segment at a time, which
+	// the same commit fills with zeros. Each segment has the heads of all groups, some kilobytes.
 	segmentBytes = 1 << 20
 
-	// spareBytes is how much of the log may be of no use before entries are moved for it. Groups
-	// write their checkpoints at different times, so it must be more than what they write between
-	// two of them in normal times: then nothing is written twice.
-	spareBytes = 64 << 20
+	// logSlackBytes is how much garbage the log may hold before live entries are rewritten to free it.
+	// Groups write their checkpoints at different times. The limit is above what they normally write
+	// between two checkpoints, so that nothing is written twice.
+	logSlackBytes = 64 << 20
 
 	// sealAfter is how long the log must be quiet before it spends a flush on the record of its end.
 	// A busy log needs none, because the next commit flushes the record.
 	sealAfter = time.Second
 
-	// convertStep is how many bytes of entries one commit copies when a log is converted.
-	convertStep = 4 << 20
+	// convertBatchBytes is how many bytes of entries one commit copies when a log is converted.
+	convertBatchBytes = 4 << 20
 
 	// maxCommitBuffer is how much memory is kept between two commits.
 	maxCommitBuffer = 4 << 20
@@ -71,23 +71,23 @@ const (
 	// would need half of it free.
 	stateFill = 0.8
 
-	// spareStep is how much of a copy is written before the free space is measured again.
-	spareStep = 1 << 20
+	// spaceCheckBytes is how much of a copy is written before the free space is measured again.
+	spaceCheckBytes = 1 << 20
 
-	// compactStep is how many bytes one transaction of a compaction copies. They are in
+	// compactBatchBytes is how many bytes one transaction of a compaction copies. They are in
 	// memory until the commit, and each transaction costs two fsyncs.
-	compactStep = 16 << 20
+	compactBatchBytes = 16 << 20
 
-	// largeTx is how many bytes one transaction of a checkpoint may change, or a quarter of the file
+	// maxTxBytes is how many bytes one transaction of a checkpoint may change, or a quarter of the file
 	// if that is more. It takes up to four times as much memory. Beyond that, the checkpoint writes
 	// a new file.
-	largeTx = 128 << 20
+	maxTxBytes = 128 << 20
 
 	// rowOverhead is the memory that a new row takes besides its data, until the commit.
 	rowOverhead = 128
 
-	// copyPatience is how long a reader may have to wait because of a copy. Then the copy ends.
-	copyPatience = 2 * time.Second
+	// maxReaderWait is how long a reader may have to wait because of a copy. Then the copy ends.
+	maxReaderWait = 2 * time.Second
 
 	// maxKeyBytes is the maximum length of a key of a state row. The parts of a long value
 	// have keys that are 4 bytes longer. bbolt allows 32 KiB.

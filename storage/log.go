@@ -12,7 +12,7 @@ import (
 // LogOptions of the raft log.
 type LogOptions struct {
 	// Engine is the format of the log. OpenLog converts a log of the other format, if the disk has
-	// enough space. "" means that of the existing log, or the default.
+	// enough space. "" means the format of the existing log, or the default.
 	Engine LogEngine
 	// TailBytes limits the memory for each group's last entries; 0 means the default of 16
 	// MiB.
@@ -37,10 +37,10 @@ type Log struct {
 	wake      chan struct{} // capacity 1; wakes the committer when there is work
 	done      chan struct{} // closed when the committer has ended
 	onCommit  func(took time.Duration)
-	// began is when the current commit, sweep or seal began, in nanoseconds since the log was opened;
+	// busySince is when the current commit, sweep or seal began, in nanoseconds since the log was opened;
 	// 0 if none is running.
-	began  atomic.Int64
-	opened time.Time
+	busySince atomic.Int64
+	opened    time.Time
 	// committed is when the last commit ended, since the log was opened. Only the committer uses it.
 	committed time.Duration
 
@@ -92,7 +92,7 @@ func (l *Log) Group(id uint32) *GroupLog {
 	return g
 }
 
-// Rest frees the entries that are kept in memory. While groups are busy, their followers read them.
+// Rest frees the entries that are kept in memory. Only the followers of busy groups read them.
 func (l *Log) Rest() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -117,21 +117,21 @@ func (l *Log) Close() error {
 		<-l.done
 		return nil
 	}
-	l.signal()
+	l.wakeCommitter()
 	<-l.done
 	defer l.dir.forget(filepath.Base(l.path)) // closing may write, so nobody may open the file before
 	return l.eng.Close()
 }
 
-func (l *Log) signal() {
+func (l *Log) wakeCommitter() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
-// do queues an operation and waits until it is durable or refused.
-func (l *Log) do(o *op) error {
+// submit queues an operation and waits until it is durable or refused.
+func (l *Log) submit(o *op) error {
 	o.done = make(chan struct{})
 	l.mu.Lock()
 	if l.closed {
@@ -140,7 +140,7 @@ func (l *Log) do(o *op) error {
 	}
 	l.queue = append(l.queue, o)
 	l.mu.Unlock()
-	l.signal()
+	l.wakeCommitter()
 	<-o.done
 	return o.err
 }
@@ -157,7 +157,7 @@ func (l *Log) take() (ops []*op, ok bool) {
 // run is the committer.
 func (l *Log) run() {
 	defer close(l.done)
-	quiet := time.AfterFunc(sealAfter, l.signal)
+	quiet := time.AfterFunc(sealAfter, l.wakeCommitter)
 	defer quiet.Stop()
 	for {
 		ops, ok := l.take()
@@ -181,11 +181,11 @@ func (l *Log) run() {
 
 // commit makes operations durable together and gives each its result.
 func (l *Log) commit(ops []*op) {
-	changes := plan(ops)
+	changes := mergeOps(ops)
 	var err error
 	if len(changes) > 0 {
 		for _, c := range changes {
-			l.Group(c.group).hide(c)
+			l.Group(c.group).hideDeleted(c)
 		}
 		err = l.write(changes)
 	}
@@ -206,9 +206,9 @@ func (l *Log) commit(ops []*op) {
 
 // write lets the engine commit, and measures the time.
 func (l *Log) write(changes []*change) error {
-	start := l.begin()
+	start := l.markBusy()
 	err := l.eng.commit(changes)
-	l.began.Store(0)
+	l.busySince.Store(0)
 	l.committed = time.Since(l.opened)
 	if l.onCommit != nil {
 		l.onCommit(l.committed - start)
@@ -216,24 +216,24 @@ func (l *Log) write(changes []*change) error {
 	return err
 }
 
-// seal calls the engine's seal: a disk that hangs can stop the committer here too.
+// seal calls the engine's seal. Busy counts that time, because a hung disk can block here too.
 func (l *Log) seal() {
-	l.begin()
-	defer l.began.Store(0)
+	l.markBusy()
+	defer l.busySince.Store(0)
 	l.eng.seal()
 }
 
 // sweep calls the engine's sweep.
 func (l *Log) sweep() bool {
-	l.begin()
-	defer l.began.Store(0)
+	l.markBusy()
+	defer l.busySince.Store(0)
 	return l.eng.sweep()
 }
 
-// begin notes that the committer begins to use the disk, and when.
-func (l *Log) begin() (start time.Duration) {
+// markBusy records when the committer begins to use the disk: see Busy.
+func (l *Log) markBusy() (start time.Duration) {
 	start = time.Since(l.opened)
-	l.began.Store(max(int64(start), 1))
+	l.busySince.Store(max(int64(start), 1))
 	return start
 }
 
@@ -241,7 +241,7 @@ func (l *Log) begin() (start time.Duration) {
 // disk that hangs, because such a disk returns no error. Busy is safe for concurrent use and
 // never waits for the disk.
 func (l *Log) Busy() time.Duration {
-	began := l.began.Load()
+	began := l.busySince.Load()
 	if began == 0 {
 		return 0
 	}
@@ -264,9 +264,9 @@ func (l *Log) Held() (bytes int) {
 	return bytes
 }
 
-// plan combines the operations of each group into one change, in the order in which they
+// mergeOps combines the operations of each group into one change, in the order in which they
 // came. An operation that is not possible gets its error and changes nothing.
-func plan(ops []*op) []*change {
+func mergeOps(ops []*op) []*change {
 	var changes []*change
 	byGroup := make(map[*GroupLog]*change)
 	for _, o := range ops {

@@ -391,7 +391,7 @@ func TestOpenWhileClosing(t *testing.T) { eachEngine(t, testOpenWhileClosing) }
 func testOpenWhileClosing(t *testing.T) {
 	d := openDir(t, t.TempDir())
 	l := openTestLog(t, d)
-	must(t, l.do(&op{group: l.Group(1), edit: func(*head, *change) error {
+	must(t, l.submit(&op{group: l.Group(1), edit: func(*head, *change) error {
 		l.eng = closingEngine{l.eng, func() {
 			if _, err := d.OpenLog(LogOptions{}); err == nil {
 				t.Error("the log was opened twice")

@@ -145,7 +145,7 @@ func together(l *Log, runs []func() error) []error {
 	var wg sync.WaitGroup
 	held := make(chan struct{})
 	wg.Go(func() {
-		_ = l.do(&op{group: l.Group(99), edit: func(*head, *change) error {
+		_ = l.submit(&op{group: l.Group(99), edit: func(*head, *change) error {
 			close(held)
 			<-release
 			return errors.New("only to hold the committer")

@@ -19,7 +19,7 @@ type page struct {
 type pageRow struct{ key, value, end int }
 
 // view runs fn in a read transaction of the current file.
-func (s *current) view(fn func(*bolt.Tx) error) error {
+func (s *stateReader) view(fn func(*bolt.Tx) error) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.closed {
@@ -31,7 +31,7 @@ func (s *current) view(fn func(*bolt.Tx) error) error {
 // Usage returns the total size of the file's pages, and the size of the free ones, in bytes.
 // Later checkpoints fill the free pages before the file grows, but bbolt never makes a file
 // smaller: see Compact. Usage does not read the file.
-func (s *current) Usage() (size, free uint64) {
+func (s *stateReader) Usage() (size, free uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.closed {
@@ -44,12 +44,12 @@ func (s *current) Usage() (size, free uint64) {
 // only during the call. A missing bucket counts as empty. Scan reads page by page, each in a
 // short transaction: if a checkpoint runs at the same time, Scan sees some rows from before
 // it and some from after it. fn may use the StateFile.
-func (s *current) Scan(bucket string, fn func(key, value []byte) error) error {
+func (s *stateReader) Scan(bucket string, fn func(key, value []byte) error) error {
 	return s.scanFrom(bucket, nil, fn)
 }
 
 // scanFrom is Scan from the first key that is not below from.
-func (s *current) scanFrom(bucket string, from []byte, fn func(key, value []byte) error) error {
+func (s *stateReader) scanFrom(bucket string, from []byte, fn func(key, value []byte) error) error {
 	var p page
 	next := bytes.Clone(from)
 	for {
@@ -73,7 +73,7 @@ func (s *current) scanFrom(bucket string, from []byte, fn func(key, value []byte
 }
 
 // fill reads the next page. more is false if this was the last page.
-func (s *current) fill(p *page, bucket string, from []byte) (more bool, err error) {
+func (s *stateReader) fill(p *page, bucket string, from []byte) (more bool, err error) {
 	p.buf, p.rows = p.buf[:0], p.rows[:0]
 	err = s.view(func(tx *bolt.Tx) error {
 		b := findBucket(tx, bucket)
@@ -102,7 +102,7 @@ func (s *current) fill(p *page, bucket string, from []byte) (more bool, err erro
 // ReadAll calls fn with the value of each key that exists, in the order of keys; i is the
 // key's index in keys. All values are read in one transaction. A value is valid only during
 // the call, and fn must not use the StateFile.
-func (s *current) ReadAll(bucket string, keys [][]byte, fn func(i int, value []byte) error) error {
+func (s *stateReader) ReadAll(bucket string, keys [][]byte, fn func(i int, value []byte) error) error {
 	err := s.view(func(tx *bolt.Tx) error {
 		b := findBucket(tx, bucket)
 		if b == nil {
@@ -132,7 +132,7 @@ func (s *current) ReadAll(bucket string, keys [][]byte, fn func(i int, value []b
 
 // Read returns a copy of the value of a key, or nil if the key does not exist. An empty value
 // is not nil.
-func (s *current) Read(bucket string, key []byte) ([]byte, error) {
+func (s *stateReader) Read(bucket string, key []byte) ([]byte, error) {
 	var value []byte
 	err := s.view(func(tx *bolt.Tx) error {
 		b := findBucket(tx, bucket)

@@ -18,30 +18,30 @@ import (
 )
 
 // segLog is the engine over durable.Segments. A commit is a sequence of records: see the kinds
-// below. What they say is applied in their order, to the index in memory as to the index that a
-// start builds from the file.
+// below. The records are applied in order to the index in memory, both after a commit and when the
+// file is read at a start.
 //
 //   - The first commit that begins in a segment has the heads of all groups. So reading can begin
-//     there; the commits from there to the next such one are a span.
+//     there; the commits from there up to the next such commit are a span.
 //   - A span is needed while it has an entry that a group still holds. The log keeps the oldest
 //     span that is needed, and everything after it.
 //   - A group that is quiet, or keeps entries for long, would keep the spans of all others. So when
 //     more than half of a long log is no longer needed, a commit also writes the entries of the oldest
-//     span again. The file stays below twice of what is needed, plus spareBytes.
+//     span again. The file stays below twice of what is needed, plus logSlackBytes.
 //   - Entries are found by their index in memory, which changes after the commit is durable. A
 //     reader that was slow may read a segment that was used again; then the checksum does not
 //     match, and the index has changed.
 type segLog struct {
 	*durable.Segments
-	health *durable.Health
-	spare  int64     // how much of a log may be of no use in any case
-	next   segCommit // memory for the next commit
+	health     *durable.Health
+	slackBytes int64     // garbage that is always tolerated: see logSlackBytes
+	next       segCommit // memory for the next commit
 
-	mu      sync.RWMutex // only the committer writes, so it reads without a lock
-	groups  map[uint32]*segGroup
-	spans   []span
-	entries int   // how many entries the groups hold
-	held    int64 // their size in bytes
+	mu        sync.RWMutex // only the committer writes, so it reads without a lock
+	groups    map[uint32]*segGroup
+	spans     []span
+	entries   int   // how many entries the groups hold
+	liveBytes int64 // their size in bytes
 }
 
 // Kinds of records. Numbers are varints.
@@ -67,8 +67,8 @@ type entryRef struct {
 
 // span is a part of the log in which reading can begin.
 type span struct {
-	at   int64
-	held int // how many entries in it the groups hold
+	at          int64
+	liveEntries int // how many entries in it the groups hold
 }
 
 // segBatch contains consecutive entries and the checksums of their contents.
@@ -128,7 +128,7 @@ func openSegLog(path string, d *Dir) (*segLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.health, s.spare = d.health, cmp.Or(d.opt.segmentBytes, spareBytes)
+	s.health, s.slackBytes = d.health, cmp.Or(d.opt.segmentBytes, logSlackBytes)
 	if err := s.Start(d.health, d.opt.OpenFile, d.opt.ReserveBytes); err != nil {
 		_ = s.Close()
 		return nil, d.health.Fail(fmt.Errorf("open %s: %w", path, err))
@@ -182,7 +182,7 @@ func (s *segLog) commit(changes []*change) error {
 			c.putStable(id, &g.head)
 		}
 	}
-	if err := s.rescue(c); err != nil {
+	if err := s.rewriteOldestSpan(c); err != nil {
 		return err
 	}
 	for _, change := range changes {
@@ -190,7 +190,7 @@ func (s *segLog) commit(changes []*change) error {
 		if g == nil || !maps.EqualFunc(g.head.stable, change.head.stable, bytes.Equal) {
 			c.putStable(change.group, &change.head)
 		}
-		c.change(change)
+		c.putChange(change)
 	}
 	if len(c.buf) == durable.CommitHeader {
 		return nil
@@ -224,41 +224,41 @@ func (c *segCommit) reset(at int64, changes []*change) {
 }
 
 func (c *segCommit) putHead(group uint32, h *head) {
-	c.number(recordHead, uint64(group), h.first, h.last, h.commit)
+	c.putUvarints(recordHead, uint64(group), h.first, h.last, h.commit)
 }
 
 func (c *segCommit) putStable(group uint32, h *head) {
-	c.number(recordStable, uint64(group), uint64(len(h.stable)))
+	c.putUvarints(recordStable, uint64(group), uint64(len(h.stable)))
 	for k, v := range h.stable {
-		c.number(uint64(len(k)))
+		c.putUvarints(uint64(len(k)))
 		c.buf = append(c.buf, k...)
-		c.number(uint64(len(v)))
+		c.putUvarints(uint64(len(v)))
 		c.buf = append(c.buf, v...)
 	}
 }
 
-func (c *segCommit) number(all ...uint64) {
+func (c *segCommit) putUvarints(all ...uint64) {
 	for _, n := range all {
 		c.buf = binary.AppendUvarint(c.buf, n)
 	}
 }
 
-// change writes what is left of a group's steps: an entry that a later step deletes is not written.
-func (c *segCommit) change(change *change) {
+// putChange writes what is left of a group's steps: an entry that a later step deletes is not written.
+func (c *segCommit) putChange(change *change) {
 	b := &c.batch
 	b.logs, b.sums = b.logs[:0], b.sums[:0]
 	for _, s := range change.steps {
-		if s.fresh {
-			b.cut(0)
+		if s.wasEmpty {
+			b.truncate(0)
 		}
-		if s.cut != 0 {
-			b.cut(s.cut)
+		if s.truncateFrom != 0 {
+			b.truncate(s.truncateFrom)
 			continue
 		}
 		add := s.append.(*segBatch)
 		b.logs, b.sums = append(b.logs, add.logs...), append(b.sums, add.sums...)
 	}
-	b.cut(change.head.last + 1)
+	b.truncate(change.head.last + 1)
 	for len(b.logs) > 0 && b.logs[0].Index < change.head.first {
 		b.logs, b.sums = b.logs[1:], b.sums[1:]
 	}
@@ -266,11 +266,11 @@ func (c *segCommit) change(change *change) {
 	u := segUpdate{group: change.group, head: &change.head, refs: len(b.logs)}
 	if len(b.logs) > 0 {
 		u.first = b.logs[0].Index
-		c.number(recordEntries, uint64(change.group), u.first, uint64(len(b.logs)))
+		c.putUvarints(recordEntries, uint64(change.group), u.first, uint64(len(b.logs)))
 	}
 	for i, l := range b.logs {
 		n := entryBytes(l)
-		c.number(uint64(n))
+		c.putUvarints(uint64(n))
 		c.refs = append(c.refs, entryRef{at: c.position(), size: uint32(n), sum: b.sums[i]})
 		c.buf = appendEntryHead(c.buf, l)
 		c.buf = append(append(c.buf, l.Data...), l.Extensions...)
@@ -281,17 +281,17 @@ func (c *segCommit) change(change *change) {
 // position returns where the next byte of the commit will be.
 func (c *segCommit) position() int64 { return c.at + int64(len(c.buf)-durable.CommitHeader) }
 
-// cut drops the entries from index on.
-func (b *segBatch) cut(index uint64) {
+// truncate drops the entries from index on.
+func (b *segBatch) truncate(index uint64) {
 	if n := len(b.logs); n > 0 && b.logs[n-1].Index >= index {
 		n = int(max(index, b.logs[0].Index) - b.logs[0].Index)
 		b.logs, b.sums = b.logs[:n], b.sums[:n]
 	}
 }
 
-// rescue writes entries of the oldest span again, if most of the log is no longer needed.
-func (s *segLog) rescue(c *segCommit) error {
-	if len(s.spans) < 2 || s.Used() < 2*s.held+s.spare {
+// rewriteOldestSpan writes entries of the oldest span again, if most of the log is no longer needed.
+func (s *segLog) rewriteOldestSpan(c *segCommit) error {
+	if len(s.spans) < 2 || s.Used() < 2*s.liveBytes+s.slackBytes {
 		return nil
 	}
 	for id, g := range s.groups {
@@ -299,12 +299,12 @@ func (s *segLog) rescue(c *segCommit) error {
 			if ref.at >= s.spans[1].at {
 				continue
 			}
-			b, err := s.contents(ref)
+			b, err := s.readContents(ref)
 			if err != nil {
-				return s.damaged(id, g.head.first+uint64(i), err)
+				return s.failDamaged(id, g.head.first+uint64(i), err)
 			}
 			u := segUpdate{group: id, first: g.head.first + uint64(i), refs: 1}
-			c.number(recordEntries, uint64(id), u.first, 1, uint64(len(b)))
+			c.putUvarints(recordEntries, uint64(id), u.first, 1, uint64(len(b)))
 			ref.at = c.position()
 			c.buf = append(c.buf, b...)
 			c.refs, c.updates = append(c.refs, ref), append(c.updates, u)
@@ -329,7 +329,7 @@ func (s *segLog) apply(c *segCommit, first bool) {
 		s.put(u.group, u.first, refs[:u.refs])
 		refs = refs[u.refs:]
 	}
-	for len(s.spans) > 1 && s.spans[0].held == 0 {
+	for len(s.spans) > 1 && s.spans[0].liveEntries == 0 {
 		s.spans = s.spans[1:]
 	}
 	s.Keep(s.spans[0].at)
@@ -376,8 +376,8 @@ func (s *segLog) put(id uint32, first uint64, refs []entryRef) {
 			old := g.refs[index-g.head.first : index-g.head.first+1]
 			s.release(old)
 			old[0] = ref
-			s.spanOf(ref).held++
-			s.held += int64(ref.size)
+			s.spanOf(ref).liveEntries++
+			s.liveBytes += int64(ref.size)
 		}
 	}
 }
@@ -386,8 +386,8 @@ func (s *segLog) put(id uint32, first uint64, refs []entryRef) {
 func (s *segLog) release(refs []entryRef) {
 	for _, ref := range refs {
 		if ref.at > 0 {
-			s.spanOf(ref).held--
-			s.held -= int64(ref.size)
+			s.spanOf(ref).liveEntries--
+			s.liveBytes -= int64(ref.size)
 		}
 	}
 }
@@ -420,7 +420,7 @@ func (s *segLog) read(group uint32, index uint64, out *raft.Log) error {
 		if !ok {
 			return raft.ErrLogNotFound
 		}
-		b, err := s.contents(ref)
+		b, err := s.readContents(ref)
 		if err == nil {
 			err = parseEntry(b, index, out)
 		}
@@ -428,18 +428,18 @@ func (s *segLog) read(group uint32, index uint64, out *raft.Log) error {
 			return err
 		}
 		if now, _ := s.find(group, index); now == ref {
-			return s.damaged(group, index, err)
+			return s.failDamaged(group, index, err)
 		}
 	}
 }
 
-// damaged ends the use of the disk.
-func (s *segLog) damaged(group uint32, index uint64, err error) error {
+// failDamaged marks the disk as failed because of a damaged entry.
+func (s *segLog) failDamaged(group uint32, index uint64, err error) error {
 	return s.health.Fail(durable.BadDisk(s.Path(), "entry %d of group %d: %v", index, group, err))
 }
 
-// contents reads an entry.
-func (s *segLog) contents(ref entryRef) ([]byte, error) {
+// readContents reads an entry.
+func (s *segLog) readContents(ref entryRef) ([]byte, error) {
 	b := make([]byte, ref.size)
 	if err := s.ReadAt(b, ref.at); err != nil {
 		return nil, err
@@ -458,12 +458,12 @@ func (s *segLog) sizes(group uint32, last uint64, visit func(bytes int) bool) er
 	}
 }
 
-// replay applies a commit that is read from the file. The checksum was right, so an error shows a
-// fault of the program that wrote it. most is how many entries the file may have.
+// replay applies a commit that is read from the file. The checksum was right, so an error means a
+// bug in the program that wrote the commit. most is how many entries the file may have.
 func (s *segLog) replay(at int64, body []byte, most int) error {
 	r := segReader{b: body}
 	for len(r.b) > 0 && r.err == nil {
-		kind := r.number()
+		kind := r.uvarint()
 		if kind == recordSpan {
 			s.spans = append(s.spans, span{at: at})
 			continue
@@ -471,10 +471,10 @@ func (s *segLog) replay(at int64, body []byte, most int) error {
 		if len(s.spans) == 0 {
 			return errors.New("reading cannot begin here")
 		}
-		group := uint32(r.number())
+		group := uint32(r.uvarint())
 		switch kind {
 		case recordHead:
-			h := head{first: r.number(), last: r.number(), commit: r.number()}
+			h := head{first: r.uvarint(), last: r.uvarint(), commit: r.uvarint()}
 			if h.last < h.first || h.last > 0 && (h.first == 0 || h.last-h.first >= uint64(most-s.entries+len(s.group(group).refs))) {
 				return fmt.Errorf("group %d has entries %d to %d", group, h.first, h.last)
 			}
@@ -487,7 +487,7 @@ func (s *segLog) replay(at int64, body []byte, most int) error {
 			}
 			s.group(group).head.stable = stable
 		case recordEntries:
-			first := r.number()
+			first := r.uvarint()
 			for i := range r.count() {
 				b := r.bytes()
 				ref := entryRef{at: at + int64(len(body)-len(r.b)-len(b)), size: uint32(len(b)), sum: durable.Checksum(b)}
@@ -506,7 +506,7 @@ type segReader struct {
 	err error
 }
 
-func (r *segReader) number() uint64 {
+func (r *segReader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 {
 		r.b, r.err = nil, errors.New("a record is cut off")
@@ -518,7 +518,7 @@ func (r *segReader) number() uint64 {
 
 // count reads how many parts follow. Each takes at least a byte.
 func (r *segReader) count() uint64 {
-	n := r.number()
+	n := r.uvarint()
 	if n > uint64(len(r.b)) {
 		r.b, r.err = nil, errors.New("a record is cut off")
 		return 0

@@ -50,7 +50,7 @@ func FuzzSegLog(f *testing.F) {
 	c := segCommit{buf: []byte{recordSpan}}
 	c.putStable(1, &head{stable: map[string][]byte{"k": []byte("v")}})
 	log := &segLog{}
-	c.change(&change{group: 1, head: head{first: 1, last: 2}, steps: []step{{append: log.encode(1, entries(1, 2, 1, 10))}}})
+	c.putChange(&change{group: 1, head: head{first: 1, last: 2}, steps: []step{{append: log.encode(1, entries(1, 2, 1, 10))}}})
 	f.Add(c.buf)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if len(body) == 0 || len(body) > 4096 {

@@ -14,9 +14,9 @@ import (
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
-// snapshots shows the state file to raft as a store with one snapshot, the last
+// snapshotStore shows the state file to raft as a store with one snapshot, the last
 // checkpoint.
-type snapshots struct{ s *StateFile }
+type snapshotStore struct{ s *StateFile }
 
 // CheckpointSink is implemented by the sinks that Create returns, besides
 // raft.SnapshotSink.
@@ -38,7 +38,7 @@ func (m Marker) meta(size int64) *raft.SnapshotMeta {
 // Create refuses a configuration without servers. Raft asks for such a snapshot when it
 // does not know its own configuration. A server that starts from it would belong to no
 // group, because the log entries with the configuration are truncated.
-func (p snapshots) Create(_ raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
+func (p snapshotStore) Create(_ raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if len(configuration.Servers) == 0 {
 		return nil, fmt.Errorf("create snapshot at %d: %w", index, ErrNoServers)
@@ -47,7 +47,7 @@ func (p snapshots) Create(_ raft.SnapshotVersion, index, term uint64, configurat
 	return &sink{s: p.s, marker: m}, nil
 }
 
-func (p snapshots) List() ([]*raft.SnapshotMeta, error) {
+func (p snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	var list []*raft.SnapshotMeta
 	err := p.s.view(func(tx *bolt.Tx) error {
 		m, err := p.s.markerIn(tx)
@@ -59,12 +59,12 @@ func (p snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return list, err
 }
 
-func (p snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (p snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	var index, term uint64
 	if _, err := fmt.Sscanf(id, "%d-%d", &index, &term); err != nil {
 		return nil, nil, fmt.Errorf("open snapshot %q: %w", id, err)
 	}
-	c := &sent{s: p.s, send: p.s.sends.begin(index)}
+	c := &snapshotReader{s: p.s, transfer: p.s.transfers.begin(index)}
 	err := p.s.view(func(tx *bolt.Tx) error {
 		m, err := p.s.markerIn(tx)
 		if err != nil {
@@ -84,13 +84,13 @@ func (p snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 }
 
 // copyTo writes a copy of the file to w. It returns ErrMovedOn if the last checkpoint is not
-// the one of meta, and ErrInTheWay if others had to wait for the copy, as Copy does. The next copy
-// does not give way: the other node needs its replica.
+// the one of meta, and ErrInTheWay if others had to wait for the copy, as Copy does. After
+// ErrInTheWay the next copy does not yield, because the other node needs its replica.
 func copyTo(w io.Writer, s *StateFile, meta *raft.SnapshotMeta) error {
 	s.copies.RLock()
 	defer s.copies.RUnlock()
-	yielding := s.yielding
-	if s.gaveWay.Swap(false) {
+	yielding := s.runYielding
+	if s.lastCopyYielded.Swap(false) {
 		yielding = func(ctx context.Context, fn func(context.Context) error) error { return fn(ctx) }
 	}
 	err := yielding(context.Background(), func(ctx context.Context) error {
@@ -102,21 +102,21 @@ func copyTo(w io.Writer, s *StateFile, meta *raft.SnapshotMeta) error {
 			if m == nil || m.Index != meta.Index || m.Term != meta.Term || tx.Size() != meta.Size {
 				return ErrMovedOn
 			}
-			_, err = tx.WriteTo(endingWriter{ctx, w})
+			_, err = tx.WriteTo(contextWriter{ctx, w})
 			return err
 		})
 	})
-	s.gaveWay.Store(errors.Is(err, ErrInTheWay))
+	s.lastCopyYielded.Store(errors.Is(err, ErrInTheWay))
 	return err
 }
 
-// endingWriter writes until ctx ends.
-type endingWriter struct {
+// contextWriter writes until ctx ends.
+type contextWriter struct {
 	ctx context.Context
 	w   io.Writer
 }
 
-func (w endingWriter) Write(b []byte) (int, error) {
+func (w contextWriter) Write(b []byte) (int, error) {
 	if err := w.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -124,7 +124,7 @@ func (w endingWriter) Write(b []byte) (int, error) {
 }
 
 // markerIn returns the marker that the transaction sees, or nil if there is none.
-func (s *current) markerIn(tx *bolt.Tx) (*Marker, error) {
+func (s *stateReader) markerIn(tx *bolt.Tx) (*Marker, error) {
 	h, err := s.headIn(tx)
 	if err != nil {
 		return nil, err
@@ -133,9 +133,9 @@ func (s *current) markerIn(tx *bolt.Tx) (*Marker, error) {
 }
 
 // headIn returns the head that the transaction sees.
-func (s *current) headIn(tx *bolt.Tx) (*shoalpb.StateHead, error) {
+func (s *stateReader) headIn(tx *bolt.Tx) (*shoalpb.StateHead, error) {
 	problem := durable.FirstProblem{Path: s.path}
-	c := stateCheck{bad: problem.Report}
+	c := stateCheck{report: problem.Report}
 	if b := tx.Bucket(headKey); b != nil {
 		c.row([]string{string(headKey)}, headKey, b.Get(headKey))
 	}
@@ -148,21 +148,21 @@ func (s *current) headIn(tx *bolt.Tx) (*shoalpb.StateHead, error) {
 	return c.head, nil
 }
 
-// sent is a snapshot that is being sent or restored. The first Read copies the state
+// snapshotReader is a snapshot that is being sent or restored. The first Read copies the state
 // file, so no copy is made for a peer that cannot be reached, or for an FSM that has the
 // state already. A slow receiver reads from the copy, so it keeps no pages of the state file
-// in use. Raft uses a sent from one goroutine.
-type sent struct {
-	s    *StateFile
-	meta *raft.SnapshotMeta
-	send *send
-	copy *os.File // nil before the first Read
-	err  error    // of making the copy
+// in use. Raft uses it from one goroutine.
+type snapshotReader struct {
+	s        *StateFile
+	meta     *raft.SnapshotMeta
+	transfer *transfer
+	copy     *os.File // nil before the first Read
+	err      error    // of making the copy
 }
 
-func (c *sent) Read(b []byte) (int, error) {
+func (c *snapshotReader) Read(b []byte) (int, error) {
 	if c.copy == nil && c.err == nil {
-		c.err = c.make()
+		c.err = c.makeCopy()
 	}
 	if c.err != nil {
 		return 0, c.err
@@ -170,9 +170,9 @@ func (c *sent) Read(b []byte) (int, error) {
 	return c.copy.Read(b)
 }
 
-func (c *sent) make() error {
-	space := spare{dir: c.s.dir}
-	if err := space.take(int(c.meta.Size)); err != nil {
+func (c *snapshotReader) makeCopy() error {
+	space := spaceGuard{dir: c.s.dir}
+	if err := space.checkSpace(int(c.meta.Size)); err != nil {
 		return fmt.Errorf("copy state: %w", err)
 	}
 	f, err := os.OpenFile(durable.TempName(c.s.path, durable.SendInfix), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
@@ -180,7 +180,7 @@ func (c *sent) make() error {
 		return fmt.Errorf("copy state: %w", err)
 	}
 	c.copy = f
-	if err := copyTo(spareWriter{f, &space}, c.s, c.meta); err != nil {
+	if err := copyTo(spaceGuardWriter{f, &space}, c.s, c.meta); err != nil {
 		return fmt.Errorf("copy state: %w", err)
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
@@ -190,11 +190,11 @@ func (c *sent) make() error {
 }
 
 // Close may be called twice, because an FSM's Restore and raft both call it.
-func (c *sent) Close() error {
+func (c *snapshotReader) Close() error {
 	if c.err == os.ErrClosed {
 		return nil
 	}
-	c.s.sends.end(c.send, c.copy == nil || c.err != nil)
+	c.s.transfers.end(c.transfer, c.copy == nil || c.err != nil)
 	c.err = os.ErrClosed
 	if c.copy == nil {
 		return nil

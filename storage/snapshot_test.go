@@ -385,7 +385,7 @@ func TestLogBehindCopyStays(t *testing.T) {
 	d := openDir(t, t.TempDir())
 	g, s := openTestLog(t, d).Group(1), openTestState(t, d, 1)
 	clock := time.Now()
-	s.sends.now = func() time.Time { return clock }
+	s.transfers.now = func() time.Time { return clock }
 	g.KeepFor(s)
 	must(t, g.StoreLogs(entries(1, 100, 2, 10)))
 	m := markerAt(50)
@@ -430,11 +430,11 @@ func TestLogBehindCopyStays(t *testing.T) {
 	if _, _, err := s.SnapshotStore().Open("999-1"); err == nil {
 		t.Error("opened what is not there")
 	}
-	if n := len(s.sends.all); n != 1 {
+	if n := len(s.transfers.all); n != 1 {
 		t.Errorf("%d copies are under way", n)
 	}
 	must(t, copied.Close()) // never read: there is nobody to wait for
-	if n := len(s.sends.all); n != 0 {
+	if n := len(s.transfers.all); n != 0 {
 		t.Errorf("%d copies are under way", n)
 	}
 }

@@ -28,7 +28,7 @@ var (
 //     grant it the vote again without comparing logs.
 func (g *GroupLog) Set(key, val []byte) error {
 	k, v := string(key), slices.Clone(val)
-	return g.log.do(&op{group: g, edit: func(h *head, _ *change) error {
+	return g.log.submit(&op{group: g, edit: func(h *head, _ *change) error {
 		stable := maps.Clone(h.stable)
 		if isTerm := bytes.Equal(key, keyCurrentTerm) || bytes.Equal(key, keyLastVoteTerm); isTerm {
 			switch c := bytes.Compare(v, h.stable[k]); { // big-endian numbers

@@ -21,7 +21,7 @@ func CheckStart(log *GroupLog, m Marker, has bool) error {
 	if !has {
 		m = Marker{}
 	}
-	if err := log.fit(m); err != nil {
+	if err := log.alignWithState(m); err != nil {
 		return err
 	}
 	if m.Index != 0 {
@@ -32,8 +32,8 @@ func CheckStart(log *GroupLog, m Marker, has bool) error {
 	return nil
 }
 
-// fit empties the log if it does not fit a state that ends with m.
-func (g *GroupLog) fit(m Marker) error {
+// alignWithState empties the log if it does not fit a state that ends with m.
+func (g *GroupLog) alignWithState(m Marker) error {
 	h := g.currentHead()
 	switch {
 	case h.last == 0 || h.first == m.Index+1:

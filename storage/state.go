@@ -35,28 +35,28 @@ type Marker struct {
 // chooses the buckets, and may use any number. An install or a large checkpoint replaces the file,
 // and readers wait meanwhile.
 type StateFile struct {
-	current
+	stateReader
 	dir *Dir
 
-	write     sync.Mutex // held during a checkpoint or an install
-	sum       uint64     // of the CRCs of all rows; guarded by write
-	onInstall func(Marker) error
-	largeTx   int // the constant, or less in tests
+	writeMu    sync.Mutex // held during a checkpoint or an install
+	sum        uint64     // of the CRCs of all rows; guarded by writeMu
+	onInstall  func(Marker) error
+	maxTxBytes int // the constant maxTxBytes, or less in tests
 
-	// copies is read-locked while the whole file is copied, for a backup or another node. While it is, a
-	// compaction must not replace the file: readers and checkpoints would wait with it, for as long as the copy
-	// takes.
-	copies  sync.RWMutex
-	gaveWay atomic.Bool // the last copy for another node has: see copyTo
+	// copies is read-locked while the whole file is copied, for a backup or another node. A compaction
+	// must not replace the file meanwhile: it would wait for the copy, and block readers and
+	// checkpoints for that long.
+	copies          sync.RWMutex
+	lastCopyYielded atomic.Bool // the last copy for another node was cancelled: see copyTo
 
-	marker   atomic.Pointer[Marker] // nil before the first checkpoint
-	installs atomic.Uint64
-	sends    sends
+	marker    atomic.Pointer[Marker] // nil before the first checkpoint
+	installs  atomic.Uint64
+	transfers transfers
 }
 
-// current is the file that readers of a state use. An install or a compaction replaces it
+// stateReader is the file that readers of a state use. An install or a compaction replaces it
 // with another file.
-type current struct {
+type stateReader struct {
 	group uint32
 	path  string
 
@@ -82,8 +82,8 @@ func newStateFile(path string, d *Dir, group uint32) error {
 }
 
 func openState(path string, d *Dir, group uint32) (*StateFile, error) {
-	s := &StateFile{dir: d, current: current{group: group, path: path}, largeTx: largeTx}
-	s.sends = sends{now: time.Now, all: make(map[*send]struct{})}
+	s := &StateFile{dir: d, stateReader: stateReader{group: group, path: path}, maxTxBytes: maxTxBytes}
+	s.transfers = transfers{now: time.Now, all: make(map[*transfer]struct{})}
 	if err := durable.Readable(path); err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func openState(path string, d *Dir, group uint32) (*StateFile, error) {
 	if problem.Err != nil {
 		return nil, problem.Err
 	}
-	if err := s.use(h); err != nil {
+	if err := s.openChecked(h); err != nil {
 		return nil, err
 	}
 	if err := s.file.Sync(); err != nil {
@@ -102,8 +102,8 @@ func openState(path string, d *Dir, group uint32) (*StateFile, error) {
 	return s, nil
 }
 
-// use opens the file at s.path, which was checked before. h is its head.
-func (s *StateFile) use(h *shoalpb.StateHead) error {
+// openChecked opens the file at s.path, which was checked before. h is its head.
+func (s *StateFile) openChecked(h *shoalpb.StateHead) error {
 	m, err := decodeMarker(h.Marker)
 	if err != nil {
 		return durable.BadDisk(s.path, "marker: %v", err)
@@ -130,11 +130,11 @@ func (s *StateFile) OnInstall(fn func(Marker) error) { s.onInstall = fn }
 // Close installs that file. Open returns the newest checkpoint, which may be newer than the
 // requested one: the returned meta tells which it is. Reading fails if there is another
 // checkpoint before the first Read.
-func (s *StateFile) SnapshotStore() raft.SnapshotStore { return snapshots{s} }
+func (s *StateFile) SnapshotStore() raft.SnapshotStore { return snapshotStore{s} }
 
-// Installs returns how many states of other nodes were installed. In the function that writes a
-// checkpoint it does not change. So it shows whether the rows of the file are still those that the
-// checkpoint continues.
+// Installs returns how many states of other nodes were installed. The count does not change while a
+// checkpoint's write function runs. That function can therefore check that the file still has the
+// rows on which the checkpoint builds.
 func (s *StateFile) Installs() uint64 { return s.installs.Load() }
 
 // Marker returns the marker of the last checkpoint or install; ok is false if there was none
@@ -148,10 +148,10 @@ func (s *StateFile) Marker() (m Marker, ok bool) {
 
 // Checkpoint writes a new state durably: write changes the rows, and m becomes the marker. If write
 // returns an error, nothing changes. m must be newer than the current marker (ErrOldMarker). If very
-// much changes, the rows go into a new file: see stateTx.next.
+// much changes, the rows go into a new file: see stateTx.split.
 func (s *StateFile) Checkpoint(m Marker, write func(Rows) error) error {
-	s.write.Lock()
-	defer s.write.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	if err := s.checkpoint(m, write); err != nil {
 		return fmt.Errorf("checkpoint group %d at %d: %w", s.group, m.Index, err)
 	}
@@ -159,11 +159,11 @@ func (s *StateFile) Checkpoint(m Marker, write func(Rows) error) error {
 }
 
 func (s *StateFile) checkpoint(m Marker, write func(Rows) error) error {
-	f, err := s.newer(m)
+	f, err := s.fileIfNewer(m)
 	if err != nil {
 		return err
 	}
-	t := &stateTx{s: s, file: f, sum: s.sum, limit: s.largeTx}
+	t := &stateTx{s: s, file: f, sum: s.sum, limit: s.maxTxBytes}
 	defer t.discard()
 	if err := t.begin(); err != nil {
 		return err
@@ -189,8 +189,8 @@ func (s *StateFile) checkpoint(m Marker, write func(Rows) error) error {
 	return nil
 }
 
-// newer returns the file if m is newer than its marker. The caller holds s.write.
-func (s *StateFile) newer(m Marker) (*durable.File, error) {
+// fileIfNewer returns the file if m is newer than its marker. The caller holds s.writeMu.
+func (s *StateFile) fileIfNewer(m Marker) (*durable.File, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.closed {
@@ -207,8 +207,8 @@ func (s *StateFile) newer(m Marker) (*durable.File, error) {
 
 // Close closes the file. Changes since the last checkpoint are in the raft log.
 func (s *StateFile) Close() error {
-	s.write.Lock()
-	defer s.write.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {

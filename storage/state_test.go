@@ -167,7 +167,7 @@ func TestStateAgainstModel(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"checkpoint": func(t *rapid.T) {
 				index++
-				s.largeTx = rapid.SampledFrom([]int{largeTx, 0}).Draw(t, "large") // 0: most checkpoints write a new file
+				s.maxTxBytes = rapid.SampledFrom([]int{maxTxBytes, 0}).Draw(t, "large") // 0: most checkpoints write a new file
 				abort := rapid.IntRange(0, 4).Draw(t, "abort") == 0
 				next := map[string][]byte{}
 				for k, v := range model {
@@ -295,7 +295,7 @@ func TestStateAtOnce(t *testing.T) {
 			}
 		})
 		if i%3 != 0 {
-			s.largeTx = []int{largeTx, 64 << 10}[i%2] // every other one writes a new file
+			s.maxTxBytes = []int{maxTxBytes, 64 << 10}[i%2] // every other one writes a new file
 			must(t, s.Checkpoint(m, fill(m)))
 			continue
 		}
@@ -378,7 +378,7 @@ func TestLargeCheckpoint(t *testing.T) {
 	}
 	before := dumpState(t, s, "a", "at")
 
-	s.largeTx = 512 << 10
+	s.maxTxBytes = 512 << 10
 	steps = nil
 	mine := errors.New("mine")
 	if err := s.Checkpoint(markerAt(4), func(r Rows) error {

@@ -21,10 +21,10 @@ type Rows interface {
 	Delete(bucket string, key []byte) error
 }
 
-// stateTx is the transaction of a checkpoint. A large checkpoint has several: see next.
+// stateTx is the transaction of a checkpoint. A large checkpoint has several: see split.
 type stateTx struct {
 	s     *StateFile
-	file  *durable.File // that of s, or a new one
+	file  *durable.File // the file of s, or a new one
 	tx    *bolt.Tx
 	limit int // how many bytes tx may change
 	sum   uint64
@@ -37,10 +37,10 @@ type stateTx struct {
 // stateBucket is one bucket of the caller. It holds the first row of each value, and the
 // other rows of long values.
 type stateBucket struct {
-	name      string
-	rows      *bolt.Bucket
-	more      *bolt.Bucket // nil if there are no long values
-	base, end uint32       // checksums of the names
+	name             string
+	rows             *bolt.Bucket
+	more             *bolt.Bucket // nil if there are no long values
+	rowsCRC, moreCRC uint32       // checksums of the names of rows and more
 }
 
 func rowsBucket(name string) []byte { return append([]byte{'r'}, name...) }
@@ -58,7 +58,7 @@ func findBucket(tx *bolt.Tx, name string) *stateBucket {
 func newStateBucket(name string, rows, more *bolt.Bucket) *stateBucket {
 	return &stateBucket{
 		name: name, rows: rows, more: more,
-		base: durable.Checksum(rowsBucket(name)), end: durable.Checksum(moreBucket(name)),
+		rowsCRC: durable.Checksum(rowsBucket(name)), moreCRC: durable.Checksum(moreBucket(name)),
 	}
 }
 
@@ -66,8 +66,8 @@ func newStateBucket(name string, rows, more *bolt.Bucket) *stateBucket {
 func (t *stateTx) do(what string, fn func() error) error {
 	if t.err == nil {
 		err := t.file.Do(fn)
-		if err == nil && t.changed() > t.limit {
-			err = t.file.Do(t.next)
+		if err == nil && t.changedBytes() > t.limit {
+			err = t.file.Do(t.split)
 		}
 		if err != nil {
 			t.err = fmt.Errorf("%s row: %w", what, err)
@@ -76,8 +76,8 @@ func (t *stateTx) do(what string, fn func() error) error {
 	return t.err
 }
 
-// changed is about how many bytes tx will write. They are in memory until then.
-func (t *stateTx) changed() int {
+// changedBytes is about how many bytes tx will write. They are in memory until then.
+func (t *stateTx) changedBytes() int {
 	stats := t.tx.Stats()
 	return t.used + int(stats.GetNodeCount())*durable.PageBytes
 }
@@ -91,7 +91,7 @@ func (t *stateTx) Put(bucket string, key, value []byte) error {
 		if err != nil {
 			return err
 		}
-		old, err := t.takeOut(b, key)
+		old, err := t.subtractRows(b, key)
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (t *stateTx) Delete(bucket string, key []byte) error {
 		if err != nil {
 			return err
 		}
-		old, err := t.takeOut(b, key)
+		old, err := t.subtractRows(b, key)
 		if err != nil || old == 0 {
 			return err
 		}
@@ -134,14 +134,14 @@ func (t *stateTx) bucket(name string) (*stateBucket, error) {
 	return b, nil
 }
 
-// takeOut subtracts the rows of a key from the sum. It returns the number of rows, 0 if the
+// subtractRows subtracts the rows of a key from the sum. It returns the number of rows, 0 if the
 // key does not exist.
-func (t *stateTx) takeOut(b *stateBucket, key []byte) (parts int, err error) {
+func (t *stateTx) subtractRows(b *stateBucket, key []byte) (parts int, err error) {
 	row := b.rows.Get(key)
 	if row == nil {
 		return 0, nil
 	}
-	size, _, err := b.first(key, row)
+	size, _, err := b.firstRow(key, row)
 	if err != nil {
 		return 0, durable.BadDisk(t.file.Path, "%v", err)
 	}
@@ -183,15 +183,15 @@ func (b *stateBucket) dropParts(key []byte, from, to int) error {
 	return nil
 }
 
-// put writes the rows of a value. The key had old rows before. If it needs fewer now, put
-// deletes the others.
+// put writes the rows of a value. old is the number of rows that the key had before; put deletes
+// those that are no longer needed.
 func (t *stateTx) put(b *stateBucket, key, value []byte, old int) error {
 	size := uint64(len(value))
 	n := min(len(value), rowBytes)
-	row := t.space(durable.CRCBytes + binary.MaxVarintLen64 + n)
+	row := t.alloc(durable.CRCBytes + binary.MaxVarintLen64 + n)
 	row = binary.AppendUvarint(row[:durable.CRCBytes], size)
 	row = append(row, value[:n]...)
-	t.sum += uint64(durable.SealRow(b.base, key, row))
+	t.sum += uint64(durable.SealRow(b.rowsCRC, key, row))
 	if err := b.rows.Put(key, row); err != nil {
 		return err
 	}
@@ -206,9 +206,9 @@ func (t *stateTx) put(b *stateBucket, key, value []byte, old int) error {
 	for i := 1; i < parts; i++ {
 		value = value[n:]
 		n = min(len(value), rowBytes)
-		row := append(t.space(durable.CRCBytes + n)[:durable.CRCBytes], value[:n]...)
+		row := append(t.alloc(durable.CRCBytes + n)[:durable.CRCBytes], value[:n]...)
 		k := partKey(key, i)
-		t.sum += uint64(durable.SealRow(b.end, k, row))
+		t.sum += uint64(durable.SealRow(b.moreCRC, k, row))
 		b.more.FillPercent = stateFill
 		if err := b.more.Put(k, row); err != nil {
 			return err
@@ -217,8 +217,8 @@ func (t *stateTx) put(b *stateBucket, key, value []byte, old int) error {
 	return b.dropParts(key, parts, old)
 }
 
-// space returns n bytes of memory that stay unchanged until the transaction ends.
-func (t *stateTx) space(n int) []byte {
+// alloc returns n bytes of memory that stay unchanged until the transaction ends.
+func (t *stateTx) alloc(n int) []byte {
 	const block = 64 << 10
 	if len(t.buf) < n {
 		t.buf = make([]byte, max(block, n))
@@ -229,10 +229,10 @@ func (t *stateTx) space(n int) []byte {
 	return b
 }
 
-// first checks the first row of a key. It returns the length of the whole value, and the data
+// firstRow checks the first row of a key. It returns the length of the whole value, and the data
 // in this row, which aliases row.
-func (b *stateBucket) first(key, row []byte) (size uint64, data []byte, err error) {
-	payload, ok := durable.OpenRow(b.base, key, row)
+func (b *stateBucket) firstRow(key, row []byte) (size uint64, data []byte, err error) {
+	payload, ok := durable.OpenRow(b.rowsCRC, key, row)
 	if !ok {
 		return 0, nil, fmt.Errorf("bucket %s, key %x: CRC does not match", b.name, key)
 	}
@@ -245,14 +245,14 @@ func (b *stateBucket) first(key, row []byte) (size uint64, data []byte, err erro
 
 // appendValue appends the value of a key to dst. row is the first row of the key.
 func (b *stateBucket) appendValue(dst, key, row []byte) ([]byte, error) {
-	size, data, err := b.first(key, row)
+	size, data, err := b.firstRow(key, row)
 	if err != nil {
 		return nil, err
 	}
 	dst = append(dst, data...)
 	for i := 1; i < valueParts(size); i++ {
 		k := partKey(key, i)
-		data, ok := durable.OpenRow(b.end, k, b.part(key, i))
+		data, ok := durable.OpenRow(b.moreCRC, k, b.part(key, i))
 		if !ok || uint64(len(data)) != min(rowBytes, size-uint64(i)*rowBytes) {
 			return nil, fmt.Errorf("bucket %s, key %x: part %d is damaged", b.name, key, i)
 		}

@@ -253,5 +253,5 @@ func settle(t *testing.T, l *Log) {
 
 // refuse waits for the committer and changes nothing.
 func (g *GroupLog) refuse() error {
-	return g.log.do(&op{group: g, edit: func(*head, *change) error { return errors.New("refused") }})
+	return g.log.submit(&op{group: g, edit: func(*head, *change) error { return errors.New("refused") }})
 }

@@ -49,7 +49,7 @@ func (d *Dir) OpenLog(o LogOptions) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open raft log: %w", err)
 	}
-	p, err := d.part(logNames[engine],
+	p, err := d.openFile(logNames[engine],
 		func(path string) error { return d.newEngineFile(engine, path) },
 		func(path string) (io.Closer, error) { return openLog(engine, path, d, o) })
 	if err != nil {
@@ -62,7 +62,7 @@ func (d *Dir) OpenLog(o LogOptions) (*Log, error) {
 // be open only once. OpenState reads all of it and returns a *BadDiskError if something is
 // damaged.
 func (d *Dir) OpenState(group uint32) (*StateFile, error) {
-	p, err := d.part(stateName(group),
+	p, err := d.openFile(stateName(group),
 		func(path string) error { return newStateFile(path, d, group) },
 		func(path string) (io.Closer, error) { return openState(path, d, group) })
 	if err != nil {
@@ -71,16 +71,16 @@ func (d *Dir) OpenState(group uint32) (*StateFile, error) {
 	return p.(*StateFile), nil
 }
 
-// opening is the placeholder in Dir.parts for a file that is being opened.
+// opening is the placeholder in Dir.openFiles for a file that is being opened.
 type opening struct{}
 
 func (opening) Close() error { return nil }
 
-// part opens the file with this name. If the identity does not list the file, makeFile
+// openFile opens the file with this name. If the identity does not list the file, makeFile
 // creates it first. Several files may be opened at the same time, because opening one reads
 // all of it.
-func (d *Dir) part(name string, makeFile func(path string) error, open func(path string) (io.Closer, error)) (io.Closer, error) {
-	if err := d.claim(name, makeFile); err != nil {
+func (d *Dir) openFile(name string, makeFile func(path string) error, open func(path string) (io.Closer, error)) (io.Closer, error) {
+	if err := d.claimFile(name, makeFile); err != nil {
 		return nil, err
 	}
 	p, err := open(filepath.Join(d.path, name))
@@ -88,22 +88,22 @@ func (d *Dir) part(name string, makeFile func(path string) error, open func(path
 	defer d.mu.Unlock()
 	if err == nil && d.closed {
 		d.mu.Unlock()
-		_ = p.Close() // it forgets itself
+		_ = p.Close() // Close locks d.mu to remove the file from d.openFiles
 		d.mu.Lock()
 		err = ErrClosed
 	}
 	if err != nil {
-		delete(d.parts, name)
+		delete(d.openFiles, name)
 		return nil, err
 	}
-	d.parts[name] = p
+	d.openFiles[name] = p
 	return p, nil
 }
 
-// claim creates the file if necessary, and reserves it for the caller. A file that exists but
+// claimFile creates the file if necessary, and reserves it for the caller. A file that exists but
 // is not listed is the remainder of a creation or a removal that a crash interrupted; claim
 // creates it again.
-func (d *Dir) claim(name string, makeFile func(path string) error) error {
+func (d *Dir) claimFile(name string, makeFile func(path string) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
@@ -112,27 +112,27 @@ func (d *Dir) claim(name string, makeFile func(path string) error) error {
 	if err := d.health.Check(); err != nil {
 		return err
 	}
-	if d.parts[name] != nil {
+	if d.openFiles[name] != nil {
 		return fmt.Errorf("%s is open already", name)
 	}
 	if !slices.Contains(d.id.Files, name) {
-		if err := d.create(filepath.Join(d.path, name), makeFile); err != nil {
+		if err := d.createFile(filepath.Join(d.path, name), makeFile); err != nil {
 			return err
 		}
 		id := d.id.clone()
 		id.Files = append(id.Files, name)
 		slices.Sort(id.Files)
-		if err := d.save(id); err != nil {
+		if err := d.saveIdentity(id); err != nil {
 			return err
 		}
 	}
-	d.parts[name] = opening{}
+	d.openFiles[name] = opening{}
 	return nil
 }
 
-// create creates a file under a temporary name and then renames it. So a file with its final
+// createFile creates a file under a temporary name and then renames it. So a file with its final
 // name is complete.
-func (d *Dir) create(path string, makeFile func(path string) error) error {
+func (d *Dir) createFile(path string, makeFile func(path string) error) error {
 	tmp := durable.TempName(path, durable.TmpInfix)
 	d.opt.step("create before")
 	if err := makeFile(tmp); err != nil {
@@ -150,7 +150,7 @@ func (d *Dir) create(path string, makeFile func(path string) error) error {
 func (d *Dir) forget(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	delete(d.parts, name)
+	delete(d.openFiles, name)
 }
 
 // Groups returns the groups that have a state file, in ascending order.
@@ -173,13 +173,13 @@ func (d *Dir) RemoveState(group uint32) error {
 	if d.closed {
 		return ErrClosed
 	}
-	if d.parts[name] != nil {
+	if d.openFiles[name] != nil {
 		return fmt.Errorf("remove %s: it is open", name)
 	}
 	if i := slices.Index(d.id.Files, name); i >= 0 {
 		id := d.id.clone()
 		id.Files = slices.Delete(id.Files, i, i+1)
-		if err := d.save(id); err != nil {
+		if err := d.saveIdentity(id); err != nil {
 			return err
 		}
 	}
@@ -200,7 +200,7 @@ func removeLeftovers(dir string, id *Identity) error {
 	}
 	for _, e := range entries {
 		name := e.Name()
-		temporary := ours(name) && (strings.Contains(name, durable.TmpInfix) || strings.Contains(name, durable.SendInfix))
+		temporary := isOwnFile(name) && (strings.Contains(name, durable.TmpInfix) || strings.Contains(name, durable.SendInfix))
 		if !temporary && (id == nil || !isStateName(name) || slices.Contains(id.Files, name)) {
 			continue
 		}
@@ -211,9 +211,9 @@ func removeLeftovers(dir string, id *Identity) error {
 	return nil
 }
 
-// ours reports whether this package creates files with this name in the data directory. It is
+// isOwnFile reports whether this package creates files with this name in the data directory. It is
 // false for the lock and for the aside directories.
-func ours(name string) bool {
+func isOwnFile(name string) bool {
 	base, _, _ := strings.Cut(name, durable.TmpInfix)
 	base, _, _ = strings.Cut(base, durable.SendInfix)
 	return base == identityName || base == logName || base == segmentsName || base == durable.TaintName ||
