@@ -69,10 +69,11 @@ func OpenCopy(path string, h *Health, open OpenFunc) (*File, error) {
 	return f, nil
 }
 
-// Sync makes durable what was read. After the end of a process, or when the directory was copied, it may
-// still be only in the memory of the system, and the next transaction overwrites the pages of the one before.
+// Sync makes the existing contents durable. After a process has ended, or the directory was copied,
+// they may be only in the page cache, and the next transaction overwrites the pages of the previous
+// one.
 func (f *File) Sync() error {
-	f.health.sync(filepath.Base(f.Path))
+	f.health.notifySync(filepath.Base(f.Path))
 	if err := f.Guard(func() error { return retryEINTR(f.db.Sync) }); err != nil {
 		return f.fail(fmt.Errorf("write %s: %w", f.Path, err))
 	}
@@ -111,7 +112,7 @@ func (f *File) Begin() (tx *bolt.Tx, err error) {
 
 // Commit makes a transaction durable. Any error ends the use of the disk.
 func (f *File) Commit(tx *bolt.Tx) error {
-	f.health.sync(filepath.Base(f.Path))
+	f.health.notifySync(filepath.Base(f.Path))
 	if err := f.Guard(tx.Commit); err != nil {
 		return f.fail(fmt.Errorf("write %s: %w", f.Path, err))
 	}

@@ -124,11 +124,11 @@ func ReserveFile(path string, size int64) error {
 	return f.Sync()
 }
 
-// openToRead opens a file to check it. The error is a *BadDiskError, unless the reason cannot be the
-// disk: the process has no file descriptors left, or not the right to read the file.
+// openToRead opens a file to check it. The error is a *BadDiskError unless the disk cannot be the
+// cause: the process is out of file descriptors, or may not read the file.
 func openToRead(path string) (*os.File, error) {
 	f, err := os.Open(path)
-	if err != nil && !noDescriptors(err) && !errors.Is(err, fs.ErrPermission) {
+	if err != nil && !isOutOfDescriptors(err) && !errors.Is(err, fs.ErrPermission) {
 		return nil, BadDisk(path, "%v", err)
 	}
 	return f, err

@@ -52,8 +52,8 @@ func (h *Health) Fail(err error) error {
 	return failed
 }
 
-// sync is called before a file is made durable.
-func (h *Health) sync(file string) {
+// notifySync is called before a file is made durable.
+func (h *Health) notifySync(file string) {
 	if h.beforeSync != nil {
 		h.beforeSync(file)
 	}
@@ -71,10 +71,12 @@ func isHarmless(err error) bool {
 		return true
 	}
 	var at *fs.PathError
-	return errors.As(err, &at) && (at.Op == "write" || at.Op == "open") && (noSpace(at.Err) || noDescriptors(at.Err))
+	return errors.As(err, &at) && (at.Op == "write" || at.Op == "open") && (isDiskFull(at.Err) || isOutOfDescriptors(at.Err))
 }
 
-func noSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
 
 // isTooLarge reports whether a file could not grow because of a limit for its size, such as "ulimit -f".
 // That is a lack of space too.
@@ -86,9 +88,9 @@ func isTooLarge(err error) bool {
 	return errors.Is(err, syscall.EFBIG) || strings.Contains(text, "file resize error: ") && strings.HasSuffix(text, syscall.EFBIG.Error())
 }
 
-// noDescriptors reports whether a file could not be opened because too many are open, for example the
+// isOutOfDescriptors reports whether a file could not be opened because too many are open, for example the
 // connections of clients.
-func noDescriptors(err error) bool {
+func isOutOfDescriptors(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
@@ -126,7 +128,7 @@ func ReadTaint(dir string) string {
 // CopyFailed handles a failed write to a copy. If the disk is full, or no file can be opened, only the
 // copy is lost. Any other error ends the use of the disk.
 func (h *Health) CopyFailed(err error) error {
-	if noSpace(err) || isTooLarge(err) || noDescriptors(err) {
+	if isDiskFull(err) || isTooLarge(err) || isOutOfDescriptors(err) {
 		return err
 	}
 	return h.Fail(err)
@@ -134,6 +136,6 @@ func (h *Health) CopyFailed(err error) error {
 
 // ReplaceFile calls the function ReplaceFile for a file of the directory.
 func (h *Health) ReplaceFile(open OpenFunc, path string, contents []byte) error {
-	h.sync(filepath.Base(path))
+	h.notifySync(filepath.Base(path))
 	return ReplaceFile(open, path, contents)
 }

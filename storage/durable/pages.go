@@ -42,40 +42,40 @@ type RowFunc func(path []string, key, value []byte)
 
 // pageReader walks all pages of one bbolt file.
 type pageReader struct {
-	r    io.ReaderAt
-	row  RowFunc
-	bad  func(problem string)
-	high uint64 // all pages in use have lower ids
-	seen []uint64
-	free [][]byte
+	r         io.ReaderAt
+	row       RowFunc
+	report    func(problem string)
+	pageCount uint64 // all pages in use have lower ids
+	seen      []uint64
+	free      [][]byte
 }
 
 // readPages reads all pages of a bbolt file of the given size, and returns the number of its
 // last transaction. ok is false if the pages could not be read.
 func readPages(r io.ReaderAt, size int64, row RowFunc, bad func(problem string)) (tx uint64, ok bool) {
-	return (&pageReader{r: r, row: row, bad: bad}).read(size)
+	return (&pageReader{r: r, row: row, report: bad}).read(size)
 }
 
 // read does the work of readPages.
 func (p *pageReader) read(size int64) (tx uint64, ok bool) {
 	m, err := p.metas()
 	if err != nil {
-		p.bad(err.Error())
+		p.report(err.Error())
 		return 0, false
 	}
-	if uint64(size)/PageBytes < m.high {
-		p.bad(fmt.Sprintf("file has %d bytes, its pages need %d", size, m.high*PageBytes))
+	if uint64(size)/PageBytes < m.pageCount {
+		p.report(fmt.Sprintf("file has %d bytes, its pages need %d", size, m.pageCount*PageBytes))
 		return 0, false
 	}
-	p.high = m.high
-	p.seen = make([]uint64, m.high/64+1)
-	p.page(m.root, nil, span{}, 0)
+	p.pageCount = m.pageCount
+	p.seen = make([]uint64, m.pageCount/64+1)
+	p.page(m.root, nil, keyRange{}, 0)
 	return m.tx, true
 }
 
 // meta is the contents of a meta page.
 type meta struct {
-	root, high, tx uint64
+	root, pageCount, tx uint64
 }
 
 // metas reads both meta pages, and both must be valid. A meta page lies in one sector, so a
@@ -122,19 +122,19 @@ func parseMeta(b []byte, id uint64) (meta, error) {
 	if size := order.Uint32(b[8:]); size != PageBytes {
 		return meta{}, fmt.Errorf("pages of %d bytes", size)
 	}
-	return meta{root: order.Uint64(b[16:]), high: order.Uint64(b[40:]), tx: order.Uint64(b[48:])}, nil
+	return meta{root: order.Uint64(b[16:]), pageCount: order.Uint64(b[40:]), tx: order.Uint64(b[48:])}, nil
 }
 
-// span limits the keys of a subtree: from (inclusive) to below (exclusive). nil means no
+// keyRange limits the keys of a subtree: from (inclusive) to below (exclusive). nil means no
 // limit.
-type span struct{ from, below []byte }
+type keyRange struct{ from, below []byte }
 
 func (p *pageReader) problem(id uint64, format string, args ...any) {
-	p.bad(fmt.Sprintf("page %d: ", id) + fmt.Sprintf(format, args...))
+	p.report(fmt.Sprintf("page %d: ", id) + fmt.Sprintf(format, args...))
 }
 
 // page reads the page and all pages below it.
-func (p *pageReader) page(id uint64, path []string, keys span, depth int) {
+func (p *pageReader) page(id uint64, path []string, keys keyRange, depth int) {
 	if depth > maxTreeDepth {
 		p.problem(id, "the tree is too deep")
 		return
@@ -151,8 +151,8 @@ func (p *pageReader) page(id uint64, path []string, keys span, depth int) {
 
 // load reads a page and its overflow pages. It returns nil if the page is invalid.
 func (p *pageReader) load(id uint64) []byte {
-	if id < 2 || id >= p.high {
-		p.problem(id, "outside of the file's %d pages", p.high)
+	if id < 2 || id >= p.pageCount {
+		p.problem(id, "outside of the file's %d pages", p.pageCount)
 		return nil
 	}
 	b := p.buffer(PageBytes)
@@ -165,7 +165,7 @@ func (p *pageReader) load(id uint64) []byte {
 		return nil
 	}
 	more := uint64(order.Uint32(b[12:]))
-	if more >= overflowLimit || id+more >= p.high {
+	if more >= overflowLimit || id+more >= p.pageCount {
 		p.problem(id, "goes on for %d pages", more)
 		return nil
 	}
@@ -190,7 +190,7 @@ func (p *pageReader) load(id uint64) []byte {
 
 // contents reads the elements in b. b is page id, or an inline bucket in it. It returns how
 // many bytes the elements take, or 0 if that is unknown.
-func (p *pageReader) contents(id uint64, b []byte, path []string, keys span, depth int) (used int) {
+func (p *pageReader) contents(id uint64, b []byte, path []string, keys keyRange, depth int) (used int) {
 	flags, count := order.Uint16(b[8:]), int(order.Uint16(b[10:]))
 	if flags != branchPage && flags != leafPage {
 		p.problem(id, "is of kind %#x", flags)
@@ -217,7 +217,7 @@ func (p *pageReader) contents(id uint64, b []byte, path []string, keys span, dep
 		used, last = e.end, e.key
 		switch {
 		case flags == branchPage:
-			p.page(e.child, path, span{e.key, p.nextKey(b, i, count, keys)}, depth+1)
+			p.page(e.child, path, keyRange{e.key, p.nextKey(b, i, count, keys)}, depth+1)
 		case e.bucket:
 			p.bucket(id, e, path, depth)
 		default:
@@ -227,7 +227,7 @@ func (p *pageReader) contents(id uint64, b []byte, path []string, keys span, dep
 	return used
 }
 
-func checkKey(key, last []byte, keys span) error {
+func checkKey(key, last []byte, keys keyRange) error {
 	switch {
 	case len(key) == 0:
 		return errors.New("has no key")
@@ -240,7 +240,7 @@ func checkKey(key, last []byte, keys span) error {
 }
 
 // nextKey returns the upper limit of the keys below child i of a branch.
-func (p *pageReader) nextKey(b []byte, i, count int, keys span) []byte {
+func (p *pageReader) nextKey(b []byte, i, count int, keys keyRange) []byte {
 	if i+1 < count {
 		if e, err := parseElement(b, i+1, false); err == nil {
 			return e.key
@@ -261,7 +261,7 @@ func (p *pageReader) bucket(id uint64, e element, path []string, depth int) {
 		if len(e.value) != bucketHeader {
 			p.problem(id, "bucket %x has a header of %d bytes", e.key, len(e.value))
 		}
-		p.page(root, path, span{}, depth+1)
+		p.page(root, path, keyRange{}, depth+1)
 		return
 	}
 	inline := e.value[bucketHeader:]
@@ -269,7 +269,7 @@ func (p *pageReader) bucket(id uint64, e element, path []string, depth int) {
 		p.problem(id, "bucket %x holds no leaf", e.key)
 		return
 	}
-	if used := p.contents(id, inline, path, span{}, depth+1); used > 0 && used != len(inline) {
+	if used := p.contents(id, inline, path, keyRange{}, depth+1); used > 0 && used != len(inline) {
 		p.problem(id, "bucket %x takes %d bytes for %d", e.key, len(inline), used)
 	}
 }
@@ -330,12 +330,12 @@ func PagesInUse(file string) (pages []int, err error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &pageReader{r: f, row: func([]string, []byte, []byte) {}, bad: func(problem string) { err = errors.New(problem) }}
+	p := &pageReader{r: f, row: func([]string, []byte, []byte) {}, report: func(problem string) { err = errors.New(problem) }}
 	if _, ok := p.read(info.Size()); !ok || err != nil {
 		return nil, err
 	}
 	var id [8]byte
-	for i := range p.high {
+	for i := range p.pageCount {
 		if _, err := f.ReadAt(id[:], int64(i)*PageBytes); err != nil {
 			return nil, err
 		}

@@ -10,19 +10,19 @@ import (
 	"sync"
 )
 
-// Segments is an endless log of commits in one file. The file begins with a head, which says
-// where reading begins and how far it must get. Segments of equal size follow, each with its number in front. A segment
-// that is no longer needed is used again under a higher number. So writing a commit allocates
-// no blocks in the file system, and making it durable takes one flush of the disk and no
-// change of the file's metadata.
+// Segments is an endless log of commits in one file. The file begins with a head, which says where
+// reading begins and how far it must get. Slots of equal size follow, each with the number of its
+// segment in front. A segment that is no longer needed is used again under a higher number. So
+// writing a commit allocates no blocks in the file system, and making it durable takes one flush of
+// the disk and no change of the file's metadata.
 //
 // A position counts the bytes of the log since its creation, and a commit may go on in the next
 // segment. What commits contain is up to the caller.
 //
 // These rules make the log safe:
 //
-//   - A commit is written only when the one before it is durable. So if something is damaged and
-//     a whole commit begins after it, it is damage, and opening fails. Otherwise it is the
+//   - A commit is written only when the one before it is durable. So if a commit cannot be read and
+//     a whole commit begins after it, that is damage, and opening fails. Otherwise it is the
 //     remainder of a commit that a crash interrupted and that nobody has been told of; it is
 //     overwritten.
 //   - When a commit is durable, and before it is reported, its end is written to the head. A log that
@@ -35,31 +35,31 @@ import (
 //   - The head names only commits that were durable before it was written. So the old and the new
 //     head are both right. The segments before it are used again only when it is durable.
 //   - What was read is made durable before the first commit: after the end of a process it may still
-//     be only in the memory of the system.
+//     be only in the page cache.
 //
 // One goroutine at a time may call the methods that write. ReadAt, Usage and Path are safe for
 // concurrent use.
 type Segments struct {
-	path   string
-	salt   uint32 // checksum of the disk's id
-	disk   string
-	room   int64 // how many bytes of the log a segment holds
-	f      *os.File
-	health *Health
+	path         string
+	salt         uint32 // checksum of the disk's id
+	disk         string
+	segmentBytes int64 // how many bytes of the log a segment holds
+	f            *os.File
+	health       *Health
 
-	next   int64 // where the next commit begins
-	last   int64 // where the last one begins
-	from   int64 // where reading begins
-	saved  int64 // where reading begins according to the file
-	end    int64 // how far the log went according to the file when it was read; 0 if it does not say
-	oldest int64 // number of the oldest segment in use
-	sealed bool
-	head   [PageBytes]byte // memory for writeHead
-	unread error           // why load could not read a part of the file
+	next      int64 // where the next commit begins
+	last      int64 // where the last one begins
+	from      int64 // where reading begins
+	savedFrom int64 // where reading begins according to the file
+	end       int64 // how far the log went according to the file when it was read; 0 if it does not say
+	oldest    int64 // number of the oldest segment in use
+	sealed    bool
+	head      [PageBytes]byte // memory for writeHead
+	readErr   error           // why load could not read a part of the file
 
-	mu     sync.RWMutex
-	places map[int64]int64 // by number: which place in the file a segment has
-	free   []int64         // places that can be used again
+	mu    sync.RWMutex
+	slots map[int64]int64 // by segment number: its slot in the file
+	free  []int64         // slots that can be reused
 }
 
 const (
@@ -67,16 +67,16 @@ const (
 	//
 	//	mark 4, checksum of the position and what follows 4, length 8, checksum of the body 4, unused 4
 	CommitHeader = 24
-	commitMark   = 0x746d6d63
+	commitMagic  = 0x746d6d63
 	commitAlign  = 8
 
-	headMark    = 0x676f6c73
+	headMagic   = 0x676f6c73
 	headVersion = 1
 	// headEnd is where the head has the end of the log: checksum 4, position 8. It is in the same
 	// sector as the rest, so it cannot be lost alone. Release b64e7cde ignores it, and writes zeros.
-	headEnd     = 500
-	numberMark  = 0x676d6573
-	numberBytes = 16
+	headEnd      = 500
+	segmentMagic = 0x676d6573
+	numberBytes  = 16
 )
 
 var zeros = make([]byte, 64<<10)
@@ -91,8 +91,8 @@ func NewSegments(path, disk string, room int64, h *Health, open OpenFunc, body [
 		return err
 	}
 	s := newSegments(path, f)
-	s.disk, s.salt, s.room, s.health = disk, Checksum([]byte(disk)), room, h
-	s.saved = -1
+	s.disk, s.salt, s.segmentBytes, s.health = disk, Checksum([]byte(disk)), room, h
+	s.savedFrom = -1
 	err = s.write(append(make([]byte, CommitHeader), body...))
 	if cerr := f.Close(); err == nil {
 		err = cerr
@@ -101,7 +101,7 @@ func NewSegments(path, disk string, room int64, h *Health, open OpenFunc, body [
 }
 
 func newSegments(path string, f *os.File) *Segments {
-	return &Segments{path: path, f: f, last: -1, places: make(map[int64]int64)}
+	return &Segments{path: path, f: f, last: -1, slots: make(map[int64]int64)}
 }
 
 // ReadSegments reads all commits from where reading begins, and calls visit with the position and
@@ -137,16 +137,16 @@ func (s *Segments) load(disk string, visit func(at int64, body []byte) error) er
 		if err := visit(s.next+CommitHeader, buf); err != nil {
 			return fmt.Errorf("commit at %d: %w", s.next, err)
 		}
-		s.last, s.next = s.next, after(s.next, length)
+		s.last, s.next = s.next, nextCommitAt(s.next, length)
 	}
 	if s.last < 0 {
 		return fmt.Errorf("the first commit, at %d, is damaged", s.from)
 	}
-	if at := s.findAfter(s.next); at > 0 {
+	if at := s.findCommitAfter(s.next); at > 0 {
 		return fmt.Errorf("the commit at %d is damaged: the later one at %d is whole", s.next, at)
 	}
-	if s.unread != nil { // there may be commits
-		return s.unread
+	if s.readErr != nil { // there may be commits
+		return s.readErr
 	}
 	if s.next < s.end {
 		return fmt.Errorf("the end is lost: commits up to position %d were on the disk, and can be read only up to %d", s.end, s.next)
@@ -154,8 +154,8 @@ func (s *Segments) load(disk string, visit func(at int64, body []byte) error) er
 	return nil
 }
 
-// after returns the position of the commit that follows the one at a position.
-func after(at, length int64) int64 {
+// nextCommitAt returns the position of the commit that follows the one at a position.
+func nextCommitAt(at, length int64) int64 {
 	return (at + CommitHeader + length + commitAlign - 1) &^ (commitAlign - 1)
 }
 
@@ -167,8 +167,8 @@ func (s *Segments) Start(h *Health, open OpenFunc, size int64) error {
 	}
 	_ = s.f.Close() // it was only read
 	s.f, s.health = f, h
-	// If a crash interrupted grow, a part of a place is at the end, perhaps with a number that another
-	// place gets now. It must not show through when the file grows again.
+	// If a crash interrupted grow, the file ends with a partial slot. It may carry a segment number
+	// that another slot gets now, so it must not reappear when the file grows again.
 	if err := f.Truncate(s.size()); err != nil {
 		return err
 	}
@@ -182,19 +182,19 @@ func (s *Segments) Start(h *Health, open OpenFunc, size int64) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	return s.writeHead(s.saved) // all that was read counts from now on, also if it was never reported
+	return s.writeHead(s.savedFrom) // every commit that was read now counts, even an unacknowledged one
 }
 
 // flush makes all writes durable.
 func (s *Segments) flush() error {
-	s.health.sync(filepath.Base(s.path))
+	s.health.notifySync(filepath.Base(s.path))
 	return syncData(s.f)
 }
 
 // Next returns where the body of the next commit will be. first reports that it will be the first
 // commit that begins in its segment: reading may begin only at such a commit.
 func (s *Segments) Next() (at int64, first bool) {
-	return s.next + CommitHeader, s.last < 0 || s.next/s.room != s.last/s.room
+	return s.next + CommitHeader, s.last < 0 || s.next/s.segmentBytes != s.last/s.segmentBytes
 }
 
 // Keep says that reading may begin at the commit whose body is at the given position. What is
@@ -217,12 +217,12 @@ func (s *Segments) Commit(b []byte) error {
 }
 
 func (s *Segments) write(b []byte) error {
-	end := after(s.next, int64(len(b)-CommitHeader))
+	end := nextCommitAt(s.next, int64(len(b)-CommitHeader))
 	s.putHeader(b, s.next)
 	// The system need not read a page from the disk if all of it is written.
 	b = append(b, zeros[:-(s.next+int64(len(b)))&(PageBytes-1)]...)
 	saved := s.from
-	if s.saved != saved {
+	if s.savedFrom != saved {
 		if err := s.writeHead(saved); err != nil {
 			return err
 		}
@@ -233,25 +233,25 @@ func (s *Segments) write(b []byte) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	s.last, s.next, s.saved, s.sealed = s.next, end, saved, false
+	s.last, s.next, s.savedFrom, s.sealed = s.next, end, saved, false
 	s.release()
 	return s.writeHead(saved)
 }
 
-// release lets the segments be used again that the head on the disk no longer needs.
+// release frees the slots of the segments that the durable head no longer needs.
 func (s *Segments) release() {
-	if s.oldest == s.saved/s.room {
+	if s.oldest == s.savedFrom/s.segmentBytes {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for ; s.oldest < s.saved/s.room; s.oldest++ {
-		s.free = append(s.free, s.places[s.oldest])
-		delete(s.places, s.oldest)
+	for ; s.oldest < s.savedFrom/s.segmentBytes; s.oldest++ {
+		s.free = append(s.free, s.slots[s.oldest])
+		delete(s.slots, s.oldest)
 	}
 }
 
-// Seal makes the head durable, unless it is already. It is for when no commit is expected soon.
+// Seal makes the head durable, unless it is already. Call it when no commit is expected soon.
 func (s *Segments) Seal() error { return s.seal(true) }
 
 // seal writes an empty commit, which the next commit overwrites. It saves load from searching the
@@ -291,25 +291,25 @@ func (s *Segments) Path() string { return s.path }
 func (s *Segments) Usage() (size, free uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return uint64(s.size()), uint64(int64(len(s.free)) * s.room)
+	return uint64(s.size()), uint64(int64(len(s.free)) * s.segmentBytes)
 }
 
 // size returns the size of the file. The caller holds mu, or is the writer.
 func (s *Segments) size() int64 {
-	return PageBytes + int64(len(s.places)+len(s.free))*(s.room+PageBytes)
+	return PageBytes + int64(len(s.slots)+len(s.free))*(s.segmentBytes+PageBytes)
 }
 
 // offset returns where in the file the contents of a segment begin.
 func (s *Segments) offset(place int64) int64 {
-	return PageBytes + place*(s.room+PageBytes) + PageBytes
+	return PageBytes + place*(s.segmentBytes+PageBytes) + PageBytes
 }
 
 // ReadAt reads from a position of the log. The caller knows that it is still needed, or checks what
 // it has read.
 func (s *Segments) ReadAt(b []byte, at int64) error {
-	return s.pieces(b, at, func(b []byte, number, off int64) error {
+	return s.forEachSegment(b, at, func(b []byte, number, off int64) error {
 		s.mu.RLock()
-		place, ok := s.places[number]
+		place, ok := s.slots[number]
 		s.mu.RUnlock()
 		if !ok {
 			return fmt.Errorf("segment %d: %w", number, errNoSegment)
@@ -323,17 +323,17 @@ func (s *Segments) ReadAt(b []byte, at int64) error {
 func (s *Segments) read(b []byte, at int64) (ok bool) {
 	err := s.ReadAt(b, at)
 	if err != nil && !errors.Is(err, errNoSegment) {
-		s.unread = err
+		s.readErr = err
 	}
 	return err == nil
 }
 
 func (s *Segments) writeAt(b []byte, at int64) error {
-	return s.pieces(b, at, func(b []byte, number, off int64) error {
-		place, ok := s.places[number]
+	return s.forEachSegment(b, at, func(b []byte, number, off int64) error {
+		place, ok := s.slots[number]
 		if !ok {
 			var err error
-			if place, err = s.begin(number); err != nil {
+			if place, err = s.assignSlot(number); err != nil {
 				return err
 			}
 		}
@@ -342,12 +342,12 @@ func (s *Segments) writeAt(b []byte, at int64) error {
 	})
 }
 
-// pieces calls do for the part of b in each segment.
-func (s *Segments) pieces(b []byte, at int64, do func(b []byte, number, off int64) error) error {
+// forEachSegment calls do for the part of b in each segment.
+func (s *Segments) forEachSegment(b []byte, at int64, do func(b []byte, number, off int64) error) error {
 	for len(b) > 0 {
-		off := at % s.room
-		n := min(int64(len(b)), s.room-off)
-		if err := do(b[:n], at/s.room, off); err != nil {
+		off := at % s.segmentBytes
+		n := min(int64(len(b)), s.segmentBytes-off)
+		if err := do(b[:n], at/s.segmentBytes, off); err != nil {
 			return err
 		}
 		b, at = b[n:], at+n
@@ -355,8 +355,8 @@ func (s *Segments) pieces(b []byte, at int64, do func(b []byte, number, off int6
 	return nil
 }
 
-// begin gives a segment a place in the file.
-func (s *Segments) begin(number int64) (place int64, err error) {
+// assignSlot gives a segment a slot in the file.
+func (s *Segments) assignSlot(number int64) (place int64, err error) {
 	rest := s.free
 	if n := len(rest); n > 0 {
 		place, rest = rest[n-1], rest[:n-1]
@@ -364,24 +364,24 @@ func (s *Segments) begin(number int64) (place int64, err error) {
 		return 0, err
 	}
 	b := make([]byte, PageBytes) // a whole page: see write
-	binary.LittleEndian.PutUint32(b, numberMark)
+	binary.LittleEndian.PutUint32(b, segmentMagic)
 	binary.LittleEndian.PutUint64(b[8:], uint64(number))
-	binary.LittleEndian.PutUint32(b[4:], s.sum(place, b[8:numberBytes]))
+	binary.LittleEndian.PutUint32(b[4:], s.checksum(place, b[8:numberBytes]))
 	if _, err := s.f.WriteAt(b, s.offset(place)-PageBytes); err != nil {
 		return 0, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.free, s.places[number] = rest, place
+	s.free, s.slots[number] = rest, place
 	return place, nil
 }
 
-// grow adds a place at the end of the file. It writes zeros, because blocks that are only allocated
+// grow adds a slot at the end of the file. It writes zeros, because blocks that are only allocated
 // cost a change of metadata at the first write.
 func (s *Segments) grow() (place int64, err error) {
-	place = int64(len(s.places) + len(s.free))
+	place = int64(len(s.slots) + len(s.free))
 	at := s.offset(place) - PageBytes
-	for end := at + PageBytes + s.room; at < end; {
+	for end := at + PageBytes + s.segmentBytes; at < end; {
 		n, err := s.f.WriteAt(zeros[:min(int64(len(zeros)), end-at)], at)
 		if err != nil {
 			return 0, err
@@ -391,25 +391,25 @@ func (s *Segments) grow() (place int64, err error) {
 	return place, nil
 }
 
-// sum returns the checksum of b at a position or place.
-func (s *Segments) sum(at int64, b []byte) uint32 {
+// checksum returns the checksum of b at a position or slot.
+func (s *Segments) checksum(at int64, b []byte) uint32 {
 	var where [8]byte
 	binary.LittleEndian.PutUint64(where[:], uint64(at))
 	return crc32.Update(crc32.Update(s.salt, castagnoli, where[:]), castagnoli, b)
 }
 
 func (s *Segments) putHeader(b []byte, at int64) {
-	binary.LittleEndian.PutUint32(b, commitMark)
+	binary.LittleEndian.PutUint32(b, commitMagic)
 	binary.LittleEndian.PutUint64(b[8:], uint64(len(b)-CommitHeader))
 	binary.LittleEndian.PutUint32(b[16:], Checksum(b[CommitHeader:]))
 	binary.LittleEndian.PutUint32(b[20:], 0)
-	binary.LittleEndian.PutUint32(b[4:], s.sum(at, b[8:CommitHeader]))
+	binary.LittleEndian.PutUint32(b[4:], s.checksum(at, b[8:CommitHeader]))
 }
 
 // readHeader reads the header of a commit. ok is false if none is at the position.
 func (s *Segments) readHeader(at int64) (length int64, sum uint32, ok bool) {
 	var b [CommitHeader]byte
-	if !s.read(b[:], at) || binary.LittleEndian.Uint32(b[:]) != commitMark || binary.LittleEndian.Uint32(b[4:]) != s.sum(at, b[8:]) {
+	if !s.read(b[:], at) || binary.LittleEndian.Uint32(b[:]) != commitMagic || binary.LittleEndian.Uint32(b[4:]) != s.checksum(at, b[8:]) {
 		return 0, 0, false
 	}
 	return int64(binary.LittleEndian.Uint64(b[8:])), binary.LittleEndian.Uint32(b[16:]), true
@@ -418,7 +418,7 @@ func (s *Segments) readHeader(at int64) (length int64, sum uint32, ok bool) {
 // readCommit reads the body of a commit into buf. ok is false if it is not whole.
 func (s *Segments) readCommit(at int64, buf *[]byte) (length int64, ok bool) {
 	length, sum, ok := s.readHeader(at)
-	if !ok || length < 0 || length > int64(len(s.places))*s.room {
+	if !ok || length < 0 || length > int64(len(s.slots))*s.segmentBytes {
 		return 0, false
 	}
 	if int64(cap(*buf)) < length {
@@ -428,11 +428,11 @@ func (s *Segments) readCommit(at int64, buf *[]byte) (length int64, ok bool) {
 	return length, s.read(*buf, at+CommitHeader) && Checksum(*buf) == sum
 }
 
-// findAfter returns the position of a commit that begins after the given one, or 0.
-func (s *Segments) findAfter(at int64) int64 {
-	b := make([]byte, s.room)
-	for number := range s.places {
-		if found := s.findIn(number, at, b); found > 0 {
+// findCommitAfter returns the position of a commit that begins after the given one, or 0.
+func (s *Segments) findCommitAfter(at int64) int64 {
+	b := make([]byte, s.segmentBytes)
+	for number := range s.slots {
+		if found := s.findCommitIn(number, at, b); found > 0 {
 			return found
 		}
 	}
@@ -440,28 +440,28 @@ func (s *Segments) findAfter(at int64) int64 {
 		return 0
 	}
 	// A segment whose number the disk has lost seems to be free.
-	missing := at / s.room
-	for _, there := s.places[missing]; there; _, there = s.places[missing] {
+	missing := at / s.segmentBytes
+	for _, there := s.slots[missing]; there; _, there = s.slots[missing] {
 		missing++
 	}
-	defer delete(s.places, missing)
+	defer delete(s.slots, missing)
 	for _, place := range s.free {
-		s.places[missing] = place
-		if found := s.findIn(missing, at, b); found > 0 {
+		s.slots[missing] = place
+		if found := s.findCommitIn(missing, at, b); found > 0 {
 			return found
 		}
 	}
 	return 0
 }
 
-// findIn is findAfter for one segment. b has the size of a segment.
-func (s *Segments) findIn(number, at int64, b []byte) int64 {
-	begin := number * s.room
-	if begin+s.room <= at || !s.read(b, begin) {
+// findCommitIn is findCommitAfter for one segment. b has the size of a segment.
+func (s *Segments) findCommitIn(number, at int64, b []byte) int64 {
+	begin := number * s.segmentBytes
+	if begin+s.segmentBytes <= at || !s.read(b, begin) {
 		return 0
 	}
-	for off := max(0, at+commitAlign-begin); off < s.room; off += commitAlign {
-		if binary.LittleEndian.Uint32(b[off:]) != commitMark {
+	for off := max(0, at+commitAlign-begin); off < s.segmentBytes; off += commitAlign {
+		if binary.LittleEndian.Uint32(b[off:]) != commitMagic {
 			continue
 		}
 		if _, _, ok := s.readHeader(begin + off); ok {
@@ -473,16 +473,16 @@ func (s *Segments) findIn(number, at int64, b []byte) int64 {
 
 // writeHead writes that the log goes from a position to s.next. All of that must be durable.
 func (s *Segments) writeHead(from int64) error {
-	b := binary.LittleEndian.AppendUint32(s.head[:0], headMark)
+	b := binary.LittleEndian.AppendUint32(s.head[:0], headMagic)
 	b = binary.LittleEndian.AppendUint32(b, 0)
 	b = binary.LittleEndian.AppendUint32(b, headVersion)
-	b = binary.LittleEndian.AppendUint64(b, uint64(s.room))
+	b = binary.LittleEndian.AppendUint64(b, uint64(s.segmentBytes))
 	b = binary.LittleEndian.AppendUint64(b, uint64(from))
 	b = append(b, byte(len(s.disk)))
 	b = append(b, s.disk...)
 	binary.LittleEndian.PutUint32(b[4:], Checksum(b[8:]))
 	binary.LittleEndian.PutUint64(s.head[headEnd+4:], uint64(s.next))
-	binary.LittleEndian.PutUint32(s.head[headEnd:], s.sum(headEnd, s.head[headEnd+4:headEnd+12]))
+	binary.LittleEndian.PutUint32(s.head[headEnd:], s.checksum(headEnd, s.head[headEnd+4:headEnd+12]))
 	_, err := s.f.WriteAt(s.head[:], 0)
 	return err
 }
@@ -495,38 +495,38 @@ func (s *Segments) readHead(disk string) error {
 	const fixed = 29
 	end := fixed + int(b[fixed-1])
 	switch {
-	case binary.LittleEndian.Uint32(b) != headMark || binary.LittleEndian.Uint32(b[4:]) != Checksum(b[8:end]):
+	case binary.LittleEndian.Uint32(b) != headMagic || binary.LittleEndian.Uint32(b[4:]) != Checksum(b[8:end]):
 		return fmt.Errorf("the head is damaged")
 	case binary.LittleEndian.Uint32(b[8:]) != headVersion:
 		return fmt.Errorf("has version %d, this program knows %d", binary.LittleEndian.Uint32(b[8:]), headVersion)
 	}
-	s.room, s.from = int64(binary.LittleEndian.Uint64(b[12:])), int64(binary.LittleEndian.Uint64(b[20:]))
+	s.segmentBytes, s.from = int64(binary.LittleEndian.Uint64(b[12:])), int64(binary.LittleEndian.Uint64(b[20:]))
 	s.disk = string(b[fixed:end])
 	s.salt = Checksum([]byte(s.disk))
 	if disk != "" && disk != s.disk {
 		return fmt.Errorf("is of disk %s, not %s", s.disk, disk)
 	}
-	if s.room < PageBytes || s.room%PageBytes != 0 || s.from < 0 {
-		return fmt.Errorf("segments of %d bytes, from %d", s.room, s.from)
+	if s.segmentBytes < PageBytes || s.segmentBytes%PageBytes != 0 || s.from < 0 {
+		return fmt.Errorf("segments of %d bytes, from %d", s.segmentBytes, s.from)
 	}
 	if field := b[headEnd : headEnd+12]; string(field) != string(zeros[:len(field)]) {
-		if binary.LittleEndian.Uint32(field) != s.sum(headEnd, field[4:]) {
+		if binary.LittleEndian.Uint32(field) != s.checksum(headEnd, field[4:]) {
 			return errors.New("the head is damaged")
 		}
 		s.end = int64(binary.LittleEndian.Uint64(field[4:]))
 	}
-	s.saved, s.oldest = s.from, s.from/s.room
+	s.savedFrom, s.oldest = s.from, s.from/s.segmentBytes
 	return nil
 }
 
-// readNumbers finds out which segment is at which place.
+// readNumbers finds out which segment is in which slot.
 func (s *Segments) readNumbers() error {
 	info, err := s.f.Stat()
 	if err != nil {
 		return err
 	}
 	b := make([]byte, numberBytes)
-	for place := int64(0); s.offset(place)+s.room <= info.Size(); place++ {
+	for place := int64(0); s.offset(place)+s.segmentBytes <= info.Size(); place++ {
 		if _, err := s.f.ReadAt(b, s.offset(place)-PageBytes); err != nil {
 			return fmt.Errorf("segment at place %d: %w", place, err)
 		}
@@ -534,15 +534,15 @@ func (s *Segments) readNumbers() error {
 		switch {
 		case string(b) == string(zeros[:numberBytes]): // never used
 			s.free = append(s.free, place)
-		case binary.LittleEndian.Uint32(b) != numberMark || binary.LittleEndian.Uint32(b[4:]) != s.sum(place, b[8:]):
+		case binary.LittleEndian.Uint32(b) != segmentMagic || binary.LittleEndian.Uint32(b[4:]) != s.checksum(place, b[8:]):
 			return fmt.Errorf("the number of the segment at place %d is damaged", place)
 		case number < s.oldest:
 			s.free = append(s.free, place)
 		default:
-			if other, taken := s.places[number]; taken {
+			if other, taken := s.slots[number]; taken {
 				return fmt.Errorf("places %d and %d are both segment %d", other, place, number)
 			}
-			s.places[number] = place
+			s.slots[number] = place
 		}
 	}
 	return nil

@@ -143,7 +143,7 @@ func TestDamagedSegments(t *testing.T) {
 		// The position of a random byte of the log, and where it is in the file.
 		at := l.from + r.Int64N(l.next-l.from)
 		b := bytes.Clone(good)
-		b[l.offset(l.places[at/l.room])+at%l.room] ^= 1 << r.IntN(8)
+		b[l.offset(l.slots[at/l.segmentBytes])+at%l.segmentBytes] ^= 1 << r.IntN(8)
 		must(t, os.WriteFile(l.path, b, 0o600))
 		_, _, last, err := readSerials(l.path)
 		var bad *BadDiskError
@@ -167,14 +167,14 @@ func TestLostNumber(t *testing.T) {
 			l.commit(t, r)
 		}
 		must(t, l.Close())
-		number := l.Segments.last / l.room
+		number := l.Segments.last / l.segmentBytes
 		f, err := os.OpenFile(l.path, os.O_RDWR, 0)
 		must(t, err)
-		place, b := l.places[number], make([]byte, PageBytes)
+		place, b := l.slots[number], make([]byte, PageBytes)
 		if seed%2 == 0 && l.oldest > 0 {
-			binary.LittleEndian.PutUint32(b, numberMark)
+			binary.LittleEndian.PutUint32(b, segmentMagic)
 			binary.LittleEndian.PutUint64(b[8:], uint64(l.oldest-1))
-			binary.LittleEndian.PutUint32(b[4:], l.sum(place, b[8:numberBytes]))
+			binary.LittleEndian.PutUint32(b[4:], l.checksum(place, b[8:numberBytes]))
 		}
 		_, err = f.WriteAt(b, l.offset(place)-PageBytes)
 		must(t, err)
@@ -201,7 +201,7 @@ func TestHeadOfEarlierRelease(t *testing.T) {
 		l.commit(t, r)
 		_, err := l.f.WriteAt(field, headEnd)
 		must(t, err)
-		lastCommit := l.offset(l.places[0]) + l.Segments.last
+		lastCommit := l.offset(l.slots[0]) + l.Segments.last
 		must(t, l.Close())
 
 		l.open(t)
