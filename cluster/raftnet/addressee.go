@@ -12,42 +12,41 @@ import (
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
-// Each call names the node that it is for, and its cluster, and any other node refuses it. This is
-// needed because an address may belong to another node by now, or may have been wrong from the
-// start. Nodes of two clusters often have the same names, and the numbers of their commands are
-// alike: one would take the commands of the other for repeats of its own, and acknowledge them.
-// After such a refusal the connection is closed, and the next address is tried. Only Hello is for nodes
-// of any cluster: its answer says of which one the node is.
+// Each call names its target node and cluster, and any other node refuses it. An address may belong
+// to another node by now, or may have been wrong from the start. Two clusters often have the same
+// node names and similar command numbers, so a node would take the other cluster's commands for
+// repeats and acknowledge them. After a refusal the connection is closed, and the next address is
+// tried. Only Hello may go to a node of any cluster: its answer names the node's cluster.
 
-// addressee is the metadata key for the name of the intended node, and addresseeCluster that for its
-// cluster. Older nodes do not send them, nor do those that are of no cluster yet.
+// targetNodeKey is the metadata key for the name of the intended node, and targetClusterKey the key for
+// its cluster. Older nodes send neither, and a node that has no cluster yet sends only the name.
 const (
-	addressee        = "shoal-node-bin"
-	addresseeCluster = "shoal-cluster-bin"
+	targetNodeKey    = "shoal-node-bin"
+	targetClusterKey = "shoal-cluster-bin"
 )
 
-// refuseMisled returns an error if a call is for another node than this one, or for a node of another
+// refuseMisaddressed returns an error if a call is for another node than this one, or for a node of another
 // cluster.
-func refuseMisled(ctx context.Context, method, node string, cluster func() string) error {
+func refuseMisaddressed(ctx context.Context, method, node string, cluster func() string) error {
 	md, _ := metadata.FromIncomingContext(ctx)
-	if len(md[addressee]) > 0 && md[addressee][0] != node {
-		return status.Errorf(codes.NotFound, "node %s is here, not %s", node, md[addressee][0])
+	if len(md[targetNodeKey]) > 0 && md[targetNodeKey][0] != node {
+		return status.Errorf(codes.NotFound, "node %s is here, not %s", node, md[targetNodeKey][0])
 	}
-	if cluster == nil || len(md[addresseeCluster]) == 0 || method == peerpb.Peer_Hello_FullMethodName {
+	if cluster == nil || len(md[targetClusterKey]) == 0 || method == peerpb.Peer_Hello_FullMethodName {
 		return nil
 	}
-	if own, theirs := cluster(), md[addresseeCluster][0]; own != "" && theirs != own {
+	if own, theirs := cluster(), md[targetClusterKey][0]; own != "" && theirs != own {
 		return status.Errorf(codes.NotFound, "node %s of ANOTHER CLUSTER is here, %s, not of %s", node, own, theirs)
 	}
 	return nil
 }
 
-// addressed adds to a call for whom it is.
-func (d *dialer) addressed(ctx context.Context) context.Context {
-	ctx = metadata.AppendToOutgoingContext(ctx, addressee, d.node)
+// withTarget adds the target node and its cluster to the metadata of a call.
+func (d *dialer) withTarget(ctx context.Context) context.Context {
+	ctx = metadata.AppendToOutgoingContext(ctx, targetNodeKey, d.node)
 	if of := d.pool.cfg.Cluster; of != nil {
 		if cluster := of(); cluster != "" {
-			ctx = metadata.AppendToOutgoingContext(ctx, addresseeCluster, cluster)
+			ctx = metadata.AppendToOutgoingContext(ctx, targetClusterKey, cluster)
 		}
 	}
 	return ctx
@@ -57,13 +56,13 @@ func (d *dialer) addressed(ctx context.Context) context.Context {
 func addresseeOptions(node string, cluster func() string) []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.UnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-			if err := refuseMisled(ctx, info.FullMethod, node, cluster); err != nil {
+			if err := refuseMisaddressed(ctx, info.FullMethod, node, cluster); err != nil {
 				return nil, err
 			}
 			return handle(ctx, req)
 		}),
 		grpc.StreamInterceptor(func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-			if err := refuseMisled(s.Context(), info.FullMethod, node, cluster); err != nil {
+			if err := refuseMisaddressed(s.Context(), info.FullMethod, node, cluster); err != nil {
 				return err
 			}
 			return handle(srv, s)
@@ -77,15 +76,15 @@ func (d *dialer) call(ctx context.Context, method string, req, reply any, cc *gr
 		ctx = longer(ctx)
 	}
 	by := d.conn.Load()
-	return d.heard(by, invoke(d.addressed(ctx), method, req, reply, cc, opts...))
+	return d.closeIfWrongNode(by, invoke(d.withTarget(ctx), method, req, reply, cc, opts...))
 }
 
 func (d *dialer) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	lockorder.NoneHeld("a call of another node")
 	by := d.conn.Load()
-	s, err := open(d.addressed(ctx), desc, cc, method, opts...)
+	s, err := open(d.withTarget(ctx), desc, cc, method, opts...)
 	if err != nil {
-		return nil, d.heard(by, err)
+		return nil, d.closeIfWrongNode(by, err)
 	}
 	return &addressedStream{s, d, by}, nil
 }
@@ -94,19 +93,19 @@ func (d *dialer) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.Cli
 type addressedStream struct {
 	grpc.ClientStream
 	dialer *dialer
-	by     *dialledConn
+	conn   *dialledConn
 }
 
 func (s *addressedStream) RecvMsg(m any) error {
-	return s.dialer.heard(s.by, s.ClientStream.RecvMsg(m))
+	return s.dialer.closeIfWrongNode(s.conn, s.ClientStream.RecvMsg(m))
 }
 
-// heard returns the error of a call. If another node has answered, it also closes the
+// closeIfWrongNode returns the error of a call. If another node has answered, it also closes the
 // connection. by is the connection that existed before the call. If the call used a newer
 // one, that is kept, and the next call will notice.
-func (d *dialer) heard(by *dialledConn, err error) error {
+func (d *dialer) closeIfWrongNode(by *dialledConn, err error) error {
 	if err != nil && by != nil && status.Code(err) == codes.NotFound && d.conn.CompareAndSwap(by, nil) {
-		d.pool.cfg.Log.Info("another node answers at this address", "peer", d.node, "addr", d.dialled(), "err", err)
+		d.pool.cfg.Log.Info("another node answers at this address", "peer", d.node, "addr", d.lastAddress(), "err", err)
 		by.Close()
 	}
 	return err

@@ -16,8 +16,8 @@ import (
 type Boots struct {
 	// Own returns the boot of this process. It must be fsynced before others see it.
 	Own func() uint64
-	// Told returns the highest boot of this disk that others may know: Own, or the one
-	// before as long as this process has not told anybody its own.
+	// Told returns the highest boot of this disk that others may know: Own, or the previous boot until
+	// this process has announced its own.
 	Told func() uint64
 	// Known returns the highest boot of a server, "node/disk", that the directory knows, 0
 	// for none.

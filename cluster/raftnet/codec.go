@@ -96,21 +96,21 @@ func unmarshalWith(data mem.BufferSlice, v any, decode func([]byte) error) error
 
 // messageBuffers has the buffers for messages on their way. gRPC's own pool clears a buffer before
 // each use, and takes one of 1 MiB for a message of 40 KiB.
-var messageBuffers = new(buffers)
+var messageBuffers = new(bufferPool)
 
-// buffers is a mem.BufferPool. Buffers have the contents of their last use.
-type buffers struct {
-	of [maxBufferBits + 1]sync.Pool // by the logarithm of their capacity
+// bufferPool is a mem.BufferPool. Buffers have the contents of their last use.
+type bufferPool struct {
+	bySize [maxBufferBits + 1]sync.Pool // by the logarithm of their capacity
 }
 
 // Get implements mem.BufferPool.
-func (p *buffers) Get(length int) *[]byte {
+func (p *bufferPool) Get(length int) *[]byte {
 	size := max(bits.Len(uint(max(length, 1)-1)), minBufferBits)
 	if size > maxBufferBits {
 		b := make([]byte, length)
 		return &b
 	}
-	if b, ok := p.of[size].Get().(*[]byte); ok {
+	if b, ok := p.bySize[size].Get().(*[]byte); ok {
 		*b = (*b)[:length]
 		return b
 	}
@@ -119,8 +119,8 @@ func (p *buffers) Get(length int) *[]byte {
 }
 
 // Put implements mem.BufferPool.
-func (p *buffers) Put(b *[]byte) {
+func (p *bufferPool) Put(b *[]byte) {
 	if size := bits.Len(uint(cap(*b))) - 1; size >= minBufferBits && size <= maxBufferBits && cap(*b) == 1<<size {
-		p.of[size].Put(b)
+		p.bySize[size].Put(b)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // gets one that another user has.
 func TestBuffers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := new(buffers)
+		p := new(bufferPool)
 		taken := map[*byte]*[]byte{}
 		for range rapid.IntRange(1, 50).Draw(t, "steps") {
 			if len(taken) > 0 && rapid.Bool().Draw(t, "put") {

@@ -21,54 +21,54 @@ func Now() time.Duration { return task.BootTime() }
 // server is not the leader any more.
 var ErrLaterTerm = errors.New("a peer is in a later term")
 
-// confirmations is what the answers of peers prove to a leader: that it still leads, and up
-// to which index their logs agree with its own. For each peer it remembers when the latest
-// answered request was sent. mu guards all fields but closed. Confirm may start a goroutine,
-// but never a second one at the same time: see nudge.
+// confirmations records what the answers of peers prove to a leader: that it still leads, and up to
+// which index their logs agree with its own. For each peer it remembers when the latest answered
+// request was sent. mu guards all fields but closed. Confirm may start a goroutine, but never a
+// second one at the same time: see nudge.
 type confirmations struct {
 	closed <-chan struct{} // closed with the Transport
 	// Matched wakes when more of a peer's log is known to agree with this server's.
 	Matched task.Signal
 
 	mu    sync.Mutex
-	peers map[raft.ServerAddress]answered
-	// latest is the highest term seen in an answer.
-	latest uint64
+	peers map[raft.ServerAddress]lastAnswer
+	// highestTerm is the highest term seen in an answer.
+	highestTerm uint64
 	// changed is closed at the next change; nil while nothing waits for it.
 	changed chan struct{}
-	// nudging: a goroutine is calling nudge's function. again: it must call it once more
-	// afterwards.
-	nudging, again bool
-	// waiting counts the calls of Confirm that wait for answers. want is closed while there are
-	// any, and otherwise open, or nil if nobody has asked for it.
+	// nudging is set while a goroutine calls the function given to nudge. nudgePending makes the
+	// goroutine call it once more.
+	nudging, nudgePending bool
+	// waiting counts the calls of Confirm that wait for answers. awaited is closed while there are
+	// any. Otherwise it is open, or nil if nobody has asked for it.
 	waiting int
-	want    chan struct{}
+	awaited chan struct{}
 	// logs say up to which index peers' logs are known to agree with this server's.
-	logs map[raft.ServerAddress]matched
+	logs map[raft.ServerAddress]matchIndex
 }
 
-// answered has the highest term in which a peer has answered a request of the same term,
+// lastAnswer has the highest term in which a peer has answered a request of the same term,
 // and the time when the latest such request was sent.
-type answered struct {
+type lastAnswer struct {
 	term uint64
 	sent time.Duration
 }
 
-// record records an answer: its term, the request's term (asked), and when the request was
+// recordAnswer records an answer: its term, the request's term (asked), and when the request was
 // sent.
-func (c *confirmations) record(peer raft.ServerAddress, asked, term uint64, sent time.Duration) {
+func (c *confirmations) recordAnswer(peer raft.ServerAddress, asked, term uint64, sent time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.latest = max(c.latest, term)
+	c.highestTerm = max(c.highestTerm, term)
 	if term == asked {
 		old := c.peers[peer]
 		if asked < old.term || asked == old.term && sent <= old.sent {
 			return
 		}
 		if c.peers == nil {
-			c.peers = make(map[raft.ServerAddress]answered)
+			c.peers = make(map[raft.ServerAddress]lastAnswer)
 		}
-		c.peers[peer] = answered{asked, sent}
+		c.peers[peer] = lastAnswer{asked, sent}
 	}
 	if c.changed != nil {
 		close(c.changed)
@@ -76,12 +76,12 @@ func (c *confirmations) record(peer raft.ServerAddress, asked, term uint64, sent
 	}
 }
 
-// confirmed returns the latest time, on the clock of Now, for which a quorum of voters has
+// confirmedAt returns the latest time, on the clock of Now, for which a quorum of voters has
 // answered, in term, AppendEntries that this server sent at that time or later; 0 if there
 // is none. This server, if it is a voter, counts as answering at once. The answers prove
 // that no leader of a later term had been elected at that time. The caller must know that
 // this server leads in term, and hold mu.
-func (c *confirmations) confirmed(term uint64, voters []raft.ServerAddress, self raft.ServerAddress) time.Duration {
+func (c *confirmations) confirmedAt(term uint64, voters []raft.ServerAddress, self raft.ServerAddress) time.Duration {
 	if len(voters) == 0 {
 		return 0
 	}
@@ -110,7 +110,7 @@ func (c *confirmations) Confirm(ctx context.Context, asked time.Duration, term u
 	nudged := false
 	for {
 		c.mu.Lock()
-		confirmed, latest := c.confirmed(term, voters, self), c.latest
+		confirmed, latest := c.confirmedAt(term, voters, self), c.highestTerm
 		if c.changed == nil {
 			c.changed = make(chan struct{})
 		}
@@ -124,8 +124,8 @@ func (c *confirmations) Confirm(ctx context.Context, asked time.Duration, term u
 		}
 		if !nudged {
 			nudged = true
-			c.wait(1)
-			defer c.wait(-1)
+			c.addWaiters(1)
+			defer c.addWaiters(-1)
 			c.nudge(nudge)
 		}
 		select {
@@ -138,35 +138,35 @@ func (c *confirmations) Confirm(ctx context.Context, asked time.Duration, term u
 	}
 }
 
-// wanted returns a channel that is closed while somebody waits for the answers to heartbeats.
-func (c *confirmations) wanted() <-chan struct{} {
+// waitersChan returns a channel that is closed while somebody waits for the answers to heartbeats.
+func (c *confirmations) waitersChan() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.want == nil {
-		c.want = make(chan struct{})
+	if c.awaited == nil {
+		c.awaited = make(chan struct{})
 	}
-	return c.want
+	return c.awaited
 }
 
-// isWanted reports whether somebody waits for the answers to heartbeats.
-func (c *confirmations) isWanted() bool {
+// hasWaiters reports whether somebody waits for the answers to heartbeats.
+func (c *confirmations) hasWaiters() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.waiting > 0
 }
 
-// wait adds n to the number of those who wait for the answers to heartbeats.
-func (c *confirmations) wait(n int) {
+// addWaiters adds n to the number of callers that wait for the answers to heartbeats.
+func (c *confirmations) addWaiters(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.want == nil {
-		c.want = make(chan struct{})
+	if c.awaited == nil {
+		c.awaited = make(chan struct{})
 	}
 	switch c.waiting += n; c.waiting {
 	case 0:
-		c.want = nil
+		c.awaited = nil
 	case n: // the first
-		close(c.want)
+		close(c.awaited)
 	}
 }
 
@@ -175,7 +175,7 @@ func (c *confirmations) wait(n int) {
 func (c *confirmations) nudge(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.again = true
+	c.nudgePending = true
 	if c.nudging {
 		return
 	}
@@ -190,21 +190,22 @@ func (c *confirmations) nudge(f func()) {
 func (c *confirmations) nudgeAgain() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.nudging, c.again = c.again, false
+	c.nudging, c.nudgePending = c.nudgePending, false
 	return c.nudging
 }
 
-// matched is the index up to which a peer's log agreed with this server's. The peer has
+// matchIndex is the index up to which a peer's log agreed with this server's. The peer has
 // answered an AppendEntries that this server sent as leader of term.
-type matched struct {
+type matchIndex struct {
 	term, index uint64
 	// since is when Unmatch was called. Answers to requests that were sent before say
 	// nothing about the log that the peer has now.
 	since time.Duration
 }
 
-// match records a successful answer of term to entries up to index that were sent at sent.
-func (c *confirmations) match(peer raft.ServerAddress, term, index uint64, sent time.Duration) {
+// recordMatch records that a peer has accepted entries up to index in term. sent is when the
+// request was sent.
+func (c *confirmations) recordMatch(peer raft.ServerAddress, term, index uint64, sent time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.logs[peer]
@@ -212,16 +213,16 @@ func (c *confirmations) match(peer raft.ServerAddress, term, index uint64, sent 
 		return
 	}
 	if c.logs == nil {
-		c.logs = make(map[raft.ServerAddress]matched)
+		c.logs = make(map[raft.ServerAddress]matchIndex)
 	}
-	c.logs[peer] = matched{term, index, old.since}
+	c.logs[peer] = matchIndex{term, index, old.since}
 	c.Matched.Set()
 }
 
-// Progress returns what raft keeps to itself about a peer, for this server as leader of
-// term. index is up to where the peer's log is known to agree with this server's, 0 if
-// unknown. silent is how long ago the last request was sent that the peer has answered in
-// this term; the longest duration if there is none.
+// Progress returns a peer's replication progress, which raft does not export, for this server as
+// leader of term. index is up to where the peer's log is known to agree with this server's, 0 if
+// unknown. silent is how long ago the last request was sent that the peer has answered in this
+// term; the longest duration if there is none.
 func (c *confirmations) Progress(term uint64, peer raft.ServerAddress) (index uint64, silent time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -252,7 +253,7 @@ func (c *confirmations) unmatch(peer raft.ServerAddress) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.logs == nil {
-		c.logs = make(map[raft.ServerAddress]matched)
+		c.logs = make(map[raft.ServerAddress]matchIndex)
 	}
-	c.logs[peer] = matched{since: Now()}
+	c.logs[peer] = matchIndex{since: Now()}
 }

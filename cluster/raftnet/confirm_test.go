@@ -100,7 +100,7 @@ func TestOldAnswerDoesNotConfirm(t *testing.T) {
 	c := lead.mux.Group(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if got := c.confirmed(term, addrs(ms), raft.ServerAddress(lead.self)); got >= asked {
+	if got := c.confirmedAt(term, addrs(ms), raft.ServerAddress(lead.self)); got >= asked {
 		t.Fatalf("confirmed = %v, at or after the question at %v", got, asked)
 	}
 }
@@ -109,37 +109,37 @@ func TestConfirmedCounts(t *testing.T) {
 	t.Parallel()
 	var c confirmations
 	five := []raft.ServerAddress{"a/1", "b/1", "c/1", "d/1", "e/1"}
-	c.record("b/1", 7, 7, 100)
-	if got := c.confirmed(7, five, "a/1"); got != 0 {
+	c.recordAnswer("b/1", 7, 7, 100)
+	if got := c.confirmedAt(7, five, "a/1"); got != 0 {
 		t.Errorf("two of five: %v", got)
 	}
-	c.record("c/1", 7, 7, 200)
-	if got := c.confirmed(7, five, "a/1"); got != 100 {
+	c.recordAnswer("c/1", 7, 7, 200)
+	if got := c.confirmedAt(7, five, "a/1"); got != 100 {
 		t.Errorf("self, 200, 100: %v", got)
 	}
-	c.record("d/1", 7, 8, 300) // a later term does not confirm
-	c.record("b/1", 7, 7, 50)  // nor does an older answer take anything back
-	if got := c.confirmed(7, five, "a/1"); got != 100 {
+	c.recordAnswer("d/1", 7, 8, 300) // a later term does not confirm
+	c.recordAnswer("b/1", 7, 7, 50)  // nor does an older answer take anything back
+	if got := c.confirmedAt(7, five, "a/1"); got != 100 {
 		t.Errorf("after useless answers: %v", got)
 	}
-	if got := c.confirmed(7, five, "x/1"); got != 0 {
+	if got := c.confirmedAt(7, five, "x/1"); got != 0 {
 		t.Errorf("not a voter itself: %v", got)
 	}
-	if got := c.confirmed(8, five, "a/1"); got != 0 {
+	if got := c.confirmedAt(8, five, "a/1"); got != 0 {
 		t.Errorf("another term: %v", got)
 	}
-	c.record("b/1", 9, 9, 400)
-	c.record("b/1", 7, 7, 500)
-	if got := c.confirmed(7, five, "a/1"); got != 0 {
+	c.recordAnswer("b/1", 9, 9, 400)
+	c.recordAnswer("b/1", 7, 7, 500)
+	if got := c.confirmedAt(7, five, "a/1"); got != 0 {
 		t.Errorf("a peer asked in a later term still counts: %v", got)
 	}
-	if got := c.confirmed(7, []raft.ServerAddress{"b/2"}, "a/1"); got != 0 {
+	if got := c.confirmedAt(7, []raft.ServerAddress{"b/2"}, "a/1"); got != 0 {
 		t.Errorf("another disk counts: %v", got)
 	}
-	if got := c.confirmed(7, nil, "a/1"); got != 0 {
+	if got := c.confirmedAt(7, nil, "a/1"); got != 0 {
 		t.Errorf("no voters: %v", got)
 	}
-	if got := c.confirmed(7, []raft.ServerAddress{"a/1"}, "a/1"); got == 0 {
+	if got := c.confirmedAt(7, []raft.ServerAddress{"a/1"}, "a/1"); got == 0 {
 		t.Error("a single voter is not confirmed")
 	}
 }
@@ -152,7 +152,7 @@ func TestConfirmEnds(t *testing.T) {
 	voters := []raft.ServerAddress{"a/d", "b/d", "c/d"}
 	done := make(chan error)
 	go func() { done <- tr.Confirm(context.Background(), Now(), 3, voters, "a/d", func() {}) }()
-	tr.confirmations.record("b/d", 3, 4, 1)
+	tr.confirmations.recordAnswer("b/d", 3, 4, 1)
 	if err := <-done; !errors.Is(err, ErrLaterTerm) {
 		t.Errorf("after an answer of a later term: %v", err)
 	}
@@ -175,25 +175,25 @@ func TestProgressIsOfTheTermAndTheLog(t *testing.T) {
 		}
 	}
 	want(1, 0)
-	tr.confirmations.match("a/d", 1, 10, Now())
-	tr.confirmations.match("a/d", 1, 7, Now()) // an older answer, later
+	tr.confirmations.recordMatch("a/d", 1, 10, Now())
+	tr.confirmations.recordMatch("a/d", 1, 7, Now()) // an older answer, later
 	want(1, 10)
 	want(2, 0)
-	tr.confirmations.match("a/d", 2, 3, Now())
-	tr.confirmations.match("a/d", 1, 20, Now())
+	tr.confirmations.recordMatch("a/d", 2, 3, Now())
+	tr.confirmations.recordMatch("a/d", 1, 20, Now())
 	want(2, 3)
 	sent := Now() - time.Nanosecond
 	tr.Unmatch("a/d")
 	want(2, 0)
-	tr.confirmations.match("a/d", 2, 5, sent)
+	tr.confirmations.recordMatch("a/d", 2, 5, sent)
 	want(2, 0)
-	tr.confirmations.match("a/d", 2, 4, Now())
+	tr.confirmations.recordMatch("a/d", 2, 4, Now())
 	want(2, 4)
 
 	if _, silent := tr.Progress(2, "a/d"); silent < time.Hour {
 		t.Errorf("silent for %v before any answer", silent)
 	}
-	tr.confirmations.record("a/d", 2, 2, Now())
+	tr.confirmations.recordAnswer("a/d", 2, 2, Now())
 	if _, silent := tr.Progress(2, "a/d"); silent > time.Minute {
 		t.Errorf("silent for %v after an answer", silent)
 	}
@@ -205,14 +205,14 @@ func TestNextBeat(t *testing.T) {
 		const beat = 100 * time.Millisecond
 		x := &Transport{core: &core{}, mux: &Mux{}}
 		x.SetElection(5 * beat)
-		x.nextBeat() // raft is not open yet
+		x.prepareNextBeat() // raft is not open yet
 		asked := 0
 		x.OnBeat(func() { asked++ })
 		for i := 1; i <= 3; i++ {
 			time.Sleep(task.Beat(beat))
-			x.nextBeat()
+			x.prepareNextBeat()
 			time.Sleep(beat / 4)
-			x.nextBeat()
+			x.prepareNextBeat()
 			synctest.Wait()
 			if asked != i {
 				t.Errorf("asked %d times in %d beats", asked, i)
@@ -221,7 +221,7 @@ func TestNextBeat(t *testing.T) {
 		busy := make(chan struct{})
 		x.OnBeat(func() { <-busy })
 		time.Sleep(task.Beat(beat))
-		x.nextBeat() // does not wait for raft's main loop
+		x.prepareNextBeat() // does not wait for raft's main loop
 		close(busy)
 	})
 }
@@ -236,16 +236,16 @@ func TestConfirmingHeartbeatIsNotRepeated(t *testing.T) {
 	tr.OnBeat(func() {})
 	for term, confirms := range []bool{true, false} {
 		if confirms {
-			tr.confirmations.wait(1)
+			tr.confirmations.addWaiters(1)
 		}
 		if err := tr.AppendEntries("", "b/d2", &raft.AppendEntriesRequest{Term: uint64(term + 1)}, new(raft.AppendEntriesResponse)); err != nil {
 			t.Fatal(err)
 		}
-		if asked := tr.latest.Load() != 0; asked == confirms {
+		if asked := tr.lastBeat.Load() != 0; asked == confirms {
 			t.Errorf("somebody waits for the answer: %t; raft is asked for the next heartbeat: %t", confirms, asked)
 		}
 		if confirms {
-			tr.confirmations.wait(-1)
+			tr.confirmations.addWaiters(-1)
 		}
 	}
 }
@@ -260,7 +260,7 @@ func TestShortestBeat(t *testing.T) {
 	} {
 		x.SetElection(step.own)
 		x.mux.SetShortest(step.shortest)
-		if got := x.interval(); got != step.want {
+		if got := x.beatInterval(); got != step.want {
 			t.Errorf("own timeout %v, shortest %v: a heartbeat every %v, want %v", step.own, step.shortest, got, step.want)
 		}
 	}
@@ -301,12 +301,12 @@ func TestHeartbeatsKeepTheBeat(t *testing.T) {
 		expect("no timeout", 0)
 		x.SetElection(5 * beat)
 		expect("the peer has not answered", 0)
-		x.confirmations.record("b/1", 1, 1, Now()-beat/3)
+		x.confirmations.recordAnswer("b/1", 1, 1, Now()-beat/3)
 		expect("between beats", beat*7/10)
 		time.Sleep(beat / 10)
 		expect("the peer has not answered since the last beat", 0)
 
-		x.confirmations.record("b/1", 1, 1, Now()-1) // before anybody asks
+		x.confirmations.recordAnswer("b/1", 1, 1, Now()-1) // before anybody asks
 		voters := []raft.ServerAddress{"a/1", "b/1"}
 		asked := make(chan error)
 		go func() { asked <- x.Confirm(t.Context(), Now(), 1, voters, "a/1", func() {}) }()
@@ -316,11 +316,11 @@ func TestHeartbeatsKeepTheBeat(t *testing.T) {
 			time.Sleep(beat / 10)
 			_ = x.Confirm(t.Context(), Now(), 1, voters, "a/1", func() {})
 		}()
-		x.confirmations.record("b/1", 1, 1, Now())
+		x.confirmations.recordAnswer("b/1", 1, 1, Now())
 		if err := <-asked; err != nil {
 			t.Error(err)
 		}
 		expect("somebody asks soon", beat/10)
-		x.confirmations.record("b/1", 1, 1, Now())
+		x.confirmations.recordAnswer("b/1", 1, 1, Now())
 	})
 }

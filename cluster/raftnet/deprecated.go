@@ -13,5 +13,5 @@ import (
 func (t *Transport) Confirmed(term uint64, voters []raft.ServerAddress, self raft.ServerAddress) time.Duration {
 	t.confirmations.mu.Lock()
 	defer t.confirmations.mu.Unlock()
-	return t.confirmed(term, voters, self)
+	return t.confirmedAt(term, voters, self)
 }

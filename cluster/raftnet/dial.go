@@ -30,33 +30,32 @@ type dialer struct {
 	dials int
 }
 
-// dialled returns the last dialled address, or "".
-func (d *dialer) dialled() string {
+// lastAddress returns the last dialled address, or "".
+func (d *dialer) lastAddress() string {
 	if s := d.last.Load(); s != nil {
 		return *s
 	}
 	return ""
 }
 
-// place is where a node may be. at is the "ip:port" to connect to, and hostport the address that
-// the node has announced: its host must be in the node's certificate.
-type place struct{ hostport, at string }
+// endpoint is an address at which a node may be. at is the "ip:port" to connect to, and hostport
+// the address that the node has announced: its host must be in the node's certificate.
+type endpoint struct{ hostport, at string }
 
-// places returns the places of the node, in the order in which to try them. The first is where
-// the name servers say that it is. They may be wrong for half a minute after a pod of Kubernetes
-// has got a new address.
-func (d *dialer) places() (all []place, err error) {
+// endpoints returns the endpoints of the node, in the order in which to try them. The first is
+// resolved by DNS, which may be wrong for half a minute after a Kubernetes pod got a new address.
+func (d *dialer) endpoints() (all []endpoint, err error) {
 	hostports, err := d.pool.cfg.Resolve(d.node)
 	if err != nil {
 		return nil, fmt.Errorf("resolve node %s: %w", d.node, err)
 	}
 	for _, hostport := range hostports {
-		all = append(all, place{hostport, hostport})
+		all = append(all, endpoint{hostport, hostport})
 	}
 	if d.pool.cfg.Heard != nil {
 		for _, hostport := range hostports {
 			for _, at := range d.pool.cfg.Heard(d.node, hostport) {
-				if p := (place{hostport, at}); !slices.Contains(all, p) {
+				if p := (endpoint{hostport, at}); !slices.Contains(all, p) {
 					all = append(all, p)
 				}
 			}
@@ -65,18 +64,18 @@ func (d *dialer) places() (all []place, err error) {
 	return all, nil
 }
 
-// dial connects to the node's first place, or if that fails to one of the others, a
+// dial connects to the node's first endpoint, or if that fails to one of the others, a
 // different one each time. The others are only hints, and there may be many. Every second
 // time dial tries the hint first, because the first address may belong to another node, or
 // to one that is silent or has a wrong certificate.
 func (d *dialer) dial(ctx context.Context, _ string) (net.Conn, error) {
-	places, err := d.places()
+	places, err := d.endpoints()
 	if err != nil {
 		return nil, err
 	}
 	timeout := dialTimeout
 	if hints := places[1:]; len(hints) > 0 {
-		places = []place{places[0], hints[d.dials/2%len(hints)]}
+		places = []endpoint{places[0], hints[d.dials/2%len(hints)]}
 		if d.dials%2 == 1 {
 			slices.Reverse(places)
 		}
@@ -93,7 +92,7 @@ func (d *dialer) dial(ctx context.Context, _ string) (net.Conn, error) {
 	return nil, err
 }
 
-func (d *dialer) dialOne(ctx context.Context, p place, timeout time.Duration) (*dialledConn, error) {
+func (d *dialer) dialOne(ctx context.Context, p endpoint, timeout time.Duration) (*dialledConn, error) {
 	d.last.Store(&p.hostport)
 	host, _, err := net.SplitHostPort(p.hostport)
 	if err != nil {
@@ -116,11 +115,11 @@ func (d *dialer) dialOne(ctx context.Context, p place, timeout time.Duration) (*
 // DialDirect connects to a node over the link to it, without TLS or gRPC. It refuses an address that is not
 // one of the node's.
 func (p *Pool) DialDirect(ctx context.Context, node string, class Class, hostport string) (net.Conn, error) {
-	places, err := (&dialer{pool: p, node: node}).places()
+	places, err := (&dialer{pool: p, node: node}).endpoints()
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(places, func(x place) bool { return x.at == hostport }) {
+	if !slices.ContainsFunc(places, func(x endpoint) bool { return x.at == hostport }) {
 		return nil, fmt.Errorf("node %s is not known to be at %s", node, hostport)
 	}
 	return p.dialTCP(ctx, node, class, hostport)

@@ -52,7 +52,7 @@
 //
 // When a leader's process has ended, its followers find its port closed. They start
 // elections at once, one after the other, instead of waiting for raft's timeout: see
-// ended.go.
+// leaderexit.go.
 //
 // # Confirmation of leadership
 //

@@ -37,10 +37,10 @@ func TestTurns(t *testing.T) {
 		e.setVoters(99, servers(voters))
 		e.setLeader(99, 1, "b") // another leader, if b votes
 		turns := map[string]int{}
-		for rank := range candidates {
+		for rank := range maxCandidates {
 			standing := map[uint32]string{}
 			for _, self := range "abcdefgXY" {
-				for _, group := range e.turns("a", string(self), rank) {
+				for _, group := range e.groupsInTurn("a", string(self), rank) {
 					if other := standing[group]; other != "" {
 						t.Fatalf("turn %d in group %d: %s and %c", rank, group, other, self)
 					}
@@ -52,10 +52,10 @@ func TestTurns(t *testing.T) {
 		for group := range groups {
 			for _, self := range "abcdefgXY" {
 				want := 0
-				if self > 'a' && slices.Contains([]rune(voters), self) && len(voters)-1 <= candidates {
+				if self > 'a' && slices.Contains([]rune(voters), self) && len(voters)-1 <= maxCandidates {
 					want = 1
 				}
-				if got := turns[fmt.Sprint(string(self), group)]; got != want && len(voters)-1 <= candidates {
+				if got := turns[fmt.Sprint(string(self), group)]; got != want && len(voters)-1 <= maxCandidates {
 					t.Fatalf("%c has %d turns in group %d, want %d", self, got, group, want)
 				}
 			}
@@ -87,22 +87,22 @@ func TestFollowedLeader(t *testing.T) {
 		var e elections
 		e.setVoters(1, servers("abc"))
 		e.setLeader(1, 2, "a")
-		e.follow(1, tc.from, tc.cmd, tc.response)
+		e.recordAnswer(1, tc.from, tc.cmd, tc.response)
 		if follows, _ := e.follows(1, tc.follows); !follows {
-			t.Errorf("%s: follows %q, want %q", tc.name, e.leads[1].leader, tc.follows)
+			t.Errorf("%s: follows %q, want %q", tc.name, e.leaders[1].leader, tc.follows)
 		}
 	}
 	var e elections
-	e.follow(1, "b", &raft.AppendEntriesRequest{Term: 3}, accepted)
-	if len(e.leads) > 0 {
+	e.recordAnswer(1, "b", &raft.AppendEntriesRequest{Term: 3}, accepted)
+	if len(e.leaders) > 0 {
 		t.Error("a group without known voters has a record")
 	}
 	e.setVoters(1, servers("abc"))
 	e.setLeader(1, 1, "a")
-	if e.setVoters(1, servers("bcA")); e.leads[1].leader != "" {
+	if e.setVoters(1, servers("bcA")); e.leaders[1].leader != "" {
 		t.Error("it follows a server that does not vote any more")
 	}
-	if e.setVoters(1, nil); len(e.leads) > 0 {
+	if e.setVoters(1, nil); len(e.leaders) > 0 {
 		t.Error("a group that has gone has a record")
 	}
 }
@@ -126,7 +126,7 @@ func TestDefeatedCandidates(t *testing.T) {
 		e.setLeader(1, 3, "")
 		passed := ""
 		for a := range strings.FieldsSeq(tc.answers) {
-			passed += e.count(1, 3, a[:1], answers[a[1]])
+			passed += e.countVote(1, 3, a[:1], answers[a[1]])
 		}
 		if passed != tc.passed {
 			t.Errorf("%s: the turn goes to %q, want %q", tc.name, passed, tc.passed)
@@ -155,7 +155,7 @@ func TestTurnIsTaken(t *testing.T) {
 func TestWaitingCandidates(t *testing.T) {
 	var e elections
 	vote := &raft.RequestVoteRequest{}
-	e.ask(1, vote, 1) // before the voters are known
+	e.countVoteRequest(1, vote, 1) // before the voters are known
 	e.setVoters(1, servers("abc"))
 	for i, step := range []struct {
 		cmd   any
@@ -164,7 +164,7 @@ func TestWaitingCandidates(t *testing.T) {
 	}{
 		{vote, -1, false}, {&raft.AppendEntriesRequest{}, 1, false}, {vote, 1, true}, {vote, 1, true}, {vote, -1, true}, {vote, -1, false},
 	} {
-		e.ask(1, step.cmd, step.n)
+		e.countVoteRequest(1, step.cmd, step.n)
 		if _, asked := e.follows(1, ""); asked != step.asked {
 			t.Errorf("step %d: a candidate waits: %t", i, asked)
 		}
@@ -187,13 +187,13 @@ func TestConfirmedIsAQuorum(t *testing.T) {
 			peer := rapid.SampledFrom(append(voters, "x")).Draw(t, "peer")
 			asked, sent := rapid.Uint64Range(1, 3).Draw(t, "asked"), time.Duration(rapid.IntRange(1, 50).Draw(t, "sent"))
 			answered := max(asked, rapid.Uint64Range(1, 3).Draw(t, "answered"))
-			c.record(peer, asked, answered, sent)
+			c.recordAnswer(peer, asked, answered, sent)
 			if asked == term && answered == term {
 				latest[peer] = max(latest[peer], sent)
 			}
 			later[peer] = later[peer] || asked == 3
 		}
-		got := c.confirmed(term, voters, "self")
+		got := c.confirmedAt(term, voters, "self")
 		since := func(at time.Duration) (n int) {
 			for _, v := range voters {
 				if !later[v] && latest[v] >= at {

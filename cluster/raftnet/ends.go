@@ -45,9 +45,9 @@ type Ends struct {
 	Short func(group uint32, peer string, known uint64)
 }
 
-// ends is what this server knows about where the disks of others end, and about its own.
-// mu guards the maps. It is not held while the functions of Ends run, because they take the
-// locks of replicas. All methods but Trust may be called on nil: then ends are not checked.
+// ends tracks how far the logs of other servers are known to go, and whether this server's log is
+// too short. mu guards the maps. It is not held while the functions of Ends run, because they take
+// the locks of replicas. All methods but Trust may be called on nil: then ends are not checked.
 type ends struct {
 	local    Ends
 	refusals *refusals
@@ -108,9 +108,9 @@ func (e *ends) unmatch(group uint32, server string) {
 	}
 }
 
-// had records that a server has all entries of an AppendEntries and those before it,
-// because it has accepted them from this server, or has sent them as a leader.
-func (e *ends) had(group uint32, server string, r *raft.AppendEntriesRequest, sent time.Duration) {
+// recordStored records that a server's log has the entries of an AppendEntries and all before them.
+// The server has either accepted the request from this server, or sent it as a leader.
+func (e *ends) recordStored(group uint32, server string, r *raft.AppendEntriesRequest, sent time.Duration) {
 	if e == nil || isHeartbeat(r) {
 		return
 	}
@@ -130,12 +130,12 @@ func (e *ends) had(group uint32, server string, r *raft.AppendEntriesRequest, se
 	}
 }
 
-// led records what an accepted AppendEntries shows about the leader's own disk.
-func (e *ends) led(group uint32, leader string, cmd, response any) {
+// recordLeaderStored records what an accepted AppendEntries shows about the leader's own disk.
+func (e *ends) recordLeaderStored(group uint32, leader string, cmd, response any) {
 	req, ok := cmd.(*raft.AppendEntriesRequest)
 	resp, ok2 := response.(*raft.AppendEntriesResponse)
 	if ok && ok2 && resp.Success && resp.Term == req.Term {
-		e.had(group, leader, req, math.MaxInt64)
+		e.recordStored(group, leader, req, math.MaxInt64)
 	}
 }
 
@@ -198,8 +198,8 @@ const (
 	knownKey = "shoal-known"
 )
 
-// tell adds the metadata for Ends to the context of a new stream to a server.
-func (e *ends) tell(ctx context.Context, group uint32, to string) context.Context {
+// withMetadata adds the metadata for Ends to the context of a new stream to a server.
+func (e *ends) withMetadata(ctx context.Context, group uint32, to string) context.Context {
 	if e == nil {
 		return ctx
 	}
@@ -207,8 +207,8 @@ func (e *ends) tell(ctx context.Context, group uint32, to string) context.Contex
 		endKey, strconv.FormatUint(e.local.Own(group), 10), knownKey, strconv.FormatUint(e.Known(group, to), 10))
 }
 
-// told returns the value of one of the keys; ok is false if the peer has not sent it.
-func told(ctx context.Context, key string) (index uint64, ok bool) {
+// indexFromMetadata returns the value of one of the keys; ok is false if the peer has not sent it.
+func indexFromMetadata(ctx context.Context, key string) (index uint64, ok bool) {
 	md, _ := metadata.FromIncomingContext(ctx)
 	if v := md.Get(key); len(v) == 1 {
 		index, err := strconv.ParseUint(v[0], 10, 64)
@@ -222,7 +222,7 @@ func (e *ends) check(ctx context.Context, h hello) error {
 	if e == nil {
 		return nil
 	}
-	if known, ok := told(ctx, knownKey); ok && known > e.local.Own(h.group) {
+	if known, ok := indexFromMetadata(ctx, knownKey); ok && known > e.local.Own(h.group) {
 		e.mu.Lock()
 		e.short[h.group] = true
 		e.mu.Unlock()
@@ -232,7 +232,7 @@ func (e *ends) check(ctx context.Context, h hello) error {
 	}
 	// The known index may have risen since the peer read its own end. Then the peer is
 	// refused although nothing is wrong, and it tries again.
-	if end, ok := told(ctx, endKey); ok && end < e.Known(h.group, h.from) {
+	if end, ok := indexFromMetadata(ctx, endKey); ok && end < e.Known(h.group, h.from) {
 		return e.refusals.refuse(slog.LevelInfo, codes.Unavailable, h.from,
 			fmt.Sprintf("the disk of %s ends at %d in group %d, but had more a moment ago: it will try again", h.from, end, h.group))
 	}

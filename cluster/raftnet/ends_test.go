@@ -138,22 +138,22 @@ func TestKnownEnds(t *testing.T) {
 			t.Errorf("%d is known, want %d", got, want)
 		}
 	}
-	m.ends.had(1, "d/1", request(3, 10, 5, 15), Now())
+	m.ends.recordStored(1, "d/1", request(3, 10, 5, 15), Now())
 	if got := m.Known(1, "d/1"); got != 0 {
 		t.Errorf("%d is known of no member", got)
 	}
-	m.ends.had(1, "b/1", request(3, 10, 5, 12), Now())
+	m.ends.recordStored(1, "b/1", request(3, 10, 5, 12), Now())
 	known(12) // 13 to 15 may be lost
 	commit = 14
 	known(14)
 	commit = 40
 	known(15)
-	m.ends.had(1, "b/1", request(3, 8, 1, 15), Now()) // a late one
+	m.ends.recordStored(1, "b/1", request(3, 8, 1, 15), Now()) // a late one
 	known(15)
 	// Entries 16 to 20 are not committed when the lead ends. What the next leader
 	// commits there, others or the same, says nothing of b by itself.
 	commit = 15
-	m.ends.had(1, "b/1", request(3, 15, 5, 15), Now())
+	m.ends.recordStored(1, "b/1", request(3, 15, 5, 15), Now())
 	term, commit = 0, 0
 	known(15)
 	m.Settle(1, func(uint64) uint64 { return 9 }) // others
@@ -161,16 +161,16 @@ func TestKnownEnds(t *testing.T) {
 	m.Settle(1, func(uint64) uint64 { return 3 }) // the same
 	known(20)
 	// As a follower: the leader's disk has what it says is committed.
-	m.ends.led(1, "b/1", request(5, 20, 3, 22), &raft.AppendEntriesResponse{Term: 5, Success: true})
+	m.ends.recordLeaderStored(1, "b/1", request(5, 20, 3, 22), &raft.AppendEntriesResponse{Term: 5, Success: true})
 	known(22)
-	m.ends.led(1, "b/1", request(4, 50, 3, 53), &raft.AppendEntriesResponse{Term: 5})
+	m.ends.recordLeaderStored(1, "b/1", request(4, 50, 3, 53), &raft.AppendEntriesResponse{Term: 5})
 	known(22)
 	m.ends.unmatch(1, "b/1")
 	known(0)
-	m.ends.had(1, "b/1", request(5, 20, 3, 22), Now()-1e9) // asked before it was a member anew
+	m.ends.recordStored(1, "b/1", request(5, 20, 3, 22), Now()-1e9) // asked before it was a member anew
 	known(0)
 	// All that stay members are remembered.
-	m.ends.had(1, "b/1", request(5, 20, 3, 22), Now()+1)
+	m.ends.recordStored(1, "b/1", request(5, 20, 3, 22), Now()+1)
 	m.Members(1, []raft.Server{{ID: "b/1"}})
 	known(22)
 	m.Members(1, []raft.Server{{ID: "c/1"}})

@@ -37,10 +37,9 @@ func newIdentity(self string, clusterID func() string, log *slog.Logger) *identi
 var ErrMuted = errors.New("this node is silent")
 
 // Mute stops all requests of this node, in every group, and refuses those of other nodes;
-// with on false it ends that. It is for a node that cannot do its work as a replica, while
-// its raft instances cannot say so: a leader that cannot commit must not keep its
-// followers. To raft it looks like lost messages. Only TimeoutNow is still sent, because it
-// makes another replica take over.
+// with on false it ends that. Use it when the node cannot work as a replica and its raft instances
+// cannot say so: a leader that cannot commit must not keep its followers. To raft it looks like
+// lost messages. Only TimeoutNow is still sent, because it makes another replica take over.
 func (i *identity) Mute(on bool) { i.muted.Store(on) }
 
 // Muted returns the last argument of Mute.
@@ -49,8 +48,8 @@ func (i *identity) Muted() bool { return i.muted.Load() }
 // ErrShort is the error of requests while this disk takes no part in a group: see Ends.
 var ErrShort = errors.New("this disk lacks entries of the group that it is known to have had")
 
-// silence returns why this node takes no part in a group at the moment, nil if it does.
-func (i *identity) silence(group uint32) error {
+// checkActive returns an error if this node takes no part in a group at the moment.
+func (i *identity) checkActive(group uint32) error {
 	switch {
 	case i.muted.Load():
 		return ErrMuted
@@ -66,9 +65,9 @@ func (i *identity) hello(to string, group uint32) hello {
 	return hello{cluster: i.clusterID(), from: i.self, to: to, group: group, boot: boot, known: known}
 }
 
-// welcome receives the hello of a stream. It refuses streams from other clusters and those
+// acceptHello receives the hello of a stream. It refuses streams from other clusters and those
 // for other disks.
-func (i *identity) welcome(s grpc.ServerStream) (hello, error) {
+func (i *identity) acceptHello(s grpc.ServerStream) (hello, error) {
 	var first Raw
 	if err := s.RecvMsg(&first); err != nil {
 		return hello{}, err

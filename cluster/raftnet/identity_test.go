@@ -63,19 +63,19 @@ func TestWelcome(t *testing.T) {
 		if tc.ends != "" {
 			ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(endKey, tc.ends, knownKey, tc.knows))
 		}
-		got, err := i.welcome(&greeting{ctx: ctx, data: h.encode().pieces.Materialize()})
+		got, err := i.acceptHello(&greeting{ctx: ctx, data: h.encode().pieces.Materialize()})
 		if status.Code(err) != tc.code || err != nil && !strings.Contains(err.Error(), tc.says) || err == nil && got != h {
 			t.Errorf("%s: %+v, %v; want %v, %s", tc.name, got, err, tc.code, tc.says)
 		}
-		if isShort := i.silence(2) != nil; isShort != (tc.says == "this disk had") || isShort != (short == 2) {
+		if isShort := i.checkActive(2) != nil; isShort != (tc.says == "this disk had") || isShort != (short == 2) {
 			t.Errorf("%s: this server takes no part in the group: %t", tc.name, isShort)
 		}
-		if i.ends.Trust(2); i.silence(2) != nil {
+		if i.ends.Trust(2); i.checkActive(2) != nil {
 			t.Errorf("%s: trusted, and still silent", tc.name)
 		}
 	}
 	i := newIdentity("a/1", func() string { return "c" }, slog.New(slog.DiscardHandler))
-	if _, err := i.welcome(&greeting{ctx: t.Context(), data: []byte("GET /")}); status.Code(err) != codes.InvalidArgument {
+	if _, err := i.acceptHello(&greeting{ctx: t.Context(), data: []byte("GET /")}); status.Code(err) != codes.InvalidArgument {
 		t.Errorf("somebody who does not speak the protocol: %v", err)
 	}
 }

@@ -18,9 +18,9 @@ const (
 	// snapshotChunkBytes is large compared with the cost of a frame (1 µs), but small
 	// enough not to delay other streams of the connection.
 	snapshotChunkBytes = 256 << 10
-	// referenceBytes is the length from which data is not copied into a frame but
+	// minZeroCopyBytes is the length from which data is not copied into a frame but
 	// referenced. For shorter data a copy is cheaper than one more buffer.
-	referenceBytes = 1 << 10
+	minZeroCopyBytes = 1 << 10
 	// Buffers of 1 << minBufferBits to 1 << maxBufferBits bytes are used again. gRPC takes no
 	// buffers from a pool for less, and few messages are larger.
 	minBufferBits = 10
@@ -28,9 +28,9 @@ const (
 	// pipelineDepth is how many AppendEntries of a pipeline may be unanswered. In deeper
 	// pipelines each request has fewer entries, so nothing is gained.
 	pipelineDepth = 2
-	// idleStreams is how many idle streams are kept for each (peer, Class): one for
+	// maxIdleStreams is how many idle streams are kept for each (peer, Class): one for
 	// heartbeats and one for votes.
-	idleStreams = 2
+	maxIdleStreams = 2
 	// maxRefusalsLogged limits how many refusals are remembered, so that each is logged
 	// only once.
 	maxRefusalsLogged = 1024
@@ -43,23 +43,23 @@ const (
 	// timeouts, and one more for a split vote.
 	abstainTime = 3 * time.Second
 	// When a leader's process has ended, the remaining voters start elections in turn, one
-	// every standEvery. Of five voters, any of the other four may be the only one that can win, so
-	// candidates is four. A candidate asks
-	// for votes only after an fsync. If the next one stood by then, votes would split, which
-	// costs an election timeout, far more than this pause.
-	standEvery = 300 * time.Millisecond
-	candidates = 4
-	// voteTick is how often a server whose turn it is looks whether it has voted for another.
-	voteTick = 5 * time.Millisecond
-	// A port that may be about to close is tried portCloses times, every portClosesIn.
-	portCloses   = 5
-	portClosesIn = 20 * time.Millisecond
+	// every candidacyInterval. With five voters, any of the remaining four may be the only one that can win,
+	// so maxCandidates is four. A candidate asks for votes only after an fsync. If the next one stood
+	// by then, votes would split, which costs an election timeout, far more than this pause.
+	candidacyInterval = 300 * time.Millisecond
+	maxCandidates     = 4
+	// votePollInterval is how often a server whose turn has come checks whether it has voted for
+	// another candidate.
+	votePollInterval = 5 * time.Millisecond
+	// A port that may be about to close is tried portCheckTries times, every portCheckInterval.
+	portCheckTries    = 5
+	portCheckInterval = 20 * time.Millisecond
 	// appendTimeout is long enough for a follower's disk to stall for some seconds.
 	appendTimeout = 10 * time.Second
 	// chunkTimeout is how long a snapshot transfer may make no progress.
 	chunkTimeout = 30 * time.Second
-	// restTime limits how long raft is not told that a follower is away.
-	restTime = 2 * time.Minute
+	// maxFailureDelay limits how long a failed request to a follower is hidden from raft.
+	maxFailureDelay = 2 * time.Minute
 	// installTimeout is how long a receiver may take to install a whole snapshot after its
 	// last byte. If the peer dies, the connection notices.
 	installTimeout = 10 * time.Minute
@@ -81,5 +81,5 @@ const (
 	serverPingEvery = 5 * time.Second
 )
 
-// strangerTimeout is how long a new connection may take until its sender has shown that it is a node.
-const strangerTimeout = 10 * time.Second
+// handshakeTimeout is how long a new connection may take to prove that it comes from a node.
+const handshakeTimeout = 10 * time.Second

@@ -25,16 +25,15 @@ var (
 // Mux receives requests for all groups of this node, and makes their Transports. It is safe
 // for concurrent use.
 //
-// It owns the list of open groups, which mu guards. Two parts implement the rest of its
-// methods: identity those that concern this server and what is known of disks, elections
-// those that concern the leaders of groups.
+// It owns the list of open groups, which mu guards. Two parts implement its other methods: identity
+// (this server, and what is known of disks) and elections (the leaders of groups).
 type Mux struct {
 	*identity
 	elections
 	pool *Pool
 	log  *slog.Logger
-	// shortest is the time between heartbeats that the most impatient node needs, 0 if unknown.
-	shortest atomic.Int64
+	// shortestBeat is the shortest heartbeat interval that any node needs, 0 if unknown.
+	shortestBeat atomic.Int64
 
 	mu     sync.RWMutex
 	groups map[uint32]*Transport
@@ -47,7 +46,7 @@ type Mux struct {
 // caller must close the pool.
 func NewMux(self string, clusterID func() string, pool *Pool, srv grpc.ServiceRegistrar, log *slog.Logger) *Mux {
 	m := &Mux{
-		identity: newIdentity(self, clusterID, log), elections: elections{missing: make(map[string]bool)},
+		identity: newIdentity(self, clusterID, log), elections: elections{handling: make(map[string]bool)},
 		pool: pool, log: log, groups: make(map[uint32]*Transport),
 	}
 	calls, snapshot := callsMethod, snapshotMethod
@@ -102,8 +101,8 @@ func (m *Mux) lookup(group uint32) *Transport {
 	return m.groups[group]
 }
 
-// open returns the Transports of those groups that are open.
-func (m *Mux) open(groups []uint32) (open []*Transport) {
+// transportsOf returns the Transports of those groups that are open.
+func (m *Mux) transportsOf(groups []uint32) (open []*Transport) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, id := range groups {
@@ -131,12 +130,12 @@ func (m *Mux) remove(t *Transport) {
 
 // SetShortest sets the shortest election timeout of all nodes. Leaders on this node send heartbeats
 // often enough for it.
-func (m *Mux) SetShortest(timeout time.Duration) { m.shortest.Store(int64(beatOf(timeout))) }
+func (m *Mux) SetShortest(timeout time.Duration) { m.shortestBeat.Store(int64(beatOf(timeout))) }
 
 // serveCalls serves one stream of requests. It looks up the group for each request, so that
 // the group can be closed and opened again while the stream exists.
 func (m *Mux) serveCalls(_ any, s grpc.ServerStream) error {
-	h, err := m.welcome(s)
+	h, err := m.acceptHello(s)
 	if err != nil {
 		return err
 	}
@@ -146,25 +145,25 @@ func (m *Mux) serveCalls(_ any, s grpc.ServerStream) error {
 			return nil
 		} else if err != nil {
 			if s.Context().Err() != nil {
-				m.missed(h.from)
+				m.handleBrokenStream(h.from)
 			}
 			return err
 		}
 		a := raft.RPCResponse{Error: errNotOpen}
 		if t := m.lookup(h.group); t != nil && kind != KindSnapshot {
-			if a, ok := answer(m, t, h.from, cmd); ok {
+			if a, ok := answerElectionSignal(m, t, h.from, cmd); ok {
 				if err := s.SendMsg(encodeAnswer(kind, a)); err != nil {
 					return err
 				}
 				continue
 			}
-			m.elections.ask(h.group, cmd, 1)
+			m.elections.countVoteRequest(h.group, cmd, 1)
 			if a, err = t.serve(s.Context(), kind, cmd, nil); err != nil {
 				a = raft.RPCResponse{Error: err}
 			}
-			m.ends.led(h.group, h.from, cmd, a.Response)
-			m.elections.follow(h.group, h.from, cmd, a.Response)
-			m.elections.ask(h.group, cmd, -1)
+			m.ends.recordLeaderStored(h.group, h.from, cmd, a.Response)
+			m.elections.recordAnswer(h.group, h.from, cmd, a.Response)
+			m.elections.countVoteRequest(h.group, cmd, -1)
 		}
 		if err := s.SendMsg(encodeAnswer(kind, a)); err != nil {
 			return err

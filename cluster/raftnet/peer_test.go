@@ -370,7 +370,7 @@ func TestNoticesWait(t *testing.T) {
 		t.Helper()
 		p.sending.Lock()
 		defer p.sending.Unlock()
-		if (p.late != nil) != want {
+		if (p.deferred != nil) != want {
 			t.Fatalf("a request waits: %v, want %v", !want, want)
 		}
 	}

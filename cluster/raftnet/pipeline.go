@@ -52,17 +52,17 @@ type pipeline struct {
 	ended  bool
 
 	sending sync.Mutex // held while requests are sent
-	// late is a request without entries, which tells the peer the commit index. It waits for the next
-	// request, or for the next beat: see awaitBeat. It is only one: two would take all slots, and new
-	// entries and a transfer of the leadership would have to wait, too.
-	late *frame
+	// deferred is a request without entries, which tells the peer the commit index. It is sent with
+	// the next request, or on the next beat: see awaitBeat. Only one request is deferred: two would
+	// take all slots, and delay new entries and leadership transfers.
+	deferred *frame
 }
 
 // AppendEntries implements raft.AppendPipeline. It blocks while pipelineDepth requests are
-// unanswered. It may shorten args.Entries: see bound.
+// unanswered. It may shorten args.Entries: see limitEntries.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	wanted := len(args.Entries)
-	bound(args)
+	limitEntries(args)
 	select {
 	case p.slots <- struct{}{}:
 	case <-p.s.ctx.Done():
@@ -77,7 +77,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if !p.push(f) {
 		return nil, raft.ErrPipelineShutdown
 	}
-	err := p.s.pass(KindAppend, false)
+	err := p.s.checkMessage(KindAppend, false)
 	if err == nil {
 		err = p.send(req, len(args.Entries) == 0)
 	}
@@ -95,14 +95,14 @@ var errBehind = errors.New("the follower is too far behind for a pipeline")
 
 // isBehind reports whether the follower lacks more than this request and the next can carry. wanted is
 // how many entries raft had put into the request. If the request has waited for its slot, raft has
-// a signal of the entries that came meanwhile, and goes on at once.
+// already been signalled for the entries that came meanwhile, and continues at once.
 func (p *pipeline) isBehind(args *raft.AppendEntriesRequest, wanted int) bool {
 	log := p.t.ownLog.Load()
 	if log == nil {
 		return false
 	}
 	end := args.PrevLogEntry + uint64(len(args.Entries))
-	// One that does not fit is no reason: a group has two entries under way, and both may be huge.
+	// One entry that does not fit is normal: a group has two entries in flight, and both may be huge.
 	return wanted-len(args.Entries) > 1 || wanted >= log.perRequest || log.lastIndex() >= end+uint64(log.perRequest)
 }
 
@@ -118,16 +118,17 @@ func (t *Transport) SetLog(lastIndex func() uint64, perRequest int) {
 	t.ownLog.Store(&ownLog{lastIndex, perRequest})
 }
 
-// send sends a request, after the one that is late. mayWait: it may be late itself.
+// send sends the deferred request, if there is one, and then req. With mayWait, req may be deferred
+// instead.
 func (p *pipeline) send(req *frame, mayWait bool) error {
 	p.sending.Lock()
 	defer p.sending.Unlock()
-	if beat := p.t.interval(); mayWait && beat > 0 && p.late == nil {
-		p.late = req
+	if beat := p.t.beatInterval(); mayWait && beat > 0 && p.deferred == nil {
+		p.deferred = req
 		time.AfterFunc(beat-task.SinceBeat(beat), p.onBeat)
 		return nil
 	}
-	if err := p.sendLate(); err != nil {
+	if err := p.sendDeferred(); err != nil {
 		return err
 	}
 	return p.s.SendMsg(req)
@@ -136,20 +137,20 @@ func (p *pipeline) send(req *frame, mayWait bool) error {
 func (p *pipeline) onBeat() {
 	p.sending.Lock()
 	defer p.sending.Unlock()
-	if p.sendLate() != nil {
+	if p.sendDeferred() != nil {
 		p.s.cancel()
 	}
 }
 
-// sendLate sends the request that is late, if there is one. Called with sending held. It does not use
+// sendDeferred sends the deferred request, if there is one. Called with sending held. It does not use
 // stream.send: if the peer has ended the stream, run must receive the reason, and may be receiving right
 // now.
-func (p *pipeline) sendLate() error {
-	late := p.late
+func (p *pipeline) sendDeferred() error {
+	late := p.deferred
 	if late == nil {
 		return nil
 	}
-	p.late = nil
+	p.deferred = nil
 	return p.s.SendMsg(late)
 }
 
@@ -181,9 +182,9 @@ func (p *pipeline) run() {
 		err := p.s.receive(KindAppend, f.resp)
 		timer.Stop()
 		if err == nil {
-			p.t.confirmations.record(p.s.to, f.args.Term, f.resp.Term, f.sent)
+			p.t.confirmations.recordAnswer(p.s.to, f.args.Term, f.resp.Term, f.sent)
 			if f.resp.Success {
-				p.t.appended(p.s.to, f.args, f.sent)
+				p.t.recordAppended(p.s.to, f.args, f.sent)
 			}
 		}
 		<-p.slots

@@ -53,9 +53,9 @@ type PoolConfig struct {
 	// them. A host may be a DNS name, which is resolved at each dial. Resolve is called at
 	// each dial and each Conn, so it must be fast, and safe for concurrent use.
 	Resolve func(node string) (hostports []string, err error)
-	// Heard, if not nil, returns the "ip:port" from which a node has been heard that says that it is at
-	// hostport. They are tried if hostport's host is not found there. It must be fast, and safe for
-	// concurrent use.
+	// Heard, if not nil, returns the "ip:port" addresses at which gossip has heard a node that
+	// announces hostport. They are tried if hostport's host is not found there. It must be fast, and
+	// safe for concurrent use.
 	Heard func(node, hostport string) []string
 	// Credentials, if not nil, secure the connections. The connections passed to them know
 	// their host: see trust.Hosted.
@@ -128,7 +128,7 @@ func (p *Pool) conn(key connKey, hostports []string, resolveErr error) (cc *grpc
 		return nil, nil, ErrClosed
 	}
 	if old := p.conns[key]; old != nil {
-		dialled := old.dialer.dialled()
+		dialled := old.dialer.lastAddress()
 		if resolveErr != nil || dialled == "" || slices.Contains(hostports, dialled) {
 			return old.ClientConn, nil, nil
 		}
@@ -147,8 +147,9 @@ func (p *Pool) conn(key connKey, hostports []string, resolveErr error) (cc *grpc
 	return c.ClientConn, stale, nil
 }
 
-// Redial ends gRPC's pause between two dials, if there is one: the next call dials at once. (The method
-// of gRPC for this reads a map that others may be changing.)
+// Redial ends gRPC's reconnect backoff, if there is one, so that the next call dials at once. It
+// replaces the connection, because gRPC's own method for this reads a map that others may be
+// changing.
 func (p *Pool) Redial(node string, class Class) {
 	key := connKey{node, class}
 	p.mu.Lock()
@@ -181,7 +182,7 @@ func (p *Pool) drop(node string, classes ...Class) {
 	p.mu.Unlock()
 	for _, c := range old {
 		if socket := c.dialer.conn.Load(); socket != nil {
-			socket.Close() // or gRPC waits for seconds to say goodbye on a link that takes no bytes
+			socket.Close() // or gRPC's graceful close waits for seconds on a dead link
 		}
 		c.Close()
 	}

@@ -35,7 +35,7 @@ func TestConfirmedByAQuorum(t *testing.T) {
 			}
 			h.term = h.asked + uint64(rapid.IntRange(0, 5).Draw(t, "later")/5)
 			others = others || h.asked != term || h.term != term
-			c.record(h.peer, h.asked, h.term, h.sent)
+			c.recordAnswer(h.peer, h.asked, h.term, h.sent)
 			all = append(all, h)
 		}
 		answered := func(at time.Duration) (n int) {
@@ -50,14 +50,14 @@ func TestConfirmedByAQuorum(t *testing.T) {
 			}
 			return n
 		}
-		quorum, got := len(voters)/2+1, c.confirmed(term, voters, self)
+		quorum, got := len(voters)/2+1, c.confirmedAt(term, voters, self)
 		if got > 0 && answered(got) < quorum {
 			t.Fatalf("confirmed at %d by %d of %d voters: %+v", got, answered(got), len(voters), all)
 		}
 		if next := got + 1; !others && next < 10 && answered(next) >= quorum {
 			t.Fatalf("confirmed at %d, although %d of %d voters have answered later requests: %+v", got, answered(next), len(voters), all)
 		}
-		if c.confirmed(term, nil, self) != 0 {
+		if c.confirmedAt(term, nil, self) != 0 {
 			t.Fatal("confirmed by nobody")
 		}
 	})
@@ -85,12 +85,12 @@ func TestProgress(t *testing.T) {
 					want = max(want, index)
 				}
 			}
-			c.match("b", asked, index, sent)
+			c.recordMatch("b", asked, index, sent)
 		}
 		if got, silent := c.Progress(term, "b"); got != want || silent != math.MaxInt64 {
 			t.Fatalf("the log agrees up to %d, want %d; silent for %v", got, want, silent)
 		}
-		c.record("b", term, term, Now()-time.Minute)
+		c.recordAnswer("b", term, term, Now()-time.Minute)
 		if _, silent := c.Progress(term, "b"); silent < time.Minute || silent > time.Hour {
 			t.Fatalf("silent for %v, and a minute has passed", silent)
 		}

@@ -22,14 +22,14 @@ type receiver struct {
 	installs atomic.Int32 // how many snapshots of leaders are being served
 	// heartbeat is raft's handler for the fast path.
 	heartbeat atomic.Pointer[func(raft.RPC)]
-	// withholds is the argument of WithholdVotes.
-	withholds atomic.Pointer[func() bool]
+	// withholdsVotes is the argument of WithholdVotes.
+	withholdsVotes atomic.Pointer[func() bool]
 }
 
 var errNoVote = errors.New("this server has deleted its replica of the group, and does not vote until it has caught up")
 
 // WithholdVotes refuses the requests for votes and pre-votes as long as while returns true.
-func (r *receiver) WithholdVotes(while func() bool) { r.withholds.Store(&while) }
+func (r *receiver) WithholdVotes(while func() bool) { r.withholdsVotes.Store(&while) }
 
 // Consumer implements raft.Transport.
 func (r *receiver) Consumer() <-chan raft.RPC { return r.consumer }
@@ -50,10 +50,10 @@ func (r *receiver) Installing() bool { return r.installs.Load() > 0 }
 // serve passes a request to raft and waits for its answer. It returns an error if ctx is
 // done or the Transport is closed before raft has answered.
 func (r *receiver) serve(ctx context.Context, kind Kind, cmd any, data io.Reader) (raft.RPCResponse, error) {
-	if err := r.identity.silence(r.group); err != nil {
+	if err := r.identity.checkActive(r.group); err != nil {
 		return raft.RPCResponse{}, err
 	}
-	if while := r.withholds.Load(); while != nil && (kind == KindVote || kind == KindPreVote) && (*while)() {
+	if while := r.withholdsVotes.Load(); while != nil && (kind == KindVote || kind == KindPreVote) && (*while)() {
 		return raft.RPCResponse{}, errNoVote
 	}
 	if kind == KindSnapshot {
@@ -93,14 +93,14 @@ func (r *receiver) serve(ctx context.Context, kind Kind, cmd any, data io.Reader
 			return raft.RPCResponse{}, errNotOpen
 		}
 	}
-	r.role.settle(cmd, a.Response, candidacies)
+	r.role.recordFollower(cmd, a.Response, candidacies)
 	return a, nil
 }
 
 // fastPath returns raft's heartbeat handler if the request may use it (see the package
-// comment), and the number of candidacies for role.settle.
+// comment), and the number of candidacies for role.recordFollower.
 func (r *receiver) fastPath(kind Kind, cmd any) (func(raft.RPC), uint64) {
-	settled, candidacies := r.role.settledTerm()
+	settled, candidacies := r.role.lastAcceptedTerm()
 	if kind == KindHeartbeat && cmd.(*raft.AppendEntriesRequest).Term == settled {
 		if handle := r.heartbeat.Load(); handle != nil {
 			return *handle, candidacies
@@ -109,9 +109,9 @@ func (r *receiver) fastPath(kind Kind, cmd any) (func(raft.RPC), uint64) {
 	return nil, candidacies
 }
 
-// stand makes raft start an election, in the way of a leader that hands over its
-// leadership.
-func (r *receiver) stand(ctx context.Context) {
+// startElection makes raft start an election. It sends raft a TimeoutNow, as a leader does when it
+// transfers its leadership.
+func (r *receiver) startElection(ctx context.Context) {
 	self := []byte(r.identity.self)
 	now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}}
 	if _, err := r.serve(ctx, KindTimeoutNow, now, nil); err != nil {

@@ -39,7 +39,7 @@ func encodeAppend(r *raft.AppendEntriesRequest) *frame {
 	size := 64 + len(r.ID) + len(r.Addr) + len(r.Leader)
 	for _, e := range r.Entries {
 		size += entryOverhead + len(e.Extensions)
-		if len(e.Data) < referenceBytes {
+		if len(e.Data) < minZeroCopyBytes {
 			size += len(e.Data)
 		}
 	}
@@ -104,10 +104,10 @@ func parseAppend(p *parser) *raft.AppendEntriesRequest {
 	return r
 }
 
-// bound shortens r's entries to maxAppendBytes, but leaves at least one. That is allowed,
+// limitEntries shortens r's entries to maxAppendBytes, but leaves at least one. That is allowed,
 // because a request may always carry fewer entries (Raft §5.3): raft reads from r what was
 // sent, and continues after it.
-func bound(r *raft.AppendEntriesRequest) {
+func limitEntries(r *raft.AppendEntriesRequest) {
 	size := 0
 	for i, e := range r.Entries {
 		size += entryOverhead + len(e.Data) + len(e.Extensions)

@@ -14,30 +14,30 @@ import (
 // because each answered AppendEntries changes several of them.
 type role struct {
 	mu sync.Mutex
-	// settled is the term of the last request that raft's main loop has answered since this
+	// acceptedTerm is the term of the last request that raft's main loop has answered since this
 	// server was last a candidate. candidacies counts how often it was one.
-	settled     uint64
-	candidacies uint64
-	// leads: this server was elected, and no other one since.
+	acceptedTerm uint64
+	candidacies  uint64
+	// leads is set if this server was elected, and no other server since.
 	leads bool
-	// leaderless is when this server first became a candidate since the group last had a
+	// leaderlessSince is when this server first became a candidate since the group last had a
 	// leader; 0 if it has not.
-	leaderless time.Duration
-	// resting has a channel for each peer that rest waits for. It is closed when the peer
+	leaderlessSince time.Duration
+	// awaitedPeers has a channel for each peer that awaitPeer waits for. It is closed when the peer
 	// answers a heartbeat, and when this server does not lead any more.
-	resting map[raft.ServerAddress]chan struct{}
+	awaitedPeers map[raft.ServerAddress]chan struct{}
 }
 
-// settledTerm returns settled, and the number of candidacies for settle.
-func (r *role) settledTerm() (settled, candidacies uint64) {
+// lastAcceptedTerm returns acceptedTerm, and the number of candidacies for recordFollower.
+func (r *role) lastAcceptedTerm() (settled, candidacies uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.settled, r.candidacies
+	return r.acceptedTerm, r.candidacies
 }
 
-// settle records that raft has accepted the term of an AppendEntries. candidacies is their
+// recordFollower records that raft has accepted the term of an AppendEntries. candidacies is their
 // number before raft received the request: a candidacy since then may have set a later term.
-func (r *role) settle(cmd, response any, candidacies uint64) {
+func (r *role) recordFollower(cmd, response any, candidacies uint64) {
 	req, ok := cmd.(*raft.AppendEntriesRequest)
 	resp, ok2 := response.(*raft.AppendEntriesResponse)
 	if !ok || !ok2 || req.Term != resp.Term {
@@ -46,16 +46,16 @@ func (r *role) settle(cmd, response any, candidacies uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.wakeAll()
-	r.leads, r.leaderless = false, 0
+	r.leads, r.leaderlessSince = false, 0
 	if r.candidacies == candidacies {
-		r.settled = req.Term
+		r.acceptedTerm = req.Term
 	}
 }
 
-// heardLeader records that the group has a leader: this server.
-func (r *role) heardLeader() {
+// recordLeader records that this server leads the group.
+func (r *role) recordLeader() {
 	r.mu.Lock()
-	r.leads, r.leaderless = true, 0
+	r.leads, r.leaderlessSince = true, 0
 	r.mu.Unlock()
 }
 
@@ -65,18 +65,18 @@ func (r *role) isLeader() bool {
 	return r.leads
 }
 
-// unsettle records that this server is a candidate. It returns how long the server has been
+// recordCandidate records that this server is a candidate. It returns how long the server has been
 // without a leader.
-func (r *role) unsettle() time.Duration {
+func (r *role) recordCandidate() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.leads, r.settled = false, 0
+	r.leads, r.acceptedTerm = false, 0
 	r.candidacies++
 	r.wakeAll()
-	if r.leaderless == 0 {
-		r.leaderless = Now()
+	if r.leaderlessSince == 0 {
+		r.leaderlessSince = Now()
 	}
-	return Now() - r.leaderless
+	return Now() - r.leaderlessSince
 }
 
 // After each failure raft waits twice as long before it sends entries to a follower again,
@@ -86,18 +86,18 @@ func (r *role) unsettle() time.Duration {
 // next answers a heartbeat. Raft sends heartbeats separately, and pauses between them for
 // at most half a heartbeat timeout.
 
-// rest blocks until a peer answers again, this server has lost its leadership, restTime has
-// passed, or ctx is done. It is limited because raft does not notice a change of
-// configuration meanwhile. It reports whether one of the first two was the reason.
-func (r *role) rest(ctx context.Context, to raft.ServerAddress) (woken bool) {
+// awaitPeer blocks until a peer answers again, this server has lost its leadership, maxFailureDelay has
+// passed, or ctx is done. The wait is limited because raft does not notice a change of
+// configuration meanwhile. woken is false after the timeout, or if ctx is done.
+func (r *role) awaitPeer(ctx context.Context, to raft.ServerAddress) (woken bool) {
 	r.mu.Lock()
-	wake := r.resting[to]
+	wake := r.awaitedPeers[to]
 	if wake == nil {
 		wake = make(chan struct{})
-		r.resting[to] = wake
+		r.awaitedPeers[to] = wake
 	}
 	r.mu.Unlock()
-	timer := time.NewTimer(restTime)
+	timer := time.NewTimer(maxFailureDelay)
 	defer timer.Stop()
 	select {
 	case <-wake:
@@ -108,20 +108,20 @@ func (r *role) rest(ctx context.Context, to raft.ServerAddress) (woken bool) {
 	return false
 }
 
-// wake ends rest for a peer that has answered.
+// wake ends awaitPeer for a peer that has answered.
 func (r *role) wake(to raft.ServerAddress) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if wake := r.resting[to]; wake != nil {
+	if wake := r.awaitedPeers[to]; wake != nil {
 		close(wake)
-		delete(r.resting, to)
+		delete(r.awaitedPeers, to)
 	}
 }
 
-// wakeAll ends rest for all peers, because this server does not lead any more. mu is held.
+// wakeAll ends awaitPeer for all peers, because this server does not lead any more. mu is held.
 func (r *role) wakeAll() {
-	for to, wake := range r.resting {
+	for to, wake := range r.awaitedPeers {
 		close(wake)
-		delete(r.resting, to)
+		delete(r.awaitedPeers, to)
 	}
 }

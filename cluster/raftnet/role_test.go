@@ -18,7 +18,7 @@ func TestFailureWaitsForThePeer(t *testing.T) {
 			l.isolate(false, b.self, a.self)
 			await(t, "a heartbeat", func() bool { return heartbeat(a, b.self, 1) == nil })
 		},
-		"this server is a candidate": func() { tr.role.unsettle() },
+		"this server is a candidate": func() { tr.role.recordCandidate() },
 	} {
 		l.isolate(true, b.self, a.self)
 		told := make(chan error, 1)
@@ -29,7 +29,7 @@ func TestFailureWaitsForThePeer(t *testing.T) {
 		await(t, "the failure", func() bool {
 			tr.role.mu.Lock()
 			defer tr.role.mu.Unlock()
-			return len(tr.role.resting) == 1
+			return len(tr.role.awaitedPeers) == 1
 		})
 		if heartbeat(a, b.self, 1) == nil {
 			t.Fatal("the link is cut, and a heartbeat is answered")

@@ -17,7 +17,7 @@ func ServerOptions(node string, cluster func() string, c credentials.TransportCr
 		experimental.BufferPool(messageBuffers),
 		grpc.InitialWindowSize(streamWindowBytes),
 		grpc.InitialConnWindowSize(connWindowBytes),
-		grpc.ConnectionTimeout(strangerTimeout),
+		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.MaxRecvMsgSize(maxMessageBytes),
 		grpc.MaxSendMsgSize(maxMessageBytes),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: serverPingEvery, Timeout: pingTimeout}),

@@ -19,9 +19,9 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args
 	defer func() {
 		if err != nil {
 			if c, ok := data.(io.Closer); ok {
-				c.Close() // before rest, because an open copy prevents the log from being trimmed
+				c.Close() // before delayFailure, because an open copy prevents the log from being trimmed
 			}
-			t.rest(to)
+			t.delayFailure(to)
 		}
 	}()
 	s := newStream(t.core, to, Append)
@@ -31,7 +31,7 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args
 	if err := s.open(&snapshotMethod); err != nil {
 		return fmt.Errorf("install snapshot on %s: %w", to, err)
 	}
-	if err := s.pass(KindSnapshot, false); err != nil {
+	if err := s.checkMessage(KindSnapshot, false); err != nil {
 		return fmt.Errorf("install snapshot on %s: %w", to, err)
 	}
 	if err := s.sendSnapshot(encodeSnapshot(args), io.LimitReader(data, args.Size), timer); err != nil {
@@ -47,8 +47,9 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args
 // sendSnapshot sends the request and the data. It returns nil if the receiver ends the
 // stream early: the answer then has the reason.
 //
-// The first byte comes when the state file was copied, which may take minutes. That is no lack of
-// progress, and the receiver's raft, which does nothing else from the request on, need not wait for it.
+// The first byte is available only after the state file was copied, which may take minutes. That
+// time does not count as a lack of progress. The request is sent afterwards, because the receiver's
+// raft does nothing else once it has the request.
 func (s *stream) sendSnapshot(req *frame, data io.Reader, timer *time.Timer) error {
 	timer.Stop()
 	begin := make([]byte, 1)
@@ -86,7 +87,7 @@ func (s *stream) sendSnapshot(req *frame, data io.Reader, timer *time.Timer) err
 // serveSnapshot serves one InstallSnapshot. Raft's main loop reads the chunks through a
 // pipe.
 func (m *Mux) serveSnapshot(_ any, s grpc.ServerStream) error {
-	h, err := m.welcome(s)
+	h, err := m.acceptHello(s)
 	if err != nil {
 		return err
 	}

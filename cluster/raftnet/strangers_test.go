@@ -29,7 +29,7 @@ func TestSilentStranger(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetReadDeadline(time.Now().Add(strangerTimeout + time.Minute))
+	c.SetReadDeadline(time.Now().Add(handshakeTimeout + time.Minute))
 	for b := make([]byte, 100); err == nil; { // the server's settings may come first
 		_, err = c.Read(b)
 	}

@@ -42,7 +42,7 @@ func (s *stream) open(method *grpc.StreamDesc) error {
 	if err != nil {
 		return err
 	}
-	ctx := s.identity.ends.tell(s.ctx, s.group, string(s.to))
+	ctx := s.identity.ends.withMetadata(s.ctx, s.group, string(s.to))
 	s.ClientStream, err = conn.NewStream(ctx, method, "/"+serviceName+"/"+method.StreamName)
 	if err != nil {
 		return err
@@ -63,11 +63,11 @@ func (s *stream) send(f *frame) error {
 	return err
 }
 
-// pass returns an error for requests if this node must be silent (see Mute). Then it lets
+// checkMessage returns an error for requests if this node must be silent (see Mute). Then it lets
 // the Fault, if there is one, hold or drop the message.
-func (s *stream) pass(kind Kind, answer bool) error {
+func (s *stream) checkMessage(kind Kind, answer bool) error {
 	if !answer && kind != KindTimeoutNow {
-		if err := s.identity.silence(s.group); err != nil {
+		if err := s.identity.checkActive(s.group); err != nil {
 			return err
 		}
 	}
@@ -91,7 +91,7 @@ func (s *stream) exchange(kind Kind, req *frame, resp any) (sent time.Duration, 
 		}
 	}
 	sent = Now()
-	if err := s.pass(kind, false); err != nil {
+	if err := s.checkMessage(kind, false); err != nil {
 		return sent, err
 	}
 	if err := s.send(req); err != nil {
@@ -106,7 +106,7 @@ func (s *stream) receive(kind Kind, resp any) error {
 	if err := s.RecvMsg(&answer); err != nil {
 		return err
 	}
-	if err := s.pass(kind, true); err != nil {
+	if err := s.checkMessage(kind, true); err != nil {
 		return err
 	}
 	return parseAnswer(answer.Data, kind, resp)
@@ -144,7 +144,7 @@ func (p *streams) acquire(to raft.ServerAddress, class Class) (s *stream, reused
 func (p *streams) release(s *stream) {
 	key := idleKey{s.to, s.class}
 	p.mu.Lock()
-	keep := p.ctx.Err() == nil && len(p.idle[key]) < idleStreams
+	keep := p.ctx.Err() == nil && len(p.idle[key]) < maxIdleStreams
 	if keep {
 		p.idle[key] = append(p.idle[key], s)
 	}
@@ -173,10 +173,10 @@ func (p *streams) forget() {
 	clear(p.idle)
 }
 
-// ask sends a request that is about who leads. Raft sends no other one before its next timeout. So it
-// does not fail because gRPC pauses between two dials, which it does for up to reconnectMax after the
-// peer has come back.
-func (p *streams) ask(to raft.ServerAddress, kind Kind, timeout time.Duration, req *frame, resp any) error {
+// callElection sends a vote request, a pre-vote or a TimeoutNow. Raft does not repeat these before
+// its next timeout. So callElection first ends gRPC's reconnect backoff, which may last up to
+// reconnectMax after the peer has come back.
+func (p *streams) callElection(to raft.ServerAddress, kind Kind, timeout time.Duration, req *frame, resp any) error {
 	p.pool.Redial(nodeOf(to), Control)
 	_, err := p.call(to, kind, Control, timeout, req, resp)
 	return err

@@ -20,20 +20,20 @@ var (
 
 // Transport is one group's raft.Transport. It is safe for concurrent use.
 //
-// It sends raft's requests, and records in its parts what the answers show. receiver implements
-// the methods for requests of peers, confirmations those for what peers have answered.
+// It sends raft's requests, and records in its parts what the answers show. receiver serves the
+// requests of peers, and confirmations tracks their answers.
 type Transport struct {
 	*core
 	receiver
 	confirmations
-	mux     *Mux
-	cancel  context.CancelFunc // closes the Transport
-	role    *role
-	streams streams
-	beat    atomic.Int64 // see awaitBeat
-	latest  atomic.Int64 // number of the beat for which hurry was called last
-	hurry   atomic.Pointer[func()]
-	ownLog  atomic.Pointer[ownLog]
+	mux            *Mux
+	cancel         context.CancelFunc // closes the Transport
+	role           *role
+	streams        streams
+	beat           atomic.Int64 // see awaitBeat
+	lastBeat       atomic.Int64 // number of the beat for which sendHeartbeats was called last
+	sendHeartbeats atomic.Pointer[func()]
+	ownLog         atomic.Pointer[ownLog]
 }
 
 // core is what the parts of a Transport share. Its fields never change.
@@ -48,7 +48,7 @@ type core struct {
 func newTransport(m *Mux, group uint32) *Transport {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &core{identity: m.identity, pool: m.pool, log: m.log, group: group, ctx: ctx}
-	r := &role{resting: make(map[raft.ServerAddress]chan struct{})}
+	r := &role{awaitedPeers: make(map[raft.ServerAddress]chan struct{})}
 	return &Transport{
 		core: c, mux: m, cancel: cancel, role: r,
 		receiver:      receiver{core: c, role: r, consumer: make(chan raft.RPC), retired: make(chan struct{})},
@@ -75,7 +75,7 @@ func (t *Transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte 
 // DecodePeer implements raft.Transport.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// AppendEntries implements raft.Transport. It may shorten args.Entries: see bound.
+// AppendEntries implements raft.Transport. It may shorten args.Entries: see limitEntries.
 func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	kind, class, timeout := KindAppend, Append, appendTimeout
 	var req *frame
@@ -84,34 +84,34 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 		kind, class, timeout = KindHeartbeat, Control, controlTimeout
 		req = encodeHeartbeat(args)
 		t.awaitBeat(args.Term, to)
-		confirms = t.confirmations.isWanted()
+		confirms = t.confirmations.hasWaiters()
 	} else {
-		bound(args)
+		limitEntries(args)
 		req = encodeAppend(args)
 	}
 	sent, err := t.streams.call(to, kind, class, timeout, req, resp)
 	if err != nil {
 		if kind == KindAppend {
 			args.Entries = nil // frees up to 4 MiB for each absent peer
-			t.rest(to)
+			t.delayFailure(to)
 		}
 		return err
 	}
-	if t.hasLedAfter(args.Term) { // raft would take a refusal for one of the present term, and step down
+	if t.hasLedAfter(args.Term) { // raft would take this old refusal for a current one, and step down
 		return ErrLaterTerm
 	}
 	if kind == KindHeartbeat {
 		t.role.wake(to)
-		if !confirms { // whoever needs confirmations asks for them, and usually before the next beat
-			t.nextBeat()
+		if !confirms { // callers of Confirm trigger heartbeats, usually before the next beat
+			t.prepareNextBeat()
 		}
 	}
-	t.confirmations.record(to, args.Term, resp.Term, sent)
+	t.confirmations.recordAnswer(to, args.Term, resp.Term, sent)
 	if resp.Term == args.Term {
-		t.role.heardLeader()
+		t.role.recordLeader()
 	}
 	if kind == KindAppend && resp.Success {
-		t.appended(to, args, sent)
+		t.recordAppended(to, args, sent)
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func (t *Transport) TellCommit(to raft.ServerAddress, term, index uint64) error 
 	var resp raft.AppendEntriesResponse
 	sent, err := t.streams.call(to, KindAppend, Append, controlTimeout, encodeAppend(args), &resp)
 	if err == nil && resp.Success && resp.Term == term {
-		t.appended(to, args, sent)
+		t.recordAppended(to, args, sent)
 	}
 	return err
 }
@@ -136,11 +136,11 @@ func (t *Transport) TellCommit(to raft.ServerAddress, term, index uint64) error 
 // awaitBeat delays a heartbeat until the next beat, which all groups of all nodes have in common,
 // or until somebody waits for a confirmation of leadership. A heartbeat costs little, but waking up
 // two idle processes for it and its answer costs a lot. So all of them travel together. A beat is
-// about the longest pause that raft itself makes between heartbeats. So that the pause
-// does not become longer, a heartbeat does not wait if the peer has answered nothing that was sent
-// since the last beat.
+// about the longest pause that raft itself makes between heartbeats. To keep the pause from
+// growing, a heartbeat does not wait if the peer has answered nothing that was sent since the last
+// beat.
 func (t *Transport) awaitBeat(term uint64, to raft.ServerAddress) {
-	beat := t.interval()
+	beat := t.beatInterval()
 	if beat == 0 {
 		return
 	}
@@ -152,35 +152,35 @@ func (t *Transport) awaitBeat(term uint64, to raft.ServerAddress) {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-t.confirmations.wanted():
+	case <-t.confirmations.waitersChan():
 	case <-t.ctx.Done():
 	}
 }
 
-// nextBeat makes raft hand over the next heartbeats now, which then wait for their beat. Otherwise raft
+// prepareNextBeat makes raft hand over the next heartbeats now, which then wait for their beat. Otherwise raft
 // would wake this process once more before each beat. The first answer after a beat does that for all
 // peers.
-func (t *Transport) nextBeat() {
-	hurry, beat := t.hurry.Load(), int64(t.interval())
+func (t *Transport) prepareNextBeat() {
+	hurry, beat := t.sendHeartbeats.Load(), int64(t.beatInterval())
 	if hurry == nil || beat == 0 {
 		return
 	}
-	if now := time.Now().UnixNano() / beat; t.latest.Swap(now) != now {
+	if now := time.Now().UnixNano() / beat; t.lastBeat.Swap(now) != now {
 		t.nudge(*hurry) // it waits for raft's main loop, and heartbeats must not wait for that
 	}
 }
 
 // OnBeat sets the function that makes raft send heartbeats to all peers at once.
-func (t *Transport) OnBeat(hurry func()) { t.hurry.Store(&hurry) }
+func (t *Transport) OnBeat(hurry func()) { t.sendHeartbeats.Store(&hurry) }
 
 // SetElection sets the timeout after which followers that hear no heartbeat start an election.
 // Without it, heartbeats are sent when raft wants to.
 func (t *Transport) SetElection(timeout time.Duration) { t.beat.Store(int64(beatOf(timeout))) }
 
-// interval is the time between two heartbeats, 0 if raft decides.
-func (t *Transport) interval() time.Duration {
+// beatInterval is the time between two heartbeats, 0 if raft decides.
+func (t *Transport) beatInterval() time.Duration {
 	beat := t.beat.Load()
-	if shortest := t.mux.shortest.Load(); shortest > 0 {
+	if shortest := t.mux.shortestBeat.Load(); shortest > 0 {
 		beat = min(beat, shortest)
 	}
 	return time.Duration(beat)
@@ -188,18 +188,18 @@ func (t *Transport) interval() time.Duration {
 
 func beatOf(timeout time.Duration) time.Duration { return task.OnGrid(timeout / 5) }
 
-// appended records that a peer has accepted an AppendEntries with entries. It was sent at
+// recordAppended records that a peer has accepted an AppendEntries with entries. It was sent at
 // sent.
-func (t *Transport) appended(peer raft.ServerAddress, args *raft.AppendEntriesRequest, sent time.Duration) {
-	t.confirmations.match(peer, args.Term, args.PrevLogEntry+uint64(len(args.Entries)), sent)
-	t.identity.ends.had(t.group, string(peer), args, sent)
+func (t *Transport) recordAppended(peer raft.ServerAddress, args *raft.AppendEntriesRequest, sent time.Duration) {
+	t.confirmations.recordMatch(peer, args.Term, args.PrevLogEntry+uint64(len(args.Entries)), sent)
+	t.identity.ends.recordStored(t.group, string(peer), args, sent)
 }
 
-// rest delays the report of a failure until raft should try again: see role.rest. If the
-// peer is back, rest makes gRPC dial the connection for entries at once, without its own
+// delayFailure delays the report of a failure until raft should try again: see role.awaitPeer. If the
+// peer is back, delayFailure makes gRPC dial the connection for entries at once, without its own
 // pause between dials.
-func (t *Transport) rest(to raft.ServerAddress) {
-	if !t.role.rest(t.ctx, to) {
+func (t *Transport) delayFailure(to raft.ServerAddress) {
+	if !t.role.awaitPeer(t.ctx, to) {
 		return
 	}
 	t.pool.Redial(nodeOf(to), Append)
@@ -225,14 +225,14 @@ func (t *Transport) Unmatch(peer raft.ServerAddress) {
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	t.role.unsettle()
+	t.role.recordCandidate()
 	t.mux.elections.setLeader(t.group, args.Term, "")
-	err := t.streams.ask(to, KindVote, controlTimeout, encodeVote(args), resp)
+	err := t.streams.callElection(to, KindVote, controlTimeout, encodeVote(args), resp)
 	answer := resp
 	if err != nil {
 		answer = nil
 	}
-	if ahead := t.mux.elections.count(t.group, args.Term, string(to), answer); ahead != "" {
+	if ahead := t.mux.elections.countVote(t.group, args.Term, string(to), answer); ahead != "" {
 		t.passTurn(ahead, args.Term)
 	}
 	return err
@@ -240,13 +240,13 @@ func (t *Transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *ra
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if waited := t.role.unsettle(); t.mux.elections.abstains.Load() && waited < abstainTime {
+	if waited := t.role.recordCandidate(); t.mux.elections.abstains.Load() && waited < abstainTime {
 		return ErrAbstains
 	}
-	return t.streams.ask(to, KindPreVote, controlTimeout, encodePreVote(args), resp)
+	return t.streams.callElection(to, KindPreVote, controlTimeout, encodePreVote(args), resp)
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.streams.ask(to, KindTimeoutNow, controlTimeout, encodeTimeoutNow(args), resp)
+	return t.streams.callElection(to, KindTimeoutNow, controlTimeout, encodeTimeoutNow(args), resp)
 }

@@ -56,7 +56,7 @@ func (w *writer) bool(b bool) {
 
 // data does what bytes does, but does not copy long data. So b must never change.
 func (w *writer) data(b []byte) {
-	if len(b) < referenceBytes {
+	if len(b) < minZeroCopyBytes {
 		w.bytes(b)
 		return
 	}

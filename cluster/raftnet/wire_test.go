@@ -33,7 +33,7 @@ func drawEntry(t *rapid.T) *raft.Log {
 		Type: raft.LogType(rapid.Byte().Draw(t, "type")), Extensions: some(t, "ext", 10), Data: some(t, "data", 100),
 	}
 	if rapid.Bool().Draw(t, "long") {
-		e.Data = bytes.Repeat([]byte{7}, rapid.IntRange(referenceBytes-1, 3*referenceBytes).Draw(t, "size"))
+		e.Data = bytes.Repeat([]byte{7}, rapid.IntRange(minZeroCopyBytes-1, 3*minZeroCopyBytes).Draw(t, "size"))
 	}
 	if at := rapid.Int64Range(0, 1<<62).Draw(t, "at"); at > 0 {
 		e.AppendedAt = time.Unix(0, at)
@@ -133,12 +133,12 @@ func TestBound(t *testing.T) {
 	for range 20 {
 		r.Entries = append(r.Entries, &raft.Log{Data: make([]byte, 512<<10)})
 	}
-	bound(r)
+	limitEntries(r)
 	if len(r.Entries) != 7 { // 8 × 512 KiB and overhead are above 4 MiB
 		t.Errorf("%d entries left", len(r.Entries))
 	}
 	r.Entries = []*raft.Log{{Data: make([]byte, 2*maxAppendBytes)}, {}}
-	bound(r)
+	limitEntries(r)
 	if len(r.Entries) != 1 {
 		t.Errorf("%d entries left, want the large one alone", len(r.Entries))
 	}

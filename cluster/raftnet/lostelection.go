@@ -8,46 +8,46 @@ import (
 )
 
 // Under load, the first follower that stands for election may lack the leader's last entries, and then gets
-// no vote from those that have them (Raft §5.4.1). Only the candidate knows when it cannot win any more. It then passes
-// the turn to one that has refused, which stands at once. That one's log is longer, so the turn is passed
-// on a few times at most.
+// no vote from those that have them (Raft §5.4.1). Only the candidate knows when it can no longer
+// win. It then passes the turn to a voter that refused it, and that voter starts an election at
+// once. The voter's log is longer, so the turn is passed on a few times at most.
 
-// yourTurn is the log index in a pre-vote request that says that the sender has lost the election of the
-// request's term. Older builds take it for a pre-vote, which changes nothing.
-const yourTurn = question - 1
+// passTurnIndex, as the log index of a pre-vote request, says that the sender has lost the election
+// of the request's term. Older builds take it for a pre-vote, which changes nothing.
+const passTurnIndex = leaderQueryIndex - 1
 
-// tally has the votes that this server has not got as a candidate.
+// tally counts the votes that this server did not get as a candidate.
 type tally struct {
-	term    uint64
-	without []string // the voters that have refused or not answered
-	ahead   string   // the last that has refused
-	passed  bool
+	term   uint64
+	denied []string // the voters that have refused or not answered
+	ahead  string   // the last voter that has refused
+	passed bool
 }
 
-// count takes a voter's answer to this server's request in a term, nil if there is none. When that decides that
-// the election is lost, it returns a voter that has refused, once. The former leader does not count: it has ended, or
-// its log is longer.
-func (e *elections) count(group uint32, term uint64, voter string, answer *raft.RequestVoteResponse) (ahead string) {
+// countVote records a voter's answer to this server's vote request in a term; nil means no answer.
+// When the election can no longer be won, it returns a voter that has refused, once in a term. The
+// former leader does not count: it has ended, or its log is longer.
+func (e *elections) countVote(group uint32, term uint64, voter string, answer *raft.RequestVoteResponse) (ahead string) {
 	if answer != nil && answer.Granted {
 		return ""
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	l := e.leads[group]
+	l := e.leaders[group]
 	if l == nil || l.term != term || l.leader != "" {
 		return ""
 	}
 	t := &l.tally
 	if t.term != term {
-		*t = tally{term: term, without: []string{l.former}}
+		*t = tally{term: term, denied: []string{l.former}}
 	}
-	t.without = append(t.without, voter)
-	if answer != nil && answer.Term == term && voter != l.former { // else it stays with a leader, or is in a later election
+	t.denied = append(t.denied, voter)
+	if answer != nil && answer.Term == term && voter != l.former { // else the voter follows a leader, or is in a later election
 		t.ahead = voter
 	}
 	possible := 0
 	for _, v := range l.voters {
-		if !slices.Contains(t.without, v) {
+		if !slices.Contains(t.denied, v) {
 			possible++
 		}
 	}
@@ -63,9 +63,9 @@ func (t *Transport) passTurn(to string, term uint64) {
 	self := []byte(t.identity.self)
 	q := &raft.RequestPreVoteRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self},
-		Term:      term, LastLogIndex: yourTurn,
+		Term:      term, LastLogIndex: passTurnIndex,
 	}
-	if err := t.streams.ask(raft.ServerAddress(to), KindPreVote, standEvery, encodePreVote(q), &raft.RequestPreVoteResponse{}); err != nil {
+	if err := t.streams.callElection(raft.ServerAddress(to), KindPreVote, candidacyInterval, encodePreVote(q), &raft.RequestPreVoteResponse{}); err != nil {
 		t.log.Debug("pass the turn to stand for election", "group", t.group, "to", to, "err", err)
 	}
 }
@@ -75,7 +75,7 @@ func (t *Transport) passTurn(to string, term uint64) {
 func (e *elections) followedBefore(group uint32, term uint64) (leader string) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	if l := e.leads[group]; l != nil && l.term < term {
+	if l := e.leaders[group]; l != nil && l.term < term {
 		return l.leader
 	}
 	return ""
@@ -84,9 +84,9 @@ func (e *elections) followedBefore(group uint32, term uint64) (leader string) {
 // takeTurn stands for election in place of a candidate that has lost in a term. Raft may have refused the
 // vote because of another request, whose answer is not recorded yet. So takeTurn waits a moment first.
 func (m *Mux) takeTurn(candidate string, term uint64, t *Transport) {
-	time.Sleep(voteTick)
+	time.Sleep(votePollInterval)
 	if leader := m.elections.followedBefore(t.group, term); leader != "" && !m.elections.abstains.Load() {
 		m.log.Info("a candidate lacks entries: this node stands for election", "peer", candidate, "group", t.group)
-		m.replace(leader, t)
+		m.replaceLeader(leader, t)
 	}
 }

@@ -52,7 +52,7 @@ func TestCandidateLacksEntries(t *testing.T) {
 				apply(t, first, "for a bare majority")
 				l.isolate(true, first.self, names...)
 				began := time.Now()
-				rest[0].mux.Group(1).stand(t.Context())
+				rest[0].mux.Group(1).startElection(t.Context())
 				await(t, "a follower with all entries leads", func() bool {
 					return slices.ContainsFunc(rest[voters/2:], func(m *member) bool { return m.raft.State() == raft.Leader })
 				})
@@ -87,9 +87,9 @@ func TestFormerLeaderEnds(t *testing.T) {
 		await(t, "streams have broken and been looked after", func() bool {
 			m.mux.elections.mu.RLock()
 			defer m.mux.elections.mu.RUnlock()
-			return !m.mux.elections.missing[former.self]
+			return !m.mux.elections.handling[former.self]
 		})
-		m.mux.missed(former.self)
+		m.mux.handleBrokenStream(former.self)
 	}
 	apply(t, now, "goes on")
 	if got := now.raft.CurrentTerm(); got != term {
@@ -107,7 +107,7 @@ func TestOneCandidate(t *testing.T) {
 	stood := func(granted bool) bool {
 		m.mux.elections.setLeader(1, vote.Term, "b/d")
 		vote.Term++
-		m.mux.elections.ask(1, vote, 1)
+		m.mux.elections.countVoteRequest(1, vote, 1)
 		stands, done := make(chan struct{}, 1), make(chan struct{})
 		go func() { // is there before the server stands, which does not wait long for raft
 			select {
@@ -119,17 +119,17 @@ func TestOneCandidate(t *testing.T) {
 		}()
 		go func() {
 			defer close(done)
-			m.mux.replace("b/d", group)
+			m.mux.replaceLeader("b/d", group)
 		}()
 		select {
 		case <-stands:
 			t.Error("it stands for election while it votes")
 		case <-done:
 			t.Error("it does not wait for raft's answer")
-		case <-time.After(10 * voteTick):
+		case <-time.After(10 * votePollInterval):
 		}
-		m.mux.elections.follow(1, "c/d", vote, &raft.RequestVoteResponse{Granted: granted})
-		m.mux.elections.ask(1, vote, -1)
+		m.mux.elections.recordAnswer(1, "c/d", vote, &raft.RequestVoteResponse{Granted: granted})
+		m.mux.elections.countVoteRequest(1, vote, -1)
 		<-done
 		return len(stands) > 0
 	}

@@ -19,7 +19,7 @@ import (
 // and its port is closed. Then its followers start elections without waiting, one after the
 // other, so that votes do not split. They may be wrong, for example because a firewall
 // refuses connections in the machine's name. That does no harm: it only causes one more
-// election (Raft §3.10). One that cannot win passes its turn on: see defeat.go.
+// election (Raft §3.10). A candidate that cannot win passes its turn on: see lostelection.go.
 
 // elections is what this node knows about the leaders of its groups, so that it can stand
 // for election as soon as a leader's process has ended. It also knows whether this node
@@ -27,23 +27,23 @@ import (
 type elections struct {
 	abstains atomic.Bool
 
-	mu      sync.RWMutex
-	leads   map[uint32]*lead // by group; only those whose voters are known
-	missing map[string]bool  // servers for which Mux.missed is running
+	mu       sync.RWMutex
+	leaders  map[uint32]*leaderRecord // by group; only those whose voters are known
+	handling map[string]bool          // servers for which Mux.handleBrokenStream is running
 }
 
-// lead is what a follower knows about a group's leader. elections.mu guards it.
-type lead struct {
+// leaderRecord is what a follower knows about a group's leader. elections.mu guards it.
+type leaderRecord struct {
 	leader string   // the last server whose AppendEntries raft accepted; "" after a vote
-	term   uint64   // when that was
+	term   uint64   // the term of that request or vote
 	voters []string // of the committed configuration, sorted
-	// heard is when that server's last message came, or this one last voted.
-	heard moment
-	// stood is when it was last this server's turn to replace that server for its silence.
-	stood moment
-	// asked counts the candidates that wait for this server's vote. Raft answers them after an
+	// lastHeard is when the leader's last message arrived, or when this server last voted.
+	lastHeard atomicTime
+	// lastTurn is when it was last this server's turn to replace the silent leader.
+	lastTurn atomicTime
+	// pendingVotes counts the candidates that wait for this server's vote. Raft answers them after an
 	// fsync.
-	asked int
+	pendingVotes int
 	// former is the last server that was leader, and tally this server's latest candidacy.
 	former string
 	tally  tally
@@ -57,15 +57,15 @@ var ErrAbstains = errors.New("this node leaves the election to others")
 // abstainTime. It is for a node that should lead only if no other one can.
 func (e *elections) Abstain(on bool) { e.abstains.Store(on) }
 
-// leadOf returns the record of a group; it makes one if there is none. mu is held.
-func (e *elections) leadOf(group uint32) *lead {
-	l := e.leads[group]
+// recordOf returns the record of a group; it makes one if there is none. mu is held.
+func (e *elections) recordOf(group uint32) *leaderRecord {
+	l := e.leaders[group]
 	if l == nil {
-		l = &lead{}
-		if e.leads == nil {
-			e.leads = make(map[uint32]*lead)
+		l = &leaderRecord{}
+		if e.leaders == nil {
+			e.leaders = make(map[uint32]*leaderRecord)
 		}
-		e.leads[group] = l
+		e.leaders[group] = l
 	}
 	return l
 }
@@ -82,19 +82,18 @@ func (e *elections) setVoters(group uint32, servers []raft.Server) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if voters == nil {
-		delete(e.leads, group)
+		delete(e.leaders, group)
 		return
 	}
-	l := e.leadOf(group)
+	l := e.recordOf(group)
 	l.voters = voters
 	if !slices.Contains(voters, l.leader) {
 		l.leader = ""
 	}
 }
 
-// follow looks at the answer to a request of a server, and records whether this server now
-// follows that one.
-func (e *elections) follow(group uint32, from string, cmd, response any) {
+// recordAnswer updates the leader of a group from raft's answer to another server's request.
+func (e *elections) recordAnswer(group uint32, from string, cmd, response any) {
 	switch r := response.(type) {
 	case *raft.AppendEntriesResponse:
 		if r.Term == cmd.(*raft.AppendEntriesRequest).Term {
@@ -107,16 +106,16 @@ func (e *elections) follow(group uint32, from string, cmd, response any) {
 	}
 }
 
-// ask notes that a vote request has come (n is 1) or is answered (n is -1). It ignores other
+// countVoteRequest notes that a vote request has come (n is 1) or is answered (n is -1). It ignores other
 // requests.
-func (e *elections) ask(group uint32, cmd any, n int) {
+func (e *elections) countVoteRequest(group uint32, cmd any, n int) {
 	if _, vote := cmd.(*raft.RequestVoteRequest); !vote {
 		return
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if l := e.leads[group]; l != nil {
-		l.asked = max(l.asked+n, 0) // the record may be younger than the request
+	if l := e.leaders[group]; l != nil {
+		l.pendingVotes = max(l.pendingVotes+n, 0) // the record may be younger than the request
 	}
 }
 
@@ -125,19 +124,19 @@ func (e *elections) ask(group uint32, cmd any, n int) {
 func (e *elections) follows(group uint32, leader string) (follows, asked bool) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	l := e.leads[group]
-	return l != nil && l.leader == leader, l != nil && l.asked > 0
+	l := e.leaders[group]
+	return l != nil && l.leader == leader, l != nil && l.pendingVotes > 0
 }
 
-// setLeader records which server this one follows in a term, "" for none yet, and that it has heard
-// from it. Each server's requests have a goroutine of their own, so what is older may come later: it
-// changes nothing.
+// setLeader records the leader that this server follows in a term ("" for none yet), and the time
+// of this contact. Each server's requests have their own goroutine, so outdated calls may come
+// late; they change nothing.
 func (e *elections) setLeader(group uint32, term uint64, leader string) {
 	e.mu.RLock()
-	l := e.leads[group]
+	l := e.leaders[group]
 	known := l == nil || l.knows(term, leader)
 	if l != nil && l.term <= term {
-		l.heard.set(Now())
+		l.lastHeard.set(Now())
 	}
 	e.mu.RUnlock()
 	if known {
@@ -145,23 +144,22 @@ func (e *elections) setLeader(group uint32, term uint64, leader string) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if l := e.leadOf(group); !l.knows(term, leader) {
+	if l := e.recordOf(group); !l.knows(term, leader) {
 		l.term, l.leader, l.former = term, leader, cmp.Or(leader, l.former)
 	}
 }
 
 // knows reports whether the record has a leader of a term, or something newer.
-func (l *lead) knows(term uint64, leader string) bool {
+func (l *leaderRecord) knows(term uint64, leader string) bool {
 	return term < l.term || term == l.term && (leader == "" || leader == l.leader)
 }
 
-// turns returns the groups that leader leads, as far as this server knows, and in which it
-// is the turn of self, this server. rank is the number of the turn among the remaining
-// voters.
-func (e *elections) turns(leader, self string, rank int) (groups []uint32) {
+// groupsInTurn returns the groups of leader in which self, this server, has the given rank among
+// the remaining voters.
+func (e *elections) groupsInTurn(leader, self string, rank int) (groups []uint32) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	for id, l := range e.leads {
+	for id, l := range e.leaders {
 		if l.leader == leader && l.rank(id, self) == rank {
 			groups = append(groups, id)
 		}
@@ -169,63 +167,63 @@ func (e *elections) turns(leader, self string, rank int) (groups []uint32) {
 	return groups
 }
 
-// beginMissed returns false if Mux.missed already runs for a server. Otherwise the caller
-// must call endMissed.
-func (e *elections) beginMissed(server string) bool {
+// beginBrokenStream returns false if Mux.handleBrokenStream already runs for a server. Otherwise the caller
+// must call endBrokenStream.
+func (e *elections) beginBrokenStream(server string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.missing[server] {
+	if e.handling[server] {
 		return false
 	}
-	e.missing[server] = true
+	e.handling[server] = true
 	return true
 }
 
-func (e *elections) endMissed(server string) {
+func (e *elections) endBrokenStream(server string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.missing, server)
+	delete(e.handling, server)
 }
 
-// missed is called when a stream from a server has broken. If the server's process has
+// handleBrokenStream is called when a stream from a server has broken. If the server's process has
 // ended, this server stands for election in its groups, in turn with the other voters.
-// missed returns after the last turn.
-func (m *Mux) missed(server string) {
-	if m.isClosed() || !m.elections.beginMissed(server) {
+// It returns after the last turn.
+func (m *Mux) handleBrokenStream(server string) {
+	if m.isClosed() || !m.elections.beginBrokenStream(server) {
 		return
 	}
-	defer m.elections.endMissed(server)
+	defer m.elections.endBrokenStream(server)
 	node, _, _ := strings.Cut(server, "/")
 	if m.elections.abstains.Load() || !m.pool.hasEnded(node) {
 		return
 	}
-	for rank := range candidates {
-		groups := m.open(m.elections.turns(server, m.identity.self, rank))
+	for rank := range maxCandidates {
+		groups := m.transportsOf(m.elections.groupsInTurn(server, m.identity.self, rank))
 		if len(groups) > 0 {
 			m.log.Info("the process of a leader has ended: this node stands for election", "peer", server, "groups", len(groups))
 		}
 		for _, t := range groups {
-			go m.replace(server, t)
+			go m.replaceLeader(server, t)
 		}
-		time.Sleep(standEvery)
+		time.Sleep(candidacyInterval)
 	}
 }
 
-// replace stands for election in a group whose leader has ended. If another candidate has asked
+// replaceLeader stands for election in a group whose leader has ended. If another candidate has asked
 // for this server's vote, it first waits until raft has answered: a second candidacy would
 // depose the other server as soon as that has won.
-func (m *Mux) replace(leader string, t *Transport) {
+func (m *Mux) replaceLeader(leader string, t *Transport) {
 	for {
 		switch follows, asked := m.elections.follows(t.group, leader); {
 		case !follows:
 			return
 		case !asked:
-			turn, over := context.WithTimeout(context.Background(), standEvery)
+			turn, over := context.WithTimeout(context.Background(), candidacyInterval)
 			defer over()
-			t.stand(turn) // a group that is busy misses its turn
+			t.startElection(turn) // a group that is busy misses its turn
 			return
 		}
-		time.Sleep(voteTick)
+		time.Sleep(votePollInterval)
 	}
 }
 
@@ -238,7 +236,7 @@ func (p *Pool) hasEnded(node string) bool {
 	}
 	d := &dialer{pool: p, node: node, class: Control}
 	for tries := 0; len(hostports) > 0; {
-		c, err := d.dialOne(context.Background(), place{hostports[0], hostports[0]}, dialTimeout)
+		c, err := d.dialOne(context.Background(), endpoint{hostports[0], hostports[0]}, dialTimeout)
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			hostports = hostports[1:]
@@ -248,10 +246,10 @@ func (p *Pool) hasEnded(node string) bool {
 		case !errors.Is(err, syscall.ECONNRESET): // a port that closes resets the connections in its backlog
 			return false
 		}
-		if tries++; tries == portCloses {
+		if tries++; tries == portCheckTries {
 			return false
 		}
-		time.Sleep(portClosesIn)
+		time.Sleep(portCheckInterval)
 	}
 	return true
 }

@@ -32,10 +32,10 @@ func TestSilentLeader(t *testing.T) {
 	silent := func(m *member) {
 		m.mux.elections.mu.RLock()
 		defer m.mux.elections.mu.RUnlock()
-		m.mux.elections.leads[1].heard.set(-time.Hour)
+		m.mux.elections.leaders[1].lastHeard.set(-time.Hour)
 	}
 	leaderless := func() bool {
-		leader, voters := a.mux.elections.known(1)
+		leader, voters := a.mux.elections.leaderAndVoters(1)
 		return askLeaderless(t, a, leader, voters)
 	}
 
@@ -47,7 +47,7 @@ func TestSilentLeader(t *testing.T) {
 	l.isolate(true, first.self, b.self)
 	await(t, "a candidate", func() bool {
 		silent(b) // each time: it may still be at a last message of the leader
-		succeed(t.Context(), a.mux, a.mux.Group(1))
+		replaceSilentLeader(t.Context(), a.mux, a.mux.Group(1))
 		return len(a.log.With("this node stands for election")) > 0
 	})
 	commit(t, rest, "two")
@@ -66,30 +66,30 @@ func TestWatchedLeaders(t *testing.T) {
 			var e elections
 			e.setVoters(group, servers(voters+"X"))
 			e.setLeader(group, 1, "a")
-			e.leads[group].heard.set(heard)
-			groups, turn := e.silent(string(self), heard, patience)
+			e.leaders[group].lastHeard.set(heard)
+			groups, turn := e.groupsWithSilentLeader(string(self), heard, patience)
 			if len(groups) > 0 {
 				t.Fatalf("%c stands for election at once", self)
 			}
 			if turn != heard+patience { // a later turn, or none
-				if groups, _ := e.silent(string(self), turn-1, patience); len(groups) > 0 {
+				if groups, _ := e.groupsWithSilentLeader(string(self), turn-1, patience); len(groups) > 0 {
 					t.Fatalf("%c stands before its turn", self)
 				}
 			}
-			groups, _ = e.silent(string(self), heard+patience+time.Hour, patience)
+			groups, _ = e.groupsWithSilentLeader(string(self), heard+patience+time.Hour, patience)
 			if votes := self > 'a' && int(self-'a') < len(voters); votes != (len(groups) > 0) {
 				t.Fatalf("%c stands for election: %v", self, groups)
 			} else if votes {
-				at := heard + patience + time.Duration(e.leads[group].rank(group, string(self)))*standEvery
+				at := heard + patience + time.Duration(e.leaders[group].rank(group, string(self)))*candidacyInterval
 				if turns[at] {
 					t.Fatalf("%c has its turn together with another server", self)
 				}
 				turns[at] = true
 			}
-			if groups, _ := e.silent(string(self), heard+patience+time.Hour, patience); len(groups) > 0 {
+			if groups, _ := e.groupsWithSilentLeader(string(self), heard+patience+time.Hour, patience); len(groups) > 0 {
 				t.Fatalf("%c stands twice", self)
 			}
-			if e.leads[group].heard.at() != heard {
+			if e.leaders[group].lastHeard.at() != heard {
 				t.Fatalf("%c would tell the next candidate that it has heard the leader", self)
 			}
 		}
@@ -121,7 +121,7 @@ func TestLeaderIsAsked(t *testing.T) {
 func askLeaderless(t *testing.T, m *member, leader string, voters []string) (is bool) {
 	t.Helper()
 	await(t, "an answer of another server", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), standEvery)
+		ctx, cancel := context.WithTimeout(t.Context(), candidacyInterval)
 		defer cancel()
 		is = isLeaderless(ctx, m.mux.Group(1), leader, voters)
 		return is || ctx.Err() == nil
