@@ -27,11 +27,11 @@ type proposal struct {
 	// data is an encoded Batch if batch is set, else an encoded Proposal.
 	data  []byte
 	batch bool
-	// err, if not nil, says why it may not go into the log. It only keeps its place in the order.
+	// err, if not nil, says why the proposal must not go into the log. It is still answered in order.
 	err error
-	// joined: it may wait until no entry is under way.
+	// joined lets the proposal wait for others until no entry is in flight.
 	joined bool
-	// brief: it waits for others no longer than briefTime after the last entry.
+	// brief limits the wait for others to briefEntryInterval after the last entry.
 	brief bool
 	// from is the sender of a batch.
 	from round.Sender
@@ -43,40 +43,40 @@ type proposal struct {
 func (p *proposal) size() int { return len(p.data) + 16 }
 
 // batcher is the only way into a group's log. It puts waiting proposals into one entry, keeps
-// up to entriesInFlight entries unapplied, and completes proposals in order. It waits only for
+// up to maxEntriesInFlight entries unapplied, and completes proposals in order. It waits only for
 // proposals that are joined.
 type batcher struct {
 	in    chan *proposal
 	slots chan struct{}
-	out   chan flight
-	// stamp, if not nil, returns the clock that entries carry.
-	stamp func() uint64
+	out   chan pendingEntry
+	// readClock, if not nil, returns the clock that entries carry.
+	readClock func() uint64
 	// format, if not nil, returns the format for new entries.
 	format func() uint32
-	// room, if not nil, blocks until the group can take another entry.
-	room func(context.Context)
-	// took, if not nil, is called with the time that each committed entry took.
-	took func(time.Duration)
+	// awaitRoom, if not nil, blocks until the group can take another entry.
+	awaitRoom func(context.Context)
+	// onCommit, if not nil, is called with the time that each committed entry took.
+	onCommit func(time.Duration)
 	// known is Config.Known, and may be nil.
 	known func() (bool, <-chan struct{})
 
 	// Owned by run:
-	last     time.Time // of the last entry
-	regulars round.Regulars
+	lastEntryAt time.Time // of the last entry
+	regulars    round.Regulars
 }
 
-type flight struct {
-	future future
-	err    error
-	props  []*proposal
-	at     time.Time // when the entry was proposed
+type pendingEntry struct {
+	future    future
+	err       error
+	proposals []*proposal
+	at        time.Time // when the entry was proposed
 }
 
 func newBatcher() *batcher {
 	return &batcher{
-		in:    make(chan *proposal, proposeQueue),
-		slots: make(chan struct{}, entriesInFlight),
-		out:   make(chan flight, entriesInFlight),
+		in:    make(chan *proposal, maxQueuedProposals),
+		slots: make(chan struct{}, maxEntriesInFlight),
+		out:   make(chan pendingEntry, maxEntriesInFlight),
 	}
 }
 
@@ -108,24 +108,24 @@ func (b *batcher) run(ctx context.Context, apply func(entry []byte) (future, err
 				return
 			}
 		}
-		if b.room != nil {
-			b.room(ctx)
+		if b.awaitRoom != nil {
+			b.awaitRoom(ctx)
 		}
 		var props []*proposal
 		props, next = b.gather(ctx, next)
 		at := time.Now()
-		b.last = at
+		b.lastEntryAt = at
 		b.regulars.Close(at)
 		f, err := apply(appendEntry(b.entryFormat(), b.clock(), props))
-		b.out <- flight{f, err, props, at}
+		b.out <- pendingEntry{f, err, props, at}
 	}
 }
 
 // gather takes the waiting proposals, beginning with first, up to the size limit of an entry.
 func (b *batcher) gather(ctx context.Context, first *proposal) (props []*proposal, next *proposal) {
 	bytes, joined, brief := 0, true, false
-	for p := first; p != nil; p = b.another(ctx, joined, brief) {
-		if bytes += p.size(); bytes > entryBytes && len(props) > 0 {
+	for p := first; p != nil; p = b.nextProposal(ctx, joined, brief) {
+		if bytes += p.size(); bytes > maxEntryBytes && len(props) > 0 {
 			return props, p
 		}
 		if p.batch && p.joined {
@@ -137,10 +137,11 @@ func (b *batcher) gather(ctx context.Context, first *proposal) (props []*proposa
 	return props, nil
 }
 
-// another returns the next proposal, nil if none waits. If wait is set, it waits for one until
-// joinTime has passed since the last entry, the regular senders have come, no other entry is under way,
-// and all nodes know the last one. If brief is set, briefTime is enough, and no sender is expected.
-func (b *batcher) another(ctx context.Context, wait, brief bool) *proposal {
+// nextProposal returns the next proposal, nil if none waits. If wait is set, it waits for one until all
+// of these hold: joinedEntryInterval has passed since the last entry, the regular senders have
+// come, no other entry is in flight, and all nodes know the last entry. If brief is set,
+// briefEntryInterval replaces the first two conditions.
+func (b *batcher) nextProposal(ctx context.Context, wait, brief bool) *proposal {
 	select {
 	case p := <-b.in:
 		return p
@@ -150,9 +151,9 @@ func (b *batcher) another(ctx context.Context, wait, brief bool) *proposal {
 		return nil
 	}
 	now := time.Now()
-	pause := b.last.Add(briefTime).Sub(now)
+	pause := b.lastEntryAt.Add(briefEntryInterval).Sub(now)
 	if !brief {
-		pause = max(b.last.Add(joinTime).Sub(now), b.regulars.Wait(now))
+		pause = max(b.lastEntryAt.Add(joinedEntryInterval).Sub(now), b.regulars.Wait(now))
 	}
 	if pause > 0 {
 		t := time.NewTimer(pause)
@@ -168,20 +169,20 @@ func (b *batcher) another(ctx context.Context, wait, brief bool) *proposal {
 	select {
 	case p := <-b.in:
 		return p
-	case b.slots <- struct{}{}: // run has one of entriesInFlight, which are two
+	case b.slots <- struct{}{}: // run holds one of the two slots, so no entry is in flight
 		<-b.slots
 	case <-ctx.Done():
 	}
-	return b.untilKnown(ctx)
+	return b.awaitKnown(ctx)
 }
 
-// untilKnown waits until all nodes know the last entry, or for knownTime after it. If a proposal comes
+// awaitKnown waits until all nodes know the last entry, or for maxKnownWait after it. If a proposal comes
 // meanwhile, it returns that.
-func (b *batcher) untilKnown(ctx context.Context) *proposal {
+func (b *batcher) awaitKnown(ctx context.Context) *proposal {
 	if b.known == nil {
 		return nil
 	}
-	late := time.NewTimer(time.Until(b.last.Add(knownTime)))
+	late := time.NewTimer(time.Until(b.lastEntryAt.Add(maxKnownWait)))
 	defer late.Stop()
 	for {
 		known, moves := b.known()
@@ -201,10 +202,10 @@ func (b *batcher) untilKnown(ctx context.Context) *proposal {
 }
 
 func (b *batcher) clock() uint64 {
-	if b.stamp == nil {
+	if b.readClock == nil {
 		return 0
 	}
-	return b.stamp()
+	return b.readClock()
 }
 
 // entryFormat is the format of the next entry.
@@ -251,8 +252,8 @@ func (b *batcher) complete(ctx context.Context) {
 	for {
 		select {
 		case f := <-b.out:
-			if f.answer() && b.took != nil {
-				b.took(time.Since(f.at))
+			if f.answer() && b.onCommit != nil {
+				b.onCommit(time.Since(f.at))
 			}
 			<-b.slots
 		case <-ctx.Done():
@@ -262,19 +263,19 @@ func (b *batcher) complete(ctx context.Context) {
 }
 
 // answer answers all proposals of the entry, and reports whether it was committed.
-func (f flight) answer() (committed bool) {
+func (f pendingEntry) answer() (committed bool) {
 	err := f.err
 	var results []Result
 	if err == nil {
 		var response any
 		if response, err = f.future.wait(); err == nil {
 			var ok bool
-			if results, ok = response.([]Result); !ok || len(results) != f.proposed() {
+			if results, ok = response.([]Result); !ok || len(results) != f.proposalCount() {
 				err = fmt.Errorf("apply entry: %v", response)
 			}
 		}
 	}
-	for _, p := range f.props {
+	for _, p := range f.proposals {
 		if err := cmp.Or(p.err, err); err != nil {
 			p.done(Result{}, err)
 		} else {
@@ -285,9 +286,9 @@ func (f flight) answer() (committed bool) {
 	return err == nil
 }
 
-// proposed returns the number of proposals in the entry.
-func (f flight) proposed() (count int) {
-	for _, p := range f.props {
+// proposalCount returns the number of proposals in the entry.
+func (f pendingEntry) proposalCount() (count int) {
+	for _, p := range f.proposals {
 		if p.err == nil {
 			count++
 		}

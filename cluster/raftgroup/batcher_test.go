@@ -167,7 +167,7 @@ func TestProposalsShareEntries(t *testing.T) {
 	})
 }
 
-// TestJoinedProposalsWait: they wait while an entry is under way, and for joinTime after it, but not
+// TestJoinedProposalsWait: they wait while an entry is under way, and for joinedEntryInterval after it, but not
 // when one comes that is in a hurry.
 func TestJoinedProposalsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -177,7 +177,7 @@ func TestJoinedProposalsWait(t *testing.T) {
 		x.send(0, 1)
 		x.expect("the first", "1", "")
 		x.send(0, 2, 3)
-		time.Sleep(2 * joinTime)
+		time.Sleep(2 * joinedEntryInterval)
 		x.send(0, 4)
 		x.expect("an entry is under way", "1", "")
 		x.apply()
@@ -186,7 +186,7 @@ func TestJoinedProposalsWait(t *testing.T) {
 		x.forget()
 		x.send(0, 5)
 		x.expect("another so soon", "", "")
-		time.Sleep(joinTime)
+		time.Sleep(joinedEntryInterval)
 		synctest.Wait()
 		x.expect("later", "5", "")
 		x.send(0, 6)
@@ -211,7 +211,7 @@ func TestBriefProposalsWaitLess(t *testing.T) {
 		x.brief = true
 		x.send(0, 3)
 		x.expect("so soon", "", "")
-		time.Sleep(briefTime)
+		time.Sleep(briefEntryInterval)
 		synctest.Wait()
 		x.expect("later", "23", "")
 		x.apply()
@@ -231,7 +231,7 @@ func TestJoinedProposalsWaitForAllNodes(t *testing.T) {
 		x.apply()
 		x.forget()
 		x.send(0, 2)
-		time.Sleep(knownTime - time.Millisecond)
+		time.Sleep(maxKnownWait - time.Millisecond)
 		x.send(0, 3)
 		x.expect("a node lacks the last entry", "", "")
 		time.Sleep(time.Millisecond)
@@ -240,7 +240,7 @@ func TestJoinedProposalsWaitForAllNodes(t *testing.T) {
 		x.apply()
 		x.forget()
 		x.send(0, 4)
-		time.Sleep(joinTime)
+		time.Sleep(joinedEntryInterval)
 		x.joined = false
 		x.send(0, 5)
 		x.expect("somebody is in a hurry", "45", "")
@@ -248,7 +248,7 @@ func TestJoinedProposalsWaitForAllNodes(t *testing.T) {
 		x.forget()
 		x.joined = true
 		x.send(0, 6)
-		time.Sleep(joinTime)
+		time.Sleep(joinedEntryInterval)
 		synctest.Wait()
 		known = true
 		close(moves)
@@ -264,7 +264,7 @@ func TestJoinedBatchesWaitForRegulars(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newBatcherRig(t)
 		defer x.cancel()
-		x.regulars.Patience, x.joined = directoryPatience, true
+		x.regulars.Patience, x.joined = directoryRoundWait, true
 		send := func(nodes ...uint64) {
 			for _, n := range nodes {
 				x.from = round.Sender{Name: fmt.Sprint(n), Again: true}
@@ -279,18 +279,18 @@ func TestJoinedBatchesWaitForRegulars(t *testing.T) {
 				x.apply()
 			}
 			x.forget()
-			time.Sleep(joinTime)
+			time.Sleep(joinedEntryInterval)
 		}
 		send(1)
 		next("nobody is known", "1")
 		send(2, 3)
-		time.Sleep(directoryPatience - time.Millisecond)
+		time.Sleep(directoryRoundWait - time.Millisecond)
 		send(1)
 		next("all have come", "231")
 		x.send(0, 9)
 		next("the leader's own", "9")
 		send(3, 2)
-		time.Sleep(directoryPatience)
+		time.Sleep(directoryRoundWait)
 		next("one does not come", "32")
 		send(2)
 		x.joined = false
@@ -307,8 +307,8 @@ func TestEntriesAreBounded(t *testing.T) {
 		defer x.cancel()
 		x.send(0, 1)
 		x.send(0, 2)
-		x.send(entryBytes*2/5, 3, 4, 5)
-		x.send(2*entryBytes, 6)
+		x.send(maxEntryBytes*2/5, 3, 4, 5)
+		x.send(2*maxEntryBytes, 6)
 		x.send(0, 7)
 		entries := ""
 		for range 6 {
@@ -347,14 +347,14 @@ func TestUnknownOutcome(t *testing.T) {
 // TestFullQueueMakesCallersWait: a caller that gives up hears nothing more.
 func TestFullQueueMakesCallersWait(t *testing.T) {
 	b := newBatcher() // nobody runs it
-	for range proposeQueue {
+	for range maxQueuedProposals {
 		if !b.propose(t.Context(), &proposal{}) {
 			t.Fatal("not proposed")
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if b.propose(ctx, &proposal{}) || len(b.in) != proposeQueue {
+	if b.propose(ctx, &proposal{}) || len(b.in) != maxQueuedProposals {
 		t.Error("the queue has no bound")
 	}
 }

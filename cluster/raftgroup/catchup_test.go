@@ -87,9 +87,9 @@ func TestPausedFollowerCatchesUp(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			began, last := time.Now(), l.now.Load().LastIndex()
+			began, last := time.Now(), l.instance.Load().LastIndex()
 			net.resume()
-			eventually(t, "the follower has all entries", func() bool { return follower.now.Load().LastIndex() >= last })
+			eventually(t, "the follower has all entries", func() bool { return follower.instance.Load().LastIndex() >= last })
 			t.Logf("caught up after %v", time.Since(began).Round(time.Millisecond))
 			if gap := net.usualGap(); gap >= commitTimeout {
 				t.Errorf("a request every %v: they wait for raft's timer", gap)
@@ -128,7 +128,7 @@ func TestHandoversToPausedFollower(t *testing.T) {
 		if err == nil || l.term.Load() != term {
 			return
 		}
-		time.Sleep(transferTick) // raft ends a handover a moment after it has reported its failure
+		time.Sleep(transferPollInterval) // raft ends a handover a moment after it has reported its failure
 	}
 	t.Error("the group accepts nothing any more")
 }

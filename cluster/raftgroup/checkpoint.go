@@ -17,7 +17,7 @@ import (
 // Checkpoints decides when a replica's state is written to its state file, and writes it.
 // Until then, new messages stay in memory. Safe for concurrent use.
 type Checkpoints struct {
-	g          *Replica
+	replica    *Replica
 	last       atomic.Uint64 // index of the last completed checkpoint
 	dirtySince atomic.Int64  // in Unix nanoseconds, 0 if nothing has changed
 	logged     atomic.Int64  // bytes of entries applied since the last checkpoint
@@ -32,7 +32,7 @@ func (c *Checkpoints) Logged() int64 { return c.logged.Load() }
 func (c *Checkpoints) IsDue(now time.Time) bool {
 	var applied uint64
 	var refs, bytes int
-	c.g.Read(func(m Machine) {
+	c.replica.Read(func(m Machine) {
 		applied = m.Applied()
 		refs, bytes = m.Dirty()
 	})
@@ -42,7 +42,7 @@ func (c *Checkpoints) IsDue(now time.Time) bool {
 	}
 	c.dirtySince.CompareAndSwap(0, now.UnixNano())
 	since := now.UnixNano() - c.dirtySince.Load() // negative if somebody has set the clock back
-	return c.logged.Load() >= CheckpointLog || refs >= checkpointRefs || bytes >= c.g.c.DirtyLimit || behind >= checkpointEntries ||
+	return c.logged.Load() >= CheckpointLog || refs >= checkpointRefs || bytes >= c.replica.cfg.DirtyLimit || behind >= checkpointEntries ||
 		since >= int64(checkpointIdle) || since < 0
 }
 
@@ -50,15 +50,15 @@ func (c *Checkpoints) IsDue(now time.Time) bool {
 func (c *Checkpoints) Write() error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	i, applied := c.g.now.Load(), c.g.Applied()
+	i, applied := c.replica.instance.Load(), c.replica.Applied()
 	if applied <= c.last.Load() {
 		return nil
 	}
-	if i.trans.Installing() {
+	if i.transport.Installing() {
 		return nil // raft would wait until the whole snapshot is here; the next round tries again
 	}
 	logged := c.logged.Load()
-	if err := c.boundTrailing(i); err != nil {
+	if err := c.limitTrailingLogs(i); err != nil {
 		return err
 	}
 	err := i.Snapshot().Error()
@@ -69,7 +69,7 @@ func (c *Checkpoints) Write() error {
 		err = nil
 	}
 	if err == nil {
-		m, _ := c.g.State().Marker()
+		m, _ := c.replica.State().Marker()
 		c.last.Store(max(applied, m.Index)) // raft may have applied more meanwhile
 		c.dirtySince.Store(0)
 		c.logged.Add(-logged)
@@ -83,36 +83,37 @@ func isReconfiguring(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "wait until the configuration entry")
 }
 
-// boundTrailing limits the log that the next checkpoint leaves to trailingEntries and
+// limitTrailingLogs limits the log that the next checkpoint leaves to trailingEntries and
 // TrailingBytes.
-func (c *Checkpoints) boundTrailing(i *instance) error {
-	entries, err := c.g.c.Logs.Trailing(TrailingBytes, trailingEntries)
+func (c *Checkpoints) limitTrailingLogs(i *instance) error {
+	entries, err := c.replica.cfg.Logs.Trailing(TrailingBytes, trailingEntries)
 	if err != nil {
-		return fmt.Errorf("measure the log of %s: %w", c.g.Name(), err)
+		return fmt.Errorf("measure the log of %s: %w", c.replica.Name(), err)
 	}
 	r := i.ReloadableConfig()
 	r.TrailingLogs = entries
 	return i.ReloadConfig(r)
 }
 
-// Trim shortens the log before the last checkpoint to shortTrailing. It is called while the disk has little space. Unless
-// that is urgent, a leader keeps what a follower still lacks: on a full disk there is no room for a copy of the state.
+// Trim shortens the log before the last checkpoint to lowDiskTrailingBytes. It is called while the disk
+// has little space. Unless urgent is set, a leader keeps the entries that a follower still lacks,
+// because a full disk has no room for a copy of the state.
 func (c *Checkpoints) Trim(urgent bool) error {
-	logs := c.g.c.Logs
-	m, ok := c.g.State().Marker()
+	logs := c.replica.cfg.Logs
+	m, ok := c.replica.State().Marker()
 	if !ok {
 		return nil
 	}
-	entries, err := logs.Trailing(shortTrailing, trailingEntries)
+	entries, err := logs.Trailing(lowDiskTrailingBytes, trailingEntries)
 	if err != nil {
 		return err
 	}
 	first, _ := logs.FirstIndex()
 	last, _ := logs.LastIndex()
 	end := min(m.Index, last-min(last, entries))
-	if term, _ := c.g.LedTo(); term != 0 && !urgent {
-		for _, s := range c.g.Membership.committed.Load().servers {
-			if matched, _ := c.g.now.Load().trans.Progress(term, s.Address); s.ID != c.g.c.Self && matched+1 >= first {
+	if term, _ := c.replica.LedTo(); term != 0 && !urgent {
+		for _, s := range c.replica.Membership.committed.Load().servers {
+			if matched, _ := c.replica.instance.Load().transport.Progress(term, s.Address); s.ID != c.replica.cfg.Self && matched+1 >= first {
 				end = min(end, matched)
 			}
 		}
@@ -123,18 +124,18 @@ func (c *Checkpoints) Trim(urgent bool) error {
 	return logs.DeleteRange(first, end)
 }
 
-// hasUnsaved reports whether the new messages are at least times DirtyLimit bytes.
+// hasUnsaved reports whether the new messages take at least times * DirtyLimit bytes.
 func (c *Checkpoints) hasUnsaved(times int) bool {
 	var bytes int
-	c.g.Read(func(m Machine) { _, bytes = m.Dirty() })
-	return bytes >= times*c.g.c.DirtyLimit
+	c.replica.Read(func(m Machine) { _, bytes = m.Dirty() })
+	return bytes >= times*c.replica.cfg.DirtyLimit
 }
 
-// awaitRoom delays the next entry while the new messages are twice what makes a checkpoint
-// due, for roomTime at most. Publishers may be faster than the disk, and messages stay in
-// memory until they are in a file.
+// awaitRoom delays the next entry while the new messages take twice DirtyLimit, for
+// maxCheckpointWait at most. Publishers may be faster than the disk, and messages stay in memory
+// until they are in a file.
 func (c *Checkpoints) awaitRoom(ctx context.Context) {
-	for end := time.Now().Add(roomTime); c.hasUnsaved(2) && time.Now().Before(end) && ctx.Err() == nil; {
-		task.Pause(ctx, roomTick)
+	for end := time.Now().Add(maxCheckpointWait); c.hasUnsaved(2) && time.Now().Before(end) && ctx.Err() == nil; {
+		task.Pause(ctx, checkpointPollInterval)
 	}
 }

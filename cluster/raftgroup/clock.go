@@ -19,16 +19,16 @@ const clockDrift = 5000 // 1 / 5000, 200 ppm
 type Clock struct {
 	// boot is this node's boot-time clock.
 	boot func() time.Duration
-	// old is the last index of the log when the replica was opened. Entries up to it do not
+	// lastIndexAtOpen is the last index of the log when the replica was opened. Entries up to it do not
 	// tell how much time has passed since they were written.
-	old uint64
+	lastIndexAtOpen uint64
 
 	mu sync.Mutex
-	// at was the shard's clock when the boot-time clock was noted. known: there is an
-	// estimate. live: see IsLive.
-	at, noted   time.Duration
+	// at was the shard's clock when the boot-time clock read notedAt. known is set if there is an
+	// estimate. For live, see IsLive.
+	at, notedAt time.Duration
 	known, live bool
-	// term is that of the leader whose clock the estimate follows.
+	// term is the term of the leader whose clock the estimate follows.
 	term uint64
 }
 
@@ -42,7 +42,7 @@ func (c *Clock) Now() uint64 {
 	if !c.known {
 		return 0
 	}
-	return Milliseconds(c.at + c.boot() - c.noted)
+	return Milliseconds(c.at + c.boot() - c.notedAt)
 }
 
 // Milliseconds converts d to milliseconds.
@@ -55,21 +55,21 @@ func (c *Clock) Heard(index, clockMs uint64) {
 	defer c.mu.Unlock()
 	at := time.Duration(clockMs) * time.Millisecond
 	if c.known {
-		since := now - c.noted
+		since := now - c.notedAt
 		at = max(at, c.at+since-since/clockDrift)
 	}
-	c.at, c.noted, c.known = at, now, true
-	c.live = c.live || index > c.old
+	c.at, c.notedAt, c.known = at, now, true
+	c.live = c.live || index > c.lastIndexAtOpen
 }
 
 // Follow is called with the term of an entry, and the clock after it. The first entry of a leader replaces the
-// estimate. That leader may know of less time than this replica does, and what it has begun would end
-// early if this replica went on with its own estimate later.
+// estimate. The leader's clock may be behind this replica's estimate. If the replica later
+// continued with its own estimate, the intervals that the leader has started would end early.
 func (c *Clock) Follow(term, clockMs uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if term != c.term {
-		c.term, c.at, c.noted, c.known = term, time.Duration(clockMs)*time.Millisecond, c.boot(), true
+		c.term, c.at, c.notedAt, c.known = term, time.Duration(clockMs)*time.Millisecond, c.boot(), true
 	}
 }
 
@@ -80,9 +80,9 @@ func (c *Clock) Raise(clockMs uint64) {
 	defer c.mu.Unlock()
 	at := time.Duration(clockMs) * time.Millisecond
 	if c.known {
-		at = max(at, c.at+now-c.noted)
+		at = max(at, c.at+now-c.notedAt)
 	}
-	c.at, c.noted, c.known = at, now, true
+	c.at, c.notedAt, c.known = at, now, true
 }
 
 // IsLive reports whether this replica has applied an entry that was new to it, or SetLive was

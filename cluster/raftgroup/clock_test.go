@@ -9,7 +9,7 @@ import (
 func TestClockEstimates(t *testing.T) {
 	var now time.Duration
 	c := NewClock(func() time.Duration { return now })
-	c.old = 10
+	c.lastIndexAtOpen = 10
 	want := func(what string, ms uint64, live bool) {
 		t.Helper()
 		if got := c.Now(); got != ms || c.IsLive() != live {

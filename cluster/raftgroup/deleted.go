@@ -11,9 +11,10 @@ import (
 	"github.com/shoalmq/shoal/storage"
 )
 
-// A server that deletes its replica forgets entries that it has acknowledged. The configuration of a node that was away may
-// still name this server, and with its vote that node could lead although it lacks committed entries. So a later replica
-// on this disk votes only when its log is as up to date as the deleted one was.
+// A server that deletes its replica forgets entries that it has acknowledged. A node that was away
+// may have a configuration that still names this server. With this server's vote, that node could
+// lead although it lacks committed entries. So a later replica on this disk votes only when its log
+// is as up to date as the deleted one was.
 
 // keyDeletedEnd is the key in raft's stable store for the logEnd of the deleted replica.
 var keyDeletedEnd = []byte("DeletedEnd")

@@ -19,7 +19,7 @@
 // Replica.mu guards the machine and everything in it. The goroutine that applies entries holds
 // it for writing while it applies, and passes on effects (Machine.Publish) after it has
 // released it. Nobody may propose, call another node or write to a disk while holding it.
-// Replica.life guards the change of raft instances and is never taken while mu is held.
+// Replica.instanceMu guards the change of raft instances and is never taken while mu is held.
 //
 // # Goroutines
 //

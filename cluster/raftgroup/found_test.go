@@ -31,7 +31,7 @@ func TestFoundAgain(t *testing.T) {
 		if err := c.Logs.SetUint64(KeyCurrentTerm, term); err != nil {
 			t.Fatal(err)
 		}
-		if err := found(c); err != nil {
+		if err := foundGroup(c); err != nil {
 			t.Fatal(err)
 		}
 		if _, has := state.Marker(); has != (term == 1) || (c.Founders != nil) != has {

@@ -16,7 +16,7 @@ import (
 // fsm connects raft with a replica's machine. Raft's apply goroutine calls its methods, one at
 // a time, except Persist and Release.
 type fsm struct {
-	g *Replica
+	replica *Replica
 	// decoder belongs to the apply goroutine.
 	decoder shoalpb.Decoder
 	// installs is State.Installs as of the state that the machine was restored from.
@@ -34,9 +34,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
 	entries := make([]*shoalpb.Entry, len(logs))
 	for i, l := range logs {
-		f.g.Checkpoints.logged.Add(int64(len(l.Data)))
+		f.replica.Checkpoints.logged.Add(int64(len(l.Data)))
 		if l.Type == raft.LogConfiguration {
-			f.g.Membership.configure(l.Index, raft.DecodeConfiguration(l.Data).Servers)
+			f.replica.Membership.setCommitted(l.Index, raft.DecodeConfiguration(l.Data).Servers)
 		}
 		if l.Type != raft.LogCommand {
 			continue
@@ -49,25 +49,25 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	}
 	f.apply(logs, entries, out)
 	f.decoder.Reset()
-	f.g.m.Publish() // only this goroutine replaces g.m
-	f.g.progress.Set()
-	if f.g.Checkpoints.hasUnsaved(1) {
-		f.g.c.Unsaved.Set()
+	f.replica.machine.Publish() // only this goroutine replaces the machine
+	f.replica.progress.Set()
+	if f.replica.Checkpoints.hasUnsaved(1) {
+		f.replica.cfg.Unsaved.Set()
 	}
 	return out
 }
 
 func (f *fsm) apply(logs []*raft.Log, entries []*shoalpb.Entry, out []any) {
-	f.g.mu.Lock()
-	defer f.g.mu.Unlock()
+	f.replica.mu.Lock()
+	defer f.replica.mu.Unlock()
 	for i, l := range logs {
 		if entries[i] == nil {
 			continue
 		}
-		results, err := f.g.m.Apply(l.Index, l.Term, entries[i])
+		results, err := f.replica.machine.Apply(l.Index, l.Term, entries[i])
 		if err != nil {
-			f.g.mu.Unlock()
-			defer f.g.mu.Lock() // because of the deferred Unlock, when stop ends this goroutine
+			f.replica.mu.Unlock()
+			defer f.replica.mu.Lock() // because of the deferred Unlock, when stop ends this goroutine
 			f.stop(l.Index, err)
 		}
 		out[i] = results
@@ -78,84 +78,84 @@ func (f *fsm) apply(logs []*raft.Log, entries []*shoalpb.Entry, out []any) {
 // does not return, so nothing is applied after it. Raft's goroutine ends when the group is
 // closed.
 func (f *fsm) stop(index uint64, err error) {
-	f.g.c.Fatal(fmt.Errorf("apply entry %d of %s: %w", index, f.g.Name(), err))
-	<-f.g.tasks.Context().Done()
+	f.replica.cfg.Fatal(fmt.Errorf("apply entry %d of %s: %w", index, f.replica.Name(), err))
+	<-f.replica.tasks.Context().Done()
 	runtime.Goexit()
 }
 
 // Snapshot freezes the machine at the last applied index.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	f.g.mu.Lock()
-	defer f.g.mu.Unlock()
-	return &persist{g: f.g, c: f.g.m.Freeze(), installs: f.installs}, nil
+	f.replica.mu.Lock()
+	defer f.replica.mu.Unlock()
+	return &fsmSnapshot{replica: f.replica, checkpoint: f.replica.machine.Freeze(), installs: f.installs}, nil
 }
 
 // Restore replaces the machine by the state that an installed snapshot has put into the state
-// file. If it cannot read that, it ends the node: the replica has another state than its file, and raft
-// would only log the error.
+// file. If the file cannot be read, Restore stops the node: the machine no longer matches the file,
+// and raft would only log the error.
 func (f *fsm) Restore(rc io.ReadCloser) error {
 	err := f.restore(rc)
-	if err != nil && f.g.tasks.Context().Err() == nil {
-		f.g.c.Fatal(err)
+	if err != nil && f.replica.tasks.Context().Err() == nil {
+		f.replica.cfg.Fatal(err)
 	}
 	return err
 }
 
 func (f *fsm) restore(rc io.ReadCloser) error {
-	f.g.c.Mux.Group(f.g.c.ID).Retire() // this raft instance accepts nothing more
+	f.replica.cfg.Mux.Group(f.replica.cfg.ID).Retire() // this raft instance accepts nothing more
 	if err := rc.Close(); err != nil {
 		return err
 	}
-	f.installs = f.g.c.State.Installs()
-	m, err := f.g.m.Fresh(f.g.c.State.Scan) // only this goroutine replaces g.m
+	f.installs = f.replica.cfg.State.Installs()
+	m, err := f.replica.machine.Fresh(f.replica.cfg.State.Scan) // only this goroutine replaces the machine
 	if err != nil {
-		return fmt.Errorf("restore %s: %w", f.g.Name(), err)
+		return fmt.Errorf("restore %s: %w", f.replica.Name(), err)
 	}
-	marker, _ := f.g.c.State.Marker()
-	before := f.g.m.Applied()
-	f.g.mu.Lock()
-	f.g.m = m
+	marker, _ := f.replica.cfg.State.Marker()
+	before := f.replica.machine.Applied()
+	f.replica.mu.Lock()
+	f.replica.machine = m
 	m.Adopted(marker.Index, marker.Term)
-	if m.Applied() < before && f.g.c.SetBack != nil {
-		f.g.c.SetBack()
+	if m.Applied() < before && f.replica.cfg.SetBack != nil {
+		f.replica.cfg.SetBack()
 	}
-	f.g.mu.Unlock()
+	f.replica.mu.Unlock()
 	if m.Applied() < before {
-		f.g.c.Log.Info("the leader's snapshot is older than this replica's state; the replica catches up from its log", "from", before, "to", m.Applied())
+		f.replica.cfg.Log.Info("the leader's snapshot is older than this replica's state; the replica catches up from its log", "from", before, "to", m.Applied())
 	}
 	m.Publish()
-	f.g.Membership.configure(marker.ConfigurationIndex, marker.Configuration.Servers)
-	f.g.Checkpoints.last.Store(m.Applied())
-	f.g.c.Log.Info("installed a snapshot from the leader", "index", m.Applied())
-	f.g.tasks.Run(func(context.Context) { f.g.reopen() })
+	f.replica.Membership.setCommitted(marker.ConfigurationIndex, marker.Configuration.Servers)
+	f.replica.Checkpoints.last.Store(m.Applied())
+	f.replica.cfg.Log.Info("installed a snapshot from the leader", "index", m.Applied())
+	f.replica.tasks.Run(func(context.Context) { f.replica.reopen() })
 	return nil
 }
 
-// persist writes a frozen machine into the state file.
-type persist struct {
-	g *Replica
-	c Checkpoint
-	// installs is that of the machine. If it has changed, the file has another state, perhaps an older
-	// one, and so has the replica soon.
+// fsmSnapshot writes a frozen machine into the state file.
+type fsmSnapshot struct {
+	replica    *Replica
+	checkpoint Checkpoint
+	// installs is State.Installs as of the frozen machine. If the count has changed, the file has
+	// another state, perhaps an older one, which will soon replace the machine.
 	installs uint64
 }
 
 // Persist writes the checkpoint and its marker. A crash leaves both or neither.
-func (p *persist) Persist(sink raft.SnapshotSink) error {
+func (p *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	file, ok := sink.(storage.CheckpointSink)
 	if !ok {
-		return fmt.Errorf("checkpoint %s: sink of type %T", p.g.Name(), sink)
+		return fmt.Errorf("checkpoint %s: sink of type %T", p.replica.Name(), sink)
 	}
 	lock := func(f func()) {
-		p.g.mu.Lock()
-		defer p.g.mu.Unlock()
+		p.replica.mu.Lock()
+		defer p.replica.mu.Unlock()
 		f()
 	}
 	err := file.Checkpoint(func(rows storage.Rows) error {
-		if p.g.c.State.Installs() != p.installs {
+		if p.replica.cfg.State.Installs() != p.installs {
 			return errReplaced
 		}
-		return p.c.Write(rows, lock)
+		return p.checkpoint.Write(rows, lock)
 	})
 	p.finish(err)
 	if err != nil {
@@ -164,17 +164,17 @@ func (p *persist) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-func (p *persist) finish(err error) {
-	p.g.mu.Lock()
-	defer p.g.mu.Unlock()
-	if p.c.Done != nil {
-		p.c.Done(err)
-		p.c.Done = nil
+func (p *fsmSnapshot) finish(err error) {
+	p.replica.mu.Lock()
+	defer p.replica.mu.Unlock()
+	if p.checkpoint.Done != nil {
+		p.checkpoint.Done(err)
+		p.checkpoint.Done = nil
 	}
 }
 
 // Release ends a checkpoint that raft did not persist.
-func (p *persist) Release() { p.finish(errNotPersisted) }
+func (p *fsmSnapshot) Release() { p.finish(errNotPersisted) }
 
 var (
 	errNotPersisted = errors.New("checkpoint was not persisted")

@@ -28,9 +28,9 @@ func (f *failing) Apply(index, term uint64, e *shoalpb.Entry) ([]Result, error) 
 
 // bare returns a replica without raft.
 func bare(t *testing.T, m Machine) *Replica {
-	g := &Replica{m: m, tasks: task.NewSet(t.Context()), progress: task.NewSignal()}
-	g.Checkpoints, g.Membership = &Checkpoints{g: g}, &Membership{g: g}
-	g.c.DirtyLimit, g.c.Unsaved = 100, task.NewSignal()
+	g := &Replica{machine: m, tasks: task.NewSet(t.Context()), progress: task.NewSignal()}
+	g.Checkpoints, g.Membership = &Checkpoints{replica: g}, &Membership{replica: g}
+	g.cfg.DirtyLimit, g.cfg.Unsaved = 100, task.NewSignal()
 	return g
 }
 
@@ -53,7 +53,7 @@ func TestNothingFollowsAFailure(t *testing.T) {
 		m := &failing{at: tc.at}
 		g := bare(t, m)
 		fatal, over := make(chan error, 1), make(chan bool, 1)
-		g.c.Fatal = func(err error) { fatal <- err }
+		g.cfg.Fatal = func(err error) { fatal <- err }
 		go func() {
 			returned := false
 			defer func() { over <- returned }()
@@ -61,7 +61,7 @@ func TestNothingFollowsAFailure(t *testing.T) {
 			for i, data := range [][]byte{tick, tick, tc.third, tick} {
 				logs = append(logs, &raft.Log{Index: uint64(i + 1), Type: raft.LogCommand, Data: data})
 			}
-			(&fsm{g: g}).ApplyBatch(logs)
+			(&fsm{replica: g}).ApplyBatch(logs)
 			returned = true
 		}()
 		if err := <-fatal; err == nil || g.Applied() != tc.applied { // the state can still be read
@@ -127,7 +127,7 @@ func TestRoom(t *testing.T) {
 		for _, tc := range []struct {
 			bytes int
 			waits time.Duration
-		}{{2*g.c.DirtyLimit - 1, 0}, {2 * g.c.DirtyLimit, roomTime}} {
+		}{{2*g.cfg.DirtyLimit - 1, 0}, {2 * g.cfg.DirtyLimit, maxCheckpointWait}} {
 			m.bytes = tc.bytes
 			began := time.Now()
 			if g.Checkpoints.awaitRoom(t.Context()); time.Since(began) != tc.waits {

@@ -17,7 +17,7 @@ func (g Group[M]) Exists() bool { return g.Replica != nil }
 func (g Group[M]) Read(f func(m M)) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	f(g.m.(M))
+	f(g.machine.(M))
 }
 
 // Hold calls f with the machine locked for writing. f may change how the machine stores its
@@ -25,44 +25,44 @@ func (g Group[M]) Read(f func(m M)) {
 func (g Group[M]) Hold(f func(m M)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	f(g.m.(M))
+	f(g.machine.(M))
 }
 
 // Replicas are the replicas of a node. The zero value is empty. Safe for concurrent use.
 type Replicas struct {
-	mu sync.RWMutex
-	by map[uint32]*Replica
+	mu   sync.RWMutex
+	byID map[uint32]*Replica
 }
 
 // Get returns the replica of a group, nil if there is none.
 func (r *Replicas) Get(id uint32) *Replica {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.by[id]
+	return r.byID[id]
 }
 
 // All returns the replicas in the order of their groups.
 func (r *Replicas) All() []*Replica {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return slices.SortedFunc(maps.Values(r.by), func(a, b *Replica) int { return cmp.Compare(a.ID(), b.ID()) })
+	return slices.SortedFunc(maps.Values(r.byID), func(a, b *Replica) int { return cmp.Compare(a.ID(), b.ID()) })
 }
 
 // Add adds a replica.
 func (r *Replicas) Add(g *Replica) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.by == nil {
-		r.by = make(map[uint32]*Replica)
+	if r.byID == nil {
+		r.byID = make(map[uint32]*Replica)
 	}
-	r.by[g.ID()] = g
+	r.byID[g.ID()] = g
 }
 
 // Take removes the replica of a group and returns it, nil if there was none.
 func (r *Replicas) Take(id uint32) *Replica {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	g := r.by[id]
-	delete(r.by, id)
+	g := r.byID[id]
+	delete(r.byID, id)
 	return g
 }

@@ -41,10 +41,10 @@ func install(t *testing.T, from, to *server, name string, data func(io.Reader) i
 	if err != nil {
 		t.Fatal(err)
 	}
-	self := []byte(from.c.Self)
+	self := []byte(from.cfg.Self)
 	req := &raft.InstallSnapshotRequest{
 		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self},
-		SnapshotVersion: meta.Version, Term: from.now.Load().CurrentTerm(), Leader: self,
+		SnapshotVersion: meta.Version, Term: from.instance.Load().CurrentTerm(), Leader: self,
 		LastLogIndex: meta.Index, LastLogTerm: meta.Term,
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex, Size: meta.Size,
 	}
@@ -58,7 +58,7 @@ func install(t *testing.T, from, to *server, name string, data func(io.Reader) i
 
 // awaitInstall returns when raft's main loop receives a snapshot.
 func (s *server) awaitInstall() {
-	for !s.now.Load().trans.Installing() {
+	for !s.instance.Load().transport.Installing() {
 		time.Sleep(time.Millisecond)
 	}
 }
@@ -120,7 +120,7 @@ func TestCheckpointAcrossInstall(t *testing.T) {
 		done := install(t, g.leader(), f, name, func(r io.Reader) io.Reader { l = newLate(r); return l })
 		f.awaitInstall()
 		written := make(chan error, 1)
-		go func() { written <- f.now.Load().Snapshot().Error() }()
+		go func() { written <- f.instance.Load().Snapshot().Error() }()
 		time.Sleep(100 * time.Millisecond)
 		close(l.ready)
 		t.Log("install:", <-done, "checkpoint:", <-written)

@@ -20,14 +20,14 @@ import (
 // installed.
 type instance struct {
 	*raft.Raft
-	c     *Config
-	trans *raftnet.Transport
-	over  chan struct{} // closed when the instance has ended
-	first *time.Timer   // calls lookForLeader
+	cfg        *Config
+	transport  *raftnet.Transport
+	stopped    chan struct{} // closed when the instance has ended
+	firstTimer *time.Timer   // calls lookForLeader
 	// unwatch ends watchLeadership and waits for it.
 	unwatch func()
-	// stuck has the last failed transfer to each voter: a raft.ServerID and a failedTransfer.
-	stuck sync.Map
+	// failedTransfers maps a voter's raft.ServerID to its last failedTransfer.
+	failedTransfers sync.Map
 }
 
 // failedTransfer is the term of a leadership transfer that has failed, and the leader's last index then.
@@ -44,7 +44,7 @@ func (c *Config) raft(notify chan bool) *raft.Config {
 	// would only cause an election.
 	r.LeaderLeaseTimeout = c.Election
 	r.CommitTimeout = commitTimeout
-	r.MaxAppendEntries = requestEntries
+	r.MaxAppendEntries = maxAppendEntries
 	r.TrailingLogs = trailingEntries
 	// Checkpoints have their own schedule, which depends on what has changed.
 	r.SnapshotInterval = time.Hour
@@ -61,10 +61,10 @@ func (c *Config) raft(notify chan bool) *raft.Config {
 
 // newInstance opens a raft instance. notify receives the changes of its leadership.
 func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan bool, err error) {
-	c := &g.c
+	c := &g.cfg
 	notify = make(chan bool, 16)
-	i = &instance{c: c, trans: c.Mux.Group(c.ID), over: make(chan struct{})}
-	i.trans.SetElection(c.Election)
+	i = &instance{cfg: c, transport: c.Mux.Group(c.ID), stopped: make(chan struct{})}
+	i.transport.SetElection(c.Election)
 	if err := bootstrap(c.Logs, c.State, founders); err != nil {
 		return nil, nil, fmt.Errorf("bootstrap: %w", err)
 	}
@@ -73,13 +73,13 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 		return nil, nil, err
 	}
 	if c.endsBefore(deleted) {
-		i.trans.WithholdVotes(func() bool { return c.endsBefore(deleted) })
+		i.transport.WithholdVotes(func() bool { return c.endsBefore(deleted) })
 	}
-	if i.Raft, err = raft.NewRaft(c.raft(notify), &fsm{g: g, installs: c.State.Installs()}, c.Logs, c.Logs, c.State.SnapshotStore(), i.trans); err != nil {
+	if i.Raft, err = raft.NewRaft(c.raft(notify), &fsm{replica: g, installs: c.State.Installs()}, c.Logs, c.Logs, c.State.SnapshotStore(), i.transport); err != nil {
 		return nil, nil, err
 	}
-	i.trans.SetLog(i.LastIndex, requestEntries)
-	i.trans.OnBeat(func() { i.VerifyLeader() })
+	i.transport.SetLog(i.LastIndex, maxAppendEntries)
+	i.transport.OnBeat(func() { i.VerifyLeader() })
 	i.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if l, ok := o.Data.(raft.LeaderObservation); ok {
 			c.Log.Info("leader changed", "now", NodeOf(string(l.LeaderID)))
@@ -87,26 +87,26 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 		}
 		return false
 	}))
-	i.first = time.AfterFunc(i.firstWait(), i.lookForLeader)
+	i.firstTimer = time.AfterFunc(i.firstWait(), i.lookForLeader)
 	return i, notify, nil
 }
 
 // firstWait is how long a replica that has just started waits for a leader. A leader finds it
 // sooner. A replica without others does not wait.
 func (i *instance) firstWait() time.Duration {
-	if voters, err := i.voters(); err == nil && len(voters) == 1 && voters[0] == raft.ServerAddress(i.c.Self) {
+	if voters, err := i.voters(); err == nil && len(voters) == 1 && voters[0] == raft.ServerAddress(i.cfg.Self) {
 		return 0
 	}
-	return firstElection + rand.N(firstElection)
+	return firstElectionDelay + rand.N(firstElectionDelay)
 }
 
 // lookForLeader makes a follower ask for votes if it has not heard from a leader for an election
 // timeout, or since it started. Raft checks this at once when the timeout is reduced.
 func (i *instance) lookForLeader() {
 	r := i.ReloadableConfig()
-	r.HeartbeatTimeout = i.c.Election
+	r.HeartbeatTimeout = i.cfg.Election
 	if err := i.ReloadConfig(r); err != nil {
-		i.c.Log.Error("set the election timeout", "err", err)
+		i.cfg.Log.Error("set the election timeout", "err", err)
 	}
 }
 
@@ -116,7 +116,7 @@ var KeyCurrentTerm = []byte("CurrentTerm")
 // bootstrap writes the first entry of a group that has none: the configuration of its
 // founders. If it is interrupted at any point, it can run again. raft.BootstrapCluster cannot:
 // it refuses if there is a term without an entry. A server with a later term than the first had a replica
-// and has deleted it: see found.
+// and has deleted it: see foundGroup.
 func bootstrap(logs *storage.GroupLog, state *storage.StateFile, founders []raft.Server) error {
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -142,11 +142,11 @@ func bootstrap(logs *storage.GroupLog, state *storage.StateFile, founders []raft
 	})
 }
 
-// found begins the log of a new group after the entry Before: its founders have a checkpoint of that
-// entry, which contains nothing but their configuration. A server with a later term than the first had a
-// replica and has deleted it, and its copy of the directory is older than that. It is no founder any more:
-// two such servers could elect a leader by themselves.
-func found(c *Config) error {
+// foundGroup starts the log of a new group after the index Config.Before. Each founder writes a
+// checkpoint at that index, which contains only the configuration. A server whose term is above 1
+// has had a replica and deleted it, and its copy of the directory is outdated. It is no longer a
+// founder: two such servers could elect a leader by themselves.
+func foundGroup(c *Config) error {
 	last, err := c.Logs.LastIndex()
 	if _, has := c.State.Marker(); err != nil || has || last > 0 || c.Before == 0 || c.Founders == nil {
 		return err
@@ -167,37 +167,37 @@ func found(c *Config) error {
 
 // stop ends the instance and everything that waits for it.
 func (i *instance) stop() error {
-	i.first.Stop()
+	i.firstTimer.Stop()
 	f := i.Shutdown()
 	// raft closes the transport only after its goroutines have ended, and one of them may be
 	// waiting for a peer. So close the transport here.
-	i.trans.Close()
+	i.transport.Close()
 	err := f.Error()
-	close(i.over)
+	close(i.stopped)
 	i.unwatch()
 	return err
 }
 
 // barrier waits until everything that was committed before is applied here.
 func (i *instance) barrier() error {
-	_, err := future{i.Barrier(0), i.over}.wait()
+	_, err := future{i.Barrier(0), i.stopped}.wait()
 	return err
 }
 
-// future is raft's future with a way out: when raft 1.8 is shut down, it never answers futures
-// that wait for the machine, or in the queue of leadership transfers.
+// future is a raft future that also ends with its instance. When raft 1.8 is shut down, it never
+// answers futures that wait for the machine, or in the queue of leadership transfers.
 type future struct {
 	raft.Future
-	over chan struct{}
+	stopped chan struct{}
 }
 
 // wait returns the outcome; response is nil if there is none.
 func (f future) wait() (response any, err error) {
 	// Error gives up when the field ShutdownCh is closed, but raft sets it only in futures that it waits for
-	// itself, and does not export their types. Those that are no pointers have failed already.
+	// itself, and does not export their types. Futures that are not pointers have failed already.
 	if v := reflect.ValueOf(f.Future); v.Kind() == reflect.Pointer {
 		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() {
-			field.Set(reflect.ValueOf(f.over))
+			field.Set(reflect.ValueOf(f.stopped))
 		}
 	}
 	err = f.Error()
@@ -225,11 +225,12 @@ func (c *Config) isUnwilling(server raft.ServerID) bool {
 	return c.Unwilling != nil && c.Unwilling(NodeOf(string(server)))
 }
 
-// successor is the voter that this leader can hand its leadership to: asked, or if that is ""
-// the willing one with the most log entries. It must have answered this leader within an election
-// timeout, and be caught up: raft accepts no commands while it sends what the voter lacks. If the
-// voter is receiving a snapshot, raft 1.8 waits for the end of that, even after the transfer has failed.
-func (i *instance) successor(asked raft.ServerID) (to raft.ServerID, err error) {
+// chooseSuccessor returns the voter that this leader can hand its leadership to: asked, or if that
+// is "" the willing voter with the most log entries. It must have answered this leader within an
+// election timeout, and be caught up: raft accepts no commands while it sends what the voter lacks.
+// If the voter is receiving a snapshot, raft 1.8 waits for the end of that, even after the transfer
+// has failed.
+func (i *instance) chooseSuccessor(asked raft.ServerID) (to raft.ServerID, err error) {
 	voters, err := i.voters()
 	if err != nil {
 		return "", err
@@ -239,16 +240,16 @@ func (i *instance) successor(asked raft.ServerID) (to raft.ServerID, err error) 
 	why := "no answer of"
 	for _, v := range voters {
 		id := raft.ServerID(v)
-		if id == i.c.Self || asked != "" && id != asked {
+		if id == i.cfg.Self || asked != "" && id != asked {
 			continue
 		}
-		matched, silent := i.trans.Progress(term, v)
+		matched, silent := i.transport.Progress(term, v)
 		switch {
-		case silent >= i.c.Election:
+		case silent >= i.cfg.Election:
 		case matched+caughtUpEntries < last:
 			why = "the log is not complete yet on"
-		case to == "" || i.c.isUnwilling(to) && !i.c.isUnwilling(id),
-			matched > furthest && i.c.isUnwilling(to) == i.c.isUnwilling(id):
+		case to == "" || i.cfg.isUnwilling(to) && !i.cfg.isUnwilling(id),
+			matched > furthest && i.cfg.isUnwilling(to) == i.cfg.isUnwilling(id):
 			to, furthest = id, matched
 		}
 	}
@@ -264,35 +265,36 @@ func (i *instance) successor(asked raft.ServerID) (to raft.ServerID, err error) 
 // wait is limited, because raft 1.8 does not answer if its leadership ends or its main loop
 // blocks meanwhile.
 //
-// After a failure, the voter gets no other chance before it has the entries that it lacked. Raft 1.8 has left a
-// request for the goroutine that sends them. A second one would block, and raft would accept no
-// commands until that goroutine goes on: never again, if this leadership ends first.
+// After a failure, transfer does not try the same voter again until it has the entries that it
+// lacked. Raft 1.8 has left a request queued for that voter's replication goroutine. A second
+// request would block, and raft would accept no commands until the goroutine continues. If this
+// leadership ends first, that never happens.
 func (i *instance) transfer(ctx context.Context, to raft.ServerID) error {
-	to, err := i.successor(to)
+	to, err := i.chooseSuccessor(to)
 	if err != nil {
 		return fmt.Errorf("leadership transfer: %w", err)
 	}
 	term := i.CurrentTerm()
-	if failed, ok := i.stuck.Load(to); ok && failed.(failedTransfer).term == term {
-		if matched, _ := i.trans.Progress(term, raft.ServerAddress(to)); matched < failed.(failedTransfer).last {
+	if failed, ok := i.failedTransfers.Load(to); ok && failed.(failedTransfer).term == term {
+		if matched, _ := i.transport.Progress(term, raft.ServerAddress(to)); matched < failed.(failedTransfer).last {
 			return fmt.Errorf("leadership transfer: %s still lacks entries that it lacked at the last attempt", to)
 		}
 	}
 	if err = i.handOver(ctx, to); err != nil {
-		i.stuck.Store(to, failedTransfer{term, i.LastIndex()})
+		i.failedTransfers.Store(to, failedTransfer{term, i.LastIndex()})
 	}
 	return err
 }
 
 // handOver makes raft transfer the leadership, and waits for the outcome.
 func (i *instance) handOver(ctx context.Context, to raft.ServerID) error {
-	f := future{i.LeadershipTransferToServer(to, raft.ServerAddress(to)), i.over}
+	f := future{i.LeadershipTransferToServer(to, raft.ServerAddress(to)), i.stopped}
 	done := make(chan error, 1)
 	go func() {
 		_, err := f.wait()
 		done <- err
 	}()
-	t := time.NewTimer(transferElections * i.c.Election)
+	t := time.NewTimer(transferElections * i.cfg.Election)
 	defer t.Stop()
 	select {
 	case err := <-done:
@@ -304,15 +306,15 @@ func (i *instance) handOver(ctx context.Context, to raft.ServerID) error {
 	}
 }
 
-// yield asks the replica with the most log entries to take over the leadership at once. It
+// requestTakeover asks the replica with the most log entries to take over the leadership at once. It
 // does not use this node's raft instance, whose main loop may be blocked in a write.
-func (i *instance) yield() {
-	to, err := i.successor("")
+func (i *instance) requestTakeover() {
+	to, err := i.chooseSuccessor("")
 	if err == nil {
-		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(i.c.Self), Addr: []byte(i.c.Self)}
-		err = i.trans.TimeoutNow(to, raft.ServerAddress(to), &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(i.cfg.Self), Addr: []byte(i.cfg.Self)}
+		err = i.transport.TimeoutNow(to, raft.ServerAddress(to), &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
 	}
 	if err != nil { // the others elect a leader anyway, after their timeout
-		i.c.Log.Debug("ask another to lead", "to", to, "err", err)
+		i.cfg.Log.Debug("ask another to lead", "to", to, "err", err)
 	}
 }

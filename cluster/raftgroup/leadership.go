@@ -30,7 +30,7 @@ func (g *Replica) watchLeadership(ctx context.Context, i *instance, notify <-cha
 	for {
 		muted := g.muted.Next()
 		switch {
-		case g.c.Mux.Muted():
+		case g.cfg.Mux.Muted():
 			end()
 		case leads && stop == nil:
 			stop = g.startLead(ctx, i)
@@ -54,15 +54,15 @@ func (g *Replica) startLead(parent context.Context, i *instance) (stop func()) {
 		term := i.CurrentTerm()
 		err := i.barrier()
 		for errors.Is(err, raft.ErrLeadershipTransferInProgress) && ctx.Err() == nil {
-			task.Pause(ctx, transferTick) // the other server may not take over
+			task.Pause(ctx, transferPollInterval) // the other server may not take over
 			err = i.barrier()
 		}
 		if err != nil || ctx.Err() != nil || i.CurrentTerm() != term {
 			return
 		}
-		g.c.Mux.Settle(g.c.ID, g.termOf)
-		g.c.Log.Info("this node leads the group", "term", term)
-		wait := g.c.Lead(ctx, g, term)
+		g.cfg.Mux.Settle(g.cfg.ID, g.termOf)
+		g.cfg.Log.Info("this node leads the group", "term", term)
+		wait := g.cfg.Lead(ctx, g, term)
 		g.term.Store(term)
 		<-ctx.Done()
 		wait()
@@ -70,14 +70,13 @@ func (g *Replica) startLead(parent context.Context, i *instance) (stop func()) {
 	return t.Wait
 }
 
-// Elected returns a time on the boot-time clock at which this node had been elected. For a leader,
-// it is not long after its election.
+// Elected returns when this node was last elected, on the boot-time clock, or a little later.
 func (g *Replica) Elected() time.Duration { return time.Duration(g.elected.Load()) }
 
 // termOf is the term of a log entry, 0 if the log does not have it.
 func (g *Replica) termOf(index uint64) uint64 {
 	var l raft.Log
-	if err := g.c.Logs.GetLog(index, &l); err != nil {
+	if err := g.cfg.Logs.GetLog(index, &l); err != nil {
 		return 0
 	}
 	return l.Term
@@ -85,13 +84,13 @@ func (g *Replica) termOf(index uint64) uint64 {
 
 // Leads reports whether this node leads the group and is ready to serve it. A node whose disk
 // hangs does not lead, even if its raft instance still says so.
-func (g *Replica) Leads() bool { return g.term.Load() != 0 && !g.c.Mux.Muted() }
+func (g *Replica) Leads() bool { return g.term.Load() != 0 && !g.cfg.Mux.Muted() }
 
 // Leader is the node that this replica believes to lead, "" if unknown. While this node is
 // muted it is unknown: the raft instance receives nothing, and may be blocked in a write.
 func (g *Replica) Leader() string {
-	i := g.now.Load()
-	if i == nil || g.c.Mux.Muted() {
+	i := g.instance.Load()
+	if i == nil || g.cfg.Mux.Muted() {
 		return ""
 	}
 	_, id := i.LeaderWithID()
@@ -100,7 +99,7 @@ func (g *Replica) Leader() string {
 
 // Leaderless is how long a replica has known no leader, 0 if it knows one or has never heard of any.
 func Leaderless(g *Replica) time.Duration {
-	i := g.now.Load()
+	i := g.instance.Load()
 	if i == nil || g.Leader() != "" || i.LastContact().IsZero() {
 		return 0
 	}
@@ -116,7 +115,7 @@ func (g *Replica) LedTo() (term, commit uint64) {
 	if !g.Leads() {
 		return 0, 0
 	}
-	i := g.now.Load()
+	i := g.instance.Load()
 	commit = i.CommitIndex()
 	if term = i.CurrentTerm(); term != g.term.Load() {
 		return 0, 0 // the commit index may come from a later leader
@@ -127,7 +126,7 @@ func (g *Replica) LedTo() (term, commit uint64) {
 // Confirm waits until a quorum has answered requests of this term that were sent after the
 // call. So no other leader can have committed anything before the call.
 func (g *Replica) Confirm(ctx context.Context) error {
-	since, i, term := raftnet.Now(), g.now.Load(), g.term.Load()
+	since, i, term := raftnet.Now(), g.instance.Load(), g.term.Load()
 	if term == 0 {
 		return ErrNotLeader
 	}
@@ -136,7 +135,7 @@ func (g *Replica) Confirm(ctx context.Context) error {
 		return err
 	}
 	nudge := func() { i.VerifyLeader() }
-	if err := i.trans.Confirm(ctx, since, term, voters, raft.ServerAddress(g.c.Self), nudge); err != nil {
+	if err := i.transport.Confirm(ctx, since, term, voters, raft.ServerAddress(g.cfg.Self), nudge); err != nil {
 		return err
 	}
 	// This server counts as one of those that answered. So check that it has not voted for
@@ -150,12 +149,12 @@ func (g *Replica) Confirm(ctx context.Context) error {
 // LeadsAlone reports whether this server leads and is the only voter. Then nobody else can
 // lead, and there is nothing to confirm.
 func (g *Replica) LeadsAlone() bool {
-	i, term := g.now.Load(), g.term.Load()
+	i, term := g.instance.Load(), g.term.Load()
 	if term == 0 {
 		return false
 	}
 	voters, err := i.voters()
-	return err == nil && len(voters) == 1 && voters[0] == raft.ServerAddress(g.c.Self) && i.CurrentTerm() == term
+	return err == nil && len(voters) == 1 && voters[0] == raft.ServerAddress(g.cfg.Self) && i.CurrentTerm() == term
 }
 
 // AnnounceCommits makes followers learn at once that an entry is committed. Raft tells them
@@ -166,10 +165,10 @@ func (g *Replica) AnnounceCommits(ctx context.Context) {
 	defer calls.Wait()
 	told := make(map[raft.ServerAddress]uint64)
 	for {
-		i := g.now.Load()
+		i := g.instance.Load()
 		select {
 		case <-g.progress:
-		case <-i.trans.Matched:
+		case <-i.transport.Matched:
 		case <-ctx.Done():
 			return
 		}
@@ -179,14 +178,14 @@ func (g *Replica) AnnounceCommits(ctx context.Context) {
 			continue
 		}
 		for _, s := range c.Configuration().Servers {
-			matched, _ := i.trans.Progress(term, s.Address)
-			if s.ID == g.c.Self || matched < commit || told[s.Address] >= commit {
+			matched, _ := i.transport.Progress(term, s.Address)
+			if s.ID == g.cfg.Self || matched < commit || told[s.Address] >= commit {
 				continue
 			}
 			told[s.Address] = commit
 			calls.Run(func(context.Context) {
-				if err := i.trans.TellCommit(s.Address, term, commit); err != nil {
-					g.c.Log.Debug("tell a replica the commit index", "replica", s.ID, "err", err)
+				if err := i.transport.TellCommit(s.Address, term, commit); err != nil {
+					g.cfg.Log.Debug("tell a replica the commit index", "replica", s.ID, "err", err)
 				}
 			})
 		}
@@ -197,7 +196,7 @@ func (g *Replica) AnnounceCommits(ctx context.Context) {
 // with the most log entries. It returns when the other server leads, or has not answered in
 // time.
 func (g *Replica) Transfer(to raft.ServerID) error {
-	i := g.now.Load()
+	i := g.instance.Load()
 	if i.State() != raft.Leader {
 		return nil
 	}
@@ -207,7 +206,7 @@ func (g *Replica) Transfer(to raft.ServerID) error {
 // TransferTo hands the leadership, if this node has it, to a voter on a node that fit accepts.
 // If there is none, this node keeps it.
 func (g *Replica) TransferTo(fit func(node string) bool) {
-	i := g.now.Load()
+	i := g.instance.Load()
 	if i.State() != raft.Leader {
 		return
 	}
@@ -216,22 +215,22 @@ func (g *Replica) TransferTo(fit func(node string) bool) {
 		return
 	}
 	for _, v := range voters {
-		if raft.ServerID(v) == g.c.Self || !fit(NodeOf(string(v))) {
+		if raft.ServerID(v) == g.cfg.Self || !fit(NodeOf(string(v))) {
 			continue
 		}
 		err := g.Transfer(raft.ServerID(v))
 		if err == nil {
 			return
 		}
-		g.c.Log.Debug("give leadership away", "to", v, "err", err)
+		g.cfg.Log.Debug("give leadership away", "to", v, "err", err)
 	}
 }
 
 // Mute is called when this node becomes silent (on), or answers others again. A leader that
 // becomes silent asks another replica to take over.
 func (g *Replica) Mute(on bool) {
-	if i := g.now.Load(); on && i.State() == raft.Leader {
-		g.tasks.Run(func(context.Context) { i.yield() })
+	if i := g.instance.Load(); on && i.State() == raft.Leader {
+		g.tasks.Run(func(context.Context) { i.requestTakeover() })
 	}
 	g.muted.Wake()
 	g.leaderMoved.Wake()
@@ -239,7 +238,7 @@ func (g *Replica) Mute(on bool) {
 
 // VoterNodes returns the nodes of the group's voters.
 func (g *Replica) VoterNodes() (nodes []string, err error) {
-	voters, err := g.now.Load().voters()
+	voters, err := g.instance.Load().voters()
 	for _, v := range voters {
 		nodes = append(nodes, NodeOf(string(v)))
 	}
@@ -250,7 +249,7 @@ func (g *Replica) VoterNodes() (nodes []string, err error) {
 // long ago the leader sent the latest request that it has answered. A node whose disk is being
 // replaced has two replicas; f gets the one that has answered last.
 func (g *Replica) Followers(f func(node string, lag uint64, silent time.Duration)) {
-	i, term := g.now.Load(), g.term.Load()
+	i, term := g.instance.Load(), g.term.Load()
 	c := i.GetConfiguration()
 	if term == 0 || c.Error() != nil {
 		return
@@ -262,10 +261,10 @@ func (g *Replica) Followers(f func(node string, lag uint64, silent time.Duration
 	followers, last := make(map[string]progress), i.LastIndex()
 	for _, s := range c.Configuration().Servers {
 		node := NodeOf(string(s.ID))
-		if node == NodeOf(string(g.c.Self)) {
+		if node == NodeOf(string(g.cfg.Self)) {
 			continue
 		}
-		index, silent := i.trans.Progress(term, raft.ServerAddress(s.ID))
+		index, silent := i.transport.Progress(term, raft.ServerAddress(s.ID))
 		if other, two := followers[node]; !two || silent < other.silent {
 			followers[node] = progress{last - min(index, last), silent}
 		}
@@ -284,7 +283,7 @@ type Status struct {
 
 // Status returns the state of the replica.
 func (g *Replica) Status() Status {
-	i := g.now.Load()
+	i := g.instance.Load()
 	s := Status{State: i.State().String(), Leader: g.Leader(), Term: i.CurrentTerm(), Applied: g.Applied()}
 	if f := i.GetConfiguration(); f.Error() == nil {
 		s.Servers = f.Configuration().Servers

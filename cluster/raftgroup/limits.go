@@ -4,53 +4,54 @@ import "time"
 
 // Limits of raft groups, each with its reason.
 const (
-	// entryBytes bounds one raft entry: hashicorp/raft suggests at most 512 KiB. A larger
+	// maxEntryBytes bounds one raft entry: hashicorp/raft suggests at most 512 KiB. A larger
 	// message gets an entry of its own.
-	entryBytes = 512 << 10
+	maxEntryBytes = 512 << 10
 
-	// entriesInFlight is how many entries of a group may be proposed and not yet applied. With
+	// maxEntriesInFlight is how many entries of a group may be proposed and not yet applied. With
 	// two, the disk stays busy while the next batch fills. More would only make batches
 	// smaller.
-	entriesInFlight = 2
+	maxEntriesInFlight = 2
 
-	// requestEntries bounds the entries of one request to a follower. It matters only while the follower
+	// maxAppendEntries bounds the entries of one request to a follower. It matters only while the follower
 	// catches up, and costs it one flush.
-	requestEntries = 64
+	maxAppendEntries = 64
 
-	// joinTime is the least time between two entries that nobody is in a hurry for. In a storm of
-	// CONNECTs, entries would otherwise follow each other as fast as the disk allows, and each
-	// costs about as much as handling three clients.
-	joinTime = 10 * time.Millisecond
+	// joinedEntryInterval is the least time between two entries that have only joined proposals. In a
+	// storm of CONNECTs, entries would otherwise follow each other as fast as the disk allows, and
+	// each costs about as much as handling three clients.
+	joinedEntryInterval = 10 * time.Millisecond
 
-	// briefTime takes its place for the messages of clients that publish seldom. It halves what a fleet of them
-	// costs, and hardly adds to the longest waits.
-	briefTime = 6 * time.Millisecond
+	// briefEntryInterval replaces it for the messages of clients that publish seldom. It halves the
+	// cost of a fleet of such clients, and adds little to the longest latencies.
+	briefEntryInterval = 6 * time.Millisecond
 
-	// shardPatience and directoryPatience are how long an entry waits for the nodes that have crowds of
-	// clients: see package round. The directory waits longer, because its entries cost most, and because a
-	// node that has a crowd nearly always has something for it, but not for each shard.
-	shardPatience     = 15 * time.Millisecond
-	directoryPatience = 80 * time.Millisecond
+	// shardRoundWait and directoryRoundWait are how long an entry waits for the nodes that have crowds of
+	// clients: see package round. The directory waits longer, because its entries cost most, and
+	// because a node with a crowd nearly always has a proposal for the directory, but not for each
+	// shard.
+	shardRoundWait     = 15 * time.Millisecond
+	directoryRoundWait = 80 * time.Millisecond
 
-	// knownTime bounds the wait until all nodes know an entry. So on busy machines more proposals
-	// share the next one. Nobody waits longer for a node that hangs.
-	knownTime = 100 * time.Millisecond
+	// maxKnownWait bounds the wait until all nodes know an entry. That wait lets more proposals share the
+	// next entry on busy machines. The bound keeps a hung node from delaying them further.
+	maxKnownWait = 100 * time.Millisecond
 
-	// proposeQueue bounds the proposals that wait for a group's batcher. When it is full, the
+	// maxQueuedProposals bounds the proposals that wait for a group's batcher. When it is full, the
 	// sender of a stream waits. The sender's own queues are bounded by what connections may
 	// leave unanswered.
-	proposeQueue = 256
+	maxQueuedProposals = 256
 
-	// firstElection is the least time that a replica waits for a leader after its start, and
+	// firstElectionDelay is the least time that a replica waits for a leader after its start, and
 	// twice that the longest. Leaders reach a restarted node sooner.
-	firstElection = 500 * time.Millisecond
+	firstElectionDelay = 500 * time.Millisecond
 
 	// transferElections bounds the wait for a leadership transfer, in election timeouts. Raft
 	// gives up after one.
 	transferElections = 4
-	// transferTick is how often a new leader looks whether a transfer has ended, because it can do
-	// nothing meanwhile.
-	transferTick = 20 * time.Millisecond
+	// transferPollInterval is how often a new leader checks whether a transfer has ended. It can do
+	// nothing until then.
+	transferPollInterval = 20 * time.Millisecond
 
 	// aliveTimeout is how long a replica may be silent and still count as alive when a group's
 	// configuration is changed. It is longer than a heartbeat on a busy machine, and shorter
@@ -80,10 +81,10 @@ const (
 	// messages in it.
 	CheckpointLog = 64 << 20
 
-	// roomTime is how long a group accepts nothing while its checkpoint is late. A checkpoint
-	// that fails must not stop the group for longer. roomTick is how often it checks.
-	roomTime = time.Second
-	roomTick = 5 * time.Millisecond
+	// maxCheckpointWait is how long a group accepts nothing while its checkpoint is late. A checkpoint
+	// that fails must not stop the group for longer. checkpointPollInterval is how often it checks.
+	maxCheckpointWait      = time.Second
+	checkpointPollInterval = 5 * time.Millisecond
 
 	// trailingEntries of the log are kept after a checkpoint. Followers that are a little
 	// behind need them, and so does a follower that installs a snapshot: if the install takes
@@ -92,7 +93,7 @@ const (
 	// TrailingBytes bounds the same entries of each group, because one entry may have 512 KiB
 	// or more.
 	TrailingBytes = 64 << 20
-	// shortTrailing takes the place of TrailingBytes while the disk has little space. With six shards, the log
+	// lowDiskTrailingBytes takes the place of TrailingBytes while the disk has little space. With six shards, the log
 	// could otherwise fill a disk of a gigabyte by itself, and nothing would ever free it.
-	shortTrailing = 4 << 20
+	lowDiskTrailingBytes = 4 << 20
 )

@@ -18,7 +18,7 @@ import (
 // directory's leader, one server at a time (Raft §4.1 of the thesis). It does so only if a
 // quorum of the new configuration is alive and caught up. Safe for concurrent use.
 type Membership struct {
-	g *Replica
+	replica *Replica
 	// committed is the latest committed configuration that was applied here.
 	committed atomic.Pointer[configuration]
 	changing  sync.Mutex // held during a change
@@ -35,14 +35,14 @@ type configuration struct {
 // after half an election timeout.
 func (m *Membership) Reach(servers []string) {
 	for _, s := range servers {
-		m.g.now.Load().trans.Reach(raft.ServerAddress(s))
+		m.replica.instance.Load().transport.Reach(raft.ServerAddress(s))
 	}
 }
 
-// configure stores a committed configuration.
-func (m *Membership) configure(index uint64, servers []raft.Server) {
+// setCommitted stores a committed configuration.
+func (m *Membership) setCommitted(index uint64, servers []raft.Server) {
 	m.committed.Store(&configuration{index, servers})
-	m.g.c.Mux.Members(m.g.c.ID, servers)
+	m.replica.cfg.Mux.Members(m.replica.cfg.ID, servers)
 }
 
 // Has reports whether the committed configuration names a server.
@@ -55,8 +55,8 @@ var errChanging = errors.New("the group's configuration is being changed")
 // Look returns the state of the group. It fails if the latest configuration is not committed,
 // or if there may have been a later leader when Look was called.
 func (m *Membership) Look(ctx context.Context) (*GroupStatus, error) {
-	g := m.g
-	i, term := g.now.Load(), g.term.Load()
+	g := m.replica
+	i, term := g.instance.Load(), g.term.Load()
 	if term == 0 {
 		return nil, ErrNotLeader
 	}
@@ -74,9 +74,9 @@ func (m *Membership) Look(ctx context.Context) (*GroupStatus, error) {
 	s := &GroupStatus{Index: c.index, Last: i.LastIndex()}
 	for _, x := range c.servers {
 		p := Member{Server: string(x.ID), Voter: x.Suffrage == raft.Voter, Matched: s.Last}
-		if x.ID != g.c.Self {
-			p.Matched, p.Silent = i.trans.Progress(term, x.Address)
-			p.Known = g.c.Mux.Known(g.c.ID, string(x.ID))
+		if x.ID != g.cfg.Self {
+			p.Matched, p.Silent = i.transport.Progress(term, x.Address)
+			p.Known = g.cfg.Mux.Known(g.cfg.ID, string(x.ID))
 		}
 		s.Members = append(s.Members, p)
 	}
@@ -91,80 +91,81 @@ func (m *Membership) Change(s *GroupStatus, what shoalpb.ReconfigureRequest_Chan
 	defer m.changing.Unlock()
 	id, addr := raft.ServerID(server), raft.ServerAddress(server)
 	now, member := s.Find(server)
-	i := m.g.now.Load()
+	i := m.replica.instance.Load()
 	switch what {
 	case shoalpb.ReconfigureRequest_CHANGE_ADD_NONVOTER:
 		if member {
 			return nil
 		}
-		i.trans.Unmatch(addr)
-		return m.changed(i, what, server, i.AddNonvoter(id, addr, s.Index, 0))
+		i.transport.Unmatch(addr)
+		return m.awaitChange(i, what, server, i.AddNonvoter(id, addr, s.Index, 0))
 	case shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER:
 		switch {
 		case member && now.Voter:
 			return nil
 		case !member:
 			return fmt.Errorf("%s is not a member of the group", server)
-		case !s.healthy(now) || now.Matched == 0: // an empty replica may not vote: see deleted.go
+		case !s.isHealthy(now) || now.Matched == 0: // an empty replica may not vote: see deleted.go
 			return fmt.Errorf("%s is not caught up yet", server)
 		}
-		if err := m.quorum(s, server, true); err != nil {
+		if err := m.checkQuorumAfter(s, server, true); err != nil {
 			return err
 		}
-		return m.changed(i, what, server, i.AddVoter(id, addr, s.Index, 0))
+		return m.awaitChange(i, what, server, i.AddVoter(id, addr, s.Index, 0))
 	case shoalpb.ReconfigureRequest_CHANGE_REMOVE, shoalpb.ReconfigureRequest_CHANGE_DEMOTE:
-		return m.reduce(s, what, server)
+		return m.demoteOrRemove(s, what, server)
 	case shoalpb.ReconfigureRequest_CHANGE_TRANSFER:
 		return m.handOver(s, server)
 	}
 	return fmt.Errorf("unknown change %v", what)
 }
 
-// reduce takes the vote from a server, or removes the server. If that is the leader itself, it
+// demoteOrRemove demotes or removes a server. If that is the leader itself, it
 // first hands over the leadership, and the caller has to ask its successor.
-func (m *Membership) reduce(s *GroupStatus, what shoalpb.ReconfigureRequest_Change, server string) error {
+func (m *Membership) demoteOrRemove(s *GroupStatus, what shoalpb.ReconfigureRequest_Change, server string) error {
 	now, member := s.Find(server)
 	demote := what == shoalpb.ReconfigureRequest_CHANGE_DEMOTE
 	switch {
 	case !member || demote && !now.Voter:
 		return nil
-	case server == string(m.g.c.Self):
+	case server == string(m.replica.cfg.Self):
 		if err := m.handOver(s, ""); err != nil {
 			return err
 		}
 		return ErrNotLeader
 	}
 	if now.Voter {
-		if err := m.quorum(s, server, false); err != nil {
+		if err := m.checkQuorumAfter(s, server, false); err != nil {
 			return err
 		}
 	}
-	i := m.g.now.Load()
+	i := m.replica.instance.Load()
 	if demote {
-		return m.changed(i, what, server, i.DemoteVoter(raft.ServerID(server), s.Index, 0))
+		return m.awaitChange(i, what, server, i.DemoteVoter(raft.ServerID(server), s.Index, 0))
 	}
-	return m.changed(i, what, server, i.RemoveServer(raft.ServerID(server), s.Index, 0))
+	return m.awaitChange(i, what, server, i.RemoveServer(raft.ServerID(server), s.Index, 0))
 }
 
-// quorum returns an error unless a quorum of the voters that there would be after server gets a vote (voter) or
-// loses it is caught up, and answers now. A server that has just died still counts as alive in s. Raft uses a
-// configuration before it is committed, so one that needs such a server could not be taken back.
-func (m *Membership) quorum(s *GroupStatus, server string, voter bool) error {
-	if err := s.quorum(server, voter); err != nil {
+// checkQuorumAfter returns an error unless the voters that result from a change have a quorum that
+// is caught up and answers now. The change gives server a vote (voter is true) or takes it. s alone
+// is not enough, because a server that has just died still counts as alive there. Raft uses a
+// configuration before it is committed, so a change that needs a dead server could not be undone.
+func (m *Membership) checkQuorumAfter(s *GroupStatus, server string, voter bool) error {
+	if err := s.checkQuorumAfter(server, voter); err != nil {
 		return err
 	}
 	var voters []raft.ServerAddress
 	for _, x := range s.votersAfter(server, voter) {
 		voters = append(voters, raft.ServerAddress(x.Server))
 	}
-	g := m.g
-	i, term := g.now.Load(), g.term.Load()
+	g := m.replica
+	i, term := g.instance.Load(), g.term.Load()
 	if term == 0 {
 		return ErrNotLeader
 	}
 	ctx, cancel := context.WithTimeout(g.tasks.Context(), aliveTimeout)
 	defer cancel()
-	if err := i.trans.Confirm(ctx, raftnet.Now(), term, voters, raft.ServerAddress(g.c.Self), func() { i.VerifyLeader() }); err != nil {
+	if err := i.transport.Confirm(ctx, raftnet.Now(), term, voters, raft.ServerAddress(g.cfg.Self), func() { i.VerifyLeader() }); err != nil {
 		return fmt.Errorf("of the %d voters there would be, too few answer: %w", len(voters), err)
 	}
 	return nil
@@ -174,24 +175,24 @@ func (m *Membership) quorum(s *GroupStatus, server string, voter bool) error {
 func (m *Membership) handOver(s *GroupStatus, server string) error {
 	var to raft.ServerID
 	for _, x := range s.Members {
-		if x.Server == string(m.g.c.Self) || !x.Voter || !s.healthy(x) || server != "" && x.Server != server {
+		if x.Server == string(m.replica.cfg.Self) || !x.Voter || !s.isHealthy(x) || server != "" && x.Server != server {
 			continue
 		}
-		if to == "" || m.g.c.isUnwilling(to) {
+		if to == "" || m.replica.cfg.isUnwilling(to) {
 			to = raft.ServerID(x.Server)
 		}
 	}
 	if to == "" {
 		return errors.New("no other voter is alive and caught up")
 	}
-	return m.g.Transfer(to) // Transfer limits the wait
+	return m.replica.Transfer(to) // Transfer limits the wait
 }
 
-// changed waits until a change is committed.
-func (m *Membership) changed(i *instance, what shoalpb.ReconfigureRequest_Change, server string, f raft.IndexFuture) error {
-	_, err := future{f, i.over}.wait()
+// awaitChange waits until a change is committed.
+func (m *Membership) awaitChange(i *instance, what shoalpb.ReconfigureRequest_Change, server string, f raft.IndexFuture) error {
+	_, err := future{f, i.stopped}.wait()
 	if err == nil {
-		m.g.c.Log.Info("configuration changed", "change", what.String(), "server", server)
+		m.replica.cfg.Log.Info("configuration changed", "change", what.String(), "server", server)
 	}
 	return err
 }

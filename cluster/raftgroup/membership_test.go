@@ -34,7 +34,7 @@ func TestChangeMembers(t *testing.T) {
 		_, s := g.look()
 		var all []string
 		for _, m := range s.Members {
-			if m.Server != string(l.c.Self) {
+			if m.Server != string(l.cfg.Self) {
 				all = append(all, fmt.Sprint(m.Server, " ", m.Voter))
 			}
 		}
@@ -109,7 +109,7 @@ func TestLeaderIsRemovedByItsSuccessor(t *testing.T) {
 	l, _ := g.look()
 	remove := func(by *server) error {
 		_, s := g.look()
-		return by.Membership.Change(s, shoalpb.ReconfigureRequest_CHANGE_REMOVE, string(l.c.Self))
+		return by.Membership.Change(s, shoalpb.ReconfigureRequest_CHANGE_REMOVE, string(l.cfg.Self))
 	}
 	eventually(t, "the leader hands over", func() bool { return errors.Is(remove(l), ErrNotLeader) })
 	var next *server
@@ -152,7 +152,7 @@ func TestUnwillingSuccessor(t *testing.T) {
 		var next *server
 		eventually(t, "another server leads", func() bool { next = g.leader(); return next != l })
 		if round < 4 && next != g.servers[willing] {
-			t.Errorf("round %d: %s leads, although %s is willing", round, next.c.Self, willing)
+			t.Errorf("round %d: %s leads, although %s is willing", round, next.cfg.Self, willing)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func TestWhatALeaderKnows(t *testing.T) {
 			t.Errorf("%s leads %t: term %d up to %d, %d others, alone %t", name, leads, term, commit, others, s.LeadsAlone())
 		}
 		voters, err := s.VoterNodes()
-		if err != nil || !slices.Equal(voters, g.names) || s.Leader() != NodeOf(string(l.c.Self)) {
+		if err != nil || !slices.Equal(voters, g.names) || s.Leader() != NodeOf(string(l.cfg.Self)) {
 			t.Errorf("%s: the voters are %v, %v; %s leads", name, voters, err, s.Leader())
 		}
 	}
@@ -235,5 +235,5 @@ func TestMutedLeader(t *testing.T) {
 	eventually(t, "another server leads", func() bool { return g.leader() != l })
 	l.mux.Mute(false)
 	l.Mute(false)
-	eventually(t, "it knows the new leader", func() bool { return l.Leader() == NodeOf(string(g.leader().c.Self)) })
+	eventually(t, "it knows the new leader", func() bool { return l.Leader() == NodeOf(string(g.leader().cfg.Self)) })
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Name is the name of a group for people: "directory" for 0, "shard-N" for the others.
+// Name is the display name of a group: "directory" for 0, "shard-N" for the others.
 func Name(id uint32) string {
 	if id == 0 {
 		return "directory"

@@ -95,9 +95,9 @@ var decoders = sync.Pool{New: func() any { return new(shoalpb.Decoder) }}
 
 // append passes an encoded entry to raft, if this node leads the group.
 func (g *Replica) append(entry []byte) (future, error) {
-	i := g.now.Load()
+	i := g.instance.Load()
 	if i.State() != raft.Leader {
 		return future{}, ErrNotLeader
 	}
-	return future{i.Apply(entry, 0), i.over}, nil
+	return future{i.Apply(entry, 0), i.stopped}, nil
 }

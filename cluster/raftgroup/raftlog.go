@@ -15,15 +15,15 @@ func raftLogger(l *slog.Logger) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{
 		Name:        "raft",
 		Level:       hclog.Debug,
-		Output:      slogLines{l},
+		Output:      logWriter{l},
 		DisableTime: true,
 	})
 }
 
-type slogLines struct{ l *slog.Logger }
+type logWriter struct{ l *slog.Logger }
 
 // Write handles one line of hclog.
-func (s slogLines) Write(line []byte) (int, error) {
+func (s logWriter) Write(line []byte) (int, error) {
 	level, text := slog.LevelDebug, strings.TrimSpace(string(line))
 	if strings.HasPrefix(text, "[ERROR]") && !strings.Contains(text, "failed to") && !strings.Contains(text, "peer has newer term") {
 		level = slog.LevelWarn

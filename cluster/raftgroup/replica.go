@@ -29,7 +29,7 @@ type Config struct {
 	Self raft.ServerID
 	// Founders, if not nil, are the first configuration of a group that does not have one yet.
 	Founders []raft.Server
-	// Before is the index at which the log of such a group begins, without that entry.
+	// Before is the index just before the first entry of such a group.
 	Before uint64
 
 	Logs  *storage.GroupLog
@@ -62,8 +62,8 @@ type Config struct {
 	// Took is called with the time that each committed entry of this node took.
 	Took func(time.Duration)
 	// Known, if not nil, reports whether all nodes know the entries that this replica has applied. If
-	// they do not, the channel is closed when that may have changed. Proposals that may wait do so
-	// until then.
+	// they do not, the channel is closed when that may have changed. Joined proposals wait until all
+	// nodes know these entries.
 	Known func() (bool, <-chan struct{})
 	Log   *slog.Logger
 	// Fatal stops the node.
@@ -72,14 +72,14 @@ type Config struct {
 
 // Replica is this node's replica of one raft group. It is safe for concurrent use.
 type Replica struct {
-	c     Config
+	cfg   Config
 	tasks *task.Set
 	// Checkpoints and Membership are parts of the replica with their own tasks.
 	Checkpoints *Checkpoints
 	Membership  *Membership
 
-	mu lockorder.RWMutex[Replica] // guards m and its contents: writing to apply, reading otherwise
-	m  Machine
+	mu      lockorder.RWMutex[Replica] // guards m and its contents: writing to apply, reading otherwise
+	machine Machine
 
 	batcher *batcher
 	// term is the term in which this node leads and is ready to serve, 0 if it does not.
@@ -92,20 +92,20 @@ type Replica struct {
 	// progress wakes AnnounceCommits when entries were applied.
 	progress task.Signal
 
-	life   sync.Mutex // guards the change of instances, and closed
-	closed bool
-	now    atomic.Pointer[instance]
+	instanceMu sync.Mutex // guards the change of instances, and closed
+	closed     bool
+	instance   atomic.Pointer[instance]
 }
 
 // Open restores the group's state and starts its raft instance. The replica also ends when
 // parent ends.
 func Open(parent context.Context, c Config) (*Replica, error) {
 	g := &Replica{
-		c: c, tasks: task.NewSet(parent), batcher: newBatcher(),
+		cfg: c, tasks: task.NewSet(parent), batcher: newBatcher(),
 		leaderMoved: task.NewBroadcast(), muted: task.NewBroadcast(), progress: task.NewSignal(),
 	}
-	g.Checkpoints, g.Membership = &Checkpoints{g: g}, &Membership{g: g}
-	if err := found(&c); err != nil {
+	g.Checkpoints, g.Membership = &Checkpoints{replica: g}, &Membership{replica: g}
+	if err := foundGroup(&c); err != nil {
 		return nil, fmt.Errorf("found %s: %w", g.Name(), err)
 	}
 	marker, has := c.State.Marker()
@@ -116,19 +116,19 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("restore %s: %w", g.Name(), err)
 	}
-	g.m = m
+	g.machine = m
 	m.Adopted(marker.Index, marker.Term)
 	m.Publish()
-	g.Membership.configure(marker.ConfigurationIndex, marker.Configuration.Servers)
+	g.Membership.setCommitted(marker.ConfigurationIndex, marker.Configuration.Servers)
 	g.Checkpoints.last.Store(marker.Index)
-	g.batcher.regulars.Patience = shardPatience
+	g.batcher.regulars.Patience = shardRoundWait
 	if c.ID == 0 {
-		g.batcher.regulars.Patience = directoryPatience
+		g.batcher.regulars.Patience = directoryRoundWait
 	}
-	g.batcher.format, g.batcher.took, g.batcher.room, g.batcher.known = c.Format, c.Took, g.Checkpoints.awaitRoom, c.Known
+	g.batcher.format, g.batcher.onCommit, g.batcher.awaitRoom, g.batcher.known = c.Format, c.Took, g.Checkpoints.awaitRoom, c.Known
 	if c.Clock != nil {
-		g.batcher.stamp = c.Clock.Now
-		if c.Clock.old, err = c.Logs.LastIndex(); err != nil {
+		g.batcher.readClock = c.Clock.Now
+		if c.Clock.lastIndexAtOpen, err = c.Logs.LastIndex(); err != nil {
 			return nil, fmt.Errorf("open %s: %w", g.Name(), err)
 		}
 	}
@@ -136,9 +136,9 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 	// state, and emptied otherwise.
 	c.State.OnInstall(func(m storage.Marker) error { return storage.CheckStart(c.Logs, m, true) })
 	c.Logs.KeepFor(c.State) // keeps the log entries that follow a snapshot while it is sent
-	g.life.Lock()           // an install may come at once and call reopen
+	g.instanceMu.Lock()     // an install may come at once and call reopen
 	err = g.start(c.Founders)
-	g.life.Unlock()
+	g.instanceMu.Unlock()
 	if err != nil {
 		return nil, fmt.Errorf("start raft of %s: %w", g.Name(), err)
 	}
@@ -148,19 +148,19 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 }
 
 // ID is the group: 0 for the directory, 1 to P for the shards.
-func (g *Replica) ID() uint32 { return g.c.ID }
+func (g *Replica) ID() uint32 { return g.cfg.ID }
 
-// Name is the name of the group for people.
-func (g *Replica) Name() string { return Name(g.c.ID) }
+// Name is the display name of the group.
+func (g *Replica) Name() string { return Name(g.cfg.ID) }
 
 // Log is the logger for messages about this replica.
-func (g *Replica) Log() *slog.Logger { return g.c.Log }
+func (g *Replica) Log() *slog.Logger { return g.cfg.Log }
 
 // Clock is the estimate of the group's clock, nil if it has none.
-func (g *Replica) Clock() *Clock { return g.c.Clock }
+func (g *Replica) Clock() *Clock { return g.cfg.Clock }
 
 // State is the replica's state file.
-func (g *Replica) State() *storage.StateFile { return g.c.State }
+func (g *Replica) State() *storage.StateFile { return g.cfg.State }
 
 // Context ends when the replica is closed.
 func (g *Replica) Context() context.Context { return g.tasks.Context() }
@@ -169,23 +169,23 @@ func (g *Replica) Context() context.Context { return g.tasks.Context() }
 func (g *Replica) Read(f func(m Machine)) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	f(g.m)
+	f(g.machine)
 }
 
 // Applied is the index of the last entry that was applied here.
 func (g *Replica) Applied() uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	return g.m.Applied()
+	return g.machine.Applied()
 }
 
-// start opens a raft instance. Called with life held.
+// start opens a raft instance. Called with instanceMu held.
 func (g *Replica) start(founders []raft.Server) error {
 	i, notify, err := newInstance(g, founders)
 	if err != nil {
 		return err
 	}
-	g.now.Store(i)
+	g.instance.Store(i)
 	g.leaderMoved.Wake() // goroutines that woke up earlier have asked the former instance
 	watch := task.NewSet(g.tasks.Context())
 	i.unwatch = watch.Wait
@@ -196,34 +196,34 @@ func (g *Replica) start(founders []raft.Server) error {
 // reopen restarts raft after a snapshot was installed: raft's own record of the log is wrong
 // after such a jump (hashicorp/raft issues 697 and 704).
 func (g *Replica) reopen() {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.instanceMu.Lock()
+	defer g.instanceMu.Unlock()
 	if g.closed {
 		return
 	}
 	// VerifyLeader goes through raft's main loop. When it is answered, the leader has its
 	// answer to the install, too; without that it would repeat the install. The result of
 	// VerifyLeader does not matter.
-	i := g.now.Load()
+	i := g.instance.Load()
 	_ = i.VerifyLeader().Error()
 	if err := i.stop(); err != nil {
-		g.c.Log.Warn("could not stop raft after installing a snapshot", "err", err)
+		g.cfg.Log.Warn("could not stop raft after installing a snapshot", "err", err)
 	}
 	if err := g.start(nil); err != nil {
-		g.c.Fatal(fmt.Errorf("restart raft of %s after an install: %w", g.Name(), err))
+		g.cfg.Fatal(fmt.Errorf("restart raft of %s after an install: %w", g.Name(), err))
 	}
 }
 
 // Close stops the replica. Its log and state file stay open. Calling Close again does nothing.
 func (g *Replica) Close() error {
 	g.tasks.Stop()
-	g.life.Lock()
+	g.instanceMu.Lock()
 	var err error
 	if !g.closed {
 		g.closed = true
-		err = g.now.Load().stop()
+		err = g.instance.Load().stop()
 	}
-	g.life.Unlock()
+	g.instanceMu.Unlock()
 	g.tasks.Wait()
 	return err
 }

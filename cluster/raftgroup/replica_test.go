@@ -161,7 +161,7 @@ func TestTrim(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	write := func() {
-		for range 2 * shortTrailing / len(batch) {
+		for range 2 * lowDiskTrailingBytes / len(batch) {
 			l.ProposeBatch(t.Context(), &shoalpb.AppendRequest{Batch: batch}, func(_ Result, err error) { done <- err })
 			if err := <-done; err != nil {
 				t.Fatal(err)
@@ -185,7 +185,7 @@ func TestTrim(t *testing.T) {
 		t.Fatal(err)
 	}
 	first, _ := logs.FirstIndex()
-	if last, _ := logs.LastIndex(); first == 1 || last-first < 5 || (last-first)*uint64(len(batch)) > shortTrailing {
+	if last, _ := logs.LastIndex(); first == 1 || last-first < 5 || (last-first)*uint64(len(batch)) > lowDiskTrailingBytes {
 		t.Errorf("the log has entries %d to %d", first, last)
 	}
 	write()
@@ -218,14 +218,14 @@ func TestCheckpointUnderLoad(t *testing.T) {
 	}
 }
 
-// Proposals wait while a checkpoint is late, but not for longer than roomTime each: it may
+// Proposals wait while a checkpoint is late, but not for longer than maxCheckpointWait each: it may
 // never come.
 func TestLateCheckpoint(t *testing.T) {
 	g := newGroup(t, "a")
 	g.leader().Hold(func(m *numbers) { m.bytes = 2 * CheckpointBytes })
 	begin := time.Now()
 	g.commit(1)
-	if took := time.Since(begin); took < roomTime {
+	if took := time.Since(begin); took < maxCheckpointWait {
 		t.Errorf("committed after %v", took)
 	}
 }
@@ -236,7 +236,7 @@ func TestReplicas(t *testing.T) {
 		t.Error("the zero value is not empty")
 	}
 	for _, id := range []uint32{3, 0, 2} {
-		r.Add(&Replica{c: Config{ID: id}})
+		r.Add(&Replica{cfg: Config{ID: id}})
 	}
 	if all := r.All(); len(all) != 3 || all[0].ID() != 0 || all[2].Name() != "shard-3" {
 		t.Errorf("all: %v", all)

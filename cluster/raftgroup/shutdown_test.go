@@ -13,7 +13,7 @@ import (
 // waiting for that answer.
 func TestHandoverEndsWithInstance(t *testing.T) {
 	g := newGroup(t, "a", "b")
-	i := g.servers["a"].now.Load()
+	i := g.servers["a"].instance.Load()
 	g.stop("a")
 	for range 64 { // raft chooses at random between its queue and an error
 		if err := i.handOver(t.Context(), "b/d"); !errors.Is(err, raft.ErrRaftShutdown) {

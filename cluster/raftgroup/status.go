@@ -29,8 +29,8 @@ type GroupStatus struct {
 	Members []Member
 }
 
-// healthy reports whether a replica is alive and caught up.
-func (s *GroupStatus) healthy(r Member) bool {
+// isHealthy reports whether a replica is alive and caught up.
+func (s *GroupStatus) isHealthy(r Member) bool {
 	return r.Silent < aliveTimeout && r.Matched+caughtUpEntries >= s.Last
 }
 
@@ -47,7 +47,7 @@ func (s *GroupStatus) Find(server string) (Member, bool) {
 // Ill returns the members that are not alive and caught up, except those in but.
 func (s *GroupStatus) Ill(but ...string) (list []string) {
 	for _, r := range s.Members {
-		if !slices.Contains(but, r.Server) && !s.healthy(r) {
+		if !slices.Contains(but, r.Server) && !s.isHealthy(r) {
 			list = append(list, r.Server)
 		}
 	}
@@ -76,7 +76,7 @@ func (s *GroupStatus) Rest(node string) (voters, healthy int) {
 			continue
 		}
 		voters++
-		if NodeOf(x.Server) != node && s.healthy(x) {
+		if NodeOf(x.Server) != node && s.isHealthy(x) {
 			healthy++
 		}
 	}
@@ -85,7 +85,7 @@ func (s *GroupStatus) Rest(node string) (voters, healthy int) {
 
 // Quorum returns an error unless a quorum of the voters is alive and caught up.
 func (s *GroupStatus) Quorum() error {
-	if ill, ok := s.illAmong(s.votersAfter("", false)); !ok {
+	if ill, ok := s.unhealthyAmong(s.votersAfter("", false)); !ok {
 		return fmt.Errorf("it has no quorum: its replicas on %s are down or behind", ill)
 	}
 	return nil
@@ -93,29 +93,29 @@ func (s *GroupStatus) Quorum() error {
 
 // QuorumWithout returns an error unless there would be such a quorum after server loses its vote.
 func (s *GroupStatus) QuorumWithout(server string) error {
-	if ill, ok := s.illAmong(s.votersAfter(server, false)); !ok {
+	if ill, ok := s.unhealthyAmong(s.votersAfter(server, false)); !ok {
 		return fmt.Errorf("it has no quorum without %s: the replicas on %s are down or behind", NodeOf(server), ill)
 	}
 	return nil
 }
 
-// illAmong names the nodes of the voters that are not healthy, and reports whether the others are a quorum.
-func (s *GroupStatus) illAmong(voters []Member) (nodes string, quorum bool) {
+// unhealthyAmong names the nodes of the voters that are not healthy, and reports whether the others are a quorum.
+func (s *GroupStatus) unhealthyAmong(voters []Member) (nodes string, quorum bool) {
 	var ill []string
 	for _, r := range voters {
-		if !s.healthy(r) {
+		if !s.isHealthy(r) {
 			ill = append(ill, NodeOf(r.Server))
 		}
 	}
 	return strings.Join(ill, " and "), 2*len(ill) < len(voters)
 }
 
-// quorum returns an error unless a quorum of voters would be healthy after server gets a vote
+// checkQuorumAfter returns an error unless a quorum of voters would be healthy after server gets a vote
 // (voter) or loses it.
-func (s *GroupStatus) quorum(server string, voter bool) error {
+func (s *GroupStatus) checkQuorumAfter(server string, voter bool) error {
 	voters, healthy := s.votersAfter(server, voter), 0
 	for _, r := range voters {
-		if s.healthy(r) {
+		if s.isHealthy(r) {
 			healthy++
 		}
 	}

@@ -40,7 +40,7 @@ func TestQuorumOfWhatResults(t *testing.T) {
 		{"b/1", false, false}, // 1 of 2
 		{"c/1", false, true},  // 2 of 2
 	} {
-		if err := s.quorum(tc.server, tc.voter); (err == nil) != tc.ok {
+		if err := s.checkQuorumAfter(tc.server, tc.voter); (err == nil) != tc.ok {
 			t.Errorf("with %s voting %v: %v", tc.server, tc.voter, err)
 		}
 	}
@@ -100,7 +100,7 @@ func TestQuorumIsNeverLost(t *testing.T) {
 			}
 		}
 		server := s.Members[x].Server
-		if err := s.quorum(server, votes); (err == nil) != (voters > 0 && 2*healthy > voters) {
+		if err := s.checkQuorumAfter(server, votes); (err == nil) != (voters > 0 && 2*healthy > voters) {
 			t.Fatalf("%s gets a vote: %t; %d of %d voters are healthy then: %v", server, votes, healthy, voters, err)
 		}
 		if all, rest := s.Rest(NodeOf(server)); all != without || rest != left {
