@@ -24,8 +24,8 @@ func (b *Book) Use(g *Gossip) { b.gossip.Store(g) }
 // Gossip returns the argument of Use, nil before that.
 func (b *Book) Gossip() *Gossip { return b.gossip.Load() }
 
-// Heard returns the "ip:port" at which gossip hears processes of a node that announce an address whose
-// host is a name. They are hints, too.
+// Heard returns the "ip:port" addresses at which gossip hears those processes of a node that
+// announce hostport, if its host is a DNS name. The addresses are only hints.
 func (b *Book) Heard(node, hostport string) []string {
 	if g := b.gossip.Load(); g != nil {
 		return g.heardAt(node, hostport)

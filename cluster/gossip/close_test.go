@@ -143,7 +143,7 @@ func TestUnspecified(t *testing.T) {
 
 func TestBridge(t *testing.T) {
 	var r logtest.Buffer
-	l := bridge(slog.New(slog.NewTextHandler(&r, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	l := newMemberlistLogger(slog.New(slog.NewTextHandler(&r, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	for _, line := range []string{
 		"[DEBUG] memberlist: everyday",
 		"[INFO] memberlist: Suspect x has failed",

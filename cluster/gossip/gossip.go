@@ -58,17 +58,17 @@ type Config struct {
 // one. What is known of the members belongs to table.
 type Gossip struct {
 	*table
-	log     *slog.Logger
-	list    *memberlist.Memberlist
-	addr    string
-	keyring *memberlist.Keyring // nil without keys
-	events  *events
-	updated chan struct{}   // receives when the metadata has changed
-	stop    context.Context // done once Close was called
-	cancel  context.CancelFunc
-	wg      sync.WaitGroup
-	once    sync.Once
-	closed  error // the result of Close
+	log      *slog.Logger
+	list     *memberlist.Memberlist
+	addr     string
+	keyring  *memberlist.Keyring // nil without keys
+	events   *events
+	updated  chan struct{}   // receives when the metadata has changed
+	stop     context.Context // done once Close was called
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
+	once     sync.Once
+	closeErr error // the result of Close
 }
 
 // Start listens and begins to join other nodes. It does not wait for them.
@@ -84,7 +84,7 @@ func Start(c Config) (*Gossip, error) {
 	rand.Read(random[:]) // never fails
 	t := &table{
 		name: c.Meta.Node + "@" + hex.EncodeToString(random[:]), process: c.Process, log: c.Log,
-		meta: c.Meta, encoded: encoded, members: make(map[string]*entry), foreign: make(map[string]bool),
+		meta: c.Meta, encoded: encoded, members: make(map[string]*entry), loggedForeign: make(map[string]bool),
 	}
 	mc, err := listConfig(c, t.name)
 	if err != nil {
@@ -200,8 +200,8 @@ func (g *Gossip) announce() {
 // the others are not told and notice by themselves. Later calls do nothing and return the
 // same result.
 func (g *Gossip) Close(ctx context.Context) error {
-	g.once.Do(func() { g.closed = g.close(ctx) })
-	return g.closed
+	g.once.Do(func() { g.closeErr = g.close(ctx) })
+	return g.closeErr
 }
 
 func (g *Gossip) close(ctx context.Context) error {

@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 )
 
-// inbound bounds what memberlist reads from those who connect. It reads a whole stream, of up to
-// 20 MiB, before it can find out that the sender does not have the key.
+// inbound limits what memberlist reads from incoming connections. memberlist reads a whole stream,
+// of up to 20 MiB, before it can find out that the sender does not have the key.
 type inbound struct {
-	streams chan net.Conn
-	closed  chan struct{}
-	close   func()       // closes closed; may be called again
-	left    atomic.Int64 // of strangerBytes
+	streams         chan net.Conn
+	closed          chan struct{}
+	close           func()       // closes closed; may be called again
+	sharedBytesLeft atomic.Int64 // of sharedStreamBytes
 
 	mu   sync.Mutex
 	open []*stream // the oldest first
@@ -23,7 +23,7 @@ type inbound struct {
 func newInbound(from <-chan net.Conn) *inbound {
 	in := &inbound{streams: make(chan net.Conn), closed: make(chan struct{})}
 	in.close = sync.OnceFunc(func() { close(in.closed) })
-	in.left.Store(strangerBytes)
+	in.sharedBytesLeft.Store(sharedStreamBytes)
 	go in.run(from)
 	return in
 }
@@ -33,8 +33,8 @@ func (in *inbound) run(from <-chan net.Conn) {
 	for {
 		select {
 		case c := <-from:
-			s := &stream{Conn: c, of: in}
-			in.enter(s)
+			s := &stream{Conn: c, owner: in}
+			in.add(s)
 			select {
 			case in.streams <- s:
 			case <-in.closed:
@@ -46,17 +46,18 @@ func (in *inbound) run(from <-chan net.Conn) {
 	}
 }
 
-// enter counts s as open. If there are too many, it ends the oldest: that of a node would be over.
-func (in *inbound) enter(s *stream) {
+// add counts s as open. If there are too many streams, it closes the oldest: a real node would have
+// finished by now.
+func (in *inbound) add(s *stream) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.open = append(in.open, s); len(in.open) > mostStreams {
+	if in.open = append(in.open, s); len(in.open) > maxStreams {
 		in.open[0].Conn.Close() // then memberlist closes the stream
 		in.open = slices.Delete(in.open, 0, 1)
 	}
 }
 
-func (in *inbound) leave(s *stream) {
+func (in *inbound) remove(s *stream) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if i := slices.Index(in.open, s); i >= 0 {
@@ -64,24 +65,24 @@ func (in *inbound) leave(s *stream) {
 	}
 }
 
-var errTooMuch = errors.New("too much is being received from all who connect")
+var errInboundLimit = errors.New("too much is being received from all who connect")
 
-// stream is a connection that somebody has opened. Only one goroutine reads it.
+// stream is an incoming connection. Only one goroutine reads it.
 type stream struct {
 	net.Conn
-	of     *inbound
-	read   int64
-	taken  atomic.Int64 // from of.left
-	closed sync.Once
+	owner       *inbound
+	read        int64
+	sharedBytes atomic.Int64 // taken from owner.sharedBytesLeft
+	closed      sync.Once
 }
 
 // Read implements net.Conn.
 func (s *stream) Read(b []byte) (int, error) {
 	n, err := s.Conn.Read(b)
-	if s.read += int64(n); s.read > ownBytes && n > 0 {
-		s.taken.Add(int64(n))
-		if s.of.left.Add(-int64(n)) < 0 {
-			return 0, errTooMuch
+	if s.read += int64(n); s.read > streamBytes && n > 0 {
+		s.sharedBytes.Add(int64(n))
+		if s.owner.sharedBytesLeft.Add(-int64(n)) < 0 {
+			return 0, errInboundLimit
 		}
 	}
 	return n, err
@@ -90,8 +91,8 @@ func (s *stream) Read(b []byte) (int, error) {
 // Close implements net.Conn.
 func (s *stream) Close() error {
 	s.closed.Do(func() {
-		s.of.left.Add(s.taken.Load())
-		s.of.leave(s)
+		s.owner.sharedBytesLeft.Add(s.sharedBytes.Load())
+		s.owner.remove(s)
 	})
 	return s.Conn.Close()
 }

@@ -28,10 +28,10 @@ func (j *joiner) run(stop context.Context) {
 	if len(j.targets) == 0 {
 		return
 	}
-	delay, last := joinFirst, ""
+	delay, last := minJoinDelay, ""
 	for {
 		failed, err := j.attempt(stop)
-		j.table.noteLook()
+		j.table.markJoinTried()
 		if stop.Err() != nil {
 			return
 		}
@@ -47,7 +47,7 @@ func (j *joiner) run(stop context.Context) {
 		case <-stop.Done():
 			return
 		}
-		delay = min(2*delay, joinMost)
+		delay = min(2*delay, maxJoinDelay)
 	}
 }
 

@@ -9,16 +9,17 @@ const (
 	// belongs to a cluster.
 	clusterIDBytes = 32
 
-	// ownBytes is what each stream from another node may have in any case: the state of some hundred
-	// nodes. strangerBytes is what all streams together may have beyond that. mostStreams is how many may be open.
-	ownBytes      = 64 << 10
-	strangerBytes = 8 << 20
-	mostStreams   = 256
+	// streamBytes is what each incoming stream may always read: the state of some hundred nodes.
+	// sharedStreamBytes is what all streams together may read beyond that. maxStreams is how many may
+	// be open.
+	streamBytes       = 64 << 10
+	sharedStreamBytes = 8 << 20
+	maxStreams        = 256
 
-	// joinFirst and joinMost limit the pause between attempts to join. It doubles each
+	// minJoinDelay and maxJoinDelay limit the pause between attempts to join. It doubles each
 	// time.
-	joinFirst = 200 * time.Millisecond
-	joinMost  = 5 * time.Second
+	minJoinDelay = 200 * time.Millisecond
+	maxJoinDelay = 5 * time.Second
 	// lookupTimeout limits one resolution of a join target.
 	lookupTimeout = 3 * time.Second
 	// updateTimeout limits how long UpdateNode waits until new metadata has been sent. It
@@ -32,17 +33,17 @@ const (
 	// UDP.
 	bindTries = 10
 
-	// warnEvery is how often memberlist's warnings of one kind are repeated. warnKinds is
+	// warnEvery is how often memberlist's warnings of one kind are repeated. maxWarnKinds is
 	// how many kinds are remembered.
-	warnEvery = time.Minute
-	warnKinds = 100
+	warnEvery    = time.Minute
+	maxWarnKinds = 100
 
 	// tcpTimeout is for memberlist's connections. It is short because nodes are near each
 	// other.
 	tcpTimeout = 2 * time.Second
 	// reclaimAfter is after how long another address may use the name of a dead member.
 	reclaimAfter = time.Second
-	// pushPull is how often the full state is exchanged with one member. As clusters are
+	// pushPullInterval is how often the full state is exchanged with one member. As clusters are
 	// small, this costs little and repairs lost updates soon.
-	pushPull = 10 * time.Second
+	pushPullInterval = 10 * time.Second
 )

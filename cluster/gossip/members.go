@@ -17,10 +17,10 @@ type Member struct{ Meta }
 
 // entry is a living member.
 type entry struct {
-	meta  Meta
-	known bool   // meta could be decoded
-	seen  uint64 // order of arrival
-	addr  string // the gossip "ip:port"
+	meta    Meta
+	hasMeta bool   // meta could be decoded
+	arrival uint64 // order of arrival
+	addr    string // the gossip "ip:port"
 }
 
 // table owns what this process says about itself, and what gossip says about the members. mu
@@ -31,13 +31,13 @@ type table struct {
 	process func(node string) (disk string, boot uint64)
 	log     *slog.Logger
 
-	mu      sync.Mutex
-	meta    Meta
-	encoded []byte            // of meta
-	members map[string]*entry // by memberlist name, including this node's
-	joined  uint64            // number of members that have ever joined
-	foreign map[string]bool   // nodes of other clusters already logged
-	looked  bool              // all join targets have been tried once
+	mu            sync.Mutex
+	meta          Meta
+	encoded       []byte            // of meta
+	members       map[string]*entry // by memberlist name, including this node's
+	joined        uint64            // number of members that have ever joined
+	loggedForeign map[string]bool   // nodes of other clusters already logged
+	joinTried     bool              // all join targets have been tried once
 }
 
 // Members returns the living nodes of this cluster, including this one, sorted by node and
@@ -56,7 +56,7 @@ func (t *table) Members() []Member {
 		})
 		rank := func(x entry) int {
 			switch {
-			case x.seen == 0: // this process
+			case x.arrival == 0: // this process
 				return 3
 			case x.meta.Disk == disk && x.meta.Boot == boot:
 				return 2
@@ -93,21 +93,21 @@ func (t *table) live() []entry {
 	defer t.mu.Unlock()
 	live := []entry{{meta: t.meta}}
 	for name, e := range t.members {
-		if name != t.name && e.known && !t.isForeign(e.meta) {
+		if name != t.name && e.hasMeta && !t.isForeign(e.meta) {
 			live = append(live, *e)
 		}
 	}
 	slices.SortFunc(live, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.meta.Node, b.meta.Node), cmp.Compare(a.seen, b.seen))
+		return cmp.Or(cmp.Compare(a.meta.Node, b.meta.Node), cmp.Compare(a.arrival, b.arrival))
 	})
 	return live
 }
 
-// noteLook notes that all join targets have been tried.
-func (t *table) noteLook() {
+// markJoinTried notes that all join targets have been tried.
+func (t *table) markJoinTried() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.looked = true
+	t.joinTried = true
 }
 
 // Foreign returns the names of the living nodes that belong to other clusters, but not to those in former, sorted.
@@ -116,12 +116,12 @@ func (t *table) Foreign(former string) (nodes []string, looked bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.members {
-		if e.known && t.isForeign(e.meta) && !slices.Contains(strings.Fields(former), e.meta.ClusterID) {
+		if e.hasMeta && t.isForeign(e.meta) && !slices.Contains(strings.Fields(former), e.meta.ClusterID) {
 			nodes = append(nodes, e.meta.Node)
 		}
 	}
 	slices.Sort(nodes)
-	return slices.Compact(nodes), t.looked
+	return slices.Compact(nodes), t.joinTried
 }
 
 func (t *table) isForeign(m Meta) bool {
@@ -143,10 +143,10 @@ func (t *table) set(n *memberlist.Node) {
 	e := t.members[n.Name]
 	if e == nil {
 		t.joined++
-		e = &entry{seen: t.joined}
+		e = &entry{arrival: t.joined}
 		t.members[n.Name] = e
 	}
-	e.meta, e.known = meta, err == nil
+	e.meta, e.hasMeta = meta, err == nil
 	e.addr = net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 	t.mu.Unlock()
 	if err != nil {
@@ -160,8 +160,8 @@ func (t *table) logForeign() {
 	var found []entry
 	t.mu.Lock()
 	for _, e := range t.members {
-		if e.known && t.isForeign(e.meta) && !t.foreign[e.meta.Node] {
-			t.foreign[e.meta.Node] = true
+		if e.hasMeta && t.isForeign(e.meta) && !t.loggedForeign[e.meta.Node] {
+			t.loggedForeign[e.meta.Node] = true
 			found = append(found, *e)
 		}
 	}
@@ -191,8 +191,8 @@ func (t *table) addresses(node string) (addrs []string) {
 	return addrs
 }
 
-// heardAt returns where gossip hears the processes of a node that announce an RPC address, with the port of that
-// address, the newest process first. If its host is not a name there is nothing to add.
+// heardAt returns the gossip IPs of those processes of a node that announce rpcAddr, each with the
+// port of rpcAddr, the newest process first. It returns nil if the host of rpcAddr is an IP.
 func (t *table) heardAt(node, rpcAddr string) (addrs []string) {
 	host, port, err := net.SplitHostPort(rpcAddr)
 	if err != nil || net.ParseIP(host) != nil {

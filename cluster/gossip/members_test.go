@@ -41,7 +41,7 @@ func TestProcessOfNode(t *testing.T) {
 			if m == g.meta {
 				name = g.name
 			}
-			g.members[name] = &entry{meta: m, known: true, seen: uint64(i + 1)}
+			g.members[name] = &entry{meta: m, hasMeta: true, arrival: uint64(i + 1)}
 		}
 		var shown []string
 		for _, m := range g.Members() {
@@ -62,7 +62,7 @@ func TestProcessOfNode(t *testing.T) {
 func TestForeignNodes(t *testing.T) {
 	log := &strings.Builder{}
 	g := &table{
-		name: "self", meta: Meta{Node: "a"}, members: map[string]*entry{}, foreign: map[string]bool{},
+		name: "self", meta: Meta{Node: "a"}, members: map[string]*entry{}, loggedForeign: map[string]bool{},
 		log: slog.New(slog.NewTextHandler(log, nil)),
 	}
 	arrives := func(name string, m Meta) {
@@ -89,7 +89,7 @@ func TestForeignNodes(t *testing.T) {
 	if got := nodes(); got != "abd" || strings.Count(log.String(), "ANOTHER CLUSTER") != 1 {
 		t.Errorf("in cluster one: %s, logged %q", got, log)
 	}
-	g.noteLook()
+	g.markJoinTried()
 	foreign, looked := g.Foreign("")
 	if others, _ := g.Foreign("two"); !looked || !slices.Equal(foreign, []string{"c"}) || len(others) > 0 {
 		t.Errorf("nodes of other clusters: %v, and without the former cluster %v", foreign, others)
@@ -166,7 +166,7 @@ func TestReachable(t *testing.T) {
 		{"localhost", "127.0.0.1", "0.0.0.0", "127.0.0.1"},
 		{"127.0.0.1", "127.0.0.1", "0.0.0.0", "127.0.0.1"},
 	} {
-		if got := reachable(tc.host, tc.addr, tc.bind); got != tc.want {
+		if got := advertisedAddr(tc.host, tc.addr, tc.bind); got != tc.want {
 			t.Errorf("%+v: %q", tc, got)
 		}
 	}

@@ -27,12 +27,12 @@ type Meta struct {
 	Expect, Shards int
 	// Format is the highest cluster version that the program supports.
 	Format int
-	// Draining: the node is about to stop and must not get leaderships.
+	// Draining means that the node is about to stop and must not get leaderships.
 	Draining bool
-	// Low: the node's disk has no space for new messages. Older builds do not send it.
+	// Low means that the node's disk has no space for new messages. Older builds do not send it.
 	Low bool
-	// Stalls: a write to the node's disk has taken long so far. Hangs: it has taken so long that the
-	// node cannot serve. Older builds send neither.
+	// Stalls means that a write to the node's disk is taking long. Hangs means that it has taken so
+	// long that the node cannot serve. Older builds send neither.
 	Stalls, Hangs bool
 	// Commit is how long the node's disk usually takes for a commit, in whole milliseconds. It is 0 if
 	// that is short. Older builds do not send it.

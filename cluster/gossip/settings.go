@@ -37,7 +37,7 @@ func listConfig(c Config, name string) (*memberlist.Config, error) {
 		if mc.AdvertiseAddr, err = lookupOne(c.AdvertiseHost); err != nil {
 			c.Log.Info("advertised host has no address yet, gossip uses one of this machine", "host", c.AdvertiseHost, "err", err)
 		}
-		mc.AdvertiseAddr = reachable(c.AdvertiseHost, mc.AdvertiseAddr, mc.BindAddr)
+		mc.AdvertiseAddr = advertisedAddr(c.AdvertiseHost, mc.AdvertiseAddr, mc.BindAddr)
 	}
 	if mc.AdvertiseAddr == "" && net.ParseIP(mc.BindAddr).IsUnspecified() {
 		if mc.AdvertiseAddr, err = ownIP(); err != nil {
@@ -51,24 +51,24 @@ func listConfig(c Config, name string) (*memberlist.Config, error) {
 		}
 		mc.GossipVerifyIncoming, mc.GossipVerifyOutgoing = !c.TakeOpen, !c.SendOpen
 	}
-	mc.Logger = bridge(c.Log)
-	mc.TCPTimeout, mc.PushPullInterval, mc.DeadNodeReclaimTime = tcpTimeout, pushPull, reclaimAfter
+	mc.Logger = newMemberlistLogger(c.Log)
+	mc.TCPTimeout, mc.PushPullInterval, mc.DeadNodeReclaimTime = tcpTimeout, pushPullInterval, reclaimAfter
 	mc.GossipInterval, mc.ProbeInterval = task.OnGrid(mc.GossipInterval), task.OnGrid(mc.ProbeInterval)
 	mc.EnableCompression = false
 	return mc, nil
 }
 
-// reachable returns the address to spread for a host that this machine resolves to addr. Many
-// machines have their own name in /etc/hosts, with 127.0.1.1 or 127.0.0.1: other nodes would look for
-// this one on their own machine. And for half a minute after a pod has started, the DNS of Kubernetes may
-// return the address of the pod before it. Other nodes would look for this one there for as long as it
-// runs.
-func reachable(host, addr, bind string) string {
+// advertisedAddr returns the IP to announce for a host that this machine resolves to addr. It
+// corrects two wrong results. Many machines have their own name in /etc/hosts as 127.0.1.1 or
+// 127.0.0.1, so other nodes would dial their own machine. And for half a minute after a pod has
+// started, the DNS of Kubernetes may return the IP of the previous pod, which other nodes would use
+// for as long as this process runs.
+func advertisedAddr(host, addr, bind string) string {
 	ip, bound := net.ParseIP(addr), net.ParseIP(bind)
 	if ip == nil || !bound.IsUnspecified() || host == "localhost" || net.ParseIP(host) != nil {
 		return addr
 	}
-	if !ip.IsLoopback() && (!isPod(host) || isOwn(ip)) {
+	if !ip.IsLoopback() && (!isPod(host) || isLocalIP(ip)) {
 		return addr
 	}
 	if own, err := ownIP(); err == nil {
@@ -77,12 +77,12 @@ func reachable(host, addr, bind string) string {
 	return addr
 }
 
-// isPod reports whether a name is one of a Kubernetes cluster, such as
-// shoal-0.shoal-headless.default.svc. Pods reach each other at the addresses that they have themselves.
+// isPod reports whether host is a Kubernetes DNS name, such as shoal-0.shoal-headless.default.svc.
+// Pods reach each other at the addresses of their own interfaces.
 func isPod(host string) bool { return strings.Contains(strings.TrimSuffix(host, ".")+".", ".svc.") }
 
-// isOwn reports whether this machine has an address.
-func isOwn(ip net.IP) bool {
+// isLocalIP reports whether ip belongs to an interface of this machine.
+func isLocalIP(ip net.IP) bool {
 	addrs, err := net.InterfaceAddrs()
 	return err == nil && slices.ContainsFunc(addrs, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)
@@ -108,7 +108,7 @@ func lookupOne(host string) (string, error) {
 
 // ownIP returns an address of this machine at which others may reach it: a private one if
 // there is one, else a global one, and IPv4 before IPv6. (memberlist would look for private
-// ones only, and advertise "::" unchanged.) Of equal ones it is that of the default route.
+// ones only, and advertise "::" unchanged.) The address of the default route wins a tie.
 // Bridges of containers and virtual machines, such as docker0, come last: they have private
 // addresses that are the same on each machine.
 func ownIP() (string, error) {
@@ -116,13 +116,13 @@ func ownIP() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("list the machine's addresses: %w", err)
 	}
-	routed := []string{sourceTo("192.0.2.1"), sourceTo("2001:db8::1")} // examples: RFC 5737, RFC 3849
+	routed := []string{sourceIPFor("192.0.2.1"), sourceIPFor("2001:db8::1")} // examples: RFC 5737, RFC 3849
 	best, most := "", 0
 	for _, i := range all {
-		if i.Flags&net.FlagUp == 0 { // it keeps its addresses all the same
+		if i.Flags&net.FlagUp == 0 { // an interface that is down still has its addresses
 			continue
 		}
-		addrs, _ := i.Addrs() // of an interface that has just gone there are none
+		addrs, _ := i.Addrs() // an interface that has just disappeared has none
 		for _, a := range addrs {
 			n, ok := a.(*net.IPNet)
 			if !ok || !n.IP.IsGlobalUnicast() {
@@ -151,9 +151,9 @@ func ownIP() (string, error) {
 	return best, nil
 }
 
-// sourceTo returns the address of this machine from which it would send to another one, "" if it
+// sourceIPFor returns the address of this machine from which it would send to another one, "" if it
 // cannot. It sends nothing.
-func sourceTo(ip string) string {
+func sourceIPFor(ip string) string {
 	c, err := net.Dial("udp", net.JoinHostPort(ip, "9"))
 	if err != nil {
 		return ""

@@ -105,8 +105,8 @@ func TestStrangersShareOneBudget(t *testing.T) {
 	if n != size || n+m > 9<<20 {
 		t.Errorf("two streams of %d bytes gave %d and %d", size, n, m)
 	}
-	if _, n := read(ownBytes); n != ownBytes {
-		t.Errorf("beside them, the stream of a node gave %d of %d bytes", n, ownBytes)
+	if _, n := read(streamBytes); n != streamBytes {
+		t.Errorf("beside them, the stream of a node gave %d of %d bytes", n, streamBytes)
 	}
 	first.Close()
 	second.Close()

@@ -52,17 +52,17 @@ func (t transport) DialAddressTimeout(a memberlist.Address, timeout time.Duratio
 	if err != nil {
 		return nil, err
 	}
-	return &dialed{conn, context.AfterFunc(t.stop, func() { conn.Close() })}, nil
+	return &outboundConn{conn, context.AfterFunc(t.stop, func() { conn.Close() })}, nil
 }
 
-// dialed is a connection that is also closed when gossip stops.
-type dialed struct {
+// outboundConn is a connection that is also closed when gossip stops.
+type outboundConn struct {
 	net.Conn
 	forget func() bool
 }
 
 // Close implements net.Conn.
-func (c *dialed) Close() error {
+func (c *outboundConn) Close() error {
 	c.forget()
 	return c.Conn.Close()
 }
