@@ -8,11 +8,11 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file has the questions to other nodes, and what their answers mean. Nothing here
+// This file sends Hellos to other nodes and interprets their answers. Nothing here
 // knows the state of this disk.
 
-// hello sends a Hello to a node. It proposes members unless they are nil.
-func hello(ctx context.Context, peers Peers, node string, members []string) (*shoalpb.HelloReply, error) {
+// sendHello sends a Hello to a node. It proposes members unless they are nil.
+func sendHello(ctx context.Context, peers Peers, node string, members []string) (*shoalpb.HelloReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	req := &shoalpb.HelloRequest{}
@@ -34,11 +34,11 @@ const (
 	replaced             // its node has another disk now
 	bornWith             // born with this set
 	bornElsewhere
-	promisedTo   // promised to this set
-	promisedLess // promised to a set that sorts lower
-	promisedMore // promised to a set that sorts higher, or void to another set
-	voided       // void to this set
-	free         // not born, without a promise
+	promisedTo     // promised to this set
+	promisedLower  // promised to a set that sorts lower
+	promisedHigher // promised to a set that sorts higher, or void to another set
+	voided         // void to this set
+	free           // not born, without a promise
 )
 
 // member is what a round has found out about another member of the set.
@@ -49,9 +49,9 @@ type member struct {
 	why      string              // the reason to wait for this member
 }
 
-// ask sends a Hello to all members of the set except self. If propose is set, it proposes
+// askMembers sends a Hello to all members of the set except self. If propose is set, it proposes
 // the set to them.
-func ask(ctx context.Context, peers Peers, self string, set []string, propose bool) []member {
+func askMembers(ctx context.Context, peers Peers, self string, set []string, propose bool) []member {
 	var proposal []string
 	if propose {
 		proposal = set
@@ -61,69 +61,69 @@ func ask(ctx context.Context, peers Peers, self string, set []string, propose bo
 		if name == self {
 			continue
 		}
-		node, _ := split(name)
-		reply, err := hello(ctx, peers, node, proposal)
+		node, _ := splitMember(name)
+		reply, err := sendHello(ctx, peers, node, proposal)
 		if err != nil {
 			found = append(found, member{name: name, why: fmt.Sprintf("%s: %v", name, err)})
 			continue
 		}
-		found = append(found, judge(peers, name, set, reply))
+		found = append(found, classifyMember(peers, name, set, reply))
 	}
 	return found
 }
 
-// judge determines the relation of a member from its reply.
-func judge(peers Peers, name string, set []string, reply *shoalpb.HelloReply) member {
+// classifyMember determines the relation of a member from its reply.
+func classifyMember(peers Peers, name string, set []string, reply *shoalpb.HelloReply) member {
 	m := member{name: name, reply: reply, why: name + ": " + reply.Error}
 	p := promise{}
 	if reply.Promise != nil {
 		p = promise{reply.Promise.Members, reply.Promise.Void}
 	}
-	_, disk := split(name)
+	_, disk := splitMember(name)
 	switch {
-	case reply.Disk != disk && alive(peers, name):
+	case reply.Disk != disk && isAlive(peers, name):
 		// Two processes use the same node name, or gossip has not noticed the change yet.
 		m.relation, m.why = unreachable, fmt.Sprintf("%s: its node answers with disk %s, but gossip sees both", name, reply.Disk)
 	case reply.Disk != disk:
 		m.relation = replaced
-	case reply.ClusterId != "" && p.to(set) && !p.void:
+	case reply.ClusterId != "" && p.isFor(set) && !p.void:
 		m.relation = bornWith
 	case reply.ClusterId != "":
 		m.relation = bornElsewhere
 	case p.members == nil:
 		m.relation = free
-	case p.to(set) && p.void:
+	case p.isFor(set) && p.void:
 		m.relation = voided
-	case p.to(set):
+	case p.isFor(set):
 		m.relation = promisedTo
 	case !p.void && slices.Compare(p.members, set) < 0:
-		m.relation = promisedLess
+		m.relation = promisedLower
 	default:
-		m.relation = promisedMore
+		m.relation = promisedHigher
 	}
 	return m
 }
 
-// alive reports whether gossip sees this node with this disk.
-func alive(peers Peers, name string) bool {
+// isAlive reports whether gossip sees this node with this disk.
+func isAlive(peers Peers, name string) bool {
 	return slices.ContainsFunc(peers.Members(), func(p Peer) bool { return p.Node+"/"+p.Disk == name })
 }
 
-// established reports whether a node's cluster has had a majority: the node has joined it,
+// isEstablished reports whether a node's cluster has had a majority: the node has joined it,
 // or most of its founders are born. Before that, the birth can still become impossible
 // because a founder loses its disk. Nodes that had joined would then keep the id of a
 // cluster that never existed.
-func established(ctx context.Context, peers Peers, of *shoalpb.HelloReply) bool {
+func isEstablished(ctx context.Context, peers Peers, of *shoalpb.HelloReply) bool {
 	if of.Promise == nil || of.Promise.Void {
 		return true
 	}
 	born := 0
 	for _, name := range of.Promise.Members {
-		node, disk := split(name)
+		node, disk := splitMember(name)
 		reply := of
 		if node != of.Node {
 			var err error
-			if reply, err = hello(ctx, peers, node, nil); err != nil {
+			if reply, err = sendHello(ctx, peers, node, nil); err != nil {
 				continue
 			}
 		}

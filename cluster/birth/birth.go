@@ -49,12 +49,12 @@ type Config struct {
 	// Replicas is how many replicas the shards of a new cluster get; 0 means the default. All
 	// founders must have the same value.
 	Replicas int
-	// Joining: the configuration names other nodes to join. Then a node with Expect 1 does
+	// Joining means that the configuration names other nodes to join. Then a node with Expect 1 does
 	// not create a cluster.
 	Joining bool
-	// Look is how long a node that would create a cluster alone first waits for one to join. It is
-	// for nodes that had been the first of a cluster, and have lost their disks: they have no join,
-	// but the others have them in theirs.
+	// Look is how long a node that would create a cluster alone first waits for one to join. It
+	// protects the first node of a cluster after it has lost its disk: that node has no join targets,
+	// but the other nodes have it among theirs.
 	Look  time.Duration
 	Disk  Disk
 	Peers Peers
@@ -80,20 +80,20 @@ type Result struct {
 // Birth is one node's part in the creation of a cluster. All methods are safe for
 // concurrent use, but only one call of Run may run at a time.
 //
-// Birth itself is what Run does: in rounds it asks other nodes, and decides what becomes of
-// this disk. The disk's state belongs to state, which also answers the questions of others.
+// Birth implements Run: in each round it asks other nodes, and decides the next state of this disk.
+// The embedded state owns the disk's state, and answers the Hellos of other nodes.
 type Birth struct {
 	c Config // immutable
 	*state
-	began   time.Time
-	waiting string // the reason for waiting that was logged last; only Run uses it
+	began      time.Time
+	waitReason string // the reason for waiting that was logged last; only Run uses it
 }
 
 // New returns the Birth of a node. Answer may be called at once.
 func New(c Config) *Birth {
 	b := &Birth{c: c, began: time.Now()}
 	b.state = &state{c: &b.c, shards: c.Shards, changed: make(chan struct{}, 1)}
-	b.node, b.disk = split(c.Self)
+	b.node, b.disk = splitMember(c.Self)
 	return b
 }
 
@@ -103,14 +103,14 @@ func (b *Birth) Run(ctx context.Context) (Result, error) {
 	if b.c.Expect < 1 || b.c.Expect > maxMembers {
 		return Result{}, fmt.Errorf("expect %d nodes at birth: must be 1 to %d", b.c.Expect, maxMembers)
 	}
-	timer := time.NewTimer(pause)
+	timer := time.NewTimer(roundInterval)
 	defer timer.Stop()
 	for {
 		r, done, err := b.round(ctx)
 		if done || err != nil {
 			return r, err
 		}
-		timer.Reset(pause)
+		timer.Reset(roundInterval)
 		select {
 		case <-b.c.Wake:
 		case <-b.changed:
@@ -123,7 +123,7 @@ func (b *Birth) Run(ctx context.Context) (Result, error) {
 
 // round reads the state, asks other nodes, and makes at most one change.
 func (b *Birth) round(ctx context.Context) (r Result, done bool, err error) {
-	s, err := b.look()
+	s, err := b.read()
 	switch {
 	case err != nil:
 		return Result{}, false, err
@@ -141,7 +141,7 @@ func (b *Birth) round(ctx context.Context) (r Result, done bool, err error) {
 	if err != nil {
 		return Result{}, false, err
 	}
-	s, _ = b.look() // the next round returns an error of the disk
+	s, _ = b.read() // the next round returns an error of the disk
 	if s.cluster == "" {
 		return Result{}, false, nil
 	}
@@ -150,7 +150,7 @@ func (b *Birth) round(ctx context.Context) (r Result, done bool, err error) {
 
 // result returns the Result of a disk that belongs to a cluster. It is a founder if it
 // still has its promise.
-func (s seen) result() Result {
+func (s snapshot) result() Result {
 	r := Result{ClusterID: s.cluster, Shards: s.shards}
 	if s.promise.members != nil && !s.promise.void {
 		r.Founder, r.Members = true, s.promise.members
@@ -158,31 +158,31 @@ func (s seen) result() Result {
 	return r
 }
 
-// wait logs what this node waits for, if that has changed.
-func (b *Birth) wait(format string, args ...any) {
-	if b.isNews(format, args...) {
-		b.c.Log.Info("waiting to create or join a cluster", "for", b.waiting)
-		b.tell("")
+// logWaiting logs what this node waits for, if that has changed.
+func (b *Birth) logWaiting(format string, args ...any) {
+	if b.updateReason(format, args...) {
+		b.c.Log.Info("waiting to create or join a cluster", "for", b.waitReason)
+		b.reportProblem("")
 	}
 }
 
-// complain logs, like wait, a problem that an operator must solve.
-func (b *Birth) complain(format string, args ...any) {
-	if b.isNews(format, args...) {
-		b.c.Log.Error("cannot create a cluster", "reason", b.waiting)
-		b.tell(b.waiting)
+// logProblem logs, like logWaiting, a problem that an operator must solve.
+func (b *Birth) logProblem(format string, args ...any) {
+	if b.updateReason(format, args...) {
+		b.c.Log.Error("cannot create a cluster", "reason", b.waitReason)
+		b.reportProblem(b.waitReason)
 	}
 }
 
-func (b *Birth) tell(problem string) {
+func (b *Birth) reportProblem(problem string) {
 	if b.c.OnProblem != nil {
 		b.c.OnProblem(problem)
 	}
 }
 
-// isNews sets the reason for waiting, and reports whether it was another one before.
-func (b *Birth) isNews(format string, args ...any) bool {
-	before := b.waiting
-	b.waiting = fmt.Sprintf(format, args...)
-	return b.waiting != before
+// updateReason sets the reason for waiting, and reports whether it was another one before.
+func (b *Birth) updateReason(format string, args ...any) bool {
+	before := b.waitReason
+	b.waitReason = fmt.Sprintf(format, args...)
+	return b.waitReason != before
 }

@@ -11,7 +11,7 @@ import (
 
 // freeRound is the round of a disk without a promise. It joins a cluster if there is one,
 // creates one alone, or proposes a set.
-func (b *Birth) freeRound(ctx context.Context, s seen) error {
+func (b *Birth) freeRound(ctx context.Context, s snapshot) error {
 	alone := b.c.Expect == 1 && !b.c.Joining
 	if alone && b.c.Look == 0 {
 		return b.create(ctx, s)
@@ -19,7 +19,7 @@ func (b *Birth) freeRound(ctx context.Context, s seen) error {
 	var clusters, born, unborn []string
 	var unequal *Peer
 	members := b.c.Peers.Members()
-	twice := b.nameTwice(members)
+	twice := b.duplicateName(members)
 	for _, p := range members {
 		switch {
 		case p.Node == b.node:
@@ -38,24 +38,24 @@ func (b *Birth) freeRound(ctx context.Context, s seen) error {
 	case alone && time.Since(b.began) > b.c.Look:
 		return b.create(ctx, s)
 	case alone:
-		b.wait("nodes that have this one in their join, for %v: if none comes, it creates a cluster", b.c.Look)
+		b.logWaiting("nodes that have this one in their join, for %v: if none comes, it creates a cluster", b.c.Look)
 		return nil
 	case twice != "" && (b.c.Expect == 1 || len(unborn)+1 < b.c.Expect):
-		b.complain("%s: give each its own node-id, or host name, and start it again; a node that is in no cluster yet can keep its data directory", twice)
+		b.logProblem("%s: give each its own node-id, or host name, and start it again; a node that is in no cluster yet can keep its data directory", twice)
 		return nil
 	case b.c.Expect == 1:
-		b.wait("a cluster to join: a node with join creates none unless bootstrap-expect says how many do")
+		b.logWaiting("a cluster to join: a node with join creates none unless bootstrap-expect says how many do")
 		return nil
 	case unequal != nil:
-		b.complain("node %s has expect %d, shards %d; this node has expect %d, shards %d: they must be equal",
+		b.logProblem("node %s has expect %d, shards %d; this node has expect %d, shards %d: they must be equal",
 			unequal.Node, unequal.Expect, unequal.Shards, b.c.Expect, b.c.Shards)
 		return nil
 	}
 	return b.propose(ctx, s, unborn)
 }
 
-// nameTwice says which name several nodes have, or returns "".
-func (b *Birth) nameTwice(members []Peer) string {
+// duplicateName describes a name that several nodes have, or returns "".
+func (b *Birth) duplicateName(members []Peer) string {
 	disks := map[string][]string{b.node: {b.disk}}
 	for _, p := range members {
 		if !slices.Contains(disks[p.Node], p.Disk) {
@@ -71,62 +71,62 @@ func (b *Birth) nameTwice(members []Peer) string {
 }
 
 // create makes this node the only founder of a cluster.
-func (b *Birth) create(ctx context.Context, s seen) error {
-	ok, err := b.change(s, promise{members: []string{b.c.Self}})
+func (b *Birth) create(ctx context.Context, s snapshot) error {
+	ok, err := b.changePromise(s, promise{members: []string{b.c.Self}})
 	if !ok || err != nil {
 		return err
 	}
-	return b.again(ctx)
+	return b.runNextRound(ctx)
 }
 
 // join makes this node a part of the cluster that it sees, if there is only one.
-func (b *Birth) join(ctx context.Context, s seen, clusters, born []string) error {
+func (b *Birth) join(ctx context.Context, s snapshot, clusters, born []string) error {
 	slices.Sort(clusters)
 	if clusters = slices.Compact(clusters); len(clusters) > 1 {
-		b.complain("nodes of DIFFERENT CLUSTERS are in sight, %s: keep them apart", strings.Join(clusters, ", "))
+		b.logProblem("nodes of DIFFERENT CLUSTERS are in sight, %s: keep them apart", strings.Join(clusters, ", "))
 		return nil
 	}
 	for _, node := range born {
-		reply, err := hello(ctx, b.c.Peers, node, nil)
+		reply, err := sendHello(ctx, b.c.Peers, node, nil)
 		if err != nil || reply.ClusterId != clusters[0] {
 			continue
 		}
-		if established(ctx, b.c.Peers, reply) {
-			return b.born(s, reply.ClusterId, int(reply.Shards))
+		if isEstablished(ctx, b.c.Peers, reply) {
+			return b.recordBirth(s, reply.ClusterId, int(reply.Shards))
 		}
 	}
-	b.wait("an answer of most founders of cluster %s, or of one that joined it", clusters[0])
+	b.logWaiting("an answer of most founders of cluster %s, or of one that joined it", clusters[0])
 	return nil
 }
 
 // propose promises this node to a set of itself and the lowest other nodes that it sees. It
 // does so only if there are enough nodes, all of them are free, and this node is the
 // lowest.
-func (b *Birth) propose(ctx context.Context, s seen, unborn []string) error {
+func (b *Birth) propose(ctx context.Context, s snapshot, unborn []string) error {
 	nodes := append(unborn, b.node)
 	slices.Sort(nodes)
 	if len(nodes) < b.c.Expect {
-		b.wait("%d nodes, sees %s", b.c.Expect, strings.Join(nodes, ", "))
+		b.logWaiting("%d nodes, sees %s", b.c.Expect, strings.Join(nodes, ", "))
 		return nil
 	}
 	nodes = nodes[:b.c.Expect]
 	if nodes[0] != b.node {
-		b.wait("node %s to found a cluster of %s", nodes[0], strings.Join(nodes, ", "))
+		b.logWaiting("node %s to found a cluster of %s", nodes[0], strings.Join(nodes, ", "))
 		return nil
 	}
 	members := []string{b.c.Self}
 	var bound []promise
 	for _, node := range nodes[1:] {
-		reply, err := hello(ctx, b.c.Peers, node, nil)
+		reply, err := sendHello(ctx, b.c.Peers, node, nil)
 		switch {
 		case err != nil:
-			b.wait("an answer of node %s: %v", node, err)
+			b.logWaiting("an answer of node %s: %v", node, err)
 			return nil
 		case reply.ClusterId != "":
-			b.wait("gossip to see that node %s is of cluster %s", node, reply.ClusterId)
+			b.logWaiting("gossip to see that node %s is of cluster %s", node, reply.ClusterId)
 			return nil
 		case int(reply.Expect) != b.c.Expect || int(reply.Shards) != b.c.Shards:
-			b.complain("node %s has expect %d, shards %d; this node has expect %d, shards %d: they must be equal",
+			b.logProblem("node %s has expect %d, shards %d; this node has expect %d, shards %d: they must be equal",
 				node, reply.Expect, reply.Shards, b.c.Expect, b.c.Shards)
 			return nil
 		}
@@ -137,20 +137,20 @@ func (b *Birth) propose(ctx context.Context, s seen, unborn []string) error {
 	}
 	slices.Sort(members)
 	for _, p := range bound {
-		if p.void || !p.to(members) {
-			b.wait("nodes that are bound to %q (void: %v)", p.members, p.void)
+		if p.void || !p.isFor(members) {
+			b.logWaiting("nodes that are bound to %q (void: %v)", p.members, p.void)
 			return nil
 		}
 	}
-	ok, err := b.change(s, promise{members: members})
+	ok, err := b.changePromise(s, promise{members: members})
 	if !ok || err != nil {
 		return err
 	}
-	return b.again(ctx)
+	return b.runNextRound(ctx)
 }
 
-// again runs the next round, as a promised member, at once.
-func (b *Birth) again(ctx context.Context) error {
+// runNextRound runs the next round, as a promised member, at once.
+func (b *Birth) runNextRound(ctx context.Context) error {
 	_, _, err := b.round(ctx)
 	return err
 }

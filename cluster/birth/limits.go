@@ -6,9 +6,9 @@ const (
 	// helloTimeout limits one Hello. Members are asked one after the other, and all must
 	// answer.
 	helloTimeout = time.Second
-	// pause is the time between rounds if nothing wakes the node. Other nodes do not
+	// roundInterval is the time between rounds if nothing wakes the node. Other nodes do not
 	// announce their promises and births.
-	pause = 250 * time.Millisecond
+	roundInterval = 250 * time.Millisecond
 	// maxMembers limits a set that a peer proposes. Raft groups with more voters make no
 	// sense.
 	maxMembers = 15

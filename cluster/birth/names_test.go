@@ -22,7 +22,7 @@ func TestNodesWithOneName(t *testing.T) {
 		problem := ""
 		f.c.Joining, f.c.OnProblem = true, func(p string) { problem = p }
 		for _, other := range tc.others {
-			node, disk := split(other)
+			node, disk := splitMember(other)
 			f.peers.members = append(f.peers.members, Peer{Node: node, Disk: disk, Expect: tc.expect, Shards: 6})
 		}
 		f.mustRound(t)

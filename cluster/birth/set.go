@@ -31,13 +31,13 @@ func (p promise) stored() []string {
 	return p.members
 }
 
-// to reports whether p is a promise to members, void or not.
-func (p promise) to(members []string) bool {
+// isFor reports whether p is a promise to members, void or not.
+func (p promise) isFor(members []string) bool {
 	return len(p.members) > 0 && slices.Equal(p.members, members)
 }
 
-// split splits "node/disk".
-func split(member string) (node, disk string) {
+// splitMember splits "node/disk".
+func splitMember(member string) (node, disk string) {
 	node, disk, _ = strings.Cut(member, "/")
 	return
 }
@@ -52,7 +52,7 @@ func checkSet(members []string, n int, self string) error {
 	}
 	nodes := make(map[string]bool)
 	for i, m := range members {
-		node, disk := split(m)
+		node, disk := splitMember(m)
 		if node == "" || disk == "" || nodes[node] || i > 0 && members[i-1] >= m {
 			return fmt.Errorf("members are not a sorted set of node/disk: %q", members)
 		}

@@ -75,7 +75,7 @@ func (p *simProc) fsync(write func()) error {
 func (p *simProc) Members() (peers []Peer) {
 	for i, n := range p.w.nodes {
 		if n.proc != nil && p.w.sees(p.node, i) {
-			node, disk := split(n.disk.name)
+			node, disk := splitMember(n.disk.name)
 			peers = append(peers, Peer{node, disk, n.disk.cluster, p.w.expect, 6})
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // state owns the state of this disk: free, promised, void or born. mu guards it, and is also
 // held while the disk is written, so nobody is told of a state that could still be lost. mu
 // is not held during a Hello, so the state may change while a round asks other nodes.
-// Therefore a round passes on what it has seen at its start, and its change is made only if
-// that still holds.
+// Therefore a round takes a snapshot at its start, and its change is made only if the state still
+// matches the snapshot.
 type state struct {
 	c          *Config // immutable
 	node, disk string  // of c.Self
@@ -21,28 +21,28 @@ type state struct {
 
 	mu     sync.Mutex
 	shards int // of the cluster, once this disk belongs to one
-	// version counts changes of the state, voidTold the answers that said that this disk is
+	// version counts changes of the state, voidAnswers the answers that said that this disk is
 	// void.
-	version, voidTold int
-	failed            error // the first error of the disk
+	version, voidAnswers int
+	failed               error // the first error of the disk
 }
 
-// seen is the state at one time, such as the start of a round. The findings of the round
+// snapshot is the state at one time, such as the start of a round. The findings of the round
 // count only if the state is still the same.
-type seen struct {
-	promise           promise
-	cluster           string // "" unless the disk belongs to one
-	shards            int
-	version, voidTold int
+type snapshot struct {
+	promise              promise
+	cluster              string // "" unless the disk belongs to one
+	shards               int
+	version, voidAnswers int
 }
 
-// look returns the state, and the first error of the disk. After an error the disk's state
+// read returns the state, and the first error of the disk. After an error the disk's state
 // is unknown.
-func (s *state) look() (seen, error) {
+func (s *state) read() (snapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := parsePromise(slices.Clone(s.c.Disk.Promise()))
-	return seen{p, s.c.Disk.ClusterID(), s.shards, s.version, s.voidTold}, s.failed
+	return snapshot{p, s.c.Disk.ClusterID(), s.shards, s.version, s.voidAnswers}, s.failed
 }
 
 // Answer answers a Hello request with this node's identity and state. If the request
@@ -65,7 +65,7 @@ func (s *state) Answer(req *shoalpb.HelloRequest) *shoalpb.HelloReply {
 	if p := parsePromise(s.c.Disk.Promise()); p.members != nil {
 		reply.Promise = &shoalpb.Promise{Members: p.members, Void: p.void}
 		if p.void {
-			s.voidTold++
+			s.voidAnswers++
 		}
 	}
 	reply.ClusterId, reply.Shards = cluster, uint32(s.shards)
@@ -76,7 +76,7 @@ func (s *state) Answer(req *shoalpb.HelloRequest) *shoalpb.HelloReply {
 func (s *state) promise(members []string) error {
 	p := parsePromise(s.c.Disk.Promise())
 	switch {
-	case p.to(members) && !p.void:
+	case p.isFor(members) && !p.void:
 		return nil
 	case p.members != nil:
 		return fmt.Errorf("%s is bound to another set, %q (void: %v)", s.c.Self, p.members, p.void)
@@ -101,9 +101,9 @@ func (s *state) promise(members []string) error {
 	return nil
 }
 
-// change stores a promise if the state is still as it was seen. It returns false if the
-// state has changed.
-func (s *state) change(was seen, p promise) (bool, error) {
+// changePromise stores a promise if the state has not changed since the snapshot. It returns false
+// if the state has changed.
+func (s *state) changePromise(was snapshot, p promise) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.version != was.version {
@@ -112,13 +112,13 @@ func (s *state) change(was seen, p promise) (bool, error) {
 	return true, s.store(p)
 }
 
-// born makes this node a part of the cluster if the state is still as it was seen. A void
-// disk must also not have told anyone since then that it is void. It first renews its
-// promise to the set; mu is held, so others see both changes as one.
-func (s *state) born(was seen, cluster string, shards int) error {
+// recordBirth makes this node a part of the cluster if the state has not changed since the
+// snapshot. A void disk must also not have told anyone since then that it is void. It first renews
+// its promise to the set; mu is held, so others see both changes as one.
+func (s *state) recordBirth(was snapshot, cluster string, shards int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.version != was.version || was.promise.void && s.voidTold != was.voidTold {
+	if s.version != was.version || was.promise.void && s.voidAnswers != was.voidAnswers {
 		return nil
 	}
 	if was.promise.void {
