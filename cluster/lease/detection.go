@@ -29,8 +29,8 @@ func (p Patience) Recorded() (lease, deadAfter uint32) {
 	return uint32(p.Lease.Milliseconds()), uint32(p.DeadAfter.Milliseconds())
 }
 
-// Recorded returns the patience with a process whose record in the directory has these
-// durations. Builds that record none have those of Slow.
+// Recorded returns the Patience of a process from the durations in its directory record. A build
+// that records none has the Patience of Slow.
 func Recorded(leaseMs, deadAfterMs uint32) Patience {
 	return cmp.Or(Patience{time.Duration(leaseMs) * time.Millisecond, time.Duration(deadAfterMs) * time.Millisecond}, Slow.Patience)
 }
@@ -67,9 +67,10 @@ type Detection struct {
 	Election time.Duration
 }
 
-// Gather is how long the directory's leader lets renewals wait for others, if their leases last. One
-// confirmation of its leadership serves all of them. It does not wait when all processes have asked.
-// Slow waits no longer than Normal, because the leader also serves nodes with shorter leases than its own.
+// Gather is how long the directory's leader lets renewals wait for others, if their leases last
+// long enough. One confirmation of its leadership serves all of them. It does not wait when all
+// processes have asked. Slow waits no longer than Normal, because the leader also serves nodes with
+// shorter leases than its own.
 func (d Detection) Gather() time.Duration { return min(d.Renew, Normal.Renew) * 2 / 3 }
 
 // RoundTrip is the longest round trip between the directory's leader and the others with which leases do not
@@ -78,8 +79,8 @@ func (d Detection) Gather() time.Duration { return min(d.Renew, Normal.Renew) * 
 func (d Detection) RoundTrip() time.Duration { return (d.Lease - d.Renew) / 3 }
 
 // The possible values of the configuration key failure-detection. Nodes with different values
-// can run in one cluster: see the package comment. No lease may run for longer than that of
-// Slow: builds that do not know Patience count so much.
+// can run in one cluster: see the package comment. No lease may be longer than Slow's, because
+// builds that do not know Patience assume that duration.
 var (
 	// Fast is for nodes that always have a processor when they need one.
 	Fast = Detection{

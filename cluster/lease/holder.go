@@ -5,28 +5,28 @@ import "time"
 // Holder is a node's side of the protocol: its own lease, and the visible index that it may
 // rely on. All times are on the node's clock. A process that gets a new boot must call Begin.
 type Holder struct {
-	times   Detection
-	expiry  time.Duration
-	from    time.Duration // renewals sent before this time are ignored
-	copies  uint64        // how many copies of the directory SetBack has ended
-	awake   awake         // for CloseClients
-	gone    time.Duration // how long the node has run without a lease
-	term    uint64
-	visible uint64
-	settled uint64 // see ToldSettled
+	times        Detection
+	expiry       time.Duration
+	ignoreBefore time.Duration // renewals sent before this time are ignored
+	setBacks     uint64        // how many copies of the directory SetBack has ended
+	uptime       uptime        // for CloseClients
+	withoutLease time.Duration // how long the node has run without a lease
+	term         uint64
+	visible      uint64
+	settled      uint64 // see ToldSettled
 }
 
 // NewHolder returns a Holder without a lease.
 func NewHolder(d Detection) *Holder {
-	return &Holder{times: d, awake: awake{stall: stalled * d.Renew}}
+	return &Holder{times: d, uptime: uptime{maxGap: maxGapRenewals * d.Renew}}
 }
 
 // Begin resets h for a process that gets a new boot at now. The lease and the visible index
 // of the former boot are dropped.
 func (h *Holder) Begin(now time.Duration) {
-	copies := h.copies
+	copies := h.setBacks
 	*h = *NewHolder(h.times)
-	h.copies, h.from = copies, now+1
+	h.setBacks, h.ignoreBefore = copies, now+1
 }
 
 // SetBack must be called when the node's copy of the directory has lost entries (a snapshot
@@ -35,7 +35,7 @@ func (h *Holder) Begin(now time.Duration) {
 // number: see Copy.
 func (h *Holder) SetBack(now time.Duration) {
 	*h = Holder{
-		times: h.times, copies: h.copies + 1, from: now + 1, expiry: min(h.expiry, now), awake: h.awake,
+		times: h.times, setBacks: h.setBacks + 1, ignoreBefore: now + 1, expiry: min(h.expiry, now), uptime: h.uptime,
 	}
 }
 
@@ -43,13 +43,13 @@ func (h *Holder) SetBack(now time.Duration) {
 // grows whenever the copy loses entries, also across boots. Every report and every renewal
 // names the copy whose applied index it carries. The caller must read that index after the
 // number.
-func (h *Holder) Copy() uint64 { return h.copies + 1 }
+func (h *Holder) Copy() uint64 { return h.setBacks + 1 }
 
 // Granted records that the renewal sent at sentAt was granted. The lease runs from sentAt,
 // however late the answer comes. Answers that are out of order, or to renewals sent before
 // the copy was set back, change nothing.
 func (h *Holder) Granted(sentAt time.Duration) {
-	if sentAt >= h.from {
+	if sentAt >= h.ignoreBefore {
 		h.expiry = max(h.expiry, sentAt+h.times.Lease)
 	}
 }
@@ -65,13 +65,13 @@ func (h *Holder) Valid(now time.Duration) bool { return now < h.expiry }
 // disconnect its clients. Call it at least every Renew: a much longer pause counts as a time in
 // which the process was suspended and could not renew its lease.
 func (h *Holder) CloseClients(now time.Duration) bool {
-	ran := h.awake.tick(now)
+	ran := h.uptime.tick(now)
 	if h.expiry == 0 || h.Valid(now) {
-		h.gone = 0
+		h.withoutLease = 0
 		return false
 	}
-	h.gone += min(ran, now-h.expiry)
-	return h.gone >= h.times.CloseAfter
+	h.withoutLease += min(ran, now-h.expiry)
+	return h.withoutLease >= h.times.CloseAfter
 }
 
 // Applied records that the node has applied the directory's entry at index, of the given
@@ -106,8 +106,8 @@ func (h *Holder) ToldSettled(term, index uint64) {
 	}
 }
 
-// IsSettled reports whether all retained messages that were matched without one of the entries up to
-// the visible index are with their targets. If it returns false, that is unknown.
+// IsSettled reports whether every retained message that was matched without some entry up to the
+// visible index has reached its targets. false means that this is unknown.
 func (h *Holder) IsSettled() bool { return h.settled >= h.visible && h.visible > 0 }
 
 // Visible returns the visible index. A subscription may be acknowledged once this

@@ -14,7 +14,7 @@ func TestLaggingCopyIsExcluded(t *testing.T) {
 	x.Led(at, 10)
 	step := func(b uint64) (a, lag bool) {
 		at += Slow.Renew
-		a, _ = x.Renew(at, Report{"a", 1, 1, x.led, 0}, true)
+		a, _ = x.Renew(at, Report{"a", 1, 1, x.leaderApplied, 0}, true)
 		lag, _ = x.Renew(at, Report{"b", 1, 1, b, 0}, true)
 		return a, lag
 	}

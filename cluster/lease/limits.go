@@ -8,13 +8,13 @@ const (
 	// leader, after which a copy may have to wait for commits.
 	LagLimit = 2 * time.Second
 
-	// repeatDead is after how long a NodeDown that has not been applied is proposed again.
-	repeatDead = time.Second
+	// nodeDownRetry is after how long a NodeDown that has not been applied is proposed again.
+	nodeDownRetry = time.Second
 
-	// stalled is how many intervals of Renew may pass between two calls while the process
+	// maxGapRenewals is how many intervals of Renew may pass between two calls while the process
 	// runs. After a longer pause the process itself was suspended, and the silence of others
 	// proves nothing.
-	stalled = 2
+	maxGapRenewals = 2
 )
 
 // Never is later than every time.

@@ -300,7 +300,7 @@ func (s *sim) check() {
 		if !slices.ContainsFunc(s.up(uint64(len(s.log))), func(p Process) bool { return p.Member == Member{n.name, n.boot} }) {
 			s.t.Fatalf("%s has a valid lease and was declared dead", n.name)
 		}
-		if p := l.table.nodes[n.name]; p == nil || p.boot != n.boot || !p.leased(l.on.clock(s.now)) {
+		if p := l.table.nodes[n.name]; p == nil || p.boot != n.boot || !p.hasLease(l.on.clock(s.now)) {
 			s.t.Fatalf("%s has a valid lease that the leader does not count", n.name)
 		}
 		if n.applied < l.table.visible {

@@ -23,12 +23,12 @@ type Process struct {
 // term of the directory's leader. All times are on the leader's clock and must not
 // decrease.
 type Table struct {
-	first   uint64
-	nodes   map[string]*process
-	removed map[Member]*process // of nodes that left the cluster with a lease: see Keep
-	visible uint64
-	led     uint64 // the index that the leader's own copy has applied
-	awake   awake
+	firstIndex    uint64
+	nodes         map[string]*process
+	removed       map[Member]*process // of nodes that left the cluster with a lease: see Keep
+	visible       uint64
+	leaderApplied uint64 // the index that the leader's own copy has applied
+	uptime        uptime
 }
 
 // process is what the leader knows of one process.
@@ -39,26 +39,26 @@ type process struct {
 	// known.
 	copy, applied uint64
 	settled       uint64 // see Report
-	// until is when the counted lease ends. It is valid only if counted is set: the process
+	// leaseEnd is when the counted lease ends. It is valid only if counted is set: the process
 	// has had a lease, or was up when this leader's term began.
-	until   time.Duration
-	counted bool
-	// silent is how long the leader has run since the counted lease ended. For a process
+	leaseEnd time.Duration
+	counted  bool
+	// silentFor is how long the leader has run since the counted lease ended. For a process
 	// that was never counted: since it appeared or last asked.
-	silent time.Duration
-	// dead: Expired has returned the process, most recently at proposed.
-	dead     bool
-	proposed time.Duration
-	// over: the process has reported its own end.
-	over bool
-	// dismissed: the process gets no lease before that time.
-	dismissed time.Duration
-	// farewell is an index at which the leader's copy knew that the node has left the cluster.
-	farewell uint64
-	// owed is an index that the leader's copy has applied and the process has not reported
-	// yet; 0 for none. owedFor is how long the leader has run since.
-	owed    uint64
-	owedFor time.Duration
+	silentFor time.Duration
+	// dead is set once Expired has returned the process, most recently at proposedAt.
+	dead       bool
+	proposedAt time.Duration
+	// ended is set when the process has reported its own end.
+	ended bool
+	// dismissedUntil is the time before which the process gets no lease.
+	dismissedUntil time.Duration
+	// removalIndex is an index at which the leader's copy knew that the node has left the cluster.
+	removalIndex uint64
+	// missingIndex is an index that the leader's copy has applied and the process has not reported
+	// yet; 0 for none. missingFor is how long the leader has run since.
+	missingIndex uint64
+	missingFor   time.Duration
 }
 
 // NewTable returns the table for the leader of a term, which was elected at elected or
@@ -67,9 +67,9 @@ type process struct {
 // They count as leased for as long as a lease of an earlier leader may run. The leader must
 // call a method of the table at least every renew.
 func NewTable(elected, renew time.Duration, firstIndex uint64, nodes []Process) *Table {
-	t := &Table{first: firstIndex, nodes: map[string]*process{}, removed: map[Member]*process{}, awake: awake{elected, stalled * renew}}
+	t := &Table{firstIndex: firstIndex, nodes: map[string]*process{}, removed: map[Member]*process{}, uptime: uptime{elected, maxGapRenewals * renew}}
 	for _, m := range nodes {
-		t.nodes[m.Node] = &process{boot: m.Boot, Patience: m.Patience, counted: true, until: elected + m.Count()}
+		t.nodes[m.Node] = &process{boot: m.Boot, Patience: m.Patience, counted: true, leaseEnd: elected + m.Count()}
 	}
 	return t
 }
@@ -93,12 +93,12 @@ func (t *Table) SetNodes(now time.Duration, nodes []Process) {
 
 // Keep sets the nodes of the cluster, up or down. Call it before SetNodes. A node that is no longer among
 // them may still have a lease, and get messages from its clients. So new subscriptions wait until it has
-// applied that it was removed, or its lease has run out. It gets no other one.
+// applied that it was removed, or its lease has run out. It gets no new lease.
 func (t *Table) Keep(now time.Duration, nodes []string) {
 	t.tick(now)
 	for node, p := range t.nodes {
-		if !slices.Contains(nodes, node) && p.leased(now) {
-			p.farewell = t.led
+		if !slices.Contains(nodes, node) && p.hasLease(now) {
+			p.removalIndex = t.leaderApplied
 			t.removed[Member{node, p.boot}] = p
 		}
 	}
@@ -113,8 +113,8 @@ type Report struct {
 	Copy uint64
 	// Applied is the index that this copy has applied.
 	Applied uint64
-	// Settled is an index, at most Applied: retained messages that the process has matched without
-	// an entry up to it are with their targets. It is 0 from old builds.
+	// Settled is an index, at most Applied. Every retained message that the process has matched
+	// without some entry up to this index has reached its targets. It is 0 from old builds.
 	Settled uint64
 }
 
@@ -122,9 +122,9 @@ type Report struct {
 func (t *Table) Applied(now time.Duration, r Report) {
 	t.tick(now)
 	if p := t.nodes[r.Node]; p != nil && p.boot == r.Boot {
-		p.report(r, t.led)
+		p.report(r, t.leaderApplied)
 	}
-	if p := t.removed[Member{r.Node, r.Boot}]; p != nil && r.Applied >= p.farewell {
+	if p := t.removed[Member{r.Node, r.Boot}]; p != nil && r.Applied >= p.removalIndex {
 		delete(t.removed, Member{r.Node, r.Boot})
 	}
 }
@@ -135,27 +135,28 @@ func (t *Table) Over(now time.Duration, m Member) {
 	t.tick(now)
 	delete(t.removed, m)
 	if p := t.nodes[m.Node]; p != nil && p.boot == m.Boot {
-		p.over, p.until = true, min(p.until, now)
+		p.ended, p.leaseEnd = true, min(p.leaseEnd, now)
 	}
 }
 
-// Dismiss refuses a process its next lease, because its node is to leave the cluster, until a time: the
-// caller calls it again before. It reports whether the process has no lease any more. A later leader does
-// not know removed nodes, so a node must not be removed before.
+// Dismiss refuses a process new leases until the given time, because its node is about to leave the
+// cluster. The caller repeats the call before that time. Dismiss reports whether the process's
+// lease has ended. The node must not be removed earlier, because a later leader does not know
+// removed nodes.
 func (t *Table) Dismiss(now, until time.Duration, m Member) (gone bool) {
 	t.tick(now)
 	p := t.nodes[m.Node]
 	if p == nil || p.boot != m.Boot {
 		return true
 	}
-	p.dismissed = until
-	return !p.leased(now)
+	p.dismissedUntil = until
+	return !p.hasLease(now)
 }
 
 // IsOver reports whether Over was called for a process that is still up.
 func (t *Table) IsOver(m Member) bool {
 	p := t.nodes[m.Node]
-	return p != nil && p.boot == m.Boot && p.over
+	return p != nil && p.boot == m.Boot && p.ended
 }
 
 // Led sets the index that the leader's own copy of the directory has applied. A process
@@ -163,12 +164,12 @@ func (t *Table) IsOver(m Member) bool {
 // index: otherwise one slow copy would delay every SUBACK.
 func (t *Table) Led(now time.Duration, index uint64) {
 	t.tick(now)
-	if index <= t.led {
+	if index <= t.leaderApplied {
 		return
 	}
-	t.led = index
+	t.leaderApplied = index
 	for _, p := range t.nodes {
-		p.owe(t.led)
+		p.updateLag(t.leaderApplied)
 	}
 }
 
@@ -179,20 +180,20 @@ func (p *process) report(r Report, led uint64) {
 	case r.Copy < p.copy:
 		return
 	case r.Copy > p.copy:
-		p.copy, p.applied, p.settled, p.owed = r.Copy, r.Applied, r.Settled, 0
+		p.copy, p.applied, p.settled, p.missingIndex = r.Copy, r.Applied, r.Settled, 0
 	default:
 		p.applied, p.settled = max(p.applied, r.Applied), max(p.settled, r.Settled)
 	}
-	p.owe(led)
+	p.updateLag(led)
 }
 
-// owe updates p.owed: the index that the leader's copy has and the process lacks.
-func (p *process) owe(led uint64) {
+// updateLag updates p.missingIndex: the index that the leader's copy has and the process lacks.
+func (p *process) updateLag(led uint64) {
 	switch {
 	case p.applied >= led:
-		p.owed = 0
-	case p.owed == 0 || p.applied >= p.owed:
-		p.owed, p.owedFor = led, 0
+		p.missingIndex = 0
+	case p.missingIndex == 0 || p.applied >= p.missingIndex:
+		p.missingIndex, p.missingFor = led, 0
 	}
 }
 
@@ -206,27 +207,27 @@ func (t *Table) Renew(now time.Duration, r Report, confirmed bool) (granted bool
 		return false, "the directory does not have this process as up"
 	}
 	if !p.counted {
-		p.silent = 0
+		p.silentFor = 0
 	}
-	p.report(r, t.led)
+	p.report(r, t.leaderApplied)
 	if r.Copy > 0 { // while the request waited, the process may have reported more of the same copy
 		r.Applied = p.applied
 	}
-	switch needed := max(t.first, t.visible); {
-	case p.dead || p.over:
+	switch needed := max(t.firstIndex, t.visible); {
+	case p.dead || p.ended:
 		return false, "the process is being declared dead"
-	case now < p.dismissed:
+	case now < p.dismissedUntil:
 		return false, "the node is leaving the cluster"
 	case !confirmed:
 		return false, "leadership of the directory is not confirmed"
 	case r.Copy < p.copy:
 		return false, "the copy of the directory has been replaced since"
-	case r.Applied < needed: // of a copy without a number only this report counts: it may have been set back
+	case r.Applied < needed: // for an unnumbered copy only this report counts: it may have been set back
 		return false, fmt.Sprintf("the directory is applied up to %d of %d", r.Applied, needed)
-	case p.owed != 0 && p.owedFor > LagLimit:
-		return false, fmt.Sprintf("the directory is applied up to %d, and %d has been there for %v", p.applied, p.owed, p.owedFor)
+	case p.missingIndex != 0 && p.missingFor > LagLimit:
+		return false, fmt.Sprintf("the directory is applied up to %d, and %d has been there for %v", p.applied, p.missingIndex, p.missingFor)
 	}
-	p.counted, p.until, p.silent = true, now+p.Count(), 0
+	p.counted, p.leaseEnd, p.silentFor = true, now+p.Count(), 0
 	if r.Copy == 0 { // without a number: it may have been set back since its last report
 		p.applied = r.Applied
 	}
@@ -237,13 +238,13 @@ func (t *Table) Renew(now time.Duration, r Report, confirmed bool) (granted bool
 func (t *Table) CanWait(now time.Duration, m Member) bool {
 	t.tick(now)
 	p := t.nodes[m.Node]
-	return p != nil && p.boot == m.Boot && p.leased(now+p.Lease/2)
+	return p != nil && p.boot == m.Boot && p.hasLease(now+p.Lease/2)
 }
 
 // Leases returns how many processes have a lease.
 func (t *Table) Leases(now time.Duration) (n int) {
 	for _, p := range t.nodes {
-		if p.leased(now) {
+		if p.hasLease(now) {
 			n++
 		}
 	}
@@ -267,7 +268,7 @@ func (t *Table) Visible(now time.Duration) uint64 {
 	t.tick(now)
 	lowest, some := uint64(0), false
 	count := func(p *process) {
-		if p.leased(now) && (!some || p.applied < lowest) {
+		if p.hasLease(now) && (!some || p.applied < lowest) {
 			lowest, some = p.applied, true
 		}
 	}
@@ -275,7 +276,7 @@ func (t *Table) Visible(now time.Duration) uint64 {
 		count(p)
 	}
 	for m, p := range t.removed {
-		if count(p); !p.leased(now) {
+		if count(p); !p.hasLease(now) {
 			delete(t.removed, m)
 		}
 	}
@@ -283,7 +284,7 @@ func (t *Table) Visible(now time.Duration) uint64 {
 	return t.visible
 }
 
-func (p *process) leased(now time.Duration) bool { return p.counted && now < p.until }
+func (p *process) hasLease(now time.Duration) bool { return p.counted && now < p.leaseEnd }
 
 // Behind returns how long each process has lacked an entry that the leader's copy has. The
 // visible index waits for these processes.
@@ -292,8 +293,8 @@ func (t *Table) Behind(now time.Duration) map[string]time.Duration {
 	all := make(map[string]time.Duration, len(t.nodes))
 	for node, p := range t.nodes {
 		all[node] = 0
-		if p.owed != 0 {
-			all[node] = p.owedFor
+		if p.missingIndex != 0 {
+			all[node] = p.missingFor
 		}
 	}
 	return all
@@ -306,8 +307,8 @@ func (t *Table) Expired(now time.Duration) []Member {
 	t.tick(now)
 	var expired []Member
 	for node, p := range t.nodes {
-		if now >= p.due(now) {
-			p.dead, p.proposed = true, now
+		if now >= p.deadAt(now) {
+			p.dead, p.proposedAt = true, now
 			expired = append(expired, Member{node, p.boot})
 		}
 	}
@@ -315,20 +316,20 @@ func (t *Table) Expired(now time.Duration) []Member {
 	return expired
 }
 
-// due returns when p is to be declared dead if the leader keeps running until then.
-func (p *process) due(now time.Duration) time.Duration {
+// deadAt returns when p is to be declared dead if the leader keeps running until then.
+func (p *process) deadAt(now time.Duration) time.Duration {
 	switch {
 	case p.dead:
-		return p.proposed + repeatDead
-	case p.over:
+		return p.proposedAt + nodeDownRetry
+	case p.ended:
 		return now
-	case p.leased(now):
-		return p.until + p.DeadAfter
+	case p.hasLease(now):
+		return p.leaseEnd + p.DeadAfter
 	case p.counted:
-		return now + p.DeadAfter - p.silent
+		return now + p.DeadAfter - p.silentFor
 	}
 	// It never had a lease, and does not count for the visible index.
-	return now + p.Silence() - p.silent
+	return now + p.Silence() - p.silentFor
 }
 
 // Next returns the next time at which the result of Visible or Expired may change by
@@ -337,13 +338,13 @@ func (t *Table) Next(now time.Duration) time.Duration {
 	t.tick(now)
 	next := Never
 	for _, p := range t.removed {
-		next = min(next, max(now, p.until))
+		next = min(next, max(now, p.leaseEnd))
 	}
 	for _, p := range t.nodes {
-		if p.leased(now) {
-			next = min(next, p.until)
+		if p.hasLease(now) {
+			next = min(next, p.leaseEnd)
 		} else {
-			next = min(next, max(now, p.due(now)))
+			next = min(next, max(now, p.deadAt(now)))
 		}
 	}
 	return next
@@ -352,14 +353,14 @@ func (t *Table) Next(now time.Duration) time.Duration {
 // tick counts how long processes have been silent while the leader ran. So nobody is
 // declared dead for a missing renewal while the leader itself was suspended.
 func (t *Table) tick(now time.Duration) {
-	ran := t.awake.tick(now)
+	ran := t.uptime.tick(now)
 	for _, p := range t.nodes {
 		switch {
 		case !p.counted:
-			p.silent += ran
-		case !p.leased(now):
-			p.silent += min(ran, now-p.until)
+			p.silentFor += ran
+		case !p.hasLease(now):
+			p.silentFor += min(ran, now-p.leaseEnd)
 		}
-		p.owedFor += ran
+		p.missingFor += ran
 	}
 }

@@ -92,9 +92,9 @@ func TestTable(t *testing.T) {
 	expired(t, l, dead, Member{"c", 1})
 	// From now on it is granted nothing, caught up or not; it is told once a second.
 	refused(t, l, dead+100*time.Millisecond, "c", 1, 200, true)
-	expired(t, l, dead+repeatDead-Slow.Renew/3)
-	expired(t, l, dead+repeatDead, Member{"c", 1})
-	l.SetNodes(dead+repeatDead+Slow.Renew/3, up([]Member{{"a", 1}, {"b", 1}}))
+	expired(t, l, dead+nodeDownRetry-Slow.Renew/3)
+	expired(t, l, dead+nodeDownRetry, Member{"c", 1})
+	l.SetNodes(dead+nodeDownRetry+Slow.Renew/3, up([]Member{{"a", 1}, {"b", 1}}))
 	expired(t, l, 16*second)
 }
 
@@ -320,7 +320,7 @@ func TestLeaderThatStandsAgainAndAgain(t *testing.T) {
 			if len(dead) == 0 {
 				continue
 			}
-			expired(t, l, now+repeatDead, Member{"c", 1})
+			expired(t, l, now+nodeDownRetry, Member{"c", 1})
 			if now < Slow.Count()+Slow.DeadAfter {
 				t.Fatalf("declared dead after %v", now)
 			}
