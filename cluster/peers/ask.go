@@ -7,7 +7,7 @@ import (
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
-// Questions to the leader of a group, from nodes with a replica and without.
+// This file asks the leader of a group, whether or not this node has a replica.
 
 // LeaderReply is a reply from a node that may not be the leader.
 type LeaderReply interface {
@@ -23,7 +23,7 @@ type LeaderReply interface {
 func AskLeader[R LeaderReply](ctx context.Context, p *Peers, group uint32, call func(context.Context, peerpb.PeerClient) (R, error)) (reply R, err error) {
 	err = ErrNoLeader
 	asked := []string{p.node, ""}
-	for next := append([]string{p.Leader(group)}, p.guesses.answering(p.mayLead(group))...); len(next) > 0; next = next[1:] {
+	for next := append([]string{p.Leader(group)}, p.guesses.withoutSilent(p.candidates(group))...); len(next) > 0; next = next[1:] {
 		if slices.Contains(asked, next[0]) {
 			continue
 		}
@@ -33,13 +33,13 @@ func AskLeader[R LeaderReply](ctx context.Context, p *Peers, group uint32, call 
 		case ctx.Err() != nil:
 			return reply, ctx.Err()
 		case err != nil:
-			p.refuted(group, next[0], err)
+			p.rejectGuess(group, next[0], err)
 		case !reply.GetNotLeader():
 			p.guesses.set(group, next[0])
 			return reply, nil
 		default:
 			err = ErrNoLeader
-			p.refuted(group, next[0], NotLeading(reply.GetLeader()))
+			p.rejectGuess(group, next[0], NotLeading(reply.GetLeader()))
 			next = append([]string{"", reply.GetLeader()}, next[1:]...)
 		}
 	}
@@ -55,7 +55,7 @@ func askOne[R LeaderReply](parent context.Context, p *Peers, group uint32, node 
 	defer cancel()
 	if node == p.Leader(group) {
 		var over context.CancelFunc
-		ctx, over = p.whileLeads(ctx, group, node, 0)
+		ctx, over = p.leaderContext(ctx, group, node, 0)
 		defer over()
 	}
 	return call(ctx, peer)

@@ -15,15 +15,16 @@ import (
 // Clocks has the clocks by which shards measure time, and the differences between this node's
 // wall clock and those of other nodes.
 type Clocks struct {
-	peers *Peers
-	Boot  func() time.Duration // the boot-time clock
-	real  func() time.Time     // the wall clock
+	peers     *Peers
+	Boot      func() time.Duration // the boot-time clock
+	wallClock func() time.Time     // the wall clock
 	// machine is as in ClockHooks.
 	machine uint64
 	// Look is how often a leader checks a boot-time clock that may jump in tests; 0 for a real
 	// one.
 	Look time.Duration
-	// Steps, if not nil, calls read and adds how the wall clock was set. It is set before the first call of Own.
+	// Steps, if not nil, calls read and adds the jumps of the wall clock to the reading. It is set
+	// before the first call of Own.
 	Steps func(read func() *shoalpb.ClockReading) *shoalpb.ClockReading
 	// Offsets says by how much the wall clock of each other node is ahead; nil before the
 	// first comparison.
@@ -31,15 +32,15 @@ type Clocks struct {
 }
 
 func NewClocks(p *Peers, hooks *ClockHooks) *Clocks {
-	c := &Clocks{peers: p, Boot: task.BootTime, real: time.Now, machine: thisMachine()}
+	c := &Clocks{peers: p, Boot: task.BootTime, wallClock: time.Now, machine: machineBootID()}
 	if hooks != nil {
-		c.Boot, c.real, c.Look, c.machine = hooks.Boot, hooks.Wall, hooks.Look, hooks.Machine
+		c.Boot, c.wallClock, c.Look, c.machine = hooks.Boot, hooks.Wall, hooks.Look, hooks.Machine
 	}
 	return c
 }
 
 // Wall is the wall clock in milliseconds since 1970, and 0 before that.
-func (c *Clocks) Wall() uint64 { return uint64(max(c.real().UnixMilli(), 0)) }
+func (c *Clocks) Wall() uint64 { return uint64(max(c.wallClock().UnixMilli(), 0)) }
 
 // Own reads this node's clocks.
 func (c *Clocks) Own() *shoalpb.ClockReading {
@@ -134,7 +135,8 @@ func (c *Clocks) Agree(ctx context.Context, node string) bool {
 }
 
 // offset asks another node for its time, and returns by how much its wall clock is ahead of
-// this one's. That is the least difference: the exact moment of the answer is not known.
+// this one's. The result is the smallest possible difference, because the exact moment of the
+// answer is not known.
 func (c *Clocks) offset(ctx context.Context, node string) (ahead time.Duration, ok bool) {
 	asked := c.Wall()
 	r := c.read(ctx, node)

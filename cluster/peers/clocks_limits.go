@@ -5,12 +5,12 @@ import (
 )
 
 const (
-	// wallTolerance is how much two wall clocks may differ and still agree. WallTimeout bounds
-	// the question for the time.
+	// wallTolerance is how much two wall clocks may differ and still agree. WallTimeout limits a
+	// request for another node's time.
 	wallTolerance = 5 * time.Second
 
 	WallTimeout = 2 * time.Second
 
-	// stragglerWait is how long a node that is down keeps the others waiting, when they have told their time.
+	// stragglerWait is how long Ask waits for the remaining nodes after half of them have answered.
 	stragglerWait = 250 * time.Millisecond
 )

@@ -8,9 +8,9 @@ import (
 	"sync"
 )
 
-// thisMachine names the present run of the boot-time clock, 0 if the kernel does not tell. The kernel chooses a
+// machineBootID names the present run of the boot-time clock, 0 if the kernel does not tell. The kernel chooses a
 // boot id at each start. A time namespace adds its own offset to the clock.
-var thisMachine = sync.OnceValue(func() uint64 {
+var machineBootID = sync.OnceValue(func() uint64 {
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil || len(id) == 0 {
 		return 0

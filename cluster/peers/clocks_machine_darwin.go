@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// thisMachine names the present run of the boot-time clock, 0 if the kernel does not tell.
-var thisMachine = sync.OnceValue(func() uint64 {
+// machineBootID names the present run of the boot-time clock, 0 if the kernel does not tell.
+var machineBootID = sync.OnceValue(func() uint64 {
 	id, err := unix.Sysctl("kern.bootsessionuuid")
 	if err != nil || id == "" {
 		return 0

@@ -8,7 +8,7 @@ import (
 // TestSilentNodesArePassedOver: while a group has no leader the search goes round
 // those who answer, and does not end at the silent former leader again.
 func TestSilentNodesArePassedOver(t *testing.T) {
-	g := newGuesses()
+	g := newLeaderGuesses()
 	for i, step := range []struct {
 		node     string
 		answered bool
@@ -21,8 +21,8 @@ func TestSilentNodesArePassedOver(t *testing.T) {
 		{"b", false, "abc"}, // nobody is better than another
 		{"a", true, "a"},
 	} {
-		g.heard(step.node, step.answered)
-		if left := strings.Join(g.answering([]string{"a", "b", "c"}), ""); left != step.left {
+		g.recordAnswer(step.node, step.answered)
+		if left := strings.Join(g.withoutSilent([]string{"a", "b", "c"}), ""); left != step.left {
 			t.Fatalf("step %d: left are %s, want %s", i, left, step.left)
 		}
 	}
@@ -30,7 +30,7 @@ func TestSilentNodesArePassedOver(t *testing.T) {
 
 // TestGuess: a guess stays while the node may lead. Only a change of it wakes the streams.
 func TestGuess(t *testing.T) {
-	g := newGuesses()
+	g := newLeaderGuesses()
 	moved := g.moved.Next()
 	woken := func() bool {
 		select {
@@ -44,11 +44,11 @@ func TestGuess(t *testing.T) {
 	for _, step := range []struct {
 		nodes, want string
 	}{{"", ""}, {"bc", "b"}, {"cb", "b"}, {"", "b"}, {"cd", "c"}} {
-		if got := g.among(1, strings.Split(step.nodes, "")); got != step.want {
+		if got := g.pick(1, strings.Split(step.nodes, "")); got != step.want {
 			t.Errorf("among %q it guesses %q, want %q", step.nodes, got, step.want)
 		}
 	}
-	if g.among(2, []string{"d"}) != "d" || g.among(1, []string{"c", "d"}) != "c" {
+	if g.pick(2, []string{"d"}) != "d" || g.pick(1, []string{"c", "d"}) != "c" {
 		t.Error("the groups have one guess together")
 	}
 	if g.set(1, "c"); woken() {

@@ -20,20 +20,20 @@ import (
 // long as it hears from a leader. Without it the node guesses. It keeps a guess until a stream
 // finds that node silent, gone or not leading. Then all streams of this node leave that node.
 
-// guesses has for each group the node that this node believes to be the leader.
-type guesses struct {
+// leaderGuesses has for each group the node that this node believes to be the leader.
+type leaderGuesses struct {
 	mu    sync.Mutex
 	nodes map[uint32]string
-	// silent has the nodes that did not answer, and until when (BootTime) they are skipped.
-	silent map[string]time.Duration
-	moved  *task.Broadcast
+	// silentUntil has the nodes that did not answer, and until when (BootTime) they are skipped.
+	silentUntil map[string]time.Duration
+	moved       *task.Broadcast
 }
 
-func newGuesses() *guesses {
-	return &guesses{nodes: make(map[uint32]string), silent: make(map[string]time.Duration), moved: task.NewBroadcast()}
+func newLeaderGuesses() *leaderGuesses {
+	return &leaderGuesses{nodes: make(map[uint32]string), silentUntil: make(map[string]time.Duration), moved: task.NewBroadcast()}
 }
 
-func (g *guesses) set(group uint32, node string) {
+func (g *leaderGuesses) set(group uint32, node string) {
 	g.mu.Lock()
 	moved := g.nodes[group] != node
 	g.nodes[group] = node
@@ -43,9 +43,9 @@ func (g *guesses) set(group uint32, node string) {
 	}
 }
 
-// among returns the present guess if it is one of nodes, and otherwise guesses the first of
+// pick returns the present guess if it is one of nodes, and otherwise guesses the first of
 // nodes.
-func (g *guesses) among(group uint32, nodes []string) string {
+func (g *leaderGuesses) pick(group uint32, nodes []string) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if now := g.nodes[group]; slices.Contains(nodes, now) || len(nodes) == 0 {
@@ -55,25 +55,25 @@ func (g *guesses) among(group uint32, nodes []string) string {
 	return nodes[0]
 }
 
-// heard notes whether a node has answered.
-func (g *guesses) heard(node string, answered bool) {
+// recordAnswer notes whether a node has answered.
+func (g *leaderGuesses) recordAnswer(node string, answered bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if answered {
-		delete(g.silent, node)
+		delete(g.silentUntil, node)
 	} else {
-		g.silent[node] = task.BootTime() + silentMemory
+		g.silentUntil[node] = task.BootTime() + silentSkipTime
 	}
 }
 
-// answering returns nodes without those that did not answer lately, or all if none are left.
-// While a group has no leader, the search tries one node after the other. It would return to
-// the silent former leader, where it takes seconds to time out.
-func (g *guesses) answering(nodes []string) []string {
+// withoutSilent returns nodes without those that did not answer lately, or all if none are left.
+// While a group has no leader, the search tries one node after the other. Without this filter it
+// would return to the silent former leader, where a call takes seconds to time out.
+func (g *leaderGuesses) withoutSilent(nodes []string) []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := task.BootTime()
-	silent := func(node string) bool { return now < g.silent[node] }
+	silent := func(node string) bool { return now < g.silentUntil[node] }
 	if some := slices.DeleteFunc(slices.Clone(nodes), silent); len(some) > 0 {
 		return some
 	}
@@ -82,21 +82,21 @@ func (g *guesses) answering(nodes []string) []string {
 
 var ErrNoLeader = errors.New("the group has no leader that this node knows of")
 
-// notLeading is the answer of a node that does not lead. It may name the leader.
-type notLeading struct{ leader string }
+// notLeaderError is the answer of a node that does not lead. It may name the leader.
+type notLeaderError struct{ leader string }
 
 // NotLeading returns the error for a node that does not lead; leader is the node that it
 // names, "" for none.
-func NotLeading(leader string) error { return &notLeading{leader} }
+func NotLeading(leader string) error { return &notLeaderError{leader} }
 
-func (e *notLeading) Error() string {
+func (e *notLeaderError) Error() string {
 	if e.leader == "" {
 		return raftgroup.ErrNotLeader.Error()
 	}
 	return raftgroup.ErrNotLeader.Error() + ", it names " + e.leader
 }
 
-func (e *notLeading) Unwrap() error { return raftgroup.ErrNotLeader }
+func (e *notLeaderError) Unwrap() error { return raftgroup.ErrNotLeader }
 
 // ErrNotTaken is returned for a stream whose target has not confirmed a batch.
 var ErrNotTaken = errors.New("the batch may have been applied or not")
@@ -124,13 +124,13 @@ func (o *Search) Here() { o.node = "" }
 // Left notes why the stream has left the node that was dialled.
 func (o *Search) Left(err error) {
 	if o.node != "" && !errors.Is(err, ErrAgain) {
-		o.p.refuted(o.group, o.node, err)
+		o.p.rejectGuess(o.group, o.node, err)
 	}
 }
 
 // DialLeader opens a stream at the node that leads o's group.
 func DialLeader[Req, Rep any](parent context.Context, o *Search, linger time.Duration, open func(context.Context, peerpb.PeerClient) (grpc.BidiStreamingClient[Req, Rep], error)) (*RemotePipe[Req, Rep], error) {
-	node, peer, ctx, cancel, err := o.p.toLeader(parent, o.group, linger)
+	node, peer, ctx, cancel, err := o.p.leaderClient(parent, o.group, linger)
 	o.node = node
 	if err != nil {
 		return nil, err
@@ -164,6 +164,6 @@ var ToGroup = sender.Options{Silence: SilentTimeout, Retry: RetryDelay, RetryMax
 // be the feed of the node that sends them.
 var ToFeed = sender.Options{Silence: SilentTimeout, Retry: RetryDelay, RetryMax: retryMax, Duplex: true}
 
-// ToProcess are the options for streams to processes. Such a stream is over when the process
-// is fenced: no other process can take its place before.
+// ToProcess are the options for streams to processes. Such a stream is over when the process is
+// fenced, because no other process can take its place earlier.
 var ToProcess = sender.Options{Retry: RetryDelay, RetryMax: retryMax}

@@ -20,10 +20,10 @@ const (
 	// feedBeat, so three late messages in a row end the stream.
 	SilentTimeout = 3 * time.Second
 
-	// silentMemory is how long the search for a leader skips a node that did not answer,
+	// silentSkipTime is how long the search for a leader skips a node that did not answer,
 	// unless another node names it. It is longer than the election of a successor and the
 	// fence together.
-	silentMemory = 2 * SilentTimeout
+	silentSkipTime = 2 * SilentTimeout
 )
 
 const (

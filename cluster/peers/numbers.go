@@ -7,9 +7,11 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// A node leaves a stream whose link is cut, and opens another one through a relay. What it had sent on the first may
-// still arrive when the link is back, even its beginning. Numbered messages are recognised as repeats then, but those of QoS 0 would follow
-// newer ones. So the streams that carry them have numbers, and a receiver ignores a stream once it has heard a later one.
+// When a link is cut, a node abandons its stream and opens another one through a relay. What it
+// sent on the first stream, even the opening, may still arrive when the link is back. Numbered
+// messages are then recognised as repeats, but QoS 0 messages would arrive after newer ones. So the
+// streams that carry QoS 0 are numbered, and a receiver ignores a stream once it has seen a later
+// one.
 
 // numberKey is the metadata key of that number.
 const numberKey = "shoal-stream"

@@ -27,7 +27,7 @@ type Peers struct {
 	pool     *raftnet.Pool
 	replicas *raftgroup.Replicas
 	view     *routing.View
-	guesses  *guesses
+	guesses  *leaderGuesses
 	streams  atomic.Uint64          // the last number of Numbered
 	Members  func() []gossip.Member // those that gossip knows
 	Cluster  func() string          // the cluster's id, "" if the node has none yet
@@ -44,7 +44,7 @@ func (p *Peers) View() *routing.View { return p.view }
 // New returns the peers of a node. members returns the nodes that gossip knows, cluster the
 // cluster's id.
 func New(node string, pool *raftnet.Pool, replicas *raftgroup.Replicas, view *routing.View, members func() []gossip.Member, cluster func() string) *Peers {
-	return &Peers{node: node, pool: pool, replicas: replicas, view: view, guesses: newGuesses(), Members: members, Cluster: cluster}
+	return &Peers{node: node, pool: pool, replicas: replicas, view: view, guesses: newLeaderGuesses(), Members: members, Cluster: cluster}
 }
 
 // Client returns the RPC client for another node.
@@ -62,7 +62,7 @@ func (p *Peers) Leader(group uint32) string {
 	if now := p.Hint(group); now != "" {
 		return now
 	}
-	return p.guesses.among(group, p.mayLead(group))
+	return p.guesses.pick(group, p.candidates(group))
 }
 
 // Hint is the leader that this node's own replica of group knows, "" for none. This node
@@ -74,8 +74,8 @@ func (p *Peers) Hint(group uint32) string {
 	return ""
 }
 
-// mayLead are the other nodes that may lead a group.
-func (p *Peers) mayLead(group uint32) (nodes []string) {
+// candidates are the other nodes that may lead a group.
+func (p *Peers) candidates(group uint32) (nodes []string) {
 	add := func(node string) {
 		if node != p.node && !slices.Contains(nodes, node) {
 			nodes = append(nodes, node)
@@ -96,28 +96,28 @@ func (p *Peers) mayLead(group uint32) (nodes []string) {
 	return nodes
 }
 
-// refuted notes why node is not the leader of group. If node was the present guess, it is
-// replaced by the leader that node has named, or by the next candidate.
-func (p *Peers) refuted(group uint32, node string, why error) {
-	var other *notLeading
+// rejectGuess records why node is not the leader of group. If node was the present guess, the new
+// guess is the leader that node has named, or the next candidate.
+func (p *Peers) rejectGuess(group uint32, node string, why error) {
+	var other *notLeaderError
 	answered := errors.As(why, &other)
 	if answered || status.Code(why) != codes.Canceled { // otherwise this node cancelled the call
-		p.guesses.heard(node, answered)
+		p.guesses.recordAnswer(node, answered)
 	}
-	nodes := p.mayLead(group)
+	nodes := p.candidates(group)
 	switch {
-	case len(nodes) == 0 || node != p.guesses.among(group, nodes):
+	case len(nodes) == 0 || node != p.guesses.pick(group, nodes):
 	case answered && other.leader != node && slices.Contains(nodes, other.leader):
 		p.guesses.set(group, other.leader)
 	default:
 		at := slices.Index(nodes, node) + 1
-		p.guesses.set(group, p.guesses.answering(slices.Concat(nodes[at:], nodes[:at]))[0])
+		p.guesses.set(group, p.guesses.withoutSilent(slices.Concat(nodes[at:], nodes[:at]))[0])
 	}
 }
 
-// toLeader returns the client of the node that leads group. It also returns a context for
+// leaderClient returns the client of the node that leads group. It also returns a context for
 // calls, which ends linger after this node learns of another leader.
-func (p *Peers) toLeader(parent context.Context, group uint32, linger time.Duration) (node string, peer peerpb.PeerClient, ctx context.Context, cancel context.CancelFunc, err error) {
+func (p *Peers) leaderClient(parent context.Context, group uint32, linger time.Duration) (node string, peer peerpb.PeerClient, ctx context.Context, cancel context.CancelFunc, err error) {
 	node = p.Leader(group)
 	if node == "" || node == p.node {
 		return "", nil, nil, nil, ErrNoLeader
@@ -128,15 +128,15 @@ func (p *Peers) toLeader(parent context.Context, group uint32, linger time.Durat
 	if p.Hint(group) == node { // keep this guess if the replica hears from no leader
 		p.guesses.set(group, node)
 	}
-	ctx, cancel = p.whileLeads(parent, group, node, linger)
+	ctx, cancel = p.leaderContext(parent, group, node, linger)
 	return node, peer, ctx, cancel, nil
 }
 
-// whileLeads derives a context that ends when this node learns of a leader other than node,
+// leaderContext derives a context that ends when this node learns of a leader other than node,
 // changes its guess, or when node's process is fenced. The caller then sends to the successor
 // what node has not answered. After a change of leader, the context lasts for linger longer,
 // so that a former leader that works can still answer.
-func (p *Peers) whileLeads(parent context.Context, group uint32, node string, linger time.Duration) (context.Context, context.CancelFunc) {
+func (p *Peers) leaderContext(parent context.Context, group uint32, node string, linger time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
 	process := p.view.ProcessOf(node)
 	fenced := p.view.IsFenced(process) // it leads although it is fenced
