@@ -74,7 +74,7 @@ var ErrSilent = errors.New("the target owes an answer and keeps silent")
 func Run[Req, Rep any](ctx context.Context, s Stream[Req, Rep], o Options) {
 	retry := o.Retry
 	for s.Wait(ctx) {
-		served, err := once(ctx, s, o)
+		served, err := dialAndServe(ctx, s, o)
 		if served {
 			retry = o.Retry
 		}
@@ -83,19 +83,19 @@ func Run[Req, Rep any](ctx context.Context, s Stream[Req, Rep], o Options) {
 	}
 }
 
-// once dials one target and serves it until the pipe ends. served reports whether the
+// dialAndServe dials one target and serves it until the pipe ends. served reports whether the
 // stream accepted a reply of the target.
-func once[Req, Rep any](parent context.Context, s Stream[Req, Rep], o Options) (served bool, err error) {
+func dialAndServe[Req, Rep any](parent context.Context, s Stream[Req, Rep], o Options) (served bool, err error) {
 	ctx, leave := context.WithCancelCause(parent)
 	defer leave(nil)
-	x := &exchange[Req, Rep]{s: s, leave: leave, silence: o.Silence}
-	x.expect() // dialling counts as waiting for the target, because it opens connections
+	x := &exchange[Req, Rep]{s: s, cancel: leave, silence: o.Silence}
+	x.startTimer() // dialling counts as waiting for the target, because it opens connections
 	pipe, err := s.Dial(ctx)
 	if err == nil {
 		err = x.serve(pipe, o)
 		pipe.Close()
 	}
-	x.relax()
+	x.stopTimer()
 	if cause := context.Cause(ctx); errors.Is(cause, ErrSilent) {
 		err = cause
 	}
@@ -105,52 +105,52 @@ func once[Req, Rep any](parent context.Context, s Stream[Req, Rep], o Options) (
 // exchange is the state of one pipe.
 type exchange[Req, Rep any] struct {
 	s       Stream[Req, Rep]
-	leave   context.CancelCauseFunc
+	cancel  context.CancelCauseFunc
 	silence time.Duration
 	// timer ends the pipe; nil if it was never set.
 	timer *time.Timer
-	// waits: the timer is running.
-	waits  bool
-	served bool
+	// timerRunning is set between startTimer and stopTimer or the timeout.
+	timerRunning bool
+	served       bool
 	// With Options.Duplex, requests go to the goroutine that calls Send, and sent has its results.
-	// sending: a result is due.
+	// sending is set while a result is due.
 	requests chan Req
 	sent     chan error
 	sending  bool
 }
 
-// expect starts the timer, unless it is running. The loop itself cannot measure the time,
+// startTimer starts the timer, unless it is running. The loop itself cannot measure the time,
 // because it may be blocked in Send: a frozen target reads no bytes.
-func (x *exchange[Req, Rep]) expect() {
+func (x *exchange[Req, Rep]) startTimer() {
 	switch {
-	case x.silence == 0 || x.waits:
+	case x.silence == 0 || x.timerRunning:
 	case x.timer == nil:
-		x.timer = time.AfterFunc(x.silence, func() { x.leave(ErrSilent) })
-		x.waits = true
+		x.timer = time.AfterFunc(x.silence, func() { x.cancel(ErrSilent) })
+		x.timerRunning = true
 	default:
 		x.timer.Reset(x.silence)
-		x.waits = true
+		x.timerRunning = true
 	}
 }
 
-// relax stops the timer.
-func (x *exchange[Req, Rep]) relax() {
-	if x.waits {
+// stopTimer stops the timer.
+func (x *exchange[Req, Rep]) stopTimer() {
+	if x.timerRunning {
 		x.timer.Stop()
-		x.waits = false
+		x.timerRunning = false
 	}
 }
 
-// settle starts or stops the timer as Owed says. If heard is set, the target has just sent
+// updateTimer starts or stops the timer as Owed says. If heard is set, the target has just sent
 // something and the time begins anew.
-func (x *exchange[Req, Rep]) settle(heard bool) {
+func (x *exchange[Req, Rep]) updateTimer(heard bool) {
 	switch {
 	case !x.sending && !x.s.Owed():
-		x.relax()
-	case heard && x.waits:
+		x.stopTimer()
+	case heard && x.timerRunning:
 		x.timer.Reset(x.silence)
 	default:
-		x.expect()
+		x.startTimer()
 	}
 }
 
@@ -167,10 +167,10 @@ func (x *exchange[Req, Rep]) serve(pipe Pipe[Req, Rep], o Options) error {
 		defer x.startSending(pipe)()
 	}
 	x.s.Begin()
-	x.relax()
-	x.settle(false)
-	err := x.converse(pipe, replies, o.Tick)
-	x.leave(err)
+	x.stopTimer()
+	x.updateTimer(false)
+	err := x.loop(pipe, replies, o.Tick)
+	x.cancel(err)
 	for r := range replies {
 		if err == nil {
 			err = x.s.Take(r)
@@ -207,9 +207,9 @@ func receive[Req, Rep any](pipe Pipe[Req, Rep], replies chan<- Rep) error {
 	}
 }
 
-// converse sends requests and takes replies. It returns the error of Take, or nil if the
+// loop sends requests and takes replies. It returns the error of Take, or nil if the
 // pipe is broken.
-func (x *exchange[Req, Rep]) converse(pipe Pipe[Req, Rep], replies <-chan Rep, every time.Duration) error {
+func (x *exchange[Req, Rep]) loop(pipe Pipe[Req, Rep], replies <-chan Rep, every time.Duration) error {
 	var ticker *time.Timer
 	var tick <-chan time.Time
 	if every > 0 {
@@ -229,7 +229,7 @@ func (x *exchange[Req, Rep]) converse(pipe Pipe[Req, Rep], replies <-chan Rep, e
 		select {
 		case err := <-x.sent:
 			x.sending, sendable = false, err == nil
-			x.settle(false)
+			x.updateTimer(false)
 		case r, ok := <-replies:
 			if !ok {
 				return nil
@@ -238,7 +238,7 @@ func (x *exchange[Req, Rep]) converse(pipe Pipe[Req, Rep], replies <-chan Rep, e
 				return err
 			}
 			x.served = true
-			x.settle(true)
+			x.updateTimer(true)
 		case <-wake:
 		case <-tick:
 			ticker.Reset(task.Beat(every))
@@ -255,7 +255,7 @@ func (x *exchange[Req, Rep]) sendAll(pipe Pipe[Req, Rep]) (sendable bool) {
 		if !some {
 			return true
 		}
-		x.expect()
+		x.startTimer()
 		if x.requests != nil {
 			x.sending = true
 			x.requests <- req
@@ -264,6 +264,6 @@ func (x *exchange[Req, Rep]) sendAll(pipe Pipe[Req, Rep]) (sendable bool) {
 		if pipe.Send(req) != nil {
 			return false
 		}
-		x.settle(false)
+		x.updateTimer(false)
 	}
 }
