@@ -61,8 +61,8 @@ func (x *rig) after(d time.Duration, what, want string) {
 // crowdOf returns the tickets of a round of Open that has just begun.
 func (x *rig) crowdOf(clients int) []Ticket {
 	x.t.Helper()
-	first := x.join(Open, crowd-1)
-	x.after(0, "too few for a crowd", strings.Repeat("o", crowd-1))
+	first := x.join(Open, minCrowdSize-1)
+	x.after(0, "too few for a crowd", strings.Repeat("o", minCrowdSize-1))
 	rest := x.join(Open, clients)
 	x.after(0, "the first ones have no answer", "")
 	x.leave(first)
@@ -75,7 +75,7 @@ func TestSingleClientsNeverWait(t *testing.T) {
 	inRig(t, func(x *rig) {
 		oneByOne := func(what string) {
 			for range 3 {
-				for step := range steps {
+				for step := range stepCount {
 					ticket := x.join(step, 1)
 					x.after(0, what, "ocsr"[step:step+1])
 					x.leave(ticket)
@@ -83,7 +83,7 @@ func TestSingleClientsNeverWait(t *testing.T) {
 			}
 		}
 		oneByOne("alone")
-		time.Sleep(mostWait)
+		time.Sleep(maxTurnWait)
 		many := x.join(Subscribe, 20)
 		x.after(0, "many SUBSCRIBEs", strings.Repeat("s", 20))
 		oneByOne("beside them")
@@ -92,12 +92,12 @@ func TestSingleClientsNeverWait(t *testing.T) {
 			t.Error("single clients are taken for a crowd")
 		}
 		x.leave(x.crowdOf(8))
-		time.Sleep(linger)
+		time.Sleep(nextStepWait)
 		oneByOne("after a crowd")
 		if !x.IsCrowded() {
 			t.Error("the crowd is forgotten at once")
 		}
-		if time.Sleep(memory); x.IsCrowded() {
+		if time.Sleep(crowdMemory); x.IsCrowded() {
 			t.Error("the crowd is never forgotten")
 		}
 	})
@@ -106,7 +106,7 @@ func TestSingleClientsNeverWait(t *testing.T) {
 // TestCrowdForms: clients that have connected one after the other are a crowd when their later steps pile up.
 func TestCrowdForms(t *testing.T) {
 	inRig(t, func(x *rig) {
-		for range crowd - 1 {
+		for range minCrowdSize - 1 {
 			x.leave(x.join(Open, 1))
 			x.join(Subscribe, 1)
 			x.after(time.Millisecond, "a few", "os")
@@ -128,7 +128,7 @@ func TestStepsTakeTurns(t *testing.T) {
 		x.leave(subscribing)
 		x.join(Open, 4)
 		x.join(Search, 4)
-		x.after(mostWait-time.Millisecond, "one has no answer", "")
+		x.after(maxTurnWait-time.Millisecond, "one has no answer", "")
 		x.leave(last[:1])
 		x.after(0, "it has", "RRRR")
 	})
@@ -136,7 +136,7 @@ func TestStepsTakeTurns(t *testing.T) {
 
 // TestClientsHaveTimeToCome: the next round waits for those of the last one, and only briefly if most are there.
 func TestClientsHaveTimeToCome(t *testing.T) {
-	for came, wait := range map[int]time.Duration{5: linger, 6: lastCall, 7: lastCall} {
+	for came, wait := range map[int]time.Duration{5: nextStepWait, 6: stragglerWait, 7: stragglerWait} {
 		inRig(t, func(x *rig) {
 			x.leave(x.crowdOf(8))
 			x.join(Subscribe, came)
@@ -150,11 +150,11 @@ func TestClientsHaveTimeToCome(t *testing.T) {
 func TestRoundThatHangs(t *testing.T) {
 	inRig(t, func(x *rig) {
 		x.crowdOf(4)
-		x.join(Search, full)
-		x.after(0, "a full batch", strings.Repeat("R", full))
-		time.Sleep(mostWait / 2)
+		x.join(Search, fullRoundSize)
+		x.after(0, "a full batch", strings.Repeat("R", fullRoundSize))
+		time.Sleep(maxTurnWait / 2)
 		waiting := x.join(Subscribe, 1)
-		x.after(mostWait/2-time.Microsecond, "it may still end", "")
+		x.after(maxTurnWait/2-time.Microsecond, "it may still end", "")
 		x.after(time.Microsecond, "it hangs", "s")
 		x.leave(waiting)
 		x.join(Open, 1)
@@ -166,13 +166,13 @@ func TestRoundThatHangs(t *testing.T) {
 func TestOutage(t *testing.T) {
 	inRig(t, func(x *rig) {
 		hanging := [][]Ticket{x.crowdOf(4)}
-		time.Sleep(hangTime)
+		time.Sleep(stallTime)
 		for range 20 {
 			hanging = append(hanging, x.join(Open, 1))
 			healthy := x.join(Subscribe, 1)
 			x.after(0, "during the outage", "os")
 			x.leave(healthy)
-			time.Sleep(linger)
+			time.Sleep(nextStepWait)
 		}
 		for _, tickets := range hanging {
 			x.leave(tickets)
@@ -197,7 +197,7 @@ func TestLeaveEarly(t *testing.T) {
 	})
 }
 
-// TestEveryStepBegins: whatever others do, and however long their steps take, each begins once, within mostWait.
+// TestEveryStepBegins: whatever others do, and however long their steps take, each begins once, within maxTurnWait.
 func TestEveryStepBegins(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		type client struct {
@@ -209,7 +209,7 @@ func TestEveryStepBegins(t *testing.T) {
 		}
 		clients := make([]client, rapid.IntRange(1, 100).Draw(r, "clients"))
 		for i := range clients {
-			clients[i] = client{Step(rapid.IntRange(0, int(steps)-1).Draw(r, "step")), ms("after", 700), ms("takes", 400)}
+			clients[i] = client{Step(rapid.IntRange(0, int(stepCount)-1).Draw(r, "step")), ms("after", 700), ms("takes", 400)}
 		}
 		waited := make([]time.Duration, len(clients))
 		var c Cycle
@@ -230,7 +230,7 @@ func TestEveryStepBegins(t *testing.T) {
 			all.Wait()
 		})
 		for i, d := range waited {
-			if d > mostWait {
+			if d > maxTurnWait {
 				r.Fatalf("client %d has waited for %v", i, d)
 			}
 		}
