@@ -34,8 +34,8 @@ type LateClock struct{ last atomic.Pointer[clockReading] }
 type clockReading struct{ wall, monotonic, boot time.Duration }
 
 const (
-	readingServes = 10 * time.Millisecond
-	clocksDiffer  = time.Millisecond // above it, the machine was suspended or the clock was set
+	maxReadingAge = 10 * time.Millisecond
+	maxClockJump  = time.Millisecond // above it, the machine was suspended or the clock was set
 )
 
 var started = time.Now()
@@ -46,12 +46,12 @@ func (c *LateClock) Now() time.Duration {
 	return c.at(time.Duration(now.UnixNano()), now.Sub(started), BootTime)
 }
 
-// at is Now for given clocks.
+// at implements Now for the given clock readings.
 func (c *LateClock) at(wall, monotonic time.Duration, boot func() time.Duration) time.Duration {
 	if r := c.last.Load(); r != nil {
 		passed := monotonic - r.monotonic
-		if jumped := wall - r.wall - passed; 0 <= passed && passed < readingServes && jumped.Abs() < clocksDiffer {
-			return r.boot + passed + clocksDiffer // adds what a small jump may have hidden
+		if jumped := wall - r.wall - passed; 0 <= passed && passed < maxReadingAge && jumped.Abs() < maxClockJump {
+			return r.boot + passed + maxClockJump // adds what a small jump may have hidden
 		}
 	}
 	r := &clockReading{wall, monotonic, boot()}

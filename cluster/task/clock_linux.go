@@ -9,7 +9,7 @@ import (
 
 func readBootClock() time.Duration {
 	var t unix.Timespec
-	// Like the calls of package quiet, this one does not wake the runtime's watching thread.
+	// Like the calls of package quiet, this one does not wake the runtime's sysmon thread.
 	_, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&t)), 0)
 	if errno != 0 {
 		panic("read the boot-time clock: " + errno.Error()) // every supported kernel has it

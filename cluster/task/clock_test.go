@@ -24,7 +24,7 @@ func TestLateClock(t *testing.T) {
 		case 600: // set
 			wall += time.Duration(rand.Int64N(int64(time.Hour))) - 30*time.Minute
 		}
-		if now := c.at(wall, monotonic, read); now < boot || now > boot+2*clocksDiffer {
+		if now := c.at(wall, monotonic, read); now < boot || now > boot+2*maxClockJump {
 			t.Fatalf("at %v the clock says %v", boot, now)
 		}
 	}

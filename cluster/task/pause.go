@@ -51,7 +51,7 @@ func OnGrid(d time.Duration) time.Duration {
 func Beat(d time.Duration) time.Duration {
 	d = OnGrid(d)
 	left := d - SinceBeat(d)
-	if left < d/8 { // a timer that ran a little too fast has brought the caller here
+	if left < d/8 { // the caller's timer fired a little before the beat
 		left += d
 	}
 	return left

@@ -8,11 +8,11 @@ import (
 // Set has the goroutines of one owner, which starts them and waits for them. Safe for
 // concurrent use.
 type Set struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-	mu     sync.Mutex
-	over   bool
-	wg     sync.WaitGroup
+	ctx     context.Context
+	cancel  context.CancelFunc
+	mu      sync.Mutex
+	stopped bool
+	wg      sync.WaitGroup
 }
 
 // NewSet returns an empty set. The context of its goroutines ends when parent ends.
@@ -30,7 +30,7 @@ func (t *Set) Context() context.Context { return t.ctx }
 func (t *Set) Run(f func(ctx context.Context)) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.over {
+	if t.stopped {
 		return false
 	}
 	t.wg.Add(1)
@@ -44,7 +44,7 @@ func (t *Set) Run(f func(ctx context.Context)) bool {
 // Stop cancels the context of all goroutines and prevents new ones.
 func (t *Set) Stop() {
 	t.mu.Lock()
-	t.over = true
+	t.stopped = true
 	t.mu.Unlock()
 	t.cancel()
 }

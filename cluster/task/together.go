@@ -19,11 +19,11 @@ type Together struct {
 	Gather func(context.Context)
 
 	mu      sync.Mutex
-	next    *shared // not started yet
+	next    *sharedCall // not started yet
 	running bool
 }
 
-type shared struct {
+type sharedCall struct {
 	done chan struct{}
 	err  error
 }
@@ -33,7 +33,7 @@ type shared struct {
 func (t *Together) Do(ctx context.Context, tasks *Set, f func(context.Context) error) error {
 	t.mu.Lock()
 	if t.next == nil {
-		t.next = &shared{done: make(chan struct{})}
+		t.next = &sharedCall{done: make(chan struct{})}
 	}
 	mine := t.next
 	if !t.running {
