@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	authorityLasts = 10 * 365 * 24 * time.Hour
-	// longest is the longest possible validity of a node's certificate.
-	longest = authorityLasts
+	authorityValidity = 10 * 365 * 24 * time.Hour
+	// maxValidity is the longest possible validity of a node's certificate.
+	maxValidity = authorityValidity
 )
 
 // Wanted describes a certificate for some hosts, which are names or addresses. Its files
@@ -61,8 +61,8 @@ func Create(dir string, wanted []Wanted, valid time.Duration) (written []string,
 // are valid for the given time. If the directory has a CA, Certify uses it, so that hosts
 // can be added and certificates renewed later. It returns the files that it wrote.
 func Certify(dir string, wanted []Wanted, valid time.Duration) (written []string, err error) {
-	if valid <= 0 || valid > longest {
-		return nil, fmt.Errorf("a certificate may last 1 to %d days", longest/(24*time.Hour))
+	if valid <= 0 || valid > maxValidity {
+		return nil, fmt.Errorf("a certificate may last 1 to %d days", maxValidity/(24*time.Hour))
 	}
 	for _, w := range wanted {
 		for _, host := range w.Hosts {
@@ -107,7 +107,7 @@ func Certify(dir string, wanted []Wanted, valid time.Duration) (written []string
 func (w Wanted) Serves(dir string, left time.Duration) bool {
 	cert, err := tls.LoadX509KeyPair(filepath.Join(dir, w.Name+".crt"), filepath.Join(dir, w.Name+".key"))
 	return err == nil && time.Until(cert.Leaf.NotAfter) >= left && !slices.ContainsFunc(w.Hosts, func(host string) bool {
-		return !(&Trust{}).names(cert.Leaf, host)
+		return !(&Trust{}).certNamesHost(cert.Leaf, host)
 	})
 }
 
@@ -180,7 +180,7 @@ func newAuthority(write func(name string, data []byte) error) (*authority, error
 	if err != nil {
 		return nil, err
 	}
-	template := certificate("Shoal cluster", authorityLasts)
+	template := newTemplate("Shoal cluster", authorityValidity)
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	a := &authority{template, key}
 	cert, private, err := a.sign(template, key)
@@ -202,8 +202,8 @@ func (a *authority) issue(hosts []string, valid time.Duration) (cert, private []
 	if err != nil {
 		return nil, nil, err
 	}
-	template := certificate(hosts[0], valid)
-	if end := a.cert.NotAfter; template.NotAfter.After(end) { // so that everybody sees when it ends
+	template := newTemplate(hosts[0], valid)
+	if end := a.cert.NotAfter; template.NotAfter.After(end) { // it ends with its CA, and should show that
 		template.NotAfter = end
 	}
 	template.KeyUsage = x509.KeyUsageDigitalSignature
@@ -218,9 +218,9 @@ func (a *authority) issue(hosts []string, valid time.Duration) (cert, private []
 	return a.sign(template, key)
 }
 
-// certificate returns the fields that all certificates have in common. They are valid from
+// newTemplate returns the fields that all certificates have in common. They are valid from
 // an hour ago, because clocks differ.
-func certificate(name string, valid time.Duration) *x509.Certificate {
+func newTemplate(name string, valid time.Duration) *x509.Certificate {
 	var serial [16]byte
 	rand.Read(serial[:]) // never fails
 	serial[0] &= 0x7f    // positive: RFC 5280 §4.1.2.2

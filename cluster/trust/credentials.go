@@ -22,28 +22,28 @@ import (
 type Hosted interface{ Host() string }
 
 // Server returns the credentials for the listener for other nodes.
-func (t *Trust) Server() credentials.TransportCredentials { return side{t} }
+func (t *Trust) Server() credentials.TransportCredentials { return nodeCredentials{t} }
 
 // Client returns the credentials for connections to other nodes. The connections must be
 // Hosted.
-func (t *Trust) Client() credentials.TransportCredentials { return side{t} }
+func (t *Trust) Client() credentials.TransportCredentials { return nodeCredentials{t} }
 
-// side is either side of a connection. It always uses the present secrets.
-type side struct{ t *Trust }
+// nodeCredentials is either side of a connection. It always uses the present secrets.
+type nodeCredentials struct{ t *Trust }
 
 // ClientHandshake implements credentials.TransportCredentials.
-func (s side) ClientHandshake(ctx context.Context, host string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (s nodeCredentials) ClientHandshake(ctx context.Context, host string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	if s.t.Makes() {
 		return insecure.NewCredentials().ClientHandshake(ctx, host, raw)
 	}
 	if h, ok := raw.(Hosted); ok {
 		host = h.Host()
 	}
-	conn, info, err := credentials.NewTLS(s.t.client(host)).ClientHandshake(ctx, host, raw)
+	conn, info, err := credentials.NewTLS(s.t.clientTLS(host)).ClientHandshake(ctx, host, raw)
 	if err != nil {
-		err = explain(err)
+		err = explainTLSError(err)
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) { // else this node gave the connection up itself
-			s.t.refuse("this node does not trust another", host, err)
+			s.t.logRefusal("this node does not trust another", host, err)
 		}
 	}
 	return conn, info, err
@@ -51,20 +51,20 @@ func (s side) ClientHandshake(ctx context.Context, host string, raw net.Conn) (n
 
 // ServerHandshake implements credentials.TransportCredentials. The first byte of TLS
 // differs from that of HTTP/2, so one port can accept both.
-func (s side) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (s nodeCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	const tlsHandshake = 22 // RFC 8446 §5.1
 	first := make([]byte, 1)
 	if _, err := raw.Read(first); err != nil {
 		raw.Close()
 		return nil, nil, err
 	}
-	conn := &peeked{Conn: raw, first: first}
+	conn := &peekedConn{Conn: raw, first: first}
 	err := error(nil)
 	switch speaksTLS := first[0] == tlsHandshake; {
 	case speaksTLS && s.t.Guarded():
-		secured, info, err := credentials.NewTLS(s.t.server()).ServerHandshake(conn)
+		secured, info, err := credentials.NewTLS(s.t.serverTLS()).ServerHandshake(conn)
 		if err != nil {
-			s.t.refuse("a connection to the port for nodes was refused", raw.RemoteAddr().String(), explain(err))
+			s.t.logRefusal("a connection to the port for nodes was refused", raw.RemoteAddr().String(), explainTLSError(err))
 		}
 		return secured, info, err
 	case speaksTLS:
@@ -75,12 +75,12 @@ func (s side) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, err
 		return insecure.NewCredentials().ServerHandshake(conn)
 	}
 	raw.Close()
-	s.t.refuse("a connection to the port for nodes was refused", raw.RemoteAddr().String(), err)
+	s.t.logRefusal("a connection to the port for nodes was refused", raw.RemoteAddr().String(), err)
 	return nil, nil, err
 }
 
 // Info implements credentials.TransportCredentials.
-func (s side) Info() credentials.ProtocolInfo {
+func (s nodeCredentials) Info() credentials.ProtocolInfo {
 	if s.t.Makes() {
 		return insecure.NewCredentials().Info()
 	}
@@ -88,18 +88,18 @@ func (s side) Info() credentials.ProtocolInfo {
 }
 
 // Clone implements credentials.TransportCredentials.
-func (s side) Clone() credentials.TransportCredentials { return s }
+func (s nodeCredentials) Clone() credentials.TransportCredentials { return s }
 
 // OverrideServerName implements credentials.TransportCredentials.
-func (s side) OverrideServerName(string) error { return errors.New("not supported") }
+func (s nodeCredentials) OverrideServerName(string) error { return errors.New("not supported") }
 
-// peeked returns the byte again that was read before the handshake.
-type peeked struct {
+// peekedConn replays the byte that was read before the handshake.
+type peekedConn struct {
 	net.Conn
 	first []byte
 }
 
-func (c *peeked) Read(b []byte) (int, error) {
+func (c *peekedConn) Read(b []byte) (int, error) {
 	if len(c.first) > 0 {
 		n := copy(b, c.first)
 		c.first = c.first[n:]
@@ -108,16 +108,16 @@ func (c *peeked) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-func (t *Trust) client(host string) *tls.Config {
-	s := t.now.Load()
+func (t *Trust) clientTLS(host string) *tls.Config {
+	s := t.current.Load()
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.cert}, RootCAs: s.pool, ServerName: host,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			leaf := state.PeerCertificates[0]
-			if err := isNode(leaf); err != nil {
+			if err := checkNodeCert(leaf); err != nil {
 				return err
 			}
-			if !t.names(leaf, host) {
+			if !t.certNamesHost(leaf, host) {
 				return fmt.Errorf("its certificate names %s, not %s%s", namesOf(leaf), host, t.wildcardHint(leaf))
 			}
 			return t.admit(host)
@@ -125,18 +125,18 @@ func (t *Trust) client(host string) *tls.Config {
 	}
 }
 
-func (t *Trust) server() *tls.Config {
-	s := t.now.Load()
+func (t *Trust) serverTLS() *tls.Config {
+	s := t.current.Load()
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.cert}, ClientCAs: s.pool, ClientAuth: tls.RequireAndVerifyClientCert,
-		SessionTicketsDisabled: true, // a ticket could let a removed node in again
+		SessionTicketsDisabled: true, // a session ticket could readmit a removed node
 		VerifyConnection: func(state tls.ConnectionState) error {
 			leaf := state.PeerCertificates[0]
-			if err := isNode(leaf); err != nil {
+			if err := checkNodeCert(leaf); err != nil {
 				return err
 			}
 			// A node that has just started may connect before gossip knows it.
-			for end := time.Now().Add(untilKnown); ; time.Sleep(untilKnown / 50) {
+			for end := time.Now().Add(gossipWait); ; time.Sleep(gossipWait / 50) {
 				if err := t.checkKnown(leaf); err == nil || time.Now().After(end) {
 					return err
 				}
@@ -145,14 +145,14 @@ func (t *Trust) server() *tls.Config {
 	}
 }
 
-// untilKnown is how long a connection waits until gossip knows its node.
-const untilKnown = 2 * time.Second
+// gossipWait is how long a connection waits until gossip knows its node.
+const gossipWait = 2 * time.Second
 
 // checkKnown returns an error unless a certificate names a node that this node knows and admits.
 func (t *Trust) checkKnown(leaf *x509.Certificate) (err error) {
 	err = fmt.Errorf("its certificate names %s, and no node is known by that name%s", namesOf(leaf), t.wildcardHint(leaf))
 	for _, host := range t.c.Nodes() {
-		if t.names(leaf, host) {
+		if t.certNamesHost(leaf, host) {
 			if err = t.admit(host); err == nil {
 				break
 			}
@@ -161,8 +161,8 @@ func (t *Trust) checkKnown(leaf *x509.Certificate) (err error) {
 	return err
 }
 
-// explain translates an error of crypto/tls into the terms of the configuration.
-func explain(err error) error {
+// explainTLSError translates an error of crypto/tls into the terms of the configuration.
+func explainTLSError(err error) error {
 	var header tls.RecordHeaderError
 	var alert *net.OpError
 	var stranger x509.UnknownAuthorityError
@@ -177,16 +177,16 @@ func explain(err error) error {
 	return err
 }
 
-// refuse logs why a connection between nodes was refused, at most once a minute for each
-// host and reason, because nodes keep trying, and at most a thousand times a minute, because anybody
-// who reaches the port can try.
-func (t *Trust) refuse(what, who string, err error) {
+// logRefusal logs why a connection between nodes was refused, at most once a minute for each
+// host and reason, because nodes keep trying. It logs at most a thousand lines a minute, because
+// anybody who reaches the port can connect.
+func (t *Trust) logRefusal(what, who string, err error) {
 	const every, most = time.Minute, 1000
 	host, _, splitErr := net.SplitHostPort(who)
 	if splitErr != nil {
 		host = who
 	}
-	kind := host + ": " + sameText(err)
+	kind := host + ": " + stableErrorText(err)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if time.Since(t.warned[kind]) < every {
@@ -201,13 +201,13 @@ func (t *Trust) refuse(what, who string, err error) {
 	t.warned[kind] = time.Now()
 	level := slog.LevelWarn
 	if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) {
-		level = slog.LevelInfo // the peer may just have ended, or given this node up
+		level = slog.LevelInfo // the peer may just have ended, or have stopped waiting for this node
 	}
 	t.c.Log.Log(context.Background(), level, what, "peer", who, "reason", err)
 }
 
-// sameText returns the text of an error without what differs each time, such as ports, times and lengths.
-func sameText(err error) string {
+// stableErrorText returns the text of an error without what differs each time, such as ports, times and lengths.
+func stableErrorText(err error) string {
 	text, _, _ := strings.Cut(err.Error(), "[") // versions that the peer offers, or an IPv6 address
 	return strings.Map(func(r rune) rune {
 		if '0' <= r && r <= '9' {

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// isNode returns an error unless a certificate was made for a node, which is both server
+// checkNodeCert returns an error unless a certificate was made for a node, which is both server
 // and client.
-func isNode(c *x509.Certificate) error {
+func checkNodeCert(c *x509.Certificate) error {
 	if !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
 		return errors.New("it is not made for a node: its extended key usage must have serverAuth and clientAuth")
 	}
@@ -20,9 +20,9 @@ func isNode(c *x509.Certificate) error {
 	return nil
 }
 
-// names reports whether a certificate names a host. Wildcard names count only if the
+// certNamesHost reports whether a certificate names a host. Wildcard names count only if the
 // configuration allows them.
-func (t *Trust) names(c *x509.Certificate, host string) bool {
+func (t *Trust) certNamesHost(c *x509.Certificate, host string) bool {
 	if t.c.Wildcards {
 		return c.VerifyHostname(host) == nil
 	}

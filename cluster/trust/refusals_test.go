@@ -27,30 +27,30 @@ func TestRefusalsDoNotFloodTheLog(t *testing.T) {
 		x := &Trust{c: Config{Log: slog.New(slog.NewTextHandler(log, nil))}, warned: make(map[string]time.Time)}
 		lines := func() int { return strings.Count(log.String(), "\n") }
 		for i := range 30 { // for half a minute
-			x.refuse("refused", fmt.Sprint("10.0.0.1:", 1000+i), errors.New("no certificate"))
+			x.logRefusal("refused", fmt.Sprint("10.0.0.1:", 1000+i), errors.New("no certificate"))
 			time.Sleep(time.Second)
 		}
 		if lines() != 1 {
 			t.Errorf("%d lines for one reason:\n%s", lines(), log)
 		}
-		x.refuse("refused", "10.0.0.1:1", errors.New("expired"))
-		x.refuse("refused", "10.0.0.2:1", errors.New("no certificate"))
-		x.refuse("refused", "b.example", errors.New("no certificate"))
+		x.logRefusal("refused", "10.0.0.1:1", errors.New("expired"))
+		x.logRefusal("refused", "10.0.0.2:1", errors.New("no certificate"))
+		x.logRefusal("refused", "b.example", errors.New("no certificate"))
 		if lines() != 4 {
 			t.Errorf("%d lines, want 4: other reasons and nodes are told\n%s", lines(), log)
 		}
 		time.Sleep(time.Minute)
-		x.refuse("refused", "10.0.0.1:1", errors.New("no certificate"))
+		x.logRefusal("refused", "10.0.0.1:1", errors.New("no certificate"))
 		if lines() != 5 {
 			t.Errorf("%d lines, want 5: the reason is told again after a minute\n%s", lines(), log)
 		}
-		x.refuse("refused", "10.0.0.3:1", fmt.Errorf("read: %w", syscall.ECONNRESET))
-		x.refuse("refused", "10.0.0.3:2", io.EOF) // it gave up, because this node was slow
+		x.logRefusal("refused", "10.0.0.3:1", fmt.Errorf("read: %w", syscall.ECONNRESET))
+		x.logRefusal("refused", "10.0.0.3:2", io.EOF) // it gave up, because this node was slow
 		if warnings := strings.Count(log.String(), "level=WARN"); warnings != 5 || lines() != 7 {
 			t.Errorf("%d warnings, want 5:\n%s", warnings, log)
 		}
 		for i := range 5000 { // somebody connects from many addresses
-			x.refuse("refused", fmt.Sprint("host", i), errors.New("no certificate"))
+			x.logRefusal("refused", fmt.Sprint("host", i), errors.New("no certificate"))
 		}
 		if len(x.warned) > 1000 {
 			t.Errorf("%d reasons are remembered", len(x.warned))
@@ -67,7 +67,7 @@ func TestExplained(t *testing.T) {
 		"it does not trust this node's certificate, and its log":      &net.OpError{Op: "remote error", Err: errors.New("bad certificate")},
 		"dial": &net.OpError{Op: "dial", Err: errors.New("refused")},
 	} {
-		got := explain(fmt.Errorf("handshake: %w", err))
+		got := explainTLSError(fmt.Errorf("handshake: %w", err))
 		if strings.HasPrefix(want, "dial") {
 			want = "handshake: dial"
 		}
@@ -75,7 +75,7 @@ func TestExplained(t *testing.T) {
 			t.Errorf("%v is explained as %q", err, got)
 		}
 	}
-	if explain(other) != other {
+	if explainTLSError(other) != other {
 		t.Error("another error is changed")
 	}
 }
@@ -107,7 +107,7 @@ func TestServes(t *testing.T) {
 			t.Errorf("%s: %t", tc.name, got)
 		}
 	}
-	for _, valid := range []time.Duration{0, -time.Hour, longest + time.Hour} {
+	for _, valid := range []time.Duration{0, -time.Hour, maxValidity + time.Hour} {
 		if _, err := Certify(dir, []Wanted{w}, valid); err == nil {
 			t.Errorf("a certificate for %v", valid)
 		}

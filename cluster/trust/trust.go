@@ -53,17 +53,18 @@ type Config struct {
 	Log     *slog.Logger                    `json:"-"`
 }
 
-// Files returns what another process on this machine needs to call nodes as this one does.
+// Files returns the settings that another process on this machine needs to call nodes with this
+// node's identity.
 func (c Config) Files() Config {
 	return Config{CAFile: c.CAFile, CertFile: c.CertFile, KeyFile: c.KeyFile, GossipKeyFile: c.GossipKeyFile, Stage: c.Stage, Wildcards: c.Wildcards}
 }
 
 // Trust decides which peers are nodes, by the secrets in the files.
 type Trust struct {
-	c      Config
-	now    atomic.Pointer[secrets]
-	mu     sync.Mutex
-	warned map[string]time.Time // when each refusal was last logged
+	c       Config
+	current atomic.Pointer[secrets]
+	mu      sync.Mutex
+	warned  map[string]time.Time // when each refusal was last logged
 }
 
 // secrets are the contents of the files.
@@ -94,7 +95,7 @@ func Open(c Config) (*Trust, error) {
 }
 
 // Guarded reports whether the configuration has secrets.
-func (t *Trust) Guarded() bool { return t.now.Load() != nil }
+func (t *Trust) Guarded() bool { return t.current.Load() != nil }
 
 // read reads the files and puts their contents in force, all or nothing.
 func (t *Trust) read() error {
@@ -106,7 +107,7 @@ func (t *Trust) read() error {
 	if err := errors.Join(t.readCertificates(s), keysErr); err != nil {
 		return err
 	}
-	if again := t.now.Swap(s) != nil; again && t.c.Changed != nil {
+	if again := t.current.Swap(s) != nil; again && t.c.Changed != nil {
 		return t.c.Changed(s.gossipKeys)
 	}
 	return nil
@@ -123,7 +124,7 @@ func (t *Trust) readCertificates(s *secrets) error {
 	if s.cert, pairErr = loadPair(t.c); caErr != nil || pairErr != nil {
 		return errors.Join(caErr, pairErr)
 	}
-	if err := t.checkOwn(s); err != nil {
+	if err := t.checkOwnCert(s); err != nil {
 		return fmt.Errorf("cluster-cert %s: %w", t.c.CertFile, err)
 	}
 	return nil
@@ -137,9 +138,9 @@ func loadPair(c Config) (tls.Certificate, error) {
 	return cert, nil
 }
 
-// checkOwn returns an error if other nodes would refuse this node's certificate. So the
+// checkOwnCert returns an error if other nodes would refuse this node's certificate. So the
 // problem shows here, not only in their logs.
-func (t *Trust) checkOwn(s *secrets) error {
+func (t *Trust) checkOwnCert(s *secrets) error {
 	leaf := s.cert.Leaf
 	others := x509.NewCertPool()
 	for _, der := range s.cert.Certificate[1:] {
@@ -147,10 +148,10 @@ func (t *Trust) checkOwn(s *secrets) error {
 			others.AddCert(c)
 		}
 	}
-	if err := isNode(leaf); err != nil {
+	if err := checkNodeCert(leaf); err != nil {
 		return err
 	}
-	if t.c.Host != "" && !t.names(leaf, t.c.Host) {
+	if t.c.Host != "" && !t.certNamesHost(leaf, t.c.Host) {
 		return fmt.Errorf("it names %s, and others dial this node as %s (advertise-host)%s", namesOf(leaf), t.c.Host, t.wildcardHint(leaf))
 	}
 	if t.c.Host != "" && !t.c.matches(t.c.Host) {
@@ -168,7 +169,7 @@ func (t *Trust) checkOwn(s *secrets) error {
 
 // GossipKeys returns the gossip keys. The first one encrypts, all of them decrypt.
 func (t *Trust) GossipKeys() [][]byte {
-	if s := t.now.Load(); s != nil {
+	if s := t.current.Load(); s != nil {
 		return s.gossipKeys
 	}
 	return nil

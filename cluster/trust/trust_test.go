@@ -128,7 +128,7 @@ func device(t *testing.T, dir, name string, change func(*x509.Certificate)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := certificate(name, time.Hour)
+	template := newTemplate(name, time.Hour)
 	template.DNSNames = []string{name}
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
 	change(template)
@@ -148,12 +148,12 @@ func stranger(t *testing.T, dir, name string) party {
 	t.Helper()
 	p := open(t, dir, "a.example", nil)
 	p.c.CertFile, p.c.KeyFile = filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key")
-	s := *p.now.Load()
+	s := *p.current.Load()
 	var err error
 	if s.cert, err = loadPair(p.c); err != nil {
 		t.Fatal(err)
 	}
-	p.now.Store(&s)
+	p.current.Store(&s)
 	return p
 }
 
@@ -273,10 +273,10 @@ func TestRotation(t *testing.T) {
 		put(host+".crt", from(host+".crt"))
 	}
 	put("ca.crt", from("ca.crt"))
-	if got := fmt.Sprint(len(a.now.Load().gossipKeys), len(keys) > 0); got != "2 true" {
+	if got := fmt.Sprint(len(a.current.Load().gossipKeys), len(keys) > 0); got != "2 true" {
 		t.Errorf("gossip keys, and whether they were told: %s", got)
 	}
-	if bytes.Equal(a.now.Load().cert.Certificate[0], b.now.Load().cert.Certificate[0]) {
+	if bytes.Equal(a.current.Load().cert.Certificate[0], b.current.Load().cert.Certificate[0]) {
 		t.Error("both have one certificate")
 	}
 }
@@ -339,7 +339,7 @@ func TestShortAuthority(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		template := certificate("an authority of one's own", left)
+		template := newTemplate("an authority of one's own", left)
 		template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
 		cert, private, err := (&authority{template, key}).sign(template, key)
 		if err != nil {
