@@ -20,13 +20,14 @@ import (
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
-// retry is the pause between two tries to reach the node, or the directory's leader.
-const retry = 50 * time.Millisecond
+// retryDelay is the pause between two tries to reach the node, or the directory's leader.
+const retryDelay = 50 * time.Millisecond
 
-// giveUp is when telling the others is of no use any more: the lease has run out. Tests change it.
-var giveUp = lease.Slow.Silence()
+// reportTimeout limits a report to the cluster. After that time the lease has run out anyway. Tests
+// change it.
+var reportTimeout = lease.Slow.Silence()
 
-// Agent is the side of the process that survives the node's.
+// Agent runs in a separate process, which outlives the node's process and reports its end.
 type Agent struct {
 	// Socket is the path of the node's socket.
 	Socket string
@@ -34,15 +35,15 @@ type Agent struct {
 }
 
 // Run waits for the end of the node's process, tells the cluster, and begins again with the
-// next process, until ctx ends. It stays while a process runs, because at the end of a pod the
-// agent is told to stop together with the node.
+// next process, until ctx ends. It does not return while a node's process runs, because a pod that
+// ends tells the agent to stop together with the node.
 func (a *Agent) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		p, err := a.await(ctx)
+		p, err := a.awaitExit(ctx)
 		switch {
 		case err != nil:
 			a.Log.Debug("the node does not run", "socket", a.Socket, "err", err)
-			task.Pause(ctx, retry)
+			task.Pause(ctx, retryDelay)
 		case p.Stopped:
 			a.Log.Info("the node has stopped in order", "peer", p.Node, "boot", p.Boot)
 		default:
@@ -52,15 +53,15 @@ func (a *Agent) Run(ctx context.Context) {
 	}
 }
 
-// await connects to the node's process and returns when it has ended.
-func (a *Agent) await(ctx context.Context) (last Process, err error) {
+// awaitExit connects to the node's process and returns when it has ended.
+func (a *Agent) awaitExit(ctx context.Context) (last Process, err error) {
 	c, err := new(net.Dialer).DialContext(ctx, "unix", a.Socket)
 	if err != nil {
 		return last, err
 	}
 	defer c.Close()
 	for in := json.NewDecoder(c); ; {
-		var p Process // a map would keep the nodes that have left
+		var p Process // decoding into the last one would keep departed nodes in its map
 		if err = in.Decode(&p); err != nil {
 			break
 		}
@@ -86,7 +87,7 @@ func (a *Agent) report(ctx context.Context, p Process) {
 		return
 	}
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, giveUp)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	pool := raftnet.NewPool(raftnet.PoolConfig{Credentials: t.Client(), Log: a.Log, Cluster: func() string { return p.Cluster }, Resolve: func(node string) ([]string, error) {
 		return []string{p.Others[node]}, nil
@@ -96,24 +97,24 @@ func (a *Agent) report(ctx context.Context, p Process) {
 	for node := range p.Others {
 		telling.Go(func() {
 			for ctx.Err() == nil {
-				if err := tell(ctx, pool, node, p); err == nil {
+				if err := reportTo(ctx, pool, node, p); err == nil {
 					a.Log.Info("the cluster knows that the process has ended", "peer", p.Node, "boot", p.Boot, "after", time.Since(began))
 					cancel()
 				} else {
 					a.Log.Debug("tell that the process has ended", "peer", node, "err", err)
 				}
-				task.Pause(ctx, retry)
+				task.Pause(ctx, retryDelay)
 			}
 		})
 	}
 	telling.Wait()
 }
 
-var errNotYet = errors.New("the process is not fenced yet")
+var errNotFenced = errors.New("the process is not fenced yet")
 
-// tell tells one node. It returns nil if that node leads the directory and the process is
-// fenced.
-func tell(ctx context.Context, pool *raftnet.Pool, node string, p Process) error {
+// reportTo reports the end of the process to one node. It returns nil if that node leads the
+// directory and the process is fenced.
+func reportTo(ctx context.Context, pool *raftnet.Pool, node string, p Process) error {
 	conn, err := pool.Conn(node, raftnet.Data)
 	if err != nil {
 		return err
@@ -134,7 +135,7 @@ func tell(ctx context.Context, pool *raftnet.Pool, node string, p Process) error
 		case r.Fenced:
 			return nil
 		case r.NotLeader, r.Reason != "":
-			return errNotYet
+			return errNotFenced
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/trust"
 )
 
-// tellEvery is how often a node checks whether its agents have to know something new.
-const tellEvery = time.Second
+// updateInterval is how often a node checks whether its agents need an update.
+const updateInterval = time.Second
 
 // Process is what a node tells its agents.
 type Process struct {
@@ -29,19 +29,19 @@ type Process struct {
 	Others map[string]string
 	// Secrets has the files for calls to them.
 	Secrets trust.Config
-	// Stopped says that the process is ending in order, and has told the cluster itself.
+	// Stopped says that the process is ending cleanly, and has told the cluster itself.
 	Stopped bool
 }
 
-// Socket is the node's side. It is safe for concurrent use.
+// Socket is the node's end of the connections to its agents. It is safe for concurrent use.
 type Socket struct {
-	l       net.Listener
-	now     func() Process
-	closing chan struct{}
-	agents  sync.WaitGroup
+	l        net.Listener
+	describe func() Process
+	closing  chan struct{}
+	agents   sync.WaitGroup
 }
 
-// Listen opens the socket, in place of that of a process which has ended. now returns what the
+// Listen opens the socket, and replaces one that an ended process has left. now returns what the
 // agents are told.
 func Listen(path string, now func() Process) (*Socket, error) {
 	if err := removeStale(path); err != nil {
@@ -55,7 +55,7 @@ func Listen(path string, now func() Process) (*Socket, error) {
 		l.Close()
 		return nil, err
 	}
-	s := &Socket{l: l, now: now, closing: make(chan struct{})}
+	s := &Socket{l: l, describe: now, closing: make(chan struct{})}
 	s.agents.Go(s.accept)
 	return s, nil
 }
@@ -82,13 +82,13 @@ func (s *Socket) accept() {
 		if err != nil {
 			return // closed
 		}
-		s.agents.Go(func() { s.tell(c) })
+		s.agents.Go(func() { s.serveAgent(c) })
 	}
 }
 
-// tell writes to an agent what it has to know, again when that changes. It closes the connection
-// only when the agent has, or when the node has stopped.
-func (s *Socket) tell(c net.Conn) {
+// serveAgent sends the Process to an agent, and sends it again when it changes. It closes the
+// connection only when the agent has, or when the node has stopped.
+func (s *Socket) serveAgent(c net.Conn) {
 	defer c.Close()
 	gone := make(chan struct{})
 	s.agents.Go(func() {
@@ -97,26 +97,27 @@ func (s *Socket) tell(c net.Conn) {
 	})
 	for told := (Process{}); ; {
 		// A write that fails is no reason to close: the agent would take the node for dead.
-		if p := s.now(); !reflect.DeepEqual(p, told) && write(c, p) == nil {
+		if p := s.describe(); !reflect.DeepEqual(p, told) && writeProcess(c, p) == nil {
 			told = p
 		}
 		select {
-		case <-task.NextBeat(tellEvery):
+		case <-task.NextBeat(updateInterval):
 		case <-gone:
 			return
 		case <-s.closing:
 			told.Stopped = true
-			_ = write(c, told) // otherwise the agent tells the cluster, which is true as well
+			_ = writeProcess(c, told) // otherwise the agent tells the cluster, which is true as well
 			return
 		}
 	}
 }
 
-// write writes a line. It begins with its end, so that the agent notices if the last line was cut.
-func write(c net.Conn, p Process) error {
+// writeProcess writes p as a line of JSON. The newline comes first, so that the agent notices if
+// the previous line was cut off.
+func writeProcess(c net.Conn, p Process) error {
 	line, err := json.Marshal(p)
 	if err == nil {
-		err = c.SetWriteDeadline(time.Now().Add(tellEvery))
+		err = c.SetWriteDeadline(time.Now().Add(updateInterval))
 	}
 	if err == nil {
 		_, err = c.Write(append([]byte("\n"), line...))
@@ -124,7 +125,7 @@ func write(c net.Conn, p Process) error {
 	return err
 }
 
-// Close tells the agents that the node has stopped in order. The node calls it when nothing
+// Close tells the agents that the node has stopped cleanly. The node calls it when nothing
 // else of it runs.
 func (s *Socket) Close() error {
 	close(s.closing)
