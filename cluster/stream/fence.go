@@ -33,10 +33,10 @@ func (in *In) MinBoot(node string) uint64 {
 	return 0
 }
 
-// Adopt is for a recovery: source and target come from copies of different age. It makes
-// the streams from the outboxes of groups 1 to shards continue at whatever number their
-// next batch has. Commands that the source sends again are carried out again. What this
-// group has forgotten and the source no longer has is lost.
+// Adopt is called in a recovery, when source and target were restored from copies of different age.
+// It makes the streams from the outboxes of groups 1 to shards continue at whatever number their
+// next batch has. Commands that the source sends again are carried out again. What this group has
+// forgotten and the source no longer has is lost.
 func (in *In) Adopt(shards uint32) {
 	for group := uint32(1); group <= shards; group++ {
 		if group == in.group {

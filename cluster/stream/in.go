@@ -60,8 +60,8 @@ func (in *In) Apply(b *shoalpb.Batch, f func(n uint64, c *shoalpb.Command) *shoa
 		case s.last == 0 && len(b.Commands) > 0:
 			s = in.open(b)
 		}
-		s.forget(b.Answered)
-		reply.Answers = s.known(b)
+		s.dropAnswers(b.Answered)
+		reply.Answers = s.storedAnswers(b)
 		for i := s.last + 1 - b.First; i < uint64(len(b.Commands)); i++ {
 			n := s.last + 1
 			if a := f(n, b.Commands[i]); a != nil {
@@ -160,8 +160,8 @@ func (n *inNode) stream(boot uint64) *inStream {
 	return n.streams[i]
 }
 
-// forget drops the answers that the source has confirmed.
-func (s *inStream) forget(answered uint64) {
+// dropAnswers drops the answers that the source has confirmed.
+func (s *inStream) dropAnswers(answered uint64) {
 	i := 0
 	for i < len(s.answers) && s.answers[i].N <= answered {
 		i++
@@ -169,8 +169,8 @@ func (s *inStream) forget(answered uint64) {
 	s.answers = slices.Delete(s.answers, 0, i)
 }
 
-// known returns the kept answers to commands of b that were consumed before.
-func (s *inStream) known(b *shoalpb.Batch) []*shoalpb.Answer {
+// storedAnswers returns the kept answers to commands of b that were consumed before.
+func (s *inStream) storedAnswers(b *shoalpb.Batch) []*shoalpb.Answer {
 	var known []*shoalpb.Answer
 	for _, a := range s.answers {
 		if a.N >= b.First && a.N-b.First < uint64(len(b.Commands)) {

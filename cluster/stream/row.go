@@ -67,16 +67,16 @@ func (in *In) LoadRow(b []byte) error {
 	for _, of := range row.Nodes {
 		n := &inNode{minBoot: of.MinBoot}
 		for _, s := range of.Streams {
-			n.streams = append(n.streams, loaded(s))
+			n.streams = append(n.streams, streamFromRow(s))
 		}
 		in.nodes[of.Node] = n
 	}
 	for _, s := range row.Shards {
-		in.shards[s.Group] = loaded(s)
+		in.shards[s.Group] = streamFromRow(s)
 	}
 	return nil
 }
 
-func loaded(s *shoalpb.StreamRow) *inStream {
+func streamFromRow(s *shoalpb.StreamRow) *inStream {
 	return &inStream{boot: s.Boot, life: s.Life, last: s.Last, answers: s.Answers, adopt: s.Adopt}
 }
