@@ -15,9 +15,9 @@ import (
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
-// watch probes a node in rounds until ctx ends. A direct probe may last for several rounds. So a link is
-// not given up because a timer has run out, which happens on every busy machine, but because later
-// probes have overtaken that one.
+// watch probes a node in rounds until ctx ends. A direct probe may last for several rounds. A link
+// is given up only when later probes through other nodes have overtaken the direct one. A timeout
+// alone is not enough: timeouts happen on every busy machine.
 func (r *Router) watch(ctx context.Context, p *peer) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
@@ -25,7 +25,7 @@ func (r *Router) watch(ctx context.Context, p *peer) {
 	for w := (way{}); ctx.Err() == nil; {
 		speed := lateAnswer
 		if direct == nil {
-			if w.doubts > 0 { // the node is there: gRPC's pause between dials must not hide that
+			if w.misses > 0 { // the node is there: gRPC's pause between dials must not hide that
 				r.c.Pool.Redial(p.node, raftnet.Probe)
 			}
 			result := make(chan bool, 1)
@@ -38,7 +38,7 @@ func (r *Router) watch(ctx context.Context, p *peer) {
 				a = speed
 			}
 		}
-		late := time.NewTimer(quickPace)
+		late := time.NewTimer(fastProbeInterval)
 		select {
 		case answered := <-direct:
 			take(answered)
@@ -47,7 +47,7 @@ func (r *Router) watch(ctx context.Context, p *peer) {
 		}
 		late.Stop()
 		if a == noAnswer || w.via != "" {
-			via = r.search(ctx, p, w.via)
+			via = r.findRelay(ctx, p, w.via)
 		}
 		select {
 		case answered := <-direct:
@@ -60,16 +60,16 @@ func (r *Router) watch(ctx context.Context, p *peer) {
 		w = r.update(ctx, p, a, via)
 		switch {
 		case w.isSettled(task.BootTime()) && !r.c.IsUrgent(p.node):
-			task.Pause(ctx, task.Beat(slowPace))
+			task.Pause(ctx, task.Beat(slowProbeInterval))
 		case direct == nil:
-			task.Pause(ctx, task.Beat(quickPace))
+			task.Pause(ctx, task.Beat(fastProbeInterval))
 		}
 	}
 }
 
-// search returns a neighbour through which a node answers, "" if there is none. It prefers present, the one
-// that relays now, and then the quickest.
-func (r *Router) search(parent context.Context, p *peer, present string) string {
+// findRelay returns a neighbour through which a node answers, "" if there is none. It prefers present,
+// the current relay, and then the neighbour that answers first.
+func (r *Router) findRelay(parent context.Context, p *peer, present string) string {
 	neighbours := r.neighbours(p.node)
 	if slices.Contains(neighbours, present) && r.probe(parent, p, present, searchTimeout) {
 		return present
@@ -95,7 +95,7 @@ func (r *Router) search(parent context.Context, p *peer, present string) string 
 	return ""
 }
 
-// neighbours returns the nodes to which connections are direct, and have worked lately, except one.
+// neighbours returns the nodes whose direct links have worked lately, other than the given one.
 func (r *Router) neighbours(except string) (nodes []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -107,22 +107,24 @@ func (r *Router) neighbours(except string) (nodes []string) {
 	return nodes
 }
 
-// probe reports whether a node answers a probe that is sent to first: itself, or a neighbour.
+// probe reports whether a node answers a probe that is sent to first, which is the node itself or a
+// neighbour.
 func (r *Router) probe(parent context.Context, p *peer, first string, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(parent, timeout)
 	defer cancel()
-	reply, err := r.send(ctx, first, p.node, nil)
+	reply, err := r.sendProbe(ctx, first, p.node, nil)
 	if err != nil {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p.complaint.hear(task.BootTime(), reply.Unreachable)
+	p.complaint.record(task.BootTime(), reply.Unreachable)
 	return true
 }
 
-// send sends a probe for the node to, which has passed some others, to the node next.
-func (r *Router) send(ctx context.Context, next, to string, passed []string) (*shoalpb.ProbeReply, error) {
+// sendProbe sends a probe to the node next. to is its destination, and passed lists the nodes that
+// it has been through.
+func (r *Router) sendProbe(ctx context.Context, next, to string, passed []string) (*shoalpb.ProbeReply, error) {
 	conn, err := r.c.Pool.Conn(next, raftnet.Probe)
 	if err != nil {
 		return nil, err
@@ -158,7 +160,7 @@ func (s server) Probe(ctx context.Context, q *shoalpb.ProbeRequest) (*shoalpb.Pr
 	if next == "" || slices.Contains(q.Passed, next) {
 		return nil, errNoWay
 	}
-	return r.send(ctx, next, q.To, q.Passed)
+	return r.sendProbe(ctx, next, q.To, q.Passed)
 }
 
 // nextHop returns the node that gets a probe for another one, "" if no way works.
@@ -166,7 +168,7 @@ func (r *Router) nextHop(to string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p := r.peers[to]; p != nil {
-		return p.way.next(to)
+		return p.way.nextHop(to)
 	}
 	return ""
 }

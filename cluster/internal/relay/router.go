@@ -40,7 +40,7 @@ type peer struct {
 	// tunnels ends when the way changes, or the node is forgotten; closeTunnels ends it.
 	tunnels      context.Context
 	closeTunnels context.CancelFunc
-	forget       context.CancelFunc // ends its goroutine
+	stop         context.CancelFunc // ends its goroutine
 }
 
 // New returns a Router that dials directly until Run has found a better way.
@@ -50,7 +50,7 @@ func New(c Config) *Router { return &Router{c: c, peers: make(map[string]*peer)}
 func (r *Router) Run(ctx context.Context) {
 	watchers := task.NewSet(ctx)
 	defer watchers.Wait()
-	task.Every(ctx, slowPace, func() { r.setNodes(watchers, r.c.Nodes()) })
+	task.Every(ctx, slowProbeInterval, func() { r.setNodes(watchers, r.c.Nodes()) })
 }
 
 // setNodes starts to watch new nodes, and forgets those that are gone.
@@ -59,7 +59,7 @@ func (r *Router) setNodes(watchers *task.Set, nodes []string) {
 	defer r.mu.Unlock()
 	for node, p := range r.peers {
 		if !slices.Contains(nodes, node) {
-			p.forget()
+			p.stop()
 			delete(r.peers, node)
 		}
 	}
@@ -68,16 +68,16 @@ func (r *Router) setNodes(watchers *task.Set, nodes []string) {
 			continue
 		}
 		ctx, forget := context.WithCancel(watchers.Context())
-		p := &peer{node: node, way: newWay(task.BootTime()), forget: forget}
+		p := &peer{node: node, way: newWay(task.BootTime()), stop: forget}
 		p.tunnels, p.closeTunnels = context.WithCancel(ctx)
 		r.peers[node] = p
 		watchers.Run(func(context.Context) { r.watch(ctx, p) })
 	}
 }
 
-// update records the result of a round, and moves the connections if the way has changed. ctx is that of
-// the peer's goroutine.
-func (r *Router) update(ctx context.Context, p *peer, a answer, via string) way {
+// update records the result of a round, and moves the connections if the way has changed. ctx is
+// the context of the peer's goroutine.
+func (r *Router) update(ctx context.Context, p *peer, a probeResult, via string) way {
 	r.mu.Lock()
 	was := p.way
 	p.way.update(task.BootTime(), a, via)
@@ -108,7 +108,8 @@ func (r *Router) update(ctx context.Context, p *peer, a answer, via string) way 
 type Cut struct {
 	// To is the node at its other end.
 	To string
-	// Via is the node that relays the traffic; "" if To answers on no way, for example because it is down.
+	// Via is the node that relays the traffic; "" if To does not answer at all, for example because it
+	// is down.
 	Via string
 }
 
@@ -128,7 +129,7 @@ func (r *Router) Cuts() (cuts []Cut) {
 	return cuts
 }
 
-// IsLost reports whether a node has answered on no way for some time.
+// IsLost reports whether a node has not answered for some time, directly or through others.
 func (r *Router) IsLost(node string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -143,7 +144,7 @@ func (r *Router) UnreachableFrom() (nodes []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for node, p := range r.peers {
-		if p.complaint.holds(now) {
+		if p.complaint.isConfirmed(now) {
 			nodes = append(nodes, node)
 		}
 	}

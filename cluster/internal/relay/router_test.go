@@ -155,7 +155,7 @@ func TestRelayRefuses(t *testing.T) {
 	if _, err := a.Dial(t.Context(), "c", raftnet.Data, m.addrs["a"]); err == nil || !strings.Contains(err.Error(), "not known to be at") {
 		t.Errorf("a tunnel to an address that is not the node's: %v", err)
 	}
-	if _, err := a.send(t.Context(), "b", "d", []string{"c"}); err == nil {
+	if _, err := a.sendProbe(t.Context(), "b", "d", []string{"c"}); err == nil {
 		t.Error("a probe has passed a node twice")
 	}
 	if _, err := a.openTunnel(t.Context(), "b", &shoalpb.TunnelFrame{To: "d", Address: m.addrs["d"], Passed: []string{"c", "a"}}); err == nil {

@@ -32,8 +32,8 @@ func (r *Router) wayTo(node string) (via string, lasts context.Context) {
 	return "", context.Background()
 }
 
-// dial makes the connection that the first frame of a tunnel asks for. ctx bounds the dial, and lasts
-// a relayed connection.
+// dial makes the connection that the first frame of a tunnel asks for. ctx limits the dial. A
+// relayed connection ends with lasts.
 func (r *Router) dial(ctx context.Context, via string, lasts context.Context, open *shoalpb.TunnelFrame) (net.Conn, error) {
 	class := raftnet.Class(open.Class)
 	switch {
@@ -56,14 +56,14 @@ func (r *Router) dial(ctx context.Context, via string, lasts context.Context, op
 	context.AfterFunc(life, func() { far.Close() })
 	go func() {
 		defer end()
-		carry(far, stream)
+		copyBothWays(far, stream)
 	}()
 	return near, nil
 }
 
 // openTunnel returns when the last node on the way has made the connection. The tunnel uses the
 // neighbour's connection of the same class, so heartbeats do not wait behind entries there either.
-func (r *Router) openTunnel(ctx context.Context, via string, open *shoalpb.TunnelFrame) (frames, error) {
+func (r *Router) openTunnel(ctx context.Context, via string, open *shoalpb.TunnelFrame) (tunnelStream, error) {
 	class := raftnet.Class(open.Class)
 	r.c.Pool.Redial(via, class)
 	conn, err := r.c.Pool.Conn(via, class)
@@ -97,18 +97,18 @@ func (s server) Tunnel(stream grpc.BidiStreamingServer[shoalpb.TunnelFrame, shoa
 	if err := stream.Send(&shoalpb.TunnelFrame{}); err != nil {
 		return err
 	}
-	carry(conn, stream)
+	copyBothWays(conn, stream)
 	return nil
 }
 
-// frames is either end of a tunnel.
-type frames interface {
+// tunnelStream is either end of a tunnel.
+type tunnelStream interface {
 	Send(*shoalpb.TunnelFrame) error
 	Recv() (*shoalpb.TunnelFrame, error)
 }
 
-// carry copies bytes between a connection and a tunnel until one of them ends. The caller must end both then.
-func carry(conn net.Conn, tunnel frames) {
+// copyBothWays copies bytes between a connection and a tunnel until one of them ends. The caller must end both then.
+func copyBothWays(conn net.Conn, tunnel tunnelStream) {
 	go func() {
 		defer conn.Close()
 		for {
@@ -121,7 +121,7 @@ func carry(conn net.Conn, tunnel frames) {
 			}
 		}
 	}()
-	buffer := make([]byte, frameBytes)
+	buffer := make([]byte, maxFrameBytes)
 	for {
 		n, err := conn.Read(buffer)
 		if n > 0 && tunnel.Send(&shoalpb.TunnelFrame{Data: buffer[:n]}) != nil || err != nil { // Send has encoded it

@@ -2,87 +2,88 @@ package relay
 
 import "time"
 
-// answer is what became of a direct probe during one round.
-type answer int
+// probeResult is the outcome of a direct probe during one round.
+type probeResult int
 
 const (
-	noAnswer     answer = iota // it has failed, or is still under way
-	lateAnswer                 // it took longer than quickPace
-	promptAnswer               // it took less
+	noAnswer     probeResult = iota // it has failed, or is still under way
+	lateAnswer                      // it took longer than fastProbeInterval
+	promptAnswer                    // it took less
 )
 
 // way decides how one other node is reached. It is pure: times are arguments, all on one clock.
 type way struct {
 	// via is the neighbour that relays, "" if connections are direct. While no way works, the last one stays.
 	via string
-	// cut: the link is relayed, and has failed for long enough to tell operators.
+	// cut is set if the link is relayed, and has failed for long enough to tell operators.
 	cut bool
-	// direct and lost describe the last round: the node has answered directly; it has answered
-	// on no way, and not for lostAfter.
+	// direct is set if the node answered directly in the last round. lost is set if it has not
+	// answered at all for lostAfter.
 	direct, lost bool
 	// found is the neighbour through which the node has answered in the last round, "" for none.
 	found string
-	// doubts counts the last rounds in which the node answered through others only.
-	doubts int
+	// misses counts the last rounds in which the node answered through others only.
+	misses int
 
-	heard    time.Duration // the last answer on any way
-	fresh    time.Duration // until when the link counts as having worked lately
-	shaky    time.Duration // the last round without a prompt direct answer
-	switched time.Duration // the last change between direct and relayed
-	hold     time.Duration // see leastHold; 0 if the link was never relayed
+	lastAnswer time.Duration // the last answer on any way
+	freshUntil time.Duration // until when the link counts as having worked lately
+	lastMiss   time.Duration // the last round without a prompt direct answer
+	switchedAt time.Duration // the last change between direct and relayed
+	holdDown   time.Duration // see minHoldDown; 0 if the link was never relayed
 }
 
-func newWay(now time.Duration) way { return way{heard: now} }
+func newWay(now time.Duration) way { return way{lastAnswer: now} }
 
 // update takes the result of a round. via is a neighbour through which the node has answered, "" if
 // there is none, or if none was asked because the link is direct and works.
-func (w *way) update(now time.Duration, a answer, via string) {
+func (w *way) update(now time.Duration, a probeResult, via string) {
 	w.direct, w.found = a != noAnswer, via
 	if w.direct {
-		w.fresh = now + freshTime
+		w.freshUntil = now + freshTime
 	}
 	if w.direct || via != "" {
-		w.heard = now
+		w.lastAnswer = now
 	}
 	if a != promptAnswer {
-		w.shaky = now
+		w.lastMiss = now
 	}
-	w.lost = now-w.heard >= lostAfter
+	w.lost = now-w.lastAnswer >= lostAfter
 	if w.via == "" {
-		w.doubt(now, via)
+		w.updateDirect(now, via)
 		return
 	}
 	switch {
-	case w.direct && (via == "" || now-w.shaky >= w.hold):
-		w.via, w.cut, w.switched = "", false, now
+	case w.direct && (via == "" || now-w.lastMiss >= w.holdDown):
+		w.via, w.cut, w.switchedAt = "", false, now
 	case via != "":
 		w.via = via
-		w.cut = w.cut || a != promptAnswer && now-w.switched >= nameAfter
+		w.cut = w.cut || a != promptAnswer && now-w.switchedAt >= reportCutAfter
 	}
 }
 
-// doubt is update for a direct way.
-func (w *way) doubt(now time.Duration, via string) {
+// updateDirect is the part of update for a node that is reached directly.
+func (w *way) updateDirect(now time.Duration, via string) {
 	if w.direct || via == "" {
-		w.doubts = 0
+		w.misses = 0
 		return
 	}
-	needed := slowDoubts
-	if now < w.fresh {
-		needed = quickDoubts
+	needed := slowMissLimit
+	if now < w.freshUntil {
+		needed = fastMissLimit
 	}
-	if w.doubts++; w.doubts < needed {
+	if w.misses++; w.misses < needed {
 		return
 	}
-	if now-w.switched >= mostHold {
-		w.hold = 0
+	if now-w.switchedAt >= maxHoldDown {
+		w.holdDown = 0
 	}
-	w.via, w.doubts, w.switched, w.hold = via, 0, now, min(max(2*w.hold, leastHold), mostHold)
+	w.via, w.misses, w.switchedAt, w.holdDown = via, 0, now, min(max(2*w.holdDown, minHoldDown), maxHoldDown)
 }
 
-// next returns the node that gets probes for this one, whose name is node; "" if no way has worked in the last
-// round. It does not wait until a way is chosen, so the nodes along a long way all choose at about the same time.
-func (w *way) next(node string) string {
+// nextHop returns where to send a probe for node, the destination of this way; "" if no way has
+// worked in the last round. It does not wait until a way is chosen, so the nodes along a long way
+// all choose at about the same time.
+func (w *way) nextHop(node string) string {
 	if w.direct && w.via == "" {
 		return node
 	}
@@ -91,29 +92,29 @@ func (w *way) next(node string) string {
 
 // isSettled reports whether nothing is about to change: the link works, or the node has been away for a while.
 func (w *way) isSettled(now time.Duration) bool {
-	return w.via == "" && w.direct || w.lost && now >= w.fresh
+	return w.via == "" && w.direct || w.lost && now >= w.freshUntil
 }
 
-// complaint is a node's word that it cannot reach this one.
+// complaint records that a node reports that it cannot reach this one.
 type complaint struct {
-	// first and last are when its answers have said so, without one in between that has not; 0 if the
-	// latest has not.
+	// first and last are the times of the first and the last answer in an unbroken series that report
+	// it; 0 if the latest answer did not.
 	first, last time.Duration
 }
 
-// hear takes an answer of the node.
-func (c *complaint) hear(now time.Duration, unreachable bool) {
+// record adds an answer of the node.
+func (c *complaint) record(now time.Duration, unreachable bool) {
 	switch {
 	case !unreachable:
 		*c = complaint{}
-	case c.first == 0 || now-c.last > unheardAfter:
+	case c.first == 0 || now-c.last > complaintDelay:
 		*c = complaint{now, now}
 	default:
 		c.last = now
 	}
 }
 
-// holds reports whether the node has said so for unheardAfter, and still does.
-func (c *complaint) holds(now time.Duration) bool {
-	return c.last-c.first >= unheardAfter && now-c.last <= unheardAfter
+// isConfirmed reports whether the node has said so for complaintDelay, and still does.
+func (c *complaint) isConfirmed(now time.Duration) bool {
+	return c.last-c.first >= complaintDelay && now-c.last <= complaintDelay
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// rounds drives a way, a quickPace for each round.
+// rounds drives a way, a fastProbeInterval for each round.
 type rounds struct {
 	way
 	now time.Duration
@@ -13,9 +13,9 @@ type rounds struct {
 
 func newRounds() *rounds { return &rounds{newWay(time.Hour), time.Hour} }
 
-func (r *rounds) run(n int, a answer, via string) {
+func (r *rounds) run(n int, a probeResult, via string) {
 	for range n {
-		r.now += quickPace
+		r.now += fastProbeInterval
 		r.update(r.now, a, via)
 	}
 }
@@ -32,7 +32,7 @@ func (r *rounds) untilDirect() time.Duration {
 func TestWay(t *testing.T) {
 	type step struct {
 		n   int
-		a   answer
+		a   probeResult
 		via string
 	}
 	works, cut, away := step{1, promptAnswer, ""}, step{10, noAnswer, "b"}, step{30, noAnswer, ""}
@@ -46,8 +46,8 @@ func TestWay(t *testing.T) {
 		{"and named a second later", []step{works, cut}, "b", true, false},
 		{"a node that wakes up answers others first", []step{works, {5, noAnswer, ""}, {1, noAnswer, "b"}, {1, lateAnswer, ""}, {1, noAnswer, "b"}}, "", false, false},
 		{"a node that is down", []step{works, away}, "", false, true},
-		{"others find a restarted node sooner", []step{works, away, {slowDoubts - 1, noAnswer, "b"}, works}, "", false, false},
-		{"a node that starts behind a cut link", []step{{slowDoubts, noAnswer, "b"}}, "b", false, false},
+		{"others find a restarted node sooner", []step{works, away, {slowMissLimit - 1, noAnswer, "b"}, works}, "", false, false},
+		{"a node that starts behind a cut link", []step{{slowMissLimit, noAnswer, "b"}}, "b", false, false},
 		{"the relay dies", []step{works, cut, {1, noAnswer, "c"}}, "c", true, false},
 		{"a node behind a cut link pauses", []step{works, cut, away}, "b", true, true},
 		{"a link that is back must prove itself", []step{works, cut, {10, promptAnswer, "b"}}, "b", true, false},
@@ -70,10 +70,10 @@ func TestLinkThatComesAndGoes(t *testing.T) {
 	r.run(1, promptAnswer, "")
 	for _, seconds := range []time.Duration{5, 10, 20, 40, 80, 160, 160, 0, 5} {
 		if seconds == 0 {
-			r.run(int(mostHold/quickPace)+1, promptAnswer, "")
+			r.run(int(maxHoldDown/fastProbeInterval)+1, promptAnswer, "")
 			continue
 		}
-		r.run(quickDoubts, noAnswer, "b")
+		r.run(fastMissLimit, noAnswer, "b")
 		if got := r.untilDirect().Round(time.Second); got != seconds*time.Second {
 			t.Errorf("direct again after %v, want %d s", got, seconds)
 		}
@@ -86,7 +86,7 @@ func TestComplaint(t *testing.T) {
 	hear := func(after time.Duration, unreachable, want bool) {
 		t.Helper()
 		now += after
-		if c.hear(now, unreachable); c.holds(now) != want {
+		if c.record(now, unreachable); c.isConfirmed(now) != want {
 			t.Errorf("holds: %v, want %v", !want, want)
 		}
 	}
@@ -94,7 +94,7 @@ func TestComplaint(t *testing.T) {
 	hear(time.Minute, true, false) // this node was paused in between
 	hear(2*time.Second, true, false)
 	hear(2*time.Second, true, true)
-	if c.holds(now + time.Minute) {
+	if c.isConfirmed(now + time.Minute) {
 		t.Error("the word of a node that has not answered since still holds")
 	}
 	hear(time.Second, false, false)
