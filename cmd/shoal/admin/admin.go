@@ -72,7 +72,7 @@ type Node struct {
 	// MoveClients begins to move clients from nodes with many of them to others, at most rate per
 	// second (0: as configured), or stops that. It describes what happens next.
 	MoveClients func(ctx context.Context, rate int, stop bool) (text string, err error)
-	// Configuration returns that of a node; "" is this node.
+	// Configuration returns the configuration of a node; "" is this node.
 	Configuration func(ctx context.Context, node string) (Configuration, error)
 	// Session returns nil if the client has none.
 	Session func(ctx context.Context, client string) (*cluster.SessionDetails, error)
@@ -84,8 +84,8 @@ type Node struct {
 	Retained      func(context.Context, Query) (cluster.Page[cluster.Register], error)
 	// Message returns nil if no message is retained for the topic.
 	Message func(ctx context.Context, topic string) (*RetainedMessage, error)
-	// Kick ends the connections of such a page of sessions. DeleteSessions and ClearRetained
-	// delete what is on the page.
+	// Kick ends the connections of the sessions on the page that a Query selects. DeleteSessions and
+	// ClearRetained delete what is on the page.
 	Kick, DeleteSessions, ClearRetained func(context.Context, Query) (Deleted, error)
 	// Trace passes on what happens to the clients and messages that a filter selects, until ctx ends
 	// or the time is over.
@@ -96,7 +96,7 @@ type Node struct {
 	// Drops counts lost messages by node and reason. A shard's counters are there even if they
 	// are 0.
 	Drops func(context.Context) ([]Drop, error)
-	// Latencies returns those of all nodes that answer.
+	// Latencies returns the latencies of all nodes that answer.
 	Latencies func(context.Context) ([]Latency, error)
 	// SetLogLevel changes the log level of a node, or of all that answer for "". It returns the
 	// names of the changed nodes.
@@ -132,7 +132,7 @@ type Server struct {
 	http     http.Server
 	guard    *guard
 	closing  context.Context // ends when Close is called
-	losses   history
+	losses   lossHistory
 
 	mu    sync.Mutex
 	node  *Node  // nil until Opened
@@ -153,26 +153,26 @@ func New(c Config) *Server {
 	metrics := promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{}).ServeHTTP
 	if c.ProtectMetrics {
 		serve := metrics
-		metrics = g.allowed(View, func(w http.ResponseWriter, r *http.Request, _ Token) { serve(w, r) })
+		metrics = g.requireRole(View, func(w http.ResponseWriter, r *http.Request, _ Token) { serve(w, r) })
 	}
 	mux.HandleFunc("GET /metrics", metrics)
 	s.handleAPI(mux)
 	mux.Handle("GET "+console.Path, console.Handler())
 	mux.Handle("GET /{$}", http.RedirectHandler(console.Path, http.StatusFound))
 	// Web pages in an operator's browser can reach loopback too, so block their requests.
-	own := http.NewCrossOriginProtection()
-	own.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	crossOrigin := http.NewCrossOriginProtection()
+	crossOrigin.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		g.refuse(w, r, "web pages of other origins may change nothing here", http.StatusForbidden)
 	}))
 	s.http = http.Server{
-		Handler:           own.Handler(mux),
+		Handler:           crossOrigin.Handler(mux),
 		ReadHeaderTimeout: readTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          log.New(errorLog{c.Log}, "", 0),
 		ConnContext:       withConn,
-		ConnState:         g.crowd.changed,
+		ConnState:         g.conns.onStateChange,
 	}
 	s.http.RegisterOnShutdown(end)
 	return s
@@ -181,8 +181,8 @@ func New(c Config) *Server {
 const (
 	// Requests are small: a header, and for some a short body, or a message.
 	readTimeout = 5 * time.Second
-	// A topic has up to 65,535 bytes, and each may take three in a URL. Lists go on after such a
-	// topic, too: their cursors contain it.
+	// A topic has up to 65,535 bytes, and each may take three in a URL. The cursor of a list may
+	// contain such a topic, too.
 	maxHeaderBytes = 3*65535 + 16<<10
 	// maxBodyBytes is enough for a message of 1 MiB, the largest that clients may send by
 	// default, in base64.

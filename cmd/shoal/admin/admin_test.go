@@ -97,7 +97,7 @@ func TestTheAPIIsForLoopback(t *testing.T) {
 		}
 	}
 	for _, addr := range []string{"10.0.0.1:5", "0.0.0.0:5", "[::]:5", "example.org", ""} {
-		if loopback(addr) {
+		if isLoopback(addr) {
 			t.Errorf("%q counts as loopback", addr)
 		}
 	}
@@ -204,13 +204,13 @@ func TestToken(t *testing.T) {
 
 // TestRefusalsDoNotFillTheLog: one line a second, which says how many had none.
 func TestRefusalsDoNotFillTheLog(t *testing.T) {
-	var r refusals
+	var r refusalThrottle
 	now := time.Unix(1000, 0)
 	for i, want := range []struct {
 		others int
 		ok     bool
 	}{{0, true}, {0, false}, {0, false}, {2, true}, {0, true}} {
-		if others, ok := r.mayLog(now.Add(time.Duration(max(0, i-2)) * refusalsEvery)); others != want.others || ok != want.ok {
+		if others, ok := r.mayLog(now.Add(time.Duration(max(0, i-2)) * refusalLogInterval)); others != want.others || ok != want.ok {
 			t.Errorf("refusal %d: %d, %v; want %v", i, others, ok, want)
 		}
 	}

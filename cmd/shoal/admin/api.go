@@ -19,43 +19,45 @@ import (
 // endpoint is one operation of the API. openapi.json describes the same one for users.
 type endpoint struct {
 	method, path string
-	// role is needed to use it.
+	// role is the lowest role that may use the endpoint.
 	role Role
 	// params are the parameters that the URL may have.
 	params []string
 	// body and answer are the types of the JSON; body is nil if the request has none.
 	body, answer reflect.Type
-	// lines: the answer has any number of lines, each with such JSON.
-	lines bool
-	serve func(*request) (any, error)
+	// isStream means that the answer has any number of lines, each a JSON value of type answer.
+	isStream bool
+	serve    func(*request) (any, error)
 	// download is set instead of answer and serve if the answer is a file.
 	download func(*request, io.Writer) error
-	file     string // its name
-	// slow: the body may be large and take partTimeout.
-	slow bool
+	fileName string // of the download
+	// hasLargeBody means that the body may be large and take partTimeout.
+	hasLargeBody bool
 }
 
 // request is a request while it is being answered.
 type request struct {
 	*http.Request
-	by    Token
+	token Token
 	node  *Node
 	query Query
 	guard *guard
-	// losses are those of the last hour.
-	losses *history
+	// losses counts the messages that were lost in the last hour.
+	losses *lossHistory
 }
 
-// record logs a request that was to change something, and its result.
-func (r *request) record(err error, args ...any) { r.guard.record(r.Request, r.by, err, args...) }
+// logChange logs a request that was to change something, and its result.
+func (r *request) logChange(err error, args ...any) {
+	r.guard.logChange(r.Request, r.token, err, args...)
+}
 
 // endpoints is the whole API.
 var endpoints = []endpoint{
-	get("/api/v1/openapi.json", document),
+	get("/api/v1/openapi.json", openAPIDocument),
 	get("/api/v1/status", func(r *request) (cluster.Status, error) { return r.node.Status(), nil }),
-	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.node.Digest(), nil }).needing(Operate),
+	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.node.Digest(), nil }).withRole(Operate),
 	get("/api/v1/cluster", func(r *request) (cluster.Overview, error) { return r.node.Overview(r.Context()), nil }),
-	post("/api/v1/cluster/{operation}", operate).needing(Operate),
+	post("/api/v1/cluster/{operation}", operate).withRole(Operate),
 	get("/api/v1/nodes", nodes),
 	get("/api/v1/shards", shards),
 	get("/api/v1/listeners", listeners),
@@ -63,34 +65,34 @@ var endpoints = []endpoint{
 	get("/api/v1/load", load),
 	get("/api/v1/config", configuration, "node"),
 	get("/api/v1/clients", clients, paged("client", "prefix", "user", "node", "backlog_gt")...),
-	deletion("/api/v1/clients", func(n *Node) deleter { return n.Kick }, paged("client", "prefix")...).needing(Operate),
+	deleteEndpoint("/api/v1/clients", func(n *Node) deleter { return n.Kick }, paged("client", "prefix")...).withRole(Operate),
 	get("/api/v1/sessions", sessions, paged("client", "prefix", "user", "node", "backlog_gt", "connected")...),
-	deletion("/api/v1/sessions", func(n *Node) deleter { return n.DeleteSessions }, paged("client", "prefix")...),
+	deleteEndpoint("/api/v1/sessions", func(n *Node) deleter { return n.DeleteSessions }, paged("client", "prefix")...),
 	get("/api/v1/session", session, "client"),
 	get("/api/v1/explain", explanation, "client", "topic", "at"),
 	get("/api/v1/ended", ended, "client"),
 	get("/api/v1/subscriptions", subscriptions, paged("client", "prefix", "filter_prefix")...),
 	get("/api/v1/drops", drops),
 	get("/api/v1/latencies", latencies),
-	post("/api/v1/log-level", setLogLevel).needing(Operate),
-	stream("/api/v1/trace", trace, "client", "topic", "address", "for").needing(Operate),
+	post("/api/v1/log-level", setLogLevel).withRole(Operate),
+	stream("/api/v1/trace", trace, "client", "topic", "address", "for").withRole(Operate),
 	get("/api/v1/bans", bans, paged("address", "client", "user")...),
-	post("/api/v1/bans", ban).needing(Operate),
-	deletion("/api/v1/bans", func(n *Node) deleter { return n.LiftBans }, "address", "client", "user").needing(Operate),
-	post("/api/v1/publish", publish).needing(Operate),
+	post("/api/v1/bans", addBan).withRole(Operate),
+	deleteEndpoint("/api/v1/bans", func(n *Node) deleter { return n.LiftBans }, "address", "client", "user").withRole(Operate),
+	post("/api/v1/publish", publish).withRole(Operate),
 	download("/api/v1/profile/cpu", "cpu.pprof", cpuProfile, "for"),
-	download("/api/v1/profile/heap", "heap.pprof", stateProfile("heap")),
-	download("/api/v1/profile/goroutines", "goroutines.pprof", stateProfile("goroutine")),
+	download("/api/v1/profile/heap", "heap.pprof", runtimeProfile("heap")),
+	download("/api/v1/profile/goroutines", "goroutines.pprof", runtimeProfile("goroutine")),
 	download("/api/v1/backup", "shoal.backup", takeBackup),
-	get("/api/v1/restore", slots).needing(Admin),
-	large("/api/v1/restore", restore),
+	get("/api/v1/restore", slots).withRole(Admin),
+	postLarge("/api/v1/restore", restore),
 	get("/api/v1/retained", retained, paged("filter", "older_than")...),
-	get("/api/v1/retained/message", retainedMessage, "topic").needing(Operate),
-	deletion("/api/v1/retained", func(n *Node) deleter { return n.ClearRetained }, paged("filter")...).needing(Operate),
+	get("/api/v1/retained/message", retainedMessage, "topic").withRole(Operate),
+	deleteEndpoint("/api/v1/retained", func(n *Node) deleter { return n.ClearRetained }, paged("filter")...).withRole(Operate),
 }
 
-// needing returns the endpoint with another role.
-func (e endpoint) needing(r Role) endpoint {
+// withRole returns the endpoint with another role.
+func (e endpoint) withRole(r Role) endpoint {
 	e.role = r
 	return e
 }
@@ -108,17 +110,17 @@ func get[T any](path string, answer func(*request) (T, error), params ...string)
 
 // post makes an endpoint for requests with a body of type B, and the role Admin.
 func post[B, T any](path string, answer func(*request, B) (T, error)) endpoint {
-	return posted(path, maxBodyBytes, answer)
+	return postWithLimit(path, maxBodyBytes, answer)
 }
 
-// large makes an endpoint like post, for bodies of up to maxPartBytes.
-func large[B, T any](path string, answer func(*request, B) (T, error)) endpoint {
-	e := posted(path, maxPartBytes, answer)
-	e.slow = true
+// postLarge makes an endpoint like post, for bodies of up to maxPartBytes.
+func postLarge[B, T any](path string, answer func(*request, B) (T, error)) endpoint {
+	e := postWithLimit(path, maxPartBytes, answer)
+	e.hasLargeBody = true
 	return e
 }
 
-func posted[B, T any](path string, maxBytes int64, answer func(*request, B) (T, error)) endpoint {
+func postWithLimit[B, T any](path string, maxBytes int64, answer func(*request, B) (T, error)) endpoint {
 	return endpoint{method: http.MethodPost, path: path, role: Admin, body: reflect.TypeFor[B](), answer: reflect.TypeFor[T](), serve: func(r *request) (any, error) {
 		var body B
 		d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxBytes))
@@ -128,7 +130,7 @@ func posted[B, T any](path string, maxBytes int64, answer func(*request, B) (T, 
 			return nil, &Refusal{http.StatusRequestEntityTooLarge, fmt.Sprintf("body: more than %d bytes", maxBytes)}
 		case err != nil:
 			return nil, &Refusal{http.StatusBadRequest, "body: " + err.Error()}
-		case d.More(): // nobody would notice that only the first one counts
+		case d.More(): // further objects would be ignored silently
 			return nil, &Refusal{http.StatusBadRequest, "body: want one JSON object, and nothing behind it"}
 		}
 		return answer(r, body)
@@ -148,9 +150,9 @@ type Deleted struct {
 // deleter deletes the entries of the page that a Query selects.
 type deleter = func(context.Context, Query) (Deleted, error)
 
-// deletion makes an endpoint, with the role Admin, that deletes what GET lists with the same
-// parameters. At least one parameter must be given, apart from those of pages.
-func deletion(path string, how func(*Node) deleter, params ...string) endpoint {
+// deleteEndpoint makes an endpoint, with the role Admin, that deletes what GET lists with the same
+// parameters. At least one parameter must be given, apart from cursor and limit.
+func deleteEndpoint(path string, how func(*Node) deleter, params ...string) endpoint {
 	selects := slices.DeleteFunc(slices.Clone(params), func(name string) bool { return name == "cursor" || name == "limit" })
 	return endpoint{method: http.MethodDelete, path: path, role: Admin, params: params, answer: reflect.TypeFor[Deleted](), serve: func(r *request) (any, error) {
 		q := r.query
@@ -162,7 +164,7 @@ func deletion(path string, how func(*Node) deleter, params ...string) endpoint {
 		for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
 			args = append(args, name, r.URL.Query().Get(name))
 		}
-		r.record(err, args...)
+		r.logChange(err, args...)
 		return d, err
 	}}
 }
@@ -181,48 +183,48 @@ func (r *Refusal) Error() string { return r.Reason }
 // answerTimeout is shorter than writeTimeout, so that the client gets the error.
 const answerTimeout = 18 * time.Second
 
-// answer serves an endpoint.
-func (s *Server) answer(e *endpoint) func(http.ResponseWriter, *http.Request, Token) {
+// handler returns the HTTP handler of an endpoint.
+func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, Token) {
 	return func(w http.ResponseWriter, r *http.Request, by Token) {
 		n, phase := s.current()
 		if n == nil {
-			problem(w, phase, http.StatusServiceUnavailable)
+			writeProblem(w, phase, http.StatusServiceUnavailable)
 			return
 		}
-		q, err := e.query(r.URL.RawQuery)
+		q, err := e.parseQuery(r.URL.RawQuery)
 		if err != nil {
-			problem(w, err.Error(), http.StatusBadRequest)
+			writeProblem(w, err.Error(), http.StatusBadRequest)
 			return
 		}
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
-		defer context.AfterFunc(s.closing, cancel)() // the node has closed before, and cannot answer any more
+		defer context.AfterFunc(s.closing, cancel)() // the node closes before the server, and then cannot answer
 		r = r.WithContext(ctx)
-		asked := &request{r, by, n, q, s.guard, &s.losses}
+		req := &request{r, by, n, q, s.guard, &s.losses}
 		if e.download != nil {
-			sendFile(w, asked, e.file, e.download)
+			sendFile(w, req, e.fileName, e.download)
 			return
 		}
 		timeout := answerTimeout
-		if e.slow {
+		if e.hasLargeBody {
 			timeout = partTimeout
 			control, end := http.NewResponseController(w), time.Now().Add(partTimeout)
 			_ = errors.Join(control.SetReadDeadline(end), control.SetWriteDeadline(end.Add(writeTimeout)))
 		}
 		limited, end := context.WithTimeout(ctx, timeout)
 		defer end()
-		asked.Request = r.WithContext(limited)
-		answer, err := e.serve(asked)
+		req.Request = r.WithContext(limited)
+		answer, err := e.serve(req)
 		var refusal *Refusal
 		switch {
-		case err == nil && e.lines:
-			send(s.closing, s.guard, e.role, w, r, answer.(lines))
+		case err == nil && e.isStream:
+			sendStream(s.closing, s.guard, e.role, w, r, answer.(eventStream))
 		case err == nil:
 			writeJSON(w, answer)
 		case errors.As(err, &refusal):
-			problem(w, refusal.Reason, refusal.Status)
+			writeProblem(w, refusal.Reason, refusal.Status)
 		default:
-			problem(w, err.Error(), http.StatusServiceUnavailable)
+			writeProblem(w, err.Error(), http.StatusServiceUnavailable)
 		}
 	}
 }
@@ -231,24 +233,24 @@ func (s *Server) answer(e *endpoint) func(http.ResponseWriter, *http.Request, To
 func (s *Server) handleAPI(mux *http.ServeMux) {
 	methods := map[string][]string{}
 	for _, e := range endpoints {
-		mux.HandleFunc(e.method+" "+e.path, s.guard.allowed(e.role, s.answer(&e)))
+		mux.HandleFunc(e.method+" "+e.path, s.guard.requireRole(e.role, s.handler(&e)))
 		methods[e.path] = append(methods[e.path], e.method)
 	}
 	for path, known := range methods {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Allow", strings.Join(known, ", "))
-			problem(w, fmt.Sprintf("%s is not possible here: want %s", r.Method, strings.Join(known, " or ")), http.StatusMethodNotAllowed)
+			writeProblem(w, fmt.Sprintf("%s is not possible here: want %s", r.Method, strings.Join(known, " or ")), http.StatusMethodNotAllowed)
 		})
 	}
 	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {
-		problem(w, "the API has no "+r.URL.Path+": /api/v1/openapi.json describes what it has", http.StatusNotFound)
+		writeProblem(w, "the API has no "+r.URL.Path+": /api/v1/openapi.json describes what it has", http.StatusNotFound)
 	})
 }
 
 func writeJSON(w http.ResponseWriter, v any) {
 	body, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
-		problem(w, err.Error(), http.StatusInternalServerError)
+		writeProblem(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -37,7 +37,7 @@ type Restored struct {
 	Refused string `json:"refused,omitempty"`
 	// Outbox is the number of messages and subscriptions that the shard has not passed on yet.
 	Outbox uint64 `json:"outbox"`
-	// Left: the same request has to be repeated. Loaded: the shard has all of the backup.
+	// Left means that the same request must be repeated. Loaded means that the shard has all of the backup.
 	Left   bool `json:"left"`
 	Loaded bool `json:"loaded"`
 }
@@ -57,13 +57,13 @@ const (
 	// base64.
 	maxPartBytes = 400 << 20
 
-	// partTimeout is how long such a part may take on its way here.
+	// partTimeout is how long the upload of such a part may take.
 	partTimeout = 5 * time.Minute
 )
 
 // restore loads a part of a backup. The audit log has the first and the last part of each shard.
 func restore(r *request, p Restore) (done Restored, err error) {
-	list, err := slotsOf(r)
+	list, err := readSlots(r)
 	if err != nil {
 		return done, err
 	}
@@ -78,14 +78,14 @@ func restore(r *request, p Restore) (done Restored, err error) {
 	if err == nil {
 		done = Restored{Refused: reply.Refused, Outbox: reply.Outbox, Left: reply.Left, Loaded: reply.Loaded}
 	}
-	if step := stepOf(load); len(p.Part) > 0 && (step != "" || err != nil) {
-		r.record(err, "shard", p.Shard, "restore", step, "refused", done.Refused)
+	if step := restoreStep(load); len(p.Part) > 0 && (step != "" || err != nil) {
+		r.logChange(err, "shard", p.Shard, "restore", step, "refused", done.Refused)
 	}
 	return done, err
 }
 
-// stepOf names the first and the last part of a shard. It returns "" for those in between.
-func stepOf(l *shoalpb.Load) string {
+// restoreStep names the first and the last part of a shard. It returns "" for those in between.
+func restoreStep(l *shoalpb.Load) string {
 	switch {
 	case l.End && l.Done:
 		return "end"
@@ -99,7 +99,7 @@ func stepOf(l *shoalpb.Load) string {
 
 // slots answers with what the command has to know before it loads a backup.
 func slots(r *request) (Slots, error) {
-	s, err := slotsOf(r)
+	s, err := readSlots(r)
 	if clock, ok := r.node.Backups.(interface {
 		Now(context.Context) time.Time
 	}); ok && err == nil {
@@ -108,7 +108,7 @@ func slots(r *request) (Slots, error) {
 	return s, err
 }
 
-func slotsOf(r *request) (Slots, error) {
+func readSlots(r *request) (Slots, error) {
 	list, retained := r.node.Backups.Slots(r.Context())
 	if list == nil {
 		return Slots{}, errors.New("this node does not know its cluster yet")
@@ -120,7 +120,7 @@ func slotsOf(r *request) (Slots, error) {
 func takeBackup(r *request, w io.Writer) error {
 	counted := &countingWriter{w: w}
 	_, err := r.node.Backups.Take(r.Context(), counted)
-	r.record(err, "bytes", counted.bytes)
+	r.logChange(err, "bytes", counted.bytes)
 	return err
 }
 
@@ -137,11 +137,12 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 
 // download makes an endpoint, with the role Admin, whose answer is a file of any length.
 func download(path, file string, write func(*request, io.Writer) error, params ...string) endpoint {
-	return endpoint{method: http.MethodGet, path: path, role: Admin, params: params, download: write, file: file}
+	return endpoint{method: http.MethodGet, path: path, role: Admin, params: params, download: write, fileName: file}
 }
 
 // sendFile answers with a file. If write fails after the file has begun, the connection breaks, so
-// that nobody takes the file for complete. It ends with the context of r, also if the receiver is slow.
+// that the client does not mistake the file for complete. sendFile ends with the context of r, also
+// if the receiver is slow.
 func sendFile(w http.ResponseWriter, r *request, name string, write func(*request, io.Writer) error) {
 	f := &fileWriter{name: name, ctx: r.Context(), w: w, control: http.NewResponseController(w)}
 	_ = f.control.SetWriteDeadline(time.Time{}) // the file may take a while to begin
@@ -153,15 +154,15 @@ func sendFile(w http.ResponseWriter, r *request, name string, write func(*reques
 		panic(http.ErrAbortHandler)
 	default:
 		_ = f.control.SetWriteDeadline(time.Now().Add(writeTimeout))
-		problem(w, err.Error(), http.StatusServiceUnavailable)
+		writeProblem(w, err.Error(), http.StatusServiceUnavailable)
 	}
 }
 
-// filePart is how much of a file a slow connection takes within writeTimeout. A block of a backup may have
-// a message of 256 MiB.
-const filePart = 256 << 10
+// fileChunkBytes is how much of a file a slow client must read within writeTimeout. A block of a backup
+// may have a message of 256 MiB.
+const fileChunkBytes = 256 << 10
 
-// fileWriter allows writeTimeout for each filePart.
+// fileWriter allows writeTimeout for each fileChunkBytes.
 type fileWriter struct {
 	ctx     context.Context
 	w       http.ResponseWriter
@@ -176,9 +177,9 @@ func (f *fileWriter) Write(b []byte) (n int, err error) {
 		f.w.Header().Set("Content-Type", "application/octet-stream")
 		f.w.Header().Set("Content-Disposition", `attachment; filename="`+f.name+`"`)
 	}
-	for part := range slices.Chunk(b, filePart) {
+	for part := range slices.Chunk(b, fileChunkBytes) {
 		_ = f.control.SetWriteDeadline(time.Now().Add(writeTimeout))
-		if err := f.ctx.Err(); err != nil { // its deadline may have come before this one
+		if err := f.ctx.Err(); err != nil { // the line above may have replaced the deadline that cancellation set
 			return n, err
 		}
 		wrote, err := f.w.Write(part)

@@ -56,27 +56,27 @@ type NewBan struct {
 }
 
 const (
-	// maxReason is a sentence.
-	maxReason = 256
+	// maxReasonBytes is enough for a sentence.
+	maxReasonBytes = 256
 	// MaxBanTime is a hundred years.
 	MaxBanTime = 100 * 365 * 24 * time.Hour
-	// The largest ranges that can be banned. So nobody bans everybody by mistake.
-	minBits4, minBits6 = 8, 16
+	// The shortest prefixes that can be banned, so that nobody bans all clients by mistake.
+	minPrefixBitsIPv4, minPrefixBitsIPv6 = 8, 16
 )
 
-func ban(r *request, n NewBan) (Ban, error) {
-	b, err := n.ban()
+func addBan(r *request, n NewBan) (Ban, error) {
+	b, err := n.toBan()
 	if err != nil {
 		return b, &Refusal{http.StatusBadRequest, err.Error()}
 	}
-	b.By = r.by.Name
+	b.By = r.token.Name
 	err = r.node.Ban(r.Context(), b)
-	r.record(err, "client", b.Client, "user", b.User, "address", b.Address, "seconds", b.EndsSeconds, "reason", b.Reason)
+	r.logChange(err, "client", b.Client, "user", b.User, "address", b.Address, "seconds", b.EndsSeconds, "reason", b.Reason)
 	return b, err
 }
 
-// ban returns the ban, or an error that says what is wrong with the request.
-func (n *NewBan) ban() (Ban, error) {
+// toBan returns the ban, or an error that says what is wrong with the request.
+func (n *NewBan) toBan() (Ban, error) {
 	b := Ban{Limit: ByOperator, Client: n.Client, User: n.User, Reason: n.Reason, EndsSeconds: n.Seconds}
 	given := 0
 	for _, s := range []string{n.Client, n.User, n.Address} {
@@ -91,8 +91,8 @@ func (n *NewBan) ban() (Ban, error) {
 		return b, fmt.Errorf("client: has %d bytes; want at most %d", len(n.Client), access.MaxNameBytes)
 	case len(n.User) > access.MaxNameBytes:
 		return b, fmt.Errorf("user: has %d bytes; want at most %d", len(n.User), access.MaxNameBytes)
-	case len(n.Reason) > maxReason:
-		return b, fmt.Errorf("reason: has %d bytes; want at most %d", len(n.Reason), maxReason)
+	case len(n.Reason) > maxReasonBytes:
+		return b, fmt.Errorf("reason: has %d bytes; want at most %d", len(n.Reason), maxReasonBytes)
 	case n.Seconds > uint64(MaxBanTime.Seconds()):
 		return b, errors.New("seconds: want at most 100 years, or 0 for a ban without an end")
 	case n.Address == "":
@@ -102,9 +102,9 @@ func (n *NewBan) ban() (Ban, error) {
 	if err != nil {
 		return b, fmt.Errorf("address %q: %w", n.Address, err)
 	}
-	least := minBits4
+	least := minPrefixBitsIPv4
 	if p.Addr().Is6() {
-		least = minBits6
+		least = minPrefixBitsIPv6
 	}
 	if p.Bits() < least {
 		return b, fmt.Errorf("address %q: would ban too many clients at once: want a range of /%d or smaller; to refuse everybody, stop the nodes or their listeners", n.Address, least)

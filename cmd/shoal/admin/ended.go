@@ -6,10 +6,10 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 )
 
-// Ended is a connection that ended or was refused. If the same happened to a client several
-// times, there is one for all.
+// Ended is a connection that ended or was refused. Repeats of the same event for one client are
+// merged into one entry.
 type Ended struct {
-	// Time is when it happened, the last time.
+	// Time is when it last happened.
 	Time   time.Time `json:"time"`
 	Node   string    `json:"node"`
 	Client string    `json:"client,omitempty"`
@@ -18,7 +18,7 @@ type Ended struct {
 	Address string `json:"address,omitempty"`
 	// Times is how often it happened.
 	Times uint64 `json:"times"`
-	// Why says it in words.
+	// Why is the reason, in words.
 	Why string `json:"why"`
 }
 

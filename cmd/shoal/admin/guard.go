@@ -19,40 +19,40 @@ import (
 type guard struct {
 	log *slog.Logger
 	// audit gets all changes, whatever the level of log; nil for none.
-	audit    *slog.Logger
-	tokens   func() []Token // nil for none
-	refusals refusals
-	guesses  admission.FailureThrottle // of wrong tokens
-	denials  denials
-	crowd    crowd
+	audit       *slog.Logger
+	tokens      func() []Token // nil for none
+	refusals    refusalThrottle
+	wrongTokens admission.FailureThrottle // of wrong tokens
+	denials     denialThrottle
+	conns       connLimiter
 }
 
-// allowed passes on requests of those who have at least the role needs.
-func (g *guard) allowed(needs Role, next func(w http.ResponseWriter, r *http.Request, by Token)) http.HandlerFunc {
+// requireRole returns a handler that calls next if the request's token has at least the role needs.
+func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http.Request, by Token)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		by, why, status := g.identify(r)
 		if status == http.StatusUnauthorized {
 			w.Header().Set("WWW-Authenticate", "Bearer")
 		}
-		if status == http.StatusOK && needs > View && g.tokens == nil && ofOtherPage(r) {
+		if status == http.StatusOK && needs > View && g.tokens == nil && isCrossOrigin(r) {
 			why, status = "web pages of other origins may not ask for this", http.StatusForbidden
 		}
 		if status != http.StatusOK {
 			g.refuse(w, r, why, status)
 			return
 		}
-		g.crowd.know(r)
-		if err := by.may(needs); err != nil {
+		g.conns.markAuthenticated(r)
+		if err := by.checkRole(needs); err != nil {
 			if needs > View {
 				if others, ok := g.denials.mayLog(time.Now()); ok {
 					var more []any
 					if others > 0 {
 						more = []any{"others", others}
 					}
-					g.record(r, by, err, more...)
+					g.logChange(r, by, err, more...)
 				}
 			}
-			problem(w, err.Error(), http.StatusForbidden)
+			writeProblem(w, err.Error(), http.StatusForbidden)
 			return
 		}
 		next(w, r, by)
@@ -64,7 +64,7 @@ func (g *guard) allowed(needs Role, next func(w http.ResponseWriter, r *http.Req
 // reason.
 func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 	if g.tokens == nil {
-		if !overLoopback(r) {
+		if !isOverLoopback(r) {
 			return by, "the API answers only over loopback: http-token-file opens it to those who know a token", http.StatusForbidden
 		}
 		return Token{Name: "loopback", Role: Admin}, "", http.StatusOK
@@ -73,35 +73,35 @@ func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 	if !bearer {
 		return by, "no token: want one of http-token-file (Authorization: Bearer), also over loopback", http.StatusUnauthorized
 	}
-	by, err := find(g.tokens(), given)
+	by, err := findToken(g.tokens(), given)
 	if err != nil {
 		return by, err.Error(), http.StatusUnauthorized
 	}
 	return by, "", http.StatusOK
 }
 
-// ofOtherPage reports whether a web page of another origin has sent a request. Such a page cannot read
+// isCrossOrigin reports whether a web page of another origin has sent a request. Such a page cannot read
 // the answer, but some answers cost the cluster much.
-func ofOtherPage(r *http.Request) bool {
+func isCrossOrigin(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	return site == "cross-site" || site == "same-site"
 }
 
-// may returns an error if a role is not enough for a request.
-func (t *Token) may(needs Role) error {
+// checkRole returns an error if the token's role is lower than needs.
+func (t *Token) checkRole(needs Role) error {
 	if t.Role < needs {
 		return &Refusal{http.StatusForbidden, fmt.Sprintf("%s has the role %s, and this needs %s", t.Name, t.Role, needs)}
 	}
 	return nil
 }
 
-func overLoopback(r *http.Request) bool {
+func isOverLoopback(r *http.Request) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	return local != nil && loopback(local.String()) && loopback(r.RemoteAddr) && loopback(r.Host)
+	return local != nil && isLoopback(local.String()) && isLoopback(r.RemoteAddr) && isLoopback(r.Host)
 }
 
-// loopback reports whether addr, a host or host:port, is a loopback address.
-func loopback(addr string) bool {
+// isLoopback reports whether addr, a host or host:port, is a loopback address.
+func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		host = strings.Trim(addr, "[]")
@@ -114,24 +114,24 @@ func loopback(addr string) bool {
 func (g *guard) refuse(w http.ResponseWriter, r *http.Request, why string, status int) {
 	if others, ok := g.mayLogRefusal(r, why); ok { // deploy/fail2ban reads this line
 		what := r.Method + " " + r.URL.Path
-		g.log.Info("request refused", "request", what[:min(len(what), maxLogged)], "remote", r.RemoteAddr, "reason", why, "others", others)
+		g.log.Info("request refused", "request", what[:min(len(what), maxLoggedRequestBytes)], "remote", r.RemoteAddr, "reason", why, "others", others)
 	}
-	problem(w, why, status)
+	writeProblem(w, why, status)
 }
 
 func (g *guard) mayLogRefusal(r *http.Request, why string) (others int, ok bool) {
 	if why != errWrongToken.Error() {
 		return g.refusals.mayLog(time.Now())
 	}
-	skipped, ok := g.guesses.Allow(r.RemoteAddr, time.Now())
+	skipped, ok := g.wrongTokens.Allow(r.RemoteAddr, time.Now())
 	return int(skipped), ok
 }
 
-// record logs a request that was to change something: its sender, whose token it had, and the
+// logChange logs a request that was to change something: its sender, whose token it had, and the
 // result.
-func (g *guard) record(r *http.Request, by Token, err error, args ...any) {
+func (g *guard) logChange(r *http.Request, by Token, err error, args ...any) {
 	asked := r.Method + " " + r.URL.Path
-	args = append([]any{"request", asked[:min(len(asked), maxLogged)], "remote", r.RemoteAddr, "by", by.Name, "role", by.Role.String()}, args...)
+	args = append([]any{"request", asked[:min(len(asked), maxLoggedRequestBytes)], "remote", r.RemoteAddr, "by", by.Name, "role", by.Role.String()}, args...)
 	what := "operator's request carried out"
 	if err != nil {
 		what = "operator's request failed"
@@ -144,58 +144,58 @@ func (g *guard) record(r *http.Request, by Token, err error, args ...any) {
 }
 
 const (
-	maxLogged = 100
-	// refusalsEvery is the minimum time between two log lines about refused requests.
-	refusalsEvery = time.Second
-	// denialsAtOnce is how many requests without the role that they need are recorded in denialsEvery.
-	denialsAtOnce = 100
-	denialsEvery  = time.Minute
+	maxLoggedRequestBytes = 100
+	// refusalLogInterval is the minimum time between two log lines about refused requests.
+	refusalLogInterval = time.Second
+	// maxDenialLogs limits how many requests with too low a role are logged in each denialLogInterval.
+	maxDenialLogs     = 100
+	denialLogInterval = time.Minute
 )
 
-// refusals limits the log lines about refused requests, because a client may repeat them.
+// refusalThrottle limits the log lines about refused requests, because a client may repeat them.
 // Safe for concurrent use.
-type refusals struct {
-	mu     sync.Mutex
-	last   time.Time // of the last line
-	others int       // refused since then
+type refusalThrottle struct {
+	mu         sync.Mutex
+	last       time.Time // of the last line
+	suppressed int       // refused since then
 }
 
 // mayLog reports whether a refusal may be logged, and how many were not logged since the last
 // one.
-func (r *refusals) mayLog(now time.Time) (others int, ok bool) {
+func (r *refusalThrottle) mayLog(now time.Time) (others int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now.Sub(r.last) < refusalsEvery {
-		r.others++
+	if now.Sub(r.last) < refusalLogInterval {
+		r.suppressed++
 		return 0, false
 	}
-	others = r.others
-	r.last, r.others = now, 0
+	others = r.suppressed
+	r.last, r.suppressed = now, 0
 	return others, true
 }
 
-// denials limits the records of requests by known tokens that lack the role: who may only look could
-// fill the disk with them. Safe for concurrent use.
-type denials struct {
-	mu     sync.Mutex
-	begun  time.Time
-	logged int // since begun
-	others int // not logged
+// denialThrottle limits the log lines about valid tokens with too low a role. Otherwise a user with the
+// role View could fill the disk. Safe for concurrent use.
+type denialThrottle struct {
+	mu            sync.Mutex
+	intervalStart time.Time
+	logged        int // since intervalStart
+	suppressed    int // not logged
 }
 
-// mayLog is like that of refusals.
-func (d *denials) mayLog(now time.Time) (others int, ok bool) {
+// mayLog reports whether a denial may be logged, and how many were not logged since the last one.
+func (d *denialThrottle) mayLog(now time.Time) (others int, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now.Sub(d.begun) >= denialsEvery {
-		d.begun, d.logged = now, 0
+	if now.Sub(d.intervalStart) >= denialLogInterval {
+		d.intervalStart, d.logged = now, 0
 	}
-	if d.logged >= denialsAtOnce {
-		d.others++
+	if d.logged >= maxDenialLogs {
+		d.suppressed++
 		return 0, false
 	}
 	d.logged++
-	others, d.others = d.others, 0
+	others, d.suppressed = d.suppressed, 0
 	return others, true
 }
 

@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	// remembered is the time that Drop.LastHour is about.
-	remembered  = time.Hour
-	sampleEvery = time.Minute
+	// lossWindow is the period that Drop.LastHour covers.
+	lossWindow     = time.Hour
+	sampleInterval = time.Minute
 	// The first samples come soon after each other, because a shard may have no leader when the
 	// node starts, and its losses are known from its first answer on.
-	firstSamples = 10
-	firstEvery   = time.Second
+	firstSamples        = 10
+	firstSampleInterval = time.Second
 )
 
-// history remembers how many messages the cluster had lost, minute by minute, so that operators
+// lossHistory remembers how many messages the cluster had lost, minute by minute, so that operators
 // can ask what was lost in the last hour. mu guards samples.
-type history struct {
+type lossHistory struct {
 	mu sync.Mutex
-	// samples are in the order of their times. All but the first are younger than remembered.
+	// samples are in the order of their times. All but the first are younger than lossWindow.
 	samples []lossSample
 }
 
@@ -46,7 +46,7 @@ func isShard(where string) bool { return strings.HasPrefix(where, "shard-") }
 
 // add remembers the counters at a time. A counter that is missing, because a node or a leader
 // did not answer, keeps its last value.
-func (h *history) add(list []Drop, now time.Time) {
+func (h *lossHistory) add(list []Drop, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := lossSample{now, make(map[lossKey]uint64)}
@@ -59,39 +59,39 @@ func (h *history) add(list []Drop, now time.Time) {
 		s.counts[keyOf(&list[i])] = list[i].Messages
 	}
 	h.samples = append(h.samples, s)
-	for len(h.samples) > 1 && now.Sub(h.samples[1].at) >= remembered {
+	for len(h.samples) > 1 && now.Sub(h.samples[1].at) >= lossWindow {
 		h.samples = h.samples[1:]
 	}
 }
 
-// fill sets LastHour in a list that was counted just now.
-func (h *history) fill(list []Drop) {
+// setLastHour fills in Drop.LastHour for a list that was counted just now.
+func (h *lossHistory) setLastHour(list []Drop) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i := range list {
-		list[i].LastHour = h.lost(keyOf(&list[i]), list[i].Messages)
+		list[i].LastHour = h.increase(keyOf(&list[i]), list[i].Messages)
 	}
 }
 
-// lost adds up by how much a counter has grown since the first sample. A counter that got
+// increase adds up by how much a counter has grown since the first sample. A counter that got
 // smaller began again at 0, because the node restarted.
-func (h *history) lost(key lossKey, now uint64) (sum uint64) {
+func (h *lossHistory) increase(key lossKey, now uint64) (sum uint64) {
 	var last uint64
 	known := false
 	for _, s := range h.samples {
 		n, there := s.counts[key]
 		if known {
-			sum += growth(last, n)
+			sum += counterDelta(last, n)
 		}
 		last, known = n, known || there || !isShard(key.where) // a node counts from 0, a shard for ever
 	}
 	if known {
-		sum += growth(last, now)
+		sum += counterDelta(last, now)
 	}
 	return sum
 }
 
-func growth(from, to uint64) uint64 {
+func counterDelta(from, to uint64) uint64 {
 	if to < from {
 		return to
 	}
@@ -107,9 +107,9 @@ func (s *Server) RememberLosses(ctx context.Context) {
 				taken++
 			}
 		}
-		wait := sampleEvery
+		wait := sampleInterval
 		if taken < firstSamples {
-			wait = firstEvery
+			wait = firstSampleInterval
 		}
 		select {
 		case <-time.After(wait):

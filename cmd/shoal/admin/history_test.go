@@ -27,12 +27,12 @@ func TestLastHour(t *testing.T) {
 		"a shard had no leader":               {[]int{0, 1, 2}, [][]Drop{{drop("a", "shard-1", 5)}, {}, {drop("b", "shard-1", 6)}}, drop("b", "shard-1", 6), 1},
 		"a shard had no leader at first":      {[]int{0, 1}, [][]Drop{{}, {drop("b", "shard-1", 600)}}, drop("b", "shard-1", 601), 1},
 	} {
-		var h history
+		var h lossHistory
 		for i, minute := range c.minutes {
 			h.add(c.samples[i], time.Unix(0, 0).Add(time.Duration(minute)*time.Minute))
 		}
 		list := []Drop{c.now}
-		if h.fill(list); list[0].LastHour != c.want {
+		if h.setLastHour(list); list[0].LastHour != c.want {
 			t.Errorf("%s: %d, want %d", name, list[0].LastHour, c.want)
 		}
 	}

@@ -14,18 +14,19 @@ type Load struct {
 	MemoryLimit uint64 `json:"memory_limit,omitempty"`
 	// Refuses is the reason if it refuses all new clients at the moment.
 	Refuses string `json:"refuses,omitempty"`
-	// Clients are those whose connections hold most memory, the largest first.
+	// Clients lists the clients whose connections hold the most memory, the largest first.
 	Clients []Heavy `json:"clients"`
 	// Waits say for which subscribers its publishers have waited in the last minutes, the latest first.
 	Waits []Wait `json:"waits,omitempty"`
 }
 
-// Wait is a time in which publishers had to wait for a subscriber.
+// Wait is a period in which publishers had to wait for a subscriber.
 type Wait struct {
 	Subscriber string `json:"subscriber"`
-	// Blocked: its queue was full, and queue-overflow is block. Otherwise the cluster delivered too slowly.
+	// Blocked means that the subscriber's queue was full, and queue-overflow is block. Otherwise the
+	// cluster delivered too slowly.
 	Blocked bool `json:"blocked"`
-	// Seconds is how long the time was, AgoSeconds how long ago it ended.
+	// Seconds is how long the wait lasted, AgoSeconds how long ago it ended.
 	Seconds    float64 `json:"seconds"`
 	AgoSeconds float64 `json:"ago_seconds"`
 }

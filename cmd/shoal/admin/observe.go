@@ -13,8 +13,8 @@ import (
 // Latency says how long something took on a node since its process began. It is a histogram.
 type Latency struct {
 	Node string `json:"node"`
-	// Of is acknowledge for published messages, deliver for messages that waited for their
-	// subscriber, commit for raft entries, and disk for writes to the raft log.
+	// Of says what was measured: "acknowledge" for published messages, "deliver" for messages that
+	// waited for their subscriber, "commit" for raft entries, and "disk" for writes to the raft log.
 	Of string `json:"of"`
 	// Count is how often it was measured, Seconds the sum.
 	Count   uint64   `json:"count"`
@@ -22,7 +22,7 @@ type Latency struct {
 	Buckets []Bucket `json:"buckets"`
 }
 
-// Bucket counts what took at most UpTo seconds.
+// Bucket counts the measurements of at most UpTo seconds.
 type Bucket struct {
 	UpTo  float64 `json:"up_to"`
 	Count uint64  `json:"count"`
@@ -54,6 +54,6 @@ func setLogLevel(r *request, l LogLevel) (Changed, error) {
 		return Changed{}, &Refusal{http.StatusBadRequest, fmt.Sprintf("level %q: want %s", l.Level, strings.Join(logLevels, ", "))}
 	}
 	nodes, err := r.node.SetLogLevel(r.Context(), l.Node, level)
-	r.record(err, "log-level", l.Level, "member", l.Node)
+	r.logChange(err, "log-level", l.Level, "member", l.Node)
 	return Changed{nodes}, err
 }

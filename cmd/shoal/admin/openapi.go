@@ -11,4 +11,4 @@ import (
 //go:embed openapi.json
 var openapi []byte
 
-func document(*request) (json.RawMessage, error) { return openapi, nil }
+func openAPIDocument(*request) (json.RawMessage, error) { return openapi, nil }

@@ -82,8 +82,8 @@ func TestSurfaceIsDocumented(t *testing.T) {
 			t.Errorf("%s needs the role %s, and in openapi.json %v", name, e.role, security)
 		}
 		kind := jsonType
-		if e.lines {
-			kind = linesType
+		if e.isStream {
+			kind = jsonLinesType
 		}
 		if e.download != nil {
 			if c := o.Responses["200"].Content; len(c) != 1 || c["application/octet-stream"].Schema == nil {

@@ -68,13 +68,13 @@ func operate(r *request, o Operation) (Operated, error) {
 		return Operated{}, err
 	}
 	if command == "remove" || command == "shards" || command == "replicas" || o.Force { // shards cannot be taken away again
-		if err := r.by.may(Admin); err != nil {
-			r.record(err, "member", o.Node, "force", o.Force)
+		if err := r.token.checkRole(Admin); err != nil {
+			r.logChange(err, "member", o.Node, "force", o.Force)
 			return Operated{}, err
 		}
 	}
-	text, err := carryOut(r, command, o)
-	r.record(err, "member", o.Node, "force", o.Force, "clients", o.Clients, "shards", o.Shards, "replicas", o.Replicas)
+	text, err := runOperation(r, command, o)
+	r.logChange(err, "member", o.Node, "force", o.Force, "clients", o.Clients, "shards", o.Shards, "replicas", o.Replicas)
 	switch {
 	case errors.Is(err, cluster.ErrNoDirectory): // it may work later
 		return Operated{}, err
@@ -84,8 +84,8 @@ func operate(r *request, o Operation) (Operated, error) {
 	return Operated{text}, nil
 }
 
-// carryOut adds shards, or moves replicas, and clients if o says so.
-func carryOut(r *request, command string, o Operation) (text string, err error) {
+// runOperation passes a checked operation to the node. It also starts or stops a move of clients if o says so.
+func runOperation(r *request, command string, o Operation) (text string, err error) {
 	switch {
 	case command == "shards":
 		return r.node.AddShards(r.Context(), o.Shards, o.Force)

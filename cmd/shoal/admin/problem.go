@@ -13,7 +13,7 @@ type Problem struct {
 	Detail string `json:"detail"`
 }
 
-func problem(w http.ResponseWriter, detail string, status int) {
+func writeProblem(w http.ResponseWriter, detail string, status int) {
 	body, err := json.Marshal(Problem{http.StatusText(status), status, detail})
 	if err != nil { // cannot fail: strings and a number
 		panic(err)

@@ -16,7 +16,7 @@ const defaultProfileTime = 30 * time.Second
 func cpuProfile(r *request, w io.Writer) error {
 	var profile bytes.Buffer
 	err := pprof.StartCPUProfile(&profile)
-	if r.record(err); err != nil {
+	if r.logChange(err); err != nil {
 		return fmt.Errorf("start a profile: %w", err)
 	}
 	select {
@@ -28,11 +28,11 @@ func cpuProfile(r *request, w io.Writer) error {
 	return err
 }
 
-// stateProfile returns the function that sends one of the profiles that the runtime always has.
-func stateProfile(name string) func(*request, io.Writer) error {
+// runtimeProfile returns the function that sends one of the profiles that the runtime always has.
+func runtimeProfile(name string) func(*request, io.Writer) error {
 	return func(r *request, w io.Writer) error {
 		err := pprof.Lookup(name).WriteTo(w, 0)
-		r.record(err)
+		r.logChange(err)
 		return err
 	}
 }

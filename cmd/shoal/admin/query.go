@@ -28,7 +28,7 @@ type Query struct {
 	// Filter is a Topic Filter for retained messages or for a trace. FilterPrefix is the beginning of the
 	// Topic Filters of subscriptions.
 	Filter, FilterPrefix string
-	// MinAge is the least age of retained messages.
+	// MinAge is the minimum age of retained messages.
 	MinAge time.Duration
 	// Address is a banned address.
 	Address string
@@ -51,20 +51,20 @@ const (
 	MaxLimit = 1000
 )
 
-// parameters are all parameters of URLs. Each function sets a field of a Query, or says what it
-// wants. It is not called for an empty value.
+// parameters are all parameters of URLs. Each function sets a field of a Query, or returns an error
+// that names the valid values. It is not called for an empty value.
 var parameters = map[string]func(q *Query, v string) error{
 	"address": func(q *Query, v string) error {
 		p, err := ParseNetwork(v)
 		q.Address = NetworkText(p)
 		return err
 	},
-	"client":        text(func(q *Query) *string { return &q.Client }),
-	"prefix":        text(func(q *Query) *string { return &q.Prefix }),
-	"filter_prefix": text(func(q *Query) *string { return &q.FilterPrefix }),
-	"node":          text(func(q *Query) *string { return &q.Node }),
-	"user":          text(func(q *Query) *string { return &q.User }),
-	"cursor":        text(func(q *Query) *string { return &q.Cursor }),
+	"client":        stringParam(func(q *Query) *string { return &q.Client }),
+	"prefix":        stringParam(func(q *Query) *string { return &q.Prefix }),
+	"filter_prefix": stringParam(func(q *Query) *string { return &q.FilterPrefix }),
+	"node":          stringParam(func(q *Query) *string { return &q.Node }),
+	"user":          stringParam(func(q *Query) *string { return &q.User }),
+	"cursor":        stringParam(func(q *Query) *string { return &q.Cursor }),
 	"connected": func(q *Query, v string) error {
 		q.Connected, q.Away = v == "true", v == "false"
 		if !q.Connected && !q.Away {
@@ -114,15 +114,15 @@ var parameters = map[string]func(q *Query, v string) error{
 	},
 }
 
-func text(field func(*Query) *string) func(*Query, string) error {
+func stringParam(field func(*Query) *string) func(*Query, string) error {
 	return func(q *Query, v string) error {
 		*field(q) = v
 		return nil
 	}
 }
 
-// query reads the parameters of a URL.
-func (e *endpoint) query(raw string) (Query, error) {
+// parseQuery reads the parameters of a URL.
+func (e *endpoint) parseQuery(raw string) (Query, error) {
 	q := Query{Limit: defaultLimit}
 	values, err := url.ParseQuery(raw)
 	if err != nil {
@@ -139,7 +139,7 @@ func (e *endpoint) query(raw string) (Query, error) {
 			continue
 		}
 		set := parameters[name]
-		if name == "topic" && e.lines { // a trace selects topics with a Topic Filter
+		if name == "topic" && e.isStream { // a trace selects topics with a Topic Filter
 			set = parameters["filter"]
 		}
 		if err := set(&q, v); err != nil {

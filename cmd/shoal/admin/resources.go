@@ -22,7 +22,7 @@ func shards(r *request) (cluster.Page[cluster.Shard], error) {
 	return cluster.Page[cluster.Shard]{Items: r.node.Overview(r.Context()).Shards}, nil
 }
 
-// listeners lists those of the nodes that answer.
+// listeners lists the listeners of all nodes that answer.
 func listeners(r *request) (cluster.Page[NodeListener], error) {
 	list := []NodeListener{}
 	for _, m := range r.node.Overview(r.Context()).Members {
@@ -36,7 +36,7 @@ func listeners(r *request) (cluster.Page[NodeListener], error) {
 // Configuration is the effective configuration of a node.
 type Configuration struct {
 	Node string `json:"node"`
-	// Settings are the values by key. Secrets are in files, of which it has only the names.
+	// Settings are the values by key. They contain no secrets, only the names of the files that do.
 	Settings map[string]string `json:"settings"`
 }
 

@@ -37,8 +37,8 @@ type Token struct {
 	secret string
 }
 
-// leastToken is the minimum length of a token. 16 random letters and digits have 95 bits.
-const leastToken = 16
+// minTokenLength is the minimum length of a token. 16 random letters and digits have 95 bits.
+const minTokenLength = 16
 
 // ReadTokens reads a token file. Each line has the form role:name:token, or is a token with the
 // role admin. Empty lines, and those that begin with #, are ignored. Errors quote nothing of the
@@ -58,18 +58,19 @@ func ReadTokens(path string) ([]Token, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read token (http-token-file): line %d of %s %w; want role:name:token, where role is view, operate or admin", i+1, path, err)
 		}
-		if len(t.secret) < leastToken {
-			return nil, fmt.Errorf("read token (http-token-file): in line %d of %s the token has %d characters; want at least %d", i+1, path, len(t.secret), leastToken)
+		if len(t.secret) < minTokenLength {
+			return nil, fmt.Errorf("read token (http-token-file): in line %d of %s the token has %d characters; want at least %d", i+1, path, len(t.secret), minTokenLength)
 		}
 		all = append(all, t)
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("read token (http-token-file): %s has no token; want at least %d characters", path, leastToken)
+		return nil, fmt.Errorf("read token (http-token-file): %s has no token; want at least %d characters", path, minTokenLength)
 	}
 	return all, nil
 }
 
-// A line without a role is a token of an admin. These match lines that were not meant so.
+// A line without a role is a token of an admin. These patterns match lines with a mistyped role,
+// which must not become such tokens.
 var (
 	wordAndColon   = regexp.MustCompile(`^["']?\pL[\pL\s_-]*:`)
 	otherSeparator = regexp.MustCompile(`(?i)^\PL?(view|operat|read)[\pL_-]*[\s\pZ;,=|："']`)
@@ -111,9 +112,9 @@ func ReadToken(path string) (string, error) {
 // errWrongToken is the reason to refuse a request with an unknown token.
 var errWrongToken = errors.New("wrong token")
 
-// find returns the token that a request contains. It compares all, so that the time does not
-// tell how much of a token was right.
-func find(all []Token, given string) (found Token, err error) {
+// findToken returns the token that a request contains. It compares with all tokens in constant time, so
+// that timing does not reveal how much of a token was right.
+func findToken(all []Token, given string) (found Token, err error) {
 	err = errWrongToken
 	for _, t := range all {
 		if subtle.ConstantTimeCompare([]byte(given), []byte(t.secret)) == 1 {

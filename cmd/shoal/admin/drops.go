@@ -8,10 +8,10 @@ import (
 
 // Drop counts the messages that a node or a shard has lost for one reason.
 type Drop struct {
-	// Node has counted them. A shard's leader reports for the shard.
+	// Node is the node that counted the losses. A shard's leader reports for the shard.
 	Node string `json:"node"`
-	// Where is client for messages to clients of the node, cluster for messages between nodes,
-	// or the name of a shard. docs/monitoring.md has the reasons of each.
+	// Where is "client" for messages to clients of the node, "cluster" for messages between nodes, or
+	// the name of a shard. docs/monitoring.md has the reasons of each.
 	Where  string `json:"where"`
 	Reason string `json:"reason"`
 	// Messages are counted since the node's process began, and in shards for ever.
@@ -23,6 +23,6 @@ type Drop struct {
 
 func drops(r *request) (cluster.Page[Drop], error) {
 	list, err := r.node.Drops(r.Context())
-	r.losses.fill(list)
+	r.losses.setLastHour(list)
 	return cluster.Page[Drop]{Items: slices.DeleteFunc(list, func(d Drop) bool { return d.Messages == 0 })}, err
 }
