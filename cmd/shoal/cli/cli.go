@@ -68,26 +68,26 @@ func Root(short string, commands ...[]*cobra.Command) *cobra.Command {
 		Long:          short + ".\n\nExit codes: " + strings.Replace(ExitCodes, "configuration, ", "configuration,\n", 1) + ".",
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          noCommand,
+		Args:          rejectUnknownCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.AddCommand(slices.Concat(commands...)...)
 	root.SetFlagErrorFunc(flagError)
 	for _, cmd := range root.Commands() {
-		strictArgs(cmd)
+		enforceArgs(cmd)
 	}
 	return root
 }
 
-// strictArgs makes unexpected arguments a usage error, in the command and all its
-// subcommands. It also gives their flags the readers of values.
-func strictArgs(cmd *cobra.Command) {
-	readValues(cmd)
+// enforceArgs makes unexpected arguments a usage error, in the command and all its subcommands. It
+// also installs a Reader for each of their flags.
+func enforceArgs(cmd *cobra.Command) {
+	installReaders(cmd)
 	allowed := cmd.Args
 	switch {
 	case allowed != nil:
 	case cmd.HasSubCommands():
-		allowed = noCommand
+		allowed = rejectUnknownCommand
 	default:
 		allowed = cobra.NoArgs
 	}
@@ -95,23 +95,23 @@ func strictArgs(cmd *cobra.Command) {
 		if err := argsError(cmd, args, allowed(cmd, args)); err != nil {
 			return Usage(err)
 		}
-		return Usage(emptyArg(cmd, args))
+		return Usage(rejectEmptyArg(cmd, args))
 	}
 	for _, sub := range cmd.Commands() {
-		strictArgs(sub)
+		enforceArgs(sub)
 	}
 }
 
-// noCommand refuses an argument of a command that has subcommands, and names the nearest one.
-func noCommand(cmd *cobra.Command, args []string) error {
+// rejectUnknownCommand refuses an argument of a command that has subcommands, and names the nearest one.
+func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	text := fmt.Sprintf("unknown command %q for %q", args[0], cmd.CommandPath())
-	if meant := insteadOfCommand(cmd, args[0]); meant != "" {
+	if meant := suggestCommand(cmd, args[0]); meant != "" {
 		text += "; did you mean " + meant + "?"
 	} else {
-		text += insteadOfArg(cmd, args[0])
+		text += argHint(cmd, args[0])
 	}
 	return Usage(fmt.Errorf("%s (see %s --help)", text, cmd.CommandPath()))
 }

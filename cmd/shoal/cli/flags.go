@@ -22,11 +22,11 @@ func flagError(cmd *cobra.Command, err error) error {
 	var invalid *pflag.InvalidValueError
 	switch {
 	case errors.As(err, &unknown):
-		text += insteadOfFlag(cmd, unknown)
+		text += flagHint(cmd, unknown)
 	case errors.As(err, &bare):
-		text = names(bare.GetFlag()) + " needs a value"
+		text = flagNames(bare.GetFlag()) + " needs a value"
 	case errors.As(err, &invalid):
-		text = fmt.Sprintf("%s %s: %s", names(invalid.GetFlag()), value.Quoted(invalid.GetValue()), invalid.Unwrap())
+		text = fmt.Sprintf("%s %s: %s", flagNames(invalid.GetFlag()), value.Quoted(invalid.GetValue()), invalid.Unwrap())
 	}
 	return Usage(fmt.Errorf("%s (see %s --help)", text, cmd.CommandPath()))
 }
@@ -36,8 +36,8 @@ var (
 	missingArg    = regexp.MustCompile(`^requires at least \d+ arg\(s\), only received \d+$`)
 )
 
-// argsError says in plain words which argument is too many, or missing. Other errors than those of
-// cobra stay as they are.
+// argsError says in plain words which argument is unexpected or missing. Errors that do not come
+// from cobra stay as they are.
 func argsError(cmd *cobra.Command, args []string, err error) error {
 	if err == nil || cmd.HasSubCommands() {
 		return err
@@ -51,16 +51,16 @@ func argsError(cmd *cobra.Command, args []string, err error) error {
 		most, _ = strconv.Atoi(m[1]) // none for a command without arguments
 	}
 	if m != nil && len(args) > most {
-		text = fmt.Sprintf("unexpected argument %q", args[most]) + insteadOfArg(cmd, args[most])
+		text = fmt.Sprintf("unexpected argument %q", args[most]) + argHint(cmd, args[most])
 	} else if names := strings.Fields(cmd.Use)[1:]; len(args) < len(names) {
 		text = names[len(args)] + " is missing"
 	}
 	return fmt.Errorf("%s (see %s --help)", text, cmd.CommandPath())
 }
 
-// emptyArg refuses an empty argument. It is usually a variable of the shell that is not set, and
-// the command would do something for all instead of one.
-func emptyArg(cmd *cobra.Command, args []string) error {
+// rejectEmptyArg refuses an empty argument. It is usually an unset shell variable, and the command would
+// act on all objects instead of one.
+func rejectEmptyArg(cmd *cobra.Command, args []string) error {
 	i := slices.Index(args, "")
 	if i < 0 {
 		return nil
@@ -69,8 +69,8 @@ func emptyArg(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("%s is empty (see %s --help)", strings.Trim(names[min(i, len(names)-1)], "[]."), cmd.CommandPath())
 }
 
-// names returns how a flag can be written.
-func names(f *pflag.Flag) string {
+// flagNames returns how a flag can be written.
+func flagNames(f *pflag.Flag) string {
 	if f.Shorthand != "" {
 		return "-" + f.Shorthand + ", --" + f.Name
 	}

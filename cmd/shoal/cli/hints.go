@@ -15,22 +15,22 @@ import (
 
 // This file says what to write instead of a command, a flag or an argument that does not exist.
 
-// otherCommands are what other programs call our commands.
-var otherCommands = map[string]string{
+// commandSynonyms are what other programs call our commands.
+var commandSynonyms = map[string]string{
 	"start": "serve", "run": "serve", "server": "serve", "broker": "serve", "publish": "pub", "subscribe": "sub", "passwd": "user", "users": "user",
 	"validate": "check", "test": "check", "lint": "check", "verify": "check", "ls": "list", "rm": "remove", "del": "delete", "get": "show",
 }
 
-// insteadOfCommand returns the commands that may be meant below cmd, or "".
-func insteadOfCommand(cmd *cobra.Command, word string) string {
+// suggestCommand returns the commands that may be meant below cmd, or "".
+func suggestCommand(cmd *cobra.Command, word string) string {
 	word = strings.ToLower(word)
 	var deeper []string
 	for _, sub := range cmd.Commands() {
-		if sub.Name() == word || sub.Name() == otherCommands[word] {
+		if sub.Name() == word || sub.Name() == commandSynonyms[word] {
 			return sub.Name()
 		}
 		for _, below := range sub.Commands() {
-			if below.Name() == word || below.Name() == otherCommands[word] {
+			if below.Name() == word || below.Name() == commandSynonyms[word] {
 				deeper = append(deeper, sub.Name()+" "+below.Name())
 			}
 		}
@@ -42,21 +42,21 @@ func insteadOfCommand(cmd *cobra.Command, word string) string {
 	return config.Nearest(word, cmd.SuggestionsFor(word))
 }
 
-// mosquittoLetters are the short flags of the program mosquitto, as its long ones.
-var mosquittoLetters = map[string]string{"p": "port", "v": "verbose", "d": "daemon", "f": "file"}
+// mosquittoShortFlags maps the short flags of the program mosquitto to its long ones.
+var mosquittoShortFlags = map[string]string{"p": "port", "v": "verbose", "d": "daemon", "f": "file"}
 
-// otherFlags are what other clients call the flags of ours.
-var otherFlags = map[string][]string{
+// flagSynonyms are what other clients call our flags.
+var flagSynonyms = map[string][]string{
 	"password": {"pw"}, "pass": {"pw"}, "user": {"username"}, "client-id": {"id", "client"}, "clientid": {"id", "client"}, "payload": {"message"}, "ca": {"cafile"}, "cafile": {"ca"},
 	"hostname": {"host", "http-addr"}, "server": {"host", "http-addr"}, "broker": {"host", "http-addr"}, "addr": {"host", "http-addr"},
 	"host": {"http-addr"}, "port": {"http-addr", "base-port"}, "url": {"http-addr", "host"}, "token": {"http-token-file"}, "json": {"output"}, "format": {"output"},
 }
 
-// insteadOfFlag returns the end of the error about an unknown flag: what is probably meant.
-func insteadOfFlag(cmd *cobra.Command, unknown *pflag.NotExistError) string {
+// flagHint returns the end of the error about an unknown flag: what is probably meant.
+func flagHint(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 	name, isShort := unknown.GetSpecifiedName(), unknown.GetSpecifiedShortnames() != ""
 	if isShort {
-		name = mosquittoLetters[name]
+		name = mosquittoShortFlags[name]
 	}
 	switch {
 	case name == "version":
@@ -76,7 +76,7 @@ func insteadOfFlag(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 			known = append(known, f.Name)
 		}
 	})
-	for _, other := range otherFlags[name] {
+	for _, other := range flagSynonyms[name] {
 		if slices.Contains(known, other) {
 			return "; did you mean --" + other + "?"
 		}
@@ -87,8 +87,8 @@ func insteadOfFlag(cmd *cobra.Command, unknown *pflag.NotExistError) string {
 	return ""
 }
 
-// insteadOfArg returns the end of the error about an unexpected argument.
-func insteadOfArg(cmd *cobra.Command, arg string) string {
+// argHint returns the end of the error about an unexpected argument.
+func argHint(cmd *cobra.Command, arg string) string {
 	if w := cmd.Flags().Lookup("watch"); w != nil && w.Changed {
 		return "; a time for --watch is written --watch=5s"
 	}

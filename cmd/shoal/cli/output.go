@@ -14,8 +14,8 @@ import (
 
 // Output is the flag -o. It selects JSON, YAML or the command's own output format.
 type Output struct {
-	forms  []string // the first is the command's own format, the default
-	chosen string
+	formats []string // the first is the command's own format, the default
+	chosen  string
 }
 
 // OutputFlag adds the flag to a command. own is the name of the command's own format, the
@@ -25,14 +25,14 @@ func OutputFlag(cmd *cobra.Command, own string, others ...string) *Output {
 		others = slices.DeleteFunc([]string{"json", "yaml"}, func(form string) bool { return form == own })
 	}
 	o := &Output{append([]string{own}, others...), own}
-	cmd.Flags().VarP(o, "output", "o", o.list())
+	cmd.Flags().VarP(o, "output", "o", o.formatList())
 	return o
 }
 
-// list names the formats.
-func (o *Output) list() string {
-	last := len(o.forms) - 1
-	return strings.Join(o.forms[:last], ", ") + " or " + o.forms[last]
+// formatList names the formats.
+func (o *Output) formatList() string {
+	last := len(o.formats) - 1
+	return strings.Join(o.formats[:last], ", ") + " or " + o.formats[last]
 }
 
 // JSON reports whether the user wants JSON.
@@ -42,8 +42,8 @@ func (o *Output) String() string { return o.chosen }
 func (o *Output) Type() string   { return "form" }
 
 func (o *Output) Set(v string) error {
-	if v = strings.ToLower(v); !slices.Contains(o.forms, v) {
-		return fmt.Errorf("want %s", o.list())
+	if v = strings.ToLower(v); !slices.Contains(o.formats, v) {
+		return fmt.Errorf("want %s", o.formatList())
 	}
 	o.chosen = v
 	return nil
@@ -52,7 +52,7 @@ func (o *Output) Set(v string) error {
 // Write prints v in the format that the user wants. own prints it in the command's own format.
 func (o *Output) Write(w io.Writer, v any, own func(io.Writer) error) error {
 	switch o.chosen {
-	case o.forms[0]:
+	case o.formats[0]:
 		return own(w)
 	case "yaml":
 		return writeYAML(w, v)
@@ -77,7 +77,7 @@ func writeYAML(w io.Writer, v any) error {
 	if err := yaml.Unmarshal([]byte(escapeYAML(text)), &n); err != nil { // JSON is also YAML
 		return err
 	}
-	plain(&n)
+	clearJSONStyle(&n)
 	var out bytes.Buffer
 	enc := yaml.NewEncoder(&out)
 	enc.SetIndent(2)
@@ -88,19 +88,19 @@ func writeYAML(w io.Writer, v any) error {
 	return err
 }
 
-// plain removes the style of JSON from a document: braces, and quotes that are not needed.
-func plain(n *yaml.Node) {
+// clearJSONStyle removes the style of JSON from a document: braces, and quotes that are not needed.
+func clearJSONStyle(n *yaml.Node) {
 	empty := (n.Kind == yaml.MappingNode || n.Kind == yaml.SequenceNode) && len(n.Content) == 0
-	quoted := n.Kind == yaml.ScalarNode && (isSwitch(n.Value) || strings.ContainsFunc(n.Value, isHidden))
+	quoted := n.Kind == yaml.ScalarNode && (isYAMLBool(n.Value) || strings.ContainsFunc(n.Value, isHidden))
 	if !empty && !quoted {
 		n.Style = 0
 	}
 	for _, c := range n.Content {
-		plain(c)
+		clearJSONStyle(c)
 	}
 }
 
-// isSwitch reports whether many programs would read a text without quotes as true or false.
-func isSwitch(s string) bool {
+// isYAMLBool reports whether many programs would read a text without quotes as true or false.
+func isYAMLBool(s string) bool {
 	return slices.Contains([]string{"y", "n", "yes", "no", "on", "off"}, strings.ToLower(s))
 }

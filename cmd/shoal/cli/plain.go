@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// phrases are texts of the operating system and of Go's libraries, and what they mean.
-var phrases = []struct {
+// errorRewrites replace error texts of the operating system and of Go's libraries with texts for users.
+var errorRewrites = []struct {
 	found *regexp.Regexp
 	means string
 }{
@@ -36,11 +36,11 @@ var phrases = []struct {
 	{regexp.MustCompile(`context deadline exceeded(?: \(.*?\))?`), "no answer in time"},
 }
 
-// Plain returns the text of an error as people need it: without the words of programmers, and
-// without characters that would change the terminal.
+// Plain returns the text of an error for users: without the jargon of libraries, and without
+// characters that would change the terminal.
 func Plain(err error) string {
 	text := err.Error()
-	for _, p := range phrases {
+	for _, p := range errorRewrites {
 		text = p.found.ReplaceAllString(text, p.means)
 	}
 	return Visible(strings.TrimSpace(text))

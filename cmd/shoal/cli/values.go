@@ -12,13 +12,14 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
-// Reader turns a value as people write it into the plain form that a flag takes. An error without
-// "want" is completed by the flag's type.
+// Reader turns a value as people write it into the plain form that a flag takes. If its error does
+// not contain "want", the valid values of the flag's type are added.
 type Reader func(text string) (plain string, err error)
 
-// readers are those of pflag's types. pflag itself takes 020 for octal, and knows neither yes nor 7d.
+// readers has the Reader for each type of pflag. pflag itself takes 020 for octal, and knows
+// neither yes nor 7d.
 var readers = map[string]Reader{
-	"bool": Bool, "duration": Duration, "float64": float,
+	"bool": Bool, "duration": Duration, "float64": readFloat,
 	"int": Whole, "int64": Whole, "uint": Whole, "uint8": Whole, "uint16": Whole, "uint32": Whole, "uint64": Whole,
 }
 
@@ -62,10 +63,10 @@ func Fraction(text string) (string, error) {
 	if d, err := value.Duration(text); err == nil {
 		return strconv.FormatFloat(d.Seconds(), 'f', -1, 64), nil
 	}
-	return float(text)
+	return readFloat(text)
 }
 
-func float(text string) (string, error) {
+func readFloat(text string) (string, error) {
 	f, err := value.Float(text)
 	return strconv.FormatFloat(f, 'g', -1, 64), err
 }
@@ -75,19 +76,19 @@ func float(text string) (string, error) {
 func ReadWith(fs *pflag.FlagSet, read Reader, names ...string) {
 	for _, name := range names {
 		f := fs.Lookup(name)
-		f.Value = &readValue{f.Value, read}
+		f.Value = &readerValue{f.Value, read}
 		if f.DefValue == "0s" {
 			f.DefValue = "0" // help leaves out only the zeros that it knows
 		}
 	}
 }
 
-type readValue struct {
+type readerValue struct {
 	pflag.Value
 	read Reader
 }
 
-func (v *readValue) Set(text string) error {
+func (v *readerValue) Set(text string) error {
 	plain, err := v.read(text)
 	switch {
 	case err == nil:
@@ -99,11 +100,11 @@ func (v *readValue) Set(text string) error {
 	case strings.Contains(err.Error(), "want "):
 		return err
 	}
-	return value.Want(err, "%s", wanted(v.Type()))
+	return value.Want(err, "%s", describeFlagType(v.Type()))
 }
 
-// wanted says which values a flag of this type takes.
-func wanted(flagType string) string {
+// describeFlagType says which values a flag of this type takes.
+func describeFlagType(flagType string) string {
 	switch flagType {
 	case "duration":
 		return "a time such as 30s, 5m or 1h"
@@ -121,12 +122,12 @@ func wanted(flagType string) string {
 	return "a whole number"
 }
 
-// readValues gives a Reader to each flag of the command that has none yet. The flags of keys are
+// installReaders gives a Reader to each flag of the command that has none yet. The flags of keys are
 // read later, together with the environment and the file.
-func readValues(cmd *cobra.Command) {
+func installReaders(cmd *cobra.Command) {
 	for _, fs := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		fs.VisitAll(func(f *pflag.Flag) {
-			if _, has := f.Value.(*readValue); !has && readers[f.Value.Type()] != nil && !config.IsKey(f) {
+			if _, has := f.Value.(*readerValue); !has && readers[f.Value.Type()] != nil && !config.IsKey(f) {
 				ReadWith(fs, readers[f.Value.Type()], f.Name)
 			}
 		})

@@ -9,9 +9,9 @@ import (
 	"unicode/utf16"
 )
 
-// MQTT clients choose their identifiers, topics and payloads. These may have characters that
-// change the terminal of whoever reads them, or that hide others. This file has what commands and
-// logs do about it.
+// MQTT clients choose their identifiers, topics and payloads. These may have characters that change
+// the terminal of whoever reads them, or that hide others. This file escapes such characters for
+// commands and logs.
 
 // isHidden reports whether a character is neither visible nor the end of a line.
 func isHidden(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }
@@ -49,7 +49,7 @@ func escapeYAML(text []byte) string {
 	return escape(string(text), func(r rune) string { return fmt.Sprintf(`\U%08X`, r) })
 }
 
-// escape replaces each hidden character by what as returns for it.
+// escape replaces each hidden character r by as(r).
 func escape(text string, as func(rune) string) string {
 	if !strings.ContainsFunc(text, isHidden) {
 		return text

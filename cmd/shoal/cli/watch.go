@@ -16,34 +16,34 @@ import (
 )
 
 const (
-	watchEvery = 2 * time.Second
-	// leastWatch keeps commands from asking the cluster without a pause.
-	leastWatch = 100 * time.Millisecond
+	defaultWatchInterval = 2 * time.Second
+	// minWatchInterval keeps commands from asking the cluster without a pause.
+	minWatchInterval = 100 * time.Millisecond
 )
 
-// Watch is the flag --watch. It repeats a command that only looks.
-type Watch struct{ every time.Duration }
+// Watch is the flag --watch. It repeats a read-only command.
+type Watch struct{ interval time.Duration }
 
 // WatchFlag adds the flag to a command.
 func WatchFlag(cmd *cobra.Command) *Watch {
 	w := &Watch{}
 	f := cmd.Flags().VarPF(w, "watch", "w", "repeat until Ctrl-C, every 2s or as given: --watch=10s")
-	f.NoOptDefVal = watchEvery.String()
+	f.NoOptDefVal = defaultWatchInterval.String()
 	return w
 }
 
 func (w *Watch) String() string {
-	if w.every == 0 {
+	if w.interval == 0 {
 		return ""
 	}
-	return w.every.String()
+	return w.interval.String()
 }
 
 func (w *Watch) Type() string { return "time" }
 
 func (w *Watch) Set(v string) (err error) {
-	if w.every, err = value.Duration(v); err != nil || w.every < leastWatch {
-		return fmt.Errorf("want a time such as 5s, at least %v", leastWatch)
+	if w.interval, err = value.Duration(v); err != nil || w.interval < minWatchInterval {
+		return fmt.Errorf("want a time such as 5s, at least %v", minWatchInterval)
 	}
 	return nil
 }
@@ -53,11 +53,11 @@ func (w *Watch) Set(v string) (err error) {
 // shows the error and goes on, because a node may be starting again.
 func (w *Watch) Run(cmd *cobra.Command, show func(context.Context, io.Writer) error) error {
 	ctx, out := cmd.Context(), cmd.OutOrStdout()
-	if w.every == 0 {
+	if w.interval == 0 {
 		return show(ctx, out)
 	}
 	screen := NewScreen(out)
-	tick := time.NewTicker(w.every)
+	tick := time.NewTicker(w.interval)
 	defer tick.Stop()
 	for first := true; ; first = false {
 		var page bytes.Buffer
@@ -86,7 +86,7 @@ func (w *Watch) Run(cmd *cobra.Command, show func(context.Context, io.Writer) er
 // before. It is owned by one goroutine.
 type Screen struct {
 	out      io.Writer
-	terminal *os.File // nil if out is none
+	terminal *os.File // nil if out is not a terminal
 	drawn    bool
 }
 
@@ -98,10 +98,10 @@ func NewScreen(out io.Writer) *Screen {
 	return s
 }
 
-// IsTerminal reports whether somebody can see pages that replace each other.
+// IsTerminal reports whether the output is a terminal, where pages replace each other.
 func (s *Screen) IsTerminal() bool { return s.terminal != nil }
 
-// Size returns the columns and rows of the terminal, and the usual ones if they are unknown.
+// Size returns the columns and rows of the terminal, or 80 and 24 if they are unknown.
 func (s *Screen) Size() (columns, rows int) {
 	if s.terminal != nil {
 		if columns, rows, err := term.GetSize(int(s.terminal.Fd())); err == nil && columns > 0 && rows > 0 {
