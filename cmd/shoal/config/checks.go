@@ -13,11 +13,11 @@ func (c *draft) checkAuthentication() error {
 	if c.ACLFile != "" && c.ACLRules != "" {
 		errs = append(errs, fmt.Errorf("%s: %s is there too: which of them decides would not be clear; put all rules into one", c.origin["acl-rules"].where, c.origin["acl-file"].where))
 	}
-	return errors.Join(append(errs, checkChain(c.section("authentication"), c.PasswordFile, c.Authentication))...)
+	return errors.Join(append(errs, checkAuthChain(c.section("authentication"), c.PasswordFile, c.Authentication))...)
 }
 
-// checkChain checks the parts of authentication, which are asked after passwordFile.
-func checkChain(at place, passwordFile string, parts []Authentication) error {
+// checkAuthChain checks the parts of authentication, which are asked after passwordFile.
+func checkAuthChain(at position, passwordFile string, parts []Authentication) error {
 	var errs []error
 	methods := 0
 	for i, a := range parts {
@@ -40,7 +40,7 @@ func checkChain(at place, passwordFile string, parts []Authentication) error {
 			}
 		}
 		if from := a.Certificate; from != nil {
-			from.Username, from.ClientID = plainName(from.Username), plainName(from.ClientID)
+			from.Username, from.ClientID = normalizeKey(from.Username), normalizeKey(from.ClientID)
 		}
 		if a.Certificate != nil && a.Certificate.ClientID != "" && passwordFile != "" {
 			errs = append(errs, part.key("certificate").key("client-id").errorf("would not hold for users of password-file, which is asked first: make that file a part behind this one"))
@@ -48,22 +48,22 @@ func checkChain(at place, passwordFile string, parts []Authentication) error {
 		if a.Certificate != nil && a.Certificate.Username == "" && i == len(parts)-1 {
 			errs = append(errs, part.key("certificate").errorf("without username it only checks the client identifier: say username, or add a part that finds out who the user is"))
 		}
-		if a.JWT != nil && a.JWT.From != "" && choose(&a.JWT.From, "password", "username") != nil {
+		if a.JWT != nil && a.JWT.From != "" && normalizeChoice(&a.JWT.From, "password", "username") != nil {
 			errs = append(errs, part.key("jwt").key("from").errorf("%q: want password or username", a.JWT.From))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// leastMemory is what a node needs to serve a few clients.
-const leastMemory = 32 << 20
+// minMemoryLimitBytes is what a node needs to serve a few clients.
+const minMemoryLimitBytes = 32 << 20
 
 // checkMemory refuses a limit that would keep all clients out. Often the unit is missing.
 func (c *draft) checkMemory() error {
-	if c.MemoryLimit == 0 || c.MemoryLimit >= leastMemory {
+	if c.MemoryLimit == 0 || c.MemoryLimit >= minMemoryLimitBytes {
 		return nil
 	}
-	return fmt.Errorf("%s: %s: want %s or more", c.origin["memory-limit"].where, formatSize(c.MemoryLimit), formatSize(leastMemory))
+	return fmt.Errorf("%s: %s: want %s or more", c.origin["memory-limit"].where, formatSize(c.MemoryLimit), formatSize(minMemoryLimitBytes))
 }
 
 // checkSecrets keeps users from opening the ports between nodes to a network by accident:
@@ -108,8 +108,9 @@ func (c *draft) checkHTTP() error {
 	return nil
 }
 
-// checkPorts reports two listeners with the same address, or one within the other: 0.0.0.0 has all
-// addresses. The kernel's error would name only the second, and look like that of another process.
+// checkPorts reports two listeners whose addresses are equal or overlap: 0.0.0.0 covers all
+// addresses. The kernel's error would name only the second listener, and suggest that another
+// process has the port.
 func (c *draft) checkPorts() (errs []error) {
 	type listening struct {
 		name, addr string
@@ -126,7 +127,7 @@ func (c *draft) checkPorts() (errs []error) {
 			}
 			if other.addr == addr {
 				errs = append(errs, fmt.Errorf("%s: %q: %s listens there already", where, addr, other.name))
-			} else if overlap(addr, other.addr) {
+			} else if addrsOverlap(addr, other.addr) {
 				errs = append(errs, fmt.Errorf("%s: %q: %s listens there already, at %s", where, addr, other.name, other.addr))
 			}
 		}
@@ -134,7 +135,7 @@ func (c *draft) checkPorts() (errs []error) {
 	}
 	for i := range c.AllListeners {
 		l := &c.AllListeners[i]
-		listens(nameOf(l), l.where.String(), l.Addr, l.IPVersion)
+		listens(listenerLabel(l), l.where.String(), l.Addr, l.IPVersion)
 	}
 	for _, name := range []string{"http-addr", "gossip-addr", "rpc-addr"} {
 		if addr := keyByName(name).format(c.Config); addr != off {
@@ -144,14 +145,14 @@ func (c *draft) checkPorts() (errs []error) {
 	return errs
 }
 
-// overlap reports whether two addresses have the same port, and one host has the other.
-func overlap(a, b string) bool {
+// addrsOverlap reports whether two addresses have the same port, and one host covers the other.
+func addrsOverlap(a, b string) bool {
 	hostA, portA, errA := net.SplitHostPort(a)
 	hostB, portB, errB := net.SplitHostPort(b)
 	if errA != nil || errB != nil || portA != portB {
 		return false
 	}
-	covers := func(all, host string) bool { // 0.0.0.0 has no address of IPv6
+	covers := func(all, host string) bool { // 0.0.0.0 covers no IPv6 address
 		ip, _ := netip.ParseAddr(all)
 		other, _ := netip.ParseAddr(host)
 		return all == "" || ip.IsUnspecified() && (ip.Is6() || !other.Is6() || other.IsUnspecified())
@@ -165,8 +166,8 @@ func overlap(a, b string) bool {
 	return covers(hostA, hostB) || covers(hostB, hostA) || address(hostA) == address(hostB)
 }
 
-// nameOf returns the name of a listener for errors about other keys.
-func nameOf(l *Listener) string {
+// listenerLabel returns the name of a listener for errors about other keys.
+func listenerLabel(l *Listener) string {
 	if keyByName(l.Name+"-addr") != nil {
 		return l.Name + "-addr"
 	}

@@ -167,20 +167,20 @@ type Config struct {
 	defaultNodeID string
 	// origin contains the source of each value, by key.
 	origin map[string]source
-	again  func() (*Config, error)
+	reload func() (*Config, error)
 	// file is the path of the file, or "".
 	file string
-	// blank is the path of the file if it has not even an empty mapping.
-	blank string
+	// emptyFile is the file's path if it does not even contain {}, and otherwise "".
+	emptyFile string
 }
 
 // Again reads the configuration again, from the same flags and environment and the file that
 // they name. It does not change c. If the file has become empty, that is an error: somebody may be
 // about to write it.
 func (c *Config) Again() (*Config, error) {
-	next, err := c.again()
-	if err == nil && next.blank != "" && c.blank == "" {
-		return nil, fmt.Errorf("%s: is empty now; write {} to it if all its keys shall have their defaults", next.blank)
+	next, err := c.reload()
+	if err == nil && next.emptyFile != "" && c.emptyFile == "" {
+		return nil, fmt.Errorf("%s: is empty now; write {} to it if all its keys shall have their defaults", next.emptyFile)
 	}
 	return next, err
 }

@@ -9,10 +9,10 @@ import (
 
 const envPrefix = "SHOAL_"
 
-// foreignEnv matches variables that begin with our prefix but are not keys. Kubernetes sets
-// the names in the first pattern for a Service called shoal or shoal-x. SHOAL_CHAOS belongs
-// to our tests, and SHOAL_API_… to commands that connect to a node. The pattern is for the whole
-// entry: the value of SHOAL_X_PORT is a URL there, and a mistake if it is a number.
+// foreignEnv matches variables that begin with our prefix but are not keys. Kubernetes sets the
+// names in the first pattern for a Service called shoal or shoal-x. SHOAL_CHAOS belongs to our
+// tests, and SHOAL_API_… to commands that connect to a node. The pattern matches name and value,
+// because Kubernetes sets SHOAL_X_PORT to a URL; a number there is a user's mistake.
 var foreignEnv = regexp.MustCompile(`^\w+_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)=|^\w+_PORT=\w+://|^SHOAL_(CHAOS|API_(ADDR|CA|TOKEN_FILE))=`)
 
 // EnvName returns the environment variable of a key: SHOAL_NODE_ID for node-id. A dot, which
@@ -41,7 +41,7 @@ func readEnv(environ []string) (values map[string]source, file string, errs []er
 			values[key] = source{fromEnv, name, value}
 		case name == envDefaultConfig || name == envDefaultDataDir: // image.go reads them
 		case !foreignEnv.MatchString(entry):
-			instead := insteadOf(keyForm(name), EnvName(FileFlag), func(key string) string { return strconv.Quote(EnvName(key)) })
+			instead := unknownKeyHint(keyForm(name), EnvName(FileFlag), func(key string) string { return strconv.Quote(EnvName(key)) })
 			errs = append(errs, fmt.Errorf("environment: unknown key %q; %s", name, instead))
 		}
 	}

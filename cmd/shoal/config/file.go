@@ -10,19 +10,19 @@ import (
 	"github.com/shoalmq/shoal/broker/watch"
 )
 
-// maxFileBytes is more than any configuration needs. A larger file is the wrong one.
+// maxFileBytes is more than any configuration needs. A larger file was probably named by mistake.
 const maxFileBytes = 1 << 20
 
-// contents is what a configuration file contains: the text of each key, and the sections
+// fileContents is what a configuration file contains: the text of each key, and the sections
 // undecoded.
-type contents struct {
+type fileContents struct {
 	path     string
 	values   map[string]source
 	sections map[string]*yaml.Node
 }
 
 // readFile reads a YAML mapping. Its values are scalars, lists of scalars, or sections.
-func readFile(path string) (*contents, error) {
+func readFile(path string) (*fileContents, error) {
 	text, err := watch.ReadTextAtMost(path, maxFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
@@ -30,24 +30,24 @@ func readFile(path string) (*contents, error) {
 	root, err := watch.ParseYAML(text)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("read configuration: %s: %w%s", path, err, otherFormat(text))
+		return nil, fmt.Errorf("read configuration: %s: %w%s", path, err, formatHint(text))
 	case root == nil:
-		return &contents{}, nil // empty, or comments only
+		return &fileContents{}, nil // empty, or comments only
 	case root.Kind != yaml.MappingNode:
-		return nil, fmt.Errorf("%s:%d: want lines of the form \"key: value\"%s", path, root.Line, otherFormat(text))
+		return nil, fmt.Errorf("%s:%d: want lines of the form \"key: value\"%s", path, root.Line, formatHint(text))
 	}
 	return readMapping(path, root)
 }
 
-func readMapping(path string, root *yaml.Node) (*contents, error) {
+func readMapping(path string, root *yaml.Node) (*fileContents, error) {
 	at := func(n *yaml.Node) string { return fmt.Sprintf("%s:%d", path, n.Line) }
-	in := &contents{path: path, values: map[string]source{}, sections: map[string]*yaml.Node{}}
+	in := &fileContents{path: path, values: map[string]source{}, sections: map[string]*yaml.Node{}}
 	var errs []error
 	for i := 0; i < len(root.Content); i += 2 {
 		name, node := root.Content[i].Value, root.Content[i+1]
 		where := at(root.Content[i]) + ": " + name
 		if keyByName(name) == nil && sectionByName(name) == nil {
-			errs = append(errs, unknownAtTop(at(root.Content[i]), name, node))
+			errs = append(errs, unknownTopKeyError(at(root.Content[i]), name, node))
 			continue
 		}
 		if in.has(name) {
@@ -55,7 +55,7 @@ func readMapping(path string, root *yaml.Node) (*contents, error) {
 			continue
 		}
 		if sectionByName(name) != nil {
-			in.sections[name] = resolve(node)
+			in.sections[name] = resolveAlias(node)
 			continue
 		}
 		value, err := scalar(node)
@@ -68,7 +68,7 @@ func readMapping(path string, root *yaml.Node) (*contents, error) {
 	return in, errors.Join(errs...)
 }
 
-func (in *contents) has(name string) bool {
+func (in *fileContents) has(name string) bool {
 	_, value := in.values[name]
 	_, section := in.sections[name]
 	return value || section

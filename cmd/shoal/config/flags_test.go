@@ -22,7 +22,7 @@ func TestFlags(t *testing.T) {
 			t.Errorf("--%s is no key", f.Name)
 			return
 		}
-		if k.fallback != "" && !strings.HasSuffix(f.Usage, "(default "+k.fallback+")") {
+		if k.defaultValue != "" && !strings.HasSuffix(f.Usage, "(default "+k.defaultValue+")") {
 			t.Errorf("--%s: no default in %q", f.Name, f.Usage)
 		}
 		if strings.Count(f.Usage, "(default") > 1 {

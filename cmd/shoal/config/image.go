@@ -36,14 +36,14 @@ func defaultFile(environ []string) string {
 // deriveDataDir keeps a container from starting as an empty node beside a volume that holds one.
 func (c *draft) deriveDataDir() error {
 	from := c.origin["data-dir"]
-	if c.volume == "" || from.kind > fromFile || holdsNode(c.DataDir) {
+	if c.imageDataDir == "" || from.kind > fromFile || holdsNode(c.DataDir) {
 		return nil
 	}
 	if from.kind == fromDefault {
-		c.DataDir = c.volume
-		c.origin["data-dir"] = source{fromEnv, envDefaultDataDir, c.volume}
-	} else if holdsNode(c.volume) {
-		return fmt.Errorf("%s: %q is empty, but %s holds a node's data; remove data-dir from the file, or set %s to the directory that is meant", from.where, c.DataDir, c.volume, EnvName("data-dir"))
+		c.DataDir = c.imageDataDir
+		c.origin["data-dir"] = source{fromEnv, envDefaultDataDir, c.imageDataDir}
+	} else if holdsNode(c.imageDataDir) {
+		return fmt.Errorf("%s: %q is empty, but %s holds a node's data; remove data-dir from the file, or set %s to the directory that is meant", from.where, c.DataDir, c.imageDataDir, EnvName("data-dir"))
 	}
 	return nil
 }

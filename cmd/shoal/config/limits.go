@@ -30,8 +30,8 @@ type Limits struct {
 // size.
 const minConnectBytes = 1 << 10
 
-// leastPacketBytes is enough for a CONNECT with a Client Identifier.
-const leastPacketBytes = 64
+// minPacketBytes is enough for a CONNECT with a Client Identifier.
+const minPacketBytes = 64
 
 // ClientLimits are the limits of one client.
 type ClientLimits struct {
@@ -90,10 +90,10 @@ type AddressBan struct {
 	Exempt []Network `yaml:"exempt,omitempty" doc:"addresses and ranges that are never banned"`
 }
 
-// check reports invalid values, and writes words in their plain form.
-func (l *ClientLimits) check(at place) error {
+// check reports invalid values, and normalizes the spelling of on-excess.
+func (l *ClientLimits) check(at position) error {
 	switch {
-	case l.OnExcess != "" && choose(&l.OnExcess, "pause", "disconnect") != nil:
+	case l.OnExcess != "" && normalizeChoice(&l.OnExcess, "pause", "disconnect") != nil:
 		return at.key("on-excess").errorf("%q: want pause or disconnect", l.OnExcess)
 	case l.MaxSessionExpiry != 0 && l.MaxSessionExpiry < Duration(time.Second):
 		return at.key("max-session-expiry").errorf("want 1s at least")
@@ -103,32 +103,32 @@ func (l *ClientLimits) check(at place) error {
 		return at.key("reserved-messages").errorf("%d: want %d at most, or raise max-queued-messages", l.ReservedMessages, l.MaxQueuedMessages)
 	case l.MaxPacketBytes > maxPacketBytes:
 		return at.key("max-packet-bytes").errorf("want %s at most, the largest packet of MQTT", formatSize(maxPacketBytes))
-	case l.MaxPacketBytes != 0 && l.MaxPacketBytes < leastPacketBytes: // often the unit is missing
-		return at.key("max-packet-bytes").errorf("%s: want %d or more: it holds for CONNECT too, so nobody could connect", formatSize(int64(l.MaxPacketBytes)), leastPacketBytes)
+	case l.MaxPacketBytes != 0 && l.MaxPacketBytes < minPacketBytes: // often the unit is missing
+		return at.key("max-packet-bytes").errorf("%s: want %d or more: it holds for CONNECT too, so nobody could connect", formatSize(int64(l.MaxPacketBytes)), minPacketBytes)
 	}
 	return errors.Join(
-		notNegative(at, "publish-rate", l.PublishRate), notNegative(at, "request-rate", l.RequestRate),
-		notNegative(at, "max-topic-bytes", l.MaxTopicBytes), notNegative(at, "max-topic-levels", l.MaxTopicLevels),
-		notNegative(at, "max-subscriptions", l.MaxSubscriptions), notNegative(at, "max-queued-messages", l.MaxQueuedMessages),
-		notNegative(at, "reserved-messages", l.ReservedMessages))
+		checkNotNegative(at, "publish-rate", l.PublishRate), checkNotNegative(at, "request-rate", l.RequestRate),
+		checkNotNegative(at, "max-topic-bytes", l.MaxTopicBytes), checkNotNegative(at, "max-topic-levels", l.MaxTopicLevels),
+		checkNotNegative(at, "max-subscriptions", l.MaxSubscriptions), checkNotNegative(at, "max-queued-messages", l.MaxQueuedMessages),
+		checkNotNegative(at, "reserved-messages", l.ReservedMessages))
 }
 
-// notNegative reports a limit below 0.
-func notNegative[N int | float64](at place, key string, n N) error {
+// checkNotNegative reports a limit below 0.
+func checkNotNegative[N int | float64](at position, key string, n N) error {
 	if n < 0 {
 		return at.key(key).errorf("%v is below 0; leave the line out for no bound", n)
 	}
 	return nil
 }
 
-func (l *Limits) check(at place) error {
+func (l *Limits) check(at position) error {
 	errs := []error{l.Client.check(at.key("client"))}
 	if n := l.MaxConnectBytes; n != 0 && (n < minConnectBytes || n > maxPacketBytes) {
 		errs = append(errs, at.key("max-connect-bytes").errorf("want %s to %s", formatSize(minConnectBytes), formatSize(maxPacketBytes)))
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.Users)) {
 		u, at := l.Users[name], at.key("users").key(name)
-		errs = append(errs, u.Client.check(at.key("client")), u.Quota.check(at), notNegative(at, "max-sessions", u.MaxSessions))
+		errs = append(errs, u.Client.check(at.key("client")), u.Quota.check(at), checkNotNegative(at, "max-sessions", u.MaxSessions))
 		l.Users[name] = u
 	}
 	return errors.Join(append(errs,
@@ -136,17 +136,17 @@ func (l *Limits) check(at place) error {
 		(&AddressBan{Ban: l.Flapping}).check(at.key("flapping")))...)
 }
 
-func (b *AddressBan) check(at place) error {
+func (b *AddressBan) check(at position) error {
 	if b.Events < 0 || b.Events == 0 && (b.Ban != (Ban{}) || len(b.Exempt) > 0) {
 		return at.key("events").errorf("want how many are too many")
 	}
 	return nil
 }
 
-func (q *Quota) check(at place) error {
-	return errors.Join(notNegative(at, "max-connections", q.MaxConnections), notNegative(at, "publish-rate", q.PublishRate))
+func (q *Quota) check(at position) error {
+	return errors.Join(checkNotNegative(at, "max-connections", q.MaxConnections), checkNotNegative(at, "publish-rate", q.PublishRate))
 }
 
-func (l *ListenerLimits) check(at place) error {
-	return errors.Join(notNegative(at, "connect-rate", l.ConnectRate), l.Quota.check(at), l.Client.check(at.key("client")))
+func (l *ListenerLimits) check(at position) error {
+	return errors.Join(checkNotNegative(at, "connect-rate", l.ConnectRate), l.Quota.check(at), l.Client.check(at.key("client")))
 }

@@ -11,18 +11,18 @@ func (l *Listener) Authenticates() bool { return l.PasswordFile != "" || len(l.A
 // HasRules reports whether the listener has access rules of its own.
 func (l *Listener) HasRules() bool { return l.ACLFile != "" || l.ACLRules != "" }
 
-// checkAccess checks the keys that say who may connect to the listener, and do what.
+// checkAccess checks the keys that say who may connect to the listener, and what they may do.
 func (l *Listener) checkAccess(node *Config) error {
-	errs := []error{checkChain(l.where.key("authentication"), l.PasswordFile, l.Authentication)}
+	errs := []error{checkAuthChain(l.where.key("authentication"), l.PasswordFile, l.Authentication)}
 	for _, f := range []struct{ key, path string }{{"password-file", l.PasswordFile}, {"acl-file", l.ACLFile}, {"acl-rules", l.ACLRules}} {
-		if err := readable(f.path); err != nil {
+		if err := checkReadable(f.path); err != nil {
 			errs = append(errs, l.where.key(f.key).errorf("%w", err))
 		}
 	}
 	if l.ACLFile != "" && l.ACLRules != "" {
 		errs = append(errs, l.where.key("acl-rules").errorf("acl-file is there too; put all rules into one of them"))
 	}
-	_ = choose(&l.ClientID, "any", "required", "username") // a wrong word is reported below
+	_ = normalizeChoice(&l.ClientID, "any", "required", "username") // a wrong word is reported below
 	switch at := l.where.key("client-id"); l.ClientID {
 	case "", "any", "required":
 	case "username":

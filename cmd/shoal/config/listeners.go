@@ -34,7 +34,8 @@ type Listener struct {
 	ProxyFrom []Network `yaml:"proxy-protocol-from,omitempty" doc:"addresses and ranges of proxies that send a PROXY header"`
 	// AllowAnonymous is never nil after the configuration was checked.
 	AllowAnonymous *bool `yaml:"allow-anonymous,omitempty" doc:"accept clients without user name, password and certificate; the key allow-anonymous if missing"`
-	// PasswordFile and Authentication replace both of Config, if one of them is set. So do ACLFile and ACLRules.
+	// If PasswordFile or Authentication is set, the pair replaces the same pair of Config. The same
+	// holds for ACLFile and ACLRules.
 	PasswordFile   string           `yaml:"password-file,omitempty" doc:"users of this listener, instead of the node's password-file and authentication"`
 	Authentication []Authentication `yaml:"authentication,omitempty" doc:"authentication of this listener, instead of the node's password-file and authentication"`
 	ACLFile        string           `yaml:"acl-file,omitempty" doc:"access rules of this listener in Mosquitto's format, instead of the node's rules"`
@@ -44,7 +45,7 @@ type Listener struct {
 	// Limits are the limits of the listener as a whole and of each client there.
 	Limits ListenerLimits `yaml:"limits,omitempty" doc:"limits of the listener"`
 
-	where place // where the listener was found
+	where position // where the listener was found
 }
 
 // ListenerTLS has the TLS settings of a listener. Files are PEM.
@@ -76,9 +77,9 @@ func (l *Listener) Endpoint() (network, addr string) {
 	return "tcp", l.Addr
 }
 
-// guarded reports whether the listener restricts who can connect, apart from authentication.
+// isRestricted reports whether the listener restricts who can connect, apart from authentication.
 // Behind a proxy anybody may be able to connect.
-func (l *Listener) guarded() bool {
+func (l *Listener) isRestricted() bool {
 	return strings.HasPrefix(l.Addr, "unix:") || Loopback(l.Addr) && len(l.ProxyFrom) == 0 || l.TLS != nil && l.TLS.ClientCert == "require"
 }
 
@@ -99,7 +100,7 @@ func parseNetwork(v string) (netip.Prefix, error) {
 		return netip.PrefixFrom(a.Unmap(), a.Unmap().BitLen()), nil
 	}
 	p, err := netip.ParsePrefix(v)
-	if err != nil || p != p.Masked() || p.Addr().Is4In6() { // which no address would be in
+	if err != nil || p != p.Masked() || p.Addr().Is4In6() { // no client's address would match such a range
 		return p, errors.New("want an address or a range such as 10.0.0.0/8")
 	}
 	return p, nil
@@ -138,13 +139,13 @@ func parseMode(v string) (FileMode, error) {
 	return FileMode(n), nil
 }
 
-// byKeys returns the listeners that are configured by single keys such as mqtt-addr.
-func (c *draft) byKeys() (all []Listener) {
+// listenersFromKeys returns the listeners that are configured by single keys such as mqtt-addr.
+func (c *draft) listenersFromKeys() (all []Listener) {
 	add := func(name, addr, protocol string, t *ListenerTLS) {
 		if addr == "" {
 			return
 		}
-		l := Listener{where: place{name: c.origin[name+"-addr"].where}, Name: name, Addr: addr, Protocol: protocol, TLS: t, ProxyFrom: c.ProxyFrom}
+		l := Listener{where: position{name: c.origin[name+"-addr"].where}, Name: name, Addr: addr, Protocol: protocol, TLS: t, ProxyFrom: c.ProxyFrom}
 		if protocol == "ws" {
 			l.Path = c.WSPath
 		}
@@ -155,7 +156,7 @@ func (c *draft) byKeys() (all []Listener) {
 	add("ws", c.WSAddr, "ws", nil)
 	add("wss", c.WSSAddr, "ws", c.tls())
 	if c.UnixSocket != "" {
-		all = append(all, Listener{where: place{name: c.origin["unix-socket"].where}, Name: "unix", Addr: "unix:" + c.UnixSocket, Protocol: "mqtt", Mode: c.UnixSocketMode})
+		all = append(all, Listener{where: position{name: c.origin["unix-socket"].where}, Name: "unix", Addr: "unix:" + c.UnixSocket, Protocol: "mqtt", Mode: c.UnixSocketMode})
 	}
 	return all
 }
@@ -164,7 +165,7 @@ func (c *draft) tls() *ListenerTLS { t := c.TLS; return &t }
 
 // deriveListeners fills AllListeners and checks each listener.
 func (c *draft) deriveListeners() error {
-	c.AllListeners = c.byKeys()
+	c.AllListeners = c.listenersFromKeys()
 	for i, l := range c.Listeners {
 		l.where = c.section("listeners").item(i, l.Name)
 		c.AllListeners = append(c.AllListeners, l)
@@ -196,17 +197,17 @@ func (l *Listener) complete() error {
 		return l.where.key("name").errorf("%q: want 1 to 64 letters, digits, '.', '_' or '-'", l.Name)
 	}
 	if strings.HasPrefix(l.Addr, "unix:") {
-		if err := socketPath(l.unixPath()); err != nil {
+		if err := checkSocketPath(l.unixPath()); err != nil {
 			return l.where.key("addr").errorf("%q: %w", l.Addr, err)
 		}
-	} else if err := address(l.Addr); err != nil {
+	} else if err := checkAddress(l.Addr); err != nil {
 		return l.where.key("addr").errorf("%q: %w, or unix:/path", l.Addr, err)
 	}
 	if err := l.checkIPVersion(); err != nil {
 		return l.where.key("ip-version").errorf("%d: %w", l.IPVersion, err)
 	}
-	or(&l.Protocol, "mqtt")
-	if err := choose(&l.Protocol, "mqtt", "ws"); err != nil {
+	setDefault(&l.Protocol, "mqtt")
+	if err := normalizeChoice(&l.Protocol, "mqtt", "ws"); err != nil {
 		return l.where.key("protocol").errorf("%q: %w", l.Protocol, err)
 	}
 	if err := l.completePath(); err != nil {
@@ -243,7 +244,7 @@ func (l *Listener) completePath() error {
 		}
 		return nil
 	}
-	if err := urlPath(l.Path); err != nil {
+	if err := checkURLPath(l.Path); err != nil {
 		return l.where.key("path").errorf("%q: %w", l.Path, err)
 	}
 	for _, o := range l.Origins {
@@ -255,13 +256,13 @@ func (l *Listener) completePath() error {
 }
 
 // complete sets defaults and checks the values. where is the listener's place.
-func (t *ListenerTLS) complete(where place) error {
+func (t *ListenerTLS) complete(where position) error {
 	if t.Cert == "" || t.Key == "" {
 		return where.errorf("TLS wants a certificate and its key (tls-cert and tls-key, or cert and key of tls)")
 	}
 	at := where.key("tls")
 	for _, f := range []struct{ key, path string }{{"cert", t.Cert}, {"key", t.Key}, {"client-ca", t.ClientCA}, {"crl", t.CRL}} {
-		if err := readable(f.path); err != nil {
+		if err := checkReadable(f.path); err != nil {
 			return at.key(f.key).errorf("%w", err)
 		}
 	}
@@ -271,11 +272,11 @@ func (t *ListenerTLS) complete(where place) error {
 			t.ClientCert = "require"
 		}
 	}
-	or(&t.MinVersion, "1.2")
-	if err := choose(&t.ClientCert, "none", "request", "require"); err != nil {
+	setDefault(&t.MinVersion, "1.2")
+	if err := normalizeChoice(&t.ClientCert, "none", "request", "require"); err != nil {
 		return at.key("client-cert").errorf("%q: %w", t.ClientCert, err)
 	}
-	if err := choose(&t.MinVersion, "1.2", "1.3"); err != nil {
+	if err := normalizeChoice(&t.MinVersion, "1.2", "1.3"); err != nil {
 		return at.key("min-version").errorf("%q: %w", t.MinVersion, err)
 	}
 	switch {
@@ -287,32 +288,32 @@ func (t *ListenerTLS) complete(where place) error {
 	return nil
 }
 
-// or sets an empty string to its default.
-func or(v *string, fallback string) {
+// setDefault sets an empty string to its default.
+func setDefault(v *string, fallback string) {
 	if *v == "" {
 		*v = fallback
 	}
 }
 
-// maxSocketPath is the longest path that fits into sockaddr_un.
-const maxSocketPath = 107
+// maxSocketPathBytes is the longest path that fits into sockaddr_un.
+const maxSocketPathBytes = 107
 
-func socketPath(v string) error {
-	if v == "" || len(v) > maxSocketPath {
-		return fmt.Errorf("want a path of 1 to %d bytes", maxSocketPath)
+func checkSocketPath(v string) error {
+	if v == "" || len(v) > maxSocketPathBytes {
+		return fmt.Errorf("want a path of 1 to %d bytes", maxSocketPathBytes)
 	}
 	return nil
 }
 
-func socketOrNone(v string) error {
+func checkOptionalSocketPath(v string) error {
 	if v == "" {
 		return nil
 	}
-	return socketPath(v)
+	return checkSocketPath(v)
 }
 
-// urlPath checks the path of a WebSocket listener. An empty one stands for any path.
-func urlPath(v string) error {
+// checkURLPath checks the path of a WebSocket listener. An empty one stands for any path.
+func checkURLPath(v string) error {
 	if v != "" && !strings.HasPrefix(v, "/") || strings.ContainsAny(v, "?# \t") {
 		return errors.New("want the path of a URL, such as /mqtt")
 	}
@@ -322,8 +323,8 @@ func urlPath(v string) error {
 // checkAnonymous keeps users from opening a broker without authentication to a network by
 // accident.
 func (c *draft) checkAnonymous() error {
-	s, said := c.origin["allow-anonymous"]
-	if !said {
+	s, isExplicit := c.origin["allow-anonymous"]
+	if !isExplicit {
 		c.AllowAnonymous = !c.Authenticates()
 	}
 	var errs []error
@@ -331,9 +332,9 @@ func (c *draft) checkAnonymous() error {
 	for i := range c.AllListeners {
 		l := &c.AllListeners[i]
 		if l.AllowAnonymous == nil {
-			allow := c.AllowAnonymous && (said || !l.Authenticates())
+			allow := c.AllowAnonymous && (isExplicit || !l.Authenticates())
 			l.AllowAnonymous = &allow
-			if !said && allow && !l.guarded() {
+			if !isExplicit && allow && !l.isRestricted() {
 				errs = append(errs, fmt.Errorf("%s: %q: this listener would let anyone in from beyond this host; bind to 127.0.0.1, configure authentication (password-file), or say that it is meant with --allow-anonymous", l.where, l.Addr))
 			}
 		}
@@ -341,7 +342,7 @@ func (c *draft) checkAnonymous() error {
 	}
 	if !open && !c.Authenticates() && len(c.AllListeners) > 0 {
 		where := c.AllListeners[0].where.key("allow-anonymous").String() // each listener refuses them itself
-		if said {
+		if isExplicit {
 			where = fmt.Sprintf("%s: %q", s.where, s.value)
 		}
 		errs = append(errs, fmt.Errorf("%s: nobody could connect: configure authentication (password-file) too", where))

@@ -22,10 +22,10 @@ func AddFlags(fs *pflag.FlagSet) {
 	fs.StringP(FileFlag, "c", "", "YAML file with any of these keys")
 	for _, k := range keys {
 		usage := k.usage
-		if k.fallback != "" {
-			usage += fmt.Sprintf(" (default %s)", k.fallback)
+		if k.defaultValue != "" {
+			usage += fmt.Sprintf(" (default %s)", k.defaultValue)
 		}
-		f := fs.VarPF(&given{isBool: k.isBool}, k.name, "", usage)
+		f := fs.VarPF(&rawFlag{isBool: k.isBool}, k.name, "", usage)
 		if k.isBool {
 			f.NoOptDefVal = "true"
 		}
@@ -34,21 +34,21 @@ func AddFlags(fs *pflag.FlagSet) {
 
 // IsKey reports whether AddFlags has defined the flag for a key.
 func IsKey(f *pflag.Flag) bool {
-	_, is := f.Value.(*given)
+	_, is := f.Value.(*rawFlag)
 	return is
 }
 
-// given keeps a flag's value as text. The table of keys parses it later, so that a value is
+// rawFlag keeps a flag's value as text. The table of keys parses it later, so that a value is
 // parsed in the same way wherever it comes from.
-type given struct {
+type rawFlag struct {
 	text   string
 	isBool bool
 }
 
-func (g *given) Set(v string) error { g.text = v; return nil }
-func (g *given) String() string     { return g.text }
+func (g *rawFlag) Set(v string) error { g.text = v; return nil }
+func (g *rawFlag) String() string     { return g.text }
 
-func (g *given) Type() string {
+func (g *rawFlag) Type() string {
 	if g.isBool {
 		return "bool"
 	}
@@ -59,23 +59,23 @@ func (g *given) Type() string {
 // an environment in the form of os.Environ, the YAML file that one of these names, and
 // defaults. The error joins all problems that were found.
 func Load(fs *pflag.FlagSet, environ []string) (*Config, error) {
-	c, unread, combined := build(fs, environ)
-	if unread != nil {
-		return nil, unread
+	c, valueErr, combinationErr := build(fs, environ)
+	if valueErr != nil {
+		return nil, valueErr
 	}
-	return c, combined
+	return c, combinationErr
 }
 
-// LoadPartly is Load for those who look for further problems: beside an error it returns what it
-// could read, with defaults in place of wrong values and sections. Such a Config must not run a
-// node. It is nil if the file cannot be read at all.
+// LoadPartly is like Load, for callers that look for further problems. Together with an error it
+// returns what it could read, with defaults in place of wrong values and sections. Such a Config
+// must not run a node. It is nil if the file cannot be read at all.
 func LoadPartly(fs *pflag.FlagSet, environ []string) (*Config, error) {
-	c, unread, combined := build(fs, environ)
-	return c, errors.Join(unread, combined)
+	c, valueErr, combinationErr := build(fs, environ)
+	return c, errors.Join(valueErr, combinationErr)
 }
 
-// build returns the errors of single values, and those of their combinations.
-func build(fs *pflag.FlagSet, environ []string) (_ *Config, unread, combined error) {
+// build returns the configuration, the errors of single values, and the errors of their combinations.
+func build(fs *pflag.FlagSet, environ []string) (_ *Config, valueErr, combinationErr error) {
 	values, path, errs := readEnv(environ)
 	isReadable := true
 	if f := fs.Lookup(FileFlag); f != nil && f.Changed {
@@ -83,7 +83,7 @@ func build(fs *pflag.FlagSet, environ []string) (_ *Config, unread, combined err
 	} else if path == "" {
 		path = defaultFile(environ)
 	}
-	in := &contents{}
+	in := &fileContents{}
 	if path != "" {
 		found, err := readFile(path)
 		errs = append(errs, err)
@@ -102,50 +102,50 @@ func build(fs *pflag.FlagSet, environ []string) (_ *Config, unread, combined err
 		}
 	}
 	// A default file that was read must still be there at a reload.
-	again := append(slices.Clone(environ), EnvName(FileFlag)+"="+path)
-	c := &draft{Config: &Config{file: path, origin: values, again: func() (*Config, error) { return Load(fs, again) }}, in: in, volume: lookupEnv(environ, envDefaultDataDir)}
+	reloadEnv := append(slices.Clone(environ), EnvName(FileFlag)+"="+path)
+	c := &draft{Config: &Config{file: path, origin: values, reload: func() (*Config, error) { return Load(fs, reloadEnv) }}, contents: in, imageDataDir: lookupEnv(environ, envDefaultDataDir)}
 	if in.path == "" {
-		c.blank = path
+		c.emptyFile = path
 	}
 	errs = append(errs, c.parse()...)
 	if !isReadable {
 		return nil, errors.Join(errs...), nil
 	}
-	isWhole := true
+	sectionsAreValid := true
 	for _, s := range sections {
 		err := c.section(s.name).decode(s.field(c.Config))
-		errs, isWhole = append(errs, err), isWhole && err == nil
+		errs, sectionsAreValid = append(errs, err), sectionsAreValid && err == nil
 	}
-	combined = errors.Join(c.check()...)
-	if !isWhole || c.lacksAccess { // the errors might only follow from what is missing
-		combined = nil
+	combinationErr = errors.Join(c.check()...)
+	if !sectionsAreValid || c.hasInvalidAccessKey { // the errors might only follow from what is missing
+		combinationErr = nil
 	}
-	return c.Config, errors.Join(errs...), combined
+	return c.Config, errors.Join(errs...), combinationErr
 }
 
 // draft is a Config that Load is still building. Load first parses the values, then derives
 // missing ones from others, and then checks everything.
 type draft struct {
 	*Config
-	in *contents
-	// volume is the data directory of the container image; empty outside it.
-	volume string
-	// nameIsGiven is true if node-id is set, and not derived.
-	nameIsGiven bool
-	// lacksAccess is true if a key that says where and how clients or nodes connect has a wrong value.
-	lacksAccess bool
+	contents *fileContents
+	// imageDataDir is the data directory of the container image; empty outside it.
+	imageDataDir string
+	// nodeIDIsExplicit is true if node-id is set, and not derived.
+	nodeIDIsExplicit bool
+	// hasInvalidAccessKey is true if a key that says where and how clients or nodes connect has a wrong value.
+	hasInvalidAccessKey bool
 }
 
 // section returns the place of a section in the file, for errors.
-func (c *draft) section(name string) place {
-	return place{file: c.in.path, node: c.in.sections[name], name: name}
+func (c *draft) section(name string) position {
+	return position{file: c.contents.path, node: c.contents.sections[name], name: name}
 }
 
 // parse fills the fields from c.origin and the defaults.
 func (c *draft) parse() (errs []error) {
 	for _, k := range keys {
 		s := c.origin[k.name]
-		if s.value == "" && k.fallback == "" {
+		if s.value == "" && k.defaultValue == "" {
 			if k.isFile && s.kind == fromFlag { // a script's variable was empty: without access rules, for example, everybody may do everything
 				errs = append(errs, fmt.Errorf("%s is empty: name a file, or leave it out", s.where))
 			}
@@ -153,12 +153,12 @@ func (c *draft) parse() (errs []error) {
 			continue
 		}
 		if s.kind == fromDefault {
-			s = source{fromDefault, k.name + " (default)", k.fallback}
+			s = source{fromDefault, k.name + " (default)", k.defaultValue}
 			c.origin[k.name] = s
 		}
 		if err := k.set(c.Config, s.value); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %s: %w", s.where, value.Quoted(withoutSecrets(s.value)), err))
-			c.lacksAccess = c.lacksAccess || k.isBool || strings.HasSuffix(k.name, "-addr") || k.name == "tls-client-cert"
+			errs = append(errs, fmt.Errorf("%s: %s: %w", s.where, value.Quoted(redactURL(s.value)), err))
+			c.hasInvalidAccessKey = c.hasInvalidAccessKey || k.isBool || strings.HasSuffix(k.name, "-addr") || k.name == "tls-client-cert"
 		}
 	}
 	return errs
@@ -171,14 +171,14 @@ func (k *key) set(c *Config, text string) error {
 	if trimmed := value.Trim(text); err == nil || trimmed != "" && trimmed != text && k.parse(c, trimmed) == nil {
 		return nil
 	}
-	if k.fallback != "" {
-		_ = k.parse(c, k.fallback)
+	if k.defaultValue != "" {
+		_ = k.parse(c, k.defaultValue)
 	}
 	return err
 }
 
-// withoutSecrets returns a value that is wrong, for the error: a URL without its password and query.
-func withoutSecrets(text string) string {
+// redactURL prepares an invalid value for an error: it removes the user, password and query of a URL.
+func redactURL(text string) string {
 	scheme, rest, isURL := strings.Cut(text, "://")
 	if !isURL {
 		return text
@@ -208,7 +208,7 @@ func (c *draft) check() []error {
 // node is in no cluster yet, or its name cannot be read, default-node-id or the host name is used.
 func (c *draft) deriveNodeID() error {
 	if c.NodeID != "" {
-		c.nameIsGiven = true
+		c.nodeIDIsExplicit = true
 		return nil
 	}
 	if id, err := storage.ReadIdentity(c.DataDir); err == nil && !id.IsUnbound() {
@@ -225,7 +225,7 @@ func (c *draft) deriveNodeID() error {
 	if err != nil {
 		return fmt.Errorf("node-id: read host name: %w; set --node-id", err)
 	}
-	if err := nodeID(name); err != nil {
+	if err := checkNodeID(name); err != nil {
 		return fmt.Errorf("node-id: the host name %q cannot be one: %w; set --node-id", name, err)
 	}
 	c.NodeID = name
@@ -244,7 +244,7 @@ func (c *draft) deriveAdvertiseHost() error {
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = c.NodeID
-		if !c.nameIsGiven && host != c.defaultNodeID {
+		if !c.nodeIDIsExplicit && host != c.defaultNodeID {
 			if host, err = hostname(); err != nil {
 				return fmt.Errorf("advertise-host: read host name: %w; set --advertise-host", err)
 			}

@@ -11,7 +11,7 @@ func nearestKey(name string) string {
 	for _, s := range sections {
 		names = append(names, s.name)
 	}
-	return Nearest(plainName(name), names)
+	return Nearest(normalizeKey(name), names)
 }
 
 // Nearest returns the known name that differs from name by the fewest edits. It prefers names
@@ -19,7 +19,7 @@ func nearestKey(name string) string {
 func Nearest(name string, known []string) string {
 	best, least := "", -1
 	for _, k := range known {
-		d := distance(name, k)
+		d := editDistance(name, k)
 		if strings.HasPrefix(k, name+"-") {
 			d = 1
 		}
@@ -33,15 +33,15 @@ func Nearest(name string, known []string) string {
 // Similar returns the nearest known name, or "" if it differs too much to be what the user meant.
 func Similar(name string, known []string) string {
 	nearest := Nearest(name, known)
-	if nearest != "" && (distance(name, nearest) <= 1+len(name)/4 || strings.HasPrefix(nearest, name)) {
+	if nearest != "" && (editDistance(name, nearest) <= 1+len(name)/4 || strings.HasPrefix(nearest, name)) {
 		return nearest
 	}
 	return ""
 }
 
-// distance counts the insertions, deletions and replacements between two
+// editDistance counts the insertions, deletions and replacements between two
 // words (Levenshtein).
-func distance(a, b string) int {
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

@@ -18,7 +18,7 @@ func TestOverlap(t *testing.T) {
 		{"localhost:1", "127.0.0.1:1", true},
 		{"0.0.0.0:1", "localhost:1", true},
 	} {
-		if overlap(tc.a, tc.b) != tc.want || overlap(tc.b, tc.a) != tc.want {
+		if addrsOverlap(tc.a, tc.b) != tc.want || addrsOverlap(tc.b, tc.a) != tc.want {
 			t.Errorf("%s and %s: want %t", tc.a, tc.b, tc.want)
 		}
 	}

@@ -24,9 +24,9 @@ list:
 `), &doc); err != nil {
 		t.Fatal(err)
 	}
-	root := place{"c.yaml", doc.Content[0], "limits"}
+	root := position{"c.yaml", doc.Content[0], "limits"}
 	for _, tc := range []struct {
-		at   place
+		at   position
 		want string
 	}{
 		{root, "c.yaml:2: limits"},
@@ -37,8 +37,8 @@ list:
 		{root.key("users").key("bob").key("max-sessions"), "c.yaml:6: limits: users: bob: max-sessions"},
 		{root.key("list").item(1, "y").key("addr"), "c.yaml:11: limits: list: y: addr"},
 		{root.key("list").item(7, "none"), "c.yaml:9: limits: list: none"},
-		{place{name: "--mqtt-addr"}, "--mqtt-addr"},
-		{place{name: "--mqtt-addr"}.key("tls").item(0, "a"), "--mqtt-addr: tls: a"},
+		{position{name: "--mqtt-addr"}, "--mqtt-addr"},
+		{position{name: "--mqtt-addr"}.key("tls").item(0, "a"), "--mqtt-addr: tls: a"},
 	} {
 		if got := tc.at.String(); got != tc.want {
 			t.Errorf("%s, want %s", got, tc.want)

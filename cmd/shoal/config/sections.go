@@ -49,7 +49,7 @@ func sectionByName(name string) *section {
 
 // decode decodes a section into a pointer. It accepts only keys that the types define. Every
 // error names the line.
-func (p place) decode(into any) error {
+func (p position) decode(into any) error {
 	if p.node == nil {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (p place) decode(into any) error {
 
 // read returns a copy of the part in which each value has the form that the decoder of YAML takes
 // for the type. It reports keys that the type does not have, and values that do not fit it.
-func (p place) read(t reflect.Type) (*yaml.Node, error) {
+func (p position) read(t reflect.Type) (*yaml.Node, error) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -83,17 +83,17 @@ func (p place) read(t reflect.Type) (*yaml.Node, error) {
 	case t.Kind() == reflect.Map || t.Kind() == reflect.Struct:
 		return p.readMapping(t)
 	case node.Kind != yaml.ScalarNode:
-		return nil, p.errorf("want %s", plainValue(t))
+		return nil, p.errorf("want %s", describeScalarType(t))
 	}
 	plain, err := readScalar(node, t)
 	if err != nil || plain.Decode(reflect.New(t).Interface()) != nil {
-		return nil, p.errorf("%s: %w", value.Quoted(node.Value), value.Want(err, "%s", plainValue(t)))
+		return nil, p.errorf("%s: %w", value.Quoted(node.Value), value.Want(err, "%s", describeScalarType(t)))
 	}
 	return plain, nil
 }
 
-// readScalar reads numbers and booleans as those of flags. The decoder would take 020 for octal,
-// and "20" for text.
+// readScalar reads numbers and booleans in the same way as flags do. The decoder would take 020 for
+// octal, and "20" for text.
 func readScalar(node *yaml.Node, t reflect.Type) (*yaml.Node, error) {
 	plain := &yaml.Node{Kind: yaml.ScalarNode}
 	switch zero := reflect.Zero(t); {
@@ -114,7 +114,7 @@ func readScalar(node *yaml.Node, t reflect.Type) (*yaml.Node, error) {
 	return node, nil
 }
 
-func (p place) readList(item reflect.Type) (*yaml.Node, error) {
+func (p position) readList(item reflect.Type) (*yaml.Node, error) {
 	p.node = asList(p.node)
 	plain := &yaml.Node{Kind: yaml.SequenceNode}
 	var errs []error
@@ -162,7 +162,7 @@ func itemName(n *yaml.Node, i int) string {
 	return fmt.Sprintf("part %d", i+1)
 }
 
-func (p place) readMapping(t reflect.Type) (*yaml.Node, error) {
+func (p position) readMapping(t reflect.Type) (*yaml.Node, error) {
 	if p.node.Kind != yaml.MappingNode {
 		return nil, p.errorf("want lines of the form \"key: value\"")
 	}
@@ -177,19 +177,19 @@ func (p place) readMapping(t reflect.Type) (*yaml.Node, error) {
 	section, _, _ := strings.Cut(p.name, ":")
 	for i := 0; i < len(p.node.Content); i += 2 {
 		key := p.node.Content[i]
-		at := place{p.file, resolve(p.node.Content[i+1]), p.name + ": " + key.Value}
+		at := position{p.file, resolveAlias(p.node.Content[i+1]), p.name + ": " + key.Value}
 		of, known := fields[key.Value]
 		if t.Kind() == reflect.Map {
 			of, known = t.Elem(), true
 		}
 		switch {
 		case !known:
-			errs = append(errs, unknownInSection(fmt.Sprintf("%s:%d", p.file, key.Line), section, key.Value, names))
+			errs = append(errs, unknownSectionKeyError(fmt.Sprintf("%s:%d", p.file, key.Line), section, key.Value, names))
 		case key.Tag == "!!null": // the decoder would leave it out
 			errs = append(errs, fmt.Errorf("%s:%d: %s: means no name here; write it in quotes", p.file, key.Line, at.name))
 		case seen[key.Value]:
 			errs = append(errs, fmt.Errorf("%s:%d: %s: given twice", p.file, key.Line, at.name))
-		case slices.Contains(guards, t) && isEmpty(at.node, of):
+		case slices.Contains(accessControlTypes, t) && isEmpty(at.node, of):
 			errs = append(errs, at.errorf("is empty; leave the line out if it is not wanted"))
 		default:
 			read, err := at.read(of)
@@ -200,14 +200,16 @@ func (p place) readMapping(t reflect.Type) (*yaml.Node, error) {
 	return plain, errors.Join(errs...)
 }
 
-// guards are the types whose keys say who is let in. If such a key is there but has no value, somebody may have
-// forgotten it, or the variable of a template was empty. Without it more would be let in.
-var guards = []reflect.Type{
+// accessControlTypes are the types whose keys decide who may connect. An empty value of such a key
+// is an error: somebody may have forgotten it, or a template's variable was empty, and ignoring the
+// key would admit more clients.
+var accessControlTypes = []reflect.Type{
 	reflect.TypeFor[Authentication](), reflect.TypeFor[Certificate](), reflect.TypeFor[JWT](), reflect.TypeFor[HTTP](), reflect.TypeFor[SCRAM](),
 	reflect.TypeFor[Listener](), reflect.TypeFor[ListenerTLS](),
 }
 
-// isEmpty reports whether a key of a guard has no value. The limits of a listener let nobody in, and may be empty.
+// isEmpty reports whether a key of accessControlTypes has no value. The limits of a listener are
+// exempt, because they do not decide who may connect.
 func isEmpty(n *yaml.Node, of reflect.Type) bool {
 	if of == reflect.TypeFor[ListenerLimits]() {
 		return false
@@ -215,8 +217,8 @@ func isEmpty(n *yaml.Node, of reflect.Type) bool {
 	return n.Kind == yaml.ScalarNode && (n.Value == "" || n.Tag == "!!null") || n.Kind == yaml.SequenceNode && len(n.Content) == 0 && of.Kind() == reflect.Slice
 }
 
-// plainValue describes the values of a type without keys.
-func plainValue(t reflect.Type) string {
+// describeScalarType describes the values of a type without keys.
+func describeScalarType(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.Bool:
 		return "true or false"

@@ -92,8 +92,8 @@ func TestHints(t *testing.T) {
 			t.Errorf("%q: %v; want %q", text, err, want)
 		}
 	}
-	for name, meant := range otherNames {
-		if isTopKey(name) || !isTopKey(meant) && levels()[meant] == nil {
+	for name, meant := range keySynonyms {
+		if isTopKey(name) || !isTopKey(meant) && parentsByKey()[meant] == nil {
 			t.Errorf("otherNames: %s is a key, or %s is none", name, meant)
 		}
 	}

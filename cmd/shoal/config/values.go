@@ -31,7 +31,7 @@ func reloaded(k key) key {
 
 func text(name, fallback, usage string, check func(string) error, field func(*Config) *string) key {
 	return key{
-		name: name, fallback: fallback, usage: usage,
+		name: name, defaultValue: fallback, usage: usage,
 		parse: func(c *Config, v string) error {
 			*field(c) = v
 			return check(v)
@@ -40,13 +40,13 @@ func text(name, fallback, usage string, check func(string) error, field func(*Co
 	}
 }
 
-// word makes a key for one of several words.
-func word(name, fallback, usage string, field func(*Config) *string, words ...string) key {
+// choice makes a key for one of several words.
+func choice(name, fallback, usage string, field func(*Config) *string, words ...string) key {
 	return key{
-		name: name, fallback: fallback, usage: usage,
+		name: name, defaultValue: fallback, usage: usage,
 		parse: func(c *Config, v string) error {
 			*field(c) = v
-			return choose(field(c), words...)
+			return normalizeChoice(field(c), words...)
 		},
 		format: func(c *Config) string { return *field(c) },
 	}
@@ -54,22 +54,22 @@ func word(name, fallback, usage string, field func(*Config) *string, words ...st
 
 // file makes a key for the path of an existing file.
 func file(name, usage string, field func(*Config) *string) key {
-	k := text(name, "", usage, readable, field)
+	k := text(name, "", usage, checkReadable, field)
 	k.isFile = true
 	return k
 }
 
-// listens makes a key for an address or "off".
-func listens(name, fallback, usage string, field func(*Config) *string) key {
+// listenAddr makes a key for an address or "off".
+func listenAddr(name, fallback, usage string, field func(*Config) *string) key {
 	return key{
-		name: name, fallback: fallback, usage: usage + `, or "off"`,
+		name: name, defaultValue: fallback, usage: usage + `, or "off"`,
 		parse: func(c *Config, v string) error {
 			if value.Is(v, off) {
 				*field(c) = ""
 				return nil
 			}
 			*field(c) = v
-			if err := address(v); err != nil {
+			if err := checkAddress(v); err != nil {
 				return fmt.Errorf("%w, or %q", err, off)
 			}
 			return nil
@@ -86,7 +86,7 @@ func listens(name, fallback, usage string, field func(*Config) *string) key {
 // duration makes a key for a time: 0, or from least to most.
 func duration(name, fallback, usage string, least, most time.Duration, field func(*Config) *time.Duration) key {
 	return key{
-		name: name, fallback: fallback, usage: usage,
+		name: name, defaultValue: fallback, usage: usage,
 		parse: func(c *Config, v string) error {
 			d, err := value.Duration(v)
 			if err != nil || d != 0 && d < least || d > most {
@@ -124,7 +124,7 @@ func formatRepairAfter(d time.Duration) string {
 
 func number(name, fallback, usage string, low, high int, field func(*Config) *int) key {
 	return key{
-		name: name, fallback: fallback, usage: usage,
+		name: name, defaultValue: fallback, usage: usage,
 		parse: func(c *Config, v string) error {
 			n, err := value.Int(v)
 			if err != nil || n < int64(low) || n > int64(high) {
@@ -137,8 +137,8 @@ func number(name, fallback, usage string, low, high int, field func(*Config) *in
 	}
 }
 
-// yesNo makes a key for true or false. Its flag needs no value.
-func yesNo(name, usage string, field func(*Config) *bool) key {
+// boolean makes a key for true or false. Its flag needs no value.
+func boolean(name, usage string, field func(*Config) *bool) key {
 	return key{
 		name: name, usage: usage, isBool: true,
 		parse: func(c *Config, v string) (err error) {
@@ -154,7 +154,7 @@ func countOrAuto(name, usage string, field func(*Config) *int) key {
 	const auto = "auto"
 	given := number(name, auto, usage, 1, maxCount, field)
 	return key{
-		name: name, fallback: auto, usage: usage,
+		name: name, defaultValue: auto, usage: usage,
 		parse: func(c *Config, v string) error {
 			if value.Is(v, auto) {
 				*field(c) = 0
@@ -177,7 +177,7 @@ func countOrAuto(name, usage string, field func(*Config) *int) key {
 // size makes a key for a number of bytes, with or without a unit. zero is the word for 0.
 func size(name, fallback, zero, usage string, field func(*Config) *int64) key {
 	return key{
-		name: name, fallback: fallback, usage: usage,
+		name: name, defaultValue: fallback, usage: usage,
 		parse: func(c *Config, v string) (err error) {
 			if value.Is(v, zero) {
 				*field(c) = 0
@@ -221,7 +221,7 @@ func formatSize(n int64) string {
 }
 
 func parseLevel(c *Config, v string) error {
-	if err := choose(&v, "debug", "info", "warn", "error"); err != nil {
+	if err := normalizeChoice(&v, "debug", "info", "warn", "error"); err != nil {
 		return err
 	}
 	return c.LogLevel.UnmarshalText([]byte(v))
@@ -234,7 +234,7 @@ func parseJoin(c *Config, v string) error {
 	}
 	for _, part := range strings.Split(v, ",") {
 		part = strings.TrimSpace(part)
-		if err := joinTarget(part); err != nil {
+		if err := checkJoinTarget(part); err != nil {
 			return fmt.Errorf("%q: %w", part, err)
 		}
 		c.Join = append(c.Join, part)
@@ -242,23 +242,23 @@ func parseJoin(c *Config, v string) error {
 	return nil
 }
 
-// joinTarget accepts a host or host:port.
-func joinTarget(v string) error {
-	if hostName(v) == nil {
+// checkJoinTarget accepts a host or host:port.
+func checkJoinTarget(v string) error {
+	if checkHostName(v) == nil {
 		return nil
 	}
 	host, _, err := net.SplitHostPort(v)
-	if err != nil || host == "" || address(v) != nil {
+	if err != nil || host == "" || checkAddress(v) != nil {
 		return errors.New("want a host name or host:port, such as node-1:7946")
 	}
-	return hostName(host)
+	return checkHostName(host)
 }
 
 // A node id is part of raft's server id (node/disk) and of the gossip name
 // (node@random), and often a DNS name.
 var nodeIDPattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
 
-func nodeID(v string) error {
+func checkNodeID(v string) error {
 	if !nodeIDPattern.MatchString(v) {
 		return errors.New("want 1 to 128 letters, digits, '.', '_' or '-', a letter or digit at both ends")
 	}
@@ -267,20 +267,20 @@ func nodeID(v string) error {
 
 var hostPattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?\.?$`)
 
-func hostName(v string) error {
+func checkHostName(v string) error {
 	if net.ParseIP(v) != nil || hostPattern.MatchString(v) {
 		return nil
 	}
 	return errors.New("want a host name or an IP address, without a port")
 }
 
-func address(v string) error {
+func checkAddress(v string) error {
 	host, port, err := net.SplitHostPort(v)
 	if err != nil {
-		return noAddress(v)
+		return addressError(v)
 	}
 	if strings.HasPrefix(port, "//") {
-		return noAddress(v)
+		return addressError(v)
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
 		return fmt.Errorf("port %q: want a number from 0 to 65535", port)
@@ -288,17 +288,17 @@ func address(v string) error {
 	if host == "" {
 		return nil
 	}
-	if err := hostName(host); err != nil {
+	if err := checkHostName(host); err != nil {
 		return fmt.Errorf("host %q: %w", host, err)
 	}
 	return nil
 }
 
-// noAddress is the error for a value that is not host:port. Its example is what was probably meant.
-func noAddress(v string) error {
-	if _, rest, isURL := strings.Cut(withoutSecrets(v), "://"); isURL {
+// addressError is the error for a value that is not host:port. Its example is what was probably meant.
+func addressError(v string) error {
+	if _, rest, isURL := strings.Cut(redactURL(v), "://"); isURL {
 		rest, _, _ = strings.Cut(rest, "/")
-		if address(rest) != nil {
+		if checkAddress(rest) != nil {
 			rest = "127.0.0.1:1883"
 		}
 		return errors.New("want host:port without a scheme, such as " + rest)
@@ -310,24 +310,24 @@ func noAddress(v string) error {
 	return errors.New("want host:port, such as 127.0.0.1:" + port)
 }
 
-// placeName checks the name of a host or zone.
-func placeName(v string) error {
+// checkHostOrZone checks the name of a host or zone.
+func checkHostOrZone(v string) error {
 	if len(v) > 253 || strings.ContainsFunc(v, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return errors.New("want a name of at most 253 letters, digits and signs, without blanks")
 	}
 	return nil
 }
 
-// reachable checks that v is an address that others can dial.
-func reachable(v string) error {
+// checkDialable checks that v is an address that others can dial.
+func checkDialable(v string) error {
 	if host, port, err := net.SplitHostPort(v); err == nil && (host == "" || port == "0") {
 		return errors.New("want a host and a port that clients can dial, such as mqtt.example.com:8883")
 	}
-	return address(v)
+	return checkAddress(v)
 }
 
-// collector accepts the URL of an OpenTelemetry collector.
-func collector(v string) error {
+// checkCollectorURL accepts the URL of an OpenTelemetry collector.
+func checkCollectorURL(v string) error {
 	if v == "" {
 		return nil
 	}
@@ -338,7 +338,7 @@ func collector(v string) error {
 	return nil
 }
 
-func dataDir(v string) error {
+func checkDataDir(v string) error {
 	if v == "" {
 		return errors.New("want a directory")
 	}
@@ -348,7 +348,7 @@ func dataDir(v string) error {
 	return nil
 }
 
-func readable(v string) error {
+func checkReadable(v string) error {
 	if v == "" {
 		return nil
 	}
@@ -366,8 +366,8 @@ func readable(v string) error {
 	return f.Close()
 }
 
-// appendable accepts a file, or the name of one that can be made.
-func appendable(v string) error {
+// checkAppendable accepts a file, or the name of one that can be made.
+func checkAppendable(v string) error {
 	if v == "" {
 		return nil
 	}
@@ -377,17 +377,18 @@ func appendable(v string) error {
 	return nil
 }
 
-// synonyms are what other programs call our words.
-var synonyms = map[string]string{
+// choiceSynonyms are what other programs call our words.
+var choiceSynonyms = map[string]string{
 	"warning": "warn", "information": "info", "websocket": "ws", "websockets": "ws",
 	"tlsv1.2": "1.2", "tls1.2": "1.2", "tlsv1.3": "1.3", "tls1.3": "1.3", "required": "require", "optional": "request",
 }
 
-// choose replaces *v with the one of the words that it means. After an error *v is unchanged.
-func choose(v *string, words ...string) error {
+// normalizeChoice replaces *v with the entry of words that it means, directly or as a synonym. After an
+// error *v is unchanged.
+func normalizeChoice(v *string, words ...string) error {
 	w, err := value.Word(*v, words...)
 	if err != nil {
-		w, err = value.Word(synonyms[strings.ToLower(value.Trim(*v))], words...)
+		w, err = value.Word(choiceSynonyms[strings.ToLower(value.Trim(*v))], words...)
 	}
 	if err == nil {
 		*v = w

@@ -15,44 +15,44 @@ func TestValues(t *testing.T) {
 		bad   []string
 	}{
 		{
-			what: "node id", check: nodeID,
+			what: "node id", check: checkNodeID,
 			good: []string{"a", "7", "node-1.example.com", "a_b", "a" + long + "z"},
 			bad:  []string{"", "-a", "a-", "a b", "a/b", "a@b", "ä", "a" + long + "yz"},
 		},
 		{
-			what: "host name", check: hostName,
+			what: "host name", check: checkHostName,
 			good: []string{"a", "localhost", "node-1.example.com.", "10.0.0.1", "::1", "fe80::1", "a_b"},
 			bad:  []string{"", ".", "-a", "a:1", "[::1]", "http://a", "a b", strings.Repeat("h", 254)},
 		},
 		{
-			what: "address", check: address,
+			what: "address", check: checkAddress,
 			good: []string{":0", "127.0.0.1:65535", "[::1]:1883", "node-1:1"},
 			bad:  []string{"", "1883", "a", "a:", "a:b", "a:65536", "::1:1883", "a b:1", "a:1:2"},
 		},
 		{
-			what: "address that others can dial", check: reachable,
+			what: "address that others can dial", check: checkDialable,
 			good: []string{"mqtt.example.com:8883", "10.0.0.1:1"},
 			bad:  []string{":8883", "a:0", "a", "off"},
 		},
 		{
-			what: "gossip address of another node", check: joinTarget,
+			what: "gossip address of another node", check: checkJoinTarget,
 			good: []string{"node-1", "node-1:7946", "10.0.0.1", "[::1]:7946", "::1"},
 			bad:  []string{"", ":7946", "node-1:x", "node 1", "-", "http://node-1"},
 		},
 		{
-			what: "host or zone", check: placeName,
+			what: "host or zone", check: checkHostOrZone,
 			good: []string{"", "eu-1/a#7", "~", strings.Repeat("p", 253)},
 			bad:  []string{" ", "a b", "a\tb", "zürich", strings.Repeat("p", 254)},
 		},
 		{
-			what: "path of a URL", check: urlPath,
+			what: "path of a URL", check: checkURLPath,
 			good: []string{"", "/", "/mqtt", "/a/b"},
 			bad:  []string{"mqtt", "/a?b", "/a#b", "/a b"},
 		},
 		{
-			what: "path of a socket", check: socketPath,
-			good: []string{"s", strings.Repeat("s", maxSocketPath)},
-			bad:  []string{"", strings.Repeat("s", maxSocketPath+1)},
+			what: "path of a socket", check: checkSocketPath,
+			good: []string{"s", strings.Repeat("s", maxSocketPathBytes)},
+			bad:  []string{"", strings.Repeat("s", maxSocketPathBytes+1)},
 		},
 		{
 			what: "network", check: func(v string) error { _, err := parseNetwork(v); return err },
@@ -125,7 +125,7 @@ func TestNearest(t *testing.T) {
 		a, b string
 		want int
 	}{{"", "", 0}, {"", "abc", 3}, {"abc", "", 3}, {"kitten", "sitting", 3}, {"ab", "ba", 2}, {"same", "same", 0}} {
-		if got := distance(tc.a, tc.b); got != tc.want {
+		if got := editDistance(tc.a, tc.b); got != tc.want {
 			t.Errorf("%q to %q: %d, want %d", tc.a, tc.b, got, tc.want)
 		}
 	}

@@ -15,7 +15,7 @@ func (c *Config) File() string { return c.file }
 // unexpanded matches what a shell or a template would have replaced.
 var unexpanded = regexp.MustCompile(`\$\{[^}]*\}|\{\{[^}]*\}\}|^~/|^\$[A-Z_]+`)
 
-// Warnings returns the values that are valid but probably not meant, and those without effect.
+// Warnings returns the values that are valid but probably not meant, and the values that have no effect.
 func (c *Config) Warnings() (all []string) {
 	warn := func(name, format string, args ...any) {
 		if s := c.origin[name]; s.kind != fromDefault {
@@ -46,8 +46,8 @@ func (c *Config) Warnings() (all []string) {
 	if c.InsecureCluster {
 		warn("insecure-cluster", "whoever reaches this node's ports for nodes can become one, and read and change everything")
 	}
-	if c.MaxQueuedBytes > mostQueuedBytes {
-		warn("max-queued-bytes", "a queue gets %s at most", formatSize(mostQueuedBytes))
+	if c.MaxQueuedBytes > queuedBytesCap {
+		warn("max-queued-bytes", "a queue gets %s at most", formatSize(queuedBytesCap))
 	}
 	if c.MemoryLimit > 0 && c.QueueMemory > c.MemoryLimit/2 {
 		warn("queue-memory", "is more than half of memory-limit: stored messages get that half")
@@ -56,15 +56,15 @@ func (c *Config) Warnings() (all []string) {
 		warn("join", "%s cannot reach this node: gossip-addr or rpc-addr is on loopback", c.Join[i])
 	}
 	for _, l := range c.AllListeners {
-		if c.namesByCertificate(&l) && l.TLS != nil && l.TLS.ClientCert == "none" {
+		if c.usesOnlyCertificates(&l) && l.TLS != nil && l.TLS.ClientCert == "none" {
 			all = append(all, fmt.Sprintf("listener %s: authentication by certificate has no effect here: the listener asks for none (client-ca)", l.Name))
 		}
 	}
 	return all
 }
 
-// mostQueuedBytes is the size at which a queue is full, whatever its limit says.
-const mostQueuedBytes = 2 << 30
+// queuedBytesCap is the size at which a queue is full, whatever its limit says.
+const queuedBytesCap = 2 << 30
 
 func isRemoteIP(target string) bool {
 	if host, _, err := net.SplitHostPort(target); err == nil {
@@ -74,8 +74,8 @@ func isRemoteIP(target string) bool {
 	return ip != nil && !ip.IsLoopback()
 }
 
-// namesByCertificate reports whether certificates are the only way to log in at the listener.
-func (c *Config) namesByCertificate(l *Listener) bool {
+// usesOnlyCertificates reports whether certificates are the only way to log in at the listener.
+func (c *Config) usesOnlyCertificates(l *Listener) bool {
 	file, parts := c.PasswordFile, c.Authentication
 	if l.Authenticates() {
 		file, parts = l.PasswordFile, l.Authentication

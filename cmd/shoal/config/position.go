@@ -6,30 +6,30 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// place is the position of a part of the configuration. Errors about the part begin with it:
+// position is the position of a part of the configuration. Errors about the part begin with it:
 // with the file and the line, if there are any, and with the names of the keys that lead to
 // the part.
-type place struct {
+type position struct {
 	file string
 	node *yaml.Node // nil if the part is not in a file
 	name string     // such as "limits: client", or "--mqtt-addr"
 }
 
-func (p place) String() string {
+func (p position) String() string {
 	if p.node == nil {
 		return p.name
 	}
 	return fmt.Sprintf("%s:%d: %s", p.file, p.node.Line, p.name)
 }
 
-func (p place) errorf(format string, args ...any) error {
+func (p position) errorf(format string, args ...any) error {
 	return fmt.Errorf("%s: "+format, append([]any{p}, args...)...)
 }
 
 // key returns the place of a key in this mapping. If the key is missing, the place has the
 // line of the mapping.
-func (p place) key(name string) place {
-	at := place{p.file, p.node, p.name + ": " + name}
+func (p position) key(name string) position {
+	at := position{p.file, p.node, p.name + ": " + name}
 	if value := mappingValue(p.node, name); value != nil {
 		at.node = value
 	}
@@ -37,31 +37,31 @@ func (p place) key(name string) place {
 }
 
 // item returns the place of an item of this list. Errors use the given name for it.
-func (p place) item(i int, name string) place {
-	at := place{p.file, p.node, p.name + ": " + name}
+func (p position) item(i int, name string) position {
+	at := position{p.file, p.node, p.name + ": " + name}
 	if p.node == nil {
 		return at
 	}
 	if items := asList(p.node).Content; i < len(items) {
-		at.node = resolve(items[i])
+		at.node = resolveAlias(items[i])
 	}
 	return at
 }
 
 func mappingValue(n *yaml.Node, name string) *yaml.Node {
-	if n = resolve(n); n == nil || n.Kind != yaml.MappingNode {
+	if n = resolveAlias(n); n == nil || n.Kind != yaml.MappingNode {
 		return nil
 	}
 	for i := 0; i < len(n.Content); i += 2 {
 		if n.Content[i].Value == name {
-			return resolve(n.Content[i+1])
+			return resolveAlias(n.Content[i+1])
 		}
 	}
 	return nil
 }
 
-// resolve returns the node that an alias refers to.
-func resolve(n *yaml.Node) *yaml.Node {
+// resolveAlias returns the node that an alias refers to.
+func resolveAlias(n *yaml.Node) *yaml.Node {
 	if n != nil && n.Kind == yaml.AliasNode {
 		return n.Alias
 	}
