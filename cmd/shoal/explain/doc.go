@@ -2,14 +2,14 @@
 // one.
 //
 // It is pure: Explain turns Facts, which the program has collected from all nodes, into an
-// Explanation. That has a text for each step of a message's way, from the session to the window
-// of the connection, and a verdict: one Reason, the fact that decides, and what to do.
+// Explanation. An Explanation has a text for each step of a message's way, from the session to the
+// window of the connection, and a verdict: one Reason, the fact that decides, and what to do.
 //
 // # How the verdict is found
 //
-// The table causes in causes.go has one function for each thing that can go wrong, in the order
-// in which they count. What certainly keeps messages away comes first, such as a missing
-// subscription. Then comes what the nodes remember of this topic and client, such as a message
-// that was dropped. What would only explain a message under some condition comes last, such as No
-// Local. The first function that finds its cause gives the verdict.
+// The table causes in causes.go has one function for each thing that can go wrong, in the order in
+// which they count. Certain causes come first, such as a missing subscription. Then come events
+// that the nodes remember of this topic and client, such as a dropped message. Causes that apply
+// only to some messages come last, such as No Local. The first function that finds its cause gives
+// the verdict.
 package explain

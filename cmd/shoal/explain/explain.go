@@ -18,17 +18,17 @@ type Explanation struct {
 	Messages []Message `json:"messages"`
 }
 
-// Step is what one part of the way to the client contributes.
+// Step describes one stage of a message's way to the client.
 type Step struct {
-	// About is the name of the part: session, subscriptions, rules, route, queue, publishers, retained.
+	// About is the name of the stage: session, subscriptions, rules, route, queue, publishers, retained.
 	About string `json:"about"`
 	Text  string `json:"text"`
 }
 
 // Message is the fate of one message, or of several with the same fate.
 type Message struct {
-	// Time is when it happened, to the last of them if there are several. It is missing for
-	// messages that wait.
+	// Time is when it happened; for several messages, when it happened to the last one. It is missing
+	// for messages that wait.
 	Time  *time.Time `json:"time,omitempty"`
 	Node  string     `json:"node,omitempty"`
 	Count uint64     `json:"count"`

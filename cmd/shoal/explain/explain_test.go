@@ -176,9 +176,9 @@ func TestNearest(t *testing.T) {
 		for f := range strings.FieldsSeq(tc.filters) {
 			list = append(list, cluster.Subscription{Filter: f})
 		}
-		m := nearest(list, tc.topic)
+		m := findNearMiss(list, tc.topic)
 		if m == nil {
-			m = &miss{}
+			m = &nearMiss{}
 		}
 		if m.filter != tc.filter || m.reason != tc.reason || !strings.Contains(m.why, tc.fact) {
 			t.Errorf("%s for %s: %+v; want %s because of %s, with %s", tc.filters, tc.topic, m, tc.filter, tc.reason, tc.fact)

@@ -26,10 +26,10 @@ type Facts struct {
 	Shard cluster.Shard
 	// Retained is the retained message of the topic, nil if there is none.
 	Retained *cluster.Register
-	// Rules are those for the client. If it is not connected, they are for the user that it had
-	// last.
+	// Rules are the client's access rules. If it is not connected, they are the rules of its last
+	// user.
 	Rules Rules
-	// Bans are those by operators that apply to the client.
+	// Bans are the operators' bans that apply to the client.
 	Bans []Ban
 	// Nodes are the answers of the nodes, and Silent the names of those that did not answer.
 	Nodes  []Node
@@ -53,11 +53,11 @@ type Node struct {
 	// Subscriber is nil if the client is not connected to this node.
 	Subscriber *broker.Subscriber
 	Paths      cluster.Paths
-	// Events are those that the node remembers of the client, or of the topic, the oldest first.
+	// Events are the events that the node remembers of the client, or of the topic, the oldest first.
 	Events []event.Event
-	// Bans are those that the node has set itself, of the client and of its last address.
+	// Bans are the bans that the node has set itself, of the client and of its last address.
 	Bans []Ban
-	// Waits are those of the node's publishers for the client, and for a subscriber that holds the topic up now.
+	// Waits say when the node's publishers waited for the client, or for a subscriber that delays the topic now.
 	Waits []broker.Wait
 }
 
@@ -78,14 +78,14 @@ type facts struct {
 	subscriber *broker.Subscriber
 	// waiting are the messages of the topic that wait for the client, nil if unknown.
 	waiting *session.Waiting
-	// own are the events of the client that have no topic. about are those of a topic or filter
-	// that concern the question. Both are in order, the latest last.
-	own, about []event.Event
-	bans       []Ban
+	// clientEvents are the client's events that have no topic. topicEvents are the events whose topic or
+	// filter matches the topic in question. Both are in order, the latest last.
+	clientEvents, topicEvents []event.Event
+	bans                      []Ban
 }
 
-// nearTime is how far from Facts.At an event may be to explain what happened then.
-const nearTime = 10 * time.Minute
+// eventWindow is how far from Facts.At an event may be to explain what happened then.
+const eventWindow = 10 * time.Minute
 
 func newFacts(in *Facts) *facts {
 	f := &facts{Facts: in, bans: slices.Clone(in.Bans)}
@@ -109,17 +109,17 @@ func newFacts(in *Facts) *facts {
 			}
 		}
 		for _, e := range n.Events {
-			if !f.At.IsZero() && (e.First.After(f.At.Add(nearTime)) || e.Time.Before(f.At.Add(-nearTime))) {
+			if !f.At.IsZero() && (e.First.After(f.At.Add(eventWindow)) || e.Time.Before(f.At.Add(-eventWindow))) {
 				continue
 			}
 			if e.Topic == "" {
-				f.own = append(f.own, e)
+				f.clientEvents = append(f.clientEvents, e)
 			} else if matches(e.Topic, f.Topic) {
-				f.about = append(f.about, e)
+				f.topicEvents = append(f.topicEvents, e)
 			}
 		}
 	}
-	for _, events := range [][]event.Event{f.own, f.about} {
+	for _, events := range [][]event.Event{f.clientEvents, f.topicEvents} {
 		slices.SortStableFunc(events, func(a, b event.Event) int { return a.Time.Compare(b.Time) })
 	}
 	return f
@@ -133,8 +133,8 @@ func matches(filter, name string) bool {
 
 func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
 
-// last returns the latest event of some kinds that concerns the client itself, nil for none.
-func (f *facts) last(events []event.Event, kinds ...event.Kind) *event.Event {
+// lastEvent returns the latest event of some kinds that concerns the client itself, nil for none.
+func (f *facts) lastEvent(events []event.Event, kinds ...event.Kind) *event.Event {
 	for i := len(events) - 1; i >= 0; i-- {
 		if e := &events[i]; e.Client == f.Client && slices.Contains(kinds, e.Kind) {
 			return e
@@ -143,13 +143,13 @@ func (f *facts) last(events []event.Event, kinds ...event.Kind) *event.Event {
 	return nil
 }
 
-// away reports whether the client has a session but no connection.
-func (f *facts) away() bool { return f.Session != nil && f.Session.Node == "" }
+// isOffline reports whether the client has a session but no connection.
+func (f *facts) isOffline() bool { return f.Session != nil && f.Session.Node == "" }
 
-// full returns the nodes without disk space, if the shard of the session can therefore store
+// fullDiskNodes returns the nodes without disk space, if the shard of the session can therefore store
 // nothing: it needs space on a majority of its replicas.
-func (f *facts) full() (nodes []string) {
-	spacious := 0
+func (f *facts) fullDiskNodes() (nodes []string) {
+	withSpace := 0
 	for _, r := range f.Shard.Replicas {
 		for i := range f.Nodes {
 			switch n := &f.Nodes[i]; {
@@ -157,27 +157,27 @@ func (f *facts) full() (nodes []string) {
 			case n.Paths.DiskLow:
 				nodes = append(nodes, n.Node)
 			default:
-				spacious++
+				withSpace++
 			}
 		}
 	}
-	if 2*spacious > len(f.Shard.Replicas) {
+	if 2*withSpace > len(f.Shard.Replicas) {
 		return nil
 	}
 	return nodes
 }
 
-// qos is the highest QoS of the matching subscriptions.
-func (f *facts) qos() (qos uint32) {
+// maxQoS is the highest QoS of the matching subscriptions.
+func (f *facts) maxQoS() (qos uint32) {
 	for _, s := range f.matching {
 		qos = max(qos, s.QoS)
 	}
 	return qos
 }
 
-// each reports whether a condition is true for every matching subscription, of which there must
+// allMatching reports whether a condition is true for every matching subscription, of which there must
 // be one.
-func (f *facts) each(is func(*cluster.Subscription) bool) bool {
+func (f *facts) allMatching(is func(*cluster.Subscription) bool) bool {
 	for i := range f.matching {
 		if !is(&f.matching[i]) {
 			return false
@@ -186,9 +186,9 @@ func (f *facts) each(is func(*cluster.Subscription) bool) bool {
 	return len(f.matching) > 0
 }
 
-// members returns the other members of the Shared Subscriptions through which the client gets
-// the topic, and those of them that got its latest messages.
-func (f *facts) members() (others, takers []string) {
+// shareMembers returns the other members of the Shared Subscriptions through which the client gets the
+// topic, and the members that got the topic's latest messages.
+func (f *facts) shareMembers() (others, takers []string) {
 	add := func(to *[]string, of map[string][]string) {
 		for _, s := range f.matching {
 			for _, m := range of[s.Filter] {

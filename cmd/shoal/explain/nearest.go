@@ -8,8 +8,8 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 )
 
-// miss says why a Topic Filter does not match a topic although it nearly does.
-type miss struct {
+// nearMiss says why a Topic Filter does not match a topic although it nearly does.
+type nearMiss struct {
 	filter string
 	reason Reason
 	why    string
@@ -21,16 +21,16 @@ var mistakes = []struct {
 	reason  Reason
 	explain func(filter, name string) string
 }{
-	{OtherCase, otherCase},
-	{OtherSlash, otherSlash},
-	{DollarTopic, dollarTopic},
-	{OtherDepth, deeper},
-	{OtherDepth, shallower},
-	{NoSubscription, otherLevel},
+	{OtherCase, explainCase},
+	{OtherSlash, explainSlash},
+	{DollarTopic, explainDollarTopic},
+	{OtherDepth, explainDeeperTopic},
+	{OtherDepth, explainShallowerTopic},
+	{NoSubscription, explainDifferentLevel},
 }
 
-// nearest returns the subscription that comes nearest to matching a topic, nil if none is near.
-func nearest(subscriptions []cluster.Subscription, name string) *miss {
+// findNearMiss returns the subscription that comes nearest to matching a topic, nil if none is near.
+func findNearMiss(subscriptions []cluster.Subscription, name string) *nearMiss {
 	for _, m := range mistakes {
 		for _, s := range subscriptions {
 			_, filter, _, err := topic.ParseShare(s.Filter)
@@ -38,14 +38,14 @@ func nearest(subscriptions []cluster.Subscription, name string) *miss {
 				continue
 			}
 			if why := m.explain(filter, name); why != "" {
-				return &miss{s.Filter, m.reason, why}
+				return &nearMiss{s.Filter, m.reason, why}
 			}
 		}
 	}
 	return nil
 }
 
-func otherCase(filter, name string) string {
+func explainCase(filter, name string) string {
 	if !topic.MatchOne(strings.ToLower(filter), strings.ToLower(name)) {
 		return ""
 	}
@@ -58,7 +58,7 @@ func otherCase(filter, name string) string {
 	return ""
 }
 
-func otherSlash(filter, name string) string {
+func explainSlash(filter, name string) string {
 	for _, m := range []struct {
 		filter, why string
 	}{
@@ -74,7 +74,7 @@ func otherSlash(filter, name string) string {
 	return ""
 }
 
-func dollarTopic(filter, name string) string {
+func explainDollarTopic(filter, name string) string {
 	if name[0] != '$' || filter[0] != '+' && filter[0] != '#' || !topic.MatchOne(filter, "x"+name[1:]) {
 		return ""
 	}
@@ -82,7 +82,7 @@ func dollarTopic(filter, name string) string {
 	return fmt.Sprintf("a filter that begins with a wildcard matches no topics that begin with $; subscribe to \"%s/#\"", first)
 }
 
-func deeper(filter, name string) string {
+func explainDeeperTopic(filter, name string) string {
 	if !topic.MatchOne(filter+"/#", name) {
 		return ""
 	}
@@ -92,7 +92,7 @@ func deeper(filter, name string) string {
 	return fmt.Sprintf("the topic has more levels than the filter; \"%s/#\" matches all of them", filter)
 }
 
-func shallower(filter, name string) string {
+func explainShallowerTopic(filter, name string) string {
 	n := strings.Count(name, "/") + 1
 	levels := strings.Split(filter, "/")
 	if len(levels) <= n || !topic.MatchOne(strings.Join(levels[:n], "/"), name) {
@@ -104,7 +104,7 @@ func shallower(filter, name string) string {
 	return fmt.Sprintf("the filter wants %d levels, and the topic has %d", len(levels), n)
 }
 
-func otherLevel(filter, name string) string {
+func explainDifferentLevel(filter, name string) string {
 	want, have := strings.Split(filter, "/"), strings.Split(name, "/")
 	if len(want) < 2 || len(want) > len(have) {
 		return ""

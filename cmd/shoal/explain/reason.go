@@ -24,7 +24,7 @@ const (
 
 	NoSubscription     Reason = "no_subscription"
 	OtherCase          Reason = "other_case"   // upper and lower case differ
-	OtherSlash         Reason = "other_slash"  // a slash too many at the begin or end
+	OtherSlash         Reason = "other_slash"  // an extra slash at the start or end
 	OtherDepth         Reason = "other_depth"  // the topic has more levels, or fewer
 	DollarTopic        Reason = "dollar_topic" // # and + do not match $
 	Unsubscribed       Reason = "unsubscribed" // it had one

@@ -35,26 +35,26 @@ func (f *facts) sessionText() string {
 	case s == nil:
 		fmt.Fprintf(&b, "Client %q has no session in the cluster.", f.Client)
 	case s.Node == "":
-		fmt.Fprintf(&b, "Client %q is not connected. It has been away for %s, and %s.", f.Client, span(seconds(s.AwaySeconds)), f.keptText())
+		fmt.Fprintf(&b, "Client %q is not connected. It has been away for %s, and %s.", f.Client, durationText(seconds(s.AwaySeconds)), f.expiryText())
 	default:
 		fmt.Fprintf(&b, "Client %q is connected to node %s", f.Client, s.Node)
 		if c := f.subscriber; c != nil {
 			fmt.Fprintf(&b, " %s, from %s. It connected %s", userText(c.User), c.Address, f.ago(c.Since))
 		}
 		if b.WriteString(". "); s.Durable {
-			fmt.Fprintf(&b, "Its session outlives the connection: %s.", f.keptText())
+			fmt.Fprintf(&b, "Its session outlives the connection: %s.", f.expiryText())
 		} else {
 			b.WriteString("Its session ends with the connection.")
 		}
 	}
-	if e := f.last(f.own, event.Refuse, event.Disconnect, event.Takeover); e != nil {
+	if e := f.lastEvent(f.clientEvents, event.Refuse, event.Disconnect, event.Takeover); e != nil {
 		fmt.Fprintf(&b, " %s", f.eventText(e))
 	}
 	return b.String()
 }
 
-// keptText says how long the session is kept without a connection.
-func (f *facts) keptText() string {
+// expiryText says how long the session is kept without a connection.
+func (f *facts) expiryText() string {
 	s := f.Session
 	switch {
 	case s.ExpirySeconds == neverExpires && s.Node != "":
@@ -62,9 +62,9 @@ func (f *facts) keptText() string {
 	case s.ExpirySeconds == neverExpires:
 		return "the cluster keeps its session for ever"
 	case s.Node != "":
-		return fmt.Sprintf("the cluster keeps it for %s after a disconnect", span(seconds(uint64(s.ExpirySeconds))))
+		return fmt.Sprintf("the cluster keeps it for %s after a disconnect", durationText(seconds(uint64(s.ExpirySeconds))))
 	}
-	return fmt.Sprintf("the cluster keeps its session for another %s", span(seconds(uint64(s.ExpirySeconds)-min(uint64(s.ExpirySeconds), s.AwaySeconds))))
+	return fmt.Sprintf("the cluster keeps its session for another %s", durationText(seconds(uint64(s.ExpirySeconds)-min(uint64(s.ExpirySeconds), s.AwaySeconds))))
 }
 
 func userText(user string) string {
@@ -112,7 +112,7 @@ func (f *facts) subscriptionsText() string {
 	if all == 1 {
 		text = fmt.Sprintf("Its only subscription does not match %q.", f.Topic)
 	}
-	if m := nearest(f.Session.Filters, f.Topic); m != nil {
+	if m := findNearMiss(f.Session.Filters, f.Topic); m != nil {
 		text += fmt.Sprintf(" The nearest is %q: %s.", m.filter, m.why)
 	}
 	return text
@@ -161,7 +161,7 @@ func decisionText(allowed bool, rule string) string {
 	if rule == "" && allowed {
 		return "no rule forbids it, and the default is to allow"
 	}
-	return by(rule)
+	return ruleText(rule)
 }
 
 func (f *facts) routeText() string {
@@ -191,8 +191,8 @@ func (f *facts) routeText() string {
 		answer = "its only replica answers"
 	}
 	text := fmt.Sprintf("%s %s. The shard %s, and %s.", s.Shard, keeps, leads, answer)
-	if blind := f.blind(); len(blind) > 0 && len(f.matching) > 0 {
-		text += fmt.Sprintf(" Node %s does not know the subscription yet.", strings.Join(blind, ", "))
+	if unrouted := f.nodesWithoutRoute(); len(unrouted) > 0 && len(f.matching) > 0 {
+		text += fmt.Sprintf(" Node %s does not know the subscription yet.", strings.Join(unrouted, ", "))
 	}
 	if len(f.Silent) > 0 {
 		text += fmt.Sprintf(" Node %s did not answer, so what it remembers is missing here.", strings.Join(f.Silent, ", "))
@@ -200,8 +200,9 @@ func (f *facts) routeText() string {
 	return text
 }
 
-// blind returns the nodes that would not send a message of the topic to the client's place.
-func (f *facts) blind() (nodes []string) {
+// nodesWithoutRoute returns the nodes that have no route for the topic to the client's shard or, for a
+// transient session, to its node.
+func (f *facts) nodesWithoutRoute() (nodes []string) {
 	if f.Session == nil {
 		return nil
 	}
@@ -231,12 +232,12 @@ func (f *facts) queueText() string {
 	case w.Messages == 0:
 		b.WriteString("No message of this topic waits for the client.")
 	default:
-		fmt.Fprintf(&b, "%s of this topic %s not acknowledged", messages(w.Messages), are(w.Messages))
+		fmt.Fprintf(&b, "%s of this topic %s not acknowledged", messagesText(w.Messages), isOrAre(w.Messages))
 		if w.Oldest > 0 {
-			fmt.Fprintf(&b, "; the oldest came %s ago", span(w.Oldest))
+			fmt.Fprintf(&b, "; the oldest came %s ago", durationText(w.Oldest))
 		}
 		if w.Ahead > 0 {
-			fmt.Fprintf(&b, ", and %s of other topics %s before it", messages(w.Ahead), are(w.Ahead))
+			fmt.Fprintf(&b, ", and %s of other topics %s before it", messagesText(w.Ahead), isOrAre(w.Ahead))
 		}
 		b.WriteString(".")
 		if w.Expired > 0 {
@@ -244,9 +245,9 @@ func (f *facts) queueText() string {
 		}
 	}
 	if s := f.Session; s.Durable {
-		fmt.Fprintf(&b, " The queue has %d of at most %d messages; when it is full, %s.", s.Queued, s.MaxQueued, overflows[s.QueueOverflow])
+		fmt.Fprintf(&b, " The queue has %d of at most %d messages; when it is full, %s.", s.Queued, s.MaxQueued, overflowTexts[s.QueueOverflow])
 		if s.Dropped > 0 {
-			fmt.Fprintf(&b, " It has lost %s because it was full.", messages(s.Dropped))
+			fmt.Fprintf(&b, " It has lost %s because it was full.", messagesText(s.Dropped))
 		}
 	}
 	if c := f.subscriber; c != nil {
@@ -255,8 +256,8 @@ func (f *facts) queueText() string {
 	return b.String()
 }
 
-// overflows says what the policies of a full queue do.
-var overflows = map[string]string{
+// overflowTexts says what the policies of a full queue do.
+var overflowTexts = map[string]string{
 	"drop-oldest": "the oldest message is dropped",
 	"drop-new":    "new messages are dropped",
 	"reject":      "new messages are dropped and the publisher is told",
@@ -273,7 +274,7 @@ func (f *facts) publishersText() string {
 				why = "its queue was full, and queue-overflow is block"
 			}
 			sentences = append(sentences, fmt.Sprintf("Publishers at node %s waited for client %q for %s, last %s: %s.",
-				f.Nodes[i].Node, w.Subscriber, span(w.Last.Sub(w.First)), f.ago(w.Last), why))
+				f.Nodes[i].Node, w.Subscriber, durationText(w.Last.Sub(w.First)), f.ago(w.Last), why))
 		}
 	}
 	return strings.Join(sentences, " ")
@@ -309,7 +310,7 @@ func (f *facts) messages() []Message {
 			list = append(list, Message{Count: uint64(sent), Fate: "in flight", Why: "sent, and not acknowledged"})
 		}
 	}
-	for _, e := range slices.Backward(f.about) {
+	for _, e := range slices.Backward(f.topicEvents) {
 		fate, known := fates[e.Kind]
 		if !known || e.Client != f.Client && (e.Kind != event.Deny || isSubscription(&e)) || len(list) >= maxMessages {
 			continue

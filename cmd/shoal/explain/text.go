@@ -13,11 +13,11 @@ func (f *facts) ago(t time.Time) string {
 	if f.Now.Sub(t) > 20*time.Hour {
 		form = "2 Jan " + form
 	}
-	return fmt.Sprintf("at %s (%s ago)", t.In(f.Now.Location()).Format(form), span(f.Now.Sub(t)))
+	return fmt.Sprintf("at %s (%s ago)", t.In(f.Now.Location()).Format(form), durationText(f.Now.Sub(t)))
 }
 
-// span returns a duration with one unit, or two if the first is small.
-func span(d time.Duration) string {
+// durationText formats a duration in one unit; from 2 to 48 hours, in hours and minutes.
+func durationText(d time.Duration) string {
 	switch d = max(d, 0); {
 	case d < 2*time.Minute:
 		return fmt.Sprintf("%d s", int(d.Seconds()))
@@ -31,24 +31,24 @@ func span(d time.Duration) string {
 
 func seconds(n uint64) time.Duration { return time.Duration(min(n, 1<<32)) * time.Second }
 
-// messages returns "1 message", "2 messages" and so on.
-func messages[N int | uint64](n N) string {
+// messagesText returns "1 message", "2 messages" and so on.
+func messagesText[N int | uint64](n N) string {
 	if n == 1 {
 		return "1 message"
 	}
 	return fmt.Sprintf("%d messages", n)
 }
 
-// are returns the verb for a number of things.
-func are[N int | uint64](n N) string {
+// isOrAre returns the verb for a number of things.
+func isOrAre[N int | uint64](n N) string {
 	if n == 1 {
 		return "is"
 	}
 	return "are"
 }
 
-// some returns the first few of a list of names.
-func some(names []string) string {
+// namesText returns the first few of a list of names.
+func namesText(names []string) string {
 	const few = 3
 	quoted := make([]string, 0, few+1)
 	for i, n := range names {
@@ -64,8 +64,8 @@ func some(names []string) string {
 	return strings.Join(quoted, "")
 }
 
-// by names the rule of a decision.
-func by(rule string) string {
+// ruleText names the rule of a decision.
+func ruleText(rule string) string {
 	if rule == "" {
 		return "no rule allows it"
 	}
@@ -73,7 +73,7 @@ func by(rule string) string {
 }
 
 // InShell quotes a name for a shell, so that people can copy a command that has it. Clients choose
-// their names, and one could otherwise begin another command.
+// their names, and an unquoted name could inject another command.
 func InShell(name string) string {
 	if !strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
