@@ -52,8 +52,8 @@ type Options struct {
 	// Window is how many messages of QoS 1 and 2 may be unacknowledged, 0 for 20. The server may
 	// allow fewer.
 	Window int
-	// Probe is how long the server may be silent before it is asked for a sign of life. 0 means
-	// as long as the Keep Alive allows.
+	// Probe is how long the server may be silent before the client sends PINGREQ. 0 means as long as
+	// the Keep Alive allows.
 	Probe time.Duration
 
 	// Message handles a message, which is valid during the call. If it returns false, the
@@ -77,20 +77,20 @@ type Options struct {
 type Client struct {
 	options Options
 	hub     *transport.Hub
-	// life ends when Close is called: it cancels attempts to connect.
-	life context.Context
-	stop context.CancelFunc
-	done chan struct{} // closed at the end, after err is set
-	err  error
-	// news has a value after each event for which Publish, Settle or Close may wait.
-	news chan struct{}
-	// taking is held while a message is handled and acknowledged.
-	taking  sync.Mutex
-	closing atomic.Bool // changes while taking is held
+	// ctx ends when Close is called: it cancels attempts to connect.
+	ctx    context.Context
+	cancel context.CancelFunc
+	done   chan struct{} // closed at the end, after err is set
+	err    error
+	// wake is signalled after each event for which Publish, Settle or Close may wait.
+	wake chan struct{}
+	// deliverMu is held while a message is handled and acknowledged.
+	deliverMu sync.Mutex
+	closing   atomic.Bool // changes while deliverMu is held
 
 	// The goroutine that connects owns these.
-	tries int       // so far, to choose the server
-	since time.Time // the last CONNACK; zero before the first one
+	attempts    int       // so far, to choose the server
+	connectedAt time.Time // the last CONNACK; zero before the first one
 
 	session
 }
@@ -98,8 +98,8 @@ type Client struct {
 // Open connects to the first server that accepts the client. It tries each once.
 func Open(ctx context.Context, hub *transport.Hub, o Options) (*Client, error) {
 	o.Window = cmp.Or(o.Window, defaultWindow)
-	c := &Client{options: o, hub: hub, done: make(chan struct{}), news: make(chan struct{}, 1), tries: o.First}
-	c.life, c.stop = context.WithCancel(context.Background())
+	c := &Client{options: o, hub: hub, done: make(chan struct{}), wake: make(chan struct{}, 1), attempts: o.First}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
 	var err error
 	for range o.Servers {
 		if err = c.connect(ctx); err == nil {
@@ -109,7 +109,7 @@ func Open(ctx context.Context, hub *transport.Hub, o Options) (*Client, error) {
 			break
 		}
 	}
-	c.stop()
+	c.cancel()
 	return nil, err
 }
 
@@ -121,29 +121,31 @@ func (c *Client) Err() error { return c.err }
 
 const (
 	// connectTimeout limits each attempt to connect. A cluster that has lost a node needs a few
-	// seconds to elect new leaders, and a frozen node must not keep a client that knows others.
+	// seconds to elect new leaders, and a frozen node must not hold up a client that has other
+	// servers to try.
 	connectTimeout = 15 * time.Second
-	// leaveTimeout limits each of the two steps of Close that wait for the server.
-	leaveTimeout = 5 * time.Second
+	// disconnectTimeout limits each of the two steps of Close that wait for the server.
+	disconnectTimeout = 5 * time.Second
 	// Between two rounds through all servers the client waits, longer each time. The wait is
 	// random, because many clients may have lost the same server.
-	firstPause, longestPause = 100 * time.Millisecond, 2 * time.Second
-	// A connection that lasts for less than quickLoss may be lost again at once.
-	quickLoss = time.Second
-	// defaultWindow is that of mosquitto_pub.
+	minBackoff, maxBackoff = 100 * time.Millisecond, 2 * time.Second
+	// If a connection lasted less than minStableTime, the client waits before it reconnects, because the
+	// next one may be lost at once too.
+	minStableTime = time.Second
+	// defaultWindow is the same as in mosquitto_pub.
 	defaultWindow = 20
 )
 
-var errSlow = fmt.Errorf("no answer within %v", connectTimeout)
+var errConnectTimeout = fmt.Errorf("no answer within %v", connectTimeout)
 
 // connect connects to the next server, and continues the session there.
 func (c *Client) connect(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, connectTimeout, errSlow)
+	ctx, cancel := context.WithTimeoutCause(ctx, connectTimeout, errConnectTimeout)
 	defer cancel()
-	server := c.options.Servers[c.tries%len(c.options.Servers)]
-	c.tries++
-	again := !c.since.IsZero()
-	nc, ack, err := c.options.login(ctx, server, again)
+	server := c.options.Servers[c.attempts%len(c.options.Servers)]
+	c.attempts++
+	isReconnect := !c.connectedAt.IsZero()
+	nc, ack, err := c.options.login(ctx, server, isReconnect)
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
@@ -152,20 +154,20 @@ func (c *Client) connect(ctx context.Context) error {
 		nc.Close()
 		return fmt.Errorf("connect: %w", err)
 	}
-	c.since = time.Now()
+	c.connectedAt = time.Now()
 	c.resume(cn, ack)
-	if again {
+	if isReconnect {
 		if c.options.Regained != nil {
 			c.options.Regained(server)
 		}
-		c.tell()
+		c.notify()
 	}
 	return nil
 }
 
-// lost is called when the last goroutine of a connection has ended. It connects again, or ends
+// handleLoss is called when the last goroutine of a connection has ended. It connects again, or ends
 // the client.
-func (c *Client) lost(reason error) {
+func (c *Client) handleLoss(reason error) {
 	c.mu.Lock()
 	c.conn = nil
 	c.mu.Unlock()
@@ -173,7 +175,7 @@ func (c *Client) lost(reason error) {
 		if c.options.Lost != nil {
 			c.options.Lost(reason)
 		}
-		reason = c.connectAgain()
+		reason = c.reconnect()
 		if reason == nil {
 			return
 		}
@@ -181,47 +183,47 @@ func (c *Client) lost(reason error) {
 	if !c.closing.Load() {
 		c.err = reason
 	}
-	c.stop()
+	c.cancel()
 	close(c.done)
 }
 
-// connectAgain tries all servers until one accepts the client, or refuses it for good.
-func (c *Client) connectAgain() error {
-	if time.Since(c.since) < quickLoss { // perhaps another client has the same Client Identifier
-		c.pause(quickLoss)
+// reconnect tries all servers until one accepts the client, or refuses it for good.
+func (c *Client) reconnect() error {
+	if time.Since(c.connectedAt) < minStableTime { // perhaps another client has the same Client Identifier
+		c.sleepWithJitter(minStableTime)
 	}
-	pause := firstPause
+	backoff := minBackoff
 	for try := 1; ; try++ {
-		err := c.connect(c.life)
-		if err == nil || c.life.Err() != nil || !isTemporary(err) {
+		err := c.connect(c.ctx)
+		if err == nil || c.ctx.Err() != nil || !isTemporary(err) {
 			return err
 		}
 		if try%len(c.options.Servers) == 0 {
-			c.pause(pause)
-			pause = min(2*pause, longestPause)
+			c.sleepWithJitter(backoff)
+			backoff = min(2*backoff, maxBackoff)
 		}
 	}
 }
 
-// pause waits for half of d at least, and d at most.
-func (c *Client) pause(d time.Duration) {
+// sleepWithJitter waits for a random time from d/2 to d.
+func (c *Client) sleepWithJitter(d time.Duration) {
 	select {
 	case <-time.After(d/2 + rand.N(d/2)):
-	case <-c.life.Done():
+	case <-c.ctx.Done():
 	}
 }
 
-// Close takes no more messages, finishes the exchange of those that it has, and disconnects.
-// It returns Err.
+// Close stops handling messages, finishes the QoS 2 exchanges of the messages that it has received,
+// and disconnects. It returns Err.
 func (c *Client) Close() error {
-	c.taking.Lock()
+	c.deliverMu.Lock()
 	c.closing.Store(true)
-	c.taking.Unlock()
-	c.stop()
-	late := time.After(leaveTimeout)
-	for c.owesRelease() {
+	c.deliverMu.Unlock()
+	c.cancel()
+	late := time.After(disconnectTimeout)
+	for c.awaitsPubrel() {
 		select {
-		case <-c.news:
+		case <-c.wake:
 			continue
 		case <-c.done:
 		case <-late:
@@ -232,7 +234,7 @@ func (c *Client) Close() error {
 	cn := c.conn
 	c.mu.Unlock()
 	if cn != nil {
-		cn.leave()
+		cn.disconnect()
 	}
 	<-c.done
 	return c.err
@@ -256,8 +258,8 @@ func (r *Refusal) Error() string {
 	return text
 }
 
-// temporary are the codes after which another try may succeed, here or at another server.
-var temporary = []packet.Code{
+// temporaryCodes are the codes after which another try may succeed, here or at another server.
+var temporaryCodes = []packet.Code{
 	packet.CodeNormalDisconnection, packet.CodeUnspecifiedError, packet.CodeServerUnavailable, packet.CodeServerBusy,
 	packet.CodeServerShuttingDown, packet.CodeKeepAliveTimeout, packet.CodeAdministrativeAction, packet.CodeUseAnotherServer,
 	packet.CodeConnectionRateExceeded, packet.CodeMaximumConnectTime,
@@ -269,7 +271,7 @@ func isTemporary(err error) bool {
 	var invalid *packet.Error
 	switch {
 	case errors.As(err, &refusal):
-		return !refusal.final && slices.Contains(temporary, refusal.Code)
+		return !refusal.final && slices.Contains(temporaryCodes, refusal.Code)
 	case errors.As(err, &invalid):
 		return false
 	}

@@ -18,22 +18,22 @@ type conn struct {
 	version packet.Version    // immutable
 	aliases map[uint16][]byte // Topic Aliases of the server; the goroutine that reads owns them
 
-	over   bool  // nothing can be sent any more
-	reason error // why it is over
+	ended  bool  // nothing can be sent any more
+	reason error // why it ended
 	full   bool  // TryPublish waits for room in the output
 
-	// timer calls watch, to notice a server that is silent.
-	timer  *time.Timer
-	rest   time.Duration // between two PINGREQ
-	probed int64         // when the first one was sent that is not answered, as transport.Nanos; 0 after the answer
+	// timer calls checkKeepAlive, to notice a server that is silent.
+	timer        *time.Timer
+	pingInterval time.Duration // between two PINGREQ
+	pingSentAt   int64         // when the oldest unanswered PINGREQ was sent, as transport.Nanos; 0 after the answer
 }
 
 var _ transport.User = (*conn)(nil)
 
-// answerTimeout is how long a server may take to answer PINGREQ.
-const answerTimeout = 10 * time.Second
+// pingTimeout is how long a server may take to answer PINGREQ.
+const pingTimeout = 10 * time.Second
 
-var errSilent = fmt.Errorf("connection lost: the server has answered nothing for %v", answerTimeout)
+var errPingTimeout = fmt.Errorf("connection lost: the server has answered nothing for %v", pingTimeout)
 
 // scratch is memory that a reader reuses for each packet.
 type scratch struct {
@@ -41,53 +41,54 @@ type scratch struct {
 	ack     packet.Ack
 }
 
-// begin begins to read. The server is asked for a sign of life after each rest, if it is not 0.
-func (cn *conn) begin(rest time.Duration) {
+// start starts to read. The connection sends PINGREQ every pingInterval, unless that is 0.
+func (cn *conn) start(pingInterval time.Duration) {
 	cn.Lock()
 	defer cn.Unlock()
-	if rest > 0 {
-		cn.rest = rest
-		cn.timer = time.AfterFunc(rest, cn.watch)
+	if pingInterval > 0 {
+		cn.pingInterval = pingInterval
+		cn.timer = time.AfterFunc(pingInterval, cn.checkKeepAlive)
 	}
 	cn.Resume(0)
 }
 
-// watch sends PINGREQ after each rest, or ends the connection if the server is silent for answerTimeout after one.
-func (cn *conn) watch() {
+// checkKeepAlive sends PINGREQ every pingInterval. It ends the connection if the server is silent for
+// pingTimeout after one.
+func (cn *conn) checkKeepAlive() {
 	cn.Lock()
 	defer cn.Unlock()
-	if cn.over {
+	if cn.ended {
 		return
 	}
 	now := transport.Nanos(time.Now())
-	isAnswered := cn.Heard.Load() >= cn.probed || !cn.Quiet()
+	isAnswered := cn.Heard.Load() >= cn.pingSentAt || !cn.Quiet()
 	switch {
-	case cn.probed == 0:
-		cn.probed = now
-	case isAnswered && cn.rest > answerTimeout:
-		cn.probed = 0
-		cn.timer.Reset(cn.rest - answerTimeout)
+	case cn.pingSentAt == 0:
+		cn.pingSentAt = now
+	case isAnswered && cn.pingInterval > pingTimeout:
+		cn.pingSentAt = 0
+		cn.timer.Reset(cn.pingInterval - pingTimeout)
 		return
 	case isAnswered:
-		cn.probed = now
-	case now-cn.probed >= int64(answerTimeout):
-		cn.endLocked(errSilent)
+		cn.pingSentAt = now
+	case now-cn.pingSentAt >= int64(pingTimeout):
+		cn.endLocked(errPingTimeout)
 		return
 	}
-	cn.append(&packet.Pingreq{}) // also while one is unanswered: the server counts for how long this client is silent
-	cn.timer.Reset(min(cn.rest, answerTimeout))
+	cn.sendLocked(&packet.Pingreq{}) // also while one is unanswered, or the server's Keep Alive would expire
+	cn.timer.Reset(min(cn.pingInterval, pingTimeout))
 }
 
 // send puts a packet into the output.
 func (cn *conn) send(p packet.Packet) {
 	cn.Lock()
 	defer cn.Unlock()
-	cn.append(p)
+	cn.sendLocked(p)
 }
 
-// append is send for a caller that has the lock.
-func (cn *conn) append(p packet.Packet) {
-	if cn.over {
+// sendLocked is send for a caller that has the lock.
+func (cn *conn) sendLocked(p packet.Packet) {
+	if cn.ended {
 		return
 	}
 	out := cn.Output()
@@ -104,7 +105,7 @@ func (cn *conn) hasRoom() bool {
 	cn.Lock()
 	defer cn.Unlock()
 	cn.full = cn.Pending() > maxPendingBytes
-	return !cn.full && !cn.over && !cn.IsMute()
+	return !cn.full && !cn.ended && !cn.IsMute()
 }
 
 // end closes the connection.
@@ -115,24 +116,24 @@ func (cn *conn) end(reason error) {
 }
 
 func (cn *conn) endLocked(reason error) {
-	if !cn.over {
-		cn.over, cn.reason = true, reason
+	if !cn.ended {
+		cn.ended, cn.reason = true, reason
 	}
 	cn.Close()
 }
 
-// leave sends DISCONNECT and waits, in the background, until the server closes the connection.
+// disconnect sends DISCONNECT and waits, in the background, until the server closes the connection.
 // A client that closes first may lose its last packets.
-func (cn *conn) leave() {
+func (cn *conn) disconnect() {
 	cn.Lock()
 	defer cn.Unlock()
-	if cn.over {
+	if cn.ended {
 		return
 	}
-	cn.append(&cn.client.options.Disconnect)
-	cn.over = true
+	cn.sendLocked(&cn.client.options.Disconnect)
+	cn.ended = true
 	cn.Finish()
-	time.AfterFunc(leaveTimeout, func() { cn.end(nil) })
+	time.AfterFunc(disconnectTimeout, func() { cn.end(nil) })
 }
 
 // Receive is part of transport.User.
@@ -172,10 +173,10 @@ func (cn *conn) handle(s *scratch, h packet.Header, body []byte) error {
 			return err
 		}
 		if h.Type == packet.TypePubrel {
-			cn.reply(s, packet.TypePubcomp, s.ack.PacketID)
-			cn.client.release(s.ack.PacketID)
-		} else if cn.client.answered(&s.ack) {
-			cn.reply(s, packet.TypePubrel, s.ack.PacketID)
+			cn.sendAck(s, packet.TypePubcomp, s.ack.PacketID)
+			cn.client.handlePubrel(s.ack.PacketID)
+		} else if cn.client.handleAck(&s.ack) {
+			cn.sendAck(s, packet.TypePubrel, s.ack.PacketID)
 		}
 		return nil
 	}
@@ -185,9 +186,9 @@ func (cn *conn) handle(s *scratch, h packet.Header, body []byte) error {
 	}
 	switch p := p.(type) {
 	case *packet.Suback:
-		return cn.client.granted(p)
+		return cn.client.handleSuback(p)
 	case *packet.Unsuback:
-		cn.client.countAnswer()
+		cn.client.countSubscriptionAck()
 	case *packet.Pingresp:
 	case *packet.Disconnect:
 		return fmt.Errorf("disconnected by the server with %w", &Refusal{Code: p.Code, Reason: p.ReasonString})
@@ -197,30 +198,30 @@ func (cn *conn) handle(s *scratch, h packet.Header, body []byte) error {
 	return nil
 }
 
-// deliver handles a message, and acknowledges it if it was taken.
+// deliver handles a message, and acknowledges it if Options.Message accepts it.
 func (cn *conn) deliver(s *scratch) error {
 	p, c := &s.publish, cn.client
-	if err := cn.resolve(p); err != nil {
+	if err := cn.resolveAlias(p); err != nil {
 		return err
 	}
-	c.taking.Lock()
-	defer c.taking.Unlock()
-	again := p.QoS == packet.QoS2 && c.hasReceived(p.PacketID)
-	if !again && (c.closing.Load() || !c.options.Message(p)) {
+	c.deliverMu.Lock()
+	defer c.deliverMu.Unlock()
+	isDuplicate := p.QoS == packet.QoS2 && c.hasReceived(p.PacketID)
+	if !isDuplicate && (c.closing.Load() || !c.options.Message(p)) {
 		return nil
 	}
 	switch p.QoS {
 	case packet.QoS1:
-		cn.reply(s, packet.TypePuback, p.PacketID)
+		cn.sendAck(s, packet.TypePuback, p.PacketID)
 	case packet.QoS2:
-		c.receive(p.PacketID)
-		cn.reply(s, packet.TypePubrec, p.PacketID)
+		c.markReceived(p.PacketID)
+		cn.sendAck(s, packet.TypePubrec, p.PacketID)
 	}
 	return nil
 }
 
-// resolve replaces a Topic Alias by the Topic Name.
-func (cn *conn) resolve(p *packet.Publish) error {
+// resolveAlias replaces a Topic Alias by the Topic Name.
+func (cn *conn) resolveAlias(p *packet.Publish) error {
 	switch {
 	case !p.HasAlias:
 	case len(p.Topic) == 0:
@@ -237,8 +238,8 @@ func (cn *conn) resolve(p *packet.Publish) error {
 	return nil
 }
 
-// reply sends an acknowledgement.
-func (cn *conn) reply(s *scratch, t packet.Type, id uint16) {
+// sendAck sends an acknowledgement.
+func (cn *conn) sendAck(s *scratch, t packet.Type, id uint16) {
 	s.ack = packet.Ack{Type: t, PacketID: id}
 	cn.send(&s.ack)
 }
@@ -249,7 +250,7 @@ func (cn *conn) Written() {
 	cn.full = cn.full && !room
 	cn.Unlock()
 	if room {
-		cn.client.tell()
+		cn.client.notify()
 	}
 }
 
@@ -286,5 +287,5 @@ func (cn *conn) Released() {
 		cn.timer.Stop()
 	}
 	cn.Unlock()
-	go cn.client.lost(reason)
+	go cn.client.handleLoss(reason)
 }

@@ -54,7 +54,7 @@ func (d *Dialer) dial(ctx context.Context, server string) (net.Conn, error) {
 		nc = secured
 	}
 	if d.WebSocket {
-		return overWebSocket(ctx, nc, host)
+		return openWebSocket(ctx, nc, host)
 	}
 	return nc, nil
 }
@@ -71,14 +71,14 @@ func (webSocket) CloseWrite() error { return nil }
 // Close does not wait for the server's closing frame.
 func (w webSocket) Close() error { return w.ws.CloseNow() }
 
-// overWebSocket opens a WebSocket on a connection. It closes the connection if that fails.
-func overWebSocket(ctx context.Context, nc net.Conn, host string) (net.Conn, error) {
+// openWebSocket opens a WebSocket on a connection. It closes the connection if that fails.
+func openWebSocket(ctx context.Context, nc net.Conn, host string) (net.Conn, error) {
 	if host, _, _ = strings.Cut(host, "%"); strings.Contains(host, ":") { // an IPv6 address, without its zone
 		host = "[" + host + "]"
 	}
-	there := func(context.Context, string, string) (net.Conn, error) { return nc, nil }
+	dial := func(context.Context, string, string) (net.Conn, error) { return nc, nil }
 	ws, _, err := websocket.Dial(ctx, "ws://"+host+"/mqtt", &websocket.DialOptions{
-		HTTPClient:   &http.Client{Transport: &http.Transport{DialContext: there}},
+		HTTPClient:   &http.Client{Transport: &http.Transport{DialContext: dial}},
 		Subprotocols: []string{"mqtt"},
 	})
 	if err != nil {
@@ -88,14 +88,14 @@ func overWebSocket(ctx context.Context, nc net.Conn, host string) (net.Conn, err
 	return webSocket{websocket.NetConn(context.Background(), ws, websocket.MessageBinary), ws}, nil
 }
 
-// login connects to a server and returns its CONNACK. again is true if the session exists.
-func (o *Options) login(ctx context.Context, server string, again bool) (net.Conn, *packet.Connack, error) {
+// login connects to a server and returns its CONNACK. isReconnect is true if the client was connected before.
+func (o *Options) login(ctx context.Context, server string, isReconnect bool) (net.Conn, *packet.Connack, error) {
 	nc, err := o.dial(ctx, server)
 	if err != nil {
 		return nil, nil, err
 	}
 	undo := context.AfterFunc(ctx, func() { nc.Close() })
-	ack, err := o.handshake(nc, again)
+	ack, err := o.handshake(nc, isReconnect)
 	if !undo() && err == nil || ctx.Err() != nil {
 		err = fmt.Errorf("%s: %w", server, context.Cause(ctx))
 	}
@@ -108,10 +108,10 @@ func (o *Options) login(ctx context.Context, server string, again bool) (net.Con
 
 // handshake sends CONNECT and receives CONNACK, with AUTH packets between them if there is a
 // method for them.
-func (o *Options) handshake(nc net.Conn, again bool) (*packet.Connack, error) {
+func (o *Options) handshake(nc net.Conn, isReconnect bool) (*packet.Connack, error) {
 	connect := o.Connect
 	v := connect.Version
-	if v == packet.V5 && again {
+	if v == packet.V5 && isReconnect {
 		connect.CleanStart = false
 	}
 	var login *scramLogin
@@ -134,7 +134,7 @@ func (o *Options) handshake(nc net.Conn, again bool) (*packet.Connack, error) {
 			if p.Code.Failed() {
 				return nil, fmt.Errorf("refused with %w", &Refusal{Code: p.Code, Reason: p.ReasonString})
 			}
-			if v == packet.V31 { // it does not say so
+			if v == packet.V31 { // MQTT 3.1 has no Session Present flag
 				p.SessionPresent = !connect.CleanStart
 			}
 			return p, login.check(p)
@@ -185,15 +185,15 @@ func (o *Options) read(nc net.Conn) (packet.Packet, error) {
 	}
 }
 
-// silence returns how long the server may be silent before the client sends PINGREQ, 0 for ever.
-func (o *Options) silence(ack *packet.Connack) time.Duration {
+// pingInterval returns how long the server may be silent before the client sends PINGREQ, or 0 for no PINGREQ.
+func (o *Options) pingInterval(ack *packet.Connack) time.Duration {
 	keepAlive := o.Connect.KeepAlive
 	if ack.HasServerKeepAlive {
 		keepAlive = ack.ServerKeepAlive
 	}
-	rest := time.Duration(keepAlive) * time.Second * 3 / 4
+	interval := time.Duration(keepAlive) * time.Second * 3 / 4
 	if o.Probe > 0 {
-		rest = min(rest, o.Probe)
+		interval = min(interval, o.Probe)
 	}
-	return rest
+	return interval
 }

@@ -269,7 +269,7 @@ func TestSilentServer(t *testing.T) {
 	c, _ := s.accept(packet.V5, packet.Connack{})
 	open()
 	mqtttest.Expect[*packet.Pingreq](c)
-	if err := <-lost; !errors.Is(err, errSilent) {
+	if err := <-lost; !errors.Is(err, errPingTimeout) {
 		t.Error(err)
 	}
 }

@@ -14,20 +14,20 @@ import (
 type session struct {
 	mu sync.Mutex // guards the fields below
 
-	conn       *conn           // nil if there is none
-	server     *packet.Connack // says what the server accepts
-	subscribed bool
-	answers    int // SUBACK and UNSUBACK that are still to come
+	conn        *conn           // nil if there is none
+	connack     *packet.Connack // says what the server accepts
+	subscribed  bool
+	pendingAcks int // SUBACK and UNSUBACK that are still to come
 
-	flight []exchange // unacknowledged messages to the server, in order
-	lastID uint16
+	inFlight []inFlightMessage // unacknowledged messages to the server, in order
+	lastID   uint16
 	// received has the Packet Identifiers of QoS 2 messages that were handled and wait for PUBREL.
-	received map[uint16]bool
-	refused  error // the first message that was refused
+	received   map[uint16]bool
+	publishErr error // the error of the first message that was refused
 }
 
-// exchange is a message of QoS 1 or 2 on its way to the server.
-type exchange struct {
+// inFlightMessage is a message of QoS 1 or 2 on its way to the server.
+type inFlightMessage struct {
 	message  *packet.Publish
 	released bool // PUBREC has arrived
 }
@@ -36,7 +36,7 @@ type exchange struct {
 const (
 	subscribeID   = 65535
 	unsubscribeID = 65534
-	lastMessageID = 65533
+	maxMessageID  = 65533
 )
 
 // maxPendingBytes is how much output may wait before TryPublish returns ErrBusy.
@@ -50,10 +50,10 @@ var ErrBusy = errors.New("too many messages are unacknowledged")
 func (c *Client) TryPublish(p *packet.Publish) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.conn == nil || p.QoS > 0 && len(c.flight) >= c.window() {
+	if c.conn == nil || p.QoS > 0 && len(c.inFlight) >= c.window() {
 		return ErrBusy
 	}
-	if err := c.check(p); err != nil {
+	if err := c.checkServerLimits(p); err != nil {
 		return err
 	}
 	if !c.conn.hasRoom() {
@@ -61,7 +61,7 @@ func (c *Client) TryPublish(p *packet.Publish) error {
 	}
 	if p.QoS > 0 {
 		p.PacketID = c.nextID()
-		c.flight = append(c.flight, exchange{message: p})
+		c.inFlight = append(c.inFlight, inFlightMessage{message: p})
 	}
 	c.conn.send(p)
 	return nil
@@ -88,14 +88,14 @@ func (c *Client) Settle(ctx context.Context) error {
 func (c *Client) Unanswered() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.flight)
+	return len(c.inFlight)
 }
 
 // await calls try after each event, until it returns true.
 func (c *Client) await(ctx context.Context, try func() (done bool, err error)) error {
 	for {
 		c.mu.Lock()
-		refused := c.refused
+		refused := c.publishErr
 		c.mu.Unlock()
 		if refused != nil {
 			return refused
@@ -104,7 +104,7 @@ func (c *Client) await(ctx context.Context, try func() (done bool, err error)) e
 			return err
 		}
 		select {
-		case <-c.news:
+		case <-c.wake:
 		case <-c.done:
 			return c.err
 		case <-ctx.Done():
@@ -113,10 +113,10 @@ func (c *Client) await(ctx context.Context, try func() (done bool, err error)) e
 	}
 }
 
-// tell wakes who waits in Publish, Settle or Close, and calls Ready.
-func (c *Client) tell() {
+// notify wakes the goroutine that waits in Publish, Settle or Close, and calls Ready.
+func (c *Client) notify() {
 	select {
-	case c.news <- struct{}{}:
+	case c.wake <- struct{}{}:
 	default: // there is a value already
 	}
 	if c.options.Ready != nil {
@@ -124,18 +124,19 @@ func (c *Client) tell() {
 	}
 }
 
-// window returns how many messages may be unacknowledged. Locked.
+// window returns how many messages may be unacknowledged. The caller holds mu.
 func (c *Client) window() int {
-	if most := int(c.server.ReceiveMaximum); most > 0 {
+	if most := int(c.connack.ReceiveMaximum); most > 0 {
 		return min(most, c.options.Window)
 	}
 	return c.options.Window
 }
 
-// check returns an error if the server has said that it does not accept such a message. Locked.
-func (c *Client) check(p *packet.Publish) error {
+// checkServerLimits returns an error if the server has said that it does not accept such a message.
+// The caller holds mu.
+func (c *Client) checkServerLimits(p *packet.Publish) error {
 	size := p.Size(c.conn.version)
-	switch s := c.server; {
+	switch s := c.connack; {
 	case size == 0:
 		return errors.New("publish: the topic or the message is too long for MQTT")
 	case s.MaximumPacketSize > 0 && size > int(s.MaximumPacketSize):
@@ -148,34 +149,34 @@ func (c *Client) check(p *packet.Publish) error {
 	return nil
 }
 
-// nextID returns a Packet Identifier that no message in flight has. Locked.
+// nextID returns a Packet Identifier that no message in flight has. The caller holds mu.
 func (c *Client) nextID() uint16 {
 	for {
-		c.lastID = c.lastID%lastMessageID + 1
-		if c.find(c.lastID) < 0 {
+		c.lastID = c.lastID%maxMessageID + 1
+		if c.inFlightIndex(c.lastID) < 0 {
 			return c.lastID
 		}
 	}
 }
 
-// find returns the place of a message in flight, or -1. It is mostly the first one. Locked.
-func (c *Client) find(id uint16) int {
-	return slices.IndexFunc(c.flight, func(e exchange) bool { return e.message.PacketID == id })
+// inFlightIndex returns the index of a message in inFlight, or -1. It is usually 0. The caller holds mu.
+func (c *Client) inFlightIndex(id uint16) int {
+	return slices.IndexFunc(c.inFlight, func(e inFlightMessage) bool { return e.message.PacketID == id })
 }
 
 // resume continues the session on a new connection, and begins to read it.
 func (c *Client) resume(cn *conn, ack *packet.Connack) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.conn, c.server = cn, ack
+	c.conn, c.connack = cn, ack
 	if !ack.SessionPresent {
 		c.subscribed = false
 		clear(c.received)
 	}
-	if c.answers = 0; !c.subscribed {
+	if c.pendingAcks = 0; !c.subscribed {
 		c.subscribe()
 	}
-	for _, e := range c.flight {
+	for _, e := range c.inFlight {
 		if e.released {
 			cn.send(&packet.Ack{Type: packet.TypePubrel, PacketID: e.message.PacketID})
 			continue
@@ -183,42 +184,42 @@ func (c *Client) resume(cn *conn, ack *packet.Connack) {
 		e.message.Dup = ack.SessionPresent
 		cn.send(e.message)
 	}
-	cn.begin(c.options.silence(ack))
+	cn.start(c.options.pingInterval(ack))
 	if c.closing.Load() { // Close may have found no connection
-		cn.leave()
+		cn.disconnect()
 	}
 }
 
-// subscribe sends SUBSCRIBE and UNSUBSCRIBE. Locked.
+// subscribe sends SUBSCRIBE and UNSUBSCRIBE. The caller holds mu.
 func (c *Client) subscribe() {
 	if s := c.options.Subscribe; len(s.Subscriptions) > 0 {
 		s.PacketID = subscribeID
 		c.conn.send(&s)
-		c.answers++
+		c.pendingAcks++
 	}
 	if u := c.options.Unsubscribe; len(u.Filters) > 0 {
 		u.PacketID = unsubscribeID
 		c.conn.send(&u)
-		c.answers++
+		c.pendingAcks++
 	}
 }
 
-// granted handles SUBACK.
-func (c *Client) granted(p *packet.Suback) error {
+// handleSuback handles SUBACK.
+func (c *Client) handleSuback(p *packet.Suback) error {
 	for i, code := range p.Codes {
 		if filters := c.options.Subscribe.Subscriptions; code.Failed() && i < len(filters) {
 			return fmt.Errorf("subscribe to %q: refused with %w", filters[i].Filter, &Refusal{code, p.ReasonString, true})
 		}
 	}
-	c.countAnswer()
+	c.countSubscriptionAck()
 	return nil
 }
 
-// countAnswer handles the successful answer to SUBSCRIBE or UNSUBSCRIBE.
-func (c *Client) countAnswer() {
+// countSubscriptionAck handles the successful answer to SUBSCRIBE or UNSUBSCRIBE.
+func (c *Client) countSubscriptionAck() {
 	c.mu.Lock()
-	c.answers--
-	c.subscribed = c.answers == 0
+	c.pendingAcks--
+	c.subscribed = c.pendingAcks == 0
 	last := c.subscribed
 	c.mu.Unlock()
 	if last && c.options.Subscribed != nil {
@@ -226,13 +227,13 @@ func (c *Client) countAnswer() {
 	}
 }
 
-// answered handles PUBACK, PUBREC and PUBCOMP. It returns true if PUBREL has to follow.
-func (c *Client) answered(a *packet.Ack) (release bool) {
+// handleAck handles PUBACK, PUBREC and PUBCOMP. It returns true if PUBREL has to follow.
+func (c *Client) handleAck(a *packet.Ack) (release bool) {
 	c.mu.Lock()
-	i := c.find(a.PacketID)
+	i := c.inFlightIndex(a.PacketID)
 	if a.Type == packet.TypePubrec && !a.Code.Failed() {
 		if i >= 0 {
-			c.flight[i].released = true
+			c.inFlight[i].released = true
 		}
 		c.mu.Unlock()
 		return true // also for an unknown message: the server waits for it
@@ -241,16 +242,16 @@ func (c *Client) answered(a *packet.Ack) (release bool) {
 		c.mu.Unlock()
 		return false
 	}
-	message := c.flight[i].message
-	c.flight = slices.Delete(c.flight, i, i+1)
-	if a.Code.Failed() && a.Type != packet.TypePubcomp && c.refused == nil {
-		c.refused = fmt.Errorf("publish to %q: refused with %w", message.Topic, &Refusal{a.Code, a.ReasonString, true})
+	message := c.inFlight[i].message
+	c.inFlight = slices.Delete(c.inFlight, i, i+1)
+	if a.Code.Failed() && a.Type != packet.TypePubcomp && c.publishErr == nil {
+		c.publishErr = fmt.Errorf("publish to %q: refused with %w", message.Topic, &Refusal{a.Code, a.ReasonString, true})
 	}
 	c.mu.Unlock()
 	if c.options.Answered != nil {
 		c.options.Answered(message, a.Code)
 	}
-	c.tell()
+	c.notify()
 	return false
 }
 
@@ -261,8 +262,8 @@ func (c *Client) hasReceived(id uint16) bool {
 	return c.received[id]
 }
 
-// receive remembers a QoS 2 message until PUBREL.
-func (c *Client) receive(id uint16) {
+// markReceived remembers a QoS 2 message until PUBREL.
+func (c *Client) markReceived(id uint16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.received == nil {
@@ -271,17 +272,17 @@ func (c *Client) receive(id uint16) {
 	c.received[id] = true
 }
 
-// release handles PUBREL.
-func (c *Client) release(id uint16) {
+// handlePubrel handles PUBREL.
+func (c *Client) handlePubrel(id uint16) {
 	c.mu.Lock()
 	delete(c.received, id)
 	c.mu.Unlock()
-	c.tell()
+	c.notify()
 }
 
-// owesRelease reports whether the server still has to release messages. A client that left
-// earlier might get them again.
-func (c *Client) owesRelease() bool {
+// awaitsPubrel reports whether a received QoS 2 message still waits for PUBREL. A client that
+// disconnects earlier might get the message again.
+func (c *Client) awaitsPubrel() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.received) > 0
