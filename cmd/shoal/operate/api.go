@@ -29,22 +29,22 @@ import (
 )
 
 const (
-	// askTimeout is more than a node needs to find the directory's leader.
-	askTimeout     = 20 * time.Second
+	// requestTimeout is more than a node needs to find the directory's leader.
+	requestTimeout = 20 * time.Second
 	maxAnswerBytes = 16 << 20
 )
 
 // api is a client of the HTTP API. It can use any node of the cluster.
 type api struct {
-	place
-	cmd    *cobra.Command // that uses it
-	every  time.Duration  // between two checks of --wait
-	client *http.Client   // trusts ca; nil until it is needed
+	apiLocation
+	cmd          *cobra.Command // the command that uses the client
+	pollInterval time.Duration  // between two checks of --wait
+	client       *http.Client   // trusts ca; nil until it is needed
 }
 
 // apiFlags adds the flags that select the node.
 func apiFlags(cmd *cobra.Command) *api {
-	a := &api{place: placeOf(os.Getenv), cmd: cmd, every: waitEvery}
+	a := &api{apiLocation: locationFromEnv(os.Getenv), cmd: cmd, pollInterval: waitInterval}
 	flags := cmd.Flags()
 	flags.StringVar(&a.addr, "http-addr", a.addr, "HTTP address of any node of the cluster; https://host:port if the node uses TLS (SHOAL_API_ADDR)")
 	flags.StringVar(&a.ca, "ca", a.ca, "use TLS; PEM file with the CAs that may have signed the node's certificate (SHOAL_API_CA)")
@@ -63,12 +63,12 @@ func (a *api) target() (base string, client *http.Client, err error) {
 	}
 	if base = strings.TrimSuffix(a.addr, "/"); !strings.Contains(base, "://") {
 		if _, port, err := net.SplitHostPort(base); err != nil || port == "" {
-			return "", nil, a.wrongAddr()
+			return "", nil, a.addrError()
 		}
 		base = scheme + base
 	}
 	if scheme, addr, _ := strings.Cut(base, "://"); strings.Contains(addr, ":") {
-		base = scheme + "://" + reachable(addr) // people give commands the address that they gave to serve
+		base = scheme + "://" + dialAddr(addr) // people give commands the address that they gave to serve
 	}
 	if a.ca == "" || a.client != nil {
 		return base, cmp.Or(a.client, http.DefaultClient), nil
@@ -86,7 +86,7 @@ func (a *api) target() (base string, client *http.Client, err error) {
 	return base, a.client, nil
 }
 
-func (a *api) wrongAddr() error {
+func (a *api) addrError() error {
 	return cli.Usage(fmt.Errorf("%s %q: want host:port, or https://host:port", a.addrName(), a.addr))
 }
 
@@ -95,19 +95,19 @@ func (a *api) addrName() string {
 	if a.cmd.Flags().Changed("http-addr") {
 		return "--http-addr"
 	}
-	return a.from
+	return a.addrVariable
 }
 
 // call sends a request and decodes the answer into answer. what describes the request in
 // errors.
 func (a *api) call(parent context.Context, what, method, path string, body, answer any) error {
-	ctx, cancel := context.WithTimeout(parent, askTimeout)
+	ctx, cancel := context.WithTimeout(parent, requestTimeout)
 	defer cancel()
-	return a.callAny(ctx, what, method, path, body, answer)
+	return a.callWithoutTimeout(ctx, what, method, path, body, answer)
 }
 
-// callAny is call for a request that may take as long as ctx allows.
-func (a *api) callAny(ctx context.Context, what, method, path string, body, answer any) error {
+// callWithoutTimeout is like call, but the request may take as long as ctx allows.
+func (a *api) callWithoutTimeout(ctx context.Context, what, method, path string, body, answer any) error {
 	resp, err := a.send(ctx, what, method, path, body)
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (a *api) callAny(ctx context.Context, what, method, path string, body, answ
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
 	if err != nil {
-		return unreachable{fmt.Errorf("%s: the answer of %s broke off: %w", what, resp.Request.URL.Host, err)}
+		return unreachableError{fmt.Errorf("%s: the answer of %s broke off: %w", what, resp.Request.URL.Host, err)}
 	}
 	if err := json.Unmarshal(text, answer); err != nil {
 		return fmt.Errorf("%s: read answer of %s: %w", what, resp.Request.URL.Host, err)
@@ -141,7 +141,7 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 	}
 	r, err := http.NewRequestWithContext(ctx, method, base+path, in)
 	if err != nil {
-		return nil, a.wrongAddr()
+		return nil, a.addrError()
 	}
 	token, err := admin.ReadToken(a.tokenFile)
 	if err != nil {
@@ -155,7 +155,7 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 		return nil, fmt.Errorf("%s: interrupted before the answer, so it may have been done all the same", what)
 	}
 	if err != nil {
-		return nil, unreachable{fmt.Errorf("%s: no answer from %s: %w (--http-addr names a node to ask)", what, addr, reason(err))}
+		return nil, unreachableError{fmt.Errorf("%s: no answer from %s: %w (--http-addr names a node to ask)", what, addr, explainHTTPError(err))}
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp, nil
@@ -163,7 +163,7 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
 	if err != nil {
-		return nil, unreachable{fmt.Errorf("%s: the answer of %s broke off: %w", what, addr, err)}
+		return nil, unreachableError{fmt.Errorf("%s: the answer of %s broke off: %w", what, addr, err)}
 	}
 	switch resp.StatusCode {
 	case http.StatusBadRequest, http.StatusNotFound, http.StatusConflict: // the body has the reason
@@ -174,23 +174,23 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 			return nil, fmt.Errorf("%s: %s is a listener for MQTT over WebSocket: give the node's http-addr with --http-addr", what, addr)
 		}
 		if resp.StatusCode == http.StatusBadRequest {
-			return nil, cli.Usage(errors.New(a.asWritten(detail(text))))
+			return nil, cli.Usage(errors.New(a.inFlagTerms(problemDetail(text))))
 		}
-		return nil, errors.New(detail(text))
+		return nil, errors.New(problemDetail(text))
 	default:
-		err := fmt.Errorf("%s: %s answers %s: %s", what, addr, resp.Status, detail(text))
+		err := fmt.Errorf("%s: %s answers %s: %s", what, addr, resp.Status, problemDetail(text))
 		if resp.StatusCode == http.StatusUnauthorized {
 			err = fmt.Errorf("%w; --http-token-file names the file with the token", err)
 		}
 		if resp.StatusCode >= http.StatusInternalServerError { // it may work later
-			return nil, unreachable{err}
+			return nil, unreachableError{err}
 		}
 		return nil, err
 	}
 }
 
-// detail returns the message in the body of an error. Older versions send it as plain text.
-func detail(body []byte) string {
+// problemDetail returns the message in the body of an error. Older versions send it as plain text.
+func problemDetail(body []byte) string {
 	var p admin.Problem
 	if json.Unmarshal(body, &p) == nil && p.Detail != "" {
 		return p.Detail
@@ -198,10 +198,10 @@ func detail(body []byte) string {
 	return strings.TrimSpace(string(body))
 }
 
-// asWritten returns what the API says of a wrong value, in the words of the command line. The API
-// begins with the name of the parameter, such as older_than. The command has a flag for it,
-// --older-than, or an argument.
-func (a *api) asWritten(detail string) string {
+// inFlagTerms rewrites the API's error about a value in the terms of the command line. The error
+// begins with the name of a parameter, such as older_than. inFlagTerms replaces that name by the
+// command's flag, --older-than, or by its argument.
+func (a *api) inFlagTerms(detail string) string {
 	end := strings.IndexAny(detail, " :")
 	if end < 0 {
 		return detail
@@ -218,13 +218,13 @@ func (a *api) asWritten(detail string) string {
 	return detail
 }
 
-// unreachable is the error if a node does not answer, or cannot at the moment. Another node
+// unreachableError is the error if a node does not answer, or cannot at the moment. Another node
 // may answer, or the same one later.
-type unreachable struct{ error }
+type unreachableError struct{ error }
 
-// reason removes the method and URL that http.Client adds to an error, because our errors
+// explainHTTPError removes the method and URL that http.Client adds to an error, because our errors
 // name the request themselves. It adds what the user can do.
-func reason(err error) error {
+func explainHTTPError(err error) error {
 	var of *url.Error
 	if errors.As(err, &of) {
 		err = of.Err
@@ -276,12 +276,12 @@ func Commands() []*cobra.Command {
 	return []*cobra.Command{clusterCommand(), clientCommand(), sessionCommand(), subscriptionCommand(), retainedCommand(), banCommand(), explainCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), fencingAgentCommand()}
 }
 
-// silent returns the nodes that do not answer: what only they know is missing in the answers of
-// the others.
-func (a *api) silent(ctx context.Context) (nodes []string) {
+// downNodes returns the nodes that are not up. The answers of the other nodes lack what only these
+// nodes know.
+func (a *api) downNodes(ctx context.Context) (nodes []string) {
 	o, err := a.overview(ctx)
 	if err != nil {
-		return nil // the answer is there; only this note is not
+		return nil // the command has its answer, and can do without this note
 	}
 	for _, m := range o.Members {
 		if m.State != "up" {

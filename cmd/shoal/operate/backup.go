@@ -46,7 +46,7 @@ Each node needs free disk space for a copy of the shards that it leads.`,
 			return cli.Usage(fmt.Errorf("--keep %d: want 1 or more", *keep))
 		}
 		write := func(c *backup.Contents, out io.Writer) error {
-			return output.Write(out, contentsOf(c), func(w io.Writer) error { return writeContents(w, c) })
+			return output.Write(out, summarizeBackup(c), func(w io.Writer) error { return writeBackupSummary(w, c) })
 		}
 		switch {
 		case *check:
@@ -102,7 +102,7 @@ What clients notice:
 		}
 		defer file.Close()
 		out := cmd.OutOrStdout()
-		if err := writeContents(out, c); err != nil {
+		if err := writeBackupSummary(out, c); err != nil {
 			return err
 		}
 		var slots admin.Slots
@@ -114,12 +114,12 @@ What clients notice:
 		if _, _, err := look(cmd.Context()); err != nil {
 			return err
 		}
-		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.load, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
+		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.loadPart, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
 		if slots.WallMs != 0 {
 			r.Now = time.UnixMilli(slots.WallMs)
 		}
 		if err := r.Run(cmd.Context()); err != nil {
-			return advise(err)
+			return addRestoreAdvice(err)
 		}
 		text := "restored"
 		if r.Before {
@@ -131,8 +131,8 @@ What clients notice:
 	return cmd
 }
 
-// advise adds to the error of a restore what the operator can do.
-func advise(err error) error {
+// addRestoreAdvice adds to the error of a restore what the operator can do.
+func addRestoreAdvice(err error) error {
 	if errors.Is(err, backup.ErrNotEmpty) {
 		return fmt.Errorf("%w. Nothing was restored. Keep clients away, start the nodes with empty data directories, and try again", err)
 	}
@@ -154,16 +154,16 @@ func openBackup(name string) (*os.File, *backup.Contents, error) {
 }
 
 const (
-	// loadTries is how often a part is sent while no node answers, at intervals of api.every.
-	loadTries = 60
+	// maxLoadAttempts is how often a part is sent while no node answers, at intervals of api.pollInterval.
+	maxLoadAttempts = 60
 
-	// slowest is how many bytes of a part a slow connection to a slow disk takes in a second. A part
-	// may have a message of 256 MiB.
-	slowest = 1 << 20
+	// minLoadBytesPerSecond is the lowest rate at which a slow connection and a slow disk are expected to take a
+	// part. A part may have a message of 256 MiB.
+	minLoadBytesPerSecond = 1 << 20
 )
 
-// load loads a part of a backup. It tries again if the node does not answer.
-func (a *api) load(ctx context.Context, shard uint32, part *shoalpb.Load) (*shoalpb.LoadReply, error) {
+// loadPart loads a part of a backup. It tries again if the node does not answer.
+func (a *api) loadPart(ctx context.Context, shard uint32, part *shoalpb.Load) (*shoalpb.LoadReply, error) {
 	body := admin.Restore{Shard: shard}
 	if part != nil {
 		var err error
@@ -173,25 +173,25 @@ func (a *api) load(ctx context.Context, shard uint32, part *shoalpb.Load) (*shoa
 	}
 	for try := 1; ; try++ {
 		var r admin.Restored
-		limited, cancel := context.WithTimeout(ctx, askTimeout+time.Duration(len(body.Part)/slowest)*time.Second)
-		err := a.callAny(limited, "restore a part of the backup", http.MethodPost, "/api/v1/restore", body, &r)
+		limited, cancel := context.WithTimeout(ctx, requestTimeout+time.Duration(len(body.Part)/minLoadBytesPerSecond)*time.Second)
+		err := a.callWithoutTimeout(limited, "restore a part of the backup", http.MethodPost, "/api/v1/restore", body, &r)
 		cancel()
 		if err == nil {
 			return &shoalpb.LoadReply{Refused: r.Refused, Outbox: r.Outbox, Left: r.Left, Loaded: r.Loaded}, nil
 		}
-		if !errors.As(err, new(unreachable)) || try == loadTries {
+		if !errors.As(err, new(unreachableError)) || try == maxLoadAttempts {
 			return nil, err
 		}
 		select {
-		case <-time.After(a.every):
+		case <-time.After(a.pollInterval):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// contents is what a backup contains, as JSON.
-type contents struct {
+// backupSummary is what a backup contains, as JSON.
+type backupSummary struct {
 	ID            string    `json:"id"`
 	ClusterID     string    `json:"cluster_id"`
 	Build         string    `json:"build"`
@@ -204,12 +204,12 @@ type contents struct {
 	Retained      uint64    `json:"retained"`
 	Wills         uint64    `json:"wills"`
 	Exchanges     uint64    `json:"qos2_exchanges"`
-	// Again are shards that are in the file more than once, because a node was lost while it sent.
+	// Again lists the shards that are in the file more than once, because a node was lost while it sent.
 	Again []uint32 `json:"again,omitempty"`
 }
 
-func contentsOf(c *backup.Contents) contents {
-	x := contents{
+func summarizeBackup(c *backup.Contents) backupSummary {
+	x := backupSummary{
 		ID: c.Head.Id, ClusterID: c.Head.ClusterId, Build: c.Head.Build, Taken: time.UnixMilli(c.Head.AtMs).UTC(), Bytes: c.Bytes, Shards: len(c.Shards),
 		Sessions: c.Counts.Sessions, Subscriptions: c.Counts.Subscriptions, Queued: c.Counts.Queued, Retained: c.Counts.Retained,
 		Wills: c.Counts.Wills, Exchanges: c.Counts.Exchanges,
@@ -222,8 +222,8 @@ func contentsOf(c *backup.Contents) contents {
 	return x
 }
 
-func writeContents(out io.Writer, c *backup.Contents) error {
-	x := contentsOf(c)
+func writeBackupSummary(out io.Writer, c *backup.Contents) error {
+	x := summarizeBackup(c)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "backup\t%s\ntaken\t%s, by version %s\ncluster\t%s, %d shards\nsize\t%d bytes\n",
 		x.ID, x.Taken.Format(time.RFC3339), orDash(x.Build), orDash(x.ClusterID), x.Shards, x.Bytes)

@@ -17,16 +17,16 @@ import (
 )
 
 func banCommand() *cobra.Command {
-	return group("ban", "Ban clients, users and addresses on all nodes",
+	return commandGroup("ban", "Ban clients, users and addresses on all nodes",
 		banAddCommand(),
-		list[admin.Ban]{
-			kind: "bans", short: "List the bans by operators, and those that nodes have set themselves", write: writeBans, flags: bansOf("list only bans of this "),
+		listCommand[admin.Ban]{
+			kind: "bans", short: "List the bans by operators, and those that nodes have set themselves", write: writeBans, flags: banSelectors("list only bans of this "),
 		}.command(),
 		banRemoveCommand())
 }
 
-// bansOf returns the flags that select bans. Their usage begins with does.
-func bansOf(does string) []selector {
+// banSelectors returns the flags that select bans. Their usage begins with does.
+func banSelectors(does string) []selector {
 	return []selector{
 		{"client", "client", does + "Client Identifier"},
 		{"user", "user", does + "user"},
@@ -48,7 +48,7 @@ func banAddCommand() *cobra.Command {
 	}
 	var b admin.NewBan
 	fields := []*string{&b.Client, &b.User, &b.Address}
-	for i, f := range bansOf("ban this ") {
+	for i, f := range banSelectors("ban this ") {
 		cmd.Flags().StringVar(fields[i], f.name, "", f.usage)
 	}
 	banFlags(cmd, &b)
@@ -64,8 +64,8 @@ func clientBanCommand() *cobra.Command {
 	return cmd
 }
 
-// banFlags adds the flags that all bans have. The command sets the ban b, of the client that is its
-// argument, if it has one.
+// banFlags adds the flags that all bans have. The command sets the ban b. If the command has an
+// argument, that is the client to ban.
 func banFlags(cmd *cobra.Command, b *admin.NewBan) {
 	a := apiFlags(cmd)
 	var lasts time.Duration
@@ -86,7 +86,7 @@ func banFlags(cmd *cobra.Command, b *admin.NewBan) {
 		if err := a.call(cmd.Context(), "ban", http.MethodPost, "/api/v1/bans", b, &done); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is banned on all nodes %s\n", banned(&done), banEnds(&done))
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is banned on all nodes %s\n", banTargetText(&done), banDurationText(&done))
 		return err
 	}
 }
@@ -97,7 +97,7 @@ func banRemoveCommand() *cobra.Command {
 		Long: "End the ban of a client, a user or an address. This also ends bans that nodes have set\nthemselves. Write an address or range as \"shoal ban list\" does.",
 	}
 	a := apiFlags(cmd)
-	flags := bansOf("end the ban of this ")
+	flags := banSelectors("end the ban of this ")
 	given := make([]string, len(flags))
 	for i, f := range flags {
 		cmd.Flags().StringVar(&given[i], f.name, "", f.usage)
@@ -105,7 +105,7 @@ func banRemoveCommand() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		q := url.Values{}
 		for i, f := range flags {
-			set(q, f.param, given[i])
+			setParam(q, f.param, given[i])
 		}
 		if len(q) != 1 {
 			return cli.Usage(errors.New("say whose ban to end: want one of --client, --user and --address"))
@@ -115,7 +115,7 @@ func banRemoveCommand() *cobra.Command {
 			return err
 		}
 		for i, item := range d.Items {
-			d.Items[i] = name(item)
+			d.Items[i] = quoteName(item)
 		}
 		_, err := fmt.Fprintf(cmd.OutOrStdout(), "no longer banned: %s\n", strings.Join(d.Items, ", "))
 		return err
@@ -123,22 +123,22 @@ func banRemoveCommand() *cobra.Command {
 	return cmd
 }
 
-// banned says who is banned.
-func banned(b *admin.Ban) string {
+// banTargetText says who is banned.
+func banTargetText(b *admin.Ban) string {
 	var list []string
 	for _, x := range []struct{ kind, name string }{{"client", b.Client}, {"user", b.User}, {"address", b.Address}} {
 		if x.name != "" {
-			list = append(list, x.kind+" "+name(x.name))
+			list = append(list, x.kind+" "+quoteName(x.name))
 		}
 	}
 	return strings.Join(list, ", ")
 }
 
-func banEnds(b *admin.Ban) string {
+func banDurationText(b *admin.Ban) string {
 	if b.EndsSeconds == 0 {
 		return "until you end it"
 	}
-	return "for " + seconds(b.EndsSeconds)
+	return "for " + secondsText(b.EndsSeconds)
 }
 
 func writeBans(w io.Writer, list []admin.Ban) {
@@ -149,8 +149,8 @@ func writeBans(w io.Writer, list []admin.Ban) {
 			on, by, reason = "all nodes", b.By, b.Reason
 		}
 		if b.EndsSeconds != 0 {
-			ends = seconds(b.EndsSeconds)
+			ends = secondsText(b.EndsSeconds)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", banned(&b), on, orDash(name(by)), ends, orDash(name(reason)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", banTargetText(&b), on, orDash(quoteName(by)), ends, orDash(quoteName(reason)))
 	}
 }

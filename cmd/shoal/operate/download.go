@@ -16,15 +16,15 @@ import (
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
-// downloadTo writes a backup to a file, which appears only when it is complete. Of former backups
-// it keeps keep-1.
+// downloadTo writes a backup to a file, which appears only when it is complete. It keeps keep-1
+// earlier backups.
 func (a *api) downloadTo(ctx context.Context, name string, keep int) (c *backup.Contents, err error) {
-	file, err := createPart(name)
+	file, err := createTempFile(name)
 	if err != nil {
-		return nil, fmt.Errorf("write %s: %w", name, cause(err))
+		return nil, fmt.Errorf("write %s: %w", name, withoutPath(err))
 	}
 	defer func() {
-		file.Close() // first, for Windows deletes no open file
+		file.Close() // first, because Windows cannot delete an open file
 		if err != nil {
 			os.Remove(file.Name())
 		}
@@ -32,28 +32,28 @@ func (a *api) downloadTo(ctx context.Context, name string, keep int) (c *backup.
 	if c, err = a.download(ctx, name, file); err != nil {
 		return nil, err
 	}
-	if err = keepPart(file, name, keep, c.Head.ClusterId); err != nil {
-		return nil, fmt.Errorf("write %s: %w", name, cause(err))
+	if err = commitTempFile(file, name, keep, c.Head.ClusterId); err != nil {
+		return nil, fmt.Errorf("write %s: %w", name, withoutPath(err))
 	}
 	return c, nil
 }
 
-// keepPart gives a complete backup its name once it is on the disk. Some file systems say only then that
-// they have no space.
-func keepPart(file *os.File, name string, keep int, cluster string) error {
+// commitTempFile syncs a complete backup and gives it its final name. Some file systems report a full
+// disk only at the sync.
+func commitTempFile(file *os.File, name string, keep int, cluster string) error {
 	if err := file.Sync(); err != nil {
 		return err
 	}
 	if err := allowRename(file); err != nil {
 		return err
 	}
-	return putInPlace(file.Name(), name, keep, cluster)
+	return rotateAndRename(file.Name(), name, keep, cluster)
 }
 
-// createPart creates the file that a backup is written to until it is complete. It deletes those that
-// killed commands have left.
-func createPart(name string) (*os.File, error) {
-	if _, err := clusterOf(name); err != nil {
+// createTempFile creates the file that a backup is written to until it is complete. It deletes the
+// temporary files that killed commands have left.
+func createTempFile(name string) (*os.File, error) {
+	if _, err := backupClusterID(name); err != nil {
 		return nil, err
 	}
 	dir, prefix := filepath.Dir(name), filepath.Base(name)+".part-"
@@ -78,9 +78,9 @@ func createPart(name string) (*os.File, error) {
 	return file, nil
 }
 
-// clusterOf returns the cluster of the backup that has the name now, "" if there is none. It returns an
+// backupClusterID returns the cluster of the backup that has the name now, "" if there is none. It returns an
 // error for anything that must not be replaced by a backup.
-func clusterOf(name string) (id string, err error) {
+func backupClusterID(name string) (id string, err error) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil || info.Mode().IsRegular() && info.Size() == 0:
@@ -105,36 +105,36 @@ func clusterOf(name string) (id string, err error) {
 	return "", nil // it is damaged
 }
 
-// putInPlace gives a complete backup its name. If former backups are of another cluster, they are kept
-// under the name of that cluster: it may be lost, and not restored yet.
-func putInPlace(part, name string, keep int, cluster string) error {
-	keep = taken(name, keep-1) + 1
+// rotateAndRename rotates earlier backups and gives the new one its name. Backups of another cluster are
+// kept under that cluster's id, because that cluster may be lost and not restored yet.
+func rotateAndRename(part, name string, keep int, cluster string) error {
+	keep = countBackups(name, keep-1) + 1
 	for age := range keep {
-		file := formerName(name, age)
-		former, err := clusterOf(file)
+		file := rotatedName(name, age)
+		former, err := backupClusterID(file)
 		if err != nil && age == 0 {
 			return err
 		}
 		if former == "" || former == cluster {
 			continue
 		}
-		if err := os.Rename(file, formerName(name+"."+url.PathEscape(former), age)); err != nil {
+		if err := os.Rename(file, rotatedName(name+"."+url.PathEscape(former), age)); err != nil {
 			return err
 		}
 	}
 	for i := keep - 1; i > 0; i-- {
-		if err := os.Rename(formerName(name, i-1), formerName(name, i)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := os.Rename(rotatedName(name, i-1), rotatedName(name, i)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}
 	return errors.Join(os.Rename(part, name), durable.SyncDir(filepath.Dir(name)))
 }
 
-// taken returns how many names of former backups are taken, up to the first free one, which the last of them
-// gets. It is at most this many.
-func taken(name string, most int) (names int) {
+// countBackups counts the backups name, name.1 and so on, up to the first free name, to which rotation
+// moves the last of them. It counts no further than most.
+func countBackups(name string, most int) (names int) {
 	for names < most {
-		if _, err := os.Lstat(formerName(name, names)); err != nil {
+		if _, err := os.Lstat(rotatedName(name, names)); err != nil {
 			break
 		}
 		names++
@@ -142,15 +142,15 @@ func taken(name string, most int) (names int) {
 	return names
 }
 
-func formerName(name string, age int) string {
+func rotatedName(name string, age int) string {
 	if age == 0 {
 		return name
 	}
 	return fmt.Sprintf("%s.%d", name, age)
 }
 
-// cause removes the name of a temporary file from an error.
-func cause(err error) error {
+// withoutPath removes the name of a temporary file from an error.
+func withoutPath(err error) error {
 	var of *fs.PathError
 	if errors.As(err, &of) {
 		return of.Err
@@ -165,24 +165,24 @@ func (a *api) download(ctx context.Context, name string, out io.Writer) (*backup
 		return nil, err
 	}
 	defer resp.Body.Close()
-	w := &outFile{w: out}
+	w := &errorKeepingWriter{w: out}
 	c, err := backup.Read(io.TeeReader(resp.Body, w))
 	switch {
 	case w.err != nil:
-		return nil, fmt.Errorf("write %s: %w", name, cause(w.err))
+		return nil, fmt.Errorf("write %s: %w", name, withoutPath(w.err))
 	case err != nil:
-		return nil, fmt.Errorf("take a backup: the answer of %s broke off, see its log: %w", resp.Request.URL.Host, reason(err))
+		return nil, fmt.Errorf("take a backup: the answer of %s broke off, see its log: %w", resp.Request.URL.Host, explainHTTPError(err))
 	}
 	return c, nil
 }
 
-// outFile keeps the error of a write, so that it is not taken for one of the node that sends.
-type outFile struct {
+// errorKeepingWriter keeps the error of a write, so that it is not mistaken for an error of the sending node.
+type errorKeepingWriter struct {
 	w   io.Writer
 	err error
 }
 
-func (f *outFile) Write(b []byte) (n int, err error) {
+func (f *errorKeepingWriter) Write(b []byte) (n int, err error) {
 	n, f.err = f.w.Write(b)
 	return n, f.err
 }

@@ -101,7 +101,7 @@ func TestBackupOfLostCluster(t *testing.T) {
 		}
 	}
 	for file, want := range map[string]string{name: "new", name + ".lost%2F1": "lost/1"} {
-		if got, err := clusterOf(file); err != nil || got != want {
+		if got, err := backupClusterID(file); err != nil || got != want {
 			t.Errorf("%s is of cluster %q: %v", file, got, err)
 		}
 	}
@@ -122,7 +122,7 @@ func TestBackupOfLostClusterKeepsAll(t *testing.T) {
 	var got []string
 	files, _ := os.ReadDir(filepath.Dir(name))
 	for _, f := range files {
-		cluster, _ := clusterOf(filepath.Join(filepath.Dir(name), f.Name()))
+		cluster, _ := backupClusterID(filepath.Join(filepath.Dir(name), f.Name()))
 		got = append(got, f.Name()+" "+cluster)
 	}
 	if want := "b new, b.1 new, b.2 new, b.lost lost, b.lost.1 lost, b.lost.2 lost"; strings.Join(got, ", ") != want {
@@ -157,15 +157,15 @@ func TestUnsyncedBackup(t *testing.T) {
 	if _, err := apiAt(backupServer(t, "one")).downloadTo(t.Context(), name, 1); err != nil {
 		t.Fatal(err)
 	}
-	part, err := createPart(name)
+	part, err := createTempFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	part.Close() // so Sync fails
-	if err := keepPart(part, name, 1, "one"); err == nil {
+	if err := commitTempFile(part, name, 1, "one"); err == nil {
 		t.Error("the backup counts as stored")
 	}
-	if cluster, err := clusterOf(name); cluster != "one" {
+	if cluster, err := backupClusterID(name); cluster != "one" {
 		t.Errorf("the former backup was replaced: %q, %v", cluster, err)
 	}
 }
@@ -200,15 +200,15 @@ func TestLargePartHasTime(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	begun, until := time.Now(), time.Time{}
-	a := &api{place: place{addr: "127.0.0.1:1"}, client: &http.Client{Transport: gone(func(end time.Time) {
+	a := &api{apiLocation: apiLocation{addr: "127.0.0.1:1"}, client: &http.Client{Transport: gone(func(end time.Time) {
 		until = end
 		cancel() // one try is enough
 	})}}
 	large := &shoalpb.Load{Messages: []*shoalpb.LoadMessage{{Message: &shoalpb.Message{Payload: make([]byte, 4<<20)}}}}
-	if _, err := a.load(ctx, 1, large); err == nil {
+	if _, err := a.loadPart(ctx, 1, large); err == nil {
 		t.Fatal("the part was loaded")
 	}
-	if got, want := until.Sub(begun), askTimeout+4*time.Second; got < want {
+	if got, want := until.Sub(begun), requestTimeout+4*time.Second; got < want {
 		t.Errorf("a part of 4 MiB has %v, want %v", got, want)
 	}
 }

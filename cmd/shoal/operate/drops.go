@@ -23,14 +23,14 @@ func dropsCommand() *cobra.Command {
 		if err := a.call(ctx, "count lost messages", http.MethodGet, "/api/v1/drops", nil, page); err != nil {
 			return nil, err
 		}
-		silent = a.silent(ctx)
+		silent = a.downNodes(ctx)
 		return page, nil
 	}
 	cmd := apiCommand("drops", "Show how many messages were lost, and why", ask, func(out io.Writer, page *cluster.Page[admin.Drop]) error {
 		if err := writeDrops(out, page, silent); err != nil {
 			return err
 		}
-		return writeSilent(out, silent)
+		return writeDownNodes(out, silent)
 	})
 	cmd.Long = `Show how many messages were lost, and why.
 
@@ -40,9 +40,9 @@ because their queue was full.`
 	return cmd
 }
 
-// whyLost explains the reasons of lost messages, by the place where they were lost. The console
+// dropReasonTexts explains the reasons of lost messages, by the place where they were lost. The console
 // has the same texts, in losses.js.
-var whyLost = map[string]map[string]string{
+var dropReasonTexts = map[string]map[string]string{
 	"client": {
 		"output_full":       "The client read too slowly (QoS 0)",
 		"dropped_oldest":    "The queue was full, and the oldest message made room",
@@ -81,8 +81,8 @@ var whyLost = map[string]map[string]string{
 	},
 }
 
-// lostWhere are the places in words.
-var lostWhere = map[string]string{"client": "on the way to clients", "shard": "in queues of sessions", "cluster": "between nodes (QoS 0)"}
+// dropPlaceTexts are the places in words.
+var dropPlaceTexts = map[string]string{"client": "on the way to clients", "shard": "in queues of sessions", "cluster": "between nodes (QoS 0)"}
 
 // writeDrops prints one line for each reason, with the sums over all nodes and shards. silent are
 // the nodes that did not answer.
@@ -94,7 +94,7 @@ func writeDrops(out io.Writer, page *cluster.Page[admin.Drop], silent []string) 
 	var rows []row
 	for _, d := range page.Items {
 		where := d.Where
-		if _, known := whyLost[where]; !known {
+		if _, known := dropReasonTexts[where]; !known {
 			where = "shard"
 		}
 		if d.Reason == "passed_on" { // another client gets the message
@@ -122,7 +122,7 @@ func writeDrops(out io.Writer, page *cluster.Page[admin.Drop], silent []string) 
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "LAST HOUR\tIN ALL\tWHERE\tWHY")
 	for _, r := range rows {
-		fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", r.lastHour, r.ever, lostWhere[r.where], cmp.Or(whyLost[r.where][r.reason], r.reason))
+		fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", r.lastHour, r.ever, dropPlaceTexts[r.where], cmp.Or(dropReasonTexts[r.where][r.reason], r.reason))
 	}
 	return w.Flush()
 }

@@ -72,7 +72,7 @@ func TestReasonsAsInTheConsole(t *testing.T) {
 		there[m[1]]++
 	}
 	here := map[string]int{}
-	for _, reasons := range whyLost {
+	for _, reasons := range dropReasonTexts {
 		for reason, why := range reasons {
 			here[reason+`: "`+why+`"`]++
 		}

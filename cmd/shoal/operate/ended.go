@@ -29,12 +29,12 @@ Each node remembers only the latest connections, and forgets them when it restar
 		if err := a.call(cmd.Context(), "list ended connections", http.MethodGet, "/api/v1/ended?"+url.Values{"client": args}.Encode(), nil, &page); err != nil {
 			return err
 		}
-		silent := a.silent(cmd.Context())
+		silent := a.downNodes(cmd.Context())
 		return output.Write(cmd.OutOrStdout(), page, func(w io.Writer) error {
 			if err := writeEnded(w, page.Items); err != nil {
 				return err
 			}
-			return writeSilent(w, silent)
+			return writeDownNodes(w, silent)
 		})
 	}
 	return cmd
@@ -44,7 +44,7 @@ func writeEnded(out io.Writer, list []admin.Ended) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "TIME\tNODE\tCLIENT\tUSER\tFROM\tTIMES\tWHY")
 	for _, e := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n", e.Time.Local().Format(time.DateTime), e.Node, orDash(name(e.Client)), orDash(name(e.User)),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n", e.Time.Local().Format(time.DateTime), e.Node, orDash(quoteName(e.Client)), orDash(quoteName(e.User)),
 			orDash(e.Address), e.Times, e.Why)
 	}
 	return w.Flush()

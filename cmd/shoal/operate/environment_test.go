@@ -8,20 +8,20 @@ func TestPlace(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		env  map[string]string
-		want place
+		want apiLocation
 	}{
-		{"nothing", nil, place{addr: "127.0.0.1:18083", from: "SHOAL_HTTP_ADDR"}},
+		{"nothing", nil, apiLocation{addr: "127.0.0.1:18083", addrVariable: "SHOAL_HTTP_ADDR"}},
 		{"a cluster, and a node here", map[string]string{
 			"SHOAL_API_ADDR": "https://far:18083", "SHOAL_API_CA": "ca", "SHOAL_API_TOKEN_FILE": "mine", "SHOAL_HTTP_ADDR": ":18083", "SHOAL_HTTP_TOKEN_FILE": "tokens",
-		}, place{"https://far:18083", "ca", "mine", "SHOAL_API_ADDR"}},
-		{"the token of a node is for this node", map[string]string{"SHOAL_API_ADDR": "far:18083", "SHOAL_HTTP_TOKEN_FILE": "tokens"}, place{addr: "far:18083", from: "SHOAL_API_ADDR"}},
-		{"a node here", map[string]string{"SHOAL_HTTP_ADDR": "0.0.0.0:99", "SHOAL_HTTP_TOKEN_FILE": "tokens"}, place{addr: "127.0.0.1:99", tokenFile: "tokens", from: "SHOAL_HTTP_ADDR"}},
-		{"any address", map[string]string{"SHOAL_HTTP_ADDR": ":99"}, place{addr: "127.0.0.1:99", from: "SHOAL_HTTP_ADDR"}},
-		{"any address of IPv6", map[string]string{"SHOAL_HTTP_ADDR": "[::]:99"}, place{addr: "[::1]:99", from: "SHOAL_HTTP_ADDR"}},
-		{"one address", map[string]string{"SHOAL_HTTP_ADDR": "10.0.0.1:99"}, place{addr: "10.0.0.1:99", from: "SHOAL_HTTP_ADDR"}},
-		{"none", map[string]string{"SHOAL_HTTP_ADDR": "off"}, place{addr: "127.0.0.1:18083", from: "SHOAL_HTTP_ADDR"}},
+		}, apiLocation{"https://far:18083", "ca", "mine", "SHOAL_API_ADDR"}},
+		{"the token of a node is for this node", map[string]string{"SHOAL_API_ADDR": "far:18083", "SHOAL_HTTP_TOKEN_FILE": "tokens"}, apiLocation{addr: "far:18083", addrVariable: "SHOAL_API_ADDR"}},
+		{"a node here", map[string]string{"SHOAL_HTTP_ADDR": "0.0.0.0:99", "SHOAL_HTTP_TOKEN_FILE": "tokens"}, apiLocation{addr: "127.0.0.1:99", tokenFile: "tokens", addrVariable: "SHOAL_HTTP_ADDR"}},
+		{"any address", map[string]string{"SHOAL_HTTP_ADDR": ":99"}, apiLocation{addr: "127.0.0.1:99", addrVariable: "SHOAL_HTTP_ADDR"}},
+		{"any address of IPv6", map[string]string{"SHOAL_HTTP_ADDR": "[::]:99"}, apiLocation{addr: "[::1]:99", addrVariable: "SHOAL_HTTP_ADDR"}},
+		{"one address", map[string]string{"SHOAL_HTTP_ADDR": "10.0.0.1:99"}, apiLocation{addr: "10.0.0.1:99", addrVariable: "SHOAL_HTTP_ADDR"}},
+		{"none", map[string]string{"SHOAL_HTTP_ADDR": "off"}, apiLocation{addr: "127.0.0.1:18083", addrVariable: "SHOAL_HTTP_ADDR"}},
 	} {
-		if got := placeOf(func(name string) string { return tc.env[name] }); got != tc.want {
+		if got := locationFromEnv(func(name string) string { return tc.env[name] }); got != tc.want {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
 		}
 	}
@@ -30,7 +30,7 @@ func TestPlace(t *testing.T) {
 // TestAddressOfNode: who confuses the two variables is told which is which.
 func TestAddressOfNode(t *testing.T) {
 	cmd := topCommand()
-	a := &api{place: placeOf(func(name string) string { return map[string]string{"SHOAL_HTTP_ADDR": "https://far:18083"}[name] }), cmd: cmd}
+	a := &api{apiLocation: locationFromEnv(func(name string) string { return map[string]string{"SHOAL_HTTP_ADDR": "https://far:18083"}[name] }), cmd: cmd}
 	const want = `SHOAL_HTTP_ADDR "https://far:18083": is where a node listens, host:port; SHOAL_API_ADDR tells commands which node to ask`
 	if _, _, err := a.target(); err == nil || err.Error() != want {
 		t.Errorf("%v, want %s", err, want)

@@ -97,7 +97,7 @@ func writeExplanation(out io.Writer, x *explain.Explanation) error {
 			if m.Time != nil {
 				at = m.Time.Local().Format(time.DateTime)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", at, orDash(m.Node), m.Count, m.Fate, orDash(m.Why), orDash(name(m.Publisher)))
+			fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", at, orDash(m.Node), m.Count, m.Fate, orDash(m.Why), orDash(quoteName(m.Publisher)))
 		}
 		w.Flush() // b accepts everything
 	}
@@ -107,20 +107,20 @@ func writeExplanation(out io.Writer, x *explain.Explanation) error {
 
 const (
 	textWidth  = 100
-	aboutWidth = 15
+	labelWidth = 15
 )
 
-// wrap breaks a text into lines. If about is not empty, it is in the first column, and the text in
+// wrap breaks a text into lines. If label is not empty, it is in the first column, and the text in
 // the second.
-func wrap(text, about string) string {
+func wrap(text, label string) string {
 	indent := ""
-	if about != "" {
-		indent = strings.Repeat(" ", aboutWidth)
-		about = fmt.Sprintf("%-*s", aboutWidth, about)
+	if label != "" {
+		indent = strings.Repeat(" ", labelWidth)
+		label = fmt.Sprintf("%-*s", labelWidth, label)
 	}
 	var b strings.Builder
-	b.WriteString(about)
-	column := len(about)
+	b.WriteString(label)
+	column := len(label)
 	for i, word := range strings.Split(text, " ") {
 		switch {
 		case i == 0:

@@ -22,8 +22,8 @@ import (
 )
 
 func clientCommand() *cobra.Command {
-	return group("client", "List connected clients, end connections and ban clients",
-		list[cluster.Session]{kind: "clients", short: "List the clients that are connected, on any node", write: writeClients, flags: ofSessions}.command(),
+	return commandGroup("client", "List connected clients, end connections and ban clients",
+		listCommand[cluster.Session]{kind: "clients", short: "List the clients that are connected, on any node", write: writeClients, flags: sessionSelectors}.command(),
 		clientEndedCommand(),
 		deleteCommand("kick [CLIENT]", "clients", "End the connection of a client",
 			`End the connection of a client, on whichever node it is.
@@ -34,11 +34,11 @@ connect again at once.`, "kicked"),
 }
 
 func sessionCommand() *cobra.Command {
-	return group("session", "List, show and delete sessions",
-		list[cluster.Session]{
+	return commandGroup("session", "List, show and delete sessions",
+		listCommand[cluster.Session]{
 			kind: "sessions", short: "List sessions, with the size of their queues", write: writeSessions,
 			long:  "List sessions, with the size of their queues.\n\nBYTES is what the queued messages take, with their topics and properties.",
-			flags: append(ofSessions, selector{"connected", "connected", "true: list only sessions of connected clients; false: only the others"}),
+			flags: append(sessionSelectors, selector{"connected", "connected", "true: list only sessions of connected clients; false: only the others"}),
 		}.command(),
 		sessionShowCommand(),
 		deleteCommand("delete [CLIENT]", "sessions", "Delete a session, with its subscriptions and queue",
@@ -49,16 +49,16 @@ new session.`, "deleted"))
 }
 
 func subscriptionCommand() *cobra.Command {
-	return group("subscription", "List subscriptions",
-		list[cluster.Subscription]{
+	return commandGroup("subscription", "List subscriptions",
+		listCommand[cluster.Subscription]{
 			kind: "subscriptions", short: "List the subscriptions of one client, or of all", write: writeSubscriptions,
 			arg: selector{"CLIENT", "client", ""}, flags: []selector{byPrefix, {"filter-prefix", "filter_prefix", "list only Topic Filters that begin with this"}},
 		}.command())
 }
 
 func retainedCommand() *cobra.Command {
-	return group("retained", "List, show and delete retained messages",
-		list[cluster.Register]{
+	return commandGroup("retained", "List, show and delete retained messages",
+		listCommand[cluster.Register]{
 			kind: "retained", short: "List retained messages, without their content", write: writeRetained, arg: selector{"FILTER", "filter", ""},
 			long:  "List retained messages, without their content.\n\nBYTES IN ALL is what a message takes: its topic, its properties and its content.",
 			flags: []selector{{"older-than", "older_than", "list only messages that are older than this, such as 24h"}},
@@ -72,16 +72,16 @@ The command publishes an empty retained message to each topic, as a client would
 subscribers receive these messages too.`, "deleted"))
 }
 
-// group makes a command that only has subcommands.
-func group(name, short string, sub ...*cobra.Command) *cobra.Command {
+// commandGroup makes a command that only has subcommands.
+func commandGroup(name, short string, sub ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: name, Short: short}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	cmd.AddCommand(sub...)
 	return cmd
 }
 
-// list describes a command that prints a list of the API, or a part of it.
-type list[T any] struct {
+// listCommand describes a command that prints a list of the API, or a part of it.
+type listCommand[T any] struct {
 	kind, short string
 	long        string // "" if there is no more to say than short
 	write       func(io.Writer, []T)
@@ -94,18 +94,18 @@ type selector struct{ name, param, usage string }
 
 var byPrefix = selector{"prefix", "prefix", "list only Client Identifiers that begin with this"}
 
-// ofSessions restrict lists of clients and sessions.
-var ofSessions = []selector{
+// sessionSelectors restrict lists of clients and sessions.
+var sessionSelectors = []selector{
 	byPrefix,
 	{"user", "user", "list only clients of this user"},
 	{"node", "node", "list only clients that are connected to this node"},
 	{"backlog-gt", "backlog_gt", "list only sessions with more queued messages than this"},
 }
 
-// selectorReaders has the selectors whose values are no text.
+// selectorReaders has the selectors whose values are not plain text.
 var selectorReaders = map[string]cli.Reader{"connected": cli.Bool, "backlog-gt": cli.Whole, "older-than": cli.Duration}
 
-func (l list[T]) command() *cobra.Command {
+func (l listCommand[T]) command() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: l.short, Long: l.long, Args: cobra.NoArgs}
 	if l.arg.name != "" {
 		cmd.Use, cmd.Args = "list ["+l.arg.name+"]", cobra.MaximumNArgs(1)
@@ -129,20 +129,20 @@ func (l list[T]) command() *cobra.Command {
 		}
 		q := url.Values{}
 		for i, f := range l.flags {
-			set(q, f.param, given[i])
+			setParam(q, f.param, given[i])
 		}
 		for _, arg := range args {
-			set(q, l.arg.param, arg)
+			setParam(q, l.arg.param, arg)
 		}
 		return watch.Run(cmd, func(ctx context.Context, out io.Writer) error {
-			all, err := fetch[T](ctx, a, l.kind, q, cursor, limit)
+			all, err := fetchList[T](ctx, a, l.kind, q, cursor, limit)
 			if err != nil {
 				return err
 			}
 			if err := output.Write(out, all, func(out io.Writer) error { return l.print(out, all) }); err != nil || watch.String() == "" {
-				return cmp.Or(err, incomplete(all.Missing))
+				return cmp.Or(err, missingShardsError(all.Missing))
 			}
-			if err := incomplete(all.Missing); err != nil && !output.JSON() { // as an error, it would hide the list
+			if err := missingShardsError(all.Missing); err != nil && !output.JSON() { // as an error, it would hide the list
 				fmt.Fprintln(out, "\nshoal:", err)
 			}
 			return nil
@@ -151,12 +151,12 @@ func (l list[T]) command() *cobra.Command {
 	return cmd
 }
 
-// fetch reads a list page by page, until it has limit entries or the list ends. A list that begins
+// fetchList reads a list page by page, until it has limit entries or the list ends. A list that begins
 // at a cursor continues an earlier one.
-func fetch[T any](ctx context.Context, a *api, kind string, q url.Values, cursor string, limit int) (cluster.Page[T], error) {
+func fetchList[T any](ctx context.Context, a *api, kind string, q url.Values, cursor string, limit int) (cluster.Page[T], error) {
 	all := cluster.Page[T]{Items: []T{}, Next: cursor}
 	for first := true; len(all.Items) < limit && (first || all.Next != ""); first = false {
-		set(q, "cursor", all.Next)
+		setParam(q, "cursor", all.Next)
 		q.Set("limit", strconv.Itoa(min(limit-len(all.Items), admin.MaxLimit)))
 		var page cluster.Page[T]
 		if err := a.call(ctx, "list "+kind, http.MethodGet, "/api/v1/"+kind+"?"+q.Encode(), nil, &page); err != nil {
@@ -167,8 +167,8 @@ func fetch[T any](ctx context.Context, a *api, kind string, q url.Values, cursor
 	return all, nil
 }
 
-// incomplete returns an error if shards were left out, because they have no leader.
-func incomplete(shards []string) error {
+// missingShardsError returns an error if shards were left out, because they have no leader.
+func missingShardsError(shards []string) error {
 	if len(shards) == 0 {
 		return nil
 	}
@@ -176,7 +176,7 @@ func incomplete(shards []string) error {
 		strings.Join(shards, ", "))
 }
 
-func (l list[T]) print(out io.Writer, all cluster.Page[T]) error {
+func (l listCommand[T]) print(out io.Writer, all cluster.Page[T]) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	l.write(w, all.Items)
 	if all.Next != "" {
@@ -185,8 +185,8 @@ func (l list[T]) print(out io.Writer, all cluster.Page[T]) error {
 	return w.Flush()
 }
 
-// set sets a parameter, or removes it if it is empty.
-func set(q url.Values, name, value string) {
+// setParam sets a parameter, or removes it if it is empty.
+func setParam(q url.Values, name, value string) {
 	if q.Del(name); value != "" {
 		q.Set(name, value)
 	}
@@ -207,9 +207,9 @@ func deleteCommand(use, kind, short, long, done string) *cobra.Command {
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		q := url.Values{}
-		set(q, "prefix", prefix)
+		setParam(q, "prefix", prefix)
 		if len(args) == 1 {
-			set(q, by, args[0])
+			setParam(q, by, args[0])
 		}
 		if len(q) != 1 {
 			return cli.Usage(errors.New("want either a Client Identifier or --prefix, and neither may be empty"))
@@ -233,7 +233,7 @@ func (a *api) deleteAll(ctx context.Context, what, kind string, q url.Values) (c
 		}
 		missing = append(missing, d.Missing...)
 		if count += len(d.Items); d.Next == "" {
-			return count, incomplete(missing)
+			return count, missingShardsError(missing)
 		}
 		q.Set("cursor", d.Next)
 	}
@@ -242,7 +242,7 @@ func (a *api) deleteAll(ctx context.Context, what, kind string, q url.Values) (c
 func writeClients(w io.Writer, list []cluster.Session) {
 	fmt.Fprintln(w, "CLIENT\tNODE\tSESSION\tQUEUED")
 	for _, s := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", name(s.Client), s.Node, lasts(&s), known(&s, s.Queued))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", quoteName(s.Client), s.Node, expiryText(&s), durableFigure(&s, s.Queued))
 	}
 }
 
@@ -251,10 +251,10 @@ func writeSessions(w io.Writer, list []cluster.Session) {
 	for _, s := range list {
 		away := "-"
 		if s.Node == "" {
-			away = seconds(s.AwaySeconds)
+			away = secondsText(s.AwaySeconds)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", name(s.Client), orDash(s.Node), away, lasts(&s),
-			known(&s, s.Subscriptions), known(&s, s.Queued), known(&s, s.QueuedBytes), known(&s, s.Dropped))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", quoteName(s.Client), orDash(s.Node), away, expiryText(&s),
+			durableFigure(&s, s.Subscriptions), durableFigure(&s, s.Queued), durableFigure(&s, s.QueuedBytes), durableFigure(&s, s.Dropped))
 	}
 }
 
@@ -263,38 +263,38 @@ func writeRetained(w io.Writer, list []cluster.Register) {
 	for _, r := range list {
 		expires := "-"
 		if r.ExpiresSeconds != nil {
-			expires = seconds(*r.ExpiresSeconds)
+			expires = secondsText(*r.ExpiresSeconds)
 		}
-		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\n", name(r.Topic), r.Bytes, r.QoS, seconds(r.AgeSeconds), expires)
+		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\n", quoteName(r.Topic), r.Bytes, r.QoS, secondsText(r.AgeSeconds), expires)
 	}
 }
 
-// name quotes a name that would break the table or the terminal.
-func name(s string) string {
+// quoteName quotes a name that would break the table or the terminal.
+func quoteName(s string) string {
 	if q := strconv.Quote(s); q != `"`+s+`"` {
 		return q
 	}
 	return s
 }
 
-// lasts describes how long a session is kept after its connection has ended.
-func lasts(s *cluster.Session) string {
+// expiryText describes how long a session is kept after its connection has ended.
+func expiryText(s *cluster.Session) string {
 	switch {
 	case !s.Durable:
 		return "transient"
 	case s.ExpirySeconds == 0xFFFFFFFF:
 		return "kept for ever"
 	}
-	return "kept " + seconds(uint64(s.ExpirySeconds))
+	return "kept " + secondsText(uint64(s.ExpirySeconds))
 }
 
-// known returns a figure of a durable session. Only the node of a transient session knows its
+// durableFigure returns a figure of a durable session. Only the node of a transient session knows its
 // figures, so the result for it is "-".
-func known(s *cluster.Session, n uint64) string {
+func durableFigure(s *cluster.Session, n uint64) string {
 	if !s.Durable {
 		return "-"
 	}
 	return strconv.FormatUint(n, 10)
 }
 
-func seconds(n uint64) string { return (time.Duration(n) * time.Second).String() }
+func secondsText(n uint64) string { return (time.Duration(n) * time.Second).String() }

@@ -62,8 +62,8 @@ func writeCutLinks(out io.Writer, o *cluster.Overview) error {
 	return err
 }
 
-// writeSilent names the nodes that silent has returned.
-func writeSilent(out io.Writer, nodes []string) error {
+// writeDownNodes names the nodes that downNodes has returned.
+func writeDownNodes(out io.Writer, nodes []string) error {
 	if len(nodes) == 0 {
 		return nil
 	}
@@ -125,7 +125,7 @@ func replicaText(r cluster.Replica) string {
 	if r.Change != "" {
 		more = append(more, r.Change)
 	}
-	if r.Behind > behindNoted {
+	if r.Behind > maxNormalLag {
 		more = append(more, fmt.Sprintf("%d behind", r.Behind))
 	}
 	if len(more) == 0 {
@@ -134,6 +134,6 @@ func replicaText(r cluster.Replica) string {
 	return r.Node + " (" + strings.Join(more, ", ") + ")"
 }
 
-// behindNoted is the lowest difference that is shown. Smaller ones are normal, because nodes
-// are asked one after the other while they apply entries.
-const behindNoted = 1000
+// maxNormalLag is the largest lag, in entries, that is not shown. Such a lag is normal, because
+// nodes are asked one after the other while they apply entries.
+const maxNormalLag = 1000

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// waitEvery is how often --wait checks the cluster.
-	waitEvery = time.Second
-	// The command is done when settledLooks checks in a row find nothing left to do, or that it was
+	// waitInterval is how often --wait checks the cluster.
+	waitInterval = time.Second
+	// The command is done when settledChecks checks in a row find nothing left to do, or that it was
 	// cancelled. The directory's leader needs a moment to plan the work, and the node that is asked
-	// to hear of the command.
-	settledLooks = 3
-	// silentLooks is how many checks in a row may get no answer, because the node that is
+	// needs a moment to learn of the command.
+	settledChecks = 3
+	// maxUnansweredChecks is how many checks in a row may get no answer, because the node that is
 	// asked may restart.
-	silentLooks = 30
+	maxUnansweredChecks = 30
 )
 
 func drainCommand() *cobra.Command {
@@ -46,8 +46,8 @@ func drainProgress(o *cluster.Overview, m *cluster.Member) (left string, done bo
 	if m == nil {
 		return "it is no member", true
 	}
-	return count(m.Leads, "leadership") + " and " + count(m.Replicas, "replica") + " left",
-		m.Leads == 0 && (m.Replicas == 0 || !moving(o) && o.Waiting == "")
+	return countText(m.Leads, "leadership") + " and " + countText(m.Replicas, "replica") + " left",
+		m.Leads == 0 && (m.Replicas == 0 || !hasMovingShard(o) && o.Waiting == "")
 }
 
 func removeProgress(o *cluster.Overview, m *cluster.Member) (left string, done bool) {
@@ -57,7 +57,7 @@ func removeProgress(o *cluster.Overview, m *cluster.Member) (left string, done b
 	case m == nil:
 		return "removed", true
 	}
-	return count(m.Replicas, "replica") + " left", false
+	return countText(m.Replicas, "replica") + " left", false
 }
 
 func undrainCommand() *cobra.Command {
@@ -148,9 +148,9 @@ func operateCommand(use, short, long string, progress progress) *cobra.Command {
 // await checks the cluster until the command is done, and prints the progress when it
 // changes.
 func (a *api) await(ctx context.Context, out io.Writer, node string, progress progress) error {
-	tick := time.NewTicker(a.every)
+	tick := time.NewTicker(a.pollInterval)
 	defer tick.Stop()
-	told := ""
+	printed := ""
 	for settled, silent := 0, 0; ; {
 		o, err := a.overview(ctx)
 		var left string
@@ -164,15 +164,15 @@ func (a *api) await(ctx context.Context, out io.Writer, node string, progress pr
 			}
 			cancelled = m != nil && m.Wish == ""
 		case ctx.Err() != nil:
-			return stoppedWaiting(node)
-		case errors.As(err, new(unreachable)) && silent < silentLooks:
+			return stoppedWaitingError(node)
+		case errors.As(err, new(unreachableError)) && silent < maxUnansweredChecks:
 			silent++
 			left = err.Error()
 		default:
 			return err
 		}
-		if left != told {
-			told = left
+		if left != printed {
+			printed = left
 			if _, err := fmt.Fprintln(out, left); err != nil {
 				return err
 			}
@@ -181,27 +181,27 @@ func (a *api) await(ctx context.Context, out io.Writer, node string, progress pr
 			settled = 0
 		}
 		switch {
-		case settled == settledLooks && cancelled:
+		case settled == settledChecks && cancelled:
 			return fmt.Errorf("somebody has cancelled this with shoal cluster undrain: %s takes replicas and leaderships again", node)
-		case settled == settledLooks:
+		case settled == settledChecks:
 			_, err := fmt.Fprintln(out, "done")
 			return err
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return stoppedWaiting(node)
+			return stoppedWaitingError(node)
 		}
 	}
 }
 
-// stoppedWaiting is the error if the user ends the command before the cluster is done.
-func stoppedWaiting(node string) error {
+// stoppedWaitingError is the error if the user ends the command before the cluster is done.
+func stoppedWaitingError(node string) error {
 	return fmt.Errorf("stopped waiting, but the cluster goes on; to cancel it: shoal cluster undrain %s", node)
 }
 
-// moving reports whether any replica is being moved.
-func moving(o *cluster.Overview) bool { return slices.ContainsFunc(o.Shards, isMoving) }
+// hasMovingShard reports whether any replica is being moved.
+func hasMovingShard(o *cluster.Overview) bool { return slices.ContainsFunc(o.Shards, isMoving) }
 
 func isMoving(s cluster.Shard) bool {
 	return slices.ContainsFunc(s.Replicas, func(r cluster.Replica) bool { return r.Change != "" })

@@ -77,7 +77,7 @@ func (s *scripted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // apiAt is the client of commands that ask addr.
 func apiAt(addr string) *api {
-	return &api{place: place{addr: addr}, cmd: new(cobra.Command), every: time.Millisecond}
+	return &api{apiLocation: apiLocation{addr: addr}, cmd: new(cobra.Command), pollInterval: time.Millisecond}
 }
 
 // overview is three nodes, c as given, nil if it is no member.
@@ -214,7 +214,7 @@ done
 	}
 	s := &scripted{t: t, overviews: []*cluster.Overview{nil}}
 	a := apiAt(s.start())
-	if err := a.await(t.Context(), &logtest.Buffer{}, "c", drainProgress); !errors.As(err, new(unreachable)) {
+	if err := a.await(t.Context(), &logtest.Buffer{}, "c", drainProgress); !errors.As(err, new(unreachableError)) {
 		t.Errorf("a node that is silent for good: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -264,7 +264,7 @@ func TestAPIErrors(t *testing.T) {
 func TestCursorInShell(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	l := list[cluster.Session]{write: writeClients}
+	l := listCommand[cluster.Session]{write: writeClients}
 	if err := l.print(&out, cluster.Page[cluster.Session]{Next: "1:$(reboot)"}); err != nil || !strings.HasSuffix(out.String(), "--cursor '1:$(reboot)'\n") {
 		t.Errorf("%v\n%s", err, &out)
 	}

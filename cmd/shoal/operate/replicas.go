@@ -68,7 +68,7 @@ func writeRedundancy(out io.Writer, o *cluster.Overview) error {
 		fmt.Fprintf(&text, "\ncan lose: %s\n", canLoseText(o.CanLose))
 	}
 	for _, r := range o.Repairs {
-		fmt.Fprintf(&text, "repair of %s, which is down and has %s: ", r.Node, count(len(r.Shards), "replica"))
+		fmt.Fprintf(&text, "repair of %s, which is down and has %s: ", r.Node, countText(len(r.Shards), "replica"))
 		switch r.State {
 		case "waiting":
 			fmt.Fprintf(&text, "starts in %v\n", time.Duration(r.StartsIn)*time.Second)
@@ -93,5 +93,5 @@ func canLoseText(nodes int) string {
 	case nodes == 0:
 		return "no node: the next failure may stop the cluster or a shard"
 	}
-	return "any " + count(nodes, "node")
+	return "any " + countText(nodes, "node")
 }

@@ -35,13 +35,13 @@ func retainedShowCommand() *cobra.Command {
 func writeRetainedMessage(out io.Writer, m *admin.RetainedMessage) error {
 	publisher := "the HTTP API"
 	if m.Publisher != "" {
-		publisher = "client " + name(m.Publisher)
+		publisher = "client " + quoteName(m.Publisher)
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "topic\t%s\n", name(m.Topic))
-	fmt.Fprintf(w, "published\t%s ago by %s, QoS %d\n", seconds(m.AgeSeconds), publisher, m.QoS)
+	fmt.Fprintf(w, "topic\t%s\n", quoteName(m.Topic))
+	fmt.Fprintf(w, "published\t%s ago by %s, QoS %d\n", secondsText(m.AgeSeconds), publisher, m.QoS)
 	if m.ExpiresSeconds != nil {
-		fmt.Fprintf(w, "expires\tin %s\n", seconds(*m.ExpiresSeconds))
+		fmt.Fprintf(w, "expires\tin %s\n", secondsText(*m.ExpiresSeconds))
 	}
 	if len(m.PayloadBase64) > 0 {
 		fmt.Fprintf(w, "base64\t%s\n", base64.StdEncoding.EncodeToString(m.PayloadBase64))

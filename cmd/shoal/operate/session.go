@@ -33,9 +33,9 @@ func sessionShowCommand() *cobra.Command {
 
 func writeSession(out io.Writer, s *cluster.SessionDetails) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "client\t%s\n", name(s.Client))
+	fmt.Fprintf(w, "client\t%s\n", quoteName(s.Client))
 	fmt.Fprintf(w, "connection\t%s\n", connectionText(s))
-	fmt.Fprintf(w, "session\t%s, in %s\n", lasts(&s.Session), s.Shard)
+	fmt.Fprintf(w, "session\t%s, in %s\n", expiryText(&s.Session), s.Shard)
 	if s.Durable {
 		fmt.Fprintf(w, "queue\t%d of at most %d messages, %d of %d bytes\n", s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes)
 		fmt.Fprintf(w, "in flight\t%d; the client takes %d at a time\n", s.InFlight, s.ReceiveMaximum)
@@ -51,13 +51,13 @@ func connectionText(s *cluster.SessionDetails) string {
 	c := s.Connection
 	switch {
 	case c == nil:
-		return "none for " + seconds(s.AwaySeconds)
+		return "none for " + secondsText(s.AwaySeconds)
 	case c.Unknown != "":
 		return "to node " + s.Node + "; more is not known: " + c.Unknown
 	}
 	user := "anonymous"
 	if c.User != "" {
-		user = "user " + name(c.User)
+		user = "user " + quoteName(c.User)
 	}
 	return fmt.Sprintf("to node %s, listener %s, from %s, %s, MQTT %s", s.Node, c.Listener, c.Address, user, packet.Version(c.Protocol))
 }
@@ -65,7 +65,7 @@ func connectionText(s *cluster.SessionDetails) string {
 func writeSubscriptions(w io.Writer, list []cluster.Subscription) {
 	fmt.Fprintln(w, "CLIENT\tFILTER\tQOS\tOPTIONS")
 	for _, s := range list {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", name(s.Client), name(s.Filter), s.QoS, options(&s))
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", quoteName(s.Client), quoteName(s.Filter), s.QoS, optionsText(&s))
 	}
 }
 
@@ -73,12 +73,12 @@ func writeSubscriptions(w io.Writer, list []cluster.Subscription) {
 func writeFilters(w io.Writer, list []cluster.Subscription) {
 	fmt.Fprintln(w, "FILTER\tQOS\tOPTIONS")
 	for _, s := range list {
-		fmt.Fprintf(w, "%s\t%d\t%s\n", name(s.Filter), s.QoS, options(&s))
+		fmt.Fprintf(w, "%s\t%d\t%s\n", quoteName(s.Filter), s.QoS, optionsText(&s))
 	}
 }
 
-// options returns what is unusual about a subscription.
-func options(s *cluster.Subscription) string {
+// optionsText returns what is unusual about a subscription.
+func optionsText(s *cluster.Subscription) string {
 	var list []string
 	if s.NoLocal {
 		list = append(list, "no local")

@@ -37,10 +37,10 @@ A connection that HOLDS much memory belongs to a client that reads or acknowledg
 If publishers have had to wait for a subscriber in the last minute, the page names it.`,
 	}
 	t := top{api: apiFlags(cmd)}
-	cmd.Flags().DurationVar(&t.every, "interval", 2*time.Second, "time between two pages")
+	cmd.Flags().DurationVar(&t.interval, "interval", 2*time.Second, "time between two pages")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if t.every < leastInterval {
-			return cli.Usage(fmt.Errorf("--interval %v: want at least %v", t.every, leastInterval))
+		if t.interval < minTopInterval {
+			return cli.Usage(fmt.Errorf("--interval %v: want at least %v", t.interval, minTopInterval))
 		}
 		return t.run(cmd.Context(), cli.NewScreen(cmd.OutOrStdout()), cmd.InOrStdin())
 	}
@@ -48,45 +48,45 @@ If publishers have had to wait for a subscriber in the last minute, the page nam
 }
 
 const (
-	leastInterval = 100 * time.Millisecond
+	minTopInterval = 100 * time.Millisecond
 	// topRows is how many clients and sessions are shown.
 	topRows = 5
-	// queuePages limits the pages of sessions that are read for each page of the screen.
-	queuePages = 4
-	// waitsShown is for how long the page names a subscriber after publishers have waited for it.
-	waitsShown = time.Minute
+	// maxSessionPages limits the pages of sessions that are read for each page of the screen.
+	maxSessionPages = 4
+	// maxWaitAge is how long the page names a subscriber after publishers have waited for it.
+	maxWaitAge = time.Minute
 )
 
 // top shows one page after the other. It is owned by one goroutine.
 type top struct {
-	api       *api
-	every     time.Duration
-	queues    queues
-	blind     bool // the queues are unknown, because a shard has no leader
-	last, now sample
+	api               *api
+	interval          time.Duration
+	queues            queueScan
+	queuesUnknown     bool // the queues are unknown, because a shard has no leader
+	previous, current sample
 }
 
-// sample is what the cluster has answered at a time.
+// sample has the cluster's answers at one time.
 type sample struct {
-	at    time.Time
-	all   *cluster.Overview
-	loads []admin.Load
+	at       time.Time
+	overview *cluster.Overview
+	loads    []admin.Load
 }
 
 // run ends with ctx, or when the user presses q. Without a terminal it shows one page.
 func (t *top) run(ctx context.Context, screen *cli.Screen, in io.Reader) error {
-	if err := t.look(ctx); err != nil {
+	if err := t.poll(ctx); err != nil {
 		return err
 	}
 	if screen.IsTerminal() {
 		var restore func()
 		ctx, restore = fullScreen(ctx, in)
 		defer restore()
-		if err := screen.Draw(t.page("")); err != nil {
+		if err := screen.Draw(t.render("")); err != nil {
 			return err
 		}
 	}
-	tick := time.NewTicker(t.every)
+	tick := time.NewTicker(t.interval)
 	defer tick.Stop()
 	for {
 		select {
@@ -94,15 +94,15 @@ func (t *top) run(ctx context.Context, screen *cli.Screen, in io.Reader) error {
 		case <-ctx.Done():
 			return nil
 		}
-		trouble := ""
-		if err := t.look(ctx); ctx.Err() != nil {
+		errText := ""
+		if err := t.poll(ctx); ctx.Err() != nil {
 			return nil
 		} else if err != nil && !screen.IsTerminal() {
 			return err
 		} else if err != nil { // the node that is asked may be starting again
-			trouble = cli.Plain(err)
+			errText = cli.Plain(err)
 		}
-		if err := screen.Draw(t.page(trouble)); err != nil || !screen.IsTerminal() {
+		if err := screen.Draw(t.render(errText)); err != nil || !screen.IsTerminal() {
 			return err
 		}
 	}
@@ -134,8 +134,8 @@ func fullScreen(parent context.Context, in io.Reader) (ctx context.Context, rest
 	}
 }
 
-// look asks the cluster.
-func (t *top) look(ctx context.Context) error {
+// poll takes a new sample of the cluster.
+func (t *top) poll(ctx context.Context) error {
 	all, err := t.api.overview(ctx)
 	if err != nil {
 		return err
@@ -146,50 +146,50 @@ func (t *top) look(ctx context.Context) error {
 		return err
 	}
 	leaderless := func(s cluster.Shard) bool { return s.Leader == "" }
-	if t.blind = slices.ContainsFunc(all.Shards, leaderless); !t.blind { // otherwise nobody can list all sessions
-		if err := t.queues.look(ctx, t.api); err != nil {
+	if t.queuesUnknown = slices.ContainsFunc(all.Shards, leaderless); !t.queuesUnknown { // otherwise nobody can list all sessions
+		if err := t.queues.advance(ctx, t.api); err != nil {
 			return err
 		}
 	}
-	t.last, t.now = t.now, sample{at, all, loads.Items}
+	t.previous, t.current = t.current, sample{at, all, loads.Items}
 	return nil
 }
 
-// page returns the present page. trouble is why there is no newer one.
-func (t *top) page(trouble string) string {
+// render returns the page for the current sample. errText says why there is no newer sample.
+func (t *top) render(errText string) string {
 	var b strings.Builder
-	up, queued, outside := 0, 0, 0
-	for _, m := range t.now.all.Members {
+	up, queued, leaderless := 0, 0, 0
+	for _, m := range t.current.overview.Members {
 		if m.State == "up" && m.Ready {
 			up++
 		}
 	}
-	for _, s := range t.now.all.Shards {
+	for _, s := range t.current.overview.Shards {
 		queued += s.Queued
 		if s.Leader == "" {
-			outside++
+			leaderless++
 		}
 	}
-	fmt.Fprintf(&b, "%s   %d of %d nodes ready   %s queued", t.now.at.Format(time.TimeOnly), up, len(t.now.all.Members), count(queued, "message"))
-	if outside > 0 {
-		fmt.Fprintf(&b, "   %s without a leader", count(outside, "shard"))
+	fmt.Fprintf(&b, "%s   %d of %d nodes ready   %s queued", t.current.at.Format(time.TimeOnly), up, len(t.current.overview.Members), countText(queued, "message"))
+	if leaderless > 0 {
+		fmt.Fprintf(&b, "   %s without a leader", countText(leaderless, "shard"))
 	}
-	fmt.Fprintf(&b, "\n%s\n", trouble)
+	fmt.Fprintf(&b, "\n%s\n", errText)
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	t.writeNodes(w)
 	t.writeWaits(w)
 	fmt.Fprintln(w, "\nLONGEST QUEUE\tQUEUED\tSIZE\tDROPPED\tCONNECTED TO")
 	longest := t.queues.longest()
-	if t.blind {
+	if t.queuesUnknown {
 		fmt.Fprintln(w, "unknown while a shard has no leader")
 		longest = nil
 	}
 	for _, s := range longest {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", short(name(s.Client)), brief(float64(s.Queued)), size(float64(s.QueuedBytes)), brief(float64(s.Dropped)), orDash(s.Node))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", truncateName(quoteName(s.Client)), numberText(float64(s.Queued)), sizeText(float64(s.QueuedBytes)), numberText(float64(s.Dropped)), orDash(s.Node))
 	}
 	fmt.Fprintln(w, "\nHEAVIEST CONNECTION\tHOLDS\tNODE")
 	for _, h := range t.heaviest() {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", short(name(h.Client)), size(float64(h.Bytes)), h.node)
+		fmt.Fprintf(w, "%s\t%s\t%s\n", truncateName(quoteName(h.Client)), sizeText(float64(h.Bytes)), h.node)
 	}
 	w.Flush() // cannot fail
 	return b.String()
@@ -198,31 +198,31 @@ func (t *top) page(trouble string) string {
 func (t *top) writeNodes(w io.Writer) {
 	fmt.Fprintln(w, "NODE\tSTATE\tCPU\tMEMORY\tCLIENTS\tIN\tOUT\tB IN\tB OUT\tLOST")
 	sum := make(map[string]float64)
-	for i := range t.now.all.Members {
-		m := &t.now.all.Members[i]
+	for i := range t.current.overview.Members {
+		m := &t.current.overview.Members[i]
 		rates := t.rates(m)
 		for name, v := range rates {
 			sum[name] += v
 		}
 		sum[sys.Connected] += m.Figures[sys.Connected]
-		cpu, memory := t.load(m.Node)
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", short(m.Node), state(m), cpu, memory, traffic(m.Figures[sys.Connected], rates))
+		cpu, memory := t.usageTexts(m.Node)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", truncateName(m.Node), stateText(m), cpu, memory, trafficColumns(m.Figures[sys.Connected], rates))
 	}
-	if len(t.now.all.Members) > 1 {
-		fmt.Fprintf(w, "all\t\t\t\t%s\n", traffic(sum[sys.Connected], sum))
+	if len(t.current.overview.Members) > 1 {
+		fmt.Fprintf(w, "all\t\t\t\t%s\n", trafficColumns(sum[sys.Connected], sum))
 	}
 }
 
 // writeWaits names the subscribers for which publishers have waited lately, each once.
 func (t *top) writeWaits(w io.Writer) {
 	var waits []admin.Wait
-	for _, l := range t.now.loads {
+	for _, l := range t.current.loads {
 		waits = append(waits, l.Waits...)
 	}
 	slices.SortStableFunc(waits, func(a, b admin.Wait) int { return cmp.Compare(a.AgoSeconds, b.AgoSeconds) })
 	shown := map[string]bool{}
 	for _, x := range waits {
-		if shown[x.Subscriber] || len(shown) == topRows || x.AgoSeconds > waitsShown.Seconds() {
+		if shown[x.Subscriber] || len(shown) == topRows || x.AgoSeconds > maxWaitAge.Seconds() {
 			continue
 		}
 		if len(shown) == 0 {
@@ -232,19 +232,19 @@ func (t *top) writeWaits(w io.Writer) {
 		if shown[x.Subscriber] = true; x.Blocked {
 			why = "its queue is full"
 		}
-		fmt.Fprintf(w, "%s\t%.0fs\t%.0fs ago\t%s\n", short(name(x.Subscriber)), x.Seconds, x.AgoSeconds, why)
+		fmt.Fprintf(w, "%s\t%.0fs\t%.0fs ago\t%s\n", truncateName(quoteName(x.Subscriber)), x.Seconds, x.AgoSeconds, why)
 	}
 }
 
-// traffic returns the last columns of a node.
-func traffic(clients float64, rates map[string]float64) string {
+// trafficColumns returns the last columns of a node.
+func trafficColumns(clients float64, rates map[string]float64) string {
 	return strings.Join([]string{
-		brief(clients), brief(rates[sys.MessagesReceived]), brief(rates[sys.MessagesSent]),
-		size(rates[sys.BytesReceived]), size(rates[sys.BytesSent]), brief(rates[sys.MessagesDropped]),
+		numberText(clients), numberText(rates[sys.MessagesReceived]), numberText(rates[sys.MessagesSent]),
+		sizeText(rates[sys.BytesReceived]), sizeText(rates[sys.BytesSent]), numberText(rates[sys.MessagesDropped]),
 	}, "\t")
 }
 
-func state(m *cluster.Member) string {
+func stateText(m *cluster.Member) string {
 	switch {
 	case m.State != "up":
 		return strings.ToUpper(m.State)
@@ -260,70 +260,70 @@ func state(m *cluster.Member) string {
 // counts from zero.
 func (t *top) rates(m *cluster.Member) map[string]float64 {
 	rates := make(map[string]float64)
-	if t.last.all == nil {
+	if t.previous.overview == nil {
 		return rates
 	}
-	if before := t.last.all.Member(m.Node); before != nil && before.Figures != nil {
+	if before := t.previous.overview.Member(m.Node); before != nil && before.Figures != nil {
 		for name, v := range m.Figures {
-			rates[name] = max(v-before.Figures[name], 0) / t.now.at.Sub(t.last.at).Seconds()
+			rates[name] = max(v-before.Figures[name], 0) / t.current.at.Sub(t.previous.at).Seconds()
 		}
 	}
 	return rates
 }
 
-// load returns the use of processors and memory by a node.
-func (t *top) load(node string) (cpu, memory string) {
+// usageTexts returns the use of processors and memory by a node.
+func (t *top) usageTexts(node string) (cpu, memory string) {
 	is := func(l admin.Load) bool { return l.Node == node }
-	i := slices.IndexFunc(t.now.loads, is)
+	i := slices.IndexFunc(t.current.loads, is)
 	if i < 0 {
 		return "-", "-"
 	}
-	now := t.now.loads[i]
-	memory = size(float64(now.MemoryBytes))
+	now := t.current.loads[i]
+	memory = sizeText(float64(now.MemoryBytes))
 	if now.MemoryLimit > 0 {
 		memory += fmt.Sprintf(" %.0f%%", 100*float64(now.MemoryBytes)/float64(now.MemoryLimit))
 	}
-	if i := slices.IndexFunc(t.last.loads, is); i >= 0 {
-		used := max(now.CPUSeconds-t.last.loads[i].CPUSeconds, 0)
-		return fmt.Sprintf("%.0f%%", 100*used/t.now.at.Sub(t.last.at).Seconds()), memory
+	if i := slices.IndexFunc(t.previous.loads, is); i >= 0 {
+		used := max(now.CPUSeconds-t.previous.loads[i].CPUSeconds, 0)
+		return fmt.Sprintf("%.0f%%", 100*used/t.current.at.Sub(t.previous.at).Seconds()), memory
 	}
 	return "-", memory
 }
 
-// heavy is a client of a node.
-type heavy struct {
+// heavyClient is a client that holds much memory, with its node.
+type heavyClient struct {
 	admin.Heavy
 	node string
 }
 
 // heaviest returns the clients whose connections hold most memory.
-func (t *top) heaviest() (list []heavy) {
-	for _, l := range t.now.loads {
+func (t *top) heaviest() (list []heavyClient) {
+	for _, l := range t.current.loads {
 		for _, h := range l.Clients {
-			list = append(list, heavy{h, l.Node})
+			list = append(list, heavyClient{h, l.Node})
 		}
 	}
-	slices.SortStableFunc(list, func(a, b heavy) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	slices.SortStableFunc(list, func(a, b heavyClient) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	return list[:min(len(list), topRows)]
 }
 
-// queues finds the longest queues of sessions. The work for each look is limited, so a round through
-// all sessions of a large cluster takes several looks.
-type queues struct {
-	cursor string
-	round  []cluster.Session // the longest of this round so far
-	last   []cluster.Session // the longest of the round before
-	whole  bool              // a round is complete
+// queueScan finds the longest queues of sessions. The work of each poll is limited, so a round through
+// all sessions of a large cluster takes several polls.
+type queueScan struct {
+	cursor       string
+	round        []cluster.Session // the longest of this round so far
+	last         []cluster.Session // the longest of the round before
+	hasFullRound bool              // a round is complete
 }
 
-func (q *queues) look(ctx context.Context, a *api) error {
-	for range queuePages {
+func (q *queueScan) advance(ctx context.Context, a *api) error {
+	for range maxSessionPages {
 		least := uint64(0)
 		if len(q.round) == topRows {
 			least = q.round[topRows-1].Queued
 		}
 		v := url.Values{"backlog_gt": {strconv.FormatUint(least, 10)}, "limit": {strconv.Itoa(admin.MaxLimit)}}
-		set(v, "cursor", q.cursor)
+		setParam(v, "cursor", q.cursor)
 		var page cluster.Page[cluster.Session]
 		if err := a.call(ctx, "list sessions", http.MethodGet, "/api/v1/sessions?"+v.Encode(), nil, &page); err != nil {
 			q.cursor, q.round = "", nil
@@ -333,7 +333,7 @@ func (q *queues) look(ctx context.Context, a *api) error {
 		slices.SortStableFunc(q.round, func(a, b cluster.Session) int { return cmp.Compare(b.Queued, a.Queued) })
 		q.round = q.round[:min(len(q.round), topRows)]
 		if q.cursor = page.Next; q.cursor == "" {
-			q.last, q.round, q.whole = q.round, nil, true
+			q.last, q.round, q.hasFullRound = q.round, nil, true
 			return nil
 		}
 	}
@@ -341,15 +341,15 @@ func (q *queues) look(ctx context.Context, a *api) error {
 }
 
 // longest returns the longest queues that are known.
-func (q *queues) longest() []cluster.Session {
-	if q.whole {
+func (q *queueScan) longest() []cluster.Session {
+	if q.hasFullRound {
 		return q.last
 	}
 	return q.round
 }
 
-// short shortens a name so that the other columns have room.
-func short(s string) string {
+// truncateName shortens a name so that the other columns have room.
+func truncateName(s string) string {
 	const most = 24
 	if r := []rune(s); len(r) > most {
 		return string(r[:most-1]) + "…"
@@ -357,21 +357,21 @@ func short(s string) string {
 	return s
 }
 
-// count returns a number with its noun: "1 message", "2 messages".
-func count(n int, noun string) string {
+// countText returns a number with its noun: "1 message", "2 messages".
+func countText(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}
-	return brief(float64(n)) + " " + noun
+	return numberText(float64(n)) + " " + noun
 }
 
-// brief returns a number with two or three digits and a unit.
-func brief(n float64) string { return scaled(n, 1000, "", "k", "M", "G") }
+// numberText returns a number with two or three digits and a unit.
+func numberText(n float64) string { return scaledText(n, 1000, "", "k", "M", "G") }
 
-// size returns a number of bytes in the same way.
-func size(n float64) string { return scaled(n, 1024, "B", "K", "M", "G", "T") }
+// sizeText is like numberText, for a number of bytes.
+func sizeText(n float64) string { return scaledText(n, 1024, "B", "K", "M", "G", "T") }
 
-func scaled(n, unit float64, names ...string) string {
+func scaledText(n, unit float64, names ...string) string {
 	i := 0
 	for n >= 0.9995*unit && i < len(names)-1 {
 		n /= unit

@@ -49,9 +49,9 @@ are shown. The trace ends by itself after --for or --count; Ctrl-C ends it earli
 	cmd.Flags().DurationVar(&limit, "for", time.Minute, fmt.Sprintf("how long to trace, at most %s", event.MaxWatch))
 	cmd.Flags().IntVar(&count, "count", 0, "end after this many events (default no limit)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		set(q, "client", client)
-		set(q, "topic", topic)
-		set(q, "address", address)
+		setParam(q, "client", client)
+		setParam(q, "topic", topic)
+		setParam(q, "address", address)
 		if len(q) == 0 {
 			return cli.Usage(errors.New("say what to trace: want --client, --topic or --address"))
 		}
@@ -59,14 +59,14 @@ are shown. The trace ends by itself after --for or --count; Ctrl-C ends it earli
 			return cli.Usage(fmt.Errorf("--count %d: want 1 or more", count))
 		}
 		q.Set("for", limit.String())
-		t := &tracer{out: cmd.OutOrStdout(), most: count, json: output.JSON(), nodes: map[string]bool{}, silent: map[string]string{}}
+		t := &tracer{out: cmd.OutOrStdout(), maxEvents: count, json: output.JSON(), nodes: map[string]bool{}, silent: map[string]string{}}
 		begun := time.Now()
-		err := follow(cmd.Context(), a, q, t.show)
+		err := followTrace(cmd.Context(), a, q, t.show)
 		summary := cmd.OutOrStdout()
 		if t.json {
 			summary = cmd.ErrOrStderr()
 		}
-		if len(t.nodes)+len(t.silent) > 0 { // it had begun
+		if len(t.nodes)+len(t.silent) > 0 { // the trace has started
 			t.summarize(summary, time.Since(begun))
 		}
 		return err
@@ -74,8 +74,8 @@ are shown. The trace ends by itself after --for or --count; Ctrl-C ends it earli
 	return cmd
 }
 
-// follow calls show for each line of a trace until that returns false, the trace ends, or ctx does.
-func follow(parent context.Context, a *api, q url.Values, show func(line []byte) (more bool, err error)) error {
+// followTrace calls show for each line of a trace until show returns false, the trace ends, or parent is done.
+func followTrace(parent context.Context, a *api, q url.Values, show func(line []byte) (more bool, err error)) error {
 	const what = "trace"
 	ctx, cancel := context.WithCancel(parent)
 	defer cancel()
@@ -93,7 +93,7 @@ func follow(parent context.Context, a *api, q url.Values, show func(line []byte)
 		case errors.Is(err, io.EOF), parent.Err() != nil:
 			return nil
 		case err != nil:
-			return unreachable{fmt.Errorf("%s: the answer of %s broke off: %w", what, resp.Request.URL.Host, err)}
+			return unreachableError{fmt.Errorf("%s: the answer of %s broke off: %w", what, resp.Request.URL.Host, err)}
 		}
 		if more, err := show(line); !more || err != nil {
 			return err
@@ -103,14 +103,14 @@ func follow(parent context.Context, a *api, q url.Values, show func(line []byte)
 
 // tracer prints events, one on each line, and counts them.
 type tracer struct {
-	out    io.Writer
-	json   bool
-	most   int // 0 for no limit
-	events int
-	missed uint64
-	nodes  map[string]bool   // that are watched
-	silent map[string]string // those that are not, with the reason
-	widths [4]int            // of the columns; they only grow
+	out       io.Writer
+	json      bool
+	maxEvents int // 0 for no limit
+	events    int
+	missed    uint64
+	nodes     map[string]bool   // that are watched
+	silent    map[string]string // nodes that are not watched, with the reason
+	widths    [4]int            // of the columns; they only grow
 }
 
 // show prints a line of the API. It returns false after the last one that the user wants.
@@ -134,14 +134,14 @@ func (t *tracer) show(line []byte) (more bool, err error) {
 	} else {
 		_, err = fmt.Fprintln(t.out, t.row(&e))
 	}
-	return t.most == 0 || t.events < t.most, err
+	return t.maxEvents == 0 || t.events < t.maxEvents, err
 }
 
 // row returns an event as a line of a table: time, node, what happened, to whom, and details.
 func (t *tracer) row(e *event.Event) string {
 	var b strings.Builder
 	b.WriteString(e.Time.Local().Format("15:04:05.000"))
-	for i, cell := range []string{e.Node, string(e.Kind), name(orDash(e.Client)), name(orDash(e.Topic))} {
+	for i, cell := range []string{e.Node, string(e.Kind), quoteName(orDash(e.Client)), quoteName(orDash(e.Topic))} {
 		t.widths[i] = max(t.widths[i], utf8.RuneCountInString(cell), []int{4, 10, 8, 8}[i])
 		b.WriteString("  " + cell + strings.Repeat(" ", t.widths[i]-utf8.RuneCountInString(cell)))
 	}
@@ -162,9 +162,9 @@ func detailsOf(e *event.Event) (list []string) {
 		add("id %s", strconv.Itoa(int(e.PacketID)))
 	}
 	if e.Publisher != e.Client {
-		add("from %s", name(e.Publisher))
+		add("from %s", quoteName(e.Publisher))
 	}
-	add("user %s", name(e.User))
+	add("user %s", quoteName(e.User))
 	if e.Address.IsValid() {
 		add("%s", e.Address.String())
 	}
