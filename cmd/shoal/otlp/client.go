@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// newClient returns what sends spans to the collector. It makes no retries, so that the log
-// tells at once that the collector does not answer.
+// newClient returns the exporter that sends spans to the collector. It makes no retries, so that
+// the log tells at once that the collector does not answer.
 func newClient(ctx context.Context, s *settings) (sdktrace.SpanExporter, error) {
 	if !s.grpc {
 		compression := otlptracehttp.NoCompression

@@ -40,8 +40,8 @@ type settings struct {
 	batches  sdktrace.BatchSpanProcessorOptions
 }
 
-// environment reads the variables of OpenTelemetry's specification. As that asks, a value that
-// cannot be used gets a warning and counts as missing.
+// environment reads the variables of OpenTelemetry's specification. As the specification requires,
+// a value that cannot be used gets a warning and counts as missing.
 //
 // The library reads most of these variables too. But its messages name no variable and may show
 // a secret, and some values make it fail or panic. So it gets each setting as an option.
@@ -58,17 +58,18 @@ func exporterVariable(setting string) (name, value string) {
 	return name, getenv(name)
 }
 
-// ignore warns of a variable. It does not log the value, which may be a secret.
-func (e environment) ignore(name, why string) {
+// warnIgnored warns of a variable. It does not log the value, which may be a secret.
+func (e environment) warnIgnored(name, why string) {
 	e.log.Warn("an OpenTelemetry variable is ignored", "variable", name, "reason", why)
 }
 
-// settings returns nil if no traces are to be sent. own is the endpoint of Shoal's configuration,
-// nil for none. It wins over the variables that choose endpoint and protocol, or turn traces off.
-func (e environment) settings(own *url.URL) *settings {
+// settings returns nil if no traces are to be sent. configured is the endpoint of Shoal's
+// configuration, nil for none. It wins over the variables that choose endpoint and protocol, or
+// turn traces off.
+func (e environment) settings(configured *url.URL) *settings {
 	e.warnOfUnsupported()
-	s := &settings{endpoint: own}
-	if own == nil {
+	s := &settings{endpoint: configured}
+	if configured == nil {
 		if !e.wantsTraces() {
 			return nil
 		}
@@ -78,7 +79,7 @@ func (e environment) settings(own *url.URL) *settings {
 		}
 	}
 	if s.endpoint.Scheme == "https" {
-		s.tls = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: e.authorities(), Certificates: e.clientCertificate()}
+		s.tls = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: e.rootCAs(), Certificates: e.clientCertificate()}
 	}
 	s.headers = e.headers()
 	name, _ := exporterVariable("COMPRESSION")
@@ -101,8 +102,8 @@ func (e environment) wantsTraces() bool {
 	if e.oneOf("OTEL_SDK_DISABLED", "true", "false") == "true" {
 		return false
 	}
-	exporters := list("OTEL_TRACES_EXPORTER")
-	if hasOther(exporters, "otlp", "none") {
+	exporters := envList("OTEL_TRACES_EXPORTER")
+	if hasUnknownWord(exporters, "otlp", "none") {
 		e.log.Warn("OTEL_TRACES_EXPORTER names an exporter that is not supported: want otlp or none", "exporters", exporters)
 	}
 	if len(exporters) > 0 {
@@ -134,7 +135,7 @@ func (e environment) endpoint(grpc bool) *url.URL {
 	}
 	u, err := url.Parse(value)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.RawQuery != "" {
-		e.ignore(name, "want a URL such as http://collector:4318, without user and query; no traces are sent")
+		e.warnIgnored(name, "want a URL such as http://collector:4318, without user and query; no traces are sent")
 		return nil
 	}
 	switch {
@@ -149,8 +150,8 @@ func (e environment) endpoint(grpc bool) *url.URL {
 	return u
 }
 
-// authorities returns who may have signed the collector's certificate, nil for the system's CAs.
-func (e environment) authorities() *x509.CertPool {
+// rootCAs returns the CAs that may have signed the collector's certificate, nil for the system's CAs.
+func (e environment) rootCAs() *x509.CertPool {
 	name, path := exporterVariable("CERTIFICATE")
 	if path == "" {
 		return nil
@@ -161,7 +162,7 @@ func (e environment) authorities() *x509.CertPool {
 		err = errors.New(path + " has no certificate in PEM")
 	}
 	if err != nil {
-		e.ignore(name, err.Error())
+		e.warnIgnored(name, err.Error())
 		return nil
 	}
 	return pool
@@ -174,17 +175,17 @@ func (e environment) clientCertificate() []tls.Certificate {
 	case certPath == "" && keyPath == "":
 		return nil
 	case certPath == "":
-		e.ignore(keyName, certName+" is missing")
+		e.warnIgnored(keyName, certName+" is missing")
 		return nil
 	case keyPath == "":
-		e.ignore(certName, keyName+" is missing")
+		e.warnIgnored(certName, keyName+" is missing")
 		return nil
 	}
 	cert, certErr := watch.ReadText(certPath)
 	key, keyErr := watch.ReadText(keyPath)
 	pair, err := tls.X509KeyPair(cert, key)
 	if err = cmp.Or(certErr, keyErr, err); err != nil {
-		e.ignore(certName, err.Error())
+		e.warnIgnored(certName, err.Error())
 		return nil
 	}
 	return []tls.Certificate{pair}
@@ -227,7 +228,7 @@ func (e environment) sampler() sdktrace.Sampler {
 	default:
 		share, err := strconv.ParseFloat(cmp.Or(getenv("OTEL_TRACES_SAMPLER_ARG"), "1"), 64)
 		if err != nil || !(share >= 0 && share <= 1) {
-			e.ignore("OTEL_TRACES_SAMPLER_ARG", "want a number from 0 to 1; tracing-sample decides instead")
+			e.warnIgnored("OTEL_TRACES_SAMPLER_ARG", "want a number from 0 to 1; tracing-sample decides instead")
 			return nil
 		}
 		root = sdktrace.TraceIDRatioBased(share)
@@ -246,7 +247,7 @@ func (e environment) warnOfUnsupported() {
 	var names []string
 	for _, pair := range os.Environ() {
 		name, _, _ := strings.Cut(pair, "=")
-		if unsupported.MatchString(name) && hasOther(list(name), "none") {
+		if unsupported.MatchString(name) && hasUnknownWord(envList(name), "none") {
 			names = append(names, name)
 		}
 	}
@@ -254,8 +255,8 @@ func (e environment) warnOfUnsupported() {
 		slices.Sort(names)
 		e.log.Warn("these OpenTelemetry variables are not supported: only traces are sent, by OTLP; metrics are at /metrics", "variables", names)
 	}
-	if hasOther(list("OTEL_PROPAGATORS"), "tracecontext", "baggage") {
-		e.ignore("OTEL_PROPAGATORS", "trace context is always read from the User Properties traceparent and tracestate")
+	if hasUnknownWord(envList("OTEL_PROPAGATORS"), "tracecontext", "baggage") {
+		e.warnIgnored("OTEL_PROPAGATORS", "trace context is always read from the User Properties traceparent and tracestate")
 	}
 }
 
@@ -265,7 +266,7 @@ func (e environment) oneOf(name string, words ...string) string {
 	if value == "" || slices.Contains(words, value) {
 		return value
 	}
-	e.ignore(name, strconv.Quote(value)+" is not supported: want one of "+strings.Join(words, ", "))
+	e.warnIgnored(name, strconv.Quote(value)+" is not supported: want one of "+strings.Join(words, ", "))
 	return ""
 }
 
@@ -276,7 +277,7 @@ func (e environment) number(name string, least, most, fallback int) int {
 	}
 	n, err := strconv.Atoi(value)
 	if err != nil || n < least || n > most {
-		e.ignore(name, "want a whole number from "+strconv.Itoa(least)+" to "+strconv.Itoa(most)+", without a unit")
+		e.warnIgnored(name, "want a whole number from "+strconv.Itoa(least)+" to "+strconv.Itoa(most)+", without a unit")
 		return fallback
 	}
 	return n
@@ -287,11 +288,11 @@ func (e environment) duration(name string, least int, fallback time.Duration) ti
 	return time.Duration(e.number(name, least, maxMilliseconds, int(fallback.Milliseconds()))) * time.Millisecond
 }
 
-// list returns the words of a variable, which has commas between them, in lower case.
-func list(name string) []string {
+// envList returns the words of a variable, which has commas between them, in lower case.
+func envList(name string) []string {
 	return strings.FieldsFunc(strings.ToLower(getenv(name)), func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-func hasOther(words []string, known ...string) bool {
+func hasUnknownWord(words []string, known ...string) bool {
 	return slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(known, word) })
 }

@@ -6,8 +6,8 @@
 // publisher, of this node, of the nodes that deliver the message, and of the subscribers are in
 // one trace. A message without them starts a trace, which has only the span of its PUBLISH.
 //
-// Spans are sent in the background. Those that find no room in a bounded queue, or that the
-// collector does not accept, are lost.
+// Spans are sent in the background. A span is lost if the bounded queue is full, or if the
+// collector does not accept it.
 package otlp
 
 import (
@@ -53,7 +53,7 @@ type Config struct {
 type Tracer struct {
 	provider   *sdktrace.TracerProvider
 	tracer     trace.Tracer
-	deliveries deliveries
+	deliveries deliveryLimiter
 }
 
 var _ tracing.Tracer = (*Tracer)(nil)
@@ -61,18 +61,18 @@ var _ tracing.Tracer = (*Tracer)(nil)
 // Open starts to send traces. It does not connect to the collector yet. The Tracer is nil if
 // neither c nor the variables name a collector. No variable causes an error, only a warning.
 func Open(c Config) (*Tracer, error) {
-	var own *url.URL
+	var configured *url.URL
 	if c.Endpoint != "" {
 		var err error
-		if own, err = url.Parse(c.Endpoint); err != nil {
+		if configured, err = url.Parse(c.Endpoint); err != nil {
 			return nil, fmt.Errorf("open traces: %w", err)
 		}
-		if own.Path == "" || own.Path == "/" {
-			own.Path = tracesPath
+		if configured.Path == "" || configured.Path == "/" {
+			configured.Path = tracesPath
 		}
 	}
 	env := environment{c.Log}
-	s := env.settings(own)
+	s := env.settings(configured)
 	if s == nil {
 		return nil, nil
 	}
@@ -83,18 +83,18 @@ func Open(c Config) (*Tracer, error) {
 		c.Log.Warn("no traces are sent", "endpoint", s.endpoint.String(), "error", err)
 		return nil, nil
 	}
-	about, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
+	res, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
 		semconv.ServiceName("shoal"), semconv.ServiceVersion(c.Build), semconv.ServiceInstanceID(c.Node)), resource.WithFromEnv())
 	if err != nil {
 		c.Log.Warn("traces lack some of the attributes in OTEL_RESOURCE_ATTRIBUTES", "error", err)
 	}
 	sampler := c.sampler(env)
 	t := &Tracer{provider: sdktrace.NewTracerProvider(
-		sdktrace.WithBatcher(&exporter{SpanExporter: client, log: c.Log, endpoint: s.endpoint.String()}, func(o *sdktrace.BatchSpanProcessorOptions) { *o = s.batches }),
-		sdktrace.WithResource(about), sdktrace.WithSampler(sampler),
+		sdktrace.WithBatcher(&loggingExporter{SpanExporter: client, log: c.Log, endpoint: s.endpoint.String()}, func(o *sdktrace.BatchSpanProcessorOptions) { *o = s.batches }),
+		sdktrace.WithResource(res), sdktrace.WithSampler(sampler),
 	)}
 	t.tracer = t.provider.Tracer("github.com/shoalmq/shoal", trace.WithInstrumentationVersion(c.Build), trace.WithSchemaURL(semconv.SchemaURL))
-	if own == nil { // the configuration does not show it
+	if configured == nil { // the configuration does not show it
 		c.Log.Info("sending traces", "endpoint", s.endpoint.String(), "grpc", s.grpc, "sampler", samplerName(sampler))
 	}
 	return t, nil
@@ -121,7 +121,7 @@ func samplerName(s sdktrace.Sampler) string {
 }
 
 // silenceLibrary keeps the library from writing to the standard error, outside the log's format.
-// What it would say, environment and exporter have logged.
+// The types environment and loggingExporter log the same problems.
 var silenceLibrary = sync.OnceFunc(func() {
 	otel.SetLogger(logr.Discard())
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {}))
@@ -134,8 +134,8 @@ func (t *Tracer) Close() {
 	_ = t.provider.Shutdown(ctx) // the exporter has logged why
 }
 
-// exporter logs when the collector begins to fail, and when it accepts spans again.
-type exporter struct {
+// loggingExporter logs when the collector begins to fail, and when it accepts spans again.
+type loggingExporter struct {
 	sdktrace.SpanExporter
 	log      *slog.Logger
 	endpoint string
@@ -143,7 +143,7 @@ type exporter struct {
 }
 
 // ExportSpans is part of sdktrace.SpanExporter.
-func (e *exporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+func (e *loggingExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	err := e.SpanExporter.ExportSpans(ctx, spans)
 	switch failed := err != nil; {
 	case failed == e.failing.Swap(failed):

@@ -33,8 +33,8 @@ const (
 	deliverName = "deliver"
 )
 
-// parent returns a context with the trace context of a message's User Properties.
-func parent(block []byte) context.Context {
+// parentContext returns a context with the trace context of a message's User Properties.
+func parentContext(block []byte) context.Context {
 	ctx := context.Background()
 	if !bytes.Contains(block, []byte(traceparent)) {
 		return ctx
@@ -45,13 +45,13 @@ func parent(block []byte) context.Context {
 	})
 }
 
-// longestTopic is how much of a Topic Name a span has. Thousands of spans may wait for the collector.
-const longestTopic = 1 << 10
+// maxTopicBytes limits the Topic Name in a span, because thousands of spans may wait for the collector.
+const maxTopicBytes = 1 << 10
 
 func attributes(operation string, m *tracing.Message) []attribute.KeyValue {
 	name := m.Topic
-	if len(name) > longestTopic {
-		name = strings.ToValidUTF8(name[:longestTopic], "") + "…" // a copy: a part would keep all of it
+	if len(name) > maxTopicBytes {
+		name = strings.ToValidUTF8(name[:maxTopicBytes], "") + "…" // a copy: a substring would keep the whole name in memory
 	}
 	return []attribute.KeyValue{
 		semconv.MessagingSystemKey.String("mqtt"), semconv.MessagingOperationName(operation),
@@ -62,16 +62,16 @@ func attributes(operation string, m *tracing.Message) []attribute.KeyValue {
 
 // Publish is part of tracing.Tracer.
 func (t *Tracer) Publish(m tracing.Message) tracing.Span {
-	ctx, span := t.tracer.Start(parent(m.Properties), publishName, trace.WithSpanKind(trace.SpanKindServer))
+	ctx, span := t.tracer.Start(parentContext(m.Properties), publishName, trace.WithSpanKind(trace.SpanKindServer))
 	if !span.IsRecording() {
 		return nil
 	}
 	span.SetAttributes(attributes(publishName, &m)...)
-	return &publish{tracer: t.tracer, ctx: ctx, span: span}
+	return &publishSpan{tracer: t.tracer, ctx: ctx, span: span}
 }
 
-// publish is the span of a PUBLISH. Only one goroutine at a time uses it.
-type publish struct {
+// publishSpan is the span of a PUBLISH. Only one goroutine at a time uses it.
+type publishSpan struct {
 	tracer trace.Tracer
 	ctx    context.Context // with span
 	span   trace.Span
@@ -79,10 +79,10 @@ type publish struct {
 }
 
 // Route is part of tracing.Span.
-func (p *publish) Route() { _, p.commit = p.tracer.Start(p.ctx, commitName) }
+func (p *publishSpan) Route() { _, p.commit = p.tracer.Start(p.ctx, commitName) }
 
 // Commit is part of tracing.Span.
-func (p *publish) Commit(err error) {
+func (p *publishSpan) Commit(err error) {
 	if p.commit == nil {
 		return
 	}
@@ -93,7 +93,7 @@ func (p *publish) Commit(err error) {
 }
 
 // End is part of tracing.Span.
-func (p *publish) End(failure string) {
+func (p *publishSpan) End(failure string) {
 	if failure != "" {
 		p.span.SetStatus(codes.Error, failure)
 		p.span.SetAttributes(semconv.ErrorTypeKey.String(failure))
@@ -104,10 +104,10 @@ func (p *publish) End(failure string) {
 // Deliver is part of tracing.Tracer. The span begins when the message began to wait for the
 // subscriber.
 func (t *Tracer) Deliver(m tracing.Message, waited time.Duration) {
-	ctx := parent(m.Properties)
-	of := trace.SpanContextFromContext(ctx)
+	ctx := parentContext(m.Properties)
+	parent := trace.SpanContextFromContext(ctx)
 	now := time.Now()
-	if !of.IsSampled() || !t.deliveries.allow(of.SpanID(), m.Topic, now) {
+	if !parent.IsSampled() || !t.deliveries.allow(parent.SpanID(), m.Topic, now) {
 		return
 	}
 	_, span := t.tracer.Start(ctx, deliverName, trace.WithSpanKind(trace.SpanKindProducer), trace.WithTimestamp(now.Add(-waited)))
@@ -117,12 +117,12 @@ func (t *Tracer) Deliver(m tracing.Message, waited time.Duration) {
 	span.End(trace.WithTimestamp(now))
 }
 
-// maxDeliveries limits the spans of one message, which may have many thousand subscribers.
-const maxDeliveries = 32
+// maxDeliverySpans limits the spans of one message, which may have many thousand subscribers.
+const maxDeliverySpans = 32
 
-// deliveries counts the spans of the latest messages. A message is known by the span in its
+// deliveryLimiter counts the spans of the latest messages. A message is identified by the span in its
 // trace context, its topic and the present second. mu guards all fields.
-type deliveries struct {
+type deliveryLimiter struct {
 	mu     sync.Mutex
 	latest [256]struct {
 		message uint64
@@ -134,8 +134,8 @@ type deliveries struct {
 var seed = maphash.MakeSeed()
 
 // allow reports whether another delivery of a message may have a span.
-func (d *deliveries) allow(of trace.SpanID, topic string, now time.Time) bool {
-	message, second := maphash.String(seed, topic)^binary.LittleEndian.Uint64(of[:]), now.Unix()
+func (d *deliveryLimiter) allow(parent trace.SpanID, topic string, now time.Time) bool {
+	message, second := maphash.String(seed, topic)^binary.LittleEndian.Uint64(parent[:]), now.Unix()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	l := &d.latest[message%uint64(len(d.latest))]
@@ -143,5 +143,5 @@ func (d *deliveries) allow(of trace.SpanID, topic string, now time.Time) bool {
 		l.message, l.second, l.spans = message, second, 0
 	}
 	l.spans++
-	return l.spans <= maxDeliveries
+	return l.spans <= maxDeliverySpans
 }
