@@ -25,16 +25,16 @@ type benchFlags struct {
 
 // A scenario is one kind of bench.
 type scenario struct {
-	name, short, clients string
-	count                int     // of clients, by default
-	rate                 float64 // per second, by default
-	unit                 string  // of the rate
-	qos                  uint8   // by default
-	duration             time.Duration
-	plan                 func(clients int) plan
+	name, short, clientsUsage string
+	defaultClients            int     // of clients, by default
+	rate                      float64 // per second, by default
+	unit                      string  // of the rate
+	qos                       uint8   // by default
+	duration                  time.Duration
+	plan                      func(clients int) plan
 }
 
-// A plan says how many publish and how many listen. The subscribers are shared among the
+// A plan says how many clients publish and how many subscribe. The subscribers are shared among the
 // publishers, each of which has its own topic. Without publishers, the clients only connect.
 type plan struct {
 	publishers, subscribers int
@@ -43,27 +43,27 @@ type plan struct {
 
 var scenarios = []scenario{
 	{
-		name: "connect", short: "Open connections", clients: "connections to open", count: 1000, rate: 500, unit: "connections",
+		name: "connect", short: "Open connections", clientsUsage: "connections to open", defaultClients: 1000, rate: 500, unit: "connections",
 		plan: func(clients int) plan { return plan{subscribers: clients} },
 	},
 	{
-		name: "pub", short: "Publish to nobody: how fast does the server acknowledge?", clients: "publishers", count: 10, rate: 1000, unit: "messages",
+		name: "pub", short: "Publish to nobody: how fast does the server acknowledge?", clientsUsage: "publishers", defaultClients: 10, rate: 1000, unit: "messages",
 		qos: 1, duration: 10 * time.Second,
 		plan: func(clients int) plan { return plan{publishers: clients} },
 	},
 	{
-		name: "sub", short: "As many subscribers as publishers, each with its own topic", clients: "publishers, and subscribers", count: 10, rate: 1000,
+		name: "sub", short: "As many subscribers as publishers, each with its own topic", clientsUsage: "publishers, and subscribers", defaultClients: 10, rate: 1000,
 		unit: "messages", duration: 10 * time.Second,
 		plan: func(clients int) plan { return plan{publishers: clients, subscribers: clients} },
 	},
 	{
-		name: "fanout", short: "One publisher, and all subscribers get every message", clients: "subscribers", count: 100, rate: 10, unit: "messages",
+		name: "fanout", short: "One publisher, and all subscribers get every message", clientsUsage: "subscribers", defaultClients: 100, rate: 10, unit: "messages",
 		duration: 10 * time.Second,
 		plan:     func(clients int) plan { return plan{publishers: 1, subscribers: clients} },
 	},
 	{
-		name: "durable", short: "Like sub with durable sessions: it fails if an acknowledged message is lost", clients: "publishers, and subscribers",
-		count: 10, rate: 1000, unit: "messages", qos: 1, duration: 10 * time.Second,
+		name: "durable", short: "Like sub with durable sessions: it fails if an acknowledged message is lost", clientsUsage: "publishers, and subscribers",
+		defaultClients: 10, rate: 1000, unit: "messages", qos: 1, duration: 10 * time.Second,
 		plan: func(clients int) plan { return plan{publishers: clients, subscribers: clients, durable: true} },
 	},
 }
@@ -93,7 +93,7 @@ func (s scenario) command() *cobra.Command {
 	f.qos = s.qos
 	fs.Lookup("qos").DefValue = fmt.Sprint(s.qos)
 	fs.Lookup("quiet").Usage = "do not show the progress"
-	fs.IntVarP(&f.clients, "clients", "n", s.count, "number of "+s.clients)
+	fs.IntVarP(&f.clients, "clients", "n", s.defaultClients, "number of "+s.clientsUsage)
 	fs.Float64VarP(&f.rate, "rate", "r", s.rate, s.unit+" a second, all clients together")
 	if s.name == "connect" {
 		fs.Lookup("qos").Hidden = true
@@ -113,19 +113,19 @@ func (s scenario) command() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		l := newLoad(&f, s.plan(f.clients), o)
+		l := newBenchRun(&f, s.plan(f.clients), o)
 		if terminal, ok := cmd.ErrOrStderr().(*os.File); ok && !f.quiet && term.IsTerminal(int(terminal.Fd())) {
 			l.progress = terminal
 		}
 		err = l.run(cmd.Context())
-		if l.start.IsZero() { // it has not begun, and err says why
-			return advise(err)
+		if l.start.IsZero() { // the run has not begun, and err says why
+			return addAdvice(err)
 		}
 		r := l.result(s.name)
 		if l.plan.durable && r.Lost > 0 {
 			err = errors.Join(err, fmt.Errorf("%d acknowledged messages were lost", r.Lost))
 		}
-		return advise(errors.Join(err, output.Write(cmd.OutOrStdout(), r, r.print)))
+		return addAdvice(errors.Join(err, output.Write(cmd.OutOrStdout(), r, r.print)))
 	}
 	return cmd
 }

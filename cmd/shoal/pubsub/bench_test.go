@@ -68,7 +68,7 @@ func TestBenchCountsFromWhenMessagesAreDue(t *testing.T) {
 }
 
 func TestNumbers(t *testing.T) {
-	var some, others numbers
+	var some, others bitSet
 	for _, n := range []uint32{0, 1, 64, 200} {
 		if !some.add(n) || some.add(n) {
 			t.Errorf("%d is new twice, or never", n)
@@ -76,7 +76,7 @@ func TestNumbers(t *testing.T) {
 	}
 	others.add(1)
 	others.add(3)
-	if got := some.without(others); got != 3 {
+	if got := some.countNotIn(others); got != 3 {
 		t.Errorf("%d are missing, want 3", got)
 	}
 }

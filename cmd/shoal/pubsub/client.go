@@ -27,21 +27,21 @@ import (
 // leaders after a node has died.
 const answerTimeout = 30 * time.Second
 
-// probeEvery is how long a server may be silent before pub and sub ask for a sign of life. With
-// the Keep Alive alone, they would notice a node that has lost its power after a minute.
-const probeEvery = 10 * time.Second
+// pingInterval is how long a server may be silent before pub and sub send PINGREQ. With the Keep
+// Alive alone, they would need a minute to notice that a node has lost power.
+const pingInterval = 10 * time.Second
 
 // clientFlags are the flags that pub and sub share.
 type clientFlags struct {
 	serverFlags
-	id, prefix string
-	will       packet.Will
-	willText   string
-	resume     bool
-	debug      bool
-	expiry     int64
-	topics     []string
-	properties properties
+	id, prefix  string
+	will        packet.Will
+	willPayload string
+	resume      bool
+	debug       bool
+	expiry      int64
+	topics      []string
+	properties  properties
 }
 
 func (f *clientFlags) add(cmd *cobra.Command) {
@@ -53,7 +53,7 @@ func (f *clientFlags) add(cmd *cobra.Command) {
 	fs.BoolVarP(&f.resume, "disable-clean-session", "c", false, "resume the session, and keep it after disconnecting (needs -i)")
 	fs.Int64VarP(&f.expiry, "session-expiry-interval", "x", 0, "seconds to keep the session after disconnecting, -1 for ever; MQTT 5 only (default: 0, with -c for ever)")
 	fs.StringVar(&f.will.Topic, "will-topic", "", "topic of the Will, which the server publishes when the connection is lost")
-	fs.StringVar(&f.willText, "will-payload", "", "message of the Will")
+	fs.StringVar(&f.willPayload, "will-payload", "", "message of the Will")
 	fs.Uint8Var((*uint8)(&f.will.QoS), "will-qos", 0, "QoS of the Will")
 	fs.BoolVar(&f.will.Retain, "will-retain", false, "retain the Will")
 	fs.Uint32Var(&f.will.DelaySeconds, "will-delay", 0, "seconds between the loss of the connection and the Will, MQTT 5 only; none is sent if the client reconnects before")
@@ -63,7 +63,7 @@ func (f *clientFlags) add(cmd *cobra.Command) {
 	fs.BoolVarP(&f.debug, "debug", "d", false, "show each packet on standard error")
 	fs.Bool("nodelay", false, "accepted for scripts: packets are never delayed")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		rest, err := f.properties.take(args)
+		rest, err := f.properties.parseArgs(args)
 		if err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (f *clientFlags) check() error {
 		f.topics = append(f.topics, f.topic)
 	}
 	v5 := f.protocol() == packet.V5
-	given := f.set.Changed
+	given := f.flagSet.Changed
 	switch {
 	case f.id != "" && f.prefix != "":
 		return errors.New("-i and -I: want one of them")
@@ -91,7 +91,7 @@ func (f *clientFlags) check() error {
 		return errors.New("-x is known to MQTT 5 only")
 	case f.expiry == -1 && f.id == "":
 		return errors.New("-x -1 wants -i: nobody could resume the session")
-	case f.will.Topic == "" && (f.willText != "" || f.will.QoS != 0 || f.will.Retain || f.will.DelaySeconds != 0):
+	case f.will.Topic == "" && (f.willPayload != "" || f.will.QoS != 0 || f.will.Retain || f.will.DelaySeconds != 0):
 		return errors.New("a Will wants --will-topic")
 	case f.will.QoS > packet.QoS2:
 		return fmt.Errorf("--will-qos %d: want 0, 1 or 2", f.will.QoS)
@@ -100,7 +100,7 @@ func (f *clientFlags) check() error {
 	case len(f.properties.packets) > 0 && !v5:
 		return errors.New("-D is known to MQTT 5 only")
 	case f.will.Topic != "":
-		return checkName("--will-topic", f.will.Topic)
+		return checkTopicName("--will-topic", f.will.Topic)
 	}
 	return nil
 }
@@ -122,18 +122,18 @@ func (f *clientFlags) options(notes io.Writer) (mqtt.Options, error) {
 		p.ClientID = "shoal-" + strings.ToLower(rand.Text()[:12])
 	}
 	switch {
-	case f.set.Changed("session-expiry-interval"):
+	case f.flagSet.Changed("session-expiry-interval"):
 		p.HasSessionExpiry, p.SessionExpiry = true, uint32(f.expiry) // -1 is the highest number
 	case f.resume && !p.HasSessionExpiry:
 		p.HasSessionExpiry, p.SessionExpiry = true, math.MaxUint32
 	}
 	if f.will.Topic != "" {
 		will := f.will
-		will.Payload = []byte(f.willText)
+		will.Payload = []byte(f.willPayload)
 		f.properties.addToWill(&will)
 		p.Will = &will
 	}
-	o.Connect, o.Disconnect, o.Probe = p, f.properties.disconnect, probeEvery
+	o.Connect, o.Disconnect, o.Probe = p, f.properties.disconnect, pingInterval
 	if !f.quiet {
 		o.Lost = func(err error) { fmt.Fprintf(notes, "shoal: %s; connecting again\n", cli.Plain(err)) }
 		o.Regained = func(server string) { fmt.Fprintln(notes, "shoal: connected to", server) }
@@ -150,8 +150,8 @@ func (f *clientFlags) options(notes io.Writer) (mqtt.Options, error) {
 	return o, nil
 }
 
-// advise adds to an error what the user can do about it.
-func advise(err error) error {
+// addAdvice adds to an error what the user can do about it.
+func addAdvice(err error) error {
 	var refusal *mqtt.Refusal
 	advice := ""
 	switch {

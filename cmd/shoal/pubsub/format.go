@@ -15,20 +15,19 @@ import (
 
 // A format is what -F asks for, in the language of mosquitto_sub. Its parts are printed one
 // after the other.
-type format []func(b []byte, m *received) []byte
+type format []func(b []byte, m *receivedMessage) []byte
 
-// received is a message that is being printed.
-type received struct {
+// receivedMessage is a message that is being printed.
+type receivedMessage struct {
 	*packet.Publish
 	packet.MessageProperties
 	at time.Time
 }
 
-// field is how wide a part is printed: %-10.20t begins on the left, and has 10 bytes at least
-// and 20 at most.
-type field struct {
-	left, zeros bool
-	width, most int // most is -1 without a limit
+// fieldSpec says how wide a part is printed: %-10.20t is aligned left, and has 10 to 20 bytes.
+type fieldSpec struct {
+	alignLeft, padZeros bool
+	width, maxWidth     int // maxWidth is -1 without a limit
 }
 
 // parseFormat reads a format. After % comes a part of the message, after @ a part of the time
@@ -45,7 +44,7 @@ func parseFormat(text string) (format, error) {
 			i = end
 			continue
 		}
-		var width field
+		var width fieldSpec
 		if text[i] == '%' {
 			width, end = parseField(text, end)
 		}
@@ -63,11 +62,11 @@ func parseFormat(text string) (format, error) {
 }
 
 func (f format) literal(text string) format {
-	return append(f, func(b []byte, _ *received) []byte { return append(b, text...) })
+	return append(f, func(b []byte, _ *receivedMessage) []byte { return append(b, text...) })
 }
 
 // parseField reads flags, width and limit from text[at:]. It returns where they end.
-func parseField(text string, at int) (f field, end int) {
+func parseField(text string, at int) (f fieldSpec, end int) {
 	flag := func(c byte) bool {
 		found := at < len(text) && text[at] == c
 		if found {
@@ -81,85 +80,97 @@ func parseField(text string, at int) (f field, end int) {
 		}
 		return n
 	}
-	f.left, f.zeros = flag('-'), flag('0')
-	f.width, f.most = number(), -1
+	f.alignLeft, f.padZeros = flag('-'), flag('0')
+	f.width, f.maxWidth = number(), -1
 	if flag('.') {
-		f.most = number()
+		f.maxWidth = number()
 	}
 	return f, at
 }
 
-// append appends text as wide as the field. fill is what it is filled up with on the left.
-func (f field) append(b []byte, text string, fill byte) []byte {
-	if f.most >= 0 && len(text) > f.most {
-		text = text[:f.most]
+// append appends text as wide as the field. fill is the padding on the left.
+func (f fieldSpec) append(b []byte, text string, fill byte) []byte {
+	if f.maxWidth >= 0 && len(text) > f.maxWidth {
+		text = text[:f.maxWidth]
 	}
 	more := max(f.width-len(text), 0)
-	if f.left {
+	if f.alignLeft {
 		return append(append(b, text...), strings.Repeat(" ", more)...)
 	}
 	return append(append(b, strings.Repeat(string(fill), more)...), text...)
 }
 
-// text appends text, which has no leading zeros.
-func (f field) text(b []byte, text string) []byte { return f.append(b, text, ' ') }
+// text appends text, which is never padded with zeros.
+func (f fieldSpec) text(b []byte, text string) []byte { return f.append(b, text, ' ') }
 
-// number appends a number. If there is none, it appends only the width.
-func (f field) number(b []byte, there bool, n uint32) []byte {
-	f.most = -1
+// number appends a number. If isSet is false, it appends only padding.
+func (f fieldSpec) number(b []byte, isSet bool, n uint32) []byte {
+	f.maxWidth = -1
 	text := ""
-	if there {
+	if isSet {
 		text = strconv.FormatUint(uint64(n), 10)
 	}
-	return f.append(b, text, f.fill())
+	return f.append(b, text, f.padByte())
 }
 
 // payload appends a payload, which is also cut at the width. Each of its bytes has size letters.
-func (f field) payload(b []byte, text string, size int) []byte {
-	if f.most = -1; f.width > 0 {
-		f.most = f.width - f.width%size
+func (f fieldSpec) payload(b []byte, text string, size int) []byte {
+	if f.maxWidth = -1; f.width > 0 {
+		f.maxWidth = f.width - f.width%size
 	}
-	return f.append(b, text, f.fill())
+	return f.append(b, text, f.padByte())
 }
 
-func (f field) fill() byte {
-	if f.zeros {
+func (f fieldSpec) padByte() byte {
+	if f.padZeros {
 		return '0'
 	}
 	return ' '
 }
 
-// parts of a message, by their letters.
-var parts = map[byte]func(b []byte, f field, m *received) []byte{
-	'%': func(b []byte, _ field, _ *received) []byte { return append(b, '%') },
-	'A': func(b []byte, f field, m *received) []byte { return f.number(b, m.HasAlias, uint32(m.TopicAlias)) },
-	'C': func(b []byte, f field, m *received) []byte { return f.text(b, m.ContentType) },
-	'D': func(b []byte, _ field, m *received) []byte { return append(b, m.CorrelationData...) },
-	'E': func(b []byte, f field, m *received) []byte { return f.number(b, m.HasExpiry, m.MessageExpiry) },
-	'F': func(b []byte, f field, m *received) []byte {
+// messageParts print the parts of a message, by their letters.
+var messageParts = map[byte]func(b []byte, f fieldSpec, m *receivedMessage) []byte{
+	'%': func(b []byte, _ fieldSpec, _ *receivedMessage) []byte { return append(b, '%') },
+	'A': func(b []byte, f fieldSpec, m *receivedMessage) []byte {
+		return f.number(b, m.HasAlias, uint32(m.TopicAlias))
+	},
+	'C': func(b []byte, f fieldSpec, m *receivedMessage) []byte { return f.text(b, m.ContentType) },
+	'D': func(b []byte, _ fieldSpec, m *receivedMessage) []byte { return append(b, m.CorrelationData...) },
+	'E': func(b []byte, f fieldSpec, m *receivedMessage) []byte {
+		return f.number(b, m.HasExpiry, m.MessageExpiry)
+	},
+	'F': func(b []byte, f fieldSpec, m *receivedMessage) []byte {
 		return f.number(b, m.HasPayloadFormat, uint32(m.PayloadFormat))
 	},
-	'I': func(b []byte, f field, m *received) []byte { return f.text(b, m.at.Format("2006-01-02T15:04:05-0700")) },
-	'J': func(b []byte, _ field, m *received) []byte { return m.appendJSON(b, json.Valid(m.Payload)) },
-	'P': func(b []byte, _ field, m *received) []byte { return m.appendUserProperties(b) },
-	'R': func(b []byte, f field, m *received) []byte { return f.text(b, m.ResponseTopic) },
-	'S': func(b []byte, f field, m *received) []byte {
-		return f.number(b, m.subscription() > 0, m.subscription())
+	'I': func(b []byte, f fieldSpec, m *receivedMessage) []byte {
+		return f.text(b, m.at.Format("2006-01-02T15:04:05-0700"))
 	},
-	'U': func(b []byte, _ field, m *received) []byte {
+	'J': func(b []byte, _ fieldSpec, m *receivedMessage) []byte { return m.appendJSON(b, json.Valid(m.Payload)) },
+	'P': func(b []byte, _ fieldSpec, m *receivedMessage) []byte { return m.appendUserProperties(b) },
+	'R': func(b []byte, f fieldSpec, m *receivedMessage) []byte { return f.text(b, m.ResponseTopic) },
+	'S': func(b []byte, f fieldSpec, m *receivedMessage) []byte {
+		return f.number(b, m.subscriptionID() > 0, m.subscriptionID())
+	},
+	'U': func(b []byte, _ fieldSpec, m *receivedMessage) []byte {
 		return fmt.Appendf(b, "%d.%09d", m.at.Unix(), m.at.Nanosecond())
 	},
-	'X': func(b []byte, f field, m *received) []byte {
+	'X': func(b []byte, f fieldSpec, m *receivedMessage) []byte {
 		return f.payload(b, strings.ToUpper(hex.EncodeToString(m.Payload)), 2)
 	},
-	'j': func(b []byte, _ field, m *received) []byte { return m.appendJSON(b, false) },
-	'l': func(b []byte, f field, m *received) []byte { return f.number(b, true, uint32(len(m.Payload))) },
-	'm': func(b []byte, f field, m *received) []byte { return f.number(b, true, uint32(m.PacketID)) },
-	'p': func(b []byte, f field, m *received) []byte { return f.payload(b, string(m.Payload), 1) },
-	'q': func(b []byte, _ field, m *received) []byte { return append(b, '0'+byte(m.QoS)) },
-	'r': func(b []byte, _ field, m *received) []byte { return strconv.AppendInt(b, int64(bit(m.Retain)), 10) },
-	't': func(b []byte, f field, m *received) []byte { return f.text(b, string(m.Topic)) },
-	'x': func(b []byte, f field, m *received) []byte { return f.payload(b, hex.EncodeToString(m.Payload), 2) },
+	'j': func(b []byte, _ fieldSpec, m *receivedMessage) []byte { return m.appendJSON(b, false) },
+	'l': func(b []byte, f fieldSpec, m *receivedMessage) []byte {
+		return f.number(b, true, uint32(len(m.Payload)))
+	},
+	'm': func(b []byte, f fieldSpec, m *receivedMessage) []byte { return f.number(b, true, uint32(m.PacketID)) },
+	'p': func(b []byte, f fieldSpec, m *receivedMessage) []byte { return f.payload(b, string(m.Payload), 1) },
+	'q': func(b []byte, _ fieldSpec, m *receivedMessage) []byte { return append(b, '0'+byte(m.QoS)) },
+	'r': func(b []byte, _ fieldSpec, m *receivedMessage) []byte {
+		return strconv.AppendInt(b, int64(bit(m.Retain)), 10)
+	},
+	't': func(b []byte, f fieldSpec, m *receivedMessage) []byte { return f.text(b, string(m.Topic)) },
+	'x': func(b []byte, f fieldSpec, m *receivedMessage) []byte {
+		return f.payload(b, hex.EncodeToString(m.Payload), 2)
+	},
 }
 
 // bit returns 0 or 1.
@@ -170,15 +181,15 @@ func bit(on bool) int {
 	return 0
 }
 
-// subscription returns the first Subscription Identifier, 0 for none.
-func (m *received) subscription() uint32 {
+// subscriptionID returns the first Subscription Identifier, 0 for none.
+func (m *receivedMessage) subscriptionID() uint32 {
 	if len(m.SubscriptionIDs) == 0 {
 		return 0
 	}
 	return m.SubscriptionIDs[0]
 }
 
-func (m *received) appendUserProperties(b []byte) []byte {
+func (m *receivedMessage) appendUserProperties(b []byte) []byte {
 	for i, u := range m.UserProperties {
 		if i > 0 {
 			b = append(b, ' ')
@@ -191,14 +202,14 @@ func (m *received) appendUserProperties(b []byte) []byte {
 // escapes are the characters after a backslash.
 var escapes = map[byte]string{'\\': `\`, '0': "\x00", 'a': "\a", 'e': "\x1b", 'n': "\n", 'r': "\r", 't': "\t", 'v': "\v"}
 
-// layouts are letters of strftime as layouts of package time. moments has the others.
-var layouts = map[byte]string{
+// timeLayouts are letters of strftime as layouts of package time. timeFormatters has the others.
+var timeLayouts = map[byte]string{
 	'a': "Mon", 'A': "Monday", 'b': "Jan", 'B': "January", 'c': "Mon Jan _2 15:04:05 2006", 'd': "02", 'D': "01/02/06", 'e': "_2",
 	'F': "2006-01-02", 'h': "Jan", 'H': "15", 'I': "03", 'j': "002", 'm': "01", 'M': "04", 'p': "PM", 'P': "pm", 'r': "03:04:05 PM",
 	'R': "15:04", 'S': "05", 'T': "15:04:05", 'x': "01/02/06", 'X': "15:04:05", 'y': "06", 'Y': "2006", 'z': "-0700", 'Z': "MST",
 }
 
-var moments = map[byte]func(t time.Time) string{
+var timeFormatters = map[byte]func(t time.Time) string{
 	'@': func(time.Time) string { return "@" },
 	'C': func(t time.Time) string { return fmt.Sprintf("%02d", t.Year()/100) },
 	'g': func(t time.Time) string { year, _ := t.ISOWeek(); return fmt.Sprintf("%02d", year%100) },
@@ -217,19 +228,19 @@ var moments = map[byte]func(t time.Time) string{
 }
 
 // parsePart returns the part for a letter after %, @ or \.
-func parsePart(kind, letter byte, f field) (func(b []byte, m *received) []byte, error) {
+func parsePart(kind, letter byte, f fieldSpec) (func(b []byte, m *receivedMessage) []byte, error) {
 	switch kind {
 	case '%':
-		if part := parts[letter]; part != nil {
-			return func(b []byte, m *received) []byte { return part(b, f, m) }, nil
+		if part := messageParts[letter]; part != nil {
+			return func(b []byte, m *receivedMessage) []byte { return part(b, f, m) }, nil
 		}
 		return nil, errors.New("is no part of a message: the letters are ACDEFIJPRSUXjlmpqrtx, and %% is a percent sign")
 	case '@':
-		if layout := layouts[letter]; layout != "" {
-			return func(b []byte, m *received) []byte { return m.at.AppendFormat(b, layout) }, nil
+		if layout := timeLayouts[letter]; layout != "" {
+			return func(b []byte, m *receivedMessage) []byte { return m.at.AppendFormat(b, layout) }, nil
 		}
-		if moment := moments[letter]; moment != nil {
-			return func(b []byte, m *received) []byte { return append(b, moment(m.at)...) }, nil
+		if moment := timeFormatters[letter]; moment != nil {
+			return func(b []byte, m *receivedMessage) []byte { return append(b, moment(m.at)...) }, nil
 		}
 		return nil, errors.New("is no part of a time: the letters are those of strftime, and @@ is an at sign")
 	}
@@ -237,7 +248,7 @@ func parsePart(kind, letter byte, f field) (func(b []byte, m *received) []byte, 
 	if !ok {
 		return nil, errors.New(`is no character: want one of \\ \0 \a \e \n \r \t \v`)
 	}
-	return func(b []byte, _ *received) []byte { return append(b, char...) }, nil
+	return func(b []byte, _ *receivedMessage) []byte { return append(b, char...) }, nil
 }
 
 // jsonMessage is what %j and %J print.
@@ -265,7 +276,7 @@ type jsonProperties struct {
 
 // appendJSON appends the message as JSON. raw inserts the payload, which must be JSON, as it is;
 // otherwise it is a string.
-func (m *received) appendJSON(b []byte, raw bool) []byte {
+func (m *receivedMessage) appendJSON(b []byte, raw bool) []byte {
 	line := jsonMessage{
 		Time: m.at.Format("2006-01-02T15:04:05.000000-0700"), Topic: string(m.Topic), QoS: m.QoS, Retain: bit(m.Retain),
 		Length: len(m.Payload), ID: m.PacketID, Properties: m.jsonProperties(),
@@ -290,12 +301,12 @@ func appendJSONValue(b []byte, v any) []byte {
 }
 
 // jsonProperties returns nil if there are none.
-func (m *received) jsonProperties() *jsonProperties {
-	if len(m.Forward) == 0 && !m.HasExpiry && !m.HasAlias && m.subscription() == 0 {
+func (m *receivedMessage) jsonProperties() *jsonProperties {
+	if len(m.Forward) == 0 && !m.HasExpiry && !m.HasAlias && m.subscriptionID() == 0 {
 		return nil
 	}
 	p := jsonProperties{
-		ResponseTopic: m.ResponseTopic, CorrelationData: string(m.CorrelationData), SubscriptionID: m.subscription(), TopicAlias: m.TopicAlias,
+		ResponseTopic: m.ResponseTopic, CorrelationData: string(m.CorrelationData), SubscriptionID: m.subscriptionID(), TopicAlias: m.TopicAlias,
 	}
 	if m.HasPayloadFormat {
 		p.PayloadFormat = &m.PayloadFormat

@@ -11,7 +11,7 @@ import (
 // Mosquitto is wrong: it prints half of a payload for %10x.
 func TestFormat(t *testing.T) {
 	at := time.Date(2026, 1, 4, 15, 4, 5, 6000, time.FixedZone("CET", 3600)) // a Sunday
-	m := &received{Publish: &packet.Publish{Topic: []byte("a/b"), Payload: []byte("xyz"), QoS: 1, PacketID: 9}, at: at}
+	m := &receivedMessage{Publish: &packet.Publish{Topic: []byte("a/b"), Payload: []byte("xyz"), QoS: 1, PacketID: 9}, at: at}
 	for _, tc := range []struct{ format, want string }{
 		{"%I %U", "2026-01-04T15:04:05+0100 1767535445.000006000"},
 		{"@Y-@m-@d @H:@M:@S.@N @z", "2026-01-04 15:04:05.000006000 +0100"},

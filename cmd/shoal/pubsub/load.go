@@ -17,60 +17,60 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
-// load is one run of bench. Message k is due at a fixed time, and belongs to publisher k modulo
-// their number. A publisher that may not send it then sends it as soon as it may, and its
-// latency counts from when it was due.
-type load struct {
+// benchRun is one run of bench. Message k is due at a fixed time, and belongs to publisher k modulo
+// their number. If the publisher cannot send it at that time, it sends it as soon as it can. The
+// latency still counts from when it was due.
+type benchRun struct {
 	plan     plan
 	flags    *benchFlags
 	options  mqtt.Options // of every client
-	id       uint64       // in each message, to leave out those of others
+	id       uint64       // in each message, so that other messages are ignored
 	hub      *transport.Hub
 	progress io.Writer // nil for none
 
 	start, end  time.Time   // when message 0 was due, and when the last one had arrived
-	over        atomic.Bool // publishers send nothing more
+	stopped     atomic.Bool // publishers send nothing more
 	publishers  []*publisher
 	subscribers []*subscriber
 
-	figures
-	problems
+	measurements
+	errorCounter
 
 	mu      sync.Mutex // guards clients
 	clients []*mqtt.Client
 }
 
-// figures are what a load measures. Any goroutine may update them.
-type figures struct {
-	connected, sent, acknowledged, delivered, doubled, reconnects atomic.Int64
-	connecting, acknowledging, delivering, releasing              latencies
+// measurements are the results of a run. Any goroutine may update them.
+type measurements struct {
+	connected, sent, acknowledged, delivered, duplicates, reconnects atomic.Int64
+	connectLatency, ackLatency, deliveryLatency, generatorLag        latencies
 }
 
 const (
-	// headerBytes is the part of a payload that says which message it is: the load, the
-	// publisher, and its number among the publisher's messages.
+	// headerBytes is the part of a payload that says which message it is: the run, the publisher, and
+	// its number among the publisher's messages.
 	headerBytes = 16
-	// openersAtOnce is how many clients connect at the same time before a load begins.
-	openersAtOnce = 100
-	// A message that is missing after nothing has arrived for quietTime is lost. A durable session
-	// may wait for new leaders before.
-	quietTime, durableQuietTime = 5 * time.Second, answerTimeout
-	// catchUpTime is how long publishers may send, after the last message was due, what the server
-	// did not take in time.
+	// maxConcurrentConnects is how many clients connect at the same time before a run begins.
+	maxConcurrentConnects = 100
+	// A missing message counts as lost once nothing has arrived for idleTimeout. A durable session gets
+	// more time, because it may have to wait for new leaders.
+	idleTimeout, durableIdleTimeout = 5 * time.Second, answerTimeout
+	// catchUpTime is how long publishers may still send overdue messages after the last message was
+	// due.
 	catchUpTime = 10 * time.Second
-	// durableSeconds is how long the sessions of a durable load survive if bench is killed.
-	durableSeconds = 600
+	// durableExpirySeconds is how long the sessions of a durable run survive if bench is killed.
+	durableExpirySeconds = 600
 )
 
-func newLoad(f *benchFlags, p plan, o mqtt.Options) *load {
-	l := &load{plan: p, flags: f, options: o, id: rand.Uint64()}
+func newBenchRun(f *benchFlags, p plan, o mqtt.Options) *benchRun {
+	l := &benchRun{plan: p, flags: f, options: o, id: rand.Uint64()}
 	l.options.Window = f.window
 	l.options.Lost = func(error) { l.reconnects.Add(1) }
 	return l
 }
 
 // run connects the clients, publishes, and waits for what is on its way.
-func (l *load) run(ctx context.Context) error {
+func (l *benchRun) run(ctx context.Context) error {
 	l.hub = mqtt.NewHub()
 	defer l.hub.Close() // after all clients
 	defer l.close()
@@ -86,11 +86,11 @@ func (l *load) run(ctx context.Context) error {
 	run(ctx)
 	stop()
 	l.close()
-	return l.problems.err()
+	return l.errorCounter.err()
 }
 
 // runConnections opens a connection whenever one is due.
-func (l *load) runConnections(ctx context.Context) {
+func (l *benchRun) runConnections(ctx context.Context) {
 	var openers sync.WaitGroup
 	l.pace(ctx, l.plan.subscribers, func(k int) {
 		openers.Go(func() {
@@ -99,7 +99,7 @@ func (l *load) runConnections(ctx context.Context) {
 				return
 			}
 			l.connected.Add(1)
-			l.connecting.add(time.Since(l.start) - l.due(k))
+			l.connectLatency.add(time.Since(l.start) - l.dueTime(k))
 		})
 	})
 	openers.Wait()
@@ -112,41 +112,41 @@ func (l *load) runConnections(ctx context.Context) {
 
 // runMessages publishes all messages, and waits until they have arrived. If ctx ends, it sends
 // nothing more.
-func (l *load) runMessages(ctx context.Context) {
+func (l *benchRun) runMessages(ctx context.Context) {
 	total := int(l.flags.rate * l.flags.duration.Seconds())
-	l.pace(ctx, max(total, 1), func(k int) { l.publishers[k%len(l.publishers)].release() })
-	quiet := quietTime
+	l.pace(ctx, max(total, 1), func(k int) { l.publishers[k%len(l.publishers)].markDue() })
+	quiet := idleTimeout
 	if l.plan.durable {
-		quiet = durableQuietTime
+		quiet = durableIdleTimeout
 	}
-	const look = 10 * time.Millisecond
+	const pollInterval = 10 * time.Millisecond
 	l.end = time.Now()
-	for last, paced := int64(-1), l.end; !l.settled() && time.Since(l.end) < quiet; time.Sleep(look) {
+	for last, paced := int64(-1), l.end; !l.isSettled() && time.Since(l.end) < quiet; time.Sleep(pollInterval) {
 		if now := l.sent.Load() + l.acknowledged.Load() + l.delivered.Load(); now != last {
 			last, l.end = now, time.Now()
 		}
 		if ctx.Err() != nil || time.Since(paced) > catchUpTime {
-			l.over.Store(true)
+			l.stopped.Store(true)
 		}
 	}
 }
 
-// due returns when message or connection k is due, as time since the start.
-func (l *load) due(k int) time.Duration {
+// dueTime returns when message or connection k is due, as time since the start.
+func (l *benchRun) dueTime(k int) time.Duration {
 	return time.Duration(float64(k) / l.flags.rate * float64(time.Second))
 }
 
 // pace calls release for each of n things when it is due, until ctx ends. release does not wait
 // for a server.
-func (l *load) pace(ctx context.Context, n int, release func(k int)) {
+func (l *benchRun) pace(ctx context.Context, n int, release func(k int)) {
 	const longestSleep = 100 * time.Millisecond // then it looks at ctx
 	for k := 0; k < n && ctx.Err() == nil; {
-		late := time.Since(l.start) - l.due(k)
+		late := time.Since(l.start) - l.dueTime(k)
 		if late < 0 {
 			sleep(min(-late, longestSleep))
 			continue
 		}
-		l.releasing.add(late)
+		l.generatorLag.add(late)
 		release(k)
 		k++
 	}
@@ -154,15 +154,15 @@ func (l *load) pace(ctx context.Context, n int, release func(k int)) {
 
 // prepare connects all subscribers, and then all publishers. Each publisher's subscriber is at
 // another server, if there are several.
-func (l *load) prepare(ctx context.Context) error {
+func (l *benchRun) prepare(ctx context.Context) error {
 	for i := range l.plan.publishers {
 		topic := fmt.Sprintf("bench/%016x/%d", l.id, i)
-		l.publishers = append(l.publishers, &publisher{load: l, index: i, topic: []byte(topic)})
+		l.publishers = append(l.publishers, &publisher{run: l, index: i, topic: []byte(topic)})
 	}
 	for i := range l.plan.subscribers {
 		p := l.publishers[i%len(l.publishers)]
-		p.listeners++
-		l.subscribers = append(l.subscribers, &subscriber{load: l, publisher: p})
+		p.subscribers++
+		l.subscribers = append(l.subscribers, &subscriber{run: l, publisher: p})
 	}
 	err := inParallel(len(l.subscribers), func(i int) error { return l.subscribers[i].connect(ctx, i) })
 	if err != nil {
@@ -175,8 +175,8 @@ func (l *load) prepare(ctx context.Context) error {
 func inParallel(n int, f func(i int) error) error {
 	var workers sync.WaitGroup
 	var next atomic.Int64
-	failed := make(chan error, openersAtOnce)
-	for range min(n, openersAtOnce) {
+	failed := make(chan error, maxConcurrentConnects)
+	for range min(n, maxConcurrentConnects) {
 		workers.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n && len(failed) == 0; i = int(next.Add(1)) - 1 {
 				if err := f(i); err != nil {
@@ -196,7 +196,7 @@ func inParallel(n int, f func(i int) error) error {
 }
 
 // open connects a client, and waits until the server has granted its subscription.
-func (l *load) open(ctx context.Context, name string, server int, o mqtt.Options) (*mqtt.Client, error) {
+func (l *benchRun) open(ctx context.Context, name string, server int, o mqtt.Options) (*mqtt.Client, error) {
 	o.Connect.ClientID, o.First = fmt.Sprintf("bench-%08x-%s", uint32(l.id), name), server
 	granted := make(chan struct{}, 1)
 	o.Subscribed = func() {
@@ -226,7 +226,7 @@ func (l *load) open(ctx context.Context, name string, server int, o mqtt.Options
 }
 
 // close disconnects all clients.
-func (l *load) close() {
+func (l *benchRun) close() {
 	l.mu.Lock()
 	clients := l.clients
 	l.clients = nil
@@ -239,14 +239,14 @@ func (l *load) close() {
 	})
 }
 
-// problems counts what goes wrong. Any goroutine may call its methods.
-type problems struct {
+// errorCounter counts what goes wrong. Any goroutine may call its methods.
+type errorCounter struct {
 	mu    sync.Mutex
 	count int
 	first error
 }
 
-func (p *problems) fail(err error) {
+func (p *errorCounter) fail(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.count++; p.first == nil {
@@ -254,7 +254,7 @@ func (p *problems) fail(err error) {
 	}
 }
 
-func (p *problems) err() error {
+func (p *errorCounter) err() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.count > 1 {
@@ -263,47 +263,48 @@ func (p *problems) err() error {
 	return p.first
 }
 
-// settled reports whether everything is sent that will be, and is acknowledged and delivered.
-func (l *load) settled() bool {
+// isSettled reports whether the publishers have nothing more to send, and all sent messages are
+// acknowledged and delivered.
+func (l *benchRun) isSettled() bool {
 	expected := int64(0)
 	for _, p := range l.publishers {
 		p.mu.Lock()
 		sent, due := p.sent, p.due
 		p.mu.Unlock()
-		if sent < due && !l.over.Load() || p.client.Unanswered() > 0 {
+		if sent < due && !l.stopped.Load() || p.client.Unanswered() > 0 {
 			return false
 		}
-		expected += int64(sent) * int64(p.listeners)
+		expected += int64(sent) * int64(p.subscribers)
 	}
 	return l.delivered.Load() >= expected
 }
 
 // publisher is a client that publishes.
 type publisher struct {
-	load      *load
-	index     int
-	topic     []byte
-	listeners int // subscribers to the topic
+	run         *benchRun
+	index       int
+	topic       []byte
+	subscribers int // subscribers to the topic
 
 	mu        sync.Mutex // guards the fields below
 	client    *mqtt.Client
 	due, sent uint32
-	owed      numbers // what has to arrive: all messages at QoS 0, else the acknowledged ones
+	expected  bitSet // what has to arrive: all messages at QoS 0, else the acknowledged ones
 }
 
 func (p *publisher) connect(ctx context.Context) error {
-	o := p.load.options
-	o.Ready, o.Answered = p.send, p.answered
+	o := p.run.options
+	o.Ready, o.Answered = p.send, p.handleAck
 	o.Message = func(*packet.Publish) bool { return true }
-	c, err := p.load.open(ctx, fmt.Sprint("p", p.index), p.index, o)
+	c, err := p.run.open(ctx, fmt.Sprint("p", p.index), p.index, o)
 	p.mu.Lock()
 	p.client = c
 	p.mu.Unlock()
 	return err
 }
 
-// release makes one more message due.
-func (p *publisher) release() {
+// markDue makes one more message due.
+func (p *publisher) markDue() {
 	p.mu.Lock()
 	p.due++
 	p.mu.Unlock()
@@ -314,86 +315,86 @@ func (p *publisher) release() {
 func (p *publisher) send() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.client != nil && p.sent < p.due && !p.load.over.Load() {
+	for p.client != nil && p.sent < p.due && !p.run.stopped.Load() {
 		err := p.client.TryPublish(p.message(p.sent))
 		if errors.Is(err, mqtt.ErrBusy) {
 			return
 		}
 		if err != nil {
-			p.load.fail(err)
-		} else if p.load.sent.Add(1); p.load.flags.qos == 0 {
-			p.owed.add(p.sent)
+			p.run.fail(err)
+		} else if p.run.sent.Add(1); p.run.flags.qos == 0 {
+			p.expected.add(p.sent)
 		}
 		p.sent++
 	}
 }
 
 func (p *publisher) message(number uint32) *packet.Publish {
-	payload := make([]byte, p.load.flags.size)
-	binary.BigEndian.PutUint64(payload, p.load.id)
+	payload := make([]byte, p.run.flags.size)
+	binary.BigEndian.PutUint64(payload, p.run.id)
 	binary.BigEndian.PutUint32(payload[8:], uint32(p.index))
 	binary.BigEndian.PutUint32(payload[12:], number)
-	return &packet.Publish{Topic: p.topic, Payload: payload, QoS: packet.QoS(p.load.flags.qos)}
+	return &packet.Publish{Topic: p.topic, Payload: payload, QoS: packet.QoS(p.run.flags.qos)}
 }
 
 // lateness returns how long ago a message was due.
 func (p *publisher) lateness(number uint32) time.Duration {
-	return time.Since(p.load.start) - p.load.due(int(number)*len(p.load.publishers)+p.index)
+	return time.Since(p.run.start) - p.run.dueTime(int(number)*len(p.run.publishers)+p.index)
 }
 
-// answered counts an acknowledgement.
-func (p *publisher) answered(m *packet.Publish, code packet.Code) {
+// handleAck counts an acknowledgement.
+func (p *publisher) handleAck(m *packet.Publish, code packet.Code) {
 	number := binary.BigEndian.Uint32(m.Payload[12:])
 	if code.Failed() {
-		p.load.fail(fmt.Errorf("publish: refused with %w", &mqtt.Refusal{Code: code}))
+		p.run.fail(fmt.Errorf("publish: refused with %w", &mqtt.Refusal{Code: code}))
 		return
 	}
-	p.load.acknowledging.add(p.lateness(number))
-	p.load.acknowledged.Add(1)
+	p.run.ackLatency.add(p.lateness(number))
+	p.run.acknowledged.Add(1)
 	p.mu.Lock()
-	p.owed.add(number)
+	p.expected.add(number)
 	p.mu.Unlock()
 }
 
 // subscriber is a client that receives the messages of one publisher.
 type subscriber struct {
-	load      *load
+	run       *benchRun
 	publisher *publisher
-	seen      numbers // owned by the client, until it has ended
+	seen      bitSet // owned by the client, until it has ended
 }
 
 func (s *subscriber) connect(ctx context.Context, i int) error {
-	o := s.load.options
-	o.Message = s.take
-	o.Subscribe.Subscriptions = []packet.Subscription{{Filter: string(s.publisher.topic), QoS: packet.QoS(s.load.flags.qos)}}
-	if s.load.plan.durable {
-		o.Connect.HasSessionExpiry, o.Connect.SessionExpiry = true, durableSeconds
+	o := s.run.options
+	o.Message = s.handleMessage
+	o.Subscribe.Subscriptions = []packet.Subscription{{Filter: string(s.publisher.topic), QoS: packet.QoS(s.run.flags.qos)}}
+	if s.run.plan.durable {
+		o.Connect.HasSessionExpiry, o.Connect.SessionExpiry = true, durableExpirySeconds
 		o.Disconnect.HasSessionExpiry = true // 0 removes the session
 	}
-	_, err := s.load.open(ctx, fmt.Sprint("s", i), i+1, o)
+	_, err := s.run.open(ctx, fmt.Sprint("s", i), i+1, o)
 	return err
 }
 
-// take counts a message.
-func (s *subscriber) take(m *packet.Publish) bool {
-	if len(m.Payload) < headerBytes || binary.BigEndian.Uint64(m.Payload) != s.load.id {
+// handleMessage counts a message.
+func (s *subscriber) handleMessage(m *packet.Publish) bool {
+	if len(m.Payload) < headerBytes || binary.BigEndian.Uint64(m.Payload) != s.run.id {
 		return true // somebody else publishes here
 	}
 	number := binary.BigEndian.Uint32(m.Payload[12:])
 	if !s.seen.add(number) {
-		s.load.doubled.Add(1)
+		s.run.duplicates.Add(1)
 		return true
 	}
-	s.load.delivered.Add(1)
-	s.load.delivering.add(s.publisher.lateness(number))
+	s.run.delivered.Add(1)
+	s.run.deliveryLatency.add(s.publisher.lateness(number))
 	return true
 }
 
-// numbers is a set of small numbers, a bit for each.
-type numbers []uint64
+// bitSet is a set of small numbers, a bit for each.
+type bitSet []uint64
 
 // add returns false if the number was there.
-func (s *numbers) add(n uint32) (isNew bool) {
+func (s *bitSet) add(n uint32) (isNew bool) {
 	word, bit := int(n/64), uint64(1)<<(n%64)
 	if more := word + 1 - len(*s); more > 0 {
 		*s = append(*s, make([]uint64, more)...)
@@ -403,8 +404,8 @@ func (s *numbers) add(n uint32) (isNew bool) {
 	return isNew
 }
 
-// without returns how many numbers are in s and not in other.
-func (s numbers) without(other numbers) (n int) {
+// countNotIn returns how many numbers are in s and not in other.
+func (s bitSet) countNotIn(other bitSet) (n int) {
 	for i, word := range s {
 		if i < len(other) {
 			word &^= other[i]

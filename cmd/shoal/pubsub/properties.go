@@ -24,7 +24,7 @@ type properties struct {
 	willDelay   uint32
 }
 
-// messageProperties are those of a message.
+// messageProperties are the properties of a message or a Will.
 type messageProperties struct {
 	packet.MessageProperties
 	hasExpiry, hasAlias bool
@@ -32,14 +32,15 @@ type messageProperties struct {
 	alias               uint16
 }
 
-// A place is the field for the value of a property. given is set with it, if there is one.
-type place struct {
+// A propertyField points to the field that takes a property's value. If isSet is not nil, it is set to true
+// with the value.
+type propertyField struct {
 	field any
-	given *bool
+	isSet *bool
 }
 
-func (m *messageProperties) places() map[string]place {
-	return map[string]place{
+func (m *messageProperties) fields() map[string]propertyField {
+	return map[string]propertyField{
 		"payload-format-indicator": {&m.PayloadFormat, &m.HasPayloadFormat},
 		"message-expiry-interval":  {&m.expiry, &m.hasExpiry},
 		"content-type":             {&m.ContentType, &m.HasContentType},
@@ -49,11 +50,11 @@ func (m *messageProperties) places() map[string]place {
 	}
 }
 
-// places returns the properties of a packet by their names.
-func (p *properties) places(of string) (map[string]place, error) {
+// fields returns the properties of a packet by their names.
+func (p *properties) fields(of string) (map[string]propertyField, error) {
 	switch strings.ToLower(of) {
 	case "connect":
-		return map[string]place{
+		return map[string]propertyField{
 			"authentication-method":        {&p.connect.AuthMethod, &p.connect.HasAuthMethod},
 			"authentication-data":          {&p.connect.AuthData, nil},
 			"maximum-packet-size":          {&p.connect.MaximumPacketSize, nil},
@@ -65,22 +66,22 @@ func (p *properties) places(of string) (map[string]place, error) {
 			"user-property":                {&p.connect.UserProperties, nil},
 		}, nil
 	case "publish":
-		places := p.publish.places()
-		places["topic-alias"] = place{&p.publish.alias, &p.publish.hasAlias}
+		places := p.publish.fields()
+		places["topic-alias"] = propertyField{&p.publish.alias, &p.publish.hasAlias}
 		return places, nil
 	case "will":
-		places := p.will.places()
-		places["will-delay-interval"] = place{&p.willDelay, nil}
+		places := p.will.fields()
+		places["will-delay-interval"] = propertyField{&p.willDelay, nil}
 		return places, nil
 	case "subscribe":
-		return map[string]place{
+		return map[string]propertyField{
 			"subscription-identifier": {&p.subscribe.SubscriptionID, nil},
 			"user-property":           {&p.subscribe.UserProperties, nil},
 		}, nil
 	case "unsubscribe":
-		return map[string]place{"user-property": {&p.unsubscribe.UserProperties, nil}}, nil
+		return map[string]propertyField{"user-property": {&p.unsubscribe.UserProperties, nil}}, nil
 	case "disconnect":
-		return map[string]place{
+		return map[string]propertyField{
 			"reason-string":           {&p.disconnect.ReasonString, nil},
 			"session-expiry-interval": {&p.disconnect.SessionExpiry, &p.disconnect.HasSessionExpiry},
 			"user-property":           {&p.disconnect.UserProperties, nil},
@@ -89,12 +90,12 @@ func (p *properties) places(of string) (map[string]place, error) {
 	return nil, fmt.Errorf("-D %s: want connect, publish, will, subscribe, unsubscribe or disconnect", of)
 }
 
-// take takes the names and values that belong to each -D from the arguments, because the flag
+// parseArgs consumes the names and values that belong to each -D from the arguments, because the flag
 // itself has only its first word. It returns the other arguments.
-func (p *properties) take(args []string) (rest []string, err error) {
+func (p *properties) parseArgs(args []string) (rest []string, err error) {
 	p.connect.RequestProblemInfo = true
 	for _, of := range p.packets {
-		places, err := p.places(of)
+		places, err := p.fields(of)
 		if err != nil {
 			return nil, err
 		}
@@ -122,9 +123,9 @@ func (p *properties) take(args []string) (rest []string, err error) {
 }
 
 // set writes the value in the type of its field.
-func (p place) set(words []string) error {
-	if p.given != nil {
-		*p.given = true
+func (p propertyField) set(words []string) error {
+	if p.isSet != nil {
+		*p.isSet = true
 	}
 	switch field := p.field.(type) {
 	case *string:

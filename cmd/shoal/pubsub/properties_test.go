@@ -10,7 +10,7 @@ import (
 // TestProperties: each -D has its first word, and the others are arguments.
 func TestProperties(t *testing.T) {
 	p := properties{packets: []string{"publish", "PUBLISH", "will", "will", "connect"}}
-	rest, err := p.take([]string{
+	rest, err := p.parseArgs([]string{
 		"user-property", "k", "v", "message-expiry-interval", "60", "content-type", "text/plain", "will-delay-interval", "5", "receive-maximum", "7", "rest",
 	})
 	if err != nil || !slices.Equal(rest, []string{"rest"}) {

@@ -27,13 +27,13 @@ const maxLineBytes = 1 << 20
 // pubFlags are the flags of pub.
 type pubFlags struct {
 	clientFlags
-	texts                   []string
-	file                    string
-	lines, whole, empty     bool
-	retain                  bool
-	messageExpiry, repeated uint32
-	window                  uint16
-	pause                   float64 // seconds
+	messages                     []string
+	file                         string
+	stdinLines, stdinFile, empty bool
+	retain                       bool
+	messageExpiry, repeat        uint32
+	window                       uint16
+	repeatDelay                  float64 // seconds
 }
 
 func pubCommand() *cobra.Command {
@@ -49,39 +49,39 @@ it arrives once; before MQTT 5 this needs -c.`,
 	}
 	f.add(cmd)
 	fs := cmd.Flags()
-	fs.StringArrayVarP(&f.texts, "message", "m", nil, "the `message`")
+	fs.StringArrayVarP(&f.messages, "message", "m", nil, "the `message`")
 	fs.BoolVarP(&f.empty, "null-message", "n", false, "an empty message; with -r it clears the topic's retained message")
 	fs.StringVarP(&f.file, "file", "f", "", "a file whose content is the message")
-	fs.BoolVarP(&f.whole, "stdin-file", "s", false, "all of standard input is the message")
-	fs.BoolVarP(&f.lines, "stdin-line", "l", false, "each line of standard input is a message")
+	fs.BoolVarP(&f.stdinFile, "stdin-file", "s", false, "all of standard input is the message")
+	fs.BoolVarP(&f.stdinLines, "stdin-line", "l", false, "each line of standard input is a message")
 	fs.BoolVarP(&f.retain, "retain", "r", false, "make it the topic's retained message")
 	fs.Uint32Var(&f.messageExpiry, "message-expiry", 0, "seconds until the message expires, MQTT 5 only (0: never)")
-	fs.Uint32Var(&f.repeated, "repeat", 1, "how many times to publish the message")
-	fs.Float64Var(&f.pause, "repeat-delay", 0, "seconds to wait between repeats")
+	fs.Uint32Var(&f.repeat, "repeat", 1, "how many times to publish the message")
+	fs.Float64Var(&f.repeatDelay, "repeat-delay", 0, "seconds to wait between repeats")
 	cli.ReadWith(fs, cli.Seconds, "message-expiry")
 	cli.ReadWith(fs, cli.Fraction, "repeat-delay")
 	fs.Uint16VarP(&f.window, "max-inflight", "M", 20, "how many lines of -l may be unacknowledged at QoS 1 and 2")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := cmp.Or(f.check(), f.oneMessage(), f.checkMessage()); err != nil {
+		if err := cmp.Or(f.check(), f.checkOneSource(), f.checkMessage()); err != nil {
 			return cli.Usage(err)
 		}
 		next, err := f.source(cmd.InOrStdin())
 		if err != nil {
 			return err
 		}
-		return advise(f.publish(cmd.Context(), cmd.ErrOrStderr(), next))
+		return addAdvice(f.publish(cmd.Context(), cmd.ErrOrStderr(), next))
 	}
 	return cmd
 }
 
-func (f *pubFlags) oneMessage() error {
+func (f *pubFlags) checkOneSource() error {
 	given := 0
 	for _, name := range []string{"message", "null-message", "file", "stdin-file", "stdin-line"} {
-		if f.set.Changed(name) {
+		if f.flagSet.Changed(name) {
 			given++
 		}
 	}
-	if given != 1 || len(f.texts) > 1 {
+	if given != 1 || len(f.messages) > 1 {
 		return errors.New("want one of -m message, -n (empty message), -f file, -s (all of standard input) and -l (its lines)")
 	}
 	return nil
@@ -93,22 +93,22 @@ func (f *pubFlags) checkMessage() error {
 		return errors.New("-t is missing: which topic?")
 	case len(f.topics) > 1:
 		return errors.New("-t may be given once")
-	case f.lines && f.repeated != 1:
+	case f.stdinLines && f.repeat != 1:
 		return errors.New("--repeat does not go with -l")
-	case f.repeated == 0:
+	case f.repeat == 0:
 		return errors.New("--repeat 0: want at least 1")
-	case !(f.pause >= 0 && f.pause <= math.MaxUint32): // also if it is no number
-		return fmt.Errorf("--repeat-delay %v: want seconds, up to %d", f.pause, uint32(math.MaxUint32))
+	case !(f.repeatDelay >= 0 && f.repeatDelay <= math.MaxUint32): // also if it is no number
+		return fmt.Errorf("--repeat-delay %v: want seconds, up to %d", f.repeatDelay, uint32(math.MaxUint32))
 	case f.window == 0:
 		return errors.New("-M 0: want at least 1")
 	case f.messageExpiry > 0 && f.protocol() != packet.V5:
 		return errors.New("--message-expiry is known to MQTT 5 only")
 	}
-	return checkName("-t", f.topics[0])
+	return checkTopicName("-t", f.topics[0])
 }
 
-// checkName returns an error if messages cannot be published to the topic that a flag names.
-func checkName(flag, name string) error {
+// checkTopicName returns an error if messages cannot be published to the topic that a flag names.
+func checkTopicName(flag, name string) error {
 	err := topic.ValidateName(name)
 	if errors.Is(err, topic.ErrWildcard) {
 		err = errors.New("a message cannot be published to a wildcard")
@@ -121,11 +121,11 @@ func checkName(flag, name string) error {
 
 // source returns a function that returns the next payload at each call, and io.EOF at the end.
 func (f *pubFlags) source(in io.Reader) (next func() ([]byte, error), err error) {
-	payload := []byte(strings.Join(f.texts, "")) // there is one at most
+	payload := []byte(strings.Join(f.messages, "")) // there is one at most
 	switch {
-	case f.lines:
-		return byLine(in), nil
-	case f.whole:
+	case f.stdinLines:
+		return lineSource(in), nil
+	case f.stdinFile:
 		if payload, err = io.ReadAll(in); err == nil && len(payload) == 0 { // with -r it would delete a message
 			err = errors.New("standard input is empty: use -n to publish an empty message")
 		}
@@ -135,7 +135,7 @@ func (f *pubFlags) source(in io.Reader) (next func() ([]byte, error), err error)
 	if err != nil {
 		return nil, fmt.Errorf("read message: %w", err)
 	}
-	left := f.repeated
+	left := f.repeat
 	return func() ([]byte, error) {
 		if left == 0 {
 			return nil, io.EOF
@@ -145,10 +145,10 @@ func (f *pubFlags) source(in io.Reader) (next func() ([]byte, error), err error)
 	}, nil
 }
 
-func byLine(in io.Reader) func() ([]byte, error) {
+func lineSource(in io.Reader) func() ([]byte, error) {
 	s := bufio.NewScanner(in)
 	s.Buffer(nil, maxLineBytes)
-	s.Split(nextLine)
+	s.Split(scanLine)
 	return func() ([]byte, error) {
 		switch {
 		case s.Scan():
@@ -160,8 +160,8 @@ func byLine(in io.Reader) func() ([]byte, error) {
 	}
 }
 
-// nextLine is bufio.ScanLines, but keeps a carriage return: the message may have it on purpose.
-func nextLine(data []byte, atEOF bool) (size int, line []byte, err error) {
+// scanLine is bufio.ScanLines, but keeps a carriage return: the message may have it on purpose.
+func scanLine(data []byte, atEOF bool) (size int, line []byte, err error) {
 	line, _, found := bytes.Cut(data, []byte("\n"))
 	switch {
 	case found:
@@ -172,9 +172,9 @@ func nextLine(data []byte, atEOF bool) (size int, line []byte, err error) {
 	return 0, nil, nil
 }
 
-// exchangeSeconds is how long the session of pub outlives a connection at QoS 2, so that the
+// qos2ExpirySeconds is how long the session of pub outlives a connection at QoS 2, so that the
 // next connection can finish an exchange. DISCONNECT ends it.
-const exchangeSeconds = 300
+const qos2ExpirySeconds = 300
 
 // publish publishes all payloads that next returns.
 func (f *pubFlags) publish(ctx context.Context, notes io.Writer, next func() ([]byte, error)) error {
@@ -184,7 +184,7 @@ func (f *pubFlags) publish(ctx context.Context, notes io.Writer, next func() ([]
 	}
 	o.Window = int(f.window)
 	if f.qos == 2 && !o.Connect.HasSessionExpiry {
-		o.Connect.HasSessionExpiry, o.Connect.SessionExpiry = true, exchangeSeconds
+		o.Connect.HasSessionExpiry, o.Connect.SessionExpiry = true, qos2ExpirySeconds
 		o.Disconnect.HasSessionExpiry = true
 	}
 	o.Message = func(*packet.Publish) bool { return true } // a resumed session may have subscriptions
@@ -229,8 +229,8 @@ func (f *pubFlags) publishAll(ctx context.Context, c *mqtt.Client, next func() (
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if in.err != nil || !f.lines && !first {
-			if err := inTime(ctx, c.Settle); err != nil {
+		if in.err != nil || !f.stdinLines && !first {
+			if err := withAnswerTimeout(ctx, c.Settle); err != nil {
 				return err
 			}
 		}
@@ -240,21 +240,21 @@ func (f *pubFlags) publishAll(ctx context.Context, c *mqtt.Client, next func() (
 		if in.err != nil {
 			return in.err
 		}
-		if !first && f.pause > 0 {
+		if !first && f.repeatDelay > 0 {
 			select {
-			case <-time.After(time.Duration(f.pause * float64(time.Second))):
+			case <-time.After(time.Duration(f.repeatDelay * float64(time.Second))):
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
-		if err := inTime(ctx, func(ctx context.Context) error { return c.Publish(ctx, f.message(in.payload)) }); err != nil {
+		if err := withAnswerTimeout(ctx, func(ctx context.Context) error { return c.Publish(ctx, f.message(in.payload)) }); err != nil {
 			return err
 		}
 	}
 }
 
-// inTime calls f with a limit for its time.
-func inTime(ctx context.Context, f func(context.Context) error) error {
+// withAnswerTimeout calls f with a limit for its time.
+func withAnswerTimeout(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, fmt.Errorf("publish: no answer within %v", answerTimeout))
 	defer cancel()
 	return f(ctx)

@@ -11,10 +11,10 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// longestLatency is counted for all that take longer.
-const longestLatency = time.Hour
+// maxLatency is recorded in place of any longer latency.
+const maxLatency = time.Hour
 
-// latencies is a histogram of times, exact to a thousandth of each.
+// latencies is a histogram of times, with three significant digits.
 type latencies struct {
 	mu     sync.Mutex
 	values *hdrhistogram.Histogram // of microseconds; nil if there are none
@@ -24,9 +24,9 @@ func (l *latencies) add(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.values == nil {
-		l.values = hdrhistogram.New(1, longestLatency.Microseconds(), 3)
+		l.values = hdrhistogram.New(1, maxLatency.Microseconds(), 3)
 	}
-	_ = l.values.RecordValue(min(max(d, 0), longestLatency).Microseconds()) // within its range
+	_ = l.values.RecordValue(min(max(d, 0), maxLatency).Microseconds()) // within its range
 }
 
 // percentiles are latencies in milliseconds.
@@ -76,19 +76,19 @@ type result struct {
 }
 
 // result returns the result after run.
-func (l *load) result(scenario string) *result {
+func (l *benchRun) result(scenario string) *result {
 	r := &result{
 		Scenario: scenario, Seconds: l.end.Sub(l.start).Seconds(), QoS: l.flags.qos, Publishers: len(l.publishers), Subscribers: len(l.subscribers),
-		Connected: l.connected.Load(), Sent: l.sent.Load(), Acknowledged: l.acknowledged.Load(), Delivered: l.delivered.Load(), Doubled: l.doubled.Load(),
-		Reconnects: l.reconnects.Load(), Problems: l.problems.count,
-		ConnectedMS: l.connecting.percentiles(), AcknowledgedMS: l.acknowledging.percentiles(), DeliveredMS: l.delivering.percentiles(),
-		GeneratorMS: l.releasing.percentiles(),
+		Connected: l.connected.Load(), Sent: l.sent.Load(), Acknowledged: l.acknowledged.Load(), Delivered: l.delivered.Load(), Doubled: l.duplicates.Load(),
+		Reconnects: l.reconnects.Load(), Problems: l.errorCounter.count,
+		ConnectedMS: l.connectLatency.percentiles(), AcknowledgedMS: l.ackLatency.percentiles(), DeliveredMS: l.deliveryLatency.percentiles(),
+		GeneratorMS: l.generatorLag.percentiles(),
 	}
 	for _, p := range l.publishers {
 		r.Unsent += int64(p.due - p.sent)
 	}
 	for _, s := range l.subscribers {
-		r.Lost += int64(s.publisher.owed.without(s.seen))
+		r.Lost += int64(s.publisher.expected.countNotIn(s.seen))
 	}
 	return r
 }
@@ -130,7 +130,7 @@ func (r *result) print(out io.Writer) error {
 }
 
 // showProgress writes a line each second, until the returned function is called.
-func (l *load) showProgress() (stop func()) {
+func (l *benchRun) showProgress() (stop func()) {
 	if l.progress == nil {
 		return func() {}
 	}
@@ -156,12 +156,12 @@ func (l *load) showProgress() (stop func()) {
 	}
 }
 
-func (l *load) progressLine() string {
+func (l *benchRun) progressLine() string {
 	seconds := time.Since(l.start).Round(time.Second)
-	p := cmp.Or(l.connecting.percentiles(), l.delivering.percentiles(), l.acknowledging.percentiles(), &percentiles{})
+	p := cmp.Or(l.connectLatency.percentiles(), l.deliveryLatency.percentiles(), l.ackLatency.percentiles(), &percentiles{})
 	if l.plan.publishers == 0 {
 		return fmt.Sprintf("%v  %d connected, p50 %.2f ms, p99 %.2f ms", seconds, l.connected.Load(), p.P50, p.P99)
 	}
 	return fmt.Sprintf("%v  %d sent, %d acknowledged, %d delivered, %d doubled, connections lost %d times, p50 %.2f ms, p99 %.2f ms",
-		seconds, l.sent.Load(), l.acknowledged.Load(), l.delivered.Load(), l.doubled.Load(), l.reconnects.Load(), p.P50, p.P99)
+		seconds, l.sent.Load(), l.acknowledged.Load(), l.delivered.Load(), l.duplicates.Load(), l.reconnects.Load(), p.P50, p.P99)
 }

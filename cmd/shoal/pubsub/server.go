@@ -19,7 +19,7 @@ import (
 
 // serverFlags say where the broker is, and how to talk to it. All commands share them.
 type serverFlags struct {
-	set *pflag.FlagSet // tells which flags were given
+	flagSet *pflag.FlagSet // tells which flags were given
 
 	hosts, unix, url string
 	topic            string // of the URL
@@ -29,17 +29,17 @@ type serverFlags struct {
 	user, password   string
 	scram            bool
 	version          string
-	alive            uint16
+	keepAlive        uint16
 	qos              uint8
 	quiet            bool
 }
 
-// defaultPorts are those of plain connections and of TLS.
+// defaultPorts has the ports without and with TLS. The key is true for WebSocket.
 var defaultPorts = map[bool][2]uint16{false: {1883, 8883}, true: {8083, 8084}}
 
 func (f *serverFlags) add(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	f.set = fs
+	f.flagSet = fs
 	fs.Bool("help", false, "show this help") // so that cobra does not use -h
 	fs.StringVarP(&f.hosts, "host", "h", "127.0.0.1", "host to connect to; of several, a,b:1884,c, the next one that answers")
 	fs.Uint16VarP(&f.port, "port", "p", 0, "port to connect to (default 1883, with TLS 8883, with --ws 8083 and 8084)")
@@ -50,7 +50,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	fs.StringVarP(&f.password, "pw", "P", "", "password")
 	fs.BoolVar(&f.scram, "scram", false, "prove the password by SCRAM-SHA-256 instead of sending it, MQTT 5 only (needs -u and -P)")
 	fs.StringVarP(&f.version, "protocol-version", "V", "5", "5, 311 or 31 (also mqttv5, mqttv311, mqttv31)")
-	fs.Uint16VarP(&f.alive, "keepalive", "k", 60, "Keep Alive in seconds")
+	fs.Uint16VarP(&f.keepAlive, "keepalive", "k", 60, "Keep Alive in seconds")
 	cli.ReadWith(fs, cli.Seconds, "keepalive")
 	fs.Uint8VarP(&f.qos, "qos", "q", 0, "QoS: 0, 1 or 2")
 	fs.BoolVar(&f.quiet, "quiet", false, "do not tell when a connection is lost and regained")
@@ -72,7 +72,7 @@ func (f *serverFlags) protocol() packet.Version {
 func (f *serverFlags) check() error {
 	given := 0
 	for _, name := range []string{"host", "unix", "url"} {
-		if f.set.Changed(name) {
+		if f.flagSet.Changed(name) {
 			given++
 		}
 	}
@@ -86,7 +86,7 @@ func (f *serverFlags) check() error {
 	} else if err := f.readHosts(); err != nil {
 		return err
 	}
-	f.tls.system = f.tls.system || f.port == 8883 && !f.tls.wanted() && f.unix == "" // as Mosquitto does
+	f.tls.useSystemCAs = f.tls.useSystemCAs || f.port == 8883 && !f.tls.isEnabled() && f.unix == "" // as Mosquitto does
 	switch {
 	case f.qos > 2:
 		return fmt.Errorf("-q %d: want 0, 1 or 2", f.qos)
@@ -102,12 +102,13 @@ func (f *serverFlags) check() error {
 	return f.tls.check()
 }
 
-// useScheme reports whether it knows the scheme of a URL. tcp and ssl are those of Paho.
+// useScheme sets TLS and WebSocket from the scheme of a URL, and reports whether it knows the
+// scheme. tcp and ssl are Paho's schemes.
 func (f *serverFlags) useScheme(scheme string) bool {
 	switch scheme = strings.ToLower(scheme); scheme {
 	case "mqtt", "tcp", "ws":
 	case "mqtts", "ssl", "tls", "wss":
-		f.tls.system = f.tls.system || !f.tls.wanted()
+		f.tls.useSystemCAs = f.tls.useSystemCAs || !f.tls.isEnabled()
 	default:
 		return false
 	}
@@ -115,7 +116,7 @@ func (f *serverFlags) useScheme(scheme string) bool {
 	return true
 }
 
-// readHosts reads the URLs in -h, which other clients take there.
+// readHosts reads the URLs in -h, because other clients accept URLs in place of hosts.
 func (f *serverFlags) readHosts() error {
 	hosts := strings.Split(f.hosts, ",")
 	first, _, _ := strings.Cut(hosts[0], "://")
@@ -174,7 +175,7 @@ func (f *serverFlags) servers() []string {
 	port := f.port
 	if port == 0 {
 		ports := defaultPorts[f.webSocket]
-		if port = ports[0]; f.tls.wanted() {
+		if port = ports[0]; f.tls.isEnabled() {
 			port = ports[1]
 		}
 	}
@@ -196,7 +197,7 @@ func (f *serverFlags) options() (mqtt.Options, error) {
 		Servers: f.servers(),
 		SCRAM:   f.scram,
 		Connect: packet.Connect{
-			Version: f.protocol(), CleanStart: true, KeepAlive: f.alive, RequestProblemInfo: true,
+			Version: f.protocol(), CleanStart: true, KeepAlive: f.keepAlive, RequestProblemInfo: true,
 			HasUsername: f.user != "", Username: f.user, HasPassword: f.password != "", Password: []byte(f.password),
 		},
 	}
@@ -204,7 +205,7 @@ func (f *serverFlags) options() (mqtt.Options, error) {
 		o.Network = "unix"
 	}
 	var err error
-	if f.tls.wanted() {
+	if f.tls.isEnabled() {
 		o.TLS, err = f.tls.config()
 	}
 	return o, err

@@ -35,8 +35,8 @@ func TestServers(t *testing.T) {
 		if err := f.check(); err != nil {
 			t.Errorf("%q: %v", tc.args, err)
 		}
-		if got := f.servers(); !slices.Equal(got, tc.servers) || f.user != tc.user || f.password != tc.password || f.topic != tc.topic || f.tls.wanted() != tc.tls {
-			t.Errorf("%q: %q, user %q, password %q, topic %q, TLS %t", tc.args, got, f.user, f.password, f.topic, f.tls.wanted())
+		if got := f.servers(); !slices.Equal(got, tc.servers) || f.user != tc.user || f.password != tc.password || f.topic != tc.topic || f.tls.isEnabled() != tc.tls {
+			t.Errorf("%q: %q, user %q, password %q, topic %q, TLS %t", tc.args, got, f.user, f.password, f.topic, f.tls.isEnabled())
 		}
 	}
 }

@@ -24,18 +24,18 @@ import (
 // subFlags are the flags of sub.
 type subFlags struct {
 	clientFlags
-	options        packet.Subscription // for all filters
-	handling       string
-	live, retained bool // leave out retained messages, or all others
-	remove         bool
-	without        []string
-	unsubscribe    []string
-	once           bool
-	count          uint
-	seconds        uint
-	verbose        bool
-	unended        bool
-	format         string
+	options                  packet.Subscription // for all filters
+	retainHandling           string
+	noRetained, retainedOnly bool // leave out retained messages, or all others
+	removeRetained           bool
+	filterOut                []string
+	unsubscribe              []string
+	exitAfterSubscribe       bool
+	count                    uint
+	timeoutSeconds           uint
+	verbose                  bool
+	noNewline                bool
+	format                   string
 }
 
 // retainHandlings are the names of the values of Retain Handling, in order.
@@ -65,20 +65,20 @@ Packet Identifier, %j all as JSON, %J the same for payloads that are JSON, %I ti
 	}
 	f.clientFlags.add(cmd)
 	fs := cmd.Flags()
-	fs.StringVar(&f.handling, "retain-handling", "always", "when to send retained messages: always, new (only if the subscription is new) or never, MQTT 5 only")
+	fs.StringVar(&f.retainHandling, "retain-handling", "always", "when to send retained messages: always, new (only if the subscription is new) or never, MQTT 5 only")
 	fs.BoolVar(&f.options.RetainAsPublished, "retain-as-published", false, "keep the RETAIN flag of live messages as it was published, MQTT 5 only")
 	fs.BoolVar(&f.options.NoLocal, "no-local", false, "leave out messages that this Client Identifier publishes, MQTT 5 only")
-	fs.BoolVarP(&f.live, "no-retained", "R", false, "leave out retained messages")
-	fs.BoolVar(&f.retained, "retained-only", false, "print retained messages only, and exit at the first live message")
-	fs.BoolVar(&f.remove, "remove-retained", false, "delete each retained message that arrives, even if -R leaves it out, but not if -T does")
-	fs.StringArrayVarP(&f.without, "filter-out", "T", nil, "leave out messages whose topic matches this filter")
+	fs.BoolVarP(&f.noRetained, "no-retained", "R", false, "leave out retained messages")
+	fs.BoolVar(&f.retainedOnly, "retained-only", false, "print retained messages only, and exit at the first live message")
+	fs.BoolVar(&f.removeRetained, "remove-retained", false, "delete each retained message that arrives, even if -R leaves it out, but not if -T does")
+	fs.StringArrayVarP(&f.filterOut, "filter-out", "T", nil, "leave out messages whose topic matches this filter")
 	fs.StringArrayVarP(&f.unsubscribe, "unsubscribe", "U", nil, "unsubscribe the session from this filter, after subscribing")
-	fs.BoolVarP(&f.once, "exit-after-subscribe", "E", false, "exit when the subscription is acknowledged")
+	fs.BoolVarP(&f.exitAfterSubscribe, "exit-after-subscribe", "E", false, "exit when the subscription is acknowledged")
 	fs.UintVarP(&f.count, "count", "C", 0, "exit after this number of messages (0: never)")
-	fs.UintVarP(&f.seconds, "timeout", "W", 0, "exit after this number of seconds, with exit code 27 (0: never)")
+	fs.UintVarP(&f.timeoutSeconds, "timeout", "W", 0, "exit after this number of seconds, with exit code 27 (0: never)")
 	cli.ReadWith(fs, cli.Seconds, "timeout")
 	fs.BoolVarP(&f.verbose, "verbose", "v", false, "print the topic before each message")
-	fs.BoolVarP(&f.unended, "no-newline", "N", false, "print no end of line after each message")
+	fs.BoolVarP(&f.noNewline, "no-newline", "N", false, "print no end of line after each message")
 	fs.StringVarP(&f.format, "format", "F", "", "print each message in this format, see above")
 	output := cli.OutputFlag(cmd, "text", "json")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -105,19 +105,19 @@ func (f *subFlags) check() error {
 	if len(f.topics) == 0 && len(f.unsubscribe) == 0 {
 		return errors.New("-t is missing: which topic?")
 	}
-	handling := slices.Index(retainHandlings, f.handling)
+	handling := slices.Index(retainHandlings, f.retainHandling)
 	f.options.RetainHandling = byte(max(handling, 0))
 	switch {
 	case handling < 0:
-		return fmt.Errorf("--retain-handling %q: want one of %s", f.handling, strings.Join(retainHandlings, ", "))
+		return fmt.Errorf("--retain-handling %q: want one of %s", f.retainHandling, strings.Join(retainHandlings, ", "))
 	case f.protocol() != packet.V5 && f.options != packet.Subscription{}:
 		return errors.New("--retain-handling, --retain-as-published and --no-local are known to MQTT 5 only")
-	case f.once && f.remove:
+	case f.exitAfterSubscribe && f.removeRetained:
 		return errors.New("-E waits for no message, so --remove-retained has nothing to do")
-	case f.live && f.retained:
+	case f.noRetained && f.retainedOnly:
 		return errors.New("-R and --retained-only leave nothing")
 	}
-	return cmp.Or(checkFilters("-t", f.topics), checkFilters("-T", f.without), checkFilters("-U", f.unsubscribe))
+	return cmp.Or(checkFilters("-t", f.topics), checkFilters("-T", f.filterOut), checkFilters("-U", f.unsubscribe))
 }
 
 // checkFilters returns an error for the first invalid one of the filters that a flag names.
@@ -144,7 +144,7 @@ func (f *subFlags) parseFormat(asJSON bool) (format, error) {
 		text = "%t %p"
 	}
 	parsed, err := parseFormat(text)
-	if err == nil && !f.unended {
+	if err == nil && !f.noNewline {
 		parsed = parsed.literal("\n")
 	}
 	return parsed, err
@@ -158,7 +158,7 @@ type printer struct {
 }
 
 func (p *printer) print(m *packet.Publish) error {
-	r := received{Publish: m, at: time.Now()}
+	r := receivedMessage{Publish: m, at: time.Now()}
 	r.MessageProperties, _ = packet.ParseForward(m.Forward) // that of a decoded packet is valid
 	p.line = p.line[:0]
 	for _, part := range p.format {
@@ -172,50 +172,50 @@ func (p *printer) print(m *packet.Publish) error {
 type reader struct {
 	f       *subFlags
 	printer *printer
-	over    chan struct{} // closed when there are enough, after err is set
+	done    chan struct{} // closed when there are enough, after err is set
 	err     error
-	clear   chan struct{} // has a value when kept is not empty
+	wake    chan struct{} // has a value when toDelete is not empty
 
-	mu      sync.Mutex // guards the fields below
-	ended   bool
-	printed uint
-	kept    []string // topics whose retained messages are to be deleted
+	mu       sync.Mutex // guards the fields below
+	ended    bool
+	printed  uint
+	toDelete []string // topics whose retained messages are to be deleted
 	// deleted has topics whose retained messages were deleted, until the empty message that
 	// deletes them comes back.
 	deleted map[string]bool
 }
 
-// take prints a message if it is wanted. It returns false if the message must not be
+// handleMessage prints a message if it is wanted. It returns false if the message must not be
 // acknowledged, so that a durable session keeps it for the next time.
-func (r *reader) take(m *packet.Publish) bool {
+func (r *reader) handleMessage(m *packet.Publish) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	name := string(m.Topic)
 	if len(m.Payload) == 0 && r.deleted[name] {
 		delete(r.deleted, name)
-		if r.f.retained && len(r.deleted) == 0 { // it is live, too
+		if r.f.retainedOnly && len(r.deleted) == 0 { // it is live, too
 			r.end(nil)
 		}
 		return true
 	}
-	if r.f.retained && !m.Retain {
+	if r.f.retainedOnly && !m.Retain {
 		r.end(nil)
 	}
-	if r.ended || r.f.once {
+	if r.ended || r.f.exitAfterSubscribe {
 		return false
 	}
-	if slices.ContainsFunc(r.f.without, func(filter string) bool { return topic.MatchOne(filter, name) }) {
+	if slices.ContainsFunc(r.f.filterOut, func(filter string) bool { return topic.MatchOne(filter, name) }) {
 		return true
 	}
-	if r.f.remove && m.Retain && len(m.Payload) > 0 {
-		r.kept = append(r.kept, name)
+	if r.f.removeRetained && m.Retain && len(m.Payload) > 0 {
+		r.toDelete = append(r.toDelete, name)
 		r.deleted[name] = true
 		select {
-		case r.clear <- struct{}{}:
+		case r.wake <- struct{}{}:
 		default: // it has a value already
 		}
 	}
-	if r.f.live && m.Retain {
+	if r.f.noRetained && m.Retain {
 		return true
 	}
 	if err := r.printer.print(m); err != nil {
@@ -228,11 +228,11 @@ func (r *reader) take(m *packet.Publish) bool {
 	return true
 }
 
-// end takes no more messages. Locked.
+// end makes the reader accept no more messages. The caller holds mu.
 func (r *reader) end(err error) {
 	if !r.ended {
 		r.ended, r.err = true, err
-		close(r.over)
+		close(r.done)
 	}
 }
 
@@ -242,8 +242,8 @@ func (f *subFlags) subscribe(ctx context.Context, notes io.Writer, p *printer) e
 	if err != nil {
 		return err
 	}
-	r := &reader{f: f, printer: p, over: make(chan struct{}), clear: make(chan struct{}, 1), deleted: map[string]bool{}}
-	o.Message = r.take
+	r := &reader{f: f, printer: p, done: make(chan struct{}), wake: make(chan struct{}, 1), deleted: map[string]bool{}}
+	o.Message = r.handleMessage
 	o.Subscribe, o.Unsubscribe = f.properties.subscribe, f.properties.unsubscribe
 	for _, filter := range f.topics {
 		s := f.options
@@ -251,38 +251,38 @@ func (f *subFlags) subscribe(ctx context.Context, notes io.Writer, p *printer) e
 		o.Subscribe.Subscriptions = append(o.Subscribe.Subscriptions, s)
 	}
 	o.Unsubscribe.Filters = f.unsubscribe
-	if f.once {
+	if f.exitAfterSubscribe {
 		o.Subscribed = func() {
 			r.mu.Lock()
 			r.end(nil)
 			r.mu.Unlock()
 		}
 	}
-	if f.seconds > 0 {
+	if f.timeoutSeconds > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(min(f.seconds, math.MaxInt64/uint(time.Second)))*time.Second)
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(min(f.timeoutSeconds, math.MaxInt64/uint(time.Second)))*time.Second)
 		defer cancel()
 	}
 	hub := mqtt.NewHub()
 	defer hub.Close()
 	c, err := mqtt.Open(ctx, hub, o)
 	if err != nil {
-		return advise(outOfTime(ctx, err))
+		return addAdvice(exitError(ctx, err))
 	}
 	err = r.wait(ctx, c)
-	return advise(cmp.Or(outOfTime(ctx, err), c.Close()))
+	return addAdvice(cmp.Or(exitError(ctx, err), c.Close()))
 }
 
 // wait waits for the end, and deletes retained messages meanwhile.
 func (r *reader) wait(ctx context.Context, c *mqtt.Client) error {
 	for {
 		select {
-		case <-r.clear:
-			if err := r.clearKept(ctx, c); err != nil {
+		case <-r.wake:
+			if err := r.deleteRetained(ctx, c); err != nil {
 				return err
 			}
-		case <-r.over:
-			return cmp.Or(r.err, r.clearKept(ctx, c), c.Settle(ctx))
+		case <-r.done:
+			return cmp.Or(r.err, r.deleteRetained(ctx, c), c.Settle(ctx))
 		case <-c.Done():
 			return c.Err()
 		case <-ctx.Done():
@@ -291,13 +291,13 @@ func (r *reader) wait(ctx context.Context, c *mqtt.Client) error {
 	}
 }
 
-// clearKept deletes the retained messages on the topics in r.kept.
-func (r *reader) clearKept(ctx context.Context, c *mqtt.Client) error {
+// deleteRetained deletes the retained messages on the topics in r.toDelete.
+func (r *reader) deleteRetained(ctx context.Context, c *mqtt.Client) error {
 	r.mu.Lock()
-	kept := r.kept
-	r.kept = nil
+	topics := r.toDelete
+	r.toDelete = nil
 	r.mu.Unlock()
-	for _, name := range kept {
+	for _, name := range topics {
 		if err := c.Publish(ctx, &packet.Publish{Topic: []byte(name), QoS: packet.QoS1, Retain: true}); err != nil {
 			return err
 		}
@@ -305,8 +305,8 @@ func (r *reader) clearKept(ctx context.Context, c *mqtt.Client) error {
 	return nil
 }
 
-// outOfTime distinguishes the timeout of -W from an interrupt, which is the normal end of sub.
-func outOfTime(ctx context.Context, err error) error {
+// exitError distinguishes the timeout of -W from an interrupt, which is the normal end of sub.
+func exitError(ctx context.Context, err error) error {
 	switch {
 	case err == nil || errors.Is(ctx.Err(), context.Canceled):
 		return nil
@@ -318,7 +318,7 @@ func outOfTime(ctx context.Context, err error) error {
 
 // appendOwnJSON prints a message as one line of -o json. If the payload is not valid UTF-8, the
 // line has payload_base64 instead of payload.
-func appendOwnJSON(b []byte, m *received) []byte {
+func appendOwnJSON(b []byte, m *receivedMessage) []byte {
 	line := struct {
 		Topic  string  `json:"topic"`
 		QoS    byte    `json:"qos"`

@@ -15,21 +15,21 @@ import (
 
 // clientTLS are the TLS flags.
 type clientTLS struct {
-	ca, caDir, cert, key string
-	alpn                 []string
-	version              string
-	system, unsafe       bool
+	ca, caDir, cert, key        string
+	alpn                        []string
+	version                     string
+	useSystemCAs, skipHostCheck bool
 }
 
 func (t *clientTLS) add(fs *pflag.FlagSet) {
 	fs.StringVar(&t.ca, "cafile", "", "use TLS; PEM file with the CAs that may have signed the server's certificate")
 	fs.StringVar(&t.caDir, "capath", "", "use TLS; directory of such files")
-	fs.BoolVar(&t.system, "tls-use-os-certs", false, "use TLS; one of this machine's CAs must have signed the server's certificate")
+	fs.BoolVar(&t.useSystemCAs, "tls-use-os-certs", false, "use TLS; one of this machine's CAs must have signed the server's certificate")
 	fs.StringVar(&t.cert, "cert", "", "PEM file with the client's certificate")
 	fs.StringVar(&t.key, "key", "", "PEM file with the private key of --cert")
 	fs.StringSliceVar(&t.alpn, "tls-alpn", nil, "protocol to ask for with ALPN, where a port serves several")
 	fs.StringVar(&t.version, "tls-version", "", "tlsv1.2 or tlsv1.3 (default: the higher one that the server knows)")
-	fs.BoolVar(&t.unsafe, "insecure", false, "with TLS, do not check that the server's certificate names the host; for tests only")
+	fs.BoolVar(&t.skipHostCheck, "insecure", false, "with TLS, do not check that the server's certificate names the host; for tests only")
 }
 
 // tlsVersions are the values of --tls-version. 0 lets client and server choose.
@@ -42,13 +42,13 @@ func (t *clientTLS) check() error {
 	return nil
 }
 
-func (t *clientTLS) wanted() bool {
-	return t.ca != "" || t.caDir != "" || t.system || t.cert != "" || t.key != ""
+func (t *clientTLS) isEnabled() bool {
+	return t.ca != "" || t.caDir != "" || t.useSystemCAs || t.cert != "" || t.key != ""
 }
 
 // config returns the configuration for any server.
 func (t *clientTLS) config() (*tls.Config, error) {
-	roots, err := t.authorities()
+	roots, err := t.rootCAs()
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (t *clientTLS) config() (*tls.Config, error) {
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
-	if t.unsafe { // check the CA, but not the host name
+	if t.skipHostCheck { // check the CA, but not the host name
 		c.InsecureSkipVerify = true
 		c.VerifyConnection = func(s tls.ConnectionState) error {
 			others := x509.NewCertPool()
@@ -75,21 +75,21 @@ func (t *clientTLS) config() (*tls.Config, error) {
 	return c, nil
 }
 
-// authorities returns the CAs of --cafile and --capath, or nil for those of this machine.
-func (t *clientTLS) authorities() (*x509.CertPool, error) {
+// rootCAs returns the CAs of --cafile and --capath, or nil for those of this machine.
+func (t *clientTLS) rootCAs() (*x509.CertPool, error) {
 	if t.ca == "" && t.caDir == "" {
 		return nil, nil
 	}
 	pool := x509.NewCertPool()
-	if t.system {
+	if t.useSystemCAs {
 		var err error
 		if pool, err = x509.SystemCertPool(); err != nil {
 			return nil, fmt.Errorf("--tls-use-os-certs: %w", err)
 		}
 	}
 	if t.ca != "" {
-		if found, err := addAuthorities(pool, t.ca); err != nil || !found {
-			return nil, noAuthority("--cafile", t.ca, err)
+		if found, err := addCAs(pool, t.ca); err != nil || !found {
+			return nil, noCAError("--cafile", t.ca, err)
 		}
 	}
 	if t.caDir != "" {
@@ -97,24 +97,24 @@ func (t *clientTLS) authorities() (*x509.CertPool, error) {
 		found := false
 		for _, file := range files {
 			if !file.IsDir() {
-				more, _ := addAuthorities(pool, filepath.Join(t.caDir, file.Name())) // others may be unreadable
+				more, _ := addCAs(pool, filepath.Join(t.caDir, file.Name())) // others may be unreadable
 				found = found || more
 			}
 		}
 		if err != nil || !found {
-			return nil, noAuthority("--capath", t.caDir, err)
+			return nil, noCAError("--capath", t.caDir, err)
 		}
 	}
 	return pool, nil
 }
 
-// addAuthorities reports whether the file has a certificate.
-func addAuthorities(pool *x509.CertPool, path string) (found bool, err error) {
+// addCAs reports whether the file has a certificate.
+func addCAs(pool *x509.CertPool, path string) (found bool, err error) {
 	pem, err := watch.ReadPEM(path)
 	return err == nil && pool.AppendCertsFromPEM(pem), err
 }
 
-func noAuthority(flag, path string, err error) error {
+func noCAError(flag, path string, err error) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", flag, err)
 	}
