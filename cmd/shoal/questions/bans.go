@@ -16,9 +16,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// There are two kinds of bans. Each node bans clients that exceed a limit, for a short time, and
-// only itself knows these bans. Operators ban clients in the whole cluster: the directory has
-// these bans, and every node applies them.
+// There are two kinds of bans. Each node bans clients that exceed a limit, for a short time, and no
+// other node knows these bans. Operators ban clients in the whole cluster: the directory has these
+// bans, and every node applies them.
 
 // bansQuery selects bans: those of an address, a client or a user, or all. After is the last ban of
 // the page before.
@@ -28,20 +28,20 @@ type bansQuery struct {
 	Limit                 int
 }
 
-func (q *bansQuery) selects(b *admin.Ban) bool {
+func (q *bansQuery) matches(b *admin.Ban) bool {
 	return (q.Address == "" || q.Address == b.Address) && (q.Client == "" || q.Client == b.Client) && (q.User == "" || q.User == b.User) &&
 		(q.After == nil || b.Compare(q.After) > 0)
 }
 
-// bans returns this node's bans in the order of admin.Ban.Compare. If lift is set, it ends them.
-func bans(n *Node, q *bansQuery, lift bool) []admin.Ban {
+// localBans returns this node's bans in the order of admin.Ban.Compare. If lift is set, it ends them.
+func localBans(n *Node, q *bansQuery, lift bool) []admin.Ban {
 	list, now, names := []admin.Ban{}, time.Now(), admission.LimitNames()
 	n.Broker.Bans(func(b admission.Ban) bool {
 		x := admin.Ban{
 			Node: n.ID, Limit: names[b.Limit], Address: b.Address, Client: b.Client, User: b.User,
 			EndsSeconds: wholeSeconds(b.Until.Sub(now)),
 		}
-		selected := q.selects(&x)
+		selected := q.matches(&x)
 		if selected {
 			list = append(list, x)
 		}
@@ -94,15 +94,15 @@ func operatorBans(n *Node, query *bansQuery) (list []admin.Ban) {
 			}
 			b.EndsSeconds = wholeSeconds(left)
 		}
-		if query.selects(&b) {
+		if query.matches(&b) {
 			list = append(list, b)
 		}
 	}
 	return list
 }
 
-// allBans returns a page of the bans of all nodes, and of those by operators. Each node returns as
-// many as the page may have, so that the first of them all are among those.
+// allBans returns a page of the bans of all nodes, and of those by operators. Each node returns
+// enough bans to fill the page, so the first bans of the whole cluster are among the answers.
 func allBans(ctx context.Context, n *Node, query admin.Query) (page cluster.Page[admin.Ban], err error) {
 	ask := bansQuery{Address: query.Address, Client: query.Client, User: query.User, Limit: query.Limit + 1}
 	if query.Cursor != "" && json.Unmarshal([]byte(query.Cursor), &ask.After) != nil {

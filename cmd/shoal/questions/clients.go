@@ -9,8 +9,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
 )
 
-// population says how many clients this node has, and whether it takes more.
-func population(n *Node) rebalance.Node {
+// localClientCount says how many clients this node has, and whether it takes more.
+func localClientCount(n *Node) rebalance.Node {
 	p := rebalance.Node{Name: n.ID, Accepts: n.Ready() == nil, Moves: n.Mover.IsMoving()}
 	p.Clients, p.Clock = n.Broker.Population()
 	if process := n.Cluster.Process(); process != nil {
@@ -24,7 +24,7 @@ type Clients struct{ *Node }
 
 // Nodes is part of rebalance.Cluster.
 func (c Clients) Nodes(ctx context.Context) ([]rebalance.Node, error) {
-	return askEach[rebalance.Node](ctx, c.Cluster, askPopulation, nil)
+	return askEach[rebalance.Node](ctx, c.Cluster, askClientCount, nil)
 }
 
 // LetGo is part of rebalance.Cluster.
@@ -33,14 +33,15 @@ func (c Clients) LetGo(ctx context.Context, node string, m broker.Move) (going i
 	if err != nil {
 		return 0, err
 	}
-	answer, err := c.Cluster.Ask(ctx, node, askLetGo, query)
+	answer, err := c.Cluster.Ask(ctx, node, askMoveClients, query)
 	if err != nil {
 		return 0, err
 	}
 	return going, json.Unmarshal(answer, &going)
 }
 
-// Watches is part of rebalance.Cluster: it is the first node that is up and stays.
+// Watches is part of rebalance.Cluster: it reports whether this is the first node that is up and
+// neither drained nor leaving.
 func (c Clients) Watches() bool {
 	for _, x := range c.Cluster.Status().Nodes {
 		if x.Up && !x.Drained && !x.Leaving {

@@ -3,15 +3,15 @@ package questions
 import "github.com/shoalmq/shoal/cmd/shoal/admin"
 
 // dropMetrics are the metrics that count lost messages: see docs/monitoring.md. The values are
-// those of admin.Drop.Where; metrics of shards name it themselves.
+// those of admin.Drop.Where; for shards, the metric's label group has that value.
 var dropMetrics = map[string]string{
 	"shoal_messages_dropped_total":         "client",
 	"shoal_cluster_messages_dropped_total": "cluster",
 	"shoal_shard_messages_dropped_total":   "",
 }
 
-// drops reads the metrics of lost messages, so that the API and Prometheus agree.
-func drops(n *Node) []admin.Drop {
+// localDrops reads the metrics of lost messages, so that the API and Prometheus agree.
+func localDrops(n *Node) []admin.Drop {
 	list := []admin.Drop{}
 	families, _ := n.Metrics.Gather() // what can be read; /metrics reports errors
 	for _, family := range families {

@@ -12,9 +12,9 @@ import (
 // maxEnded is how many ended connections a node names.
 const maxEnded = 500
 
-// ended returns the latest connections of this node that ended or were refused, of one client or
+// localEnded returns the latest connections of this node that ended or were refused, of one client or
 // of all.
-func ended(n *Node, client string) []admin.Ended {
+func localEnded(n *Node, client string) []admin.Ended {
 	list := []admin.Ended{}
 	for _, e := range n.Broker.Recent(event.Filter{Client: client}) {
 		if e.Kind != event.Refuse && e.Kind != event.Disconnect && e.Kind != event.Takeover {

@@ -27,8 +27,8 @@ const explainTimeout = 8 * time.Second
 // explainQuery is the question to each node.
 type explainQuery struct{ Client, Topic string }
 
-// explainHere returns what this node knows.
-func explainHere(n *Node, q explainQuery) *explain.Node {
+// localFacts returns what this node knows.
+func localFacts(n *Node, q explainQuery) *explain.Node {
 	ctx, cancel := context.WithTimeout(context.Background(), explainTimeout)
 	defer cancel()
 	a := &explain.Node{
@@ -49,12 +49,12 @@ func explainHere(n *Node, q explainQuery) *explain.Node {
 	}
 	ofTopic := n.Broker.WaitsFor(q.Topic)
 	a.Waits = slices.DeleteFunc(n.Broker.Waits(), func(w broker.Wait) bool { return w.Subscriber != q.Client && w.Subscriber != ofTopic })
-	a.Bans = bansOf(n, q.Client, a.Events)
+	a.Bans = localBansOf(n, q.Client, a.Events)
 	return a
 }
 
-// bansOf returns the bans of a client, and of the addresses from which it came lately.
-func bansOf(n *Node, client string, events []event.Event) (bans []explain.Ban) {
+// localBansOf returns the bans of a client, and of the addresses from which it came lately.
+func localBansOf(n *Node, client string, events []event.Event) (bans []explain.Ban) {
 	var from []string
 	for i := range events {
 		if e := &events[i]; e.Client == client && e.Address.IsValid() {
@@ -103,14 +103,14 @@ func (x explainer) explain(parent context.Context, q admin.Query) (*explain.Expl
 	if err != nil {
 		return nil, err
 	}
-	x.locate(f, &o)
+	x.addShardAndSilentNodes(f, &o)
 	f.Rules = x.rules(f)
 	f.Bans = x.bans(f)
 	return explain.Explain(f), nil
 }
 
-// locate adds the shard of the session, and the nodes that did not answer.
-func (x explainer) locate(f *explain.Facts, o *cluster.Overview) {
+// addShardAndSilentNodes adds the shard of the session, and the nodes that did not answer.
+func (x explainer) addShardAndSilentNodes(f *explain.Facts, o *cluster.Overview) {
 	for _, m := range o.Members {
 		if !slices.ContainsFunc(f.Nodes, func(n explain.Node) bool { return n.Node == m.Node }) {
 			f.Silent = append(f.Silent, m.Node)
@@ -152,8 +152,8 @@ func (x explainer) bans(f *explain.Facts) (bans []explain.Ban) {
 	return bans
 }
 
-// rules returns the access rules for the client. The node of its connection has said them. If it
-// is not connected, this node's rules are asked about the user that it had last.
+// rules returns the access rules for the client. If it is connected, they come from the answer of
+// its node. Otherwise this node evaluates its own rules for the client's last user.
 func (x explainer) rules(f *explain.Facts) (r explain.Rules) {
 	set := x.Rules
 	if set != nil && !x.ListenersHaveRules {
@@ -173,7 +173,7 @@ func (x explainer) rules(f *explain.Facts) (r explain.Rules) {
 			}
 		}
 	}
-	if x.ListenersHaveRules { // and nobody knows at which one the client will come back
+	if x.ListenersHaveRules { // and it is unknown which listener the client will use next
 		return r
 	}
 	if r.Known = set == nil || last.Client != "" && !set.AsksMore(); set == nil || !r.Known {

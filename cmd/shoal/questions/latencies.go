@@ -20,20 +20,20 @@ var latencyMetrics = map[string]string{
 	"shoal_disk_commit_seconds": "disk",
 }
 
-// latencies reads this node's metrics, so that the API and Prometheus agree.
-func latencies(n *Node) []admin.Latency {
+// localLatencies reads this node's metrics, so that the API and Prometheus agree.
+func localLatencies(n *Node) []admin.Latency {
 	list := []admin.Latency{}
 	families, _ := n.Metrics.Gather() // what can be read; /metrics reports errors
 	for _, family := range families {
 		if of := latencyMetrics[family.GetName()]; of != "" {
-			list = append(list, latency(n.ID, of, family.GetMetric()))
+			list = append(list, sumHistograms(n.ID, of, family.GetMetric()))
 		}
 	}
 	return list
 }
 
-// latency adds up the histograms of a metric, which have different labels and equal buckets.
-func latency(node, of string, metrics []*dto.Metric) admin.Latency {
+// sumHistograms adds up the histograms of a metric, which have different labels and equal buckets.
+func sumHistograms(node, of string, metrics []*dto.Metric) admin.Latency {
 	l, upTo := admin.Latency{Node: node, Of: of, Buckets: []admin.Bucket{}}, map[float64]uint64{}
 	for _, m := range metrics {
 		h := m.GetHistogram()

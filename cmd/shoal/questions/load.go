@@ -14,25 +14,25 @@ import (
 )
 
 const (
-	// heaviest is how many clients each node names.
-	heaviest = 10
-	// fullMemory is the part of its memory limit above which a node should not get the work of
+	// maxHeavyClients is how many clients each node names.
+	maxHeavyClients = 10
+	// maxMemoryShare is the part of its memory limit above which a node should not get the work of
 	// another one.
-	fullMemory = 0.9
+	maxMemoryShare = 0.9
 )
 
-// ofProcess reads what the system counts of this process. Only the metrics of the process are in
-// this registry, so that reading them is cheap.
-var ofProcess = func() *prometheus.Registry {
+// processMetrics has the operating system's metrics of this process. Only the metrics of the process are
+// in this registry, so that reading them is cheap.
+var processMetrics = func() *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r
 }()
 
-// load says how busy this node is.
-func load(n *Node) []admin.Load {
+// localLoad says how busy this node is.
+func localLoad(n *Node) []admin.Load {
 	l := admin.Load{Node: n.ID, Processors: runtime.GOMAXPROCS(0), Clients: []admin.Heavy{}}
-	families, _ := ofProcess.Gather() // what is unknown stays 0
+	families, _ := processMetrics.Gather() // what is unknown stays 0
 	for _, f := range families {
 		switch f.GetName() {
 		case "process_cpu_seconds_total":
@@ -48,7 +48,7 @@ func load(n *Node) []admin.Load {
 	if err := n.Broker.Refusing(); err != nil {
 		l.Refuses = err.Error()
 	}
-	for _, h := range n.Broker.Heaviest(heaviest) {
+	for _, h := range n.Broker.Heaviest(maxHeavyClients) {
 		l.Clients = append(l.Clients, admin.Heavy{Client: h.Client, Bytes: h.Bytes})
 	}
 	for _, w := range n.Broker.Waits() {
@@ -78,7 +78,7 @@ func canLose(ctx context.Context, n *Node, node string) (cluster.Loss, error) {
 		switch {
 		case o.Refuses != "":
 			l.Reasons = append(l.Reasons, fmt.Sprintf("node %s would not take its clients: %s", o.Node, o.Refuses))
-		case o.MemoryLimit > 0 && part > fullMemory:
+		case o.MemoryLimit > 0 && part > maxMemoryShare:
 			l.Reasons = append(l.Reasons, fmt.Sprintf("node %s uses %.0f %% of its memory already", o.Node, 100*part))
 		}
 	}

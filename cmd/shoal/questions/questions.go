@@ -55,8 +55,8 @@ const (
 	askExplain       = "messages for a client"
 	askLatencies     = "latencies"
 	askLogLevel      = "log level"
-	askPopulation    = "number of clients"
-	askLetGo         = "clients for other nodes"
+	askClientCount   = "number of clients"
+	askMoveClients   = "clients for other nodes"
 	askStopMove      = "end of a move of clients"
 )
 
@@ -75,25 +75,25 @@ func (n *Node) Answer(question string, query []byte) ([]byte, error) {
 
 // answers has the function for each question.
 var answers = map[string]func(n *Node, query []byte) (any, error){
-	askConfiguration: about(func(n *Node, _ struct{}) any { return n.Settings() }),
-	askDrops:         about(func(n *Node, _ struct{}) any { return drops(n) }),
-	askLatencies:     about(func(n *Node, _ struct{}) any { return latencies(n) }),
-	askEnded:         about(func(n *Node, q bansQuery) any { return ended(n, q.Client) }),
-	askBans:          about(func(n *Node, q bansQuery) any { return bans(n, &q, false) }),
-	askLiftBans:      about(func(n *Node, q bansQuery) any { return bans(n, &q, true) }),
-	askLoad:          about(func(n *Node, _ struct{}) any { return load(n) }),
-	askExplain:       about(func(n *Node, q explainQuery) any { return explainHere(n, q) }),
-	askPopulation:    about(func(n *Node, _ struct{}) any { return population(n) }),
-	askLetGo:         about(func(n *Node, m broker.Move) any { return n.Broker.Move(m) }),
-	askStopMove:      about(func(n *Node, _ struct{}) any { return n.Mover.Stop() }),
-	askLogLevel: about(func(n *Node, level slog.Level) any {
+	askConfiguration: withQuery(func(n *Node, _ struct{}) any { return n.Settings() }),
+	askDrops:         withQuery(func(n *Node, _ struct{}) any { return localDrops(n) }),
+	askLatencies:     withQuery(func(n *Node, _ struct{}) any { return localLatencies(n) }),
+	askEnded:         withQuery(func(n *Node, q bansQuery) any { return localEnded(n, q.Client) }),
+	askBans:          withQuery(func(n *Node, q bansQuery) any { return localBans(n, &q, false) }),
+	askLiftBans:      withQuery(func(n *Node, q bansQuery) any { return localBans(n, &q, true) }),
+	askLoad:          withQuery(func(n *Node, _ struct{}) any { return localLoad(n) }),
+	askExplain:       withQuery(func(n *Node, q explainQuery) any { return localFacts(n, q) }),
+	askClientCount:   withQuery(func(n *Node, _ struct{}) any { return localClientCount(n) }),
+	askMoveClients:   withQuery(func(n *Node, m broker.Move) any { return n.Broker.Move(m) }),
+	askStopMove:      withQuery(func(n *Node, _ struct{}) any { return n.Mover.Stop() }),
+	askLogLevel: withQuery(func(n *Node, level slog.Level) any {
 		n.SetLogLevel(level)
 		return []string{}
 	}),
 }
 
-// about returns an entry of answers. Without a query, the function gets the zero Q.
-func about[Q any](answer func(*Node, Q) any) func(*Node, []byte) (any, error) {
+// withQuery makes an entry of answers that decodes the query. Without a query, the function gets the zero Q.
+func withQuery[Q any](answer func(*Node, Q) any) func(*Node, []byte) (any, error) {
 	return func(n *Node, query []byte) (any, error) {
 		var q Q
 		if len(query) > 0 {
@@ -108,9 +108,9 @@ func about[Q any](answer func(*Node, Q) any) func(*Node, []byte) (any, error) {
 // Serve lets the HTTP API ask the nodes.
 func (n *Node) Serve(a *admin.Node) {
 	a.Configuration = n.configuration
-	a.Drops = asking[admin.Drop](n, askDrops)
-	a.Latencies = asking[admin.Latency](n, askLatencies)
-	a.Load = asking[admin.Load](n, askLoad)
+	a.Drops = askAllFunc[admin.Drop](n, askDrops)
+	a.Latencies = askAllFunc[admin.Latency](n, askLatencies)
+	a.Load = askAllFunc[admin.Load](n, askLoad)
 	a.Ended = func(ctx context.Context, client string) ([]admin.Ended, error) { return allEnded(ctx, n, client) }
 	a.SetLogLevel = func(ctx context.Context, node string, level slog.Level) ([]string, error) {
 		return setLogLevel(ctx, n, node, level)
@@ -143,8 +143,8 @@ func Refusal(err error) error {
 	return err
 }
 
-// asking returns a function that puts a question without a query to all nodes.
-func asking[T any](n *Node, question string) func(context.Context) ([]T, error) {
+// askAllFunc returns a function that puts a question without a query to all nodes.
+func askAllFunc[T any](n *Node, question string) func(context.Context) ([]T, error) {
 	return func(ctx context.Context) ([]T, error) { return askAll[T](ctx, n.Cluster, question, nil) }
 }
 
