@@ -14,14 +14,14 @@ type Node struct {
 	Boot    uint64
 	Clock   time.Duration
 	Clients int
-	// Accepts: it takes new clients. Other nodes neither give clients away nor get any.
+	// Accepts means that it takes new clients. Other nodes neither give clients away nor get any.
 	Accepts bool
-	// Moves: it carries out a move now.
+	// Moves means that it carries out a move now.
 	Moves bool
 }
 
-// accepting returns the nodes that take clients, and the number of their clients.
-func accepting(nodes []Node) (list []Node, clients int) {
+// acceptingNodes returns the nodes that take clients, and the number of their clients.
+func acceptingNodes(nodes []Node) (list []Node, clients int) {
 	for _, n := range nodes {
 		if n.Accepts {
 			list = append(list, n)
@@ -31,22 +31,24 @@ func accepting(nodes []Node) (list []Node, clients int) {
 	return list, clients
 }
 
-// even returns an even share of clients, rounded up.
-func even(clients int, nodes []Node) int { return (clients + len(nodes) - 1) / len(nodes) }
+// evenShare returns an even share of clients, rounded up.
+func evenShare(clients int, nodes []Node) int { return (clients + len(nodes) - 1) / len(nodes) }
 
-// share returns how many clients each node may keep. It is an even share while a node lacks more
-// than the tolerance, and the tolerance more once none does. Together the nodes may keep all.
-func share(nodes []Node, clients int) int {
+// clientQuota returns how many clients each node may keep. While any node is more than tolerancePercent
+// below an even share, the quota is an even share. Otherwise it is tolerancePercent more. The
+// quotas together cover all clients.
+func clientQuota(nodes []Node, clients int) int {
 	for _, n := range nodes {
-		if n.Clients < clients*(100-tolerance)/(100*len(nodes)) {
-			return even(clients, nodes)
+		if n.Clients < clients*(100-tolerancePercent)/(100*len(nodes)) {
+			return evenShare(clients, nodes)
 		}
 	}
-	return max(even(clients, nodes), clients*(100+tolerance)/(100*len(nodes)))
+	return max(evenShare(clients, nodes), clients*(100+tolerancePercent)/(100*len(nodes)))
 }
 
-// order asks a node to let clients go that connected before a time by its own clock.
-type order struct {
+// disconnectOrder asks a node to disconnect a number of clients that connected before a given time on the
+// node's own clock.
+type disconnectOrder struct {
 	node    string
 	clients int
 	before  time.Duration
@@ -54,38 +56,38 @@ type order struct {
 
 // progress is what a move remembers between its rounds.
 type progress struct {
-	// first has the nodes as they were before the first client had to go, by name.
-	first map[string]Node
-	// clients is the most that were connected at once. If fewer are connected later, the others are
-	// on their way to a node.
-	clients int
-	asked   int // clients that had to go
+	// initial has the nodes as they were before the first client had to go, by name.
+	initial map[string]Node
+	// peakClients is the highest number of clients that were connected at once. If fewer are connected
+	// later, the others are on their way to a node.
+	peakClients  int
+	disconnected int // clients that had to go
 }
 
-// plan returns which nodes let clients go in the next round, at most most together. to names the
-// nodes that have room for them.
-func (p *progress) plan(nodes []Node, most int) (orders []order, to []string) {
-	nodes, clients := accepting(nodes)
-	if p.first == nil {
-		p.first = make(map[string]Node)
+// plan returns the orders for the next round, for at most limit clients together. to names the
+// nodes that have room for these clients.
+func (p *progress) plan(nodes []Node, limit int) (orders []disconnectOrder, to []string) {
+	nodes, clients := acceptingNodes(nodes)
+	if p.initial == nil {
+		p.initial = make(map[string]Node)
 		for _, n := range nodes {
-			p.first[n.Name] = n
+			p.initial[n.Name] = n
 		}
 	}
-	p.clients = max(p.clients, clients)
+	p.peakClients = max(p.peakClients, clients)
 	surplus := 0
 	for _, n := range nodes {
 		surplus += p.surplus(n, nodes)
-		if n.Clients < even(p.clients, nodes) {
+		if n.Clients < evenShare(p.peakClients, nodes) {
 			to = append(to, n.Name)
 		}
 	}
-	// Each node gets its part of most. Sums are rounded, not parts, so that nothing is left over.
-	before, allowed := 0, min(most, surplus)
+	// Each node gets its part of limit. Sums are rounded, not parts, so that nothing is left over.
+	before, allowed := 0, min(limit, surplus)
 	for _, n := range nodes {
 		if s := p.surplus(n, nodes); s > 0 {
 			if part := (before+s)*allowed/surplus - before*allowed/surplus; part > 0 {
-				orders = append(orders, order{n.Name, part, p.first[n.Name].Clock})
+				orders = append(orders, disconnectOrder{n.Name, part, p.initial[n.Name].Clock})
 			}
 			before += s
 		}
@@ -96,41 +98,41 @@ func (p *progress) plan(nodes []Node, most int) (orders []order, to []string) {
 // surplus returns how many clients more than its share n has. It is 0 for a process
 // that was not there at first: all its clients may have been moved already.
 func (p *progress) surplus(n Node, nodes []Node) int {
-	if first, known := p.first[n.Name]; !known || first.Boot != n.Boot {
+	if first, known := p.initial[n.Name]; !known || first.Boot != n.Boot {
 		return 0
 	}
-	return max(n.Clients-share(nodes, p.clients), 0)
+	return max(n.Clients-clientQuota(nodes, p.peakClients), 0)
 }
 
-// isVain reports whether clients come back to the nodes that let them go. Where a load balancer
+// isFutile reports whether clients come back to the nodes that let them go. Where a load balancer
 // chooses at random, each node gets its part of them.
-func (p *progress) isVain(nodes []Node) bool {
-	nodes, clients := accepting(nodes)
-	back, found := p.asked-max(p.clients-clients, 0), 0
+func (p *progress) isFutile(nodes []Node) bool {
+	nodes, clients := acceptingNodes(nodes)
+	reconnected, gained := p.disconnected-max(p.peakClients-clients, 0), 0
 	for _, n := range nodes {
-		if had := p.first[n.Name].Clients; had < even(p.clients, nodes) {
-			found += n.Clients - had
+		if had := p.initial[n.Name].Clients; had < evenShare(p.peakClients, nodes) {
+			gained += n.Clients - had
 		}
 	}
-	return back >= vainClients*len(nodes) && found*2*len(nodes) < back
+	return reconnected >= minReconnectsPerNode*len(nodes) && gained*2*len(nodes) < reconnected
 }
 
-// watch decides when clients are moved without an operator: once after nodes have come or gone,
+// autoTrigger decides when clients are moved without an operator: once after nodes have come or gone,
 // if the numbers of their clients stay uneven.
-type watch struct {
-	nodes  string // that take clients, and their processes
-	uneven bool
-	since  time.Time // nodes and uneven have not changed since
-	done   bool      // nothing is left to do for these nodes
-	moved  time.Time // when the last move began
+type autoTrigger struct {
+	nodes    string // names and boots of the nodes that take clients
+	uneven   bool
+	since    time.Time // nodes and uneven have not changed since
+	done     bool      // nothing is left to do for these nodes
+	lastMove time.Time // when the last move began
 }
 
-// isDue is called every lookEvery.
-func (w *watch) isDue(now time.Time, nodes []Node) bool {
+// isDue reports whether an automatic move should begin now. It is called every autoCheckInterval.
+func (w *autoTrigger) isDue(now time.Time, nodes []Node) bool {
 	if slices.ContainsFunc(nodes, func(n Node) bool { return n.Moves }) {
-		w.done, w.moved = true, now
+		w.done, w.lastMove = true, now
 	}
-	nodes, clients := accepting(nodes)
+	nodes, clients := acceptingNodes(nodes)
 	var names []string
 	uneven := false
 	for _, n := range nodes {
@@ -146,7 +148,7 @@ func (w *watch) isDue(now time.Time, nodes []Node) bool {
 	if uneven != w.uneven {
 		w.uneven, w.since = uneven, now
 	}
-	if w.done || now.Sub(w.since) < calmTime || uneven && now.Sub(w.moved) < restTime {
+	if w.done || now.Sub(w.since) < minStableTime || uneven && now.Sub(w.lastMove) < autoMoveCooldown {
 		return false
 	}
 	w.done = true

@@ -41,9 +41,9 @@ type Cluster interface {
 // Mover moves clients between the nodes of a cluster. Its methods may be called from any
 // goroutine.
 type Mover struct {
-	config Config
-	now    atomic.Pointer[move] // nil for none
-	moves  chan *move           // has room for now
+	config  Config
+	current atomic.Pointer[move] // nil for none
+	moves   chan *move           // passes the current move to Run; sending never blocks
 }
 
 // Config configures a Mover.
@@ -61,7 +61,7 @@ type Config struct {
 // New returns a Mover. Run does its work.
 func New(c Config) *Mover { return &Mover{config: c, moves: make(chan *move, 1)} }
 
-// move is one that is under way, or about to begin.
+// move is a move of clients that is under way, or about to begin.
 type move struct {
 	rate int
 	why  string
@@ -70,7 +70,7 @@ type move struct {
 }
 
 // IsMoving reports whether this node carries out a move.
-func (m *Mover) IsMoving() bool { return m.now.Load() != nil }
+func (m *Mover) IsMoving() bool { return m.current.Load() != nil }
 
 // Start begins a move of at most rate clients per second; 0 means Config.Rate. It returns at once
 // and says what will happen.
@@ -93,7 +93,7 @@ func (m *Mover) Start(ctx context.Context, rate int) (text string, err error) {
 	if !m.begin(rate, "an operator asked for it") {
 		return "", errors.New("this node moves clients already: wait until it is done, or end it with shoal cluster rebalance --stop")
 	}
-	nodes, clients := accepting(nodes)
+	nodes, clients := acceptingNodes(nodes)
 	return fmt.Sprintf("clients are being moved, at most %d per second, until each node has about %d", rate, clients/len(nodes)), nil
 }
 
@@ -101,7 +101,7 @@ func (m *Mover) Start(ctx context.Context, rate int) (text string, err error) {
 func (m *Mover) begin(rate int, why string) bool {
 	x := &move{rate: rate, why: why}
 	x.ctx, x.stop = context.WithCancel(context.Background())
-	if !m.now.CompareAndSwap(nil, x) {
+	if !m.current.CompareAndSwap(nil, x) {
 		x.stop()
 		return false
 	}
@@ -111,7 +111,7 @@ func (m *Mover) begin(rate int, why string) bool {
 
 // Stop ends the move that this node carries out. It returns false if there is none.
 func (m *Mover) Stop() bool {
-	x := m.now.Load()
+	x := m.current.Load()
 	if x != nil {
 		x.stop()
 	}
@@ -120,21 +120,21 @@ func (m *Mover) Stop() bool {
 
 // Run carries out moves until ctx ends.
 func (m *Mover) Run(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(autoCheckInterval)
 	defer tick.Stop()
-	var w watch
+	var w autoTrigger
 	for {
 		select {
 		case x := <-m.moves:
-			w.done, w.moved = true, time.Now()
+			w.done, w.lastMove = true, time.Now()
 			end := context.AfterFunc(ctx, x.stop)
-			m.carryOut(x)
+			m.runMove(x)
 			end()
 			x.stop()
-			m.now.Store(nil)
+			m.current.Store(nil)
 		case <-tick.C:
 			if !m.config.Auto || !m.config.Cluster.Watches() {
-				w = watch{moved: w.moved}
+				w = autoTrigger{lastMove: w.lastMove}
 				continue
 			}
 			if nodes, err := m.config.Cluster.Nodes(ctx); err == nil && w.isDue(time.Now(), nodes) {
@@ -146,45 +146,45 @@ func (m *Mover) Run(ctx context.Context) {
 	}
 }
 
-// carryOut moves clients until no node has more than its share.
-func (m *Mover) carryOut(x *move) {
+// runMove moves clients until no node has more than its share.
+func (m *Mover) runMove(x *move) {
 	log, began := m.config.Log, time.Now()
 	log.Info("moving clients to nodes with fewer connections", "reason", x.why, "rate", x.rate)
 	var p progress
-	for idle := 0; idle < idleRounds; idle++ {
+	for idle := 0; idle < maxIdleRounds; idle++ {
 		nodes, err := m.config.Cluster.Nodes(x.ctx)
 		switch {
 		case x.ctx.Err() != nil: // see below
 		case err != nil:
 			log.Warn("cannot move clients: a node does not say how many it has", "error", err)
 			return
-		case p.isVain(nodes):
-			log.Warn("moving clients is in vain: they come back to the nodes that they have left. Check whether the load balancer sends new connections to all nodes", "moved", p.asked)
+		case p.isFutile(nodes):
+			log.Warn("moving clients is in vain: they come back to the nodes that they have left. Check whether the load balancer sends new connections to all nodes", "moved", p.disconnected)
 			return
 		case slices.ContainsFunc(nodes, func(n Node) bool { return n.Moves && n.Name < m.config.Node }):
-			log.Info("leaving it to another node to move clients", "moved", p.asked)
+			log.Info("leaving it to another node to move clients", "moved", p.disconnected)
 			return
 		}
-		if asked := m.round(x, &p, nodes); asked > 0 {
-			p.asked += asked
+		if asked := m.runRound(x, &p, nodes); asked > 0 {
+			p.disconnected += asked
 			idle = -1
 		}
 		select {
-		case <-time.After(roundTime):
+		case <-time.After(roundInterval):
 		case <-x.ctx.Done():
-			log.Info("stopped moving clients", "moved", p.asked)
+			log.Info("stopped moving clients", "moved", p.disconnected)
 			return
 		}
 	}
-	log.Info("clients have been moved", "moved", p.asked, "took", time.Since(began).Round(time.Second))
+	log.Info("clients have been moved", "moved", p.disconnected, "took", time.Since(began).Round(time.Second))
 }
 
-// round asks nodes to let clients go who were connected when the move began, and returns how many
-// will go.
-func (m *Mover) round(x *move, p *progress, nodes []Node) (asked int) {
-	orders, to := p.plan(nodes, x.rate*int(roundTime/time.Second))
+// runRound asks nodes to disconnect clients that were connected when the move began, and returns how
+// many will go.
+func (m *Mover) runRound(x *move, p *progress, nodes []Node) (asked int) {
+	orders, to := p.plan(nodes, x.rate*int(roundInterval/time.Second))
 	for _, o := range orders {
-		n, err := m.config.Cluster.LetGo(x.ctx, o.node, broker.Move{Clients: o.clients, Within: roundTime, Before: o.before, To: to})
+		n, err := m.config.Cluster.LetGo(x.ctx, o.node, broker.Move{Clients: o.clients, Within: roundInterval, Before: o.before, To: to})
 		if err != nil { // the next round asks again
 			m.config.Log.Debug("a node did not let clients go", "other", o.node, "error", err)
 		}

@@ -29,7 +29,7 @@ func TestPlan(t *testing.T) {
 			nodes = append(nodes, Node{Name: fmt.Sprint(i), Clients: n, Accepts: true})
 			total += n
 		}
-		keep, surplus := share(nodes, total), 0
+		keep, surplus := clientQuota(nodes, total), 0
 		nodes = append(nodes, Node{Name: "drained", Clients: 5000})
 		for _, n := range counts {
 			surplus += max(n-keep, 0)
@@ -318,7 +318,7 @@ func TestAuto(t *testing.T) {
 			w.nodes[7].Clients = 0
 		}
 		run(w, true, func(m *Mover) {
-			time.Sleep(calmTime)
+			time.Sleep(minStableTime)
 			if n := moves(); n != 0 {
 				t.Errorf("%d clients moved at once", n)
 			}
@@ -328,7 +328,7 @@ func TestAuto(t *testing.T) {
 				t.Errorf("%d clients moved, want 1000", first)
 			}
 			crowd()
-			time.Sleep(restTime - 15*time.Minute)
+			time.Sleep(autoMoveCooldown - 15*time.Minute)
 			if n := moves(); n != first {
 				t.Errorf("%d clients moved within the hour", n-first)
 			}
