@@ -26,7 +26,7 @@ type Effects struct {
 	// Routed are the sources whose RouteIndex has risen. A source may be listed several
 	// times.
 	Routed []Source
-	// All: the whole state is another one. So anything may have changed.
+	// All: the whole state was replaced, so anything may have changed.
 	All bool
 }
 
@@ -47,7 +47,7 @@ func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	if eff == nil {
 		eff = &Effects{}
 	}
-	m.passTime(e)
+	m.advanceClock(e)
 	results := make([]Result, len(e.Proposals))
 	for i, p := range e.Proposals {
 		results[i] = proposalKinds.Apply(p)(m, p, eff)
@@ -91,7 +91,7 @@ func (m *Machine) applyRemoveNode(r *shoalpb.RemoveNode, eff *Effects) string {
 	if reason := m.refuseRemoval(r); reason != "" {
 		return reason
 	}
-	if shard := m.shardOn(r.Node); shard != 0 {
+	if shard := m.firstShardOn(r.Node); shard != 0 {
 		return fmt.Sprintf("node %s has a replica of shard %d", r.Node, shard)
 	}
 	m.removeNode(r.Node, eff)
@@ -110,20 +110,20 @@ func (m *Machine) applyRecover(r *shoalpb.Recover, eff *Effects) string {
 	if m.clusterID == "" {
 		return "the cluster is not born"
 	}
-	if reason := m.refuseCorrection(r); reason != "" {
+	if reason := m.checkRecoveredShards(r); reason != "" {
 		return reason
 	}
-	m.correct(r)
+	m.adoptRecoveredShards(r)
 	shards := m.Shards()
 	if m.version >= stream.FormatCharges {
 		shards = max(shards, r.Shards) // this copy may not know of shards that were added later; they may be added again
 	}
 	m.in.Adopt(shards)
 	m.in.Jump(recoverJump)
-	m.reduce(r.ClusterId, r.Server, eff)
+	m.reduceToOneNode(r.ClusterId, r.Server, eff)
 	m.removeShards(m.Shards(), r.Kept)
 	m.placeAll(ServerID(r.Server), r.Kept)
-	m.now = nil // a shard that has copies of sessions drops them when it hears of that
+	m.activeTransfer = nil // a shard drops its copies of sessions when it learns that the transfer is over
 	eff.Nodes = true
 	return ""
 }

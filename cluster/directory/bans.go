@@ -17,8 +17,8 @@ import (
 type BanList struct {
 	Bans []*shoalpb.Ban
 	row  []byte // for the state file
-	// next is the earliest EndsMs, 0 if no ban has one.
-	next uint64
+	// nextEndMs is the earliest EndsMs, 0 if no ban has one.
+	nextEndMs uint64
 }
 
 // Find returns the ban of the same client, user or network, nil if there is none. A nil list is
@@ -42,7 +42,7 @@ type bans struct {
 	// kept only while a ban has EndsMs.
 	clock  uint64
 	anchor *shoalpb.Tick
-	// entry is the entry that is being applied.
+	// entry has the clock and format of the entry that is being applied.
 	entry struct {
 		clock  uint64
 		format uint32
@@ -54,23 +54,23 @@ func (b *bans) Time() (clockMs uint64, anchor *shoalpb.Tick, next uint64) {
 	if b.list == nil {
 		return 0, nil, 0
 	}
-	return b.clock, b.anchor, b.list.next
+	return b.clock, b.anchor, b.list.nextEndMs
 }
 
-// passTime begins an entry, and removes the bans that have ended.
-func (b *bans) passTime(e *shoalpb.Entry) {
+// advanceClock moves the clock to the time of an entry, and removes the bans that have ended.
+func (b *bans) advanceClock(e *shoalpb.Entry) {
 	b.entry.clock, b.entry.format = max(b.clock, e.ClockMs), e.Format
-	if b.list == nil || b.list.next == 0 {
+	if b.list == nil || b.list.nextEndMs == 0 {
 		return
 	}
-	if b.clock = b.entry.clock; b.list.next <= b.clock {
+	if b.clock = b.entry.clock; b.list.nextEndMs <= b.clock {
 		b.set(slices.DeleteFunc(slices.Clone(b.list.Bans), func(x *shoalpb.Ban) bool { return x.EndsMs != 0 && x.EndsMs <= b.clock }))
 	}
 }
 
 // applyTick records an anchor: see package timekeeper.
 func (b *bans) applyTick(t *shoalpb.Tick, _ *Effects) string {
-	if t.WallMs != 0 && b.list != nil && b.list.next != 0 {
+	if t.WallMs != 0 && b.list != nil && b.list.nextEndMs != 0 {
 		b.anchor = t
 	}
 	return ""
@@ -117,10 +117,10 @@ func (b *bans) set(list []*shoalpb.Ban) {
 	b.list = &BanList{Bans: list, row: encode(&shoalpb.BansRow{Format: rowFormat, Bans: list})}
 	for _, x := range list {
 		if x.EndsMs != 0 {
-			b.list.next = min(x.EndsMs, cmp.Or(b.list.next, x.EndsMs))
+			b.list.nextEndMs = min(x.EndsMs, cmp.Or(b.list.nextEndMs, x.EndsMs))
 		}
 	}
-	if b.list.next == 0 {
+	if b.list.nextEndMs == 0 {
 		b.clock, b.anchor = 0, nil
 	}
 }
@@ -145,7 +145,7 @@ func (b *bans) rows() []row {
 	if b.list == nil {
 		return nil
 	}
-	// Two encoded messages in a row are one with the fields of both.
+	// The concatenation of two encoded messages decodes as one message with the fields of both.
 	return []row{{bucketBans, onlyKey, slices.Concat(b.list.row, encode(&shoalpb.BansRow{ClockMs: b.clock, Anchor: b.anchor}))}}
 }
 

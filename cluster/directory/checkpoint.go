@@ -15,13 +15,13 @@ type Rows interface {
 // Checkpoint writes the state at one index to the state file: the changes since the former
 // checkpoint.
 type Checkpoint struct {
-	routes *routes
-	page   int // how many rows of routes are encoded while the lock is held once
-	small  []row
+	routes    *routes
+	pageRows  int // how many rows of routes are encoded in one hold of the lock
+	smallRows []row
 	// todo are the filters to write. The list is not changed any more.
 	todo nameList
-	// done is the highest filter already encoded; Write goes in ascending order.
-	done string
+	// lastEncoded is the highest filter already encoded; Write goes in ascending order.
+	lastEncoded string
 	// saved are rows as they were at the checkpoint's index, for filters that changed later,
 	// before Write had encoded them. It may have some that are not in todo.
 	saved map[string]row
@@ -29,8 +29,9 @@ type Checkpoint struct {
 	// valid in every filter that has not changed since: an id is reused only after it was
 	// removed from all filters.
 	alive []uint64
-	// single has the values of rows with one target, by targetSet.one. Most rows share one of them.
-	single map[uint32][]byte
+	// singleTargetRows caches the values of rows with one target, by targetSet.one. Most rows share one of
+	// them.
+	singleTargetRows map[uint32][]byte
 }
 
 // newCheckpoint starts a checkpoint of the present routes, and of the small rows. It
@@ -39,16 +40,16 @@ func newCheckpoint(r *routes, small []row, page int) *Checkpoint {
 	if r.frozen != nil {
 		r.frozen.Done(errors.New("another checkpoint was frozen"))
 	}
-	c := &Checkpoint{routes: r, page: page, small: small, todo: r.dirty, saved: map[string]row{}, alive: slices.Clone(r.alive), single: map[uint32][]byte{}}
+	c := &Checkpoint{routes: r, pageRows: page, smallRows: small, todo: r.dirty, saved: map[string]row{}, alive: slices.Clone(r.alive), singleTargetRows: map[uint32][]byte{}}
 	r.dirty, r.frozen = nil, c
-	r.next++
+	r.nextCheckpoint++
 	return c
 }
 
 // Write writes the checkpoint. Call it once, from any goroutine; Apply and Match may run
 // meanwhile. lock must call its argument while it holds the machine's lock.
 func (c *Checkpoint) Write(rows Rows, lock func(func())) error {
-	for _, r := range c.small {
+	for _, r := range c.smallRows {
 		if err := put(rows, r); err != nil {
 			return err
 		}
@@ -56,7 +57,7 @@ func (c *Checkpoint) Write(rows Rows, lock func(func())) error {
 	// Ascending keys suit the B+tree. todo may be read without the lock.
 	todo := slices.Concat(c.todo...)
 	slices.Sort(todo)
-	for page := range slices.Chunk(slices.Compact(todo), c.page) {
+	for page := range slices.Chunk(slices.Compact(todo), c.pageRows) {
 		var encoded []row
 		lock(func() { encoded = c.encode(page) })
 		for _, r := range encoded {
@@ -85,20 +86,20 @@ func (c *Checkpoint) encode(page []string) []row {
 		delete(c.saved, filter)
 		encoded = append(encoded, r)
 	}
-	c.done = page[len(page)-1]
+	c.lastEncoded = page[len(page)-1]
 	return encoded
 }
 
 // row returns the row of a filter that has not changed since the checkpoint's index.
 func (c *Checkpoint) row(filter string) row {
 	f := c.routes.find(filter)
-	if f == nil || f.one == 0 || len(filter) > keyBytes {
+	if f == nil || f.one == 0 || len(filter) > maxKeyBytes {
 		return c.routes.row(filter, c.alive)
 	}
-	value, known := c.single[f.one]
+	value, known := c.singleTargetRows[f.one]
 	if !known {
 		value = c.routes.row(filter, c.alive).value
-		c.single[f.one] = value
+		c.singleTargetRows[f.one] = value
 	}
 	return row{bucketRoutes, routeKey(filter), value}
 }
@@ -117,7 +118,7 @@ func (c *Checkpoint) Done(err error) {
 // save keeps the present row of filter for the checkpoint, unless it is encoded or saved
 // already.
 func (c *Checkpoint) save(filter string) {
-	if filter <= c.done {
+	if filter <= c.lastEncoded {
 		return
 	}
 	if _, kept := c.saved[filter]; !kept {

@@ -7,11 +7,11 @@ import "slices"
 // back when it is empty.
 type filterList struct {
 	pages []*[filterPage]filter
-	count place
+	count filterPos
 }
 
-// place says where a filter is: the first one is at place 1.
-type place uint32
+// filterPos is the position of a filter in a filterList. Positions begin at 1.
+type filterPos uint32
 
 // filter is a Topic Filter and its targets, or a Shared Subscription, whose targets are in its
 // share.
@@ -20,10 +20,10 @@ type filter struct {
 	targetSet
 }
 
-// at returns the filter at a place. It moves when another is removed.
-func (f *filterList) at(p place) *filter { return &f.pages[(p-1)/filterPage][(p-1)%filterPage] }
+// at returns the filter at a position. Removing another filter may move it.
+func (f *filterList) at(p filterPos) *filter { return &f.pages[(p-1)/filterPage][(p-1)%filterPage] }
 
-func (f *filterList) add(name string) place {
+func (f *filterList) add(name string) filterPos {
 	if int(f.count) == len(f.pages)*filterPage {
 		f.pages = append(f.pages, new([filterPage]filter))
 	}
@@ -34,7 +34,7 @@ func (f *filterList) add(name string) place {
 
 // remove removes the filter at p. The last one takes its place: remove returns its name, or "" if
 // none has moved.
-func (f *filterList) remove(p place) (moved string) {
+func (f *filterList) remove(p filterPos) (moved string) {
 	last := f.at(f.count)
 	if p != f.count {
 		*f.at(p), moved = *last, last.name

@@ -24,22 +24,22 @@ var proposalKinds = stream.NewKinds(
 		Check: func(p *shoalpb.Proposal) error { return checkBatch(p.Batch) },
 		Apply: func(m *Machine, p *shoalpb.Proposal, eff *Effects) Result { return m.applyBatch(p.Batch, eff) },
 	},
-	proposal("birth", (*shoalpb.Proposal).GetBirth, complete, (*Machine).applyBirth),
-	proposal("node_up", (*shoalpb.Proposal).GetNodeUp, checkNodeUp, (*Machine).applyNodeUp),
-	proposal("node_down", (*shoalpb.Proposal).GetNodeDown, complete, (*Machine).applyNodeDown),
-	proposal("place", (*shoalpb.Proposal).GetPlace, complete, (*Machine).applyPlace),
-	proposal("set_node", (*shoalpb.Proposal).GetSetNode, complete, (*Machine).applySetNode),
-	proposal("remove_node", (*shoalpb.Proposal).GetRemoveNode, complete, (*Machine).applyRemoveNode),
+	newProposalKind("birth", (*shoalpb.Proposal).GetBirth, noCheck, (*Machine).applyBirth),
+	newProposalKind("node_up", (*shoalpb.Proposal).GetNodeUp, checkNodeUp, (*Machine).applyNodeUp),
+	newProposalKind("node_down", (*shoalpb.Proposal).GetNodeDown, noCheck, (*Machine).applyNodeDown),
+	newProposalKind("place", (*shoalpb.Proposal).GetPlace, noCheck, (*Machine).applyPlace),
+	newProposalKind("set_node", (*shoalpb.Proposal).GetSetNode, noCheck, (*Machine).applySetNode),
+	newProposalKind("remove_node", (*shoalpb.Proposal).GetRemoveNode, noCheck, (*Machine).applyRemoveNode),
 	// From stream.FormatBans on.
-	proposal("set_ban", (*shoalpb.Proposal).GetSetBan, checkSetBan, (*Machine).applySetBan),
+	newProposalKind("set_ban", (*shoalpb.Proposal).GetSetBan, checkSetBan, (*Machine).applySetBan),
 	// From stream.FormatFlow on.
-	proposal("tick", (*shoalpb.Proposal).GetTick, complete, (*Machine).applyTick),
+	newProposalKind("tick", (*shoalpb.Proposal).GetTick, noCheck, (*Machine).applyTick),
 	// From stream.FormatTransfers on.
-	proposal("add_shards", (*shoalpb.Proposal).GetAddShards, complete, (*Machine).applyAddShards),
-	proposal("transfer", (*shoalpb.Proposal).GetTransfer, complete, (*Machine).applyTransfer),
-	proposal("recover", (*shoalpb.Proposal).GetRecover, checkRecover, (*Machine).applyRecover),
+	newProposalKind("add_shards", (*shoalpb.Proposal).GetAddShards, noCheck, (*Machine).applyAddShards),
+	newProposalKind("transfer", (*shoalpb.Proposal).GetTransfer, noCheck, (*Machine).applyTransfer),
+	newProposalKind("recover", (*shoalpb.Proposal).GetRecover, checkRecover, (*Machine).applyRecover),
 	// From stream.FormatFlow on.
-	proposal("set_replicas", (*shoalpb.Proposal).GetSetReplicas, complete, (*Machine).applySetReplicas),
+	newProposalKind("set_replicas", (*shoalpb.Proposal).GetSetReplicas, noCheck, (*Machine).applySetReplicas),
 )
 
 var commandKinds = stream.NewKinds(
@@ -50,8 +50,8 @@ var commandKinds = stream.NewKinds(
 	},
 )
 
-// proposal returns the row of a kind whose apply returns the reason of a refusal.
-func proposal[P any](name string, get func(*shoalpb.Proposal) *P, check func(*P) error, apply func(*Machine, *P, *Effects) string) proposalKind {
+// newProposalKind returns the table entry for a kind whose apply returns the reason of a refusal.
+func newProposalKind[P any](name string, get func(*shoalpb.Proposal) *P, check func(*P) error, apply func(*Machine, *P, *Effects) string) proposalKind {
 	return proposalKind{
 		Name:  name,
 		Check: func(p *shoalpb.Proposal) error { return check(get(p)) },
@@ -111,5 +111,5 @@ func checkRecover(r *shoalpb.Recover) error {
 	return nil
 }
 
-// complete is the check for kinds that need none: apply refuses what is wrong with them.
-func complete[P any](*P) error { return nil }
+// noCheck is the check for kinds that need none: apply refuses what is wrong with them.
+func noCheck[P any](*P) error { return nil }

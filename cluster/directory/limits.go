@@ -9,18 +9,18 @@ const (
 	// empty.
 	MaxShards = Slots
 
-	// Replicas is how many replicas a shard has by default (fewer in a smaller cluster): with three,
-	// any one node may die. With manyReplicas, which an operator may choose, any two may die at once.
-	Replicas     = 3
-	manyReplicas = 5
+	// Replicas is how many replicas a shard has by default (fewer in a smaller cluster): with three, any
+	// one node may die. With highReplicaCount, which an operator may choose, any two may die at once.
+	Replicas         = 3
+	highReplicaCount = 5
 
 	// MaxReplicas limits the replicas of a shard. More than five occur only during moves.
 	MaxReplicas = 7
 
-	// refusedDisks is how many former disks of a node are remembered, so that a node with
+	// maxRefusedDisks is how many former disks of a node are remembered, so that a node with
 	// such a disk is told why it is refused. A forgotten one may join as a new server. That
 	// is safe, because no raft group has it as a voter any more.
-	refusedDisks = 64
+	maxRefusedDisks = 64
 
 	// recoverJump is by how much a recovery raises boots and the fence number: above
 	// everything that the lost nodes can have reached after this copy was made.
@@ -34,24 +34,23 @@ const (
 	// sentence.
 	maxBanBytes = 4096
 
-	// keyBytes is the longest Topic Filter that serves as the key of its row; longer ones
+	// maxKeyBytes is the longest Topic Filter that serves as the key of its row; longer ones
 	// are stored under a hash. A key of a state file may have 16 KiB, but short keys keep
 	// its tree flat.
-	keyBytes = 1024
+	maxKeyBytes = 1024
 
-	// routeChanges is how many recent route changes are remembered one by one. A cache of
+	// maxRecentChanges is how many recent route changes are remembered one by one. A cache of
 	// matches that is further behind must start anew.
-	routeChanges = 32
+	maxRecentChanges = 32
 
 	// sweepPage is how many routes of dead processes each applied entry removes. It limits
 	// the longest apply to about a millisecond. A dead node with a million routes takes a
 	// thousand entries.
 	sweepPage = 1024
-	// sweepLooks is how many filters of others are looked at in the time in which a route is
-	// removed.
-	sweepLooks = 16
+	// scansPerRemoval is how many filters sweep can scan in the time that it takes to remove one route.
+	scansPerRemoval = 16
 
-	// filterPage is how many filters a page of the list of all has: 8 KiB.
+	// filterPage is how many filters fit into one page of a filterList: 8 KiB.
 	filterPage = 256
 
 	// checkpointPage is how many routes a checkpoint encodes while it holds the lock once:

@@ -5,7 +5,8 @@ import "github.com/shoalmq/shoal/cluster/stream"
 // Group is the directory's group number; shards are numbered from 1.
 const Group = 0
 
-// life is the directory's life. It is always 1, because a recovery makes a new cluster.
+// life is the life number of the directory's group in streams. It is always 1, because a recovery
+// makes a new cluster.
 const life = 1
 
 // Machine is one replica's copy of the directory. The package comment says what it contains
@@ -18,10 +19,10 @@ const life = 1
 type Machine struct {
 	applied     uint64
 	*routes     // which targets have subscribers for a Topic Filter
-	*streams    // what targets have said about their routes; fences
+	*streams    // the route changes that targets have sent; fences
 	*membership // the cluster's id and version; nodes and their processes
 	*placements // the shard of each key; the servers of each shard
-	*transfers  // changes the shards of keys
+	*transfers  // transfers of slots between shards
 	*bans       // whom operators have banned
 	// sweepPage and checkpointPage are the constants of limits.go, or less in tests.
 	sweepPage      int

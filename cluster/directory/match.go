@@ -17,7 +17,7 @@ type Targets struct {
 	// Shares are the matching Shared Subscriptions; each gets one copy. Their members are
 	// not in Shards and Nodes.
 	Shares []ShareTargets
-	sum    []planes
+	sum    []qosBitmap
 }
 
 // ShardTarget is a shard, and the highest QoS of its matching subscribers.
@@ -43,13 +43,13 @@ func (r *routes) Match(topic string, t *Targets) {
 	r.shared.match(topic, r.alive, t)
 	t.sum = slices.Grow(t.sum[:0], len(r.alive))[:len(r.alive)]
 	clear(t.sum)
-	r.trie.Match(topic, func(p place) bool {
+	r.trie.Match(topic, func(p filterPos) bool {
 		r.at(p).merge(t.sum)
 		return true
 	})
 	for i := range t.sum {
 		t.sum[i].each(r.alive[i], func(bit int, qos uint8) {
-			if o := r.owner[64*i+bit]; o.Node == "" {
+			if o := r.byID[64*i+bit]; o.Node == "" {
 				t.Shards = append(t.Shards, ShardTarget{Group: o.Group, QoS: qos})
 			} else {
 				t.Nodes = append(t.Nodes, NodeTarget{Node: o.Node, Boot: o.Boot, QoS: qos})
@@ -74,39 +74,39 @@ func (r *routes) Share(name string) ShareTargets {
 // Bytes returns approximately how many bytes of memory t takes.
 func (t *Targets) Bytes() int {
 	n := int(unsafe.Sizeof(*t)) + cap(t.Shards)*int(unsafe.Sizeof(ShardTarget{})) + cap(t.Nodes)*int(unsafe.Sizeof(NodeTarget{})) +
-		cap(t.Shares)*int(unsafe.Sizeof(ShareTargets{})) + cap(t.sum)*int(unsafe.Sizeof(planes{}))
+		cap(t.Shares)*int(unsafe.Sizeof(ShareTargets{})) + cap(t.sum)*int(unsafe.Sizeof(qosBitmap{}))
 	for i := range t.Shares {
 		n += cap(t.Shares[i].Candidates) * int(unsafe.Sizeof(ShareCandidate{}))
 	}
 	return n
 }
 
-// recent owns the list of the latest changes of routes. From it a cache of matches learns
-// which of its results may have changed.
-type recent struct {
+// recentChanges owns the list of the latest route changes. A cache of matches reads it to learn which
+// results may have changed.
+type recentChanges struct {
 	// generation grows whenever Match may return something else. The element of changes at
 	// generation % len(changes) is the filter that changed: only Topic Names that it
 	// matches are affected, or all if it is empty.
 	generation uint64
-	changes    [routeChanges]string
+	changes    [maxRecentChanges]string
 }
 
 // record notes that Match may return something else for Topic Names that filter matches, or
 // for all if it is empty.
-func (c *recent) record(filter string) {
+func (c *recentChanges) record(filter string) {
 	c.generation++
-	c.changes[c.generation%routeChanges] = filter
+	c.changes[c.generation%maxRecentChanges] = filter
 }
 
 // Generation changes whenever the result of Match may have changed.
-func (c *recent) Generation() uint64 { return c.generation }
+func (c *recentChanges) Generation() uint64 { return c.generation }
 
 // Changed returns the Topic Filter of the route change that led to a generation: only for
 // Topic Names that it matches may Match have another result. It returns "" if that is
 // possible for all Topic Names, or if the change is not remembered any more.
-func (c *recent) Changed(generation uint64) string {
-	if c.generation-generation >= routeChanges {
+func (c *recentChanges) Changed(generation uint64) string {
+	if c.generation-generation >= maxRecentChanges {
 		return ""
 	}
-	return c.changes[generation%routeChanges]
+	return c.changes[generation%maxRecentChanges]
 }

@@ -28,10 +28,10 @@ type Node struct {
 	removed bool
 }
 
-// refuse makes sure that a disk of n can never join again.
-func (n *Node) refuse(disk string) {
+// refuseDisk makes sure that a disk of n can never join again.
+func (n *Node) refuseDisk(disk string) {
 	n.refused = append(slices.Clone(n.refused), disk)
-	n.refused = n.refused[max(0, len(n.refused)-refusedDisks):]
+	n.refused = n.refused[max(0, len(n.refused)-maxRefusedDisks):]
 }
 
 // membership owns the cluster's id and version, and the list of its nodes. A node has at
@@ -71,8 +71,8 @@ func (m *membership) Node(name string) (Node, bool) {
 	return *n, true
 }
 
-// current reports whether a server is a member with its node's present disk.
-func (m *membership) current(server string) bool {
+// isCurrentDisk reports whether a server's node is a member, and still has this disk.
+func (m *membership) isCurrentDisk(server string) bool {
 	node, disk, _ := strings.Cut(server, "/")
 	n, ok := m.Node(node)
 	return ok && n.Info.Disk == disk
@@ -81,19 +81,19 @@ func (m *membership) current(server string) bool {
 // IsUp reports whether a server's node is up with this disk.
 func (m *membership) IsUp(server string) bool {
 	n, _ := m.Node(nodeOf(server))
-	return n.Up && m.current(server)
+	return n.Up && m.isCurrentDisk(server)
 }
 
 // IsAbandoned reports whether a server is down and has to give its replicas away: an operator has drained
 // its node or removes it, or the node has another disk.
 func (m *membership) IsAbandoned(server string) bool {
 	n, _ := m.Node(nodeOf(server))
-	return !m.current(server) || !n.Up && (n.Drained || n.Leaving)
+	return !m.isCurrentDisk(server) || !n.Up && (n.Drained || n.Leaving)
 }
 
-// FencesSince returns the fences that a group at fence number has not applied yet. For each
-// node that changed later it has the lowest boot that is not fenced, in the order of the
-// nodes' last changes.
+// FencesSince returns the fences that a group at this fence number has not applied yet. For each node
+// that changed later, it returns the lowest boot that is not fenced, in the order of the nodes' last
+// changes.
 func (m *membership) FencesSince(number uint64) []*shoalpb.NodeBoot {
 	changed := map[uint64]string{}
 	for name, n := range m.nodes {
@@ -137,7 +137,7 @@ func (m *membership) applyNodeUp(up *shoalpb.NodeUp, eff *Effects) string {
 	if known != nil {
 		now.refused = known.refused
 		if known.Info.Disk != info.Disk && !known.removed {
-			now.refuse(known.Info.Disk)
+			now.refuseDisk(known.Info.Disk)
 		}
 		if !known.removed {
 			now.Drained, now.Leaving = known.Drained, known.Leaving
@@ -178,7 +178,7 @@ func (m *membership) applySetNode(s *shoalpb.SetNode, eff *Effects) string {
 func (m *membership) removeNode(name string, eff *Effects) {
 	n := m.nodes[name]
 	n.Up, n.Drained, n.Leaving, n.removed = false, false, false, true
-	n.refuse(n.Info.Disk)
+	n.refuseDisk(n.Info.Disk)
 	n.Fence = m.streams.fence(name, max(n.Info.Boot+1, m.streams.MinBoot(name)), eff)
 	m.raiseVersion()
 }
@@ -197,29 +197,29 @@ func (m *membership) raiseVersion() {
 	}
 }
 
-// reduce makes server the only node, in a cluster with another id. All processes that the
+// reduceToOneNode makes server the only node, in a cluster with another id. All processes that the
 // former cluster can have had are fenced, and the disks of the other nodes refused.
-func (m *membership) reduce(clusterID string, server *shoalpb.NodeDisk, eff *Effects) {
+func (m *membership) reduceToOneNode(clusterID string, server *shoalpb.NodeDisk, eff *Effects) {
 	m.clusterID = clusterID
 	for _, name := range slices.Sorted(maps.Keys(m.nodes)) {
 		n := m.nodes[name]
 		n.Up, n.Drained, n.Leaving = false, false, false
 		if name != server.Node && !n.removed {
 			n.removed = true
-			n.refuse(n.Info.Disk)
+			n.refuseDisk(n.Info.Disk)
 		}
 		boot := m.streams.MinBoot(name) + recoverJump
-		if name == server.Node && n.Info.Disk == server.Disk && m.version < stream.FormatCharges { // wrong if it had another disk later
+		if name == server.Node && n.Info.Disk == server.Disk && m.version < stream.FormatCharges { // wrong if the node had another disk later
 			boot = max(m.streams.MinBoot(name), 1)
 		}
 		n.Fence = m.streams.fence(name, boot, eff)
 	}
-	m.keep(server)
+	m.readmitDisk(server)
 }
 
-// keep makes server the present disk of its node, even if the disk was refused or the node
+// readmitDisk makes server the present disk of its node, even if the disk was refused or the node
 // removed.
-func (m *membership) keep(server *shoalpb.NodeDisk) {
+func (m *membership) readmitDisk(server *shoalpb.NodeDisk) {
 	n := m.nodes[server.Node]
 	if n == nil {
 		n = &Node{Info: &shoalpb.NodeInfo{Node: server.Node, Disk: server.Disk, Version: m.version}}
@@ -227,7 +227,7 @@ func (m *membership) keep(server *shoalpb.NodeDisk) {
 	}
 	n.refused = slices.DeleteFunc(slices.Clone(n.refused), func(disk string) bool { return disk == server.Disk })
 	if n.Info.Disk != server.Disk {
-		n.refuse(n.Info.Disk)
+		n.refuseDisk(n.Info.Disk)
 		info := proto.Clone(n.Info).(*shoalpb.NodeInfo)
 		info.Disk, info.Boot = server.Disk, 0
 		n.Info = info

@@ -87,7 +87,7 @@ func (s *ShareTargets) Pick(qos uint8, number uint64) (c *ShareCandidate, member
 	if !ok {
 		return nil, 0
 	}
-	return s.meet(of, number)
+	return s.memberAt(of, number)
 }
 
 // PickNext chooses like Pick, but in turns: of as many messages as there are members, each
@@ -97,20 +97,20 @@ func (s *ShareTargets) PickNext(qos uint8) (c *ShareCandidate, member uint64) {
 	if !ok {
 		return nil, 0
 	}
-	return s.meet(of, s.Turns[qos].Add(1))
+	return s.memberAt(of, s.Turns[qos].Add(1))
 }
 
 // PickKeyed chooses the candidate of the member with the highest topic.Affinity to hash, nil if nobody can take the
 // message. Connected members come first, whether they are behind or not.
 func (s *ShareTargets) PickKeyed(qos uint8, hash uint64) *ShareCandidate {
-	c := s.closest(hash, (*ShareCandidate).Connected)
+	c := s.highestAffinity(hash, (*ShareCandidate).Connected)
 	if c == nil && qos > 0 {
-		c = s.closest(hash, (*ShareCandidate).Storing)
+		c = s.highestAffinity(hash, (*ShareCandidate).Storing)
 	}
 	return c
 }
 
-func (s *ShareTargets) closest(hash uint64, members func(*ShareCandidate) uint32) (best *ShareCandidate) {
+func (s *ShareTargets) highestAffinity(hash uint64, members func(*ShareCandidate) uint32) (best *ShareCandidate) {
 	var highest uint64
 	for i := range s.Candidates {
 		c := &s.Candidates[i]
@@ -147,9 +147,9 @@ func (s *ShareTargets) Leave(group uint32) {
 	}
 }
 
-// meet returns the candidate and member that a number selects within a precedence. The
+// memberAt returns the candidate and member that a number selects within a precedence. The
 // precedence must have members.
-func (s *ShareTargets) meet(of int, number uint64) (c *ShareCandidate, member uint64) {
+func (s *ShareTargets) memberAt(of int, number uint64) (c *ShareCandidate, member uint64) {
 	weight, total := precedences[of], uint64(0)
 	for i := range s.Candidates {
 		total += uint64(weight(&s.Candidates[i]))

@@ -26,8 +26,8 @@ type Placement struct {
 	// Founders are the replicas at birth. Only they may bootstrap the group, and only while
 	// Version is 1.
 	Founders []string
-	// Before is the index at which the group's log begins, without that entry; 0 for the shards
-	// that the cluster was born with. See indexSpan.
+	// Before is the index just before the first entry of the group's log; 0 for the shards that the
+	// cluster was created with. See indexSpan.
 	Before uint64
 }
 
@@ -66,7 +66,7 @@ func (p Placement) without(server string) []string {
 	return slices.DeleteFunc(slices.Clone(p.Replicas), func(r string) bool { return r == server })
 }
 
-// check returns what is wrong with a placement in itself, or "".
+// check returns why a placement is invalid, or "". It does not look at the cluster's members.
 func (p Placement) check() string {
 	if len(p.Replicas) == 0 || len(p.Replicas) > MaxReplicas {
 		return fmt.Sprintf("a shard has 1 to %d replicas, not %d", MaxReplicas, len(p.Replicas))
@@ -97,15 +97,15 @@ func (p Placement) check() string {
 // servers the replicas of each shard are. After birth only transfers change slots. No two replicas of a
 // shard are on the same node, and a new replica is on the present disk of a member.
 type placements struct {
-	slots      []uint32    // the shard of each slot; nil before birth
-	founded    uint32      // number of shards at birth
-	placement  []Placement // element i is for shard i+1
-	membership *membership
+	slots         []uint32    // the shard of each slot; nil before birth
+	initialShards uint32      // number of shards at birth
+	placement     []Placement // element i is for shard i+1
+	membership    *membership
 	// replicas is what an operator has chosen; 0 means Replicas, and keeps the row readable for older builds.
 	replicas uint32
-	// retained: retained messages move with the slots. It is false before the first transfer, and in
+	// retainedMoves: retained messages move with the slots. It is false before the first transfer, and in
 	// clusters whose first transfer was older than stream.FormatRegisters.
-	retained bool
+	retainedMoves bool
 }
 
 // Shards returns the number of shards, 0 before birth.
@@ -119,10 +119,10 @@ func (p *placements) RegisterOf(topic string) uint32 { return p.RegisterOfSlot(R
 
 // RegisterOfSlot returns the shard that keeps the retained messages of a slot, 0 before birth.
 func (p *placements) RegisterOfSlot(slot int) uint32 {
-	if p.retained {
+	if p.retainedMoves {
 		return p.ShardOfSlot(slot)
 	}
-	return FirstShardOf(slot, p.founded)
+	return FirstShardOf(slot, p.initialShards)
 }
 
 // Registers returns the shards that keep retained messages. Shards that were just added are not among
@@ -142,10 +142,11 @@ func (p *placements) Registers() (shards []uint32) {
 // FirstRegisterOf returns the shard that had the retained message of a topic at the birth of the
 // cluster, 0 before. It never changes.
 func (p *placements) FirstRegisterOf(topic string) uint32 {
-	return FirstRegisterOf(topic, p.founded)
+	return FirstRegisterOf(topic, p.initialShards)
 }
 
-// FirstRegisterOf returns the same for a cluster that was born with this many shards.
+// FirstRegisterOf returns the shard that has the retained message of a topic in a new cluster with
+// this many shards.
 func FirstRegisterOf(topic string, founded uint32) uint32 {
 	return FirstShardOf(RegisterSlot(topic), founded)
 }
@@ -159,7 +160,7 @@ func FirstShardOf(slot int, founded uint32) uint32 {
 }
 
 // Founded returns the number of shards at birth.
-func (p *placements) Founded() uint32 { return p.founded }
+func (p *placements) Founded() uint32 { return p.initialShards }
 
 // ShardOfSlot returns the shard of a slot, 0 before birth.
 func (p *placements) ShardOfSlot(slot int) uint32 {
@@ -182,9 +183,9 @@ func (p *placements) Placed(group uint32) Placement {
 	return p.placement[group-1]
 }
 
-// shardOn returns the first shard that has a replica on a node, or is to get one there; 0 if
+// firstShardOn returns the first shard that has a replica on a node, or is to get one there; 0 if
 // there is none.
-func (p *placements) shardOn(node string) uint32 {
+func (p *placements) firstShardOn(node string) uint32 {
 	for i, placed := range p.placement {
 		if slices.ContainsFunc(placed.Homes(), func(home string) bool { return nodeOf(home) == node }) {
 			return uint32(i + 1)
@@ -196,16 +197,17 @@ func (p *placements) shardOn(node string) uint32 {
 // create divides the slots among the shards of a new cluster, and the shards among its
 // founding members.
 func (p *placements) create(b *shoalpb.Birth) {
-	p.slots, p.founded, p.replicas = make([]uint32, Slots), b.Shards, b.Replicas
+	p.slots, p.initialShards, p.replicas = make([]uint32, Slots), b.Shards, b.Replicas
 	for i := range p.slots {
-		p.slots[i] = FirstShardOf(i, p.founded)
+		p.slots[i] = FirstShardOf(i, p.initialShards)
 	}
 	for _, replicas := range Place(b.Shards, p.ReplicaCount(), b.Members) {
 		p.placement = append(p.placement, Placement{Replicas: replicas, Version: 1, Founders: replicas})
 	}
 }
 
-// placeAll gives every shard a single replica, on server. Those that are not kept begin anew.
+// placeAll gives every shard a single replica, on server. Shards that are not in kept start with a new
+// log.
 func (p *placements) placeAll(server string, kept []uint32) {
 	for i := range p.placement {
 		now := &p.placement[i]
@@ -231,7 +233,7 @@ func (p *placements) applyPlace(place *shoalpb.Place, eff *Effects) string {
 	if reason := next.check(); reason != "" {
 		return reason
 	}
-	if next.Joining != "" && !p.membership.current(next.Joining) {
+	if next.Joining != "" && !p.membership.isCurrentDisk(next.Joining) {
 		return next.Joining + " is not a member with this disk"
 	}
 	*now = next

@@ -10,11 +10,14 @@ import (
 
 // Conditions are what a plan needs to know beyond the directory. A function may be nil.
 type Conditions struct {
-	// Settled reports whether a node has been up long enough to get replicas only for balance. nil: none has.
+	// Settled reports whether a node has been up long enough to get replicas only for balance. If it is
+	// nil, no node is settled.
 	Settled func(node string) bool
-	// Away reports whether a node has been down so long that its replicas are made again. nil: none has.
+	// Away reports whether a node has been down so long that its replicas are rebuilt on other nodes. If
+	// it is nil, no node is away.
 	Away func(node string) bool
-	// Fits reports whether a node has the disk space for a replica of a shard. nil: all have.
+	// Fits reports whether a node has the disk space for a replica of a shard. If it is nil, all nodes
+	// have.
 	Fits func(node string, group uint32) bool
 }
 
@@ -35,19 +38,20 @@ func (p *placements) Plan(settled func(node string) bool) []*shoalpb.Place {
 // becomes more vulnerable, so they end at some point.
 func (p *placements) PlanWith(c Conditions) []*shoalpb.Place {
 	by := p.planner(c)
-	return slices.Concat(by.each(by.trim), by.repairs(), by.each(by.replace), by.each(by.fill), by.scatter(), by.balance(), by.each(by.prefer))
+	return slices.Concat(by.eachShard(by.removeExtraReplica), by.repairs(), by.eachShard(by.replaceReplica), by.eachShard(by.addMissingReplica), by.spreadLocations(), by.balance(), by.eachShard(by.balancePreferredLeader))
 }
 
-// planner has the counts that a plan is decided by.
+// planner has the counts on which a plan is based.
 type planner struct {
 	Conditions
 	placement []Placement // element i is for shard i+1
 	members   *membership
-	// most is ReplicaCount. want is how many replicas a shard should have with the nodes that stay.
-	most, want int
-	// load is how many replicas a node has. heads is how many shards have the node as
-	// preferred leader.
-	load, heads map[string]int
+	// replicaCount is the value of ReplicaCount. wantReplicas is how many replicas a shard should have
+	// with the nodes that stay.
+	replicaCount, wantReplicas int
+	// load is how many replicas a node has. preferredLeads is how many shards have the node as preferred
+	// leader.
+	load, preferredLeads map[string]int
 }
 
 func (p *placements) planner(c Conditions) *planner {
@@ -61,17 +65,17 @@ func (p *placements) planner(c Conditions) *planner {
 	if c.Fits == nil {
 		c.Fits = func(string, uint32) bool { return true }
 	}
-	by := &planner{Conditions: c, placement: p.placement, members: p.membership, most: p.ReplicaCount(), load: map[string]int{}, heads: map[string]int{}}
+	by := &planner{Conditions: c, placement: p.placement, members: p.membership, replicaCount: p.ReplicaCount(), load: map[string]int{}, preferredLeads: map[string]int{}}
 	for _, n := range p.membership.Nodes() {
-		by.want += isSet(!n.Leaving)
+		by.wantReplicas += boolToInt(!n.Leaving)
 	}
-	by.want = min(by.want, by.most)
+	by.wantReplicas = min(by.wantReplicas, by.replicaCount)
 	for _, placed := range p.placement {
 		for _, r := range placed.Finished() {
 			by.load[nodeOf(r)]++
 		}
 		if len(placed.Finished()) > 0 {
-			by.heads[nodeOf(placed.Finished()[0])]++
+			by.preferredLeads[nodeOf(placed.Finished()[0])]++
 		}
 	}
 	return by
@@ -82,9 +86,9 @@ func nodeOf(server string) string {
 	return node
 }
 
-// each calls step for every shard that is not moving, and returns the moves that step
+// eachShard calls step for every shard that is not moving, and returns the moves that step
 // proposes.
-func (p *planner) each(step func(group uint32, placed Placement) *shoalpb.Place) (plan []*shoalpb.Place) {
+func (p *planner) eachShard(step func(group uint32, placed Placement) *shoalpb.Place) (plan []*shoalpb.Place) {
 	for i, placed := range p.placement {
 		if placed.Moving() {
 			continue
@@ -101,32 +105,33 @@ func (p Placement) Move(group uint32, joining, leaving string) *shoalpb.Place {
 	return &shoalpb.Place{Group: group, Version: p.Version, Replicas: p.Replicas, Joining: joining, Leaving: leaving}
 }
 
-// trim removes a replica from a shard that has too many: one that is down or has to leave, else the one
-// that shares most of its location, else that of the most loaded node.
-func (p *planner) trim(group uint32, placed Placement) *shoalpb.Place {
-	if len(placed.Replicas) <= p.most {
+// removeExtraReplica removes a replica from a shard that has too many. It prefers a replica that is
+// down or has to leave, then the one with the highest colocation, then the one on the most loaded
+// node.
+func (p *planner) removeExtraReplica(group uint32, placed Placement) *shoalpb.Place {
+	if len(placed.Replicas) <= p.replicaCount {
 		return nil
 	}
 	rank := func(r string) []int {
 		n, _ := p.members.Node(nodeOf(r))
 		if !p.members.IsUp(r) {
-			return []int{2, isSet(p.members.IsAbandoned(r))}
+			return []int{2, boolToInt(p.members.IsAbandoned(r))}
 		}
-		return []int{isSet(n.Drained || n.Leaving), p.near(placed.without(r), n), p.load[nodeOf(r)], isSet(r != placed.Replicas[0])}
+		return []int{boolToInt(n.Drained || n.Leaving), p.colocation(placed.without(r), n), p.load[nodeOf(r)], boolToInt(r != placed.Replicas[0])}
 	}
 	return placed.Move(group, "", slices.MaxFunc(placed.Replicas, func(a, b string) int { return slices.Compare(rank(a), rank(b)) }))
 }
 
-// replace moves a replica away from a server that must not, or should not, keep it. Those that are down go
-// first, because the shard lacks them.
-func (p *planner) replace(group uint32, placed Placement) *shoalpb.Place {
+// replaceReplica moves a replica away from a server that must not, or should not, keep it. Replicas
+// that are down move first, because the shard is running without them.
+func (p *planner) replaceReplica(group uint32, placed Placement) *shoalpb.Place {
 	replicas := slices.Clone(placed.Replicas)
 	slices.SortStableFunc(replicas, func(a, b string) int {
-		return isSet(p.members.IsAbandoned(b)) - isSet(p.members.IsAbandoned(a))
+		return boolToInt(p.members.IsAbandoned(b)) - boolToInt(p.members.IsAbandoned(a))
 	})
 	for _, r := range replicas {
 		n, member := p.members.Node(nodeOf(r))
-		gone := !p.members.current(r)
+		gone := !p.members.isCurrentDisk(r)
 		if !gone && !n.Leaving && !n.Drained {
 			continue
 		}
@@ -138,16 +143,16 @@ func (p *planner) replace(group uint32, placed Placement) *shoalpb.Place {
 			return placed.Move(group, joining, r)
 		}
 		// A replica that is down and leaves is of no use, so it does not wait for a successor.
-		if (gone || n.Leaving) && len(placed.Replicas) > max(p.want, 1) || n.Leaving && !n.Up && len(placed.Replicas) > 1 {
+		if (gone || n.Leaving) && len(placed.Replicas) > max(p.wantReplicas, 1) || n.Leaving && !n.Up && len(placed.Replicas) > 1 {
 			return placed.Move(group, "", r)
 		}
 	}
 	return nil
 }
 
-// fill adds a replica to a shard that has too few.
-func (p *planner) fill(group uint32, placed Placement) *shoalpb.Place {
-	if len(placed.Replicas) >= p.want {
+// addMissingReplica adds a replica to a shard that has too few.
+func (p *planner) addMissingReplica(group uint32, placed Placement) *shoalpb.Place {
+	if len(placed.Replicas) >= p.wantReplicas {
 		return nil
 	}
 	if joining := p.candidate(group, placed.Replicas, true); joining != "" {
@@ -157,27 +162,26 @@ func (p *planner) fill(group uint32, placed Placement) *shoalpb.Place {
 }
 
 // candidate returns the best server for another replica of a shard, or "" if there is none.
-// beside are the shard's other replicas.
-func (p *planner) candidate(group uint32, beside []string, needed bool) string {
-	return p.best(group, beside, p.candidates(beside, needed))
+func (p *planner) candidate(group uint32, otherReplicas []string, needed bool) string {
+	return p.bestServer(group, otherReplicas, p.candidates(otherReplicas, needed))
 }
 
-// candidates returns the nodes that are up, stay, and have none of the replicas in beside. Drained
-// nodes are among them only if needed is set.
-func (p *planner) candidates(beside []string, needed bool) []Node {
+// candidates returns the nodes that are up, are not leaving, and have none of otherReplicas. It
+// includes drained nodes only if needed is set.
+func (p *planner) candidates(otherReplicas []string, needed bool) []Node {
 	return slices.DeleteFunc(p.members.Nodes(), func(n Node) bool {
-		taken := slices.ContainsFunc(beside, func(r string) bool { return nodeOf(r) == n.Info.Node })
+		taken := slices.ContainsFunc(otherReplicas, func(r string) bool { return nodeOf(r) == n.Info.Node })
 		return taken || !n.Up || n.Leaving || n.Drained && !needed
 	})
 }
 
-// best returns the server of the best of nodes that has disk space for a replica, or "". Preferred are
-// nodes that are not drained, then those on other hosts and in other zones than the replicas in beside,
+// bestServer returns the best server among the nodes that have disk space for a replica, or "". It
+// prefers nodes that are not drained, then those on other hosts and in other zones than otherReplicas,
 // then the least loaded ones.
-func (p *planner) best(group uint32, beside []string, nodes []Node) string {
+func (p *planner) bestServer(group uint32, otherReplicas []string, nodes []Node) string {
 	var best Node
 	for _, n := range nodes {
-		if p.Fits(n.Info.Node, group) && (best.Info == nil || p.better(group, beside, n, best)) {
+		if p.Fits(n.Info.Node, group) && (best.Info == nil || p.isBetter(group, otherReplicas, n, best)) {
 			best = n
 		}
 	}
@@ -189,22 +193,21 @@ func (p *planner) best(group uint32, beside []string, nodes []Node) string {
 
 func server(n Node) string { return n.Info.Node + "/" + n.Info.Disk }
 
-func (p *planner) better(group uint32, beside []string, a, b Node) bool {
+func (p *planner) isBetter(group uint32, otherReplicas []string, a, b Node) bool {
 	if a.Drained != b.Drained {
 		return b.Drained
 	}
 	return cmp.Or(
-		cmp.Compare(p.near(beside, a), p.near(beside, b)),
+		cmp.Compare(p.colocation(otherReplicas, a), p.colocation(otherReplicas, b)),
 		cmp.Compare(p.load[a.Info.Node], p.load[b.Info.Node]),
 		cmp.Compare(weight(group, b.Info.Node), weight(group, a.Info.Node)),
 	) < 0
 }
 
-// near returns how much of its location a node shares with other replicas: mainly how many
-// are on its host, then how many are in its zone. A node with unknown location shares
-// nothing.
-func (p *planner) near(beside []string, n Node) (shared int) {
-	for _, r := range beside {
+// colocation scores how close a node is to other replicas. Replicas on the same host count most, then
+// those in the same zone. A node with unknown location scores 0.
+func (p *planner) colocation(otherReplicas []string, n Node) (shared int) {
+	for _, r := range otherReplicas {
 		other, _ := p.members.Node(nodeOf(r))
 		if host := n.Info.Host; host != "" && host == other.Info.GetHost() {
 			shared += MaxReplicas
@@ -216,15 +219,15 @@ func (p *planner) near(beside []string, n Node) (shared int) {
 	return shared
 }
 
-// scatter moves replicas between settled nodes, so that the replicas of a shard are on
+// spreadLocations moves replicas between settled nodes, so that the replicas of a shard are on
 // different hosts and in different zones.
-func (p *planner) scatter() []*shoalpb.Place {
-	free := p.free()
-	return p.each(func(group uint32, placed Placement) (move *shoalpb.Place) {
+func (p *planner) spreadLocations() []*shoalpb.Place {
+	free := p.settledNodes()
+	return p.eachShard(func(group uint32, placed Placement) (move *shoalpb.Place) {
 		most := 0
 		for _, from := range free {
 			for _, to := range free {
-				if gain := p.gain(group, placed, from, to); gain > most {
+				if gain := p.colocationGain(group, placed, from, to); gain > most {
 					most, move = gain, placed.Move(group, server(to), server(from))
 				}
 			}
@@ -233,14 +236,14 @@ func (p *planner) scatter() []*shoalpb.Place {
 	})
 }
 
-// gain returns by how much near falls when a replica moves. It is below 0 if the replica
-// cannot move.
-func (p *planner) gain(group uint32, placed Placement, from, to Node) int {
-	beside := placed.without(server(from))
-	if len(beside) == len(placed.Replicas) || !p.Fits(to.Info.Node, group) || slices.ContainsFunc(placed.Replicas, func(r string) bool { return nodeOf(r) == to.Info.Node }) {
+// colocationGain returns by how much colocation falls when a replica moves. It is below 0 if the
+// replica cannot move.
+func (p *planner) colocationGain(group uint32, placed Placement, from, to Node) int {
+	otherReplicas := placed.without(server(from))
+	if len(otherReplicas) == len(placed.Replicas) || !p.Fits(to.Info.Node, group) || slices.ContainsFunc(placed.Replicas, func(r string) bool { return nodeOf(r) == to.Info.Node }) {
 		return -1
 	}
-	return p.near(beside, from) - p.near(beside, to)
+	return p.colocation(otherReplicas, from) - p.colocation(otherReplicas, to)
 }
 
 // balance returns moves from a settled node to another one that has at least two replicas
@@ -249,7 +252,7 @@ func (p *planner) gain(group uint32, placed Placement, from, to Node) int {
 func (p *planner) balance() (plan []*shoalpb.Place) {
 	type pair struct{ from, to Node }
 	var pairs []pair
-	free := p.free()
+	free := p.settledNodes()
 	for _, from := range free {
 		for _, to := range free {
 			if p.load[from.Info.Node]-p.load[to.Info.Node] >= 2 {
@@ -260,8 +263,8 @@ func (p *planner) balance() (plan []*shoalpb.Place) {
 	differ := func(x pair) int { return p.load[x.from.Info.Node] - p.load[x.to.Info.Node] }
 	slices.SortStableFunc(pairs, func(a, b pair) int { return cmp.Compare(differ(b), differ(a)) })
 	for _, x := range pairs {
-		plan = p.each(func(group uint32, placed Placement) *shoalpb.Place {
-			if p.gain(group, placed, x.from, x.to) < 0 {
+		plan = p.eachShard(func(group uint32, placed Placement) *shoalpb.Place {
+			if p.colocationGain(group, placed, x.from, x.to) < 0 {
 				return nil
 			}
 			return placed.Move(group, server(x.to), server(x.from))
@@ -273,26 +276,26 @@ func (p *planner) balance() (plan []*shoalpb.Place) {
 	return nil
 }
 
-// free returns the settled nodes that may get replicas for balance.
-func (p *planner) free() []Node {
+// settledNodes returns the settled nodes that may get replicas for balance.
+func (p *planner) settledNodes() []Node {
 	return slices.DeleteFunc(p.members.Nodes(), func(n Node) bool { return !n.Up || n.Leaving || n.Drained || !p.Settled(n.Info.Node) })
 }
 
-// prefer makes another replica the preferred leader: one whose node may lead and is the
+// balancePreferredLeader makes another replica the preferred leader: one whose node may lead and is the
 // preferred leader of fewer shards.
-func (p *planner) prefer(group uint32, placed Placement) *shoalpb.Place {
+func (p *planner) balancePreferredLeader(group uint32, placed Placement) *shoalpb.Place {
 	best := 0
 	for i, r := range placed.Replicas {
-		if p.mayLead(r) && (!p.mayLead(placed.Replicas[best]) || p.heads[nodeOf(r)] < p.heads[nodeOf(placed.Replicas[best])]) {
+		if p.mayLead(r) && (!p.mayLead(placed.Replicas[best]) || p.preferredLeads[nodeOf(r)] < p.preferredLeads[nodeOf(placed.Replicas[best])]) {
 			best = i
 		}
 	}
 	first, other := nodeOf(placed.Replicas[0]), nodeOf(placed.Replicas[best])
-	if best == 0 || p.mayLead(placed.Replicas[0]) && p.heads[first]-p.heads[other] < 2 {
+	if best == 0 || p.mayLead(placed.Replicas[0]) && p.preferredLeads[first]-p.preferredLeads[other] < 2 {
 		return nil
 	}
-	p.heads[first]--
-	p.heads[other]++
+	p.preferredLeads[first]--
+	p.preferredLeads[other]++
 	replicas := slices.Clone(placed.Replicas)
 	replicas[0], replicas[best] = replicas[best], replicas[0]
 	return &shoalpb.Place{Group: group, Version: placed.Version, Replicas: replicas}
@@ -300,5 +303,5 @@ func (p *planner) prefer(group uint32, placed Placement) *shoalpb.Place {
 
 func (p *planner) mayLead(server string) bool {
 	n, ok := p.members.Node(nodeOf(server))
-	return ok && p.members.current(server) && !n.Leaving && !n.Drained
+	return ok && p.members.isCurrentDisk(server) && !n.Leaving && !n.Drained
 }

@@ -6,8 +6,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// refuseCorrection returns what is wrong with the shards and slots of a Recover, or "".
-func (x *transfers) refuseCorrection(r *shoalpb.Recover) string {
+// checkRecoveredShards returns what is wrong with the shards and slots of a Recover, or "".
+func (x *transfers) checkRecoveredShards(r *shoalpb.Recover) string {
 	shards := x.Shards() + uint32(len(r.Added))
 	if shards > MaxShards || r.Slots != nil && (len(r.Slots) != Slots || slices.Min(r.Slots) == 0 || slices.Max(r.Slots) > shards) {
 		return "the slots of the recovery do not fit its shards"
@@ -15,8 +15,9 @@ func (x *transfers) refuseCorrection(r *shoalpb.Recover) string {
 	return ""
 }
 
-// correct takes over what a recovery has found in the shards themselves. The caller places the added shards.
-func (x *transfers) correct(r *shoalpb.Recover) {
+// adoptRecoveredShards records the added shards and the slots that a recovery has read from the shards
+// themselves. The caller places the added shards.
+func (x *transfers) adoptRecoveredShards(r *shoalpb.Recover) {
 	for _, last := range r.Added {
 		addition := last / indexSpan
 		x.additions = max(x.additions, uint32(addition))
@@ -25,6 +26,6 @@ func (x *transfers) correct(r *shoalpb.Recover) {
 	if r.Slots == nil {
 		return
 	}
-	x.slots, x.retained = slices.Clone(r.Slots), x.retained || x.count == 0
-	x.count = max(x.count, r.Transfers, 1) // shards are told their slots only after a transfer
+	x.slots, x.retainedMoves = slices.Clone(r.Slots), x.retainedMoves || x.lastTransfer == 0
+	x.lastTransfer = max(x.lastTransfer, r.Transfers, 1) // shards are told their slots only after a transfer
 }

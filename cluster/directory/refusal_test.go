@@ -106,7 +106,7 @@ func TestTargetSet(t *testing.T) {
 				t.Fatalf("target %d has QoS %d, %t; want %v", id, got, has, want)
 			}
 		}
-		sum := make([]planes, most/64+1)
+		sum := make([]qosBitmap, most/64+1)
 		one.merge(sum)
 		two.merge(sum)
 		mask := make([]uint64, len(sum))

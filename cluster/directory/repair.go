@@ -10,12 +10,12 @@ import (
 
 // This file has the part of the plan that repairs: it replaces the replicas of nodes that stay away.
 
-// The reasons why a replica on a node that is down cannot be made again.
+// These errors say why a replica on a node that is down cannot be rebuilt on another node.
 var (
-	errNoQuorum = errors.New("a majority of the replicas is down")
-	errNoNode   = errors.New("every node that is up has a replica already")
-	errNoPlace  = errors.New("a majority of the replicas would be on one host or in one zone")
-	errNoRoom   = errors.New("no other node has enough disk space")
+	errNoQuorum  = errors.New("a majority of the replicas is down")
+	errNoNode    = errors.New("every node that is up has a replica already")
+	errColocated = errors.New("a majority of the replicas would be on one host or in one zone")
+	errNoRoom    = errors.New("no other node has enough disk space")
 )
 
 // Missing returns the replicas of a shard that cannot serve: their node is down, or has another disk.
@@ -23,65 +23,65 @@ func (p *placements) Missing(group uint32) []string {
 	return slices.DeleteFunc(slices.Clone(p.Placement(group)), p.membership.IsUp)
 }
 
-// CheckRepair returns why a missing replica of a shard could not be made again on another node now, or
+// CheckRepair returns why a missing replica of a shard could not be rebuilt on another node now, or
 // nil. It does not know how much disk space the nodes have.
 func (p *placements) CheckRepair(group uint32, server string) error {
-	_, err := p.planner(Conditions{}).substitute(group, p.Placed(group), server)
+	_, err := p.planner(Conditions{}).findReplacement(group, p.Placed(group), server)
 	return err
 }
 
 // repairs returns a move for each shard that has a replica on a node that is away. The shards that lack
 // most replicas come first.
 func (p *planner) repairs() []*shoalpb.Place {
-	plan := p.each(func(group uint32, placed Placement) *shoalpb.Place {
+	plan := p.eachShard(func(group uint32, placed Placement) *shoalpb.Place {
 		for _, r := range placed.Replicas {
 			if p.members.IsUp(r) || !p.Away(nodeOf(r)) {
 				continue
 			}
-			if joining, err := p.substitute(group, placed, r); err == nil {
+			if joining, err := p.findReplacement(group, placed, r); err == nil {
 				return placed.Move(group, joining, r)
 			}
 		}
 		return nil
 	})
-	slices.SortStableFunc(plan, func(a, b *shoalpb.Place) int { return cmp.Compare(p.up(a.Replicas), p.up(b.Replicas)) })
+	slices.SortStableFunc(plan, func(a, b *shoalpb.Place) int { return cmp.Compare(p.countUp(a.Replicas), p.countUp(b.Replicas)) })
 	return plan
 }
 
-// substitute returns the server that should replace a missing replica, or why there is none. Nobody
-// has asked for this move, so it must not weaken the shard: two replicas of three on one host would
-// acknowledge messages that no other host has.
-func (p *planner) substitute(group uint32, placed Placement, missing string) (string, error) {
-	if 2*p.up(placed.Replicas) <= len(placed.Replicas) {
+// findReplacement returns the server that should replace a missing replica, or why there is none. No
+// operator has asked for this move, so it must not weaken the shard: two replicas of three on one host
+// would acknowledge messages that no other host has.
+func (p *planner) findReplacement(group uint32, placed Placement, missing string) (string, error) {
+	if 2*p.countUp(placed.Replicas) <= len(placed.Replicas) {
 		return "", errNoQuorum
 	}
-	beside := placed.without(missing)
-	nodes := p.candidates(beside, true)
+	otherReplicas := placed.without(missing)
+	nodes := p.candidates(otherReplicas, true)
 	if len(nodes) == 0 {
 		return "", errNoNode
 	}
 	nodes = slices.DeleteFunc(nodes, func(n Node) bool {
-		after := append(slices.Clone(beside), server(n))
-		return slices.ContainsFunc(locations, func(of location) bool {
+		after := append(slices.Clone(otherReplicas), server(n))
+		return slices.ContainsFunc(failureDomains, func(of failureDomain) bool {
 			return p.hasMajority(after, of) && !p.hasMajority(placed.Replicas, of)
 		})
 	})
 	if len(nodes) == 0 {
-		return "", errNoPlace
+		return "", errColocated
 	}
-	if best := p.best(group, beside, nodes); best != "" {
+	if best := p.bestServer(group, otherReplicas, nodes); best != "" {
 		return best, nil
 	}
 	return "", errNoRoom
 }
 
-// location returns the name of something that nodes are lost with, "" if it is unknown.
-type location = func(*shoalpb.NodeInfo) string
+// failureDomain returns the host or the zone of a node, "" if it is unknown.
+type failureDomain = func(*shoalpb.NodeInfo) string
 
-var locations = []location{(*shoalpb.NodeInfo).GetHost, (*shoalpb.NodeInfo).GetZone}
+var failureDomains = []failureDomain{(*shoalpb.NodeInfo).GetHost, (*shoalpb.NodeInfo).GetZone}
 
-// hasMajority reports whether most of the replicas have the same location.
-func (p *planner) hasMajority(replicas []string, of location) bool {
+// hasMajority reports whether a majority of the replicas is in one failure domain.
+func (p *planner) hasMajority(replicas []string, of failureDomain) bool {
 	count := map[string]int{}
 	for _, r := range replicas {
 		n, _ := p.members.Node(nodeOf(r))
@@ -93,10 +93,10 @@ func (p *planner) hasMajority(replicas []string, of location) bool {
 	return false
 }
 
-// up counts the servers that are up.
-func (p *planner) up(servers []string) (n int) {
+// countUp counts the servers that are up.
+func (p *planner) countUp(servers []string) (n int) {
 	for _, s := range servers {
-		n += isSet(p.members.IsUp(s))
+		n += boolToInt(p.members.IsUp(s))
 	}
 	return n
 }

@@ -25,12 +25,12 @@ func TestRepairs(t *testing.T) {
 		{name: "the free node is down", hosts: "....", zones: "....", down: "3", why: errNoNode},
 		{name: "no quorum", hosts: ".....", zones: ".....", down: "1", why: errNoQuorum},
 		{name: "a host of its own", hosts: "abcbd", zones: ".....", to: "4"},
-		{name: "only hosts that have a replica", hosts: "abcbc", zones: ".....", why: errNoPlace},
+		{name: "only hosts that have a replica", hosts: "abcbc", zones: ".....", why: errColocated},
 		{name: "its own host", hosts: "abcba", zones: ".....", to: "4"},
-		{name: "its zone is lost", hosts: "abcde", zones: "xyzyz", why: errNoPlace},
+		{name: "its zone is lost", hosts: "abcde", zones: "xyzyz", why: errColocated},
 		{name: "all are in one zone", hosts: "abcd", zones: "xxxx", to: "3"},
 		{name: "two of five in a zone", replicas: 5, hosts: "abcdefg", zones: "xxyyzyz", to: "6"},
-		{name: "three of five in a zone", replicas: 5, hosts: "abcdef", zones: "xxyyzy", why: errNoPlace},
+		{name: "three of five in a zone", replicas: 5, hosts: "abcdef", zones: "xxyyzy", why: errColocated},
 	} {
 		m := New()
 		propose := func(p *shoalpb.Proposal) {
@@ -111,9 +111,9 @@ func TestReplicaCount(t *testing.T) {
 			away := rapid.SampledFrom(m.Nodes()).Draw(t, "away").Info
 			propose(&shoalpb.Proposal{NodeDown: &shoalpb.NodeDown{Node: away.Node, Boot: away.Boot}})
 			finish()
-			expect(isSet(nodes <= int(want)))
+			expect(boolToInt(nodes <= int(want)))
 			allUp()
-			if finish(); m.shardOn(away.Node) == 0 {
+			if finish(); m.firstShardOn(away.Node) == 0 {
 				t.Fatalf("%s is back, and has no replica", away.Node)
 			}
 		}

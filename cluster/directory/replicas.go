@@ -10,8 +10,8 @@ import (
 // CheckReplicas returns an error unless shards may have this many replicas. An even number would
 // survive no more failures than one replica less.
 func CheckReplicas(n int) error {
-	if n != Replicas && n != manyReplicas {
-		return fmt.Errorf("a shard has %d or %d replicas, not %d", Replicas, manyReplicas, n)
+	if n != Replicas && n != highReplicaCount {
+		return fmt.Errorf("a shard has %d or %d replicas, not %d", Replicas, highReplicaCount, n)
 	}
 	return nil
 }

@@ -9,29 +9,29 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// routes owns the routes: for each Topic Filter, and for each Shared Subscription, the
-// targets that have subscribers. It also knows which of them the state file lacks. Whoever
-// changes the targets of a filter calls touch first, and record if Match may return
-// something else.
+// routes owns the routes: for each Topic Filter, and for each Shared Subscription, the targets that
+// have subscribers. It also knows which of them the state file lacks. Code that changes the targets of
+// a filter calls markDirty first, and calls record if Match may return something else.
 type routes struct {
 	filterList
-	trie   topic.Trie[place] // of the plain filters
+	trie   topic.Trie[filterPos] // of the plain filters
 	shared shares
 	sources
-	recent
-	// dirty are the filters whose routes changed since the last checkpoint was frozen; one that was
-	// removed and added again may be there several times. The next checkpoint has the number next.
-	dirty nameList
-	next  uint32
+	recentChanges
+	// dirty are the filters whose routes changed since the last checkpoint was frozen. A filter that was
+	// removed and added again may be listed several times. nextCheckpoint is the number of the checkpoint
+	// that will write them.
+	dirty          nameList
+	nextCheckpoint uint32
 	// frozen is the checkpoint that is being written, if any.
 	frozen *Checkpoint
-	// swept is behind the next filter that sweep looks at, for the first dead process; 0 before the
-	// first one.
-	swept place
+	// sweepCursor is the position after the next filter that sweep scans for the first dead process. It is
+	// 0 before that scan begins.
+	sweepCursor filterPos
 }
 
 func newRoutes() *routes {
-	return &routes{trie: topic.Trie[place]{Unordered: true}, sources: sources{ids: map[Source]int{}}, next: 1}
+	return &routes{trie: topic.Trie[filterPos]{Unordered: true}, sources: sources{ids: map[Source]int{}}, nextCheckpoint: 1}
 }
 
 // apply adds or removes one route. An invalid filter is answered with "quota".
@@ -53,16 +53,16 @@ func (r *routes) apply(source Source, c *shoalpb.RouteChange) *shoalpb.Answer {
 	return nil
 }
 
-// touch must be called before the routes of f change. If a checkpoint is being written, it may need
-// them as they are.
-func (r *routes) touch(f *filter) {
-	if f.written == r.next {
+// markDirty must be called before the routes of f change, because a checkpoint that is being written
+// may need the old routes.
+func (r *routes) markDirty(f *filter) {
+	if f.dirtyIn == r.nextCheckpoint {
 		return
 	}
 	if r.frozen != nil {
 		r.frozen.save(f.name)
 	}
-	f.written = r.next
+	f.dirtyIn = r.nextCheckpoint
 	r.dirty.add(f.name)
 }
 
@@ -74,8 +74,8 @@ func (r *routes) find(filter string) *filter {
 	return nil
 }
 
-// grow returns the record of a plain filter, and adds it if it is missing. It keeps the string.
-func (r *routes) grow(name string) *filter {
+// findOrAdd returns the record of a plain filter, and adds it if it is missing. It keeps the string.
+func (r *routes) findOrAdd(name string) *filter {
 	p := r.trie.Grow(name)
 	if *p == 0 {
 		*p = r.add(name)
@@ -84,11 +84,11 @@ func (r *routes) grow(name string) *filter {
 }
 
 // drop removes the record of a filter or Shared Subscription that has no targets any more.
-func (r *routes) drop(p place) {
+func (r *routes) drop(p filterPos) {
 	if moved := r.filterList.remove(p); moved == "" {
 		return
 	} else if sh := r.shared.share(moved); sh != nil {
-		sh.place = p
+		sh.pos = p
 	} else {
 		*r.trie.Find(moved) = p
 	}
@@ -96,12 +96,12 @@ func (r *routes) drop(p place) {
 
 // set adds or changes the route of source for filter. It keeps the string.
 func (r *routes) set(source Source, filter string, qos uint8) {
-	t, f := r.target(source), r.grow(filter)
+	t, f := r.target(source), r.findOrAdd(filter)
 	have, known := f.qos(t.id)
 	if known && have == qos {
 		return
 	}
-	r.touch(f) // a filter without targets is as one that does not exist
+	r.markDirty(f) // a checkpoint treats a filter without targets as missing
 	r.record(f.name)
 	r.put(t, f, qos)
 }
@@ -122,13 +122,13 @@ func (r *routes) remove(source Source, filter string) {
 	if f := r.find(filter); f != nil {
 		if _, ok := f.qos(id); ok {
 			r.record(f.name)
-			r.clear(r.owner[id], f)
+			r.clear(r.byID[id], f)
 		}
 	}
 }
 
 func (r *routes) clear(t *target, f *filter) {
-	r.touch(f)
+	r.markDirty(f)
 	f.clear(t.id)
 	t.routes--
 	if f.empty() {
@@ -149,8 +149,8 @@ func (r *routes) setShare(source Source, name string, w memberCount) {
 	} else {
 		sh = r.addShare(name)
 	}
-	r.touch(r.at(sh.place))
-	filter, _ := inner(sh.name)
+	r.markDirty(r.at(sh.pos))
+	filter, _ := innerFilter(sh.name)
 	r.record(filter)
 	r.putShare(r.target(source), sh, w)
 }
@@ -158,7 +158,7 @@ func (r *routes) setShare(source Source, name string, w memberCount) {
 // addShare adds a Shared Subscription without targets. It must not exist yet.
 func (r *routes) addShare(name string) *share {
 	sh := r.shared.add(strings.Clone(name))
-	sh.place = r.add(sh.name)
+	sh.pos = r.add(sh.name)
 	return sh
 }
 
@@ -174,7 +174,7 @@ func (r *routes) putShare(t *target, sh *share, w memberCount) {
 func (r *routes) removeShare(source Source, name string) {
 	if sh := r.shared.share(name); sh != nil {
 		if i, ok := sh.find(source); ok {
-			filter, _ := inner(name)
+			filter, _ := innerFilter(name)
 			r.record(filter)
 			r.clearShare(sh.targets[i].target, sh)
 		}
@@ -182,45 +182,45 @@ func (r *routes) removeShare(source Source, name string) {
 }
 
 func (r *routes) clearShare(t *target, sh *share) {
-	r.touch(r.at(sh.place))
+	r.markDirty(r.at(sh.pos))
 	t.routes--
 	if sh.remove(t.Source); len(sh.targets) == 0 {
 		r.shared.delete(sh)
-		r.drop(sh.place)
+		r.drop(sh.pos)
 	}
 }
 
 // fence invalidates the routes of all processes of node below boot. sweep removes them.
 func (r *routes) fence(node string, boot uint64) {
-	for range r.kill(node, boot) {
+	for range r.invalidate(node, boot) {
 		r.record("")
 	}
 }
 
-// sweep removes routes of fenced processes: at most limit, and fewer if it has to look at many
-// filters to find them. It goes from the last filter to the first, so those that take the place of
-// removed ones have been looked at.
+// sweep removes routes of fenced processes: at most limit, and fewer if it has to scan many filters to
+// find them. It goes from the last filter to the first, so a filter that takes the position of a
+// removed one has been scanned already.
 func (r *routes) sweep(limit int) {
-	for left := limit * sweepLooks; len(r.dead) > 0; r.release() {
+	for left := limit * scansPerRemoval; len(r.dead) > 0; r.release() {
 		t := r.dead[0]
-		if r.swept == 0 {
-			r.swept = r.count + 1
+		if r.sweepCursor == 0 {
+			r.sweepCursor = r.count + 1
 		}
-		for r.swept = min(r.swept, r.count+1); t.routes > 0; left-- {
+		for r.sweepCursor = min(r.sweepCursor, r.count+1); t.routes > 0; left-- {
 			if left <= 0 {
 				return
 			}
-			r.swept--
-			if r.sweepFrom(t, r.swept) {
-				left -= sweepLooks - 1
+			r.sweepCursor--
+			if r.sweepFrom(t, r.sweepCursor) {
+				left -= scansPerRemoval - 1
 			}
 		}
-		r.swept = 0
+		r.sweepCursor = 0
 	}
 }
 
 // sweepFrom removes the route of t for the filter at p, if there is one.
-func (r *routes) sweepFrom(t *target, p place) (removed bool) {
+func (r *routes) sweepFrom(t *target, p filterPos) (removed bool) {
 	f := r.at(p)
 	if _, removed = f.qos(t.id); removed {
 		r.clear(t, f)
@@ -232,8 +232,8 @@ func (r *routes) sweepFrom(t *target, p place) (removed bool) {
 	return removed
 }
 
-// shareAt returns the Shared Subscription of f, nil if f is a plain filter. Only these have targets
-// of their own.
+// shareAt returns the Shared Subscription of f, nil if f is a plain filter. Only plain filters keep
+// their targets in f itself.
 func (r *routes) shareAt(f *filter) *share {
 	if !f.empty() {
 		return nil

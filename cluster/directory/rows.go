@@ -182,8 +182,8 @@ func (r *routes) load(k, v []byte, known routeRows, isFenced func(Source) bool) 
 	return nil
 }
 
-// routeRows are decoded rows, by their values. Most filters have one target, so their rows have few
-// different values.
+// routeRows caches decoded rows by their encoded values. Most filters have one target, so their rows
+// have few different values.
 type routeRows map[string]*shoalpb.RouteRow
 
 func (known routeRows) decode(v []byte) (*shoalpb.RouteRow, error) {
@@ -200,8 +200,8 @@ func (known routeRows) decode(v []byte) (*shoalpb.RouteRow, error) {
 
 // restore adds a route that the state file has.
 func (r *routes) restore(source Source, filter string, t *shoalpb.RouteTarget) {
-	if _, shared := inner(filter); !shared {
-		r.put(r.target(source), r.grow(filter), uint8(t.Qos))
+	if _, shared := innerFilter(filter); !shared {
+		r.put(r.target(source), r.findOrAdd(filter), uint8(t.Qos))
 		return
 	}
 	sh := r.shared.share(filter)
@@ -218,7 +218,7 @@ func routeRow(filter string, targets []*shoalpb.RouteTarget) row {
 		return r
 	}
 	out := &shoalpb.RouteRow{Format: rowFormat, Targets: targets}
-	if len(filter) > keyBytes {
+	if len(filter) > maxKeyBytes {
 		out.Filter = filter
 	}
 	r.value = encode(out)
@@ -228,7 +228,7 @@ func routeRow(filter string, targets []*shoalpb.RouteTarget) row {
 // routeKey returns the key of a filter's row: the filter itself, or, if it is long, a zero
 // byte and its hash. No filter contains a zero byte ([MQTT-4.7.3-2]).
 func routeKey(filter string) []byte {
-	if len(filter) <= keyBytes {
+	if len(filter) <= maxKeyBytes {
 		return []byte(filter)
 	}
 	hash := sha256.Sum256([]byte(filter))

@@ -21,7 +21,7 @@ type share struct {
 	name    string // the whole filter, "$share/{ShareName}/{filter}"
 	targets []shareTarget
 	turns   *Turns
-	place   place // in the filterList
+	pos     filterPos // in the filterList
 }
 
 // shareTarget is a target with members. Lists of them are ascending by source.
@@ -41,10 +41,10 @@ type memberCount struct {
 	seats  topic.Seats
 }
 
-// inner returns the Topic Filter of a Shared Subscription, without "$share" and the Share
+// innerFilter returns the Topic Filter of a Shared Subscription, without "$share" and the Share
 // Name.
-func inner(filter string) (string, bool) {
-	if !strings.HasPrefix(filter, "$share/") { // nearly all
+func innerFilter(filter string) (string, bool) {
+	if !strings.HasPrefix(filter, "$share/") { // the common case
 		return filter, false
 	}
 	_, rest, shared, err := topic.ParseShare(filter)
@@ -53,7 +53,7 @@ func inner(filter string) (string, bool) {
 
 // share returns the record of a Shared Subscription, nil if it has no routes.
 func (s *shares) share(name string) *share {
-	filter, shared := inner(name)
+	filter, shared := innerFilter(name)
 	if !shared {
 		return nil
 	}
@@ -67,7 +67,7 @@ func (s *shares) share(name string) *share {
 
 // add adds a Shared Subscription, which must not exist yet.
 func (s *shares) add(name string) *share {
-	filter, _ := inner(name)
+	filter, _ := innerFilter(name)
 	set, ok := s.byFilter.Lookup(filter)
 	if !ok {
 		set = &shareSet{}
@@ -80,7 +80,7 @@ func (s *shares) add(name string) *share {
 }
 
 func (s *shares) delete(sh *share) {
-	filter, _ := inner(sh.name)
+	filter, _ := innerFilter(sh.name)
 	set, _ := s.byFilter.Lookup(filter)
 	i, _ := set.find(sh.name)
 	set.shares = slices.Delete(set.shares, i, i+1)

@@ -24,7 +24,7 @@ func compareSources(a, b Source) int {
 type target struct {
 	Source
 	id     int
-	routes int // how many are stored
+	routes int // number of stored routes
 }
 
 // sources owns the small numbers, ids, that stand for targets in a targetSet. A source gets
@@ -32,16 +32,15 @@ type target struct {
 // routes of that process were removed. Ids are local to this replica and not part of the
 // replicated state.
 type sources struct {
-	ids   map[Source]int
-	owner []*target // by id; nil if the id is free
-	free  []int
+	ids  map[Source]int
+	byID []*target // by id; nil if the id is free
+	free []int
 	// alive has a bit for each id whose routes are valid. The routes of a fenced process
 	// are not, even while they are still stored.
 	alive []uint64
 	// dead are the fenced processes whose routes are still stored.
 	dead []*target
-	// latest is the target that was asked for last. Most routes come many at a time from one
-	// source.
+	// latest caches the last result of target, because most routes come many at a time from one source.
 	latest *target
 }
 
@@ -51,14 +50,14 @@ func (s *sources) target(source Source) *target {
 		return s.latest
 	}
 	if id, ok := s.ids[source]; ok {
-		s.latest = s.owner[id]
+		s.latest = s.byID[id]
 		return s.latest
 	}
-	t := &target{Source: source, id: len(s.owner)}
+	t := &target{Source: source, id: len(s.byID)}
 	if n := len(s.free); n > 0 {
 		t.id, s.free = s.free[n-1], s.free[:n-1]
 	} else {
-		s.owner = append(s.owner, nil)
+		s.byID = append(s.byID, nil)
 	}
 	if source.Node != "" {
 		t.Node = strings.Clone(source.Node)
@@ -66,21 +65,21 @@ func (s *sources) target(source Source) *target {
 	if t.id/64 == len(s.alive) {
 		s.alive = append(s.alive, 0)
 	}
-	s.owner[t.id] = t
+	s.byID[t.id] = t
 	s.ids[t.Source] = t.id
 	s.alive[t.id/64] |= 1 << (t.id % 64)
 	return t
 }
 
-// kill invalidates the routes of all processes of node below boot, and returns how many
+// invalidate invalidates the routes of all processes of node below boot, and returns how many
 // processes had some.
-func (s *sources) kill(node string, boot uint64) (killed int) {
+func (s *sources) invalidate(node string, boot uint64) (killed int) {
 	for source, id := range s.ids {
 		if source.Node != node || source.Node == "" || source.Boot >= boot {
 			continue
 		}
 		s.alive[id/64] &^= 1 << (id % 64)
-		s.dead = append(s.dead, s.owner[id])
+		s.dead = append(s.dead, s.byID[id])
 		delete(s.ids, source)
 		killed++
 	}
@@ -92,7 +91,7 @@ func (s *sources) kill(node string, boot uint64) (killed int) {
 // more.
 func (s *sources) release() {
 	t := s.dead[0]
-	s.owner[t.id] = nil
+	s.byID[t.id] = nil
 	s.free = append(s.free, t.id)
 	if s.dead = s.dead[1:]; len(s.dead) == 0 {
 		s.dead = nil
@@ -108,7 +107,7 @@ func isAlive(alive []uint64, t *target) bool {
 // equal rows, whatever the ids are.
 func (s *sources) rows(set *targetSet, alive []uint64) (targets []*shoalpb.RouteTarget) {
 	set.each(alive, func(id int, qos uint8) {
-		o := s.owner[id]
+		o := s.byID[id]
 		targets = append(targets, &shoalpb.RouteTarget{Group: o.Group, Node: o.Node, Boot: o.Boot, Qos: uint32(qos)})
 	})
 	slices.SortFunc(targets, func(a, b *shoalpb.RouteTarget) int {

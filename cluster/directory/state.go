@@ -36,10 +36,10 @@ func (m *Machine) smallRows(applied uint64) []row {
 func (m *Machine) clusterRow(applied uint64) *shoalpb.DirectoryRow {
 	r := &shoalpb.DirectoryRow{
 		Format: rowFormat, Applied: applied, ClusterId: m.clusterID, Shards: m.Shards(), Version: m.version, Slots: m.slots,
-		Additions: m.additions, Transfers: m.count, Transfer: m.now, Retained: m.retained, Replicas: m.replicas,
+		Additions: m.additions, Transfers: m.lastTransfer, Transfer: m.activeTransfer, Retained: m.retainedMoves, Replicas: m.replicas,
 	}
 	if m.additions > 0 { // older builds do not know the field
-		r.Founded = m.founded
+		r.Founded = m.initialShards
 	}
 	return r
 }
@@ -124,7 +124,7 @@ func (m *Machine) loadCluster(_, v []byte) error {
 	}
 	m.applied, m.clusterID, m.version = r.Applied, r.ClusterId, r.Version
 	m.slots, m.placement = r.Slots, make([]Placement, r.Shards)
-	m.founded, m.additions, m.count, m.now = cmp.Or(r.Founded, r.Shards), r.Additions, r.Transfers, r.Transfer
-	m.retained, m.replicas = r.Retained, r.Replicas
+	m.initialShards, m.additions, m.lastTransfer, m.activeTransfer = cmp.Or(r.Founded, r.Shards), r.Additions, r.Transfers, r.Transfer
+	m.retainedMoves, m.replicas = r.Retained, r.Replicas
 	return nil
 }

@@ -5,10 +5,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// streams owns what the sources of routes have sent, and which processes are fenced. The
-// routes of a source are as the last RouteChange that was accepted from it says. A fence
-// ends the stream of a process and its routes together. So nothing from a fenced process is
-// accepted or matched again.
+// streams owns the streams of route changes, and knows which processes are fenced. The last
+// RouteChange that was accepted from a source decides its route. A fence ends the stream of a process
+// and its routes together. So nothing from a fenced process is accepted or matched again.
 type streams struct {
 	in     *stream.In
 	routes *routes
@@ -52,8 +51,8 @@ func (s *streams) fence(node string, boot uint64, eff *Effects) uint64 {
 	return number
 }
 
-// raise raises the fence number although no process is fenced.
-func (s *streams) raise(eff *Effects) {
+// raiseFenceNumber raises the fence number although no process is fenced.
+func (s *streams) raiseFenceNumber(eff *Effects) {
 	s.in.Fence(s.in.FenceNumber()+1, nil)
 	eff.Fences, eff.Nodes = true, true
 }

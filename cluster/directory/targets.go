@@ -2,9 +2,9 @@ package directory
 
 import "math/bits"
 
-// planes has 64 targets with their QoS: bit i of planes[q] is set if target i has QoS q or
-// higher. So a bitwise OR of two planes gives each target its higher QoS.
-type planes [3]uint64
+// qosBitmap has 64 targets with their QoS: bit i of element q is set if target i has QoS q or higher.
+// So a bitwise OR of two bitmaps gives each target its higher QoS.
+type qosBitmap [3]uint64
 
 // targetSet is the targets of one filter by numeric id. The zero set is empty. There is one for
 // each filter on every node, and most have one target, so it is small.
@@ -13,8 +13,8 @@ type targetSet struct {
 	// one is the only target: its id, and in the lowest two bits its QoS plus 1. It is 0 if there
 	// is none.
 	one uint32
-	// written is the last checkpoint that has to write the filter: see routes.touch.
-	written uint32
+	// dirtyIn is the number of the last checkpoint that has to write the filter: see routes.markDirty.
+	dirtyIn uint32
 }
 
 // set sets the QoS of id, at most 2, and replaces a former one.
@@ -43,7 +43,7 @@ func (s *targetSet) clear(id int) {
 		return
 	}
 	s.several.clear(id)
-	if left, qos, count := s.several.last(); count <= 1 {
+	if left, qos, count := s.several.highest(); count <= 1 {
 		s.several = nil
 		if count == 1 {
 			s.set(left, qos)
@@ -74,7 +74,7 @@ func (s *targetSet) each(mask []uint64, f func(id int, qos uint8)) {
 }
 
 // merge adds s to sum, which must have an element for every 64 ids in use.
-func (s *targetSet) merge(sum []planes) {
+func (s *targetSet) merge(sum []qosBitmap) {
 	if s.several != nil {
 		s.several.merge(sum)
 	} else if id, ok := s.only(); ok {
@@ -84,8 +84,8 @@ func (s *targetSet) merge(sum []planes) {
 
 // severalTargets are the targets of a filter that has more than one.
 type severalTargets struct {
-	first planes    // ids 0 to 63, enough for most clusters
-	rest  *[]planes // the following ones; nil if there are none
+	first qosBitmap    // ids 0 to 63, enough for most clusters
+	rest  *[]qosBitmap // the following ones; nil if there are none
 }
 
 // set sets the QoS of id, at most 2, and replaces a former one.
@@ -93,15 +93,15 @@ func (s *severalTargets) set(id int, qos uint8) {
 	s.clear(id)
 	for s.words() <= id/64 {
 		if s.rest == nil {
-			s.rest = &[]planes{}
+			s.rest = &[]qosBitmap{}
 		}
-		*s.rest = append(*s.rest, planes{})
+		*s.rest = append(*s.rest, qosBitmap{})
 	}
 	s.word(id/64).set(id%64, qos)
 }
 
 // set adds a bit, or raises its QoS.
-func (p *planes) set(bit int, qos uint8) {
+func (p *qosBitmap) set(bit int, qos uint8) {
 	for q := range qos + 1 {
 		p[q] |= 1 << bit
 	}
@@ -126,11 +126,11 @@ func (s *severalTargets) qos(id int) (uint8, bool) {
 	return s.word(id / 64).qos(id % 64)
 }
 
-func (p *planes) qos(bit int) (uint8, bool) {
+func (p *qosBitmap) qos(bit int) (uint8, bool) {
 	return uint8(p[1]>>bit&1 + p[2]>>bit&1), p[0]>>bit&1 == 1
 }
 
-// words returns the number of planes.
+// words returns the number of bitmaps.
 func (s *severalTargets) words() int {
 	if s.rest == nil {
 		return 1
@@ -138,16 +138,16 @@ func (s *severalTargets) words() int {
 	return 1 + len(*s.rest)
 }
 
-// word returns the planes of ids 64*i to 64*i+63.
-func (s *severalTargets) word(i int) *planes {
+// word returns the bitmap of ids 64*i to 64*i+63.
+func (s *severalTargets) word(i int) *qosBitmap {
 	if i == 0 {
 		return &s.first
 	}
 	return &(*s.rest)[i-1]
 }
 
-// last returns the highest id and its QoS, and how many there are.
-func (s *severalTargets) last() (id int, qos uint8, count int) {
+// highest returns the highest id, its QoS, and the number of ids in the set.
+func (s *severalTargets) highest() (id int, qos uint8, count int) {
 	for i := range s.words() {
 		if p := s.word(i); p[0] != 0 {
 			count += bits.OnesCount64(p[0])
@@ -166,7 +166,7 @@ func (s *severalTargets) each(mask []uint64, f func(id int, qos uint8)) {
 	}
 }
 
-func (p *planes) each(mask uint64, f func(bit int, qos uint8)) {
+func (p *qosBitmap) each(mask uint64, f func(bit int, qos uint8)) {
 	for left := p[0] & mask; left != 0; left &= left - 1 {
 		bit := bits.TrailingZeros64(left)
 		qos, _ := p.qos(bit)
@@ -175,7 +175,7 @@ func (p *planes) each(mask uint64, f func(bit int, qos uint8)) {
 }
 
 // merge adds s to sum, which must have an element for every 64 ids in use.
-func (s *severalTargets) merge(sum []planes) {
+func (s *severalTargets) merge(sum []qosBitmap) {
 	for i := range min(s.words(), len(sum)) {
 		for q, w := range s.word(i) {
 			sum[i][q] |= w

@@ -15,15 +15,16 @@ type transfers struct {
 	streams *streams
 	// additions counts the AddShards.
 	additions uint32
-	// count is the number of the last transfer, and now the one that is under way, or nil.
-	count uint64
-	now   *shoalpb.Transfer
+	// lastTransfer is the number of the last transfer. activeTransfer is the one that is under way, or
+	// nil.
+	lastTransfer   uint64
+	activeTransfer *shoalpb.Transfer
 }
 
 // indexSpan is by how much the log of a shard begins above those of all shards that were added
-// earlier. Connections, and the order of what a session gets, are numbered by the log's index. As
-// slots move to later shards only, these numbers still rise when a session moves. A shard that
-// writes a thousand entries each second needs 34 years for as many.
+// earlier. Connections, and the order of what a session gets, are numbered by the log's index. Slots
+// move only to later shards, so these numbers still rise when a session moves. A shard that writes a
+// thousand entries each second needs 34 years to use up the span.
 const indexSpan = 1 << 40
 
 // maxAdditions keeps the numbers of connections, which contain an index, within 64 bits.
@@ -31,14 +32,16 @@ const maxAdditions = 15
 
 // Transfers returns the number of the last transfer of slots, and the one that is under way, or
 // nil. It is read-only.
-func (x *transfers) Transfers() (count uint64, now *shoalpb.Transfer) { return x.count, x.now }
+func (x *transfers) Transfers() (count uint64, now *shoalpb.Transfer) {
+	return x.lastTransfer, x.activeTransfer
+}
 
-// Moves returns how many transfers are over, 0 if retained messages do not move with the slots.
+// Moves returns how many transfers have ended, 0 if retained messages do not move with the slots.
 func (x *transfers) Moves() uint64 {
-	if !x.retained {
+	if !x.retainedMoves {
 		return 0
 	}
-	return x.count - uint64(isSet(x.now != nil))
+	return x.lastTransfer - uint64(boolToInt(x.activeTransfer != nil))
 }
 
 // SlotsOf returns the slots of a shard, one bit for each.
@@ -54,18 +57,18 @@ func (x *transfers) SlotsOf(group uint32) []byte {
 
 // RetainedParts returns what Parts returns, for the limits of retained messages.
 func (x *transfers) RetainedParts(group uint32) uint64 {
-	if x.retained {
+	if x.retainedMoves {
 		return x.Parts(group)
 	}
-	return uint64(max(x.founded, 1))
+	return uint64(max(x.initialShards, 1))
 }
 
-// Parts returns by how much a limit for all sessions is divided to get that of a shard. While shards that
-// were added have no slots yet, the others keep their larger parts.
+// Parts returns the divisor that turns a limit for all sessions into the limit of one shard. While
+// added shards have no slots yet, the other shards keep their larger parts.
 func (x *transfers) Parts(group uint32) uint64 {
 	slots := 0
 	for _, shard := range x.slots {
-		slots += isSet(shard == group)
+		slots += boolToInt(shard == group)
 	}
 	if slots == 0 {
 		return uint64(max(x.Shards(), 1))
@@ -77,16 +80,17 @@ func (x *transfers) Parts(group uint32) uint64 {
 // slots. It returns nil if there is none. Slots go from shards to later ones, and those in stay do not
 // move.
 func (x *transfers) PlanTransfer(most int, stay ...uint32) *shoalpb.Transfer {
-	if x.now != nil || x.Shards() == 0 {
+	if x.activeTransfer != nil || x.Shards() == 0 {
 		return nil
 	}
 	has := make([]int, x.Shards()+1)
 	for _, shard := range x.slots {
 		has[shard]++
 	}
-	// share returns how many slots a shard should have. The first shards have the rest.
+	// share returns how many slots a shard should have. The first shards get the remainder of the
+	// division.
 	share := func(shard uint32) int {
-		return Slots/int(x.Shards()) + isSet(int(shard) <= Slots%int(x.Shards()))
+		return Slots/int(x.Shards()) + boolToInt(int(shard) <= Slots%int(x.Shards()))
 	}
 	for to := uint32(1); to <= x.Shards(); to++ {
 		from := uint32(0)
@@ -96,7 +100,7 @@ func (x *transfers) PlanTransfer(most int, stay ...uint32) *shoalpb.Transfer {
 			}
 		}
 		if n := min(has[from]-share(from), share(to)-has[to], most); from > 0 && n > 0 {
-			t := &shoalpb.Transfer{Number: x.count + 1, From: from, To: to, Retained: x.retained || x.count == 0}
+			t := &shoalpb.Transfer{Number: x.lastTransfer + 1, From: from, To: to, Retained: x.retainedMoves || x.lastTransfer == 0}
 			for slot := Slots - 1; slot >= 0 && len(t.Slots) < n; slot-- {
 				if x.slots[slot] == from && !slices.Contains(stay, uint32(slot)) {
 					t.Slots = append(t.Slots, uint32(slot))
@@ -112,7 +116,7 @@ func (x *transfers) PlanTransfer(most int, stay ...uint32) *shoalpb.Transfer {
 	return nil
 }
 
-func isSet(b bool) int {
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}
@@ -139,22 +143,22 @@ func (x *transfers) applyAddShards(a *shoalpb.AddShards, eff *Effects) string {
 	}
 	x.additions++
 	for x.Shards() < a.Shards {
-		x.place(uint64(x.additions) * indexSpan)
+		x.addShard(uint64(x.additions) * indexSpan)
 	}
 	eff.Nodes = true
 	return ""
 }
 
-// place adds a shard.
-func (x *transfers) place(before uint64) {
+// addShard adds a shard whose log begins after the index before.
+func (x *transfers) addShard(before uint64) {
 	by, group := x.planner(Conditions{}), x.Shards()+1
 	var replicas []string
-	for len(replicas) < max(by.want, 1) {
+	for len(replicas) < max(by.wantReplicas, 1) {
 		server := by.candidate(group, replicas, len(replicas) == 0)
 		if server == "" {
 			break
 		}
-		if len(replicas) > 0 && by.heads[nodeOf(server)] < by.heads[nodeOf(replicas[0])] {
+		if len(replicas) > 0 && by.preferredLeads[nodeOf(server)] < by.preferredLeads[nodeOf(replicas[0])] {
 			replicas = slices.Insert(replicas, 0, server) // the preferred leader
 		} else {
 			replicas = append(replicas, server)
@@ -168,24 +172,24 @@ func (x *transfers) place(before uint64) {
 // sent after it.
 func (x *transfers) applyTransfer(t *shoalpb.Transfer, eff *Effects) string {
 	if t.Step != shoalpb.Transfer_STEP_BEGIN {
-		if x.now == nil || x.now.Number != t.Number {
+		if x.activeTransfer == nil || x.activeTransfer.Number != t.Number {
 			return fmt.Sprintf("transfer %d is not under way", t.Number)
 		}
 		if t.Step == shoalpb.Transfer_STEP_DONE {
 			x.slots = slices.Clone(x.slots)
-			for _, slot := range x.now.Slots {
-				x.slots[slot] = x.now.To
+			for _, slot := range x.activeTransfer.Slots {
+				x.slots[slot] = x.activeTransfer.To
 			}
 		}
-		x.now = nil
-		x.streams.raise(eff)
+		x.activeTransfer = nil
+		x.streams.raiseFenceNumber(eff)
 		return ""
 	}
 	switch {
-	case x.now != nil:
-		return fmt.Sprintf("transfer %d is under way", x.now.Number)
-	case t.Number != x.count+1:
-		return fmt.Sprintf("the next transfer is %d, not %d", x.count+1, t.Number)
+	case x.activeTransfer != nil:
+		return fmt.Sprintf("transfer %d is under way", x.activeTransfer.Number)
+	case t.Number != x.lastTransfer+1:
+		return fmt.Sprintf("the next transfer is %d, not %d", x.lastTransfer+1, t.Number)
 	case t.From == 0 || t.To > x.Shards() || x.Placed(t.From).Before >= x.Placed(t.To).Before:
 		return fmt.Sprintf("shard %d cannot get slots of shard %d", t.To, t.From)
 	}
@@ -194,10 +198,10 @@ func (x *transfers) applyTransfer(t *shoalpb.Transfer, eff *Effects) string {
 			return fmt.Sprintf("slot %d is not one of shard %d", slot, t.From)
 		}
 	}
-	if x.count == 0 {
-		x.retained = t.Retained
+	if x.lastTransfer == 0 {
+		x.retainedMoves = t.Retained
 	}
-	x.count, x.now = t.Number, t
-	x.streams.raise(eff)
+	x.lastTransfer, x.activeTransfer = t.Number, t
+	x.streams.raiseFenceNumber(eff)
 	return ""
 }
