@@ -12,10 +12,11 @@ import (
 )
 
 // absences counts how long nodes have been down. Every node counts, so that the next leader of the
-// directory goes on where the last one stopped. Safe for concurrent use.
+// directory continues where the last one stopped. Safe for concurrent use.
 type absences struct {
 	mu sync.Mutex
-	// down has the last process of each node that is down. So a node that was up between two looks begins at 0.
+	// down is keyed by the last process of each node that is down. So the time restarts at 0 for a node
+	// that was up between two counts.
 	down map[lease.Member]time.Duration
 }
 
@@ -61,7 +62,8 @@ func (n *Controller) DownFor(node directory.Node) time.Duration {
 	return n.absences.down[lastProcess(node)]
 }
 
-// RepairAfter returns how long a node may be down before its replicas are made again, 0 if they never are.
+// RepairAfter returns how long a node may be down before its replicas are rebuilt on other nodes, 0 if
+// they never are.
 func (n *Controller) RepairAfter() time.Duration {
 	if n.c.RepairAfter == 0 {
 		return defaultRepairAfter
@@ -74,13 +76,13 @@ func (n *Controller) isAway(node directory.Node) bool {
 	return n.RepairAfter() > 0 && n.DownFor(node) >= n.RepairAfter()
 }
 
-// CountAbsences counts how long nodes are down, until ctx ends. Only time in which this node runs and has a
-// lease counts: without one it does not know who is up. After its start it asks the others for their counts,
-// so only a restart of all nodes begins at 0.
+// CountAbsences counts how long nodes are down, until ctx ends. It counts only while this node runs
+// and has a lease, because without a lease the node does not know who is up. After its start it asks
+// the others for their counts, so only a restart of all nodes resets the times to 0.
 func (n *Controller) CountAbsences(ctx context.Context) {
 	last, asked := time.Now(), false
 	task.Every(ctx, ReconcileEvery, func() {
-		passed := min(time.Since(last), 2*ReconcileEvery) // more if the process was frozen
+		passed := min(time.Since(last), 2*ReconcileEvery) // the limit leaves out time in which the process was frozen
 		last = time.Now()
 		if !n.view.Lease.IsValid() {
 			return

@@ -17,7 +17,7 @@ func (n *Controller) AcceptAnnounce(ctx context.Context, req *shoalpb.AnnounceRe
 	}
 	g := n.view.Replica()
 	if !g.Exists() || !g.Leads() {
-		return n.passAnnounce(ctx, n.peers.Hint(0), info.Node, req)
+		return n.forwardAnnounce(ctx, n.peers.Hint(0), info.Node, req)
 	}
 	unborn, refusal := false, directory.Refusal{}
 	g.Read(func(d *routing.Machine) {
@@ -31,23 +31,24 @@ func (n *Controller) AcceptAnnounce(ctx context.Context, req *shoalpb.AnnounceRe
 		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("it belongs to cluster %s, this is cluster %s", req.ClusterId, own)}
 	case req.Look:
 		return &shoalpb.AnnounceReply{KnownBoot: n.view.KnownBoot(server), Version: n.view.Format()}
-	case refusal.Twin != "" && n.isTwice(ctx, info):
+	case refusal.Twin != "" && n.isDuplicateNode(ctx, info):
 		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("two processes are node %s: this one at %s, and one at %s, which stays", info.Node, info.RpcAddr, refusal.Twin), Wait: true, Twice: true}
 	case refusal.Reason != "":
 		return &shoalpb.AnnounceReply{Error: refusal.Reason, Wait: refusal.Wait, MinBoot: refusal.MinBoot, BadDisk: refusal.BadDisk, Removed: refusal.Removed}
-	case !g.Membership.Has(server): // it would not learn that it was announced
+	case !g.Membership.Has(server): // without a replica it would never see its own NodeUp
 		return &shoalpb.AnnounceReply{Error: "this server is being added to the directory", Wait: true}
 	}
 	refused, err := g.Commit(ctx, &shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: info}})
 	if err != nil {
 		return &shoalpb.AnnounceReply{NotLeader: true}
 	}
-	return &shoalpb.AnnounceReply{Error: refused, Wait: refused != ""} // the next call says more
+	return &shoalpb.AnnounceReply{Error: refused, Wait: refused != ""} // the next call gets the details of the refusal
 }
 
-// passAnnounce answers on a node that does not lead the directory. If the leader has the same
-// name as the asking process, that process cannot reach it, so this node asks for it.
-func (n *Controller) passAnnounce(ctx context.Context, leader, from string, req *shoalpb.AnnounceRequest) *shoalpb.AnnounceReply {
+// forwardAnnounce answers an Announce on a node that does not lead the directory. If the leader has
+// the same name as the asking process, that process cannot reach the leader, so this node forwards the
+// request.
+func (n *Controller) forwardAnnounce(ctx context.Context, leader, from string, req *shoalpb.AnnounceRequest) *shoalpb.AnnounceReply {
 	if leader == from && from != n.peers.Node() {
 		if peer, err := n.peers.Client(leader); err == nil {
 			if reply, err := peer.Announce(ctx, req); err == nil {
@@ -58,15 +59,16 @@ func (n *Controller) passAnnounce(ctx context.Context, leader, from string, req 
 	return &shoalpb.AnnounceReply{NotLeader: true, Leader: leader}
 }
 
-// isTwice reports whether the node that is up with another disk is really alive, and did not
-// just die. If it is alive, it learns of the second process with its next lease.
-func (n *Controller) isTwice(ctx context.Context, info *shoalpb.NodeInfo) bool {
+// isDuplicateNode reports whether the process that is up with the same node id and another disk is
+// really alive, and did not just die. If it is alive, it learns of the second process with its next
+// lease.
+func (n *Controller) isDuplicateNode(ctx context.Context, info *shoalpb.NodeInfo) bool {
 	s := n.leases.Load()
-	if s == nil || !s.awaitWord(ctx, info.Node) {
+	if s == nil || !s.awaitRenewal(ctx, info.Node) {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.twins[info.Node] = info.RpcAddr
+	s.duplicateAddrs[info.Node] = info.RpcAddr
 	return true
 }

@@ -33,9 +33,9 @@ type Controller struct {
 	// for.
 	rebalance task.Signal
 	waiting   atomic.Pointer[string]
-	// wishes is held while a command compares what operators want of the nodes, and changes it.
-	wishes   sync.Mutex
-	absences absences
+	// operatorMu is held while an operator's command checks and changes the wanted state of the nodes.
+	operatorMu sync.Mutex
+	absences   absences
 }
 
 // Config has what a controller needs from its node. It does not change.
@@ -47,10 +47,10 @@ type Config struct {
 	Birth func(ctx context.Context, g routing.Replica)
 	Late  *prometheus.CounterVec // late lease renewals, by node
 	Step  func(ctx context.Context, what string)
-	// RepairAfter is how long a node may be down before its replicas are made again on other nodes.
-	// 0 means 10 minutes, and a negative value never.
+	// RepairAfter is how long a node may be down before its replicas are rebuilt on other nodes. 0 means
+	// 10 minutes, and a negative value never.
 	RepairAfter time.Duration
-	// Survey asks all nodes that are up. nil: nobody answers.
+	// Survey asks all nodes that are up. If it is nil, the survey is empty.
 	Survey func(context.Context) Survey
 	// Settle and Transfer handle requests to the shards that this node leads.
 	Settle   func(context.Context, *shoalpb.SettleRequest) *shoalpb.SettleReply
@@ -103,13 +103,13 @@ func (n *Controller) Lead(ctx context.Context, replica *raftgroup.Replica, term 
 	n.leases.Store(s)
 	s.nodesChanged()
 	t.Run(s.run)
-	t.Run(s.watch)
+	t.Run(s.watchExpiries)
 	t.Run(g.AnnounceCommits)
 	t.Run(newReconciler(n, g).run)
-	t.Run((&divider{c: &n.c, g: g, peers: n.peers, groups: &n.Groups, notPaused: s.notPaused, most: firstSlots}).run)
+	t.Run((&slotMover{c: &n.c, g: g, peers: n.peers, groups: &n.Groups, firstUnpausedNode: s.firstUnpausedNode, maxSlots: firstTransferSlots}).run)
 	return func() {
 		n.leases.CompareAndSwap(s, nil)
-		close(s.over)
+		close(s.done)
 		t.Wait()
 	}
 }
@@ -129,14 +129,14 @@ func (n *Controller) ServeLease(stream grpc.BidiStreamingServer[shoalpb.LeaseReq
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	go func() {
-		defer s.leave(asker)
+		defer s.removeStream(asker)
 		defer cancel()
 		for {
 			r, err := stream.Recv() // ends with the stream, when this call returns
 			if err != nil {
 				return
 			}
-			s.take(r, asker)
+			s.handleRequest(r, asker)
 		}
 	}()
 	for {
@@ -145,7 +145,7 @@ func (n *Controller) ServeLease(stream grpc.BidiStreamingServer[shoalpb.LeaseReq
 			if err := stream.Send(r); err != nil {
 				return err
 			}
-		case <-s.over:
+		case <-s.done:
 			return stream.Send(&shoalpb.LeaseReply{NotLeader: true, Leader: n.peers.Hint(0)})
 		case <-ctx.Done():
 			return ctx.Err()

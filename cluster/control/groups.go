@@ -56,7 +56,7 @@ func (n *Groups) Reconfigure(ctx context.Context, req *shoalpb.ReconfigureReques
 		err = g.Membership.Change(s, req.Change, req.Server)
 	}
 	switch {
-	case lostLead(err):
+	case isLeadershipLost(err):
 		return &shoalpb.ReconfigureReply{NotLeader: true}
 	case err != nil:
 		return &shoalpb.ReconfigureReply{Error: err.Error()}
@@ -64,14 +64,15 @@ func (n *Groups) Reconfigure(ctx context.Context, req *shoalpb.ReconfigureReques
 	return s.Reply()
 }
 
-// lostLead reports whether a request failed because this node does not lead the group any more.
-func lostLead(err error) bool {
+// isLeadershipLost reports whether a request failed because this node does not lead the group any more.
+func isLeadershipLost(err error) bool {
 	return errors.Is(err, raftgroup.ErrNotLeader) || errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost)
 }
 
-// canSpare waits until a group has a quorum, and would have one after the removal of node. up are the other
-// nodes that are up and stay: one of them that has no vote would get that of node.
-func (n *Groups) canSpare(ctx context.Context, id uint32, node string, up []string) error {
+// awaitQuorumAfterRemoval waits until a group has a quorum, and would still have one after the removal
+// of node. up are the other nodes that are up and stay: if one of them has no vote, it would take over
+// the vote of node.
+func (n *Groups) awaitQuorumAfterRemoval(ctx context.Context, id uint32, node string, up []string) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout/2)
 	defer cancel()
 	var why error
@@ -87,7 +88,7 @@ func (n *Groups) canSpare(ctx context.Context, id uint32, node string, up []stri
 	return cmp.Or(why, ctx.Err())
 }
 
-// quorumAfterRemoval is one look of canSpare.
+// quorumAfterRemoval makes the check of awaitQuorumAfterRemoval for one status of the group.
 func quorumAfterRemoval(s *raftgroup.GroupStatus, node string, up []string) error {
 	if err := s.Quorum(); err != nil {
 		return err
@@ -103,9 +104,9 @@ func quorumAfterRemoval(s *raftgroup.GroupStatus, node string, up []string) erro
 	return nil
 }
 
-// groupWithout waits until a quorum of a group's voters is alive and has all entries that
+// awaitQuorumWithout waits until a quorum of a group's voters is alive and has all entries that
 // existed at the time of the call. Voters on node do not count as alive.
-func (n *Groups) groupWithout(ctx context.Context, id uint32, node string) error {
+func (n *Groups) awaitQuorumWithout(ctx context.Context, id uint32, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout/2)
 	defer cancel()
 	for first := uint64(0); ; {

@@ -89,12 +89,12 @@ func TestRenewalsShareAConfirmation(t *testing.T) {
 	s.table = lease.NewTable(task.BootTime(), time.Hour, x.g.Applied(), up)
 	for round := range 3 {
 		for i, node := range nodes {
-			s.take(&shoalpb.LeaseRequest{Node: node, Boot: 1, Copy: 1, Renew: true, Applied: x.g.Applied()}, stream)
-			if hurries := len(s.hurry) > 0; round > 0 && hurries != (i == len(nodes)-1) {
+			s.handleRequest(&shoalpb.LeaseRequest{Node: node, Boot: 1, Copy: 1, Renew: true, Applied: x.g.Applied()}, stream)
+			if hurries := len(s.confirmNow) > 0; round > 0 && hurries != (i == len(nodes)-1) {
 				t.Fatalf("%d of %d processes have asked, and the leader hurries: %t", i+1, len(nodes), hurries)
 			}
 		}
-		asked := s.takeAsked()
+		asked := s.takeRenewals()
 		if len(asked) != len(nodes) || len(s.wake) > 0 {
 			t.Fatalf("a confirmation serves %d renewals, and %d more are due", len(asked), len(s.wake))
 		}
@@ -267,7 +267,7 @@ func TestLateRenewals(t *testing.T) {
 		at   time.Duration
 		late int
 	}{{0, 0}, {lease.Slow.Renew, 0}, {3 * lease.Slow.Renew, 0}, {5*lease.Slow.Renew + 1, 1}, {6 * lease.Slow.Renew, 1}} {
-		if s.renewed("b", latest{at: time.Hour + step.at}); late() != step.late {
+		if s.recordRenewal("b", lastRenewal{at: time.Hour + step.at}); late() != step.late {
 			t.Errorf("after %v, %d renewals are counted as late, want %d", step.at, late(), step.late)
 		}
 	}

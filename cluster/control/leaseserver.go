@@ -34,30 +34,30 @@ type leaseServer struct {
 	n    *Controller
 	g    routing.Replica
 	term uint64
-	over chan struct{} // closed when the lead ends
-	// tooLate: all confirmations of the last lateTime have taken so long that leases lapse.
+	done chan struct{} // closed when the lead ends
+	// tooLate: for maxLateGrantTime, all confirmations of leadership have taken so long that leases lapse.
 	tooLate atomic.Bool
 
-	mu      lockorder.Mutex[leaseServer]
-	table   *lease.Table
-	streams map[*leaseStream]struct{}
-	asked   []renewal // they wait for the next confirmation of leadership
-	visible uint64    // the last visible index sent to all streams
+	mu              lockorder.Mutex[leaseServer]
+	table           *lease.Table
+	streams         map[*leaseStream]struct{}
+	pendingRenewals []renewal // they wait for the next confirmation of leadership
+	visible         uint64    // the last visible index sent to all streams
 	// renewals has each node's latest request for a lease.
-	renewals map[string]latest
+	renewals map[string]lastRenewal
 	// paused has the transfer of slots for which each process pauses.
 	paused map[lease.Member]uint64
-	// twins has the addresses of other processes that use the id of a node.
-	twins   map[string]string
-	wake    task.Signal // wakes run: there are renewals to confirm
-	hurry   task.Signal // run must not wait for more: all have asked, or somebody has no lease, or not for long
-	changed task.Signal // wakes watch: the table may have something due
+	// duplicateAddrs has the addresses of other processes that use the id of a node.
+	duplicateAddrs map[string]string
+	wake           task.Signal // wakes run: there are renewals to confirm
+	confirmNow     task.Signal // run must stop collecting renewals: all nodes have asked, or a lease is missing or about to end
+	changed        task.Signal // wakes watchExpiries: the table may have something due
 }
 
-// latest is what is kept of a node's latest request.
-type latest struct {
-	at     time.Duration
-	serves bool // it served clients
+// lastRenewal describes a node's latest request for a lease.
+type lastRenewal struct {
+	at         time.Duration
+	hasClients bool // the node was serving clients
 }
 
 type renewal struct {
@@ -71,8 +71,8 @@ func reportOf(r *shoalpb.LeaseRequest) lease.Report {
 
 func newLeaseServer(n *Controller, g routing.Replica, term uint64) *leaseServer {
 	s := &leaseServer{
-		n: n, g: g, term: term, over: make(chan struct{}),
-		streams: make(map[*leaseStream]struct{}), renewals: make(map[string]latest), paused: make(map[lease.Member]uint64), twins: make(map[string]string), wake: task.NewSignal(), hurry: task.NewSignal(), changed: task.NewSignal(),
+		n: n, g: g, term: term, done: make(chan struct{}),
+		streams: make(map[*leaseStream]struct{}), renewals: make(map[string]lastRenewal), paused: make(map[lease.Member]uint64), duplicateAddrs: make(map[string]string), wake: task.NewSignal(), confirmNow: task.NewSignal(), changed: task.NewSignal(),
 	}
 	g.Read(func(d *routing.Machine) {
 		s.table = lease.NewTable(g.Elected(), n.view.Detection.Renew, d.Machine.Applied(), upProcesses(d.Machine))
@@ -112,9 +112,9 @@ func (s *leaseServer) nodesChanged() {
 	s.broadcast()
 }
 
-// take handles one request. The applied index counts at once. A renewal has to wait until the
+// handleRequest handles one request. The applied index counts at once. A renewal has to wait until the
 // leadership has been confirmed.
-func (s *leaseServer) take(r *shoalpb.LeaseRequest, from *leaseStream) {
+func (s *leaseServer) handleRequest(r *shoalpb.LeaseRequest, from *leaseStream) {
 	s.mu.Lock()
 	s.streams[from] = struct{}{}
 	s.table.Led(task.BootTime(), s.g.Applied())
@@ -125,46 +125,46 @@ func (s *leaseServer) take(r *shoalpb.LeaseRequest, from *leaseStream) {
 		s.changed.Set()
 	}
 	if r.Renew {
-		s.asked = append(s.asked, renewal{r, from})
+		s.pendingRenewals = append(s.pendingRenewals, renewal{r, from})
 		s.wake.Set()
-		if now := task.BootTime(); len(s.asked) >= s.table.Leases(now) || !s.table.CanWait(now, lease.Member{Node: r.Node, Boot: r.Boot}) {
-			s.hurry.Set()
+		if now := task.BootTime(); len(s.pendingRenewals) >= s.table.Leases(now) || !s.table.CanWait(now, lease.Member{Node: r.Node, Boot: r.Boot}) {
+			s.confirmNow.Set()
 		}
 	}
-	if r.Renew && !r.Over { // otherwise an agent asks whether the process is fenced
-		s.renewed(r.Node, latest{task.BootTime(), r.Clients})
+	if r.Renew && !r.Over { // with Over set, the request only asks whether the process is fenced
+		s.recordRenewal(r.Node, lastRenewal{task.BootTime(), r.Clients})
 	}
 	s.mu.Unlock()
 	s.broadcast()
 }
 
-func (s *leaseServer) leave(stream *leaseStream) {
+func (s *leaseServer) removeStream(stream *leaseStream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.streams, stream)
 }
 
-// serves reports whether a node that is up may still have clients.
-func (s *leaseServer) serves(node string) bool {
+// mayHaveClients reports whether a node that is up may still have clients.
+func (s *leaseServer) mayHaveClients(node string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r, heard := s.renewals[node]
-	return r.serves || !heard
+	return r.hasClients || !heard
 }
 
-// dismiss ends the lease of a process whose node is to be removed. It reports whether the lease has run out.
-// Until then the reconciler calls it in every round. A round may have to ask a shard that does not answer.
-func (s *leaseServer) dismiss(m lease.Member) (gone bool) {
+// revokeLease ends the lease of a process whose node is to be removed. It reports whether the lease
+// has run out. Until then the reconciler calls it in every round. Each call lasts for two AskTimeouts,
+// because a round may have to ask a shard that does not answer.
+func (s *leaseServer) revokeLease(m lease.Member) (gone bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := task.BootTime()
 	return s.table.Dismiss(now, now+2*peers.AskTimeout, m)
 }
 
-// awaitWord waits until a node that counts as up asks for its lease again, and returns true.
-// If the node is declared down meanwhile, it returns false. So it tells whether the node died
-// a moment ago.
-func (s *leaseServer) awaitWord(ctx context.Context, node string) (heard bool) {
+// awaitRenewal waits until a node that counts as up renews its lease, and returns true. If the node is
+// declared down meanwhile, it returns false. This detects a node that died a moment ago.
+func (s *leaseServer) awaitRenewal(ctx context.Context, node string) (heard bool) {
 	for began := task.BootTime(); ctx.Err() == nil; task.Pause(ctx, peers.RetryDelay) {
 		s.mu.Lock()
 		heard = s.renewals[node].at > began
@@ -194,21 +194,21 @@ func (s *leaseServer) run(ctx context.Context) {
 		t := time.NewTimer(s.n.view.Detection.Gather())
 		select {
 		case <-t.C:
-		case <-s.hurry:
+		case <-s.confirmNow:
 		case <-ctx.Done():
 		}
 		t.Stop()
-		asked := s.takeAsked()
+		asked := s.takeRenewals()
 		confirm, cancel := context.WithTimeout(ctx, lease.Slow.Lease)
 		began := task.BootTime()
 		err := s.g.Confirm(confirm)
 		cancel()
 		if took, most := task.BootTime()-began, s.n.view.Detection.RoundTrip(); took > most {
-			slow += min(took, lateTime/2) // one pause is not enough
+			slow += min(took, maxLateGrantTime/2) // a single slow confirmation must not set tooLate
 		} else {
 			slow = 0
 		}
-		s.tooLate.Store(slow > lateTime)
+		s.tooLate.Store(slow > maxLateGrantTime)
 		for _, a := range asked {
 			s.answer(a, err)
 		}
@@ -217,13 +217,13 @@ func (s *leaseServer) run(ctx context.Context) {
 	}
 }
 
-// takeAsked returns the waiting renewals, and forgets the signals that they have set.
-func (s *leaseServer) takeAsked() (asked []renewal) {
+// takeRenewals returns the waiting renewals, and clears the signals that they have set.
+func (s *leaseServer) takeRenewals() (asked []renewal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	asked, s.asked = s.asked, nil
+	asked, s.pendingRenewals = s.pendingRenewals, nil
 	s.wake.Clear()
-	s.hurry.Clear()
+	s.confirmNow.Clear()
 	return asked
 }
 
@@ -233,8 +233,8 @@ func (s *leaseServer) answer(a renewal, err error) {
 	reply.Granted, reply.Reason = s.table.Renew(task.BootTime(), reportOf(a.r), err == nil)
 	reply.Visible = s.visible
 	reply.Settled, reply.Fence = s.settled()
-	reply.Twin = s.twins[a.r.Node]
-	delete(s.twins, a.r.Node)
+	reply.Twin = s.duplicateAddrs[a.r.Node]
+	delete(s.duplicateAddrs, a.r.Node)
 	s.mu.Unlock()
 	if err != nil {
 		reply.Reason = "the directory's leader has no quorum: " + err.Error()
@@ -260,18 +260,18 @@ func (s *leaseServer) broadcast() {
 	}
 }
 
-// settled returns up to which index retained messages are settled. Those of processes that are not up
-// any more may still be on their way: whoever has applied the fence accepts none of them. Called with
-// mu held.
+// settled returns the index up to which retained messages are settled, and the fence number. Messages
+// of processes that are not up any more may still be on their way, but a target that has applied the
+// fence refuses them. Called with mu held.
 func (s *leaseServer) settled() (index, fence uint64) {
 	index = s.table.Settled()
 	s.g.Read(func(d *routing.Machine) { fence = d.FenceNumber() })
 	return index, fence
 }
 
-// watch proposes NodeDown for processes whose lease ran out long enough ago. It also lets the
+// watchExpiries proposes NodeDown for processes whose lease ran out long enough ago. It also lets the
 // visible index advance past processes without a lease.
-func (s *leaseServer) watch(ctx context.Context) {
+func (s *leaseServer) watchExpiries(ctx context.Context) {
 	for {
 		s.mu.Lock()
 		now := task.BootTime()
@@ -301,7 +301,7 @@ func (s *leaseServer) watch(ctx context.Context) {
 	}
 }
 
-// nodeDown proposes to fence m and waits for the result. If that fails, watch tries again.
+// nodeDown proposes to fence m and waits for the result. If that fails, watchExpiries tries again.
 func (s *leaseServer) nodeDown(ctx context.Context, m lease.Member) {
 	_, err := s.g.Commit(ctx, &shoalpb.Proposal{NodeDown: &shoalpb.NodeDown{Node: m.Node, Boot: m.Boot}})
 	if err != nil && ctx.Err() == nil {
@@ -310,8 +310,9 @@ func (s *leaseServer) nodeDown(ctx context.Context, m lease.Member) {
 	}
 }
 
-// notPaused implements divider.
-func (s *leaseServer) notPaused(transfer uint64) (node string) {
+// firstUnpausedNode returns a node whose process is up and has not paused for the transfer yet, "" if
+// there is none.
+func (s *leaseServer) firstUnpausedNode(transfer uint64) (node string) {
 	var up []lease.Process
 	s.g.Read(func(d *routing.Machine) { up = upProcesses(d.Machine) })
 	s.mu.Lock()
@@ -331,8 +332,8 @@ func (s *leaseServer) behind() map[string]time.Duration {
 	return s.table.Behind(task.BootTime())
 }
 
-// renewed notes a renewal, and counts it if it is late. Called with mu held.
-func (s *leaseServer) renewed(node string, now latest) {
+// recordRenewal notes a renewal, and counts it if it is late. Called with mu held.
+func (s *leaseServer) recordRenewal(node string, now lastRenewal) {
 	if last, ok := s.renewals[node]; ok && now.at-last.at > 2*s.n.view.Detection.Renew {
 		s.n.c.Late.WithLabelValues(node).Inc()
 	}

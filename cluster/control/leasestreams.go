@@ -20,14 +20,14 @@ func (l *localLease) Send(r *shoalpb.LeaseRequest) error {
 	if s == nil {
 		return raftgroup.ErrNotLeader
 	}
-	s.take(r, l.stream)
+	s.handleRequest(r, l.stream)
 	return nil
 }
 
 // Close implements sender.Pipe.
 func (l *localLease) Close() {
 	if s := l.n.leases.Load(); s != nil {
-		s.leave(l.stream)
+		s.removeStream(l.stream)
 	}
 }
 
@@ -39,7 +39,7 @@ func (l *localLease) Recv() (*shoalpb.LeaseReply, error) {
 	select {
 	case r := <-l.stream.replies:
 		return r, nil
-	case <-s.over:
+	case <-s.done:
 		return nil, raftgroup.ErrNotLeader
 	case <-l.ctx.Done():
 		return nil, l.ctx.Err()

@@ -21,8 +21,8 @@ import (
 // each entry more expensive.
 const maxVoters = 5
 
-// votersOf is how many of n nodes vote. Four voters would survive no more failures than three.
-func votersOf(n int) int {
+// voterCount is how many of n nodes vote. Four voters would survive no more failures than three.
+func voterCount(n int) int {
 	switch {
 	case n >= maxVoters:
 		return maxVoters
@@ -32,34 +32,34 @@ func votersOf(n int) int {
 	return n
 }
 
-// census has the information that decides about the directory's members.
-type census struct {
+// memberState has the facts from which the reconciler decides the directory's members.
+type memberState struct {
 	nodes []directory.Node
-	// here are the servers of this cluster that gossip shows and whose disks the directory
-	// accepts.
-	here []string
-	// lost are the nodes that have been down for voteTime.
+	// discovered are the servers of this cluster that gossip shows and whose disks the directory accepts.
+	discovered []string
+	// lost are the nodes that have been down for maxVoterDowntime.
 	lost []string
-	// away counts the nodes that stay members, and have been down for RepairAfter. They are lost, too.
+	// away counts the nodes that are not leaving and have been down for RepairAfter. They are also in
+	// lost.
 	away int
 	// replicas is how many each shard should have.
 	replicas int
 }
 
-func (r *reconciler) census() (c census) {
+func (r *reconciler) readMemberState() (c memberState) {
 	heard := r.n.c.Heard()
 	r.g.Read(func(d *routing.Machine) {
 		c.nodes, c.replicas = d.Nodes(), d.ReplicaCount()
 		for _, m := range heard {
 			server := m.Node + "/" + m.Disk
-			if m.ClusterID == d.ClusterID() && m.Disk != "" && !d.Refused(m.Node, m.Disk) && !slices.Contains(c.here, server) {
-				c.here = append(c.here, server)
+			if m.ClusterID == d.ClusterID() && m.Disk != "" && !d.Refused(m.Node, m.Disk) && !slices.Contains(c.discovered, server) {
+				c.discovered = append(c.discovered, server)
 			}
 		}
 	})
 	for _, n := range c.nodes {
 		away := r.n.isAway(n)
-		if away || r.n.DownFor(n) > voteTime {
+		if away || r.n.DownFor(n) > maxVoterDowntime {
 			c.lost = append(c.lost, n.Info.Node)
 		}
 		if away && !n.Leaving {
@@ -70,29 +70,29 @@ func (r *reconciler) census() (c census) {
 }
 
 // isUp reports whether a server's node is up with this disk.
-func (c *census) isUp(server string) bool {
+func (c *memberState) isUp(server string) bool {
 	return slices.ContainsFunc(c.nodes, func(n directory.Node) bool { return n.Up && routing.ServerOf(n) == server })
 }
 
-// current reports whether a server has the present disk of its node.
-func (c *census) current(server string) bool {
+// isCurrentDisk reports whether a server has the present disk of its node.
+func (c *memberState) isCurrentDisk(server string) bool {
 	return slices.ContainsFunc(c.nodes, func(n directory.Node) bool { return routing.ServerOf(n) == server })
 }
 
-// voters returns the servers that should vote. Only nodes that stay are chosen, and present
-// voters come first. A node that is only down keeps its vote for voteTime, unless there are too many
-// votes: then it loses its own before a node that is up does. When it comes back, it does not vote.
-// Nodes that are away do not count while as many are left as a shard has replicas: three voters that
-// are up survive another failure, and three of five do not.
-// Votes are spread, so that no host and no zone has a majority if that is possible.
-func (c *census) voters(s *raftgroup.GroupStatus) (wanted []string) {
+// wantedVoters returns the servers that should vote. It chooses only nodes that are not leaving, and
+// prefers present voters. A node that is down keeps its vote for maxVoterDowntime; but if there are
+// too many voters, it loses its vote before a node that is up does. It does not get the vote back when
+// it returns. Nodes that are away do not count while as many nodes are left as a shard has replicas:
+// three voters that are up survive another failure, and three of five do not. Votes are spread, so
+// that no host and no zone has a majority if that is possible.
+func (c *memberState) wantedVoters(s *raftgroup.GroupStatus) (wanted []string) {
 	type choice struct {
 		server  string
 		drained bool
 		votes   bool
 		up      bool
-		lost    bool     // its place is no reason to keep its vote
-		places  []string // see placesOf
+		lost    bool     // it does not keep its vote just to spread the votes
+		places  []string // see failureDomainsOf
 	}
 	var choices []choice
 	staying := 0
@@ -103,7 +103,7 @@ func (c *census) voters(s *raftgroup.GroupStatus) (wanted []string) {
 		staying++
 		if x, member := s.Find(routing.ServerOf(n)); member && (x.Voter || n.Up) {
 			lost := slices.Contains(c.lost, n.Info.Node)
-			choices = append(choices, choice{x.Server, n.Drained, x.Voter && !lost, n.Up, lost, placesOf(n.Info)})
+			choices = append(choices, choice{x.Server, n.Drained, x.Voter && !lost, n.Up, lost, failureDomainsOf(n.Info)})
 		}
 	}
 	rank := func(b bool) int { return map[bool]int{false: 0, true: 1}[b] }
@@ -111,10 +111,10 @@ func (c *census) voters(s *raftgroup.GroupStatus) (wanted []string) {
 		return cmp.Or(cmp.Compare(rank(a.lost), rank(b.lost)), cmp.Compare(rank(a.drained), rank(b.drained)),
 			cmp.Compare(rank(b.votes), rank(a.votes)), cmp.Compare(rank(b.up), rank(a.up)))
 	})
-	seats := min(len(choices), votersOf(max(staying-c.away, min(staying, c.replicas))))
-	votes := make(map[string]int) // in each place
+	seats := min(len(choices), voterCount(max(staying-c.away, min(staying, c.replicas))))
+	votes := make(map[string]int) // by failure domain
 	full := func(place string) bool { return votes[place] >= (seats-1)/2 }
-	for spread := 2; spread >= 0; spread-- { // by zones and hosts, then by hosts, then as it comes
+	for spread := 2; spread >= 0; spread-- { // spread by zones and hosts, then by hosts, then not at all
 		for _, x := range choices {
 			if len(wanted) == seats || slices.Contains(wanted, x.server) || spread > 0 && (x.drained || x.lost || slices.ContainsFunc(x.places[:min(spread, len(x.places))], full)) {
 				continue
@@ -128,21 +128,22 @@ func (c *census) voters(s *raftgroup.GroupStatus) (wanted []string) {
 	return wanted
 }
 
-// placesOf returns what a node may be lost with: its host first, then its zone.
-func placesOf(n *shoalpb.NodeInfo) []string {
+// failureDomainsOf returns the failure domains of a node: its host first, then its zone.
+func failureDomainsOf(n *shoalpb.NodeInfo) []string {
 	return []string{"host " + cmp.Or(n.Host, n.Node+" alone"), "zone " + cmp.Or(n.Zone, n.Node+" alone")}
 }
 
-// step is the next change of the directory's configuration, if one is due. Missing servers are
-// first added as non-voters. Servers that should vote get their vote when they have caught up.
-// Only then do others lose their vote or get removed, those that are down first: the quorum may need the others until then.
-func (c *census) step(s *raftgroup.GroupStatus) (what shoalpb.ReconfigureRequest_Change, server string) {
-	for _, server := range c.here {
+// nextChange returns the next change of the directory's configuration, if one is due. Missing servers
+// are first added as non-voters. Servers that should vote get their vote when they have caught up.
+// Only then do others lose their vote or get removed, those that are down first: the quorum may need
+// the others until then.
+func (c *memberState) nextChange(s *raftgroup.GroupStatus) (what shoalpb.ReconfigureRequest_Change, server string) {
+	for _, server := range c.discovered {
 		if _, member := s.Find(server); !member {
 			return shoalpb.ReconfigureRequest_CHANGE_ADD_NONVOTER, server
 		}
 	}
-	wanted := c.voters(s)
+	wanted := c.wantedVoters(s)
 	for _, server := range wanted {
 		if x, _ := s.Find(server); !x.Voter {
 			return shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, server
@@ -152,24 +153,24 @@ func (c *census) step(s *raftgroup.GroupStatus) (what shoalpb.ReconfigureRequest
 	for _, x := range append(down, s.Members...) {
 		switch {
 		case x.Voter && !slices.Contains(wanted, x.Server) && len(wanted) > 0:
-			if c.current(x.Server) {
+			if c.isCurrentDisk(x.Server) {
 				return shoalpb.ReconfigureRequest_CHANGE_DEMOTE, x.Server
 			}
 			return shoalpb.ReconfigureRequest_CHANGE_REMOVE, x.Server
-		case !x.Voter && !c.current(x.Server) && !slices.Contains(c.here, x.Server):
+		case !x.Voter && !c.isCurrentDisk(x.Server) && !slices.Contains(c.discovered, x.Server):
 			return shoalpb.ReconfigureRequest_CHANGE_REMOVE, x.Server
 		}
 	}
 	return shoalpb.ReconfigureRequest_CHANGE_NONE, ""
 }
 
-// prove removes new servers from c that do not confirm their disk and cluster, because gossip
-// is only a hint. They are asked again after unprovedTime.
-func (r *reconciler) prove(ctx context.Context, c *census, s *raftgroup.GroupStatus) {
-	maps.DeleteFunc(r.unproved, func(_ string, at time.Time) bool { return time.Since(at) > unprovedTime })
-	news := slices.DeleteFunc(slices.Clone(c.here), func(server string) bool {
+// dropUnverified removes new servers from c that do not confirm their disk and cluster, because gossip
+// is only a hint. They are asked again after identityRetryDelay.
+func (r *reconciler) dropUnverified(ctx context.Context, c *memberState, s *raftgroup.GroupStatus) {
+	maps.DeleteFunc(r.unverified, func(_ string, at time.Time) bool { return time.Since(at) > identityRetryDelay })
+	news := slices.DeleteFunc(slices.Clone(c.discovered), func(server string) bool {
 		_, member := s.Find(server)
-		return member || c.current(server) || !r.unproved[server].IsZero()
+		return member || c.isCurrentDisk(server) || !r.unverified[server].IsZero()
 	})
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout/2)
 	defer cancel()
@@ -177,37 +178,37 @@ func (r *reconciler) prove(ctx context.Context, c *census, s *raftgroup.GroupSta
 	var mu sync.Mutex
 	for _, server := range news {
 		asking.Go(func() {
-			if err := r.proves(ctx, server); err != nil {
+			if err := r.verifyIdentity(ctx, server); err != nil {
 				r.n.c.Log.Info("a node that gossip has found is not let in", "server", server, "reason", err)
 				mu.Lock()
 				defer mu.Unlock()
-				r.unproved[server] = time.Now()
+				r.unverified[server] = time.Now()
 			}
 		})
 	}
 	asking.Wait()
-	c.here = slices.DeleteFunc(c.here, func(server string) bool { return !r.unproved[server].IsZero() })
+	c.discovered = slices.DeleteFunc(c.discovered, func(server string) bool { return !r.unverified[server].IsZero() })
 }
 
-// members makes one change to the directory's members, or removes a node that has left.
-func (r *reconciler) members(ctx context.Context) (busy bool, err error) {
+// reconcileMembers makes one change to the directory's members, or removes a node that has left.
+func (r *reconciler) reconcileMembers(ctx context.Context) (busy bool, err error) {
 	s, err := r.g.Membership.Look(ctx)
 	if err != nil {
 		return false, err
 	}
-	c := r.census()
-	r.prove(ctx, &c, s)
-	if what, server := c.step(s); what != shoalpb.ReconfigureRequest_CHANGE_NONE {
+	c := r.readMemberState()
+	r.dropUnverified(ctx, &c, s)
+	if what, server := c.nextChange(s); what != shoalpb.ReconfigureRequest_CHANGE_NONE {
 		return true, r.g.Membership.Change(s, what, server)
 	}
 	for _, n := range c.nodes {
 		if x, member := s.Find(routing.ServerOf(n)); !n.Leaving || member && x.Voter {
 			continue
 		}
-		if r.placedOn(n.Info.Node) || n.Up && r.serves(n.Info.Node) {
+		if r.hasReplicaOn(n.Info.Node) || n.Up && r.mayHaveClients(n.Info.Node) {
 			continue
 		}
-		if n.Up && !r.dismiss(n.Info) {
+		if n.Up && !r.revokeLease(n.Info) {
 			return true, nil
 		}
 		r.n.c.Log.Info("a node has left the cluster", "peer", n.Info.Node, "disk", n.Info.Disk)
@@ -217,20 +218,20 @@ func (r *reconciler) members(ctx context.Context) (busy bool, err error) {
 	return false, nil
 }
 
-// serves reports whether a node may still have clients.
-func (r *reconciler) serves(node string) bool {
+// mayHaveClients reports whether a node may still have clients.
+func (r *reconciler) mayHaveClients(node string) bool {
 	s := r.n.leases.Load()
-	return s == nil || s.serves(node)
+	return s == nil || s.mayHaveClients(node)
 }
 
-// dismiss ends the lease of a process, and reports whether it has run out.
-func (r *reconciler) dismiss(n *shoalpb.NodeInfo) (gone bool) {
+// revokeLease ends the lease of a process, and reports whether it has run out.
+func (r *reconciler) revokeLease(n *shoalpb.NodeInfo) (gone bool) {
 	s := r.n.leases.Load()
-	return s == nil || s.dismiss(lease.Member{Node: n.Node, Boot: n.Boot})
+	return s == nil || s.revokeLease(lease.Member{Node: n.Node, Boot: n.Boot})
 }
 
-// placedOn reports whether a placement names a node.
-func (r *reconciler) placedOn(node string) (named bool) {
+// hasReplicaOn reports whether a placement names a node.
+func (r *reconciler) hasReplicaOn(node string) (named bool) {
 	r.g.Read(func(d *routing.Machine) {
 		for id := uint32(1); id <= d.Shards(); id++ {
 			named = named || slices.ContainsFunc(d.Placed(id).Homes(), func(home string) bool { return raftgroup.NodeOf(home) == node })
@@ -239,8 +240,8 @@ func (r *reconciler) placedOn(node string) (named bool) {
 	return named
 }
 
-// proves asks a node whether it is this server, and in this cluster. It returns nil if so.
-func (r *reconciler) proves(ctx context.Context, server string) error {
+// verifyIdentity asks a node whether it is this server, and in this cluster. It returns nil if so.
+func (r *reconciler) verifyIdentity(ctx context.Context, server string) error {
 	peer, err := r.n.peers.Client(raftgroup.NodeOf(server))
 	if err != nil {
 		return err

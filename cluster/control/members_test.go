@@ -29,9 +29,10 @@ func nodesOf(text string) (nodes []directory.Node) {
 	return nodes
 }
 
-// censusOf returns a census. Nodes that are ":lost" have been down for long, and those that are ":away" for longer.
-func censusOf(nodes, here string) census {
-	c := census{nodes: nodesOf(nodes), here: strings.Fields(here), replicas: 3}
+// memberStateOf returns a memberState. Nodes that are ":lost" have been down for long, and those that
+// are ":away" for longer.
+func memberStateOf(nodes, here string) memberState {
+	c := memberState{nodes: nodesOf(nodes), discovered: strings.Fields(here), replicas: 3}
 	for _, word := range strings.Fields(nodes) {
 		if server, state, _ := strings.Cut(word, ":"); state == "lost" || state == "away" {
 			c.lost = append(c.lost, raftgroup.NodeOf(server))
@@ -107,9 +108,9 @@ func TestDirectoryMembers(t *testing.T) {
 		{"a removed node loses its copy", "a/1 b/1 c/1", "", "a/1* b/1* c/1* d/1", "remove d/1"},
 		{"the last vote stays", "a/1:leaving", "", "a/1*", ""},
 	} {
-		c, s := censusOf(tc.nodes, tc.here), groupOf(tc.group)
+		c, s := memberStateOf(tc.nodes, tc.here), groupOf(tc.group)
 		var got []string
-		for what, server := c.step(s); what != shoalpb.ReconfigureRequest_CHANGE_NONE && len(got) < 10; what, server = c.step(s) {
+		for what, server := c.nextChange(s); what != shoalpb.ReconfigureRequest_CHANGE_NONE && len(got) < 10; what, server = c.nextChange(s) {
 			name := map[shoalpb.ReconfigureRequest_Change]string{
 				shoalpb.ReconfigureRequest_CHANGE_ADD_NONVOTER: "add", shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER: "vote",
 				shoalpb.ReconfigureRequest_CHANGE_DEMOTE: "demote", shoalpb.ReconfigureRequest_CHANGE_REMOVE: "remove",
@@ -141,14 +142,14 @@ func TestDirectoryMembersSettle(t *testing.T) {
 				}
 			}
 		}
-		c, s := censusOf(strings.Join(nodes, " "), ""), groupOf(strings.Join(group, " "))
+		c, s := memberStateOf(strings.Join(nodes, " "), ""), groupOf(strings.Join(group, " "))
 		for _, n := range c.nodes {
 			if n.Up {
-				c.here = append(c.here, n.Info.Node+"/"+n.Info.Disk)
+				c.discovered = append(c.discovered, n.Info.Node+"/"+n.Info.Disk)
 			}
 		}
 		for left := 40; ; left-- {
-			what, server := c.step(s)
+			what, server := c.nextChange(s)
 			if what == shoalpb.ReconfigureRequest_CHANGE_NONE {
 				break
 			}
@@ -157,7 +158,7 @@ func TestDirectoryMembersSettle(t *testing.T) {
 			}
 			before, _ := s.Find(server)
 			change(s, what, server)
-			for _, wanted := range c.voters(s) {
+			for _, wanted := range c.wantedVoters(s) {
 				if m, _ := s.Find(wanted); before.Voter && !m.Voter {
 					t.Fatalf("%v %s, and %s has no vote yet", what, server, wanted)
 				}
@@ -173,11 +174,11 @@ func TestDirectoryMembersSettle(t *testing.T) {
 				}
 			}
 		}
-		if want := min(able, votersOf(staying)); want > 0 && votersIn(s) != want {
+		if want := min(able, voterCount(staying)); want > 0 && votersIn(s) != want {
 			t.Fatalf("%d vote, want %d: %+v", votersIn(s), want, s.Members)
 		}
 		for _, m := range s.Members {
-			if !c.current(m.Server) && able > 0 {
+			if !c.isCurrentDisk(m.Server) && able > 0 {
 				t.Fatalf("%s is still a member", m.Server)
 			}
 		}
@@ -218,16 +219,16 @@ func TestOnlyProvenNodesGetACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		c := r.census()
-		if len(c.here) != 5 {
-			t.Errorf("gossip shows %v", c.here)
+		c := r.readMemberState()
+		if len(c.discovered) != 5 {
+			t.Errorf("gossip shows %v", c.discovered)
 		}
-		if r.prove(t.Context(), &c, s); !slices.Equal(c.here, []string{"a/d", "good/1"}) {
-			t.Errorf("proven are %v", c.here)
+		if r.dropUnverified(t.Context(), &c, s); !slices.Equal(c.discovered, []string{"a/d", "good/1"}) {
+			t.Errorf("proven are %v", c.discovered)
 		}
 	}
-	if len(r.unproved) != 3 {
-		t.Errorf("%v are not asked again for a while", r.unproved)
+	if len(r.unverified) != 3 {
+		t.Errorf("%v are not asked again for a while", r.unverified)
 	}
 }
 
@@ -242,7 +243,7 @@ func TestVotesAreSpread(t *testing.T) {
 		{"aabc", "....", "1", 1}, {"aaabbcc", ".......", "1", 2}, {"aaabbcc", ".......", "12345", 2},
 		{"abcdefg", "xxxyyzz", "12345", 2}, {"abcd", "xxyz", "123", 1}, {"aabb", "....", "123", 2}, {"abc", "xxx", "123", 3},
 	} {
-		var c census
+		var c memberState
 		s := &raftgroup.GroupStatus{}
 		place := func(all string, i int) string { return strings.TrimPrefix(all[i:i+1], ".") }
 		for i := range tc.hosts {
@@ -253,7 +254,7 @@ func TestVotesAreSpread(t *testing.T) {
 			s.Members = append(s.Members, raftgroup.Member{Server: name + "/d", Voter: strings.Contains(tc.vote, name)})
 		}
 		votes, most, kept := map[string]int{}, 0, 0
-		voters := c.voters(s)
+		voters := c.wantedVoters(s)
 		for _, v := range voters {
 			i, _ := strconv.Atoi(raftgroup.NodeOf(v))
 			for _, at := range []string{"host " + place(tc.hosts, i-1), "zone " + place(tc.zones, i-1)} {
@@ -263,7 +264,7 @@ func TestVotesAreSpread(t *testing.T) {
 			}
 			kept += strings.Count(tc.vote, strconv.Itoa(i))
 		}
-		if most != tc.most || len(voters) != votersOf(len(tc.hosts)) || kept < len(tc.vote)-1 {
+		if most != tc.most || len(voters) != voterCount(len(tc.hosts)) || kept < len(tc.vote)-1 {
 			t.Errorf("hosts %s, zones %s: %v vote, %d in one place, want %d", tc.hosts, tc.zones, voters, most, tc.most)
 		}
 	}
@@ -272,11 +273,11 @@ func TestVotesAreSpread(t *testing.T) {
 // TestLostVoterInAZoneOfItsOwn: a node that has been down for long does not keep its vote only because no other node is
 // in its zone. Otherwise the directory stops with the next node, although enough nodes are up.
 func TestLostVoterInAZoneOfItsOwn(t *testing.T) {
-	c, s := censusOf("a/1 b/1 c/1 d/1:lost", ""), groupOf("a/1* b/1 c/1* d/1*")
+	c, s := memberStateOf("a/1 b/1 c/1 d/1:lost", ""), groupOf("a/1* b/1 c/1* d/1*")
 	for i, zone := range []string{"x", "x", "y", "z"} {
 		c.nodes[i].Info.Zone = zone
 	}
-	if voters := c.voters(s); len(voters) != 3 || slices.Contains(voters, "d/1") {
+	if voters := c.wantedVoters(s); len(voters) != 3 || slices.Contains(voters, "d/1") {
 		t.Errorf("%v vote", voters)
 	}
 }

@@ -58,29 +58,29 @@ func (n *Controller) AddShards(ctx context.Context, shards uint32, force bool) (
 	return r.Text, nil
 }
 
-// addShards runs at the directory's leader.
+// addShards commits the new number of shards. It runs at the directory's leader.
 func (n *Controller) addShards(ctx context.Context, g routing.Replica, shards uint32, force bool) (text string, err error) {
 	if n.view.Format() < stream.FormatRegisters {
 		return "", errors.New("a node of the cluster runs a version of shoal that cannot do this: upgrade it first")
 	}
 	nodes := 0
 	g.Read(func(d *routing.Machine) { nodes = len(d.Nodes()) })
-	if shards > uint32(max(nodes, directory.Replicas)*shardsOfNode) && !force {
+	if shards > uint32(max(nodes, directory.Replicas)*maxShardsPerNode) && !force {
 		return "", fmt.Errorf("%d shards are many for %d nodes: they cost processor time even when nothing happens, and cannot be removed: with --force they are added all the same", shards, nodes)
 	}
 	if s := n.leases.Load(); s != nil { // a process that has just ended may come back with another disk
 		var up []lease.Process
 		g.Read(func(d *routing.Machine) { up = upProcesses(d.Machine) })
-		task.Parallel(len(up), func(i int) error { s.awaitWord(ctx, up[i].Node); return nil })
+		task.Parallel(len(up), func(i int) error { s.awaitRenewal(ctx, up[i].Node); return nil })
 	}
 	refused, err := g.Commit(ctx, &shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: shards}})
-	if err == nil && refused != "" && refused != directory.HasShards(shards) { // a command that is repeated has not failed
+	if err == nil && refused != "" && refused != directory.HasShards(shards) { // repeating the command is no error
 		err = errors.New(refused)
 	}
 	return fmt.Sprintf("the cluster has %d shards: sessions and retained messages move to the new ones in the next minutes, and clients stay connected; shoal cluster shards shows how far it is", shards), err
 }
 
-// ErrNoDirectory is the error if nobody can carry out a command at the moment.
+// ErrNoDirectory is returned if no leader of the directory can be reached to carry out a command.
 var ErrNoDirectory = errors.New("the directory has no leader that can be reached")
 
 // operate asks the directory's leader. While there is none, it retries for operateTimeout.
@@ -110,9 +110,9 @@ func (n *Controller) AcceptOperate(ctx context.Context, req *shoalpb.OperateRequ
 	if !g.Exists() || !g.Leads() {
 		return &shoalpb.OperateReply{NotLeader: true, Leader: n.peers.Hint(0)}
 	}
-	text, err := n.command(ctx, g, req)
+	text, err := n.runCommand(ctx, g, req)
 	switch {
-	case lostLead(err) || errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case isLeadershipLost(err) || errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return &shoalpb.OperateReply{NotLeader: true}
 	case err != nil:
 		return &shoalpb.OperateReply{Error: err.Error()}
@@ -120,12 +120,12 @@ func (n *Controller) AcceptOperate(ctx context.Context, req *shoalpb.OperateRequ
 	return &shoalpb.OperateReply{Text: text}
 }
 
-func (n *Controller) command(ctx context.Context, g routing.Replica, req *shoalpb.OperateRequest) (text string, err error) {
+func (n *Controller) runCommand(ctx context.Context, g routing.Replica, req *shoalpb.OperateRequest) (text string, err error) {
 	set := &shoalpb.SetNode{Node: req.Node}
 	if slices.Contains([]string{"drain", "undrain", "remove"}, req.Command) {
 		removed, err := findNode(g, req.Node)
 		switch {
-		case removed && req.Command == "remove": // a command that is repeated has not failed
+		case removed && req.Command == "remove": // repeating the command is no error
 			return req.Node + " was removed", nil
 		case err != nil:
 			return "", err
@@ -133,7 +133,7 @@ func (n *Controller) command(ctx context.Context, g routing.Replica, req *shoalp
 	}
 	switch req.Command {
 	case "":
-		return "every group has a quorum without it", n.dispensable(ctx, g, req.Node)
+		return "every group has a quorum without it", n.checkQuorumWithout(ctx, g, req.Node)
 	case "drain":
 		set.Drained = true
 		text = fmt.Sprintf("%s is drained: it gives its leaderships away, and its replicas where other nodes can take them", req.Node)
@@ -142,7 +142,7 @@ func (n *Controller) command(ctx context.Context, g routing.Replica, req *shoalp
 	case "remove":
 		set.Drained, set.Leaving = true, true
 		text = fmt.Sprintf("%s is leaving: its replicas move away, then it is forgotten; shoal cluster members shows how far it is", req.Node)
-		err = n.mayRemove(ctx, g, req)
+		err = n.checkRemovable(ctx, g, req)
 	case "rebalance":
 		n.rebalance.Set()
 		return "replicas and leaderships are being spread", nil
@@ -158,14 +158,14 @@ func (n *Controller) command(ctx context.Context, g routing.Replica, req *shoalp
 	if err != nil {
 		return "", err
 	}
-	// Other commands may have changed what operators want while this one asked the groups.
-	n.wishes.Lock()
-	defer n.wishes.Unlock()
+	// Other commands may have changed the wanted state of the nodes while this one asked the groups.
+	n.operatorMu.Lock()
+	defer n.operatorMu.Unlock()
 	switch req.Command {
 	case "drain":
 		set.Leaving = isLeaving(g, req.Node)
 	case "remove":
-		if err := enoughStay(g, req); err != nil {
+		if err := checkEnoughNodesStay(g, req); err != nil {
 			return "", err
 		}
 	}
@@ -176,7 +176,8 @@ func (n *Controller) command(ctx context.Context, g routing.Replica, req *shoalp
 	return text, err
 }
 
-// findNode returns an error with the names of all nodes if none has this name. removed: there was one.
+// findNode checks that a node has this name. If none has, the error lists all nodes, and removed
+// reports whether the node was removed.
 func findNode(g routing.Replica, name string) (removed bool, err error) {
 	var names []string
 	g.Read(func(m *routing.Machine) {
@@ -200,14 +201,14 @@ func isLeaving(g routing.Replica, node string) (leaving bool) {
 	return leaving
 }
 
-// mayRemove returns an error that says why a node must not be removed. Force cannot remove a
+// checkRemovable returns an error that says why a node must not be removed. Force cannot remove a
 // node if that costs a group its quorum: a replica is removed only while the others have a
 // quorum, so such a removal would never finish.
-func (n *Controller) mayRemove(ctx context.Context, g routing.Replica, req *shoalpb.OperateRequest) error {
+func (n *Controller) checkRemovable(ctx context.Context, g routing.Replica, req *shoalpb.OperateRequest) error {
 	if s := n.leases.Load(); s != nil && !req.Force {
-		s.awaitWord(ctx, req.Node)
+		s.awaitRenewal(ctx, req.Node)
 	}
-	if err := enoughStay(g, req); err != nil {
+	if err := checkEnoughNodesStay(g, req); err != nil {
 		return err
 	}
 	var node directory.Node
@@ -227,16 +228,16 @@ func (n *Controller) mayRemove(ctx context.Context, g routing.Replica, req *shoa
 		return nil
 	}
 	for _, id := range groupsOn(g, req.Node) {
-		if err := n.Groups.canSpare(ctx, id, req.Node, up); err != nil {
+		if err := n.Groups.awaitQuorumAfterRemoval(ctx, id, req.Node, up); err != nil {
 			return fmt.Errorf("%s: %w", raftgroup.Name(id), err)
 		}
 	}
 	return nil
 }
 
-// enoughStay returns an error if too few nodes would be left without the one that is to be removed,
-// and those that leave already.
-func enoughStay(g routing.Replica, req *shoalpb.OperateRequest) error {
+// checkEnoughNodesStay returns an error if too few nodes would be left after the removal. Nodes that
+// are leaving already do not count.
+func checkEnoughNodesStay(g routing.Replica, req *shoalpb.OperateRequest) error {
 	staying, replicas := 0, 0
 	g.Read(func(d *routing.Machine) {
 		replicas = d.ReplicaCount()
@@ -255,14 +256,14 @@ func enoughStay(g routing.Replica, req *shoalpb.OperateRequest) error {
 	return nil
 }
 
-// dispensable runs at the directory's leader. It returns nil if every group has a quorum
+// checkQuorumWithout runs at the directory's leader. It returns nil if every group has a quorum
 // without any disk of node, whose process is down. Then other disks have everything that the
 // node has helped to commit.
-func (n *Controller) dispensable(ctx context.Context, g routing.Replica, node string) error {
+func (n *Controller) checkQuorumWithout(ctx context.Context, g routing.Replica, node string) error {
 	shards := uint32(0)
 	g.Read(func(m *routing.Machine) { shards = m.Shards() })
 	for id := range shards + 1 {
-		if err := n.Groups.groupWithout(ctx, id, node); err != nil {
+		if err := n.Groups.awaitQuorumWithout(ctx, id, node); err != nil {
 			return fmt.Errorf("%s: %w", raftgroup.Name(id), err)
 		}
 	}
@@ -295,19 +296,19 @@ func (n *Controller) SetBan(ctx context.Context, s *shoalpb.SetBan) error {
 	defer cancel()
 	for {
 		changed := n.view.Changed.Next()
-		if n.shows(s) {
+		if n.hasBanChange(s) {
 			return nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return nil // it is stored, and this node is only late
+			return nil // the change is committed; only this node's copy lags
 		}
 	}
 }
 
-// shows reports whether this node's copy of the directory has a change.
-func (n *Controller) shows(s *shoalpb.SetBan) (yes bool) {
+// hasBanChange reports whether this node's copy of the directory has applied s.
+func (n *Controller) hasBanChange(s *shoalpb.SetBan) (yes bool) {
 	n.view.Read(func(d *routing.Machine) {
 		b := d.Bans().Find(s.Ban)
 		yes = s.Lift && b == nil || !s.Lift && b != nil && b.SinceMs >= s.Ban.SinceMs

@@ -194,7 +194,7 @@ func TestForgotten(t *testing.T) {
 	x.place("b c d")
 	x.set("b", true, true)
 	asks := func(clients bool) {
-		leases.take(&shoalpb.LeaseRequest{Node: "b", Boot: 1, Renew: true, Clients: clients}, newLeaseStream())
+		leases.handleRequest(&shoalpb.LeaseRequest{Node: "b", Boot: 1, Renew: true, Clients: clients}, newLeaseStream())
 	}
 	asks(true)
 	if waits := x.finish(); waits != "" || x.wish("b") != "leaving" {
@@ -269,7 +269,7 @@ func TestAnyNodeTakesCommands(t *testing.T) {
 	}
 	for from, want := range map[string]string{"b": "announce", "c": ""} {
 		b.asked = ""
-		r := x.control.passAnnounce(t.Context(), "b", from, &shoalpb.AnnounceRequest{})
+		r := x.control.forwardAnnounce(t.Context(), "b", from, &shoalpb.AnnounceRequest{})
 		if b.asked != want || r.NotLeader != (want == "") || want == "" && r.Leader != "b" {
 			t.Errorf("%s announces itself: the leader was asked to %q; %v", from, b.asked, r)
 		}

@@ -33,7 +33,7 @@ import (
 // the number of failures that the group can survive. If the joining process dies, the move is given up. If the
 // quorum has come to need the leaving replica, that stays, and the next plan decides anew.
 //
-// A step may be taken too late, after another leader has ended the move: see compare.
+// A step may be taken too late, after another leader has ended the move: see repairDrift.
 type reconciler struct {
 	n *Controller
 	g routing.Replica
@@ -41,32 +41,32 @@ type reconciler struct {
 	up Settled
 	// spread: an operator wants replicas to be spread now.
 	spread bool
-	// began is when the move of each shard was first seen; waiting is the last reason why one had to
+	// moveStarted is when the move of each shard was first seen; waiting is the last reason why one had to
 	// wait.
-	began   map[uint32]time.Time
-	waiting string
-	// compared is when a shard was last compared with its placement, and which one it was.
-	compared struct {
+	moveStarted map[uint32]time.Time
+	waiting     string
+	// lastDriftCheck is when a shard was last compared with its placement, and which one it was.
+	lastDriftCheck struct {
 		at    time.Time
 		shard uint32
 	}
-	// unproved has the servers that gossip has shown but that did not confirm their identity,
+	// unverified has the servers that gossip has shown but that did not confirm their identity,
 	// and when they were asked.
-	unproved map[string]time.Time
-	// survey is what the nodes have said of their disks at surveyed. A move makes it outdated.
+	unverified map[string]time.Time
+	// survey has the nodes' answers about their disks, from the time surveyed. A move makes it outdated.
 	survey   Survey
 	surveyed time.Time
 }
 
 func newReconciler(n *Controller, g routing.Replica) *reconciler {
-	return &reconciler{n: n, g: g, began: make(map[uint32]time.Time), unproved: make(map[string]time.Time)}
+	return &reconciler{n: n, g: g, moveStarted: make(map[uint32]time.Time), unverified: make(map[string]time.Time)}
 }
 
 func (r *reconciler) run(ctx context.Context) {
 	defer r.n.waiting.Store(nil)
 	for ctx.Err() == nil {
 		busy, err := r.round(ctx)
-		r.wait(err)
+		r.recordWaitReason(err)
 		every := task.Beat(ReconcileEvery)
 		switch {
 		case busy && err != nil:
@@ -85,8 +85,9 @@ func (r *reconciler) run(ctx context.Context) {
 	}
 }
 
-// wait stores what the reconciler waits for, for Status. It logs it when it has changed.
-func (r *reconciler) wait(err error) {
+// recordWaitReason stores what the reconciler waits for, for Status. It logs the reason when that has
+// changed.
+func (r *reconciler) recordWaitReason(err error) {
 	text := ""
 	if err != nil && !errors.Is(err, context.Canceled) {
 		text = err.Error()
@@ -101,12 +102,12 @@ func (r *reconciler) wait(err error) {
 // round makes at most one change to the directory's members and one step with a shard. busy:
 // more steps may follow at once. An error says what the reconciler waits for.
 func (r *reconciler) round(ctx context.Context) (busy bool, err error) {
-	if busy, err = r.members(ctx); err != nil {
+	if busy, err = r.reconcileMembers(ctx); err != nil {
 		err = fmt.Errorf("directory: %w", err)
 	}
 	var moving []uint32
 	placed := make(map[uint32]directory.Placement)
-	settled := r.settled()
+	settled := r.settledNodes()
 	r.g.Read(func(d *routing.Machine) {
 		for id := uint32(1); id <= d.Shards(); id++ {
 			if p := d.Placed(id); p.Moving() {
@@ -115,31 +116,31 @@ func (r *reconciler) round(ctx context.Context) (busy bool, err error) {
 		}
 	})
 	for _, id := range moving {
-		if r.began[id].IsZero() {
-			r.began[id] = time.Now()
+		if r.moveStarted[id].IsZero() {
+			r.moveStarted[id] = time.Now()
 		}
-		stuck := r.advance(ctx, id, placed[id])
+		stuck := r.advanceMove(ctx, id, placed[id])
 		if stuck != nil {
 			err = errors.Join(err, fmt.Errorf("%s, %s: %w", raftgroup.Name(id), moveText(placed[id].Joining, placed[id].Leaving), stuck))
 		}
-		if away := (*awayError)(nil); !errors.As(stuck, &away) {
+		if away := (*stalledError)(nil); !errors.As(stuck, &away) {
 			return true, err
 		}
 	}
-	if r.compare(ctx) {
+	if r.repairDrift(ctx) {
 		return true, err
 	}
 	plan, noRoom := r.plan(ctx, settled)
 	if len(plan) > 0 {
-		begun, stuck := r.begin(ctx, plan)
+		begun, stuck := r.beginMove(ctx, plan)
 		return busy || begun || len(moving) > 0, errors.Join(err, stuck)
 	}
 	r.spread = false
 	return busy || len(moving) > 0, errors.Join(err, noRoom)
 }
 
-// plan returns the moves that should be made, and for which the nodes have room. noRoom names a move that
-// is needed, and left out.
+// plan returns the moves that should be made and for which the nodes have disk space. noRoom names a
+// needed move that was left out for lack of space.
 func (r *reconciler) plan(ctx context.Context, settled []string) (plan []*shoalpb.Place, noRoom error) {
 	var nodes []directory.Node
 	r.g.Read(func(d *routing.Machine) { nodes = d.Nodes() })
@@ -171,36 +172,37 @@ func (r *reconciler) plan(ctx context.Context, settled []string) (plan []*shoalp
 	return planWith(c), noRoom
 }
 
-// awayError is the error of a move that waits for a replica, or for a majority of them, that may never come
-// back. Other shards do not wait for it.
-type awayError struct{ error }
+// stalledError is the error of a move that waits for a replica, or for a majority of them, that may
+// never come back. Other shards do not wait for this move.
+type stalledError struct{ error }
 
-func (e *awayError) Unwrap() error { return e.error }
+func (e *stalledError) Unwrap() error { return e.error }
 
-// compare looks at one shard that does not move. Its group must have the replicas that the directory says. It has
-// others if a step of a move was taken after the move had ended: the former leader of the directory was frozen when it
-// had decided on the step, or the network had kept its request. Then the shard would have a replica less than it should
-// for ever, or one that nobody opens and all moves wait for. compare reports whether it has changed something.
-func (r *reconciler) compare(ctx context.Context) (changed bool) {
-	if time.Since(r.compared.at) < compareEvery {
+// repairDrift checks that the group of one shard that is not moving has the replicas that the
+// directory lists. They differ if a step of a move was taken after the move had ended: the former
+// leader of the directory was frozen after it had decided on the step, or the network delayed its
+// request. Without a repair, the shard would lack a replica for ever, or have one that no node opens
+// and that blocks all moves. repairDrift reports whether it has changed something.
+func (r *reconciler) repairDrift(ctx context.Context) (changed bool) {
+	if time.Since(r.lastDriftCheck.at) < driftCheckEvery {
 		return false
 	}
-	r.compared.at = time.Now()
+	r.lastDriftCheck.at = time.Now()
 	read := func(id uint32) (p directory.Placement) {
 		r.g.Read(func(d *routing.Machine) { p = d.Placed(id) })
 		return p
 	}
-	id := r.compared.shard + 1
+	id := r.lastDriftCheck.shard + 1
 	before := read(id)
 	if before.Version == 0 { // there are no more shards
-		r.compared.shard = 0
+		r.lastDriftCheck.shard = 0
 		return false
 	}
-	r.compared.shard = id
+	r.lastDriftCheck.shard = id
 	if before.Moving() {
 		return false
 	}
-	s, err := r.look(ctx, id)
+	s, err := r.groupStatus(ctx, id)
 	if err == nil {
 		err = r.g.Confirm(ctx) // otherwise another leader may have begun a move
 	}
@@ -218,16 +220,16 @@ func (r *reconciler) compare(ctx context.Context) (changed bool) {
 	switch {
 	case len(have) == 0:
 		return false
-	case len(have) < len(p.Replicas): // it gets another replica, as any shard that lacks one
-		err = r.place(ctx, &shoalpb.Place{Group: id, Version: p.Version, Replicas: have})
+	case len(have) < len(p.Replicas): // drop the missing ones from the placement; a later plan replaces them
+		err = r.proposePlacement(ctx, &shoalpb.Place{Group: id, Version: p.Version, Replicas: have})
 	case other >= 0:
-		err = r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, s.Members[other].Server)
+		err = r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, s.Members[other].Server)
 	default:
 		return false
 	}
 	r.n.c.Log.Warn("a shard did not have the replicas that the directory says", "group", raftgroup.Name(id), "replicas", p.Replicas, "members", s.Members, "err", err)
 	if err == nil {
-		r.compared.at, r.compared.shard = time.Time{}, id-1 // there may be more
+		r.lastDriftCheck.at, r.lastDriftCheck.shard = time.Time{}, id-1 // check this shard again at once: there may be more differences
 	}
 	return err == nil
 }
@@ -246,18 +248,18 @@ func moveText(joining, leaving string) string {
 	return "moving from " + from + " to " + to
 }
 
-// begin starts the first move of a plan that is possible now. A shard without a leader keeps its placement: its
-// founders create it only while it has the first one.
-func (r *reconciler) begin(ctx context.Context, plan []*shoalpb.Place) (begun bool, err error) {
+// beginMove starts the first move of a plan that is possible now. A shard without a leader keeps its
+// placement, because its founders bootstrap it only while it has its first placement.
+func (r *reconciler) beginMove(ctx context.Context, plan []*shoalpb.Place) (begun bool, err error) {
 	for _, move := range plan {
 		if move.Joining == "" && move.Leaving == "" {
-			if _, err = r.look(ctx, move.Group); err != nil {
+			if _, err = r.groupStatus(ctx, move.Group); err != nil {
 				err = fmt.Errorf("%s, another preferred leader: %w", raftgroup.Name(move.Group), err)
 				continue
 			}
 		} else {
 			var s *raftgroup.GroupStatus
-			if s, err = r.look(ctx, move.Group); err == nil {
+			if s, err = r.groupStatus(ctx, move.Group); err == nil {
 				err = s.Quorum()
 			}
 			if err == nil && move.Joining == "" {
@@ -274,16 +276,16 @@ func (r *reconciler) begin(ctx context.Context, plan []*shoalpb.Place) (begun bo
 			r.n.c.Log.Info(what, "group", raftgroup.Name(move.Group), "joining", move.Joining, "leaving", move.Leaving)
 			r.surveyed = time.Time{}
 		}
-		return true, r.place(ctx, move)
+		return true, r.proposePlacement(ctx, move)
 	}
 	return false, err
 }
 
 func (r *reconciler) step(ctx context.Context, what string) { r.n.c.Step(ctx, what) }
 
-// place proposes a change of placement. It returns no error if the change came too late: the
+// proposePlacement proposes a change of placement. It returns no error if the change came too late: the
 // next round sees the new placement.
-func (r *reconciler) place(ctx context.Context, p *shoalpb.Place) error {
+func (r *reconciler) proposePlacement(ctx context.Context, p *shoalpb.Place) error {
 	r.step(ctx, "place")
 	refused, err := r.g.Commit(ctx, &shoalpb.Proposal{Place: p})
 	if refused != "" {
@@ -292,80 +294,81 @@ func (r *reconciler) place(ctx context.Context, p *shoalpb.Place) error {
 	return err
 }
 
-// advance takes the next step in the move of a shard. It returns nil if the step was taken.
-func (r *reconciler) advance(ctx context.Context, id uint32, p directory.Placement) error {
-	s, err := r.look(ctx, id)
+// advanceMove takes the next step in the move of a shard. It returns nil if the step was taken.
+func (r *reconciler) advanceMove(ctx context.Context, id uint32, p directory.Placement) error {
+	s, err := r.groupStatus(ctx, id)
 	if err != nil {
-		return &awayError{err}
+		return &stalledError{err}
 	}
 	joining, joined := s.Find(p.Joining)
 	_, remains := s.Find(p.Leaving)
 	switch {
 	case p.Joining != "" && joining.Voter && !remains:
-		return r.end(ctx, id, p, p.Finished(), "moved a replica")
-	case p.Joining != "" && (!r.alive(p.Joining) || !joining.Voter && r.isFull(p)):
+		return r.endMove(ctx, id, p, p.Finished(), "moved a replica")
+	case p.Joining != "" && (!r.canJoin(p.Joining) || !joining.Voter && r.isFull(p)):
 		if joined {
-			return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Joining)
+			return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Joining)
 		}
-		return r.end(ctx, id, p, p.Replicas, "gave up moving a replica: the joining node is down, leaves, or has no disk space")
+		return r.endMove(ctx, id, p, p.Replicas, "gave up moving a replica: the joining node is down, leaves, or has no disk space")
 	case p.Joining != "" && !joining.Voter:
 		if err := s.Quorum(); err != nil {
-			return &awayError{err}
+			return &stalledError{err}
 		}
 		if !joined {
-			return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_ADD_NONVOTER, p.Joining)
+			return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_ADD_NONVOTER, p.Joining)
 		}
-		if err := r.caughtUp(id, s, joining); err != nil {
+		if err := r.checkCaughtUp(id, s, joining); err != nil {
 			return err
 		}
-		return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, p.Joining)
+		return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, p.Joining)
 	case remains:
 		return r.removeLeaving(ctx, id, p, s)
 	}
-	return r.end(ctx, id, p, p.Finished(), "moved a replica")
+	return r.endMove(ctx, id, p, p.Finished(), "moved a replica")
 }
 
-// removeLeaving takes the last step of a move in the group. The joining replica, if there is one, votes.
+// removeLeaving takes the last step of a move in the group. The joining replica, if there is one, is a
+// voter already.
 func (r *reconciler) removeLeaving(ctx context.Context, id uint32, p directory.Placement, s *raftgroup.GroupStatus) error {
 	if err := s.QuorumWithout(p.Leaving); err != nil {
 		if rest := p.Finished(); 2*r.countUp(rest...) <= len(rest) {
-			return r.end(ctx, id, p, p.Homes(), "a replica stays, because the quorum needs it while others are down")
+			return r.endMove(ctx, id, p, p.Homes(), "a replica stays, because the quorum needs it while others are down")
 		}
-		return &awayError{err}
+		return &stalledError{err}
 	}
 	if joining, joined := s.Find(p.Joining); joined && !slices.Contains(s.Ill(), p.Leaving) {
-		if err := r.caughtUp(id, s, joining); err != nil {
+		if err := r.checkCaughtUp(id, s, joining); err != nil {
 			return err
 		}
 	}
-	return r.change(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Leaving)
+	return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Leaving)
 }
 
-// caughtUp returns nil if the joining replica of a shard is alive and caught up.
-func (r *reconciler) caughtUp(id uint32, s *raftgroup.GroupStatus, joining raftgroup.Member) error {
+// checkCaughtUp returns nil if the joining replica of a shard is alive and caught up.
+func (r *reconciler) checkCaughtUp(id uint32, s *raftgroup.GroupStatus, joining raftgroup.Member) error {
 	node := raftgroup.NodeOf(joining.Server)
 	switch {
 	case !slices.Contains(s.Ill(), joining.Server):
 		return nil
-	case min(joining.Silent, time.Since(r.began[id])) > joinTime:
-		return &awayError{fmt.Errorf("%s does not answer the shard's leader", node)}
+	case min(joining.Silent, time.Since(r.moveStarted[id])) > joinTimeout:
+		return &stalledError{fmt.Errorf("%s does not answer the shard's leader", node)}
 	}
 	return fmt.Errorf("its replica on %s is catching up", node)
 }
 
-// end ends the move of a shard with these replicas, and logs what has happened.
-func (r *reconciler) end(ctx context.Context, id uint32, p directory.Placement, replicas []string, what string) error {
-	err := r.place(ctx, &shoalpb.Place{Group: id, Version: p.Version, Replicas: replicas})
+// endMove ends the move of a shard with these replicas, and logs what has happened.
+func (r *reconciler) endMove(ctx context.Context, id uint32, p directory.Placement, replicas []string, what string) error {
+	err := r.proposePlacement(ctx, &shoalpb.Place{Group: id, Version: p.Version, Replicas: replicas})
 	if err == nil {
-		r.n.c.Log.Info(what, "group", raftgroup.Name(id), "replicas", replicas, "took", time.Since(r.began[id]).Round(time.Millisecond))
-		delete(r.began, id)
+		r.n.c.Log.Info(what, "group", raftgroup.Name(id), "replicas", replicas, "took", time.Since(r.moveStarted[id]).Round(time.Millisecond))
+		delete(r.moveStarted, id)
 	}
 	return err
 }
 
-// alive reports whether a joining server can still get its replica: its process is up with the
+// canJoin reports whether a joining server can still get its replica: its process is up with the
 // same disk, and the node is not being removed.
-func (r *reconciler) alive(server string) (ok bool) {
+func (r *reconciler) canJoin(server string) (ok bool) {
 	r.g.Read(func(m *routing.Machine) {
 		n, _ := m.Node(raftgroup.NodeOf(server))
 		ok = m.IsUp(server) && !n.Leaving
@@ -373,8 +376,8 @@ func (r *reconciler) alive(server string) (ok bool) {
 	return ok
 }
 
-// isFull reports whether gossip says that the joining node has no disk space for new messages. A node
-// with a new disk gets its own replicas back all the same.
+// isFull reports whether gossip says that the joining node has no disk space for new messages. It
+// returns false if the replica moves to a new disk of the same node.
 func (r *reconciler) isFull(p directory.Placement) bool {
 	node := raftgroup.NodeOf(p.Joining)
 	return node != raftgroup.NodeOf(p.Leaving) && slices.ContainsFunc(r.n.c.Heard(), func(m gossip.Member) bool { return m.Low && m.Node == node })
@@ -392,15 +395,15 @@ func (r *reconciler) countUp(servers ...string) (n int) {
 	return n
 }
 
-// settled are the nodes whose processes have been up for settleTime, as seen by this leader.
-func (r *reconciler) settled() (names []string) {
+// settledNodes returns the nodes whose processes have been up for settleTime, as seen by this leader.
+func (r *reconciler) settledNodes() (names []string) {
 	r.g.Read(func(d *routing.Machine) {
 		names = r.up.Among(d.Nodes(), func(directory.Node) bool { return true })
 	})
 	return names
 }
 
-func (r *reconciler) look(ctx context.Context, id uint32) (*raftgroup.GroupStatus, error) {
+func (r *reconciler) groupStatus(ctx context.Context, id uint32) (*raftgroup.GroupStatus, error) {
 	reply, err := r.n.Groups.AskReconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_LOOK, "")
 	if err != nil {
 		return nil, err
@@ -408,7 +411,7 @@ func (r *reconciler) look(ctx context.Context, id uint32) (*raftgroup.GroupStatu
 	return raftgroup.GroupStatusOf(reply), nil
 }
 
-func (r *reconciler) change(ctx context.Context, id uint32, what shoalpb.ReconfigureRequest_Change, server string) error {
+func (r *reconciler) reconfigure(ctx context.Context, id uint32, what shoalpb.ReconfigureRequest_Change, server string) error {
 	r.step(ctx, what.String())
 	if err := r.g.Confirm(ctx); err != nil { // this process may have been frozen since it decided on this
 		return err

@@ -27,13 +27,13 @@ func (n *Controller) SetReplicas(ctx context.Context, replicas uint32) (text str
 	return r.Text, nil
 }
 
-// setReplicas runs at the directory's leader.
+// setReplicas commits the new number of replicas. It runs at the directory's leader.
 func (n *Controller) setReplicas(ctx context.Context, g routing.Replica, replicas uint32) (text string, err error) {
 	if n.view.Format() < stream.FormatFlow {
 		return "", errNoReplicas
 	}
-	n.wishes.Lock()
-	defer n.wishes.Unlock()
+	n.operatorMu.Lock()
+	defer n.operatorMu.Unlock()
 	refused, err := g.Commit(ctx, &shoalpb.Proposal{SetReplicas: &shoalpb.SetReplicas{Replicas: replicas}})
 	if err != nil {
 		return "", err

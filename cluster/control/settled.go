@@ -7,8 +7,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 )
 
-// Settled knows which nodes have been up for settleTime, as its owner has seen it. It is owned
-// by one goroutine. The zero value is ready for use.
+// Settled tracks which nodes its owner has seen up for settleTime. It is owned by one goroutine. The
+// zero value is ready for use.
 type Settled struct {
 	seen  map[string]seenUp
 	names []string  // the last answer of Among
@@ -21,7 +21,8 @@ type seenUp struct {
 	since time.Time
 }
 
-// Among returns those of nodes that fit and whose processes have been up for settleTime.
+// Among returns the names of the nodes that fits accepts and whose processes have been up for
+// settleTime.
 func (s *Settled) Among(nodes []directory.Node, fits func(directory.Node) bool) (names []string) {
 	if s.seen == nil {
 		s.seen = make(map[string]seenUp)

@@ -7,7 +7,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/lease"
 )
 
-// Survey is what the nodes say that the directory does not know. What nobody has said is missing.
+// Survey has facts that the nodes report and the directory does not know. The maps have no entry for
+// what no node has reported.
 type Survey struct {
 	// Room is how many bytes each node has for more replicas.
 	Room map[string]uint64

@@ -16,71 +16,71 @@ import (
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
-// divider gives shards that were added their part of the clients and topics, while this node leads the
-// directory. It has no state that its successor needs. DESIGN.md has the steps of a transfer, and what
-// a crash at each of them leaves.
-type divider struct {
+// slotMover gives shards that were added their part of the clients and topics, while this node leads
+// the directory. It has no state that its successor needs. DESIGN.md has the steps of a transfer, and
+// what a crash at each of them leaves.
+type slotMover struct {
 	c      *Config
 	g      routing.Replica
 	peers  *peers.Peers
 	groups *Groups
-	// notPaused returns a node whose process is up and does not pause for a transfer yet, "" if there
-	// is none.
-	notPaused func(transfer uint64) (node string)
-	// most is how many slots the next transfer has at most. It adapts, so that pauses are short.
-	most int
-	// copied is how long the last transfer has copied sessions, 0 if it did not come so far.
-	copied time.Duration
-	// heavy are slots that could not move alone: a client has a very long queue, for example. Others
-	// move in their place, if there are enough.
-	heavy []uint32
-	// failed is how many transfers were given up in a row.
-	failed int
+	// firstUnpausedNode returns a node whose process is up and has not paused for a transfer yet, "" if
+	// there is none.
+	firstUnpausedNode func(transfer uint64) (node string)
+	// maxSlots is how many slots the next transfer has at most. It adapts, so that pauses are short.
+	maxSlots int
+	// copyTime is how long the last transfer took to copy sessions, 0 if it failed before that step.
+	copyTime time.Duration
+	// oversizedSlots are slots whose transfer failed even for the single slot: a client has a very long
+	// queue, for example. Other slots move instead, if there are enough.
+	oversizedSlots []uint32
+	// failures is how many transfers were aborted in a row.
+	failures int
 }
 
-func (x *divider) run(ctx context.Context) {
+func (x *slotMover) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()
-		done, err := x.next(ctx)
+		done, err := x.transferNext(ctx)
 		if err != nil && ctx.Err() == nil {
 			x.c.Log.Info("a shard could not get its part of the clients and topics yet", "reason", err)
 		}
-		task.Pause(ctx, x.rest(time.Since(began), done, err))
+		task.Pause(ctx, x.nextDelay(time.Since(began), done, err))
 	}
 }
 
-// rest returns how long the cluster serves until the next transfer. took, done and err are those of the
-// last one. After each that was given up in a row, the time doubles.
-func (x *divider) rest(took time.Duration, done bool, err error) time.Duration {
+// nextDelay returns how long the cluster serves until the next transfer. took, done and err describe
+// the last one. The delay doubles with each failure in a row.
+func (x *slotMover) nextDelay(took time.Duration, done bool, err error) time.Duration {
 	if err != nil {
-		x.failed++
-		return min(pauseEvery<<min(x.failed, 20), pauseMost)
+		x.failures++
+		return min(minPauseGap<<min(x.failures, 20), maxTransferBackoff)
 	}
 	if !done {
 		return ReconcileEvery
 	}
-	x.failed = 0
-	return max(pauseEvery, pauseShare*took)
+	x.failures = 0
+	return max(minPauseGap, pauseGapFactor*took)
 }
 
-// next makes one transfer. It returns false if there was none to make.
-func (x *divider) next(ctx context.Context) (done bool, err error) {
+// transferNext makes one transfer. It returns false if there was none to make.
+func (x *slotMover) transferNext(ctx context.Context) (done bool, err error) {
 	var t *shoalpb.Transfer
 	x.g.Read(func(d *routing.Machine) {
 		if _, t = d.Transfers(); t == nil {
-			t = d.PlanTransfer(x.most, x.heavy...)
+			t = d.PlanTransfer(x.maxSlots, x.oversizedSlots...)
 		} else { // another leader has begun it
 			t = &shoalpb.Transfer{Number: t.Number, Step: shoalpb.Transfer_STEP_GIVEN_UP}
 		}
 	})
 	switch {
-	case t.GetStep() == shoalpb.Transfer_STEP_GIVEN_UP: // in any format: the cluster pauses
+	case t.GetStep() == shoalpb.Transfer_STEP_GIVEN_UP: // abort it in any format, because the cluster is paused
 		return true, x.end(ctx, t)
 	case t == nil || x.peers.View().Format() < stream.FormatRegisters:
-		x.heavy = nil // only they are left, if any: try again
+		x.oversizedSlots = nil // at most these slots are left to move: try them again
 		return false, nil
 	}
-	if err := x.haveLeaders(ctx); err != nil { // the pause would be in vain
+	if err := x.checkLeaders(ctx); err != nil { // without all leaders the transfer would pause the cluster and then fail
 		return false, err
 	}
 	began := time.Now()
@@ -90,26 +90,26 @@ func (x *divider) next(ctx context.Context) (done bool, err error) {
 		x.c.Log.Info("clients and topics have moved to another shard", "from", raftgroup.Name(t.From), "to", raftgroup.Name(t.To),
 			"slots", len(t.Slots), "sessions", moved.Sessions, "retained", moved.Retained, "pause", took.Round(time.Millisecond))
 	}
-	x.adapt(t.Slots, moved.GetSessions()+moved.GetRetained(), err)
+	x.adaptMaxSlots(t.Slots, moved.GetSessions()+moved.GetRetained(), err)
 	return true, err
 }
 
-// adapt decides how many slots the next transfer may have, after one with these slots, in which so many
-// sessions and retained messages were.
-func (x *divider) adapt(slots []uint32, moved uint64, err error) {
+// adaptMaxSlots decides how many slots the next transfer may have. slots are those of the last
+// transfer, and moved counts its sessions and retained messages.
+func (x *slotMover) adaptMaxSlots(slots []uint32, moved uint64, err error) {
 	switch {
-	case err != nil && x.copied == 0: // it did not depend on the slots
+	case err != nil && x.copyTime == 0: // it failed before the copy, so its size was not the cause
 	case err != nil && len(slots) == 1:
-		x.heavy = append(x.heavy, slots[0])
-	case err != nil || x.copied > pauseGoal && moved > fewMoved:
-		x.most = max(len(slots)/2, 1)
-	case x.copied <= pauseGoal:
-		x.most = min(2*x.most, directory.Slots)
+		x.oversizedSlots = append(x.oversizedSlots, slots[0])
+	case err != nil || x.copyTime > pauseGoal && moved > smallTransferItems:
+		x.maxSlots = max(len(slots)/2, 1)
+	case x.copyTime <= pauseGoal:
+		x.maxSlots = min(2*x.maxSlots, directory.Slots)
 	}
 }
 
-// haveLeaders returns an error if a shard has no leader.
-func (x *divider) haveLeaders(ctx context.Context) error {
+// checkLeaders returns an error if a shard has no leader.
+func (x *slotMover) checkLeaders(ctx context.Context) error {
 	var shards uint32
 	x.g.Read(func(d *routing.Machine) { shards = d.Shards() })
 	return task.Parallel(int(shards), func(i int) error {
@@ -121,15 +121,15 @@ func (x *divider) haveLeaders(ctx context.Context) error {
 	})
 }
 
-// transfer makes a transfer. If it is given up, all stays as it was.
-func (x *divider) transfer(ctx context.Context, t *shoalpb.Transfer) (moved *shoalpb.TransferReply, err error) {
+// transfer runs one transfer. An aborted transfer changes nothing.
+func (x *slotMover) transfer(ctx context.Context, t *shoalpb.Transfer) (moved *shoalpb.TransferReply, err error) {
 	x.c.Step(ctx, "begin")
 	if err := x.commit(ctx, t); err != nil {
 		return nil, err
 	}
 	within, cancel := context.WithTimeout(ctx, pauseLimit)
 	defer cancel()
-	moved, err = x.copy(within, t)
+	moved, err = x.copySlots(within, t)
 	end := &shoalpb.Transfer{Number: t.Number, Step: shoalpb.Transfer_STEP_DONE}
 	if err != nil {
 		end.Step = shoalpb.Transfer_STEP_GIVEN_UP
@@ -138,9 +138,10 @@ func (x *divider) transfer(ctx context.Context, t *shoalpb.Transfer) (moved *sho
 	return moved, errors.Join(err, x.end(ctx, end))
 }
 
-// copy waits until nothing is on its way in the cluster, and brings the contents of the slots to the other shard.
-func (x *divider) copy(ctx context.Context, t *shoalpb.Transfer) (moved *shoalpb.TransferReply, err error) {
-	x.copied = 0
+// copySlots waits until no message is in transit in the cluster, and copies the contents of the slots
+// to the receiving shard.
+func (x *slotMover) copySlots(ctx context.Context, t *shoalpb.Transfer) (moved *shoalpb.TransferReply, err error) {
+	x.copyTime = 0
 	if err := x.awaitProcesses(ctx, t.Number); err != nil {
 		return nil, err
 	}
@@ -148,23 +149,23 @@ func (x *divider) copy(ctx context.Context, t *shoalpb.Transfer) (moved *shoalpb
 	var shards uint32
 	x.g.Read(func(d *routing.Machine) { fence, shards = d.FenceNumber(), d.Shards() })
 	x.c.Step(ctx, "quiet")
-	if err := task.Parallel(int(shards), func(i int) error { return x.quiet(ctx, uint32(i+1), fence) }); err != nil {
+	if err := task.Parallel(int(shards), func(i int) error { return x.awaitShardIdle(ctx, uint32(i+1), fence) }); err != nil {
 		return nil, err
 	}
 	x.c.Step(ctx, "copy")
 	began := time.Now()
-	defer func() { x.copied = time.Since(began) }()
-	if moved, err = x.send(ctx, t); err != nil {
+	defer func() { x.copyTime = time.Since(began) }()
+	if moved, err = x.sendSlots(ctx, t); err != nil {
 		return nil, err
 	}
 	x.c.Step(ctx, "routes")
-	return moved, x.quiet(ctx, t.To, fence) // then the directory has its routes
+	return moved, x.awaitShardIdle(ctx, t.To, fence) // wait until the directory has the routes of the receiving shard
 }
 
 // awaitProcesses waits until all living processes pause.
-func (x *divider) awaitProcesses(ctx context.Context, number uint64) error {
+func (x *slotMover) awaitProcesses(ctx context.Context, number uint64) error {
 	for {
-		late := x.notPaused(number)
+		late := x.firstUnpausedNode(number)
 		if late == "" {
 			return nil
 		}
@@ -174,8 +175,8 @@ func (x *divider) awaitProcesses(ctx context.Context, number uint64) error {
 	}
 }
 
-// quiet waits until nothing of a shard is on its way: see leader.Lead.
-func (x *divider) quiet(ctx context.Context, group uint32, fence uint64) error {
+// awaitShardIdle waits until a shard has no messages in transit: see leader.Lead.
+func (x *slotMover) awaitShardIdle(ctx context.Context, group uint32, fence uint64) error {
 	req := &shoalpb.SettleRequest{Group: group, Fence: fence, All: true}
 	for {
 		reply := x.c.Settle(ctx, req)
@@ -194,9 +195,10 @@ func (x *divider) quiet(ctx context.Context, group uint32, fence uint64) error {
 	}
 }
 
-// send lets the leader of the one shard bring them to the other. If it does not answer, it may have sent
-// some pages. Another leader would divide the slots into other pages, so none is asked.
-func (x *divider) send(ctx context.Context, t *shoalpb.Transfer) (moved *shoalpb.TransferReply, err error) {
+// sendSlots asks the leader of the source shard to send the slots to the receiving shard. A leader
+// that does not answer may have sent some pages. Another leader would divide the slots into other
+// pages, so none is asked.
+func (x *slotMover) sendSlots(ctx context.Context, t *shoalpb.Transfer) (moved *shoalpb.TransferReply, err error) {
 	reply := x.c.Transfer(ctx, t)
 	if reply.NotLeader {
 		var failed error
@@ -215,7 +217,7 @@ func (x *divider) send(ctx context.Context, t *shoalpb.Transfer) (moved *shoalpb
 }
 
 // commit proposes a step.
-func (x *divider) commit(ctx context.Context, t *shoalpb.Transfer) error {
+func (x *slotMover) commit(ctx context.Context, t *shoalpb.Transfer) error {
 	refused, err := x.g.Commit(ctx, &shoalpb.Proposal{Transfer: t})
 	if err == nil && refused != "" {
 		err = errors.New(refused)
@@ -224,7 +226,7 @@ func (x *divider) commit(ctx context.Context, t *shoalpb.Transfer) error {
 }
 
 // end proposes the last step until it is certain that the transfer is over.
-func (x *divider) end(ctx context.Context, t *shoalpb.Transfer) error {
+func (x *slotMover) end(ctx context.Context, t *shoalpb.Transfer) error {
 	for {
 		err := x.commit(ctx, t)
 		over := false

@@ -18,23 +18,24 @@ import (
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
-// newDivider returns a divider of a rig with three shards. transfer plays the leaders of the shards.
-func newDivider(t *testing.T, transfer func(*shoalpb.Transfer) *shoalpb.TransferReply) (*rig, *divider) {
+// newSlotMover returns a slotMover of a rig with three shards. transfer plays the leaders of the
+// shards.
+func newSlotMover(t *testing.T, transfer func(*shoalpb.Transfer) *shoalpb.TransferReply) (*rig, *slotMover) {
 	x := newRig(t, false, "a", "b", "c")
 	x.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 3}})
 	c := x.control.c
 	c.Settle = func(context.Context, *shoalpb.SettleRequest) *shoalpb.SettleReply { return &shoalpb.SettleReply{} }
 	c.Transfer = func(_ context.Context, t *shoalpb.Transfer) *shoalpb.TransferReply { return transfer(t) }
-	return x, &divider{
-		c: &c, g: x.g, peers: x.control.peers, groups: &x.control.Groups, most: firstSlots,
-		notPaused: func(uint64) string { return "" },
+	return x, &slotMover{
+		c: &c, g: x.g, peers: x.control.peers, groups: &x.control.Groups, maxSlots: firstTransferSlots,
+		firstUnpausedNode: func(uint64) string { return "" },
 	}
 }
 
 // TestHeavySlot: a slot that cannot move, because the pause would be too long, does not stop the others.
 func TestHeavySlot(t *testing.T) {
 	t.Parallel()
-	x, d := newDivider(t, func(t *shoalpb.Transfer) *shoalpb.TransferReply {
+	x, d := newSlotMover(t, func(t *shoalpb.Transfer) *shoalpb.TransferReply {
 		if slices.Contains(t.Slots, 1000) {
 			return &shoalpb.TransferReply{Error: "it takes too long"}
 		}
@@ -46,7 +47,7 @@ func TestHeavySlot(t *testing.T) {
 	}
 	failed := 0
 	for left() && failed < 50 {
-		if _, err := d.next(clustertest.Context(t)); err != nil {
+		if _, err := d.transferNext(clustertest.Context(t)); err != nil {
 			failed++
 		}
 	}
@@ -72,15 +73,15 @@ func (d departing) Transfer(context.Context, *shoalpb.TransferRequest) (*shoalpb
 // pages of two leaders differ, so some messages would be in none.
 func TestOneLeaderSends(t *testing.T) {
 	t.Parallel()
-	x, d := newDivider(t, func(*shoalpb.Transfer) *shoalpb.TransferReply { return &shoalpb.TransferReply{NotLeader: true} })
+	x, d := newSlotMover(t, func(*shoalpb.Transfer) *shoalpb.TransferReply { return &shoalpb.TransferReply{NotLeader: true} })
 	asked := new(atomic.Int32)
 	for _, node := range []string{"b", "c"} {
 		x.Answer(node, departing{x.shards, asked})
 	}
-	if _, err := d.next(clustertest.Context(t)); err == nil || asked.Load() != 1 {
+	if _, err := d.transferNext(clustertest.Context(t)); err == nil || asked.Load() != 1 {
 		t.Errorf("%d leaders have sent pages: %v", asked.Load(), err)
 	}
-	if _, err := d.next(clustertest.Context(t)); err != nil {
+	if _, err := d.transferNext(clustertest.Context(t)); err != nil {
 		t.Errorf("the next transfer: %v", err)
 	}
 }
@@ -101,9 +102,9 @@ func TestAdapt(t *testing.T) {
 		{"given up", pauseLimit, 0, errors.New("late"), 32},
 		{"given up before", 0, 0, errors.New("late"), 64},
 	} {
-		d := &divider{most: 64, copied: tc.copied}
-		if d.adapt(make([]uint32, 64), tc.sessions, tc.err); d.most != tc.want {
-			t.Errorf("%s: %d slots, want %d", tc.name, d.most, tc.want)
+		d := &slotMover{maxSlots: 64, copyTime: tc.copied}
+		if d.adaptMaxSlots(make([]uint32, 64), tc.sessions, tc.err); d.maxSlots != tc.want {
+			t.Errorf("%s: %d slots, want %d", tc.name, d.maxSlots, tc.want)
 		}
 	}
 }
@@ -111,7 +112,7 @@ func TestAdapt(t *testing.T) {
 // TestPausesInVain: the cluster does not pause while a shard has no leader, and seldom if transfers fail.
 func TestPausesInVain(t *testing.T) {
 	t.Parallel()
-	x, d := newDivider(t, func(*shoalpb.Transfer) *shoalpb.TransferReply { return &shoalpb.TransferReply{Error: "no"} })
+	x, d := newSlotMover(t, func(*shoalpb.Transfer) *shoalpb.TransferReply { return &shoalpb.TransferReply{Error: "no"} })
 	pauses := func() (count uint64) {
 		x.g.Read(func(d *routing.Machine) { count, _ = d.Transfers() })
 		return count
@@ -120,20 +121,20 @@ func TestPausesInVain(t *testing.T) {
 		x.mu.Lock()
 		x.lost = lost
 		x.mu.Unlock()
-		done, err := d.next(clustertest.Context(t))
+		done, err := d.transferNext(clustertest.Context(t))
 		if got := pauses(); err == nil || done != (lost == 0) || got != uint64(want) {
 			t.Errorf("shard %d has no leader: %d pauses, want %d: %v", lost, got, want, err)
 		}
 	}
-	most := d.most
-	d.notPaused = func(uint64) string { return "b" }
-	if _, err := d.next(clustertest.Context(t)); err == nil || d.most != most {
-		t.Errorf("a node does not pause, and the next transfer has %d slots instead of %d: %v", d.most, most, err)
+	most := d.maxSlots
+	d.firstUnpausedNode = func(uint64) string { return "b" }
+	if _, err := d.transferNext(clustertest.Context(t)); err == nil || d.maxSlots != most {
+		t.Errorf("a node does not pause, and the next transfer has %d slots instead of %d: %v", d.maxSlots, most, err)
 	}
 	last := time.Duration(0)
 	for range 5 {
-		rest := d.rest(time.Second, true, errors.New("given up"))
-		if rest < max(2*last, pauseEvery) {
+		rest := d.nextDelay(time.Second, true, errors.New("given up"))
+		if rest < max(2*last, minPauseGap) {
 			t.Errorf("the cluster serves for %v, and before for %v", rest, last)
 		}
 		last = rest
@@ -153,9 +154,9 @@ func TestGivenUpInAnUpgrade(t *testing.T) {
 	x.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: old}})
 	x.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 2}})
 	x.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, From: 1, To: 2, Slots: []uint32{0}}})
-	d := &divider{c: &x.control.c, g: x.g, peers: x.control.peers, groups: &x.control.Groups, most: firstSlots}
+	d := &slotMover{c: &x.control.c, g: x.g, peers: x.control.peers, groups: &x.control.Groups, maxSlots: firstTransferSlots}
 	for want := range 2 {
-		if done, err := d.next(clustertest.Context(t)); err != nil || done != (want == 0) {
+		if done, err := d.transferNext(clustertest.Context(t)); err != nil || done != (want == 0) {
 			t.Errorf("made a step: %t, %v", done, err)
 		}
 		x.g.Read(func(d *routing.Machine) {
