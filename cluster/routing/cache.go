@@ -18,7 +18,7 @@ type Cache struct {
 	topics *topic.Cache[*directory.Targets]
 	// single has the results with at most one target. Most topics share one of these.
 	single map[singleTarget]*directory.Targets
-	// unused are results whose topics have got one of single.
+	// unused pools the results that were replaced by an entry of single.
 	unused sync.Pool
 }
 
@@ -29,15 +29,15 @@ type singleTarget struct {
 	qos uint8
 }
 
-// changed removes the matches that a change of filter's routes affects, or all if filter is
+// invalidate removes the matches that a change of filter's routes affects, or all if filter is
 // empty. It is called with the group's lock held. So nobody can report an applied index whose
 // routes are missing in this cache.
-func (c *Cache) changed(filter string) {
+func (c *Cache) invalidate(filter string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.topics.Change(filter)
 	if filter == "" {
-		c.single = nil // it has processes that have ended
+		c.single = nil // it may name processes that have ended
 	}
 }
 
@@ -62,14 +62,14 @@ func (c *Cache) Match(name string) *directory.Targets {
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t, bytes := c.share(t)
+	t, bytes := c.intern(t)
 	c.topics.Put(name, t, bytes, now)
 	return t
 }
 
-// share returns t, or an equal result that other topics have too. bytes is the memory that
-// this topic adds. mu is held.
-func (c *Cache) share(t *directory.Targets) (shared *directory.Targets, bytes int) {
+// intern returns t, or an equal result that other topics have too. bytes is the memory that this topic
+// adds. Called with mu held.
+func (c *Cache) intern(t *directory.Targets) (shared *directory.Targets, bytes int) {
 	if len(t.Shares) > 0 || len(t.Shards)+len(t.Nodes) > 1 {
 		return t, t.Bytes()
 	}

@@ -14,30 +14,30 @@ type Lease struct {
 	// until is when the lease ends, on the clock of task.BootTime.
 	until atomic.Int64
 	clock task.LateClock // what until is compared with
-	// copy identifies the directory copy, and rises with each pause. Claims compare it. It is 0
-	// during a pause.
-	copy atomic.Uint64
+	// copyID identifies the directory copy, and rises with each pause. Claims compare it. It is 0 during a
+	// pause.
+	copyID atomic.Uint64
 	// Held says whether the lease was valid a short time ago, which is good enough for QoS 0.
 	Held atomic.Bool
 	// Granted wakes goroutines that wait for a valid lease.
 	Granted task.Signal
 	// Applied wakes the lease stream when the applied index has to be reported; see Report.
-	Applied task.Signal
-	due     atomic.Bool
-	rises   *task.Broadcast // wakes when the visible index has risen
+	Applied     task.Signal
+	reportDue   atomic.Bool
+	visibleRose *task.Broadcast // wakes when the visible index has risen
 
 	mu     lockorder.Mutex[Lease]
 	boot   uint64 // of the process that has the lease; 0 for none
 	holder *lease.Holder
-	last   struct{ index, term uint64 } // entry applied
+	last   struct{ index, term uint64 } // the last entry applied
 	reason string                       // why the last renewal failed
 	paused bool
 	pauses uint64
 }
 
-func newLeaseClient(d lease.Detection) *Lease {
-	c := &Lease{holder: lease.NewHolder(d), Granted: task.NewSignal(), Applied: task.NewSignal(), rises: task.NewBroadcast(), reason: "no lease asked for yet"}
-	c.number()
+func newLease(d lease.Detection) *Lease {
+	c := &Lease{holder: lease.NewHolder(d), Granted: task.NewSignal(), Applied: task.NewSignal(), visibleRose: task.NewBroadcast(), reason: "no lease asked for yet"}
+	c.updateCopyID()
 	return c
 }
 
@@ -52,21 +52,21 @@ type claim struct {
 }
 
 func (c *Lease) claim() claim {
-	number := c.copy.Load() // first: see SetBack
+	number := c.copyID.Load() // load this before the expiry: see SetBack
 	return claim{number, c.Expiry()}
 }
 
 func (c *Lease) holds(l claim) bool {
-	return c.clock.Now() < l.until && l.copy != 0 && c.copy.Load() == l.copy
+	return c.clock.Now() < l.until && l.copy != 0 && c.copyID.Load() == l.copy
 }
 
-// Pause ends all claims, and lets none hold until it is called with false. The lease itself goes on.
-// So nothing that this node matches is sent to a shard, while slots move from one shard to another.
+// Pause(true) ends all claims, and no claim holds until Pause(false). The lease itself continues. So
+// this node sends nothing that it matches to a shard while slots move from one shard to another.
 func (c *Lease) Pause(paused bool) {
 	c.mu.Lock()
-	c.pauses += uint64(isSet(c.paused != paused))
+	c.pauses += uint64(boolToInt(c.paused != paused))
 	c.paused = paused
-	c.number()
+	c.updateCopyID()
 	c.mu.Unlock()
 	if !paused {
 		c.Granted.Set()
@@ -74,18 +74,18 @@ func (c *Lease) Pause(paused bool) {
 }
 
 // IsPaused reports whether Pause was called with true last.
-func (c *Lease) IsPaused() bool { return c.copy.Load() == 0 }
+func (c *Lease) IsPaused() bool { return c.copyID.Load() == 0 }
 
-// number sets copy. Called with mu held.
-func (c *Lease) number() {
+// updateCopyID computes copyID. Called with mu held.
+func (c *Lease) updateCopyID() {
 	if c.paused {
-		c.copy.Store(0)
+		c.copyID.Store(0)
 		return
 	}
-	c.copy.Store(c.holder.Copy()<<32 | c.pauses&(1<<32-1))
+	c.copyID.Store(c.holder.Copy()<<32 | c.pauses&(1<<32-1))
 }
 
-func isSet(b bool) int {
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}
@@ -131,19 +131,19 @@ func (c *Lease) SetBack() {
 	c.holder.Applied(c.last.index, c.last.term)
 	c.until.Store(int64(c.holder.Expiry()))
 	c.Held.Store(false)
-	c.number() // last: who sees this value also sees that the lease has ended
+	c.updateCopyID() // last, so that a reader who sees the new copyID also sees that the lease has ended
 }
 
-// OfCopy is the number of the directory copy that the lease is for.
+// OfCopy returns the number of the directory copy that the lease is for.
 func (c *Lease) OfCopy() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.holder.Copy()
 }
 
-// entry notes that this node's directory copy has applied an entry. Called with the group's
+// recordApplied notes that this node's directory copy has applied an entry. Called with the group's
 // lock held, so nobody can be waiting for the index yet.
-func (c *Lease) entry(index, term uint64) {
+func (c *Lease) recordApplied(index, term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last.index, c.last.term = index, term
@@ -157,14 +157,14 @@ func (c *Lease) Told(term, visible uint64) {
 	after := c.holder.Told(term, visible)
 	c.mu.Unlock()
 	if after > before {
-		c.rises.Wake()
+		c.visibleRose.Wake()
 	}
 }
 
 // IsVisible reports whether the copies of all nodes with a lease have applied the entries up to
 // index. If not, the channel is closed when the visible index rises.
 func (c *Lease) IsVisible(index uint64) (visible bool, rises <-chan struct{}) {
-	rises = c.rises.Next()
+	rises = c.visibleRose.Next()
 	return c.Visible() >= index, rises
 }
 
@@ -176,7 +176,7 @@ func (c *Lease) ToldSettled(term, index uint64) {
 }
 
 // IsSettled reports whether all retained messages that some node has matched without a visible
-// subscription are with their targets.
+// subscription have reached their targets.
 func (c *Lease) IsSettled() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -214,11 +214,11 @@ func (c *Lease) Grant(boot uint64, sentAt time.Duration) {
 }
 
 // IsDue reports whether Report was called since the last call of IsDue.
-func (c *Lease) IsDue() bool { return c.due.Swap(false) }
+func (c *Lease) IsDue() bool { return c.reportDue.Swap(false) }
 
 // Report makes the lease stream tell the directory's leader the applied index at once, and ask
 // for a lease if there is none.
 func (c *Lease) Report() {
-	c.due.Store(true)
+	c.reportDue.Store(true)
 	c.Applied.Set()
 }

@@ -13,7 +13,7 @@ import (
 // by a lease that is granted after, for the match between may be of the older
 // copy.
 func TestClaimEndsWithLapse(t *testing.T) {
-	c := newLeaseClient(lease.Slow)
+	c := newLease(lease.Slow)
 	c.Begin(1)
 	c.Grant(1, task.BootTime())
 	before := c.claim()
@@ -39,7 +39,7 @@ func TestClaimEndsWithLapse(t *testing.T) {
 
 // TestWhyThereIsNoLease: the status of a node says what keeps it from getting a lease.
 func TestWhyThereIsNoLease(t *testing.T) {
-	c := newLeaseClient(lease.Slow)
+	c := newLease(lease.Slow)
 	expect := func(why string, valid bool) {
 		t.Helper()
 		if got := c.Why(); got != why || c.IsValid() != valid || c.Held.Load() != valid {
@@ -63,7 +63,7 @@ func TestWhyThereIsNoLease(t *testing.T) {
 
 // TestReportIsSentOnce: what has to be reported at once is, and only once.
 func TestReportIsSentOnce(t *testing.T) {
-	c := newLeaseClient(lease.Slow)
+	c := newLease(lease.Slow)
 	if c.IsDue() {
 		t.Error("due without a reason")
 	}
@@ -76,7 +76,7 @@ func TestReportIsSentOnce(t *testing.T) {
 
 // TestClientsOfANodeWithoutLease: clients are disconnected only when the lease has been missing for long.
 func TestClientsOfANodeWithoutLease(t *testing.T) {
-	c := newLeaseClient(lease.Slow)
+	c := newLease(lease.Slow)
 	c.Begin(1)
 	c.Grant(1, task.BootTime()+time.Hour)
 	if c.CloseClients() || !c.Held.Load() {

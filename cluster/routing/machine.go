@@ -10,32 +10,32 @@ import (
 // Machine is this node's copy of the directory.
 type Machine struct {
 	*directory.Machine
-	eff  directory.Effects
-	tell func(*directory.Effects, uint64)
-	// changed is called, with the replica's lock held, when Match may give other results for
+	eff       directory.Effects
+	onEffects func(*directory.Effects, uint64)
+	// onRouteChange is called, with the replica's lock held, when Match may give other results for
 	// the Topic Names that filter matches, or for all if it is empty.
-	changed func(filter string)
-	// seen is called for every entry, with the replica's lock held.
-	seen  func(index, term uint64)
-	shown uint64 // generation up to which changed has been called
+	onRouteChange func(filter string)
+	// onEntry is called for every entry, with the replica's lock held.
+	onEntry            func(index, term uint64)
+	notifiedGeneration uint64 // generation up to which onRouteChange has been called
 	// clock, if not nil, follows the time in the entries.
 	clock *raftgroup.Clock
 }
 
 func (d *Machine) Apply(index, term uint64, e *shoalpb.Entry) ([]raftgroup.Result, error) {
 	rs, err := d.Machine.Apply(index, e, &d.eff)
-	d.seen(index, term)
+	d.onEntry(index, term)
 	if d.clock != nil {
 		d.clock.Follow(term, e.ClockMs)
 		d.clock.Heard(index, e.ClockMs)
 	}
-	for now := d.Generation(); d.shown < now; {
-		d.shown++
-		filter := d.Changed(d.shown)
+	for now := d.Generation(); d.notifiedGeneration < now; {
+		d.notifiedGeneration++
+		filter := d.Changed(d.notifiedGeneration)
 		if filter == "" {
-			d.shown = now
+			d.notifiedGeneration = now
 		}
-		d.changed(filter)
+		d.onRouteChange(filter)
 	}
 	out := make([]raftgroup.Result, len(rs))
 	for i := range rs {
@@ -63,22 +63,22 @@ func (d *Machine) Freeze() raftgroup.Checkpoint {
 }
 
 func (d *Machine) Fresh(scan raftgroup.Scan) (raftgroup.Machine, error) {
-	m := &Machine{Machine: directory.New(), tell: d.tell, changed: d.changed, seen: d.seen, clock: d.clock}
+	m := &Machine{Machine: directory.New(), onEffects: d.onEffects, onRouteChange: d.onRouteChange, onEntry: d.onEntry, clock: d.clock}
 	return m, m.Restore(scan)
 }
 
 func (d *Machine) Adopted(index, term uint64) {
-	d.seen(index, term)
+	d.onEntry(index, term)
 	if clockMs, _, _ := d.Time(); d.clock != nil {
 		d.clock.Follow(term, clockMs)
 	}
-	d.shown = d.Generation()
-	d.changed("")
+	d.notifiedGeneration = d.Generation()
+	d.onRouteChange("")
 	d.eff.All = true
 }
 
 func (d *Machine) Publish() {
-	d.tell(&d.eff, d.FenceNumber())
+	d.onEffects(&d.eff, d.FenceNumber())
 	d.eff.Reset()
 }
 

@@ -18,8 +18,8 @@ import (
 // ShareStrategies are the values of Config.SharedStrategy, the default first.
 var ShareStrategies = []string{"round-robin", "random", "sticky", "hash", "local"}
 
-// someHint makes a hint of any number. A hint of 0 would mean none.
-func someHint(number uint64) uint64 { return max(number, 1) }
+// nonZeroHint turns any number into a hint. A hint of 0 would mean none.
+func nonZeroHint(number uint64) uint64 { return max(number, 1) }
 
 func addPick(t *directory.Targets, c *directory.ShareCandidate, p *shoalpb.Pick) {
 	if c.Node == "" {
@@ -95,7 +95,7 @@ func (v *View) Pick(s *directory.ShareTargets, m *shoalpb.Message) (c *directory
 	switch v.strategy {
 	case "random":
 		c, _ = s.Pick(qos, rand.Uint64())
-		return c, someHint(rand.Uint64())
+		return c, nonZeroHint(rand.Uint64())
 	case "sticky", "hash":
 		hint = v.KeyOf(m)
 		return s.PickKeyed(qos, hint), hint
@@ -108,7 +108,7 @@ func (v *View) Pick(s *directory.ShareTargets, m *shoalpb.Message) (c *directory
 	switch {
 	case c == nil || c.Node != "" || min(qos, c.QoS) > 0:
 	case c.Behind > 0 || v.strategy == "local" && c.Seats != "": // member counts only some of the shard's members
-		hint = someHint(rand.Uint64())
+		hint = nonZeroHint(rand.Uint64())
 	default:
 		hint = member + uint64(c.Attached)
 	}
@@ -133,7 +133,7 @@ func (v *View) KeyOf(m *shoalpb.Message) uint64 {
 func (v *View) pickLocal(s *directory.ShareTargets, qos uint8) (c *directory.ShareCandidate, member uint64) {
 	near := directory.ShareTargets{Turns: s.Turns}
 	for _, c := range s.Candidates {
-		if here := min(v.membersHere(&c), c.Ready()); here > 0 {
+		if here := min(v.localMembers(&c), c.Ready()); here > 0 {
 			c.Members, c.Attached, c.Behind = here, here, 0
 			near.Candidates = append(near.Candidates, c)
 		}
@@ -144,9 +144,9 @@ func (v *View) pickLocal(s *directory.ShareTargets, qos uint8) (c *directory.Sha
 	return near.PickNext(qos)
 }
 
-// membersHere returns how many members of a target are connected to this node. If a shard does not name its members, all
-// of them count at its leader.
-func (v *View) membersHere(c *directory.ShareCandidate) (count uint32) {
+// localMembers returns how many members of a target are connected to this node. If a shard does not
+// name its members, all of them count as local on the shard's leader.
+func (v *View) localMembers(c *directory.ShareCandidate) (count uint32) {
 	switch {
 	case c.Node == v.node:
 		return c.Members
@@ -166,9 +166,10 @@ func (v *View) membersHere(c *directory.ShareCandidate) (count uint32) {
 	return count
 }
 
-// MayRelieve reports whether a backlog may leave a member, connected or not, for the others in s. It may if one of them is
-// ready. With a keyed strategy a connected member keeps its backlog, and that of one who is away moves only while nobody is
-// behind, because its messages cannot avoid such a member.
+// MayRelieve reports whether the backlog of a member, connected or not, may move to the other members
+// in s. That needs a member that is ready. With a keyed strategy, a connected member keeps its
+// backlog, and the backlog of a disconnected one moves only while no member is behind, because keyed
+// messages cannot avoid a member that is behind.
 func (v *View) MayRelieve(s directory.ShareTargets, connected bool) bool {
 	ready, behind := false, false
 	for i := range s.Candidates {
@@ -186,7 +187,8 @@ func (v *View) PickAgain(s directory.ShareTargets, p *shoalpb.Pick, qos uint8) *
 	return c
 }
 
-// PickAgainKeyed is PickAgain for a message with a key from KeyOf. hint is the key if it has decided, else 0.
+// PickAgainKeyed is PickAgain for a message with a key from KeyOf. hint is the key if the key decided
+// the choice, else 0.
 func (v *View) PickAgainKeyed(s directory.ShareTargets, p *shoalpb.Pick, qos uint8, key uint64) (c *directory.ShareCandidate, hint uint64) {
 	s.Candidates = slices.DeleteFunc(s.Candidates, func(c directory.ShareCandidate) bool {
 		return slices.ContainsFunc(p.Without, func(t *shoalpb.Target) bool {
@@ -200,7 +202,7 @@ func (v *View) PickAgainKeyed(s directory.ShareTargets, p *shoalpb.Pick, qos uin
 		others := s
 		others.Candidates = slices.Clone(s.Candidates)
 		for _, client := range p.Passed {
-			if client != "" { // that stands for transient members
+			if client != "" { // "" stands for transient members
 				others.Leave(v.ShardOf(client))
 			}
 		}
@@ -208,13 +210,13 @@ func (v *View) PickAgainKeyed(s directory.ShareTargets, p *shoalpb.Pick, qos uin
 			return c, 0
 		}
 	}
-	// Some of them may have left, and others may have joined.
+	// Choose among all members: some that passed the message on may have left, and others may have joined.
 	c, _ = s.PickNext(qos)
 	return c, 0
 }
 
-// QoSOfPick returns the value for the field of a Pick, or 0 if nobody needs it for a message that was
-// published with qos: only processes can die with a message, and only QoS 2 makes a difference then.
+// QoSOfPick returns the value of Pick.Qos for a message that was published with qos. It is 0 where the
+// field is not needed: only a process can die with a message, and only QoS 2 makes a difference then.
 func (v *View) QoSOfPick(c *directory.ShareCandidate, qos uint8) uint32 {
 	if qos < 2 || c.Node == "" || v.Format() < stream.FormatRegisters {
 		return 0

@@ -20,7 +20,7 @@ import (
 // fenced, which format all nodes can read. The copy may be out of date; use Resolve or Certain
 // if the answer must be correct. Safe for concurrent use.
 type View struct {
-	node     string // this one
+	node     string // this node's id
 	replicas *raftgroup.Replicas
 	Lease    *Lease
 	// Detection has the times of this node's leases.
@@ -37,8 +37,8 @@ type View struct {
 	// Passing is held for reading while a run of messages from another process is checked
 	// against the fences and delivered.
 	Passing lockorder.RWMutex[View]
-	// fence is the fence number of the copy, seen the highest that this node has heard of.
-	fence, seen atomic.Uint64
+	// fence is the fence number of the copy, seenFence the highest that this node has heard of.
+	fence, seenFence atomic.Uint64
 	// version is the highest cluster version that this node has heard of, 0 if none yet.
 	version atomic.Uint32
 }
@@ -83,8 +83,8 @@ func (v *View) Slots() (shards *[directory.Slots]uint32, transfer uint64) {
 	return shards, transfer
 }
 
-// Parts returns by how much a limit for all sessions is divided to get that of the shard which has the
-// session of a client.
+// Parts returns the divisor that turns a limit for all sessions into the limit of the shard that has
+// the session of a client.
 func (v *View) Parts(client string) (parts uint64) {
 	v.Read(func(d *Machine) { parts = d.Parts(d.ShardOf(client)) })
 	return parts
@@ -108,8 +108,8 @@ func (v *View) FirstRegisterOf(topic string) (id uint32) {
 	return id
 }
 
-// FirstRegisters returns a function that does the same without reading the directory. A directory that has
-// placed a shard knows enough for that.
+// FirstRegisters returns a function that works like FirstRegisterOf without reading the directory. The
+// copy of the directory must have placed a shard already.
 func (v *View) FirstRegisters() func(topic string) uint32 {
 	founded := uint32(0)
 	v.Read(func(d *Machine) { founded = d.Founded() })
@@ -172,12 +172,12 @@ func (v *View) Fence() uint64 { return v.fence.Load() }
 // KnownFence is the highest fence number that this node has heard of. It goes into the header
 // of what this node sends. A target that lacks one of these fences must apply it first;
 // otherwise a late batch of a dead process could follow ours.
-func (v *View) KnownFence() uint64 { return max(v.fence.Load(), v.seen.Load()) }
+func (v *View) KnownFence() uint64 { return max(v.fence.Load(), v.seenFence.Load()) }
 
 func (v *View) MetFence(number uint64) {
 	for {
-		old := v.seen.Load()
-		if number <= old || v.seen.CompareAndSwap(old, number) {
+		old := v.seenFence.Load()
+		if number <= old || v.seenFence.CompareAndSwap(old, number) {
 			return
 		}
 	}
@@ -193,8 +193,8 @@ func (v *View) Format() uint32 {
 	return min(max(version, stream.FirstFormat), stream.LastFormat)
 }
 
-// RaiseVersion records that the cluster has reached a version. It never falls, so whoever
-// knows it may say so, also before this node's copy does.
+// RaiseVersion records that the cluster has reached a version. The version never falls, so a caller
+// may raise it before this node's copy has it.
 func (v *View) RaiseVersion(version uint32) {
 	for old := v.version.Load(); version > old && !v.version.CompareAndSwap(old, version); {
 		old = v.version.Load()
@@ -210,7 +210,7 @@ func (v *View) Fresh(tell func(*directory.Effects, uint64)) func(raftgroup.Scan)
 
 // FreshWithClock is like Fresh. The machines set clock to the time in their entries.
 func (v *View) FreshWithClock(tell func(*directory.Effects, uint64), clock *raftgroup.Clock) func(raftgroup.Scan) (raftgroup.Machine, error) {
-	return (&Machine{tell: tell, changed: v.Routes.changed, seen: v.Lease.entry, clock: clock}).Fresh
+	return (&Machine{onEffects: tell, onRouteChange: v.Routes.invalidate, onEntry: v.Lease.recordApplied, clock: clock}).Fresh
 }
 
 // Moved handles the effects of applied directory entries, and reports whether a process was
@@ -225,7 +225,7 @@ func (v *View) Moved(eff *directory.Effects, fence uint64, nodes func()) (fenced
 	if eff.Nodes || eff.All {
 		v.Read(func(d *Machine) { v.RaiseVersion(d.Version()) })
 	}
-	v.Visible.moved(eff)
+	v.Visible.noteEffects(eff)
 	v.Lease.Report()
 	if eff.Nodes || eff.Fences || eff.All {
 		nodes()
@@ -240,7 +240,7 @@ func (v *View) Moved(eff *directory.Effects, fence uint64, nodes func()) (fenced
 func New(node string, replicas *raftgroup.Replicas, c Config) *View {
 	d := cmp.Or(c.Detection, lease.Slow)
 	v := &View{
-		node: node, replicas: replicas, Detection: d, Lease: newLeaseClient(d), strategy: c.Strategy, noMember: c.NoMember,
+		node: node, replicas: replicas, Detection: d, Lease: newLease(d), strategy: c.Strategy, noMember: c.NoMember,
 		Fences: task.NewBroadcast(), Changed: task.NewBroadcast(),
 	}
 	v.Routes, v.Visible = newRouteCache(v, c.CacheBytes), newVisibility(v, c.Visible)

@@ -22,27 +22,27 @@ type Source struct {
 // copy. That is so when this node's copy has applied the change at index i, and the visible
 // index is at least i. One goroutine checks this; applying directory entries only wakes it.
 type Visibility struct {
-	v    *View
-	took prometheus.Observer // how long each wait took
-	Wake task.Signal
+	v           *View
+	waitSeconds prometheus.Observer // how long each wait took
+	Wake        task.Signal
 
-	mu     lockorder.Mutex[Visibility]
-	routed map[Source][]*waiter // this node's copy has not applied the change yet
-	fresh  map[Source]bool      // sources in routed that have to be checked
-	seen   []*waiter            // applied by this node's copy, in order of index
+	mu        lockorder.Mutex[Visibility]
+	unapplied map[Source][]*waiter // this node's copy has not applied the change yet
+	toCheck   map[Source]bool      // sources in unapplied that have to be checked
+	applied   []*waiter            // applied by this node's copy, in order of index
 }
 
 // waiter is a call of Await that waits for its change to be visible.
 type waiter struct {
-	k     uint64 // number of the change in its stream
-	index uint64
-	since time.Time
-	done  func(error)
+	change uint64 // number of the change in its stream
+	index  uint64
+	since  time.Time
+	done   func(error)
 }
 
 func newVisibility(v *View, took prometheus.Observer) *Visibility {
 	return &Visibility{
-		v: v, took: took, Wake: task.NewSignal(), routed: make(map[Source][]*waiter), fresh: make(map[Source]bool),
+		v: v, waitSeconds: took, Wake: task.NewSignal(), unapplied: make(map[Source][]*waiter), toCheck: make(map[Source]bool),
 	}
 }
 
@@ -54,8 +54,8 @@ func (v *Visibility) Await(source Source, k uint64, done func(error)) {
 		return
 	}
 	v.mu.Lock()
-	v.routed[source] = append(v.routed[source], &waiter{k: k, since: time.Now(), done: done})
-	v.fresh[source] = true
+	v.unapplied[source] = append(v.unapplied[source], &waiter{change: k, since: time.Now(), done: done})
+	v.toCheck[source] = true
 	v.mu.Unlock()
 	v.Wake.Set()
 }
@@ -72,15 +72,16 @@ func (v *Visibility) Wait(ctx context.Context, source Source, k uint64) error {
 	}
 }
 
-// moved notes that this node's copy has changed.
-func (v *Visibility) moved(eff *directory.Effects) {
+// noteEffects marks the sources whose routes this node's copy has changed, and wakes Run if one of
+// them has waiters.
+func (v *Visibility) noteEffects(eff *directory.Effects) {
 	if len(eff.Routed) == 0 && !eff.All {
 		return
 	}
 	v.mu.Lock()
 	if eff.All {
-		for source := range v.routed {
-			v.fresh[source] = true
+		for source := range v.unapplied {
+			v.toCheck[source] = true
 		}
 	}
 	for _, s := range eff.Routed {
@@ -91,11 +92,11 @@ func (v *Visibility) moved(eff *directory.Effects) {
 			}
 			source = Source{Boot: s.Boot}
 		}
-		if len(v.routed[source]) > 0 {
-			v.fresh[source] = true
+		if len(v.unapplied[source]) > 0 {
+			v.toCheck[source] = true
 		}
 	}
-	some := len(v.fresh) > 0
+	some := len(v.toCheck) > 0
 	v.mu.Unlock()
 	if some {
 		v.Wake.Set()
@@ -111,54 +112,54 @@ func (v *Visibility) Run(ctx context.Context) {
 			return
 		}
 		v.mu.Lock()
-		v.consume()
-		over := v.settle()
+		v.collectApplied()
+		over := v.takeVisible()
 		v.mu.Unlock()
 		for _, w := range over {
-			v.took.Observe(time.Since(w.since).Seconds())
+			v.waitSeconds.Observe(time.Since(w.since).Seconds())
 			w.done(nil)
 		}
 	}
 }
 
-// consume moves the waiters whose changes this node's copy has applied to seen. Called with mu
-// held.
-func (v *Visibility) consume() {
-	if len(v.fresh) == 0 {
+// collectApplied moves waiters from unapplied to applied once this node's copy has their changes.
+// Called with mu held.
+func (v *Visibility) collectApplied() {
+	if len(v.toCheck) == 0 {
 		return
 	}
 	v.v.Read(func(d *Machine) {
-		for source := range v.fresh {
+		for source := range v.toCheck {
 			node := ""
 			if source.Group == 0 {
 				node = v.v.node
 			}
 			last := d.RouteIndex(node, source.Boot, source.Group)
-			v.routed[source] = keep(v.routed[source], func(w *waiter) bool {
-				if w.k > last {
+			v.unapplied[source] = filterWaiters(v.unapplied[source], func(w *waiter) bool {
+				if w.change > last {
 					return true
 				}
 				w.index = d.Machine.Applied()
-				v.seen = append(v.seen, w)
+				v.applied = append(v.applied, w)
 				return false
 			})
-			if len(v.routed[source]) == 0 {
-				delete(v.routed, source)
+			if len(v.unapplied[source]) == 0 {
+				delete(v.unapplied, source)
 			}
 		}
 	})
-	clear(v.fresh)
+	clear(v.toCheck)
 }
 
-// settle removes and returns the waiters whose index is visible. Called with mu held.
-func (v *Visibility) settle() (over []*waiter) {
+// takeVisible removes and returns the waiters whose index is visible. Called with mu held.
+func (v *Visibility) takeVisible() (over []*waiter) {
 	visible := v.v.Lease.Visible()
 	n := 0
-	for n < len(v.seen) && v.seen[n].index <= visible {
+	for n < len(v.applied) && v.applied[n].index <= visible {
 		n++
 	}
-	over = v.seen[:n:n]
-	v.seen = v.seen[n:]
+	over = v.applied[:n:n]
+	v.applied = v.applied[n:]
 	return over
 }
 
@@ -173,10 +174,10 @@ func (v *Visibility) Expire(limit time.Time) {
 		return true
 	}
 	v.mu.Lock()
-	v.seen = keep(v.seen, young)
-	for source, list := range v.routed {
-		if v.routed[source] = keep(list, young); len(v.routed[source]) == 0 {
-			delete(v.routed, source)
+	v.applied = filterWaiters(v.applied, young)
+	for source, list := range v.unapplied {
+		if v.unapplied[source] = filterWaiters(list, young); len(v.unapplied[source]) == 0 {
+			delete(v.unapplied, source)
 		}
 	}
 	v.mu.Unlock()
@@ -185,8 +186,8 @@ func (v *Visibility) Expire(limit time.Time) {
 	}
 }
 
-// keep filters list in place.
-func keep(list []*waiter, f func(*waiter) bool) []*waiter {
+// filterWaiters keeps the waiters for which f returns true. It works in place.
+func filterWaiters(list []*waiter, f func(*waiter) bool) []*waiter {
 	left := list[:0]
 	for _, w := range list {
 		if f(w) {
