@@ -16,9 +16,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// The functions of this file let the program ask the programs of other nodes what the
-// replicated side does not know, such as their configuration. Questions and answers are JSON,
-// and only the programs know what they mean.
+// The functions of this file ask other nodes for facts that the replicated side does not know, such as
+// their configuration. Questions and answers are JSON; this package does not interpret them.
 
 // Answer answers a question that any node has asked this one. It returns ErrUnknownQuestion if
 // it does not know the question.
@@ -31,7 +30,7 @@ var (
 	ErrNoNode = errors.New("the cluster has no such node")
 )
 
-// Questions asks nodes questions. It is safe for concurrent use.
+// Questions sends questions to nodes. It is safe for concurrent use.
 type Questions struct {
 	answer Answer // of this node
 	peers  *peers.Peers
@@ -54,11 +53,11 @@ func (n *Questions) Ask(parent context.Context, node, question string, query []b
 	defer cancel()
 	peer, err := n.peers.Client(node)
 	if err != nil {
-		return nil, asked(node, "for its "+question, err)
+		return nil, askError(node, "for its "+question, err)
 	}
 	reply, err := peer.Ask(ctx, &shoalpb.AskRequest{Question: question, Query: query})
 	if err != nil {
-		return nil, asked(node, "for its "+question, err)
+		return nil, askError(node, "for its "+question, err)
 	}
 	return reply.Answer, nil
 }
@@ -96,9 +95,9 @@ func nodesOf(v *routing.View) (list []directory.Node) {
 	return list
 }
 
-// asked returns the error for a node that did not answer a request. It says so if the node's
+// askError returns the error for a node that did not answer a request. It says so if the node's
 // version does not know the request.
-func asked(node, what string, err error) error {
+func askError(node, what string, err error) error {
 	if s, ok := status.FromError(err); ok {
 		if s.Code() == codes.Unimplemented {
 			return fmt.Errorf("node %s %w", node, ErrTooOld)

@@ -8,27 +8,27 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 )
 
-// collector reads all figures of a node when Prometheus asks for metrics.
+// collector reads all metrics of a node when Prometheus asks for them.
 type collector struct {
 	n     *Reporter
 	descs map[string]*prometheus.Desc // by name
-	// oldest has what takes long to find out.
-	oldest oldest
+	// oldest caches ages, because they take long to compute.
+	oldest oldestQueuedCache
 }
 
 func newCollector(n *Reporter) *collector {
 	c := &collector{n: n, descs: make(map[string]*prometheus.Desc)}
-	describe(c, nodeFigures)
-	describe(c, replicaFigures, "group")
-	describe(c, streamFigures, "group")
-	describe(c, shardFigures, "group")
+	describe(c, nodeMetrics)
+	describe(c, replicaMetrics, "group")
+	describe(c, streamMetrics, "group")
+	describe(c, shardMetrics, "group")
 	describe(c, shardCounters, "group")
 	describe(c, loadedCounter, "group")
 	return c
 }
 
-// describe adds figures; labels are their first labels.
-func describe[T any](c *collector, figures []figure[T], labels ...string) {
+// describe adds the descriptions of metrics; labels are their first labels.
+func describe[T any](c *collector, figures []metricDef[T], labels ...string) {
 	for _, f := range figures {
 		c.descs[f.name] = prometheus.NewDesc(f.name, f.help, slices.Concat(labels, f.labels), nil)
 	}
@@ -43,27 +43,27 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	collect(c, ch, prometheus.GaugeValue, nodeFigures, c.n)
+	collect(c, ch, prometheus.GaugeValue, nodeMetrics, c.n)
 	for _, g := range c.n.replicas.All() {
-		collect(c, ch, prometheus.GaugeValue, replicaFigures, g, g.Name())
+		collect(c, ch, prometheus.GaugeValue, replicaMetrics, g, g.Name())
 	}
 	if p := c.n.links.Process(); p != nil {
 		for _, s := range p.Backlog() {
-			now := &streamNow{Backlog: s}
+			now := &streamState{Backlog: s}
 			if g := c.n.replicas.Get(s.Group); g != nil {
 				now.leader = g.Leader()
 			}
-			collect(c, ch, prometheus.GaugeValue, streamFigures, now, raftgroup.Name(s.Group))
+			collect(c, ch, prometheus.GaugeValue, streamMetrics, now, raftgroup.Name(s.Group))
 		}
 	}
 	for _, g := range leader.Replicas(c.n.replicas) {
-		now := &shardNow{leads: g.Leads()}
+		now := &shardState{leads: g.Leads()}
 		g.Read(func(m *leader.Machine) { now.Stats, now.loaded = m.Stats(), m.MessagesLoaded() })
 		if now.leads && now.Queued > 0 {
-			now.oldest = c.oldest.of(g)
+			now.oldest = c.oldest.ageOf(g)
 		}
 		now.untilFull, now.fills = c.n.links.Leads.UntilFull(g.ID())
-		collect(c, ch, prometheus.GaugeValue, shardFigures, now, g.Name())
+		collect(c, ch, prometheus.GaugeValue, shardMetrics, now, g.Name())
 		collect(c, ch, prometheus.CounterValue, loadedCounter, now, g.Name())
 		if now.leads {
 			collect(c, ch, prometheus.CounterValue, shardCounters, now, g.Name())
@@ -71,8 +71,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// collect reads the figures of x; labels are the values of their first labels.
-func collect[T any](c *collector, ch chan<- prometheus.Metric, kind prometheus.ValueType, figures []figure[T], x T, labels ...string) {
+// collect reads the metrics of x; labels are the values of their first labels.
+func collect[T any](c *collector, ch chan<- prometheus.Metric, kind prometheus.ValueType, figures []metricDef[T], x T, labels ...string) {
 	for _, f := range figures {
 		f.read(x, func(v float64, more ...string) {
 			ch <- prometheus.MustNewConstMetric(c.descs[f.name], kind, v, slices.Concat(labels, more)...)

@@ -60,7 +60,7 @@ type Session struct {
 	InFlight      uint64 `json:"in_flight"`
 	Dropped       uint64 `json:"dropped"`
 
-	boot, conn uint64 // of its present connection; conn also of the last one
+	boot, conn uint64 // of its present connection; without one, conn is that of the last
 }
 
 // Register describes a retained message, without its payload.
@@ -190,26 +190,26 @@ func (n *Inventory) Registers(parent context.Context, filter, cursor string, lim
 	})
 }
 
-// readPage reads the shards from first to last, or from the cursor on. It stops when it has
-// limit items or more, when a shard has more than it examines for one page, or after
-// pageShards. All shards together may take lookTimeout to elect leaders. After that, each has
-// lookAgain to answer.
+// readPage reads the shards from first to last, or from the cursor on. It stops when it has limit
+// items or more, when a shard has more than it examines for one page, or after maxShardsPerPage. All
+// shards together may take groupQueryTimeout to elect leaders. After that, each has minShardTimeout to
+// answer.
 func readPage[T any](parent context.Context, cursor string, first, last uint32, limit int, read func(ctx context.Context, group uint32, after string, limit int) ([]T, string, bool, error)) (Page[T], error) {
 	page := Page[T]{Items: []T{}}
-	elected := time.Now().Add(lookTimeout)
+	elected := time.Now().Add(groupQueryTimeout)
 	group, after, err := parseCursor(cursor, first)
 	if err != nil {
 		return page, err
 	}
 	for asked := 0; group <= last; group, after, asked = group+1, "", asked+1 {
-		if len(page.Items) >= limit || asked == pageShards {
+		if len(page.Items) >= limit || asked == maxShardsPerPage {
 			page.Next = formatCursor(group, "")
 			break
 		}
-		ctx, cancel := context.WithTimeout(parent, max(time.Until(elected), lookAgain))
+		ctx, cancel := context.WithTimeout(parent, max(time.Until(elected), minShardTimeout))
 		items, place, more, err := read(ctx, group, after, limit-len(page.Items))
 		cancel()
-		if errors.As(err, new(unanswered)) && first < last && parent.Err() == nil {
+		if errors.As(err, new(noLeaderError)) && first < last && parent.Err() == nil {
 			page.Missing = append(page.Missing, raftgroup.Name(group))
 			continue
 		}
@@ -241,20 +241,20 @@ func parseCursor(cursor string, first uint32) (group uint32, after string, err e
 }
 
 func (n *Inventory) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) (*shoalpb.SessionsReply, error) {
-	r, err := askUntil(ctx, n, req.Group, func(ctx context.Context) *shoalpb.SessionsReply {
+	r, err := askLeaderWithRetry(ctx, n, req.Group, func(ctx context.Context) *shoalpb.SessionsReply {
 		return n.links.Leads.AcceptSessions(ctx, req)
 	}, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.SessionsReply, error) {
 		return p.Sessions(ctx, req)
 	})
-	if err == nil && !isUnderstood(req, r) {
+	if err == nil && !leaderKnowsAllFields(req, r) {
 		return nil, fmt.Errorf("the leader of %s %w", raftgroup.Name(req.Group), ErrTooOld)
 	}
 	return r, err
 }
 
-// isUnderstood reports whether the leader knew all fields of a request. An older version would
+// leaderKnowsAllFields reports whether the leader knew all fields of a request. An older version would
 // ignore a filter that it does not know, and return sessions that were not asked for.
-func isUnderstood(req *shoalpb.SessionsRequest, r *shoalpb.SessionsReply) bool {
+func leaderKnowsAllFields(req *shoalpb.SessionsRequest, r *shoalpb.SessionsReply) bool {
 	knows := protoreflect.FieldNumber(cmp.Or(r.Knows, 6))
 	understood := true
 	req.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
@@ -265,21 +265,21 @@ func isUnderstood(req *shoalpb.SessionsRequest, r *shoalpb.SessionsReply) bool {
 }
 
 func (n *Inventory) readRegisters(ctx context.Context, req *shoalpb.RegistersRequest) (*shoalpb.RegistersReply, error) {
-	return askUntil(ctx, n, req.Group, func(ctx context.Context) *shoalpb.RegistersReply {
+	return askLeaderWithRetry(ctx, n, req.Group, func(ctx context.Context) *shoalpb.RegistersReply {
 		return n.links.Leads.AcceptRegisters(ctx, req)
 	}, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.RegistersReply, error) {
 		return p.Registers(ctx, req)
 	})
 }
 
-// unanswered is the reason why no leader of a shard answers.
-type unanswered struct{ error }
+// noLeaderError wraps the reason why no leader of a shard answers.
+type noLeaderError struct{ error }
 
-func (u unanswered) Unwrap() error { return u.error }
+func (u noLeaderError) Unwrap() error { return u.error }
 
-// askUntil asks the leader of a shard, on this node or another, until one answers. If ctx ends first, the
-// error is unanswered.
-func askUntil[R peers.LeaderReply](ctx context.Context, n *Inventory, group uint32, here func(context.Context) R, there func(context.Context, peerpb.PeerClient) (R, error)) (R, error) {
+// askLeaderWithRetry asks the leader of a shard, on this node or another, until one answers. If ctx
+// ends first, it returns a noLeaderError.
+func askLeaderWithRetry[R peers.LeaderReply](ctx context.Context, n *Inventory, group uint32, here func(context.Context) R, there func(context.Context, peerpb.PeerClient) (R, error)) (R, error) {
 	why := peers.ErrNoLeader
 	for {
 		r := here(ctx)
@@ -295,7 +295,7 @@ func askUntil[R peers.LeaderReply](ctx context.Context, n *Inventory, group uint
 		}
 		task.Pause(ctx, 2*peers.RetryDelay)
 		if ctx.Err() != nil {
-			return r, fmt.Errorf("ask the leader of %s: %w", raftgroup.Name(group), unanswered{why})
+			return r, fmt.Errorf("ask the leader of %s: %w", raftgroup.Name(group), noLeaderError{why})
 		}
 	}
 }

@@ -90,9 +90,9 @@ func TestPageAsksFewShards(t *testing.T) {
 		asked++
 		return nil, "", false, nil
 	}
-	const shards = 2*pageShards + 1
+	const shards = 2*maxShardsPerPage + 1
 	cursor := ""
-	for page, want := range []int{pageShards, 2 * pageShards, shards} {
+	for page, want := range []int{maxShardsPerPage, 2 * maxShardsPerPage, shards} {
 		p, err := readPage(t.Context(), cursor, 1, shards, 10, read)
 		if cursor = p.Next; err != nil || asked != want || (cursor == "") != (asked == shards) {
 			t.Errorf("page %d: %d shards were asked, want %d; %+v, %v", page, asked, want, p, err)
@@ -109,14 +109,14 @@ func TestPageWithoutShards(t *testing.T) {
 				return []string{fmt.Sprint(group)}, "", false, nil
 			}
 			<-ctx.Done()
-			return nil, "", false, fmt.Errorf("ask: %w", unanswered{peers.ErrNoLeader})
+			return nil, "", false, fmt.Errorf("ask: %w", noLeaderError{peers.ErrNoLeader})
 		}
 		start := time.Now()
 		page, err := readPage(t.Context(), "", 1, 6, 10, read)
 		if err != nil || !slices.Equal(page.Items, []string{"2", "4", "6"}) || !slices.Equal(page.Missing, []string{"shard-1", "shard-3", "shard-5"}) {
 			t.Errorf("%+v, %v", page, err)
 		}
-		if took := time.Since(start); took != lookTimeout+2*lookAgain {
+		if took := time.Since(start); took != groupQueryTimeout+2*minShardTimeout {
 			t.Errorf("it took %v", took)
 		}
 		if _, err := readPage(t.Context(), "", 3, 3, 10, read); !errors.Is(err, peers.ErrNoLeader) {
@@ -143,7 +143,7 @@ func TestOldLeaders(t *testing.T) {
 		{&shoalpb.SessionsRequest{Group: 3, MinQueued: 1}, 9, false},
 		{&shoalpb.SessionsRequest{Group: 3, MinQueued: 1}, 10, true},
 	} {
-		if got := isUnderstood(c.request, &shoalpb.SessionsReply{Knows: c.knows}); got != c.want {
+		if got := leaderKnowsAllFields(c.request, &shoalpb.SessionsReply{Knows: c.knows}); got != c.want {
 			t.Errorf("%v, of which the leader knows %d fields: understood is %t", c.request, c.knows, got)
 		}
 	}

@@ -26,10 +26,10 @@ type Loss struct {
 // clientsConnected is the figure of Member.Figures that counts clients.
 const clientsConnected = "clients/connected"
 
-// newLoss finds out whether a node can be stopped now. own and said are what this node and those
-// that answer say. It asks the leaders of all groups.
-func newLoss(ctx context.Context, node string, own Status, said map[string]Status, leaders *control.Groups) (Loss, error) {
-	o := overviewOf(own, said)
+// newLoss finds out whether a node can be stopped now. own is this node's status, and statuses has
+// those of the nodes that answered. It asks the leaders of all groups.
+func newLoss(ctx context.Context, node string, own Status, statuses map[string]Status, leaders *control.Groups) (Loss, error) {
+	o := overviewOf(own, statuses)
 	l := Loss{Node: node, Reasons: []string{}, Effects: []string{}}
 	if o.Member(node) == nil {
 		var names []string
@@ -42,29 +42,30 @@ func newLoss(ctx context.Context, node string, own Status, said map[string]Statu
 		l.Reasons = append(l.Reasons, "it is the only node")
 		return l, nil
 	}
-	l.judge(&o, said, lookAtGroups(ctx, leaders, len(o.Shards)))
+	l.evaluate(&o, statuses, queryGroups(ctx, leaders, len(o.Shards)))
 	return l, nil
 }
 
-// judge fills in the answer.
-func (l *Loss) judge(o *Overview, said map[string]Status, all []groupNow) {
-	l.others(o, said, all)
-	alone := l.groups(all, o)
-	l.moves(o)
+// evaluate fills in Can, Reasons and Effects.
+func (l *Loss) evaluate(o *Overview, statuses map[string]Status, all []groupState) {
+	l.checkOtherNodes(o, statuses, all)
+	alone := l.checkGroups(all, o)
+	l.checkMoves(o)
 	l.Can = len(l.Reasons) == 0
-	l.effects(o, alone)
+	l.addEffects(o, alone)
 }
 
-// groupNow is the state of a group, or the reason why it is unknown.
-type groupNow struct {
+// groupState is the state of a group, or the reason why it is unknown.
+type groupState struct {
 	name   string
 	status *raftgroup.GroupStatus
 	err    error
 }
 
-// isShort reports whether a group may have no majority of voters that are up if a node stops. Otherwise nodes
-// that are down are no reason against it: their replicas were made again, or enough others are left.
-func (g groupNow) isShort(stopping string, o *Overview) bool {
+// mayLoseQuorum reports whether a group may lack a majority of voters that are up once a node stops.
+// If no group does, nodes that are down are no reason against the stop: their replicas were rebuilt,
+// or enough others are left.
+func (g groupState) mayLoseQuorum(stopping string, o *Overview) bool {
 	if g.err != nil {
 		return true
 	}
@@ -81,12 +82,12 @@ func (g groupNow) isShort(stopping string, o *Overview) bool {
 	return 2*left <= voters
 }
 
-// lookAtGroups asks the leaders of the directory and of all shards.
-func lookAtGroups(parent context.Context, leaders *control.Groups, shards int) []groupNow {
-	ctx, cancel := context.WithTimeout(parent, lookTimeout)
+// queryGroups asks the leaders of the directory and of all shards.
+func queryGroups(parent context.Context, leaders *control.Groups, shards int) []groupState {
+	ctx, cancel := context.WithTimeout(parent, groupQueryTimeout)
 	defer cancel()
-	all := make([]groupNow, shards+1)
-	places := make(chan struct{}, askTogether)
+	all := make([]groupState, shards+1)
+	places := make(chan struct{}, maxParallelQueries)
 	var wg sync.WaitGroup
 	for id := range all {
 		places <- struct{}{}
@@ -103,39 +104,39 @@ func lookAtGroups(parent context.Context, leaders *control.Groups, shards int) [
 	return all
 }
 
-func (l *Loss) no(format string, args ...any) {
+func (l *Loss) addReason(format string, args ...any) {
 	l.Reasons = append(l.Reasons, fmt.Sprintf(format, args...))
 }
 
-// others checks the nodes that would have to do the work.
-func (l *Loss) others(o *Overview, said map[string]Status, all []groupNow) {
+// checkOtherNodes checks the nodes that would have to take over the work.
+func (l *Loss) checkOtherNodes(o *Overview, statuses map[string]Status, all []groupState) {
 	for _, m := range o.Members {
 		if m.Node == l.Node {
 			continue
 		}
 		switch {
 		case m.State == "down":
-			if slices.ContainsFunc(all, func(g groupNow) bool { return g.isShort(l.Node, o) }) {
-				l.no("node %s is down: start it first, or remove it for good", m.Node)
+			if slices.ContainsFunc(all, func(g groupState) bool { return g.mayLoseQuorum(l.Node, o) }) {
+				l.addReason("node %s is down: start it first, or remove it for good", m.Node)
 			}
 		case m.State != "up":
-			l.no("node %s does not answer", m.Node)
+			l.addReason("node %s does not answer", m.Node)
 		case !m.Ready:
-			l.no("node %s is not ready: %s", m.Node, m.Reason)
+			l.addReason("node %s is not ready: %s", m.Node, m.Reason)
 		}
-		for _, slow := range said[m.Node].Slow {
+		for _, slow := range statuses[m.Node].Slow {
 			if strings.HasPrefix(slow, "the disk of "+m.Node+" ") {
-				l.no("%s", slow)
+				l.addReason("%s", slow)
 			}
 		}
 	}
-	if len(takers(o, l.Node)) == 0 {
-		l.no("no other node would take its clients")
+	if len(failoverNodes(o, l.Node)) == 0 {
+		l.addReason("no other node would take its clients")
 	}
 }
 
-// takers returns the nodes that take the clients of a node that stops.
-func takers(o *Overview, node string) (names []string) {
+// failoverNodes returns the nodes that take the clients of a node that stops.
+func failoverNodes(o *Overview, node string) (names []string) {
 	for _, m := range o.Members {
 		if m.Node != node && m.State == "up" && m.Ready && m.Wish == "" {
 			names = append(names, m.Node)
@@ -144,9 +145,9 @@ func takers(o *Overview, node string) (names []string) {
 	return names
 }
 
-// groups checks that each group keeps a majority of replicas that are alive and caught up. alone
+// checkGroups checks that each group keeps a majority of replicas that are alive and caught up. alone
 // reports whether a group would then need each of its other replicas.
-func (l *Loss) groups(all []groupNow, o *Overview) (alone bool) {
+func (l *Loss) checkGroups(all []groupState, o *Overview) (alone bool) {
 	var lost, unknown []string
 	behind := make(map[string][]string) // groups by node
 	for _, g := range all {
@@ -167,21 +168,21 @@ func (l *Loss) groups(all []groupNow, o *Overview) (alone bool) {
 		}
 	}
 	if len(unknown) > 0 {
-		l.no("no leader answers for %s", some(unknown))
+		l.addReason("no leader answers for %s", abbreviateList(unknown))
 	}
 	if len(lost) > 0 {
-		l.no("without it there is no majority of healthy replicas of %s", some(lost))
+		l.addReason("without it there is no majority of healthy replicas of %s", abbreviateList(lost))
 	}
 	for _, m := range o.Members {
 		if groups := behind[m.Node]; len(groups) > 0 {
-			l.no("node %s has not caught up yet with %s", m.Node, some(groups))
+			l.addReason("node %s has not caught up yet with %s", m.Node, abbreviateList(groups))
 		}
 	}
 	return alone
 }
 
-// moves checks that no replica is being moved.
-func (l *Loss) moves(o *Overview) {
+// checkMoves checks that no replica is being moved.
+func (l *Loss) checkMoves(o *Overview) {
 	var moving []string
 	for _, s := range o.Shards {
 		if slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Change != "" }) {
@@ -189,34 +190,34 @@ func (l *Loss) moves(o *Overview) {
 		}
 	}
 	if len(moving) > 0 {
-		l.no("replicas are being moved: %s", some(moving))
+		l.addReason("replicas are being moved: %s", abbreviateList(moving))
 	}
 }
 
-// effects says what happens if the node stops.
-func (l *Loss) effects(o *Overview, alone bool) {
+// addEffects lists what happens if the node stops.
+func (l *Loss) addEffects(o *Overview, alone bool) {
 	say := func(format string, args ...any) { l.Effects = append(l.Effects, fmt.Sprintf(format, args...)) }
 	m := o.Member(l.Node)
 	if m.State == "down" {
 		say("it is down already")
 	}
 	if m.Leads > 0 {
-		say("other nodes take over the %s that it leads", count(m.Leads, "shard"))
+		say("other nodes take over the %s that it leads", pluralize(m.Leads, "shard"))
 	}
 	if clients := int(m.Figures[clientsConnected]); clients > 0 {
 		to := "which no other node takes"
-		if names := takers(o, l.Node); len(names) > 0 {
-			to = "which can connect to " + either(names)
+		if names := failoverNodes(o, l.Node); len(names) > 0 {
+			to = "which can connect to " + joinWithOr(names)
 		}
-		say("it disconnects %s, %s", count(clients, "client"), to)
+		say("it disconnects %s, %s", pluralize(clients, "client"), to)
 	}
 	if l.Can && alone {
 		say("until it is back, the cluster needs all other nodes: do not stop a second one")
 	}
 }
 
-// either returns "a", "a or b", or "a, b or c".
-func either(names []string) string {
+// joinWithOr returns "a", "a or b", or "a, b or c".
+func joinWithOr(names []string) string {
 	last := len(names) - 1
 	if last == 0 {
 		return names[0]
@@ -224,15 +225,15 @@ func either(names []string) string {
 	return strings.Join(names[:last], ", ") + " or " + names[last]
 }
 
-func count(n int, of string) string {
+func pluralize(n int, of string) string {
 	if n == 1 {
 		return "1 " + of
 	}
 	return fmt.Sprintf("%d %ss", n, of)
 }
 
-// some names a few groups, and says how many others there are.
-func some(names []string) string {
+// abbreviateList names a few groups, and says how many others there are.
+func abbreviateList(names []string) string {
 	const most = 4
 	if len(names) <= most+1 {
 		return strings.Join(names, ", ")

@@ -13,7 +13,7 @@ import (
 
 // cluster is three nodes that are in good order, as node a sees them. Node b leads both shards and has
 // three clients.
-func cluster() (own Status, said map[string]Status, groups []groupNow) {
+func cluster() (own Status, said map[string]Status, groups []groupState) {
 	own = Status{Node: "a", Placement: []PlacementStatus{{Group: "shard-1"}, {Group: "shard-2"}}}
 	said = map[string]Status{}
 	for _, node := range []string{"a", "b", "c"} {
@@ -35,15 +35,15 @@ func cluster() (own Status, said map[string]Status, groups []groupNow) {
 		for _, node := range own.Nodes {
 			s.Members = append(s.Members, raftgroup.Member{Server: node.Node + "/1", Voter: true, Matched: s.Last})
 		}
-		groups = append(groups, groupNow{name: name, status: s})
+		groups = append(groups, groupState{name: name, status: s})
 	}
 	return own, said, groups
 }
 
 // lossOf is what newLoss does, with these answers of the groups' leaders.
-func lossOf(node string, own Status, said map[string]Status, groups []groupNow) Loss {
+func lossOf(node string, own Status, said map[string]Status, groups []groupState) Loss {
 	o, l := overviewOf(own, said), Loss{Node: node}
-	l.judge(&o, said, groups)
+	l.evaluate(&o, said, groups)
 	return l
 }
 
@@ -56,48 +56,48 @@ func TestReasonsAgainstStopping(t *testing.T) {
 		said[node] = s
 	}
 	for name, tc := range map[string]struct {
-		fault func(own *Status, said map[string]Status, groups []groupNow)
+		fault func(own *Status, said map[string]Status, groups []groupState)
 		want  string
 	}{
-		"none": {func(*Status, map[string]Status, []groupNow) {}, ""},
-		"another node is down": {func(own *Status, _ map[string]Status, _ []groupNow) { own.Nodes[2].Up = false },
+		"none": {func(*Status, map[string]Status, []groupState) {}, ""},
+		"another node is down": {func(own *Status, _ map[string]Status, _ []groupState) { own.Nodes[2].Up = false },
 			"node c is down: start it first, or remove it for good"},
-		"a node is down, and its replicas were made again": {func(own *Status, _ map[string]Status, _ []groupNow) {
+		"a node is down, and its replicas were made again": {func(own *Status, _ map[string]Status, _ []groupState) {
 			own.Nodes = append(own.Nodes, NodeStatus{Node: "d", Disk: "1"})
 		}, ""},
-		"one of five replicas is down": {func(own *Status, said map[string]Status, groups []groupNow) {
+		"one of five replicas is down": {func(own *Status, said map[string]Status, groups []groupState) {
 			own.Nodes = append(own.Nodes, NodeStatus{Node: "d", Disk: "1"}, NodeStatus{Node: "e", Disk: "1", Up: true})
 			said["e"] = Status{Ready: true}
 			for _, g := range groups {
 				g.status.Members = append(g.status.Members, raftgroup.Member{Server: "d/1", Voter: true}, raftgroup.Member{Server: "e/1", Voter: true, Matched: g.status.Last})
 			}
 		}, ""},
-		"another node is silent": {func(_ *Status, said map[string]Status, _ []groupNow) { delete(said, "c") }, "node c does not answer"},
-		"another node is not ready": {func(_ *Status, said map[string]Status, _ []groupNow) {
+		"another node is silent": {func(_ *Status, said map[string]Status, _ []groupState) { delete(said, "c") }, "node c does not answer"},
+		"another node is not ready": {func(_ *Status, said map[string]Status, _ []groupState) {
 			change(said, "c", func(s *Status) { s.Ready, s.Reason = false, "no lease" })
 		}, "node c is not ready: no lease"},
-		"the disk of another node hangs": {func(_ *Status, said map[string]Status, _ []groupNow) {
+		"the disk of another node hangs": {func(_ *Status, said map[string]Status, _ []groupState) {
 			change(said, "c", func(s *Status) { s.Slow = []string{"the disk of c is slow", "the disk of b is slow"} })
 		}, "the disk of c is slow"},
-		"its own disk hangs": {func(_ *Status, said map[string]Status, _ []groupNow) {
+		"its own disk hangs": {func(_ *Status, said map[string]Status, _ []groupState) {
 			change(said, "b", func(s *Status) { s.Slow = []string{"the disk of b is slow"} })
 		}, ""},
-		"it is down": {func(own *Status, _ map[string]Status, _ []groupNow) { own.Nodes[1].Up = false }, ""},
-		"the others take no clients": {func(own *Status, _ map[string]Status, _ []groupNow) {
+		"it is down": {func(own *Status, _ map[string]Status, _ []groupState) { own.Nodes[1].Up = false }, ""},
+		"the others take no clients": {func(own *Status, _ map[string]Status, _ []groupState) {
 			own.Nodes[0].Drained, own.Nodes[2].Leaving = true, true
 		}, "no other node would take its clients"},
-		"a group has no leader": {func(_ *Status, _ map[string]Status, groups []groupNow) { groups[1].err = errors.New("timeout") },
+		"a group has no leader": {func(_ *Status, _ map[string]Status, groups []groupState) { groups[1].err = errors.New("timeout") },
 			"no leader answers for shard-1"},
-		"a replica is behind": {func(_ *Status, _ map[string]Status, groups []groupNow) { groups[2].status.Members[2].Matched = 5 },
+		"a replica is behind": {func(_ *Status, _ map[string]Status, groups []groupState) { groups[2].status.Members[2].Matched = 5 },
 			"without it there is no majority of healthy replicas of shard-2, node c has not caught up yet with shard-2"},
-		"a replica is silent": {func(_ *Status, _ map[string]Status, groups []groupNow) {
+		"a replica is silent": {func(_ *Status, _ map[string]Status, groups []groupState) {
 			groups[0].status.Members[0].Silent = time.Hour
 		}, "without it there is no majority of healthy replicas of directory, node a has not caught up yet with directory"},
-		"its own replica is behind": {func(_ *Status, _ map[string]Status, groups []groupNow) { groups[2].status.Members[1].Matched = 5 }, ""},
-		"a replica without a vote is behind": {func(_ *Status, _ map[string]Status, groups []groupNow) {
+		"its own replica is behind": {func(_ *Status, _ map[string]Status, groups []groupState) { groups[2].status.Members[1].Matched = 5 }, ""},
+		"a replica without a vote is behind": {func(_ *Status, _ map[string]Status, groups []groupState) {
 			groups[1].status.Members = append(groups[1].status.Members, raftgroup.Member{Server: "c/2"})
 		}, "node c has not caught up yet with shard-1"},
-		"a replica moves": {func(own *Status, _ map[string]Status, _ []groupNow) { own.Placement[0].Leaving = "c/1" },
+		"a replica moves": {func(own *Status, _ map[string]Status, _ []groupState) { own.Placement[0].Leaving = "c/1" },
 			"replicas are being moved: shard-1"},
 	} {
 		own, said, groups := cluster()
@@ -142,7 +142,7 @@ func TestEffectsOfStopping(t *testing.T) {
 func TestSomeNames(t *testing.T) {
 	var names []string
 	for n, want := range []string{"", "s0", "s0, s1", "s0, s1, s2", "s0, s1, s2, s3", "s0, s1, s2, s3, s4", "s0, s1, s2, s3 and 2 others"} {
-		if got := some(names); got != want {
+		if got := abbreviateList(names); got != want {
 			t.Errorf("%d names: %q, want %q", n, got, want)
 		}
 		names = append(names, fmt.Sprint("s", n))

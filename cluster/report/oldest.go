@@ -7,25 +7,26 @@ import (
 	"github.com/shoalmq/shoal/cluster/leader"
 )
 
-// oldestEvery is how often the oldest queued message of a shard is searched at most: that reads
-// all its sessions.
+// oldestEvery is the minimum time between two searches for the oldest queued message of a shard. A
+// search reads all its sessions.
 const oldestEvery = 10 * time.Second
 
-// oldest knows for how long the oldest queued message of each shard has waited. mu guards found.
-type oldest struct {
+// oldestQueuedCache caches how long the oldest queued message of each shard has waited. mu guards
+// found.
+type oldestQueuedCache struct {
 	mu    sync.Mutex
-	found map[uint32]waiting // by group
+	found map[uint32]oldestQueued // by group
 }
 
-// waiting is the result of a search.
-type waiting struct {
+// oldestQueued is the result of a search.
+type oldestQueued struct {
 	at  time.Time
 	age time.Duration
 }
 
-// of returns the age for a shard that this node leads. It reads the sessions in steps, because
-// messages for the shard wait meanwhile.
-func (o *oldest) of(g leader.Replica) time.Duration {
+// ageOf returns the age of the oldest queued message of a shard that this node leads. It reads the
+// sessions in steps, because each read blocks the shard's messages.
+func (o *oldestQueuedCache) ageOf(g leader.Replica) time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if w, ok := o.found[g.ID()]; ok && time.Since(w.at) < oldestEvery {
@@ -39,9 +40,9 @@ func (o *oldest) of(g leader.Replica) time.Duration {
 			age = max(age, found)
 		})
 	}
-	w := waiting{time.Now(), time.Duration(age) * time.Millisecond}
+	w := oldestQueued{time.Now(), time.Duration(age) * time.Millisecond}
 	if o.found == nil {
-		o.found = make(map[uint32]waiting)
+		o.found = make(map[uint32]oldestQueued)
 	}
 	o.found[g.ID()] = w
 	return w.age

@@ -74,7 +74,7 @@ type Shard struct {
 	Shard    string    `json:"shard"`
 	Leader   string    `json:"leader"`
 	Replicas []Replica `json:"replicas"`
-	// Slots is its part of all clients: it has the sessions of so many of 1,024 slots.
+	// Slots is how many of the 1,024 slots of Client Identifiers the shard has.
 	Slots int `json:"slots"`
 	// The figures below are the leader's: see GroupStatus.
 	Sessions      int    `json:"sessions"`
@@ -125,24 +125,24 @@ func (n *Reporter) CanLose(ctx context.Context, node string) (Loss, error) {
 	return newLoss(ctx, node, own, n.askStatus(ctx, own), &n.control.Groups)
 }
 
-// overviewOf combines what this node and those that have answered say.
-func overviewOf(own Status, said map[string]Status) Overview {
+// overviewOf combines this node's status with the statuses of the nodes that answered.
+func overviewOf(own Status, statuses map[string]Status) Overview {
 	o := Overview{ClusterID: own.ClusterID, Version: own.Version, Members: []Member{}, Shards: []Shard{}}
-	for _, s := range said {
+	for _, s := range statuses {
 		if s.Waiting != "" {
 			o.Waiting = s.Waiting
 		}
 	}
 	var silent []string
 	for _, x := range own.Nodes {
-		o.Members = append(o.Members, member(x, own, said))
-		if _, answers := said[x.Node]; !answers {
+		o.Members = append(o.Members, member(x, own, statuses))
+		if _, answers := statuses[x.Node]; !answers {
 			silent = append(silent, x.Node)
 		}
 	}
-	o.ReplicaCount, o.CanLose, o.Repairs = own.ReplicaCount, redundancyOf(&own, silent...).canLose, leadersRepairs(own, said)
+	o.ReplicaCount, o.CanLose, o.Repairs = own.ReplicaCount, redundancyOf(&own, silent...).canLose, leadersRepairs(own, statuses)
 	for _, p := range own.Placement {
-		o.Shards = append(o.Shards, shardOverview(p, said))
+		o.Shards = append(o.Shards, shardOverview(p, statuses))
 	}
 	for i, m := range o.Members {
 		for _, s := range o.Shards {
@@ -158,7 +158,7 @@ func overviewOf(own Status, said map[string]Status) Overview {
 func (n *Reporter) askStatus(parent context.Context, own Status) map[string]Status {
 	ctx, cancel := context.WithTimeout(parent, overviewTimeout)
 	defer cancel()
-	said := map[string]Status{own.Node: own}
+	statuses := map[string]Status{own.Node: own}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, x := range own.Nodes {
@@ -176,17 +176,17 @@ func (n *Reporter) askStatus(parent context.Context, own Status) map[string]Stat
 				return
 			}
 			mu.Lock()
-			said[x.Node] = s
+			statuses[x.Node] = s
 			mu.Unlock()
 		})
 	}
 	wg.Wait()
-	return said
+	return statuses
 }
 
-func member(x NodeStatus, own Status, said map[string]Status) Member {
+func member(x NodeStatus, own Status, statuses map[string]Status) Member {
 	m := Member{Node: x.Node, Disk: x.Disk, Boot: x.Boot, State: "down", Build: x.Build, Version: x.Version, MQTT: x.MQTT, HTTP: x.HTTP, Host: x.Host, Zone: x.Zone}
-	s, answers := said[x.Node]
+	s, answers := statuses[x.Node]
 	switch {
 	case x.Up && answers:
 		m.State, m.Ready, m.Reason = "up", s.Ready, s.Reason
@@ -209,10 +209,10 @@ func member(x NodeStatus, own Status, said map[string]Status) Member {
 	return m
 }
 
-func shardOverview(p PlacementStatus, said map[string]Status) Shard {
+func shardOverview(p PlacementStatus, statuses map[string]Status) Shard {
 	s := Shard{Shard: p.Group, Replicas: []Replica{}, Slots: p.Slots}
 	groups := map[string]GroupStatus{}
-	for node, status := range said {
+	for node, status := range statuses {
 		for _, g := range status.Groups {
 			if g.Group == p.Group {
 				groups[node] = g
@@ -235,7 +235,7 @@ func shardOverview(p PlacementStatus, said map[string]Status) Shard {
 	for _, home := range homes {
 		node, disk, _ := strings.Cut(home, "/")
 		r := Replica{Node: node, Disk: disk, State: "unknown"}
-		if g, ok := groups[node]; ok && said[node].Disk == disk {
+		if g, ok := groups[node]; ok && statuses[node].Disk == disk {
 			r.State = strings.ToLower(g.State)
 			r.Behind = applied - min(applied, g.Applied)
 		}
@@ -282,8 +282,7 @@ func (n *Reporter) PublishesSystem() (subscribed bool) {
 	return subscribed
 }
 
-// Paths is what the replicated side of one node knows about the way of a topic's messages to a
-// client.
+// Paths is what the replicated side of one node knows about the path of a topic's messages to a client.
 type Paths struct {
 	// Shard keeps the client's session, or would keep it.
 	Shard string
@@ -293,16 +292,16 @@ type Paths struct {
 	DiskLow bool
 	// Waiting is set if this node leads the shard of the client's session.
 	Waiting *session.Waiting
-	// Members are those of each Shared Subscription that matches the topic, in the shards that
-	// this node leads. There may be more than shareMembers. Takers are those that got the latest
-	// message of the topic, if that is known.
+	// Members lists the members of each Shared Subscription that matches the topic, in the shards that
+	// this node leads. A list may have more than maxListedMembers. Takers are the members that got the
+	// latest message of the topic, if that is known.
 	Members, Takers map[string][]string
 }
 
-// shareMembers is how many members of a Shared Subscription a shard names.
-const shareMembers = 10
+// maxListedMembers is how many members of a Shared Subscription a shard names.
+const maxListedMembers = 10
 
-// Paths describes the way from this node to a client.
+// Paths describes the path of a topic's messages from this node to a client.
 func (n *Reporter) Paths(ctx context.Context, client, topic string) (p Paths) {
 	var t directory.Targets
 	n.view.Read(func(d *routing.Machine) { d.Match(topic, &t) })
@@ -327,7 +326,7 @@ func (n *Reporter) Paths(ctx context.Context, client, topic string) (p Paths) {
 		for _, c := range s.Candidates {
 			place(c.Source)
 		}
-		p.Members[s.Share], p.Takers[s.Share] = n.links.Leads.ShareMembers(s.Share, topic, shareMembers)
+		p.Members[s.Share], p.Takers[s.Share] = n.links.Leads.ShareMembers(s.Share, topic, maxListedMembers)
 	}
 	group := n.view.ShardOf(client)
 	p.Shard = raftgroup.Name(group)

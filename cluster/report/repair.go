@@ -96,7 +96,8 @@ type redundancy struct {
 	moving int
 }
 
-// redundancyOf counts by the nodes, voters and placement of s. Nodes in silent count as down.
+// redundancyOf computes the redundancy from the nodes, voters and placement of s. Nodes in silent
+// count as down.
 func redundancyOf(s *Status, silent ...string) (r redundancy) {
 	up := make(map[string]bool)
 	for _, x := range s.Nodes {
@@ -120,22 +121,22 @@ func redundancyOf(s *Status, silent ...string) (r redundancy) {
 	return r
 }
 
-// redundancyGauge is a figure that a node tells only while it has a lease: without one its copy of the
-// directory may be outdated.
-func redundancyGauge(name, help string, read func(redundancy) int) figure[*Reporter] {
-	return figure[*Reporter]{name, help, nil, func(n *Reporter, tell tell) {
+// redundancyGauge returns a metric that a node reports only while it has a lease: without one its copy
+// of the directory may be outdated.
+func redundancyGauge(name, help string, read func(redundancy) int) metricDef[*Reporter] {
+	return metricDef[*Reporter]{name, help, nil, func(n *Reporter, emit emitFunc) {
 		if n.view.Lease.IsValid() {
 			var s Status
 			n.readDirectory(&s)
-			tell(float64(read(redundancyOf(&s))))
+			emit(float64(read(redundancyOf(&s))))
 		}
 	}}
 }
 
-// leadersRepairs returns the repairs as the directory's leader sees them, because it decides. If it does not
-// say, they are this node's.
-func leadersRepairs(own Status, said map[string]Status) []Repair {
-	for _, s := range said {
+// leadersRepairs returns the repairs as the directory's leader sees them, because the leader decides.
+// If no leader reported them, it returns this node's view.
+func leadersRepairs(own Status, statuses map[string]Status) []Repair {
+	for _, s := range statuses {
 		leads := slices.ContainsFunc(s.Groups, func(g GroupStatus) bool { return g.Group == raftgroup.Name(0) && g.State == raft.Leader.String() })
 		if leads && s.Lease && s.ReplicaCount > 0 {
 			return s.Repairs
@@ -157,10 +158,10 @@ func Survey(ctx context.Context, n *Reporter, reserve uint64) control.Survey {
 	return s
 }
 
-func surveyOf(shards int, said map[string]Status, reserve uint64) control.Survey {
+func surveyOf(shards int, statuses map[string]Status, reserve uint64) control.Survey {
 	s := control.Survey{Room: map[string]uint64{}, Size: map[uint32]uint64{}, Down: map[lease.Member]time.Duration{}}
 	sizes := make(map[string]uint64)
-	for node, status := range said {
+	for node, status := range statuses {
 		if status.DiskFree > 0 {
 			s.Room[node] = status.DiskFree - min(status.DiskFree, reserve)
 		}

@@ -10,17 +10,17 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 )
 
-// slow describes what has kept others waiting for longer than sayDelay, as this node sees it:
-// its disk, leaders that have not answered it, and, for groups that it leads, replicas and
-// nodes that are late.
-func (n *Reporter) slow() (list []string) {
+// slowReasons describes what has kept others waiting for longer than slowThreshold, as this node sees
+// it: its disk, leaders that have not answered it, and, for groups that it leads, replicas and nodes
+// that are late.
+func (n *Reporter) slowReasons() (list []string) {
 	say := func(d time.Duration, format string, args ...any) {
-		if d > sayDelay {
+		if d > slowThreshold {
 			list = append(list, fmt.Sprintf(format, append(args, d.Round(100*time.Millisecond))...))
 		}
 	}
 	say(n.c.Disk.Busy(), "the disk of %s has been writing the log for %v", n.peers.Node())
-	if n.c.Disk.Busy() <= sayDelay && n.c.Disk.IsSlow() {
+	if n.c.Disk.Busy() <= slowThreshold && n.c.Disk.IsSlow() {
 		list = append(list, "the disk of "+n.peers.Node()+" is slow")
 	}
 	if n.c.Disk.IsLow() {

@@ -133,7 +133,7 @@ func (n *Reporter) Status() Status {
 		s.Reason = err.Error()
 	}
 	s.Ready = s.Reason == ""
-	s.Slow, s.CutLinks = n.slow(), n.cutLinks()
+	s.Slow, s.CutLinks = n.slowReasons(), n.cutLinks()
 	s.Lease = n.view.Lease.IsValid()
 	if free, err := n.c.Disk.FreeBytes(); err == nil {
 		s.DiskFree = free

@@ -93,20 +93,20 @@ func TestSlow(t *testing.T) {
 		want string
 	}{
 		{disks{}, ""},
-		{disks{busy: sayDelay}, ""},
+		{disks{busy: slowThreshold}, ""},
 		{disks{busy: 2 * time.Second}, "the disk of a has been writing the log for 2s"},
 		{disks{slow: true}, "the disk of a is slow"},
 		{disks{busy: 2 * time.Second, slow: true}, "the disk of a has been writing the log for 2s"}, // once is enough
 		{disks{low: true}, "the disk of a has no space for new messages"},
 	} {
 		x.disk = tc.disk
-		if got := strings.Join(x.slow(), ", "); got != tc.want {
+		if got := strings.Join(x.slowReasons(), ", "); got != tc.want {
 			t.Errorf("%+v: %q, want %q", tc.disk, got, tc.want)
 		}
 	}
 	x.disk = disks{}
 	x.members = []gossip.Member{{Meta: gossip.Meta{Node: "a", Low: true}}, {Meta: gossip.Meta{Node: "b", Low: true}}}
-	if got, want := strings.Join(x.slow(), ", "), "the disk of b has no space for new messages"; got != want {
+	if got, want := strings.Join(x.slowReasons(), ", "), "the disk of b has no space for new messages"; got != want {
 		t.Errorf("another node: %q, want %q", got, want)
 	}
 }
@@ -220,19 +220,19 @@ func TestOldestMessage(t *testing.T) {
 	publish := func(topic string) {
 		x.commit(&shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: topic, Qos: 1}}})
 	}
-	var found, again oldest
+	var found, again oldestQueuedCache
 	publish("old")
 	x.g.Clock().Raise(x.g.Clock().Now() + 100_000)
 	publish("young")
 	publish("old")
-	if age := found.of(x.g); age < 100*time.Second || age > 10*time.Minute {
+	if age := found.ageOf(x.g); age < 100*time.Second || age > 10*time.Minute {
 		t.Errorf("the oldest message has waited for %v", age)
 	}
 	x.g.Clock().Raise(x.g.Clock().Now() + 1_000_000)
-	if age := found.of(x.g); age > 10*time.Minute {
+	if age := found.ageOf(x.g); age > 10*time.Minute {
 		t.Errorf("searched again at once: %v", age)
 	}
-	if age := again.of(x.g); age < 1100*time.Second {
+	if age := again.ageOf(x.g); age < 1100*time.Second {
 		t.Errorf("later, the oldest message has waited for %v", age)
 	}
 }

@@ -14,9 +14,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// A shard knows every session, but only the subscriptions of durable ones. Those of transient
-// sessions, and who the connected clients are, only the nodes of the connections know. The
-// functions of this file read the sessions of a shard first, and then ask these nodes.
+// A shard knows every session, but only the subscriptions of durable ones. Only the node of a
+// connection knows its client, and the subscriptions of a transient session. So the functions of this
+// file read the sessions of a shard first, and then ask these nodes.
 
 // Subscription is a client's subscription to one Topic Filter.
 type Subscription struct {
@@ -92,7 +92,7 @@ func (n *Inventory) Subscriptions(parent context.Context, q SubscriptionQuery) (
 			return nil, "", false, err
 		}
 		transient := slices.DeleteFunc(slices.Clone(r.Sessions), (*shoalpb.SessionInfo).GetDurable)
-		clients, err := n.describe(ctx, transient, q.Filter)
+		clients, err := n.describeClients(ctx, transient, q.Filter)
 		if err != nil {
 			return nil, "", false, err
 		}
@@ -125,8 +125,9 @@ func newSubscription(client string, s *shoalpb.Subscription) Subscription {
 	}
 }
 
-// addTransient adds the subscriptions of transient sessions, which their nodes have described.
-// It returns how many sessions have theirs now: the nodes may leave some for the next page.
+// addTransient adds the subscriptions of transient sessions, which their nodes have described. It
+// returns how many sessions at the start of the list are complete: the nodes may leave some for the
+// next page.
 func addTransient(sessions []*shoalpb.SessionInfo, clients map[string]*shoalpb.ClientInfo) (known int) {
 	for i, s := range sessions {
 		if s.Durable {
@@ -141,9 +142,9 @@ func addTransient(sessions []*shoalpb.SessionInfo, clients map[string]*shoalpb.C
 	return len(sessions)
 }
 
-// describe asks the nodes of connected clients about them. The result is by Client Identifier.
+// describeClients asks the nodes of connected clients about them. The result is by Client Identifier.
 // It has at least the first client of each node.
-func (n *Inventory) describe(ctx context.Context, sessions []*shoalpb.SessionInfo, filter string) (map[string]*shoalpb.ClientInfo, error) {
+func (n *Inventory) describeClients(ctx context.Context, sessions []*shoalpb.SessionInfo, filter string) (map[string]*shoalpb.ClientInfo, error) {
 	at := make(map[routing.Process][]*shoalpb.Connection)
 	for _, s := range sessions {
 		p := routing.Process{Node: s.Node, Boot: s.Boot}
@@ -183,7 +184,7 @@ func (n *Inventory) askClients(parent context.Context, node string, r *shoalpb.C
 	}
 	reply, err := peer.Clients(ctx, r)
 	if err != nil {
-		return nil, asked(node, "about its clients", err)
+		return nil, askError(node, "about its clients", err)
 	}
 	return reply, nil
 }
@@ -203,11 +204,11 @@ func (n *Inventory) Session(parent context.Context, client string) (*SessionDeta
 	s := r.Sessions[0]
 	d := &SessionDetails{
 		Session: newSession(s), Shard: raftgroup.Name(group), ReceiveMaximum: s.Window,
-		MaxQueued: s.Limits.GetMessages(), MaxQueuedBytes: s.Limits.GetBytes(), QueueOverflow: overflows[s.Limits.GetPolicy()],
+		MaxQueued: s.Limits.GetMessages(), MaxQueuedBytes: s.Limits.GetBytes(), QueueOverflow: overflowNames[s.Limits.GetPolicy()],
 		Filters: []Subscription{},
 	}
 	if s.Node != "" {
-		clients, err := n.describe(ctx, r.Sessions, "")
+		clients, err := n.describeClients(ctx, r.Sessions, "")
 		c := clients[client]
 		d.Connection = &Connection{User: c.GetUser(), Address: c.GetAddress(), Listener: c.GetListener(), Protocol: c.GetProtocol()}
 		switch {
@@ -226,8 +227,8 @@ func (n *Inventory) Session(parent context.Context, client string) (*SessionDeta
 	return d, nil
 }
 
-// overflows has the names that the configuration gives to the policies.
-var overflows = map[shoalpb.QueuePolicy]string{
+// overflowNames has the names that the configuration gives to the policies.
+var overflowNames = map[shoalpb.QueuePolicy]string{
 	shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST: "drop-oldest",
 	shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW:    "drop-new",
 	shoalpb.QueuePolicy_QUEUE_POLICY_REJECT:      "reject",

@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	// traceOrder is how long a trace keeps events, so that earlier ones of other nodes can come
-	// before them.
-	traceOrder = 200 * time.Millisecond
-	// traceBytes is how much the events take that a trace keeps. While it has more, the nodes keep
-	// theirs, and count those that do not fit.
-	traceBytes = 8 << 20
+	// traceReorderWindow is how long a trace holds events back, so that earlier events of other nodes can
+	// be sorted before them.
+	traceReorderWindow = 200 * time.Millisecond
+	// maxTraceBytes limits the events that a trace buffers. Above the limit the nodes buffer their own
+	// events, and count those that do not fit.
+	maxTraceBytes = 8 << 20
 	// traceGrace is how long the nodes may take to send the last events.
 	traceGrace = 2 * time.Second
 )
@@ -75,16 +75,16 @@ func (n *Traces) Trace(parent context.Context, f event.Filter, limit time.Durati
 	return inOrder(arrived, pass)
 }
 
-// inOrder passes on what arrives until arrived is closed. Each event waits for earlier ones for
-// traceOrder or longer.
+// inOrder passes on events, sorted by time, until arrived is closed. It holds each event back for at
+// least traceReorderWindow.
 func inOrder(arrived <-chan []event.Event, pass func([]event.Event) error) error {
-	tick := time.NewTicker(traceOrder)
+	tick := time.NewTicker(traceReorderWindow)
 	defer tick.Stop()
 	var old, young []event.Event // old was there at the last tick
 	bytes := 0                   // of both
 	for {
 		from := arrived
-		if bytes > traceBytes {
+		if bytes > maxTraceBytes {
 			from = nil
 		}
 		select {
@@ -98,13 +98,13 @@ func inOrder(arrived <-chan []event.Event, pass func([]event.Event) error) error
 			return pass(all)
 		case <-tick.C:
 		}
-		var ripe []event.Event
-		ripe, old = divide(old, young)
+		var ready []event.Event
+		ready, old = splitReady(old, young)
 		young, bytes = nil, sizeOf(old)
-		if len(ripe) == 0 {
+		if len(ready) == 0 {
 			continue
 		}
-		if err := pass(ripe); err != nil {
+		if err := pass(ready); err != nil {
 			return err
 		}
 	}
@@ -117,9 +117,8 @@ func sizeOf(events []event.Event) (bytes int) {
 	return bytes
 }
 
-// divide returns the old events and the young ones that happened before the last of them, in
-// order, and the rest.
-func divide(old, young []event.Event) (ripe, rest []event.Event) {
+// splitReady sorts old and young together, and splits them after the latest event of old.
+func splitReady(old, young []event.Event) (ready, rest []event.Event) {
 	if len(old) == 0 {
 		return nil, young
 	}
@@ -185,10 +184,10 @@ func (n *Traces) watch(ctx context.Context, node string, up bool, f event.Filter
 			return err
 		}
 	}
-	if errors.Is(err, io.EOF) { // its time is over
+	if errors.Is(err, io.EOF) { // the time limit has passed
 		return nil
 	}
-	return asked(node, "what happens there", err)
+	return askError(node, "what happens there", err)
 }
 
 // ServeWatch streams the events of this node to another one.

@@ -37,9 +37,9 @@ func TestTraceIsInOrder(t *testing.T) {
 		}()
 		arrived <- events(2, 5)
 		arrived <- events(1, 3)
-		time.Sleep(traceOrder * 3 / 2)
+		time.Sleep(traceReorderWindow * 3 / 2)
 		arrived <- events(4, 7)
-		time.Sleep(traceOrder)
+		time.Sleep(traceReorderWindow)
 		synctest.Wait()
 		if want := []int{1, 2, 3, 4, 5}; !slices.Equal(got, want) {
 			t.Errorf("got %d, want %d", got, want)
@@ -123,7 +123,7 @@ func TestTraceHoldsBack(t *testing.T) {
 		go func() {
 			done <- inOrder(arrived, func(events []event.Event) error { read <- len(events); return nil })
 		}()
-		large := []event.Event{{Time: time.Now(), Topic: strings.Repeat("t", traceBytes/4)}}
+		large := []event.Event{{Time: time.Now(), Topic: strings.Repeat("t", maxTraceBytes/4)}}
 		taken := 0
 		for more := true; more; {
 			synctest.Wait()
@@ -168,7 +168,7 @@ func TestDivide(t *testing.T) {
 			newest = slices.MaxFunc([]time.Time{newest, e.Time}, time.Time.Compare)
 		}
 		oldest := len(old)
-		ripe, rest := divide(old, young)
+		ripe, rest := splitReady(old, young)
 		if len(ripe) < oldest || len(ripe)+len(rest) != count || !slices.IsSortedFunc(ripe, compareEvents) {
 			t.Fatalf("of %d events, %d of them old, %d are shown: %v", count, oldest, len(ripe), ripe)
 		}
