@@ -34,7 +34,7 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 		return r
 	}
 	if req.OnlyAsk {
-		return tellRestoring(ctx, g)
+		return answerRestoring(ctx, g)
 	}
 	replica := raftgroup.Group[*leader.Machine]{Replica: g}
 	var load *shoalpb.Load
@@ -69,8 +69,9 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 	return r
 }
 
-// awaitRoutes reports whether the routes of a shard that is being restored have become visible. That the directory has
-// them is not enough: a node whose copy lags would acknowledge messages without them.
+// awaitRoutes waits briefly, and reports whether the routes of a shard that is being restored have
+// become visible. It is not enough that the directory has them: a node whose copy lags would
+// acknowledge messages without them.
 func (s *Source) awaitRoutes(parent context.Context, g leader.Replica) bool {
 	var last uint64
 	g.Read(func(m *leader.Machine) { last = m.RestoredRoutes() })
@@ -80,7 +81,7 @@ func (s *Source) awaitRoutes(parent context.Context, g leader.Replica) bool {
 }
 
 // lacksSpace reports whether a part of a backup must not be stored, because the disks would run full
-// and the nodes would stop. As for clients, what frees space is always possible.
+// and the nodes would stop. A part that stores nothing is always allowed, because it may free space.
 func (s *Source) lacksSpace(group uint32, l *shoalpb.Load) bool {
 	return len(l.Messages)+len(l.Queues)+len(l.Sessions)+len(l.Retained) > 0 && s.Full(group)
 }

@@ -22,10 +22,10 @@ type Contents struct {
 type Shard struct {
 	Begin *shoalpb.BackupShard
 	End   *shoalpb.BackupShardEnd
-	// Again is how often the shard began again, because a node was lost while it sent.
+	// Again is how often the shard's part was restarted, because a node was lost while it was sending.
 	Again int
 
-	rows mark // where the records begin
+	rows position // where the records begin
 }
 
 // Read reads a whole backup and checks it.
@@ -39,7 +39,7 @@ func Read(file io.Reader) (*Contents, error) {
 	case err != nil:
 		return nil, err
 	case b.Head == nil || b.Head.Shards == 0 || b.Head.Id == "":
-		return nil, wrong("it has no head")
+		return nil, inconsistent("it has no head")
 	}
 	c := &Contents{Head: b.Head}
 	parts := make(map[uint32]*Shard)
@@ -50,28 +50,29 @@ func Read(file io.Reader) (*Contents, error) {
 		}
 		switch {
 		case b.Shard != nil:
-			s := &Shard{Begin: b.Shard, rows: r.mark()}
+			s := &Shard{Begin: b.Shard, rows: r.position()}
 			if former := parts[b.Shard.Shard]; former != nil {
 				s.Again = former.Again + 1
 			}
 			parts[b.Shard.Shard] = s
-			if err := r.records(s); err != nil {
+			if err := r.skipRecords(s); err != nil {
 				return nil, err
 			}
 		case b.End != nil:
 			if _, err := io.ReadFull(r.r, make([]byte, 1)); err != io.EOF {
-				return nil, wrong("something follows its end")
+				return nil, inconsistent("something follows its end")
 			}
-			c.Counts, c.Bytes = b.End.Counts, r.at
+			c.Counts, c.Bytes = b.End.Counts, r.offset
 			return c, c.collect(parts)
 		default:
-			return nil, wrong("records belong to no shard")
+			return nil, inconsistent("records belong to no shard")
 		}
 	}
 }
 
-// records reads the records of s. If the shard begins again, the later part replaces s.
-func (r *Reader) records(s *Shard) error {
+// skipRecords reads past the records of s, up to its end block. If the shard's part restarts, the
+// later part replaces s.
+func (r *Reader) skipRecords(s *Shard) error {
 	for {
 		b, err := r.Next()
 		switch {
@@ -82,9 +83,9 @@ func (r *Reader) records(s *Shard) error {
 			s.End = b.ShardEnd
 			return nil
 		case b.Shard != nil && b.Shard.Shard == s.Begin.Shard:
-			*s = Shard{Begin: b.Shard, Again: s.Again + 1, rows: r.mark()}
+			*s = Shard{Begin: b.Shard, Again: s.Again + 1, rows: r.position()}
 		default:
-			return wrong(fmt.Sprintf("shard %d has no end", s.Begin.Shard))
+			return inconsistent(fmt.Sprintf("shard %d has no end", s.Begin.Shard))
 		}
 	}
 }
@@ -95,22 +96,22 @@ func (c *Contents) collect(parts map[uint32]*Shard) error {
 	for n := range uint64(len(parts)) {
 		s := parts[uint32(n+1)]
 		if s == nil || uint64(c.Head.Shards) != uint64(len(parts)) {
-			return wrong("shards are missing")
+			return inconsistent("shards are missing")
 		}
-		add(sum, s.End.Counts)
+		addCounts(sum, s.End.Counts)
 		c.Shards = append(c.Shards, *s)
 	}
 	if c.Counts == nil {
 		c.Counts = &shoalpb.BackupCounts{}
 	}
 	if len(parts) == 0 || sum.Sessions != c.Counts.Sessions || sum.Queued != c.Counts.Queued {
-		return wrong("its parts do not add up")
+		return inconsistent("its parts do not add up")
 	}
 	return nil
 }
 
-// errWrong is the error for a file whose checksums are right, but which no program should have
+// errInconsistent is the error for a file whose checksums are right, but which no program should have
 // written.
-var errWrong = errors.New("the backup contradicts itself, which is an error in shoal: please report it, and use another backup")
+var errInconsistent = errors.New("the backup contradicts itself, which is an error in shoal: please report it, and use another backup")
 
-func wrong(what string) error { return fmt.Errorf("%w (%s)", errWrong, what) }
+func inconsistent(what string) error { return fmt.Errorf("%w (%s)", errInconsistent, what) }

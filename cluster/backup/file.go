@@ -25,12 +25,12 @@ const (
 	// readBuffer is the buffer of a file that is being read.
 	readBuffer = 64 << 10
 
-	// maxBlock is more than any block has. The largest ones have a message of 256 MiB, which is all
+	// maxBlockBytes is more than any block has. The largest ones have a message of 256 MiB, which is all
 	// that MQTT allows.
-	maxBlock = 512 << 20
+	maxBlockBytes = 512 << 20
 
-	// blockFrame is what a block has besides its contents.
-	blockFrame = 12
+	// blockOverheadBytes is the size of a block's length and its two checksums.
+	blockOverheadBytes = 12
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -62,39 +62,39 @@ func NewWriter(w io.Writer) (*Writer, error) {
 // Write writes one block.
 func (w *Writer) Write(b *shoalpb.BackupBlock) error {
 	size := b.SizeVT()
-	w.buf = slices.Grow(w.buf[:0], size+blockFrame)
-	w.buf = w.seal(binary.LittleEndian.AppendUint32(w.buf, uint32(size)), 0)
+	w.buf = slices.Grow(w.buf[:0], size+blockOverheadBytes)
+	w.buf = w.appendChecksum(binary.LittleEndian.AppendUint32(w.buf, uint32(size)), 0)
 	from := len(w.buf)
 	w.buf = w.buf[:from+size]
 	if _, err := b.MarshalToSizedBufferVT(w.buf[from:]); err != nil {
 		return fmt.Errorf("encode a block of the backup: %w", err)
 	}
-	w.buf = w.seal(w.buf, from)
+	w.buf = w.appendChecksum(w.buf, from)
 	_, err := w.w.Write(w.buf)
 	return err
 }
 
-// seal appends the checksum of everything up to the end of b. Its part before from is included
-// already.
-func (w *Writer) seal(b []byte, from int) []byte {
+// appendChecksum appends the checksum of everything up to the end of b. The running sum includes
+// b[:from] already.
+func (w *Writer) appendChecksum(b []byte, from int) []byte {
 	w.sum = crc32.Update(w.sum, castagnoli, b[from:])
 	b = binary.LittleEndian.AppendUint32(b, w.sum)
 	w.sum = crc32.Update(w.sum, castagnoli, b[len(b)-4:])
 	return b
 }
 
-// Reader reads the blocks of a backup. It trusts no byte.
+// Reader reads the blocks of a backup. It treats the file as untrusted input.
 type Reader struct {
-	r   io.Reader
-	sum uint32
-	at  int64 // place in the file
-	buf []byte
+	r      io.Reader
+	sum    uint32
+	offset int64 // bytes read from the start of the file
+	buf    []byte
 }
 
 // NewReader begins to read a file from its beginning.
 func NewReader(r io.Reader) (*Reader, error) {
 	x := &Reader{r: r}
-	begin, err := x.take(len(magic))
+	begin, err := x.read(len(magic))
 	if err != nil || string(begin) != magic {
 		if err != nil && !errors.Is(err, ErrCutOff) {
 			return nil, err
@@ -104,30 +104,30 @@ func NewReader(r io.Reader) (*Reader, error) {
 	return x, nil
 }
 
-// mark is a place in a file at which a Reader can continue.
-type mark struct {
-	at  int64
-	sum uint32
+// position is a point in a file at which a Reader can continue.
+type position struct {
+	offset int64
+	sum    uint32
 }
 
-func (r *Reader) mark() mark { return mark{r.at, r.sum} }
+func (r *Reader) position() position { return position{r.offset, r.sum} }
 
-// continueAt returns a Reader that continues at a place.
-func continueAt(f io.ReadSeeker, m mark, buffer func(io.Reader) io.Reader) (*Reader, error) {
-	if _, err := f.Seek(m.at, io.SeekStart); err != nil {
+// continueAt returns a Reader that continues at a position.
+func continueAt(f io.ReadSeeker, m position, buffer func(io.Reader) io.Reader) (*Reader, error) {
+	if _, err := f.Seek(m.offset, io.SeekStart); err != nil {
 		return nil, err
 	}
-	return &Reader{r: buffer(f), sum: m.sum, at: m.at}, nil
+	return &Reader{r: buffer(f), sum: m.sum, offset: m.offset}, nil
 }
 
-// take reads n bytes and adds them to the checksum. They are valid until the next call.
-func (r *Reader) take(n int) ([]byte, error) {
+// read reads n bytes and adds them to the checksum. They are valid until the next call.
+func (r *Reader) read(n int) ([]byte, error) {
 	r.buf = r.buf[:0]
 	for len(r.buf) < n {
 		from := len(r.buf)
 		r.buf = slices.Grow(r.buf, min(n-from, readStep))[:from+min(n-from, readStep)]
 		got, err := io.ReadFull(r.r, r.buf[from:])
-		r.at += int64(got)
+		r.offset += int64(got)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			return nil, ErrCutOff
 		}
@@ -141,25 +141,25 @@ func (r *Reader) take(n int) ([]byte, error) {
 
 // Next returns the next block. After the last one, a BackupEnd, it must not be called again.
 func (r *Reader) Next() (*shoalpb.BackupBlock, error) {
-	begin := r.at
-	head, err := r.take(4)
+	begin := r.offset
+	head, err := r.read(4)
 	if err != nil {
 		return nil, err
 	}
 	length := int(binary.LittleEndian.Uint32(head))
-	if err := r.check(begin); err != nil {
+	if err := r.verifyChecksum(begin); err != nil {
 		return nil, err
 	}
-	if length > maxBlock {
-		return nil, wrong(fmt.Sprintf("a block has %d bytes", length))
+	if length > maxBlockBytes {
+		return nil, inconsistent(fmt.Sprintf("a block has %d bytes", length))
 	}
-	contents, err := r.take(length)
+	contents, err := r.read(length)
 	if err != nil {
 		return nil, err
 	}
 	b := &shoalpb.BackupBlock{}
 	decoded := b.UnmarshalVT(contents) // copies what it needs
-	if err := r.check(begin); err != nil {
+	if err := r.verifyChecksum(begin); err != nil {
 		return nil, err
 	}
 	if decoded != nil {
@@ -171,10 +171,10 @@ func (r *Reader) Next() (*shoalpb.BackupBlock, error) {
 	return b, nil
 }
 
-// check reads a checksum and compares it with what was read so far.
-func (r *Reader) check(begin int64) error {
+// verifyChecksum reads a checksum and compares it with what was read so far.
+func (r *Reader) verifyChecksum(begin int64) error {
 	want := r.sum
-	sum, err := r.take(4)
+	sum, err := r.read(4)
 	if err == nil && binary.LittleEndian.Uint32(sum) != want {
 		err = fmt.Errorf("%w (block at byte %d)", ErrDamaged, begin)
 	}

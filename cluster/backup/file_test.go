@@ -54,7 +54,7 @@ func TestReadBackup(t *testing.T) {
 	}
 	r := &Restore{File: bytes.NewReader(file), Contents: c}
 	var got []string
-	if err := r.records(1, func(l *shoalpb.Load) error {
+	if err := r.eachRecord(1, func(l *shoalpb.Load) error {
 		got = append(got, string(l.Retained[0].Message.Payload))
 		return nil
 	}); err != nil || strings.Join(got, " ") != "one" {
@@ -78,7 +78,7 @@ func TestDamagedBackup(t *testing.T) {
 			}
 		}
 	}
-	if _, err := Read(bytes.NewReader(append(bytes.Clone(file), 0))); !errors.Is(err, errWrong) {
+	if _, err := Read(bytes.NewReader(append(bytes.Clone(file), 0))); !errors.Is(err, errInconsistent) {
 		t.Errorf("a byte behind the end: %v", err)
 	}
 }
@@ -96,10 +96,10 @@ func TestOddBackups(t *testing.T) {
 		want   error
 	}{
 		"of a newer format":   {[]*shoalpb.BackupBlock{head(Format + 1), end}, ErrNewer},
-		"without a head":      {[]*shoalpb.BackupBlock{end}, errWrong},
-		"without shards":      {[]*shoalpb.BackupBlock{head(Format), end}, errWrong},
-		"without a beginning": {[]*shoalpb.BackupBlock{head(Format), {Rows: &shoalpb.Load{}}, end}, errWrong},
-		"with half a shard":   {[]*shoalpb.BackupBlock{head(Format), begin, end}, errWrong},
+		"without a head":      {[]*shoalpb.BackupBlock{end}, errInconsistent},
+		"without shards":      {[]*shoalpb.BackupBlock{head(Format), end}, errInconsistent},
+		"without a beginning": {[]*shoalpb.BackupBlock{head(Format), {Rows: &shoalpb.Load{}}, end}, errInconsistent},
+		"with half a shard":   {[]*shoalpb.BackupBlock{head(Format), begin, end}, errInconsistent},
 	} {
 		if _, err := Read(bytes.NewReader(written(t, c.blocks...))); !errors.Is(err, c.want) {
 			t.Errorf("a file %s: %v, want %v", name, err, c.want)
@@ -123,9 +123,9 @@ func TestEndlessBlock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	length := w.seal(binary.LittleEndian.AppendUint32(nil, 1<<31-1), 0)
+	length := w.appendChecksum(binary.LittleEndian.AppendUint32(nil, 1<<31-1), 0)
 	var rest zeros
-	if _, err := Read(io.MultiReader(strings.NewReader(magic), bytes.NewReader(length), &rest)); !errors.Is(err, errWrong) || rest > 1<<20 {
+	if _, err := Read(io.MultiReader(strings.NewReader(magic), bytes.NewReader(length), &rest)); !errors.Is(err, errInconsistent) || rest > 1<<20 {
 		t.Errorf("%d bytes were read: %v", rest, err)
 	}
 }
@@ -144,7 +144,7 @@ func FuzzRead(f *testing.F) {
 		}
 		r := &Restore{File: bytes.NewReader(file), Contents: c}
 		for i := range c.Shards {
-			if err := r.records(uint32(i+1), func(*shoalpb.Load) error { return nil }); err != nil {
+			if err := r.eachRecord(uint32(i+1), func(*shoalpb.Load) error { return nil }); err != nil {
 				t.Errorf("a backup that was accepted: %v", err)
 			}
 		}

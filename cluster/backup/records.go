@@ -24,16 +24,16 @@ type rows interface {
 type recorder struct {
 	rows   rows
 	emit   func(*shoalpb.Load) error
-	clock  uint64 // the shard's, at the time of the copy
+	clock  uint64 // the shard's clock at the time of the copy
 	counts *shoalpb.BackupCounts
 	load   *shoalpb.Load
 	size   int
 	// queued are the messages in queues.
-	queued numbers
-	// names are the Client Identifiers that keys of rows have only as a hash.
+	queued numberSet
+	// names maps the keys of rows that have only a hash to their Client Identifiers.
 	names map[string]string
-	// without are the keys of sessions whose queues are not in the backup.
-	without map[string]bool
+	// skippedSessions are the keys of sessions whose queues are not in the backup.
+	skippedSessions map[string]bool
 }
 
 // readMeta returns the row with the small parts of a shard's state. A new shard has none.
@@ -42,8 +42,9 @@ func readMeta(r rows) (*shoalpb.ShardMeta, error) {
 	return meta, r.Scan(statefile.BucketMeta, func(_, v []byte) error { return statefile.Decode(v, meta) })
 }
 
-// heard returns the last entry of each other shard's outbox that the shard has.
-func heard(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error) {
+// lastReceived returns, for each other shard, the last entry of its outbox that this shard has
+// received.
+func lastReceived(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error) {
 	streams := &shoalpb.StreamsRow{}
 	if err := streams.UnmarshalVT(meta.Streams); err != nil {
 		return nil, fmt.Errorf("decode streams: %w", err)
@@ -54,19 +55,19 @@ func heard(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error) {
 	return list, nil
 }
 
-// record calls emit with all records of a shard, in the order in which they can be loaded. clock is
-// the shard's clock at the time of the copy. It may be later than that of the last entry.
-func record(r rows, clock uint64, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
-	x := &recorder{rows: r, emit: emit, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numbers{}, names: map[string]string{}, without: map[string]bool{}}
+// emitRecords calls emit with all records of a shard, in the order in which they can be loaded. clock
+// is the shard's clock at the time of the copy. It may be later than that of the last entry.
+func emitRecords(r rows, clock uint64, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
+	x := &recorder{rows: r, emit: emit, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
 	for _, step := range []struct {
 		bucket string
 		row    func(k, v []byte) error
 	}{
 		{statefile.BucketRetained, x.retained},
 		{statefile.BucketDue, x.due},
-		{statefile.BucketOutbox, x.sent},
-		{statefile.BucketSessions, x.look},
-		{statefile.BucketQueues, x.lookQueue},
+		{statefile.BucketOutbox, x.outboxEntry},
+		{statefile.BucketSessions, x.scanSession},
+		{statefile.BucketQueues, x.scanSegment},
 		{statefile.BucketBodies, x.message},
 		{statefile.BucketQueues, x.queue},
 		{statefile.BucketSessions, x.session},
@@ -78,8 +79,8 @@ func record(r rows, clock uint64, emit func(*shoalpb.Load) error) (*shoalpb.Back
 	return x.counts, x.flush()
 }
 
-// took counts the size of a record that was added to x.load.
-func (x *recorder) took(size int) error {
+// addSize counts the size of a record that was added to x.load, and emits the block when it is full.
+func (x *recorder) addSize(size int) error {
 	if x.size += size; x.size < recordBytes {
 		return nil
 	}
@@ -126,11 +127,11 @@ func (x *recorder) retained(_, v []byte) error {
 		return err
 	}
 	if strings.HasPrefix(m.Topic, "$SYS/") {
-		return nil // about this cluster
+		return nil // these topics describe the old cluster
 	}
 	x.counts.Retained++
 	x.load.Retained = append(x.load.Retained, &shoalpb.LoadRetained{Message: m, Payer: row.Payer, Client: row.Client})
-	return x.took(m.SizeVT())
+	return x.addSize(m.SizeVT())
 }
 
 func (x *recorder) due(_, v []byte) error {
@@ -151,18 +152,18 @@ func (x *recorder) addDue(d *shoalpb.LoadDue) error {
 	} else {
 		x.counts.Queued++
 	}
-	if p := d.Pick; p != nil { // targets without a member are those of this cluster
+	if p := d.Pick; p != nil { // drop Without: its targets belong to the old cluster
 		d.Pick = &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed}
 	}
 	x.load.Due = append(x.load.Due, d)
-	return x.took(d.Message.SizeVT())
+	return x.addSize(d.Message.SizeVT())
 }
 
-// sent handles an entry of an outbox. Only one sort may be the last copy of a message that was
-// acknowledged before the backup: a message that has left one member of a Shared Subscription,
-// and is on its way to another one. If that one is on a node, and the node passes the message on
-// while the other shards are being copied, it may be in their copies, too.
-func (x *recorder) sent(k, v []byte) error {
+// outboxEntry handles an entry of an outbox. Only one kind of entry may be the last copy of a message
+// that was acknowledged before the backup: a message on its way from one member of a Shared
+// Subscription to another. If the new member is on a node, and the node passes the message on while
+// the other shards are being copied, their copies may contain the message, too.
+func (x *recorder) outboxEntry(k, v []byte) error {
 	row := &shoalpb.OutboxRow{}
 	if err := statefile.Decode(v, row); err != nil {
 		return err
@@ -190,8 +191,8 @@ func (x *recorder) sent(k, v []byte) error {
 	return nil
 }
 
-// look notes which messages the newest part of a session's queue refers to.
-func (x *recorder) look(k, v []byte) error {
+// scanSession notes which messages the newest part of a session's queue refers to.
+func (x *recorder) scanSession(k, v []byte) error {
 	row := &shoalpb.SessionRow{}
 	if err := statefile.Decode(v, row); err != nil {
 		return err
@@ -203,15 +204,15 @@ func (x *recorder) look(k, v []byte) error {
 	if err != nil {
 		return err
 	}
-	// A client that is connected for the last time, or a backup that is being loaded.
+	// Skip a session that ends with its connection, and the rows of a backup that is being loaded.
 	if row.Durable && row.ExpiryS == 0 || strings.HasPrefix(client, "\x00") {
-		x.without[string(k)] = true
+		x.skippedSessions[string(k)] = true
 		return nil
 	}
-	return x.use(row.Queue, row.Shares)
+	return x.markQueued(row.Queue, row.Shares)
 }
 
-func (x *recorder) lookQueue(k, v []byte) error {
+func (x *recorder) scanSegment(k, v []byte) error {
 	row := &shoalpb.QueueRow{}
 	if err := statefile.Decode(v, row); err != nil {
 		return err
@@ -219,13 +220,13 @@ func (x *recorder) lookQueue(k, v []byte) error {
 	if len(k) <= 8 {
 		return fmt.Errorf("segment %x: %w", k, statefile.ErrCorrupt)
 	}
-	if x.without[string(k[8:])] {
+	if x.skippedSessions[string(k[8:])] {
 		return nil
 	}
-	return x.use(row.Queue, row.Shares)
+	return x.markQueued(row.Queue, row.Shares)
 }
 
-func (x *recorder) use(b []byte, shares []string) error {
+func (x *recorder) markQueued(b []byte, shares []string) error {
 	return queue.Decode(b, shares, func(_, number uint64, _ *queue.Origin, _ queue.Flag) bool {
 		x.queued.add(number)
 		x.counts.Queued++
@@ -247,7 +248,7 @@ func (x *recorder) message(k, v []byte) error {
 	}
 	x.counts.Messages++
 	x.load.Messages = append(x.load.Messages, &shoalpb.LoadMessage{Number: number, Message: m})
-	return x.took(m.SizeVT())
+	return x.addSize(m.SizeVT())
 }
 
 func (x *recorder) queue(k, v []byte) error {
@@ -255,7 +256,7 @@ func (x *recorder) queue(k, v []byte) error {
 	if err := statefile.Decode(v, row); err != nil {
 		return err
 	}
-	if x.without[string(k[8:])] { // lookQueue has checked the key
+	if x.skippedSessions[string(k[8:])] { // scanSegment has checked the key
 		return nil
 	}
 	client, err := statefile.NameOf(k[8:], x.names[string(k[8:])])
@@ -267,7 +268,7 @@ func (x *recorder) queue(k, v []byte) error {
 
 func (x *recorder) addQueue(client string, b []byte, shares []string) error {
 	x.load.Queues = append(x.load.Queues, &shoalpb.LoadQueue{Client: client, Queue: b, Shares: shares})
-	return x.took(len(client) + len(b))
+	return x.addSize(len(client) + len(b))
 }
 
 // session handles the row of a Client Identifier. Of a session that ends with its connection
@@ -294,7 +295,7 @@ func (x *recorder) session(k, v []byte) error {
 	}
 	s := &shoalpb.LoadSession{
 		Client: client, Payer: row.Payer, ExpiryS: row.ExpiryS, Will: row.Will, Subscriptions: row.Subscriptions,
-		NextSeq: row.NextSeq, SentHi: row.SentHi, Limits: row.Limits, Received: received(row.Received),
+		NextSeq: row.NextSeq, SentHi: row.SentHi, Limits: row.Limits, Received: openExchanges(row.Received),
 	}
 	for _, r := range row.Replays {
 		s.Replays = append(s.Replays, r.Subscription.GetFilter())
@@ -306,12 +307,12 @@ func (x *recorder) session(k, v []byte) error {
 		x.counts.Wills++
 	}
 	x.load.Sessions = append(x.load.Sessions, s)
-	return x.took(s.SizeVT())
+	return x.addSize(s.SizeVT())
 }
 
-// received returns the QoS 2 exchanges for which the client will send PUBREL. If it has sent
+// openExchanges returns the QoS 2 exchanges for which the client will send PUBREL. If it has sent
 // that already, it may repeat it, and gets PUBCOMP for an unknown identifier.
-func received(list []*shoalpb.ReceivedRow) (out []*shoalpb.LoadReceived) {
+func openExchanges(list []*shoalpb.ReceivedRow) (out []*shoalpb.LoadReceived) {
 	for _, r := range list {
 		if r.Released {
 			continue

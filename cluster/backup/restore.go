@@ -32,24 +32,25 @@ type Restore struct {
 	// Slots has the shard of each slot of the new cluster, for sessions, and Retained the one for
 	// retained messages.
 	Slots, Retained []uint32
-	// Look, if not nil, returns what both have to be now: shards that were added get slots of others.
+	// Look, if not nil, returns the present values of Slots and Retained. They change when added shards
+	// get slots of others.
 	Look func(context.Context) (slots, retained []uint32, err error)
 	// Load sends a part to a shard, or asks the shard for its state if load is nil. See
 	// Taker.Load.
 	Load func(ctx context.Context, shard uint32, load *shoalpb.Load) (*shoalpb.LoadReply, error)
-	// Progress is called with what is done now.
+	// Progress is called with a description of the current step.
 	Progress func(text string)
-	// Now, if not zero, is the new cluster's wall time just before Run. Messages age by that or by this
-	// machine's, whichever is earlier.
+	// Now, if not zero, is the new cluster's wall time just before Run. Messages age by that time or by
+	// this machine's, whichever is earlier.
 	Now time.Time
-	// Before is set by Run if an earlier one has loaded all of this backup. Then Run only lets clients in.
+	// Before is set by Run if an earlier Run has loaded all of this backup. Then Run only lets clients in.
 	Before bool
 
-	shards  []uint32 // of the new cluster, ascending
-	batches map[uint32]*batch
-	began   time.Time     // of Run
-	passed  time.Duration // from the copy of the shard whose records are being read until began
-	due     uint64        // number of the last due message
+	shards    []uint32 // of the new cluster, ascending
+	batches   map[uint32]*batch
+	began     time.Time     // of Run
+	backupAge time.Duration // age, at began, of the copy of the shard whose records are being read
+	due       uint64        // number of the last due message
 }
 
 // batch collects what is loaded into one shard with the next log entry.
@@ -79,7 +80,7 @@ func (r *Restore) Run(ctx context.Context) error {
 	}
 	for i := range r.Contents.Shards {
 		r.Progress(fmt.Sprintf("shard %d of %d", i+1, len(r.Contents.Shards)))
-		if err := r.source(ctx, uint32(i+1)); err != nil {
+		if err := r.loadSource(ctx, uint32(i+1)); err != nil {
 			return err
 		}
 	}
@@ -88,7 +89,7 @@ func (r *Restore) Run(ctx context.Context) error {
 	}
 	r.Progress("Wills")
 	for i := range r.Contents.Shards {
-		if err := r.records(uint32(i+1), func(l *shoalpb.Load) error { return r.wake(ctx, uint32(i+1), l) }); err != nil {
+		if err := r.eachRecord(uint32(i+1), func(l *shoalpb.Load) error { return r.loadWakesAndDue(ctx, uint32(i+1), l) }); err != nil {
 			return err
 		}
 	}
@@ -109,12 +110,12 @@ func (r *Restore) listShards() {
 	slices.Sort(r.shards)
 }
 
-// begin makes all shards refuse clients. From then on, no slots can move to other shards. Some may have moved until
-// then, also to shards that did not have any.
+// begin makes all shards refuse clients. From then on, no slots can move. Slots may have moved just
+// before, also to shards that had none, so begin repeats until they stay the same.
 func (r *Restore) begin(ctx context.Context) error {
 	for {
 		r.listShards()
-		if err := r.occupy(ctx); err != nil || r.Before || r.Look == nil {
+		if err := r.blockClients(ctx); err != nil || r.Before || r.Look == nil {
 			return err
 		}
 		was := r.Slots
@@ -125,19 +126,20 @@ func (r *Restore) begin(ctx context.Context) error {
 	}
 }
 
-// occupy makes the shards refuse clients. If one has sessions, it lets the others go.
+// blockClients makes the shards refuse clients. If one has sessions, it releases all shards again and
+// returns ErrNotEmpty.
 //
-// No shard is told that the backup is loaded before all have their parts. So if one says so, nothing may be
-// loaded any more: shards that were added since do not know the backup, and clients have changed what it had.
-// The first shard is the first to be told, and it is asked first.
-func (r *Restore) occupy(ctx context.Context) error {
+// No shard is told that the backup is loaded before all have their parts. So if one shard reports it
+// as loaded, nothing may be loaded any more: shards that were added since do not know the backup, and
+// clients have changed the restored state. The first shard is told first, so it is asked first.
+func (r *Restore) blockClients(ctx context.Context) error {
 	for _, shard := range r.shards {
 		reply, err := r.send(ctx, shard, &shoalpb.Load{})
 		if err != nil {
 			return err
 		}
 		if reply.Refused != "" {
-			letGo := r.allDone(ctx, func() *shoalpb.Load { return &shoalpb.Load{End: true} })
+			letGo := r.sendToAllUntilDone(ctx, func() *shoalpb.Load { return &shoalpb.Load{End: true} })
 			return errors.Join(fmt.Errorf("%w: %s", ErrNotEmpty, reply.Refused), letGo)
 		}
 		if r.Before = reply.Loaded; r.Before {
@@ -152,12 +154,12 @@ func (r *Restore) send(ctx context.Context, shard uint32, l *shoalpb.Load) (*sho
 	return r.Load(ctx, shard, l)
 }
 
-// records calls take with all records of a shard of the backup.
-func (r *Restore) records(source uint32, take func(*shoalpb.Load) error) error {
+// eachRecord calls take with all records of a shard of the backup.
+func (r *Restore) eachRecord(source uint32, take func(*shoalpb.Load) error) error {
 	shard := &r.Contents.Shards[source-1]
 	copied := time.UnixMilli(cmp.Or(shard.Begin.AtMs, r.Contents.Head.AtMs))
-	if r.passed = r.began.Sub(copied); !r.Now.IsZero() {
-		r.passed = min(r.passed, r.Now.Sub(copied))
+	if r.backupAge = r.began.Sub(copied); !r.Now.IsZero() {
+		r.backupAge = min(r.backupAge, r.Now.Sub(copied))
 	}
 	from, err := continueAt(r.File, shard.rows, func(f io.Reader) io.Reader { return bufio.NewReaderSize(f, readBuffer) })
 	for err == nil {
@@ -166,21 +168,21 @@ func (r *Restore) records(source uint32, take func(*shoalpb.Load) error) error {
 			break
 		}
 		if b.Rows == nil {
-			return wrong("a shard has changed") // somebody writes to the file
+			return inconsistent("a shard has changed") // somebody writes to the file
 		}
 		err = take(b.Rows)
 	}
 	return err
 }
 
-// source loads the retained messages and the sessions of a shard of the backup. It reads its
+// loadSource loads the retained messages and the sessions of a shard of the backup. It reads its
 // records twice: first it finds out which shards need which messages.
-func (r *Restore) source(ctx context.Context, source uint32) error {
-	needs := make(map[uint32]numbers)
+func (r *Restore) loadSource(ctx context.Context, source uint32) error {
+	needs := make(map[uint32]numberSet)
 	for _, shard := range r.shards {
-		needs[shard] = numbers{}
+		needs[shard] = numberSet{}
 	}
-	err := r.records(source, func(l *shoalpb.Load) error {
+	err := r.eachRecord(source, func(l *shoalpb.Load) error {
 		for _, q := range l.Queues {
 			need := needs[r.shardOf(q.Client)]
 			if err := queue.Decode(q.Queue, q.Shares, func(_, number uint64, _ *queue.Origin, _ queue.Flag) bool {
@@ -195,19 +197,19 @@ func (r *Restore) source(ctx context.Context, source uint32) error {
 	if err != nil {
 		return err
 	}
-	if err := r.records(source, func(l *shoalpb.Load) error { return r.load(ctx, source, l, needs) }); err != nil {
+	if err := r.eachRecord(source, func(l *shoalpb.Load) error { return r.distribute(ctx, source, l, needs) }); err != nil {
 		return err
 	}
 	if err := r.flushAll(ctx, source); err != nil {
 		return err
 	}
-	return r.allDone(ctx, func() *shoalpb.Load { return &shoalpb.Load{Source: source, Done: true} })
+	return r.sendToAllUntilDone(ctx, func() *shoalpb.Load { return &shoalpb.Load{Source: source, Done: true} })
 }
 
-// load divides records among the shards of the new cluster.
-func (r *Restore) load(ctx context.Context, source uint32, l *shoalpb.Load, needs map[uint32]numbers) error {
+// distribute divides records among the shards of the new cluster.
+func (r *Restore) distribute(ctx context.Context, source uint32, l *shoalpb.Load, needs map[uint32]numberSet) error {
 	for _, x := range l.Retained {
-		if !r.age(x.Message) {
+		if !r.reduceExpiry(x.Message) {
 			continue
 		}
 		if err := r.add(ctx, r.Retained[directory.RegisterSlot(x.Message.GetTopic())], source, x.SizeVT(), func(to *shoalpb.Load) { to.Retained = append(to.Retained, x) }); err != nil {
@@ -215,7 +217,7 @@ func (r *Restore) load(ctx context.Context, source uint32, l *shoalpb.Load, need
 		}
 	}
 	for _, m := range l.Messages {
-		r.age(m.Message)
+		r.reduceExpiry(m.Message)
 		for _, shard := range r.shards {
 			if !needs[shard].has(m.Number) {
 				continue
@@ -231,7 +233,7 @@ func (r *Restore) load(ctx context.Context, source uint32, l *shoalpb.Load, need
 		}
 	}
 	for _, s := range l.Sessions {
-		s.Will, s.Received = nil, r.exchanges(source, s.Received)
+		s.Will, s.Received = nil, r.arrivedExchanges(source, s.Received)
 		if err := r.add(ctx, r.shardOf(s.Client), source, s.SizeVT(), func(to *shoalpb.Load) { to.Sessions = append(to.Sessions, s) }); err != nil {
 			return err
 		}
@@ -241,22 +243,22 @@ func (r *Restore) load(ctx context.Context, source uint32, l *shoalpb.Load, need
 
 func (r *Restore) shardOf(client string) uint32 { return r.Slots[directory.Slot(client)] }
 
-// age takes the time since the backup off a message's Message Expiry Interval. It returns false
-// if the message has expired. A queued message is loaded all the same: the client may have seen
-// its Packet Identifier.
-func (r *Restore) age(m *shoalpb.Message) bool {
+// reduceExpiry subtracts the time since the backup from a message's Message Expiry Interval. It
+// returns false if the message has expired. An expired message in a queue is still loaded, because the
+// client may have seen its Packet Identifier.
+func (r *Restore) reduceExpiry(m *shoalpb.Message) bool {
 	if m == nil || m.ExpiryMs == nil { // the cluster refuses records without a message
 		return true
 	}
-	passed := max(0, r.passed.Milliseconds()) + time.Since(r.began).Milliseconds()
+	passed := max(0, r.backupAge.Milliseconds()) + time.Since(r.began).Milliseconds()
 	left := *m.ExpiryMs - min(*m.ExpiryMs, uint64(passed))
 	m.ExpiryMs = &left
 	return left > 0
 }
 
-// exchanges leaves out the QoS 2 exchanges whose message was still on its way to other shards,
+// arrivedExchanges leaves out the QoS 2 exchanges whose message was still on its way to other shards,
 // and is in none of their copies. If the client repeats such a message, it is a new one.
-func (r *Restore) exchanges(source uint32, list []*shoalpb.LoadReceived) (out []*shoalpb.LoadReceived) {
+func (r *Restore) arrivedExchanges(source uint32, list []*shoalpb.LoadReceived) (out []*shoalpb.LoadReceived) {
 	for _, x := range list {
 		arrived := true
 		for _, sent := range x.Sent {
@@ -282,9 +284,9 @@ func (r *Restore) hasArrived(source uint32, sent *shoalpb.LoadSent) bool {
 	return false
 }
 
-// wake loads what begins when all subscriptions are there: the time of sessions, and due
-// messages.
-func (r *Restore) wake(ctx context.Context, source uint32, l *shoalpb.Load) error {
+// loadWakesAndDue loads what must wait until all subscriptions are in place: it starts the timers of
+// sessions, and adds due messages.
+func (r *Restore) loadWakesAndDue(ctx context.Context, source uint32, l *shoalpb.Load) error {
 	for _, s := range l.Sessions {
 		w := &shoalpb.LoadWake{Client: s.Client, Will: s.Will}
 		if err := r.add(ctx, r.shardOf(s.Client), 0, w.SizeVT(), func(to *shoalpb.Load) { to.Wakes = append(to.Wakes, w) }); err != nil {
@@ -294,7 +296,7 @@ func (r *Restore) wake(ctx context.Context, source uint32, l *shoalpb.Load) erro
 	for _, d := range l.Due {
 		r.due++
 		d.Number = r.due // the same in each run
-		if !r.age(d.Message) || d.Sent != nil && r.hasArrived(source, d.Sent) {
+		if !r.reduceExpiry(d.Message) || d.Sent != nil && r.hasArrived(source, d.Sent) {
 			continue
 		}
 		d.Sent = nil
@@ -339,9 +341,9 @@ func (r *Restore) flushAll(ctx context.Context, source uint32) error {
 	return nil
 }
 
-// untilDone sends a part to a shard until the shard has removed all messages that it kept for
+// sendUntilDone sends a part to a shard until the shard has removed all messages that it kept for
 // queues.
-func (r *Restore) untilDone(ctx context.Context, shard uint32, part func() *shoalpb.Load) error {
+func (r *Restore) sendUntilDone(ctx context.Context, shard uint32, part func() *shoalpb.Load) error {
 	for left := true; left; {
 		reply, err := r.send(ctx, shard, part())
 		if err != nil {
@@ -352,9 +354,9 @@ func (r *Restore) untilDone(ctx context.Context, shard uint32, part func() *shoa
 	return nil
 }
 
-func (r *Restore) allDone(ctx context.Context, part func() *shoalpb.Load) error {
+func (r *Restore) sendToAllUntilDone(ctx context.Context, part func() *shoalpb.Load) error {
 	for _, shard := range r.shards {
-		if err := r.untilDone(ctx, shard, part); err != nil {
+		if err := r.sendUntilDone(ctx, shard, part); err != nil {
 			return err
 		}
 	}
@@ -383,5 +385,5 @@ func (r *Restore) awaitRoutes(ctx context.Context) error {
 
 // end lets clients in.
 func (r *Restore) end(ctx context.Context) error {
-	return r.allDone(ctx, func() *shoalpb.Load { return &shoalpb.Load{End: true, Done: true} })
+	return r.sendToAllUntilDone(ctx, func() *shoalpb.Load { return &shoalpb.Load{End: true, Done: true} })
 }

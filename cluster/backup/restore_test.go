@@ -129,17 +129,17 @@ func (list shards) backup(t testing.TB) []byte {
 		}
 		end := &shoalpb.BackupShardEnd{Shard: s.group}
 		blocks = append(blocks, &shoalpb.BackupBlock{Shard: &shoalpb.BackupShard{Shard: s.group}})
-		if end.Heard, err = heard(meta); err != nil {
+		if end.Heard, err = lastReceived(meta); err != nil {
 			t.Fatal(err)
 		}
-		end.Counts, err = record(rows, meta.ClockMs, func(l *shoalpb.Load) error {
+		end.Counts, err = emitRecords(rows, meta.ClockMs, func(l *shoalpb.Load) error {
 			blocks = append(blocks, &shoalpb.BackupBlock{Rows: l})
 			return nil
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		add(total, end.Counts)
+		addCounts(total, end.Counts)
 		blocks = append(blocks, &shoalpb.BackupBlock{ShardEnd: end})
 	}
 	return written(t, append(blocks, &shoalpb.BackupBlock{End: &shoalpb.BackupEnd{Counts: total}})...)

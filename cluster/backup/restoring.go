@@ -71,8 +71,9 @@ func (t *Taker) askRestoring(ctx context.Context, group uint32) *shoalpb.LoadRep
 	return r
 }
 
-// tellRestoring answers askRestoring. A leader that was replaced may not know of a restore, so it has to be confirmed.
-func tellRestoring(parent context.Context, g *raftgroup.Replica) *shoalpb.LoadReply {
+// answerRestoring answers askRestoring. A leader that was replaced may not know of a restore, so it
+// has to be confirmed.
+func answerRestoring(parent context.Context, g *raftgroup.Replica) *shoalpb.LoadReply {
 	ctx, cancel := context.WithTimeout(parent, peers.AskTimeout)
 	defer cancel()
 	if !g.LeadsAlone() && g.Confirm(ctx) != nil {

@@ -33,13 +33,13 @@ type Source struct {
 	// Full reports whether a shard cannot store anything more, because its disks are full.
 	Full func(group uint32) bool
 
-	// copying is held while a state file is copied, so that copies do not compete for the disk,
+	// copyMu is held while a state file is copied, so that copies do not compete for the disk,
 	// and none of them takes the space that another one needs.
-	copying sync.Mutex
+	copyMu sync.Mutex
 }
 
-// Hold holds the outboxes of a shard until ctx ends: see leader.Leads.Hold. It writes a
-// checkpoint before, so that the next one is fast.
+// Hold holds the outboxes of a shard until ctx ends: see leader.Leads.Hold. It writes a checkpoint
+// first, so that the next one is fast.
 func (s *Source) Hold(ctx context.Context, req *shoalpb.HoldRequest, send func(*shoalpb.HoldReply) error) error {
 	g := s.Replicas.Get(req.Group)
 	if g == nil {
@@ -54,8 +54,8 @@ func (s *Source) Hold(ctx context.Context, req *shoalpb.HoldRequest, send func(*
 	return s.Leads.Hold(ctx, req.Group, func(term uint64) error { return send(&shoalpb.HoldReply{Term: term}) })
 }
 
-// Copy sends a shard's part of a backup. The first block comes when it is decided which state
-// that is. After that the node need not lead the shard any more.
+// Copy sends a shard's part of a backup. It sends the first block once the state to copy is fixed.
+// After that the node need not lead the shard any more.
 func (s *Source) Copy(parent context.Context, req *shoalpb.CopyRequest, send func(*shoalpb.BackupBlock) error) error {
 	g := s.Replicas.Get(req.Group)
 	if g == nil {
@@ -64,7 +64,7 @@ func (s *Source) Copy(parent context.Context, req *shoalpb.CopyRequest, send fun
 	ctx, cancel := context.WithCancelCause(parent)
 	defer context.AfterFunc(g.Context(), func() { cancel(nil) })() // the state file cannot close while it is copied
 	var watch sync.WaitGroup
-	watch.Go(func() { s.leaveSpace(ctx, cancel) })
+	watch.Go(func() { s.cancelWhenDiskFull(ctx, cancel) })
 	err := s.copy(ctx, g, req, send)
 	cancel(nil)
 	watch.Wait()
@@ -74,10 +74,10 @@ func (s *Source) Copy(parent context.Context, req *shoalpb.CopyRequest, send fun
 	return err
 }
 
-// leaveSpace ends a copy when the disk runs full. The copy takes space for as long as the receiver
-// needs to read it, and clients need the space more. A copy that had just enough room does not end
-// at once.
-func (s *Source) leaveSpace(ctx context.Context, cancel context.CancelCauseFunc) {
+// cancelWhenDiskFull ends a copy when the disk runs full. The copy takes space until the receiver has
+// read it, and clients need the space more. The threshold is below Reserved, so that a copy that had
+// just enough room does not end at once.
+func (s *Source) cancelWhenDiskFull(ctx context.Context, cancel context.CancelCauseFunc) {
 	for ; ctx.Err() == nil; task.Pause(ctx, spaceEvery) {
 		if free, err := s.Free(); err == nil && free < s.Reserved/4*3 {
 			cancel(status.Errorf(codes.ResourceExhausted, "not enough disk space: node %s has only %d MiB left", s.Node, free>>20))
@@ -95,22 +95,22 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 			return raftgroup.ErrNotLeader
 		}
 		clock = g.Clock().Now()
-		if err := s.hasRoom(g, bytes); err != nil {
+		if err := s.checkDiskSpace(g, bytes); err != nil {
 			return err
 		}
 		if err := send(&shoalpb.BackupBlock{Shard: &shoalpb.BackupShard{Shard: req.Group, Node: s.Node, Index: index}}); err != nil {
 			return err
 		}
-		for !s.copying.TryLock() {
+		for !s.copyMu.TryLock() {
 			if task.Pause(ctx, peers.RetryDelay); ctx.Err() != nil {
 				return ctx.Err()
 			}
 		}
 		copying = true
-		return s.hasRoom(g, bytes)
+		return s.checkDiskSpace(g, bytes)
 	})
 	if copying {
-		s.copying.Unlock()
+		s.copyMu.Unlock()
 	}
 	if err != nil {
 		return err
@@ -122,14 +122,14 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 		return err
 	}
 	end := &shoalpb.BackupShardEnd{Shard: req.Group}
-	if end.Heard, err = heard(meta); err != nil {
+	if end.Heard, err = lastReceived(meta); err != nil {
 		return err
 	}
 	begun := time.Now()
-	end.Counts, err = record(c, max(clock, meta.ClockMs), func(l *shoalpb.Load) error {
+	end.Counts, err = emitRecords(c, max(clock, meta.ClockMs), func(l *shoalpb.Load) error {
 		worked := time.Since(begun)
 		err := send(&shoalpb.BackupBlock{Rows: l})
-		task.Pause(ctx, worked) // clients come first
+		task.Pause(ctx, worked) // work at most half of the time, so that clients come first
 		begun = time.Now()
 		return errors.Join(err, ctx.Err())
 	})
@@ -139,8 +139,8 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 	return send(&shoalpb.BackupBlock{ShardEnd: end})
 }
 
-// hasRoom returns an error if the disk has no room for a copy of a shard.
-func (s *Source) hasRoom(g *raftgroup.Replica, bytes int64) error {
+// checkDiskSpace returns an error if the disk has no room for a copy of a shard.
+func (s *Source) checkDiskSpace(g *raftgroup.Replica, bytes int64) error {
 	free, err := s.Free()
 	if err == nil && free < uint64(bytes)+s.Reserved {
 		err = status.Errorf(codes.ResourceExhausted, "not enough disk space: node %s needs %d MiB for a copy of %s, and has %d MiB free, of which %d MiB are reserved",

@@ -24,20 +24,20 @@ import (
 )
 
 const (
-	// beginTime is how long a backup waits until the copies of all shards have begun. The first
+	// beginTimeout is how long a backup waits until the copies of all shards have begun. The first
 	// checkpoints may take a while, and a shard may have no leader for some seconds.
-	beginTime = 2 * time.Minute
+	beginTimeout = 2 * time.Minute
 
-	// holdTime is how long outboxes are held at most. Meanwhile QoS 2 exchanges of durable
+	// holdTimeout is how long outboxes are held at most. Meanwhile QoS 2 exchanges of durable
 	// sessions do not end.
-	holdTime = 10 * time.Second
+	holdTimeout = 10 * time.Second
 
-	// tries is how often a backup may begin, if leaders of shards are lost while they send.
-	tries = 10
+	// maxAttempts is how often a backup may begin, if leaders of shards are lost while they send.
+	maxAttempts = 10
 
-	// againPause is the time before a backup begins again. The nodes delete the former copies
+	// restartDelay is the time before a backup begins again. The nodes delete the former copies
 	// meanwhile, which may take the space that the next ones need.
-	againPause = 2 * time.Second
+	restartDelay = 2 * time.Second
 )
 
 // Taker takes backups of the cluster. Safe for concurrent use.
@@ -107,17 +107,17 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 			return nil, err
 		case broken == nil:
 			return total, out.Write(&shoalpb.BackupBlock{End: &shoalpb.BackupEnd{Counts: total}})
-		case ctx.Err() != nil || try == tries:
+		case ctx.Err() != nil || try == maxAttempts:
 			return nil, broken
 		}
 		t.Log.Warn("the backup begins again, because a node does not send the rest of a shard", "err", broken)
-		task.Pause(ctx, againPause)
+		task.Pause(ctx, restartDelay)
 	}
 }
 
 // begin begins the copies of all shards at about the same time. It tries again if a leader changes.
-func (t *Taker) begin(ctx context.Context) ([]*copying, error) {
-	for end := time.Now().Add(beginTime); ; task.Pause(ctx, peers.RetryDelay) {
+func (t *Taker) begin(ctx context.Context) ([]*shardCopy, error) {
+	for end := time.Now().Add(beginTimeout); ; task.Pause(ctx, peers.RetryDelay) {
 		copies, err := t.tryBegin(ctx)
 		if err == nil || ctx.Err() != nil || time.Now().After(end) || isFinal(err) {
 			return copies, err
@@ -134,15 +134,15 @@ func isFinal(err error) bool {
 }
 
 // tryBegin holds the outboxes of the shards, begins the copies, and releases the outboxes.
-func (t *Taker) tryBegin(ctx context.Context) (copies []*copying, err error) {
+func (t *Taker) tryBegin(ctx context.Context) (copies []*shardCopy, err error) {
 	groups := make([]uint32, t.Peers.View().Shards())
 	for i := range groups {
 		groups[i] = uint32(i + 1)
 	}
-	holding, release := context.WithTimeout(ctx, holdTime)
+	holding, release := context.WithTimeout(ctx, holdTimeout)
 	defer release()
 	holds := make([]*hold, len(groups))
-	err = each(groups, func(i int, group uint32) (err error) {
+	err = forEachGroup(groups, func(i int, group uint32) (err error) {
 		holds[i], err = t.hold(holding, group)
 		return err
 	})
@@ -152,11 +152,11 @@ func (t *Taker) tryBegin(ctx context.Context) (copies []*copying, err error) {
 	if t.Peers.View().Shards() > len(groups) { // new shards may have got sessions before the holds began
 		return nil, errors.New("shards were added")
 	}
-	copies = make([]*copying, len(groups))
+	copies = make([]*shardCopy, len(groups))
 	for i, group := range groups {
 		copies[i] = t.copy(ctx, &shoalpb.CopyRequest{Group: group, Term: holds[i].term})
 	}
-	err = each(groups, func(i int, _ uint32) error { return copies[i].begun(holding) })
+	err = forEachGroup(groups, func(i int, _ uint32) error { return copies[i].awaitFirstBlock(holding) })
 	for _, h := range holds {
 		if err == nil && h.isOver() {
 			err = errors.New("an outbox was released too early")
@@ -171,8 +171,8 @@ func (t *Taker) tryBegin(ctx context.Context) (copies []*copying, err error) {
 	return copies, nil
 }
 
-// each calls f for all groups at the same time, and returns the first error.
-func each(groups []uint32, f func(i int, group uint32) error) error {
+// forEachGroup calls f for all groups at the same time, and returns the first error.
+func forEachGroup(groups []uint32, f func(i int, group uint32) error) error {
 	errs := make([]error, len(groups))
 	var wg sync.WaitGroup
 	for i, group := range groups {
@@ -227,8 +227,8 @@ func (t *Taker) hold(ctx context.Context, group uint32) (*hold, error) {
 	}
 }
 
-// atLeader calls here if this node leads a group, and there with the client of the node that
-// does otherwise.
+// atLeader calls here if this node leads a group. Otherwise it calls there with a client for the
+// leader's node.
 func (t *Taker) atLeader(ctx context.Context, group uint32, here func() error, there func(peerpb.PeerClient) error) error {
 	if g := t.Source.Replicas.Get(group); g != nil && g.Leads() {
 		return here()
@@ -261,9 +261,9 @@ func receive[Req, Rep any](ctx context.Context, call func(context.Context, *Req,
 	return err
 }
 
-// copying is the copy of a shard while it is being sent. The sender waits until its blocks are
+// shardCopy is the copy of a shard while it is being sent. The sender waits until its blocks are
 // taken.
-type copying struct {
+type shardCopy struct {
 	blocks chan *shoalpb.BackupBlock
 	cancel context.CancelFunc
 	first  *shoalpb.BackupBlock
@@ -271,9 +271,9 @@ type copying struct {
 }
 
 // copy asks a shard's leader for its copy.
-func (t *Taker) copy(parent context.Context, req *shoalpb.CopyRequest) *copying {
+func (t *Taker) copy(parent context.Context, req *shoalpb.CopyRequest) *shardCopy {
 	ctx, cancel := context.WithCancel(parent)
-	c := &copying{blocks: make(chan *shoalpb.BackupBlock), cancel: cancel}
+	c := &shardCopy{blocks: make(chan *shoalpb.BackupBlock), cancel: cancel}
 	take := func(b *shoalpb.BackupBlock) error {
 		select {
 		case c.blocks <- b:
@@ -292,8 +292,8 @@ func (t *Taker) copy(parent context.Context, req *shoalpb.CopyRequest) *copying 
 	return c
 }
 
-// begun waits for the first block.
-func (c *copying) begun(ctx context.Context) error {
+// awaitFirstBlock waits for the first block.
+func (c *shardCopy) awaitFirstBlock(ctx context.Context) error {
 	select {
 	case b, ok := <-c.blocks:
 		if !ok {
@@ -306,9 +306,9 @@ func (c *copying) begun(ctx context.Context) error {
 	}
 }
 
-// writeTo writes all blocks of the shard. broken is the reason if the last one did not come. Then the
-// shard has an end nevertheless, and must begin again in the file.
-func (c *copying) writeTo(out *Writer, total *shoalpb.BackupCounts) (broken, err error) {
+// writeTo writes all blocks of the shard. If the last block did not come, broken says why. writeTo
+// then still writes an end block, and the shard must begin again in the file.
+func (c *shardCopy) writeTo(out *Writer, total *shoalpb.BackupCounts) (broken, err error) {
 	if err := out.Write(c.first); err != nil {
 		return nil, err
 	}
@@ -317,7 +317,7 @@ func (c *copying) writeTo(out *Writer, total *shoalpb.BackupCounts) (broken, err
 			return nil, err
 		}
 		if b.ShardEnd != nil {
-			add(total, b.ShardEnd.Counts)
+			addCounts(total, b.ShardEnd.Counts)
 			return nil, nil
 		}
 	}
@@ -326,7 +326,7 @@ func (c *copying) writeTo(out *Writer, total *shoalpb.BackupCounts) (broken, err
 	return broken, out.Write(&shoalpb.BackupBlock{ShardEnd: &shoalpb.BackupShardEnd{Shard: group}})
 }
 
-func add(sum, more *shoalpb.BackupCounts) {
+func addCounts(sum, more *shoalpb.BackupCounts) {
 	sum.Sessions += more.GetSessions()
 	sum.Subscriptions += more.GetSubscriptions()
 	sum.Messages += more.GetMessages()

@@ -13,7 +13,7 @@ func TestNumbers(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&before)
-		s := numbers{}
+		s := numberSet{}
 		for i := range uint64(count) {
 			s.add(i * apart)
 		}
