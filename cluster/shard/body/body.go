@@ -24,17 +24,17 @@ const Never = math.MaxUint64
 // Body is a stored message. The message never changes. There may be a million waiting
 // messages: each takes 48 bytes here if its contents are only in the file.
 type Body struct {
-	Message *shoalpb.Message // nil if only the file has it: see Store.Evict
-	Seq     uint64           // number of the body, its key in the state file
-	At      uint64           // the shard's time when it was stored
-	Until   uint64           // the shard's time when it expires, or Never
-	Size    uint32           // size of the message's contents in bytes
-	refs    int32
-	sum     uint32 // checksum, if Message is nil
-	inFile  fileState
-	QoS     uint8 // as published
-	Retain  bool  // as published
-	listed  bool  // it is in Store.resident
+	Message    *shoalpb.Message // nil if only the file has it: see Store.Evict
+	Seq        uint64           // number of the body, its key in the state file
+	At         uint64           // the shard's time when it was stored
+	Until      uint64           // the shard's time when it expires, or Never
+	Size       uint32           // size of the message's contents in bytes
+	refs       int32
+	sum        uint32 // checksum, if Message is nil
+	inFile     fileState
+	QoS        uint8 // as published
+	Retain     bool  // as published
+	isResident bool  // it is in Store.resident
 }
 
 // fileState says whether a body is in the state file.

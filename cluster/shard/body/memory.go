@@ -18,8 +18,8 @@ const (
 	MinDead = 1024
 )
 
-// resident has the bodies that are both in the file and in memory, the oldest first. There
-// may be dead ones among them.
+// resident has the bodies that are both in the file and in memory, the oldest first. Some may be dead:
+// nothing refers to them any more.
 type resident struct {
 	list  []*Body
 	dead  int
@@ -27,14 +27,14 @@ type resident struct {
 }
 
 func (r *resident) add(b *Body) {
-	b.listed = true
+	b.isResident = true
 	r.list = append(r.list, b)
 	r.bytes += b.Bytes()
 }
 
-// died must be called when nothing refers to b any more. It frees the message at once, and
+// markDead must be called when nothing refers to b any more. It frees the message at once, and
 // b itself when the list is next cleared of dead bodies.
-func (r *resident) died(b *Body) {
+func (r *resident) markDead(b *Body) {
 	b.Message = nil
 	r.dead++
 	r.bytes -= b.Bytes()
@@ -67,7 +67,7 @@ func (s *Store) Evict(bytes int) (freed, looked int) {
 		case s.pinned[b] > 0:
 			pinned = append(pinned, b)
 		default:
-			b.listed = false
+			b.isResident = false
 			b.sum = contentSum(b.Message)
 			b.Message = nil
 			r.bytes -= b.Bytes()
@@ -102,15 +102,15 @@ func (s *Store) Pinned() int { return len(s.pinned) }
 
 // Restorer finds bodies by their numbers while the state is read from its file.
 type Restorer struct {
-	store  *Store
-	bodies map[uint64]*Body
-	room   int // bytes of messages that may be in memory
+	store          *Store
+	bodies         map[uint64]*Body
+	maxMemoryBytes int // bytes of messages that may be in memory
 }
 
 // Restore begins to fill an empty store. When the messages in memory take room bytes, the
 // others stay only in the file.
 func (s *Store) Restore(room int) *Restorer {
-	return &Restorer{store: s, bodies: map[uint64]*Body{}, room: room}
+	return &Restorer{store: s, bodies: map[uint64]*Body{}, maxMemoryBytes: room}
 }
 
 // SetLastSeq sets the value that LastSeq had when the file was written.
@@ -124,7 +124,7 @@ func (r *Restorer) Add(message *shoalpb.Message, seq, at uint64, pinned bool) {
 	s := r.store
 	s.count++
 	s.bytes += b.Bytes()
-	if s.memory+b.Bytes() > r.room && !pinned {
+	if s.memory+b.Bytes() > r.maxMemoryBytes && !pinned {
 		b.sum, b.Message = contentSum(b.Message), nil
 		return
 	}

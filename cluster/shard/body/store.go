@@ -40,7 +40,7 @@ func NewStore() *Store { return &Store{pinned: map[*Body]int{}} }
 // Use adds a reference to the body in *b. If *b is nil, it makes the body from message, at
 // the shard's time now. So a message that nobody gets is never stored.
 func (s *Store) Use(b **Body, message *shoalpb.Message, now uint64) *Body {
-	if *b == nil || (*b).refs == 0 { // the first copy was dropped to make room for the second
+	if *b == nil || (*b).refs == 0 { // no references: an earlier copy was dropped to make room for this one
 		s.lastSeq++
 		*b = newBody(message, s.lastSeq, now)
 		s.count++
@@ -64,8 +64,8 @@ func (s *Store) Drop(b *Body) {
 	s.bytes -= b.Bytes()
 	if b.Message != nil {
 		s.memory -= b.Bytes()
-		if b.listed {
-			s.resident.died(b)
+		if b.isResident {
+			s.resident.markDead(b)
 		}
 	}
 	if b.inFile == inFile {
@@ -131,7 +131,7 @@ func (w *Writing) Done(written bool) {
 	}
 	for _, b := range w.bodies {
 		b.inFile = inFile
-		if b.refs == 0 { // finished since Freeze
+		if b.refs == 0 { // its last reference was dropped since Freeze
 			s.dead = append(s.dead, b.Seq)
 		} else {
 			s.resident.add(b)
@@ -152,7 +152,7 @@ func (s *Store) Check(refs map[*Body]int32) error {
 			continue
 		}
 		memory += b.Bytes()
-		if b.listed {
+		if b.isResident {
 			listed += b.Bytes()
 		} else if b.inFile == inFile {
 			return fmt.Errorf("body %d would stay in memory for ever", b.Seq)
