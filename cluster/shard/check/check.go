@@ -44,7 +44,7 @@ func Fence(f *shoalpb.Fence) error {
 		if s.Target.GetNode() == "" {
 			return errIncomplete
 		}
-		if err := errors.Join(number(s.Last), Known(s), Known(s.Target)); err != nil {
+		if err := errors.Join(checkNumber(s.Last), Known(s), Known(s.Target)); err != nil {
 			return err
 		}
 	}
@@ -53,7 +53,7 @@ func Fence(f *shoalpb.Fence) error {
 
 // Budget checks a Budget.
 func Budget(b *shoalpb.Budget) error {
-	return errors.Join(number(b.Queued), number(b.Reclaim), Known(b))
+	return errors.Join(checkNumber(b.Queued), checkNumber(b.Reclaim), Known(b))
 }
 
 // Load checks a Load.
@@ -62,33 +62,33 @@ func Load(l *shoalpb.Load) error {
 		return fmt.Errorf("%w: %w", ErrUnknownField, err)
 	}
 	for _, m := range l.Messages {
-		if err := errors.Join(number(m.Number), message(m.Message)); err != nil {
+		if err := errors.Join(checkNumber(m.Number), checkMessage(m.Message)); err != nil {
 			return err
 		}
 	}
 	for _, q := range l.Queues {
-		whole := func(seq, _ uint64, _ *queue.Origin, flag queue.Flag) bool { return seq <= maxNumber && flag.QoS() <= 2 }
-		if err := errors.Join(client(q.Client), queue.Decode(q.Queue, q.Shares, whole)); err != nil {
+		isValid := func(seq, _ uint64, _ *queue.Origin, flag queue.Flag) bool { return seq <= maxNumber && flag.QoS() <= 2 }
+		if err := errors.Join(checkClient(q.Client), queue.Decode(q.Queue, q.Shares, isValid)); err != nil {
 			return err
 		}
 	}
 	for _, s := range l.Sessions {
-		if err := loadSession(s); err != nil {
+		if err := checkLoadSession(s); err != nil {
 			return err
 		}
 	}
 	for _, r := range l.Retained {
-		if err := errors.Join(message(r.Message), topic.ValidateName(r.Message.GetTopic())); err != nil {
+		if err := errors.Join(checkMessage(r.Message), topic.ValidateName(r.Message.GetTopic())); err != nil {
 			return err
 		}
 	}
 	for _, w := range l.Wakes {
-		if err := errors.Join(client(w.Client), will(w.Will)); err != nil {
+		if err := errors.Join(checkClient(w.Client), checkWill(w.Will)); err != nil {
 			return err
 		}
 	}
 	for _, d := range l.Due {
-		if err := message(d.Message); err != nil {
+		if err := checkMessage(d.Message); err != nil {
 			return err
 		}
 	}
@@ -102,21 +102,21 @@ func Arrival(a *shoalpb.Arrival) error {
 	}
 	has := map[uint64]bool{}
 	for _, m := range a.Messages {
-		if err := message(m.Message); err != nil {
+		if err := checkMessage(m.Message); err != nil {
 			return err
 		}
 		has[m.Number] = true
 	}
 	for _, q := range a.Queues {
-		whole := func(seq, number uint64, _ *queue.Origin, flag queue.Flag) bool {
+		isValid := func(seq, number uint64, _ *queue.Origin, flag queue.Flag) bool {
 			return seq <= maxNumber && has[number] && flag.QoS() <= 2
 		}
-		if err := errors.Join(client(q.Client), queue.Decode(q.Queue, q.Shares, whole)); err != nil {
+		if err := errors.Join(checkClient(q.Client), queue.Decode(q.Queue, q.Shares, isValid)); err != nil {
 			return err
 		}
 	}
 	for _, w := range a.Wills {
-		if err := client(w.Client); err != nil || !has[w.Message] {
+		if err := checkClient(w.Client); err != nil || !has[w.Message] {
 			return fmt.Errorf("will of client %q: %w", w.Client, ErrValue)
 		}
 	}
@@ -126,14 +126,14 @@ func Arrival(a *shoalpb.Arrival) error {
 		}
 	}
 	for _, data := range a.Sessions {
-		if err := arrivingSession(data); err != nil {
+		if err := checkArrivingSession(data); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func arrivingSession(data []byte) error {
+func checkArrivingSession(data []byte) error {
 	row := &shoalpb.SessionRow{}
 	if err := row.UnmarshalVT(data); err != nil {
 		return fmt.Errorf("decode a session: %w", err)
@@ -143,7 +143,7 @@ func arrivingSession(data []byte) error {
 	}
 	filters := map[string]bool{}
 	for _, sub := range row.Subscriptions {
-		if err := filter(sub.Filter); err != nil {
+		if err := checkFilter(sub.Filter); err != nil {
 			return err
 		}
 		filters[sub.Filter] = true
@@ -161,44 +161,44 @@ func arrivingSession(data []byte) error {
 	if len(row.Queue) > 0 || row.QueueRows > 0 || len(row.Wills) > 0 || row.Conn != 0 && row.Node == "" {
 		return fmt.Errorf("session of client %q: %w", row.Client, ErrValue)
 	}
-	return errors.Join(client(row.Client), number(row.NextSeq), number(row.SentHi), Subscribe(&shoalpb.Subscribe{Subscriptions: row.Subscriptions}))
+	return errors.Join(checkClient(row.Client), checkNumber(row.NextSeq), checkNumber(row.SentHi), Subscribe(&shoalpb.Subscribe{Subscriptions: row.Subscriptions}))
 }
 
-func loadSession(s *shoalpb.LoadSession) error {
+func checkLoadSession(s *shoalpb.LoadSession) error {
 	for _, r := range s.Received {
 		if r.Id == 0 || r.Id > 65535 {
 			return fmt.Errorf("packet identifier %d: %w", r.Id, ErrValue)
 		}
 	}
 	for _, sub := range s.Subscriptions {
-		if err := filter(sub.Filter); err != nil {
+		if err := checkFilter(sub.Filter); err != nil {
 			return err
 		}
 	}
-	return errors.Join(client(s.Client), number(s.NextSeq), number(s.SentHi), limits(s.Limits), Subscribe(&shoalpb.Subscribe{Subscriptions: s.Subscriptions}))
+	return errors.Join(checkClient(s.Client), checkNumber(s.NextSeq), checkNumber(s.SentHi), checkLimits(s.Limits), Subscribe(&shoalpb.Subscribe{Subscriptions: s.Subscriptions}))
 }
 
 // maxNumber is more than a shard can ever count. Above it, the next numbers would begin at 0 again.
 const maxNumber = 1 << 62
 
-// number checks a number from which a shard goes on counting.
-func number(n uint64) error {
+// checkNumber checks a number from which a shard continues to count.
+func checkNumber(n uint64) error {
 	if n > maxNumber {
 		return fmt.Errorf("number %d: %w", n, ErrValue)
 	}
 	return nil
 }
 
-// filter checks a Topic Filter that does not come from a client.
-func filter(name string) error {
+// checkFilter checks a Topic Filter that does not come from a client.
+func checkFilter(name string) error {
 	if _, _, _, err := topic.ParseShare(name); err != nil {
 		return fmt.Errorf("topic filter %q: %w: %w", name, ErrValue, err)
 	}
 	return nil
 }
 
-// client checks a Client Identifier.
-func client(name string) error {
+// checkClient checks a Client Identifier.
+func checkClient(name string) error {
 	if name == "" || strings.Contains(name, "\x00") {
 		return fmt.Errorf("client identifier %q: %w", name, ErrValue)
 	}
@@ -242,14 +242,14 @@ func Append(a *shoalpb.Append) error {
 		return err
 	}
 	for _, p := range a.Picks {
-		if err := pick(p); err != nil {
+		if err := checkPick(p); err != nil {
 			return err
 		}
 	}
-	return message(a.Message)
+	return checkMessage(a.Message)
 }
 
-func pick(p *shoalpb.Pick) error {
+func checkPick(p *shoalpb.Pick) error {
 	for _, t := range p.Without {
 		if err := Known(t); err != nil {
 			return err
@@ -263,10 +263,10 @@ func Retain(r *shoalpb.Retain) error {
 	if err := Known(r); err != nil {
 		return err
 	}
-	return message(r.Message)
+	return checkMessage(r.Message)
 }
 
-func message(m *shoalpb.Message) error {
+func checkMessage(m *shoalpb.Message) error {
 	if m == nil {
 		return errIncomplete
 	}
@@ -276,25 +276,25 @@ func message(m *shoalpb.Message) error {
 	return Known(m)
 }
 
-// Open checks an Open. A session with the name of a row that a restore makes would keep all other
-// clients out.
+// Open checks an Open. It refuses the names of the rows that a restore makes: a session with such a
+// name would keep all other clients out.
 func Open(o *shoalpb.Open) error {
 	if err := Known(o); err != nil {
 		return err
 	}
-	if err := client(o.Client); err != nil {
+	if err := checkClient(o.Client); err != nil {
 		return err
 	}
 	if o.Window > 65535 {
 		return fmt.Errorf("window %d: %w", o.Window, ErrValue)
 	}
-	if err := limits(o.Limits); err != nil {
+	if err := checkLimits(o.Limits); err != nil {
 		return err
 	}
-	return will(o.Will)
+	return checkWill(o.Will)
 }
 
-func limits(l *shoalpb.QueueLimits) error {
+func checkLimits(l *shoalpb.QueueLimits) error {
 	switch {
 	case l == nil:
 		return nil
@@ -304,14 +304,14 @@ func limits(l *shoalpb.QueueLimits) error {
 	return Known(l)
 }
 
-func will(w *shoalpb.Will) error {
+func checkWill(w *shoalpb.Will) error {
 	if w == nil {
 		return nil
 	}
 	if err := Known(w); err != nil {
 		return err
 	}
-	return message(w.Message)
+	return checkMessage(w.Message)
 }
 
 // Subscribe checks a Subscribe.
@@ -330,7 +330,7 @@ func Subscribe(s *shoalpb.Subscribe) error {
 // Page checks a Page.
 func Page(p *shoalpb.Page) error {
 	for _, m := range p.Messages {
-		if err := message(m); err != nil {
+		if err := checkMessage(m); err != nil {
 			return err
 		}
 	}
@@ -342,7 +342,7 @@ func Live(l *shoalpb.Live) error {
 	if l.Client == "" || l.Conn == 0 {
 		return errIncomplete
 	}
-	if err := message(l.Message); err != nil {
+	if err := checkMessage(l.Message); err != nil {
 		return err
 	}
 	return Known(l)
@@ -353,10 +353,10 @@ func Received(r *shoalpb.Received) error {
 	if r.Id == 0 || r.Id > 65535 {
 		return fmt.Errorf("packet identifier %d: %w", r.Id, ErrValue)
 	}
-	if err := targetsOf(r.Targets, r.Picks); err != nil {
+	if err := checkTargets(r.Targets, r.Picks); err != nil {
 		return err
 	}
-	if err := message(r.Message); err != nil {
+	if err := checkMessage(r.Message); err != nil {
 		return err
 	}
 	return Known(r)
@@ -367,7 +367,7 @@ func Dispatch(d *shoalpb.Dispatch) error {
 	if d.Due == 0 {
 		return errIncomplete
 	}
-	if err := targetsOf(d.Targets, d.Picks); err != nil {
+	if err := checkTargets(d.Targets, d.Picks); err != nil {
 		return err
 	}
 	return Known(d)
@@ -376,7 +376,7 @@ func Dispatch(d *shoalpb.Dispatch) error {
 // Announce checks an Announce.
 func Announce(a *shoalpb.Announce) error {
 	for _, r := range a.Runs {
-		if err := targetsOf(r.Targets, r.Picks); err != nil {
+		if err := checkTargets(r.Targets, r.Picks); err != nil {
 			return err
 		}
 		if err := Known(r); err != nil {
@@ -386,8 +386,8 @@ func Announce(a *shoalpb.Announce) error {
 	return Known(a)
 }
 
-// targetsOf checks the targets of a message. The directory, group 0, is not allowed.
-func targetsOf(targets []*shoalpb.Target, picks []*shoalpb.TargetPick) error {
+// checkTargets checks the targets of a message. The directory, group 0, is not allowed.
+func checkTargets(targets []*shoalpb.Target, picks []*shoalpb.TargetPick) error {
 	check := func(t *shoalpb.Target) error {
 		if (t.GetNode() == "") == (t.GetGroup() == 0) {
 			return fmt.Errorf("target: %w", ErrValue)
@@ -409,7 +409,7 @@ func targetsOf(targets []*shoalpb.Target, picks []*shoalpb.TargetPick) error {
 		if err := Known(p); err != nil {
 			return err
 		}
-		if err := pick(p.Pick); err != nil {
+		if err := checkPick(p.Pick); err != nil {
 			return err
 		}
 	}
