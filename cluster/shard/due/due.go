@@ -36,19 +36,19 @@ type List struct {
 	first  uint64     // number of list[0]
 	list   []*Message // nil where one was removed, but not at the ends
 	count  int
-	wills  map[will]*Message
+	wills  map[willKey]*Message
 }
 
-// will names the Will of a connection. Connections of different clients may have the same number, if
+// willKey names the Will of a connection. Connections of different clients may have the same number, if
 // their sessions come from different shards.
-type will struct {
+type willKey struct {
 	client string
 	conn   uint64
 }
 
 // NewList returns an empty List.
 func NewList(file *statefile.File, bodies *body.Store) *List {
-	return &List{file: file, bodies: bodies, next: 1, first: 1, wills: map[will]*Message{}}
+	return &List{file: file, bodies: bodies, next: 1, first: 1, wills: map[willKey]*Message{}}
 }
 
 // Add numbers m and adds it to the list. The list takes over the caller's reference to
@@ -71,7 +71,7 @@ func (l *List) insert(m *Message) {
 	l.list = append(l.list, m)
 	l.count++
 	if m.Conn != 0 {
-		l.wills[will{m.Client, m.Conn}] = m
+		l.wills[willKey{m.Client, m.Conn}] = m
 	}
 	if m.Pick == nil {
 		l.bodies.Pin(m.Body)
@@ -91,7 +91,7 @@ func (l *List) Remove(m *Message) {
 	l.file.Forget(m)
 	l.list[m.ID-l.first] = nil
 	l.count--
-	delete(l.wills, will{m.Client, m.Conn})
+	delete(l.wills, willKey{m.Client, m.Conn})
 	for len(l.list) > 0 && l.list[0] == nil {
 		l.list = l.list[1:]
 		l.first++
@@ -105,7 +105,7 @@ func (l *List) Remove(m *Message) {
 }
 
 // Will returns the due Will of a client's connection, or nil.
-func (l *List) Will(client string, conn uint64) *Message { return l.wills[will{client, conn}] }
+func (l *List) Will(client string, conn uint64) *Message { return l.wills[willKey{client, conn}] }
 
 // All visits the messages, the oldest first.
 func (l *List) All(yield func(*Message) bool) {
