@@ -1,6 +1,5 @@
-// Package live remembers of which topics a session got new retained messages while a replay
-// is running. A page of the replay may contain an older message of such a topic, which is
-// then left out.
+// Package live tracks the topics on which a session got new retained messages while a replay is
+// running. A page of the replay may contain an older message of such a topic, which is then left out.
 package live
 
 import (
@@ -15,9 +14,9 @@ import (
 )
 
 const (
-	// MaxBytes limits what all replays of a session remember. A replay may wait for its client for
-	// weeks, so it must never remember all that came. What is forgotten costs little: the session may
-	// get the retained message of a topic a second time.
+	// MaxBytes limits the memory for the topics of all replays of a session. A replay may wait for its
+	// client for weeks, so it cannot track every topic. Forgetting a topic costs little: the session may
+	// get its retained message a second time.
 	MaxBytes = 1 << 20
 
 	// topicBytes and clientBytes are the overhead of a topic and of a publisher.
@@ -27,28 +26,28 @@ const (
 	// maxTopics limits the topics of a generation: see Age.
 	maxTopics = 32 << 10
 
-	// wholeName is up to how many bytes of a topic are remembered as they are: see Key.
-	wholeName = 256
+	// maxUnhashedBytes is the length of the longest topic that is stored by name, not by hash: see Key.
+	maxUnhashedBytes = 256
 )
 
 // Topics are the topics of new messages since a replay began.
 type Topics struct {
-	named map[string]*Topic
-	bytes int
-	young int // those that are not older: see Age
-	// rest stands for all other topics, if some were forgotten; else it is nil. Nobody knows who
-	// published them, only that the session got them until rest.Last.
-	rest *Topic
+	byName map[string]*Topic
+	bytes  int
+	young  int // topics in the younger generation: see Age
+	// forgotten stands for all other topics if some were forgotten; else it is nil. Their publishers are
+	// unknown. It only records that the session got their messages up to the index forgotten.Last.
+	forgotten *Topic
 
-	// See index. byBody has the topics by the number of their latest message in the queue; unnumbered counts
-	// those whose number is not known.
+	// account maintains these fields. byBody has the topics by the number of their latest message in the
+	// queue; unnumbered counts those whose number is not known.
 	byBody                        map[uint64]string
 	unnumbered, missed, owedBytes int
 }
 
 // Topic says which new messages of one topic the session got.
 type Topic struct {
-	name string // its key in Topics.named
+	name string // its key in Topics.byName
 	// publishers are the clients that published the messages, ascending. nil means that any
 	// client may have: the entry was older than stream.FormatOrder.
 	publishers []string
@@ -58,7 +57,8 @@ type Topic struct {
 	// RETAIN 1.
 	Given bool
 	older bool // see Age
-	// missed: the queue has lost the latest message. owed: the replay has passed the topic all the same.
+	// missed: the queue has lost the latest message. owed: the replay has passed the topic without that
+	// message, and must come back to it.
 	missed, owed bool
 	// body is the number of the latest message that the queue took, 0 if it is not known.
 	body uint64
@@ -66,10 +66,10 @@ type Topic struct {
 
 // Len returns the number of topics. Those that were forgotten count as one.
 func (l *Topics) Len() int {
-	if l.rest != nil {
-		return len(l.named) + 1
+	if l.forgotten != nil {
+		return len(l.byName) + 1
 	}
-	return len(l.named)
+	return len(l.byName)
 }
 
 // Bytes returns approximately how much memory the topics take.
@@ -78,38 +78,39 @@ func (l *Topics) Bytes() int { return l.bytes }
 // Size is how much a new topic and its publisher take.
 func Size(name, client string) int { return topicBytes + len(name) + clientBytes + len(client) }
 
-// Key returns the name under which a topic is to be recorded from stream.FormatCharges on: a hash, if the topic is
-// long and has no record yet. So each takes little, and none has to be forgotten because of its length.
+// Key returns the name under which a topic is recorded from stream.FormatCharges on: a hash, if the
+// topic is long and has no record under its own name. So records are small, and none has to be
+// forgotten because of its length.
 func (l *Topics) Key(name string) string {
-	if len(name) <= wholeName {
+	if len(name) <= maxUnhashedBytes {
 		return name
 	}
-	if short := hashOf(name); l.named[short] != nil || l.named[name] == nil {
+	if short := hashOf(name); l.byName[short] != nil || l.byName[name] == nil {
 		return short
 	}
 	return name
 }
 
-// hashed is the latest result of hashOf: thousands of sessions may get the same message.
-var hashed atomic.Pointer[[2]string]
+// lastHash is the latest result of hashOf: thousands of sessions may get the same message.
+var lastHash atomic.Pointer[[2]string]
 
 // hashOf returns a text that no topic has, because it begins with U+0000 ([MQTT-4.7.3-2]).
 func hashOf(name string) string {
-	if last := hashed.Load(); last != nil && last[0] == name {
+	if last := lastHash.Load(); last != nil && last[0] == name {
 		return last[1]
 	}
 	sum := sha256.Sum256([]byte(name))
 	short := "\x00" + hex.EncodeToString(sum[:])
-	hashed.Store(&[2]string{strings.Clone(name), short})
+	lastHash.Store(&[2]string{strings.Clone(name), short})
 	return short
 }
 
 // Find returns the record of a topic, nil if there were no new messages.
 func (l *Topics) Find(name string) *Topic {
-	if t := l.named[l.Key(name)]; t != nil {
+	if t := l.byName[l.Key(name)]; t != nil {
 		return t
 	}
-	return l.rest
+	return l.forgotten
 }
 
 // Add records a message that a client published to a topic, in the entry at an index. given
@@ -119,8 +120,8 @@ func (l *Topics) Add(name, client string, index uint64, given bool) {
 	if t.publishers == nil {
 		return // any client may have published them
 	}
-	l.index(t.name, t, -1)
-	defer l.index(t.name, t, 1)
+	l.account(t.name, t, -1)
+	defer l.account(t.name, t, 1)
 	t.Last, t.Given = index, t.Given || given
 	if i, known := slices.BinarySearch(t.publishers, client); !known {
 		t.publishers = slices.Insert(t.publishers, i, strings.Clone(client))
@@ -135,8 +136,8 @@ func (l *Topics) Missed(name, client string, index uint64) {
 	if t.publishers == nil {
 		return
 	}
-	l.index(t.name, t, -1)
-	defer l.index(t.name, t, 1)
+	l.account(t.name, t, -1)
+	defer l.account(t.name, t, 1)
 	t.Last = index
 	if i, known := slices.BinarySearch(t.publishers, client); known {
 		t.publishers = slices.Delete(t.publishers, i, i+1)
@@ -144,24 +145,26 @@ func (l *Topics) Missed(name, client string, index uint64) {
 	}
 }
 
-// AddOfAnybody records a message in the way of entries older than stream.FormatOrder,
-// without its publisher.
+// AddOfAnybody records a message without its publisher, as entries older than stream.FormatOrder
+// require.
 func (l *Topics) AddOfAnybody(name string) { l.add(name, nil) }
 
-// Bound forgets the topics that are not owed if they take most bytes. index is as for Forget.
+// Bound forgets the topics that are not owed once their size in bytes reaches most. index is as for
+// Forget.
 func (l *Topics) Bound(most int, index uint64) {
 	if l.bytes-l.owedBytes >= most {
 		l.Forget(index)
 	}
 }
 
-// Age does what builds before stream.FormatRegisters did instead of Bound, before a message of a topic is
-// recorded. There are two generations. If the younger one is full, the older one is forgotten.
+// Age takes the place of Bound for formats before stream.FormatRegisters. Call it before a message of
+// a topic is recorded. There are two generations of topics. If the younger one is full, the older one
+// is forgotten.
 func (l *Topics) Age(name string) {
-	if l.young < maxTopics || l.named[name] != nil {
+	if l.young < maxTopics || l.byName[name] != nil {
 		return
 	}
-	for name, t := range l.named {
+	for name, t := range l.byName {
 		if t.older {
 			l.Passed(name)
 		}
@@ -176,12 +179,12 @@ func (l *Topics) Forget(index uint64) {
 	was := *l
 	*l = Topics{}
 	if index > 0 { // pages older than stream.FormatOrder do not say when they were read
-		l.rest = &Topic{publishers: []string{}, Last: index, missed: was.missed > 0 || was.rest != nil && was.rest.missed}
+		l.forgotten = &Topic{publishers: []string{}, Last: index, missed: was.missed > 0 || was.forgotten != nil && was.forgotten.missed}
 	}
 	if was.owedBytes == 0 {
 		return
 	}
-	for name, t := range was.named {
+	for name, t := range was.byName {
 		if t.owed {
 			l.put(name, &Topic{publishers: []string{}, Last: t.Last, Given: t.Given, missed: true, owed: true})
 		}
@@ -190,7 +193,7 @@ func (l *Topics) Forget(index uint64) {
 
 // add returns the record of a topic. If there is none, it makes one with these publishers.
 func (l *Topics) add(name string, publishers []string) *Topic {
-	t := l.named[name]
+	t := l.byName[name]
 	if t == nil {
 		t = &Topic{publishers: publishers}
 		l.put(strings.Clone(name), t)
@@ -199,11 +202,11 @@ func (l *Topics) add(name string, publishers []string) *Topic {
 }
 
 func (l *Topics) put(name string, t *Topic) {
-	if l.named == nil {
-		l.named = map[string]*Topic{}
+	if l.byName == nil {
+		l.byName = map[string]*Topic{}
 	}
-	l.named[name], t.name = t, name
-	l.index(name, t, 1)
+	l.byName[name], t.name = t, name
+	l.account(name, t, 1)
 	l.bytes += t.size(name)
 	if !t.older {
 		l.young++
@@ -213,10 +216,10 @@ func (l *Topics) put(name string, t *Topic) {
 // Passed forgets a topic that the replay has passed.
 func (l *Topics) Passed(name string) {
 	name = l.Key(name)
-	if t := l.named[name]; t != nil {
+	if t := l.byName[name]; t != nil {
 		l.bytes -= t.size(name)
-		l.index(name, t, -1)
-		delete(l.named, name)
+		l.account(name, t, -1)
+		delete(l.byName, name)
 		if !t.older {
 			l.young--
 		}
@@ -243,12 +246,12 @@ func (t *Topic) IsFrom(client string) bool {
 
 // Record adds the topics to the row of the replay.
 func (l *Topics) Record(row *shoalpb.ReplayRow) {
-	if l.rest != nil {
-		row.Seen = append(row.Seen, &shoalpb.LiveRow{Last: l.rest.Last, Missed: l.rest.missed})
+	if l.forgotten != nil {
+		row.Seen = append(row.Seen, &shoalpb.LiveRow{Last: l.forgotten.Last, Missed: l.forgotten.missed})
 	}
 	var older []*shoalpb.LiveRow
-	for _, name := range slices.Sorted(maps.Keys(l.named)) {
-		t := l.named[name]
+	for _, name := range slices.Sorted(maps.Keys(l.byName)) {
+		t := l.byName[name]
 		seen := &shoalpb.LiveRow{Topic: name, Publishers: t.publishers, Last: t.Last, Given: t.Given, Older: t.older, Body: t.body, Missed: t.missed, Owed: t.owed}
 		switch {
 		case t.publishers == nil && t.older:
@@ -275,7 +278,7 @@ func Restore(row *shoalpb.ReplayRow) (l Topics) {
 	for _, r := range row.Seen {
 		t := &Topic{publishers: append([]string{}, r.Publishers...), Last: r.Last, Given: r.Given, older: r.Older, body: r.Body, missed: r.Missed, owed: r.Owed}
 		if r.Topic == "" {
-			l.rest = t
+			l.forgotten = t
 			continue
 		}
 		l.put(r.Topic, t)

@@ -6,12 +6,14 @@ import (
 	"strings"
 )
 
-// This file has the topics whose latest message the session's queue has lost, from stream.FormatFlow on. A page that
-// was read before that message lacks it. The replay passes such a topic all the same, or a topic that changes all
-// the time would hold up the others. It owes the topic then, and comes back to it.
+// This file handles the topics whose latest message the session's queue has lost, from
+// stream.FormatFlow on. A page that was read before that message lacks it. The replay still moves past
+// such a topic, because otherwise a topic that changes all the time would hold up the others. The
+// replay then owes the topic, and comes back to it later.
 
-// index adds a record to the counts of l (sign 1), or removes it (-1). Call it before and after each change.
-func (l *Topics) index(name string, t *Topic, sign int) {
+// account adds a record to the counts of l (sign 1), or removes it (-1). Call it before and after each
+// change.
+func (l *Topics) account(name string, t *Topic, sign int) {
 	if t.missed {
 		l.missed += sign
 	}
@@ -31,50 +33,52 @@ func (l *Topics) index(name string, t *Topic, sign int) {
 	}
 }
 
-// change changes the record of a topic, which must exist.
-func (l *Topics) change(name string, how func(*Topic)) {
-	t := l.named[name]
-	l.index(t.name, t, -1)
+// update changes the record of a topic, which must exist.
+func (l *Topics) update(name string, how func(*Topic)) {
+	t := l.byName[name]
+	l.account(t.name, t, -1)
 	how(t)
-	l.index(t.name, t, 1)
+	l.account(t.name, t, 1)
 }
 
 // Queued must follow Add. body is the number of the message. If the topic was owed, it is not any more.
 func (l *Topics) Queued(name string, body uint64) {
-	if l.named[name].owed {
+	if l.byName[name].owed {
 		l.Passed(name)
 		return
 	}
-	l.change(name, func(t *Topic) { t.body, t.missed = body, false })
+	l.update(name, func(t *Topic) { t.body, t.missed = body, false })
 }
 
 // Refused must follow Missed, or Forget if the topic could not be recorded.
 func (l *Topics) Refused(name string) {
-	if l.named[name] != nil {
-		l.change(name, func(t *Topic) { t.missed = true })
-	} else if l.rest != nil {
-		l.rest.missed = true
+	if l.byName[name] != nil {
+		l.update(name, func(t *Topic) { t.missed = true })
+	} else if l.forgotten != nil {
+		l.forgotten.missed = true
 	}
 }
 
-// PushedOut records that newer messages have pushed a retained one out of the queue, in the entry at an index. body is
-// its number: its topic may have left memory. value says that it had taken the place of the retained message.
+// PushedOut records that newer messages have pushed a retained one out of the queue, in the entry at
+// an index. body is the message's number; the caller cannot name the topic, because the message may
+// have left memory. value says that the message had taken the place of the retained message in the
+// replay.
 func (l *Topics) PushedOut(body uint64, value bool, index uint64) {
 	name, latest := l.byBody[body]
 	switch {
 	case latest:
-		l.change(name, func(t *Topic) {
-			l.disown(name, t)
+		l.update(name, func(t *Topic) {
+			l.forgetPublishers(name, t)
 			t.missed, t.Given = true, t.Given && !value
 		})
-	case l.unnumbered > 0: // it may be the latest of one of these
+	case l.unnumbered > 0: // it may be the latest message of a topic without a number
 		l.Forget(index)
 		l.Refused("")
 	}
 }
 
-// disown forgets which messages of a topic the session has got.
-func (l *Topics) disown(name string, t *Topic) {
+// forgetPublishers forgets which messages of a topic the session has got.
+func (l *Topics) forgetPublishers(name string, t *Topic) {
 	l.bytes -= t.size(name)
 	t.publishers, t.body = []string{}, 0
 	l.bytes += t.size(name)
@@ -82,8 +86,8 @@ func (l *Topics) disown(name string, t *Topic) {
 
 // Unnumber forgets the numbers of messages, because the session has moved to a shard that has other numbers.
 func (l *Topics) Unnumber() {
-	for name := range l.named {
-		l.change(name, func(t *Topic) { t.body = 0 })
+	for name := range l.byName {
+		l.update(name, func(t *Topic) { t.body = 0 })
 	}
 }
 
@@ -95,11 +99,11 @@ func (t *Topic) IsMissed(read uint64) bool { return t != nil && t.missed && t.La
 // within selects the topics that the page is about. ok is false if the name of such a topic is not known, or if the owed
 // topics would take more than most bytes.
 func (l *Topics) Lacks(read uint64, within func(name string) bool, most int) (names []string, ok bool) {
-	if l.missed == 0 || l.rest.IsMissed(read) {
-		return nil, !l.rest.IsMissed(read)
+	if l.missed == 0 || l.forgotten.IsMissed(read) {
+		return nil, !l.forgotten.IsMissed(read)
 	}
 	size := l.owedBytes
-	for name, t := range l.named {
+	for name, t := range l.byName {
 		switch {
 		case t.owed || !t.IsMissed(read):
 		case name[0] == 0: // see hashOf
@@ -112,25 +116,25 @@ func (l *Topics) Lacks(read uint64, within func(name string) bool, most int) (na
 }
 
 // Owe records that the replay has passed a topic of Lacks.
-func (l *Topics) Owe(name string) { l.change(name, func(t *Topic) { t.owed = true }) }
+func (l *Topics) Owe(name string) { l.update(name, func(t *Topic) { t.owed = true }) }
 
 // Owes reports whether the replay has to come back to a topic.
 func (l *Topics) Owes(name string) bool {
-	return l.owedBytes > 0 && l.named[name] != nil && l.named[name].owed
+	return l.owedBytes > 0 && l.byName[name] != nil && l.byName[name].owed
 }
 
-// OwesAny reports whether it has to come back to any.
+// OwesAny reports whether the replay has to come back to any topic.
 func (l *Topics) OwesAny() bool { return l.owedBytes > 0 }
 
 // Owed returns up to most owed topics, first those that have been quiet for longest.
 func (l *Topics) Owed(most int) (names []string) {
-	for name, t := range l.named {
+	for name, t := range l.byName {
 		if t.owed {
 			names = append(names, name)
 		}
 	}
 	slices.SortFunc(names, func(a, b string) int {
-		return cmp.Or(cmp.Compare(l.named[a].Last, l.named[b].Last), strings.Compare(a, b))
+		return cmp.Or(cmp.Compare(l.byName[a].Last, l.byName[b].Last), strings.Compare(a, b))
 	})
 	return names[:min(len(names), most)]
 }
