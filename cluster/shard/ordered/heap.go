@@ -2,14 +2,13 @@ package ordered
 
 import "container/heap"
 
-// Heap keeps elements such as deadlines, so that the first one is found at once. place
-// tells each element its place, so that it can be moved and removed. If less orders all
-// elements, the order in which they come out does not depend on the order in which they
-// were added.
-type Heap[T any] struct{ h inner[T] }
+// Heap is a min-heap for elements such as deadlines. A callback tells each element its place, so that
+// it can be replaced and removed. If less is a total order, the order in which elements come out does
+// not depend on the order in which they were added.
+type Heap[T any] struct{ h heapAdapter[T] }
 
-// inner hides the methods of container/heap from the users of Heap.
-type inner[T any] struct {
+// heapAdapter hides the methods of container/heap from the users of Heap.
+type heapAdapter[T any] struct {
 	list  []T
 	less  func(a, b T) bool
 	place func(x T, place int)
@@ -18,7 +17,7 @@ type inner[T any] struct {
 // NewHeap returns an empty Heap. It calls place whenever an element gets a new place.
 // Places begin at 1; 0 means that the element was removed.
 func NewHeap[T any](less func(a, b T) bool, place func(x T, place int)) *Heap[T] {
-	return &Heap[T]{inner[T]{less: less, place: place}}
+	return &Heap[T]{heapAdapter[T]{less: less, place: place}}
 }
 
 // Len returns the number of elements.
@@ -42,21 +41,21 @@ func (h *Heap[T]) Set(place int, x T) {
 // Remove removes the element at a place.
 func (h *Heap[T]) Remove(place int) { heap.Remove(&h.h, place-1) }
 
-func (h *inner[T]) Len() int           { return len(h.list) }
-func (h *inner[T]) Less(i, j int) bool { return h.less(h.list[i], h.list[j]) }
+func (h *heapAdapter[T]) Len() int           { return len(h.list) }
+func (h *heapAdapter[T]) Less(i, j int) bool { return h.less(h.list[i], h.list[j]) }
 
-func (h *inner[T]) Swap(i, j int) {
+func (h *heapAdapter[T]) Swap(i, j int) {
 	h.list[i], h.list[j] = h.list[j], h.list[i]
 	h.place(h.list[i], i+1)
 	h.place(h.list[j], j+1)
 }
 
-func (h *inner[T]) Push(x any) {
+func (h *heapAdapter[T]) Push(x any) {
 	h.list = append(h.list, x.(T))
 	h.place(x.(T), len(h.list))
 }
 
-func (h *inner[T]) Pop() any {
+func (h *heapAdapter[T]) Pop() any {
 	last := len(h.list) - 1
 	x := h.list[last]
 	h.place(x, 0)

@@ -44,14 +44,14 @@ func (l *List[T]) find(name string) (chunk, place int) {
 func (l *List[T]) Insert(x T) {
 	i, place := l.find(l.name(x))
 	if len(l.chunks) == 0 {
-		l.add(0, nil)
+		l.insertChunk(0, nil)
 	}
 	if c := l.chunks[i]; len(c) == Chunk {
 		half := Chunk / 2
-		if place == Chunk && i == len(l.chunks)-1 { // in order, as from the state file
+		if place == Chunk && i == len(l.chunks)-1 { // appending in order, as when loading the state file: keep the chunk full
 			half = Chunk
 		}
-		l.add(i+1, c[half:])
+		l.insertChunk(i+1, c[half:])
 		clear(c[half:])
 		l.chunks[i] = c[:half]
 		if place >= half {
@@ -61,8 +61,8 @@ func (l *List[T]) Insert(x T) {
 	l.chunks[i] = slices.Insert(l.chunks[i], place, x)
 }
 
-// add inserts a new chunk with the given elements.
-func (l *List[T]) add(place int, list []T) {
+// insertChunk inserts a new chunk with the given elements.
+func (l *List[T]) insertChunk(place int, list []T) {
 	l.chunks = slices.Insert(l.chunks, place, append(make([]T, 0, Chunk), list...))
 }
 
@@ -74,14 +74,14 @@ func (l *List[T]) Remove(x T) {
 		l.chunks = slices.Delete(l.chunks, i, i+1)
 		return
 	}
-	l.join(i)
+	l.mergeWithNext(i)
 	if i > 0 {
-		l.join(i - 1)
+		l.mergeWithNext(i - 1)
 	}
 }
 
-// join merges chunk i and the next one if together they are at most half full.
-func (l *List[T]) join(i int) {
+// mergeWithNext merges chunk i and the next one if together they are at most half full.
+func (l *List[T]) mergeWithNext(i int) {
 	if i+1 < len(l.chunks) && len(l.chunks[i])+len(l.chunks[i+1]) <= Chunk/2 {
 		l.chunks[i] = append(l.chunks[i], l.chunks[i+1]...)
 		l.chunks = slices.Delete(l.chunks, i+1, i+2)
