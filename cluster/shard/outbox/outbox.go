@@ -40,8 +40,8 @@ type Set struct {
 	removed []*Outbox
 	// An outbox with this many entries or bytes counts as full.
 	maxEntries, maxBytes int
-	// retained counts the retained messages that were pushed. It is not part of the state.
-	retained uint64
+	// retainedCount counts the retained messages that were pushed. It is not part of the state.
+	retainedCount uint64
 }
 
 // NewSet returns a Set without outboxes.
@@ -55,13 +55,13 @@ type Outbox struct {
 	base    uint64          // number of entries[0]
 	entries []Entry
 	bytes   int
-	grewAt  int // index in the list of Push, if the element there is this target
-	// retained is a hint for Mark: no entry after this number has a retained message. It is
+	grewAt  int // index of this target in the list grew of Push; valid only if the element there is this target
+	// lastRetained is a hint for Mark: no entry after this number has a retained message. It is
 	// not part of the state.
-	retained uint64
-	// unsent, if not 0, says that the target is a dead process, to which no entry from this number
-	// on was sent.
-	unsent uint64
+	lastRetained uint64
+	// firstUnsent, if not 0, says that the target is a dead process, to which no entry from this number on
+	// was sent.
+	firstUnsent uint64
 	// The state file has the rows from fileBase up to, but not including, fileNext.
 	fileBase, fileNext uint64
 }
@@ -159,8 +159,8 @@ func (s *Set) Push(t *shoalpb.Target, e Entry, grew *[]*shoalpb.Target) Pending 
 	p := Pending{o, o.next()}
 	o.entries = append(o.entries, e)
 	if e.Body != nil && e.Body.Retain {
-		o.retained = p.n
-		s.retained++
+		o.lastRetained = p.n
+		s.retainedCount++
 	}
 	o.bytes += e.bytes()
 	s.file.Changed()
@@ -183,13 +183,13 @@ func (o *Outbox) First() Entry { return o.entries[0] }
 // End records that t is a dead process, and that no entry after the number sent was sent to it.
 func (s *Set) End(t *shoalpb.Target, sent uint64) {
 	if o := s.Find(t); o != nil {
-		o.unsent = sent + 1
+		o.firstUnsent = sent + 1
 		s.file.Changed()
 	}
 }
 
 // WasSent reports whether the oldest entry may have been sent to the target, a dead process.
-func (o *Outbox) WasSent() bool { return o.unsent == 0 || o.base < o.unsent }
+func (o *Outbox) WasSent() bool { return o.firstUnsent == 0 || o.base < o.firstUnsent }
 
 // Pop removes the oldest entry and drops its reference to the message. The caller must
 // notify the entry's Waiter.

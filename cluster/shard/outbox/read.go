@@ -2,7 +2,8 @@ package outbox
 
 import shoalpb "github.com/shoalmq/shoal/proto"
 
-// This file has what a leader reads, to send entries and to know which are unanswered.
+// This file has the methods by which a leader reads entries to send, and finds out which are
+// unanswered.
 
 // command returns the command for the entry's target, with message expiry as of now.
 func (e Entry) command(now uint64) *shoalpb.Command {
@@ -63,15 +64,15 @@ type Mark map[*Outbox]uint64 // the number of the last entry with a retained mes
 func (s *Set) Mark() Mark {
 	m := Mark{}
 	for _, o := range s.list {
-		if len(o.entries) > 0 && o.retained >= o.base {
-			m[o] = o.retained
+		if len(o.entries) > 0 && o.lastRetained >= o.base {
+			m[o] = o.lastRetained
 		}
 	}
 	return m
 }
 
-// Retained returns how many retained messages have got into the outboxes since the process began.
-func (s *Set) Retained() uint64 { return s.retained }
+// Retained returns how many retained messages were pushed to the outboxes since the process began.
+func (s *Set) Retained() uint64 { return s.retainedCount }
 
 // HasAnswered reports whether the targets have answered all retained messages that were in
 // the outboxes at a mark. answered returns the last number that a target is known to have answered, also if its entries

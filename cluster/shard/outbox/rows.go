@@ -123,7 +123,7 @@ func (p *frozen) Done(written bool) {
 // Meta returns the ranges of all outboxes, for the row with the small parts of the state.
 func (s *Set) Meta() (rows []*shoalpb.OutboxMeta) {
 	for _, o := range s.list {
-		rows = append(rows, &shoalpb.OutboxMeta{Target: o.target, Base: o.base, Next: o.next(), Unsent: o.unsent})
+		rows = append(rows, &shoalpb.OutboxMeta{Target: o.target, Base: o.base, Next: o.next(), Unsent: o.firstUnsent})
 	}
 	return rows
 }
@@ -132,8 +132,8 @@ func (s *Set) Meta() (rows []*shoalpb.OutboxMeta) {
 func (s *Set) Restore(meta []*shoalpb.OutboxMeta) {
 	for _, o := range meta {
 		s.list = append(s.list, &Outbox{
-			target: o.Target, base: o.Base, entries: make([]Entry, o.Next-o.Base), unsent: o.Unsent,
-			fileBase: o.Base, fileNext: o.Next, retained: o.Next - 1,
+			target: o.Target, base: o.Base, entries: make([]Entry, o.Next-o.Base), firstUnsent: o.Unsent,
+			fileBase: o.Base, fileNext: o.Next, lastRetained: o.Next - 1,
 		})
 	}
 }
