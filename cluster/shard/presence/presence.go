@@ -14,8 +14,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// List has the changes in the order in which they happened. They are numbered, so a late Announce
-// finds out that it is late.
+// List has the changes in the order in which they happened. They are numbered, so that a late Announce
+// can be recognised.
 type List struct {
 	first uint64 // number of list[0]
 	list  []*shoalpb.ClientStatus
@@ -36,19 +36,20 @@ func (l *List) Take() *shoalpb.ClientStatus {
 	return s
 }
 
-// RemoveIf removes the changes of those clients for which leave returns true. The others get higher numbers,
-// so that an Announce is late whose subscribers were looked up before.
+// RemoveIf removes the changes of those clients for which leave returns true. The other changes get
+// higher numbers, so an Announce whose subscribers were looked up before counts as late.
 func (l *List) RemoveIf(leave func(client string) bool) {
 	before := len(l.list)
 	l.list = slices.DeleteFunc(l.list, func(s *shoalpb.ClientStatus) bool { return leave(s.Client) })
 	l.first += uint64(before - len(l.list))
 }
 
-// Thin removes changes that a later one of the same client has replaced, if many wait: then subscribers
-// cannot be told for a long time, and a client may connect again and again. It does so each time that about as
-// many have come as there are. That depends only on the list, so all replicas do the same. Call it after Add.
+// Thin removes the changes that a later change of the same client has replaced, if many are waiting.
+// This bounds the list while subscribers cannot be told and a client reconnects again and again. Thin
+// runs each time that about as many changes were added as the list has. That depends only on the list,
+// so all replicas do the same. Call it after Add.
 func (l *List) Thin() {
-	if len(l.list) < manyWaiting {
+	if len(l.list) < thinThreshold {
 		return
 	}
 	if every := uint64(1) << (bits.Len(uint(len(l.list))) - 1); (l.first+uint64(len(l.list)))%every != 0 {
@@ -79,22 +80,22 @@ func (l *List) Oldest(most int) []*shoalpb.ClientStatus { return l.list[:min(mos
 func (l *List) Restore(first uint64, list []*shoalpb.ClientStatus) { l.first, l.list = first, list }
 
 const (
-	// manyWaiting is how many changes wait before Thin removes some.
-	manyWaiting = 1024
+	// thinThreshold is how many changes wait before Thin removes some.
+	thinThreshold = 1024
 
 	// The payloads are what home automation systems expect of a device.
 	online  = "online"
 	offline = "offline"
 
-	// The status of a client that has gone is retained as long as its session, but at least
-	// minKept, so that programs that start a moment later see it, and at most maxKept. Clients
-	// that choose a new identifier each time would otherwise fill the registers.
-	minKept = time.Minute
-	maxKept = 24 * time.Hour
+	// The status of a disconnected client is retained as long as its session, but at least for
+	// minOfflineRetention, so that programs that start a moment later see it. It is retained at most for
+	// maxOfflineRetention, or clients that choose a new identifier each time would fill the registers.
+	minOfflineRetention = time.Minute
+	maxOfflineRetention = 24 * time.Hour
 
-	// payer is charged for all statuses, so that they never take all room for retained messages:
+	// statusPayer is charged for all statuses, so that they never take all room for retained messages:
 	// see package quota. No user has this hash, in all probability.
-	payer = 1
+	statusPayer = 1
 
 	userProperty = 0x26 // MQTT 5 §2.2.2.2
 )
@@ -102,7 +103,7 @@ const (
 // Message returns what subscribers get. Its User Properties name the connection and the node. With
 // QoS 2, each subscriber chooses what it needs.
 func Message(s *shoalpb.ClientStatus) *shoalpb.Message {
-	m := &shoalpb.Message{Topic: topic.OfStatus(s.Client), Payload: []byte(offline), Qos: 2, Retain: true, Payer: payer}
+	m := &shoalpb.Message{Topic: topic.OfStatus(s.Client), Payload: []byte(offline), Qos: 2, Retain: true, Payer: statusPayer}
 	if s.Online {
 		m.Payload = []byte(online)
 	}
@@ -116,7 +117,7 @@ func Retained(s *shoalpb.ClientStatus, m *shoalpb.Message) *shoalpb.Message {
 	if s.Online {
 		return m
 	}
-	kept := min(max(time.Duration(s.ExpiryS)*time.Second, minKept), maxKept)
+	kept := min(max(time.Duration(s.ExpiryS)*time.Second, minOfflineRetention), maxOfflineRetention)
 	ms := uint64(kept.Milliseconds())
 	return &shoalpb.Message{Topic: m.Topic, Payload: m.Payload, Properties: m.Properties, Qos: m.Qos, Retain: true, Payer: m.Payer, ExpiryMs: &ms}
 }

@@ -67,7 +67,7 @@ func TestThin(t *testing.T) {
 			l.Add(&shoalpb.ClientStatus{Client: strconv.Itoa(i % clients), Conn: uint64(i)})
 			l.Thin()
 		}
-		if most := 4 * max(clients, manyWaiting); l.Len() > most {
+		if most := 4 * max(clients, thinThreshold); l.Len() > most {
 			t.Errorf("%d changes of %d clients wait", l.Len(), clients)
 		}
 		if next := l.First() + uint64(l.Len()); next != times {
