@@ -25,9 +25,9 @@ const (
 type Pool struct {
 	file   *statefile.File
 	bodies *body.Store
-	// segment is how many entries a segment has, unrowed how many entries may be in the
-	// session's row.
-	segment, unrowed int
+	// segmentRefs is how many entries a segment has. maxInlineRefs is how many entries may be inline, that
+	// is, in the session's row.
+	segmentRefs, maxInlineRefs int
 	// HasRows: segments have their own rows. This is so from stream.FormatOrder on.
 	HasRows bool
 	// lastRow is the highest row number of a segment.
@@ -38,8 +38,8 @@ type Pool struct {
 
 // NewPool returns the Pool of a shard. Only tests pass other values than SegmentRefs and
 // RowRefs.
-func NewPool(file *statefile.File, bodies *body.Store, segment, unrowed int) *Pool {
-	return &Pool{file: file, bodies: bodies, segment: segment, unrowed: unrowed}
+func NewPool(file *statefile.File, bodies *body.Store, segment, maxInlineRefs int) *Pool {
+	return &Pool{file: file, bodies: bodies, segmentRefs: segment, maxInlineRefs: maxInlineRefs}
 }
 
 // Used returns how many queues have entries.
@@ -64,7 +64,7 @@ func (p *Pool) take(session statefile.Object, seq uint64) *entries {
 func (p *Pool) recycle(e *entries) {
 	p.used--
 	for _, g := range e.segments {
-		e.forget(p, g)
+		e.deleteRow(p, g)
 	}
 	if g := e.segments[0]; len(e.segments) == 1 && g.number == 0 && len(p.spare) < spareQueues && cap(g.refs) <= spareEntries {
 		e.session = nil
@@ -94,17 +94,17 @@ func (q *Queue) Check(p *Pool) error {
 			if r.From.IsShared() {
 				shared++
 			}
-			if i >= g.rowed {
+			if i >= g.ownRowRefs {
 				young++
 			}
 		}
-		want.unrowed += len(g.refs) - g.rowed
+		want.inlineRefs += len(g.refs) - g.ownRowRefs
 		switch {
-		case left != g.left, shared != g.shared, g.queue != e, g.first < next, len(g.refs) > p.segment:
+		case left != g.unfinished, shared != g.shared, g.queue != e, g.first < next, len(g.refs) > p.segmentRefs:
 			return fmt.Errorf("segment from %d on counts %+v and has %d entries, %d shared", next, g, left, shared)
-		case g.rowed > 0 && g.number == 0, g.number > p.lastRow, i > 0 && g.number > 0 && g.number <= e.segments[i-1].number:
+		case g.ownRowRefs > 0 && g.number == 0, g.number > p.lastRow, i > 0 && g.number > 0 && g.number <= e.segments[i-1].number:
 			return fmt.Errorf("segment %d has row %d", i, g.number)
-		case g.rowed < len(g.refs) && i+1 < len(e.segments) && e.segments[i+1].rowed > 0:
+		case g.ownRowRefs < len(g.refs) && i+1 < len(e.segments) && e.segments[i+1].ownRowRefs > 0:
 			return fmt.Errorf("entries in the middle are in the session's row")
 		}
 		next = g.end()
@@ -117,7 +117,7 @@ func (q *Queue) Check(p *Pool) error {
 		return fmt.Errorf("counts %+v and has %+v", got, want)
 	case next > q.NextSeq:
 		return fmt.Errorf("ends at %d, not %d", next, q.NextSeq)
-	case young > p.unrowed && want.rows > 0: // else from before stream.FormatOrder
+	case young > p.maxInlineRefs && want.rows > 0: // else from before stream.FormatOrder
 		return fmt.Errorf("%d entries are in the session's row", young)
 	}
 	return nil

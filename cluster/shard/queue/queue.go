@@ -22,8 +22,8 @@ const (
 	// being committed.
 	MinSendable = 64
 
-	// usualSendable is how many may be sent to a connection with the window that it has at first.
-	usualSendable = 256
+	// defaultSendable is how many entries may be sent to a connection with its initial window.
+	defaultSendable = 256
 
 	// MaxSendable and MaxSendableBytes bound what a client that acknowledges quickly may be
 	// sent: fastFactor times as many messages as it has acknowledged at once. Between the
@@ -64,24 +64,24 @@ type entries struct {
 	// unfinished is the number of entries, sent the number of those up to SentHi.
 	unfinished int
 	sent       int
-	// volatile is the number of entries with QoS 0. They come from replays, or are new
+	// qos0 is the number of entries with QoS 0. They come from replays, or are new
 	// messages that take their place in one.
-	volatile int
+	qos0 int
 	// bytes and sentBytes are the sizes of unfinished and sent entries' messages.
 	bytes, sentBytes int
 	// unsent is a lower bound for the seq of the oldest unsent entry. It saves a search and
 	// is not part of the state.
 	unsent uint64
-	// droppable is the same for the oldest unsent entry without the flag Value. values and valueBytes count the unsent
-	// ones that have it.
+	// droppable is such a bound for the oldest unsent entry without the flag Value. values and valueBytes
+	// count the unsent entries with that flag.
 	droppable          uint64
 	values, valueBytes int
 	// unseen is 0, or the number that Resume gave the next entry. The client may have seen any
 	// lower one, although SentHi is lower.
 	unseen uint64
-	// unrowed is the number of refs in the session's row, rows the number of segments with
-	// their own rows.
-	unrowed, rows int
+	// inlineRefs is the number of refs in the session's row, rows the number of segments with their own
+	// rows.
+	inlineRefs, rows int
 }
 
 // Len returns the number of entries.
@@ -100,7 +100,7 @@ func (q *Queue) Bytes() int {
 	return q.entries.bytes
 }
 
-// Heavy returns how many entries more the queue counts for: see Ref.Heavy.
+// Heavy returns how many extra entries the queue is charged for: see Ref.Heavy.
 func (q *Queue) Heavy() int {
 	if q.entries == nil {
 		return 0
@@ -125,7 +125,7 @@ func (q *Queue) UnsentValues() (entries, bytes int) {
 }
 
 // HasVolatile reports whether there are entries with QoS 0.
-func (q *Queue) HasVolatile() bool { return q.entries != nil && q.entries.volatile > 0 }
+func (q *Queue) HasVolatile() bool { return q.entries != nil && q.entries.qos0 > 0 }
 
 // First returns the lowest seq of an entry, 0 if there is none.
 func (q *Queue) First() uint64 {
@@ -163,7 +163,7 @@ func (q *Queue) Push(p *Pool, session statefile.Object, r Ref) {
 	}
 	q.entries.push(p, q.NextSeq, r)
 	q.entries.count(q.SentHi, q.NextSeq, &r)
-	q.entries.rowYoungest(p)
+	q.entries.spillInline(p)
 	q.NextSeq++
 }
 
@@ -215,9 +215,10 @@ func (q *Queue) Advance(window uint16, acked int) bool {
 	return q.AdvanceWithin(window, acked, math.MaxInt, math.MaxInt, true)
 }
 
-// AdvanceWithin is Advance for a window that may be large. Beyond usualSendable entries it stops
-// at most entries, or when they have mostBytes. Unless ahead is set, messages of Shared Subscriptions
-// stay within the window itself, so that a member that acknowledges nothing holds no more than it was sent.
+// AdvanceWithin is Advance for a window that may be large. Beyond defaultSendable entries, most limits
+// the number of sent entries and mostBytes their size. Unless ahead is set, messages of Shared
+// Subscriptions stay within the window itself, so that a member that acknowledges nothing holds no
+// more than it was sent.
 func (q *Queue) AdvanceWithin(window uint16, acked, most, mostBytes int, ahead bool) bool {
 	e := q.entries
 	if e == nil {
@@ -228,7 +229,7 @@ func (q *Queue) AdvanceWithin(window uint16, acked, most, mostBytes int, ahead b
 	top := min(q.NextSeq-1, e.base+identifierSpan)
 	limit, fast := max(2*int(window), MinSendable), min(fastFactor*acked, MaxSendable)
 	inWindow := func() bool {
-		return e.sent < limit && (e.sent < usualSendable || e.sent < most && e.sentBytes < mostBytes)
+		return e.sent < limit && (e.sent < defaultSendable || e.sent < most && e.sentBytes < mostBytes)
 	}
 	for q.SentHi < top && (inWindow() || e.sent < fast && e.sentBytes < MaxSendableBytes) {
 		seq, r := e.next(q.SentHi+1, false)
@@ -268,14 +269,14 @@ func (q *Queue) Recede(sent uint64) {
 func (q *Queue) Finish(p *Pool, seq uint64) {
 	e := q.entries
 	p.file.Touch(e.session)
-	if e.unrowed > 2*p.unrowed { // a row from before stream.FormatOrder
-		e.rowFrom(p, 0)
+	if e.inlineRefs > 2*p.maxInlineRefs { // a row from before stream.FormatOrder
+		e.spillFrom(p, 0)
 	}
 	g := e.at(seq)
 	r := &g.refs[seq-g.first]
 	size := r.size()
 	if r.Flag.QoS() == 0 {
-		e.volatile--
+		e.qos0--
 	}
 	e.unfinished--
 	e.heavy -= r.Heavy()
@@ -297,7 +298,7 @@ func (q *Queue) Finish(p *Pool, seq uint64) {
 // Release records that PUBREC came for the entry seq.
 func (q *Queue) Release(p *Pool, seq uint64) {
 	g := q.entries.at(seq)
-	if int(seq-g.first) < g.rowed {
+	if int(seq-g.first) < g.ownRowRefs {
 		p.file.Touch(g)
 	} else {
 		p.file.Touch(q.entries.session)
@@ -313,7 +314,7 @@ func (q *Queue) Discard(p *Pool, end func(seq uint64, r *Ref)) {
 		return
 	}
 	for _, g := range e.segments {
-		e.forget(p, g)
+		e.deleteRow(p, g)
 		for i := range g.refs {
 			if r := &g.refs[i]; r.Body != nil {
 				end(g.first+uint64(i), r)
@@ -368,5 +369,5 @@ func (q *Queue) CloseHoles(p *Pool) {
 	}
 	p.file.Touch(e.session)
 	e.unsent, e.droppable = 0, 0
-	q.NextSeq = e.closeUp(p, from)
+	q.NextSeq = e.compact(p, from)
 }

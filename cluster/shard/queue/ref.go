@@ -16,15 +16,15 @@ type Ref struct {
 	Flag Flag
 }
 
-// FewIDs is up to how many Subscription Identifiers an entry's size leaves out. A client may have
-// thousands of subscriptions that match the same message. FewPassed is the same for the length of the
-// Client Identifiers that have passed the entry on.
+// An entry's size leaves out its Origin if that has at most FewIDs Subscription Identifiers, and at
+// most FewPassed bytes of Client Identifiers that have passed the entry on. Longer lists count,
+// because a client may have thousands of subscriptions that match the same message.
 const (
 	FewIDs    = 64
 	FewPassed = 256
 )
 
-// size returns how much r takes of the limit for the queue's bytes.
+// size returns how many bytes r counts against the queue's limit.
 func (r *Ref) size() int {
 	if r.Flag&ManyIDs != 0 {
 		return int(r.Body.Size) + 4*len(r.From.List()) + r.From.passedBytes()
@@ -32,12 +32,12 @@ func (r *Ref) size() int {
 	return int(r.Body.Size)
 }
 
-// HeavyBytes is how many bytes of an Origin take as much memory as another entry. Unlike messages they never leave
-// memory.
+// HeavyBytes is how many bytes of an Origin are charged as one extra entry, which takes as much
+// memory. Unlike messages, Origins never leave memory.
 const HeavyBytes = 64
 
-// Heavy returns how many entries more r counts for, because it keeps a long list of Subscription Identifiers, or of
-// members that have passed it on.
+// Heavy returns how many extra entries r is charged for, because it keeps a long list of Subscription
+// Identifiers, or of members that have passed it on.
 func (r *Ref) Heavy() int {
 	if r.From == nil {
 		return 0
@@ -110,7 +110,7 @@ func (o *Origin) Text() string {
 
 // ShareName returns the Shared Subscription through which an entry came, "" for none.
 func (o *Origin) ShareName() string {
-	share, _, _ := strings.Cut(o.Text(), passedMark)
+	share, _, _ := strings.Cut(o.Text(), passedSeparator)
 	return share
 }
 
@@ -122,7 +122,7 @@ func (o *Origin) IsLarge() bool { return len(o.List()) > FewIDs || o.passedBytes
 func (o *Origin) passedBytes() int { return len(o.Text()) - len(o.ShareName()) }
 
 // WasPassed reports whether another member has passed the entry on.
-func (o *Origin) WasPassed() bool { return o != nil && strings.Contains(o.Share, passedMark) }
+func (o *Origin) WasPassed() bool { return o != nil && strings.Contains(o.Share, passedSeparator) }
 
 // A member of a Shared Subscription may be picked for a message that its client may not
 // receive: the ACL forbids the topic, or the packet is too large for the client. Then
@@ -135,7 +135,7 @@ func (o *Origin) WasPassed() bool { return o != nil && strings.Contains(o.Share,
 // contains. The targets are not kept: a target without a member is found again at the next
 // step.
 
-const passedMark = "\x00"
+const passedSeparator = "\x00"
 
 const (
 	// MaxPassed is how many members may pass on a message of a Shared Subscription before
@@ -153,15 +153,15 @@ func PickText(p *shoalpb.Pick) string {
 	if len(p.Passed) == 0 {
 		return p.Share
 	}
-	return p.Share + passedMark + strings.Join(p.Passed, passedMark)
+	return p.Share + passedSeparator + strings.Join(p.Passed, passedSeparator)
 }
 
 // PickOf returns the pick for a text. It selects a single member.
 func PickOf(text string) *shoalpb.Pick {
-	share, passed, some := strings.Cut(text, passedMark)
+	share, passed, some := strings.Cut(text, passedSeparator)
 	p := &shoalpb.Pick{Share: share, Only: true}
 	if some {
-		p.Passed = strings.Split(passed, passedMark)
+		p.Passed = strings.Split(passed, passedSeparator)
 	}
 	return p
 }

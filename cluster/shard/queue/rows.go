@@ -21,18 +21,18 @@ func (q *Queue) Record(use func(*body.Body), whole bool) (b []byte, shares []str
 	if e == nil {
 		return nil, nil, 0
 	}
-	c := coder{use: use}
+	c := encoder{use: use}
 	if whole {
 		c.b = make([]byte, 0, 16+4*e.unfinished)
 	}
 	first := 0
 	if !whole {
-		for first = len(e.segments); first > 0 && e.segments[first-1].rowed < len(e.segments[first-1].refs); first-- {
+		for first = len(e.segments); first > 0 && e.segments[first-1].ownRowRefs < len(e.segments[first-1].refs); first-- {
 		}
 		rows = uint32(e.rows)
 	}
 	for _, g := range e.segments[first:] {
-		from := g.rowed
+		from := g.ownRowRefs
 		if whole {
 			from = 0
 		}
@@ -44,7 +44,7 @@ func (q *Queue) Record(use func(*body.Body), whole bool) (b []byte, shares []str
 // Part encodes the entries after the number after, the oldest first. It calls use for the body of
 // each, and ends when use returns false. last is the last entry in b, or 0 if no more follow.
 func (q *Queue) Part(after uint64, use func(*body.Body) bool) (b []byte, shares []string, last uint64) {
-	c := coder{use: func(*body.Body) {}}
+	c := encoder{use: func(*body.Body) {}}
 	for {
 		seq, r := q.Next(after+1, false)
 		if r == nil {
@@ -57,11 +57,11 @@ func (q *Queue) Part(after uint64, use func(*body.Body) bool) (b []byte, shares 
 	}
 }
 
-// coder encodes unfinished entries as varints: the differences of seq and body number to
+// encoder encodes unfinished entries as varints: the differences of seq and body number to
 // the entry before, and the flags. If the flags say so, the number of identifiers and the
 // identifiers follow, and the index of the Shared Subscription in shares. A typical entry
 // takes three bytes.
-type coder struct {
+type encoder struct {
 	use          func(*body.Body) // called for each body
 	b            []byte
 	shares       []string
@@ -69,7 +69,7 @@ type coder struct {
 }
 
 // add encodes refs, whose first entry has the number first.
-func (c *coder) add(first uint64, refs []Ref) {
+func (c *encoder) add(first uint64, refs []Ref) {
 	if n := 16 + 4*len(refs); len(refs) > 0 && cap(c.b)-len(c.b) < n {
 		c.b = slices.Grow(c.b, n)
 	}
@@ -87,7 +87,7 @@ func (c *coder) add(first uint64, refs []Ref) {
 }
 
 // origin encodes the flags and the Origin of an entry.
-func (c *coder) origin(o *Origin, flag Flag) {
+func (c *encoder) origin(o *Origin, flag Flag) {
 	if o == nil {
 		c.b = flag.appendTo(c.b)
 		return
@@ -147,7 +147,7 @@ func (r *Restorer) Segment(k, v []byte) error {
 		g.append(seq, x)
 		return true
 	})
-	g.rowed = len(g.refs)
+	g.ownRowRefs = len(g.refs)
 	r.segments[string(k[8:])] = append(r.segments[string(k[8:])], g)
 	return err
 }
@@ -207,7 +207,7 @@ func (r *Restorer) Done() error {
 	return nil
 }
 
-// refs decodes what coder has encoded. add returns false if an entry does not fit.
+// refs decodes what encoder has encoded. add returns false if an entry does not fit.
 func (r *Restorer) refs(b []byte, shares []string, add func(seq uint64, x Ref) bool) error {
 	missing := uint64(0)
 	err := Decode(b, shares, func(seq, number uint64, from *Origin, flag Flag) bool {
@@ -227,7 +227,7 @@ func (r *Restorer) refs(b []byte, shares []string, add func(seq uint64, x Ref) b
 // Decode decodes the entries of a row: the number of each, the number of its message, and
 // its flags. add returns false if an entry does not fit; that is an error.
 func Decode(b []byte, shares []string, add func(seq, number uint64, from *Origin, flag Flag) bool) error {
-	d := &varints{b: b}
+	d := &varintReader{b: b}
 	var seq, bodySeq uint64
 	var last *Origin
 	for len(d.b) > 0 && !d.bad {
@@ -252,24 +252,24 @@ func Decode(b []byte, shares []string, add func(seq, number uint64, from *Origin
 	return nil
 }
 
-// varints reads numbers. It sets bad when a number is incomplete.
-type varints struct {
+// varintReader reads numbers. It sets bad when a number is incomplete.
+type varintReader struct {
 	b   []byte
 	bad bool
 }
 
-func (d *varints) unsigned() uint64 {
+func (d *varintReader) unsigned() uint64 {
 	v, n := binary.Uvarint(d.b)
-	return v * d.took(n)
+	return v * d.skip(n)
 }
 
-func (d *varints) signed() int64 {
+func (d *varintReader) signed() int64 {
 	v, n := binary.Varint(d.b)
-	return v * int64(d.took(n))
+	return v * int64(d.skip(n))
 }
 
-// took skips n bytes. It returns 0 if there was no number, else 1.
-func (d *varints) took(n int) uint64 {
+// skip skips n bytes. It returns 0 if there was no number, else 1.
+func (d *varintReader) skip(n int) uint64 {
 	if n <= 0 {
 		d.bad, d.b = true, nil
 		return 0
@@ -280,7 +280,7 @@ func (d *varints) took(n int) uint64 {
 
 // origin decodes the Origin of an entry. If it equals last, the one decoded before, it
 // returns last to save memory.
-func (d *varints) origin(flag Flag, shares []string, last *Origin) *Origin {
+func (d *varintReader) origin(flag Flag, shares []string, last *Origin) *Origin {
 	if flag&(hasIDs|isShared) == 0 {
 		return nil
 	}

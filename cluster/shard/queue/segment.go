@@ -8,17 +8,18 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// segment is a run of at most Pool.segment entries of a queue, and a row of the state file.
-// The boundaries of segments are not part of the replicated state.
+// segment is a run of at most Pool.segmentRefs entries of a queue, and a row of the state file. The
+// boundaries of segments are not part of the replicated state.
 type segment struct {
-	queue  *entries
-	first  uint64 // seq of refs[0]
-	refs   []Ref
-	left   int // number of unfinished entries
-	shared int // number of those that came through a Shared Subscription
-	// refs below rowed are in the segment's row, the others in the session's row. Those are
-	// the newest of the queue, so that a new message need not rewrite a segment.
-	rowed int
+	queue      *entries
+	first      uint64 // seq of refs[0]
+	refs       []Ref
+	unfinished int // number of unfinished entries
+	shared     int // number of those that came through a Shared Subscription
+	// ownRowRefs is how many of the first refs are in the segment's own row. The others are inline, in the
+	// session's row. Only the newest entries of the queue are inline, so that a new message need not
+	// rewrite a segment.
+	ownRowRefs int
 	// number is the number of the row, higher than those of earlier segments; 0 if there is
 	// no row.
 	number uint64
@@ -28,9 +29,9 @@ type segment struct {
 // end returns the seq after the last entry.
 func (g *segment) end() uint64 { return g.first + uint64(len(g.refs)) }
 
-// place returns the index of the segment with the entry seq, or of the first segment after
+// segmentIndex returns the index of the segment with the entry seq, or of the first segment after
 // it.
-func (e *entries) place(seq uint64) int {
+func (e *entries) segmentIndex(seq uint64) int {
 	if len(e.segments) == 0 || seq < e.segments[0].end() {
 		return 0
 	}
@@ -42,7 +43,7 @@ func (e *entries) at(seq uint64) *segment {
 	if e == nil {
 		return nil
 	}
-	if i := e.place(seq); i < len(e.segments) && seq >= e.segments[i].first {
+	if i := e.segmentIndex(seq); i < len(e.segments) && seq >= e.segments[i].first {
 		return e.segments[i]
 	}
 	return nil
@@ -50,9 +51,9 @@ func (e *entries) at(seq uint64) *segment {
 
 // next does what Queue.Next does.
 func (e *entries) next(seq uint64, shared bool) (at uint64, r *Ref) {
-	for i := e.place(seq); i < len(e.segments); i++ {
+	for i := e.segmentIndex(seq); i < len(e.segments); i++ {
 		g := e.segments[i]
-		if g.left == 0 || shared && g.shared == 0 {
+		if g.unfinished == 0 || shared && g.shared == 0 {
 			continue
 		}
 		for seq = max(seq, g.first); seq < g.end(); seq++ {
@@ -70,25 +71,25 @@ func (e *entries) push(p *Pool, seq uint64, r Ref) {
 	switch {
 	case n == 0:
 		e.segments = append(e.segments, &segment{queue: e, first: seq})
-	case seq-e.segments[n-1].first >= uint64(p.segment):
-		e.segments = append(e.segments, &segment{queue: e, first: seq, refs: make([]Ref, 0, p.segment)})
+	case seq-e.segments[n-1].first >= uint64(p.segmentRefs):
+		e.segments = append(e.segments, &segment{queue: e, first: seq, refs: make([]Ref, 0, p.segmentRefs)})
 	}
 	g := e.segments[len(e.segments)-1]
-	e.unrowed -= len(g.refs) - g.rowed
+	e.inlineRefs -= len(g.refs) - g.ownRowRefs
 	g.append(seq, r)
-	e.unrowed += len(g.refs) - g.rowed
+	e.inlineRefs += len(g.refs) - g.ownRowRefs
 }
 
 // append adds the entry seq. It fills a gap before it with finished entries.
 func (g *segment) append(seq uint64, r Ref) {
 	for g.end() < seq {
-		if g.number > 0 && g.rowed == len(g.refs) {
-			g.rowed++ // the row does not change
+		if g.number > 0 && g.ownRowRefs == len(g.refs) {
+			g.ownRowRefs++ // the row does not change
 		}
 		g.refs = append(g.refs, Ref{})
 	}
 	g.refs = append(g.refs, r)
-	g.left++
+	g.unfinished++
 	if r.From.IsShared() {
 		g.shared++
 	}
@@ -99,7 +100,7 @@ func (e *entries) count(sentHi, seq uint64, r *Ref) {
 	e.unfinished++
 	e.heavy += r.Heavy()
 	if r.Flag.QoS() == 0 {
-		e.volatile++
+		e.qos0++
 	}
 	e.bytes += r.size()
 	if e.countValue(r, 1); seq <= sentHi {
@@ -122,26 +123,26 @@ func (e *entries) countValue(r *Ref, sign int) {
 	}
 }
 
-// rowYoungest moves the newest entries to the row of a segment if the session's row has too
+// spillInline moves the newest entries to the row of a segment if the session's row has too
 // many. The caller has touched the session.
-func (e *entries) rowYoungest(p *Pool) {
-	if e.unrowed > p.unrowed {
-		e.rowFrom(p, len(e.segments)-1)
+func (e *entries) spillInline(p *Pool) {
+	if e.inlineRefs > p.maxInlineRefs {
+		e.spillFrom(p, len(e.segments)-1)
 	}
 }
 
-// rowFrom moves all entries of the segments from index from on to these segments' own rows, and
-// those of earlier segments that are in the session's row: only the newest entries may be there.
-// The caller has touched the session.
-func (e *entries) rowFrom(p *Pool, from int) {
+// spillFrom moves the inline entries of the segments from index from on to these segments' own rows.
+// It does the same for earlier segments, because only the newest entries may be inline. The caller has
+// touched the session.
+func (e *entries) spillFrom(p *Pool, from int) {
 	if !p.HasRows {
 		return
 	}
-	for from > 0 && e.segments[from-1].rowed < len(e.segments[from-1].refs) {
+	for from > 0 && e.segments[from-1].ownRowRefs < len(e.segments[from-1].refs) {
 		from--
 	}
 	for _, g := range e.segments[from:] {
-		if g.rowed == len(g.refs) {
+		if g.ownRowRefs == len(g.refs) {
 			continue
 		}
 		if g.number == 0 {
@@ -150,8 +151,8 @@ func (e *entries) rowFrom(p *Pool, from int) {
 			e.rows++
 		}
 		p.file.Touch(g)
-		e.unrowed -= len(g.refs) - g.rowed
-		g.rowed = len(g.refs)
+		e.inlineRefs -= len(g.refs) - g.ownRowRefs
+		g.ownRowRefs = len(g.refs)
 	}
 }
 
@@ -159,26 +160,26 @@ func (e *entries) rowFrom(p *Pool, from int) {
 // touched the session.
 func (e *entries) finish(p *Pool, g *segment, seq uint64) {
 	i := int(seq - g.first)
-	if i < g.rowed {
+	if i < g.ownRowRefs {
 		p.file.Touch(g)
 	}
 	r := &g.refs[i]
 	if r.From.IsShared() {
 		g.shared--
 	}
-	g.left--
+	g.unfinished--
 	p.bodies.Drop(r.Body)
 	*r = Ref{}
-	if g.left == 0 && e.unfinished > 0 {
-		e.remove(p, e.place(seq))
+	if g.unfinished == 0 && e.unfinished > 0 {
+		e.remove(p, e.segmentIndex(seq))
 	}
 }
 
 // remove removes a segment and its row.
 func (e *entries) remove(p *Pool, i int) {
 	g := e.segments[i]
-	e.forget(p, g)
-	e.unrowed -= len(g.refs) - g.rowed
+	e.deleteRow(p, g)
+	e.inlineRefs -= len(g.refs) - g.ownRowRefs
 	if i == 0 {
 		e.segments[0] = nil
 		e.segments = e.segments[1:]
@@ -187,8 +188,8 @@ func (e *entries) remove(p *Pool, i int) {
 	e.segments = slices.Delete(e.segments, i, i+1)
 }
 
-// forget deletes the row of a segment.
-func (e *entries) forget(p *Pool, g *segment) {
+// deleteRow deletes the row of a segment.
+func (e *entries) deleteRow(p *Pool, g *segment) {
 	if g.number > 0 {
 		e.rows--
 		p.file.Forget(g)
@@ -197,24 +198,24 @@ func (e *entries) forget(p *Pool, g *segment) {
 
 // trim moves base to the first unfinished entry.
 func (e *entries) trim(p *Pool) {
-	for len(e.segments) > 0 && e.segments[0].left == 0 {
+	for len(e.segments) > 0 && e.segments[0].unfinished == 0 {
 		e.remove(p, 0)
 	}
 	e.base, _ = e.next(e.base, false)
 }
 
-// closeUp renumbers the entries from seq on without gaps, and returns the number after the
+// compact renumbers the entries from seq on without gaps, and returns the number after the
 // last one. None of them may have been sent. It is fast for segments without finished
 // entries. The caller has touched the session.
-func (e *entries) closeUp(p *Pool, seq uint64) (next uint64) {
-	at := e.place(seq)
+func (e *entries) compact(p *Pool, seq uint64) (next uint64) {
+	at := e.segmentIndex(seq)
 	list := slices.Clone(e.segments[at:])
 	e.segments = e.segments[:at]
 	merged := false
 	for _, g := range list {
-		e.unrowed -= len(g.refs) - g.rowed
-		if g.left == 0 {
-			e.forget(p, g)
+		e.inlineRefs -= len(g.refs) - g.ownRowRefs
+		if g.unfinished == 0 {
+			e.deleteRow(p, g)
 			continue
 		}
 		if g.number > 0 {
@@ -226,12 +227,12 @@ func (e *entries) closeUp(p *Pool, seq uint64) (next uint64) {
 			merged = true
 			continue
 		}
-		e.unrowed += len(g.refs) - g.rowed
+		e.inlineRefs += len(g.refs) - g.ownRowRefs
 		e.segments = append(e.segments, g)
 	}
 	clear(e.segments[len(e.segments):cap(e.segments)])
-	if merged || e.unrowed > p.unrowed {
-		e.rowFrom(p, max(at-1, 0))
+	if merged || e.inlineRefs > p.maxInlineRefs {
+		e.spillFrom(p, max(at-1, 0))
 	}
 	return seq
 }
@@ -245,27 +246,27 @@ func (g *segment) renumber(seq uint64) {
 	} else {
 		g.first = seq
 	}
-	if g.left == len(g.refs) {
+	if g.unfinished == len(g.refs) {
 		return
 	}
 	kept := slices.DeleteFunc(g.refs[keep:], func(r Ref) bool { return r.Body == nil })
 	g.refs = g.refs[:keep+len(kept)]
-	g.rowed = min(g.rowed, len(g.refs))
+	g.ownRowRefs = min(g.ownRowRefs, len(g.refs))
 }
 
 // merge appends the entries of g to the segment before it, if there is room.
 func (e *entries) merge(p *Pool, to, g *segment) bool {
-	if to.end() != g.first || len(to.refs)+len(g.refs) > p.segment {
+	if to.end() != g.first || len(to.refs)+len(g.refs) > p.segmentRefs {
 		return false
 	}
 	if to.number > 0 {
 		p.file.Touch(to)
 	}
 	to.refs = append(to.refs, g.refs...)
-	to.left += g.left
+	to.unfinished += g.unfinished
 	to.shared += g.shared
-	e.unrowed += len(g.refs)
-	e.forget(p, g)
+	e.inlineRefs += len(g.refs)
+	e.deleteRow(p, g)
 	return true
 }
 
@@ -278,8 +279,8 @@ func (g *segment) Key() (bucket, name string, number uint64) {
 // Row implements statefile.Object.
 func (g *segment) Row(enc statefile.Encoder) []byte {
 	row := &shoalpb.QueueRow{First: g.first}
-	c := coder{use: enc.Use}
-	c.add(g.first, g.refs[:g.rowed])
+	c := encoder{use: enc.Use}
+	c.add(g.first, g.refs[:g.ownRowRefs])
 	row.Queue, row.Shares = c.b, c.shares
 	return statefile.Encode(row)
 }
