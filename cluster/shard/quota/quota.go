@@ -15,13 +15,14 @@ import (
 	"math"
 )
 
-// share is the multiple of the free part of a limit that one payer may use: see Left. With
+// shareFactor is the multiple of the free part of a limit that one payer may use: see Left. With
 // a higher value less stays unused while there are few payers, but less is left for new
 // ones.
-const share = 4
+const shareFactor = 4
 
-// budgetShare is share for BudgetRoom. Every queue has a room of its own there, so less has to stay free.
-const budgetShare = 16
+// budgetShareFactor is the shareFactor of BudgetRoom. There every queue also has an allowance of its
+// own, so less has to stay free.
+const budgetShareFactor = 16
 
 // Key identifies a payer. Client is 0 for a user.
 type Key struct{ User, Client uint64 }
@@ -30,13 +31,12 @@ type Key struct{ User, Client uint64 }
 type Payer struct {
 	Key
 	// ID is the index of a user in the Book's list, from 1.
-	ID   uint32
-	uses uint32
-	of   *Payer // the user of a client; nil for a user
+	ID     uint32
+	uses   uint32
+	parent *Payer // the user of a client; nil for a user
 	Counts
-	// Retained counts retained messages, RetainedBytes is their size. A user's counts
-	// include those of its clients. Long is how many messages more their topics count for,
-	// because they are long.
+	// Retained counts retained messages, RetainedBytes is their size. A user's counts include those of its
+	// clients. Long is how many extra messages are charged for long topics.
 	Retained, RetainedBytes, Long uint64
 }
 
@@ -44,11 +44,11 @@ type Payer struct {
 type Counts struct {
 	// Sessions is the number of durable sessions, Queued the number of their queue entries.
 	Sessions, Queued uint32
-	// Names is how many sessions more those count for that have long Client Identifiers.
+	// Names is how many extra sessions are charged for long Client Identifiers.
 	Names uint32
-	// Heavy is how many entries more those count for that keep long lists: see queue.Ref.Heavy.
+	// Heavy is how many extra entries are charged for long lists: see queue.Ref.Heavy.
 	Heavy uint32
-	// Noted is what replays remember, in bytes: see package live.
+	// Noted is the memory of the topics that replays track, in bytes: see package live.
 	Noted uint64
 	// Exchanges counts unfinished QoS 2 messages of durable publishers.
 	Exchanges uint32
@@ -60,19 +60,20 @@ type Counts struct {
 // Book owns the payers of a shard. It has a payer as long as it is used: see Use.
 type Book struct {
 	payers map[Key]*Payer
-	// users has the users by their ID. Sessions store the ID because it is smaller than a
-	// pointer. spare has the unused IDs.
-	users []*Payer
-	spare []uint32
+	// users has the users by their ID. Sessions store the ID because it is smaller than a pointer. freeIDs
+	// has the unused IDs.
+	users   []*Payer
+	freeIDs []uint32
 	// total is the sum of all payers' Counts.
 	total Counts
-	// suspended: late has the changes of Queued that Resume will make.
+	// While suspended is set, deferred collects the changes of Queued, Heavy and Noted that Resume will
+	// make.
 	suspended bool
-	late      []change
+	deferred  []deferredChange
 }
 
-// change is a change of what a payer has queued.
-type change struct {
+// deferredChange is a change of a payer's counts that waits for Resume.
+type deferredChange struct {
 	payer              *Payer
 	more, heavy, noted int
 }
@@ -87,11 +88,11 @@ func (b *Book) Use(k Key) *Payer {
 	if p == nil {
 		p = &Payer{Key: k}
 		b.payers[k] = p
-		switch last := len(b.spare) - 1; {
+		switch last := len(b.freeIDs) - 1; {
 		case k.Client != 0:
-			p.of = b.Use(Key{User: k.User})
+			p.parent = b.Use(Key{User: k.User})
 		case last >= 0:
-			p.ID, b.spare = b.spare[last], b.spare[:last]
+			p.ID, b.freeIDs = b.freeIDs[last], b.freeIDs[:last]
 			b.users[p.ID] = p
 		default:
 			p.ID = uint32(len(b.users))
@@ -108,19 +109,19 @@ func (b *Book) Leave(p *Payer) {
 		return
 	}
 	delete(b.payers, p.Key)
-	if p.of != nil {
-		b.Leave(p.of)
+	if p.parent != nil {
+		b.Leave(p.parent)
 		return
 	}
 	b.users[p.ID] = nil
-	b.spare = append(b.spare, p.ID)
+	b.freeIDs = append(b.freeIDs, p.ID)
 }
 
 // At returns the user with an ID, nil for 0.
-func (b *Book) At(place uint32) *Payer { return b.users[place] }
+func (b *Book) At(id uint32) *Payer { return b.users[id] }
 
 // UserOf returns the hash of the user with an ID.
-func (b *Book) UserOf(place uint32) uint64 { return b.users[place].User }
+func (b *Book) UserOf(id uint32) uint64 { return b.users[id].User }
 
 // Of returns a copy of a payer's counts, the zero Payer if there is none.
 func (b *Book) Of(k Key) Payer {
@@ -150,26 +151,26 @@ func (b *Book) CountSessions(p *Payer, more, names int) {
 	b.total.Names += uint32(names)
 }
 
-// Suspend makes CountQueued and CountNoted wait for Resume. Call it before a message is given to several
-// sessions. They come in no order, and replicas may have different ones. So the room that one of
-// them takes must not decide whether another one gets the message.
+// Suspend defers CountQueued and CountNoted until Resume. Call it before a message is given to several
+// sessions. The order of these sessions is not defined, and may differ between replicas. So the room
+// that one session takes must not decide whether another one gets the message.
 func (b *Book) Suspend() { b.suspended = true }
 
 // Resume counts what has been queued since Suspend.
 func (b *Book) Resume() {
 	b.suspended = false
-	for _, c := range b.late {
+	for _, c := range b.deferred {
 		b.CountQueued(c.payer, c.more, c.heavy)
 		b.CountNoted(c.payer, c.noted)
 	}
-	clear(b.late)
-	b.late = b.late[:0]
+	clear(b.deferred)
+	b.deferred = b.deferred[:0]
 }
 
 // CountQueued adds more to the queue entries of p, and heavy to Counts.Heavy. Both may be negative.
 func (b *Book) CountQueued(p *Payer, more, heavy int) {
 	if b.suspended {
-		b.late = append(b.late, change{payer: p, more: more, heavy: heavy})
+		b.deferred = append(b.deferred, deferredChange{payer: p, more: more, heavy: heavy})
 		return
 	}
 	p.Queued += uint32(more)
@@ -178,11 +179,11 @@ func (b *Book) CountQueued(p *Payer, more, heavy int) {
 	b.total.Heavy += uint32(heavy)
 }
 
-// CountNoted adds more bytes, which may be negative, to what the replays of p remember.
+// CountNoted adds more bytes, which may be negative, to the topics that the replays of p track.
 func (b *Book) CountNoted(p *Payer, more int) {
 	if b.suspended {
 		if more != 0 {
-			b.late = append(b.late, change{payer: p, noted: more})
+			b.deferred = append(b.deferred, deferredChange{payer: p, noted: more})
 		}
 		return
 	}
@@ -190,7 +191,7 @@ func (b *Book) CountNoted(p *Payer, more int) {
 	b.total.Noted += uint64(more)
 }
 
-// MayNote reports whether replays of a user may remember more.
+// MayNote reports whether the replays of a user may track more topics.
 func (b *Book) MayNote(bound uint64, p *Payer) bool {
 	return Left(Free(bound, b.total.Noted), p.Noted) > 0
 }
@@ -247,7 +248,7 @@ func (b *Book) MayHold(bound, user uint64, more int, shared bool) bool {
 func (b *Book) QueueRoom(bound uint64, p *Payer, own int, most uint64, heavy bool) uint64 {
 	// Each new entry reduces the free part, and with it the room of its user and of its
 	// session.
-	const each = 1 + share*(1+share)
+	const each = 1 + shareFactor*(1+shareFactor)
 	all, has := uint64(b.total.Queued), uint64(p.Queued)
 	if heavy {
 		all, has = all+uint64(b.total.Heavy), has+uint64(p.Heavy)
@@ -256,21 +257,21 @@ func (b *Book) QueueRoom(bound uint64, p *Payer, own int, most uint64, heavy boo
 	return (room + each - 1) / each
 }
 
-// BudgetRoom is QueueRoom with a larger share: a single queue may take 93 % of bound. own
-// includes what the session's entries count for more.
+// BudgetRoom is QueueRoom with a larger share: a single queue may take 93 % of bound. own includes the
+// extra entries that the session is charged for.
 func (b *Book) BudgetRoom(bound uint64, p *Payer, own int, most uint64) uint64 {
-	const each = 1 + budgetShare*(1+budgetShare)
-	user := left(budgetShare, Free(bound, b.total.Entries()), p.Entries())
-	return (min(left(budgetShare, user, uint64(own)), each*most) + each - 1) / each
+	const each = 1 + budgetShareFactor*(1+budgetShareFactor)
+	user := left(budgetShareFactor, Free(bound, b.total.Entries()), p.Entries())
+	return (min(left(budgetShareFactor, user, uint64(own)), each*most) + each - 1) / each
 }
 
-// Entries returns for how many entries the queues count.
+// Entries returns how many queue entries are charged, including the extra ones in Heavy.
 func (c Counts) Entries() uint64 { return uint64(c.Queued) + uint64(c.Heavy) }
 
-// Charge adds retained messages, their bytes, and what long topics count for, to the counts of a
+// Charge adds retained messages, their bytes, and the extra charge for long topics to the counts of a
 // client and its user. All may be negative.
 func (p *Payer) Charge(messages, bytes, long int) {
-	for ; p != nil; p = p.of {
+	for ; p != nil; p = p.parent {
 		p.Long += uint64(long)
 		p.Retained += uint64(messages)
 		p.RetainedBytes += uint64(bytes)
@@ -280,10 +281,10 @@ func (p *Payer) Charge(messages, bytes, long int) {
 // Free returns the free part of a limit.
 func Free(bound, used uint64) uint64 { return bound - min(bound, used) }
 
-// Left returns how much more of a limit a payer may use if it uses has already: up to share
-// times the free part in total. A single payer gets four fifths of the limit, two get four
-// ninths each, and so on.
-func Left(free, has uint64) uint64 { return left(share, free, has) }
+// Left returns how much more of a limit a payer may use, if its present use is has. In total it may
+// use up to shareFactor times the free part. A single payer gets four fifths of the limit, two get
+// four ninths each, and so on.
+func Left(free, has uint64) uint64 { return left(shareFactor, free, has) }
 
 func left(share, free, has uint64) uint64 {
 	most := share * min(free, math.MaxUint64/share)

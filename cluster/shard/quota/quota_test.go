@@ -118,7 +118,7 @@ func TestSuspend(t *testing.T) {
 	if one.Queued != 65 || two.Queued != 20 || b.Total().Queued != 85 {
 		t.Errorf("%d and %d entries are counted, %d in all", one.Queued, two.Queued, b.Total().Queued)
 	}
-	if b.CountQueued(one, 1, 0); one.Queued != 66 || len(b.late) > 0 {
+	if b.CountQueued(one, 1, 0); one.Queued != 66 || len(b.deferred) > 0 {
 		t.Errorf("after that, %d entries are counted", one.Queued)
 	}
 }
