@@ -64,11 +64,11 @@ func (c *Checkpoint) Use(b *body.Body) { c.bodies.Use(b) }
 // encode encodes a frozen row, unless that was done before. The owner's lock is held. After
 // that only Write uses the row.
 func (c *Checkpoint) encode(d *dirtyRow) {
-	if d.done || d.object == nil {
+	if d.encoded || d.object == nil {
 		return
 	}
 	d.value = d.object.Row(Encoder{c.bodies.Use, c.f.userOf})
-	d.done = true
+	d.encoded = true
 }
 
 // Write writes the checkpoint to rows. lock must call its argument with the machine's lock
@@ -149,7 +149,7 @@ func (c *Checkpoint) Done(err error) {
 	}
 	if err != nil {
 		changes := f.changes + c.changes
-		f.undirty(c.dirty, c.generation)
-		f.changes = changes // undirty has counted some rows again
+		f.requeueDirty(c.dirty, c.generation)
+		f.changes = changes // requeueDirty has counted some rows again
 	}
 }

@@ -13,7 +13,7 @@ import "github.com/shoalmq/shoal/cluster/shard/body"
 // since the last checkpoint. Each object in the list knows its index there.
 type File struct {
 	bodies *body.Store
-	userOf func(place uint32) uint64
+	userOf func(id uint32) uint64
 	// generation counts checkpoints, from 1. An object is in the dirty list of the
 	// generation in which it last changed.
 	generation uint32
@@ -25,14 +25,14 @@ type File struct {
 
 // New returns the File of an empty shard. userOf must return the user with an ID: see
 // Encoder.
-func New(bodies *body.Store, userOf func(place uint32) uint64) *File {
+func New(bodies *body.Store, userOf func(id uint32) uint64) *File {
 	return &File{bodies: bodies, userOf: userOf, generation: 1}
 }
 
 // Tracked is an object's index in a dirty list. Objects embed it.
 type Tracked struct {
 	generation uint32 // 0: unchanged since it was restored
-	place      uint32
+	index      uint32
 }
 
 // Track returns t.
@@ -53,7 +53,7 @@ type Encoder struct {
 	Use func(*body.Body)
 	// UserOf returns the hash of the user with an ID. Sessions store only the ID, to save
 	// memory.
-	UserOf func(place uint32) uint64
+	UserOf func(id uint32) uint64
 }
 
 // dirtyRow is one row to be written.
@@ -63,8 +63,8 @@ type dirtyRow struct {
 	name   string
 	number uint64
 	// value is the encoded row of a frozen object, until it is written.
-	value []byte
-	done  bool // the row has been encoded
+	value   []byte
+	encoded bool // the row has been encoded
 }
 
 // Touch must be called before every change of an object. It adds the object to the dirty
@@ -75,14 +75,14 @@ func (f *File) Touch(o Object) {
 		return
 	}
 	if c := f.writing; c != nil && t.generation == c.generation {
-		c.encode(&c.dirty[t.place])
+		c.encode(&c.dirty[t.index])
 	}
 	f.addDirty(o)
 }
 
 func (f *File) addDirty(o Object) {
 	t := o.Track()
-	t.generation, t.place = f.generation, uint32(len(f.dirty))
+	t.generation, t.index = f.generation, uint32(len(f.dirty))
 	bucket, name, number := o.Key()
 	f.dirty = append(f.dirty, dirtyRow{object: o, bucket: bucket, name: name, number: number})
 	f.changes++
@@ -91,7 +91,7 @@ func (f *File) addDirty(o Object) {
 // Forget marks the row of an object for deletion. The object must not be used afterwards.
 func (f *File) Forget(o Object) {
 	f.Touch(o)
-	f.dirty[o.Track().place].object = nil
+	f.dirty[o.Track().index].object = nil
 }
 
 // Changed counts a change that is not in the dirty list.
@@ -107,9 +107,9 @@ func (f *File) Changes() body.Changes {
 // Dirty returns how many rows are in the dirty list.
 func (f *File) Dirty() int { return len(f.dirty) }
 
-// undirty puts the rows of a failed checkpoint back into the dirty list, before the later
+// requeueDirty puts the rows of a failed checkpoint back into the dirty list, before the later
 // ones. The order matters if a row was deleted and then made again with the same name.
-func (f *File) undirty(failed []dirtyRow, generation uint32) {
+func (f *File) requeueDirty(failed []dirtyRow, generation uint32) {
 	since := f.dirty
 	f.dirty = nil
 	for _, d := range failed {
@@ -122,7 +122,7 @@ func (f *File) undirty(failed []dirtyRow, generation uint32) {
 	}
 	for _, d := range since {
 		if d.object != nil {
-			d.object.Track().place = uint32(len(f.dirty))
+			d.object.Track().index = uint32(len(f.dirty))
 		}
 		f.dirty = append(f.dirty, d)
 	}

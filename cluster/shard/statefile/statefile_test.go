@@ -229,7 +229,7 @@ func TestShortSteps(t *testing.T) {
 
 func encoded(c *Checkpoint) (n int) {
 	for _, d := range c.dirty {
-		if d.done {
+		if d.encoded {
 			n++
 		}
 	}
