@@ -2,10 +2,10 @@
 //
 // # What it owns
 //
-// While this node leads the directory, Controller has the leases of all processes and a
-// reconciler. When the lease of a process has run out, the process is recorded as down, which
-// fences it. The reconciler moves replicas to where they should be, one step at a time, also away
-// from nodes that stay down. Each step needs a quorum of the group before and after it. A divider gives shards that
+// While this node leads the directory, Controller has the leases of all processes and a reconciler.
+// When the lease of a process has run out, the process is recorded as down, which fences it. The
+// reconciler moves replicas to where they should be, one step at a time, also away from nodes that
+// stay down. Each step needs a quorum of the group before and after it. A slotMover gives shards that
 // were added their part of the sessions; DESIGN.md says how. None of them has state that a successor
 // needs: unfinished moves are recorded in the directory and in the groups' configurations.
 //
@@ -14,7 +14,7 @@
 //
 // # Locks and goroutines
 //
-// leaseServer.mu guards the leases, absences.mu the counts. Controller.wishes is held while an operator's command is
-// checked and committed. Controller.Lead starts the goroutines of the leader, and returns a function
-// that waits for them.
+// leaseServer.mu guards the leases, absences.mu the counts. Controller.operatorMu is held while an
+// operator's command is checked and committed. Controller.Lead starts the goroutines of the leader,
+// and returns a function that waits for them.
 package control
