@@ -85,8 +85,10 @@ func (c *testCluster) interrupt(round int, pubs, subs uint32, names []string) {
 		x.pub = newDevice(c, c.clientIn(pubs, fmt.Sprintf("pub-%d-%d", round, i)))
 		x.sub = newDevice(c, c.clientIn(subs, fmt.Sprintf("sub-%d-%d", round, i)))
 		c.must(x.pub.stay(c.on("n1")))
-		c.must(x.sub.stay(c.on("n2")))
-		c.must(x.sub.subscribe(x.topic(), 2))
+		eventually(c.t, "SUBACK", func() error { // on a busy machine the node may lose its lease meanwhile
+			c.must(x.sub.stay(c.on("n2")))
+			return x.sub.subscribe(x.topic(), 2)
+		})
 		list = append(list, &x)
 	}
 	for _, x := range list {
