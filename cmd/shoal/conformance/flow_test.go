@@ -3,7 +3,6 @@ package conformance
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
@@ -131,24 +130,18 @@ func pipelined(s *scene) {
 		}
 		matches := map[string][]int{"a": {0, 2, 3, 4}, "b": {1, 2, 3}}
 		for name, places := range matches {
-			var ids []uint32
-			most := packet.QoS0
+			var copies []string
 			for _, i := range places {
 				if p, ok := model[filters[i]]; ok {
-					ids, most = append(ids, p.SubscriptionID), max(most, p.Subscriptions[0].QoS)
+					copies = append(copies, fmt.Sprintf("[%d] q%d", p.SubscriptionID, p.Subscriptions[0].QoS))
 				}
 			}
 			pub.Publish(s.topic(name), "x", 2)
-			if len(ids) == 0 {
+			if len(copies) == 0 {
 				c.ExpectNothing()
 				continue
 			}
-			p := c.ExpectPublish(s.topic(name), "x")
-			slices.Sort(ids)
-			if slices.Sort(p.SubscriptionIDs); p.QoS != most || !slices.Equal(p.SubscriptionIDs, ids) {
-				s.Fatalf("round %d: got %+v, want QoS %d and identifiers %v", round, p, most, ids)
-			}
-			finish(c, p)
+			s.expectCopies(c, "x", copies...)
 		}
 	}
 	c.ExpectNothing()

@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -56,11 +57,11 @@ func TestProperties(t *testing.T) {
 			topic := s.topic("1", "2", "3", "4", "5", "6", "7")
 			for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
 				pub.Publish(topic, "x", qos)
-				p := sub.ExpectPublish(topic, "x")
-				if slices.Sort(p.SubscriptionIDs); !slices.Equal(p.SubscriptionIDs, ids) {
-					s.Errorf("identifiers %v", p.SubscriptionIDs)
+				var want []string
+				for _, id := range ids {
+					want = append(want, fmt.Sprintf("[%d] q%d", id, qos))
 				}
-				finish(sub, p)
+				s.expectCopies(sub, "x", want...)
 			}
 		}},
 		{"157 User Properties and Reason Strings of a client are accepted wherever they may be (2.2.2.2)", every5, func(s *scene) {
