@@ -29,7 +29,7 @@
 // waits, takes them. This keeps the deliveries of a stream in order.
 //
 // Some mutexes guard no memory, but let only one goroutine at a time do a piece of work. They are
-// held until that is done, and taken before any lock that guards memory: Controller.wishes of package
+// held until that is done, and taken before any lock that guards memory: Controller.operatorMu of package
 // control, dispatcher.moving and nodeFeed.receiving of leader, paths.passing of link, and
 // Membership.changing, Checkpoints.writing and Replica.life of raftgroup.
 //

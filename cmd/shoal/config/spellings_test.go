@@ -94,7 +94,7 @@ func TestHints(t *testing.T) {
 	}
 	for name, meant := range keySynonyms {
 		if isTopKey(name) || !isTopKey(meant) && parentsByKey()[meant] == nil {
-			t.Errorf("otherNames: %s is a key, or %s is none", name, meant)
+			t.Errorf("keySynonyms: %s is a key, or %s is none", name, meant)
 		}
 	}
 }

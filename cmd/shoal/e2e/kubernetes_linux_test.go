@@ -48,7 +48,7 @@ const (
 	leaderless = 7 * time.Second
 )
 
-// moves are in the order of the table in docs/kubernetes.md.
+// moves are tried in this order.
 var moves = []move{
 	{name: "pods deleted one by one", away: soon, silent: brief, planned: true, do: func(k *kube) {
 		for i := range k.replicas {

@@ -10,7 +10,7 @@ import (
 	bench "github.com/shoalmq/shoal/cmd/bench/load"
 )
 
-// TestBesideBareRaft prints the first table of docs/performance.md: what durable messages cost on
+// TestBesideBareRaft prints what durable messages cost on
 // three processes with more and more shards, beside bare raft in the same minutes.
 func TestBesideBareRaft(t *testing.T) {
 	onlyForBench(t)

@@ -24,7 +24,6 @@ func TestOneDiskIsSlow(t *testing.T) {
 	set := usual(3, 3)
 	set.logEngine = "bbolt" // two flushes for each commit
 	scenario(t, set, func(s scene) {
-		time.Sleep(15 * time.Second) // leaders are spread
 		slow, _ := s.leaderOf("directory")
 		leads := func() (groups []string) {
 			for group, node := range s.leaders() {
@@ -55,7 +54,7 @@ func TestAllDisksAreSlow(t *testing.T) {
 		set.logEngine = "bbolt"
 		t.Run(name, func(t *testing.T) {
 			scenario(t, set, func(s scene) {
-				time.Sleep(15 * time.Second)
+				time.Sleep(30 * time.Second) // leaders are spread
 				before := s.leaders()
 				for _, m := range s.machines() {
 					defer s.slowDown(m, 200*time.Millisecond)()
