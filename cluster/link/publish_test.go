@@ -66,6 +66,28 @@ func TestPublishesWaitForLease(t *testing.T) {
 	})
 }
 
+// TestNoDiskSpaceAfterClose: a client does not hear that a message of its closed connection was refused, and repeats
+// it. A later message that would be accepted must not get ahead of it.
+func TestNoDiskSpaceAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newRig(t)
+		x.Tasks.Run(x.resumes.run)
+		x.N.Config.Space.(*space).full = true
+		_, l := x.connected("c")
+		x.N.View.Lease.Begin(7) // ends the lease
+		l.Publish(retained("t", "1"), func(error) {})
+		l.Publish(retained("t", ""), func(error) {}) // needs no space
+		l.Close(session.CloseRequest{})
+		x.N.View.Lease.Grant(7, task.BootTime()+time.Hour)
+		synctest.Wait()
+		for _, c := range x.commands() {
+			if c.Retain != nil {
+				t.Errorf("the shard gets %v", c)
+			}
+		}
+	})
+}
+
 // TestNoDiskSpace: MQTT 5 can tell the publisher. For other publishers the message waits, and a
 // message that frees space does not.
 func TestNoDiskSpace(t *testing.T) {

@@ -37,6 +37,9 @@ type paths struct {
 	starved bool
 	// picked is the size of the picks of messages that are on their way: see pick.
 	picked atomic.Int64
+	// refusing: a publish found no disk space after the connection had closed. The client has not heard that, and
+	// will repeat it, so its later ones must not get ahead.
+	refusing atomic.Bool
 }
 
 // queues has a connection's queue of publishes to each group. The zero value is empty. Safe for
@@ -217,7 +220,7 @@ func (l *router) routeTo(p *publish, settled func(error)) bool {
 	if !ok {
 		return false
 	}
-	full := !n.MayStore(p.m, t)
+	full := !n.MayStore(p.m, t) || l.refusing.Load()
 	if full && !l.mayRepeat(p) {
 		return l.noSpace(p, settled)
 	}
@@ -289,7 +292,9 @@ func (l *router) mayRepeat(p *publish) bool { return p.received && p.dup && l.te
 // message, and after a disconnect the client would send it again for ever. The connection stays
 // open, so that a client that publishes can still empty its own queue.
 func (l *router) noSpace(p *publish, settled func(error)) bool {
-	if p.starved = l.tell != nil && !l.isClosed(); p.starved {
+	if l.isClosed() {
+		l.refusing.Store(true)
+	} else if p.starved = l.tell != nil; p.starved {
 		return false
 	}
 	w := &parts{l: &l.connection, done: p.done, settled: settled}
