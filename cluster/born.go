@@ -64,7 +64,7 @@ func (n *births) birthConfig() birth.Config {
 		Self: string(n.self), Nonce: id.Nonce, Expect: n.config.BootstrapExpect, Shards: shards, Replicas: n.config.chosenReplicas(),
 		Joining: len(n.config.Join) > 0, Disk: birthDisk{n.dir}, Peers: birthPeers{n.common},
 		Log: n.log, Wake: n.met, Look: n.config.lookForOthers(),
-		OnProblem: func(problem string) { n.setPhase(cmp.Or(problem, n.config.birthPhase())) },
+		Problems: birthProblems{n.stage, n.config.birthPhase()},
 	}
 }
 
@@ -173,3 +173,11 @@ func (n *births) giveBirth(ctx context.Context, g routing.Replica) {
 		return
 	}
 }
+
+// birthProblems shows a problem as the reason for which the node is not ready.
+type birthProblems struct {
+	stage *stage
+	usual string
+}
+
+func (p birthProblems) SetBirthProblem(problem string) { p.stage.setPhase(cmp.Or(problem, p.usual)) }

@@ -61,9 +61,14 @@ type Config struct {
 	Log   *slog.Logger
 	// Wake, if not nil, receives when Members has changed.
 	Wake <-chan struct{}
-	// OnProblem, if not nil, gets each problem that an operator must solve, and "" when this node
-	// waits for something else.
-	OnProblem func(problem string)
+	// Problems may be nil.
+	Problems Problems
+}
+
+// Problems shows an operator what keeps a node from finding its cluster.
+type Problems interface {
+	// SetBirthProblem gets each problem that an operator must solve, and "" when the node waits for something else.
+	SetBirthProblem(problem string)
 }
 
 // Result says which cluster this node belongs to.
@@ -175,8 +180,8 @@ func (b *Birth) logProblem(format string, args ...any) {
 }
 
 func (b *Birth) reportProblem(problem string) {
-	if b.c.OnProblem != nil {
-		b.c.OnProblem(problem)
+	if b.c.Problems != nil {
+		b.c.Problems.SetBirthProblem(problem)
 	}
 }
 

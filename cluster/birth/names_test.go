@@ -20,7 +20,7 @@ func TestNodesWithOneName(t *testing.T) {
 	} {
 		f := newFixture("pi/1", tc.expect)
 		problem := ""
-		f.c.Joining, f.c.OnProblem = true, func(p string) { problem = p }
+		f.c.Joining, f.c.Problems = true, problemFunc(func(p string) { problem = p })
 		for _, other := range tc.others {
 			node, disk := splitMember(other)
 			f.peers.members = append(f.peers.members, Peer{Node: node, Disk: disk, Expect: tc.expect, Shards: 6})
@@ -35,3 +35,7 @@ func TestNodesWithOneName(t *testing.T) {
 		}
 	}
 }
+
+type problemFunc func(string)
+
+func (f problemFunc) SetBirthProblem(problem string) { f(problem) }

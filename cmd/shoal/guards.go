@@ -108,7 +108,7 @@ func (g *guards) part(a *config.Authentication) (access.Authenticator, error) {
 		return nil, errors.New("a part names no method")
 	}
 	b, err := auth.NewCallback(auth.CallbackConfig{
-		URL: h.URL, Method: h.Method, Body: h.Body, Client: httpClient(&h.Client), Timeout: time.Duration(h.Timeout),
+		URL: h.URL, Method: h.Method, Body: h.Fields(), Client: httpClient(&h.Client), Timeout: time.Duration(h.Timeout),
 		CacheAllowed: time.Duration(h.CacheAllowed), CacheDenied: time.Duration(h.CacheDenied),
 	})
 	if err != nil {

@@ -51,13 +51,21 @@ type JWT struct {
 
 // HTTP asks an HTTP server whether a client may connect.
 type HTTP struct {
-	URL          string            `yaml:"url" doc:"URL that the node sends each login to"`
-	Method       string            `yaml:"method,omitempty" doc:"post (the default), or get with the fields in the query"`
-	Body         map[string]string `yaml:"body,omitempty" doc:"fields of the request, with placeholders such as ${username}; all that is known of the client if missing"`
-	Timeout      Duration          `yaml:"timeout,omitempty" doc:"how long the answer may take; 5s if missing"`
-	CacheAllowed Duration          `yaml:"cache-allowed,omitempty" doc:"how long the answer yes is remembered; not at all if missing"`
-	CacheDenied  Duration          `yaml:"cache-denied,omitempty" doc:"how long the answer no is remembered; not at all if missing"`
-	Client       HTTPClient        `yaml:",inline"`
+	URL          string             `yaml:"url" doc:"URL that the node sends each login to"`
+	Method       string             `yaml:"method,omitempty" doc:"post (the default), or get with the fields in the query"`
+	Body         *map[string]string `yaml:"body,omitempty" doc:"fields of the request, with placeholders such as ${username}; all that is known of the client if missing"`
+	Timeout      Duration           `yaml:"timeout,omitempty" doc:"how long the answer may take; 5s if missing"`
+	CacheAllowed Duration           `yaml:"cache-allowed,omitempty" doc:"how long the answer yes is remembered; not at all if missing"`
+	CacheDenied  Duration           `yaml:"cache-denied,omitempty" doc:"how long the answer no is remembered; not at all if missing"`
+	Client       HTTPClient         `yaml:",inline"`
+}
+
+// Fields returns Body, or nil. Body is a pointer so that values of HTTP can be compared.
+func (h *HTTP) Fields() map[string]string {
+	if h.Body == nil {
+		return nil
+	}
+	return *h.Body
 }
 
 // HTTPClient has the TLS files and headers for requests to such a server.
