@@ -180,13 +180,13 @@ func TestSessionExpiryAcrossLeaders(t *testing.T) {
 			}
 			return nil
 		})
+		before := c.clock(1)
 		c.pass(30 * time.Minute)
 		c.kill(name)
 		c.leader(1)
 		c.pass(29 * time.Minute)
-		before := c.clock(1)
 		c.tick(1)
-		if now := c.clock(1); now < before+29*time.Minute-time.Second {
+		if now := c.clock(1); now < before+59*time.Minute-5*time.Second {
 			t.Errorf("the clock went from %v to %v", before, now)
 		}
 		if n := c.stats(1).Durable; n != 1 {
@@ -219,6 +219,7 @@ func TestClockOfRestarted(t *testing.T) {
 	c.stopAll()
 	c.time.pass(time.Hour)
 	c.startAll()
+	c.tick(1) // follows the new leader's anchor; one that was written while the nodes stopped is also newer than wall
 	wall = c.anchored(wall)
 	if now := c.clock(1); now < before+time.Hour-5*time.Second || now > before+time.Hour+clockSlack {
 		t.Errorf("after an hour the clock went from %v to %v", before, now)

@@ -44,6 +44,9 @@ func (t *target) Recv() (string, error) {
 	case r := <-t.replies:
 		return r, nil
 	case <-t.dead:
+		if len(t.replies) > 0 { // they came at the same moment
+			return <-t.replies, nil
+		}
 		return "", io.ErrUnexpectedEOF
 	case <-t.ctx.Done():
 		return "", t.ctx.Err()

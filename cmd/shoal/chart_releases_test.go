@@ -138,12 +138,25 @@ func lostMeaning(was, now map[string]map[string]any) (lost []string) {
 			same = append(same, "spec")
 		}
 		for _, path := range same {
-			if a, b := valueAt(old, path), valueAt(now[name], path); !reflect.DeepEqual(a, b) {
+			if a, b := withoutProse(valueAt(old, path)), withoutProse(valueAt(now[name], path)); !reflect.DeepEqual(a, b) {
 				lost = append(lost, fmt.Sprintf("%s %s: %v, was %v", name, path, b, a))
 			}
 		}
 	}
 	return lost
+}
+
+var panelDescription = regexp.MustCompile(`"description": "(?:[^"\\]|\\.)*"`)
+
+// withoutProse removes the descriptions of panels from a ConfigMap's dashboard. No program depends on them.
+func withoutProse(v any) any {
+	data, _ := v.(map[string]any)
+	if dashboard, ok := data["shoal.json"].(string); ok {
+		data = maps.Clone(data)
+		data["shoal.json"] = panelDescription.ReplaceAllString(dashboard, "")
+		return data
+	}
+	return v
 }
 
 // lostAlerts lists the alerts that are gone, or have other labels. Users route alerts by these.
