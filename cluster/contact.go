@@ -150,7 +150,7 @@ func (n *contact) knownAddress(node string) (addr string, ok bool) {
 func (n *contact) meta() gossip.Meta {
 	return gossip.Meta{
 		Node: n.config.NodeID, Disk: n.disk, ClusterID: n.clusterID(), RPCAddr: n.rpcName, Boot: n.bootNow.Load(),
-		Expect: n.config.BootstrapExpect, Shards: n.config.Shards, Draining: n.hasSteppedDown() || n.watch.unfit(), Low: n.watch.low.Load(),
+		Expect: n.config.BootstrapExpect, Shards: n.config.Shards, Draining: n.hasSteppedDown() || n.watch.unfit() || n.watch.slower.Load(), Low: n.watch.low.Load(),
 		Stalls: n.watch.stalls.Load(), Hangs: n.watch.hangs.Load(), Commit: time.Duration(n.watch.toldCommit.Load()),
 	}
 }

@@ -58,7 +58,7 @@ func (n *leadership) leadOrLeave(ctx context.Context) {
 	case n.watch.hangs.Load(): // raft is blocked: see silence.go
 	case n.hasSteppedDown() || n.behind >= 2:
 		n.leave(ctx)
-	case n.watch.unsteady.Load() || n.watch.slower.Load():
+	case n.watch.unsteady.Load():
 		n.hand(n.steadyNodes())
 	case n.watch.unfit():
 		n.hand(n.settledNodes())
@@ -66,8 +66,11 @@ func (n *leadership) leadOrLeave(ctx context.Context) {
 		n.leaveDirectory()
 	case n.behind == 0 && n.drained():
 		n.hand(n.undrained())
+	case n.watch.slower.Load():
+		// The directory stays: leases need no disk, but this node would get none until its disk has recorded the change.
+		n.handGroups(slices.DeleteFunc(slices.Clone(n.replicas.All()), func(g *raftgroup.Replica) bool { return g.ID() == 0 }), n.steadyNodes())
 	case n.behind == 0:
-		n.balanceLeaders()
+		n.balanceLeaders(ctx)
 	}
 }
 
@@ -137,9 +140,11 @@ func (n *leadership) awaitSuccessors(parent context.Context) {
 
 // hand gives this node's leaderships to replicas on suitable nodes. A leadership stays
 // here if there is no such replica.
-func (n *leadership) hand(fit []string) {
+func (n *leadership) hand(fit []string) { n.handGroups(n.replicas.All(), fit) }
+
+func (n *leadership) handGroups(groups []*raftgroup.Replica, fit []string) {
 	var transfers sync.WaitGroup // all at once: on a slow disk each takes several commits
-	for _, g := range n.replicas.All() {
+	for _, g := range groups {
 		transfers.Go(func() { g.TransferTo(func(node string) bool { return slices.Contains(fit, node) }) })
 	}
 	transfers.Wait()
@@ -149,7 +154,7 @@ func (n *leadership) hand(fit []string) {
 // placement, so that leaders are spread over the nodes. It moves one at a time, and only while
 // no node has come or gone for some time: a transfer costs some milliseconds without commits,
 // and the clients of a node that has just stopped need their shards at once.
-func (n *leadership) balanceLeaders() {
+func (n *leadership) balanceLeaders(ctx context.Context) {
 	settled := n.settledNodes()
 	if !n.settled.AreSame() {
 		return
@@ -164,6 +169,9 @@ func (n *leadership) balanceLeaders() {
 			continue
 		}
 		to := replicas[0]
+		if g.IsFar(ctx, raft.ServerID(to)) {
+			continue
+		}
 		g.Log().Debug("gives its leadership to the preferred replica", "to", to)
 		if err := g.Transfer(raft.ServerID(to)); err != nil {
 			g.Log().Debug("leadership transfer", "to", to, "err", err)

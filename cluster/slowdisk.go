@@ -11,7 +11,7 @@ import (
 
 // A raft leader flushes each entry before it sends it to its followers, so a slow disk delays every
 // group that its node leads. As a follower it delays nobody. Nodes therefore tell each other by gossip how long
-// their commits take, and one whose disk is much slower than most others gives its leaderships away. If all
+// their commits take, and one whose disk is much slower than most others lets them lead its shards. If all
 // disks are slow, nothing moves.
 
 // commitTimes remembers the last commits of the raft log. Safe for concurrent use.
@@ -79,7 +79,7 @@ func (w *diskWatch) compareDisks() {
 	if slower := w.rank.update(now, own, others); w.slower.Swap(slower) != slower {
 		changed = true
 		if slower {
-			w.n.log.Warn("the disk is much slower than those of the other nodes, so this node hands its leaderships to them. Check the disk, and what else uses it",
+			w.n.log.Warn("the disk is much slower than those of the other nodes, so this node lets them lead the shards. Check the disk, and what else uses it",
 				"commit", own.Round(time.Millisecond))
 		} else {
 			w.n.log.Info("the disk is no longer slower than those of the other nodes")

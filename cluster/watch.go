@@ -129,7 +129,7 @@ func (w *diskWatch) IsSlow() bool { return w.wasSlow() || w.n.logs.Busy() > slow
 
 // unfit reports whether this node should lead nothing.
 func (w *diskWatch) unfit() bool {
-	return w.low.Load() || w.hangs.Load() || w.unsteady.Load() || w.slower.Load() || w.silence() != nil
+	return w.low.Load() || w.hangs.Load() || w.unsteady.Load() || w.silence() != nil
 }
 
 func (w *diskWatch) Busy() time.Duration { return w.n.logs.Busy() }

@@ -146,6 +146,22 @@ func (g *Replica) Confirm(ctx context.Context) error {
 	return nil
 }
 
+// IsFar reports whether a voter takes much longer to answer this leader than a quorum does. Handing it the
+// leadership would stop the group for many of these round trips, and then slow every commit down.
+func (g *Replica) IsFar(parent context.Context, server raft.ServerID) bool {
+	ctx, cancel := context.WithTimeout(parent, aliveTimeout)
+	defer cancel()
+	began, i, self := raftnet.Now(), g.instance.Load(), raft.ServerAddress(g.cfg.Self)
+	if g.Confirm(ctx) != nil {
+		return false // a transfer will fail by itself
+	}
+	quorum := raftnet.Now() - began
+	ctx, cancel = context.WithTimeout(ctx, max(farRoundTrip, farFactor*quorum))
+	defer cancel()
+	pair := []raft.ServerAddress{self, raft.ServerAddress(server)}
+	return errors.Is(i.transport.Confirm(ctx, began, g.term.Load(), pair, self, func() { i.VerifyLeader() }), context.DeadlineExceeded)
+}
+
 // LeadsAlone reports whether this server leads and is the only voter. Then nobody else can
 // lead, and there is nothing to confirm.
 func (g *Replica) LeadsAlone() bool {

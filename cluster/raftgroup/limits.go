@@ -53,6 +53,10 @@ const (
 	// nothing until then.
 	transferPollInterval = 20 * time.Millisecond
 
+	// A voter is far if its answer comes farRoundTrip after those of a quorum, and farFactor times as late.
+	farRoundTrip = 50 * time.Millisecond
+	farFactor    = 4
+
 	// aliveTimeout is how long a replica may be silent and still count as alive when a group's
 	// configuration is changed. It is longer than a heartbeat on a busy machine, and shorter
 	// than a lease.

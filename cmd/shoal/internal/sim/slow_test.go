@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -19,15 +20,15 @@ func (s scene) leaders() map[string]string {
 	return leaders
 }
 
-// TestOneDiskIsSlow: the node with the slow disk leads nothing until the disk is fast again.
+// TestOneDiskIsSlow: the node with the slow disk leads no shard until the disk is fast again.
 func TestOneDiskIsSlow(t *testing.T) {
 	set := usual(3, 3)
 	set.logEngine = "bbolt" // two flushes for each commit
 	scenario(t, set, func(s scene) {
-		slow, _ := s.leaderOf("directory")
+		slow, _ := s.leaderOf("shard-1")
 		leads := func() (groups []string) {
 			for group, node := range s.leaders() {
-				if node == slow.name {
+				if node == slow.name && group != "directory" {
 					groups = append(groups, group)
 				}
 			}
@@ -94,4 +95,24 @@ func TestDirectoryLeaderHasSlowLink(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestFarNodeGetsNoLeadership: leaders are spread only over nodes whose links are as fast as the others'.
+func TestFarNodeGetsNoLeadership(t *testing.T) {
+	scenario(t, usual(3, 3), func(s scene) {
+		_, others := s.leaderOf("directory")
+		far := others[0]
+		s.kill(far)
+		time.Sleep(5 * time.Second)
+		mend := s.delayPackets(far, 140*time.Millisecond)
+		s.start(far)
+		leads := func() bool { return slices.Contains(slices.Collect(maps.Values(s.leaders())), far.name) }
+		if time.Sleep(35 * time.Second); leads() {
+			s.violate(available, "", "%s has got a leadership", far)
+		}
+		mend()
+		if time.Sleep(grace); !leads() {
+			s.violate(healing, "", "%s gets no leadership although its link is fast again", far)
+		}
+	})
 }
