@@ -713,7 +713,8 @@ func (c *client) expect(payloads ...string) {
 	eventually(c.t, "deliveries", func() error {
 		got := c.in.payloads()
 		if fmt.Sprint(got) != fmt.Sprint(payloads) {
-			return fmt.Errorf("got %.200q, want %.200q", got, payloads)
+			return fmt.Errorf("got %.200q, want %.200q; at %s, persistent: %t, closed by its node: %t",
+				got, payloads, c.n.config.NodeID, c.opened.Durable, c.lapse.Load() != 0)
 		}
 		return nil
 	})
