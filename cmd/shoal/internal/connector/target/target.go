@@ -1,0 +1,101 @@
+// Package target is the contract between a connector and the system to which it writes.
+//
+// A connector reads its queue in batches, and acknowledges a batch after [Writer.Write] has
+// returned nil. If its node dies in between, the next node writes those messages again. A target
+// that stores the highest [Message.Seq] in the same transaction as the messages can skip them, and
+// so writes each message exactly once. A target knows nothing of raft, sessions or MQTT packets.
+package target
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// Target is the configuration of a system that receives messages, such as a database table.
+// Its methods read the files with secrets anew at each call.
+type Target interface {
+	// Check connects and reports what would keep Open or Write from working, such as a wrong
+	// password. It changes nothing in the target.
+	Check(ctx context.Context) error
+	// Open connects, and creates what is missing. A Writer of the same Source may still be at work on
+	// a node that was frozen. It must not be able to write a message a second time.
+	Open(ctx context.Context, from Source) (Writer, error)
+}
+
+// Writer is a connection to a Target. One goroutine uses it.
+type Writer interface {
+	// Write stores a batch, which is in ascending order of Seq and may have gaps. It returns nil
+	// when all messages are durable in the target, including those that an earlier call has stored.
+	//
+	// With [Rejections], the connector sets these messages aside, and calls Write again with the others.
+	// Write has then stored no message that comes after the first rejected one. After any other error
+	// the outcome is unknown: the connector closes the Writer, waits, opens another, and tries again.
+	Write(ctx context.Context, batch []Message) error
+	// Position returns the highest Seq of this Source that the target had stored when it was last asked,
+	// by Open or at the beginning of Write. known is false if the target keeps no position. A position
+	// behind what the target has confirmed means that it has lost commits.
+	Position() (seq uint64, known bool)
+	// Close ends the connection without waiting for the target.
+	Close()
+}
+
+// Source identifies the queue from which messages come.
+type Source struct {
+	// Cluster is the cluster's unique identifier, and Connector the name in the configuration.
+	Cluster, Connector string
+	// Incarnation is random. It changes whenever sequence numbers may be used again: when the connector
+	// is removed and added, or restored from a backup. A stored position holds only for its incarnation.
+	Incarnation uint64
+}
+
+// MessageID returns the identifier of the message seq. It is the same in every attempt to write it.
+func (s Source) MessageID(seq uint64) string {
+	return strconv.FormatUint(s.Incarnation, 16) + "-" + strconv.FormatUint(seq, 10)
+}
+
+// Message is an entry of a connector's queue. Its slices are shared and read only.
+type Message struct {
+	Seq     uint64
+	Topic   string
+	Payload []byte
+	// QoS and Retain are as the publisher sent them.
+	QoS    uint8
+	Retain bool
+	// Client is the publisher's Client Identifier.
+	Client string
+	// Received is when the cluster accepted the message. It is the same in every attempt to write it.
+	Received time.Time
+
+	ContentType     string
+	ResponseTopic   string
+	CorrelationData []byte
+	UserProperties  []Property
+}
+
+// Property is a User Property. A message may have several with the same name.
+type Property struct{ Name, Value string }
+
+// Rejection names a message that the target can never take, however often it is tried.
+type Rejection struct {
+	Seq uint64
+	// Reason is for the operator. It may quote the message, so it is not safe for terminals or pages.
+	Reason string
+}
+
+// Rejections is the error of a Write that has met such messages. It is never empty.
+type Rejections []Rejection
+
+func (r Rejections) Error() string {
+	return fmt.Sprintf("the target rejects %d messages, the first because %s", len(r), r[0].Reason)
+}
+
+// RetryAfter is an error of a target that has said how long to wait before the next attempt.
+type RetryAfter struct {
+	Wait time.Duration
+	Err  error
+}
+
+func (e *RetryAfter) Error() string { return e.Err.Error() }
+func (e *RetryAfter) Unwrap() error { return e.Err }
