@@ -17,13 +17,13 @@ type LeaderReply interface {
 
 // AskLeader asks nodes until one answers that it leads group: first the node that this node
 // believes to be the leader, then nodes that others name, then all that may have a replica and
-// have not been silent lately. It asks each once, for AskTimeout at most, and the believed
+// are likely to answer. It asks each once, for AskTimeout at most, and the believed
 // leader only while this belief lasts. The caller retries later. It does not ask this node
 // itself.
 func AskLeader[R LeaderReply](ctx context.Context, p *Peers, group uint32, call func(context.Context, peerpb.PeerClient) (R, error)) (reply R, err error) {
 	err = ErrNoLeader
 	asked := []string{p.node, ""}
-	for next := append([]string{p.Leader(group)}, p.guesses.withoutSilent(p.candidates(group))...); len(next) > 0; next = next[1:] {
+	for next := append([]string{p.Leader(group)}, p.worthAsking(group, p.candidates(group))...); len(next) > 0; next = next[1:] {
 		if slices.Contains(asked, next[0]) {
 			continue
 		}

@@ -43,6 +43,12 @@ func (g *leaderGuesses) set(group uint32, node string) {
 	}
 }
 
+func (g *leaderGuesses) get(group uint32) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.nodes[group]
+}
+
 // pick returns the present guess if it is one of nodes, and otherwise guesses the first of
 // nodes.
 func (g *leaderGuesses) pick(group uint32, nodes []string) string {

@@ -62,7 +62,11 @@ func (p *Peers) Leader(group uint32) string {
 	if now := p.Hint(group); now != "" {
 		return now
 	}
-	return p.guesses.pick(group, p.candidates(group))
+	nodes := p.candidates(group)
+	if now := p.guesses.get(group); slices.Contains(nodes, now) {
+		return now
+	}
+	return p.guesses.pick(group, p.worthAsking(group, nodes))
 }
 
 // Hint is the leader that this node's own replica of group knows, "" for none. This node
@@ -96,6 +100,28 @@ func (p *Peers) candidates(group uint32) (nodes []string) {
 	return nodes
 }
 
+// worthAsking returns those of a group's candidates that are likely to answer, or all if there are none.
+// A call to a machine that is off takes seconds to time out, which is longer than a CONNECT waits. A
+// node that is left out and leads is still found, because its followers name it.
+func (p *Peers) worthAsking(group uint32, nodes []string) []string {
+	nodes = p.guesses.withoutSilent(nodes)
+	if group == 0 { // this node's copy of the directory may be old while it cannot find the leader
+		return nodes
+	}
+	var up []string
+	p.view.Read(func(d *routing.Machine) {
+		for _, node := range nodes {
+			if x, ok := d.Node(node); ok && x.Up {
+				up = append(up, node)
+			}
+		}
+	})
+	if len(up) == 0 {
+		return nodes
+	}
+	return up
+}
+
 // rejectGuess records why node is not the leader of group. If node was the present guess, the new
 // guess is the leader that node has named, or the next candidate.
 func (p *Peers) rejectGuess(group uint32, node string, why error) {
@@ -111,7 +137,7 @@ func (p *Peers) rejectGuess(group uint32, node string, why error) {
 		p.guesses.set(group, other.leader)
 	default:
 		at := slices.Index(nodes, node) + 1
-		p.guesses.set(group, p.guesses.withoutSilent(slices.Concat(nodes[at:], nodes[:at]))[0])
+		p.guesses.set(group, p.worthAsking(group, slices.Concat(nodes[at:], nodes[:at]))[0])
 	}
 }
 

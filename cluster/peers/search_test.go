@@ -95,6 +95,36 @@ func TestSearch(t *testing.T) {
 	}
 }
 
+// TestSearchSkipsNodesThatAreDown: the search does not wait for a node that the directory knows to be down,
+// unless another node names it as the leader.
+func TestSearchSkipsNodesThatAreDown(t *testing.T) {
+	t.Parallel()
+	n := searching(t)
+	var homes []string
+	n.View.Read(func(d *routing.Machine) { homes = d.Placed(1).Homes() })
+	down := raftgroup.NodeOf(homes[0])
+	n.Down(down, 1)
+	s := peers.NewSearch(n.Peers, 1)
+	leave := func(why error) {
+		t.Helper()
+		pipe, err := peers.DialGroup(clustertest.Context(t), &s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pipe.Close()
+		s.Left(why)
+	}
+	for step := range 4 {
+		if n.Peers.Leader(1) == down {
+			t.Fatalf("step %d goes to the node that is down", step)
+		}
+		leave(peers.NotLeading(""))
+	}
+	if leave(peers.NotLeading(down)); n.Peers.Leader(1) != down {
+		t.Error("the search does not go to a leader that counts as down")
+	}
+}
+
 // TestStreamEndsWithItsLeader: a stream to a leader ends when this node learns that another one leads, or
 // that the leader is dead.
 func TestStreamEndsWithItsLeader(t *testing.T) {
