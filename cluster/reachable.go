@@ -23,7 +23,10 @@ func (n *common) openPool(c raftnet.PoolConfig) {
 		return n.router.Dial(ctx, node, class, hostport)
 	}
 	n.pool = raftnet.NewPool(c)
-	n.router = relay.New(relay.Config{Node: n.config.NodeID, Pool: n.pool, Nodes: n.knownNodes, IsUrgent: n.carriesLease, Log: n.log})
+	n.router = relay.New(relay.Config{
+		Node: n.config.NodeID, Pool: n.pool, Nodes: n.knownNodes, IsUrgent: n.carriesLease,
+		MaxRoundTrip: n.view.Detection.RoundTrip(), Log: n.log,
+	})
 }
 
 // knownNodes are the nodes that gossip or the directory knows.

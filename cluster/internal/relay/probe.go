@@ -47,7 +47,11 @@ func (r *Router) watch(ctx context.Context, p *peer) {
 		}
 		late.Stop()
 		if a == noAnswer || w.via != "" {
+			asked := time.Now()
 			via = r.findRelay(ctx, p, w.via)
+			if limit := r.c.MaxRoundTrip; a == promptAnswer && limit > 0 && time.Since(asked) > limit {
+				via = "" // a link that may fail again is better than a relay that loses leases
+			}
 		}
 		select {
 		case answered := <-direct:

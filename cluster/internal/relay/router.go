@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -21,7 +22,10 @@ type Config struct {
 	Nodes func() []string
 	// IsUrgent reports whether a lease depends on the link to a node.
 	IsUrgent func(node string) bool
-	Log      *slog.Logger
+	// MaxRoundTrip is the longest round trip with which leases do not lapse; 0 for no limit. A relay that
+	// takes longer is given up as soon as the direct link answers.
+	MaxRoundTrip time.Duration
+	Log          *slog.Logger
 }
 
 // Router finds and keeps the ways to the other nodes. Safe for concurrent use.

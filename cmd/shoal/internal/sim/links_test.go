@@ -70,6 +70,24 @@ func TestLinkOfLeaseIsCut(t *testing.T) {
 	})
 }
 
+// TestRelayIsSlow: a link that has failed often is used again at once if the way through the relay is too slow for leases.
+func TestRelayIsSlow(t *testing.T) {
+	set := usual(3, 1)
+	set.detection = "fast"
+	scenario(t, set, func(s scene) {
+		nodes := s.machines()
+		for _, works := range []time.Duration{15 * time.Second, 20 * time.Second, 0} {
+			heal := s.cut(nodes[:1], nodes[1:2], true)
+			s.awaitRelayed(2)
+			heal()
+			time.Sleep(works)
+		}
+		defer s.delayPackets(nodes[2], 90*time.Millisecond)()
+		s.awaitRelayed(0)
+		s.expectService()
+	})
+}
+
 // TestShortCut: a link comes back just after it was relayed. A QoS 0 message that was stuck on it arrives then, and
 // must not follow a newer one.
 func TestShortCut(t *testing.T) {

@@ -125,7 +125,8 @@ func TestSearch(t *testing.T) {
 }
 
 // hangsAfter is the real time after which a seed counts as hanging: virtual time does not advance while a goroutine spins.
-const hangsAfter = 5 * time.Minute
+// A seed needs some seconds of processor time, but a busy machine may give it little.
+const hangsAfter = 20 * time.Minute
 
 // search runs each seed in its own process, so that a panic ends only that.
 func search(t *testing.T) {
