@@ -35,7 +35,7 @@ func AskLeader[R LeaderReply](ctx context.Context, p *Peers, group uint32, call 
 		case err != nil:
 			p.rejectGuess(group, next[0], err)
 		case !reply.GetNotLeader():
-			p.guesses.set(group, next[0])
+			p.guess(group, next[0])
 			return reply, nil
 		default:
 			err = ErrNoLeader

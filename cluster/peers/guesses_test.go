@@ -51,10 +51,10 @@ func TestGuess(t *testing.T) {
 	if g.pick(2, []string{"d"}) != "d" || g.pick(1, []string{"c", "d"}) != "c" {
 		t.Error("the groups have one guess together")
 	}
-	if g.set(1, "c"); woken() {
+	if g.set(1, leaderGuess{node: "c"}); woken() {
 		t.Error("the same guess wakes the streams")
 	}
-	if g.set(1, "d"); !woken() {
+	if g.set(1, leaderGuess{node: "d"}); !woken() {
 		t.Error("another guess wakes nobody")
 	}
 }

@@ -23,27 +23,33 @@ import (
 // leaderGuesses has for each group the node that this node believes to be the leader.
 type leaderGuesses struct {
 	mu    sync.Mutex
-	nodes map[uint32]string
+	nodes map[uint32]leaderGuess
 	// silentUntil has the nodes that did not answer, and until when (BootTime) they are skipped.
 	silentUntil map[string]time.Duration
 	moved       *task.Broadcast
 }
 
-func newLeaderGuesses() *leaderGuesses {
-	return &leaderGuesses{nodes: make(map[uint32]string), silentUntil: make(map[string]time.Duration), moved: task.NewBroadcast()}
+// leaderGuess ends when its node goes down, unless wasDown says that it was made in spite of that.
+type leaderGuess struct {
+	node    string
+	wasDown bool
 }
 
-func (g *leaderGuesses) set(group uint32, node string) {
+func newLeaderGuesses() *leaderGuesses {
+	return &leaderGuesses{nodes: make(map[uint32]leaderGuess), silentUntil: make(map[string]time.Duration), moved: task.NewBroadcast()}
+}
+
+func (g *leaderGuesses) set(group uint32, guess leaderGuess) {
 	g.mu.Lock()
-	moved := g.nodes[group] != node
-	g.nodes[group] = node
+	moved := g.nodes[group].node != guess.node
+	g.nodes[group] = guess
 	g.mu.Unlock()
 	if moved {
 		g.moved.Wake()
 	}
 }
 
-func (g *leaderGuesses) get(group uint32) string {
+func (g *leaderGuesses) get(group uint32) leaderGuess {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.nodes[group]
@@ -54,10 +60,10 @@ func (g *leaderGuesses) get(group uint32) string {
 func (g *leaderGuesses) pick(group uint32, nodes []string) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if now := g.nodes[group]; slices.Contains(nodes, now) || len(nodes) == 0 {
+	if now := g.nodes[group].node; slices.Contains(nodes, now) || len(nodes) == 0 {
 		return now
 	}
-	g.nodes[group] = nodes[0]
+	g.nodes[group] = leaderGuess{node: nodes[0]}
 	return nodes[0]
 }
 

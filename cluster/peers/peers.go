@@ -63,10 +63,28 @@ func (p *Peers) Leader(group uint32) string {
 		return now
 	}
 	nodes := p.candidates(group)
-	if now := p.guesses.get(group); slices.Contains(nodes, now) {
-		return now
+	if now := p.guesses.get(group); slices.Contains(nodes, now.node) && (now.wasDown || !p.isDown(group, now.node)) {
+		return now.node
 	}
 	return p.guesses.pick(group, p.worthAsking(group, nodes))
+}
+
+// guess makes node the believed leader of group.
+func (p *Peers) guess(group uint32, node string) {
+	p.guesses.set(group, leaderGuess{node: node, wasDown: p.isDown(group, node)})
+}
+
+// isDown reports whether the search for a group's leader takes a node for down. That for the directory's
+// never does: this node's copy may be old while it cannot find the leader.
+func (p *Peers) isDown(group uint32, node string) (down bool) {
+	if group == 0 {
+		return false
+	}
+	p.view.Read(func(d *routing.Machine) {
+		x, _ := d.Node(node)
+		down = !x.Up
+	})
+	return down
 }
 
 // Hint is the leader that this node's own replica of group knows, "" for none. This node
@@ -105,17 +123,7 @@ func (p *Peers) candidates(group uint32) (nodes []string) {
 // node that is left out and leads is still found, because its followers name it.
 func (p *Peers) worthAsking(group uint32, nodes []string) []string {
 	nodes = p.guesses.withoutSilent(nodes)
-	if group == 0 { // this node's copy of the directory may be old while it cannot find the leader
-		return nodes
-	}
-	var up []string
-	p.view.Read(func(d *routing.Machine) {
-		for _, node := range nodes {
-			if x, ok := d.Node(node); ok && x.Up {
-				up = append(up, node)
-			}
-		}
-	})
+	up := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return p.isDown(group, node) })
 	if len(up) == 0 {
 		return nodes
 	}
@@ -134,10 +142,10 @@ func (p *Peers) rejectGuess(group uint32, node string, why error) {
 	switch {
 	case len(nodes) == 0 || node != p.guesses.pick(group, nodes):
 	case answered && other.leader != node && slices.Contains(nodes, other.leader):
-		p.guesses.set(group, other.leader)
+		p.guess(group, other.leader)
 	default:
 		at := slices.Index(nodes, node) + 1
-		p.guesses.set(group, p.worthAsking(group, slices.Concat(nodes[at:], nodes[:at]))[0])
+		p.guess(group, p.worthAsking(group, slices.Concat(nodes[at:], nodes[:at]))[0])
 	}
 }
 
@@ -152,7 +160,7 @@ func (p *Peers) leaderClient(parent context.Context, group uint32, linger time.D
 		return node, nil, nil, nil, err
 	}
 	if p.Hint(group) == node { // keep this guess if the replica hears from no leader
-		p.guesses.set(group, node)
+		p.guess(group, node)
 	}
 	ctx, cancel = p.leaderContext(parent, group, node, linger)
 	return node, peer, ctx, cancel, nil
@@ -174,11 +182,11 @@ func (p *Peers) leaderContext(parent context.Context, group uint32, node string,
 				moved = g.LeaderMoved()
 			}
 			guessed, fences := p.guesses.moved.Next(), p.view.Fences.Next()
-			if now := p.Leader(group); now != "" && now != node {
-				task.Pause(ctx, linger)
+			if !fenced && p.view.IsFenced(process) {
 				return
 			}
-			if !fenced && p.view.IsFenced(process) {
+			if now := p.Leader(group); now != "" && now != node {
+				task.Pause(ctx, linger)
 				return
 			}
 			select {

@@ -103,7 +103,10 @@ func TestSearchSkipsNodesThatAreDown(t *testing.T) {
 	var homes []string
 	n.View.Read(func(d *routing.Machine) { homes = d.Placed(1).Homes() })
 	down := raftgroup.NodeOf(homes[0])
-	n.Down(down, 1)
+	if n.Peers.Leader(1) != down {
+		t.Fatal("the first guess is not the first replica")
+	}
+	n.Down(down, 1) // while no stream is open that would notice it
 	s := peers.NewSearch(n.Peers, 1)
 	leave := func(why error) {
 		t.Helper()
