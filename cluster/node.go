@@ -121,7 +121,7 @@ func Open(c Config) (*Node, error) {
 func newNode(c Config) *Node {
 	x := &common{
 		contact: &contact{
-			stage: &stage{phase: "starting"}, store: &store{},
+			stage: &stage{phase: "starting", drainBegun: make(chan struct{})}, store: &store{},
 			config: c, log: c.Log.With("component", "cluster", "node", c.NodeID), met: task.NewSignal(),
 		},
 		metrics: report.NewMetrics(), tasks: task.NewSet(context.Background()), fatalC: make(chan error, 1),

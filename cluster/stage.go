@@ -12,6 +12,8 @@ type stage struct {
 	// draining: it does not accept clients either.
 	draining bool
 	gone     bool // the cluster has removed the node
+	// drainBegun is closed when draining is set.
+	drainBegun chan struct{}
 }
 
 // clusterID is the cluster that this node belongs to, "" if it belongs to none yet.
@@ -66,6 +68,9 @@ func (n *stage) hasSteppedDown() bool {
 func (n *stage) drain() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if !n.draining {
+		close(n.drainBegun)
+	}
 	n.stepsDown, n.draining = true, true
 }
 
