@@ -1,6 +1,9 @@
-// Package shoalpb holds the wire and disk formats of Shoal: what nodes send each
-// other, what groups commit to their logs, what state files keep. The Go code is
-// generated from the .proto files by generate.sh ("make proto"); the VT methods
-// are its fast encoders. UnmarshalVTUnsafe aliases its input. Decoder decodes log
-// entries with few allocations.
+// Package shoalpb holds the wire and disk formats of Shoal: what nodes send each other, what
+// groups commit to their logs, and what state files and backups keep. "make proto" generates
+// the Go code from the .proto files.
+//
+// Every message has the VT methods of vtprotobuf. They are generated for what is stored and
+// for the calls that MQTT clients wait for; control calls are encoded by reflection.
+// UnmarshalVTUnsafe aliases its input for Message and RouteChange, and copies for the others.
+// internal/protoc-gen-shoal has both lists. Decoder decodes log entries with few allocations.
 package shoalpb

@@ -3,11 +3,10 @@ package stream
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"reflect"
-	"slices"
-	"strings"
-	"unsafe"
+	"math/bits"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 var (
@@ -26,8 +25,6 @@ type Kind[T, F any] struct {
 	// group does not accept the field.
 	Check func(m *T) error
 	Apply F
-
-	offset uintptr
 }
 
 // Kinds is the table for a message with exactly one field set: a Proposal or a Command. It
@@ -35,80 +32,60 @@ type Kind[T, F any] struct {
 // otherwise an entry with two kinds could look like one with a single kind. It is
 // immutable.
 type Kinds[T, F any] struct {
-	rows []Kind[T, F]
+	rows []Kind[T, F] // by the index of their field in T's descriptor
 }
 
-// NewKinds makes a table from the rows of the kinds that this group accepts. Put the most
-// frequent kinds first. NewKinds adds a row without Check for each other field of T. It
-// panics if a row names no field, if two name the same, or if a field is not a message.
+// union is a message whose fields are all messages. "make proto" generates its method.
+type union interface {
+	proto.Message
+	PresentFields() uint64
+}
+
+// NewKinds makes a table from the rows of the kinds that this group accepts, in any order.
+// NewKinds adds a row without Check for each other field of T. It panics if a row names no
+// field, if two name the same, or if a field is not a message.
 func NewKinds[T, F any](rows ...Kind[T, F]) Kinds[T, F] {
-	offsets := offsetsOf(reflect.TypeFor[T]())
-	for i := range rows {
-		offset, ok := offsets[rows[i].Name]
-		if !ok {
-			panic(fmt.Sprintf("stream: %s: no field of %s, or twice", rows[i].Name, reflect.TypeFor[T]()))
+	m, ok := any(new(T)).(union)
+	if !ok {
+		panic(fmt.Sprintf("stream: a field of %T is not a message", new(T)))
+	}
+	fields := m.ProtoReflect().Descriptor().Fields()
+	table := make([]Kind[T, F], fields.Len())
+	for _, row := range rows {
+		f := fields.ByName(protoreflect.Name(row.Name))
+		if f == nil || table[f.Index()].Name != "" {
+			panic(fmt.Sprintf("stream: %s: no field of %T, or twice", row.Name, m))
 		}
-		rows[i].offset = offset
-		delete(offsets, rows[i].Name)
+		table[f.Index()] = row
 	}
-	for _, name := range slices.Sorted(maps.Keys(offsets)) {
-		rows = append(rows, Kind[T, F]{Name: name, offset: offsets[name]})
+	for i := range table {
+		table[i].Name = string(fields.Get(i).Name())
 	}
-	return Kinds[T, F]{rows}
-}
-
-// offsetsOf returns the offsets of the fields of a generated message, by their names in the
-// .proto file.
-func offsetsOf(t reflect.Type) map[string]uintptr {
-	offsets := map[string]uintptr{}
-	for _, f := range reflect.VisibleFields(t) {
-		for _, part := range strings.Split(f.Tag.Get("protobuf"), ",") {
-			if name, ok := strings.CutPrefix(part, "name="); ok {
-				if f.Type.Kind() != reflect.Pointer || f.Type.Elem().Kind() != reflect.Struct {
-					panic(fmt.Sprintf("stream: %s of %s is not a message", name, t))
-				}
-				offsets[name] = f.Offset
-			}
-		}
-	}
-	return offsets
-}
-
-// has reports whether the row's field is set in m. Apply checks this for every row and
-// every command; a function call for each made apply a tenth slower.
-func (k *Kind[T, F]) has(m *T) bool {
-	return *(*unsafe.Pointer)(unsafe.Add(unsafe.Pointer(m), k.offset)) != nil
+	return Kinds[T, F]{table}
 }
 
 // Of returns the row of the one field that is set in m. It returns an error if no field or
 // several are set, or if this group does not accept the field. It does not call Check.
 func (kinds Kinds[T, F]) Of(m *T) (*Kind[T, F], error) {
-	var found *Kind[T, F]
-	for i := range kinds.rows {
-		k := &kinds.rows[i]
-		if !k.has(m) {
-			continue
-		}
-		if found != nil {
-			return nil, fmt.Errorf("%s and %s: %w", found.Name, k.Name, errTwoKinds)
-		}
-		found = k
-	}
-	switch {
-	case found == nil:
+	present := any(m).(union).PresentFields()
+	if present == 0 {
 		return nil, errNoKind
-	case found.Check == nil:
-		return nil, fmt.Errorf("%s: %w", found.Name, ErrNotHere)
 	}
-	return found, nil
+	k := &kinds.rows[bits.TrailingZeros64(present)]
+	if others := present & (present - 1); others != 0 {
+		return nil, fmt.Errorf("%s and %s: %w", k.Name, kinds.rows[bits.TrailingZeros64(others)].Name, errTwoKinds)
+	}
+	if k.Check == nil {
+		return nil, fmt.Errorf("%s: %w", k.Name, ErrNotHere)
+	}
+	return k, nil
 }
 
 // Apply returns the function that applies m. Of and Check must have accepted m before.
 func (kinds Kinds[T, F]) Apply(m *T) F {
-	for i := range kinds.rows {
-		if k := &kinds.rows[i]; k.has(m) {
-			return k.Apply
-		}
+	present := any(m).(union).PresentFields()
+	if present == 0 {
+		panic("stream: a message is applied that was not checked")
 	}
-	panic("stream: a message is applied that was not checked")
+	return kinds.rows[bits.TrailingZeros64(present)].Apply
 }

@@ -57,3 +57,14 @@ func TestWrongRows(t *testing.T) {
 		}()
 	}
 }
+
+// BenchmarkKinds looks up the most frequent command, as a replica does to check and to apply it.
+func BenchmarkKinds(b *testing.B) {
+	kinds := NewKinds(Kind[shoalpb.Command, int]{Name: "append", Check: func(*shoalpb.Command) error { return nil }, Apply: 1})
+	c := &shoalpb.Command{Append: &shoalpb.Append{}}
+	for b.Loop() {
+		if _, err := kinds.Of(c); err != nil || kinds.Apply(c) != 1 {
+			b.Fatal(err)
+		}
+	}
+}
