@@ -1,0 +1,99 @@
+// Package credential reads the files with which a connector logs in to its target: secrets and
+// certificates. No error quotes a file's contents.
+package credential
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+)
+
+// maxFileBytes is enough for the longest tokens.
+const maxFileBytes = 64 << 10
+
+// ReadLines returns the lines of a file, without blanks around them, empty lines and comments.
+// A file's only line is never a comment, because a password may begin with #.
+func ReadLines(path string) ([]string, error) {
+	text, err := watch.ReadTextAtMost(path, maxFileBytes)
+	if err != nil {
+		return nil, err
+	}
+	whole := strings.TrimSpace(string(text))
+	var lines []string
+	for line := range strings.Lines(whole) {
+		if line = strings.TrimSpace(line); line == whole || line != "" && line[0] != '#' {
+			lines = append(lines, line)
+		}
+	}
+	if len(lines) == 0 {
+		return nil, fmt.Errorf("%s: is empty", path)
+	}
+	return lines, nil
+}
+
+// ReadSecret returns the one line of a file, such as a password.
+func ReadSecret(path string) (string, error) {
+	lines, err := ReadLines(path)
+	if err != nil {
+		return "", err
+	}
+	if len(lines) > 1 {
+		return "", fmt.Errorf("%s: has %d lines; want one", path, len(lines))
+	}
+	return lines[0], nil
+}
+
+// assignment is the beginning of a line that was copied from a file of environment variables.
+var assignment = regexp.MustCompile(`^(export\s+)?[A-Z][A-Z0-9_]*\s*=`)
+
+// ReadURL is ReadSecret for a URL. It may be in quotes, and follow the name of a variable.
+func ReadURL(path string) (string, error) {
+	line, err := ReadSecret(path)
+	return value.Trim(assignment.ReplaceAllString(line, "")), err
+}
+
+// TLS has the files for a TLS connection to a target. Configurations include it inline.
+type TLS struct {
+	CA   string `yaml:"ca,omitempty" doc:"PEM file with the CAs of the server; those of the system if missing"`
+	Cert string `yaml:"cert,omitempty" doc:"PEM file with a client certificate for the server"`
+	Key  string `yaml:"key,omitempty" doc:"PEM file with its private key"`
+}
+
+// IsSet reports whether any file is named.
+func (t TLS) IsSet() bool { return t != TLS{} }
+
+// Validate checks the keys without reading the files.
+func (t TLS) Validate() error {
+	if (t.Cert == "") != (t.Key == "") {
+		return errors.New("cert and key: set both for a client certificate, or neither")
+	}
+	return nil
+}
+
+// Load reads the files. The result verifies the server's certificate and name.
+func (t TLS) Load() (*tls.Config, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if t.CA != "" {
+		data, err := watch.ReadPEM(t.CA)
+		if err != nil {
+			return nil, fmt.Errorf("ca: %w", err)
+		}
+		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(data) {
+			return nil, fmt.Errorf("ca: %s: has no certificate", t.CA)
+		}
+	}
+	if t.Cert != "" {
+		pair, err := watch.ReadKeyPair(t.Cert, t.Key)
+		if err != nil {
+			return nil, fmt.Errorf("cert and key: %w", err)
+		}
+		config.Certificates = []tls.Certificate{pair}
+	}
+	return config, nil
+}

@@ -1,0 +1,36 @@
+package credential
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestFilesAsPeopleSaveThem(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "secret")
+	for _, tc := range []struct {
+		read                func(string) (string, error)
+		file, want, wantErr string
+	}{
+		{ReadSecret, "hunter2", "hunter2", ""},
+		{ReadSecret, "\ufeffhunter2 \r\n\r\n", "hunter2", ""},
+		{ReadSecret, "\xff\xfep\x00w\x00\r\x00\n\x00", "pw", ""},
+		{ReadSecret, "#hunter2\n", "#hunter2", ""},
+		{ReadSecret, "A=\"a b\"\n", `A="a b"`, ""},
+		{ReadSecret, "# of the plant\nhunter2\n", "hunter2", ""},
+		{ReadSecret, " \n", "", "is empty"},
+		{ReadSecret, "user\nhunter2\n", "", "has 2 lines"},
+		{ReadURL, "export DATABASE_URL=\"postgres://a/b?c=d\"\n", "postgres://a/b?c=d", ""},
+		{ReadURL, "host=a user=b\n", "host=a user=b", ""},
+	} {
+		if err := os.WriteFile(path, []byte(tc.file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := tc.read(path)
+		if got != tc.want || (err != nil) != (tc.wantErr != "") ||
+			err != nil && (!strings.Contains(err.Error(), tc.wantErr) || strings.Contains(err.Error(), "hunter2")) {
+			t.Errorf("%q: %q, %v; want %q, %q", tc.file, got, err, tc.want, tc.wantErr)
+		}
+	}
+}

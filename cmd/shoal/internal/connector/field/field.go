@@ -1,0 +1,141 @@
+// Package field reads parts of a message by name: a level of its topic, a path in its JSON payload,
+// or a property. Targets use such fields for columns, keys and tags.
+package field
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+)
+
+type source uint8
+
+const (
+	fromID source = iota
+	fromReceived
+	fromTopic
+	fromLevel
+	fromClient
+	fromQoS
+	fromRetain
+	fromPayload
+	fromJSON
+	fromProperty
+	fromProperties
+	fromContentType
+	fromResponseTopic
+	fromCorrelationData
+)
+
+// plainNames are the fields that have no argument.
+var plainNames = map[string]source{
+	"id": fromID, "received": fromReceived, "topic": fromTopic, "client": fromClient, "qos": fromQoS,
+	"retain": fromRetain, "payload": fromPayload, "json": fromJSON, "properties": fromProperties,
+	"content-type": fromContentType, "response-topic": fromResponseTopic, "correlation-data": fromCorrelationData,
+}
+
+// Field names a part of a message.
+type Field struct {
+	name   string
+	source source
+	level  int    // counts from 1, or backwards from -1
+	path   string // a property's name, or an escaped path for gjson
+}
+
+// Parse reads the name of a field, such as topic.2 or json.motor.rpm.
+func Parse(name string) (Field, error) {
+	name = strings.TrimSpace(name)
+	f := Field{name: name}
+	if s, ok := plainNames[name]; ok {
+		f.source = s
+		return f, nil
+	}
+	var err error
+	switch prefix, rest, _ := strings.Cut(name, "."); {
+	case prefix == "topic":
+		f.source = fromLevel
+		if f.level, err = strconv.Atoi(rest); err != nil || f.level == 0 {
+			err = errors.New("want topic.1 for the first level, topic.2 for the second, or topic.-1 for the last")
+		}
+	case prefix == "json":
+		f.source = fromJSON
+		f.path, err = escapePath(rest)
+	case prefix == "property" && rest != "":
+		f.source, f.path = fromProperty, rest
+	case prefix == "payload":
+		err = fmt.Errorf("write json.%s for a part of a JSON payload", rest)
+	default:
+		err = fmt.Errorf("want topic.N, json.PATH, property.NAME, or one of %s", strings.Join(slices.Sorted(maps.Keys(plainNames)), ", "))
+	}
+	if err != nil {
+		return Field{}, fmt.Errorf("%s: %w", value.Quoted(name), err)
+	}
+	return f, nil
+}
+
+// MustParse is Parse for the names in Shoal's own code.
+func MustParse(name string) Field {
+	f, err := Parse(name)
+	if err != nil {
+		panic(err)
+	}
+	return f
+}
+
+// escapePath turns off gjson's wildcards, queries and modifiers in a path.
+func escapePath(path string) (string, error) {
+	keys := []string{""}
+	for i := 0; i < len(path); i++ {
+		switch path[i] {
+		case '.':
+			keys = append(keys, "")
+			continue
+		case '[', ']':
+			return "", errors.New(`write json.list.0 for the first item of a list, and \[ and \] for brackets in a key`)
+		case '\\':
+			if i++; i == len(path) {
+				return "", errors.New(`ends with a backslash; write \\ for one in a key`)
+			}
+		}
+		keys[len(keys)-1] += path[i : i+1]
+	}
+	for i, key := range keys {
+		if key == "" {
+			return "", errors.New(`has an empty key; write \. for a dot in a key`)
+		}
+		keys[i] = gjson.Escape(key)
+	}
+	return strings.Join(keys, "."), nil
+}
+
+// String returns the name as the user wrote it.
+func (f Field) String() string { return f.name }
+
+// IsReceived reports whether the field is the time at which the cluster accepted the message.
+func (f Field) IsReceived() bool { return f.source == fromReceived }
+
+// Named is a field with the name that it has in the target.
+type Named struct {
+	Name  string
+	Field Field
+}
+
+// ParseMap reads a mapping from names in the target to fields. The result is sorted by name.
+func ParseMap(mapping map[string]string) ([]Named, error) {
+	var all []Named
+	for _, name := range slices.Sorted(maps.Keys(mapping)) {
+		f, err := Parse(mapping[name])
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+		all = append(all, Named{name, f})
+	}
+	return all, nil
+}

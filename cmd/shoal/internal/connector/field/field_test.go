@@ -1,0 +1,119 @@
+package field
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+func TestRead(t *testing.T) {
+	r := NewReader(target.Source{Incarnation: 255}, &target.Message{
+		Seq: 7, Topic: "plant//press-1/data", Client: "c", QoS: 2, Received: time.Unix(1, 5000).In(time.FixedZone("", 3600)),
+		Payload: []byte("\ufeff" + ` {"motor": {"rpm": 12345678901234567890.50}, "list": [1, "a\n\u00e4"], "a.b": true,
+			"no": null, "m*": 1, "#": 2, "@this": 3, "x[0]": 4, "größe": 5}`),
+		UserProperties: []target.Property{{Name: "a.b", Value: "1"}, {Name: "c", Value: ""}, {Name: "a.b", Value: "2"}},
+	})
+	for name, want := range map[string]Value{
+		"id": {String, "ff-7"}, "received": {String, "1970-01-01T00:00:01.000005Z"}, "client": {String, "c"},
+		"qos": {Number, "2"}, "retain": {Bool, "false"}, "content-type": {}, "correlation-data": {},
+		"topic.1": {String, "plant"}, "topic.2": {String, ""}, "topic.4": {String, "data"}, "topic.5": {},
+		"topic.-1": {String, "data"}, "topic.-4": {String, "plant"}, "topic.-5": {},
+		"json.motor.rpm": {Number, "12345678901234567890.50"}, "json.motor": {Object, `{"rpm": 12345678901234567890.50}`},
+		"json.list.1": {String, "a\nä"}, "json.list.2": {}, `json.a\.b`: {Bool, "true"}, "json.no": {}, "json.motor.rpm.x": {},
+		"json.m*": {Number, "1"}, "json.mo*": {}, "json.#": {Number, "2"}, "json.list.#": {}, "json.@this": {Number, "3"},
+		`json.x\[0\]`: {Number, "4"}, "json.größe": {Number, "5"},
+		"property.a.b": {String, "1"}, "property.c": {String, ""}, "property.d": {},
+		"properties": {Object, `{"a.b":["1","2"],"c":""}`},
+	} {
+		if got, err := r.Read(MustParse(name)); got != want || err != nil {
+			t.Errorf("%s: %v, %v; want %v", name, got, err, want)
+		}
+	}
+}
+
+func TestWrongNamesSayWhatToWrite(t *testing.T) {
+	for name, want := range map[string]string{
+		"topic.0": "topic.1 for the first", "topic.x": "topic.1", "json.": "empty key", "json.a..b": "empty key",
+		"json.a[0]": "json.list.0", `json.a\`: "backslash", "payload.temp": "write json.temp", "time": "received", "property.": "property.NAME",
+	} {
+		if _, err := Parse(name); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", name, err, want)
+		}
+	}
+}
+
+func TestPayloadsThatAreNotJSON(t *testing.T) {
+	for payload, want := range map[string]string{
+		"": "empty", "\"\xff\"": "not UTF-8", `{"a": 1`: "unexpected end", "{\"a\": 1}\x00": "invalid character",
+		strings.Repeat("[", 1<<19) + strings.Repeat("]", 1<<19): "depth",
+	} {
+		r := NewReader(target.Source{}, &target.Message{Payload: []byte(payload)})
+		if _, err := r.Read(MustParse("json.a")); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.20q: %v, want %q", payload, err, want)
+		}
+	}
+}
+
+func TestNumbers(t *testing.T) {
+	for text, want := range map[string]int64{"21": 21, "21.0": 21, "2.1e1": 21, "010.0": 10, "9007199254740993.0": 9007199254740993,
+		"21.5": 0, "1e19": 0, "1e999999999": 0, "1/1": 0, "0x10": 0, "": 0} {
+		if got, ok := (Value{Number, text}).Int(); got != want || ok != (want != 0) {
+			t.Errorf("%q: %d, %v; want %d", text, got, ok, want)
+		}
+	}
+	want := time.Unix(1700000000, 250e6)
+	for _, text := range []string{"1700000000.25", "1700000000250", "1.70000000025e15", "1700000000250000000"} {
+		if got, ok := (Value{Number, text}).UnixTime(); !ok || !got.Equal(want) {
+			t.Errorf("%s: %v, %v", text, got, ok)
+		}
+	}
+	for _, text := range []string{"-1", "1e30", "2024-01-01"} {
+		if got, ok := (Value{Number, text}).UnixTime(); ok {
+			t.Errorf("%s is taken for %v", text, got)
+		}
+	}
+}
+
+func TestTemplate(t *testing.T) {
+	r := NewReader(target.Source{}, &target.Message{Topic: "a/${client}"})
+	for text, want := range map[string]string{
+		"plain": "plain", "x-${topic.1}${topic.2}-y": "x-a${client}-y", "${topic.3}": "the message has no topic.3",
+		"${topic": `"${topic": has ${ without }`,
+	} {
+		template, err := ParseTemplate(text)
+		var got string
+		if err == nil {
+			got, err = template.Expand(&r)
+		}
+		if err != nil {
+			got = err.Error()
+		}
+		if got != want {
+			t.Errorf("%s: %q, want %q", text, got, want)
+		}
+	}
+}
+
+// FuzzPath: any key can be named, and finds only itself.
+func FuzzPath(f *testing.F) {
+	for _, key := range []string{"a", "a.b", "*", "#(x)", "@reverse", "!true", `\`, "{a}", "a|b", "[0]", "..", "ä", `"`, "0", "a b"} {
+		f.Add(key)
+	}
+	f.Fuzz(func(t *testing.T, key string) {
+		Parse(key)
+		ParseTemplate(key)
+		if key == "" || key == "other" || key != strings.TrimSpace(key) || !utf8.ValidString(key) {
+			return
+		}
+		escaped := strings.NewReplacer(`\`, `\\`, ".", `\.`, "[", `\[`, "]", `\]`).Replace(key)
+		payload, _ := json.Marshal(map[string]any{"other": 1, key: map[string]int{"other": 2, key: 3}})
+		r := NewReader(target.Source{}, &target.Message{Payload: payload})
+		if got, err := r.Read(MustParse("json." + escaped + "." + escaped)); got != (Value{Number, "3"}) {
+			t.Errorf("%q in %s: %v, %v", key, payload, got, err)
+		}
+	})
+}

@@ -1,0 +1,54 @@
+package field
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+)
+
+// Template is a text with fields in it, such as "plant-${topic.2}".
+type Template struct {
+	literals []string // one before each field, and one at the end
+	fields   []Field
+}
+
+// ParseTemplate reads a Template.
+func ParseTemplate(text string) (Template, error) {
+	var t Template
+	for rest := text; ; {
+		literal, after, found := strings.Cut(rest, "${")
+		t.literals = append(t.literals, literal)
+		if !found {
+			return t, nil
+		}
+		name, after, found := strings.Cut(after, "}")
+		if !found {
+			return Template{}, fmt.Errorf("%s: has ${ without }", value.Quoted(text))
+		}
+		f, err := Parse(name)
+		if err != nil {
+			return Template{}, err
+		}
+		t.fields, rest = append(t.fields, f), after
+	}
+}
+
+// IsConstant reports whether the template has no fields.
+func (t Template) IsConstant() bool { return len(t.fields) == 0 }
+
+// Sample returns the text with "x" for each field. Callers check the constant parts with it.
+func (t Template) Sample() string { return strings.Join(t.literals, "x") }
+
+// Expand returns the text for a message. It fails if the message lacks one of the fields.
+func (t Template) Expand(r *Reader) (string, error) {
+	text := t.literals[0]
+	for i, f := range t.fields {
+		v, err := r.Require(f)
+		if err != nil {
+			return "", err
+		}
+		text += v.Text + t.literals[i+1]
+	}
+	return text, nil
+}

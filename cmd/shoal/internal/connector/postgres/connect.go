@@ -1,0 +1,184 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+)
+
+var (
+	errURLForm = errors.New("want postgres://user:password@host:5432/database; in the password, write @ / ? # % as %40 %2F %3F %23 %25, or use password-file")
+
+	// urlForm allows one @, and only before the host. Otherwise a part of a password could be taken for
+	// the host or the database, and appear in errors.
+	urlForm     = regexp.MustCompile(`^postgres(ql)?://([^@/?]*@)?[^@]*$`)
+	keywordForm = regexp.MustCompile(`^[a-z_]+\s*=`)
+	hasPassword = regexp.MustCompile(`://[^@/]*:[^@]*@|password\s*=`)
+
+	// attemptPrefix is where pgconn repeats the address in an error.
+	attemptPrefix = regexp.MustCompile(`(?m)^\S+ \(\S+\): (dial error: )?`)
+)
+
+// checkURL returns a URL or a list of libpq's keywords as pgconn wants it.
+func checkURL(url string) (string, error) {
+	url = strings.TrimPrefix(url, "jdbc:")
+	if !urlForm.MatchString(url) && !keywordForm.MatchString(url) {
+		return "", errURLForm
+	}
+	return url, nil
+}
+
+// checkPublicURL checks a URL that stands in the configuration, which the API shows.
+func checkPublicURL(url string) error {
+	if hasPassword.MatchString(url) {
+		return errors.New("has a password; put it into password-file, or the whole URL into url-file")
+	}
+	_, err := checkURL(url)
+	return err
+}
+
+func parseURL(url string) (*pgconn.Config, error) {
+	url, err := checkURL(url)
+	if err != nil {
+		return nil, err
+	}
+	config, err := pgconn.ParseConfig(url)
+	switch { // pgconn's own error quotes the URL
+	case err == nil:
+		return config, nil
+	case strings.Contains(err.Error(), "`: failed to configure TLS"), strings.Contains(err.Error(), "`: failed to read service"):
+		return nil, errors.Unwrap(err)
+	}
+	return nil, errURLForm
+}
+
+// settings reads the files with the URL, the password and the certificates.
+func (c *Config) settings() (*pgconn.Config, error) {
+	url, origin := c.URL, "url"
+	if c.URLFile != "" {
+		var err error
+		if url, err = credential.ReadURL(c.URLFile); err != nil {
+			return nil, fmt.Errorf("url-file: %w", err)
+		}
+		origin = "url-file: " + c.URLFile
+	}
+	config, err := parseURL(url)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", origin, err)
+	}
+	if c.PasswordFile != "" {
+		if config.Password, err = credential.ReadSecret(c.PasswordFile); err != nil {
+			return nil, fmt.Errorf("password-file: %w", err)
+		}
+	}
+	if c.TLS.IsSet() {
+		if err := requireTLS(config, c.TLS); err != nil {
+			return nil, err
+		}
+	}
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
+	config.RuntimeParams["client_encoding"] = "UTF8"
+	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "shoal")
+	if config.ValidateConnect == nil && slices.ContainsFunc(config.Fallbacks, func(f *pgconn.FallbackConfig) bool {
+		return f.Host != config.Host || f.Port != config.Port
+	}) {
+		config.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite // of several hosts, find the primary
+	}
+	return config, nil
+}
+
+// requireTLS replaces the URL's sslmode by verify-full with these files, for all hosts.
+func requireTLS(config *pgconn.Config, files credential.TLS) error {
+	base, err := files.Load()
+	if err != nil {
+		return err
+	}
+	if config.SSLNegotiation == "direct" {
+		base.NextProtos = []string{"postgresql"}
+	}
+	hosts := append([]*pgconn.FallbackConfig{{Host: config.Host, Port: config.Port}}, config.Fallbacks...)
+	hosts = slices.CompactFunc(hosts, func(a, b *pgconn.FallbackConfig) bool { return a.Host == b.Host && a.Port == b.Port })
+	for _, h := range hosts {
+		h.TLSConfig = base.Clone()
+		h.TLSConfig.ServerName = h.Host
+	}
+	config.TLSConfig, config.Fallbacks = hosts[0].TLSConfig, hosts[1:]
+	return nil
+}
+
+func (c *Config) connect(ctx context.Context) (*pgconn.PgConn, error) {
+	config, err := c.settings()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := pgconn.ConnectConfig(ctx, config)
+	if err == nil {
+		return conn, nil
+	}
+	// The error has a line for each attempt, with and without TLS. The server's answer says the most.
+	if answer, ok := errors.AsType[*pgconn.PgError](err); ok {
+		err = answer
+	} else if attempts := errors.Unwrap(err); attempts != nil {
+		lines := strings.Split(attemptPrefix.ReplaceAllString(attempts.Error(), ""), "\n")
+		err = errors.New(strings.Join(slices.Compact(lines), "; "))
+	}
+	_, addr := pgconn.NetworkAddress(config.Host, config.Port)
+	return nil, fmt.Errorf("connect to PostgreSQL at %s: %w", addr, err)
+}
+
+// disconnect says goodbye if that is possible without waiting.
+func disconnect(conn *pgconn.PgConn) {
+	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+	defer cancel()
+	conn.Close(ctx)
+}
+
+// statement is SQL with the values of its parameters.
+type statement struct {
+	sql    string
+	params []string
+}
+
+// resultRows are the rows of one statement. Each value is text, or nil for a null.
+type resultRows = [][][]byte
+
+func isTrue(value []byte) bool { return string(value) == "t" }
+
+// run sends statements in one round trip, and returns the rows of each. It uses no named prepared
+// statements, which a pooler would lose.
+func run(ctx context.Context, conn *pgconn.PgConn, statements ...statement) ([]resultRows, error) {
+	var batch pgconn.Batch
+	for _, s := range statements {
+		params := make([][]byte, len(s.params))
+		for i, p := range s.params {
+			params[i] = append([]byte{}, p...)
+		}
+		batch.ExecParams(s.sql, params, nil, nil, nil)
+	}
+	results, err := conn.ExecBatch(ctx, &batch).ReadAll()
+	if errors.Is(err, pgconn.ErrConnClosed) {
+		return nil, errors.New("the connection to the server has ended")
+	} else if err != nil {
+		return nil, err
+	}
+	rows := make([]resultRows, len(results))
+	for i, r := range results {
+		rows[i] = r.Rows
+	}
+	return rows, nil
+}
+
+// hasCode reports whether err is an answer of the server with one of these SQLSTATEs or classes.
+func hasCode(err error, prefixes ...string) bool {
+	answer, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(answer.Code, p) })
+}

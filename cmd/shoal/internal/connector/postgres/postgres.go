@@ -1,0 +1,156 @@
+// Package postgres writes each message of a connector exactly once into a table of PostgreSQL.
+//
+// A batch is one transaction: it locks the connector's row in the table of positions, leaves out the
+// messages at or below that position, copies the others, and moves the position. So neither a commit
+// whose answer was lost nor a former writer that wakes up can write a message twice.
+//
+// No state outlives a transaction, so a pooler may give each one another connection. Values travel as
+// text, and the server converts them: a column may have any type.
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+const (
+	// connectTimeout applies to each host, unless the URL has connect_timeout.
+	connectTimeout = 10 * time.Second
+	// callTimeout ends a call to a server that has stopped answering. The server's own limits in
+	// writer.go are shorter, because their errors say more.
+	callTimeout = 90 * time.Second
+)
+
+// database is the target. It is immutable.
+type database struct {
+	config           Config
+	table, positions tableName
+	mapping          []field.Named // empty for the default columns
+}
+
+// The index is not on the topic, because an entry of an index holds only 2,704 bytes.
+const (
+	createTable = `CREATE TABLE %[1]s (
+	id bigint GENERATED ALWAYS AS IDENTITY,
+	"time" timestamptz NOT NULL,
+	topic text NOT NULL,
+	client text NOT NULL,
+	qos smallint NOT NULL,
+	retain boolean NOT NULL,
+	properties jsonb,
+	payload bytea NOT NULL,
+	payload_text text,
+	payload_json jsonb
+);
+CREATE INDEX ON %[1]s ("time")`
+
+	createPositions = `CREATE TABLE %s (
+	cluster text,
+	connector text,
+	incarnation text,
+	seq numeric(20) NOT NULL,
+	updated timestamptz NOT NULL,
+	PRIMARY KEY (cluster, connector, incarnation)
+)`
+)
+
+// missingTable is a table that Open creates.
+type missingTable struct {
+	name   tableName
+	create string
+}
+
+// inspect checks the tables that exist, and returns those that Open has to create.
+func (d *database) inspect(ctx context.Context, conn *pgconn.PgConn) (missing []missingTable, err error) {
+	results, err := run(ctx, conn, describe(d.table),
+		statement{`SELECT current_setting('transaction_read_only')::boolean, has_table_privilege(t, 'SELECT')
+			AND has_table_privilege(t, 'INSERT') AND has_table_privilege(t, 'UPDATE') FROM to_regclass($1) t`, []string{d.positions.String()}})
+	if err != nil {
+		return nil, fmt.Errorf("look up table %s: %w", d.table, err)
+	}
+	switch isReadOnly, mayUsePositions := results[1][0][0], results[1][0][1]; {
+	case isTrue(isReadOnly):
+		return nil, errors.New("the database is read-only; connect to the primary server")
+	case mayUsePositions == nil:
+		missing = append(missing, missingTable{d.positions, createPositions})
+	case !isTrue(mayUsePositions):
+		return nil, fmt.Errorf("the user may not change table %s; grant SELECT, INSERT and UPDATE on it", d.positions)
+	}
+	if len(results[0]) == 0 && len(d.mapping) == 0 {
+		return append(missing, missingTable{d.table, createTable}), nil
+	}
+	_, err = newLayout(d.table, d.mapping, results[0])
+	return missing, err
+}
+
+// mayCreate returns an error unless the user may create the table.
+func mayCreate(ctx context.Context, conn *pgconn.PgConn, table tableName) error {
+	results, err := run(ctx, conn, statement{`SELECT nspname, has_schema_privilege(oid, 'CREATE') FROM pg_catalog.pg_namespace
+		WHERE nspname = coalesce(nullif($1, ''), current_schema())`, []string{table.schema}})
+	switch {
+	case err != nil:
+		return fmt.Errorf("look up the schema of table %s: %w", table, err)
+	case len(results[0]) == 0:
+		return fmt.Errorf("the schema of table %s does not exist; create it", table)
+	case !isTrue(results[0][0][1]):
+		return fmt.Errorf("table %s does not exist, and the user may not create it; create it, or grant CREATE on schema %s", table, quote(string(results[0][0][0])))
+	}
+	return nil
+}
+
+// Check implements target.Target.
+func (d *database) Check(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	conn, _, err := d.connectAndCheck(ctx)
+	if err == nil {
+		disconnect(conn)
+	}
+	return err
+}
+
+func (d *database) connectAndCheck(ctx context.Context) (*pgconn.PgConn, []missingTable, error) {
+	conn, err := d.config.connect(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	missing, err := d.inspect(ctx, conn)
+	for i := 0; err == nil && i < len(missing); i++ {
+		err = mayCreate(ctx, conn, missing[i].name)
+	}
+	if err != nil {
+		disconnect(conn)
+		return nil, nil, err
+	}
+	return conn, missing, nil
+}
+
+// Open implements target.Target.
+func (d *database) Open(ctx context.Context, from target.Source) (target.Writer, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	conn, missing, err := d.connectAndCheck(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range missing {
+		// These codes mean that another connector has created the table meanwhile.
+		if err := conn.Exec(ctx, fmt.Sprintf(m.create, m.name)).Close(); err != nil && !hasCode(err, duplicateTable, duplicateObject, uniqueViolation) {
+			disconnect(conn)
+			return nil, fmt.Errorf("create table %s: %w", m.name, err)
+		}
+	}
+	w := newWriter(d, conn, from)
+	if err := w.Write(ctx, nil); err != nil { // reads the position
+		w.Close()
+		return nil, err
+	}
+	return w, nil
+}

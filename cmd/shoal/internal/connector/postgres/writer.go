@@ -1,0 +1,136 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"hash/fnv"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+// writer is owned by one goroutine.
+type writer struct {
+	database *database
+	conn     *pgconn.PgConn
+	from     target.Source
+	// positionKey has the primary key of the position's row. Each incarnation has its own row, so that
+	// a writer of an earlier one cannot change it.
+	positionKey []string
+	// lockKey has the two numbers of the connector's advisory lock, by which a writer finds the
+	// backend of its predecessor.
+	lockKey  []string
+	position uint64
+}
+
+func newWriter(d *database, conn *pgconn.PgConn, from target.Source) *writer {
+	hash := fnv.New64a()
+	fmt.Fprintf(hash, "%q %q", from.Cluster, from.Connector)
+	sum := hash.Sum64()
+	return &writer{
+		database: d, conn: conn, from: from,
+		positionKey: []string{from.Cluster, from.Connector, strconv.FormatUint(from.Incarnation, 16)},
+		lockKey:     []string{fmt.Sprint(sum >> 33), fmt.Sprint(sum & math.MaxInt32)},
+	}
+}
+
+// Position implements target.Writer.
+func (w *writer) Position() (uint64, bool) { return w.position, true }
+
+// Close implements target.Writer.
+func (w *writer) Close() { disconnect(w.conn) }
+
+// Write implements target.Writer. With rejections it stores nothing.
+func (w *writer) Write(ctx context.Context, batch []target.Message) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	l, err := w.begin(ctx)
+	if hasCode(err, lockNotAvailable) {
+		if err = w.endPredecessor(ctx); err == nil {
+			l, err = w.begin(ctx)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	position := w.position
+	for len(batch) > 0 && batch[0].Seq <= position {
+		batch = batch[1:]
+	}
+	rows, rejected := l.encode(w.from, batch)
+	refused, err := w.store(ctx, l, rows)
+	if err != nil {
+		return fmt.Errorf("write to table %s: %w", l.table, err)
+	}
+	if rejected = append(rejected, refused...); len(rejected) > 0 {
+		if err := w.conn.Exec(ctx, "ROLLBACK").Close(); err != nil {
+			return fmt.Errorf("roll back: %w", err)
+		}
+		slices.SortFunc(rejected, func(a, b target.Rejection) int { return cmp.Compare(a.Seq, b.Seq) })
+		return rejected
+	}
+	if len(batch) > 0 {
+		position = batch[len(batch)-1].Seq
+	}
+	// This commits even if all messages were stored before. Their commit may have been cut off while it
+	// waited for a synchronous standby, and this one waits for it again.
+	_, err = run(ctx, w.conn,
+		statement{"UPDATE " + w.database.positions.String() + " SET seq = $4 WHERE cluster = $1 AND connector = $2 AND incarnation = $3",
+			slices.Concat(w.positionKey, []string{strconv.FormatUint(position, 10)})},
+		statement{sql: "COMMIT"})
+	if err != nil {
+		return fmt.Errorf("commit to table %s: %w", l.table, err)
+	}
+	return nil
+}
+
+// begin starts a transaction, locks and reads the position, and sets the savepoint "batch". It
+// describes the table each time, because a column whose type has changed may misread old encodings.
+func (w *writer) begin(ctx context.Context) (*layout, error) {
+	d := w.database
+	results, err := run(ctx, w.conn,
+		statement{sql: "BEGIN ISOLATION LEVEL READ COMMITTED"},
+		// The connector acknowledges what is committed, so a commit must wait for the disk.
+		statement{sql: `SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '60s', true),
+	set_config('idle_in_transaction_session_timeout', '30s', true),
+	set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'), true)`},
+		statement{"SELECT pg_advisory_xact_lock($1::int, $2::int)", w.lockKey},
+		statement{sql: "SET LOCAL lock_timeout = '10s'"},
+		// A deferred constraint would fail at the commit, where no row can be blamed.
+		statement{sql: "SET CONSTRAINTS ALL IMMEDIATE"},
+		statement{"INSERT INTO " + d.positions.String() + ` (cluster, connector, incarnation, seq, updated) VALUES ($1, $2, $3, 0, now())
+	ON CONFLICT (cluster, connector, incarnation) DO UPDATE SET updated = now() RETURNING seq`, w.positionKey},
+		describe(d.table),
+		statement{sql: "SAVEPOINT batch"})
+	if err != nil {
+		return nil, fmt.Errorf("lock the position in table %s: %w", d.positions, err)
+	}
+	position, description := results[5], results[6]
+	if len(position) != 1 {
+		return nil, fmt.Errorf("table %s does not keep the position; remove its triggers", d.positions)
+	}
+	if w.position, err = strconv.ParseUint(string(position[0][0]), 10, 64); err != nil {
+		return nil, fmt.Errorf("read the position in table %s: %w", d.positions, err)
+	}
+	return newLayout(d.table, d.mapping, description)
+}
+
+// endPredecessor ends the transaction of a former writer, whose node is frozen or cut off. The
+// server's timeouts are not enough: none applies while it waits for the rest of a COPY.
+func (w *writer) endPredecessor(ctx context.Context) error {
+	err := w.conn.Exec(ctx, "ROLLBACK").Close()
+	if err == nil {
+		_, err = run(ctx, w.conn, statement{`SELECT pg_terminate_backend(pid) FROM pg_catalog.pg_locks
+	WHERE locktype = 'advisory' AND granted AND classid = $1 AND objid = $2 AND objsubid = 2
+	AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())`, w.lockKey})
+	}
+	if err != nil {
+		return fmt.Errorf("end the transaction of the connector's former node: %w", err)
+	}
+	return nil
+}
