@@ -522,6 +522,11 @@ func (m *Command) findUnknown() string {
 			return name
 		}
 	}
+	if m.Connector != nil {
+		if name := m.Connector.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -565,6 +570,9 @@ func (m *Command) PresentFields() (bits uint64) {
 	}
 	if m.Confirm != nil {
 		bits |= 1 << 12
+	}
+	if m.Connector != nil {
+		bits |= 1 << 13
 	}
 	return bits
 }
@@ -808,6 +816,66 @@ func (m *Ack) findUnknown() string {
 	return ""
 }
 
+func (m *ConnectorState) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ConnectorState"
+	}
+	return ""
+}
+
+func (m *ConnectorCommand) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ConnectorCommand"
+	}
+	if m.Limits != nil {
+		if name := m.Limits.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Entries {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ConnectorEntry) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ConnectorEntry"
+	}
+	if m.Message != nil {
+		if name := m.Message.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *RejectedMessage) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "RejectedMessage"
+	}
+	if m.Message != nil {
+		if name := m.Message.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *RouteChange) findUnknown() string {
 	if m == nil {
 		return ""
@@ -1027,6 +1095,11 @@ func (m *LoadSession) findUnknown() string {
 	}
 	for _, x := range m.Received {
 		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Connector != nil {
+		if name := m.Connector.findUnknown(); name != "" {
 			return name
 		}
 	}
@@ -2190,6 +2263,11 @@ func (m *SessionRow) findUnknown() string {
 	}
 	for _, x := range m.Wills {
 		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Connector != nil {
+		if name := m.Connector.findUnknown(); name != "" {
 			return name
 		}
 	}

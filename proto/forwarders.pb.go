@@ -78,6 +78,14 @@ func (m *Release) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Ack) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *ConnectorState) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ConnectorCommand) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ConnectorEntry) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *RejectedMessage) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Tick) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *ClockReading) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -299,6 +307,13 @@ func (m *SessionsReply) MarshalToVT(b []byte) (int, error)            { return m
 func (m *SessionsReply) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
 func (m *SessionsReply) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
 func (m *SessionsReply) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
+
+func (m *ConnectorInfo) SizeVT() int                                  { return proto.Size(m) }
+func (m *ConnectorInfo) MarshalVT() ([]byte, error)                   { return marshal(m) }
+func (m *ConnectorInfo) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
+func (m *ConnectorInfo) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
+func (m *ConnectorInfo) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
+func (m *ConnectorInfo) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
 
 func (m *SessionInfo) SizeVT() int                                  { return proto.Size(m) }
 func (m *SessionInfo) MarshalVT() ([]byte, error)                   { return marshal(m) }

@@ -50,7 +50,10 @@ type Message struct {
 	Payer uint64 `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
 	// published_us, of format 13, is when its PUBLISH was read, in microseconds since 1970 by the clock of that
 	// node. Only some messages have it, and only a metric uses it.
-	PublishedUs   uint64 `protobuf:"fixed64,9,opt,name=published_us,json=publishedUs,proto3" json:"published_us,omitempty"`
+	PublishedUs uint64 `protobuf:"fixed64,9,opt,name=published_us,json=publishedUs,proto3" json:"published_us,omitempty"`
+	// received_us, of format 13, is Entry.wall_us of the entry that first stored the message for a connector.
+	// It is 0 if no connector has got it.
+	ReceivedUs    uint64 `protobuf:"fixed64,10,opt,name=received_us,json=receivedUs,proto3" json:"received_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -144,6 +147,13 @@ func (x *Message) GetPayer() uint64 {
 func (x *Message) GetPublishedUs() uint64 {
 	if x != nil {
 		return x.PublishedUs
+	}
+	return 0
+}
+
+func (x *Message) GetReceivedUs() uint64 {
+	if x != nil {
+		return x.ReceivedUs
 	}
 	return 0
 }
@@ -292,7 +302,7 @@ var File_message_proto protoreflect.FileDescriptor
 
 const file_message_proto_rawDesc = "" +
 	"\n" +
-	"\rmessage.proto\x12\bshoal.v1\"\x8a\x02\n" +
+	"\rmessage.proto\x12\bshoal.v1\"\xab\x02\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x1e\n" +
@@ -304,7 +314,10 @@ const file_message_proto_rawDesc = "" +
 	"\texpiry_ms\x18\x06 \x01(\x04H\x00R\bexpiryMs\x88\x01\x01\x12\x1c\n" +
 	"\tpublisher\x18\a \x01(\tR\tpublisher\x12\x14\n" +
 	"\x05payer\x18\b \x01(\x06R\x05payer\x12!\n" +
-	"\fpublished_us\x18\t \x01(\x06R\vpublishedUsB\f\n" +
+	"\fpublished_us\x18\t \x01(\x06R\vpublishedUs\x12\x1f\n" +
+	"\vreceived_us\x18\n" +
+	" \x01(\x06R\n" +
+	"receivedUsB\f\n" +
 	"\n" +
 	"_expiry_ms\"\xcc\x01\n" +
 	"\fSubscription\x12\x16\n" +

@@ -2760,6 +2760,12 @@ type SessionsRequest struct {
 	// sessions without any are left out; transient ones are in the answer without theirs.
 	Subscriptions bool   `protobuf:"varint,11,opt,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	Filter        string `protobuf:"bytes,12,opt,name=filter,proto3" json:"filter,omitempty"`
+	// connectors, of format 13, asks for SessionsReply.connectors instead of sessions: of all, or
+	// of the one in prefix. Of that one it also asks for up to set_aside of the messages that are
+	// set aside, after the entry set_aside_after.
+	Connectors    bool   `protobuf:"varint,13,opt,name=connectors,proto3" json:"connectors,omitempty"`
+	SetAside      uint32 `protobuf:"varint,14,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	SetAsideAfter uint64 `protobuf:"varint,15,opt,name=set_aside_after,json=setAsideAfter,proto3" json:"set_aside_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2878,6 +2884,27 @@ func (x *SessionsRequest) GetFilter() string {
 	return ""
 }
 
+func (x *SessionsRequest) GetConnectors() bool {
+	if x != nil {
+		return x.Connectors
+	}
+	return false
+}
+
+func (x *SessionsRequest) GetSetAside() uint32 {
+	if x != nil {
+		return x.SetAside
+	}
+	return 0
+}
+
+func (x *SessionsRequest) GetSetAsideAfter() uint64 {
+	if x != nil {
+		return x.SetAsideAfter
+	}
+	return 0
+}
+
 type SessionsReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NotLeader bool                   `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
@@ -2891,7 +2918,8 @@ type SessionsReply struct {
 	Knows uint32 `protobuf:"varint,6,opt,name=knows,proto3" json:"knows,omitempty"`
 	// queued is how much of the limit for all queues the shard uses. It is absent while
 	// sessions come from another shard or from a backup, or leave.
-	Queued        *uint64 `protobuf:"varint,7,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
+	Queued        *uint64          `protobuf:"varint,7,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
+	Connectors    []*ConnectorInfo `protobuf:"bytes,8,rep,name=connectors,proto3" json:"connectors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2975,6 +3003,111 @@ func (x *SessionsReply) GetQueued() uint64 {
 	return 0
 }
 
+func (x *SessionsReply) GetConnectors() []*ConnectorInfo {
+	if x != nil {
+		return x.Connectors
+	}
+	return nil
+}
+
+// ConnectorInfo is a connector as its shard knows it.
+type ConnectorInfo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// session has its limits and subscriptions.
+	Session *SessionInfo    `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	State   *ConnectorState `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// oldest_ms is how long the first entry of its queue has waited.
+	OldestMs uint64 `protobuf:"varint,3,opt,name=oldest_ms,json=oldestMs,proto3" json:"oldest_ms,omitempty"`
+	// set_aside counts the messages that are set aside. None has a higher number than last_set_aside.
+	SetAside     uint64 `protobuf:"varint,4,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	LastSetAside uint64 `protobuf:"varint,5,opt,name=last_set_aside,json=lastSetAside,proto3" json:"last_set_aside,omitempty"`
+	// entries are those of them that were asked for. They may be fewer, if they are large.
+	Entries []*ConnectorEntry `protobuf:"bytes,6,rep,name=entries,proto3" json:"entries,omitempty"`
+	// leader is the node that leads the shard.
+	Leader        string `protobuf:"bytes,7,opt,name=leader,proto3" json:"leader,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectorInfo) Reset() {
+	*x = ConnectorInfo{}
+	mi := &file_peer_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectorInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectorInfo) ProtoMessage() {}
+
+func (x *ConnectorInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectorInfo.ProtoReflect.Descriptor instead.
+func (*ConnectorInfo) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ConnectorInfo) GetSession() *SessionInfo {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
+func (x *ConnectorInfo) GetState() *ConnectorState {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *ConnectorInfo) GetOldestMs() uint64 {
+	if x != nil {
+		return x.OldestMs
+	}
+	return 0
+}
+
+func (x *ConnectorInfo) GetSetAside() uint64 {
+	if x != nil {
+		return x.SetAside
+	}
+	return 0
+}
+
+func (x *ConnectorInfo) GetLastSetAside() uint64 {
+	if x != nil {
+		return x.LastSetAside
+	}
+	return 0
+}
+
+func (x *ConnectorInfo) GetEntries() []*ConnectorEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *ConnectorInfo) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
 // SessionInfo is one session as its shard knows it.
 type SessionInfo struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3010,7 +3143,7 @@ type SessionInfo struct {
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3022,7 +3155,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,7 +3168,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{32}
+	return file_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SessionInfo) GetClient() string {
@@ -3156,7 +3289,7 @@ type ClientsRequest struct {
 
 func (x *ClientsRequest) Reset() {
 	*x = ClientsRequest{}
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3168,7 +3301,7 @@ func (x *ClientsRequest) String() string {
 func (*ClientsRequest) ProtoMessage() {}
 
 func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3181,7 +3314,7 @@ func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsRequest.ProtoReflect.Descriptor instead.
 func (*ClientsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{33}
+	return file_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ClientsRequest) GetBoot() uint64 {
@@ -3215,7 +3348,7 @@ type ClientsReply struct {
 
 func (x *ClientsReply) Reset() {
 	*x = ClientsReply{}
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3360,7 @@ func (x *ClientsReply) String() string {
 func (*ClientsReply) ProtoMessage() {}
 
 func (x *ClientsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3373,7 @@ func (x *ClientsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsReply.ProtoReflect.Descriptor instead.
 func (*ClientsReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{34}
+	return file_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ClientsReply) GetClients() []*ClientInfo {
@@ -3269,7 +3402,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3281,7 +3414,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3294,7 +3427,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{35}
+	return file_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ClientInfo) GetClient() string {
@@ -3359,7 +3492,7 @@ type AskRequest struct {
 
 func (x *AskRequest) Reset() {
 	*x = AskRequest{}
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3371,7 +3504,7 @@ func (x *AskRequest) String() string {
 func (*AskRequest) ProtoMessage() {}
 
 func (x *AskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3384,7 +3517,7 @@ func (x *AskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRequest.ProtoReflect.Descriptor instead.
 func (*AskRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{36}
+	return file_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AskRequest) GetQuestion() string {
@@ -3410,7 +3543,7 @@ type AskReply struct {
 
 func (x *AskReply) Reset() {
 	*x = AskReply{}
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3422,7 +3555,7 @@ func (x *AskReply) String() string {
 func (*AskReply) ProtoMessage() {}
 
 func (x *AskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3435,7 +3568,7 @@ func (x *AskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReply.ProtoReflect.Descriptor instead.
 func (*AskReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{37}
+	return file_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AskReply) GetAnswer() []byte {
@@ -3458,7 +3591,7 @@ type RegistersRequest struct {
 
 func (x *RegistersRequest) Reset() {
 	*x = RegistersRequest{}
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3603,7 @@ func (x *RegistersRequest) String() string {
 func (*RegistersRequest) ProtoMessage() {}
 
 func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3616,7 @@ func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersRequest.ProtoReflect.Descriptor instead.
 func (*RegistersRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{38}
+	return file_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RegistersRequest) GetGroup() uint32 {
@@ -3527,7 +3660,7 @@ type RegistersReply struct {
 
 func (x *RegistersReply) Reset() {
 	*x = RegistersReply{}
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3539,7 +3672,7 @@ func (x *RegistersReply) String() string {
 func (*RegistersReply) ProtoMessage() {}
 
 func (x *RegistersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3552,7 +3685,7 @@ func (x *RegistersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersReply.ProtoReflect.Descriptor instead.
 func (*RegistersReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{39}
+	return file_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RegistersReply) GetNotLeader() bool {
@@ -3605,7 +3738,7 @@ type RegisterInfo struct {
 
 func (x *RegisterInfo) Reset() {
 	*x = RegisterInfo{}
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3750,7 @@ func (x *RegisterInfo) String() string {
 func (*RegisterInfo) ProtoMessage() {}
 
 func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3763,7 @@ func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterInfo.ProtoReflect.Descriptor instead.
 func (*RegisterInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RegisterInfo) GetTopic() string {
@@ -3679,7 +3812,7 @@ type KickRequest struct {
 
 func (x *KickRequest) Reset() {
 	*x = KickRequest{}
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3824,7 @@ func (x *KickRequest) String() string {
 func (*KickRequest) ProtoMessage() {}
 
 func (x *KickRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3837,7 @@ func (x *KickRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickRequest.ProtoReflect.Descriptor instead.
 func (*KickRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *KickRequest) GetClient() string {
@@ -3738,7 +3871,7 @@ type KickReply struct {
 
 func (x *KickReply) Reset() {
 	*x = KickReply{}
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3750,7 +3883,7 @@ func (x *KickReply) String() string {
 func (*KickReply) ProtoMessage() {}
 
 func (x *KickReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3763,7 +3896,7 @@ func (x *KickReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickReply.ProtoReflect.Descriptor instead.
 func (*KickReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *KickReply) GetFound() bool {
@@ -3788,7 +3921,7 @@ type TakeoverRequest struct {
 
 func (x *TakeoverRequest) Reset() {
 	*x = TakeoverRequest{}
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3800,7 +3933,7 @@ func (x *TakeoverRequest) String() string {
 func (*TakeoverRequest) ProtoMessage() {}
 
 func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3813,7 +3946,7 @@ func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverRequest.ProtoReflect.Descriptor instead.
 func (*TakeoverRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TakeoverRequest) GetClient() string {
@@ -3854,7 +3987,7 @@ type Connection struct {
 
 func (x *Connection) Reset() {
 	*x = Connection{}
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3866,7 +3999,7 @@ func (x *Connection) String() string {
 func (*Connection) ProtoMessage() {}
 
 func (x *Connection) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3879,7 +4012,7 @@ func (x *Connection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connection.ProtoReflect.Descriptor instead.
 func (*Connection) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Connection) GetClient() string {
@@ -3906,7 +4039,7 @@ type TakeoverReply struct {
 
 func (x *TakeoverReply) Reset() {
 	*x = TakeoverReply{}
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3918,7 +4051,7 @@ func (x *TakeoverReply) String() string {
 func (*TakeoverReply) ProtoMessage() {}
 
 func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3931,7 +4064,7 @@ func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverReply.ProtoReflect.Descriptor instead.
 func (*TakeoverReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *TakeoverReply) GetListed() bool {
@@ -3957,7 +4090,7 @@ type AwaitRequest struct {
 
 func (x *AwaitRequest) Reset() {
 	*x = AwaitRequest{}
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4102,7 @@ func (x *AwaitRequest) String() string {
 func (*AwaitRequest) ProtoMessage() {}
 
 func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4115,7 @@ func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AwaitRequest) GetGroup() uint32 {
@@ -4034,7 +4167,7 @@ type AwaitQuestion struct {
 
 func (x *AwaitQuestion) Reset() {
 	*x = AwaitQuestion{}
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4046,7 +4179,7 @@ func (x *AwaitQuestion) String() string {
 func (*AwaitQuestion) ProtoMessage() {}
 
 func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4059,7 +4192,7 @@ func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitQuestion.ProtoReflect.Descriptor instead.
 func (*AwaitQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AwaitQuestion) GetClient() string {
@@ -4104,7 +4237,7 @@ type AwaitReply struct {
 
 func (x *AwaitReply) Reset() {
 	*x = AwaitReply{}
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4116,7 +4249,7 @@ func (x *AwaitReply) String() string {
 func (*AwaitReply) ProtoMessage() {}
 
 func (x *AwaitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4129,7 +4262,7 @@ func (x *AwaitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitReply.ProtoReflect.Descriptor instead.
 func (*AwaitReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AwaitReply) GetNotLeader() bool {
@@ -4206,7 +4339,7 @@ type AwaitAnswer struct {
 
 func (x *AwaitAnswer) Reset() {
 	*x = AwaitAnswer{}
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4218,7 +4351,7 @@ func (x *AwaitAnswer) String() string {
 func (*AwaitAnswer) ProtoMessage() {}
 
 func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4231,7 +4364,7 @@ func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitAnswer.ProtoReflect.Descriptor instead.
 func (*AwaitAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AwaitAnswer) GetPlace() uint32 {
@@ -4280,7 +4413,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4292,7 +4425,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4305,7 +4438,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *HelloRequest) GetClusterId() string {
@@ -4355,7 +4488,7 @@ type HelloReply struct {
 
 func (x *HelloReply) Reset() {
 	*x = HelloReply{}
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4367,7 +4500,7 @@ func (x *HelloReply) String() string {
 func (*HelloReply) ProtoMessage() {}
 
 func (x *HelloReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4380,7 +4513,7 @@ func (x *HelloReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloReply.ProtoReflect.Descriptor instead.
 func (*HelloReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HelloReply) GetNode() string {
@@ -4522,7 +4655,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4534,7 +4667,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4547,7 +4680,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Promise) GetMembers() []string {
@@ -4580,7 +4713,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4592,7 +4725,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4605,7 +4738,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *WatchRequest) GetClient() string {
@@ -4650,7 +4783,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4662,7 +4795,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4675,7 +4808,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WatchReply) GetEvents() []byte {
@@ -4703,7 +4836,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4715,7 +4848,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4728,7 +4861,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HoldRequest) GetGroup() uint32 {
@@ -4748,7 +4881,7 @@ type HoldReply struct {
 
 func (x *HoldReply) Reset() {
 	*x = HoldReply{}
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4760,7 +4893,7 @@ func (x *HoldReply) String() string {
 func (*HoldReply) ProtoMessage() {}
 
 func (x *HoldReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4773,7 +4906,7 @@ func (x *HoldReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReply.ProtoReflect.Descriptor instead.
 func (*HoldReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *HoldReply) GetTerm() uint64 {
@@ -4795,7 +4928,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_peer_proto_msgTypes[57]
+	mi := &file_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4807,7 +4940,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[57]
+	mi := &file_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4820,7 +4953,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{57}
+	return file_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CopyRequest) GetGroup() uint32 {
@@ -4852,7 +4985,7 @@ type LoadRequest struct {
 
 func (x *LoadRequest) Reset() {
 	*x = LoadRequest{}
-	mi := &file_peer_proto_msgTypes[58]
+	mi := &file_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4864,7 +4997,7 @@ func (x *LoadRequest) String() string {
 func (*LoadRequest) ProtoMessage() {}
 
 func (x *LoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[58]
+	mi := &file_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4877,7 +5010,7 @@ func (x *LoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRequest.ProtoReflect.Descriptor instead.
 func (*LoadRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{58}
+	return file_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LoadRequest) GetGroup() uint32 {
@@ -4921,7 +5054,7 @@ type LoadReply struct {
 
 func (x *LoadReply) Reset() {
 	*x = LoadReply{}
-	mi := &file_peer_proto_msgTypes[59]
+	mi := &file_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4933,7 +5066,7 @@ func (x *LoadReply) String() string {
 func (*LoadReply) ProtoMessage() {}
 
 func (x *LoadReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[59]
+	mi := &file_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4946,7 +5079,7 @@ func (x *LoadReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReply.ProtoReflect.Descriptor instead.
 func (*LoadReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{59}
+	return file_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LoadReply) GetNotLeader() bool {
@@ -5241,7 +5374,7 @@ const file_peer_proto_rawDesc = "" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\xba\x02\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\"\x9f\x03\n" +
 	"\x0fSessionsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
@@ -5256,7 +5389,12 @@ const file_peer_proto_rawDesc = "" +
 	"min_queued\x18\n" +
 	" \x01(\x04R\tminQueued\x12$\n" +
 	"\rsubscriptions\x18\v \x01(\bR\rsubscriptions\x12\x16\n" +
-	"\x06filter\x18\f \x01(\tR\x06filter\"\xe1\x01\n" +
+	"\x06filter\x18\f \x01(\tR\x06filter\x12\x1e\n" +
+	"\n" +
+	"connectors\x18\r \x01(\bR\n" +
+	"connectors\x12\x1b\n" +
+	"\tset_aside\x18\x0e \x01(\rR\bsetAside\x12&\n" +
+	"\x0fset_aside_after\x18\x0f \x01(\x04R\rsetAsideAfter\"\x9a\x02\n" +
 	"\rSessionsReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -5265,8 +5403,19 @@ const file_peer_proto_rawDesc = "" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x14\n" +
 	"\x05after\x18\x05 \x01(\tR\x05after\x12\x14\n" +
 	"\x05knows\x18\x06 \x01(\rR\x05knows\x12\x1b\n" +
-	"\x06queued\x18\a \x01(\x04H\x00R\x06queued\x88\x01\x01B\t\n" +
-	"\a_queued\"\xba\x03\n" +
+	"\x06queued\x18\a \x01(\x04H\x00R\x06queued\x88\x01\x01\x127\n" +
+	"\n" +
+	"connectors\x18\b \x03(\v2\x17.shoal.v1.ConnectorInfoR\n" +
+	"connectorsB\t\n" +
+	"\a_queued\"\x9c\x02\n" +
+	"\rConnectorInfo\x12/\n" +
+	"\asession\x18\x01 \x01(\v2\x15.shoal.v1.SessionInfoR\asession\x12.\n" +
+	"\x05state\x18\x02 \x01(\v2\x18.shoal.v1.ConnectorStateR\x05state\x12\x1b\n" +
+	"\toldest_ms\x18\x03 \x01(\x04R\boldestMs\x12\x1b\n" +
+	"\tset_aside\x18\x04 \x01(\x04R\bsetAside\x12$\n" +
+	"\x0elast_set_aside\x18\x05 \x01(\x04R\flastSetAside\x122\n" +
+	"\aentries\x18\x06 \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\x12\x16\n" +
+	"\x06leader\x18\a \x01(\tR\x06leader\"\xba\x03\n" +
 	"\vSessionInfo\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -5441,7 +5590,7 @@ func file_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_peer_proto_goTypes = []any{
 	(ReconfigureRequest_Change)(0), // 0: shoal.v1.ReconfigureRequest.Change
 	(*AppendRequest)(nil),          // 1: shoal.v1.AppendRequest
@@ -5476,85 +5625,92 @@ var file_peer_proto_goTypes = []any{
 	(*OperateReply)(nil),           // 30: shoal.v1.OperateReply
 	(*SessionsRequest)(nil),        // 31: shoal.v1.SessionsRequest
 	(*SessionsReply)(nil),          // 32: shoal.v1.SessionsReply
-	(*SessionInfo)(nil),            // 33: shoal.v1.SessionInfo
-	(*ClientsRequest)(nil),         // 34: shoal.v1.ClientsRequest
-	(*ClientsReply)(nil),           // 35: shoal.v1.ClientsReply
-	(*ClientInfo)(nil),             // 36: shoal.v1.ClientInfo
-	(*AskRequest)(nil),             // 37: shoal.v1.AskRequest
-	(*AskReply)(nil),               // 38: shoal.v1.AskReply
-	(*RegistersRequest)(nil),       // 39: shoal.v1.RegistersRequest
-	(*RegistersReply)(nil),         // 40: shoal.v1.RegistersReply
-	(*RegisterInfo)(nil),           // 41: shoal.v1.RegisterInfo
-	(*KickRequest)(nil),            // 42: shoal.v1.KickRequest
-	(*KickReply)(nil),              // 43: shoal.v1.KickReply
-	(*TakeoverRequest)(nil),        // 44: shoal.v1.TakeoverRequest
-	(*Connection)(nil),             // 45: shoal.v1.Connection
-	(*TakeoverReply)(nil),          // 46: shoal.v1.TakeoverReply
-	(*AwaitRequest)(nil),           // 47: shoal.v1.AwaitRequest
-	(*AwaitQuestion)(nil),          // 48: shoal.v1.AwaitQuestion
-	(*AwaitReply)(nil),             // 49: shoal.v1.AwaitReply
-	(*AwaitAnswer)(nil),            // 50: shoal.v1.AwaitAnswer
-	(*HelloRequest)(nil),           // 51: shoal.v1.HelloRequest
-	(*HelloReply)(nil),             // 52: shoal.v1.HelloReply
-	(*Promise)(nil),                // 53: shoal.v1.Promise
-	(*WatchRequest)(nil),           // 54: shoal.v1.WatchRequest
-	(*WatchReply)(nil),             // 55: shoal.v1.WatchReply
-	(*HoldRequest)(nil),            // 56: shoal.v1.HoldRequest
-	(*HoldReply)(nil),              // 57: shoal.v1.HoldReply
-	(*CopyRequest)(nil),            // 58: shoal.v1.CopyRequest
-	(*LoadRequest)(nil),            // 59: shoal.v1.LoadRequest
-	(*LoadReply)(nil),              // 60: shoal.v1.LoadReply
-	(*BatchAnswer)(nil),            // 61: shoal.v1.BatchAnswer
-	(*Message)(nil),                // 62: shoal.v1.Message
-	(*Pick)(nil),                   // 63: shoal.v1.Pick
-	(Refusal)(0),                   // 64: shoal.v1.Refusal
-	(*Transfer)(nil),               // 65: shoal.v1.Transfer
-	(*SetBan)(nil),                 // 66: shoal.v1.SetBan
-	(*QueueLimits)(nil),            // 67: shoal.v1.QueueLimits
-	(*Subscription)(nil),           // 68: shoal.v1.Subscription
-	(*Owner)(nil),                  // 69: shoal.v1.Owner
+	(*ConnectorInfo)(nil),          // 33: shoal.v1.ConnectorInfo
+	(*SessionInfo)(nil),            // 34: shoal.v1.SessionInfo
+	(*ClientsRequest)(nil),         // 35: shoal.v1.ClientsRequest
+	(*ClientsReply)(nil),           // 36: shoal.v1.ClientsReply
+	(*ClientInfo)(nil),             // 37: shoal.v1.ClientInfo
+	(*AskRequest)(nil),             // 38: shoal.v1.AskRequest
+	(*AskReply)(nil),               // 39: shoal.v1.AskReply
+	(*RegistersRequest)(nil),       // 40: shoal.v1.RegistersRequest
+	(*RegistersReply)(nil),         // 41: shoal.v1.RegistersReply
+	(*RegisterInfo)(nil),           // 42: shoal.v1.RegisterInfo
+	(*KickRequest)(nil),            // 43: shoal.v1.KickRequest
+	(*KickReply)(nil),              // 44: shoal.v1.KickReply
+	(*TakeoverRequest)(nil),        // 45: shoal.v1.TakeoverRequest
+	(*Connection)(nil),             // 46: shoal.v1.Connection
+	(*TakeoverReply)(nil),          // 47: shoal.v1.TakeoverReply
+	(*AwaitRequest)(nil),           // 48: shoal.v1.AwaitRequest
+	(*AwaitQuestion)(nil),          // 49: shoal.v1.AwaitQuestion
+	(*AwaitReply)(nil),             // 50: shoal.v1.AwaitReply
+	(*AwaitAnswer)(nil),            // 51: shoal.v1.AwaitAnswer
+	(*HelloRequest)(nil),           // 52: shoal.v1.HelloRequest
+	(*HelloReply)(nil),             // 53: shoal.v1.HelloReply
+	(*Promise)(nil),                // 54: shoal.v1.Promise
+	(*WatchRequest)(nil),           // 55: shoal.v1.WatchRequest
+	(*WatchReply)(nil),             // 56: shoal.v1.WatchReply
+	(*HoldRequest)(nil),            // 57: shoal.v1.HoldRequest
+	(*HoldReply)(nil),              // 58: shoal.v1.HoldReply
+	(*CopyRequest)(nil),            // 59: shoal.v1.CopyRequest
+	(*LoadRequest)(nil),            // 60: shoal.v1.LoadRequest
+	(*LoadReply)(nil),              // 61: shoal.v1.LoadReply
+	(*BatchAnswer)(nil),            // 62: shoal.v1.BatchAnswer
+	(*Message)(nil),                // 63: shoal.v1.Message
+	(*Pick)(nil),                   // 64: shoal.v1.Pick
+	(Refusal)(0),                   // 65: shoal.v1.Refusal
+	(*Transfer)(nil),               // 66: shoal.v1.Transfer
+	(*SetBan)(nil),                 // 67: shoal.v1.SetBan
+	(*ConnectorState)(nil),         // 68: shoal.v1.ConnectorState
+	(*ConnectorEntry)(nil),         // 69: shoal.v1.ConnectorEntry
+	(*QueueLimits)(nil),            // 70: shoal.v1.QueueLimits
+	(*Subscription)(nil),           // 71: shoal.v1.Subscription
+	(*Owner)(nil),                  // 72: shoal.v1.Owner
 }
 var file_peer_proto_depIdxs = []int32{
-	61, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
+	62, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
 	5,  // 1: shoal.v1.FeedRequest.fetches:type_name -> shoal.v1.Fetch
-	62, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
+	63, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
 	4,  // 3: shoal.v1.FeedRequest.picks:type_name -> shoal.v1.MessagePick
-	63, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
+	64, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
 	7,  // 5: shoal.v1.FeedReply.sessions:type_name -> shoal.v1.FeedEntries
 	10, // 6: shoal.v1.FeedReply.notices:type_name -> shoal.v1.Notice
 	8,  // 7: shoal.v1.FeedEntries.entries:type_name -> shoal.v1.FeedEntry
-	62, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
+	63, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
 	9,  // 9: shoal.v1.FeedEntry.backlog:type_name -> shoal.v1.Backlog
-	62, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
-	62, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
+	63, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
+	63, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
 	4,  // 12: shoal.v1.ForwardRequest.picks:type_name -> shoal.v1.MessagePick
 	4,  // 13: shoal.v1.ForwardRequest.volatile_picks:type_name -> shoal.v1.MessagePick
 	12, // 14: shoal.v1.ForwardRequest.slowdowns:type_name -> shoal.v1.Slowdown
 	13, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
-	64, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
-	62, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
-	65, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
+	65, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
+	63, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
+	66, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
 	0,  // 19: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
-	66, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	33, // 21: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
-	67, // 22: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	68, // 23: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	45, // 24: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	36, // 25: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	68, // 26: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	41, // 27: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	45, // 28: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	48, // 29: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	69, // 30: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	50, // 31: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	69, // 32: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	53, // 33: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	53, // 34: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	67, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
+	34, // 21: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
+	33, // 22: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
+	34, // 23: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
+	68, // 24: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
+	69, // 25: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
+	70, // 26: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	71, // 27: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	46, // 28: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	37, // 29: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	71, // 30: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	42, // 31: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	46, // 32: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	49, // 33: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	72, // 34: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	51, // 35: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	72, // 36: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	54, // 37: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	54, // 38: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -5566,14 +5722,14 @@ func file_peer_proto_init() {
 	file_message_proto_init()
 	file_stream_proto_init()
 	file_peer_proto_msgTypes[31].OneofWrappers = []any{}
-	file_peer_proto_msgTypes[40].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -917,6 +917,8 @@ type SessionRow struct {
 	// restored_seq, of format 13, is the number of the first entry since the session
 	// was loaded from a backup; 0 if it was not, or had no subscription with QoS 2.
 	RestoredSeq uint64 `protobuf:"varint,40,opt,name=restored_seq,json=restoredSeq,proto3" json:"restored_seq,omitempty"`
+	// connector, of format 13, is set if the session is that of a connector.
+	Connector *ConnectorState `protobuf:"bytes,41,opt,name=connector,proto3" json:"connector,omitempty"`
 	// queue_rows is the number of the session's QueueRows. From format 2 of
 	// ShardMeta on.
 	QueueRows     uint32 `protobuf:"varint,30,opt,name=queue_rows,json=queueRows,proto3" json:"queue_rows,omitempty"`
@@ -1148,6 +1150,13 @@ func (x *SessionRow) GetRestoredSeq() uint64 {
 		return x.RestoredSeq
 	}
 	return 0
+}
+
+func (x *SessionRow) GetConnector() *ConnectorState {
+	if x != nil {
+		return x.Connector
+	}
+	return nil
 }
 
 func (x *SessionRow) GetQueueRows() uint32 {
@@ -1799,7 +1808,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04body\x18\x01 \x01(\x04R\x04body\x12\x16\n" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
-	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\"\xa4\a\n" +
+	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\"\xdc\a\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\bR\adurable\x12\x12\n" +
@@ -1833,7 +1842,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\tannounced\x18\x1a \x01(\bR\tannounced\x12\x1d\n" +
 	"\n" +
 	"unseen_seq\x18\x1b \x01(\x04R\tunseenSeq\x12!\n" +
-	"\frestored_seq\x18( \x01(\x04R\vrestoredSeq\x12\x1d\n" +
+	"\frestored_seq\x18( \x01(\x04R\vrestoredSeq\x126\n" +
+	"\tconnector\x18) \x01(\v2\x18.shoal.v1.ConnectorStateR\tconnector\x12\x1d\n" +
 	"\n" +
 	"queue_rows\x18\x1e \x01(\rR\tqueueRows\"\x82\x01\n" +
 	"\x06BidRow\x12\x12\n" +
@@ -1896,34 +1906,35 @@ func file_shard_rows_proto_rawDescGZIP() []byte {
 
 var file_shard_rows_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_shard_rows_proto_goTypes = []any{
-	(*ShardMeta)(nil),     // 0: shoal.v1.ShardMeta
-	(*OutboxMeta)(nil),    // 1: shoal.v1.OutboxMeta
-	(*ShardCounters)(nil), // 2: shoal.v1.ShardCounters
-	(*BodyRow)(nil),       // 3: shoal.v1.BodyRow
-	(*FilterRow)(nil),     // 4: shoal.v1.FilterRow
-	(*OutboxRow)(nil),     // 5: shoal.v1.OutboxRow
-	(*RetainedRow)(nil),   // 6: shoal.v1.RetainedRow
-	(*DueRow)(nil),        // 7: shoal.v1.DueRow
-	(*SessionRow)(nil),    // 8: shoal.v1.SessionRow
-	(*BidRow)(nil),        // 9: shoal.v1.BidRow
-	(*WillRow)(nil),       // 10: shoal.v1.WillRow
-	(*QueueRow)(nil),      // 11: shoal.v1.QueueRow
-	(*ReplayRow)(nil),     // 12: shoal.v1.ReplayRow
-	(*LiveRow)(nil),       // 13: shoal.v1.LiveRow
-	(*ReceivedRow)(nil),   // 14: shoal.v1.ReceivedRow
-	(*PendingRow)(nil),    // 15: shoal.v1.PendingRow
-	(*ClockReading)(nil),  // 16: shoal.v1.ClockReading
-	(*ShardLimits)(nil),   // 17: shoal.v1.ShardLimits
-	(*ClientStatus)(nil),  // 18: shoal.v1.ClientStatus
-	(*Target)(nil),        // 19: shoal.v1.Target
-	(*Message)(nil),       // 20: shoal.v1.Message
-	(*RouteChange)(nil),   // 21: shoal.v1.RouteChange
-	(*Pick)(nil),          // 22: shoal.v1.Pick
-	(*Owner)(nil),         // 23: shoal.v1.Owner
-	(*Will)(nil),          // 24: shoal.v1.Will
-	(*Subscription)(nil),  // 25: shoal.v1.Subscription
-	(*QueueLimits)(nil),   // 26: shoal.v1.QueueLimits
-	(*Open)(nil),          // 27: shoal.v1.Open
+	(*ShardMeta)(nil),      // 0: shoal.v1.ShardMeta
+	(*OutboxMeta)(nil),     // 1: shoal.v1.OutboxMeta
+	(*ShardCounters)(nil),  // 2: shoal.v1.ShardCounters
+	(*BodyRow)(nil),        // 3: shoal.v1.BodyRow
+	(*FilterRow)(nil),      // 4: shoal.v1.FilterRow
+	(*OutboxRow)(nil),      // 5: shoal.v1.OutboxRow
+	(*RetainedRow)(nil),    // 6: shoal.v1.RetainedRow
+	(*DueRow)(nil),         // 7: shoal.v1.DueRow
+	(*SessionRow)(nil),     // 8: shoal.v1.SessionRow
+	(*BidRow)(nil),         // 9: shoal.v1.BidRow
+	(*WillRow)(nil),        // 10: shoal.v1.WillRow
+	(*QueueRow)(nil),       // 11: shoal.v1.QueueRow
+	(*ReplayRow)(nil),      // 12: shoal.v1.ReplayRow
+	(*LiveRow)(nil),        // 13: shoal.v1.LiveRow
+	(*ReceivedRow)(nil),    // 14: shoal.v1.ReceivedRow
+	(*PendingRow)(nil),     // 15: shoal.v1.PendingRow
+	(*ClockReading)(nil),   // 16: shoal.v1.ClockReading
+	(*ShardLimits)(nil),    // 17: shoal.v1.ShardLimits
+	(*ClientStatus)(nil),   // 18: shoal.v1.ClientStatus
+	(*Target)(nil),         // 19: shoal.v1.Target
+	(*Message)(nil),        // 20: shoal.v1.Message
+	(*RouteChange)(nil),    // 21: shoal.v1.RouteChange
+	(*Pick)(nil),           // 22: shoal.v1.Pick
+	(*Owner)(nil),          // 23: shoal.v1.Owner
+	(*Will)(nil),           // 24: shoal.v1.Will
+	(*Subscription)(nil),   // 25: shoal.v1.Subscription
+	(*QueueLimits)(nil),    // 26: shoal.v1.QueueLimits
+	(*ConnectorState)(nil), // 27: shoal.v1.ConnectorState
+	(*Open)(nil),           // 28: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	1,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -1944,18 +1955,19 @@ var file_shard_rows_proto_depIdxs = []int32{
 	12, // 15: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
 	9,  // 16: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
 	10, // 17: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	27, // 18: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	15, // 19: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	25, // 20: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	13, // 21: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	15, // 22: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	15, // 23: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	19, // 24: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	27, // 18: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	28, // 19: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	15, // 20: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	25, // 21: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	13, // 22: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	15, // 23: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	15, // 24: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	19, // 25: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }

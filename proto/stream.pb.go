@@ -232,6 +232,86 @@ func (Code) EnumDescriptor() ([]byte, []int) {
 	return file_stream_proto_rawDescGZIP(), []int{2}
 }
 
+type ConnectorCommand_Action int32
+
+const (
+	ConnectorCommand_ACTION_NONE ConnectorCommand_Action = 0
+	// From any node. CREATE is DEFINE for a connector that has no session, and otherwise
+	// changes nothing. RESUME also ends the alarm.
+	ConnectorCommand_ACTION_CREATE ConnectorCommand_Action = 1
+	ConnectorCommand_ACTION_PAUSE  ConnectorCommand_Action = 2
+	ConnectorCommand_ACTION_RESUME ConnectorCommand_Action = 3
+	ConnectorCommand_ACTION_REMOVE ConnectorCommand_Action = 4
+	// From any node, if incarnation is the present one. They finish entries that were set
+	// aside. RETRY adds the message of each to the connector's queue.
+	ConnectorCommand_ACTION_RETRY   ConnectorCommand_Action = 5
+	ConnectorCommand_ACTION_DISCARD ConnectorCommand_Action = 6
+	// From the connection conn, if it owns the session. DEFINE sets definition and filters,
+	// and the incarnation if there is none. RENEW replaces the incarnation. ALARM sets alarm
+	// and written. SET_ASIDE finishes entries, and keeps the message of each in their place.
+	ConnectorCommand_ACTION_DEFINE    ConnectorCommand_Action = 7
+	ConnectorCommand_ACTION_RENEW     ConnectorCommand_Action = 8
+	ConnectorCommand_ACTION_ALARM     ConnectorCommand_Action = 9
+	ConnectorCommand_ACTION_SET_ASIDE ConnectorCommand_Action = 10
+)
+
+// Enum value maps for ConnectorCommand_Action.
+var (
+	ConnectorCommand_Action_name = map[int32]string{
+		0:  "ACTION_NONE",
+		1:  "ACTION_CREATE",
+		2:  "ACTION_PAUSE",
+		3:  "ACTION_RESUME",
+		4:  "ACTION_REMOVE",
+		5:  "ACTION_RETRY",
+		6:  "ACTION_DISCARD",
+		7:  "ACTION_DEFINE",
+		8:  "ACTION_RENEW",
+		9:  "ACTION_ALARM",
+		10: "ACTION_SET_ASIDE",
+	}
+	ConnectorCommand_Action_value = map[string]int32{
+		"ACTION_NONE":      0,
+		"ACTION_CREATE":    1,
+		"ACTION_PAUSE":     2,
+		"ACTION_RESUME":    3,
+		"ACTION_REMOVE":    4,
+		"ACTION_RETRY":     5,
+		"ACTION_DISCARD":   6,
+		"ACTION_DEFINE":    7,
+		"ACTION_RENEW":     8,
+		"ACTION_ALARM":     9,
+		"ACTION_SET_ASIDE": 10,
+	}
+)
+
+func (x ConnectorCommand_Action) Enum() *ConnectorCommand_Action {
+	p := new(ConnectorCommand_Action)
+	*p = x
+	return p
+}
+
+func (x ConnectorCommand_Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ConnectorCommand_Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_stream_proto_enumTypes[3].Descriptor()
+}
+
+func (ConnectorCommand_Action) Type() protoreflect.EnumType {
+	return &file_stream_proto_enumTypes[3]
+}
+
+func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ConnectorCommand_Action.Descriptor instead.
+func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{21, 0}
+}
+
 // Entry is the data of one raft log entry of any group. Entries of an unknown
 // format, and fields that this build does not know, stop the node.
 type Entry struct {
@@ -241,7 +321,9 @@ type Entry struct {
 	// never moves back.
 	ClockMs uint64 `protobuf:"varint,2,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
 	// proposals are applied in order; each has one result.
-	Proposals     []*Proposal `protobuf:"bytes,3,rep,name=proposals,proto3" json:"proposals,omitempty"`
+	Proposals []*Proposal `protobuf:"bytes,3,rep,name=proposals,proto3" json:"proposals,omitempty"`
+	// wall_us, of format 13, is the leader's wall time in microseconds since 1970. It may move back.
+	WallUs        uint64 `protobuf:"fixed64,4,opt,name=wall_us,json=wallUs,proto3" json:"wall_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +377,13 @@ func (x *Entry) GetProposals() []*Proposal {
 		return x.Proposals
 	}
 	return nil
+}
+
+func (x *Entry) GetWallUs() uint64 {
+	if x != nil {
+		return x.WallUs
+	}
+	return 0
 }
 
 // Proposal is one thing a group's leader was asked to commit. Exactly one
@@ -694,7 +783,9 @@ type Command struct {
 	// To the shard of the Topic Name, from nodes and outboxes:
 	Retain *Retain `protobuf:"bytes,12,opt,name=retain,proto3" json:"retain,omitempty"`
 	// To shards, from nodes; of format 2:
-	Confirm       *Confirm `protobuf:"bytes,13,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	Confirm *Confirm `protobuf:"bytes,13,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	// To shards, from nodes; of format 13:
+	Connector     *ConnectorCommand `protobuf:"bytes,14,opt,name=connector,proto3" json:"connector,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -816,6 +907,13 @@ func (x *Command) GetRetain() *Retain {
 func (x *Command) GetConfirm() *Confirm {
 	if x != nil {
 		return x.Confirm
+	}
+	return nil
+}
+
+func (x *Command) GetConnector() *ConnectorCommand {
+	if x != nil {
+		return x.Connector
 	}
 	return nil
 }
@@ -2094,6 +2192,340 @@ func (x *Ack) GetWindow() uint32 {
 	return 0
 }
 
+// ConnectorState, of format 13, is what the session of a connector has besides its queue
+// and its subscriptions.
+type ConnectorState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// incarnation is random, and changes whenever the numbers of entries may be used again.
+	// It is 0 from a restore or a recovery until the next ACTION_DEFINE.
+	Incarnation uint64 `protobuf:"fixed64,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// definition is a hash of the configuration that is in force.
+	Definition uint64 `protobuf:"fixed64,2,opt,name=definition,proto3" json:"definition,omitempty"`
+	Paused     bool   `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
+	// written is the highest entry that was acknowledged with this incarnation and definition.
+	Written uint64 `protobuf:"varint,4,opt,name=written,proto3" json:"written,omitempty"`
+	// alarm says that the target has lost commits; empty if there is none.
+	Alarm string `protobuf:"bytes,5,opt,name=alarm,proto3" json:"alarm,omitempty"`
+	// set_aside is the session, of the same slot, whose queue has the messages that the
+	// target has rejected; empty until there is one.
+	SetAside      string `protobuf:"bytes,6,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectorState) Reset() {
+	*x = ConnectorState{}
+	mi := &file_stream_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectorState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectorState) ProtoMessage() {}
+
+func (x *ConnectorState) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectorState.ProtoReflect.Descriptor instead.
+func (*ConnectorState) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ConnectorState) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *ConnectorState) GetDefinition() uint64 {
+	if x != nil {
+		return x.Definition
+	}
+	return 0
+}
+
+func (x *ConnectorState) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *ConnectorState) GetWritten() uint64 {
+	if x != nil {
+		return x.Written
+	}
+	return 0
+}
+
+func (x *ConnectorState) GetAlarm() string {
+	if x != nil {
+		return x.Alarm
+	}
+	return ""
+}
+
+func (x *ConnectorState) GetSetAside() string {
+	if x != nil {
+		return x.SetAside
+	}
+	return ""
+}
+
+// ConnectorCommand, of format 13, changes the session of a connector.
+type ConnectorCommand struct {
+	state       protoimpl.MessageState  `protogen:"open.v1"`
+	Client      string                  `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Action      ConnectorCommand_Action `protobuf:"varint,2,opt,name=action,proto3,enum=shoal.v1.ConnectorCommand_Action" json:"action,omitempty"`
+	Conn        uint64                  `protobuf:"varint,3,opt,name=conn,proto3" json:"conn,omitempty"`
+	Incarnation uint64                  `protobuf:"fixed64,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Definition  uint64                  `protobuf:"fixed64,5,opt,name=definition,proto3" json:"definition,omitempty"`
+	Filters     []string                `protobuf:"bytes,6,rep,name=filters,proto3" json:"filters,omitempty"`
+	// limits and payer are as in Open, for ACTION_CREATE.
+	Limits        *QueueLimits      `protobuf:"bytes,7,opt,name=limits,proto3" json:"limits,omitempty"`
+	Payer         uint64            `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
+	Written       uint64            `protobuf:"varint,9,opt,name=written,proto3" json:"written,omitempty"`
+	Alarm         string            `protobuf:"bytes,10,opt,name=alarm,proto3" json:"alarm,omitempty"`
+	Entries       []*ConnectorEntry `protobuf:"bytes,11,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectorCommand) Reset() {
+	*x = ConnectorCommand{}
+	mi := &file_stream_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectorCommand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectorCommand) ProtoMessage() {}
+
+func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
+func (*ConnectorCommand) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ConnectorCommand) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *ConnectorCommand) GetAction() ConnectorCommand_Action {
+	if x != nil {
+		return x.Action
+	}
+	return ConnectorCommand_ACTION_NONE
+}
+
+func (x *ConnectorCommand) GetConn() uint64 {
+	if x != nil {
+		return x.Conn
+	}
+	return 0
+}
+
+func (x *ConnectorCommand) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *ConnectorCommand) GetDefinition() uint64 {
+	if x != nil {
+		return x.Definition
+	}
+	return 0
+}
+
+func (x *ConnectorCommand) GetFilters() []string {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
+}
+
+func (x *ConnectorCommand) GetLimits() *QueueLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *ConnectorCommand) GetPayer() uint64 {
+	if x != nil {
+		return x.Payer
+	}
+	return 0
+}
+
+func (x *ConnectorCommand) GetWritten() uint64 {
+	if x != nil {
+		return x.Written
+	}
+	return 0
+}
+
+func (x *ConnectorCommand) GetAlarm() string {
+	if x != nil {
+		return x.Alarm
+	}
+	return ""
+}
+
+func (x *ConnectorCommand) GetEntries() []*ConnectorEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+// ConnectorEntry is an entry of one of a connector's two queues.
+type ConnectorEntry struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	Message       *Message               `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectorEntry) Reset() {
+	*x = ConnectorEntry{}
+	mi := &file_stream_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectorEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectorEntry) ProtoMessage() {}
+
+func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
+func (*ConnectorEntry) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ConnectorEntry) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *ConnectorEntry) GetMessage() *Message {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+// RejectedMessage is the payload of a message that is set aside.
+type RejectedMessage struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	Reason  string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// at_us is when the target rejected it, in microseconds since 1970.
+	AtUs          uint64 `protobuf:"fixed64,3,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RejectedMessage) Reset() {
+	*x = RejectedMessage{}
+	mi := &file_stream_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RejectedMessage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RejectedMessage) ProtoMessage() {}
+
+func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
+func (*RejectedMessage) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *RejectedMessage) GetMessage() *Message {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+func (x *RejectedMessage) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *RejectedMessage) GetAtUs() uint64 {
+	if x != nil {
+		return x.AtUs
+	}
+	return 0
+}
+
 // RouteChange sets the source's route for one Topic Filter.
 type RouteChange struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2116,7 +2548,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2128,7 +2560,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2141,7 +2573,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{20}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -2213,7 +2645,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2657,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2670,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -2285,7 +2717,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2729,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2742,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -2395,7 +2827,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2407,7 +2839,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2420,7 +2852,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Page) GetClient() string {
@@ -2494,7 +2926,8 @@ func (x *Page) GetForce() bool {
 }
 
 // Live gives a message of QoS 0 in effect to one session whose replay of retained
-// messages is under way: it takes its place among them. From format 2 on.
+// messages is under way: it takes its place among them. From format 2 on. From format
+// 13 on it also stores such a message for a connector, and then has no conn.
 type Live struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
@@ -2506,7 +2939,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2951,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2964,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Live) GetClient() string {
@@ -2590,7 +3023,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +3035,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +3048,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -2717,7 +3150,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2729,7 +3162,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2742,7 +3175,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -2775,7 +3208,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2787,7 +3220,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2800,7 +3233,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -2850,7 +3283,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2862,7 +3295,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2875,7 +3308,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -2904,7 +3337,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2916,7 +3349,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2929,7 +3362,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -2984,7 +3417,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2996,7 +3429,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3009,7 +3442,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Load) GetBackup() string {
@@ -3093,7 +3526,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3538,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3551,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -3147,7 +3580,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3592,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3605,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -3206,18 +3639,20 @@ type LoadSession struct {
 	Will          *Will           `protobuf:"bytes,4,opt,name=will,proto3" json:"will,omitempty"`
 	Subscriptions []*Subscription `protobuf:"bytes,5,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	// replays are filters of subscriptions whose retained messages had not all come.
-	Replays       []string        `protobuf:"bytes,6,rep,name=replays,proto3" json:"replays,omitempty"`
-	NextSeq       uint64          `protobuf:"varint,7,opt,name=next_seq,json=nextSeq,proto3" json:"next_seq,omitempty"`
-	SentHi        uint64          `protobuf:"varint,8,opt,name=sent_hi,json=sentHi,proto3" json:"sent_hi,omitempty"`
-	Limits        *QueueLimits    `protobuf:"bytes,9,opt,name=limits,proto3" json:"limits,omitempty"`
-	Received      []*LoadReceived `protobuf:"bytes,10,rep,name=received,proto3" json:"received,omitempty"`
+	Replays  []string        `protobuf:"bytes,6,rep,name=replays,proto3" json:"replays,omitempty"`
+	NextSeq  uint64          `protobuf:"varint,7,opt,name=next_seq,json=nextSeq,proto3" json:"next_seq,omitempty"`
+	SentHi   uint64          `protobuf:"varint,8,opt,name=sent_hi,json=sentHi,proto3" json:"sent_hi,omitempty"`
+	Limits   *QueueLimits    `protobuf:"bytes,9,opt,name=limits,proto3" json:"limits,omitempty"`
+	Received []*LoadReceived `protobuf:"bytes,10,rep,name=received,proto3" json:"received,omitempty"`
+	// connector, of format 13, is as in SessionRow.
+	Connector     *ConnectorState `protobuf:"bytes,11,opt,name=connector,proto3" json:"connector,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3664,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3677,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -3315,6 +3750,13 @@ func (x *LoadSession) GetReceived() []*LoadReceived {
 	return nil
 }
 
+func (x *LoadSession) GetConnector() *ConnectorState {
+	if x != nil {
+		return x.Connector
+	}
+	return nil
+}
+
 // LoadReceived is a QoS 2 message of the session's client that has got PUBREC and not
 // PUBREL.
 type LoadReceived struct {
@@ -3330,7 +3772,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3342,7 +3784,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3355,7 +3797,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -3397,7 +3839,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3409,7 +3851,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3422,7 +3864,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -3451,7 +3893,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3463,7 +3905,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3476,7 +3918,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -3512,7 +3954,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3524,7 +3966,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3537,7 +3979,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -3570,7 +4012,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +4024,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +4037,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -3652,7 +4094,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3664,7 +4106,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3677,7 +4119,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -3756,7 +4198,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +4210,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +4223,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -3817,7 +4259,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +4271,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +4284,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -3885,7 +4327,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3897,7 +4339,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3910,7 +4352,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -3972,7 +4414,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4426,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4439,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Relieve) GetClient() string {
@@ -4040,7 +4482,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4052,7 +4494,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4065,7 +4507,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Behind) GetShare() string {
@@ -4103,7 +4545,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4115,7 +4557,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4128,7 +4570,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -4184,7 +4626,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4196,7 +4638,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4209,7 +4651,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -4238,7 +4680,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4692,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4705,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -4293,7 +4735,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4305,7 +4747,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4318,7 +4760,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -4363,7 +4805,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4375,7 +4817,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4388,7 +4830,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -4446,7 +4888,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4458,7 +4900,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4471,7 +4913,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -4531,7 +4973,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4543,7 +4985,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4556,7 +4998,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -4628,7 +5070,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4640,7 +5082,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4653,7 +5095,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Owner) GetNode() string {
@@ -4690,7 +5132,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4702,7 +5144,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4715,7 +5157,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -4743,7 +5185,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4755,7 +5197,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4768,7 +5210,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -4782,11 +5224,12 @@ var File_stream_proto protoreflect.FileDescriptor
 
 const file_stream_proto_rawDesc = "" +
 	"\n" +
-	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\"l\n" +
+	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\"\x85\x01\n" +
 	"\x05Entry\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
-	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\"\xed\b\n" +
+	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xed\b\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -4829,7 +5272,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x05fence\x18\b \x01(\x04R\x05fence\x12\x1a\n" +
 	"\banswered\x18\t \x01(\x04R\banswered\x12-\n" +
 	"\bcommands\x18\n" +
-	" \x03(\v2\x11.shoal.v1.CommandR\bcommands\"\xc9\x04\n" +
+	" \x03(\v2\x11.shoal.v1.CommandR\bcommands\"\x83\x05\n" +
 	"\aCommand\x12(\n" +
 	"\x06append\x18\x01 \x01(\v2\x10.shoal.v1.AppendR\x06append\x12\"\n" +
 	"\x04open\x18\x02 \x01(\v2\x0e.shoal.v1.OpenR\x04open\x12%\n" +
@@ -4844,7 +5287,8 @@ const file_stream_proto_rawDesc = "" +
 	" \x01(\v2\r.shoal.v1.AckR\x03ack\x12+\n" +
 	"\x05route\x18\v \x01(\v2\x15.shoal.v1.RouteChangeR\x05route\x12(\n" +
 	"\x06retain\x18\f \x01(\v2\x10.shoal.v1.RetainR\x06retain\x12+\n" +
-	"\aconfirm\x18\r \x01(\v2\x11.shoal.v1.ConfirmR\aconfirm\"[\n" +
+	"\aconfirm\x18\r \x01(\v2\x11.shoal.v1.ConfirmR\aconfirm\x128\n" +
+	"\tconnector\x18\x0e \x01(\v2\x1a.shoal.v1.ConnectorCommandR\tconnector\"[\n" +
 	"\x06Append\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
 	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\xfa\x01\n" +
@@ -4947,7 +5391,51 @@ const file_stream_proto_rawDesc = "" +
 	"\x04seqs\x18\x03 \x03(\x04R\x04seqs\x12\x18\n" +
 	"\aexpired\x18\x04 \x03(\x04R\aexpired\x12\x16\n" +
 	"\x06passed\x18\x05 \x03(\x04R\x06passed\x12\x16\n" +
-	"\x06window\x18\x06 \x01(\rR\x06window\"\xb5\x01\n" +
+	"\x06window\x18\x06 \x01(\rR\x06window\"\xb7\x01\n" +
+	"\x0eConnectorState\x12 \n" +
+	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x1e\n" +
+	"\n" +
+	"definition\x18\x02 \x01(\x06R\n" +
+	"definition\x12\x16\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\x12\x18\n" +
+	"\awritten\x18\x04 \x01(\x04R\awritten\x12\x14\n" +
+	"\x05alarm\x18\x05 \x01(\tR\x05alarm\x12\x1b\n" +
+	"\tset_aside\x18\x06 \x01(\tR\bsetAside\"\xd8\x04\n" +
+	"\x10ConnectorCommand\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x129\n" +
+	"\x06action\x18\x02 \x01(\x0e2!.shoal.v1.ConnectorCommand.ActionR\x06action\x12\x12\n" +
+	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12 \n" +
+	"\vincarnation\x18\x04 \x01(\x06R\vincarnation\x12\x1e\n" +
+	"\n" +
+	"definition\x18\x05 \x01(\x06R\n" +
+	"definition\x12\x18\n" +
+	"\afilters\x18\x06 \x03(\tR\afilters\x12-\n" +
+	"\x06limits\x18\a \x01(\v2\x15.shoal.v1.QueueLimitsR\x06limits\x12\x14\n" +
+	"\x05payer\x18\b \x01(\x06R\x05payer\x12\x18\n" +
+	"\awritten\x18\t \x01(\x04R\awritten\x12\x14\n" +
+	"\x05alarm\x18\n" +
+	" \x01(\tR\x05alarm\x122\n" +
+	"\aentries\x18\v \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\"\xd7\x01\n" +
+	"\x06Action\x12\x0f\n" +
+	"\vACTION_NONE\x10\x00\x12\x11\n" +
+	"\rACTION_CREATE\x10\x01\x12\x10\n" +
+	"\fACTION_PAUSE\x10\x02\x12\x11\n" +
+	"\rACTION_RESUME\x10\x03\x12\x11\n" +
+	"\rACTION_REMOVE\x10\x04\x12\x10\n" +
+	"\fACTION_RETRY\x10\x05\x12\x12\n" +
+	"\x0eACTION_DISCARD\x10\x06\x12\x11\n" +
+	"\rACTION_DEFINE\x10\a\x12\x10\n" +
+	"\fACTION_RENEW\x10\b\x12\x10\n" +
+	"\fACTION_ALARM\x10\t\x12\x14\n" +
+	"\x10ACTION_SET_ASIDE\x10\n" +
+	"\"O\n" +
+	"\x0eConnectorEntry\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12+\n" +
+	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"k\n" +
+	"\x0fRejectedMessage\x12+\n" +
+	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x13\n" +
+	"\x05at_us\x18\x03 \x01(\x06R\x04atUs\"\xb5\x01\n" +
 	"\vRouteChange\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x18\n" +
 	"\apresent\x18\x02 \x01(\bR\apresent\x12\x10\n" +
@@ -5038,7 +5526,7 @@ const file_stream_proto_rawDesc = "" +
 	"\tLoadQueue\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\fR\x05queue\x12\x16\n" +
-	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xe9\x02\n" +
+	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xa1\x03\n" +
 	"\vLoadSession\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05payer\x18\x02 \x01(\x06R\x05payer\x12\x19\n" +
@@ -5050,7 +5538,8 @@ const file_stream_proto_rawDesc = "" +
 	"\asent_hi\x18\b \x01(\x04R\x06sentHi\x12-\n" +
 	"\x06limits\x18\t \x01(\v2\x15.shoal.v1.QueueLimitsR\x06limits\x122\n" +
 	"\breceived\x18\n" +
-	" \x03(\v2\x16.shoal.v1.LoadReceivedR\breceived\"t\n" +
+	" \x03(\v2\x16.shoal.v1.LoadReceivedR\breceived\x126\n" +
+	"\tconnector\x18\v \x01(\v2\x18.shoal.v1.ConnectorStateR\tconnector\"t\n" +
 	"\fLoadReceived\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\x04R\x04hash\x12\x18\n" +
@@ -5195,184 +5684,196 @@ func file_stream_proto_rawDescGZIP() []byte {
 	return file_stream_proto_rawDescData
 }
 
-var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_stream_proto_goTypes = []any{
-	(QueuePolicy)(0),          // 0: shoal.v1.QueuePolicy
-	(Refusal)(0),              // 1: shoal.v1.Refusal
-	(Code)(0),                 // 2: shoal.v1.Code
-	(*Entry)(nil),             // 3: shoal.v1.Entry
-	(*Proposal)(nil),          // 4: shoal.v1.Proposal
-	(*Batch)(nil),             // 5: shoal.v1.Batch
-	(*Command)(nil),           // 6: shoal.v1.Command
-	(*Append)(nil),            // 7: shoal.v1.Append
-	(*Pick)(nil),              // 8: shoal.v1.Pick
-	(*Retain)(nil),            // 9: shoal.v1.Retain
-	(*Open)(nil),              // 10: shoal.v1.Open
-	(*Confirm)(nil),           // 11: shoal.v1.Confirm
-	(*QueueLimits)(nil),       // 12: shoal.v1.QueueLimits
-	(*Close)(nil),             // 13: shoal.v1.Close
-	(*Drained)(nil),           // 14: shoal.v1.Drained
-	(*Subscribe)(nil),         // 15: shoal.v1.Subscribe
-	(*Unsubscribe)(nil),       // 16: shoal.v1.Unsubscribe
-	(*Received)(nil),          // 17: shoal.v1.Received
-	(*TargetPick)(nil),        // 18: shoal.v1.TargetPick
-	(*Target)(nil),            // 19: shoal.v1.Target
-	(*Released)(nil),          // 20: shoal.v1.Released
-	(*Release)(nil),           // 21: shoal.v1.Release
-	(*Ack)(nil),               // 22: shoal.v1.Ack
-	(*RouteChange)(nil),       // 23: shoal.v1.RouteChange
-	(*Tick)(nil),              // 24: shoal.v1.Tick
-	(*ClockReading)(nil),      // 25: shoal.v1.ClockReading
-	(*Page)(nil),              // 26: shoal.v1.Page
-	(*Live)(nil),              // 27: shoal.v1.Live
-	(*ShardLimits)(nil),       // 28: shoal.v1.ShardLimits
-	(*Budget)(nil),            // 29: shoal.v1.Budget
-	(*ClientStatus)(nil),      // 30: shoal.v1.ClientStatus
-	(*Announce)(nil),          // 31: shoal.v1.Announce
-	(*AnnounceRun)(nil),       // 32: shoal.v1.AnnounceRun
-	(*Load)(nil),              // 33: shoal.v1.Load
-	(*LoadMessage)(nil),       // 34: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),         // 35: shoal.v1.LoadQueue
-	(*LoadSession)(nil),       // 36: shoal.v1.LoadSession
-	(*LoadReceived)(nil),      // 37: shoal.v1.LoadReceived
-	(*LoadSent)(nil),          // 38: shoal.v1.LoadSent
-	(*LoadRetained)(nil),      // 39: shoal.v1.LoadRetained
-	(*LoadWake)(nil),          // 40: shoal.v1.LoadWake
-	(*LoadDue)(nil),           // 41: shoal.v1.LoadDue
-	(*Arrival)(nil),           // 42: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),   // 43: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),       // 44: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),          // 45: shoal.v1.Dispatch
-	(*Relieve)(nil),           // 46: shoal.v1.Relieve
-	(*Behind)(nil),            // 47: shoal.v1.Behind
-	(*Fence)(nil),             // 48: shoal.v1.Fence
-	(*OutboxSent)(nil),        // 49: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),          // 50: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),    // 51: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),       // 52: shoal.v1.BatchAnswer
-	(*Answer)(nil),            // 53: shoal.v1.Answer
-	(*OpenAnswer)(nil),        // 54: shoal.v1.OpenAnswer
-	(*Owner)(nil),             // 55: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),   // 56: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil), // 57: shoal.v1.UnsubscribeAnswer
-	(*Birth)(nil),             // 58: shoal.v1.Birth
-	(*NodeUp)(nil),            // 59: shoal.v1.NodeUp
-	(*NodeDown)(nil),          // 60: shoal.v1.NodeDown
-	(*Place)(nil),             // 61: shoal.v1.Place
-	(*SetNode)(nil),           // 62: shoal.v1.SetNode
-	(*RemoveNode)(nil),        // 63: shoal.v1.RemoveNode
-	(*SetBan)(nil),            // 64: shoal.v1.SetBan
-	(*AddShards)(nil),         // 65: shoal.v1.AddShards
-	(*Transfer)(nil),          // 66: shoal.v1.Transfer
-	(*SetReplicas)(nil),       // 67: shoal.v1.SetReplicas
-	(*Recover)(nil),           // 68: shoal.v1.Recover
-	(*Message)(nil),           // 69: shoal.v1.Message
-	(*Will)(nil),              // 70: shoal.v1.Will
-	(*Subscription)(nil),      // 71: shoal.v1.Subscription
+	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
+	(Refusal)(0),                 // 1: shoal.v1.Refusal
+	(Code)(0),                    // 2: shoal.v1.Code
+	(ConnectorCommand_Action)(0), // 3: shoal.v1.ConnectorCommand.Action
+	(*Entry)(nil),                // 4: shoal.v1.Entry
+	(*Proposal)(nil),             // 5: shoal.v1.Proposal
+	(*Batch)(nil),                // 6: shoal.v1.Batch
+	(*Command)(nil),              // 7: shoal.v1.Command
+	(*Append)(nil),               // 8: shoal.v1.Append
+	(*Pick)(nil),                 // 9: shoal.v1.Pick
+	(*Retain)(nil),               // 10: shoal.v1.Retain
+	(*Open)(nil),                 // 11: shoal.v1.Open
+	(*Confirm)(nil),              // 12: shoal.v1.Confirm
+	(*QueueLimits)(nil),          // 13: shoal.v1.QueueLimits
+	(*Close)(nil),                // 14: shoal.v1.Close
+	(*Drained)(nil),              // 15: shoal.v1.Drained
+	(*Subscribe)(nil),            // 16: shoal.v1.Subscribe
+	(*Unsubscribe)(nil),          // 17: shoal.v1.Unsubscribe
+	(*Received)(nil),             // 18: shoal.v1.Received
+	(*TargetPick)(nil),           // 19: shoal.v1.TargetPick
+	(*Target)(nil),               // 20: shoal.v1.Target
+	(*Released)(nil),             // 21: shoal.v1.Released
+	(*Release)(nil),              // 22: shoal.v1.Release
+	(*Ack)(nil),                  // 23: shoal.v1.Ack
+	(*ConnectorState)(nil),       // 24: shoal.v1.ConnectorState
+	(*ConnectorCommand)(nil),     // 25: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 26: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 27: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 28: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 29: shoal.v1.Tick
+	(*ClockReading)(nil),         // 30: shoal.v1.ClockReading
+	(*Page)(nil),                 // 31: shoal.v1.Page
+	(*Live)(nil),                 // 32: shoal.v1.Live
+	(*ShardLimits)(nil),          // 33: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 34: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 35: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 36: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 37: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 38: shoal.v1.Load
+	(*LoadMessage)(nil),          // 39: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 40: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 41: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 42: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 43: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 44: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 45: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 46: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 47: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 48: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 49: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 50: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 51: shoal.v1.Relieve
+	(*Behind)(nil),               // 52: shoal.v1.Behind
+	(*Fence)(nil),                // 53: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 54: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 55: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 56: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 57: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 58: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 59: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 60: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 61: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 62: shoal.v1.UnsubscribeAnswer
+	(*Birth)(nil),                // 63: shoal.v1.Birth
+	(*NodeUp)(nil),               // 64: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 65: shoal.v1.NodeDown
+	(*Place)(nil),                // 66: shoal.v1.Place
+	(*SetNode)(nil),              // 67: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 68: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 69: shoal.v1.SetBan
+	(*AddShards)(nil),            // 70: shoal.v1.AddShards
+	(*Transfer)(nil),             // 71: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 72: shoal.v1.SetReplicas
+	(*Recover)(nil),              // 73: shoal.v1.Recover
+	(*Message)(nil),              // 74: shoal.v1.Message
+	(*Will)(nil),                 // 75: shoal.v1.Will
+	(*Subscription)(nil),         // 76: shoal.v1.Subscription
 }
 var file_stream_proto_depIdxs = []int32{
-	4,  // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
-	5,  // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	48, // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	51, // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	24, // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	26, // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	45, // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	46, // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	27, // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	28, // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	31, // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	33, // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	42, // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	47, // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	29, // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	58, // 15: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	59, // 16: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	60, // 17: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	61, // 18: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	62, // 19: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	63, // 20: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	64, // 21: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	65, // 22: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	66, // 23: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	67, // 24: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	68, // 25: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	6,  // 26: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	7,  // 27: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	10, // 28: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	13, // 29: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	14, // 30: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	15, // 31: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	16, // 32: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	17, // 33: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	20, // 34: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	21, // 35: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	22, // 36: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	23, // 37: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	9,  // 38: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	11, // 39: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	69, // 40: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	8,  // 41: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	19, // 42: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	69, // 43: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	70, // 44: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	12, // 45: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,  // 46: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	71, // 47: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	69, // 48: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	19, // 49: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	18, // 50: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	19, // 51: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	8,  // 52: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	25, // 53: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	69, // 54: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	69, // 55: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	32, // 56: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	19, // 57: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	18, // 58: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	34, // 59: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	35, // 60: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	36, // 61: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	39, // 62: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	40, // 63: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	41, // 64: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	69, // 65: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	70, // 66: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	71, // 67: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	12, // 68: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	37, // 69: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	38, // 70: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	69, // 71: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	70, // 72: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	69, // 73: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	8,  // 74: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	38, // 75: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	34, // 76: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	35, // 77: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	44, // 78: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	43, // 79: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	30, // 80: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	19, // 81: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	18, // 82: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	50, // 83: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	49, // 84: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	19, // 85: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	19, // 86: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	53, // 87: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,  // 88: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	53, // 89: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	19, // 90: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,  // 91: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	54, // 92: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	56, // 93: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	57, // 94: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	55, // 95: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	96, // [96:96] is the sub-list for method output_type
-	96, // [96:96] is the sub-list for method input_type
-	96, // [96:96] is the sub-list for extension type_name
-	96, // [96:96] is the sub-list for extension extendee
-	0,  // [0:96] is the sub-list for field type_name
+	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
+	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
+	53,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	56,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	29,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	31,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	50,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	51,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	32,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	33,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	36,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	38,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	47,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	52,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	34,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	63,  // 15: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	64,  // 16: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	65,  // 17: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	66,  // 18: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	67,  // 19: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	68,  // 20: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	69,  // 21: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	70,  // 22: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	71,  // 23: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	72,  // 24: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	73,  // 25: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 26: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 27: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	11,  // 28: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	14,  // 29: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	15,  // 30: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	16,  // 31: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	17,  // 32: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	18,  // 33: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	21,  // 34: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	22,  // 35: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	23,  // 36: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	28,  // 37: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	10,  // 38: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	12,  // 39: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	25,  // 40: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	74,  // 41: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 42: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	20,  // 43: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	74,  // 44: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	75,  // 45: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	13,  // 46: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,   // 47: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	76,  // 48: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	74,  // 49: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	20,  // 50: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	19,  // 51: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	20,  // 52: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 53: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	3,   // 54: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	13,  // 55: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	26,  // 56: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	74,  // 57: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	74,  // 58: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	30,  // 59: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	74,  // 60: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	74,  // 61: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	37,  // 62: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	20,  // 63: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	19,  // 64: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	39,  // 65: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	40,  // 66: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	41,  // 67: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	44,  // 68: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	45,  // 69: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	46,  // 70: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	74,  // 71: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	75,  // 72: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	76,  // 73: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	13,  // 74: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	42,  // 75: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	24,  // 76: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	43,  // 77: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	74,  // 78: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	75,  // 79: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	74,  // 80: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 81: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	43,  // 82: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	39,  // 83: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	40,  // 84: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	49,  // 85: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	48,  // 86: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	35,  // 87: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	20,  // 88: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	19,  // 89: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	55,  // 90: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	54,  // 91: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	20,  // 92: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	20,  // 93: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	58,  // 94: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 95: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	58,  // 96: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	20,  // 97: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 98: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	59,  // 99: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	61,  // 100: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	62,  // 101: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	60,  // 102: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	103, // [103:103] is the sub-list for method output_type
+	103, // [103:103] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -5388,8 +5889,8 @@ func file_stream_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   55,
+			NumEnums:      4,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

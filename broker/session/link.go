@@ -76,6 +76,9 @@ type OpenRequest struct {
 	PayerSessions int
 	// OnlyOwn refuses to open a session that belongs to another Payer: ErrOtherPayer.
 	OnlyOwn bool
+	// Connector must be set to open the session of a connector: see IsConnector. Without it, the result
+	// is ErrOtherPayer.
+	Connector bool
 	// Waits, if not nil, reports whether the client is still waiting for its CONNACK. The Link calls it
 	// before another connection is ended in favour of this client.
 	Waits func() bool

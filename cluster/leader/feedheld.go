@@ -157,6 +157,10 @@ func (l *feeds) join(all []shard.Volatile, joining map[string]int) []shard.Volat
 		return all
 	}
 	return slices.DeleteFunc(all, func(v shard.Volatile) bool {
+		if v.Connector {
+			l.storeForConnector(v)
+			return true
+		}
 		if !v.Joins && (v.Share != "" || joining[v.Client] == 0) {
 			return false
 		}

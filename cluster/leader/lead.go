@@ -280,6 +280,8 @@ type Config struct {
 	Events *event.Recorder
 	// Slow tells all nodes for which subscribers their publishers have to wait; nil tells nobody.
 	Slow func(*shoalpb.Slowdown)
+	// IsFull reports whether a shard has no disk space for messages; nil if all have.
+	IsFull func(group uint32) bool
 	// Step tells tests which step comes next.
 	Step  func(ctx context.Context, what string)
 	Fatal func(error)

@@ -97,7 +97,9 @@ func (l *Leads) AcceptRetained(ctx context.Context, r *shoalpb.RetainedRequest) 
 
 // AcceptSessions answers with a page of sessions.
 func (l *Leads) AcceptSessions(ctx context.Context, r *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
-	if lead := l.of(r.Group); lead != nil && (r.Exact || r.Limit > 0) {
+	if lead := l.of(r.Group); lead != nil && r.Connectors {
+		return lead.reader.readConnectors(ctx, r)
+	} else if lead != nil && (r.Exact || r.Limit > 0) {
 		return lead.reader.readSessions(ctx, r)
 	}
 	return &shoalpb.SessionsReply{NotLeader: true, Leader: l.c.Peers.Hint(r.Group)}

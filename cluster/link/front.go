@@ -18,6 +18,10 @@ import (
 
 // Open implements broker.Cluster.
 func (n *Links) Open(r session.OpenRequest, sink session.Sink, done func(session.Link, session.Opened, error)) {
+	if session.IsConnector(r.Client) && !r.Connector {
+		done(nil, session.Opened{}, errReserved)
+		return
+	}
 	p := n.proc.Load()
 	if err := n.Config.Ready(); err != nil || p == nil {
 		done(nil, session.Opened{}, fmt.Errorf("%w: %v", session.ErrUnavailable, err))

@@ -36,6 +36,7 @@ func New(c outbound.Config, replicas *raftgroup.Replicas, lead leader.Config) *L
 		n.slowFor(n.Peers.Node(), s)
 		n.Slow(s)
 	}
+	lead.IsFull = func(group uint32) bool { return c.Space.IsFull(group) }
 	n.Leads = leader.NewLeads(lead)
 	return n
 }

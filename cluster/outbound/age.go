@@ -67,6 +67,6 @@ func agedMessage(m *shoalpb.Message, waited time.Duration) *shoalpb.Message {
 	left := *m.ExpiryMs - min(*m.ExpiryMs, raftgroup.Milliseconds(waited))
 	return &shoalpb.Message{
 		Topic: m.Topic, Payload: m.Payload, Properties: m.Properties, Qos: m.Qos, Retain: m.Retain,
-		ExpiryMs: &left, Publisher: m.Publisher, Payer: m.Payer, PublishedUs: m.PublishedUs,
+		ExpiryMs: &left, Publisher: m.Publisher, Payer: m.Payer, PublishedUs: m.PublishedUs, ReceivedUs: m.ReceivedUs,
 	}
 }

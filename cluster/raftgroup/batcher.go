@@ -19,6 +19,7 @@ const (
 	fieldEntryFormat    = 1
 	fieldEntryClock     = 2
 	fieldEntryProposals = 3
+	fieldEntryWall      = 4
 	fieldProposalBatch  = 1
 )
 
@@ -116,7 +117,12 @@ func (b *batcher) run(ctx context.Context, apply func(entry []byte) (future, err
 		at := time.Now()
 		b.lastEntryAt = at
 		b.regulars.Close(at)
-		f, err := apply(appendEntry(b.entryFormat(), b.clock(), props))
+		format := b.entryFormat()
+		entry := appendEntry(format, b.clock(), props)
+		if format >= stream.FormatFlow {
+			entry = protowire.AppendFixed64(protowire.AppendTag(entry, fieldEntryWall, protowire.Fixed64Type), uint64(at.UnixMicro()))
+		}
+		f, err := apply(entry)
 		b.out <- pendingEntry{f, err, props, at}
 	}
 }
@@ -218,7 +224,7 @@ func (b *batcher) entryFormat() uint32 {
 
 // appendEntry encodes an Entry from encoded proposals.
 func appendEntry(format uint32, clockMs uint64, props []*proposal) []byte {
-	total := 16
+	total := 32 // the format and the two times
 	for _, p := range props {
 		total += p.size()
 	}

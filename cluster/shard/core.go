@@ -87,6 +87,10 @@ type core struct {
 	eff *Effects
 	// running is the batch whose commands are being applied.
 	running running
+	// wallUs is Entry.WallUs of the running Apply.
+	wallUs uint64
+	// connectorRows counts the rows with names that are reserved for connectors.
+	connectorRows int
 
 	in       *stream.In // streams of commands from nodes and other shards
 	file     *statefile.File

@@ -78,6 +78,9 @@ type Volatile struct {
 	// Extra: an earlier delivery has another copy of the message for the same session. One Live brings
 	// all of them.
 	Extra bool
+	// Connector: the session is that of a connector, which stores such messages. Propose it as a Live. Only
+	// MatchVolatile sets it, and then only Client and Message.
+	Connector bool
 	// Share is the text of the pick by which the member was chosen, empty for none: see
 	// PickOf.
 	Share   string

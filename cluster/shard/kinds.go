@@ -59,6 +59,7 @@ var commandKinds = stream.NewKinds(
 	fromNode("close", (*shoalpb.Command).GetClose, check.Known, (*Machine).close),
 	fromNode("confirm", (*shoalpb.Command).GetConfirm, check.Known, (*Machine).confirm),
 	fromNode("drained", (*shoalpb.Command).GetDrained, check.Known, (*Machine).drained),
+	fromNode("connector", (*shoalpb.Command).GetConnector, check.Connector, (*Machine).changeConnector),
 )
 
 // proposal returns the row of a kind whose proposer gets no result.

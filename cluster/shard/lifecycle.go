@@ -66,7 +66,7 @@ func (l *lifecycle) occupy(s *session, c *shoalpb.Open, owner *process, conn uin
 		l.setDurable(s, c.ExpiryS > 0)
 	}
 	l.setPayer(s, payer)
-	l.attach(s, owner, conn, l.bounds.Presence && (l.format < stream.FormatCharges || !isOperator(c)))
+	l.attach(s, owner, conn, l.bounds.Presence && s.connector() == nil && (l.format < stream.FormatCharges || !isOperator(c)))
 	delete(l.queues.stranded, s)
 	l.filters.shares.attend(s)
 	s.expiry = c.ExpiryS

@@ -67,7 +67,7 @@ func (l *loader) Loading() Loading {
 // Limits do not apply: the backup may come from a cluster with higher ones.
 func (l *loader) loadPart(c *shoalpb.Load) {
 	r := l.lifecycle.registry
-	if r.loading == nil && len(r.sessions) == 0 && isFirst(c) && c.Backup != l.loaded {
+	if r.loading == nil && r.hasOnlyIdleConnectors() && isFirst(c) && c.Backup != l.loaded {
 		l.file.Touch(l.lifecycle.create(loadingRow+c.Backup, 0))
 	}
 	row := r.loading
@@ -149,6 +149,7 @@ func (l *loader) forget(row *session, limit int) {
 
 // fill loads a part of a queue. Its session may not exist yet.
 func (l *loader) fill(row *session, q *shoalpb.LoadQueue) {
+	l.lifecycle.replaceConnector(q.Client)
 	s := l.lifecycle.registry.sessions[q.Client]
 	if s == nil {
 		s = l.lifecycle.create(q.Client, 0)
@@ -171,6 +172,7 @@ func (l *loader) fill(row *session, q *shoalpb.LoadQueue) {
 
 // complete completes a session, whose queue is there.
 func (l *loader) complete(c *shoalpb.LoadSession) {
+	l.lifecycle.replaceConnector(c.Client)
 	s := l.lifecycle.registry.sessions[c.Client]
 	if s == nil {
 		s = l.lifecycle.create(c.Client, c.Payer)
@@ -182,6 +184,7 @@ func (l *loader) complete(c *shoalpb.LoadSession) {
 	l.lifecycle.setDurable(s, true)
 	s.queue.Resume(c.NextSeq+newIdentifiers, c.SentHi)
 	l.noteRestored(s, c)
+	s.restoreConnector(c.Connector)
 	s.expiry, s.detachedAt = c.ExpiryS, l.clock+asleep
 	s.setLimits(l.lifecycle.queues.limits(c.Limits))
 	for _, want := range c.Subscriptions {

@@ -143,7 +143,7 @@ func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	}
 	before := m.format
 	m.begin(index, e)
-	m.eff = eff
+	m.eff, m.wallUs = eff, e.WallUs
 	if before < stream.FormatFlow && m.format >= stream.FormatFlow && m.replaying > 0 { // once: see turnRoom
 		for _, s := range m.sessions {
 			m.weighReplay(s)
@@ -237,7 +237,7 @@ func (m *Machine) page(c *shoalpb.Page) {
 // live applies a message that was published with QoS 0 and has to take its place in a
 // replay.
 func (m *Machine) live(c *shoalpb.Live) {
-	if s := m.owned(c.Client, c.Conn); s != nil && m.paused == 0 {
+	if s := m.receiverOf(c); s != nil && m.paused == 0 {
 		m.deliverLive(s, c.Message)
 	} else if m.eff != nil {
 		m.eff.Detached = append(m.eff.Detached, Lost{Client: c.Client, Message: c.Message})
@@ -262,6 +262,7 @@ func (m *Machine) setBounds(c *shoalpb.ShardLimits) {
 // them again. The contents of outboxes are sent once more.
 func (m *Machine) recover(r *shoalpb.Recover) {
 	m.in.Adopt(r.Shards)
+	m.forgetIncarnations()
 	m.tellAll()
 }
 

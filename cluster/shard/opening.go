@@ -32,7 +32,7 @@ func (o *opening) open(c *shoalpb.Open, conn newConn) *shoalpb.Answer {
 		return nil // an answer without a connection: the client comes again later
 	}
 	s := o.fences.catchUp(c.Client)
-	if c.OnlyOwn && s != nil && o.isOthers(s, c.Payer) {
+	if c.OnlyOwn && s != nil && o.isOthers(s, c.Payer) || o.isReserved(s, c) {
 		return refuse(shoalpb.Code_CODE_OTHER_PAYER)
 	}
 	if !o.mayOpen(s, c) {

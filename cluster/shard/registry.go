@@ -37,6 +37,7 @@ func (r *registry) enlist(s *session) {
 		r.loading = s
 	}
 	r.names += len(s.client)
+	r.connectorRows += isSet(mqtt.IsConnector(s.client))
 }
 
 // remove removes a row.
@@ -46,6 +47,7 @@ func (r *registry) remove(s *session) {
 	delete(r.sessions, s.client)
 	r.listed.Remove(s)
 	r.names -= len(s.client)
+	r.connectorRows -= isSet(mqtt.IsConnector(s.client))
 	if r.loading == s {
 		r.loading = nil
 	}

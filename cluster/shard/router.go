@@ -72,7 +72,9 @@ func (r *router) deliver(b **body.Body, message *shoalpb.Message, picks []*shoal
 		message = (*b).Remaining(r.clock)
 	}
 	if len(picks) == 0 || !picks[0].Only {
-		rejected = r.giveAll(b, message, r.matcher.match(&r.filters.tree, message, r.bounds.SeparateCopies))
+		copies := r.matcher.match(&r.filters.tree, message, r.bounds.SeparateCopies)
+		stored, stamped := r.forConnectors(b, message, copies)
+		rejected = r.giveAll(stored, stamped, copies)
 		r.matcher.clear()
 	}
 	for _, p := range picks {
@@ -247,7 +249,9 @@ func (r *router) sendVolatile(f *match, message *shoalpb.Message) {
 func (r *router) deliverLive(s *session, message *shoalpb.Message) {
 	defer r.matcher.clear()
 	var b *body.Body
-	for _, f := range r.matcher.match(&r.filters.tree, message, r.bounds.SeparateCopies) {
+	copies := r.matcher.match(&r.filters.tree, message, r.bounds.SeparateCopies)
+	_, message = r.forConnectors(&b, message, copies)
+	for _, f := range copies {
 		if f.session == s {
 			if r.format < stream.FormatRegisters {
 				f.qos = 0
@@ -269,6 +273,12 @@ func (r *router) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick, 
 		found = mt.match(&r.filters.tree, message, r.bounds.SeparateCopies)
 	}
 	for i := range found {
+		if s := found[i].session; s.connector() != nil {
+			if !yield(Volatile{Client: s.client, Message: message, Connector: true}) {
+				return missed
+			}
+			continue
+		}
 		if !found[i].session.attached() {
 			continue
 		}

@@ -23,6 +23,7 @@ var commands = map[string]func(*script, *args) *shoalpb.Command{
 	"released":    (*script).releasedCommand,
 	"release":     (*script).releaseCommand,
 	"ack":         (*script).ackCommand,
+	"connector":   (*script).connectorCommand,
 }
 
 func (s *script) openCommand(a *args) *shoalpb.Command {
@@ -201,6 +202,7 @@ var codeText = map[shoalpb.Code]string{
 	shoalpb.Code_CODE_KNOWN: "known", shoalpb.Code_CODE_ID_IN_USE: "id in use",
 	shoalpb.Code_CODE_PENDING: "pending", shoalpb.Code_CODE_UNKNOWN_ID: "unknown id",
 	shoalpb.Code_CODE_QUOTA: "quota", shoalpb.Code_CODE_RETAIN_FULL: "retain full", shoalpb.Code_CODE_STALE: "stale",
+	shoalpb.Code_CODE_OTHER_PAYER: "other payer",
 }
 
 var refusalText = map[shoalpb.Refusal]string{

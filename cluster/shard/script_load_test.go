@@ -61,6 +61,9 @@ func (a *args) loadSession(client string) *shoalpb.LoadSession {
 	if f, ok := a.named["subscribe"]; ok {
 		s.Subscriptions = []*shoalpb.Subscription{{Filter: f, Qos: 2}}
 	}
+	if n := a.number("incarnation", 0); n > 0 {
+		s.Connector = &shoalpb.ConnectorState{Incarnation: n, Written: 4}
+	}
 	if id := uint32(a.number("received", 0)); id > 0 {
 		s.Received = []*shoalpb.LoadReceived{{Id: id, Hash: 1}}
 	}

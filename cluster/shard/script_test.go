@@ -56,6 +56,7 @@ import (
 //	received a 5 t text to=shard:1,shard:2,Z/7 [dup] [hash=…] [retain=2]
 //	retain t [text] node=X|from=2 [qos=1] [by=c] [lasts=1000]
 //	released a 5       release a 3       ack a 1 2 [expired=3,4] [passed=5]
+//	connector ACTION c|a [incarnation=7] [filters=t,u] [2:text]      (the verb "connectors" prints them)
 //
 // Each script runs twice: the second time the shard is checkpointed and
 // restored after each entry, without the messages that may stay in the file.

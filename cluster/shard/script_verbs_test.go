@@ -44,6 +44,8 @@ func init() {
 		"statuses": (*script).statuses,
 		"announce": (*script).announce,
 		"load":     (*script).load,
+
+		"connectors": (*script).connectors,
 	}
 }
 

@@ -53,6 +53,8 @@ type extra struct {
 	dropped  uint64  // messages dropped at the queue's limits in this incarnation
 	restored uint64  // see loader.noteRestored
 	limits   *limits // limits of the queue; nil for the shard's
+
+	connector *shoalpb.ConnectorState // nil for a client's session
 }
 
 // former is a connection that lost its session, but may still have commands on the way:

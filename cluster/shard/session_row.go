@@ -54,6 +54,7 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 func (x *extra) record(row *shoalpb.SessionRow) {
 	row.Will, row.WillConn, row.RestoredSeq = x.will, x.willConn, x.restored
 	row.Dropped, row.Limits = x.dropped, x.limits.row()
+	row.Connector = x.connector
 	if b := x.bid; b != nil {
 		row.Bid = &shoalpb.BidRow{Node: b.process.node, Boot: b.process.boot, Conn: b.conn, Present: b.present, Open: b.open}
 	}
@@ -112,6 +113,7 @@ func (r *restorer) sessionRow(k, v []byte) error {
 func (r *restorer) extra(s *session, row *shoalpb.SessionRow) error {
 	m, x := r.m, s.more()
 	x.limits = m.queues.limits(row.Limits)
+	x.connector = row.Connector
 	m.setWill(s, row.Will)
 	x.willConn, x.dropped, x.restored = row.WillConn, row.Dropped, row.RestoredSeq
 	for _, o := range row.Former {

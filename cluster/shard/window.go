@@ -43,6 +43,7 @@ func (q *queues) ack(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 			q.finish(s, seq)
 			q.counters.Acked++
 			acked++
+			s.noteWritten(seq)
 		}
 	}
 	finished := acked > 0

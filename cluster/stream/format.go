@@ -85,6 +85,7 @@ const FormatTaken = 12
 // queue has a room of its own, and the longest queues pay for that limit.
 // A new connection waits for its client's QoS 2 messages in the outbox, and a replay is complete although its queue overflows.
 // Subscriptions with a Subscription Identifier may get their own copies of a message.
+// Shards keep the sessions of connectors, and entries have their leader's wall time.
 const FormatFlow = 13
 
 // CheckFormat returns an error if this build cannot read entries of a format.

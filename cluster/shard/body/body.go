@@ -89,7 +89,7 @@ func Remaining(m *shoalpb.Message, at, now uint64) *shoalpb.Message {
 	left := *m.ExpiryMs - min(*m.ExpiryMs, age)
 	return &shoalpb.Message{
 		Topic: m.Topic, Payload: m.Payload, Properties: m.Properties, Qos: m.Qos, Retain: m.Retain,
-		ExpiryMs: &left, Publisher: m.Publisher, Payer: m.Payer, PublishedUs: m.PublishedUs,
+		ExpiryMs: &left, Publisher: m.Publisher, Payer: m.Payer, PublishedUs: m.PublishedUs, ReceivedUs: m.ReceivedUs,
 	}
 }
 
@@ -130,7 +130,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // contentSum returns a checksum of a whole message. It does not depend on where the message
 // was stored or how it is encoded.
 func contentSum(m *shoalpb.Message) uint32 {
-	var head [4*4 + 4*8]byte
+	var head [4*4 + 5*8]byte
 	h := binary.LittleEndian.AppendUint32(head[:0], uint32(len(m.Topic)))
 	h = binary.LittleEndian.AppendUint32(h, uint32(len(m.Payload)))
 	h = binary.LittleEndian.AppendUint32(h, uint32(len(m.Properties)))
@@ -144,6 +144,9 @@ func contentSum(m *shoalpb.Message) uint32 {
 	}
 	if m.Payer != 0 { // from stream.FormatPayers on
 		h = binary.LittleEndian.AppendUint64(h, m.Payer)
+	}
+	if m.ReceivedUs != 0 {
+		h = binary.LittleEndian.AppendUint64(h, m.ReceivedUs)
 	}
 	sum := crc32.Update(0, castagnoli, h)
 	for _, part := range [][]byte{[]byte(m.Topic), m.Payload, m.Properties, []byte(m.Publisher)} {

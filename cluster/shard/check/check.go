@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/stream"
@@ -339,7 +340,7 @@ func Page(p *shoalpb.Page) error {
 
 // Live checks a Live.
 func Live(l *shoalpb.Live) error {
-	if l.Client == "" || l.Conn == 0 {
+	if l.Client == "" || l.Conn == 0 && !session.IsConnector(l.Client) {
 		return errIncomplete
 	}
 	if err := checkMessage(l.Message); err != nil {

@@ -1,0 +1,9 @@
+package session
+
+import "strings"
+
+// ConnectorPrefix begins the Client Identifiers that are reserved for the sessions of connectors.
+const ConnectorPrefix = "$connector/"
+
+// IsConnector reports whether a Client Identifier is reserved for connectors, so that no MQTT client may use it.
+func IsConnector(client string) bool { return strings.HasPrefix(client, ConnectorPrefix) }

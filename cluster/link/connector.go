@@ -1,0 +1,54 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+var (
+	errReserved = fmt.Errorf("%w: those that begin with %s are reserved for connectors", session.ErrOtherPayer, session.ConnectorPrefix)
+	errOldNodes = errors.New("some nodes run an older version of shoal, which has no connectors: upgrade all nodes")
+)
+
+// SupportsConnectors returns nil if all nodes of the cluster know connectors, and otherwise the reason.
+func (n *Links) SupportsConnectors() error {
+	if n.View.Format() < stream.FormatFlow {
+		return errOldNodes
+	}
+	return nil
+}
+
+// ChangeConnector sends a command to the shard of a connector's session, after all that this node has sent there
+// for the session. It returns when the command is committed, and the subscriptions that it has made are visible on
+// every node. session.ErrNotOwner means that there is no such connector, or that it has another owner or incarnation
+// than the command needs. After other errors the command may still take effect.
+func (n *Links) ChangeConnector(ctx context.Context, c *shoalpb.ConnectorCommand) error {
+	p := n.proc.Load()
+	if p == nil {
+		return session.ErrUnavailable
+	}
+	if err := n.SupportsConnectors(); err != nil {
+		return err
+	}
+	done, slot := make(chan error, 1), outbound.SlotOf(c.Client)
+	p.Control(slot, &shoalpb.Command{Connector: c}, true, func(_ uint64, a *shoalpb.Answer, err error) {
+		switch {
+		case err != nil: // it may be ErrNotOwner, if this process has ended
+			done <- fmt.Errorf("%w: %v", session.ErrUnavailable, err)
+		case a.GetCode() == shoalpb.Code_CODE_STALE:
+			done <- errors.New("a backup is being restored")
+		case a.GetSubscribe() != nil:
+			n.View.Visible.Await(routing.Source{Group: p.ShardOf(slot)}, a.Subscribe.Route, func(err error) { done <- err })
+		default:
+			done <- outbound.AnswerError(a)
+		}
+	})
+	return answer(ctx, done)
+}

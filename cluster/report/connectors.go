@@ -1,0 +1,52 @@
+package report
+
+import (
+	"context"
+
+	"github.com/shoalmq/shoal/cluster/link"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Connectors returns the connectors of all shards, in one page. A shard that has no leader is left out, and the page
+// says so.
+func (n *Inventory) Connectors(parent context.Context) (all Page[*shoalpb.ConnectorInfo], err error) {
+	ctx, cancel, err := link.Asked(parent, n.view)
+	if err != nil {
+		return all, err
+	}
+	defer cancel()
+	if n.links.SupportsConnectors() != nil {
+		return all, nil
+	}
+	read := func(ctx context.Context, group uint32, _ string, _ int) ([]*shoalpb.ConnectorInfo, string, bool, error) {
+		r, err := n.readSessions(ctx, &shoalpb.SessionsRequest{Group: group, Connectors: true})
+		return r.GetConnectors(), "", false, err
+	}
+	for cursor := ""; ; {
+		page, err := readPage(ctx, cursor, 1, uint32(n.view.Shards()), 1<<30, read)
+		all.Items, all.Missing = append(all.Items, page.Items...), append(all.Missing, page.Missing...)
+		if cursor = page.Next; err != nil || cursor == "" {
+			return all, err
+		}
+	}
+}
+
+// Connector returns the connector whose session has the name client, nil if there is none. It has up to setAside
+// of the messages that are set aside, beginning after the entry after.
+func (n *Inventory) Connector(parent context.Context, client string, after uint64, setAside int) (*shoalpb.ConnectorInfo, error) {
+	ctx, cancel, err := link.Asked(parent, n.view)
+	if err != nil {
+		return nil, err
+	}
+	defer cancel()
+	if n.links.SupportsConnectors() != nil {
+		return nil, nil
+	}
+	r, err := n.readSessions(ctx, &shoalpb.SessionsRequest{
+		Group: n.view.ShardOf(client), Connectors: true, Prefix: client, SetAside: uint32(setAside), SetAsideAfter: after,
+	})
+	if err != nil || len(r.Connectors) == 0 {
+		return nil, err
+	}
+	return r.Connectors[0], nil
+}
