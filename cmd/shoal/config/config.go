@@ -191,40 +191,12 @@ func (c *Config) Authenticates() bool { return c.PasswordFile != "" || len(c.Aut
 // Differs returns the names of the keys and sections whose values differ in other, in the
 // order of the tables.
 func (c *Config) Differs(other *Config) (names []string) {
-	for _, k := range keys {
-		if k.format(c) != k.format(other) {
-			names = append(names, k.name)
-		}
-	}
-	for _, s := range sections {
+	for _, s := range settings() {
 		if s.format(c) != s.format(other) {
 			names = append(names, s.name)
 		}
 	}
 	return names
-}
-
-// Change says when a changed value of a key takes effect.
-type Change int
-
-const (
-	// OnRestart means that the node has to start again.
-	OnRestart Change = iota
-	// OnReload means that the node applies the value on SIGHUP.
-	OnReload
-	// Never means that the value is stored at the first start.
-	Never
-)
-
-// ChangeOf returns when a changed value of the key or section takes effect.
-func ChangeOf(name string) Change {
-	if k := keyByName(name); k != nil {
-		return k.change
-	}
-	if s := sectionByName(name); s != nil {
-		return s.change
-	}
-	return OnRestart
 }
 
 // source is where a value was found.

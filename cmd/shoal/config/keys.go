@@ -14,9 +14,10 @@ type key struct {
 	name         string
 	defaultValue string // the default, in the form a user would write
 	usage        string
-	isBool       bool // the flag needs no value
-	isFile       bool // the value is the path of an existing file
-	change       Change
+	isBool       bool     // the flag needs no value
+	isFile       bool     // the value is the path of an existing file
+	isFixed      bool     // the first start decides the value for ever
+	applier      *applier // applies a new value on SIGHUP; nil if that needs a restart
 	parse        func(*Config, string) error
 	format       func(*Config) string
 }
@@ -87,7 +88,7 @@ var keys = []key{
 	fixed(number("bootstrap-expect", "1", "number of nodes that create the cluster; ignored once the cluster exists", 1, maxNodes, func(c *Config) *int { return &c.BootstrapExpect })),
 	fixed(number("shards", "6", "number of shards (raft groups) of a new cluster, which divide the sessions; shoal cluster shards --count adds some later", 1, maxShards, func(c *Config) *int { return &c.Shards })),
 	{
-		name: "replicas", defaultValue: "3", change: Never,
+		name: "replicas", defaultValue: "3", isFixed: true,
 		usage: "replicas of each shard in a new cluster: 3 (any one node may fail), or 5 (any two at once, if there are five nodes); shoal cluster replicas --count changes it later",
 		parse: func(c *Config, v string) error {
 			n, err := value.Int(v)
@@ -114,9 +115,9 @@ var keys = []key{
 		usage: "host names that new nodes may have, comma-separated; * stands for any characters (auto: in a StatefulSet the pods of this node's Service, otherwise any)",
 	},
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
-	reloaded(countOrAuto("max-queued-messages", "maximum queued messages of a persistent session (auto: max-total-queued-messages, at least 100,000; transient sessions: 1,000)", func(c *Config) *int { return &c.MaxQueuedMessages })),
-	reloaded(size("max-queued-bytes", "default", "default", "maximum size of the queued messages of a persistent session; \"default\" is 2GiB, which is the most", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
-	reloaded(choice("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject (drops the new message and tells its QoS 1 publisher), or block (publishers wait)", func(c *Config) *string { return &c.QueueOverflow }, dropOldest, "drop-new", "reject", "block")),
+	reloaded(applyLimits, countOrAuto("max-queued-messages", "maximum queued messages of a persistent session (auto: max-total-queued-messages, at least 100,000; transient sessions: 1,000)", func(c *Config) *int { return &c.MaxQueuedMessages })),
+	reloaded(applyLimits, size("max-queued-bytes", "default", "default", "maximum size of the queued messages of a persistent session; \"default\" is 2GiB, which is the most", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
+	reloaded(applyLimits, choice("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject (drops the new message and tells its QoS 1 publisher), or block (publishers wait)", func(c *Config) *string { return &c.QueueOverflow }, dropOldest, "drop-new", "reject", "block")),
 	countOrAuto("max-retained-messages", "maximum retained messages in the cluster; further ones are refused (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxRetainedMessages }),
 	size("max-retained-bytes", "4GiB", off, "maximum size of all retained messages in the cluster, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxRetainedBytes }),
 	countOrAuto("max-sessions", "maximum persistent sessions in the cluster; further ones are refused at CONNECT (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxSessions }),
@@ -139,9 +140,9 @@ var keys = []key{
 	duration("sys-interval", "10s", "how often the values of the topics below $SYS are published, 0s for never", minSysInterval, time.Hour, func(c *Config) *time.Duration { return &c.SysInterval }),
 	boolean("client-status", "publish which clients are connected, to the topics $SYS/clients/{Client Identifier}/status", func(c *Config) *bool { return &c.ClientStatus }),
 	{
-		name: "log-level", defaultValue: "info", usage: "lowest level to log: debug, info, warn or error", change: OnReload,
+		name: "log-level", defaultValue: "info", usage: "lowest level to log: debug, info, warn or error", applier: applyLogLevel,
 		parse:  func(c *Config, v string) error { return parseLevel(c, v) },
-		format: func(c *Config) string { return strings.ToLower(c.LogLevel.String()) },
+		format: func(c *Config) string { return formatLevel(c.LogLevel) },
 	},
 	choice("log-format", "text", "format of the log: text or json", func(c *Config) *string { return &c.LogFormat }, "text", "json"),
 	text("tracing-endpoint", "", "URL of the OpenTelemetry collector (OTLP over HTTP) that gets traces of messages (default: that of OTEL_EXPORTER_OTLP_ENDPOINT, else no traces)", checkCollectorURL, func(c *Config) *string { return &c.TracingEndpoint }),

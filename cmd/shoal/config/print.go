@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"strings"
 
@@ -40,14 +41,25 @@ func (c *Config) WriteYAML(w io.Writer) error {
 // would write. Sections are in YAML. The queries of their URLs are left out, because they may
 // contain secrets.
 func (c *Config) Values() map[string]string {
-	m := make(map[string]string, len(keys)+len(sections))
-	for _, k := range keys {
-		m[k.name] = k.format(c)
+	return redacted(c.formatAll())
+}
+
+// formatAll returns the value of each key and section.
+func (c *Config) formatAll() map[string]string {
+	values := map[string]string{}
+	for _, s := range settings() {
+		values[s.name] = s.format(c)
 	}
+	return values
+}
+
+// redacted returns a copy of the result of formatAll, without the queries of URLs in sections.
+func redacted(values map[string]string) map[string]string {
+	values = maps.Clone(values)
 	for _, s := range sections {
-		m[s.name] = urlQuery.ReplaceAllString(strings.TrimSpace(s.format(c)), "$1?...")
+		values[s.name] = urlQuery.ReplaceAllString(strings.TrimSpace(values[s.name]), "$1?...")
 	}
-	return m
+	return values
 }
 
 var urlQuery = regexp.MustCompile(`(?i)(https?://[^\s?]*)\?\S*`)

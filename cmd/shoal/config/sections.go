@@ -17,16 +17,16 @@ import (
 // section is a part of the file that cannot be given as a flag: a mapping or a list, decoded
 // into a field of Config. The yaml tags of the field's types define the allowed keys.
 type section struct {
-	name   string
-	change Change
-	field  func(*Config) any // a pointer
+	name    string
+	applier *applier          // applies a new value on SIGHUP; nil if that needs a restart
+	field   func(*Config) any // a pointer
 }
 
 // sections is the table of all sections.
 var sections = []section{
-	{"listeners", OnRestart, func(c *Config) any { return &c.Listeners }},
-	{"authentication", OnRestart, func(c *Config) any { return &c.Authentication }},
-	{"limits", OnReload, func(c *Config) any { return &c.Limits }},
+	{"listeners", nil, func(c *Config) any { return &c.Listeners }},
+	{"authentication", nil, func(c *Config) any { return &c.Authentication }},
+	{"limits", applyLimits, func(c *Config) any { return &c.Limits }},
 }
 
 // format returns the section as YAML. The result is the same for a missing and an empty list.

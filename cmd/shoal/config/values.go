@@ -19,13 +19,13 @@ import (
 
 // fixed marks a key whose value the first start decides for ever.
 func fixed(k key) key {
-	k.change = Never
+	k.isFixed = true
 	return k
 }
 
-// reloaded marks a key whose value a node applies on SIGHUP.
-func reloaded(k key) key {
-	k.change = OnReload
+// reloaded gives a key the function that applies a new value on SIGHUP.
+func reloaded(a *applier, k key) key {
+	k.applier = a
 	return k
 }
 
