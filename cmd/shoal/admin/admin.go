@@ -1,7 +1,7 @@
 // Package admin is the HTTP surface of a node: health, metrics and status.
 //
 // The server starts before the node is open, so that probes get an answer while a large data
-// directory is read. It uses the node only through a few functions. It serves:
+// directory is read. It uses the node only through the interfaces of Backend. It serves:
 //
 //	/livez     200 while the process works, 503 when it is about to end
 //	/startupz  200 once the data directory is open and everything is started
@@ -49,70 +49,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/console"
-	"github.com/shoalmq/shoal/cmd/shoal/explain"
 )
-
-// Node has the functions of a node that the server needs.
-type Node struct {
-	// Ready and Live return nil if all is well, else the reason.
-	Ready, Live func() error
-	// Status and Digest describe this node, Overview the whole cluster.
-	Status   func() cluster.Status
-	Digest   func() []cluster.GroupDigest
-	Overview func(context.Context) cluster.Overview
-	// Operate carries out an operator's command and describes what happens next.
-	Operate func(ctx context.Context, command, node string, force bool) (text string, err error)
-	// SetReplicas changes how many replicas each shard has, and describes what happens next.
-	SetReplicas func(ctx context.Context, replicas uint32) (text string, err error)
-	// AddShards gives the cluster more shards, and describes what happens next.
-	AddShards func(ctx context.Context, shards uint32, force bool) (text string, err error)
-	// MoveClients begins to move clients from nodes with many of them to others, at most rate per
-	// second (0: as configured), or stops that. It describes what happens next.
-	MoveClients func(ctx context.Context, rate int, stop bool) (text string, err error)
-	// Configuration returns the configuration of a node; "" is this node.
-	Configuration func(ctx context.Context, node string) (Configuration, error)
-	// Session returns nil if the client has none.
-	Session func(ctx context.Context, client string) (*cluster.SessionDetails, error)
-	// Explain says why a client got no messages of a topic.
-	Explain func(context.Context, Query) (*explain.Explanation, error)
-	// Sessions, Subscriptions and Retained return the page that a Query selects.
-	Sessions      func(context.Context, Query) (cluster.Page[cluster.Session], error)
-	Subscriptions func(context.Context, Query) (cluster.Page[cluster.Subscription], error)
-	Retained      func(context.Context, Query) (cluster.Page[cluster.Register], error)
-	// Message returns nil if no message is retained for the topic.
-	Message func(ctx context.Context, topic string) (*RetainedMessage, error)
-	// Kick ends the connections of the sessions on the page that a Query selects. DeleteSessions and
-	// ClearRetained delete what is on the page.
-	Kick, DeleteSessions, ClearRetained func(context.Context, Query) (Deleted, error)
-	// Trace passes on what happens to the clients and messages that a filter selects, until ctx ends
-	// or the time is over.
-	Trace func(ctx context.Context, f event.Filter, limit time.Duration, pass func([]event.Event) error) error
-	// Ended returns which connections of a client ended or were refused lately, the newest last;
-	// "" means all clients.
-	Ended func(ctx context.Context, client string) ([]Ended, error)
-	// Drops counts lost messages by node and reason. A shard's counters are there even if they
-	// are 0.
-	Drops func(context.Context) ([]Drop, error)
-	// Latencies returns the latencies of all nodes that answer.
-	Latencies func(context.Context) ([]Latency, error)
-	// SetLogLevel changes the log level of a node, or of all that answer for "". It returns the
-	// names of the changed nodes.
-	SetLogLevel func(ctx context.Context, node string, level slog.Level) ([]string, error)
-	// Bans returns the page of bans that a Query selects. LiftBans ends such bans. Ban bans
-	// clients on all nodes.
-	Bans     func(context.Context, Query) (cluster.Page[Ban], error)
-	Ban      func(context.Context, Ban) error
-	LiftBans func(context.Context, Query) (Deleted, error)
-	// Load says how busy the nodes are, CanLose whether one of them can be stopped now.
-	Load    func(context.Context) ([]Load, error)
-	CanLose func(ctx context.Context, node string) (cluster.Loss, error)
-	// Publish returns nil when the cluster has acknowledged the message.
-	Publish func(context.Context, Message) error
-	Backups Backups
-}
 
 // Config has the access settings of a Server.
 type Config struct {
@@ -134,9 +72,9 @@ type Server struct {
 	closing  context.Context // ends when Close is called
 	losses   lossHistory
 
-	mu    sync.Mutex
-	node  *Node  // nil until Opened
-	phase string // why the node is not ready; if empty, node.Ready decides
+	mu      sync.Mutex
+	backend *Backend // nil until Attach
+	phase   string   // why the node is not ready; if empty, backend.Health decides
 }
 
 // New returns a server with its own metrics registry, which has the metrics of the Go runtime
@@ -202,11 +140,11 @@ func (s *Server) Serve(l net.Listener) error {
 	return nil
 }
 
-// Opened sets the node, which is started now. From now on its functions answer the requests.
-func (s *Server) Opened(n Node) {
+// Attach gives the server its node, which has started. Until then the API answers 503.
+func (s *Server) Attach(b Backend) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.node, s.phase = &n, ""
+	s.backend, s.phase = &b, ""
 }
 
 // Draining makes /readyz report for good that the node is not ready.
@@ -224,32 +162,32 @@ func (s *Server) Close(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) current() (*Node, string) {
+func (s *Server) current() (*Backend, string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.node, s.phase
+	return s.backend, s.phase
 }
 
 func (s *Server) live() error {
-	if n, _ := s.current(); n != nil {
-		return n.Live()
+	if b, _ := s.current(); b != nil {
+		return b.Health.Live()
 	}
 	return nil
 }
 
 func (s *Server) started() error {
-	if n, phase := s.current(); n == nil {
+	if b, phase := s.current(); b == nil {
 		return errors.New(phase)
 	}
 	return nil
 }
 
 func (s *Server) ready() error {
-	n, phase := s.current()
+	b, phase := s.current()
 	if phase != "" {
 		return errors.New(phase)
 	}
-	return n.Ready()
+	return b.Health.Ready()
 }
 
 // probe answers 200 and "ok", or 503 and the reason in one line.

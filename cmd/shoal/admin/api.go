@@ -38,10 +38,10 @@ type endpoint struct {
 // request is a request while it is being answered.
 type request struct {
 	*http.Request
-	token Token
-	node  *Node
-	query Query
-	guard *guard
+	token   Token
+	backend *Backend
+	query   Query
+	guard   *guard
 	// losses counts the messages that were lost in the last hour.
 	losses *lossHistory
 }
@@ -54,9 +54,9 @@ func (r *request) logChange(err error, args ...any) {
 // endpoints is the whole API.
 var endpoints = []endpoint{
 	get("/api/v1/openapi.json", openAPIDocument),
-	get("/api/v1/status", func(r *request) (cluster.Status, error) { return r.node.Status(), nil }),
-	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.node.Digest(), nil }).withRole(Operate),
-	get("/api/v1/cluster", func(r *request) (cluster.Overview, error) { return r.node.Overview(r.Context()), nil }),
+	get("/api/v1/status", func(r *request) (cluster.Status, error) { return r.backend.Reports.Status(), nil }),
+	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.backend.Reports.Digests(), nil }).withRole(Operate),
+	get("/api/v1/cluster", func(r *request) (cluster.Overview, error) { return r.backend.Reports.Overview(r.Context()), nil }),
 	post("/api/v1/cluster/{operation}", operate).withRole(Operate),
 	get("/api/v1/nodes", nodes),
 	get("/api/v1/shards", shards),
@@ -65,9 +65,9 @@ var endpoints = []endpoint{
 	get("/api/v1/load", load),
 	get("/api/v1/config", configuration, "node"),
 	get("/api/v1/clients", clients, paged("client", "prefix", "user", "node", "backlog_gt")...),
-	deleteEndpoint("/api/v1/clients", func(n *Node) deleter { return n.Kick }, paged("client", "prefix")...).withRole(Operate),
+	deleteEndpoint("/api/v1/clients", func(b *Backend) deleter { return b.Sessions.Kick }, paged("client", "prefix")...).withRole(Operate),
 	get("/api/v1/sessions", sessions, paged("client", "prefix", "user", "node", "backlog_gt", "connected")...),
-	deleteEndpoint("/api/v1/sessions", func(n *Node) deleter { return n.DeleteSessions }, paged("client", "prefix")...),
+	deleteEndpoint("/api/v1/sessions", func(b *Backend) deleter { return b.Sessions.DeleteSessions }, paged("client", "prefix")...),
 	get("/api/v1/session", session, "client"),
 	get("/api/v1/explain", explanation, "client", "topic", "at"),
 	get("/api/v1/ended", ended, "client"),
@@ -78,7 +78,7 @@ var endpoints = []endpoint{
 	stream("/api/v1/trace", trace, "client", "topic", "address", "for").withRole(Operate),
 	get("/api/v1/bans", bans, paged("address", "client", "user")...),
 	post("/api/v1/bans", addBan).withRole(Operate),
-	deleteEndpoint("/api/v1/bans", func(n *Node) deleter { return n.LiftBans }, "address", "client", "user").withRole(Operate),
+	deleteEndpoint("/api/v1/bans", func(b *Backend) deleter { return b.Bans.LiftBans }, "address", "client", "user").withRole(Operate),
 	post("/api/v1/publish", publish).withRole(Operate),
 	download("/api/v1/profile/cpu", "cpu.pprof", cpuProfile, "for"),
 	download("/api/v1/profile/heap", "heap.pprof", runtimeProfile("heap")),
@@ -88,7 +88,7 @@ var endpoints = []endpoint{
 	postLarge("/api/v1/restore", restore),
 	get("/api/v1/retained", retained, paged("filter", "older_than")...),
 	get("/api/v1/retained/message", retainedMessage, "topic").withRole(Operate),
-	deleteEndpoint("/api/v1/retained", func(n *Node) deleter { return n.ClearRetained }, paged("filter")...).withRole(Operate),
+	deleteEndpoint("/api/v1/retained", func(b *Backend) deleter { return b.Messages.ClearRetained }, paged("filter")...).withRole(Operate),
 }
 
 // withRole returns the endpoint with another role.
@@ -152,14 +152,14 @@ type deleter = func(context.Context, Query) (Deleted, error)
 
 // deleteEndpoint makes an endpoint, with the role Admin, that deletes what GET lists with the same
 // parameters. At least one parameter must be given, apart from cursor and limit.
-func deleteEndpoint(path string, how func(*Node) deleter, params ...string) endpoint {
+func deleteEndpoint(path string, how func(*Backend) deleter, params ...string) endpoint {
 	selects := slices.DeleteFunc(slices.Clone(params), func(name string) bool { return name == "cursor" || name == "limit" })
 	return endpoint{method: http.MethodDelete, path: path, role: Admin, params: params, answer: reflect.TypeFor[Deleted](), serve: func(r *request) (any, error) {
 		q := r.query
 		if q.Client == "" && q.Prefix == "" && q.Filter == "" && q.Address == "" && q.User == "" {
 			return nil, &Refusal{http.StatusBadRequest, "say what to delete: want " + strings.Join(selects, " or ")}
 		}
-		d, err := how(r.node)(r.Context(), q)
+		d, err := how(r.backend)(r.Context(), q)
 		args := []any{"deleted", len(d.Items)}
 		for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
 			args = append(args, name, r.URL.Query().Get(name))
@@ -186,8 +186,8 @@ const answerTimeout = 18 * time.Second
 // handler returns the HTTP handler of an endpoint.
 func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, Token) {
 	return func(w http.ResponseWriter, r *http.Request, by Token) {
-		n, phase := s.current()
-		if n == nil {
+		backend, phase := s.current()
+		if backend == nil {
 			writeProblem(w, phase, http.StatusServiceUnavailable)
 			return
 		}
@@ -200,7 +200,7 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 		defer cancel()
 		defer context.AfterFunc(s.closing, cancel)() // the node closes before the server, and then cannot answer
 		r = r.WithContext(ctx)
-		req := &request{r, by, n, q, s.guard, &s.losses}
+		req := &request{r, by, backend, q, s.guard, &s.losses}
 		if e.download != nil {
 			sendFile(w, req, e.fileName, e.download)
 			return

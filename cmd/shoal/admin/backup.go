@@ -74,7 +74,7 @@ func restore(r *request, p Restore) (done Restored, err error) {
 	if err := load.UnmarshalVT(p.Part); err != nil {
 		return done, &Refusal{http.StatusBadRequest, fmt.Sprintf("part: %v", err)}
 	}
-	reply, err := r.node.Backups.Load(r.Context(), p.Shard, p.Part)
+	reply, err := r.backend.Backups.Load(r.Context(), p.Shard, p.Part)
 	if err == nil {
 		done = Restored{Refused: reply.Refused, Outbox: reply.Outbox, Left: reply.Left, Loaded: reply.Loaded}
 	}
@@ -100,7 +100,7 @@ func restoreStep(l *shoalpb.Load) string {
 // slots answers with what the command has to know before it loads a backup.
 func slots(r *request) (Slots, error) {
 	s, err := readSlots(r)
-	if clock, ok := r.node.Backups.(interface {
+	if clock, ok := r.backend.Backups.(interface {
 		Now(context.Context) time.Time
 	}); ok && err == nil {
 		s.WallMs = clock.Now(r.Context()).UnixMilli()
@@ -109,7 +109,7 @@ func slots(r *request) (Slots, error) {
 }
 
 func readSlots(r *request) (Slots, error) {
-	list, retained := r.node.Backups.Slots(r.Context())
+	list, retained := r.backend.Backups.Slots(r.Context())
 	if list == nil {
 		return Slots{}, errors.New("this node does not know its cluster yet")
 	}
@@ -119,7 +119,7 @@ func readSlots(r *request) (Slots, error) {
 // takeBackup writes a backup to w.
 func takeBackup(r *request, w io.Writer) error {
 	counted := &countingWriter{w: w}
-	_, err := r.node.Backups.Take(r.Context(), counted)
+	_, err := r.backend.Backups.Take(r.Context(), counted)
 	r.logChange(err, "bytes", counted.bytes)
 	return err
 }

@@ -70,7 +70,7 @@ func addBan(r *request, n NewBan) (Ban, error) {
 		return b, &Refusal{http.StatusBadRequest, err.Error()}
 	}
 	b.By = r.token.Name
-	err = r.node.Ban(r.Context(), b)
+	err = r.backend.Bans.Ban(r.Context(), b)
 	r.logChange(err, "client", b.Client, "user", b.User, "address", b.Address, "seconds", b.EndsSeconds, "reason", b.Reason)
 	return b, err
 }
@@ -133,4 +133,4 @@ func NetworkText(p netip.Prefix) string {
 	return p.String()
 }
 
-func bans(r *request) (cluster.Page[Ban], error) { return r.node.Bans(r.Context(), r.query) }
+func bans(r *request) (cluster.Page[Ban], error) { return r.backend.Bans.Bans(r.Context(), r.query) }

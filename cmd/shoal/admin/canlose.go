@@ -10,5 +10,5 @@ func canLose(r *request) (cluster.Loss, error) {
 	if r.query.Node == "" {
 		return cluster.Loss{}, &Refusal{http.StatusBadRequest, "say which node is to stop: want node"}
 	}
-	return r.node.CanLose(r.Context(), r.query.Node)
+	return r.backend.Nodes.CanLose(r.Context(), r.query.Node)
 }

@@ -22,7 +22,7 @@ type Drop struct {
 }
 
 func drops(r *request) (cluster.Page[Drop], error) {
-	list, err := r.node.Drops(r.Context())
+	list, err := r.backend.Diagnostics.Drops(r.Context())
 	r.losses.setLastHour(list)
 	return cluster.Page[Drop]{Items: slices.DeleteFunc(list, func(d Drop) bool { return d.Messages == 0 })}, err
 }

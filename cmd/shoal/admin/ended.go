@@ -23,6 +23,6 @@ type Ended struct {
 }
 
 func ended(r *request) (cluster.Page[Ended], error) {
-	list, err := r.node.Ended(r.Context(), r.query.Client)
+	list, err := r.backend.Diagnostics.Ended(r.Context(), r.query.Client)
 	return cluster.Page[Ended]{Items: list}, err
 }

@@ -101,8 +101,8 @@ func counterDelta(from, to uint64) uint64 {
 // RememberLosses counts the lost messages of the cluster once a minute, until ctx ends.
 func (s *Server) RememberLosses(ctx context.Context) {
 	for taken := 0; ; {
-		if n, _ := s.current(); n != nil {
-			if list, err := n.Drops(ctx); err == nil && len(list) > 0 {
+		if b, _ := s.current(); b != nil {
+			if list, err := b.Diagnostics.Drops(ctx); err == nil && len(list) > 0 {
 				s.losses.add(list, time.Now())
 				taken++
 			}

@@ -39,6 +39,6 @@ type Heavy struct {
 }
 
 func load(r *request) (cluster.Page[Load], error) {
-	list, err := r.node.Load(r.Context())
+	list, err := r.backend.Nodes.Load(r.Context())
 	return cluster.Page[Load]{Items: list}, err
 }

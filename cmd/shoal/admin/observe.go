@@ -29,7 +29,7 @@ type Bucket struct {
 }
 
 func latencies(r *request) (cluster.Page[Latency], error) {
-	list, err := r.node.Latencies(r.Context())
+	list, err := r.backend.Diagnostics.Latencies(r.Context())
 	return cluster.Page[Latency]{Items: list}, err
 }
 
@@ -53,7 +53,7 @@ func setLogLevel(r *request, l LogLevel) (Changed, error) {
 	if !slices.Contains(logLevels, l.Level) || level.UnmarshalText([]byte(l.Level)) != nil {
 		return Changed{}, &Refusal{http.StatusBadRequest, fmt.Sprintf("level %q: want %s", l.Level, strings.Join(logLevels, ", "))}
 	}
-	nodes, err := r.node.SetLogLevel(r.Context(), l.Node, level)
+	nodes, err := r.backend.Nodes.ChangeLogLevel(r.Context(), l.Node, level)
 	r.logChange(err, "log-level", l.Level, "member", l.Node)
 	return Changed{nodes}, err
 }

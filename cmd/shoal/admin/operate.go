@@ -88,16 +88,16 @@ func operate(r *request, o Operation) (Operated, error) {
 func runOperation(r *request, command string, o Operation) (text string, err error) {
 	switch {
 	case command == "shards":
-		return r.node.AddShards(r.Context(), o.Shards, o.Force)
+		return r.backend.Placement.AddShards(r.Context(), o.Shards, o.Force)
 	case command == "replicas":
-		return r.node.SetReplicas(r.Context(), o.Replicas)
+		return r.backend.Placement.SetReplicas(r.Context(), o.Replicas)
 	case o.Clients == StopClients:
-		return r.node.MoveClients(r.Context(), 0, true)
+		return r.backend.Nodes.MoveClients(r.Context(), 0, true)
 	}
-	text, err = r.node.Operate(r.Context(), command, o.Node, o.Force)
+	text, err = r.backend.Placement.Operate(r.Context(), command, o.Node, o.Force)
 	if err != nil || o.Clients == "" {
 		return text, err
 	}
-	more, err := r.node.MoveClients(r.Context(), o.Rate, false)
+	more, err := r.backend.Nodes.MoveClients(r.Context(), o.Rate, false)
 	return text + "; " + more, err
 }

@@ -42,7 +42,7 @@ func publish(r *request, p Publish) (Published, error) {
 	if err != nil {
 		return Published{}, &Refusal{http.StatusBadRequest, err.Error()}
 	}
-	err = r.node.Publish(r.Context(), m)
+	err = r.backend.Messages.Publish(r.Context(), m)
 	r.logChange(err, "topic", m.Topic, "bytes", len(m.Payload), "qos", m.QoS, "retain", m.Retain)
 	return Published{m.Topic, len(m.Payload), m.QoS, m.Retain}, err
 }

@@ -15,17 +15,17 @@ type NodeListener struct {
 }
 
 func nodes(r *request) (cluster.Page[cluster.Member], error) {
-	return cluster.Page[cluster.Member]{Items: r.node.Overview(r.Context()).Members}, nil
+	return cluster.Page[cluster.Member]{Items: r.backend.Reports.Overview(r.Context()).Members}, nil
 }
 
 func shards(r *request) (cluster.Page[cluster.Shard], error) {
-	return cluster.Page[cluster.Shard]{Items: r.node.Overview(r.Context()).Shards}, nil
+	return cluster.Page[cluster.Shard]{Items: r.backend.Reports.Overview(r.Context()).Shards}, nil
 }
 
 // listeners lists the listeners of all nodes that answer.
 func listeners(r *request) (cluster.Page[NodeListener], error) {
 	list := []NodeListener{}
-	for _, m := range r.node.Overview(r.Context()).Members {
+	for _, m := range r.backend.Reports.Overview(r.Context()).Members {
 		for _, l := range m.Listeners {
 			list = append(list, NodeListener{m.Node, l})
 		}
@@ -41,17 +41,17 @@ type Configuration struct {
 }
 
 func configuration(r *request) (Configuration, error) {
-	return r.node.Configuration(r.Context(), r.query.Node)
+	return r.backend.Nodes.Configuration(r.Context(), r.query.Node)
 }
 
 func clients(r *request) (cluster.Page[cluster.Session], error) {
 	q := r.query
 	q.Connected = true
-	return r.node.Sessions(r.Context(), q)
+	return r.backend.Sessions.Sessions(r.Context(), q)
 }
 
 func sessions(r *request) (cluster.Page[cluster.Session], error) {
-	return r.node.Sessions(r.Context(), r.query)
+	return r.backend.Sessions.Sessions(r.Context(), r.query)
 }
 
 func session(r *request) (*cluster.SessionDetails, error) {
@@ -59,7 +59,7 @@ func session(r *request) (*cluster.SessionDetails, error) {
 	if client == "" {
 		return nil, &Refusal{http.StatusBadRequest, "say whose session: want client"}
 	}
-	s, err := r.node.Session(r.Context(), client)
+	s, err := r.backend.Sessions.Session(r.Context(), client)
 	if err == nil && s == nil {
 		err = &Refusal{http.StatusNotFound, fmt.Sprintf("client %q has no session", client)}
 	}
@@ -70,11 +70,11 @@ func explanation(r *request) (*explain.Explanation, error) {
 	if r.query.Client == "" || r.query.Topic == "" {
 		return nil, &Refusal{http.StatusBadRequest, "say who misses messages of which topic: want client and topic"}
 	}
-	return r.node.Explain(r.Context(), r.query)
+	return r.backend.Diagnostics.Explain(r.Context(), r.query)
 }
 
 func subscriptions(r *request) (cluster.Page[cluster.Subscription], error) {
-	return r.node.Subscriptions(r.Context(), r.query)
+	return r.backend.Sessions.Subscriptions(r.Context(), r.query)
 }
 
 // RetainedMessage is a retained message with its payload, in the form of Publish.
@@ -93,7 +93,7 @@ func retainedMessage(r *request) (*RetainedMessage, error) {
 	if topic == "" {
 		return nil, &Refusal{http.StatusBadRequest, "say whose retained message: want topic"}
 	}
-	m, err := r.node.Message(r.Context(), topic)
+	m, err := r.backend.Messages.RetainedMessage(r.Context(), topic)
 	if err == nil && m == nil {
 		err = &Refusal{http.StatusNotFound, fmt.Sprintf("topic %q has no retained message", topic)}
 	}
@@ -101,5 +101,5 @@ func retainedMessage(r *request) (*RetainedMessage, error) {
 }
 
 func retained(r *request) (cluster.Page[cluster.Register], error) {
-	return r.node.Retained(r.Context(), r.query)
+	return r.backend.Messages.Retained(r.Context(), r.query)
 }

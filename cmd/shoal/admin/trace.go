@@ -44,7 +44,7 @@ func trace(r *request) (eventStream, error) {
 	}
 	r.logChange(nil, "client", f.Client, "topic", f.Topic, "address", q.Address, "for", limit)
 	return func(ctx context.Context, send func([]event.Event) error) error {
-		return r.node.Trace(ctx, f, limit, send)
+		return r.backend.Reports.Trace(ctx, f, limit, send)
 	}, nil
 }
 
@@ -59,8 +59,12 @@ func sendStream(closing context.Context, g *guard, needs Role, w http.ResponseWr
 	out, enc := http.NewResponseController(w), json.NewEncoder(w)
 	out.Flush() // so that the client knows that the request is accepted; later calls report errors
 	err := answer(ctx, func(events []event.Event) error {
-		if by, why, status := g.identify(r); status != http.StatusOK || by.checkRole(needs) != nil {
-			return fmt.Errorf("the token is no longer good for it: %s", why)
+		by, why, status := g.identify(r)
+		if err := by.checkRole(needs); status == http.StatusOK && err != nil {
+			why = err.Error()
+		}
+		if why != "" {
+			return fmt.Errorf("the token no longer permits this trace: %s", why)
 		}
 		if err := out.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 			return err
@@ -73,6 +77,6 @@ func sendStream(closing context.Context, g *guard, needs Role, w http.ResponseWr
 		return out.Flush()
 	})
 	if err != nil && ctx.Err() == nil {
-		g.log.Debug("a trace has broken off", "error", err)
+		g.log.Debug("a trace has ended early", "error", err)
 	}
 }

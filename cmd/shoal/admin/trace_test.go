@@ -49,34 +49,36 @@ func TestTrace(t *testing.T) {
 	<-ended
 }
 
-// TestTraceEndsWithItsToken: who has lost the token sees nothing more.
+// TestTraceEndsWithItsToken: a trace ends, with the reason, when its token is revoked or loses its role.
 func TestTraceEndsWithItsToken(t *testing.T) {
-	var revoked atomic.Bool
-	s := New(Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []Token {
-		if revoked.Load() {
-			return []Token{}
+	for reason, later := range map[string][]Token{"wrong token": {}, "ann has the role view": {{"ann", View, "secret"}}} {
+		var revoked atomic.Bool
+		s := New(Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []Token {
+			if revoked.Load() {
+				return later
+			}
+			return []Token{{"ann", Admin, "secret"}}
+		}})
+		s.Opened(Node{Trace: func(_ context.Context, _ event.Filter, _ time.Duration, pass func([]event.Event) error) error {
+			if err := pass([]event.Event{{Kind: event.Watching}}); err != nil {
+				t.Errorf("with a good token: %v", err)
+			}
+			revoked.Store(true)
+			err := pass([]event.Event{{Kind: event.Connect}})
+			if err == nil || !strings.Contains(err.Error(), reason) {
+				t.Errorf("the trace ends with %v, want %s", err, reason)
+			}
+			return err
+		}})
+		r, _ := http.NewRequest(http.MethodGet, start(t, s)+"/api/v1/trace?client=a", nil)
+		r.Header.Set("Authorization", "Bearer secret")
+		resp, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return []Token{{"ann", Admin, "secret"}}
-	}})
-	s.Opened(Node{Trace: func(_ context.Context, _ event.Filter, _ time.Duration, pass func([]event.Event) error) error {
-		if err := pass([]event.Event{{Kind: event.Watching}}); err != nil {
-			t.Errorf("with a good token: %v", err)
+		if body, _ := io.ReadAll(resp.Body); strings.Count(string(body), "\n") != 1 {
+			t.Errorf("%s: %s", resp.Status, body)
 		}
-		revoked.Store(true)
-		err := pass([]event.Event{{Kind: event.Connect}})
-		if err == nil {
-			t.Error("the trace goes on")
-		}
-		return err
-	}})
-	r, _ := http.NewRequest(http.MethodGet, start(t, s)+"/api/v1/trace?client=a", nil)
-	r.Header.Set("Authorization", "Bearer secret")
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if body, _ := io.ReadAll(resp.Body); strings.Count(string(body), "\n") != 1 {
-		t.Errorf("%s: %s", resp.Status, body)
+		resp.Body.Close()
 	}
 }
