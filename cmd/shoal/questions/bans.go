@@ -33,8 +33,13 @@ func (q *bansQuery) matches(b *admin.Ban) bool {
 		(q.After == nil || b.Compare(q.After) > 0)
 }
 
+var (
+	askBans     = newQuestion("bans", func(n *Node, q bansQuery) []admin.Ban { return n.localBans(&q, false) })
+	askLiftBans = newQuestion("lift-bans", func(n *Node, q bansQuery) []admin.Ban { return n.localBans(&q, true) })
+)
+
 // localBans returns this node's bans in the order of admin.Ban.Compare. If lift is set, it ends them.
-func localBans(n *Node, q *bansQuery, lift bool) []admin.Ban {
+func (n *Node) localBans(q *bansQuery, lift bool) []admin.Ban {
 	list, now, names := []admin.Ban{}, time.Now(), admission.LimitNames()
 	n.Broker.Bans(func(b admission.Ban) bool {
 		x := admin.Ban{
@@ -61,8 +66,8 @@ func wholeSeconds(left time.Duration) uint64 {
 	return uint64(max(left.Round(time.Second).Seconds(), 1))
 }
 
-// setBan bans clients on all nodes.
-func setBan(ctx context.Context, n *Node, b admin.Ban) error {
+// Ban implements admin.Bans.
+func (n *Node) Ban(ctx context.Context, b admin.Ban) error {
 	err := n.Cluster.SetBan(ctx, &shoalpb.SetBan{Ban: banRecord(&b, time.Now())})
 	if r := (*cluster.Refused)(nil); errors.As(err, &r) {
 		return &admin.Refusal{Status: http.StatusConflict, Reason: r.Reason}
@@ -80,7 +85,7 @@ func banRecord(b *admin.Ban, now time.Time) *shoalpb.Ban {
 }
 
 // operatorBans returns the bans by operators that have not ended.
-func operatorBans(n *Node, query *bansQuery) (list []admin.Ban) {
+func (n *Node) operatorBans(query *bansQuery) (list []admin.Ban) {
 	all := n.Cluster.OperatorBans()
 	if all == nil {
 		return nil
@@ -101,15 +106,15 @@ func operatorBans(n *Node, query *bansQuery) (list []admin.Ban) {
 	return list
 }
 
-// allBans returns a page of the bans of all nodes, and of those by operators. Each node returns
+// Bans returns a page of the bans of all nodes, and of those by operators. Each node returns
 // enough bans to fill the page, so the first bans of the whole cluster are among the answers.
-func allBans(ctx context.Context, n *Node, query admin.Query) (page cluster.Page[admin.Ban], err error) {
+func (n *Node) Bans(ctx context.Context, query admin.Query) (page cluster.Page[admin.Ban], err error) {
 	ask := bansQuery{Address: query.Address, Client: query.Client, User: query.User, Limit: query.Limit + 1}
 	if query.Cursor != "" && json.Unmarshal([]byte(query.Cursor), &ask.After) != nil {
 		return page, Refusal(cluster.ErrCursor)
 	}
-	page.Items, err = askAll[admin.Ban](ctx, n.Cluster, askBans, ask)
-	page.Items = append(page.Items, operatorBans(n, &ask)...)
+	page.Items, err = concat(askBans.all(ctx, n, ask))
+	page.Items = append(page.Items, n.operatorBans(&ask)...)
 	slices.SortFunc(page.Items, compareBans)
 	if err == nil && len(page.Items) > query.Limit {
 		page.Items = page.Items[:query.Limit]
@@ -120,12 +125,12 @@ func allBans(ctx context.Context, n *Node, query admin.Query) (page cluster.Page
 	return page, err
 }
 
-// liftBans ends the bans of an address, a client or a user: those by operators, and those that the
+// LiftBans ends the bans of an address, a client or a user: those by operators, and those that the
 // nodes have set themselves. No node bans a user.
-func liftBans(ctx context.Context, n *Node, query admin.Query) (admin.Deleted, error) {
+func (n *Node) LiftBans(ctx context.Context, query admin.Query) (admin.Deleted, error) {
 	d := admin.Deleted{Items: []string{}}
 	ask := bansQuery{Address: query.Address, Client: query.Client, User: query.User}
-	lifted := operatorBans(n, &ask)
+	lifted := n.operatorBans(&ask)
 	for _, b := range lifted {
 		if err := n.Cluster.SetBan(ctx, &shoalpb.SetBan{Lift: true, Ban: banRecord(&b, time.Now())}); err != nil {
 			return d, err
@@ -134,7 +139,7 @@ func liftBans(ctx context.Context, n *Node, query admin.Query) (admin.Deleted, e
 	var err error
 	if query.User == "" {
 		var own []admin.Ban
-		own, err = askAll[admin.Ban](ctx, n.Cluster, askLiftBans, ask)
+		own, err = concat(askLiftBans.all(ctx, n, ask))
 		lifted = append(lifted, own...)
 	}
 	names := make(map[string]bool)

@@ -2,15 +2,23 @@ package questions
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
+	"slices"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
 )
 
+var (
+	askClientCount = newQuestion("client-count", (*Node).localClientCount)
+	// The answer is how many clients the node will disconnect.
+	askMoveClients = newQuestion("move-clients", func(n *Node, m broker.Move) int { return n.Broker.Move(m) })
+	// The answer is whether the node was directing a move.
+	askStopMove = newQuestion("stop-move", func(n *Node, _ none) bool { return n.Mover.Stop() })
+)
+
 // localClientCount says how many clients this node has, and whether it takes more.
-func localClientCount(n *Node) rebalance.Node {
+func (n *Node) localClientCount(none) rebalance.Node {
 	p := rebalance.Node{Name: n.ID, Accepts: n.Ready() == nil, Moves: n.Mover.IsMoving()}
 	p.Clients, p.Clock = n.Broker.Population()
 	if process := n.Cluster.Process(); process != nil {
@@ -22,25 +30,18 @@ func localClientCount(n *Node) rebalance.Node {
 // Clients lets a rebalance.Mover ask the nodes about their clients.
 type Clients struct{ *Node }
 
-// Nodes is part of rebalance.Cluster.
+// Nodes implements rebalance.Cluster.
 func (c Clients) Nodes(ctx context.Context) ([]rebalance.Node, error) {
-	return askEach[rebalance.Node](ctx, c.Cluster, askClientCount, nil)
+	counts, err := askClientCount.all(ctx, c.Node, none{})
+	return counts.list(), err
 }
 
-// LetGo is part of rebalance.Cluster.
+// LetGo implements rebalance.Cluster.
 func (c Clients) LetGo(ctx context.Context, node string, m broker.Move) (going int, err error) {
-	query, err := json.Marshal(m)
-	if err != nil {
-		return 0, err
-	}
-	answer, err := c.Cluster.Ask(ctx, node, askMoveClients, query)
-	if err != nil {
-		return 0, err
-	}
-	return going, json.Unmarshal(answer, &going)
+	return askMoveClients.one(ctx, c.Node, node, m)
 }
 
-// Watches is part of rebalance.Cluster: it reports whether this is the first node that is up and
+// Watches implements rebalance.Cluster: it reports whether this is the first node that is up and
 // neither drained nor leaving.
 func (c Clients) Watches() bool {
 	for _, x := range c.Cluster.Status().Nodes {
@@ -51,16 +52,14 @@ func (c Clients) Watches() bool {
 	return false
 }
 
-// moveClients begins to move clients to nodes with fewer of them, or ends that.
-func moveClients(ctx context.Context, n *Node, rate int, stop bool) (text string, err error) {
+// MoveClients implements admin.Nodes.
+func (n *Node) MoveClients(ctx context.Context, rate int, stop bool) (text string, err error) {
 	if !stop {
 		return n.Mover.Start(ctx, rate)
 	}
-	stopped, err := askEach[bool](ctx, n.Cluster, askStopMove, nil)
-	for _, was := range stopped {
-		if was {
-			return "no more clients are being moved", nil
-		}
+	stopped, err := askStopMove.all(ctx, n, none{})
+	if slices.Contains(stopped.list(), true) {
+		return "no more clients are being moved", nil
 	}
 	if err == nil {
 		err = errors.New("no clients are being moved")

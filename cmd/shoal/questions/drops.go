@@ -1,6 +1,10 @@
 package questions
 
-import "github.com/shoalmq/shoal/cmd/shoal/admin"
+import (
+	"context"
+
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+)
 
 // dropMetrics are the metrics that count lost messages: see docs/monitoring.md. The values are
 // those of admin.Drop.Where; for shards, the metric's label group has that value.
@@ -10,8 +14,15 @@ var dropMetrics = map[string]string{
 	"shoal_shard_messages_dropped_total":   "",
 }
 
+var askDrops = newQuestion("drops", (*Node).localDrops)
+
+// Drops implements admin.Diagnostics.
+func (n *Node) Drops(ctx context.Context) ([]admin.Drop, error) {
+	return concat(askDrops.all(ctx, n, none{}))
+}
+
 // localDrops reads the metrics of lost messages, so that the API and Prometheus agree.
-func localDrops(n *Node) []admin.Drop {
+func (n *Node) localDrops(none) []admin.Drop {
 	list := []admin.Drop{}
 	families, _ := n.Metrics.Gather() // what can be read; /metrics reports errors
 	for _, family := range families {

@@ -12,11 +12,15 @@ import (
 // maxEnded is how many ended connections a node names.
 const maxEnded = 500
 
-// localEnded returns the latest connections of this node that ended or were refused, of one client or
-// of all.
-func localEnded(n *Node, client string) []admin.Ended {
+// endedQuery selects the connections of one client, or of all if Client is empty.
+type endedQuery struct{ Client string }
+
+var askEnded = newQuestion("ended-connections", (*Node).localEnded)
+
+// localEnded returns the latest connections of this node that ended or were refused.
+func (n *Node) localEnded(q endedQuery) []admin.Ended {
 	list := []admin.Ended{}
-	for _, e := range n.Broker.Recent(event.Filter{Client: client}) {
+	for _, e := range n.Broker.Recent(event.Filter{Client: q.Client}) {
 		if e.Kind != event.Refuse && e.Kind != event.Disconnect && e.Kind != event.Takeover {
 			continue
 		}
@@ -29,9 +33,9 @@ func localEnded(n *Node, client string) []admin.Ended {
 	return list[max(0, len(list)-maxEnded):]
 }
 
-// allEnded asks all nodes. The newest connections are last.
-func allEnded(ctx context.Context, n *Node, client string) ([]admin.Ended, error) {
-	list, err := askAll[admin.Ended](ctx, n.Cluster, askEnded, bansQuery{Client: client})
+// Ended implements admin.Diagnostics.
+func (n *Node) Ended(ctx context.Context, client string) ([]admin.Ended, error) {
+	list, err := concat(askEnded.all(ctx, n, endedQuery{client}))
 	slices.SortStableFunc(list, func(a, b admin.Ended) int { return a.Time.Compare(b.Time) })
 	return list, err
 }

@@ -18,20 +18,21 @@ import (
 )
 
 // This file collects the facts for package explain: first every node says what only it knows,
-// then explainer adds what the cluster knows.
+// then Explain adds what the cluster knows.
 
 // explainTimeout bounds the search for a cause. It is long enough for a shard that is just
 // electing a leader.
 const explainTimeout = 8 * time.Second
 
-// explainQuery is the question to each node.
 type explainQuery struct{ Client, Topic string }
 
+var askDeliveryFacts = newQuestion("delivery-facts", (*Node).localFacts)
+
 // localFacts returns what this node knows.
-func localFacts(n *Node, q explainQuery) *explain.Node {
+func (n *Node) localFacts(q explainQuery) explain.Node {
 	ctx, cancel := context.WithTimeout(context.Background(), explainTimeout)
 	defer cancel()
-	a := &explain.Node{
+	a := explain.Node{
 		Node: n.ID, Paths: n.Cluster.Paths(ctx, q.Client, q.Topic), Subscriber: n.Broker.Explain(n.Cluster.Sink(q.Client), q.Topic),
 		Events: n.Broker.Recent(event.Filter{Client: q.Client}),
 	}
@@ -49,12 +50,12 @@ func localFacts(n *Node, q explainQuery) *explain.Node {
 	}
 	ofTopic := n.Broker.WaitsFor(q.Topic)
 	a.Waits = slices.DeleteFunc(n.Broker.Waits(), func(w broker.Wait) bool { return w.Subscriber != q.Client && w.Subscriber != ofTopic })
-	a.Bans = localBansOf(n, q.Client, a.Events)
+	a.Bans = n.localBansOf(q.Client, a.Events)
 	return a
 }
 
 // localBansOf returns the bans of a client, and of the addresses from which it came lately.
-func localBansOf(n *Node, client string, events []event.Event) (bans []explain.Ban) {
+func (n *Node) localBansOf(client string, events []event.Event) (bans []explain.Ban) {
 	var from []string
 	for i := range events {
 		if e := &events[i]; e.Client == client && e.Address.IsValid() {
@@ -74,43 +75,43 @@ func localBansOf(n *Node, client string, events []event.Event) (bans []explain.B
 	return bans
 }
 
-// explainer finds out why a client got no messages.
-type explainer struct{ *Node }
-
-func (x explainer) explain(parent context.Context, q admin.Query) (*explain.Explanation, error) {
+// Explain implements admin.Diagnostics.
+func (n *Node) Explain(parent context.Context, q admin.Query) (*explain.Explanation, error) {
 	ctx, cancel := context.WithTimeout(parent, explainTimeout)
 	defer cancel()
 	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now(), At: q.At}
 	var o cluster.Overview
 	var err error
 	var wg sync.WaitGroup
-	wg.Go(func() { o = x.Cluster.Overview(ctx) })
+	wg.Go(func() { o = n.Cluster.Overview(ctx) })
 	wg.Go(func() {
 		var unread error
-		if f.Session, unread = x.Cluster.Session(ctx, q.Client); unread != nil {
+		if f.Session, unread = n.Cluster.Session(ctx, q.Client); unread != nil {
 			f.Unreadable = unread.Error()
 		}
 	})
 	wg.Go(func() {
-		if page, err := x.Cluster.Registers(ctx, q.Topic, "", 1); err == nil && len(page.Items) > 0 {
+		if page, err := n.Cluster.Registers(ctx, q.Topic, "", 1); err == nil && len(page.Items) > 0 {
 			f.Retained = &page.Items[0]
 		}
 	})
 	wg.Go(func() {
-		f.Nodes, err = askEach[explain.Node](ctx, x.Cluster, askExplain, explainQuery{q.Client, q.Topic})
+		var facts byNode[explain.Node]
+		facts, err = askDeliveryFacts.all(ctx, n, explainQuery{q.Client, q.Topic})
+		f.Nodes = facts.list()
 	})
 	wg.Wait()
 	if err != nil {
 		return nil, err
 	}
-	x.addShardAndSilentNodes(f, &o)
-	f.Rules = x.rules(f)
-	f.Bans = x.bans(f)
+	addShardAndSilentNodes(f, &o)
+	f.Rules = n.rulesOf(f)
+	f.Bans = n.operatorBansOf(f)
 	return explain.Explain(f), nil
 }
 
 // addShardAndSilentNodes adds the shard of the session, and the nodes that did not answer.
-func (x explainer) addShardAndSilentNodes(f *explain.Facts, o *cluster.Overview) {
+func addShardAndSilentNodes(f *explain.Facts, o *cluster.Overview) {
 	for _, m := range o.Members {
 		if !slices.ContainsFunc(f.Nodes, func(n explain.Node) bool { return n.Node == m.Node }) {
 			f.Silent = append(f.Silent, m.Node)
@@ -123,9 +124,9 @@ func (x explainer) addShardAndSilentNodes(f *explain.Facts, o *cluster.Overview)
 	}
 }
 
-// bans returns the bans by operators of the client, and of the users and addresses with which it
+// operatorBansOf returns the bans by operators of the client, and of the users and addresses with which it
 // came lately.
-func (x explainer) bans(f *explain.Facts) (bans []explain.Ban) {
+func (n *Node) operatorBansOf(f *explain.Facts) (bans []explain.Ban) {
 	var users []string
 	var from []netip.Addr
 	for i := range f.Nodes {
@@ -135,7 +136,7 @@ func (x explainer) bans(f *explain.Facts) (bans []explain.Ban) {
 			}
 		}
 	}
-	for _, b := range operatorBans(x.Node, &bansQuery{}) {
+	for _, b := range n.operatorBans(&bansQuery{}) {
 		applies := b.Client != "" && b.Client == f.Client || b.User != "" && slices.Contains(users, b.User)
 		if network, err := admin.ParseNetwork(b.Address); b.Address != "" && err == nil {
 			applies = slices.ContainsFunc(from, network.Contains)
@@ -152,28 +153,28 @@ func (x explainer) bans(f *explain.Facts) (bans []explain.Ban) {
 	return bans
 }
 
-// rules returns the access rules for the client. If it is connected, they come from the answer of
+// rulesOf returns the access rules for the client. If it is connected, they come from the answer of
 // its node. Otherwise this node evaluates its own rules for the client's last user.
-func (x explainer) rules(f *explain.Facts) (r explain.Rules) {
-	set := x.Rules
-	if set != nil && !x.ListenersHaveRules {
+func (n *Node) rulesOf(f *explain.Facts) (r explain.Rules) {
+	set := n.Rules
+	if set != nil && !n.ListenersHaveRules {
 		p := set.Publishers(f.Topic)
 		r.Publish = &p
 	}
 	var last event.Event
 	for i := range f.Nodes {
-		n := &f.Nodes[i]
-		if s := n.Subscriber; s != nil && (f.Session == nil || n.Node == f.Session.Node) {
+		other := &f.Nodes[i]
+		if s := other.Subscriber; s != nil && (f.Session == nil || other.Node == f.Session.Node) {
 			r.Known, r.User, r.Receive = true, s.User, s.Receive
 			return r
 		}
-		for _, e := range n.Events {
+		for _, e := range other.Events {
 			if e.Client == f.Client && (e.Kind == event.Disconnect || e.Kind == event.Takeover) && e.Time.After(last.Time) {
 				last = e
 			}
 		}
 	}
-	if x.ListenersHaveRules { // and it is unknown which listener the client will use next
+	if n.ListenersHaveRules { // and it is unknown which listener the client will use next
 		return r
 	}
 	if r.Known = set == nil || last.Client != "" && !set.AsksMore(); set == nil || !r.Known {

@@ -32,7 +32,7 @@ func TestRulesOfAwayClient(t *testing.T) {
 		}
 		gone := event.Event{Kind: event.Disconnect, Client: "c", User: "ann"}
 		gone.Time = gone.Time.Add(1)
-		r := explainer{&Node{Rules: set}}.rules(&explain.Facts{Client: "c", Topic: "a/b", Nodes: []explain.Node{{Events: []event.Event{gone}}}})
+		r := (&Node{Rules: set}).rulesOf(&explain.Facts{Client: "c", Topic: "a/b", Nodes: []explain.Node{{Events: []event.Event{gone}}}})
 		if r.Known != known || known != (r.Receive != nil) {
 			t.Errorf("%s: known %t, receive %+v", rules, r.Known, r.Receive)
 		}

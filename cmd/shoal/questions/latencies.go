@@ -2,8 +2,6 @@ package questions
 
 import (
 	"context"
-	"encoding/json"
-	"log/slog"
 	"maps"
 	"slices"
 
@@ -20,8 +18,15 @@ var latencyMetrics = map[string]string{
 	"shoal_disk_commit_seconds": "disk",
 }
 
+var askLatencies = newQuestion("latencies", (*Node).localLatencies)
+
+// Latencies implements admin.Diagnostics.
+func (n *Node) Latencies(ctx context.Context) ([]admin.Latency, error) {
+	return concat(askLatencies.all(ctx, n, none{}))
+}
+
 // localLatencies reads this node's metrics, so that the API and Prometheus agree.
-func localLatencies(n *Node) []admin.Latency {
+func (n *Node) localLatencies(none) []admin.Latency {
 	list := []admin.Latency{}
 	families, _ := n.Metrics.Gather() // what can be read; /metrics reports errors
 	for _, family := range families {
@@ -47,19 +52,4 @@ func sumHistograms(node, of string, metrics []*dto.Metric) admin.Latency {
 		l.Buckets = append(l.Buckets, admin.Bucket{UpTo: bound, Count: upTo[bound]})
 	}
 	return l
-}
-
-// setLogLevel changes the level of one node, or of all that answer if node is empty, until their
-// next reload. It returns the names of the changed nodes.
-func setLogLevel(ctx context.Context, n *Node, node string, level slog.Level) ([]string, error) {
-	text, err := json.Marshal(level)
-	if err != nil {
-		return nil, err
-	}
-	if node != "" {
-		_, err := n.Cluster.Ask(ctx, node, askLogLevel, text)
-		return []string{node}, Refusal(err)
-	}
-	answers, err := n.Cluster.AskAll(ctx, askLogLevel, text)
-	return slices.Sorted(maps.Keys(answers)), err
 }

@@ -29,8 +29,15 @@ var processMetrics = func() *prometheus.Registry {
 	return r
 }()
 
+var askLoad = newQuestion("load", (*Node).localLoad)
+
+// Load implements admin.Nodes.
+func (n *Node) Load(ctx context.Context) ([]admin.Load, error) {
+	return concat(askLoad.all(ctx, n, none{}))
+}
+
 // localLoad says how busy this node is.
-func localLoad(n *Node) []admin.Load {
+func (n *Node) localLoad(none) []admin.Load {
 	l := admin.Load{Node: n.ID, Processors: runtime.GOMAXPROCS(0), Clients: []admin.Heavy{}}
 	families, _ := processMetrics.Gather() // what is unknown stays 0
 	for _, f := range families {
@@ -59,14 +66,14 @@ func localLoad(n *Node) []admin.Load {
 	return []admin.Load{l}
 }
 
-// canLose finds out whether a node can be stopped now. The cluster does not know the memory of the
+// CanLose implements admin.Nodes. The cluster does not know the memory of the
 // other nodes, so that is added here.
-func canLose(ctx context.Context, n *Node, node string) (cluster.Loss, error) {
+func (n *Node) CanLose(ctx context.Context, node string) (cluster.Loss, error) {
 	l, err := n.Cluster.CanLose(ctx, node)
 	if err != nil {
 		return l, Refusal(err)
 	}
-	others, err := askAll[admin.Load](ctx, n.Cluster, askLoad, nil)
+	others, err := n.Load(ctx)
 	if err != nil {
 		return l, err
 	}

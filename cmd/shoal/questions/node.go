@@ -1,0 +1,56 @@
+// Package questions asks the nodes what only their processes know, such as their configuration, bans
+// and load, and answers for this node. Node implements the parts of the HTTP API that need such
+// answers from the whole cluster.
+//
+// A question is declared once, beside the method that answers it:
+//
+//	var askBans = newQuestion("bans", (*Node).localBans)
+//
+// The method's signature fixes the types of the query and the answer for both sides. askBans.one asks
+// one node, and askBans.all all that are up. A node of an older version may not know a question;
+// both then return an error that says so.
+package questions
+
+import (
+	"errors"
+	"log/slog"
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/acl"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
+)
+
+// Node is this node: it answers about itself, and asks the others. Its fields do not change.
+type Node struct {
+	ID      string
+	Cluster *cluster.Node
+	Broker  *broker.Broker
+	Metrics prometheus.Gatherer
+	// Settings returns the effective configuration.
+	Settings func() map[string]string
+	// SetLogLevel changes what this node logs.
+	SetLogLevel func(slog.Level)
+	// Rules say what clients may do; nil allows everything.
+	Rules *acl.Set
+	// ListenersHaveRules means that Rules do not hold for all clients.
+	ListenersHaveRules bool
+	// Ready returns nil if this node takes clients. Mover moves them to other nodes.
+	Ready func() error
+	Mover *rebalance.Mover
+}
+
+// Refusal converts an error that the request has caused into an admin.Refusal.
+func Refusal(err error) error {
+	switch {
+	case errors.Is(err, cluster.ErrCursor):
+		return &admin.Refusal{Status: http.StatusBadRequest, Reason: err.Error()}
+	case errors.Is(err, cluster.ErrNoNode):
+		return &admin.Refusal{Status: http.StatusNotFound, Reason: err.Error()}
+	}
+	return err
+}
