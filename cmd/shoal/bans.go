@@ -9,20 +9,20 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 )
 
-// barrier gives the broker the bans by operators whenever the directory has other ones. The
+// banSync copies the operators' bans from the directory to the broker when they change. The
 // goroutine of daemon.watchReady owns it.
-type barrier struct {
-	node   *cluster.Node
-	broker *broker.Broker
-	given  *cluster.BanList
+type banSync struct {
+	node    *cluster.Node
+	broker  *broker.Broker
+	applied *cluster.BanList
 }
 
-func (b *barrier) look() {
+func (b *banSync) sync() {
 	now := b.node.OperatorBans()
-	if now == nil || now == b.given {
+	if now == nil || now == b.applied {
 		return
 	}
-	b.given = now
+	b.applied = now
 	var list []admission.OperatorBan
 	for _, x := range now.Bans {
 		ban := admission.OperatorBan{Client: x.Client, User: x.User, Reason: x.Reason}
@@ -32,7 +32,7 @@ func (b *barrier) look() {
 				continue // a newer version can set a ban that this one does not understand
 			}
 		}
-		if x.UntilMs != 0 && x.EndsMs == 0 { // otherwise the directory removes it
+		if x.UntilMs != 0 && x.EndsMs == 0 { // with EndsMs set, the directory removes the ban when it ends
 			ban.Until = time.UnixMilli(int64(x.UntilMs))
 		}
 		list = append(list, ban)

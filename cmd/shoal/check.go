@@ -19,20 +19,20 @@ import (
 
 // check examines one part of a configuration with the code that serve runs for it. It opens no
 // port, contacts nobody and changes no file. It returns all errors that it finds, joined, and logs
-// warnings as serve does. The configuration may be one of config.LoadPartly.
+// warnings as serve does. The configuration may be incomplete: see config.LoadPartly.
 type check func(c *config.Config, log *slog.Logger, w *watch.Watcher) error
 
 // fileChecks read the files that the configuration names. A new part of the node that reads files
-// adds its check here, and what is only suspicious to warners.
-var fileChecks = []check{checkListeners, checkHTTP, checkGuards, checkTrust, checkTracing}
+// adds its check here, and its warnings to warningChecks.
+var fileChecks = []check{checkListeners, checkHTTP, checkAccessControl, checkTrust, checkTracing}
 
-// diskChecks look at what the node writes to. Their result holds for the user who runs them.
+// diskChecks look at what the node writes to. Their result depends on the user who runs them.
 var diskChecks = []check{checkDataDir, checkOutputs}
 
 func checkListeners(c *config.Config, _ *slog.Logger, w *watch.Watcher) error {
 	var errs []error
 	for i := range c.AllListeners {
-		if l := &c.AllListeners[i]; l.TLS == nil || l.TLS.Cert != "" && l.TLS.Key != "" { // else config has said so
+		if l := &c.AllListeners[i]; l.TLS == nil || l.TLS.Cert != "" && l.TLS.Key != "" { // config reports a missing one
 			errs = append(errs, listener.Check(listenerConfig(l, w)))
 		}
 	}
@@ -46,8 +46,8 @@ func checkHTTP(c *config.Config, _ *slog.Logger, w *watch.Watcher) error {
 	return new(httpListener).readFiles(c, w)
 }
 
-func checkGuards(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
-	g, err := openGuards(c, log, w, new(broker.Config))
+func checkAccessControl(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
+	g, err := openAccessControl(c, log, w, new(broker.Config))
 	if err == nil {
 		g.close()
 	}
@@ -57,7 +57,7 @@ func checkGuards(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
 func checkTrust(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
 	t := trustConfig(c, w)
 	if slices.Contains([]string{t.CAFile, t.CertFile, t.KeyFile, t.GossipKeyFile}, "") {
-		return nil // there are none, or config has said which one is missing
+		return nil // TLS between nodes is off, or config reports the missing file
 	}
 	t.Host, t.Log = c.AdvertiseHost, log
 	_, err := trust.Open(t)
@@ -88,32 +88,32 @@ func checkDataDir(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
 // checkOutputs checks the places of the audit log and of Unix sockets.
 func checkOutputs(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
 	var errs []error
-	look := func(key, path string) {
+	checkPath := func(key, path string) {
 		if err := writable(path); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", key, err))
 		}
 	}
-	lookBeside := func(key, path string) {
+	checkSocketDir := func(key, path string) {
 		dir := filepath.Dir(path)
 		if path != "" && path[0] != '@' && dir != filepath.Clean(c.DataDir) { // @ begins the name of an abstract socket
-			look(key, dir)
+			checkPath(key, dir)
 		}
 	}
 	if _, err := os.Stat(c.HTTPAuditFile); c.HTTPAddr != "" && err == nil {
-		look("http-audit-file", c.HTTPAuditFile)
+		checkPath("http-audit-file", c.HTTPAuditFile)
 	} else if c.HTTPAddr != "" && c.HTTPAuditFile != "" {
-		look("http-audit-file", filepath.Dir(c.HTTPAuditFile))
+		checkPath("http-audit-file", filepath.Dir(c.HTTPAuditFile))
 	}
-	lookBeside("fencing-socket", c.FencingSocket)
+	checkSocketDir("fencing-socket", c.FencingSocket)
 	for i := range c.AllListeners {
 		if network, path := c.AllListeners[i].Endpoint(); network == "unix" {
-			lookBeside("listener "+c.AllListeners[i].Name, path)
+			checkSocketDir("listener "+c.AllListeners[i].Name, path)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// writableTree checks a directory with all that is in it, or the one in which it would be made.
+// writableTree checks a directory and its contents. If it does not exist, it checks the nearest parent that does.
 func writableTree(dir string) error {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		for errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir) {

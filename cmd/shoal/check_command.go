@@ -28,21 +28,21 @@ FILE is the same as --config. Run it as the user of the node, because it also
 checks that the data directory can be written.
 
 It opens no port, contacts nobody and changes nothing, so the node may be running.
-Errors give the exit code 2. Warnings name what is valid but suspicious, such as
+The exit code is 2 for errors. Warnings name what is valid but suspicious, such as
 a rule that matches nothing; serve logs the same ones when it starts.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	config.AddFlags(cmd.Flags())
-	strict := cmd.Flags().Bool("strict", false, "warnings give the exit code 2 too")
+	strict := cmd.Flags().Bool("strict", false, "exit with code 2 for warnings too")
 	output := cli.OutputFlag(cmd, "text")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 && cmd.Flags().Changed(config.FileFlag) {
 			return cli.Usage(errors.New("want FILE or --config, not both"))
 		} else if len(args) == 1 {
-			_ = cmd.Flags().Set(config.FileFlag, args[0]) // it takes any text
+			_ = cmd.Flags().Set(config.FileFlag, args[0]) // cannot fail: the flag takes any text
 		}
 		c, err := config.LoadPartly(cmd.Flags(), os.Environ())
-		found := examine(c, err, slices.Concat(fileChecks, diskChecks))
+		found := runChecks(c, err, slices.Concat(fileChecks, diskChecks))
 		err = output.Write(cmd.OutOrStdout(), found, func(out io.Writer) error { return found.print(out, cmd.ErrOrStderr(), c) })
 		if err == nil && (len(found.Errors) > 0 || *strict && len(found.Warnings) > 0) {
 			return cli.Silent(cli.ExitUsage)
@@ -58,8 +58,8 @@ type findings struct {
 	Warnings []string `json:"warnings"`
 }
 
-// examine runs checks on the results of config.LoadPartly.
-func examine(c *config.Config, loadErr error, checks []check) *findings {
+// runChecks runs checks on the results of config.LoadPartly.
+func runChecks(c *config.Config, loadErr error, checks []check) *findings {
 	f := &findings{Errors: []string{}, Warnings: []string{}}
 	f.addError(loadErr)
 	if c == nil {
@@ -74,8 +74,8 @@ func examine(c *config.Config, loadErr error, checks []check) *findings {
 	return f
 }
 
-// addError adds each line of the errors. It leaves out a file that cannot be opened if an earlier
-// error has said so.
+// addError adds each line of the errors. It skips an error about a file that cannot be opened if an
+// earlier error has reported the same.
 func (f *findings) addError(err error) {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok && !isFormatted(err, joined.Unwrap()) {
 		for _, one := range joined.Unwrap() {
@@ -87,9 +87,9 @@ func (f *findings) addError(err error) {
 		return
 	}
 	text := cli.Plain(err)
-	var unopened *fs.PathError
+	var pathErr *fs.PathError
 	isKnown := func(earlier string) bool {
-		return earlier == text || errors.As(err, &unopened) && strings.HasSuffix(earlier, " "+unopened.Path+": "+unopened.Err.Error())
+		return earlier == text || errors.As(err, &pathErr) && strings.HasSuffix(earlier, " "+pathErr.Path+": "+pathErr.Err.Error())
 	}
 	if !slices.ContainsFunc(f.Errors, isKnown) {
 		f.Errors = append(f.Errors, text)
@@ -120,7 +120,7 @@ func (f *findings) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// print writes the findings to notes, and their sum to out. c may be nil.
+// print writes the findings to notes, and a summary to out. c may be nil.
 func (f *findings) print(out, notes io.Writer, c *config.Config) error {
 	for _, text := range f.Errors {
 		fmt.Fprintln(notes, "error:", strings.ReplaceAll(text, "\n", "\n  "))

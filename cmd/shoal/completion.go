@@ -25,7 +25,7 @@ the file that your shell reads at its start:
 		Args:      cobra.ExactArgs(1),
 		ValidArgs: []string{"bash", "zsh", "fish", "powershell"},
 	}
-	plain := cmd.Flags().Bool("no-descriptions", false, "offer only names, without what they do")
+	plain := cmd.Flags().Bool("no-descriptions", false, "complete names without their descriptions")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		root, out := cmd.Root(), cmd.OutOrStdout()
 		switch shell := args[0]; {

@@ -29,8 +29,8 @@ const (
 	wsOffset     = 8083 - 1883
 	httpOffset   = 18083 - 1883
 	gossipOffset = 7946 - 1883
-	// readyEvery is how often dev asks a starting node whether it is ready.
-	readyEvery = 100 * time.Millisecond
+	// devPollInterval is how often dev asks a starting node whether it is ready.
+	devPollInterval = 100 * time.Millisecond
 )
 
 func devCommand() *cobra.Command {
@@ -46,11 +46,11 @@ two go on; it is started again after a while. Ctrl-C stops all three.`,
 	cmd.Flags().Uint16Var(&o.basePort, "base-port", 1883, "MQTT port of the first node; the others use the next two ports (0: any free ports)")
 	cmd.Flags().StringVar(&o.dataDir, "data-dir", "", "directory for the nodes' data (default: a temporary directory, removed at the end)")
 	cmd.Flags().StringVar(&o.shards, "shards", "6", "number of shards (raft groups) that the sessions are divided into")
-	cmd.Flags().StringVar(&o.logLevel, "log-level", "warn", "lowest level to show of the nodes' logs")
+	cmd.Flags().StringVar(&o.logLevel, "log-level", "warn", "lowest log level of the nodes: debug, info, warn or error")
 	cmd.Flags().DurationVar(&o.restartAfter, "restart-after", 5*time.Second, "start a killed node again after this time")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.basePort > maxBasePort {
-			return cli.Usage(fmt.Errorf("--base-port %d: want at most %d, for the other ports are counted from it", o.basePort, maxBasePort))
+			return cli.Usage(fmt.Errorf("--base-port %d: want at most %d, because the other ports are derived from it", o.basePort, maxBasePort))
 		}
 		self, err := os.Executable()
 		if err != nil {
@@ -76,7 +76,7 @@ func dev(ctx context.Context, o devOptions, out io.Writer) error {
 	if o.dataDir == "" {
 		dir, err := os.MkdirTemp("", "shoal-dev-")
 		if err != nil {
-			return fmt.Errorf("make data directory: %w", err)
+			return fmt.Errorf("create the data directory: %w", err)
 		}
 		defer os.RemoveAll(dir)
 		o.dataDir = dir
@@ -85,20 +85,20 @@ func dev(ctx context.Context, o devOptions, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := portsFree(nodes); err != nil {
+	if err := checkPortsFree(nodes); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	say := &lines{w: out}
+	output := &lineWriter{w: out}
 	results := make(chan error, len(nodes))
 	for _, n := range nodes {
 		go func() {
-			results <- n.keepRunning(ctx, o, say)
+			results <- n.keepRunning(ctx, o, output)
 			cancel() // one node that has failed stops the others
 		}()
 	}
-	say.printf("%s", introduction(nodes))
+	output.printf("%s", introduction(nodes))
 	var errs []error
 	for range nodes {
 		errs = append(errs, <-results)
@@ -143,9 +143,9 @@ func planNodes(o devOptions) ([]*devNode, error) {
 	return nodes, nil
 }
 
-// portsFree returns an error if another process has one of the ports. Otherwise a node of that process
-// could answer for one of these, which would seem ready.
-func portsFree(nodes []*devNode) error {
+// checkPortsFree returns an error if another process has one of the ports. Otherwise that process could
+// answer the readiness probe in place of a node that has failed.
+func checkPortsFree(nodes []*devNode) error {
 	for _, n := range nodes {
 		for _, addr := range []string{n.mqtt, n.ws, n.http, n.gossip, n.rpc} {
 			l, err := net.Listen("tcp", addr)
@@ -185,15 +185,15 @@ func (n *devNode) args(o devOptions) []string {
 
 // keepRunning runs the node, and starts it again whenever somebody has killed it with a
 // signal. It returns nil when ctx ends, and an error when the node ends by itself.
-func (n *devNode) keepRunning(ctx context.Context, o devOptions, say *lines) error {
+func (n *devNode) keepRunning(ctx context.Context, o devOptions, output *lineWriter) error {
 	for {
-		child, err := startChild(o.program, n.args(o), say.prefixed("node "+n.name+" | "))
+		child, err := startChild(o.program, n.args(o), output.prefixed("node "+n.name+" | "))
 		if err != nil {
 			return fmt.Errorf("start node %s: %w", n.name, err)
 		}
 		watch, stop := context.WithCancel(ctx)
 		var watching sync.WaitGroup
-		watching.Go(func() { n.announceReady(watch, child.pid(), say) })
+		watching.Go(func() { n.announceReady(watch, child.pid(), output) })
 		killed, err := child.wait(ctx)
 		stop()
 		watching.Wait()
@@ -201,9 +201,9 @@ func (n *devNode) keepRunning(ctx context.Context, o devOptions, say *lines) err
 			return nil
 		}
 		if !killed {
-			return fmt.Errorf("node %s ended by itself: %w", n.name, err)
+			return fmt.Errorf("node %s exited unexpectedly: %w", n.name, err)
 		}
-		say.printf("node %s  pid %d  %v; starting it again in %v\n", n.name, child.pid(), err, o.restartAfter)
+		output.printf("node %s  pid %d  %v; starting it again in %v\n", n.name, child.pid(), err, o.restartAfter)
 		select {
 		case <-time.After(o.restartAfter):
 		case <-ctx.Done():
@@ -213,8 +213,8 @@ func (n *devNode) keepRunning(ctx context.Context, o devOptions, say *lines) err
 }
 
 // announceReady waits until the node is ready, and prints its addresses.
-func (n *devNode) announceReady(ctx context.Context, pid int, say *lines) {
-	tick := time.NewTicker(readyEvery)
+func (n *devNode) announceReady(ctx context.Context, pid int, output *lineWriter) {
+	tick := time.NewTicker(devPollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -223,7 +223,7 @@ func (n *devNode) announceReady(ctx context.Context, pid int, say *lines) {
 		case <-tick.C:
 		}
 		if isReady(ctx, n.http) {
-			say.printf("node %s  mqtt %s  http http://%s  pid %d\n", n.name, n.mqtt, n.http, pid)
+			output.printf("node %s  mqtt %s  http http://%s  pid %d\n", n.name, n.mqtt, n.http, pid)
 			return
 		}
 	}
@@ -242,7 +242,8 @@ func isReady(ctx context.Context, addr string) bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-// introduction names the program as the user has called it: it may not be in PATH.
+// introduction returns the first lines of output. They name the program as the user called it, because
+// it may not be in PATH.
 func introduction(nodes []*devNode) string {
 	port := func(i int) string { return nodes[i].mqtt[strings.LastIndex(nodes[i].mqtt, ":")+1:] }
 	return fmt.Sprintf(`starting %[1]d nodes; Ctrl-C stops them. When they are ready, try
@@ -254,41 +255,41 @@ func introduction(nodes []*devNode) string {
 `, len(nodes), os.Args[0], port(1), port(0), nodes[0].http)
 }
 
-// lines lets several writers share one output. It writes whole lines only.
-type lines struct {
+// lineWriter lets several writers share one output. It writes whole lines only.
+type lineWriter struct {
 	mu sync.Mutex
 	w  io.Writer
 }
 
-func (l *lines) printf(format string, args ...any) {
+func (l *lineWriter) printf(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fmt.Fprintf(l.w, format, args...) // fails only if the terminal is gone
 }
 
 // prefixed returns a writer that puts prefix before each line.
-func (l *lines) prefixed(prefix string) io.Writer { return &prefixedLines{lines: l, prefix: prefix} }
+func (l *lineWriter) prefixed(prefix string) io.Writer { return &prefixedLines{out: l, prefix: prefix} }
 
 type prefixedLines struct {
-	lines  *lines
-	prefix string
-	part   []byte // the beginning of a line that is not complete yet
+	out     *lineWriter
+	prefix  string
+	partial []byte // the beginning of a line that is not complete yet
 }
 
-// maxPartBytes limits the memory for an incomplete line. A longer line is printed in parts.
-const maxPartBytes = 64 << 10
+// maxLineBytes limits the memory for an incomplete line. A longer line is printed in parts.
+const maxLineBytes = 64 << 10
 
 func (p *prefixedLines) Write(b []byte) (int, error) {
-	p.part = append(p.part, b...)
+	p.partial = append(p.partial, b...)
 	for {
-		end := slices.Index(p.part, '\n')
-		if end < 0 && len(p.part) < maxPartBytes {
+		end := slices.Index(p.partial, '\n')
+		if end < 0 && len(p.partial) < maxLineBytes {
 			return len(b), nil
 		}
 		if end < 0 {
-			end = len(p.part) - 1
+			end = len(p.partial) - 1
 		}
-		p.lines.printf("%s%s\n", p.prefix, strings.TrimSuffix(string(p.part[:end+1]), "\n"))
-		p.part = p.part[end+1:]
+		p.out.printf("%s%s\n", p.prefix, strings.TrimSuffix(string(p.partial[:end+1]), "\n"))
+		p.partial = p.partial[end+1:]
 	}
 }

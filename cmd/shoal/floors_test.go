@@ -62,6 +62,9 @@ var floors = []floor{
 	{prefix: "broker/listener", ours: []string{"broker/access", "broker/internal/textfile", "broker/watch"}, not: replicated, tests: []string{"broker"}},
 	{prefix: "broker", ours: []string{"broker", "proto"}, not: replicated},
 	{prefix: "cluster", ours: []string{"broker/event", "broker/lockorder", "broker/watch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
+	// The MQTT client also runs inside a node, for bridges: it knows no flags, terminal or configuration.
+	{prefix: "cmd/shoal/mqtt", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/neterr"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
+	{prefix: "cmd/shoal/internal/neterr", not: commandLine},
 	{prefix: "cmd", ours: []string{"broker", "cluster", "storage", "proto", "cmd"}},
 	// The examples are for people who copy them into programs of their own.
 	{prefix: "docs/examples"},
@@ -69,6 +72,9 @@ var floors = []floor{
 
 // replicated are the libraries of the replicated side, and that for traces.
 var replicated = []string{"github.com/hashicorp", "go.etcd.io", "google.golang.org/grpc", "go.opentelemetry.io"}
+
+// commandLine are the libraries for flags and terminals.
+var commandLine = []string{"flag", "github.com/spf13", "golang.org/x/term"}
 
 // clusterGroup is a group of the packages of cluster. Its packages may import each other, and those
 // of the groups that it uses. Tests may import any group.
@@ -243,6 +249,10 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "cluster/link", Imports: []string{module + "cluster"}}, "cluster/link (messaging) must not import cluster (node)"},
 		{listed{ImportPath: module + "cluster/link", Imports: []string{module + "cluster/leader", module + "cluster/shard/body"}}, ""},
 		{listed{ImportPath: module + "cluster/utils"}, "cluster/utils is in no group: give it one in floors_test.go and docs/architecture.md"},
+		{listed{ImportPath: module + "cmd/shoal/mqtt", Imports: []string{module + "cmd/shoal/cli"}}, "cmd/shoal/mqtt must not import cmd/shoal/cli"},
+		{listed{ImportPath: module + "cmd/shoal/mqtt", Imports: []string{"github.com/spf13/pflag"}}, "cmd/shoal/mqtt must not import github.com/spf13/pflag"},
+		{listed{ImportPath: module + "cmd/shoal/mqtt", Imports: []string{"os"}}, "cmd/shoal/mqtt must not import os"},
+		{listed{ImportPath: module + "cmd/shoal/internal/connector", Imports: []string{module + "cmd/shoal/mqtt"}}, ""},
 		{listed{ImportPath: module + "utils"}, "utils is on no floor: give it one in floors_test.go"},
 		{listed{ImportPath: module + "cmd/shoal", Imports: []string{module + "broker", module + "cluster", "net/http"}}, ""},
 	} {

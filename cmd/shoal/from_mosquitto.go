@@ -55,8 +55,8 @@ func printFindings(w io.Writer, r *mosquitto.Result) {
 	switch n := len(r.Blockers); n {
 	case 0:
 	case 1:
-		fmt.Fprintln(w, "\nNOT READY: settle the blocker above before clients move.")
+		fmt.Fprintln(w, "\nNOT READY: resolve the blocker above before clients move.")
 	default:
-		fmt.Fprintf(w, "\nNOT READY: settle the %d blockers above before clients move.\n", n)
+		fmt.Fprintf(w, "\nNOT READY: resolve the %d blockers above before clients move.\n", n)
 	}
 }

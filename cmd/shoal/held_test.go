@@ -130,7 +130,7 @@ func TestIdleConnections(t *testing.T) {
 func (d *daemon) held(t *testing.T) map[string]int {
 	t.Helper()
 	kinds := map[string]int{}
-	families, err := d.surface.Registry().Gather()
+	families, err := d.api.Registry().Gather()
 	if err != nil {
 		t.Fatal(err)
 	}

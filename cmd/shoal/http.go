@@ -23,9 +23,9 @@ type httpListener struct {
 	cert   atomic.Pointer[tls.Certificate]
 }
 
-// guard returns the access settings of the HTTP API. Its Tokens function works only after open
+// apiConfig returns the access settings of the HTTP API. Its Tokens function works only after open
 // has returned.
-func (s *httpListener) guard(c *config.Config, log *slog.Logger) admin.Config {
+func (s *httpListener) apiConfig(c *config.Config, log *slog.Logger) admin.Config {
 	a := admin.Config{ProtectMetrics: c.HTTPProtectMetrics, Log: log}
 	if c.HTTPTokenFile != "" {
 		a.Tokens = func() []admin.Token { return *s.tokens.Load() }
@@ -46,7 +46,7 @@ type auditFile struct {
 func (f auditFile) Write(line []byte) (int, error) {
 	err := f.append(line)
 	if err != nil {
-		f.log.Error("cannot write the audit log; it lacks this request", "error", err, "line", string(line))
+		f.log.Error("cannot write this request to the audit log", "error", err, "line", string(line))
 		return 0, err
 	}
 	return len(line), nil

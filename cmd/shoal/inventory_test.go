@@ -31,7 +31,7 @@ func startInside(t *testing.T, name string, used *atomic.Uint64, flags ...string
 	c.NodeID = name
 	d = &daemon{config: c, log: newLogger(c, io.Discard), tasks: tasks{failed: make(chan error, 8)}}
 	d.memoryUsed = func() (bytes, held, cycles uint64) { return used.Load(), used.Load(), 0 }
-	d.surface = admin.New(admin.Config{Log: d.log.Logger})
+	d.api = admin.New(admin.Config{Log: d.log.Logger})
 	if err := d.open(); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func startInside(t *testing.T, name string, used *atomic.Uint64, flags ...string
 func awaitReady(t *testing.T, nodes ...*daemon) {
 	t.Helper()
 	for _, d := range nodes {
-		eventually(t, "ready", new(buffer), func() bool { return d.readiness.why() == nil })
+		eventually(t, "ready", new(buffer), func() bool { return d.readiness.Ready() == nil })
 	}
 }
 

@@ -41,12 +41,12 @@ func (d *daemon) reserveListeners() error {
 	return nil
 }
 
-// clientIDs has the values of a listener's key client-id, but for the default.
+// clientIDs maps the values of a listener's key client-id. The default is the zero value.
 var clientIDs = map[string]broker.ClientIDs{"required": broker.RequiredClientID, "username": broker.UsernameAsClientID}
 
 // openListeners opens all listeners, so that clients can connect until ctx ends.
 func (d *daemon) openListeners(ctx context.Context) error {
-	told := d.listeners.advertised(d.config.AdvertiseMQTT)
+	advertised := d.listeners.advertised(d.config.AdvertiseMQTT)
 	for _, each := range d.listeners.all {
 		c := each.config
 		open, err := each.Listen()
@@ -56,40 +56,40 @@ func (d *daemon) openListeners(ctx context.Context) error {
 		d.log.Info("listening", "listener", c.Name, "protocol", c.Protocol, "tls", c.TLS != nil, "addr", open.Addr())
 		l := &broker.Listener{
 			Listener: open, Name: c.Name, AllowAnonymous: c.AllowAnonymous,
-			Unannounced: each.Addr() != told, ClientIDs: clientIDs[c.ClientID],
+			Unannounced: each.Addr() != advertised, ClientIDs: clientIDs[c.ClientID],
 			Limits: admission.ListenerLimits{
 				Quota: quota(&c.Limits.Quota), ConnectRate: c.Limits.ConnectRate, Each: clientLimits(&c.Limits.Client, nil),
 			},
 		}
-		d.guards.guard(l)
+		d.access.applyTo(l)
 		d.tasks.Go(func() { d.tasks.fail(d.broker.Serve(ctx, l)) })
 	}
 	return nil
 }
 
-// announced returns the address that other nodes and clients are told. That is the first
+// announced returns the address that is announced to other nodes and clients. That is the first
 // listener with plain MQTT over TCP, else the first listener over TCP, else nil.
-func (d *listeners) announced() net.Addr {
-	var next net.Addr
-	for _, each := range d.all {
+func (ls *listeners) announced() net.Addr {
+	var firstTCP net.Addr
+	for _, each := range ls.all {
 		if network, _ := each.config.Endpoint(); network != "tcp" {
 			continue
 		}
 		if each.config.TLS == nil && each.config.Protocol == "mqtt" {
 			return each.Addr()
 		}
-		if next == nil {
-			next = each.Addr()
+		if firstTCP == nil {
+			firstTCP = each.Addr()
 		}
 	}
-	return next
+	return firstTCP
 }
 
-// advertised returns the address of the listener that advertise-mqtt is about: the one with the
+// advertised returns the address of the listener that advertise-mqtt refers to: the one with the
 // same port, else the announced one. Only its clients can use the address of another node.
-func (d *listeners) advertised(at string) net.Addr {
+func (ls *listeners) advertised(at string) net.Addr {
 	_, want, _ := net.SplitHostPort(at)
-	for _, each := range d.all {
+	for _, each := range ls.all {
 		if network, _ := each.config.Endpoint(); network != "tcp" {
 			continue
 		}
@@ -97,13 +97,13 @@ func (d *listeners) advertised(at string) net.Addr {
 			return each.Addr()
 		}
 	}
-	return d.announced()
+	return ls.announced()
 }
 
 // describe returns what operators see of the listeners. address returns an address in the form
 // that other hosts can use.
-func (d *listeners) describe(address func(net.Addr) string) (list []cluster.Listener) {
-	for _, each := range d.all {
+func (ls *listeners) describe(address func(net.Addr) string) (list []cluster.Listener) {
+	for _, each := range ls.all {
 		c := each.config
 		addr := address(each.Addr())
 		if network, _ := c.Endpoint(); network == "unix" {
@@ -114,8 +114,8 @@ func (d *listeners) describe(address func(net.Addr) string) (list []cluster.List
 	return list
 }
 
-func (d *listeners) close() {
-	for _, each := range d.all {
+func (ls *listeners) close() {
+	for _, each := range ls.all {
 		each.Close()
 	}
 }

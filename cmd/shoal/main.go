@@ -26,7 +26,7 @@ import (
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
 		ignoreReloadSignals()
-		slacken()
+		raiseTimerSlack()
 	}
 	os.Exit(run(os.Args[1:]))
 }
@@ -34,7 +34,7 @@ func main() {
 // run executes the command of this process and returns the exit code.
 func run(args []string) int {
 	root := rootCommand()
-	refuseNodes(root, runtime.GOOS)
+	disableNodeCommands(root, runtime.GOOS)
 	cmd, _, err := root.Find(args)
 	service, dev := err == nil && isService(cmd), err == nil && cmd.Name() == "dev"
 	flush := func() {}
@@ -75,9 +75,9 @@ func execute(ctx context.Context, root *cobra.Command, args []string) int {
 	return cli.ExitCode(err)
 }
 
-// A second signal within sameSignal counts as the same one: timeout(1), for example, signals
+// A second signal within duplicateSignalWindow counts as the same one: timeout(1), for example, signals
 // the process and then its whole group.
-const sameSignal = 500 * time.Millisecond
+const duplicateSignalWindow = 500 * time.Millisecond
 
 // untilSignal returns a context that ends with the first SIGINT or SIGTERM. A later signal
 // calls beforeExit and ends the process: the user does not want to wait for the drain, and
@@ -93,7 +93,7 @@ func untilSignal(beforeExit func()) (context.Context, context.CancelFunc) {
 		<-signals
 		first := time.Now()
 		cancel()
-		for time.Since(first) < sameSignal {
+		for time.Since(first) < duplicateSignalWindow {
 			<-signals
 		}
 		beforeExit()

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
-// manPagesCommand is for those who make packages.
+// manPagesCommand is used to build packages.
 func manPagesCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "man-pages DIR", Short: "Write a man page for each command", Hidden: true, Args: cobra.ExactArgs(1),
@@ -93,7 +93,7 @@ func writeManText(page *strings.Builder, title, text string) {
 	}
 }
 
-// writeManFlag takes the words for a flag's value and default from pflag, so that they are those of --help.
+// writeManFlag lets pflag format the flag, so that the page agrees with --help.
 func writeManFlag(page *strings.Builder, f *pflag.Flag) {
 	if f.Hidden {
 		return

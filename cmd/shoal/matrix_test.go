@@ -51,7 +51,7 @@ func startMatrix(t *testing.T, dir, file string) *matrixNode {
 	m.write("shoal.yaml", file)
 	c := loadConfig(t, "--config="+filepath.Join(dir, "shoal.yaml"))
 	config := broker.Config{Log: slog.New(slog.NewTextHandler(&m.said, nil)), NodeID: "a", AllowAnonymous: c.AllowAnonymous}
-	g, err := openGuards(c, config.Log, m.watcher, &config)
+	g, err := openAccessControl(c, config.Log, m.watcher, &config)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,16 +11,16 @@ import (
 	"strings"
 )
 
-// memoryPart is the default share of the machine's or container's memory for this process.
+// defaultMemoryShare is the default share of the machine's or container's memory for this process.
 // The rest is for the kernel's buffers and the cache of the data files.
-const memoryPart = 0.75
+const defaultMemoryShare = 0.75
 
 // memoryLimit is how much memory the process may use: the configured bytes, else GOMEMLIMIT, else a
 // part of the available memory.
 type memoryLimit struct {
 	bytes     int64  // 0 means no limit
 	available uint64 // as machineMemory last returned it
-	follows   bool   // bytes depends on available
+	isAuto    bool   // bytes is a share of available, and follows it
 	root      string // where /proc and /sys are; only tests set it
 }
 
@@ -31,31 +31,31 @@ func (m *memoryLimit) start(configured int64) {
 		m.bytes = configured
 		debug.SetMemoryLimit(configured)
 	case os.Getenv("GOMEMLIMIT") == "":
-		m.follows = true
+		m.isAuto = true
 	case debug.SetMemoryLimit(-1) < math.MaxInt64: // -1 only reads the limit
 		m.bytes = debug.SetMemoryLimit(-1)
 	}
 	m.update()
-	m.follows = m.follows && m.bytes > 0 // a broker that begins without a limit cannot get one
+	m.isAuto = m.isAuto && m.bytes > 0 // a broker that begins without a limit cannot get one
 }
 
 // update reads the available memory again, and reports whether it has changed. If a file cannot be
-// read at the moment, all stays as it is.
+// read at the moment, nothing changes.
 func (m *memoryLimit) update() (changed bool) {
 	now, err := machineMemory(path.Join("/", m.root))
 	if now == 0 || now == m.available || err != nil && m.available > 0 {
 		return false
 	}
-	if m.available = now; m.follows {
-		m.bytes = max(int64(memoryPart*float64(now)), 1)
+	if m.available = now; m.isAuto {
+		m.bytes = max(int64(defaultMemoryShare*float64(now)), 1)
 		debug.SetMemoryLimit(m.bytes)
 	}
 	return true
 }
 
 // machineMemory returns the memory that this process can use: the machine's, or the lowest
-// limit of its control groups if that is less. It returns 0 if the system does not tell. With an
-// error, a limit may be lower than the result.
+// limit of its control groups if that is less. It returns 0 if the system does not tell. After an
+// error, the true limit may be lower than the result.
 func machineMemory(root string) (bytes uint64, err error) {
 	read := func(file string) string {
 		text, failed := os.ReadFile(path.Join(root, file))
@@ -67,7 +67,7 @@ func machineMemory(root string) (bytes uint64, err error) {
 	if bytes = numberAfter("MemTotal:", read("proc/meminfo")) << 10; bytes == 0 {
 		bytes = memoryWithoutProc()
 	}
-	inherited := false // the limit that version 1 reports for a group with all its parents was read
+	inherited := false // hierarchical_memory_limit of cgroup v1 was read; it covers all parents
 	for _, f := range groupLimits(read("proc/self/cgroup")) {
 		if inherited && f.key != "" { // for a large group the kernel takes long to write this file
 			continue
@@ -130,40 +130,39 @@ func numberAfter(key, text string) uint64 {
 
 // queueMemory returns how much memory stored messages may take: the configured size, but at most
 // half of the process's memory, else 512 MiB, or an eighth of the process's memory if that is less.
-// Were it more than the process may use, full queues would take all memory, and for as long as they
-// are full no durable session could subscribe.
+// Without the cap, full queues could take all memory, and then no durable session could subscribe.
 func queueMemory(configured, memory int64) int {
-	const usual = 512 << 20
+	const defaultBytes = 512 << 20
 	if memory > 0 && configured > memory/2 {
 		return int(memory / 2)
 	}
 	if configured > 0 {
 		return int(configured)
 	}
-	if eighth := memory / 8; memory > 0 && eighth < usual {
+	if eighth := memory / 8; memory > 0 && eighth < defaultBytes {
 		return int(eighth)
 	}
-	return usual
+	return defaultBytes
 }
 
-// most returns how many items of a kind the cluster may keep: the configured number, else one
-// for each so many bytes of the process's memory. On every replica an item takes a tenth to a
-// seventh of these bytes. The defaults are chosen to fit together: with a memory limit of 384 MiB
+// countLimit returns how many items of a kind the cluster may keep: the configured number, else one
+// for each bytesPerItem of the process's memory. On every replica an item really takes a tenth to a
+// seventh of bytesPerItem. The defaults are chosen to fit together: with a memory limit of 384 MiB
 // and everything full, sessions take 56 MiB, subscriptions and Wills 96, queue entries 54,
 // retained messages 38, their contents 48, the newest log entries 11, the caches of matches and
 // routes 24, and packets before CONNACK 16: 343 MiB in all. It returns 0 if the memory is unknown.
-func most(configured int, memory, bytes int64) uint64 {
+func countLimit(configured int, memory, bytesPerItem int64) uint64 {
 	if configured > 0 {
 		return uint64(configured)
 	}
-	return uint64(max(memory, 0) / bytes)
+	return uint64(max(memory, 0) / bytesPerItem)
 }
 
-// heldMemory returns how much memory all subscriptions of persistent sessions and all Wills
+// sessionMemory returns how much memory all subscriptions of persistent sessions and all Wills
 // may take: the configured size, else a quarter of the process's memory. A quarter is enough
 // for one Topic Filter of its own for each session that the cluster keeps. It returns 0 if
 // the memory is unknown.
-func heldMemory(configured, memory int64) uint64 {
+func sessionMemory(configured, memory int64) uint64 {
 	if configured > 0 {
 		return uint64(configured)
 	}
@@ -173,9 +172,9 @@ func heldMemory(configured, memory int64) uint64 {
 // cacheMemory returns the size of each of the two caches for the routes of a topic: 16 MiB,
 // or a 32nd of the process's memory if that is less.
 func cacheMemory(memory int64) int {
-	const usual = 16 << 20
-	if part := memory / 32; memory > 0 && part < usual {
+	const defaultBytes = 16 << 20
+	if part := memory / 32; memory > 0 && part < defaultBytes {
 		return int(part)
 	}
-	return usual
+	return defaultBytes
 }

@@ -66,7 +66,7 @@ func (d *descriptions) MustRegister(all ...prometheus.Collector) {
 // help says.
 func TestMetricsPage(t *testing.T) {
 	d := &descriptions{}
-	d.MustRegister(certificates{}, buildInfo(), droppedLines(nil))
+	d.MustRegister(certificateCollector{}, buildInfo(), droppedLines(nil))
 	broker.New(broker.Config{Metrics: d, AllowAnonymous: true})
 	n, err := cluster.Open(cluster.Config{
 		NodeID: "a", DataDir: t.TempDir(), GossipAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", BootstrapExpect: 1, Shards: 1, Metrics: d,

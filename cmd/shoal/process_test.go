@@ -136,7 +136,7 @@ func TestServeFromStartToStop(t *testing.T) {
 	// Two in a row are one, as timeout(1) sends it. A test that was held up between
 	// them would send them too far apart.
 	first := time.Now()
-	for i := 0; i < 2 && time.Since(first) < sameSignal/2; i++ {
+	for i := 0; i < 2 && time.Since(first) < duplicateSignalWindow/2; i++ {
 		if err := p.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
@@ -393,7 +393,7 @@ func TestDevGivesUpWithANodeThatEndsByItself(t *testing.T) {
 	var said buffer
 	o := devOptions{program: program(t), dataDir: t.TempDir(), shards: "none", logLevel: "warn", restartAfter: time.Hour}
 	err := dev(testContext(t), o, &said)
-	if err == nil || !strings.Contains(err.Error(), "ended by itself: exit status 2") {
+	if err == nil || !strings.Contains(err.Error(), "exited unexpectedly: exit status 2") {
 		t.Error(err)
 	}
 	if !strings.Contains(said.String(), ` | shoal: --shards: "none": want a whole number`) {
@@ -420,7 +420,7 @@ func TestDevPlan(t *testing.T) {
 
 func TestPrefixedLines(t *testing.T) {
 	var out buffer
-	w := (&lines{w: &out}).prefixed("a | ")
+	w := (&lineWriter{w: &out}).prefixed("a | ")
 	for _, part := range []string{"one\ntw", "o\n", "\nthree", "\n"} {
 		if n, err := io.WriteString(w, part); n != len(part) || err != nil {
 			t.Fatal(n, err)
@@ -429,7 +429,7 @@ func TestPrefixedLines(t *testing.T) {
 	if got, want := out.String(), "a | one\na | two\na | \na | three\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	long := strings.Repeat("x", maxPartBytes+1)
+	long := strings.Repeat("x", maxLineBytes+1)
 	io.WriteString(w, long+"\n")
 	if got := strings.Count(out.String(), "x"); got != len(long) {
 		t.Errorf("%d of %d bytes came through", got, len(long))

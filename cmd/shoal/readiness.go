@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// refusingLasts is how long a node must refuse all new clients before it reports not ready.
-// Clients should not move to other nodes because of a short shortage.
-const refusingLasts = 5 * time.Second
+// refusalGracePeriod is how long a node must refuse all new clients before it reports not ready.
+// Clients should not move to other nodes because of a brief shortage.
+const refusalGracePeriod = 5 * time.Second
 
 var (
 	// errNotOpen is the reason while the node is ready but the listeners are not open yet.
@@ -21,39 +21,43 @@ var (
 	errDrained = errors.New("an operator has drained this node")
 )
 
-// drainable and dismisser are what readiness needs of the node and its broker.
+// drainable and disconnecter are what readiness needs of the node and its broker.
 type drainable interface {
+	Live() error
 	Ready() error
 	Stray() error
 	Wish() (drained, leaving, others bool)
 	ServesClients(yes bool)
 }
 
-type dismisser interface {
+type disconnecter interface {
 	LetGo(ctx context.Context, forever bool)
 }
 
 // readiness reports whether this node serves clients, and disconnects them when an operator
-// has drained it. The goroutine of daemon.watchReady calls look and sendAway and owns the
-// fields that are not atomic. Any goroutine may call why.
+// has drained it. The goroutine of daemon.watchReady calls refusals.record and followDrain, and owns the
+// fields that are not atomic. Any goroutine may call Ready and Live.
 type readiness struct {
 	node       drainable
-	broker     dismisser
+	broker     disconnecter
 	log        *slog.Logger
 	drainDelay time.Duration // how long the clients of a drained node may stay
 
-	listening atomic.Bool // clients have been let in
-	refusing  refusing
+	listening atomic.Bool // the listeners for clients are open
+	refusals  refusalTimer
 	// drained is true if clients should leave: an operator removes this node, or has drained
 	// it and another node can take them.
-	drained      atomic.Bool
-	drainedSince time.Time
-	letGo        farewell
-	stay         context.CancelFunc // ends the disconnecting; nil before the first time
+	drained           atomic.Bool
+	drainedSince      time.Time
+	disconnecting     drainState         // the state for which clients were last disconnected
+	stopDisconnecting context.CancelFunc // nil before the first drain
 }
 
-// why returns nil if clients can connect and are served, else the reason.
-func (r *readiness) why() error {
+// Live implements admin.Health.
+func (r *readiness) Live() error { return r.node.Live() }
+
+// Ready implements admin.Health. It returns nil if clients can connect and are served, else the reason.
+func (r *readiness) Ready() error {
 	err := r.node.Ready()
 	if err == nil && !r.listening.Load() {
 		return cmp.Or(r.node.Stray(), errNotOpen)
@@ -62,73 +66,73 @@ func (r *readiness) why() error {
 		err = errDrained
 	}
 	if err == nil {
-		err = r.refusing.why()
+		err = r.refusals.lastingError()
 	}
 	return err
 }
 
-// farewell is how a drained or removed node disconnects its clients.
-type farewell int
+// drainState is what an operator has ordered for this node.
+type drainState int
 
 const (
-	staying farewell = iota
-	drained          // clients may come back later
-	removed          // clients may not come back
+	notDrained drainState = iota
+	drained               // clients may come back later
+	removed               // clients may not come back
 )
 
-// sendAway disconnects the clients of a node that an operator drains or removes. It waits for
+// followDrain disconnects the clients of a node that an operator drains or removes. It waits for
 // drainDelay first, so that load balancers know that the node is not ready. It does so only
-// once for each request, because clients that come back have no other node to go to. It does
-// not wait until the clients are disconnected; tasks does.
-func (r *readiness) sendAway(ctx context.Context, tasks *sync.WaitGroup) {
-	wish := staying
-	switch drains, removes, others := r.node.Wish(); {
-	case removes:
-		wish = removed
-	case drains && others:
-		wish = drained
+// once for each request, because clients that come back have no other node to go to. The clients
+// are disconnected in the background, by a goroutine of tasks.
+func (r *readiness) followDrain(ctx context.Context, tasks *sync.WaitGroup) {
+	state := notDrained
+	switch isDrained, isLeaving, hasOthers := r.node.Wish(); {
+	case isLeaving:
+		state = removed
+	case isDrained && hasOthers:
+		state = drained
 	}
-	if wish != removed {
+	if state != removed {
 		r.node.ServesClients(true)
 	}
-	if wish == staying {
-		if r.letGo != staying { // the clients that are left may stay, too
-			r.stay()
+	if state == notDrained {
+		if r.disconnecting != notDrained { // the remaining clients may stay
+			r.stopDisconnecting()
 		}
 		r.drained.Store(false)
-		r.letGo = staying
+		r.disconnecting = notDrained
 		return
 	}
 	if !r.drained.Swap(true) {
 		r.drainedSince = time.Now()
 	}
-	if r.letGo >= wish || time.Since(r.drainedSince) < r.drainDelay {
+	if r.disconnecting >= state || time.Since(r.drainedSince) < r.drainDelay {
 		return
 	}
-	if r.letGo != staying { // now they go for good
-		r.stay()
+	if r.disconnecting != notDrained { // the drain has become a removal
+		r.stopDisconnecting()
 	}
-	r.letGo = wish
-	r.log.Info("an operator has drained this node: disconnecting its clients", "for-good", wish == removed)
-	going, stay := context.WithCancel(ctx)
-	r.stay = stay
+	r.disconnecting = state
+	r.log.Info("an operator has drained this node: disconnecting its clients", "for-good", state == removed)
+	disconnectCtx, cancel := context.WithCancel(ctx)
+	r.stopDisconnecting = cancel
 	tasks.Go(func() {
-		r.broker.LetGo(going, wish == removed)
-		if wish == removed && going.Err() == nil { // otherwise clients are left
+		r.broker.LetGo(disconnectCtx, state == removed)
+		if state == removed && disconnectCtx.Err() == nil { // after a cancellation, some clients are still connected
 			r.node.ServesClients(false)
 		}
 	})
 }
 
-// refusing records since when the broker refuses all new clients. Safe for concurrent use.
-type refusing struct {
+// refusalTimer records since when the broker refuses all new clients. Safe for concurrent use.
+type refusalTimer struct {
 	mu    sync.Mutex
 	since time.Time // zero while the broker accepts clients
 	err   error
 }
 
-// look records the current error of the broker, nil if it accepts clients.
-func (r *refusing) look(err error, now time.Time) {
+// record notes the current error of the broker, nil if it accepts clients.
+func (r *refusalTimer) record(err error, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.err = err; err == nil {
@@ -138,11 +142,11 @@ func (r *refusing) look(err error, now time.Time) {
 	}
 }
 
-// why returns the error if it has lasted for refusingLasts.
-func (r *refusing) why() error {
+// lastingError returns the error if it has lasted for refusalGracePeriod.
+func (r *refusalTimer) lastingError() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.err == nil || time.Since(r.since) < refusingLasts {
+	if r.err == nil || time.Since(r.since) < refusalGracePeriod {
 		return nil
 	}
 	return r.err

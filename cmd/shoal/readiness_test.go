@@ -8,19 +8,20 @@ import (
 	"testing"
 )
 
-// wished is a node about which an operator has wishes, and a broker whose clients never all leave.
-type wished struct {
+// drainedNode is a node that an operator drains or removes, and a broker whose clients never all leave.
+type drainedNode struct {
 	drained, leaving bool
 	serves           atomic.Bool
 	letGo            chan context.Context
 }
 
-func (*wished) Ready() error                            { return nil }
-func (*wished) Stray() error                            { return nil }
-func (w *wished) Wish() (drained, leaving, others bool) { return w.drained, w.leaving, true }
-func (w *wished) ServesClients(yes bool)                { w.serves.Store(yes) }
+func (*drainedNode) Live() error                             { return nil }
+func (*drainedNode) Ready() error                            { return nil }
+func (*drainedNode) Stray() error                            { return nil }
+func (w *drainedNode) Wish() (drained, leaving, others bool) { return w.drained, w.leaving, true }
+func (w *drainedNode) ServesClients(yes bool)                { w.serves.Store(yes) }
 
-func (w *wished) LetGo(ctx context.Context, _ bool) {
+func (w *drainedNode) LetGo(ctx context.Context, _ bool) {
 	w.letGo <- ctx
 	<-ctx.Done()
 }
@@ -29,19 +30,19 @@ func (w *wished) LetGo(ctx context.Context, _ bool) {
 // mind. Nobody disconnects the clients that are left, and the node does not say that it has none: if he removed it
 // once more, it would have to go at once.
 func TestUndrainAfterRemove(t *testing.T) {
-	w := &wished{drained: true, letGo: make(chan context.Context, 2)}
+	w := &drainedNode{drained: true, letGo: make(chan context.Context, 2)}
 	r := &readiness{node: w, broker: w, log: slog.New(slog.DiscardHandler)}
 	var tasks sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	defer tasks.Wait()
 	defer stop()
-	r.sendAway(ctx, &tasks)
+	r.followDrain(ctx, &tasks)
 	first := <-w.letGo
 	w.leaving = true
-	r.sendAway(ctx, &tasks)
+	r.followDrain(ctx, &tasks)
 	second := <-w.letGo
 	w.drained, w.leaving = false, false
-	r.sendAway(ctx, &tasks)
+	r.followDrain(ctx, &tasks)
 	if first.Err() == nil || second.Err() == nil {
 		t.Fatalf("clients are still disconnected: %v, %v", first.Err(), second.Err())
 	}

@@ -3,16 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
-	"net"
+	"log/slog"
 	"os"
 	"os/signal"
-	"slices"
-	"strings"
 	"sync"
 	"syscall"
-	"time"
 
-	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
@@ -28,12 +24,12 @@ func (d *daemon) reloadOnHangup(ctx context.Context, hangups <-chan os.Signal) {
 	for {
 		select {
 		case <-hangups:
-			told := d.readiness.listening.Load() // no RELOADING before the first READY
-			if told {
+			wasReady := d.readiness.listening.Load() // no RELOADING before the first READY
+			if wasReady {
 				d.notify(fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", monotonic()))
 			}
 			d.reload()
-			if told {
+			if wasReady {
 				d.notify("READY=1")
 			}
 		case <-ctx.Done():
@@ -42,73 +38,39 @@ func (d *daemon) reloadOnHangup(ctx context.Context, hangups <-chan os.Signal) {
 	}
 }
 
-// reload loads the files that have changed, and reads the configuration again. Of the
-// configuration it applies the keys that config.OnReload marks: log-level, and the limits of
-// clients, which hold for new connections. It logs which other keys have changed.
+// reload loads the files that have changed, reads the configuration again, and applies the keys
+// that can be reloaded. It logs what became of each changed key.
 func (d *daemon) reload() {
-	d.log.Info("SIGHUP: reading files again")
+	d.log.Info("SIGHUP: reloading the configuration and its files")
 	d.watcher.Look()
 	c, err := d.config.Again()
 	if err != nil {
 		d.log.Error("cannot load the configuration; the former one stays in use", "error", err)
 		return
 	}
-	d.log.setLevel(c.LogLevel)
-	isApplied := func(key string) bool { return config.ChangeOf(key) == config.OnReload }
-	if i := slices.IndexFunc(d.latest.Load().Differs(c), func(key string) bool { return isApplied(key) && key != "log-level" }); i >= 0 {
-		var limits broker.Config
-		bound(&limits, c)
-		d.broker.SetLimits(limits.Config)
-		d.log.Info("limits changed: they hold for new connections")
+	result := d.reloader.Reload(c)
+	if len(result.Applied) > 0 {
+		d.log.Info("applied these changed keys", "keys", result.Applied)
 	}
-	d.latest.Store(c)
-	var later, never []string
-	for _, key := range d.config.Differs(c) {
-		switch config.ChangeOf(key) {
-		case config.OnRestart:
-			later = append(later, key)
-		case config.Never:
-			never = append(never, key)
-		}
+	for _, f := range result.Failed {
+		d.log.Error("cannot apply these changed keys; their former values stay in use", "keys", f.Keys, "error", f.Err)
 	}
-	if len(later) > 0 {
-		d.log.Warn("restart the node to apply these changed keys", "keys", later)
+	if len(result.NeedRestart) > 0 {
+		d.log.Warn("restart the node to apply these changed keys", "keys", result.NeedRestart)
 	}
-	if len(never) > 0 {
-		d.log.Warn("these changed keys have no effect once the node is in a cluster, and with another node-id it would not start again", "keys", never)
+	if len(result.Fixed) > 0 {
+		d.log.Warn("these changed keys have no effect once the node is in a cluster, and with another node-id it would not start again", "keys", result.Fixed)
 	}
 }
 
-// settings returns the effective configuration: that with which the node began, and what has
-// changed since.
-func (d *daemon) settings() map[string]string {
-	values := d.config.Values()
-	for name, value := range d.latest.Load().Values() {
-		if config.ChangeOf(name) == config.OnReload {
-			values[name] = value
-		}
-	}
-	values["log-level"] = strings.ToLower(d.log.level.Level().String())
-	return values
-}
+// SetLogLevel implements config.Running.
+func (d *daemon) SetLogLevel(level slog.Level) { d.log.setLevel(level) }
 
-// notifyTimeout limits the wait for a service manager that does not read.
-const notifyTimeout = time.Second
-
-// notify reports the state of the node to systemd, or to another service manager that has
-// started the process and listens: sd_notify(3).
-func (d *daemon) notify(state string) {
-	path := os.Getenv("NOTIFY_SOCKET")
-	if path == "" {
-		return
-	}
-	c, err := net.Dial("unixgram", path)
-	if err == nil {
-		_ = c.SetWriteDeadline(time.Now().Add(notifyTimeout))
-		_, err = c.Write([]byte(state))
-		_ = c.Close()
-	}
-	if err != nil {
-		d.log.Warn("cannot report this node's state to the service manager", "socket", path, "error", err)
-	}
+// SetLimits implements config.Running.
+func (d *daemon) SetLimits(c *config.Config) error {
+	limits := admissionConfig(c)
+	limits.ConnectRate = d.config.ConnectRate // it cannot be reloaded
+	d.broker.SetLimits(limits)
+	d.log.Info("limits changed: they apply to new connections")
+	return nil
 }

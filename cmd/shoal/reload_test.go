@@ -80,6 +80,9 @@ func TestHangup(t *testing.T) {
 	write("log-level: debug\nmax-queued-messages: 20\nconnect-rate: 500\nlimits: {client: {max-packet-bytes: 100}}\n")
 	writeToken("the second token of all")
 	hangup(`keys=[connect-rate]`)
+	if want := `msg="applied these changed keys" keys="[max-queued-messages limits log-level]"`; !strings.Contains(p.said.String(), want) {
+		t.Errorf("the log has no %s", want)
+	}
 	if _, err := shoal(testContext(t), nil, "cluster", "status", "--http-addr", p.http, "--http-token-file", token); err != nil {
 		t.Errorf("right after SIGHUP the new token is not known: %v", err)
 	}

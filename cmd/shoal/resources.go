@@ -9,34 +9,34 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
-// resourcesEvery is how often a node reads its limits of memory and open files.
-const resourcesEvery = time.Second
+// resourceCheckInterval is how often a node reads its limits of memory and open files.
+const resourceCheckInterval = time.Second
 
-// resources is what the system allows the process, as last read. open uses it, and then only the
-// goroutine of followResources.
+// resources is what the system allows the process, as last read. daemon.open owns it, and later the
+// goroutine of watchResources.
 type resources struct {
 	memory memoryLimit
 	needs  fileNeeds
 	files  fileBudget
 }
 
-// followResources applies the limits again when they change, as when a pod is resized, until ctx
+// watchResources applies the limits again when they change, as when a pod is resized, until ctx
 // is done.
-func (d *daemon) followResources(ctx context.Context) {
+func (d *daemon) watchResources(ctx context.Context) {
 	for {
 		select {
-		case <-task.NextBeat(resourcesEvery):
-			d.followFiles()
-			d.followMemory()
+		case <-task.NextBeat(resourceCheckInterval):
+			d.updateFileBudget()
+			d.updateMemoryLimit()
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// followFiles divides the limit of open files between clients, the HTTP API and the reserve, which
+// updateFileBudget divides the limit of open files between clients, the HTTP API and the reserve, which
 // grows with the cluster.
-func (d *daemon) followFiles() {
+func (d *daemon) updateFileBudget() {
 	r := &d.resources
 	if d.node != nil {
 		if nodes, shards := d.node.Size(); nodes > 0 {
@@ -45,27 +45,27 @@ func (d *daemon) followFiles() {
 	}
 	was := r.files
 	r.files = r.needs.divide(fileLimit())
-	d.surface.LimitConnections(r.files.http)
+	d.api.LimitConnections(r.files.http)
 	if d.broker != nil {
 		d.broker.SetFileBudget(r.files.FileBudget)
 	}
 	if was.Limit != 0 && was.Limit != r.files.Limit {
 		d.log.Info("the limit of open files has changed", "was", was.Limit, "now", r.files.Limit, "max_clients", r.files.Clients)
 	}
-	if r.files.short > 0 && (was.short == 0 || was.Limit != r.files.Limit) {
+	if r.files.deficit > 0 && (was.deficit == 0 || was.Limit != r.files.Limit) {
 		d.log.Warn("the limit of open files is too low to keep a reserve for other nodes and the store: raise it (ulimit -n, LimitNOFILE)",
-			"limit", r.files.Limit, "lacking", r.files.short, "max_clients", r.files.Clients)
+			"limit", r.files.Limit, "lacking", r.files.deficit, "max_clients", r.files.Clients)
 	}
 }
 
-// followMemory resizes all that depends on the memory of the machine or container, if that has changed.
-func (d *daemon) followMemory() {
+// updateMemoryLimit resizes all that depends on the memory of the machine or container, if that has changed.
+func (d *daemon) updateMemoryLimit() {
 	m := &d.resources.memory
 	was := m.bytes
 	if !m.update() {
 		return
 	}
-	d.warnOfMemory()
+	d.warnAboutMemory()
 	if m.bytes != was {
 		d.broker.SetMemory(m.bytes, cacheMemory(m.bytes))
 		d.node.SetBudgets(clusterBudgets(d.config, m.bytes))
@@ -73,11 +73,11 @@ func (d *daemon) followMemory() {
 	}
 }
 
-// warnOfMemory logs the configured sizes that do not fit the memory.
-func (d *daemon) warnOfMemory() {
+// warnAboutMemory logs the configured sizes that do not fit the memory.
+func (d *daemon) warnAboutMemory() {
 	m := &d.resources.memory
-	if most := int64(queueMemory(d.config.QueueMemory, m.bytes)); most < d.config.QueueMemory && d.config.MemoryLimit == 0 { // else warn has said so
-		d.log.Warn("queue-memory is more than half of memory-limit: stored messages get that half", "queue_memory", d.config.QueueMemory, "memory_limit", m.bytes, "used", most)
+	if allowed := int64(queueMemory(d.config.QueueMemory, m.bytes)); allowed < d.config.QueueMemory && d.config.MemoryLimit == 0 { // with a configured limit, Config.Warnings reports this
+		d.log.Warn("queue-memory is more than half of memory-limit: stored messages are limited to that half", "queue_memory", d.config.QueueMemory, "memory_limit", m.bytes, "used", allowed)
 	}
 	if m.available > 0 && uint64(m.bytes) > m.available {
 		d.log.Warn("memory-limit or GOMEMLIMIT is more than the machine or container has: lower or remove it, or the system may kill the node", "memory_limit", m.bytes, "available", m.available)
@@ -88,7 +88,7 @@ func (d *daemon) warnOfMemory() {
 func clusterBudgets(c *config.Config, memory int64) cluster.Budgets {
 	return cluster.Budgets{
 		QueueMemory: queueMemory(c.QueueMemory, memory), RouteCacheBytes: cacheMemory(memory),
-		MaxRetainedMessages: most(c.MaxRetainedMessages, memory, 4<<10), MaxSessions: most(c.MaxSessions, memory, 4<<10),
-		MaxHeldBytes: heldMemory(c.MaxSessionsBytes, memory), MaxQueued: most(c.MaxTotalQueued, memory, 512),
+		MaxRetainedMessages: countLimit(c.MaxRetainedMessages, memory, 4<<10), MaxSessions: countLimit(c.MaxSessions, memory, 4<<10),
+		MaxHeldBytes: sessionMemory(c.MaxSessionsBytes, memory), MaxQueued: countLimit(c.MaxTotalQueued, memory, 512),
 	}
 }

@@ -53,7 +53,7 @@ func TestResizedPod(t *testing.T) {
 	d, _ := startInside(t, "a", &used, "--gossip-addr=127.0.0.1:0", "--shards=1")
 	awaitReady(t, d)
 	root := t.TempDir()
-	d.resources.memory.root, d.resources.memory.follows = root, true
+	d.resources.memory.root, d.resources.memory.isAuto = root, true
 	expect := func(what string, code packet.Code) {
 		t.Helper()
 		id := 0
@@ -66,7 +66,7 @@ func TestResizedPod(t *testing.T) {
 	}
 	resize := func(gib int64) {
 		setMemoryMax(root, gib)
-		d.followMemory()
+		d.updateMemoryLimit()
 	}
 	resize(16)
 	expect("short of memory", packet.CodeServerBusy)
@@ -83,10 +83,10 @@ func TestFileBudget(t *testing.T) {
 	if b := usual.divide(0); b != (fileBudget{}) {
 		t.Errorf("without a limit: %+v", b)
 	}
-	if b := usual.divide(1 << 20); b.Clients < 1<<20-2000 || b.short != 0 {
+	if b := usual.divide(1 << 20); b.Clients < 1<<20-2000 || b.deficit != 0 {
 		t.Errorf("with a million files: %+v", b)
 	}
-	if b := usual.divide(64); b.Clients != 8 || b.short == 0 {
+	if b := usual.divide(64); b.Clients != 8 || b.deficit == 0 {
 		t.Errorf("with too few files: %+v", b)
 	}
 	for what, more := range map[string]fileNeeds{

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"strings"
@@ -36,10 +35,10 @@ const (
 	// close after that. Together they stay below a pod's grace period of 60 s.
 	drainTimeout = 15 * time.Second
 	closeTimeout = 10 * time.Second
-	// Readiness is checked at these intervals: firstReadyEvery until clients are let in, so
-	// that they need not wait, and readyWatchEvery later.
-	readyWatchEvery = 300 * time.Millisecond
-	firstReadyEvery = 10 * time.Millisecond
+	// Readiness is checked at these intervals: startupCheckInterval until the listeners open, so
+	// that clients need not wait, and readyCheckInterval later.
+	readyCheckInterval   = 300 * time.Millisecond
+	startupCheckInterval = 10 * time.Millisecond
 )
 
 func serveCommand() *cobra.Command {
@@ -64,28 +63,28 @@ environment, the environment over the file, the file over defaults.`,
 	return cmd
 }
 
-// serve runs a node until ctx ends or something fails for good. When ctx ends, it stops the
+// serve runs a node until ctx ends or a fatal error occurs. When ctx ends, it stops the
 // node in order. After a fatal error of the node it returns at once, because after a failed
 // write nothing may be acknowledged any more.
 func serve(ctx context.Context, c *config.Config, stderr io.Writer) error {
 	d := &daemon{config: c, tasks: tasks{failed: make(chan error, 2+len(c.AllListeners))}}
 	d.log = newLogger(c, stderr)
-	d.surface = admin.New(d.http.guard(c, d.log.With("component", "api", "node", c.NodeID)))
-	d.surface.Registry().MustRegister(droppedLines(stderr))
+	d.api = admin.New(d.http.apiConfig(c, d.log.With("component", "api", "node", c.NodeID)))
+	d.api.Registry().MustRegister(droppedLines(stderr))
 	if err := d.open(); err != nil {
 		return errors.Join(err, d.close())
 	}
-	watch, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var watching sync.WaitGroup
-	watching.Go(func() { d.watchReady(watch) })
-	watching.Go(func() { d.watcher.Run(watch) })
-	watching.Go(func() { d.reloadOnHangup(watch, hangups()) })
-	watching.Go(func() { d.followResources(watch) })
-	watching.Go(func() { d.surface.RememberLosses(watch) })
-	watching.Go(func() { d.questions.Mover.Run(watch) })
+	watching.Go(func() { d.watchReady(background) })
+	watching.Go(func() { d.watcher.Run(background) })
+	watching.Go(func() { d.reloadOnHangup(background, hangups()) })
+	watching.Go(func() { d.watchResources(background) })
+	watching.Go(func() { d.api.RememberLosses(background) })
+	watching.Go(func() { d.questions.Mover.Run(background) })
 	stop := func() {
 		cancel()
-		watching.Wait() // no listener opens any more
+		watching.Wait() // after this, watchReady cannot open a listener
 	}
 	defer cancel()
 	select {
@@ -96,12 +95,12 @@ func serve(ctx context.Context, c *config.Config, stderr io.Writer) error {
 		return errors.Join(err, d.close())
 	case <-ctx.Done():
 	}
-	d.surface.Draining()
+	d.api.Draining()
 	d.log.Info("stopping: handing leaderships to other nodes")
-	handing, over := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
-	defer over()
-	d.node.StepDown(handing)
-	if err := d.linger(); err != nil {
+	handover, cancelHandover := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
+	defer cancelHandover()
+	d.node.StepDown(handover)
+	if err := d.waitDrainDelay(); err != nil {
 		return err
 	}
 	stop()
@@ -111,9 +110,9 @@ func serve(ctx context.Context, c *config.Config, stderr io.Writer) error {
 	return err
 }
 
-// linger serves clients for the drain delay, so that load balancers notice that the node is
+// waitDrainDelay serves clients for the drain delay, so that load balancers notice that the node is
 // not ready and stop sending new clients.
-func (d *daemon) linger() error {
+func (d *daemon) waitDrainDelay() error {
 	if d.config.DrainDelay == 0 || !d.readiness.listening.Load() {
 		return nil
 	}
@@ -126,52 +125,27 @@ func (d *daemon) linger() error {
 	}
 }
 
-// logger is a logger whose level can change. All loggers made from it follow.
-type logger struct {
-	*slog.Logger
-	level *slog.LevelVar
-}
-
-// newLogger returns the configured logger.
-func newLogger(c *config.Config, w io.Writer) logger {
-	level := new(slog.LevelVar)
-	level.Set(c.LogLevel)
-	o := &slog.HandlerOptions{Level: level}
-	if c.LogFormat == "json" {
-		return logger{slog.New(slog.NewJSONHandler(cli.JSONWriter(w), o)), level}
-	}
-	return logger{slog.New(slog.NewTextHandler(w, o)), level}
-}
-
-// setLevel changes the level, and logs that.
-func (l logger) setLevel(level slog.Level) {
-	if was := l.level.Level(); was != level {
-		l.Info("log-level changed", "was", was, "now", level)
-		l.level.Set(level)
-	}
-}
-
 // daemon contains the parts of a running node, in the order in which they open. open sets
 // them and close ends them; in between they do not change.
 type daemon struct {
-	config    *config.Config
+	config    *config.Config // as read at the start; reloader knows what is in force
 	log       logger
 	tracer    *otlp.Tracer // nil for none
 	listeners listeners
 	http      httpListener
-	surface   *admin.Server
+	api       *admin.Server
 	node      *cluster.Node
-	guards    *guards
+	access    *accessControl
 	broker    *broker.Broker
 	watcher   *watch.Watcher // reads all files again when they change
 	// memoryUsed replaces the measured memory use in tests; nil otherwise.
 	memoryUsed func() (bytes, held, cycles uint64)
 	readiness  *readiness // set once node and broker are open
+	reloader   *config.Reloader
 	questions  *questions.Node
 	resources  resources
 
-	// latest is the configuration as it was last read. It is nil until node and broker are set.
-	latest atomic.Pointer[config.Config]
+	isOpen atomic.Bool // all parts above are set
 	tasks  tasks
 }
 
@@ -180,9 +154,9 @@ type daemon struct {
 // are refused until watchReady opens the listeners.
 func (d *daemon) open() (err error) {
 	d.resources.needs = newFileNeeds(d.config)
-	d.followFiles()
+	d.updateFileBudget()
 	d.watcher = watch.New(d.log.With("component", "files", "node", d.config.NodeID))
-	d.surface.Registry().MustRegister(certificates{d.watcher}, buildInfo())
+	d.api.Registry().MustRegister(certificateCollector{d.watcher}, buildInfo())
 	warn(d.config, d.log.With("component", "config", "node", d.config.NodeID))
 	if err := d.reserveListeners(); err != nil {
 		return err
@@ -191,16 +165,16 @@ func (d *daemon) open() (err error) {
 		if err := d.http.open(d.config, d.watcher); err != nil {
 			return fmt.Errorf("open HTTP listener (http-addr): %w", err)
 		}
-		d.tasks.Go(func() { d.tasks.fail(d.surface.Serve(d.http.Listener)) })
+		d.tasks.Go(func() { d.tasks.fail(d.api.Serve(d.http.Listener)) })
 	}
 	d.resources.memory.start(d.config.MemoryLimit)
-	d.warnOfMemory()
+	d.warnAboutMemory()
 	memory := d.resources.memory.bytes
 	b := d.brokerConfig(memory)
 	if err := d.openTracer(&b); err != nil {
 		return err
 	}
-	if d.guards, err = openGuards(d.config, b.Log, d.watcher, &b); err != nil {
+	if d.access, err = openAccessControl(d.config, b.Log, d.watcher, &b); err != nil {
 		return err
 	}
 	c := d.clusterConfig(memory)
@@ -211,55 +185,55 @@ func (d *daemon) open() (err error) {
 	if d.config.AdvertiseMQTT != "" {
 		b.Elsewhere = d.node.Elsewhere
 	}
-	b.Sys = survey{d.node}
+	b.Sys = sysSource{d.node}
 	d.broker = broker.New(b)
 	d.broker.Attach(d.node)
 	d.watcher.OnSettled(d.broker.CheckProofs)
 	d.node.Attach(d.broker)
-	d.followFiles()
+	d.updateFileBudget()
 	d.readiness = &readiness{node: d.node, broker: d.broker, log: d.log.Logger, drainDelay: d.config.DrainDelay}
-	d.questions = &questions.Node{
-		ID: d.config.NodeID, Cluster: d.node, Broker: d.broker, Metrics: d.surface.Registry(), Settings: d.settings, SetLogLevel: d.log.setLevel, Rules: d.guards.rules,
-		ListenersHaveRules: d.config.ListenersHaveRules(),
-		Ready:              d.readiness.why,
-	}
-	d.questions.Mover = rebalance.New(rebalance.Config{
-		Cluster: questions.Clients{Node: d.questions}, Node: d.config.NodeID, Rate: d.config.RebalanceRate,
-		Auto: d.config.RebalanceClients == "auto", Log: d.log.With("component", "rebalance", "node", d.config.NodeID),
+	d.reloader = config.NewReloader(d.config, d)
+	d.questions = d.newQuestions()
+	d.isOpen.Store(true)
+	d.api.Attach(admin.Backend{
+		Health: d.readiness, Reports: d.node, Placement: d.node, Backups: d.node.Backups,
+		Sessions: apiSessions{d.node}, Messages: apiMessages{d.node},
+		Nodes: d.questions, Bans: d.questions, Diagnostics: d.questions,
 	})
-	i := inventory{d.node}
-	api := admin.Node{
-		Ready: d.readiness.why, Live: d.node.Live,
-		Status: d.node.Status, Digest: d.node.Digests, Overview: d.node.Overview, Operate: d.node.Operate, AddShards: d.node.AddShards, SetReplicas: d.node.SetReplicas,
-		Session: d.node.Session, Sessions: i.sessions, Subscriptions: i.subscriptions, Retained: i.retained, Message: i.message,
-		Kick: i.kick, DeleteSessions: i.deleteSessions, ClearRetained: i.clearRetained, Publish: i.publish, Trace: d.node.Trace,
-		Backups: d.node.Backups,
-	}
-	d.questions.Serve(&api)
-	d.latest.Store(d.config)
-	d.surface.Opened(api)
 	return nil
 }
 
-// answer answers the questions of all nodes about this one.
+func (d *daemon) newQuestions() *questions.Node {
+	q := &questions.Node{
+		ID: d.config.NodeID, Cluster: d.node, Broker: d.broker, Metrics: d.api.Registry(),
+		Settings: d.reloader.Values, SetLogLevel: d.reloader.OverrideLogLevel, Ready: d.readiness.Ready,
+		Rules: d.access.rules, ListenersHaveRules: d.config.ListenersHaveRules(),
+	}
+	q.Mover = rebalance.New(rebalance.Config{
+		Cluster: questions.Clients{Node: q}, Node: d.config.NodeID, Rate: d.config.RebalanceRate,
+		Auto: d.config.RebalanceClients == "auto", Log: d.log.With("component", "rebalance", "node", d.config.NodeID),
+	})
+	return q
+}
+
+// answer answers the questions of all nodes about this one. They may come before open has returned.
 func (d *daemon) answer(question string, query []byte) ([]byte, error) {
-	if d.latest.Load() == nil {
+	if !d.isOpen.Load() {
 		return nil, errors.New("the node is starting")
 	}
 	return d.questions.Answer(question, query)
 }
 
 func (d *daemon) brokerConfig(memory int64) broker.Config {
-	b := broker.Config{
-		Log: d.log.With("component", "broker", "node", d.config.NodeID), Metrics: d.surface.Registry(),
+	return broker.Config{
+		Config: admissionConfig(d.config),
+		Log:    d.log.With("component", "broker", "node", d.config.NodeID), Metrics: d.api.Registry(),
 		NodeID: d.config.NodeID, AllowAnonymous: d.config.AllowAnonymous,
 		DisconnectDenied: d.config.DeniedPublish == "disconnect", OwnSessions: d.config.SessionOwner == "user",
 		SingleCopy:  d.config.OverlappingSubscriptions == "single",
 		MemoryLimit: memory, MemoryUsed: d.memoryUsed, CacheBytes: cacheMemory(memory),
 		SysInterval: d.config.SysInterval, Events: event.New(d.config.NodeID),
 	}
-	bound(&b, d.config)
-	return b
 }
 
 func (d *daemon) clusterConfig(memory int64) cluster.Config {
@@ -267,8 +241,8 @@ func (d *daemon) clusterConfig(memory int64) cluster.Config {
 	return cluster.Config{
 		NodeID: c.NodeID, DataDir: c.DataDir,
 		GossipAddr: c.GossipAddr, RPCAddr: c.RPCAddr, AdvertiseHost: c.AdvertiseHost,
-		HTTPAddr: d.announced(d.http.addr()), MQTTAddr: cmp.Or(c.AdvertiseMQTT, d.announced(d.listeners.announced())),
-		Listeners: d.listeners.describe(d.announced), Answer: d.answer,
+		HTTPAddr: d.publicAddr(d.http.addr()), MQTTAddr: cmp.Or(c.AdvertiseMQTT, d.publicAddr(d.listeners.announced())),
+		Listeners: d.listeners.describe(d.publicAddr), Answer: d.answer,
 		Host: c.Host, Zone: c.Zone, FencingSocket: c.FencingSocket,
 		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards, Replicas: c.Replicas, RepairAfter: c.RepairAfter,
 		Trust:          trustConfig(c, d.watcher),
@@ -282,7 +256,7 @@ func (d *daemon) clusterConfig(memory int64) cluster.Config {
 		Presence:        c.ClientStatus,
 		SingleCopy:      c.OverlappingSubscriptions == "single",
 		RouteCacheBytes: b.RouteCacheBytes,
-		Build:           build(), Log: d.log.Logger, Metrics: d.surface.Registry(),
+		Build:           build(), Log: d.log.Logger, Metrics: d.api.Registry(),
 	}
 }
 
@@ -293,8 +267,8 @@ func trustConfig(c *config.Config, w *watch.Watcher) trust.Config {
 	}
 }
 
-// announced returns an address in the form that other hosts can use.
-func (d *daemon) announced(a net.Addr) string {
+// publicAddr returns an address in the form that other hosts can use.
+func (d *daemon) publicAddr(a net.Addr) string {
 	if a == nil {
 		return ""
 	}
@@ -311,7 +285,7 @@ func (d *daemon) announced(a net.Addr) string {
 // tasks are the goroutines that serve clients and the HTTP API.
 type tasks struct {
 	sync.WaitGroup
-	failed chan error // what ended them; buffered for each listener
+	failed chan error // their errors; buffered, so that none of them blocks
 }
 
 func (t *tasks) fail(err error) {
@@ -326,16 +300,16 @@ func (t *tasks) fail(err error) {
 // answer with the reason. They close when the node was removed: a load balancer that only tests
 // the port would send all new clients to the node with the fewest, which is this one.
 func (d *daemon) watchReady(ctx context.Context) {
-	tick := time.NewTimer(firstReadyEvery)
+	tick := time.NewTimer(startupCheckInterval)
 	defer tick.Stop()
 	accepting, stopAccepting := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAccepting()
 	last := errors.New("starting")
-	bans := &barrier{node: d.node, broker: d.broker}
+	bans := &banSync{node: d.node, broker: d.broker}
 	for {
-		d.readiness.refusing.look(d.broker.Refusing(), time.Now())
+		d.readiness.refusals.record(d.broker.Refusing(), time.Now())
 		err := d.node.Ready()
-		bans.look()
+		bans.sync()
 		if err == nil && !d.readiness.listening.Load() {
 			err = d.node.Stray()
 		}
@@ -349,15 +323,15 @@ func (d *daemon) watchReady(ctx context.Context) {
 			}
 			d.readiness.listening.Store(true)
 		}
-		tick.Reset(firstReadyEvery)
+		tick.Reset(startupCheckInterval)
 		if d.readiness.listening.Load() {
-			tick.Reset(task.Beat(readyWatchEvery)) // together with other periodic work
-			d.readiness.sendAway(ctx, &d.tasks.WaitGroup)
-			err = d.readiness.why()
+			tick.Reset(task.Beat(readyCheckInterval)) // wakes together with other periodic work
+			d.readiness.followDrain(ctx, &d.tasks.WaitGroup)
+			err = d.readiness.Ready()
 		}
 		switch {
 		case err == nil && last != nil:
-			d.log.Info("ready", "node", d.config.NodeID, "mqtt", d.announced(d.listeners.announced()), "http", d.announced(d.http.addr()),
+			d.log.Info("ready", "node", d.config.NodeID, "mqtt", d.publicAddr(d.listeners.announced()), "http", d.publicAddr(d.http.addr()),
 				"gossip", d.config.GossipAddr, "rpc", d.config.RPCAddr, "data", d.config.DataDir)
 			d.notify("READY=1\nSTATUS=ready")
 			last = nil
@@ -391,13 +365,13 @@ func (d *daemon) close() error {
 	if d.node != nil {
 		step(d.node.Close)
 	}
-	if d.guards != nil {
-		d.guards.close()
+	if d.access != nil {
+		d.access.close()
 	}
 	if d.tracer != nil {
 		d.tracer.Close()
 	}
-	step(d.surface.Close)
+	step(d.api.Close)
 	d.tasks.Wait()
 	return errors.Join(errs...)
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
@@ -65,7 +64,7 @@ func TestMost(t *testing.T) {
 		memory     int64
 		want       uint64
 	}{{0, 0, 0}, {0, 384 << 20, 98304}, {7, 1 << 30, 7}} {
-		if got := most(c.configured, c.memory, 4<<10); got != c.want {
+		if got := countLimit(c.configured, c.memory, 4<<10); got != c.want {
 			t.Errorf("configured %d, with %d bytes of memory: %d, want %d", c.configured, c.memory, got, c.want)
 		}
 	}
@@ -92,9 +91,8 @@ func TestQueueLimitsOfUsers(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := loadConfig(t, "--config="+file)
-		var b broker.Config
-		bound(&b, c)
-		limits := b.Config.WithDefaults()
+		configured := admissionConfig(c)
+		limits := configured.WithDefaults()
 		a := admission.New(&limits, slog.New(slog.DiscardHandler))
 		l := limits.NewListener(&admission.ListenerLimits{})
 		got, err := a.AdmitClient(l, "c", &access.Identity{Username: "ann"}, &access.Peer{Remote: new(net.TCPAddr)}, true)

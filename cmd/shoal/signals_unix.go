@@ -16,7 +16,7 @@ import (
 func ignoreOutputSignals() { signal.Ignore(syscall.SIGPIPE, syscall.SIGTTOU) }
 
 // ignoreReloadSignals ignores what logrotate and init scripts send to daemons, until a command
-// asks for one of these signals. Go's own handlers would not last through slacken.
+// asks for one of these signals. Unlike a handler, an ignored signal survives the exec in raiseTimerSlack.
 func ignoreReloadSignals() { signal.Ignore(syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2) }
 
 // stopWithTerminal calls stop on SIGHUP if the process runs in a terminal, and not under nohup:

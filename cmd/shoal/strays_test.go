@@ -37,13 +37,13 @@ func TestUsedDataDirectory(t *testing.T) {
 	stop()
 	b, _ = start("b", "--join="+a.node.GossipAddr())
 	eventually(t, "the node says what is wrong", new(buffer), func() bool {
-		err := b.readiness.why()
+		err := b.readiness.Ready()
 		return err != nil && strings.Contains(err.Error(), "another cluster than a: to join it, start with an empty data directory")
 	})
 	if accepts(t, b) {
 		t.Error("clients can connect to the node in the wrong cluster")
 	}
-	if err := a.readiness.why(); err != nil || !accepts(t, a) {
+	if err := a.readiness.Ready(); err != nil || !accepts(t, a) {
 		t.Errorf("the other cluster is disturbed: %v", err)
 	}
 }

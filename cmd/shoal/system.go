@@ -9,17 +9,17 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 )
 
-// nodeCommands run a node, or work on its data directory or beside its process.
+// nodeCommands run a node, or need its data directory or its process.
 var nodeCommands = []string{"serve", "dev", "recover", "fencing-agent"}
 
-// refuseNodes makes nodeCommands fail with an explanation on a system for which Shoal has no
+// disableNodeCommands makes nodeCommands fail with an explanation on a system for which Shoal has no
 // durable storage and no clock for leases.
-func refuseNodes(cmd *cobra.Command, goos string) {
+func disableNodeCommands(cmd *cobra.Command, goos string) {
 	if goos == "linux" || goos == "darwin" {
 		return
 	}
 	for _, sub := range cmd.Commands() {
-		refuseNodes(sub, goos)
+		disableNodeCommands(sub, goos)
 	}
 	if !slices.Contains(nodeCommands, cmd.Name()) {
 		return

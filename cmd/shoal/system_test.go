@@ -19,7 +19,7 @@ func TestNoNodesOnWindows(t *testing.T) {
 		root := rootCommand()
 		root.SetOut(&out)
 		root.SetErr(&out)
-		refuseNodes(root, "windows")
+		disableNodeCommands(root, "windows")
 		return execute(t.Context(), root, args), out.String()
 	}
 	dir := filepath.Join(t.TempDir(), "data")

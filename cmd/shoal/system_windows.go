@@ -16,7 +16,7 @@ func init() {
 	}
 }
 
-// Only nodes need what follows, and none runs on Windows: see refuseNodes.
+// Only nodes need what follows, and none runs on Windows: see disableNodeCommands.
 
 func childAttr() *syscall.SysProcAttr { return nil }
 

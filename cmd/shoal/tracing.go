@@ -6,7 +6,7 @@ import (
 )
 
 // openTracer gives the broker a tracer, if the configuration or OpenTelemetry's variables name a
-// collector. A key that is set wins over these variables, also an empty tracing-endpoint.
+// collector. A key overrides these variables, even if tracing-endpoint is set to "".
 func (d *daemon) openTracer(b *broker.Config) (err error) {
 	c := d.config
 	if c.TracingEndpoint == "" && c.Origin("tracing-endpoint") != "default" {

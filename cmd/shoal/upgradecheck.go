@@ -18,48 +18,49 @@ import (
 )
 
 const (
-	// upgradePatience is how long the check waits for nodes that are not ready: they may be restarting.
-	upgradePatience = 20 * time.Second
-	// probeTimeout is that of the chart's readiness probe.
+	// upgradeCheckTimeout is how long the check waits for nodes that are not ready: they may be restarting.
+	upgradeCheckTimeout = 20 * time.Second
+	// probeTimeout equals the timeout of the chart's readiness probe.
 	probeTimeout = 3 * time.Second
 
-	upgradeAnyway = "To go on anyway, set upgradeCheck.enabled=false, or give helm rollback --no-hooks"
+	skipCheckHint = "To go on anyway, set upgradeCheck.enabled=false, or give helm rollback --no-hooks"
 )
 
 // withUpgradeCheck makes the version command check an upgrade if the chart's job asks for it. The job
 // has no command of its own, because it also has to pass with the image of a release that lacks one.
 func withUpgradeCheck(version *cobra.Command) *cobra.Command {
 	version.PostRunE = func(cmd *cobra.Command, _ []string) error {
-		u := upgradeOf(os.Getenv)
+		u := upgradeFromEnv(os.Getenv)
 		if u.set == "" {
 			return nil
 		}
 		k, err := inCluster()
 		if err != nil {
-			return fmt.Errorf("check the upgrade: %w. %s", err, upgradeAnyway)
+			return fmt.Errorf("check the upgrade: %w. %s", err, skipCheckHint)
 		}
-		return u.await(cmd.Context(), k, upgradePatience, cmd.OutOrStdout())
+		return u.await(cmd.Context(), k, upgradeCheckTimeout, cmd.OutOrStdout())
 	}
 	return version
 }
 
-// upgrade is what the chart is about to make of a StatefulSet.
+// upgrade describes the StatefulSet as the chart is about to change it.
 type upgrade struct {
 	set      string // the StatefulSet's name
 	checksum string // of the pods' template
 	image    string
 }
 
-// upgradeOf reads the variables of the chart's job.
-func upgradeOf(getenv func(string) string) upgrade {
+// upgradeFromEnv reads the variables of the chart's job.
+func upgradeFromEnv(getenv func(string) string) upgrade {
 	return upgrade{set: getenv("SHOAL_UPGRADE_STATEFULSET"), checksum: getenv("SHOAL_UPGRADE_CHECKSUM"), image: getenv("SHOAL_UPGRADE_IMAGE")}
 }
 
-// await returns nil if the upgrade is safe. While nodes are not ready, it watches them for patience, and
-// one moment of danger counts: nodes without a spare one may all be unready now and then.
-func (u upgrade) await(ctx context.Context, k *kubernetes, patience time.Duration, out io.Writer) error {
+// await returns nil if the upgrade is safe. While nodes are not ready, it watches them until the
+// timeout. A danger that it sees once is enough to refuse, because in a cluster without a spare node all
+// nodes may be unready for a moment, which would hide the danger.
+func (u upgrade) await(ctx context.Context, k *kubernetes, timeout time.Duration, out io.Writer) error {
 	var danger error
-	for end := time.Now().Add(patience); ; time.Sleep(time.Second) {
+	for end := time.Now().Add(timeout); ; time.Sleep(time.Second) {
 		r, err := u.read(ctx, k)
 		if err == nil && !slices.Contains(r.ready, false) {
 			_, err = fmt.Fprintf(out, "the upgrade may go on: it restarts %d pods, and none of them is down\n", len(r.ready))
@@ -70,7 +71,7 @@ func (u upgrade) await(ctx context.Context, k *kubernetes, patience time.Duratio
 			continue
 		}
 		if err = cmp.Or(err, danger); err != nil {
-			return fmt.Errorf("%w. %s", err, upgradeAnyway)
+			return fmt.Errorf("%w. %s", err, skipCheckHint)
 		}
 		_, err = fmt.Fprintln(out, "the upgrade may go on: it begins with a node that is not ready")
 		return err
@@ -150,15 +151,15 @@ func (u upgrade) read(ctx context.Context, k *kubernetes) (rollout, error) {
 }
 
 // readyPods reports which pods are ready. It also asks the nodes themselves, because Kubernetes takes
-// up to a minute to notice a lost host. If none says yes, a network policy may keep the question from
-// them, and Kubernetes' word counts alone.
+// up to a minute to notice a lost host. If no node confirms, a network policy may be blocking the probes,
+// so only the status in Kubernetes counts.
 func readyPods(ctx context.Context, pods []nodePod) []bool {
 	listed, confirmed := make([]bool, len(pods)), make([]bool, len(pods))
 	var probes sync.WaitGroup
 	for i := range pods {
 		listed[i] = pods[i].isReady()
 		if _, addr := pods[i].node(); listed[i] && addr != "" {
-			probes.Go(func() { confirmed[i] = saysReady(ctx, addr) })
+			probes.Go(func() { confirmed[i] = probeReady(ctx, addr) })
 		}
 	}
 	probes.Wait()
@@ -168,8 +169,8 @@ func readyPods(ctx context.Context, pods []nodePod) []bool {
 	return listed
 }
 
-// saysReady asks /readyz, which all releases answer without a token.
-func saysReady(ctx context.Context, addr string) bool {
+// probeReady asks /readyz, which all releases answer without a token.
+func probeReady(ctx context.Context, addr string) bool {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/readyz", nil)
 	if err != nil {
 		return false

@@ -78,7 +78,7 @@ func runUpgradeJob(t *testing.T, running map[string]map[string]any, values strin
 			env[v.Name] = v.Value
 		}
 		k := &kubernetes{base: api.URL, namespace: "default", client: api.Client()}
-		return upgradeOf(func(name string) string { return env[name] }).await(t.Context(), k, 0, io.Discard)
+		return upgradeFromEnv(func(name string) string { return env[name] }).await(t.Context(), k, 0, io.Discard)
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ the first line of standard input.`,
 	cmd.PersistentFlags().StringVarP(&file, "file", "f", "", "the password file")
 	cmd.PersistentPreRunE = func(sub *cobra.Command, _ []string) error {
 		if file == "" && sub != cmd {
-			return cli.Usage(errors.New("--file is missing: which password file?"))
+			return cli.Usage(errors.New("--file is missing: want the path of the password file"))
 		}
 		return nil
 	}
@@ -52,23 +52,23 @@ the first line of standard input.`,
 	return cmd
 }
 
-func setUserCommand(name, short string, file *string, known bool) *cobra.Command {
+func setUserCommand(name, short string, file *string, mustExist bool) *cobra.Command {
 	var stdin bool
 	var kind string
 	cmd := &cobra.Command{Use: name + " USER", Short: short, Args: cobra.ExactArgs(1)}
 	cmd.Flags().BoolVar(&stdin, "stdin", false, "read the password from the standard input")
-	cmd.Flags().StringVar(&kind, "hash", auth.HashNames()[0], "one of "+strings.Join(auth.HashNames(), ", ")+"; Mosquitto before 2.1 reads pbkdf2 only")
+	cmd.Flags().StringVar(&kind, "hash", auth.HashNames()[0], "hash algorithm: "+strings.Join(auth.HashNames(), ", ")+"; Mosquitto before 2.1 reads pbkdf2 only")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		check := func(f *auth.UserFile) error {
 			switch {
-			case f.Has(args[0]) == known:
+			case f.Has(args[0]) == mustExist:
 				return nil
-			case known:
-				return fmt.Errorf("no user %q in %s; shoal user add makes one", args[0], *file)
+			case mustExist:
+				return fmt.Errorf("no user %q in %s; add the user with shoal user add", args[0], *file)
 			}
-			return fmt.Errorf("user %q is in %s already; shoal user passwd changes the password", args[0], *file)
+			return fmt.Errorf("user %q already exists in %s; change the password with shoal user passwd", args[0], *file)
 		}
-		f, err := auth.ReadUserFile(*file, !known)
+		f, err := auth.ReadUserFile(*file, !mustExist)
 		if err == nil {
 			err = check(f)
 		}
@@ -83,7 +83,7 @@ func setUserCommand(name, short string, file *string, known bool) *cobra.Command
 		if err != nil {
 			return cli.Usage(err)
 		}
-		return auth.EditUserFile(*file, !known, func(f *auth.UserFile) error { // others may have changed it meanwhile
+		return auth.EditUserFile(*file, !mustExist, func(f *auth.UserFile) error { // others may have changed it meanwhile
 			if err := check(f); err != nil {
 				return err
 			}
@@ -145,7 +145,7 @@ func checkUserCommand(file *string) *cobra.Command {
 				return err
 			}
 			if !f.Check(args[0], password) {
-				return errors.New("unknown user, or not the password")
+				return errors.New("unknown user or wrong password")
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), "right")
 			return nil
@@ -167,7 +167,7 @@ func askPassword(in io.Reader, prompt io.Writer, stdin, twice bool) ([]byte, err
 	}
 	terminal, ok := in.(*os.File)
 	if !ok || !term.IsTerminal(int(terminal.Fd())) {
-		return nil, cli.Usage(errors.New("there is no terminal to ask for the password at; give it with --stdin"))
+		return nil, cli.Usage(errors.New("cannot ask for the password without a terminal; pass it with --stdin"))
 	}
 	ask := func(text string) ([]byte, error) {
 		fmt.Fprint(prompt, text)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -42,21 +41,25 @@ func commit(info *debug.BuildInfo) string {
 	return ""
 }
 
+// revision returns the commit of this program, or "unknown".
+func revision() string {
+	if info, ok := debug.ReadBuildInfo(); ok && commit(info) != "" {
+		return commit(info)
+	}
+	return "unknown"
+}
+
 // buildInfo is a metric whose labels describe the program.
 func buildInfo() prometheus.Collector {
-	revision := "unknown"
-	if info, ok := debug.ReadBuildInfo(); ok {
-		revision = cmp.Or(commit(info), revision)
-	}
 	g := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "shoal_build_info", Help: "Always 1; the labels describe the program.",
-		ConstLabels: prometheus.Labels{"version": build(), "revision": revision, "goversion": runtime.Version()},
+		ConstLabels: prometheus.Labels{"version": build(), "revision": revision(), "goversion": runtime.Version()},
 	})
 	g.Set(1)
 	return g
 }
 
-// versionFlags stand for the command version.
+// versionFlags are aliases of the version command.
 var versionFlags = []string{"--version", "-version", "-v", "-V"}
 
 func versionCommand() *cobra.Command {
@@ -64,11 +67,7 @@ func versionCommand() *cobra.Command {
 		Use:   "version",
 		Short: "Print the version, and the commit that it was built from (also: shoal --version)",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			from := "unknown"
-			if info, ok := debug.ReadBuildInfo(); ok {
-				from = cmp.Or(commit(info), from)
-			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "shoal %s commit %s %s %s/%s\n", build(), from, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "shoal %s commit %s %s %s/%s\n", build(), revision(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 			return err
 		},
 	}

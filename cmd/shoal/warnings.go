@@ -18,17 +18,17 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
-// warners return what is valid in a configuration and its files, but probably not meant. They skip
-// files that they cannot read: those who open them report that.
-var warners = []func(*config.Config) []string{(*config.Config).Warnings, warnOfEncodings, warnOfUsersAndRules, warnOfCertificates, warnOfCRLs}
+// warningChecks find what is valid in a configuration and its files, but probably a mistake. They skip
+// unreadable files, because the code that opens those reports the error.
+var warningChecks = []func(*config.Config) []string{(*config.Config).Warnings, encodingWarnings, userAndRuleWarnings, certificateWarnings, crlWarnings}
 
 // maxWarnings keeps a generated file with one mistake in each line from filling the log.
 const maxWarnings = 50
 
 // warn logs the warnings about a configuration, for serve and for config check.
 func warn(c *config.Config, log *slog.Logger) {
-	for _, warner := range warners {
-		all := warner(c)
+	for _, check := range warningChecks {
+		all := check(c)
 		for _, text := range all[:min(len(all), maxWarnings)] {
 			log.Warn(text)
 		}
@@ -39,7 +39,7 @@ func warn(c *config.Config, log *slog.Logger) {
 }
 
 // passwordFiles returns the files with the users of a listener, and whether it has no other users.
-func passwordFiles(c *config.Config, l *config.Listener) (files []string, areAll bool) {
+func passwordFiles(c *config.Config, l *config.Listener) (files []string, hasNoOthers bool) {
 	first, parts := c.PasswordFile, c.Authentication
 	if l.Authenticates() {
 		first, parts = l.PasswordFile, l.Authentication
@@ -47,7 +47,7 @@ func passwordFiles(c *config.Config, l *config.Listener) (files []string, areAll
 	if first != "" {
 		files = append(files, first)
 	}
-	areAll = first != "" || len(parts) > 0
+	hasNoOthers = first != "" || len(parts) > 0
 	for _, a := range parts {
 		switch {
 		case a.PasswordFile != "":
@@ -55,16 +55,16 @@ func passwordFiles(c *config.Config, l *config.Listener) (files []string, areAll
 		case a.SCRAM != nil:
 			files = append(files, a.SCRAM.File)
 		case a.Certificate == nil || a.Certificate.Username != "":
-			areAll = false
+			hasNoOthers = false
 		}
 	}
-	return files, areAll
+	return files, hasNoOthers
 }
 
 // maxTextBytes limits the files that are read once more for warnings.
 const maxTextBytes = 64 << 20
 
-func warnOfEncodings(c *config.Config) (all []string) {
+func encodingWarnings(c *config.Config) (all []string) {
 	paths := []string{c.File(), c.ACLFile, c.ACLRules, c.HTTPTokenFile}
 	for i := range c.AllListeners {
 		l := &c.AllListeners[i]
@@ -94,8 +94,8 @@ func (u userLists) hasUser(c *config.Config, listeners []*config.Listener) func(
 	var lists []map[string]bool
 	isComplete := true
 	for _, l := range listeners {
-		files, areAll := passwordFiles(c, l)
-		isComplete = isComplete && areAll
+		files, hasNoOthers := passwordFiles(c, l)
+		isComplete = isComplete && hasNoOthers
 		for _, path := range files {
 			if _, isRead := u[path]; !isRead {
 				u[path] = readUsers(path)
@@ -120,13 +120,13 @@ func readUsers(path string) map[string]bool {
 	for _, u := range f.Users() {
 		users[u.Name] = true
 	}
-	if len(users) == 0 && auth.NewPasswords(path).Load() != nil { // it is no password file
+	if len(users) == 0 && auth.NewPasswords(path).Load() != nil { // the file is not a password file
 		return nil
 	}
 	return users
 }
 
-func warnOfUsersAndRules(c *config.Config) (all []string) {
+func userAndRuleWarnings(c *config.Config) (all []string) {
 	type ruleFile struct{ mosquitto, yaml string }
 	var order []ruleFile
 	var every []*config.Listener
@@ -172,11 +172,12 @@ func warnOfUsersAndRules(c *config.Config) (all []string) {
 	return all
 }
 
-// expiresSoon is the time that is left to renew a certificate, unless that is much of its life.
-const expiresSoon = 14 * 24 * time.Hour
+// expiryWarningTime is how long before its expiry a certificate causes a warning. For a short-lived
+// certificate, it is a sixth of the lifetime.
+const expiryWarningTime = 14 * 24 * time.Hour
 
-// warnOfCertificates looks at those that clients are shown. The watcher warns of expired ones.
-func warnOfCertificates(c *config.Config) (all []string) {
+// certificateWarnings checks the certificates that clients see. The watcher warns about expired ones.
+func certificateWarnings(c *config.Config) (all []string) {
 	paths := []string{c.HTTPTLSCert}
 	for _, l := range c.AllListeners {
 		if l.TLS != nil {
@@ -191,7 +192,7 @@ func warnOfCertificates(c *config.Config) (all []string) {
 			if err != nil {
 				continue
 			}
-			if left := time.Until(cert.NotAfter); left > 0 && left < min(expiresSoon, cert.NotAfter.Sub(cert.NotBefore)/6) {
+			if left := time.Until(cert.NotAfter); left > 0 && left < min(expiryWarningTime, cert.NotAfter.Sub(cert.NotBefore)/6) {
 				all = append(all, fmt.Sprintf("%s: the certificate of %q expires on %s", path, cert.Subject, cert.NotAfter.Format(time.RFC3339)))
 			} else if time.Now().Before(cert.NotBefore) {
 				all = append(all, fmt.Sprintf("%s: the certificate of %q is not valid before %s", path, cert.Subject, cert.NotBefore.Format(time.RFC3339)))
@@ -201,7 +202,7 @@ func warnOfCertificates(c *config.Config) (all []string) {
 	return all
 }
 
-func warnOfCRLs(c *config.Config) (all []string) {
+func crlWarnings(c *config.Config) (all []string) {
 	seen := map[string]bool{}
 	for _, l := range c.AllListeners {
 		if l.TLS != nil && l.TLS.CRL != "" && !seen[l.TLS.CRL] {

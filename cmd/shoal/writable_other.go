@@ -2,5 +2,5 @@
 
 package main
 
-// mayWrite finds no obstacle: here only an attempt would tell.
+// mayWrite always succeeds: without access(2), only an attempt to write would tell.
 func mayWrite(string) error { return nil }

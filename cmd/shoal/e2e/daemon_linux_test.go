@@ -133,7 +133,7 @@ func TestSignalsOfSurroundings(t *testing.T) {
 				n.signal(s)
 			}
 			eventually(t, "the reload", func() error {
-				if log := n.tail(1 << 20); !strings.Contains(log, "SIGHUP: reading files again") {
+				if log := n.tail(1 << 20); !strings.Contains(log, "SIGHUP: reloading") {
 					return fmt.Errorf("the log is\n%s", log)
 				}
 				return nil

@@ -66,7 +66,7 @@ func (o *output) result() (*Result, error) {
 	var out bytes.Buffer
 	fmt.Fprintf(&out, "# Converted from %s by shoal config from-mosquitto.\n", printable(o.path))
 	if len(r.Blockers) > 0 {
-		out.WriteString("\n# BLOCKERS. Settle these before clients move:\n" + comments(r.Blockers) + "\n")
+		out.WriteString("\n# BLOCKERS. Resolve these before clients move:\n" + comments(r.Blockers) + "\n")
 	}
 	out.WriteString(keys + listeners)
 	if len(r.Notes) > 0 {
@@ -107,7 +107,7 @@ func (o *output) listenerSection() (text string, err error) {
 	if len(o.open) > 0 {
 		closed = strings.TrimPrefix(closed, key+":\n")
 	}
-	text += "\n# CLOSED. Settle the blockers above, and only then remove \"# \" from the lines of a listener:\n"
+	text += "\n# CLOSED. Resolve the blockers above, and only then remove \"# \" from the lines of a listener:\n"
 	return text + "# " + strings.ReplaceAll(strings.TrimSuffix(closed, "\n"), "\n", "\n# ") + "\n", err
 }
 

@@ -1,6 +1,6 @@
-// Package mqtt is the MQTT client of the commands pub, sub and bench. It speaks all versions
-// with the codec of package packet, over the connections of package transport: an idle client
-// has no goroutine and no buffer.
+// Package mqtt is an MQTT client. It speaks all versions with the codec of package packet, over the
+// connections of package transport: an idle client has no goroutine and no buffer. The commands pub,
+// sub and bench use it. It knows no flags, terminal or configuration, so a node can use it too.
 //
 // A Client has a session that outlives its connections. When a connection is lost, it connects
 // to the next server, subscribes again if the server has forgotten the session, and sends

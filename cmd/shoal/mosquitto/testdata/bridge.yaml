@@ -1,6 +1,6 @@
 # Converted from bridge.conf by shoal config from-mosquitto.
 
-# BLOCKERS. Settle these before clients move:
+# BLOCKERS. Resolve these before clients move:
 # * bridge.conf:6: connection: the bridge office is not converted. Let a Mosquitto connect both
 #   brokers (docs/migration.md#bridges)
 # * bridge.conf:18: connection: the bridge neighbour is not converted. Let a Mosquitto connect both

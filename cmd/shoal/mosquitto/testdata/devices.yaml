@@ -1,6 +1,6 @@
 # Converted from devices.conf by shoal config from-mosquitto.
 
-# BLOCKERS. Settle these before clients move:
+# BLOCKERS. Resolve these before clients move:
 # * devices.conf:11: max_qos: the listener is closed, because Shoal grants every QoS. Rules with qos
 #   in acl-rules can refuse messages (docs/security.md)
 
@@ -24,7 +24,7 @@ listeners:
     addr: 10.1.0.5:1883
     password-file: /etc/mosquitto/passwd
 
-# CLOSED. Settle the blockers above, and only then remove "# " from the lines of a listener:
+# CLOSED. Resolve the blockers above, and only then remove "# " from the lines of a listener:
 #   - name: mqtts-8883
 #     addr: 0.0.0.0:8883
 #     ip-version: 4

@@ -1,6 +1,6 @@
 # Converted from dynamic.conf by shoal config from-mosquitto.
 
-# BLOCKERS. Settle these before clients move:
+# BLOCKERS. Resolve these before clients move:
 # * dynamic.conf:2: plugin: its listeners are closed, because the users and roles of dynamic
 #   security are not converted. Give them password-file, or authentication with certificates, tokens
 #   or an HTTP back end, and access rules (docs/security.md)
@@ -11,7 +11,7 @@ limits:
   client:
     max-packet-bytes: "2000000"
 
-# CLOSED. Settle the blockers above, and only then remove "# " from the lines of a listener:
+# CLOSED. Resolve the blockers above, and only then remove "# " from the lines of a listener:
 # listeners:
 #   - name: mqtt-1883
 #     addr: :1883

@@ -1,6 +1,6 @@
 # Converted from old.conf by shoal config from-mosquitto.
 
-# BLOCKERS. Settle these before clients move:
+# BLOCKERS. Resolve these before clients move:
 # * old.conf:10: clientid_prefixes: all listeners are closed, because Shoal would accept every
 #   Client Identifier. Write two rules into acl-rules (docs/security.md): allow connect for clients
 #   PREFIX*, and deny connect
@@ -15,7 +15,7 @@ limits:
   client:
     max-packet-bytes: "2000000"
 
-# CLOSED. Settle the blockers above, and only then remove "# " from the lines of a listener:
+# CLOSED. Resolve the blockers above, and only then remove "# " from the lines of a listener:
 # listeners:
 #   - name: mqtt-1883
 #     addr: 0.0.0.0:1883

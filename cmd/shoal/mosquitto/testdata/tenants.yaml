@@ -1,6 +1,6 @@
 # Converted from tenants.conf by shoal config from-mosquitto.
 
-# BLOCKERS. Settle these before clients move:
+# BLOCKERS. Resolve these before clients move:
 # * tenants.conf:4: mount_point: the listener is closed, because Shoal has no mount points, and its
 #   clients would get at all topics. Let them use the whole topics, and write access rules
 # * tenants.conf:8: psk_hint: the listener is closed, because Shoal has no pre-shared keys. Give the
@@ -21,7 +21,7 @@ listeners:
     password-file: /etc/mosquitto/b
     acl-file: /etc/mosquitto/acl-b
 
-# CLOSED. Settle the blockers above, and only then remove "# " from the lines of a listener:
+# CLOSED. Resolve the blockers above, and only then remove "# " from the lines of a listener:
 #   - name: mqtt-1883
 #     addr: :1883
 #     password-file: /etc/mosquitto/a

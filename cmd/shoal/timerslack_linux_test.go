@@ -17,7 +17,7 @@ import (
 const showSlack = "show-slack"
 
 func beSlack() int {
-	slacken()
+	raiseTimerSlack()
 	shown := make(chan error)
 	runtime.LockOSThread() // so that the goroutine gets another thread
 	go func() {

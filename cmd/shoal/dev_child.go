@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// childGrace is how long a node may take to drain and close. Then it is killed.
-const childGrace = 40 * time.Second
+// childStopTimeout is how long a node may take to drain and close. Then it is killed.
+const childStopTimeout = 40 * time.Second
 
-// childMark is set in the environment of a child. Its standard input is a pipe that nobody writes to.
-const childMark = "_SHOAL_DEV_CHILD"
+// childEnv marks a child process. The child's standard input is a pipe that closes when its parent ends.
+const childEnv = "_SHOAL_DEV_CHILD"
 
 // child is a running node of shoal dev.
 type child struct {
@@ -28,7 +28,7 @@ func startChild(program string, args []string, log io.Writer) (*child, error) {
 	c := &child{cmd: exec.Command(program, args...), done: make(chan error, 1)}
 	c.cmd.Stdout, c.cmd.Stderr = log, log
 	c.cmd.SysProcAttr = childAttr()
-	c.cmd.Env = append(os.Environ(), childMark+"=1")
+	c.cmd.Env = append(os.Environ(), childEnv+"=1")
 	if _, err := c.cmd.StdinPipe(); err != nil { // Wait closes it, or the end of this process
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func startChild(program string, args []string, log io.Writer) (*child, error) {
 // stopWithParent calls stop when the process that has called startChild is gone, however it ended.
 // In other processes it does nothing.
 func stopWithParent(stop func()) {
-	if os.Getenv(childMark) == "" {
+	if os.Getenv(childEnv) == "" {
 		return
 	}
 	go func() {
@@ -80,7 +80,7 @@ func (c *child) stop() error {
 	select {
 	case err := <-c.done:
 		return err
-	case <-time.After(childGrace):
+	case <-time.After(childStopTimeout):
 	}
 	if err := c.cmd.Process.Kill(); err != nil {
 		return errors.Join(err, <-c.done)

@@ -7,12 +7,12 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 )
 
-// survey gives the broker the figures of the whole cluster, for the topics below $SYS.
-type survey struct{ node *cluster.Node }
+// sysSource gives the broker the figures of the whole cluster, for the topics below $SYS.
+type sysSource struct{ node *cluster.Node }
 
-func (s survey) Publishes() bool { return s.node.PublishesSystem() }
+func (s sysSource) Publishes() bool { return s.node.PublishesSystem() }
 
-func (s survey) Survey(ctx context.Context) *sys.Cluster {
+func (s sysSource) Survey(ctx context.Context) *sys.Cluster {
 	o := s.node.Overview(ctx)
 	c := &sys.Cluster{Stored: new(sys.Stored)}
 	for _, m := range o.Members {

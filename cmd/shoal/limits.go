@@ -4,14 +4,13 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// bound copies the configured limits to the broker's configuration.
-func bound(b *broker.Config, c *config.Config) {
+// admissionConfig converts the configured limits for the broker.
+func admissionConfig(c *config.Config) (b admission.Config) {
 	l, queue := &c.Limits, queueLimits(c)
 	b.ConnectRate = c.ConnectRate
 	b.Client = clientLimits(&l.Client, queue)
@@ -22,15 +21,16 @@ func bound(b *broker.Config, c *config.Config) {
 	for name, u := range l.Users {
 		b.Users[name] = &admission.UserLimits{Quota: quota(&u.Quota), MaxSessions: u.MaxSessions, Each: clientLimits(&u.Client, nil)}
 	}
-	b.Addresses, b.FailedLogins, b.Flapping = addressBan(l.Addresses), addressBan(l.FailedLogins), ban(l.Flapping)
+	b.Addresses, b.FailedLogins, b.Flapping = addressBanRule(l.Addresses), addressBanRule(l.FailedLogins), banRule(l.Flapping)
 	b.MaxConnectBytes = int(l.MaxConnectBytes)
 	b.PacketTimeout, b.StallTimeout = time.Duration(l.PacketTimeout), time.Duration(l.StallTimeout)
+	return b
 }
 
 // clientLimits converts the limits of a client. Each goes to the field of admission.Limits
-// that has the same name; clientLimits panics if there is none. Limits of queues that l does
-// not set come from queue. It is nil for the limits of a user or a listener, where those of all
-// clients apply.
+// that has the same name; clientLimits panics if there is none. Queue limits that l does
+// not set come from queue. For a user or a listener queue is nil, because the broker falls back
+// to the limits of all clients.
 func clientLimits(l *config.ClientLimits, queue *shoalpb.QueueLimits) admission.Limits {
 	out := admission.Limits{Disconnect: l.OnExcess == "disconnect", Pause: l.OnExcess == "pause"}
 	from, to := reflect.ValueOf(l).Elem(), reflect.ValueOf(&out).Elem()
@@ -59,15 +59,15 @@ func quota(q *config.Quota) admission.Quota {
 	return admission.Quota{MaxConnections: q.MaxConnections, PublishRate: q.PublishRate, PublishBytesRate: float64(q.PublishBytesRate)}
 }
 
-func addressBan(b config.AddressBan) admission.BanRule {
-	out := ban(b.Ban)
+func addressBanRule(b config.AddressBan) admission.BanRule {
+	out := banRule(b.Ban)
 	for _, n := range b.Exempt {
 		out.Exempt = append(out.Exempt, n.Prefix)
 	}
 	return out
 }
 
-func ban(b config.Ban) admission.BanRule {
+func banRule(b config.Ban) admission.BanRule {
 	return admission.BanRule{Events: b.Events, Window: time.Duration(b.Within), Time: time.Duration(b.For)}
 }
 

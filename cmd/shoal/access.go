@@ -15,63 +15,64 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
-// guards are the configured authentication and authorization. The watcher loads their files
-// again when they change. close ends the guards.
-type guards struct {
+// accessControl is the configured authentication and authorization. The watcher reloads their files
+// when they change.
+type accessControl struct {
 	log     *slog.Logger
 	watcher *watch.Watcher
 	chain   auth.Chain
 	rules   *acl.Set // nil if there are none
 	closers []func()
-	// own has the guards of the listeners that have their own, by name.
-	own map[string]ownGuards
+	// byListener has the listeners that have their own authentication or rules, by name.
+	byListener map[string]listenerAccess
 }
 
-// openGuards opens the configured guards and gives them to the broker. Its error has those of all guards.
-func openGuards(c *config.Config, log *slog.Logger, w *watch.Watcher, b *broker.Config) (*guards, error) {
-	g := &guards{log: log, watcher: w}
-	err := g.authentication(c)
+// openAccessControl opens the configured authentication and rules, and sets them in b. It reports all
+// errors, not only the first.
+func openAccessControl(c *config.Config, log *slog.Logger, w *watch.Watcher, b *broker.Config) (*accessControl, error) {
+	ac := &accessControl{log: log, watcher: w}
+	err := ac.openAuthentication(c)
 	if c.Authenticates() {
-		b.Authenticator, b.Enhanced = g.chain, g.chain
+		b.Authenticator, b.Enhanced = ac.chain, ac.chain
 	}
-	if err := errors.Join(err, g.authorization(c, b), g.openOwn(c, b)); err != nil {
-		g.close()
+	if err := errors.Join(err, ac.openAuthorization(c, b), ac.openListenerAccess(c, b)); err != nil {
+		ac.close()
 		return nil, err
 	}
-	return g, nil
+	return ac, nil
 }
 
-func (g *guards) close() {
-	for _, c := range g.closers {
+func (ac *accessControl) close() {
+	for _, c := range ac.closers {
 		c()
 	}
 }
 
-// authentication opens the chain of authentication methods.
-func (g *guards) authentication(c *config.Config) error {
+// openAuthentication opens the chain of authentication methods.
+func (ac *accessControl) openAuthentication(c *config.Config) error {
 	for _, warning := range c.AuthenticationWarnings() {
-		g.log.Warn(warning)
+		ac.log.Warn(warning)
 	}
-	parts := c.Authentication
+	methods := c.Authentication
 	if c.PasswordFile != "" {
-		parts = append([]config.Authentication{{PasswordFile: c.PasswordFile}}, parts...)
+		methods = append([]config.Authentication{{PasswordFile: c.PasswordFile}}, methods...)
 	}
 	var errs []error
-	for i := range parts {
-		part, err := g.part(&parts[i])
+	for i := range methods {
+		method, err := ac.openMethod(&methods[i])
 		if err != nil {
 			errs = append(errs, fmt.Errorf("open authentication: %w", err))
 			continue
 		}
-		g.chain = append(g.chain, part)
+		ac.chain = append(ac.chain, method)
 	}
 	return errors.Join(errs...)
 }
 
-// authorization gives the configured access rules to the broker. If there are none but
+// openAuthorization gives the configured access rules to the broker. If there are none but
 // clients authenticate, the broker still gets an Authorizer, which enforces the permissions
 // in their tokens.
-func (g *guards) authorization(c *config.Config, b *broker.Config) error {
+func (ac *accessControl) openAuthorization(c *config.Config, b *broker.Config) error {
 	path, parse := c.ACLFile, acl.ParseMosquitto
 	if c.ACLRules != "" {
 		path, parse = c.ACLRules, acl.ParseYAML
@@ -79,33 +80,33 @@ func (g *guards) authorization(c *config.Config, b *broker.Config) error {
 	if path == "" && !c.Authenticates() {
 		return nil
 	}
-	s := acl.NewSet(path, parse, g.log)
-	b.Authorizer, g.rules = s, s
+	s := acl.NewSet(path, parse, ac.log)
+	b.Authorizer, ac.rules = s, s
 	if path == "" {
 		return nil
 	}
-	if err := g.watcher.Add("rules", []string{path}, s.Load); err != nil {
+	if err := ac.watcher.Add("rules", []string{path}, s.Load); err != nil {
 		return fmt.Errorf("open authorization: %w", err)
 	}
 	return nil
 }
 
-func (g *guards) part(a *config.Authentication) (access.Authenticator, error) {
+func (ac *accessControl) openMethod(a *config.Authentication) (access.Authenticator, error) {
 	switch {
 	case a.PasswordFile != "":
 		p := auth.NewPasswords(a.PasswordFile)
-		return p, g.watcher.Add("passwords", []string{a.PasswordFile}, p.Load)
+		return p, ac.watcher.Add("passwords", []string{a.PasswordFile}, p.Load)
 	case a.Certificate != nil:
 		return auth.NewCertificates(a.Certificate.Username, a.Certificate.ClientID)
 	case a.SCRAM != nil:
 		s := auth.NewSCRAM(a.SCRAM.File)
-		return s, g.watcher.Add("passwords", []string{a.SCRAM.File}, s.Load)
+		return s, ac.watcher.Add("passwords", []string{a.SCRAM.File}, s.Load)
 	case a.JWT != nil:
-		return g.tokens(a.JWT)
+		return ac.openJWT(a.JWT)
 	}
 	h := a.HTTP
 	if h == nil { // config check goes on after errors
-		return nil, errors.New("a part names no method")
+		return nil, errors.New("an entry of authentication names no method")
 	}
 	b, err := auth.NewCallback(auth.CallbackConfig{
 		URL: h.URL, Method: h.Method, Body: h.Fields(), Client: httpClient(&h.Client), Timeout: time.Duration(h.Timeout),
@@ -114,7 +115,7 @@ func (g *guards) part(a *config.Authentication) (access.Authenticator, error) {
 	if err != nil {
 		return nil, err
 	}
-	g.closers = append(g.closers, b.Close)
+	ac.closers = append(ac.closers, b.Close)
 	return b, nil
 }
 
@@ -122,9 +123,9 @@ func (g *guards) part(a *config.Authentication) (access.Authenticator, error) {
 // less.
 const tokenLeeway = 5 * time.Second
 
-func (g *guards) tokens(t *config.JWT) (access.Authenticator, error) {
+func (ac *accessControl) openJWT(t *config.JWT) (access.Authenticator, error) {
 	j, err := auth.NewJWT(auth.JWTConfig{
-		Log: g.log, FromUsername: t.From == "username", Algorithms: t.Algorithms,
+		Log: ac.log, FromUsername: t.From == "username", Algorithms: t.Algorithms,
 		Keys: auth.KeysConfig{
 			SecretFile: t.SecretFile, KeyFiles: t.KeyFiles, JWKSFile: t.JWKSFile, JWKSURL: t.JWKSURL,
 			Remote: auth.RemoteConfig{Client: httpClient(&t.Client), Refresh: time.Duration(t.Refresh), MaxAge: time.Duration(t.MaxAge)},
@@ -135,9 +136,9 @@ func (g *guards) tokens(t *config.JWT) (access.Authenticator, error) {
 	if err != nil {
 		return nil, err
 	}
-	g.closers = append(g.closers, j.Close)
+	ac.closers = append(ac.closers, j.Close)
 	if files := j.Files(); len(files) > 0 {
-		return j, g.watcher.Add("keys of tokens", files, j.Load)
+		return j, ac.watcher.Add("keys of tokens", files, j.Load)
 	}
 	return j, nil
 }

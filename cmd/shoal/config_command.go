@@ -14,7 +14,9 @@ import (
 func configCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Print the configuration that serve would use with the same flags, and where each value comes from",
+		Short: "Print the effective configuration, and where each value comes from",
+		Long: `Print the configuration that serve would use with the same flags and environment,
+and where each value comes from.`,
 	}
 	config.AddFlags(cmd.Flags())
 	output := cli.OutputFlag(cmd, "yaml")
@@ -26,7 +28,7 @@ func configCommand() *cobra.Command {
 		if err := output.Write(cmd.OutOrStdout(), c.Values(), c.WriteYAML); err != nil {
 			return err
 		}
-		if found := examine(c, nil, fileChecks).Errors; len(found) > 0 {
+		if found := runChecks(c, nil, fileChecks).Errors; len(found) > 0 {
 			return cli.Usage(errors.New(strings.Join(found, "\n")))
 		}
 		return nil

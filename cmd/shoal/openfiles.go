@@ -5,18 +5,19 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
-// A node keeps file descriptors in reserve for all that is not a client, so that clients are
+// A node keeps file descriptors in reserve for everything but clients, so that clients are
 // refused before anything else fails. These are the parts of the reserve.
 const (
-	// baseFiles is for the ports for nodes, the lock and the log of the store, the pollers, gossip, and
-	// what is open for a moment: files that are read again, a backup, DNS, the audit log, traces.
+	// baseFiles covers the cluster ports, the store's lock and log, the pollers, gossip, and
+	// what is open briefly: reloaded files, a backup, DNS, the audit log, traces.
 	baseFiles = 24
-	// listenerFiles is a listener's own, and those of connections that it has accepted but not counted.
+	// listenerFiles covers a listener's socket, and connections that it has accepted but not counted yet.
 	listenerFiles = 3
-	// groupFiles is the state file of a raft group, and a copy of it for a snapshot or a compaction.
+	// groupFiles covers the state file of a raft group, and a copy of it for a snapshot or a compaction.
 	groupFiles = 2
-	// nodeFiles is for the eight connections with another node, each of which has a second descriptor
-	// (package early). The node's own share is for one that joins, or returns before its old connections have ended.
+	// nodeFiles covers the eight connections with another node, each with a second descriptor (package early).
+	// It is counted for this node too, as room for a node that joins, or that returns before its old
+	// connections have ended.
 	nodeFiles = 16
 	// backEndFiles is how many requests package auth sends to an HTTP back end at a time.
 	backEndFiles = 64
@@ -44,8 +45,8 @@ func newFileNeeds(c *config.Config) fileNeeds {
 type fileBudget struct {
 	admission.FileBudget
 	http int
-	// short is how many descriptors the reserve lacks, because clients get an eighth of all in any case.
-	short int
+	// deficit is how many descriptors the reserve lacks, because clients get an eighth of all in any case.
+	deficit int
 }
 
 // divide divides the limit of open files, which is 0 if it is unknown.
@@ -57,6 +58,6 @@ func (n fileNeeds) divide(limit int) (b fileBudget) {
 	rest := limit - b.Extra - b.http - n.inherited - baseFiles - n.listeners*listenerFiles - (n.shards+1)*groupFiles - max(n.nodes, 1)*nodeFiles
 	rest = max(rest-n.backEnds*backEndFiles, rest/(1+n.backEnds)) // a client causes one request at a time
 	b.Clients = max(rest, limit/8, 1)
-	b.short = b.Clients - rest
+	b.deficit = b.Clients - rest
 	return b
 }
