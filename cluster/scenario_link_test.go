@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/routing"
 )
 
@@ -50,12 +53,12 @@ func (c *testCluster) servesAll(round string, nodes ...string) {
 	retained := map[string]string{}
 	wanderer := newDevice(c, round+"-wanderer")
 	for _, node := range nodes {
-		c.must(wanderer.stay(node)) // takes its session over from the node before
+		wanderer.remain(node) // takes its session over from the node before
 		for qos := uint32(1); qos <= 2; qos++ {
 			sent = append(sent, fmt.Sprint(node, " QoS ", qos))
 			wait(c.t, "an acknowledgement at "+node, wanderer.publish(round+"/live", qos, sent[len(sent)-1]).acked)
-			for _, s := range subscribers {
-				s.expect(sent...)
+			for i := range subscribers {
+				subscribers[i] = subscribers[i].expectAcrossClose(sent)
 			}
 		}
 		own := map[string]string{}
@@ -70,6 +73,27 @@ func (c *testCluster) servesAll(round string, nodes ...string) {
 			c.t.Errorf("retained messages at %s: %v, %v; want %v", node, got, err, retained)
 		}
 	}
+}
+
+// expectAcrossClose is expect for a machine that may stall for longer than a lease, so that nodes close their
+// clients. A durable client then connects again, and must still get everything; its new connection is returned.
+// A transient one has lost its session. The publisher may have sent a message of QoS 1 again.
+func (c *client) expectAcrossClose(payloads []string) *client {
+	c.t.Helper()
+	eventually(c.t, "deliveries", func() error {
+		if c.lapse.Load() != 0 {
+			if !c.opened.Durable {
+				return nil
+			}
+			c = c.again(session.OpenRequest{Client: c.link.(*link.Link).Client(), ExpirySeconds: 100})
+		}
+		got := slices.CompactFunc(c.in.payloads(), func(a, b string) bool { return a == b && strings.HasSuffix(a, "QoS 1") })
+		if !slices.Equal(got, payloads) {
+			return fmt.Errorf("got %q, want %q; at %s, persistent: %t", got, payloads, c.n.config.NodeID, c.opened.Durable)
+		}
+		return nil
+	})
+	return c
 }
 
 // namesLinks waits until the nodes report these links as relayed, and no others.
