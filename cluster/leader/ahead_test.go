@@ -48,7 +48,7 @@ func TestLargeMessagesWait(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer feed.Close()
-			s := feed.(*localFeed).s
+			s := feed.(*localFeed).feed
 			send := func(f *shoalpb.Fetch) {
 				f.Client = "c"
 				if err := feed.Send(&shoalpb.FeedRequest{Group: 1, Reports: !test.silent, Fetches: []*shoalpb.Fetch{f}}); err != nil {
@@ -59,7 +59,7 @@ func TestLargeMessagesWait(t *testing.T) {
 			receive := func() {
 				for {
 					s.mu.Lock()
-					some := s.hasSome()
+					some := s.hasPending()
 					s.mu.Unlock()
 					if !some {
 						return
@@ -107,7 +107,7 @@ func TestLargeMessagesWait(t *testing.T) {
 				}
 			}
 			send(&shoalpb.Fetch{Conn: conn + 1}) // the next connection begins anew
-			if f := s.fetches["c"]; len(f.ends) > 0 || f.After != 0 {
+			if f := s.fetches["c"]; len(f.parts.ends) > 0 || f.After != 0 {
 				t.Errorf("the next connection begins with %+v", f)
 			}
 		})
@@ -117,16 +117,16 @@ func TestLargeMessagesWait(t *testing.T) {
 // TestPartThatIsReadAgain: the leader must not wait for a report of an entry that the node did not get.
 func TestPartThatIsReadAgain(t *testing.T) {
 	s := newNodeFeed()
-	s.ask(&shoalpb.Fetch{Client: "c", Conn: 1})
+	s.handleFetch(&shoalpb.Fetch{Client: "c", Conn: 1})
 	f := s.fetches["c"]
-	for seq := uint64(1); !f.isFull(); seq++ {
-		f.add(seq, feedPartBytes/2)
+	for seq := uint64(1); !f.parts.isFull(); seq++ {
+		f.parts.add(seq, feedPartBytes/2)
 		f.After = seq
 	}
-	if s.rewind("c", 1, 4); f.isFull() || f.After != 3 || !slices.Equal(f.ends, []uint64{2}) {
-		t.Errorf("it goes on after %d and waits for %v", f.After, f.ends)
+	if s.rewind("c", 1, 4); f.parts.isFull() || f.After != 3 || !slices.Equal(f.parts.ends, []uint64{2}) {
+		t.Errorf("it goes on after %d and waits for %v", f.After, f.parts.ends)
 	}
-	if s.rewind("c", 1, 2); len(f.ends) > 0 || fmt.Sprint(s.dirty) != "[c]" {
-		t.Errorf("it waits for %v, and reads %v", f.ends, s.dirty)
+	if s.rewind("c", 1, 2); len(f.parts.ends) > 0 || fmt.Sprint(s.dirty) != "[c]" {
+		t.Errorf("it waits for %v, and reads %v", f.parts.ends, s.dirty)
 	}
 }

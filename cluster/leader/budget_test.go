@@ -24,8 +24,8 @@ func TestBudgetPlan(t *testing.T) {
 			{used: 90_000, budget: total},
 			{used: 90_000, others: [2]int{16_000}, budget: 80_000, reclaim: 15_000},
 			{used: 75_000, others: [2]int{16_000}, budget: 80_000},
-			{used: 75_000, others: [2]int{16_000, 32_000}, budget: 48_000, reclaim: reclaimPage},
-			{used: 75_000 - reclaimPage, others: [2]int{16_000, 32_000}, budget: 48_000, reclaim: 30_000 - reclaimPage},
+			{used: 75_000, others: [2]int{16_000, 32_000}, budget: 48_000, reclaim: maxReclaim},
+			{used: 75_000 - maxReclaim, others: [2]int{16_000, 32_000}, budget: 48_000, reclaim: 30_000 - maxReclaim},
 		},
 		"also after a shard was silent": {
 			{used: 90_000, budget: total}, {used: 90_000, others: [2]int{-1}, budget: total},
@@ -50,7 +50,7 @@ func TestBudgetPlan(t *testing.T) {
 		var p budgetPlan
 		budget := uint64(part)
 		for i, s := range steps {
-			others := usages{used: make([]*uint64, 2), fence: s.fence}
+			others := queueUsages{used: make([]*uint64, 2), fence: s.fence}
 			for k, n := range s.others {
 				if used := uint64(n); n >= 0 {
 					others.used[k] = &used

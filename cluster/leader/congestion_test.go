@@ -15,29 +15,29 @@ import (
 // wait once.
 func TestCongestedFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, _ := newFeeds(t)
+		l, _ := newTestFeeds(t)
 		s := newNodeFeed()
-		l.enter(s)
+		l.add(s)
 		ask(l, s, "c")
 		s.dirty = nil // there is no shard to read from
 		const count = 4 * VolatileBytes / portionBytes
 		flood := func() {
 			for range count {
 				l.awaitRoom()
-				l.hand([]shard.Volatile{{Client: "c", Conn: 1, Message: &shoalpb.Message{Payload: make([]byte, portionBytes)}}})
+				l.deliver([]shard.Volatile{{Client: "c", Conn: 1, Message: &shoalpb.Message{Payload: make([]byte, portionBytes)}}})
 			}
 		}
 		go flood()
 		for got := 0; got < count; {
 			time.Sleep(congestedTime / 4)
-			if got += len(l.gather(s).Sessions); clustertest.Counted(t, l.c.Dropped, "feed_full") > 0 {
+			if got += len(l.readPage(s).Sessions); clustertest.Counted(t, l.shard.config.Dropped, "feed_full") > 0 {
 				t.Fatalf("messages are dropped after %d", got)
 			}
 		}
 
 		began := time.Now()
 		flood()
-		if took := time.Since(began); took > congestedTime || clustertest.Counted(t, l.c.Dropped, "feed_full") == 0 {
+		if took := time.Since(began); took > congestedTime || clustertest.Counted(t, l.shard.config.Dropped, "feed_full") == 0 {
 			t.Errorf("the flood took %v beside a node that hangs", took)
 		}
 	})
@@ -46,17 +46,17 @@ func TestCongestedFeed(t *testing.T) {
 // TestFloodLeavesRoomForEntries: QoS 0 messages go first, so no more are taken while they keep a session's entries waiting.
 func TestFloodLeavesRoomForEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, _ := newFeeds(t)
+		l, _ := newTestFeeds(t)
 		s := newNodeFeed()
-		l.enter(s)
+		l.add(s)
 		ask(l, s, "c")
 		large := shard.Volatile{Client: "c", Conn: 1, Message: &shoalpb.Message{Payload: make([]byte, feedReplyBytes)}}
-		l.hand([]shard.Volatile{large, large})
-		if l.gather(s); !l.isCongested() {
+		l.deliver([]shard.Volatile{large, large})
+		if l.readPage(s); !l.isCongested() {
 			t.Error("more QoS 0 messages are taken while entries wait")
 		}
 		s.dirty = nil
-		if l.gather(s); l.isCongested() {
+		if l.readPage(s); l.isCongested() {
 			t.Error("QoS 0 messages wait although no entry does")
 		}
 	})
@@ -71,7 +71,7 @@ func TestSpreadInPortions(t *testing.T) {
 		x.subscribe("a", client, x.open("a", &shoalpb.Open{Client: client, ExpiryS: 60}), "t")
 	}
 	m := &shoalpb.Message{Topic: "t", Payload: make([]byte, portionBytes/4)}
-	if next := x.leads.of(1).feeds.spreadFrom(1, []*shoalpb.Message{m, m, m, m, m}, new(routing.PicksOf)); next != 3 {
+	if next := x.leads.serving(1).feeds.fanOutFrom(1, []*shoalpb.Message{m, m, m, m, m}, new(routing.PicksOf)); next != 3 {
 		t.Errorf("the portion ends before message %d, want 3", next)
 	}
 }

@@ -16,43 +16,45 @@ const setAsidePageBytes = 1 << 20
 
 // storeForConnector proposes a QoS 0 message for the queue of a connector. Nobody waits for it, so it shares its
 // log entry with others. If the proposal fails, the message is lost and counted.
-func (l *feeds) storeForConnector(v shard.Volatile) {
-	if l.c.IsFull != nil && l.c.IsFull(l.g.ID()) {
-		l.c.lose("no_space", v.Client, v.Message)
+func (fs *feeds) storeForConnector(v shard.Volatile) {
+	if isFull := fs.shard.config.IsFull; isFull != nil && isFull(fs.shard.replica.ID()) {
+		fs.shard.config.drop("no_space", v.Client, v.Message)
 		return
 	}
 	done := func(_ raftgroup.Result, err error) {
 		if err != nil {
-			l.lose(v.Client, v.Message)
+			fs.shard.dropForLeaderChange(v.Client, v.Message)
 		}
 	}
 	live := &shoalpb.Proposal{Live: &shoalpb.Live{Client: v.Client, Message: v.Message}}
-	if !(raftgroup.Joined{Replica: l.g.Replica}).Propose(l.tasks.Context(), live, done) {
-		l.lose(v.Client, v.Message)
+	if !(raftgroup.Joined{Replica: fs.shard.replica.Replica}).Propose(fs.shard.tasks.Context(), live, done) {
+		fs.shard.dropForLeaderChange(v.Client, v.Message)
 	}
 }
 
 // LedConnectors returns the connectors of the shards that this node believes to lead. It asks no other node.
 func (l *Leads) LedConnectors() (list []*shoalpb.ConnectorInfo) {
 	l.mu.RLock()
-	leads := slices.Collect(maps.Values(l.by))
+	leads := slices.Collect(maps.Values(l.byShard))
 	l.mu.RUnlock()
 	for _, lead := range leads {
-		if lead.g.Leads() {
-			lead.g.Read(func(m *Machine) { list = append(list, m.Connectors(max(lead.g.Clock().Now(), m.Clock()))...) })
+		if lead.shard.replica.Leads() {
+			lead.shard.replica.Read(func(m *Machine) {
+				list = append(list, m.Connectors(max(lead.shard.replica.Clock().Now(), m.Clock()))...)
+			})
 		}
 	}
 	return list
 }
 
 // readConnectors answers a request for connectors.
-func (l *reader) readConnectors(ctx context.Context, req *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
+func (l *Lead) readConnectors(ctx context.Context, req *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
 	r := &shoalpb.SessionsReply{Knows: uint32(sessionsFields.Get(sessionsFields.Len() - 1).Number())}
 	var entries []*shoalpb.ConnectorEntry
 	evicted := map[uint64]*shoalpb.ConnectorEntry{} // by the number of the message
-	r.NotLeader = !l.read(ctx, func(m *Machine, now uint64) {
+	r.NotLeader = !l.readConfirmed(ctx, func(m *Machine, now uint64) {
 		r.Connectors = slices.DeleteFunc(m.Connectors(now), func(i *shoalpb.ConnectorInfo) bool {
-			i.Leader = l.c.Peers.Node()
+			i.Leader = l.shard.config.Peers.Node()
 			return req.Prefix != "" && i.Session.Client != req.Prefix
 		})
 		if req.Prefix == "" || len(r.Connectors) == 0 {
@@ -70,7 +72,7 @@ func (l *reader) readConnectors(ctx context.Context, req *shoalpb.SessionsReques
 		})
 	})
 	if len(evicted) > 0 {
-		found := l.load(slices.Collect(maps.Keys(evicted)))
+		found := l.shard.loadMessages(slices.Collect(maps.Keys(evicted)))
 		if len(found) < len(evicted) { // one was finished meanwhile, so the caller has to ask again
 			return &shoalpb.SessionsReply{NotLeader: true}
 		}

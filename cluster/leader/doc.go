@@ -4,26 +4,35 @@
 //
 // # What it owns
 //
-// Leads has a Lead for each shard that this node leads. A Lead has several parts, each with
-// its own task, state and goroutines. feeds sends nodes the queue entries of the sessions
-// whose connections they have. outboxes sends QoS 2 messages to other shards and to processes.
-// dispatcher finds the targets of due messages, such as Wills. announcer tells subscribers which
-// clients have come and gone. replayer sends new
-// subscriptions their retained messages. reliever takes messages from disconnected members of
-// Shared Subscriptions and gives them to others. clockKeeper keeps the shard's clock.
-// ownership tells which connection has a session. reader answers requests for pages of the
-// state. fencer copies the directory's fences into the shard. budgeter borrows room for queues
-// from other shards. forecaster and lossLog warn that a queue will be full, and that it is.
+// Leads has a Lead for each shard that this node leads. A Lead lasts for one raft term. After the
+// shard's Machine has applied entries, it passes their shard.Effects to Lead.handleEffects, which
+// only marks what has changed and wakes the goroutines that act on it. These read the shard's state
+// and propose commands.
+//
+// The parts of a Lead have their own state. They depend on ledShard, and know neither the Lead nor
+// each other:
+//
+//   - feeds sends each node the queue entries of the sessions whose clients are connected there.
+//   - outboxes sends QoS 2 messages and Wills on to other shards and to processes.
+//   - dispatcher finds the targets of due messages, such as Wills.
+//   - announcer tells subscribers which clients have connected and disconnected.
+//   - replayer sends retained messages to new subscriptions.
+//   - reliever moves the backlog of a member of a Shared Subscription to other members.
+//   - ownership tells new connections when the former owners of their sessions have ended.
+//
+// The Lead itself does what needs several parts, or no state of its own. It answers reads (inventory.go,
+// retained.go, settle.go), copies the directory's fences into the shard, keeps the shard's clock and
+// limits, borrows room for queues from other shards, and warns of queues that fill up.
 //
 // A lead has no state that its successor would miss: everything that matters is in the shard's
-// state. For a moment there may be two leads of one shard. Proposals of the deposed one fail.
-// What it sends is checked by term (feeds), or it has to confirm its leadership first
-// (reader).
+// state. For a moment there may be two leads of one shard. Proposals of the deposed one fail, nodes
+// check the term of its feeds, and it confirms its leadership before it answers a read.
 //
 // Registers reads the retained messages of all shards from their leaders.
 //
 // # Locks
 //
 // Each part has its own lock. The lock of a nodeFeed may be taken while that of feeds is held,
-// and the replica may be read while the lock of a nodeFeed is held.
+// and the replica may be read while the lock of a nodeFeed is held. dispatcher and outboxes share
+// dispatchMu, which guards no memory.
 package leader

@@ -34,7 +34,7 @@ func TestLatestConnectionFetches(t *testing.T) {
 		{"the end is repeated", &shoalpb.Fetch{Conn: 3, Gone: true}, "", false},
 	} {
 		step.ask.Client = "c"
-		s.ask(step.ask)
+		s.handleFetch(step.ask)
 		got := ""
 		if f := s.fetches["c"]; f != nil {
 			got = fmt.Sprint(f.Conn, " after ", f.After)
@@ -44,7 +44,7 @@ func TestLatestConnectionFetches(t *testing.T) {
 		}
 		s.dirty, s.isDirty = nil, map[string]bool{}
 	}
-	s.mark("nobody")
+	s.markDirty("nobody")
 	if len(s.dirty) > 0 {
 		t.Errorf("entries for %v, whom nobody fetches", s.dirty)
 	}
@@ -54,7 +54,7 @@ func TestLatestConnectionFetches(t *testing.T) {
 // that they were for.
 func TestRewind(t *testing.T) {
 	s := newNodeFeed()
-	s.ask(&shoalpb.Fetch{Client: "c", Conn: 2, After: 10})
+	s.handleFetch(&shoalpb.Fetch{Client: "c", Conn: 2, After: 10})
 	for _, step := range []struct {
 		client    string
 		conn, seq uint64
@@ -69,26 +69,26 @@ func TestRewind(t *testing.T) {
 
 // TestVolume: QoS 0 messages for one node are bounded in bytes. What does not fit is counted.
 func TestVolume(t *testing.T) {
-	l, _ := newFeeds(t)
+	l, _ := newTestFeeds(t)
 	s := newNodeFeed()
-	l.enter(s)
+	l.add(s)
 	ask(l, s, "c")
 	large := shard.Volatile{Client: "c", Conn: 1, Message: &shoalpb.Message{Payload: make([]byte, VolatileBytes/4)}}
 	other := large
 	other.Conn = 2
-	l.hand([]shard.Volatile{large, large, large, large, large, other})
-	if n := clustertest.Counted(t, l.c.Dropped, "feed_full"); len(s.volatiles) != 3 || n != 2 {
+	l.deliver([]shard.Volatile{large, large, large, large, large, other})
+	if n := clustertest.Counted(t, l.shard.config.Dropped, "feed_full"); len(s.volatiles) != 3 || n != 2 {
 		t.Errorf("%d are queued, %d dropped", len(s.volatiles), n)
 	}
-	if e := l.c.Events.Recent(event.Filter{Client: "c"}); len(e) != 1 || e[0].Count != 2 || e[0].Reason != losses["feed_full"] {
+	if e := l.shard.config.Events.Recent(event.Filter{Client: "c"}); len(e) != 1 || e[0].Count != 2 || e[0].Reason != dropReasons["feed_full"] {
 		t.Errorf("recorded are %+v", e)
 	}
 	if len(l.held) != 1 {
 		t.Errorf("%d wait for another connection", len(l.held))
 	}
 	s.dirty = nil // there is no shard to read from
-	if p := l.gather(s); len(p.Sessions) != 1 || s.volume != 2*MessageBytes(large.Message) {
-		t.Errorf("a reply has %d messages, although one is large enough; %d bytes are left", len(p.Sessions), s.volume)
+	if p := l.readPage(s); len(p.Sessions) != 1 || s.queuedBytes != 2*MessageBytes(large.Message) {
+		t.Errorf("a reply has %d messages, although one is large enough; %d bytes are left", len(p.Sessions), s.queuedBytes)
 	}
 }
 
@@ -187,20 +187,20 @@ func TestLastRequestOfFeed(t *testing.T) {
 	t.Parallel()
 	x := newRig(t)
 	fence := x.pause(0)
-	l := x.leads.of(1).feeds
+	l := x.leads.serving(1).feeds
 	s, over := clustertest.Serve(t, x.leads.ServeFeed, &shoalpb.FeedRequest{Group: 1, Node: "b", Boot: 1})
 	s.Requests <- &shoalpb.FeedRequest{Volatiles: []*shoalpb.Message{{Topic: "t"}}, Fence: fence + 1}
 	clustertest.Eventually(t, "the message waits until the shard knows its slots", func() (waits bool) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for f := range l.nodes {
-			if waits = !f.receiving.TryLock(); !waits {
-				f.receiving.Unlock()
+			if waits = !f.requestMu.TryLock(); !waits {
+				f.requestMu.Unlock()
 			}
 		}
 		return waits
 	})
-	l.tasks.Stop()
+	l.shard.tasks.Stop()
 	last := <-s.Replies
 	for !last.NotLeader {
 		last = <-s.Replies
@@ -208,7 +208,7 @@ func TestLastRequestOfFeed(t *testing.T) {
 	if err := <-over; err != nil {
 		t.Error(err)
 	}
-	if here, there := clustertest.Counted(t, l.c.Dropped, "leader_moved"), 1-last.Taken; uint64(here)+there != 1 {
+	if here, there := clustertest.Counted(t, l.shard.config.Dropped, "leader_moved"), 1-last.Taken; uint64(here)+there != 1 {
 		t.Errorf("one message is lost %v times here, and %d times at its node", here, there)
 	}
 }
@@ -228,7 +228,7 @@ func TestNobodyForQoS0(t *testing.T) {
 	if err := feed.Send(&shoalpb.FeedRequest{Group: 1, Volatiles: messages, Picks: picks}); err != nil {
 		t.Fatal(err)
 	}
-	if n := clustertest.Counted(t, x.leads.c.Dropped, "no_member"); n != 1 || fmt.Sprint(x.elsewhere.refused) != "["+share+" [c] 1]" {
+	if n := clustertest.Counted(t, x.leads.config.Dropped, "no_member"); n != 1 || fmt.Sprint(x.elsewhere.refused) != "["+share+" [c] 1]" {
 		t.Errorf("%d messages are dropped, %v go on", n, x.elsewhere.refused)
 	}
 }
@@ -247,9 +247,9 @@ func TestRetainedIsAnswered(t *testing.T) {
 		if err := feed.Send(&shoalpb.FeedRequest{Group: 1, Volatiles: []*shoalpb.Message{m}}); err != nil {
 			t.Fatal(err)
 		}
-		s := feed.(*localFeed).s
+		s := feed.(*localFeed).feed
 		s.mu.Lock()
-		some := s.hasSome()
+		some := s.hasPending()
 		s.mu.Unlock()
 		if some != (m.Retain && m.Qos > 0) {
 			t.Errorf("%v is answered: %t", m, some)
@@ -288,9 +288,9 @@ func TestFormerConnectionFetches(t *testing.T) {
 func TestMissingMessages(t *testing.T) {
 	t.Parallel()
 	x := newRig(t)
-	l, s := x.leads.of(1).feeds, newNodeFeed()
+	l, s := x.leads.serving(1).feeds, newNodeFeed()
 	for _, client := range []string{"c", "d"} {
-		s.ask(&shoalpb.Fetch{Client: client, Conn: 1, After: 9})
+		s.handleFetch(&shoalpb.Fetch{Client: client, Conn: 1, After: 9})
 	}
 	s.dirty, s.isDirty = nil, map[string]bool{}
 	entries := func() (list []session.Delivery) {
@@ -302,7 +302,7 @@ func TestMissingMessages(t *testing.T) {
 	p := feedPage{missing: []uint64{7, 8}, Sessions: []SessionEntries{
 		{Client: "c", Conn: 1, Entries: entries(), bodies: []uint64{0, 0, 7, 8}}, {Client: "d", Conn: 1, Entries: entries()},
 	}}
-	l.complete(s, &p)
+	l.loadMissing(s, &p)
 	if c, d := p.Sessions[0].Entries, p.Sessions[1].Entries; len(c) != 2 || c[1].Seq != 6 || len(d) != 4 {
 		t.Errorf("one client gets %v, another one %v", c, d)
 	}
@@ -321,17 +321,17 @@ func TestMissingInFirstPart(t *testing.T) {
 	for range feedSessionEntries + 10 {
 		x.send("a", &shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "t", Qos: 1}}})
 	}
-	l, s := x.leads.of(1).feeds, newNodeFeed()
-	s.ask(&shoalpb.Fetch{Client: "c", Conn: conn})
-	p := l.gather(s)
+	l, s := x.leads.serving(1).feeds, newNodeFeed()
+	s.handleFetch(&shoalpb.Fetch{Client: "c", Conn: conn})
+	p := l.readPage(s)
 	if len(p.Sessions) != 2 {
 		t.Fatalf("the page has %d parts", len(p.Sessions))
 	}
 	p.Sessions[0].bodies = make([]uint64, feedSessionEntries)
 	p.Sessions[0].bodies[5], p.missing = 1<<40, []uint64{1 << 40} // it left the disk after gather
-	l.complete(s, &p)
+	l.loadMissing(s, &p)
 	next := uint64(1)
-	for _, p := range []feedPage{p, l.gather(s)} {
+	for _, p := range []feedPage{p, l.readPage(s)} {
 		for _, part := range p.Sessions {
 			for _, d := range part.Entries {
 				if d.Seq != next {
@@ -401,20 +401,20 @@ func TestNoOvertaking(t *testing.T) {
 	t.Parallel()
 	x := newRig(t)
 	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
-	l := x.leads.of(1).feeds
+	l := x.leads.serving(1).feeds
 	waits := shard.Volatile{Client: "c", Conn: conn, Message: &shoalpb.Message{Topic: "t"}, Joins: true}
 	later, other := waits, waits
 	later.Joins, other.Joins, other.Client = false, false, "other"
-	if direct := l.join([]shard.Volatile{waits, later, other}, l.joiningNow()); len(direct) != 1 || direct[0].Client != "other" {
+	if direct := l.proposeOrdered([]shard.Volatile{waits, later, other}, l.copyPendingLives()); len(direct) != 1 || direct[0].Client != "other" {
 		t.Errorf("in one request: %v go on directly", direct)
 	}
-	applied := func() bool { return l.joiningNow() == nil }
+	applied := func() bool { return l.copyPendingLives() == nil }
 	clustertest.Eventually(t, "both are in the queue", applied)
-	if direct := l.join([]shard.Volatile{later}, map[string]int{"c": 1}); len(direct) > 0 {
+	if direct := l.proposeOrdered([]shard.Volatile{later}, map[string]int{"c": 1}); len(direct) > 0 {
 		t.Error("matched before the first was in the queue, a message goes on directly")
 	}
 	clustertest.Eventually(t, "all are in the queue", applied)
-	if direct := l.join([]shard.Volatile{later}, l.joiningNow()); len(direct) != 1 {
+	if direct := l.proposeOrdered([]shard.Volatile{later}, l.copyPendingLives()); len(direct) != 1 {
 		t.Error("nothing waits, and a message needs a commit")
 	}
 }
@@ -426,13 +426,13 @@ func TestQoS0OfADeadProcess(t *testing.T) {
 	x := newRig(t)
 	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
 	x.subscribe("a", "c", conn, "t")
-	l := x.leads.of(1).feeds
+	l := x.leads.serving(1).feeds
 	here, frozen := newNodeFeed(), newNodeFeed()
-	l.enter(here)
-	l.enter(frozen)
-	l.request(here, &shoalpb.FeedRequest{Node: "a", Boot: 1, Fetches: []*shoalpb.Fetch{{Client: "c", Conn: conn}}})
+	l.add(here)
+	l.add(frozen)
+	l.handleRequest(here, &shoalpb.FeedRequest{Node: "a", Boot: 1, Fetches: []*shoalpb.Fetch{{Client: "c", Conn: conn}}})
 	send := func() {
-		l.request(frozen, &shoalpb.FeedRequest{Node: "b", Boot: 1, Volatiles: []*shoalpb.Message{{Topic: "t"}}})
+		l.handleRequest(frozen, &shoalpb.FeedRequest{Node: "b", Boot: 1, Volatiles: []*shoalpb.Message{{Topic: "t"}}})
 	}
 	if send(); len(here.volatiles) != 1 {
 		t.Errorf("the client gets %d messages of a living process", len(here.volatiles))
@@ -441,7 +441,7 @@ func TestQoS0OfADeadProcess(t *testing.T) {
 	if send(); len(here.volatiles) != 1 {
 		t.Error("the client gets a message of a dead process")
 	}
-	if n := clustertest.Counted(t, l.c.Dropped, "leader_moved"); n != 1 || frozen.taken != 2 {
+	if n := clustertest.Counted(t, l.shard.config.Dropped, "leader_moved"); n != 1 || frozen.taken != 2 {
 		t.Errorf("%d messages are counted as lost, %d are answered", n, frozen.taken)
 	}
 }

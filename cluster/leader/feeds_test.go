@@ -16,15 +16,15 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// newFeeds returns feeds without a shard, and a function that counts what they have lost. An operator
+// newTestFeeds returns feeds without a shard, and a function that counts what they have lost. An operator
 // finds each loss.
-func newFeeds(t *testing.T) (*feeds, func() int) {
+func newTestFeeds(t *testing.T) (*feeds, func() int) {
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dropped"}, []string{"reason"})
-	l := &feeds{core: &core{c: &Config{Dropped: dropped, Events: event.New("a")}, tasks: task.NewSet(t.Context())}, nodes: make(map[*nodeFeed]struct{}), joining: make(map[string]int)}
-	t.Cleanup(l.end)
+	l := newFeeds(&ledShard{config: &Config{Dropped: dropped, Events: event.New("a")}, tasks: task.NewSet(t.Context())})
+	t.Cleanup(l.close)
 	return l, func() int {
 		lost, recorded := clustertest.Counted(t, dropped, "leader_moved"), 0
-		for _, e := range l.c.Events.Recent(event.Filter{}) {
+		for _, e := range l.shard.config.Events.Recent(event.Filter{}) {
 			recorded += int(max(e.Count, 1))
 		}
 		if recorded != lost {
@@ -40,21 +40,21 @@ func volatile(client string, payload string) shard.Volatile {
 
 // ask has a node's feed ask for a client's deliveries.
 func ask(l *feeds, s *nodeFeed, client string) {
-	l.request(s, &shoalpb.FeedRequest{Fetches: []*shoalpb.Fetch{{Client: client, Conn: 1}}})
+	l.handleRequest(s, &shoalpb.FeedRequest{Fetches: []*shoalpb.Fetch{{Client: client, Conn: 1}}})
 }
 
 // A delivery may come before its session's node has asked for it here: it is kept for a
 // moment, and handed over before what comes later.
 func TestHeldDeliveriesComeWithTheFetch(t *testing.T) {
-	l, lost := newFeeds(t)
+	l, lost := newTestFeeds(t)
 	s := newNodeFeed()
-	l.enter(s)
-	l.hand([]shard.Volatile{volatile("c", "1"), volatile("other", "x")})
+	l.add(s)
+	l.deliver([]shard.Volatile{volatile("c", "1"), volatile("other", "x")})
 	if len(l.held) != 2 || len(s.volatiles) != 0 {
 		t.Fatalf("%d are held, %d were given to a node that has not asked", len(l.held), len(s.volatiles))
 	}
 	ask(l, s, "c")
-	l.hand([]shard.Volatile{volatile("c", "2")})
+	l.deliver([]shard.Volatile{volatile("c", "2")})
 	if len(s.volatiles) != 2 || string(s.volatiles[0].Message.Payload) != "1" || string(s.volatiles[1].Message.Payload) != "2" {
 		t.Errorf("the node gets %v", s.volatiles)
 	}
@@ -66,10 +66,10 @@ func TestHeldDeliveriesComeWithTheFetch(t *testing.T) {
 // TestHeldDeliveriesAreNotOvertaken: another node's message is handed over while the Fetch is being handled.
 // It does not overtake the messages that were held for the session.
 func TestHeldDeliveriesAreNotOvertaken(t *testing.T) {
-	l, _ := newFeeds(t)
+	l, _ := newTestFeeds(t)
 	s := newNodeFeed()
-	l.enter(s)
-	l.hand([]shard.Volatile{volatile("c", "1")})
+	l.add(s)
+	l.deliver([]shard.Volatile{volatile("c", "1")})
 	var asking sync.WaitGroup
 	l.mu.Lock() // as in hand
 	asking.Go(func() { ask(l, s, "c") })
@@ -77,7 +77,7 @@ func TestHeldDeliveriesAreNotOvertaken(t *testing.T) {
 	case <-s.wake: // too early
 	case <-time.After(50 * time.Millisecond):
 	}
-	if later := volatile("c", "2"); !l.give(later) {
+	if later := volatile("c", "2"); !l.queueForNode(later) {
 		l.hold(later)
 	}
 	l.mu.Unlock()
@@ -89,16 +89,16 @@ func TestHeldDeliveriesAreNotOvertaken(t *testing.T) {
 
 // What nobody asks for is counted as lost, and so is what a lead has when it ends.
 func TestWhatNobodyAsksForIsCounted(t *testing.T) {
-	l, lost := newFeeds(t)
-	l.hand([]shard.Volatile{volatile("c", "1")})
-	l.held[0].until = l.held[0].until.Add(-holdTime)
+	l, lost := newTestFeeds(t)
+	l.deliver([]shard.Volatile{volatile("c", "1")})
+	l.held[0].until = l.held[0].until.Add(-volatileHoldTime)
 	l.expireHeld()
 	if lost() != 1 || l.heldBytes != 0 {
 		t.Errorf("%d lost after its time, %d bytes are held", lost(), l.heldBytes)
 	}
-	l.hand([]shard.Volatile{volatile("c", "2"), volatile("c", "3")})
-	l.end()
-	l.hand([]shard.Volatile{volatile("c", "4")}) // comes too late
+	l.deliver([]shard.Volatile{volatile("c", "2"), volatile("c", "3")})
+	l.close()
+	l.deliver([]shard.Volatile{volatile("c", "4")}) // comes too late
 	if lost() != 4 {
 		t.Errorf("%d lost, want 4", lost())
 	}
@@ -107,15 +107,15 @@ func TestWhatNobodyAsksForIsCounted(t *testing.T) {
 // TestLastWords: a node of a leader that is deposed still gets the QoS 0 messages that the leader has for it. What it
 // sends after that is lost and counted.
 func TestLastWords(t *testing.T) {
-	l, lost := newFeeds(t)
+	l, lost := newTestFeeds(t)
 	s := newNodeFeed()
-	l.enter(s)
+	l.add(s)
 	ask(l, s, "c")
 	s.dirty = nil // there is no shard to read from
-	feed := &localFeed{l: l, s: s, ctx: t.Context()}
-	l.hand([]shard.Volatile{volatile("c", "1")})
-	l.tasks.Stop()
-	l.hand([]shard.Volatile{volatile("c", "2")})
+	feed := &localFeed{feeds: l, feed: s, ctx: t.Context()}
+	l.deliver([]shard.Volatile{volatile("c", "1")})
+	l.shard.tasks.Stop()
+	l.deliver([]shard.Volatile{volatile("c", "2")})
 	got := ""
 	for {
 		word, err := feed.Recv()
@@ -132,7 +132,7 @@ func TestLastWords(t *testing.T) {
 	if err := feed.Send(&shoalpb.FeedRequest{Volatiles: []*shoalpb.Message{{}, {}}}); err != nil || lost() != 2 {
 		t.Errorf("%v, %d messages are lost", err, lost())
 	}
-	if l.hand([]shard.Volatile{volatile("c", "3")}); len(s.volatiles) > 0 {
+	if l.deliver([]shard.Volatile{volatile("c", "3")}); len(s.volatiles) > 0 {
 		t.Error("the feed has ended and gets more")
 	}
 }

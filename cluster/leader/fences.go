@@ -5,28 +5,20 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// fencer copies the directory's fences into the shard.
-type fencer struct {
-	*core
-	outboxes  *outboxes
-	fenceGrew task.Signal
-}
-
-// runFences proposes the fences that this node's directory copy has and the shard lacks: after
-// an election, and whenever the copy gets a new one.
-func (l *fencer) runFences(ctx context.Context) {
+// runFences copies the directory's fences into the shard. It proposes those that the shard lacks, after an
+// election and whenever this node's copy of the directory gets a new one.
+func (l *Lead) runFences(ctx context.Context) {
 	for {
 		select {
 		case <-l.fenceGrew:
 		case <-ctx.Done():
 			return
 		}
-		for l.behind() && ctx.Err() == nil {
+		for l.shard.lacksFences() && ctx.Err() == nil {
 			if err := l.proposeFence(ctx); err != nil {
 				task.Pause(ctx, peers.RetryDelay)
 			}
@@ -34,19 +26,19 @@ func (l *fencer) runFences(ctx context.Context) {
 	}
 }
 
-func (l *fencer) proposeFence(ctx context.Context) error {
+func (l *Lead) proposeFence(ctx context.Context) error {
 	fence := &shoalpb.Fence{}
 	var have uint64
 	var knows bool
-	l.g.Read(func(m *Machine) { have, knows = m.FenceNumber(), m.KnowsSlots() })
-	l.view.Read(func(d *routing.Machine) {
+	l.shard.replica.Read(func(m *Machine) { have, knows = m.FenceNumber(), m.KnowsSlots() })
+	l.shard.view.Read(func(d *routing.Machine) {
 		fence.Number, fence.Nodes = d.FenceNumber(), d.FencesSince(have)
 		if transfers, now := d.Transfers(); transfers > 0 || knows { // a recovered directory may be older than the shard
-			fence.Slots, fence.Paused, fence.Moves = d.SlotsOf(l.g.ID()), now.GetNumber(), d.Moves()
+			fence.Slots, fence.Paused, fence.Moves = d.SlotsOf(l.shard.replica.ID()), now.GetNumber(), d.Moves()
 		}
 	})
-	if l.view.Format() >= stream.FormatRegisters {
-		fence.Sent = l.outboxes.reached()
+	if !l.shard.isFirstFormat() {
+		fence.Sent = l.outboxes.sentToFenced()
 	}
-	return l.commit(ctx, &shoalpb.Proposal{Fence: fence})
+	return l.shard.commit(ctx, &shoalpb.Proposal{Fence: fence})
 }

@@ -14,7 +14,7 @@ func (r *Registers) FirstPages(ctx context.Context, filters []string) (pages []s
 	if err := r.settleAll(ctx); err != nil {
 		return nil, err
 	}
-	// Nobody knows how large the messages are, so the steps begin small.
+	// The size of the messages is unknown, so the steps begin small.
 	began, bytes := task.BootTime(), 0
 	for step := firstPagesStep; len(pages) < len(filters) && bytes < firstPagesBytes; {
 		more, err := r.readFirst(ctx, filters[len(pages):min(len(pages)+step, len(filters))])
@@ -28,7 +28,7 @@ func (r *Registers) FirstPages(ctx context.Context, filters []string) (pages []s
 			break
 		}
 		likelyFit := (firstPagesBytes-bytes)/(bytes/len(pages)+1) + 1
-		step = min(2*step, firstPagesMostStep, likelyFit)
+		step = min(2*step, firstPagesMaxStep, likelyFit)
 	}
 	if bytes > 0 {
 		if err := r.settleAll(ctx); err != nil {
@@ -49,8 +49,8 @@ func (r *Registers) settleAll(parent context.Context) error {
 func (r *Registers) readFirst(parent context.Context, filters []string) ([]session.RetainedPage, error) {
 	ctx, cancel := context.WithTimeout(parent, AwayTimeout)
 	defer cancel()
-	extra := r.extraPages.take(len(filters) - 1)
-	defer r.extraPages.give(extra)
+	extra := r.extraPages.acquire(len(filters) - 1)
+	defer r.extraPages.release(extra)
 	pages := make([]session.RetainedPage, 1+extra)
 	return pages, task.Parallel(len(pages), func(i int) (err error) {
 		p := &pages[i]
@@ -62,12 +62,11 @@ func (r *Registers) readFirst(parent context.Context, filters []string) ([]sessi
 	})
 }
 
-// pageQuota bounds the pages that many sessions read at the same time, because a message may be large. It has a value for
-// each page.
+// pageQuota is a semaphore for the pages that sessions read at the same time. Pages are limited because a message may be large.
 type pageQuota chan struct{}
 
-// take returns how many pages may be read now, up to most. give has to be called for them.
-func (q pageQuota) take(most int) (n int) {
+// acquire returns how many pages may be read now, up to most. It does not wait. The caller must release them.
+func (q pageQuota) acquire(most int) (n int) {
 	for ; n < most; n++ {
 		select {
 		case q <- struct{}{}:
@@ -78,7 +77,7 @@ func (q pageQuota) take(most int) (n int) {
 	return n
 }
 
-func (q pageQuota) give(n int) {
+func (q pageQuota) release(n int) {
 	for range n {
 		<-q
 	}

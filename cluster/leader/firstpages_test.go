@@ -44,7 +44,7 @@ func TestFirstPages(t *testing.T) {
 			}
 			return &shoalpb.SettleReply{}
 		})
-		registers.leads = s
+		registers.readLocal = s.AcceptRetained
 		pages, err := registers.FirstPages(t.Context(), filters)
 		if err != nil || len(pages) != want {
 			t.Fatalf("%d bytes: %d pages, want %d: %v", bytes, len(pages), want, err)

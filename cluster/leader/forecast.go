@@ -2,20 +2,11 @@ package leader
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 )
-
-// forecaster tells the operator when a queue of the shard will be full.
-type forecaster struct {
-	*core
-	census *census
-	latest atomic.Pointer[forecast] // nil if no queue grows
-}
 
 // forecast says which limit is reached first, and when. For the limit of all queues, client has the longest queue.
 type forecast struct {
@@ -24,40 +15,41 @@ type forecast struct {
 	left   time.Duration
 }
 
-func (l *forecaster) runForecast(ctx context.Context) {
+// runForecast measures how fast the queues of the shard grow, and warns the operator before one is full.
+func (l *Lead) runForecast(ctx context.Context) {
 	var t trends
 	var warned time.Time
-	task.Every(ctx, forecastEvery, func() {
+	task.Every(ctx, forecastInterval, func() {
 		now := time.Now()
-		f := t.next(l.measure(ctx), now)
-		l.latest.Store(f)
-		if f != nil && f.left < fullWarning && now.Sub(warned) >= warnEvery {
+		f := t.next(l.measureQueues(ctx), now)
+		l.forecast.Store(f)
+		if f != nil && f.left < fullWarning && now.Sub(warned) >= warnInterval {
 			warned = now
-			l.g.Log().Warn("a queue will be full soon", "client", f.client, "limit", string(f.limit), "left", f.left.Round(time.Second), "remedy", remedy(f.limit))
+			l.shard.replica.Log().Warn("a queue will be full soon", "client", f.client, "limit", string(f.limit), "left", f.left.Round(time.Second), "remedy", remedy(f.limit))
 		}
 	})
 }
 
-// levels is one measurement of a shard: its queues with a backlog, the entries of all queues, and how many more
+// queueLevels is one measurement of a shard: its queues with a backlog, the entries of all queues, and how many more
 // these may get.
-type levels struct {
+type queueLevels struct {
 	queues     []shard.QueueLevel
 	used, left uint64
 }
 
-// measure reads the sessions in steps, because messages for the shard wait meanwhile.
-func (l *forecaster) measure(ctx context.Context) (x levels) {
+// measureQueues reads the sessions in steps, because messages for the shard wait meanwhile.
+func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 	var own shard.QueueUsage
 	var part uint64
-	l.g.Read(func(m *Machine) { own, part = m.QueueUsage(), m.Limits().Queued })
+	l.shard.replica.Read(func(m *Machine) { own, part = m.QueueUsage(), m.Limits().Queued })
 	for after, more := "", own.Used > 0 && !own.Moving; more; {
-		l.g.Read(func(m *Machine) {
+		l.shard.replica.Read(func(m *Machine) {
 			after, more = m.QueueLevels(after, func(q shard.QueueLevel) { x.queues = append(x.queues, q) })
 		})
 	}
 	most := own.Budget
-	if total := l.c.maxQueued(); len(x.queues) > 0 && total > 0 && l.view.Format() >= stream.FormatFlow {
-		most = mostBudget(total, part, l.census.without(ctx, l.g.ID()).known())
+	if total := l.shard.config.maxQueued(); len(x.queues) > 0 && total > 0 && l.shard.hasFlow() {
+		most = maxBudget(total, part, l.usage.others(ctx, l.shard.replica.ID()).known())
 	}
 	x.used, x.left = own.Used, own.Left(most)
 	return x
@@ -94,9 +86,9 @@ func (t trend) next(value, seconds float64) trend {
 	return trend{value, rate, t.grown}
 }
 
-// next takes a measurement, and returns the limit that is reached first; nil if there is none. A single burst is no
-// trend, and what is full already has no forecast: it would hide those of the others.
-func (t *trends) next(x levels, now time.Time) (first *forecast) {
+// next adds a measurement, and returns the limit that will be reached first; nil if there is none. A single burst does
+// not count as a trend. A queue that is full already gets no forecast, because it would hide those of the others.
+func (t *trends) next(x queueLevels, now time.Time) (first *forecast) {
 	const horizon = 30 * 24 * time.Hour
 	consider := func(client string, limit shard.QueueLimit, g trend, room float64) {
 		if g.grown < 2 || room <= 0 || room >= g.perSecond*horizon.Seconds() {

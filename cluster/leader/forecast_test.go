@@ -29,7 +29,7 @@ func TestForecast(t *testing.T) {
 		for i, n := range tc.lengths {
 			full := shard.QueueLevel{Client: "full", Messages: min(8+i, 10), MaxMessages: 10, Bytes: 10, MaxBytes: much}
 			used := n + 10
-			f := x.next(levels{
+			f := x.next(queueLevels{
 				queues: []shard.QueueLevel{full, {Client: "c", Messages: n, MaxMessages: tc.messages, Bytes: 100 * n, MaxBytes: tc.bytes}},
 				used:   uint64(used), left: uint64(tc.shared - used),
 			}, time.Unix(int64(10*i), 0))

@@ -86,11 +86,11 @@ func TestHold(t *testing.T) {
 	b.allowed.Store(3)
 	publish()
 	publish()
-	s := x.leads.of(1).outboxes.sender(&shoalpb.Target{Group: 2})
+	s := x.leads.serving(1).outboxes.senderFor(&shoalpb.Target{Group: 2})
 	clustertest.Eventually(t, "both have arrived", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.answered == 3
+		s.answers.mu.Lock()
+		defer s.answers.mu.Unlock()
+		return s.answers.answered == 3
 	})
 	for range 10 { // the leader would have had time to remove them
 		x.open("a", &shoalpb.Open{Client: "other"})
@@ -108,7 +108,7 @@ func TestHold(t *testing.T) {
 	if err := x.leads.Hold(clustertest.Context(t), 1, func(uint64) error { return failed }); err != failed {
 		t.Errorf("the copy fails: %v", err)
 	}
-	if n := x.leads.of(1).outboxes.holds.Load(); n != 0 {
+	if n := x.leads.serving(1).outboxes.backupHolds.Load(); n != 0 {
 		t.Errorf("%d backups still hold the outbox", n)
 	}
 	if err := x.leads.Hold(t.Context(), 2, nil); !errors.Is(err, raftgroup.ErrNotLeader) {

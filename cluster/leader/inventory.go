@@ -8,14 +8,14 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// read reads the shard's state, which includes everything that was acknowledged before the
+// readConfirmed reads the shard's state, which includes everything that was acknowledged before the
 // call. It returns false if this node no longer leads the shard.
-func (l *reader) read(ctx context.Context, f func(s *Machine, now uint64)) bool {
-	if l.confirms.Do(ctx, l.tasks, l.confirm) != nil {
+func (l *Lead) readConfirmed(ctx context.Context, f func(m *Machine, now uint64)) bool {
+	if l.confirms.Do(ctx, l.shard.tasks, l.confirmOnce) != nil {
 		return false
 	}
-	l.g.Read(func(s *Machine) {
-		f(s, max(l.g.Clock().Now(), s.Clock()))
+	l.shard.replica.Read(func(m *Machine) {
+		f(m, max(l.shard.replica.Clock().Now(), m.Clock()))
 	})
 	return true
 }
@@ -23,20 +23,20 @@ func (l *reader) read(ctx context.Context, f func(s *Machine, now uint64)) bool 
 // sessionsFields are the fields of a request for sessions that this version knows.
 var sessionsFields = new(shoalpb.SessionsRequest).ProtoReflect().Descriptor().Fields()
 
-func (l *reader) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
+func (l *Lead) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
 	r := &shoalpb.SessionsReply{Knows: uint32(sessionsFields.Get(sessionsFields.Len() - 1).Number())}
-	r.NotLeader = !l.read(ctx, func(s *Machine, now uint64) {
-		if u := s.QueueUsage(); !u.Moving {
+	r.NotLeader = !l.readConfirmed(ctx, func(m *Machine, now uint64) {
+		if u := m.QueueUsage(); !u.Moving {
 			r.Queued = &u.Used
 		}
 		if req.Exact {
-			if i := s.Session(req, now); i != nil {
+			if i := m.Session(req, now); i != nil {
 				r.Sessions = append(r.Sessions, i)
 			}
 			return
 		}
 		size, full := 0, false
-		r.After, r.More = s.Sessions(req, now, func(i *shoalpb.SessionInfo) bool {
+		r.After, r.More = m.Sessions(req, now, func(i *shoalpb.SessionInfo) bool {
 			if full = size >= int(req.Limit); !full {
 				r.Sessions = append(r.Sessions, i)
 				size += max(len(i.List), 1)
@@ -50,11 +50,11 @@ func (l *reader) readSessions(ctx context.Context, req *shoalpb.SessionsRequest)
 	return r
 }
 
-func (l *reader) readRegisters(ctx context.Context, req *shoalpb.RegistersRequest) *shoalpb.RegistersReply {
+func (l *Lead) readRegisters(ctx context.Context, req *shoalpb.RegistersRequest) *shoalpb.RegistersReply {
 	r := &shoalpb.RegistersReply{}
-	r.NotLeader = !l.read(ctx, func(s *Machine, now uint64) {
+	r.NotLeader = !l.readConfirmed(ctx, func(m *Machine, now uint64) {
 		full := false
-		r.After, r.More = s.Registers(req.Filter, req.After, now, func(i *shoalpb.RegisterInfo) bool {
+		r.After, r.More = m.Registers(req.Filter, req.After, now, func(i *shoalpb.RegisterInfo) bool {
 			if full = len(r.Registers) == int(req.Limit); !full {
 				r.Registers = append(r.Registers, i)
 			}
@@ -67,24 +67,24 @@ func (l *reader) readRegisters(ctx context.Context, req *shoalpb.RegistersReques
 	return r
 }
 
-// waiting looks for the messages of a topic in the queue of a client. It reads one page after
+// findWaiting looks for the messages of a topic in the queue of a client. It reads one page after
 // the other, because apply waits meanwhile, and messages that are no longer in memory from the
 // state file. Messages that are finished meanwhile may count or not.
-func (l *reader) waiting(ctx context.Context, client, topic string) (w session.Waiting, leads bool) {
-	if l.confirms.Do(ctx, l.tasks, l.confirm) != nil {
+func (l *Lead) findWaiting(ctx context.Context, client, topic string) (w session.Waiting, leads bool) {
+	if l.confirms.Do(ctx, l.shard.tasks, l.confirmOnce) != nil {
 		return w, false
 	}
 	loads, bytes := 0, 0
 	for after, more := uint64(0), true; more; {
 		var page []session.Delivery
 		var at []shard.Stored
-		l.g.Read(func(s *Machine) {
-			more = s.Queued(client, after, waitingPage, max(l.g.Clock().Now(), s.Clock()), func(d session.Delivery, x shard.Stored) {
+		l.shard.replica.Read(func(m *Machine) {
+			more = m.Queued(client, after, waitingPage, max(l.shard.replica.Clock().Now(), m.Clock()), func(d session.Delivery, x shard.Stored) {
 				page, at, after = append(page, d), append(at, x), d.Seq
 			})
 		})
 		for len(page) > 0 {
-			if w.Examined >= waitingScan || loads >= waitingLoads || bytes >= waitingBytes || ctx.Err() != nil {
+			if w.Examined >= maxWaitingScanned || loads >= maxWaitingLoads || bytes >= maxWaitingBytes || ctx.Err() != nil {
 				w.Partly = true
 				return w, true
 			}
@@ -92,7 +92,7 @@ func (l *reader) waiting(ctx context.Context, client, topic string) (w session.W
 			var found map[uint64]storedMessage
 			if len(missing) > 0 {
 				loads, bytes = loads+len(missing), bytes+size
-				found = l.load(missing)
+				found = l.shard.loadMessages(missing)
 			}
 			for i := range n {
 				m := page[i].Message
@@ -110,7 +110,7 @@ func (l *reader) waiting(ctx context.Context, client, topic string) (w session.W
 // nextWaiting returns how many of the next messages can be examined together. Those of them that
 // are not in memory are missing; size is what they take.
 func nextWaiting(at []shard.Stored) (n, size int, missing []uint64) {
-	for ; n < len(at) && size < waitingPart; n++ {
+	for ; n < len(at) && size < waitingBatchBytes; n++ {
 		if at[n].Body != 0 {
 			missing = append(missing, at[n].Body)
 			size += at[n].Size

@@ -7,30 +7,25 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// lossLog warns that queues of the shard lose messages because of a limit, at most once in warnEvery. It has its own
-// goroutine, so that apply never waits for the log.
-type lossLog struct {
-	*core
-	first chan shard.Lost // the first loss since the last warning
-}
-
-// note takes the losses of applied entries.
-func (l *lossLog) note(list []shard.Lost) {
+// noteFirstLoss passes the first loss of list to runLossLog, unless another one is waiting. It never blocks.
+func (l *Lead) noteFirstLoss(list []shard.Lost) {
 	if len(list) == 0 {
 		return
 	}
 	select {
-	case l.first <- shard.Lost{Client: list[0].Client, Why: list[0].Why, Limit: list[0].Limit}:
+	case l.firstLoss <- shard.Lost{Client: list[0].Client, Why: list[0].Why, Limit: list[0].Limit}:
 	default:
 	}
 }
 
-func (l *lossLog) runLossLog(ctx context.Context) {
+// runLossLog warns that queues of the shard lose messages because of a limit, at most once in warnInterval. It has its own
+// goroutine, so that apply never waits for the logger.
+func (l *Lead) runLossLog(ctx context.Context) {
 	for {
 		select {
-		case x := <-l.first:
-			l.g.Log().Warn("a persistent session loses messages: "+x.Why, "client", x.Client, "limit", string(x.Limit), "remedy", remedy(x.Limit))
-			task.Pause(ctx, warnEvery)
+		case x := <-l.firstLoss:
+			l.shard.replica.Log().Warn("a persistent session loses messages: "+x.Why, "client", x.Client, "limit", string(x.Limit), "remedy", remedy(x.Limit))
+			task.Pause(ctx, warnInterval)
 		case <-ctx.Done():
 			return
 		}

@@ -15,7 +15,7 @@ import (
 func TestFollowerTakesTheNewLeadersTime(t *testing.T) {
 	var now time.Duration
 	clock := raftgroup.NewClock(func() time.Duration { return now })
-	m := &Machine{Machine: shard.New(shard.Config{Group: 1, Life: 1}), clock: clock, leading: func() follower { return nil }}
+	m := &Machine{Machine: shard.New(shard.Config{Group: 1, Life: 1}), clock: clock, lead: func() *Lead { return nil }}
 	for i, step := range []struct {
 		passed              time.Duration
 		term, clockMs, want uint64

@@ -12,7 +12,8 @@ func MessageBytes(m *shoalpb.Message) int {
 	return len(m.GetTopic()) + len(m.GetPayload()) + len(m.GetProperties()) + 64
 }
 
-// volatileBytes is the same of a delivery. A client may have a thousand subscriptions that match the same message.
+// volatileBytes is the approximate size of a delivery. It counts the identifiers, because a client may
+// have a thousand subscriptions that match the same message.
 func volatileBytes(v *shard.Volatile) int {
 	return MessageBytes(v.Message) + len(v.Share) + 4*len(v.Identifiers)
 }

@@ -23,7 +23,7 @@ func TestPace(t *testing.T) {
 		for range tc.have {
 			messages = append(messages, &shoalpb.Message{Topic: "t"})
 		}
-		if got := pace(messages, tc.most, tc.bytes); len(got) != tc.want {
+		if got := limitPage(messages, tc.most, tc.bytes); len(got) != tc.want {
 			t.Errorf("of %d messages, %d and %d bytes at most: %d, want %d", tc.have, tc.most, tc.bytes, len(got), tc.want)
 		}
 	}

@@ -26,7 +26,7 @@ func TestFirstRunOfAPipeGoesAlone(t *testing.T) {
 	underway := func() int {
 		for {
 			if _, some := s.Next(); !some {
-				return len(s.sent)
+				return len(s.unanswered)
 			}
 		}
 	}
@@ -39,13 +39,13 @@ func TestFirstRunOfAPipeGoesAlone(t *testing.T) {
 			t.Errorf("%d runs under way, none taken", n)
 		}
 	}
-	s.taken = true
+	s.accepted = true
 	if n := underway(); n != 2 {
 		t.Errorf("%d runs under way after one was taken", n)
 	}
 	s.Begin() // another pipe, maybe to a leader that has recovered
-	if n := underway(); n != 1 || s.after != last {
-		t.Errorf("on a new pipe %d runs are under way, up to %d of %d", n, s.after, last)
+	if n := underway(); n != 1 || s.lastSent != last {
+		t.Errorf("on a new pipe %d runs are under way, up to %d of %d", n, s.lastSent, last)
 	}
 }
 
@@ -127,12 +127,12 @@ func TestRecordedMessage(t *testing.T) {
 	if r := x.leads.AcceptRetained(t.Context(), ask); !r.Settled || r.Passed != 1 || r.Term == 0 {
 		t.Errorf("a search when all have it: %v", r)
 	}
-	for _, missing := range []func(){func() { ask.Fence++ }, func() { ask.Fence--; x.leads.of(1).announcer.begun.Add(1) }} {
+	for _, missing := range []func(){func() { ask.Fence++ }, func() { ask.Fence--; x.leads.serving(1).announcer.begun.Add(1) }} {
 		if missing(); x.leads.AcceptRetained(t.Context(), ask).Settled {
 			t.Errorf("settled before the shard knows fence %d, or while an announcement is under way", ask.Fence)
 		}
 	}
-	x.leads.of(1).announcer.ended.Add(1)
+	x.leads.serving(1).announcer.decided.Add(1)
 	if r := x.leads.AcceptRetained(t.Context(), &shoalpb.RetainedRequest{Group: 1, Filter: "t"}); len(r.Messages) != 1 {
 		t.Errorf("its register has %v", r)
 	}
@@ -152,7 +152,7 @@ func TestOutboxOfADeadProcess(t *testing.T) {
 	x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
 		Client: "c", Conn: conn, Id: 1, Hash: MessageHash(m), Message: m, Targets: []*shoalpb.Target{{Node: "b", Boot: 1}},
 	}})
-	outboxes := x.leads.of(1).outboxes
+	outboxes := x.leads.serving(1).outboxes
 	senders := func() int {
 		outboxes.mu.Lock()
 		defer outboxes.mu.Unlock()
@@ -202,7 +202,7 @@ func TestMemberAtADeadProcess(t *testing.T) {
 			}
 			if tc.refused {
 				x.elsewhere.replies <- &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_LIFE, Ends: true}
-				clustertest.Eventually(t, "the refusal is known", func() bool { return x.leads.of(1).outboxes.sender(b).reach.ends.Load() > 0 })
+				clustertest.Eventually(t, "the refusal is known", func() bool { return x.leads.serving(1).outboxes.senderFor(b).forwarded.refusedFrom.Load() > 0 })
 			}
 			x.Down("b", 1)
 			clustertest.Eventually(t, "nothing is on its way", func() (done bool) {
@@ -265,7 +265,7 @@ func TestSecondFence(t *testing.T) {
 	x.elsewhere.replies <- &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_GAP} // ends the stream
 	x.pause(0)
 	x.Down("b", 1)
-	outboxes := x.leads.of(1).outboxes
+	outboxes := x.leads.serving(1).outboxes
 	clustertest.Eventually(t, "nobody sends to the dead process any more", func() bool {
 		outboxes.mu.Lock()
 		defer outboxes.mu.Unlock()

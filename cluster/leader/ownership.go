@@ -11,16 +11,15 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// ownership answers which connections have the shard's sessions, to openings that wait for
-// one.
+// ownership tells new connections when the former owners of their sessions have ended.
 type ownership struct {
-	*core
-	owners *owners
+	shard   *ledShard
+	waiters *ownerWaiters
 }
 
-// runFormer asks processes to end former owners of sessions, once a second, if they have
-// remained for a second. The process of the new connection asks first, but may itself be gone.
-func (l *ownership) runFormer(ctx context.Context) {
+// runEndFormerOwners asks processes to end former owners of sessions that have remained for a second. The process
+// of the new connection asks first, but may itself have died.
+func (o *ownership) runEndFormerOwners(ctx context.Context) {
 	before := map[uint64]bool{}
 	for {
 		select {
@@ -30,7 +29,7 @@ func (l *ownership) runFormer(ctx context.Context) {
 		}
 		now := map[uint64]bool{}
 		late := map[routing.Process][]*shoalpb.Connection{}
-		l.g.Read(func(m *Machine) {
+		o.shard.replica.Read(func(m *Machine) {
 			m.FormerOwners(func(client string, o *shoalpb.Owner) bool {
 				now[o.Conn] = true
 				if before[o.Conn] {
@@ -44,8 +43,8 @@ func (l *ownership) runFormer(ctx context.Context) {
 		var wg sync.WaitGroup // in parallel: a dead node must not delay the others
 		for id, list := range late {
 			wg.Go(func() {
-				if err := l.c.Processes.EndConnections(ctx, id, list); err != nil {
-					l.g.Log().Debug("ask a process to end connections", "peer", id.Node, "connections", len(list), "err", err)
+				if err := o.shard.config.Processes.EndConnections(ctx, id, list); err != nil {
+					o.shard.replica.Log().Debug("could not ask a process to end connections", "peer", id.Node, "connections", len(list), "err", err)
 				}
 			})
 		}
@@ -54,30 +53,30 @@ func (l *ownership) runFormer(ctx context.Context) {
 }
 
 // await answers when one of the questions is decided, or after TakeoverAsk.
-func (l *ownership) await(ctx context.Context, req *shoalpb.AwaitRequest) *shoalpb.AwaitReply {
+func (o *ownership) await(ctx context.Context, req *shoalpb.AwaitRequest) *shoalpb.AwaitReply {
 	list := req.List
 	if len(list) == 0 { // the peer has an older build
 		list = []*shoalpb.AwaitQuestion{{Client: req.Client, Conn: req.Conn}}
 	}
 	for _, q := range list {
-		if l.g.Applied() < max(q.Index, shard.OpenIndex(q.Conn)) { // deposed without knowing
+		if o.shard.replica.Applied() < max(q.Index, shard.OpenIndex(q.Conn)) { // this node has been deposed, and has not noticed
 			return &shoalpb.AwaitReply{NotLeader: true}
 		}
 	}
-	w := l.owners.wait(list)
-	defer l.owners.leave(w)
-	reply := l.answer(list, nil, false)
+	w := o.waiters.add(list)
+	defer o.waiters.remove(w)
+	reply := o.answer(list, nil, false)
 	t := time.NewTimer(TakeoverAsk)
 	defer t.Stop()
 	for over := false; len(reply.Answers) == 0 && !over; {
 		select {
 		case <-w.wake:
-			reply = l.answer(list, l.owners.changed(w), false)
+			reply = o.answer(list, o.waiters.takeChanged(w), false)
 		case <-t.C:
-			reply, over = l.answer(list, nil, true), true
+			reply, over = o.answer(list, nil, true), true
 		case <-ctx.Done():
 			over = true
-		case <-l.tasks.Context().Done():
+		case <-o.shard.tasks.Context().Done():
 			return &shoalpb.AwaitReply{NotLeader: true}
 		}
 	}
@@ -88,19 +87,19 @@ func (l *ownership) await(ctx context.Context, req *shoalpb.AwaitRequest) *shoal
 	return reply
 }
 
-// answer answers the questions at the given places of the list, or all if places is nil.
-// Unless open is set, it leaves out those that are not decided.
-func (l *ownership) answer(list []*shoalpb.AwaitQuestion, places []int, open bool) *shoalpb.AwaitReply {
+// answer answers the questions at the given positions of the list, or all if places is nil.
+// It leaves out those that are not decided, unless undecided is set.
+func (o *ownership) answer(list []*shoalpb.AwaitQuestion, places []int, undecided bool) *shoalpb.AwaitReply {
 	r := &shoalpb.AwaitReply{Listed: true}
-	l.g.Read(func(s *Machine) {
-		r.Fence = s.FenceNumber()
+	o.shard.replica.Read(func(m *Machine) {
+		r.Fence = m.FenceNumber()
 		look := func(place int) {
 			q := list[place]
-			if !s.Owns(q.Client) { // the node asks the shard that has the session now
+			if !m.Owns(q.Client) { // the node asks the shard that has the session now
 				return
 			}
-			others, owner, known := s.Others(q.Client, q.Conn)
-			if done := len(others) == 0; done || !owner || open {
+			others, owner, known := m.Others(q.Client, q.Conn)
+			if done := len(others) == 0; done || !owner || undecided {
 				r.Answers = append(r.Answers, &shoalpb.AwaitAnswer{
 					Place: uint32(place), Done: done, Owner: owner, Gone: !known, Former: others,
 				})
@@ -118,67 +117,69 @@ func (l *ownership) answer(list []*shoalpb.AwaitQuestion, places []int, open boo
 	return r
 }
 
-// owners has the calls at a shard's leader that wait until the owners of sessions change. Safe
+// ownerWaiters has the calls at a shard's leader that wait until the owners of sessions change. Safe
 // for concurrent use.
-type owners struct {
-	mu sync.Mutex
-	of map[string][]ownersPlace // by client
+type ownerWaiters struct {
+	mu       sync.Mutex
+	byClient map[string][]waitingQuestion // by client
 }
 
-type ownersPlace struct {
-	w     *ownersWait
+type waitingQuestion struct {
+	w     *ownerWaiter
 	place int
 }
 
-// ownersWait is one waiting call.
-type ownersWait struct {
+// ownerWaiter is one waiting call.
+type ownerWaiter struct {
 	list   []*shoalpb.AwaitQuestion
 	places []int // questions whose sessions have changed
 	wake   task.Signal
 }
 
-func newOwners() *owners { return &owners{of: make(map[string][]ownersPlace)} }
+func newOwnerWaiters() *ownerWaiters {
+	return &ownerWaiters{byClient: make(map[string][]waitingQuestion)}
+}
 
-func (o *owners) wait(list []*shoalpb.AwaitQuestion) *ownersWait {
-	w := &ownersWait{list: list, wake: task.NewSignal()}
+func (o *ownerWaiters) add(list []*shoalpb.AwaitQuestion) *ownerWaiter {
+	w := &ownerWaiter{list: list, wake: task.NewSignal()}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for place, q := range list {
-		o.of[q.Client] = append(o.of[q.Client], ownersPlace{w, place})
+		o.byClient[q.Client] = append(o.byClient[q.Client], waitingQuestion{w, place})
 	}
 	return w
 }
 
-func (o *owners) leave(w *ownersWait) {
+func (o *ownerWaiters) remove(w *ownerWaiter) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, q := range w.list {
-		kept := o.of[q.Client][:0:0]
-		for _, x := range o.of[q.Client] {
+		kept := o.byClient[q.Client][:0:0]
+		for _, x := range o.byClient[q.Client] {
 			if x.w != w {
 				kept = append(kept, x)
 			}
 		}
 		if len(kept) == 0 {
-			delete(o.of, q.Client)
+			delete(o.byClient, q.Client)
 		} else {
-			o.of[q.Client] = kept
+			o.byClient[q.Client] = kept
 		}
 	}
 }
 
-// change wakes the calls that wait for a client's session.
-func (o *owners) change(client string) {
+// notify wakes the calls that wait for a client's session.
+func (o *ownerWaiters) notify(client string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, x := range o.of[client] {
+	for _, x := range o.byClient[client] {
 		x.w.places = append(x.w.places, x.place)
 		x.w.wake.Set()
 	}
 }
 
-// changed returns the places that have changed since the last call.
-func (o *owners) changed(w *ownersWait) []int {
+// takeChanged returns the places that have changed since the last call.
+func (o *ownerWaiters) takeChanged(w *ownerWaiter) []int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	places := w.places

@@ -42,15 +42,15 @@ func TestAwait(t *testing.T) {
 // TestOwnersWakeTheRight: a change of one client's session wakes the calls that wait for it,
 // and says which of their questions it concerns.
 func TestOwnersWakeTheRight(t *testing.T) {
-	o := newOwners()
+	o := newOwnerWaiters()
 	list := func(clients ...string) (q []*shoalpb.AwaitQuestion) {
 		for _, c := range clients {
 			q = append(q, &shoalpb.AwaitQuestion{Client: c})
 		}
 		return q
 	}
-	ab, bc := o.wait(list("a", "b")), o.wait(list("b", "c"))
-	expect := func(name string, w *ownersWait, want ...int) {
+	ab, bc := o.add(list("a", "b")), o.add(list("b", "c"))
+	expect := func(name string, w *ownerWaiter, want ...int) {
 		t.Helper()
 		woken := false
 		select {
@@ -58,22 +58,22 @@ func TestOwnersWakeTheRight(t *testing.T) {
 			woken = true
 		default:
 		}
-		if got := o.changed(w); !slices.Equal(got, want) || woken != (len(want) > 0) {
+		if got := o.takeChanged(w); !slices.Equal(got, want) || woken != (len(want) > 0) {
 			t.Errorf("%s learns of the places %v, woken %t; want %v", name, got, woken, want)
 		}
 	}
-	o.change("b")
-	o.change("x")
+	o.notify("b")
+	o.notify("x")
 	expect("ab", ab, 1)
 	expect("bc", bc, 0)
-	o.leave(ab)
-	o.change("a")
-	o.change("b")
-	o.change("c")
+	o.remove(ab)
+	o.notify("a")
+	o.notify("b")
+	o.notify("c")
 	expect("ab", ab)
 	expect("bc", bc, 0, 1)
-	if o.leave(bc); len(o.of) != 0 {
-		t.Errorf("%v still wait", o.of)
+	if o.remove(bc); len(o.byClient) != 0 {
+		t.Errorf("%v still wait", o.byClient)
 	}
 }
 

@@ -17,17 +17,17 @@ import (
 // the leader keeps its request waiting, or each waits for the other, and messages are dropped.
 func TestFloodIntoOwnFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, _ := newFeeds(t)
+		l, _ := newTestFeeds(t)
 		s := newNodeFeed()
-		l.enter(s)
+		l.add(s)
 		ask(l, s, "c")
 		s.dirty = nil // there is no shard to read from
 		ctx, cancel := context.WithTimeout(t.Context(), congestedTime/2)
 		defer cancel()
 		const count = 4 * VolatileBytes / portionBytes
-		node := &flooder{localFeed: localFeed{l: l, s: s}, unsent: count}
+		node := &flooder{localFeed: localFeed{feeds: l, feed: s}, unsent: count}
 		sender.Run(ctx, node, peers.ToFeed)
-		if dropped := clustertest.Counted(t, l.c.Dropped, "feed_full"); node.got != count || dropped > 0 {
+		if dropped := clustertest.Counted(t, l.shard.config.Dropped, "feed_full"); node.got != count || dropped > 0 {
 			t.Errorf("of %d messages %d have arrived, and %d are dropped", count, node.got, dropped)
 		}
 	})
@@ -40,8 +40,8 @@ type flooder struct {
 }
 
 func (f *flooder) Send(*shoalpb.FeedRequest) error {
-	f.l.awaitRoom()
-	f.l.hand([]shard.Volatile{{Client: "c", Conn: 1, Message: &shoalpb.Message{Payload: make([]byte, portionBytes)}}})
+	f.feeds.awaitRoom()
+	f.feeds.deliver([]shard.Volatile{{Client: "c", Conn: 1, Message: &shoalpb.Message{Payload: make([]byte, portionBytes)}}})
 	return nil
 }
 

@@ -95,7 +95,7 @@ func TestPagesOfAllShards(t *testing.T) {
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		s := &shelves{topics: make([][]string, shards+1), page: rapid.IntRange(1, 5).Draw(t, "page"), deposed: rapid.IntRange(0, 20).Draw(t, "deposed") / 20}
-		registers.leads = s
+		registers.readLocal = s.AcceptRetained
 		filter := rapid.SampledFrom([]string{"#", "a/+", "b", "a/1"}).Draw(t, "filter")
 		var want []string
 		for _, name := range []string{"a/1", "a/2", "a/3", "a-b", "b", "b/1", "b!", "c", "d"} {
@@ -173,7 +173,7 @@ func TestTopicsMove(t *testing.T) {
 			}
 			reading := task.NewSet(t.Context())
 			registers := NewRegisters(reading, x.Peers, func(context.Context, *shoalpb.SettleRequest) *shoalpb.SettleReply { return &shoalpb.SettleReply{} })
-			registers.leads = s
+			registers.readLocal = s.AcceptRetained
 			var got []string
 			for at := (session.RetainedCursor{}); !at.Done; {
 				page, _, next, err := registers.Page(t.Context(), "#", at, 0)
@@ -206,7 +206,7 @@ func TestAnyRetained(t *testing.T) {
 	filters := []string{"#", "a/+", "b", "a/1", "$x/#", "$x/1", "+/1"}
 	rapid.Check(t, func(t *rapid.T) {
 		s := &shelves{topics: make([][]string, shards+1), old: rapid.IntRange(0, 9).Draw(t, "old") == 0}
-		registers.leads = s
+		registers.readLocal = s.AcceptRetained
 		names := rapid.SliceOfDistinct(rapid.SampledFrom([]string{"a/1", "a/2", "b", "b/1", "$x/1", "$x/2"}), rapid.ID).Draw(t, "names")
 		for _, name := range names {
 			group := x.View.RegisterOf(name)
@@ -231,7 +231,7 @@ func TestQuestionsAreShared(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		tasks := task.NewSet(t.Context())
-		q := newQuestions()
+		q := newSearchBatcher()
 		q.together.Pace = time.Second
 		calls := 0
 		even := func(_ context.Context, filters []string) (some []bool, err error) {
@@ -253,7 +253,7 @@ func TestQuestionsAreShared(t *testing.T) {
 				}
 				callers.Go(func() {
 					time.Sleep(time.Duration(i) * 2 * time.Minute)
-					some, err := q.ask(t.Context(), tasks, round.Sender{}, filters, even)
+					some, err := q.search(t.Context(), tasks, round.Sender{}, filters, even)
 					if (i == 5) != (err != nil) {
 						t.Errorf("%v: %v", filters, err)
 					}
@@ -279,20 +279,20 @@ func TestSearchWaitsForRegulars(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tasks := task.NewSet(t.Context())
 		defer tasks.Wait()
-		q := newQuestions()
+		q := newSearchBatcher()
 		var searched []string
 		search := func(_ context.Context, filters []string) ([]bool, error) {
 			searched = append(searched, strings.Join(filters, ""))
 			return make([]bool, len(filters)), nil
 		}
 		ask := func(nodes ...string) (took time.Duration) {
-			time.Sleep(settleEvery)
+			time.Sleep(settleMinInterval)
 			var callers sync.WaitGroup
 			began := time.Now()
 			for i, node := range nodes {
 				callers.Go(func() {
 					time.Sleep(time.Duration(i) * time.Millisecond)
-					if _, err := q.ask(t.Context(), tasks, round.Sender{Name: node, Again: true}, []string{node}, search); err != nil {
+					if _, err := q.search(t.Context(), tasks, round.Sender{Name: node, Again: true}, []string{node}, search); err != nil {
 						t.Error(err)
 					}
 				})
@@ -303,7 +303,7 @@ func TestSearchWaitsForRegulars(t *testing.T) {
 		ask("a")
 		ask("b", "c", "a")
 		all, two := ask("c", "a", "b"), ask("a", "b")
-		if got := strings.Join(searched, " "); got != "a bca cab ab" || all != 2*time.Millisecond || two != searchPatience {
+		if got := strings.Join(searched, " "); got != "a bca cab ab" || all != 2*time.Millisecond || two != searchGatherTimeout {
 			t.Errorf("the searches were for %q; that of all took %v, that without one node %v", got, all, two)
 		}
 	})
@@ -382,8 +382,8 @@ func TestSearchMissesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := &parcels{random: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0)), shards: make([]parcelShard, shards+1)}
 		registers := NewRegisters(reading, x.Peers, p.settle)
-		registers.leads = p
-		registers.searches.together.Pace = 0
+		registers.readLocal = p.AcceptRetained
+		registers.localSearches.together.Pace = 0
 		var topics []string
 		search := func() {
 			some, err := registers.Any(context.Background(), append([]string{"none"}, topics...))
@@ -433,7 +433,7 @@ func TestSearchForOthers(t *testing.T) {
 	registers := NewRegisters(reading, x.Peers, func(context.Context, *shoalpb.SettleRequest) *shoalpb.SettleReply { return &shoalpb.SettleReply{} })
 	s := &shelves{topics: make([][]string, 3)}
 	s.topics[x.View.RegisterOf("a")] = []string{"a"}
-	registers.leads = s
+	registers.readLocal = s.AcceptRetained
 	visible := x.View.Lease.Visible()
 	answers := make(chan *shoalpb.RetainedReply, 1)
 	ask := func(ctx context.Context, visible uint64) {
@@ -464,7 +464,7 @@ func TestNoLeaderForPages(t *testing.T) {
 	t.Parallel()
 	x := newRig(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	x.registers.leads = &canceller{cancel}
+	x.registers.readLocal = (&canceller{cancel}).AcceptRetained
 	_, err := x.registers.ReadRetained(ctx, &shoalpb.RetainedRequest{Group: 1, Filter: "t"})
 	if want := "read retained messages of shard-1: no leader: context canceled"; !errors.Is(err, context.Canceled) || fmt.Sprint(err) != want {
 		t.Errorf("%v, want %s", err, want)
@@ -518,7 +518,7 @@ func TestPagesOfLargeMessages(t *testing.T) {
 		h.topics[group] = append(h.topics[group], name)
 	}
 	registers := NewRegisters(task.NewSet(t.Context()), x.Peers, func(context.Context, *shoalpb.SettleRequest) *shoalpb.SettleReply { return &shoalpb.SettleReply{} })
-	registers.leads = h
+	registers.readLocal = h.AcceptRetained
 	pages, got := 0, 0
 	for at := (session.RetainedCursor{}); !at.Done; pages++ {
 		page, _, next, err := registers.Page(t.Context(), "#", at, 0)

@@ -11,7 +11,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -19,7 +18,7 @@ import (
 // reliever finds the members of Shared Subscriptions that are behind, and passes their backlog, and that of members
 // who are away, to members with room.
 type reliever struct {
-	*core
+	shard    *ledShard
 	stranded task.Signal
 
 	mu sync.Mutex // held during a round; guards the fields below
@@ -40,8 +39,8 @@ type offer struct {
 	left int
 }
 
-// runRelieve does a round at each beat, and more while a backlog moves or grows quickly.
-func (l *reliever) runRelieve(ctx context.Context) {
+// runRelieve does a round every relieveInterval, and more rounds while a backlog moves or grows quickly.
+func (rl *reliever) runRelieve(ctx context.Context) {
 	tick := time.NewTimer(task.Beat(relieveInterval))
 	defer tick.Stop()
 	for {
@@ -50,18 +49,18 @@ func (l *reliever) runRelieve(ctx context.Context) {
 		case <-tick.C:
 			tick.Reset(task.Beat(relieveInterval))
 			beat = true
-		case <-l.stranded:
+		case <-rl.stranded:
 		case <-ctx.Done():
 			return
 		}
-		pace := blindRelievePace
-		if l.view.Format() >= stream.FormatFlow {
-			pace = relievePace
-			l.tellBehind(ctx, beat)
+		pace := relieveDelayBeforeFlow
+		if rl.shard.hasFlow() {
+			pace = relieveDelay
+			rl.reportBehind(ctx, beat)
 		}
-		more := l.relieve(ctx)
+		more := rl.relieve(ctx)
 		if more {
-			l.stranded.Set()
+			rl.stranded.Set()
 		}
 		if more || !beat {
 			task.Pause(ctx, pace)
@@ -69,17 +68,17 @@ func (l *reliever) runRelieve(ctx context.Context) {
 	}
 }
 
-// tellBehind has the shard tell the directory how many members are behind, where that has changed.
-func (l *reliever) tellBehind(ctx context.Context, beat bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// reportBehind makes the shard tell the directory how many members are behind, where that has changed.
+func (rl *reliever) reportBehind(ctx context.Context, beat bool) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
 	lags, now := map[string]session.MemberLag{}, map[string]uint32{}
-	l.g.Read(func(m *Machine) {
-		if beat || l.behind == nil {
-			l.behind = maps.Collect(m.Behind)
+	rl.shard.replica.Read(func(m *Machine) {
+		if beat || rl.behind == nil {
+			rl.behind = maps.Collect(m.Behind)
 		}
 		m.MemberLoads(func(client string, load session.MemberLoad, shares func(func(string) bool)) {
-			lag := l.lags[client]
+			lag := rl.lags[client]
 			lag.Sample(load, beat)
 			if lag.Behind || load.Waiting > 0 {
 				lags[client] = lag
@@ -91,31 +90,31 @@ func (l *reliever) tellBehind(ctx context.Context, beat bool) {
 			}
 		})
 	})
-	l.lags = lags
-	for share := range l.behind {
+	rl.lags = lags
+	for share := range rl.behind {
 		now[share] += 0
 	}
-	left := relievePage
+	left := relieveProposals
 	for share, members := range now {
-		if members == l.behind[share] || members > l.behind[share] && l.view.Members(share).IsAlone() {
+		if members == rl.behind[share] || members > rl.behind[share] && rl.shard.view.Members(share).IsAlone() {
 			continue
 		}
-		if left--; left < 0 || l.commit(ctx, &shoalpb.Proposal{Behind: &shoalpb.Behind{Share: share, Members: members}}) != nil {
+		if left--; left < 0 || rl.shard.commit(ctx, &shoalpb.Proposal{Behind: &shoalpb.Behind{Share: share, Members: members}}) != nil {
 			return
 		}
-		l.behind[share] = members
+		rl.behind[share] = members
 	}
 }
 
 // relieve does one round. It reports whether more messages may be left.
-func (l *reliever) relieve(ctx context.Context) (some bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (rl *reliever) relieve(ctx context.Context) (some bool) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
 	var backlogs []shard.MemberBacklog
 	busy, seen := false, 0
-	l.g.Read(func(m *Machine) {
+	rl.shard.replica.Read(func(m *Machine) {
 		for b := range m.MemberBacklogs {
-			if !b.Attached || l.lags[b.Client].Behind {
+			if !b.Attached || rl.lags[b.Client].Behind {
 				backlogs = append(backlogs, b)
 			}
 			if seen++; seen == relieveScan {
@@ -124,42 +123,42 @@ func (l *reliever) relieve(ctx context.Context) (some bool) {
 		}
 		busy = m.HasDue() || m.HasFullOutbox()
 	})
-	list := l.choose(backlogs, seen < relieveScan)
+	list := rl.choose(backlogs, seen < relieveScan)
 	if busy {
 		return len(list) > 0 && ctx.Err() == nil
 	}
 	for _, r := range list {
-		if l.commit(ctx, &shoalpb.Proposal{Relieve: r}) != nil {
+		if rl.shard.commit(ctx, &shoalpb.Proposal{Relieve: r}) != nil {
 			return false
 		}
 		if b := (backlog{r.Client, r.Share}); r.Refused {
-			l.offers[b] = offer{l.offers[b].to, l.offers[b].left - int(r.Limit)}
+			rl.offers[b] = offer{rl.offers[b].to, rl.offers[b].left - int(r.Limit)}
 		}
 	}
 	return len(list) > 0 && ctx.Err() == nil
 }
 
-// choose returns what to move now: for each Shared Subscription a page of one backlog. all says that there are no other backlogs.
-func (l *reliever) choose(backlogs []shard.MemberBacklog, all bool) (list []*shoalpb.Relieve) {
+// choose returns what to move now: for each Shared Subscription a page of one backlog. all is true if backlogs is complete.
+func (rl *reliever) choose(backlogs []shard.MemberBacklog, all bool) (list []*shoalpb.Relieve) {
 	offers, groups, chosen := map[backlog]offer{}, map[string]directory.ShareTargets{}, map[string]bool{}
-	if !all && l.offers != nil {
-		offers = l.offers
+	if !all && rl.offers != nil {
+		offers = rl.offers
 	}
 	for _, b := range backlogs {
 		name := backlog{b.Client, b.Share}
-		o, offered := l.offers[name]
+		o, offered := rl.offers[name]
 		if offered {
 			offers[name] = o
 		}
-		if chosen[b.Share] || len(list) == relievePage {
+		if chosen[b.Share] || len(list) == relieveProposals {
 			continue
 		}
 		members, known := groups[b.Share]
 		if !known {
-			members = l.view.Members(b.Share)
+			members = rl.shard.view.Members(b.Share)
 			groups[b.Share] = members
 		}
-		if !l.mayMove(b, members) {
+		if !rl.mayMove(b, members) {
 			continue
 		}
 		if b.Refused && !slices.EqualFunc(o.to, members.Candidates, haveSameMembers) {
@@ -174,21 +173,21 @@ func (l *reliever) choose(backlogs []shard.MemberBacklog, all bool) (list []*sho
 			list, chosen[b.Share] = append(list, r), true
 		}
 	}
-	l.offers = offers
+	rl.offers = offers
 	return list
 }
 
 // mayMove reports whether other members can take a backlog now.
-func (l *reliever) mayMove(b shard.MemberBacklog, members directory.ShareTargets) bool {
-	if l.view.Format() < stream.FormatFlow {
-		return !b.Refused && isAttended(l.view, b.Share)
+func (rl *reliever) mayMove(b shard.MemberBacklog, members directory.ShareTargets) bool {
+	if !rl.shard.hasFlow() {
+		return !b.Refused && hasConnectedMembers(rl.shard.view, b.Share)
 	}
 	for i := range members.Candidates { // the directory may not know yet what the shard knows
-		if c := &members.Candidates[i]; c.Node == "" && c.Group == l.g.ID() {
-			c.Behind = max(c.Behind, l.behind[b.Share])
+		if c := &members.Candidates[i]; c.Node == "" && c.Group == rl.shard.replica.ID() {
+			c.Behind = max(c.Behind, rl.behind[b.Share])
 		}
 	}
-	return !members.IsAlone() && l.view.MayRelieve(members, b.Attached)
+	return !members.IsAlone() && rl.shard.view.MayRelieve(members, b.Attached)
 }
 
 func haveSameMembers(a, b directory.ShareCandidate) bool {
@@ -196,7 +195,7 @@ func haveSameMembers(a, b directory.ShareCandidate) bool {
 	return a == b
 }
 
-// isAttended reports whether a Shared Subscription has durable members that are connected.
-func isAttended(view *routing.View, share string) bool {
+// hasConnectedMembers reports whether a Shared Subscription has durable members that are connected.
+func hasConnectedMembers(view *routing.View, share string) bool {
 	return slices.ContainsFunc(view.Members(share).Candidates, func(c directory.ShareCandidate) bool { return c.Node == "" && c.Attached > 0 })
 }

@@ -24,7 +24,7 @@ func (x *rig) leaveBacklog(count int, p *shoalpb.Pick) {
 func (x *rig) awaitRest(moved uint64) (s shard.Stats) {
 	x.t.Helper()
 	clustertest.Eventually(x.t, "nothing moves", func() bool {
-		more := x.leads.of(1).reliever.relieve(x.t.Context())
+		more := x.leads.serving(1).reliever.relieve(x.t.Context())
 		x.g.Read(func(m *Machine) { s, more = m.Stats(), more || m.HasDue() })
 		return !more && s.Redispatched >= moved
 	})

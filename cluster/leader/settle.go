@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
-
-	peerpb "github.com/shoalmq/shoal/proto/peer"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -17,37 +14,38 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
-// settlings lets concurrent callers share one settle, for each shard that has the registers.
-type settlings struct {
-	mu sync.Mutex
-	by map[uint32]*task.Together
+// sharedSettles lets concurrent callers share one wait for retained publishes, for each shard that has registers.
+type sharedSettles struct {
+	mu         sync.Mutex
+	byRegister map[uint32]*task.Together
 }
 
-func (s *settlings) of(register uint32) *task.Together {
+func (s *sharedSettles) of(register uint32) *task.Together {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.by == nil {
-		s.by = make(map[uint32]*task.Together)
+	if s.byRegister == nil {
+		s.byRegister = make(map[uint32]*task.Together)
 	}
-	if s.by[register] == nil {
-		s.by[register] = &task.Together{Pace: settleEvery}
+	if s.byRegister[register] == nil {
+		s.byRegister[register] = &task.Together{Pace: settleMinInterval}
 	}
-	return s.by[register]
+	return s.byRegister[register]
 }
 
-// settle waits until the shard's retained messages have reached their targets: first the announcement that is under way
+// awaitRetainedSettled waits until the shard's retained messages have reached their targets: first the announcement that is under way
 // and the due messages that are getting their targets, then those in the outbox. It confirms the leadership first, because
 // a deposed leader does not know of later messages.
-func (l *reader) settle(ctx context.Context, fence uint64) error {
-	if l.confirmed(ctx) != nil {
+func (l *Lead) awaitRetainedSettled(ctx context.Context, fence uint64) error {
+	if l.confirmLeadership(ctx) != nil {
 		return raftgroup.ErrNotLeader
 	}
 	var mark shard.Retaining
 	announced, matched := l.announcer.begun.Load(), l.dispatcher.begun.Load()
 	steps := []func(m *Machine) bool{
-		func(*Machine) bool { return l.announcer.ended.Load() >= announced },
+		func(*Machine) bool { return l.announcer.decided.Load() >= announced },
 		func(m *Machine) bool { mark = m.RetainedDue(); return m.FenceNumber() >= fence },
 		func(m *Machine) bool {
 			sent, ok := m.RetainedSent(mark)
@@ -56,92 +54,60 @@ func (l *reader) settle(ctx context.Context, fence uint64) error {
 			}
 			return ok
 		},
-		func(m *Machine) bool { return m.RetainedAnswered(mark, l.outboxes.answered) },
+		func(m *Machine) bool { return m.RetainedAnswered(mark, l.outboxes.lastAnswered) },
 	}
 	for _, step := range steps {
-		for {
-			ok := false
-			l.g.Read(func(m *Machine) { ok = step(m) })
-			if ok {
-				break
-			}
-			if task.Pause(ctx, settlePace); ctx.Err() != nil {
-				return ctx.Err()
-			}
-			if l.tasks.Context().Err() != nil {
-				return raftgroup.ErrNotLeader
-			}
+		err := l.shard.poll(ctx, func() (ok bool) {
+			l.shard.replica.Read(func(m *Machine) { ok = step(m) })
+			return ok
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// quiet waits until the shard pauses and nothing of it is on the way to others: all outboxes are empty,
-// and dead processes have left nothing. No backup may need the entries of the outboxes.
-func (l *Lead) quiet(ctx context.Context, fence uint64) error {
-	if l.reader.confirmed(ctx) != nil {
+// awaitIdle waits until the shard is paused for a transfer and none of its messages is in transit: all outboxes are
+// empty, and dead processes have left nothing. It also waits until no backup holds the outboxes.
+func (l *Lead) awaitIdle(ctx context.Context, fence uint64) error {
+	if l.confirmLeadership(ctx) != nil {
 		return raftgroup.ErrNotLeader
 	}
-	for {
-		ok := l.hasMatched()
-		l.g.Read(func(m *Machine) {
+	return l.shard.poll(ctx, func() bool {
+		ok := l.hasCommittedMatches()
+		l.shard.replica.Read(func(m *Machine) {
 			paused, _ := m.Pause()
 			ok = ok && m.FenceNumber() >= fence && paused != 0 && m.IsQuiet()
 		})
-		if ok && l.outboxes.holds.Load() == 0 {
-			return nil
-		}
-		if task.Pause(ctx, settlePace); ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if l.tasks.Context().Err() != nil {
-			return raftgroup.ErrNotLeader
-		}
-	}
+		return ok && l.outboxes.backupHolds.Load() == 0
+	})
 }
 
-// hasMatched reports whether all proposals are committed whose targets were looked up before this node
+// hasCommittedMatches reports whether all proposals are committed whose targets were looked up before this node
 // paused. After the pause they would go to shards that do not have the sessions any more.
-func (l *Lead) hasMatched() bool {
-	if l.announcer.ended.Load() < l.announcer.begun.Load() || !l.dispatcher.moving.TryRLock() {
+func (l *Lead) hasCommittedMatches() bool {
+	if l.announcer.decided.Load() < l.announcer.begun.Load() || !l.dispatcher.dispatchMu.TryRLock() {
 		return false
 	}
-	l.dispatcher.moving.RUnlock()
+	l.dispatcher.dispatchMu.RUnlock()
 	return true
 }
 
-// confirmed confirms the leadership. Concurrent callers share one confirmation.
-func (l *reader) confirmed(ctx context.Context) error {
-	if l.g.LeadsAlone() {
+// confirmLeadership confirms the leadership. Concurrent callers share one confirmation.
+func (l *Lead) confirmLeadership(ctx context.Context) error {
+	if l.shard.replica.LeadsAlone() {
 		return nil
 	}
-	return l.confirms.Do(ctx, l.tasks, l.confirm)
+	return l.confirms.Do(ctx, l.shard.tasks, l.confirmOnce)
 }
 
-// confirm confirms the leadership, within confirmTimeout.
-func (l *reader) confirm(parent context.Context) error {
+// confirmOnce confirms the leadership, within confirmTimeout.
+func (l *Lead) confirmOnce(parent context.Context) error {
 	ctx, cancel := context.WithTimeout(parent, confirmTimeout)
 	defer cancel()
-	return l.g.Confirm(ctx)
+	return l.shard.replica.Confirm(ctx)
 }
-
-const (
-	// SettleAsk is how long a node may take to answer. The wait may take longer, until a shard
-	// has a leader; then the node is asked again.
-	SettleAsk = time.Second
-
-	// settleEvery is the least time between two waits of a node. Each asks all nodes and shards,
-	// so in a storm of SUBSCRIBEs many have to share one.
-	settleEvery = 10 * time.Millisecond
-
-	// searchPatience is how long a search waits for the nodes that have crowds of clients. They ask when
-	// the same entry of the directory has become visible, so nearly at the same time.
-	searchPatience = 30 * time.Millisecond
-
-	// settlePace is how often a shard's leader checks again. An answer takes about as long as
-	// a commit.
-	settlePace = 2 * time.Millisecond
-)
 
 // callSettle asks another node. A node of an older build does not know the request; then there
 // is nothing to wait for.
@@ -153,20 +119,11 @@ func callSettle(ctx context.Context, peer peerpb.PeerClient, req *shoalpb.Settle
 	return r, err
 }
 
-const (
-	// replayPause is the delay before a replay is tried again whose queue had no room.
-	replayPause = time.Second
-)
-
-// confirmTimeout bounds one confirmation of leadership, so that requests to a deposed leader
-// do not wait for long.
-const confirmTimeout = 2 * time.Second
-
-// settle waits for the retained publishes that are now on their way to registers: to those that a shard
-// had at the birth of the cluster, or to all if register is 0. It returns when they are in their registers
-// and with all matching subscribers.
+// settle waits until the retained publishes that are now in transit are in their registers, and with all matching
+// subscribers. It waits for all of them if register is 0, and otherwise for those whose topics that shard had when the
+// cluster was created.
 func (r *Registers) settle(ctx context.Context, register uint32) error {
-	err := r.settlings.of(register).Do(ctx, r.tasks, func(ctx context.Context) error {
+	err := r.settles.of(register).Do(ctx, r.tasks, func(ctx context.Context) error {
 		return r.settleNow(ctx, register, false)
 	})
 	if err != nil {
@@ -175,8 +132,8 @@ func (r *Registers) settle(ctx context.Context, register uint32) error {
 	return nil
 }
 
-// settleNow is settle for one caller. sent: the processes need not be asked, because they have told the
-// directory's leader that their publishes are with their targets.
+// settleNow is settle for one caller. If sent is true, the processes need not be asked, because they have told the
+// directory's leader that their publishes have reached their targets.
 func (r *Registers) settleNow(parent context.Context, register uint32, sent bool) error {
 	ctx, cancel := context.WithTimeout(parent, AwayTimeout)
 	defer cancel()
@@ -206,7 +163,7 @@ func (r *Registers) settleProcess(parent context.Context, p routing.Process, reg
 	ctx, over := r.view.WhileAlive(parent, p)
 	defer over()
 	req := &shoalpb.SettleRequest{Register: register, Node: p.Node, Boot: p.Boot}
-	for began := task.BootTime(); ctx.Err() == nil; r.overdue.check(began, p.Node) {
+	for began := task.BootTime(); ctx.Err() == nil; r.slowReads.check(began, p.Node) {
 		reply, err := r.askSettle(ctx, p.Node, req)
 		if err == nil && !reply.Other && !reply.Pending {
 			return nil
@@ -218,7 +175,7 @@ func (r *Registers) settleProcess(parent context.Context, p routing.Process, reg
 
 func (r *Registers) askSettle(parent context.Context, node string, req *shoalpb.SettleRequest) (*shoalpb.SettleReply, error) {
 	if node == r.peers.Node() {
-		return r.accept(parent, req), nil
+		return r.settleLocal(parent, req), nil
 	}
 	peer, err := r.peers.Client(node)
 	if err != nil {
@@ -232,8 +189,8 @@ func (r *Registers) askSettle(parent context.Context, node string, req *shoalpb.
 // settleShard asks the leader of a shard, on whichever node it is, until it has answered.
 func (r *Registers) settleShard(ctx context.Context, group uint32, fence uint64) error {
 	req := &shoalpb.SettleRequest{Group: group, Fence: fence}
-	for began := task.BootTime(); ; r.overdue.check(began, raftgroup.Name(group)) {
-		reply := r.accept(ctx, req)
+	for began := task.BootTime(); ; r.slowReads.check(began, raftgroup.Name(group)) {
+		reply := r.settleLocal(ctx, req)
 		var err error
 		if reply.NotLeader {
 			reply, err = peers.AskLeader(ctx, r.peers, group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.SettleReply, error) {

@@ -36,17 +36,17 @@ func TestQuietAfterMatch(t *testing.T) {
 	cancel()
 	settled := func() bool { return !x.leads.AcceptSettle(now, req).Pending }
 	clustertest.Eventually(t, "the shard is quiet", settled)
-	l := x.leads.of(1)
-	l.dispatcher.moving.Lock()
+	l := x.leads.serving(1)
+	l.dispatcher.dispatchMu.Lock()
 	if settled() {
 		t.Error("a due message has its targets and is not in the log")
 	}
-	l.dispatcher.moving.Unlock()
+	l.dispatcher.dispatchMu.Unlock()
 	l.announcer.begun.Add(1)
 	if settled() {
 		t.Error("an announcement has its targets and is not in the log")
 	}
-	l.announcer.ended.Add(1)
+	l.announcer.decided.Add(1)
 	if !settled() {
 		t.Error("the shard is not quiet any more")
 	}
@@ -62,7 +62,7 @@ func TestPagesOfATransfer(t *testing.T) {
 	x.spill()
 	x.pause(0, 1)
 	pages := uint64(0)
-	d := departures{x.leads.of(1).core, func(context.Context, *shoalpb.ArriveRequest) (*shoalpb.ArriveReply, error) {
+	d := slotSender{x.leads.serving(1).shard, func(context.Context, *shoalpb.ArriveRequest) (*shoalpb.ArriveReply, error) {
 		pages++
 		return &shoalpb.ArriveReply{Pages: pages}, nil
 	}}
@@ -90,9 +90,9 @@ func TestQoS0AfterTransfer(t *testing.T) {
 	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
 	x.subscribe("a", "c", conn, "t")
 	fence := x.pause(0)
-	l := x.leads.of(1).feeds
-	feed := &localFeed{l: l, s: newNodeFeed(), ctx: t.Context()}
-	l.enter(feed.s)
+	l := x.leads.serving(1).feeds
+	feed := &localFeed{feeds: l, feed: newNodeFeed(), ctx: t.Context()}
+	l.add(feed.feed)
 	send := func(fence uint64) {
 		r := &shoalpb.FeedRequest{Fetches: []*shoalpb.Fetch{{Client: "c", Conn: conn}}, Volatiles: []*shoalpb.Message{{Topic: "t"}}, Fence: fence}
 		if err := feed.Send(r); err != nil {
@@ -103,29 +103,29 @@ func TestQoS0AfterTransfer(t *testing.T) {
 	for range messages {
 		send(fence + 1)
 	}
-	lost := func() int { return clustertest.Counted(t, l.c.Dropped, "leader_moved") }
-	if n := lost(); n != messages || len(feed.s.volatiles) > 0 {
-		t.Errorf("%d messages are lost, the client gets %d", n, len(feed.s.volatiles))
+	lost := func() int { return clustertest.Counted(t, l.shard.config.Dropped, "leader_moved") }
+	if n := lost(); n != messages || len(feed.feed.volatiles) > 0 {
+		t.Errorf("%d messages are lost, the client gets %d", n, len(feed.feed.volatiles))
 	}
-	if send(fence); len(feed.s.volatiles) != 1 {
-		t.Errorf("the client gets %d messages from before the end of the transfer", len(feed.s.volatiles))
+	if send(fence); len(feed.feed.volatiles) != 1 {
+		t.Errorf("the client gets %d messages from before the end of the transfer", len(feed.feed.volatiles))
 	}
-	l.overdue.Store(0)
-	before := feed.s.fetches["c"]
+	l.overdueTransfer.Store(0)
+	before := feed.feed.fetches["c"]
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
 		send(fence + 1)
 	}()
 	clustertest.Eventually(t, "the shard has the message", func() bool {
-		feed.s.mu.Lock()
-		defer feed.s.mu.Unlock()
-		return feed.s.fetches["c"] != before
+		feed.feed.mu.Lock()
+		defer feed.feed.mu.Unlock()
+		return feed.feed.fetches["c"] != before
 	})
 	x.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, Step: shoalpb.Transfer_STEP_DONE}})
 	<-sent
-	if n := lost(); n != messages || len(feed.s.volatiles) != 1 {
-		t.Errorf("a message for the other shard: %d are lost, the client gets %d", n-messages, len(feed.s.volatiles)-1)
+	if n := lost(); n != messages || len(feed.feed.volatiles) != 1 {
+		t.Errorf("a message for the other shard: %d are lost, the client gets %d", n-messages, len(feed.feed.volatiles)-1)
 	}
 }
 

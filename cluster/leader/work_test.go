@@ -32,11 +32,11 @@ func TestEffects(t *testing.T) {
 		Dropped: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dropped"}, []string{"reason"}),
 	}, nil, Replica{}, 1)
 	node := newNodeFeed()
-	l.feeds.enter(node)
-	node.ask(&shoalpb.Fetch{Client: "c", Conn: 2})
+	l.feeds.add(node)
+	node.handleFetch(&shoalpb.Fetch{Client: "c", Conn: 2})
 	signals := map[string]task.Signal{
 		"outbox": l.outboxes.outboxGrew, "replay": l.replayer.replayMoved, "due": l.dispatcher.dueGrew,
-		"status": l.announcer.statusChanged, "stranded": l.reliever.stranded, "deadline": l.clock.deadlineMoved,
+		"status": l.announcer.statusChanged, "stranded": l.reliever.stranded, "deadline": l.deadlineMoved,
 	}
 	done := func(conn uint64, refused bool) []shard.Completed {
 		return []shard.Completed{{Client: "c", Conn: conn, ID: 7, Refused: refused}}
@@ -62,7 +62,7 @@ func TestEffects(t *testing.T) {
 		{shard.Effects{DeadlineMoved: true}, "deadline"},
 	} {
 		node.dirty, node.isDirty, node.volatiles, node.notices = nil, map[string]bool{}, nil, nil
-		l.take(&tc.eff)
+		l.handleEffects(&tc.eff)
 		var got []string
 		for _, n := range node.notices {
 			text := strings.ReplaceAll(n.String(), "  ", " ")
@@ -84,8 +84,8 @@ func TestEffects(t *testing.T) {
 			t.Errorf("got %q, want %q", all, tc.want)
 		}
 	}
-	l.take(&shard.Effects{Detached: make([]shard.Lost, 2), VolatileLost: make([]shard.Lost, 3)})
-	if a, b := clustertest.Counted(t, l.c.Dropped, "session_detached"), clustertest.Counted(t, l.c.Dropped, "not_in_memory"); a != 2 || b != 3 {
+	l.handleEffects(&shard.Effects{Detached: make([]shard.Lost, 2), VolatileLost: make([]shard.Lost, 3)})
+	if a, b := clustertest.Counted(t, l.shard.config.Dropped, "session_detached"), clustertest.Counted(t, l.shard.config.Dropped, "not_in_memory"); a != 2 || b != 3 {
 		t.Errorf("counted are %d and %d lost messages", a, b)
 	}
 }
@@ -250,7 +250,7 @@ func TestNobodyIsHere(t *testing.T) {
 		clustertest.Eventually(t, client+" has gone", func() bool { return x.View.Members(share).Candidates[0].Attached == 0 })
 	}
 	x.send("b", &shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "t", Qos: 1}, Picks: []*shoalpb.Pick{{Share: share}}}})
-	if x.leads.of(1).reliever.relieve(t.Context()) {
+	if x.leads.serving(1).reliever.relieve(t.Context()) {
 		t.Error("there is more to do")
 	}
 	x.g.Read(func(m *Machine) {
@@ -265,10 +265,10 @@ func TestNobodyIsHere(t *testing.T) {
 func TestUnknownAnnouncement(t *testing.T) {
 	t.Parallel()
 	x := newRig(t)
-	a := x.leads.of(1).announcer
+	a := x.leads.serving(1).announcer
 	a.begun.Add(1)
 	a.statusChanged.Set()
-	clustertest.Eventually(t, "the next announcement follows", func() bool { return a.ended.Load() >= a.begun.Load() })
+	clustertest.Eventually(t, "the next announcement follows", func() bool { return a.decided.Load() >= a.begun.Load() })
 	if r := x.leads.AcceptSettle(t.Context(), &shoalpb.SettleRequest{Group: 1}); r.Pending || r.NotLeader {
 		t.Errorf("new subscriptions wait: %v", r)
 	}
@@ -286,7 +286,7 @@ func TestWhatIsLostIsKnown(t *testing.T) {
 		x.send("b", &shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "t", Publisher: "p", Qos: 1}}})
 	}
 	x.open("a", &shoalpb.Open{Client: "c", CleanStart: true, Payer: 1})
-	Lose(x.leads.c.Dropped, events, "no_lease", "", &shoalpb.Message{Topic: "t", Publisher: "p"})
+	Lose(x.leads.config.Dropped, events, "no_lease", "", &shoalpb.Message{Topic: "t", Publisher: "p"})
 	var got []string
 	for _, e := range events.Recent(event.Filter{}) {
 		if e.Reason == "" {
@@ -387,7 +387,7 @@ func TestWaitingOnDisk(t *testing.T) {
 	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
 	x.subscribe("a", "c", conn, "#")
 	for _, topic := range []string{"other", "t", "t", "other", "t"} {
-		x.send("b", &shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: topic, Qos: 1, Payload: make([]byte, waitingPart/2)}}})
+		x.send("b", &shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: topic, Qos: 1, Payload: make([]byte, waitingBatchBytes/2)}}})
 	}
 	x.spill()
 	w, leads := x.leads.Waiting(t.Context(), 1, "c", "t")
@@ -396,9 +396,9 @@ func TestWaitingOnDisk(t *testing.T) {
 	}
 	large := make([]shard.Stored, 100)
 	for i := range large {
-		large[i] = shard.Stored{Body: uint64(i + 1), Size: waitingPart / 2}
+		large[i] = shard.Stored{Body: uint64(i + 1), Size: waitingBatchBytes / 2}
 	}
-	if n, size, missing := nextWaiting(large); n != 2 || size != waitingPart || len(missing) != 2 {
+	if n, size, missing := nextWaiting(large); n != 2 || size != waitingBatchBytes || len(missing) != 2 {
 		t.Errorf("%d messages of %d bytes are read at once", n, size)
 	}
 }
@@ -413,14 +413,14 @@ func TestReplayMeetsFences(t *testing.T) {
 		t.Fatal(err)
 	}
 	fences := make(chan uint64, 9)
-	accept := x.registers.accept
-	x.registers.accept = func(ctx context.Context, r *shoalpb.SettleRequest) *shoalpb.SettleReply {
+	accept := x.registers.settleLocal
+	x.registers.settleLocal = func(ctx context.Context, r *shoalpb.SettleRequest) *shoalpb.SettleReply {
 		if r.Group > 0 {
 			fences <- r.Fence
 		}
 		return accept(ctx, r)
 	}
-	if x.leads.of(1).replayer.page(ctx, shard.Replay{Filter: "t", Group: shard.AllRegisters, After: "s", Live: true, Messages: 1, Bytes: 1}) == nil {
+	if x.leads.serving(1).replayer.readPage(ctx, shard.Replay{Filter: "t", Group: shard.AllRegisters, After: "s", Live: true, Messages: 1, Bytes: 1}) == nil {
 		t.Fatal("no page")
 	}
 	if fence := <-fences; fence != 1000 {
@@ -444,7 +444,7 @@ func TestAwayInTwoGroups(t *testing.T) {
 		return len(all) == 1 && all[0].Attached == 0
 	})
 	x.send("b", &shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "lonely", Qos: 1}, Picks: []*shoalpb.Pick{{Share: lonely}}}})
-	reliever := x.leads.of(1).reliever
+	reliever := x.leads.serving(1).reliever
 	reliever.relieve(t.Context())
 	if reliever.relieve(t.Context()) {
 		t.Error("there is more to do")
@@ -459,48 +459,48 @@ func TestAwayInTwoGroups(t *testing.T) {
 func TestSettleAfterChangeOfLead(t *testing.T) {
 	t.Parallel()
 	x := newRig(t)
-	former := x.leads.of(1)
-	former.dispatcher.moving.RLock() // so its proposal is late
+	former := x.leads.serving(1)
+	former.dispatcher.dispatchMu.RLock() // so its proposal is late
 	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 1000, Will: &shoalpb.Will{Message: &shoalpb.Message{Topic: "wills", Qos: 1, Retain: true}}})
 	x.send("a", &shoalpb.Command{Close: &shoalpb.Close{Client: "c", Conn: conn, Drained: true}})
 	late := &shoalpb.Dispatch{Retain: 1} // nobody has subscribed
 	x.g.Read(func(m *Machine) { m.Due(func(d shard.Due) bool { late.Due = d.ID; return false }) })
 	x.subscribe("a", "watcher", x.open("a", &shoalpb.Open{Client: "watcher", ExpiryS: 1000}), "wills")
 
-	next := newLead(t.Context(), &x.leads.c, x.leads.census, x.g, former.term)
+	next := newLead(t.Context(), &x.leads.config, x.leads.usage, x.g, former.shard.term)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	err := next.reader.settle(ctx, 0)
-	r := next.reader.readRetained(t.Context(), &shoalpb.RetainedRequest{Group: 1, Any: []string{"wills"}, Settle: true})
+	err := next.awaitRetainedSettled(ctx, 0)
+	r := next.readRetained(t.Context(), &shoalpb.RetainedRequest{Group: 1, Any: []string{"wills"}, Settle: true})
 	if _, err := x.g.Commit(t.Context(), &shoalpb.Proposal{Dispatch: late}); err != nil {
 		t.Fatal(err)
 	}
 	if (err == nil || r.Settled) && x.queued("watcher") == 0 {
 		t.Errorf("the new subscriber does not wait (%v, %v), and never gets the Will", err, r)
 	}
-	former.dispatcher.moving.RUnlock()
+	former.dispatcher.dispatchMu.RUnlock()
 	next.start()
-	if err := next.reader.settle(clustertest.Context(t), 0); err != nil {
+	if err := next.awaitRetainedSettled(clustertest.Context(t), 0); err != nil {
 		t.Errorf("when the Will is in its register: %v", err)
 	}
-	next.tasks.Wait()
+	next.shard.tasks.Wait()
 }
 
 // TestLeadWithADueMessage: a new lead finds out that nothing of former leads is left, although a backup holds due messages.
 func TestLeadWithADueMessage(t *testing.T) {
 	t.Parallel()
 	x := newRig(t)
-	former := x.leads.of(1)
-	former.dispatcher.moving.RLock()
-	defer former.dispatcher.moving.RUnlock()
+	former := x.leads.serving(1)
+	former.dispatcher.dispatchMu.RLock()
+	defer former.dispatcher.dispatchMu.RUnlock()
 	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 1000, Will: &shoalpb.Will{Message: &shoalpb.Message{Topic: "wills", Qos: 1, Retain: true}}})
 	x.send("a", &shoalpb.Command{Close: &shoalpb.Close{Client: "c", Conn: conn, Drained: true}})
-	next := newLead(t.Context(), &x.leads.c, x.leads.census, x.g, former.term)
-	next.dispatcher.moving.RLock()
+	next := newLead(t.Context(), &x.leads.config, x.leads.usage, x.g, former.shard.term)
+	next.dispatcher.dispatchMu.RLock()
 	next.start()
-	if err := next.reader.settle(clustertest.Context(t), 0); err != nil {
+	if err := next.awaitRetainedSettled(clustertest.Context(t), 0); err != nil {
 		t.Error(err)
 	}
-	next.dispatcher.moving.RUnlock()
-	next.tasks.Wait()
+	next.dispatcher.dispatchMu.RUnlock()
+	next.shard.tasks.Wait()
 }

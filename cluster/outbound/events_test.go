@@ -41,7 +41,7 @@ func TestWhereMessagesGo(t *testing.T) {
 	})
 	want := []string{
 		"match t1 : subscribers in shard-2, node a, node b", "forward t1 b: ", "match t1 : nobody subscribes to this topic",
-		"drop t1 : QoS 0, and too much waits to be sent to the subscriber's node",
+		"drop t1 : QoS 0, and the send queue to the subscriber's node was full",
 	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v, the trace shows %q, want %q", err, got, want)

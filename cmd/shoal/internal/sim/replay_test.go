@@ -44,7 +44,7 @@ func TestReplayWaitsForShard(t *testing.T) {
 			readers.Go(func() { c.expectAll("all/#", topics) })
 		}
 		time.Sleep(40 * time.Second)
-		if !s.hasLogged("have not got their retained messages") {
+		if !s.hasLogged("still waiting for their retained messages") {
 			s.violate(register, "", "no node warns that subscriptions wait")
 		}
 		for _, m := range off {

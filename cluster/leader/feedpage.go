@@ -24,6 +24,7 @@ type feedPage struct {
 	missing []uint64
 }
 
+// SessionEntries are the deliveries to one connection in a reply.
 type SessionEntries struct {
 	Client  string
 	Conn    uint64
@@ -33,19 +34,19 @@ type SessionEntries struct {
 	bodies []uint64
 }
 
-// next reads what a node's feed has to send, up to the size of one reply.
-func (l *feeds) next(s *nodeFeed) feedPage {
-	p := l.gather(s)
+// nextPage reads what a node's feed has to send, up to the size of one reply.
+func (fs *feeds) nextPage(feed *nodeFeed) feedPage {
+	p := fs.readPage(feed)
 	if len(p.missing) > 0 {
-		l.complete(s, &p)
+		fs.loadMissing(feed, &p)
 	}
 	return p
 }
 
-// complete reads the messages of p that are no longer in memory. If one is not in the file
-// either, its entry is over, and the session is read again from there.
-func (l *feeds) complete(s *nodeFeed, p *feedPage) {
-	found := l.load(p.missing)
+// loadMissing reads the messages of p that are no longer in memory. If one is not in the file
+// either, its entry has been removed, and the session is read again from there.
+func (fs *feeds) loadMissing(feed *nodeFeed, p *feedPage) {
+	found := fs.shard.loadMessages(p.missing)
 	again := false
 	for i := range p.Sessions {
 		x := &p.Sessions[i]
@@ -56,7 +57,7 @@ func (l *feeds) complete(s *nodeFeed, p *feedPage) {
 			m, ok := found[number]
 			if !ok {
 				again = true
-				s.rewind(x.Client, x.Conn, x.Entries[j].Seq)
+				feed.rewind(x.Client, x.Conn, x.Entries[j].Seq)
 				x.Entries = x.Entries[:j]
 				p.skip(i+1, x.Client)
 				break
@@ -65,12 +66,12 @@ func (l *feeds) complete(s *nodeFeed, p *feedPage) {
 		}
 	}
 	if again {
-		task.Pause(l.tasks.Context(), peers.RetryDelay)
+		task.Pause(fs.shard.tasks.Context(), peers.RetryDelay)
 	}
 }
 
-// skip removes the queue entries of a session from p.Sessions[from:]. After a gap the node would take those
-// before them for repeated ones.
+// skip removes the queue entries of a session from p.Sessions[from:]. If the node got them, it would
+// later mistake the entries of the gap before them for duplicates.
 func (p *feedPage) skip(from int, client string) {
 	for i := range p.Sessions[from:] {
 		if x := &p.Sessions[from+i]; x.Client == client {
@@ -80,64 +81,64 @@ func (p *feedPage) skip(from int, client string) {
 }
 
 // rewind makes the feed read the entries of a session again from seq on.
-func (s *nodeFeed) rewind(client string, conn, seq uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if f := s.fetches[client]; f != nil && f.Conn == conn {
+func (feed *nodeFeed) rewind(client string, conn, seq uint64) {
+	feed.mu.Lock()
+	defer feed.mu.Unlock()
+	if f := feed.fetches[client]; f != nil && f.Conn == conn {
 		f.After = min(f.After, seq-1)
-		f.withdraw(seq)
-		s.mark(client)
+		f.parts.withdraw(seq)
+		feed.markDirty(client)
 	}
 }
 
-// gather reads what a node's feed has to send, except messages that are no longer in memory.
-func (l *feeds) gather(s *nodeFeed) feedPage {
+// readPage reads what a node's feed has to send, except messages that are no longer in memory.
+func (fs *feeds) readPage(feed *nodeFeed) feedPage {
 	var p feedPage
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p.Notices, s.notices = s.notices, nil
-	p.Taken, s.awaited = s.taken, false
+	feed.mu.Lock()
+	defer feed.mu.Unlock()
+	p.Notices, feed.notices = feed.notices, nil
+	p.Taken, feed.takenDue = feed.taken, false
 	size := 0
-	for len(s.volatiles) > 0 && size < feedReplyBytes {
-		v := s.volatiles[0]
-		s.volatiles[0] = shard.Volatile{}
-		s.volatiles = s.volatiles[1:]
+	for len(feed.volatiles) > 0 && size < feedReplyBytes {
+		v := feed.volatiles[0]
+		feed.volatiles[0] = shard.Volatile{}
+		feed.volatiles = feed.volatiles[1:]
 		size += volatileBytes(&v)
 		p.Sessions = append(p.Sessions, SessionEntries{Client: v.Client, Conn: v.Conn, Entries: []session.Delivery{{
 			Retain: v.Retain, Identifiers: v.Identifiers, Message: v.Message, Share: v.Share,
 		}}})
 	}
 	if size > 0 {
-		s.volume, s.moved = s.volume-size, time.Now()
+		feed.queuedBytes, feed.lastDrained = feed.queuedBytes-size, time.Now()
 	}
-	if s.crowded = len(s.dirty) > 0 && size >= feedReplyBytes; s.crowded || len(s.dirty) == 0 {
+	if feed.entriesStarved = len(feed.dirty) > 0 && size >= feedReplyBytes; feed.entriesStarved || len(feed.dirty) == 0 {
 		return p
 	}
-	now := l.g.Clock().Now()
-	l.g.Read(func(m *Machine) {
-		for len(s.dirty) > 0 && size < feedReplyBytes {
-			client := s.dirty[0]
-			s.dirty = s.dirty[1:]
-			delete(s.isDirty, client)
-			f := s.fetches[client]
+	now := fs.shard.replica.Clock().Now()
+	fs.shard.replica.Read(func(m *Machine) {
+		for len(feed.dirty) > 0 && size < feedReplyBytes {
+			client := feed.dirty[0]
+			feed.dirty = feed.dirty[1:]
+			delete(feed.isDirty, client)
+			f := feed.fetches[client]
 			if f == nil {
 				continue
 			}
-			size += s.read(m.Machine, f, now, &p)
+			size += feed.readSession(m.Machine, f, now, &p)
 		}
 	})
 	return p
 }
 
-// read adds one session's new entries to p. now, on the shard's clock, gives their age. Called
+// readSession adds one session's new entries to p. now, on the shard's clock, gives their age. Called
 // with mu held.
-func (s *nodeFeed) read(m *shard.Machine, f *fetched, now uint64, p *feedPage) (size int) {
+func (feed *nodeFeed) readSession(m *shard.Machine, f *fetchedSession, now uint64, p *feedPage) (size int) {
 	out := SessionEntries{Client: f.Client, Conn: f.Conn}
 	owner := m.Entries(f.Client, f.Conn, f.After, feedSessionEntries, now, func(d session.Delivery, at shard.Stored) bool {
-		d.Report = s.reports && f.add(d.Seq, at.Size)
+		d.Report = feed.sendsReports && f.parts.add(d.Seq, at.Size)
 		out.add(d, at)
 		size += at.Size
-		return size < feedReplyBytes && !f.isFull()
+		return size < feedReplyBytes && !f.parts.isFull()
 	})
 	if !owner && m.Conn(f.Client) > f.Conn { // the notice may have come before the fetch
 		p.Notices = append(p.Notices, &shoalpb.Notice{Client: f.Client, Conn: f.Conn, Superseded: true})
@@ -152,7 +153,7 @@ func (s *nodeFeed) read(m *shard.Machine, f *fetched, now uint64, p *feedPage) (
 			}
 		}
 		if n == feedSessionEntries || size >= feedReplyBytes {
-			s.mark(f.Client) // read the rest after the other sessions
+			feed.markDirty(f.Client) // read the rest after the other sessions
 		}
 	}
 	return size
@@ -197,36 +198,36 @@ func (p feedPage) encode(term uint64) *shoalpb.FeedReply {
 	return r
 }
 
-// fetched is a session whose entries a node gets.
-type fetched struct {
+// fetchedSession is a session whose entries a node gets.
+type fetchedSession struct {
 	*shoalpb.Fetch // After advances with each reply
-	ahead
-	// filtersDue is from when on a Backlog has the session's filters again, by the shard's clock.
+	parts          partWindow
+	// filtersDue is the time on the shard's clock after which a Backlog includes the session's filters again.
 	filtersDue uint64
 }
 
-// backlog returns what the shard has after the entries that were read, nil if that is little.
-func (f *fetched) backlog(m *shard.Machine, now uint64) *shoalpb.Backlog {
+// backlog returns what the shard has after the entries that were read, nil if there are only few.
+func (f *fetchedSession) backlog(m *shard.Machine, now uint64) *shoalpb.Backlog {
 	due := now >= f.filtersDue
 	b := m.Backlog(f.Client, f.Conn, f.After, due)
 	if b != nil && due {
-		f.filtersDue = now + filtersEveryMs
+		f.filtersDue = now + filtersIntervalMs
 	}
 	return b
 }
 
-// ahead limits the messages of a session that are at its node and were not sent to the client. The entries
-// go there in parts. The node reports when the client was sent the last entry of a part, and all before it.
-type ahead struct {
+// partWindow limits the messages of a session that have reached its node, but not its client. The entries go to the
+// node in parts. The node reports when it has sent the client the last entry of a part, and all before it.
+type partWindow struct {
 	bytes int      // of the entries after the last part
 	ends  []uint64 // the last entries of the parts that the node has not reported, ascending
 }
 
-// isFull reports whether the node gets nothing more before it has reported a part.
-func (a *ahead) isFull() bool { return len(a.ends) >= feedParts }
+// isFull reports whether the node must report a part before it gets more entries.
+func (a *partWindow) isFull() bool { return len(a.ends) >= feedParts }
 
 // add counts an entry and reports whether it ends a part. A part has at least one entry, however large.
-func (a *ahead) add(seq uint64, size int) (end bool) {
+func (a *partWindow) add(seq uint64, size int) (end bool) {
 	if a.bytes += max(size, feedEntryBytes); a.bytes < feedPartBytes {
 		return false
 	}
@@ -235,11 +236,11 @@ func (a *ahead) add(seq uint64, size int) (end bool) {
 }
 
 // reported handles the report that the client was sent all entries up to seq.
-func (a *ahead) reported(seq uint64) {
+func (a *partWindow) reported(seq uint64) {
 	a.ends = slices.DeleteFunc(a.ends, func(end uint64) bool { return end <= seq })
 }
 
 // withdraw forgets the parts that end at seq or later, because the node did not get them.
-func (a *ahead) withdraw(seq uint64) {
+func (a *partWindow) withdraw(seq uint64) {
 	a.ends = slices.DeleteFunc(a.ends, func(end uint64) bool { return end >= seq })
 }
