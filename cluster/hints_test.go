@@ -20,7 +20,7 @@ func TestForgedGossip(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 2)
-	cluster := c.nodes["n1"].clusterID()
+	cluster := c.nodes["n1"].lifecycle.clusterID()
 	forge := func(node, disk string, boot uint64) {
 		g, err := gossip.Start(gossip.Config{
 			BindAddr: "127.0.0.1:0", Join: []string{c.up()[0].GossipAddr()},
@@ -99,7 +99,7 @@ func TestFencedNodeIsSeen(t *testing.T) {
 func TestTwoOfOneName(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	here, there := &lineCount{text: "two processes are this node"}, &lineCount{text: "two processes are node n1"}
+	here, there := &lineCount{text: "another process uses this node's id"}, &lineCount{text: "duplicate node-id n1"}
 	c := startCluster(t, 3, 2, nil, func(c *Config) {
 		if c.NodeID == "n1" {
 			c.Log = here.log()
@@ -122,7 +122,7 @@ func TestTwoOfOneName(t *testing.T) {
 		return nil
 	})
 	eventually(t, "the second one says why it is not ready", func() error {
-		if err := second.Ready(); err == nil || !strings.Contains(err.Error(), "two processes are node n1") {
+		if err := second.Ready(); err == nil || !strings.Contains(err.Error(), "duplicate node-id n1") {
 			return fmt.Errorf("it says %v", err)
 		}
 		return nil

@@ -21,7 +21,7 @@ import (
 // routesWait is how long a shard's leader waits for its routes before it says that they are not visible yet.
 const routesWait = 250 * time.Millisecond
 
-var errTooOld = errors.New("a node of the cluster runs a version of shoal that knows no backups: upgrade it first")
+var errTooOld = errors.New("a node runs a version of shoal that does not support backups: upgrade it first")
 
 // AcceptLoad loads a part of a backup into a shard that this node leads.
 func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoalpb.LoadReply {
@@ -44,7 +44,7 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 			return &shoalpb.LoadReply{Refused: "decode a part of a backup: " + err.Error()}
 		}
 		if s.lacksSpace(req.Group, load) {
-			return &shoalpb.LoadReply{Refused: "there is no disk space left for it. Make room, and run the same command again"}
+			return &shoalpb.LoadReply{Refused: "there is no disk space left for it: free some, and run the same command again"}
 		}
 		p := &shoalpb.Proposal{Load: load}
 		var m *leader.Machine
@@ -108,7 +108,7 @@ func loadReply(m *shard.Machine, name string, load *shoalpb.Load) *shoalpb.LoadR
 
 // Load passes a part of a backup to the leader of a shard. It tries again until ctx ends.
 func (t *Taker) Load(ctx context.Context, group uint32, load []byte) (*shoalpb.LoadReply, error) {
-	if t.Peers.View().Format() < stream.FormatBackups {
+	if t.Peers.View().Format() < stream.FormatTaken {
 		return nil, errTooOld
 	}
 	req := &shoalpb.LoadRequest{Group: group, Load: load}

@@ -39,7 +39,7 @@ func Read(file io.Reader) (*Contents, error) {
 	case err != nil:
 		return nil, err
 	case b.Head == nil || b.Head.Shards == 0 || b.Head.Id == "":
-		return nil, inconsistent("it has no head")
+		return nil, inconsistent("the header is missing")
 	}
 	c := &Contents{Head: b.Head}
 	parts := make(map[uint32]*Shard)
@@ -60,12 +60,12 @@ func Read(file io.Reader) (*Contents, error) {
 			}
 		case b.End != nil:
 			if _, err := io.ReadFull(r.r, make([]byte, 1)); err != io.EOF {
-				return nil, inconsistent("something follows its end")
+				return nil, inconsistent("there is data after its end")
 			}
 			c.Counts, c.Bytes = b.End.Counts, r.offset
 			return c, c.collect(parts)
 		default:
-			return nil, inconsistent("records belong to no shard")
+			return nil, inconsistent("some records belong to no shard")
 		}
 	}
 }
@@ -105,13 +105,13 @@ func (c *Contents) collect(parts map[uint32]*Shard) error {
 		c.Counts = &shoalpb.BackupCounts{}
 	}
 	if len(parts) == 0 || sum.Sessions != c.Counts.Sessions || sum.Queued != c.Counts.Queued {
-		return inconsistent("its parts do not add up")
+		return inconsistent("its totals do not match its contents")
 	}
 	return nil
 }
 
 // errInconsistent is the error for a file whose checksums are right, but which no program should have
 // written.
-var errInconsistent = errors.New("the backup contradicts itself, which is an error in shoal: please report it, and use another backup")
+var errInconsistent = errors.New("the backup is inconsistent, which is a bug in shoal: please report it, and use another backup")
 
 func inconsistent(what string) error { return fmt.Errorf("%w (%s)", errInconsistent, what) }

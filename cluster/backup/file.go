@@ -37,7 +37,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var (
 	// ErrNoBackup is returned for a file of another kind.
-	ErrNoBackup = errors.New("this is no backup of shoal")
+	ErrNoBackup = errors.New("this file is not a shoal backup")
 	// ErrCutOff is returned for a file without an end.
 	ErrCutOff = errors.New("the backup is cut off: its end is missing. Take another backup, or use an older one")
 	// ErrDamaged is returned for a file whose checksums do not match.

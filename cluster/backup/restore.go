@@ -168,7 +168,7 @@ func (r *Restore) eachRecord(source uint32, take func(*shoalpb.Load) error) erro
 			break
 		}
 		if b.Rows == nil {
-			return inconsistent("a shard has changed") // somebody writes to the file
+			return inconsistent("a shard changed while the file was read") // somebody writes to the file
 		}
 		err = take(b.Rows)
 	}

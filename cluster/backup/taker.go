@@ -60,7 +60,7 @@ func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, e
 	switch {
 	case t.Peers.View().Shards() == 0:
 		return nil, errors.New("take a backup: this node does not know its cluster yet")
-	case t.Peers.View().Format() < stream.FormatBackups:
+	case t.Peers.View().Format() < stream.FormatTaken:
 		return nil, errTooOld
 	}
 	total, err := t.take(ctx, head, w)
@@ -92,7 +92,7 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 			}
 		}
 		if int(head.Shards) != len(copies) {
-			err = errors.New("the cluster has got more shards meanwhile: begin again")
+			err = errors.New("shards were added during the backup: start it again")
 		}
 		total := &shoalpb.BackupCounts{}
 		var broken error
@@ -110,7 +110,7 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 		case ctx.Err() != nil || try == maxAttempts:
 			return nil, broken
 		}
-		t.Log.Warn("the backup begins again, because a node does not send the rest of a shard", "err", broken)
+		t.Log.Warn("restarting the backup: a node stopped sending a shard", "err", broken)
 		task.Pause(ctx, restartDelay)
 	}
 }
@@ -122,7 +122,7 @@ func (t *Taker) begin(ctx context.Context) ([]*shardCopy, error) {
 		if err == nil || ctx.Err() != nil || time.Now().After(end) || isFinal(err) {
 			return copies, err
 		}
-		t.Log.Debug("backup: the copies begin again", "err", err)
+		t.Log.Debug("restarting the copies of a backup", "err", err)
 	}
 }
 

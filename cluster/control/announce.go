@@ -28,11 +28,11 @@ func (n *Controller) AcceptAnnounce(ctx context.Context, req *shoalpb.AnnounceRe
 	case unborn:
 		return &shoalpb.AnnounceReply{NotLeader: true} // the leader is about to create the cluster
 	case req.ClusterId != own:
-		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("it belongs to cluster %s, this is cluster %s", req.ClusterId, own)}
+		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("this node belongs to cluster %s, but the others belong to cluster %s", req.ClusterId, own)}
 	case req.Look:
 		return &shoalpb.AnnounceReply{KnownBoot: n.view.KnownBoot(server), Version: n.view.Format()}
 	case refusal.Twin != "" && n.isDuplicateNode(ctx, info):
-		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("two processes are node %s: this one at %s, and one at %s, which stays", info.Node, info.RpcAddr, refusal.Twin), Wait: true, Twice: true}
+		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("duplicate node-id %s: this process (%s) is refused, because the one at %s uses that id", info.Node, info.RpcAddr, refusal.Twin), Wait: true, Twice: true}
 	case refusal.Reason != "":
 		return &shoalpb.AnnounceReply{Error: refusal.Reason, Wait: refusal.Wait, MinBoot: refusal.MinBoot, BadDisk: refusal.BadDisk, Removed: refusal.Removed}
 	case !g.Membership.Has(server): // without a replica it would never see its own NodeUp

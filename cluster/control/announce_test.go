@@ -34,7 +34,7 @@ func TestAnnounce(t *testing.T) {
 		{name: "a server that has no copy of the directory yet", info: clustertest.Info("e", "d", 1),
 			want: &shoalpb.AnnounceReply{Error: "this server is being added to the directory", Wait: true}},
 		{name: "of another cluster", info: clustertest.Info("a", "d", 3), req: &shoalpb.AnnounceRequest{ClusterId: "x"},
-			want: &shoalpb.AnnounceReply{Error: "it belongs to cluster x, this is cluster c"}},
+			want: &shoalpb.AnnounceReply{Error: "this node belongs to cluster x, but the others belong to cluster c"}},
 		{name: "a question for the boot", info: clustertest.Info("b", "d", 1), req: &shoalpb.AnnounceRequest{Look: true},
 			want: &shoalpb.AnnounceReply{KnownBoot: 5, Version: stream.LastFormat}},
 		{name: "a question for the boot of an unknown disk", info: clustertest.Info("b", "x", 1), req: &shoalpb.AnnounceRequest{Look: true},

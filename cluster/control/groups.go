@@ -123,7 +123,7 @@ func (n *Groups) awaitQuorumWithout(ctx context.Context, id uint32, node string)
 			return nil
 		}
 		if task.Pause(ctx, 5*peers.RetryDelay); ctx.Err() != nil {
-			return fmt.Errorf("it has no quorum without node %s: of %d voters %d others are alive and have all entries", node, voters, have)
+			return fmt.Errorf("it has no quorum without node %s: it has %d voters, and only %d others are alive and up to date", node, voters, have)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func TestLeases(t *testing.T) {
 	if r := x.lessee("b", 2).renew(); !r.Granted {
 		t.Errorf("the new process of b gets %v", r)
 	}
-	if r := x.lessee("e", 1).renew(); r.Granted || r.Fenced || !strings.Contains(r.Reason, "does not have this process as up") {
+	if r := x.lessee("e", 1).renew(); r.Granted || r.Fenced || !strings.Contains(r.Reason, "does not list this process as up") {
 		t.Errorf("an unknown node gets %v", r)
 	}
 }
@@ -180,7 +180,7 @@ func TestTwoProcessesWithOneName(t *testing.T) {
 		t.Errorf("b learns of processes at %q", twins)
 	}
 	r := <-answers
-	if want := "two processes are node b: this one at elsewhere:1, and one at b:7947, which stays"; r.Error != want || !r.Twice || !r.Wait {
+	if want := "duplicate node-id b: this process (elsewhere:1) is refused, because the one at b:7947 uses that id"; r.Error != want || !r.Twice || !r.Wait {
 		t.Errorf("the second process is told %v", r)
 	}
 }

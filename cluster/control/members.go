@@ -179,7 +179,7 @@ func (r *reconciler) dropUnverified(ctx context.Context, c *memberState, s *raft
 	for _, server := range news {
 		asking.Go(func() {
 			if err := r.verifyIdentity(ctx, server); err != nil {
-				r.n.c.Log.Info("a node that gossip has found is not let in", "server", server, "reason", err)
+				r.n.c.Log.Info("a discovered node failed the identity check and was not added", "server", server, "reason", err)
 				mu.Lock()
 				defer mu.Unlock()
 				r.unverified[server] = time.Now()
@@ -251,7 +251,7 @@ func (r *reconciler) verifyIdentity(ctx context.Context, server string) error {
 		return err
 	}
 	if is := reply.Node + "/" + reply.Disk; is != server || reply.ClusterId != r.n.peers.Cluster() {
-		return fmt.Errorf("%s of cluster %q answers there", is, reply.ClusterId)
+		return fmt.Errorf("its address is used by %s of cluster %q", is, reply.ClusterId)
 	}
 	return nil
 }

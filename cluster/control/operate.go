@@ -60,13 +60,13 @@ func (n *Controller) AddShards(ctx context.Context, shards uint32, force bool) (
 
 // addShards commits the new number of shards. It runs at the directory's leader.
 func (n *Controller) addShards(ctx context.Context, g routing.Replica, shards uint32, force bool) (text string, err error) {
-	if n.view.Format() < stream.FormatRegisters {
-		return "", errors.New("a node of the cluster runs a version of shoal that cannot do this: upgrade it first")
+	if n.view.Format() < stream.FormatTaken {
+		return "", errors.New("a node runs a version of shoal that does not support this: upgrade it first")
 	}
 	nodes := 0
 	g.Read(func(d *routing.Machine) { nodes = len(d.Nodes()) })
 	if shards > uint32(max(nodes, directory.Replicas)*maxShardsPerNode) && !force {
-		return "", fmt.Errorf("%d shards are many for %d nodes: they cost processor time even when nothing happens, and cannot be removed: with --force they are added all the same", shards, nodes)
+		return "", fmt.Errorf("%d shards are too many for %d nodes: shards cost processor time even when idle, and cannot be removed; use --force to add them anyway", shards, nodes)
 	}
 	if s := n.leases.Load(); s != nil { // a process that has just ended may come back with another disk
 		var up []lease.Process
@@ -77,7 +77,7 @@ func (n *Controller) addShards(ctx context.Context, g routing.Replica, shards ui
 	if err == nil && refused != "" && refused != directory.HasShards(shards) { // repeating the command is no error
 		err = errors.New(refused)
 	}
-	return fmt.Sprintf("the cluster has %d shards: sessions and retained messages move to the new ones in the next minutes, and clients stay connected; shoal cluster shards shows how far it is", shards), err
+	return fmt.Sprintf("the cluster has %d shards: sessions and retained messages move to the new ones in the next minutes, and clients stay connected; shoal cluster shards shows the progress", shards), err
 }
 
 // ErrNoDirectory is returned if no leader of the directory can be reached to carry out a command.
@@ -141,7 +141,7 @@ func (n *Controller) runCommand(ctx context.Context, g routing.Replica, req *sho
 		text = fmt.Sprintf("%s takes replicas and leaderships again", req.Node)
 	case "remove":
 		set.Drained, set.Leaving = true, true
-		text = fmt.Sprintf("%s is leaving: its replicas move away, then it is forgotten; shoal cluster members shows how far it is", req.Node)
+		text = fmt.Sprintf("%s is leaving: its replicas move away, then it is removed; shoal cluster members shows the progress", req.Node)
 		err = n.checkRemovable(ctx, g, req)
 	case "rebalance":
 		n.rebalance.Set()
@@ -223,7 +223,7 @@ func (n *Controller) checkRemovable(ctx context.Context, g routing.Replica, req 
 	})
 	switch {
 	case node.Up && !node.Drained && !req.Force:
-		return errors.New("it is up and serves: drain it first, or use --force")
+		return errors.New("it is still serving clients: drain it first, or use --force")
 	case req.Force:
 		return nil
 	}
@@ -251,7 +251,7 @@ func checkEnoughNodesStay(g routing.Replica, req *shoalpb.OperateRequest) error 
 	case staying == 0:
 		return errors.New("it is the last node")
 	case staying < replicas && !req.Force:
-		return fmt.Errorf("%d nodes would be left, so each shard would have %d replicas: with --force it is removed all the same", staying, staying)
+		return fmt.Errorf("%d nodes would be left, so each shard would have %d replicas: use --force to remove it anyway", staying, staying)
 	}
 	return nil
 }
@@ -276,13 +276,13 @@ type Refused struct{ Reason string }
 func (r *Refused) Error() string { return r.Reason }
 
 // errNoBans is the reason to refuse a ban while the cluster has nodes that do not know them.
-var errNoBans = errors.New("some nodes run an older version, which does not know such bans: upgrade them first")
+var errNoBans = errors.New("some nodes run an older version, which does not support cluster-wide bans: upgrade them first")
 
 // SetBan adds a ban for the whole cluster, or lifts it. It returns when a majority of nodes has
 // stored the change and this node's copy of the directory has it. The other nodes apply it
 // within moments.
 func (n *Controller) SetBan(ctx context.Context, s *shoalpb.SetBan) error {
-	if n.view.Format() < stream.FormatBans {
+	if n.view.Format() < stream.FormatTaken {
 		return &Refused{errNoBans.Error()}
 	}
 	r, err := n.operate(ctx, &shoalpb.OperateRequest{Command: "ban", SetBan: s})
@@ -318,7 +318,7 @@ func (n *Controller) hasBanChange(s *shoalpb.SetBan) (yes bool) {
 
 // commitBan stores a change of a ban. It runs at the directory's leader.
 func (n *Controller) commitBan(ctx context.Context, g routing.Replica, s *shoalpb.SetBan) error {
-	if s == nil || s.Ban == nil || n.view.Format() < stream.FormatBans {
+	if s == nil || s.Ban == nil || n.view.Format() < stream.FormatTaken {
 		return errNoBans
 	}
 	refused, err := g.Commit(ctx, &shoalpb.Proposal{SetBan: s})

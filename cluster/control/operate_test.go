@@ -49,8 +49,8 @@ func TestOperate(t *testing.T) {
 		{name: "remove a name that is wrong", command: "remove bb", err: `remove bb: there is no node "bb": the cluster has a, b, c, d`, wish: "unknown"},
 		{name: "a command that is wrong", command: "explode b", err: `explode b: unknown command "explode"`},
 		{name: "rebalance", command: "rebalance b", text: "replicas and leaderships are being spread"},
-		{name: "remove a node that serves", command: "remove b", err: "remove b: it is up and serves: drain it first, or use --force"},
-		{name: "remove a node that serves by force", command: "remove b", force: true, text: "b is leaving: its replicas move away, then it is forgotten; shoal cluster members shows how far it is", wish: "leaving"},
+		{name: "remove a node that serves", command: "remove b", err: "remove b: it is still serving clients: drain it first, or use --force"},
+		{name: "remove a node that serves by force", command: "remove b", force: true, text: "b is leaving: its replicas move away, then it is removed; shoal cluster members shows the progress", wish: "leaving"},
 		{name: "remove a drained node", before: func(x *rig) { x.set("b", true, false) }, command: "remove b", text: "b is leaving", wish: "leaving"},
 		{name: "remove a node that is down", before: func(x *rig) { x.die("b") }, command: "remove b", text: "b is leaving", wish: "leaving"},
 		{name: "remove one of two that are down", before: func(x *rig) {
@@ -75,7 +75,7 @@ func TestOperate(t *testing.T) {
 			x.Commit(&shoalpb.Proposal{RemoveNode: &shoalpb.RemoveNode{Node: "a", Disk: "d"}})
 		}, command: "remove a", text: "a was removed", wish: "unknown"},
 		{name: "remove one of three", nodes: "a b c", before: func(x *rig) { x.set("b", true, false) }, command: "remove b",
-			err: "remove b: 2 nodes would be left, so each shard would have 2 replicas: with --force it is removed all the same", wish: "drained"},
+			err: "remove b: 2 nodes would be left, so each shard would have 2 replicas: use --force to remove it anyway", wish: "drained"},
 		{name: "remove one of three by force", nodes: "a b c", command: "remove b", force: true, text: "b is leaving", wish: "leaving"},
 		{name: "remove the last node that stays", nodes: "a b", before: func(x *rig) { x.set("a", true, true) }, command: "remove b", force: true, err: "remove b: it is the last node"},
 	} {
@@ -134,7 +134,7 @@ func TestManyShards(t *testing.T) {
 		want   string // the beginning
 	}{
 		{24, false, "the cluster has 24 shards"},
-		{240, false, "add shards: 240 shards are many for 3 nodes: "},
+		{240, false, "add shards: 240 shards are too many for 3 nodes: "},
 		{12, true, "add shards: the cluster has 24 shards, and none can be taken away"},
 		{25, true, "the cluster has 25 shards"},
 		{25, true, "the cluster has 25 shards"}, // the command is repeated

@@ -227,7 +227,7 @@ func (r *reconciler) repairDrift(ctx context.Context) (changed bool) {
 	default:
 		return false
 	}
-	r.n.c.Log.Warn("a shard did not have the replicas that the directory says", "group", raftgroup.Name(id), "replicas", p.Replicas, "members", s.Members, "err", err)
+	r.n.c.Log.Warn("a shard's raft members differed from its placement in the directory", "group", raftgroup.Name(id), "replicas", p.Replicas, "members", s.Members, "err", err)
 	if err == nil {
 		r.lastDriftCheck.at, r.lastDriftCheck.shard = time.Time{}, id-1 // check this shard again at once: there may be more differences
 	}
@@ -254,7 +254,7 @@ func (r *reconciler) beginMove(ctx context.Context, plan []*shoalpb.Place) (begu
 	for _, move := range plan {
 		if move.Joining == "" && move.Leaving == "" {
 			if _, err = r.groupStatus(ctx, move.Group); err != nil {
-				err = fmt.Errorf("%s, another preferred leader: %w", raftgroup.Name(move.Group), err)
+				err = fmt.Errorf("change the preferred leader of %s: %w", raftgroup.Name(move.Group), err)
 				continue
 			}
 		} else {
@@ -271,7 +271,7 @@ func (r *reconciler) beginMove(ctx context.Context, plan []*shoalpb.Place) (begu
 			}
 			what := "moving a replica"
 			if move.Joining != "" && move.Leaving != "" && r.countUp(move.Leaving) == 0 {
-				what = "repairing a shard: a replica that is down is made again"
+				what = "repairing a shard: rebuilding a replica whose node is down"
 			}
 			r.n.c.Log.Info(what, "group", raftgroup.Name(move.Group), "joining", move.Joining, "leaving", move.Leaving)
 			r.surveyed = time.Time{}
@@ -309,7 +309,7 @@ func (r *reconciler) advanceMove(ctx context.Context, id uint32, p directory.Pla
 		if joined {
 			return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Joining)
 		}
-		return r.endMove(ctx, id, p, p.Replicas, "gave up moving a replica: the joining node is down, leaves, or has no disk space")
+		return r.endMove(ctx, id, p, p.Replicas, "gave up moving a replica: the target node is down, is leaving, or has no disk space")
 	case p.Joining != "" && !joining.Voter:
 		if err := s.Quorum(); err != nil {
 			return &stalledError{err}

@@ -10,7 +10,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-var errNoReplicas = errors.New("a node of the cluster runs a version of shoal that cannot do this: upgrade it first")
+var errNoReplicas = errors.New("a node runs a version of shoal that does not support this: upgrade it first")
 
 // SetReplicas changes how many replicas each shard has. It returns when that is recorded; replicas are
 // added or removed in the background, and text says so.
@@ -52,5 +52,5 @@ func (n *Controller) setReplicas(ctx context.Context, g routing.Replica, replica
 	if staying < replicas {
 		return fmt.Sprintf("each shard gets %d replicas when the cluster has that many nodes: it has %d", replicas, staying), nil
 	}
-	return fmt.Sprintf("each shard gets %d replicas, one move at a time; shoal cluster shards shows how far it is", replicas), nil
+	return fmt.Sprintf("each shard gets %d replicas, one move at a time; shoal cluster shards shows the progress", replicas), nil
 }

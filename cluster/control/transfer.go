@@ -43,7 +43,7 @@ func (x *slotMover) run(ctx context.Context) {
 		began := time.Now()
 		done, err := x.transferNext(ctx)
 		if err != nil && ctx.Err() == nil {
-			x.c.Log.Info("a shard could not get its part of the clients and topics yet", "reason", err)
+			x.c.Log.Info("moving clients and topics to an added shard failed, and will be retried", "reason", err)
 		}
 		task.Pause(ctx, x.nextDelay(time.Since(began), done, err))
 	}
@@ -74,9 +74,9 @@ func (x *slotMover) transferNext(ctx context.Context) (done bool, err error) {
 		}
 	})
 	switch {
-	case t.GetStep() == shoalpb.Transfer_STEP_GIVEN_UP: // abort it in any format, because the cluster is paused
+	case t.GetStep() == shoalpb.Transfer_STEP_GIVEN_UP:
 		return true, x.end(ctx, t)
-	case t == nil || x.peers.View().Format() < stream.FormatRegisters:
+	case t == nil || x.peers.View().Format() < stream.FormatTaken:
 		x.oversizedSlots = nil // at most these slots are left to move: try them again
 		return false, nil
 	}
@@ -170,7 +170,7 @@ func (x *slotMover) awaitProcesses(ctx context.Context, number uint64) error {
 			return nil
 		}
 		if task.Pause(ctx, pausePoll); ctx.Err() != nil {
-			return fmt.Errorf("node %s still has messages on their way", late)
+			return fmt.Errorf("node %s still has messages in transit", late)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func (x *slotMover) awaitShardIdle(ctx context.Context, group uint32, fence uint
 			return nil
 		}
 		if task.Pause(ctx, pausePoll); ctx.Err() != nil {
-			return fmt.Errorf("%s still has messages on their way", raftgroup.Name(group))
+			return fmt.Errorf("%s still has messages in transit", raftgroup.Name(group))
 		}
 	}
 }

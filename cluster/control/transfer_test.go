@@ -141,28 +141,25 @@ func TestPausesInVain(t *testing.T) {
 	}
 }
 
-// TestGivenUpInAnUpgrade: during a rolling upgrade, an older node may begin a transfer and end. Its successor ends the
-// pause, although it begins no transfer itself before all nodes are new.
-func TestGivenUpInAnUpgrade(t *testing.T) {
+// TestTransferOfAFormerLeaderIsGivenUp: a leader of the last release begins a transfer and dies. Its successor ends the pause.
+func TestTransferOfAFormerLeaderIsGivenUp(t *testing.T) {
 	t.Parallel()
 	x := newRig(t, false)
 	x.Commit(&shoalpb.Proposal{Birth: &shoalpb.Birth{
-		ClusterId: clustertest.ClusterID, Version: stream.FormatTransfers, Shards: 1, Members: []*shoalpb.NodeDisk{{Node: "a", Disk: clustertest.Disk}},
+		ClusterId: clustertest.ClusterID, Version: stream.FormatTaken, Shards: 1, Members: []*shoalpb.NodeDisk{{Node: "a", Disk: clustertest.Disk}},
 	}})
 	old := clustertest.Info("a", clustertest.Disk, 1)
-	old.Version = stream.FormatTransfers
+	old.Version = stream.FormatTaken
 	x.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: old}})
 	x.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 2}})
 	x.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, From: 1, To: 2, Slots: []uint32{0}}})
 	d := &slotMover{c: &x.control.c, g: x.g, peers: x.control.peers, groups: &x.control.Groups, maxSlots: firstTransferSlots}
-	for want := range 2 {
-		if done, err := d.transferNext(clustertest.Context(t)); err != nil || done != (want == 0) {
-			t.Errorf("made a step: %t, %v", done, err)
-		}
-		x.g.Read(func(d *routing.Machine) {
-			if count, now := d.Transfers(); count != 1 || now != nil {
-				t.Errorf("transfer %d of %d is under way", now.GetNumber(), count)
-			}
-		})
+	if done, err := d.transferNext(clustertest.Context(t)); err != nil || !done {
+		t.Errorf("made a step: %t, %v", done, err)
 	}
+	x.g.Read(func(d *routing.Machine) {
+		if count, now := d.Transfers(); count != 1 || now != nil {
+			t.Errorf("transfer %d of %d is under way", now.GetNumber(), count)
+		}
+	})
 }

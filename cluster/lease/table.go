@@ -204,7 +204,7 @@ func (t *Table) Renew(now time.Duration, r Report, confirmed bool) (granted bool
 	t.tick(now)
 	p := t.nodes[r.Node]
 	if p == nil || p.boot != r.Boot {
-		return false, "the directory does not have this process as up"
+		return false, "the directory does not list this process as up"
 	}
 	if !p.counted {
 		p.silentFor = 0
@@ -221,11 +221,11 @@ func (t *Table) Renew(now time.Duration, r Report, confirmed bool) (granted bool
 	case !confirmed:
 		return false, "leadership of the directory is not confirmed"
 	case r.Copy < p.copy:
-		return false, "the copy of the directory has been replaced since"
+		return false, "this node's copy of the directory was replaced after the request"
 	case r.Applied < needed: // for an unnumbered copy only this report counts: it may have been set back
-		return false, fmt.Sprintf("the directory is applied up to %d of %d", r.Applied, needed)
+		return false, fmt.Sprintf("this node's copy of the directory is behind: it has applied entry %d of %d", r.Applied, needed)
 	case p.missingIndex != 0 && p.missingFor > LagLimit:
-		return false, fmt.Sprintf("the directory is applied up to %d, and %d has been there for %v", p.applied, p.missingIndex, p.missingFor)
+		return false, fmt.Sprintf("this node's copy of the directory is behind: it has applied entry %d, and has lacked entry %d for %v", p.applied, p.missingIndex, p.missingFor)
 	}
 	p.counted, p.leaseEnd, p.silentFor = true, now+p.Count(), 0
 	if r.Copy == 0 { // without a number: it may have been set back since its last report

@@ -36,7 +36,7 @@ type Lease struct {
 }
 
 func newLease(d lease.Detection) *Lease {
-	c := &Lease{holder: lease.NewHolder(d), Granted: task.NewSignal(), Applied: task.NewSignal(), visibleRose: task.NewBroadcast(), reason: "no lease asked for yet"}
+	c := &Lease{holder: lease.NewHolder(d), Granted: task.NewSignal(), Applied: task.NewSignal(), visibleRose: task.NewBroadcast(), reason: "no lease requested yet"}
 	c.updateCopyID()
 	return c
 }

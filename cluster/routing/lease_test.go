@@ -46,7 +46,7 @@ func TestWhyThereIsNoLease(t *testing.T) {
 			t.Errorf("%q, valid %t, held %t; want %q", got, c.IsValid(), c.Held.Load(), why)
 		}
 	}
-	expect("no lease asked for yet", false)
+	expect("no lease requested yet", false)
 	c.Begin(1)
 	c.Fail("there is no leader")
 	expect("there is no leader", false)

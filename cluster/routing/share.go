@@ -218,7 +218,7 @@ func (v *View) PickAgainKeyed(s directory.ShareTargets, p *shoalpb.Pick, qos uin
 // QoSOfPick returns the value of Pick.Qos for a message that was published with qos. It is 0 where the
 // field is not needed: only a process can die with a message, and only QoS 2 makes a difference then.
 func (v *View) QoSOfPick(c *directory.ShareCandidate, qos uint8) uint32 {
-	if qos < 2 || c.Node == "" || v.Format() < stream.FormatRegisters {
+	if qos < 2 || c.Node == "" || v.Format() < stream.FormatTaken {
 		return 0
 	}
 	return uint32(c.QoS)

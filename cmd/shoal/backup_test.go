@@ -56,7 +56,7 @@ func TestBackupCommands(t *testing.T) {
 	}{
 		"cut off":   {whole[:len(whole)-1], "the backup is cut off"},
 		"damaged":   {bytes.Replace(whole, []byte("away"), []byte("awaz"), 1), "the backup is damaged"},
-		"no backup": {[]byte("hello"), "this is no backup of shoal"},
+		"no backup": {[]byte("hello"), "this file is not a shoal backup"},
 	} {
 		bad := filepath.Join(dir, name)
 		must(os.WriteFile(bad, c.contents, 0o600))
