@@ -17,49 +17,46 @@ import (
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
-// serves is the highest cluster version that this node supports. The features of a version may
+// supportedVersion is the highest cluster version that this node supports. The features of a version may
 // be used when the directory says that every node supports it.
-func (c *Config) serves() uint32 { return cmp.Or(c.Version, stream.LastFormat) }
+func (c *Config) supportedVersion() uint32 { return cmp.Or(c.Version, stream.LastFormat) }
 
 const (
 	// announceTimeout bounds one attempt to announce a process.
 	announceTimeout = 2 * time.Second
-	// announceEvery is the longest pause between attempts. The first ones are shorter: until
+	// announceMaxDelay is the longest pause between attempts. The first ones are shorter: until
 	// the directory knows the new process, others wait for the former one.
-	announceEvery = 5 * peers.RetryDelay
+	announceMaxDelay = 5 * peers.RetryDelay
 )
-
-// announcer registers the processes of this node in the directory.
-type announcer struct{ *common }
 
 // announce registers a process of this node in the directory. It returns when this node's
 // copy of the directory has the process, with its boot: the one given, or a higher one if
 // the directory requires it. An error means that the directory refuses this disk.
-func (n *announcer) announce(ctx context.Context, boot uint64) (uint64, error) {
-	if err := n.lookForBoot(ctx, boot); err != nil {
+func (n *Node) announce(ctx context.Context, boot uint64) (uint64, error) {
+	if err := n.checkBootUnused(ctx, boot); err != nil {
 		return 0, err
 	}
 	waits := ""
-	for pause := peers.RetryDelay; ctx.Err() == nil; pause = min(2*pause, announceEvery) {
-		info := n.info(boot)
-		if n.view.Format() >= stream.FormatDetection {
+	for pause := peers.RetryDelay; ctx.Err() == nil; pause = min(2*pause, announceMaxDelay) {
+		info := n.nodeInfo(boot)
+		if n.view.Format() >= stream.FormatTaken {
 			info.LeaseMs, info.DeadAfterMs = n.view.Detection.Recorded()
 		}
-		n.bootTold.Store(boot)
+		n.announcedBoot.Store(boot)
 		known := n.view.Changed.Next()
-		if n.knows(info) {
+		if n.isAnnounced(info) {
 			return boot, nil
 		}
 		reply, err := n.askAnnounce(ctx, info, false)
 		switch {
 		case err != nil:
-			n.log.Debug("announce this process", "err", err)
+			n.log.Debug("could not announce this process", "err", err)
 		case reply.MinBoot > boot:
 			// The node had other disks, or was declared dead meanwhile.
 			if boot, err = n.dir.RaiseBoot(reply.MinBoot); err != nil {
 				return 0, err
 			}
-			n.takeBoot(boot)
+			n.setBoot(boot)
 			continue
 		case reply.Wait:
 			if waits != reply.Error {
@@ -69,7 +66,7 @@ func (n *announcer) announce(ctx context.Context, boot uint64) (uint64, error) {
 					level = slog.LevelError
 				}
 				n.log.Log(ctx, level, "waiting to be accepted by the cluster", "reason", waits)
-				n.setPhase("waiting to be accepted by the cluster: " + waits)
+				n.lifecycle.setPhase("waiting to be accepted by the cluster: " + waits)
 			}
 		case reply.BadDisk:
 			return 0, n.dir.Condemn(reply.Error)
@@ -89,34 +86,34 @@ func (n *announcer) announce(ctx context.Context, boot uint64) (uint64, error) {
 	return 0, ctx.Err()
 }
 
-// info describes a process of this node, except for its patience.
-func (n *announcer) info(boot uint64) *shoalpb.NodeInfo {
+// nodeInfo describes a process of this node, except for the times of its lease.
+func (n *Node) nodeInfo(boot uint64) *shoalpb.NodeInfo {
 	return &shoalpb.NodeInfo{
 		Node: n.config.NodeID, Disk: n.disk, Boot: boot,
-		RpcAddr: n.rpcName, HttpAddr: n.config.HTTPAddr, MqttAddr: n.config.MQTTAddr,
-		Version: n.config.serves(), Build: n.config.Build, Host: n.config.Host, Zone: n.config.Zone,
+		RpcAddr: n.rpcAddr, HttpAddr: n.config.HTTPAddr, MqttAddr: n.config.MQTTAddr,
+		Version: n.config.supportedVersion(), Build: n.config.Build, Host: n.config.Host, Zone: n.config.Zone,
 	}
 }
 
 // completeRecord announces a process again when an upgrade is over, if its record lacks fields that
 // older nodes would not have understood, such as its host. It returns when the record is complete.
-func (n *announcer) completeRecord(ctx context.Context, boot uint64) {
-	for ; ctx.Err() == nil; task.Pause(ctx, announceEvery) {
+func (n *Node) completeRecord(ctx context.Context, boot uint64) {
+	for ; ctx.Err() == nil; task.Pause(ctx, announceMaxDelay) {
 		var recorded *shoalpb.NodeInfo
 		n.view.Read(func(d *routing.Machine) {
 			node, _ := d.Node(n.config.NodeID)
 			recorded = node.Info
 		})
-		info := n.info(boot)
+		info := n.nodeInfo(boot)
 		info.LeaseMs, info.DeadAfterMs = recorded.GetLeaseMs(), recorded.GetDeadAfterMs() // see package lease
 		if recorded.GetBoot() != boot || proto.Equal(recorded, info) {
 			return
 		}
-		if n.view.Format() < n.config.serves() {
+		if n.view.Format() < n.config.supportedVersion() {
 			continue
 		}
 		if _, err := n.askAnnounce(ctx, info, false); err != nil {
-			n.log.Debug("announce this process again", "err", err)
+			n.log.Debug("could not update this process's record", "err", err)
 		}
 	}
 }
@@ -127,18 +124,18 @@ type removedError struct{ reason string }
 
 func (e *removedError) Error() string { return e.reason }
 
-// lookForBoot asks the directory, before this process announces its first boot, whether
+// checkBootUnused asks the directory, before this process announces its first boot, whether
 // it knows this boot already. If so, another process has used the boot on this disk, and
 // the disk was restored from a copy since. Two processes with one boot could not be told
 // apart.
-func (n *announcer) lookForBoot(ctx context.Context, boot uint64) error {
-	for pause := peers.RetryDelay; ctx.Err() == nil && n.bootTold.Load() < boot; pause = min(2*pause, announceEvery) {
+func (n *Node) checkBootUnused(ctx context.Context, boot uint64) error {
+	for pause := peers.RetryDelay; ctx.Err() == nil && n.announcedBoot.Load() < boot; pause = min(2*pause, announceMaxDelay) {
 		reply, err := n.askAnnounce(ctx, &shoalpb.NodeInfo{Node: n.config.NodeID, Disk: n.disk, Boot: boot}, true)
 		switch {
 		case err != nil || reply.NotLeader:
 			task.Pause(ctx, pause)
 		case reply.KnownBoot >= boot:
-			return n.dir.Condemn(fmt.Sprintf("disk %s is rolled back: boot %d was seen, this is the first process that took %d; does a copy of the disk run, too?", n.disk, reply.KnownBoot, boot))
+			return n.dir.Condemn(fmt.Sprintf("disk %s is rolled back: boot %d was seen, but this process has only just taken boot %d; check whether a copy of the disk is running too", n.disk, reply.KnownBoot, boot))
 		default:
 			n.view.RaiseVersion(reply.Version) // so that the first announcement is complete
 			return nil                         // if there was an error, the announcement reports it again
@@ -147,8 +144,8 @@ func (n *announcer) lookForBoot(ctx context.Context, boot uint64) error {
 	return ctx.Err()
 }
 
-// knows reports whether this node's copy of the directory has exactly this process.
-func (n *announcer) knows(info *shoalpb.NodeInfo) (known bool) {
+// isAnnounced reports whether this node's copy of the directory has exactly this process.
+func (n *Node) isAnnounced(info *shoalpb.NodeInfo) (known bool) {
 	n.view.Read(func(d *routing.Machine) {
 		node, ok := d.Node(info.Node)
 		known = ok && node.Up && node.Info.Boot == info.Boot && node.Info.Disk == info.Disk && node.Info.LeaseMs == info.LeaseMs
@@ -156,27 +153,27 @@ func (n *announcer) knows(info *shoalpb.NodeInfo) (known bool) {
 	return known
 }
 
-// askAnnounce asks the directory's leader, on whichever node it is. Nobody tells a server who
-// leads if it is no longer in the directory's configuration.
-func (n *announcer) askAnnounce(ctx context.Context, info *shoalpb.NodeInfo, look bool) (*shoalpb.AnnounceReply, error) {
+// askAnnounce asks the directory's leader, on whichever node it is. The local replica cannot
+// be asked who leads: it is not told if this server has left the directory's configuration.
+func (n *Node) askAnnounce(ctx context.Context, info *shoalpb.NodeInfo, look bool) (*shoalpb.AnnounceReply, error) {
 	data, err := info.MarshalVT()
 	if err != nil {
 		return nil, err
 	}
-	req := &shoalpb.AnnounceRequest{Info: data, ClusterId: n.clusterID(), Look: look}
+	req := &shoalpb.AnnounceRequest{Info: data, ClusterId: n.lifecycle.clusterID(), Look: look}
 	inner, cancel := context.WithTimeout(ctx, announceTimeout)
 	reply := n.control.AcceptAnnounce(inner, req)
 	cancel()
 	if !reply.NotLeader {
 		return reply, nil
 	}
-	return peers.AskLeader(ctx, n.Peers, 0, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.AnnounceReply, error) {
+	return peers.AskLeader(ctx, n.Links.Peers, 0, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.AnnounceReply, error) {
 		return p.Announce(ctx, req)
 	})
 }
 
-// warnOfTwo warns if the cluster has two nodes: it is less available than one node.
-func (n *announcer) warnOfTwo() {
+// warnIfTwoNodes warns if the cluster has two nodes: it is less available than one node.
+func (n *Node) warnIfTwoNodes() {
 	members := 0
 	n.view.Read(func(d *routing.Machine) { members = len(d.Nodes()) })
 	if members == 2 {

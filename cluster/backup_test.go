@@ -27,7 +27,7 @@ func (c *testCluster) backup(node string, w io.Writer) {
 	c.t.Helper()
 	n := c.node(node)
 	eventually(c.t, "all nodes know backups", func() error {
-		if n.view.Format() < stream.FormatBackups {
+		if n.view.Format() < stream.FormatTaken {
 			return errors.New("not yet")
 		}
 		return nil

@@ -11,8 +11,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// bansEvery is how often the directory's leader checks whether a ban has ended.
-const bansEvery = 300 * time.Millisecond
+// banCheckInterval is how often the directory's leader checks whether a ban has ended.
+const banCheckInterval = 300 * time.Millisecond
 
 // leadDirectory starts the work of the directory's leader: that of the controller, and the clock by which
 // bans end. It is used as raftgroup.Config.Lead.
@@ -31,9 +31,9 @@ func (n *Node) leadDirectory(ctx context.Context, replica *raftgroup.Replica, te
 	tasks := task.NewSet(ctx)
 	tasks.Run(keeper.Run)
 	tasks.Run(func(ctx context.Context) {
-		task.Every(ctx, bansEvery, func() {
+		task.Every(ctx, banCheckInterval, func() {
 			if _, next := read(); next != 0 && next <= g.Clock().Now() {
-				_, _ = g.Commit(ctx, &shoalpb.Proposal{Tick: &shoalpb.Tick{}}) // the next beat tries again
+				_, _ = g.Commit(ctx, &shoalpb.Proposal{Tick: &shoalpb.Tick{}}) // after an error the next check tries again
 			}
 		})
 	})
@@ -44,8 +44,8 @@ func (n *Node) leadDirectory(ctx context.Context, replica *raftgroup.Replica, te
 	}
 }
 
-// BanLeft returns how long a ban of OperatorBans with an end still lasts. over is true if it has ended, although
-// the list has it.
+// BanLeft returns the remaining time of a temporary ban from OperatorBans. over is true if the ban has ended, although
+// it is still in the list.
 func (n *Node) BanLeft(b *shoalpb.Ban) (left time.Duration, over bool) {
 	if b.EndsMs == 0 {
 		left = time.Duration(int64(b.UntilMs-n.clocks.Wall())) * time.Millisecond

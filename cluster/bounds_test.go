@@ -3,7 +3,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"math"
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/session"
@@ -101,7 +100,7 @@ func TestLargeWill(t *testing.T) {
 func TestLimitsInAnUpgrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	version := map[string]uint32{"n1": stream.FormatRefusals, "n2": stream.FormatRefusals, "n3": stream.FormatRefusals}
+	version := map[string]uint32{"n1": stream.FirstFormat, "n2": stream.FirstFormat, "n3": stream.FirstFormat}
 	c := startCluster(t, 3, 1, newNetwork(), func(c *Config) {
 		c.Version, c.MaxSessions, c.MaxHeldBytes = version[c.NodeID], 10, 5000
 	})
@@ -110,7 +109,7 @@ func TestLimitsInAnUpgrade(t *testing.T) {
 			Client: "c", ExpirySeconds: 60, Payer: 7, PayerSessions: 5, OnlyOwn: true, Will: &shoalpb.Will{Message: message("will", 0, "x")},
 		}
 	}
-	c.limited(1, shard.Limits{Sessions: 10, HeldBytes: math.MaxUint64})
+	c.limited(1, shard.FirstLimits)
 	for _, name := range c.names {
 		for _, n := range c.up() {
 			if o := n.OpenCommand(request()); o.Payer+o.PayerSessions+o.Will.Message.Payer != 0 || o.OnlyOwn {
@@ -118,7 +117,7 @@ func TestLimitsInAnUpgrade(t *testing.T) {
 			}
 		}
 		c.node("n1").open(t, "of "+name, false, 60)
-		c.limited(1, shard.Limits{Sessions: 10, HeldBytes: math.MaxUint64})
+		c.limited(1, shard.FirstLimits)
 		version[name] = 0
 		c.kill(name)
 		c.start(name)

@@ -107,7 +107,7 @@ func TestNoTakeoverByAnotherUser(t *testing.T) {
 	c := newCluster(t, 1, 1)
 	n := c.nodes["n1"]
 	eventually(t, "payers are known", func() error {
-		if n.view.Format() < stream.FormatPayers {
+		if n.view.Format() < stream.FormatTaken {
 			return errors.New("not yet")
 		}
 		return nil
@@ -145,7 +145,7 @@ func TestOlderOpeningEnds(t *testing.T) {
 	c := newCluster(t, 1, 1)
 	n := c.nodes["n1"]
 	eventually(t, "payers are known", func() error {
-		if n.view.Format() < stream.FormatPayers {
+		if n.view.Format() < stream.FormatTaken {
 			return errors.New("not yet")
 		}
 		return nil

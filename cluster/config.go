@@ -21,6 +21,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/trust"
+	"github.com/shoalmq/shoal/storage"
 )
 
 // Config says how a node runs. Fields without a comment have the meaning of the configuration
@@ -162,8 +163,8 @@ func (c *Config) check() error {
 	return nil
 }
 
-// advertised returns the host name at which other nodes reach this node.
-func (c *Config) advertised(listen string) string {
+// advertisedHost returns the host name at which other nodes reach this node.
+func (c *Config) advertisedHost(listen string) string {
 	if c.AdvertiseHost != "" {
 		return c.AdvertiseHost
 	}
@@ -187,4 +188,29 @@ func (c *Config) step(ctx context.Context, what string) {
 	if h := c.Net; h != nil && h.Step != nil {
 		h.Step(ctx, what)
 	}
+}
+
+// tryListen returns an error if an address cannot be listened on.
+func (c *Config) tryListen(addr string) error {
+	l, err := c.listen(addr)
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+// DiskHooks let a test interfere with a node's disk.
+type DiskHooks struct {
+	// BeforeSync is storage.Options.BeforeSync.
+	BeforeSync func(file string)
+	// Free replaces the measurement of free bytes.
+	Free func() (uint64, error)
+}
+
+// freeBytes measures the free space of the data directory's file system.
+func (c *Config) freeBytes() (uint64, error) {
+	if h := c.Disk; h != nil && h.Free != nil {
+		return h.Free()
+	}
+	return storage.FreeBytes(c.DataDir)
 }

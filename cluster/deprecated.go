@@ -29,14 +29,14 @@ var ShareStrategies = routing.ShareStrategies
 //
 // Deprecated: Use AddRoutes.
 func (n *Node) AddRoute(filter string, qos uint8, done func(error)) {
-	n.AddRoutes([]topic.Route{{Filter: filter, QoS: qos}}, done)
+	n.Links.AddRoutes([]topic.Route{{Filter: filter, QoS: qos}}, done)
 }
 
 // RemoveRoute removes one route.
 //
 // Deprecated: Use RemoveRoutes.
 func (n *Node) RemoveRoute(filter string, qos uint8) {
-	n.RemoveRoutes([]topic.Route{{Filter: filter, QoS: qos}})
+	n.Links.RemoveRoutes([]topic.Route{{Filter: filter, QoS: qos}})
 }
 
 // applyDeprecated copies each deprecated field to Trust, unless Trust has a value of its own.

@@ -15,6 +15,15 @@
 // control do the work of leaders, report shows the state to operators. DESIGN.md has the rules
 // that span these packages.
 //
+// Node's methods lie in several files, by subject:
+//
+//   - Start and stop: node.go, config.go, bootstrap.go, announce.go, run.go, ready.go, stop.go.
+//   - Network: network.go, rpc.go, leasestream.go, reachability.go.
+//   - Replicas: replicas.go, leadership.go, memory.go.
+//   - Health: health.go, silence.go, slowdisk.go, diskspace.go, freeze.go.
+//   - Data directory: disk.go, rollback.go, replacedisk.go, recover.go.
+//   - For the rest of the program: operate.go, reports.go, publish.go, and job.go, which runs a job on one node.
+//
 // # Acknowledgements
 //
 // Nothing here calls a done function with a nil error before a quorum has fsynced the change.
@@ -30,7 +39,7 @@
 //
 // Some mutexes guard no memory, but let only one goroutine at a time do a piece of work. They are
 // held until that is done, and taken before any lock that guards memory: Controller.operatorMu of package
-// control, dispatcher.moving and nodeFeed.receiving of leader, paths.passing of link, and
+// control, dispatcher.dispatchMu and nodeFeed.requestMu of leader, paths.passing of link, and
 // Membership.changing, Checkpoints.writing and Replica.life of raftgroup.
 //
 // The file order.go of package broker/lockorder has the order in which locks may be taken.

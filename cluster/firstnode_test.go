@@ -64,7 +64,7 @@ func TestLostDiskOfFirstNode(t *testing.T) {
 	c.must(os.RemoveAll(filepath.Join(c.dir, "n1")))
 	n1 := c.start("n1")
 	eventually(t, "n1 is ready", n1.Ready)
-	if a, b := n1.clusterID(), c.node("n2").clusterID(); a != b {
+	if a, b := n1.lifecycle.clusterID(), c.node("n2").lifecycle.clusterID(); a != b {
 		t.Fatalf("n1 serves clients in cluster %s, the others in %s", a, b)
 	}
 	c.replaced("n1", old)

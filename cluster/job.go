@@ -56,7 +56,7 @@ type jobGrant struct {
 // jobGrant reports whether this node should run the job of a key now.
 func (n *Node) jobGrant(key string) (grant jobGrant, ok bool) {
 	p := n.Links.Process()
-	if _, draining := n.now(); draining || p == nil || !n.view.Lease.IsValid() {
+	if _, draining := n.lifecycle.status(); draining || p == nil || !n.view.Lease.IsValid() {
 		return grant, false
 	}
 	grant.boot = p.Boot()
@@ -99,7 +99,7 @@ func (n *Node) awaitGrantEnd(ctx context.Context, key string, grant jobGrant) {
 		case <-leaderMoved:
 		case <-slotsMoved:
 		case <-time.After(min(task.Beat(jobCheckInterval), leaseLeft)):
-		case <-n.drainBegun:
+		case <-n.lifecycle.drainBegun:
 			return
 		case <-ctx.Done():
 			return

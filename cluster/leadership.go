@@ -18,85 +18,81 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// leadership moves this node's leaderships to the nodes that should have them. It is owned by
-// runLeaders.
-type leadership struct {
-	*common
+// leadershipState is what runLeaderships remembers between checks.
+type leadershipState struct {
 	settled control.Settled
-	behind  int // seconds for which this node has been unfit to lead
-	// leftDirectory is when leaveDirectory last succeeded. If all links are slow, it must not repeat at once.
+	behind  int // seconds for which this node has lacked a lease, or fences that others have
+	// leftDirectory is when transferDirectory last succeeded. If all links are slow, it must not repeat at once.
 	leftDirectory time.Time
 }
 
-// runLeaders checks this node's leaderships until ctx ends.
-func (n *leadership) runLeaders(ctx context.Context) {
+// runLeaderships checks this node's leaderships until ctx ends.
+func (n *Node) runLeaderships(ctx context.Context) {
+	var s leadershipState
 	tick := time.NewTimer(task.Beat(time.Second))
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
 			tick.Reset(task.Beat(time.Second))
-			n.leadOrLeave(ctx)
-		case <-n.watch.stood:
-			n.hand(n.steadyNodes())
+			n.checkLeaderships(ctx, &s)
+		case <-n.health.froze:
+			n.transferAllTo(n.steadyNodes())
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// leadOrLeave checks this node's leaderships once a second. A leader without a lease
+// checkLeaderships checks this node's leaderships once a second. A leader without a lease
 // blocks everyone who needs its groups. So does a leader whose copy of the directory
 // lacks fences that others have. Such a node gives its leaderships away.
-func (n *leadership) leadOrLeave(ctx context.Context) {
-	if n.Process() != nil && (!n.view.Lease.IsValid() || n.view.KnownFence() > n.view.Fence()) {
-		n.behind++
+func (n *Node) checkLeaderships(ctx context.Context, s *leadershipState) {
+	if n.Links.Process() != nil && (!n.view.Lease.IsValid() || n.view.KnownFence() > n.view.Fence()) {
+		s.behind++
 	} else {
-		n.behind = 0
+		s.behind = 0
 	}
 	switch {
-	case n.watch.hangs.Load(): // raft is blocked: see silence.go
-	case n.hasSteppedDown() || n.behind >= 2:
-		n.leave(ctx)
-	case n.watch.unsteady.Load():
-		n.hand(n.steadyNodes())
-	case n.watch.unfit():
-		n.hand(n.settledNodes())
-	case n.control.GrantsTooLate() && time.Since(n.leftDirectory) > calmTime:
-		n.leaveDirectory()
-	case n.behind == 0 && n.drained():
-		n.hand(n.undrained())
-	case n.watch.slower.Load():
+	case n.health.hangs.Load(): // raft is blocked: see silence.go
+	case n.lifecycle.hasSteppedDown() || s.behind >= 2:
+		n.transferAll(ctx)
+	case n.health.unsteady.Load():
+		n.transferAllTo(n.steadyNodes())
+	case n.health.isUnfitToLead():
+		n.transferAllTo(n.settledNodes(s))
+	case n.control.GrantsTooLate() && time.Since(s.leftDirectory) > leadershipCooldown:
+		n.transferDirectory(s)
+	case s.behind == 0 && n.isDrainedOrLeaving():
+		n.transferAllTo(n.undrainedNodes())
+	case n.health.slower.Load():
 		// The directory stays: leases need no disk, but this node would get none until its disk has recorded the change.
-		n.handGroups(slices.DeleteFunc(slices.Clone(n.replicas.All()), func(g *raftgroup.Replica) bool { return g.ID() == 0 }), n.steadyNodes())
-	case n.behind == 0:
-		n.balanceLeaders(ctx)
+		n.transferGroupsTo(slices.DeleteFunc(slices.Clone(n.replicas.All()), func(g *raftgroup.Replica) bool { return g.ID() == 0 }), n.steadyNodes())
+	case s.behind == 0:
+		n.balanceLeaders(ctx, s)
 	}
 }
 
-// leaveDirectory gives the directory to another leader, which may have a faster link to the others.
-func (n *leadership) leaveDirectory() {
+// transferDirectory gives the directory to another leader, which may have a faster link to the others.
+func (n *Node) transferDirectory(s *leadershipState) {
 	g := n.replicas.Get(0)
 	if err := g.Transfer(""); err != nil {
-		g.Log().Debug("give leadership away", "err", err)
+		g.Log().Debug("could not transfer the leadership", "err", err)
 		return
 	}
-	n.leftDirectory = time.Now()
+	s.leftDirectory = time.Now()
 	g.Log().Warn("other nodes answer this node too slowly for their leases, so another node leads the directory now. " +
 		"Check this node's network. If all nodes log this, choose a slower failure-detection")
 }
 
-// drained reports whether an operator has drained or is removing this node.
-func (n *leadership) drained() (drained bool) {
-	n.view.Read(func(d *routing.Machine) {
-		self, _ := d.Node(n.config.NodeID)
-		drained = self.Drained || self.Leaving
-	})
-	return drained
+// isDrainedOrLeaving reports whether an operator has drained or is removing this node.
+func (n *Node) isDrainedOrLeaving() bool {
+	drained, leaving, _ := n.Wish()
+	return drained || leaving
 }
 
-// undrained are the nodes that are up and not drained by an operator.
-func (n *common) undrained() (nodes []string) {
+// undrainedNodes returns the nodes that are up and not drained by an operator.
+func (n *Node) undrainedNodes() (nodes []string) {
 	n.view.Read(func(d *routing.Machine) {
 		for _, x := range d.Nodes() {
 			if x.Up && !x.Drained && !x.Leaving {
@@ -107,21 +103,21 @@ func (n *common) undrained() (nodes []string) {
 	return nodes
 }
 
-// leave hands all leaderships to other replicas, one after the other, until ctx ends.
-func (n *leadership) leave(ctx context.Context) {
+// transferAll hands all leaderships to other replicas, one after the other, until ctx ends.
+func (n *Node) transferAll(ctx context.Context) {
 	for _, g := range n.replicas.All() {
 		if ctx.Err() != nil {
 			return
 		}
 		if err := g.Transfer(""); err != nil {
-			g.Log().Debug("give leadership away", "err", err)
+			g.Log().Debug("could not transfer the leadership", "err", err)
 		}
 	}
 }
 
 // awaitSuccessors waits until every group is served by some leader, but not longer than
 // successorTimeout. Clients that lose this node then find the shards of their sessions.
-func (n *leadership) awaitSuccessors(parent context.Context) {
+func (n *Node) awaitSuccessors(parent context.Context) {
 	ctx, cancel := context.WithTimeout(parent, successorTimeout)
 	defer cancel()
 	var groups sync.WaitGroup
@@ -138,11 +134,11 @@ func (n *leadership) awaitSuccessors(parent context.Context) {
 	groups.Wait()
 }
 
-// hand gives this node's leaderships to replicas on suitable nodes. A leadership stays
+// transferAllTo gives this node's leaderships to replicas on suitable nodes. A leadership stays
 // here if there is no such replica.
-func (n *leadership) hand(fit []string) { n.handGroups(n.replicas.All(), fit) }
+func (n *Node) transferAllTo(fit []string) { n.transferGroupsTo(n.replicas.All(), fit) }
 
-func (n *leadership) handGroups(groups []*raftgroup.Replica, fit []string) {
+func (n *Node) transferGroupsTo(groups []*raftgroup.Replica, fit []string) {
 	var transfers sync.WaitGroup // all at once: on a slow disk each takes several commits
 	for _, g := range groups {
 		transfers.Go(func() { g.TransferTo(func(node string) bool { return slices.Contains(fit, node) }) })
@@ -154,9 +150,9 @@ func (n *leadership) handGroups(groups []*raftgroup.Replica, fit []string) {
 // placement, so that leaders are spread over the nodes. It moves one at a time, and only while
 // no node has come or gone for some time: a transfer costs some milliseconds without commits,
 // and the clients of a node that has just stopped need their shards at once.
-func (n *leadership) balanceLeaders(ctx context.Context) {
-	settled := n.settledNodes()
-	if !n.settled.AreSame() {
+func (n *Node) balanceLeaders(ctx context.Context, s *leadershipState) {
+	settled := n.settledNodes(s)
+	if !s.settled.AreSame() {
 		return
 	}
 	for _, g := range n.replicas.All() {
@@ -172,36 +168,35 @@ func (n *leadership) balanceLeaders(ctx context.Context) {
 		if g.IsFar(ctx, raft.ServerID(to)) {
 			continue
 		}
-		g.Log().Debug("gives its leadership to the preferred replica", "to", to)
+		g.Log().Debug("transferring the leadership to the preferred replica", "to", to)
 		if err := g.Transfer(raft.ServerID(to)); err != nil {
-			g.Log().Debug("leadership transfer", "to", to, "err", err)
-			n.settled.Again(raftgroup.NodeOf(to)) // wait before the next try
+			g.Log().Debug("could not transfer the leadership", "to", to, "err", err)
+			s.settled.Again(raftgroup.NodeOf(to)) // wait before the next try
 		}
 		return
 	}
 }
 
-// settledNodes are the nodes that may get leaderships: they and their operators accept
-// them, and their processes have been up for a while. Only runLeaders' goroutine calls
-// it.
-func (n *leadership) settledNodes() (names []string) {
+// settledNodes returns the nodes that may get leaderships: they do not refuse them, are not drained, and their
+// processes have been up for a while.
+func (n *Node) settledNodes(s *leadershipState) (names []string) {
 	draining := make(map[string]bool)
 	for _, m := range n.gossip.Members() {
 		draining[m.Node] = m.Draining
 	}
 	n.view.Read(func(d *routing.Machine) {
-		names = n.settled.Among(d.Nodes(), func(x directory.Node) bool { return !draining[x.Info.Node] && !x.Drained && !x.Leaving })
+		names = s.settled.Among(d.Nodes(), func(x directory.Node) bool { return !draining[x.Info.Node] && !x.Drained && !x.Leaving })
 	})
 	return names
 }
 
-// steadyNodes are the other nodes that are up and do not refuse leaderships.
-func (n *common) steadyNodes() (nodes []string) {
+// steadyNodes returns the other nodes that are up and do not refuse leaderships.
+func (n *Node) steadyNodes() (nodes []string) {
 	wants := make(map[string]bool)
 	for _, m := range n.gossip.Members() {
 		wants[m.Node] = !m.Draining
 	}
-	for _, node := range n.undrained() {
+	for _, node := range n.undrainedNodes() {
 		if node != n.config.NodeID && wants[node] {
 			nodes = append(nodes, node)
 		}
@@ -210,7 +205,7 @@ func (n *common) steadyNodes() (nodes []string) {
 }
 
 // isUnwilling reports whether a node has said that it wants no leaderships.
-func (n *contact) isUnwilling(node string) bool {
+func (n *Node) isUnwilling(node string) bool {
 	g := n.book.Gossip()
 	return g != nil && slices.ContainsFunc(g.Members(), func(m gossip.Member) bool { return m.Node == node && m.Draining })
 }

@@ -3,12 +3,11 @@ package cluster
 import (
 	"math"
 
-	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
-
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/stream"
 )
 
 // Queues and retained messages may be larger than memory. Each node has a memory budget for
@@ -19,18 +18,18 @@ import (
 
 // dirtyLimit is how many bytes of new messages make a checkpoint due. It is lower if the
 // memory budget is small.
-func (n *shards) dirtyLimit() int {
-	return max(min(raftgroup.CheckpointBytes, n.budgets.Load().QueueMemory/(4*max(n.view.Shards(), 1))), minDirty)
+func (n *Node) dirtyLimit() int {
+	return max(min(raftgroup.CheckpointBytes, n.budgets.Load().QueueMemory/(4*max(n.view.Shards(), 1))), minDirtyBytes)
 }
 
 // restoreBytes is how many bytes of messages one shard may keep in memory when it is restored.
-func (n *shards) restoreBytes() int {
+func (n *Node) restoreBytes() int {
 	return max(n.budgets.Load().QueueMemory/max(n.view.Shards(), 1), 1)
 }
 
-// relieve drops messages from memory until the budget is kept. Each shard drops a part in
+// evictOverBudget drops messages from memory until the budget is kept. Each shard drops a part in
 // proportion to what it can drop.
-func (n *shards) relieve() {
+func (n *Node) evictOverBudget() {
 	total, spare := 0, 0
 	each := map[leader.Replica]int{}
 	for _, g := range leader.Replicas(&n.replicas) {
@@ -64,33 +63,35 @@ func evict(g leader.Replica, bytes int) {
 	}
 }
 
-// longQueueBytes limits the queue of a session without limits of its own. It is the most that a shard allows.
+// longQueueBytes limits the queue of a session without limits of its own. It is the highest limit that a shard allows.
 const longQueueBytes = math.MaxInt32
 
 // shardLimits returns a shard's part of the configured limits. It leaves out limits that nodes
 // cannot read in entries of this format.
-func (n *shards) shardLimits(group, format uint32) shard.Limits {
+func (n *Node) shardLimits(group, format uint32) shard.Limits {
 	parts, registers := uint64(1), uint64(1)
 	n.view.Read(func(d *routing.Machine) { parts, registers = d.Parts(group), d.RetainedParts(group) })
 	b := n.budgets.Load()
 	l := shard.Limits{
-		RetainedMessages:  share(b.MaxRetainedMessages, registers),
-		RetainedBytes:     share(n.config.MaxRetainedBytes, registers),
-		Sessions:          share(b.MaxSessions, parts),
+		RetainedMessages:  perShard(b.MaxRetainedMessages, registers),
+		RetainedBytes:     perShard(n.config.MaxRetainedBytes, registers),
+		Sessions:          perShard(b.MaxSessions, parts),
 		WillBytes:         n.config.MaxWillBytes,
 		SubscriptionBytes: n.config.MaxSubscriptionBytes,
 	}
-	if format >= stream.FormatPayers {
-		l.HeldBytes = share(b.MaxHeldBytes, parts)
-		l.Queued = share(b.MaxQueued, parts)
+	if format >= stream.FormatTaken {
+		l.Presence = n.config.Presence
+		l.HeldBytes = perShard(b.MaxHeldBytes, parts)
+		l.Queued = perShard(b.MaxQueued, parts)
 	}
-	if format >= stream.FormatFlow && b.MaxQueued > 0 { // the limit for all queues protects the memory
-		l.QueueMessages, l.QueueBytes = max(b.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
+	if format >= stream.FormatFlow {
+		l.SeparateCopies = !n.config.SingleCopy
+		if b.MaxQueued > 0 { // the limit for all queues protects the memory
+			l.QueueMessages, l.QueueBytes = max(b.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
+		}
 	}
-	l.Presence = n.config.Presence && format >= stream.FormatPresence
-	l.SeparateCopies = !n.config.SingleCopy && format >= stream.FormatFlow
 	return l.Or(shard.FirstLimits)
 }
 
-// share is a shard's part of a bound for the cluster, 0 if there is no bound.
-func share(bound, shards uint64) uint64 { return (bound + shards - 1) / shards }
+// perShard is a shard's part of a bound for the cluster, 0 if there is no bound.
+func perShard(bound, shards uint64) uint64 { return (bound + shards - 1) / shards }

@@ -101,7 +101,7 @@ func TestQueuesBeyondMemory(t *testing.T) {
 	}
 	c.restartAll()
 	for _, x := range c.up() {
-		if memory, all := memoryOf(x); memory > budget+2*c.parts*(minDirty+size) {
+		if memory, all := memoryOf(x); memory > budget+2*c.parts*(minDirtyBytes+size) {
 			t.Fatalf("%s restored %d of %d bytes", x.config.NodeID, memory, all)
 		}
 	}
@@ -154,7 +154,7 @@ func TestRetainedBeyondMemory(t *testing.T) {
 	c.settled() // equal, whatever each has in memory
 	c.restartAll()
 	for _, x := range c.up() {
-		if memory, all := memoryOf(x); memory > budget+2*c.parts*(minDirty+size) {
+		if memory, all := memoryOf(x); memory > budget+2*c.parts*(minDirtyBytes+size) {
 			t.Fatalf("%s restored %d of %d bytes", x.config.NodeID, memory, all)
 		}
 		eventually(t, x.config.NodeID+" has all", func() error { // what its log has comes when there are leaders
@@ -332,7 +332,7 @@ func (c *testCluster) churn(pace time.Duration) (stop func()) {
 				for _, g := range n.replicas.All() {
 					_ = g.Checkpoints.Write() // fails while raft is being restarted
 				}
-				n.shards.relieve()
+				n.evictOverBudget()
 			}
 			task.Pause(ctx, pace)
 		}

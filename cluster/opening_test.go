@@ -27,18 +27,18 @@ func TestEndWhileOpening(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := newNode(Config{NodeID: "n", DataDir: path, Log: slog.New(slog.DiscardHandler)})
-	if err := n.disks.readDisk(); err != nil {
+	if err := n.readDisk(); err != nil {
 		t.Fatal(err)
 	}
-	defer n.disks.closeDisk()
-	if end := n.suspicions.endOf(1); end != 10 {
+	defer n.closeDisk()
+	if end := n.logEnd(1); end != 10 {
 		t.Errorf("before it is opened, it ends at %d", end)
 	}
 	if state, err = n.openState(1); err != nil {
 		t.Fatal(err)
 	}
 	defer state.Close()
-	if end := n.suspicions.endOf(1); end != 10 {
+	if end := n.logEnd(1); end != 10 {
 		t.Errorf("while it is being opened, it ends at %d", end)
 	}
 }

@@ -5,15 +5,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Wish returns what an operator wants of this node: drained if its clients shall use other
-// nodes, leaving if the node shall be removed. others reports whether another node can take
+// Wish returns what an operator wants of this node: drained if its clients should use other
+// nodes, leaving if the node should be removed. others reports whether another node can take
 // the clients.
 func (n *Node) Wish() (drained, leaving, others bool) {
 	n.view.Read(func(d *routing.Machine) {
@@ -26,7 +25,7 @@ func (n *Node) Wish() (drained, leaving, others bool) {
 
 // ServesClients notes whether this node still has clients. A node that is being removed stays
 // a member until its clients have been disconnected. Safe for concurrent use.
-func (n *Node) ServesClients(yes bool) { n.clients.Store(yes) }
+func (n *Node) ServesClients(yes bool) { n.hasClients.Store(yes) }
 
 // isRemoved reports whether this node is being removed, or has been.
 func (n *Node) isRemoved() (removed bool) {
@@ -76,7 +75,7 @@ func (n *Node) Memory(add func(kind string, bytes int)) {
 	for _, g := range n.replicas.All() {
 		g.Read(func(m raftgroup.Machine) { m.Held(sum) })
 	}
-	if p := n.Process(); p != nil {
+	if p := n.Links.Process(); p != nil {
 		sum("routes", p.RouteBytes())
 	}
 	sum("route_cache", n.view.Routes.Bytes())

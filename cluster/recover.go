@@ -35,8 +35,8 @@ type Recovered struct {
 }
 
 // Recover makes a cluster of one node from a data directory, when the majority of its cluster, or of
-// one of its shards, is lost for good. others are data directories of other nodes that are left. From
-// them come the groups that the disk does not have, or of which they know more. None of the nodes may
+// one of its shards, is lost for good. others are data directories of other nodes that are left. They
+// supply the groups that the disk does not have, or of which they have a newer copy. None of the nodes may
 // run. This is the last resort: acknowledged data that is on none of these disks is lost. The shards
 // and the directory may be of different age, so what they know of each other may be lost too. Messages
 // may be delivered twice.
@@ -73,13 +73,13 @@ func recoverFrom(dataDir string, log *slog.Logger, others []string, step func(*r
 	return r.out, nil
 }
 
-// remains is the disk of a stopped node.
-type remains struct {
+// stoppedDisk is the disk of a stopped node.
+type stoppedDisk struct {
 	dir  *storage.Dir
 	logs *storage.Log
 }
 
-func openRemains(path, node string, log *slog.Logger) (d remains, err error) {
+func openStoppedDisk(path, node string, log *slog.Logger) (d stoppedDisk, err error) {
 	if d.dir, err = storage.Open(path, storage.Options{NodeID: node, Logger: log}); err != nil {
 		return d, err
 	}
@@ -89,18 +89,18 @@ func openRemains(path, node string, log *slog.Logger) (d remains, err error) {
 	return d, nil
 }
 
-func (d remains) close() {
+func (d stoppedDisk) close() {
 	_ = d.logs.Close()
 	_ = d.dir.Close()
 }
 
 // recovery is one run of Recover.
 type recovery struct {
-	remains
-	others []remains
+	stoppedDisk
+	others []stoppedDisk
 	out    Recovered
 	entry  shoalpb.Recover
-	from   map[uint32]remains // the groups that come from other disks
+	from   map[uint32]stoppedDisk // the groups that come from other disks
 
 	// planSlots sets these. The first three are fields of the directory's Recover, and returns has the proposals
 	// that follow the Recover of a shard.
@@ -127,13 +127,13 @@ func openRecovery(dataDir string, log *slog.Logger) (*recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, err := openRemains(dataDir, id.NodeID, log)
+	own, err := openStoppedDisk(dataDir, id.NodeID, log)
 	if err != nil {
 		return nil, err
 	}
 	var random [16]byte
 	rand.Read(random[:]) // never fails
-	r := &recovery{remains: own, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: hex.EncodeToString(random[:])}}
+	r := &recovery{stoppedDisk: own, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: hex.EncodeToString(random[:])}}
 	if former := lostCluster(id); former != id.ClusterID {
 		r.out.Former, r.out.ClusterID = former, id.ClusterID
 	}
@@ -159,7 +159,7 @@ func (r *recovery) add(path string, log *slog.Logger) error {
 	case lostCluster(id) != r.out.Former:
 		return fmt.Errorf("this disk belongs to cluster %s, not to %s", lostCluster(id), r.out.Former)
 	}
-	d, err := openRemains(path, id.NodeID, log)
+	d, err := openStoppedDisk(path, id.NodeID, log)
 	if err == nil {
 		r.others = append(r.others, d)
 	}
@@ -170,7 +170,7 @@ func (r *recovery) close() {
 	for _, d := range r.others {
 		d.close()
 	}
-	r.remains.close()
+	r.stoppedDisk.close()
 }
 
 // plan finds out which groups there are, and where.
@@ -180,8 +180,8 @@ func (r *recovery) plan() error {
 		shards = max(shards, d.dir.Identity().Shards)
 	}
 	r.entry = shoalpb.Recover{ClusterId: r.out.ClusterID, Server: &shoalpb.NodeDisk{Node: r.out.Node, Disk: r.out.Disk}, Shards: uint32(shards)}
-	r.from, r.out.Copied = make(map[uint32]remains), make(map[string]string)
-	newest := map[uint32]remains{}
+	r.from, r.out.Copied = make(map[uint32]stoppedDisk), make(map[string]string)
+	newest := map[uint32]stoppedDisk{}
 	for group := range r.entry.Shards + 1 {
 		d, known, err := r.newest(group)
 		switch {
@@ -196,7 +196,7 @@ func (r *recovery) plan() error {
 			r.entry.Kept = append(r.entry.Kept, group)
 			r.out.Kept = append(r.out.Kept, raftgroup.Name(group))
 		}
-		if newest[group] = d; d != r.remains {
+		if newest[group] = d; d != r.stoppedDisk {
 			r.from[group], r.out.Copied[raftgroup.Name(group)] = d, d.dir.Identity().NodeID
 		}
 	}
@@ -216,7 +216,7 @@ func (r *recovery) run() error {
 			err = r.copyFrom(d, group)
 		}
 		if err == nil {
-			err = r.extend(group)
+			err = r.appendRecovery(group)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", raftgroup.Name(group), err)
@@ -225,11 +225,11 @@ func (r *recovery) run() error {
 	return r.dir.EndRecovery()
 }
 
-// newest returns the disk that knows most of a group, by the rule of Raft §5.4.1. known is false if
-// no disk knows anything.
-func (r *recovery) newest(group uint32) (newest remains, known bool, err error) {
+// newest returns the disk with the newest copy of a group, by the rule of Raft §5.4.1. known is false if
+// no disk has an entry of it.
+func (r *recovery) newest(group uint32) (newest stoppedDisk, known bool, err error) {
 	var best position
-	for _, d := range append([]remains{r.remains}, r.others...) {
+	for _, d := range append([]stoppedDisk{r.stoppedDisk}, r.others...) {
 		if !slices.Contains(d.dir.Groups(), group) {
 			continue
 		}
@@ -249,7 +249,7 @@ type position struct{ index, term uint64 }
 
 // ends returns the end of a group's log, or that of its state file if the log is empty. data is the last
 // entry before those that an interrupted recovery has written. ends creates a state file that does not exist.
-func (d remains) ends(group uint32) (end, data position, err error) {
+func (d stoppedDisk) ends(group uint32) (end, data position, err error) {
 	state, err := d.dir.OpenState(group)
 	if err != nil {
 		return end, data, err
@@ -285,9 +285,9 @@ func isRecovery(l *raft.Log) bool {
 	return l.Type == raft.LogCommand && e.UnmarshalVT(l.Data) == nil && len(e.Proposals) == 1 && (e.Proposals[0].Recover != nil || isReturn(&e))
 }
 
-// copyFrom makes this disk's copy of a group like that of another disk, which knows more. Until then this disk
-// keeps what it knows: the recovery may be interrupted, and run again without the other disk.
-func (r *recovery) copyFrom(d remains, group uint32) error {
+// copyFrom makes this disk's copy of a group equal to the newer one on another disk. Until that is complete, this disk
+// keeps its own data: the recovery may be interrupted, and run again without the other disk.
+func (r *recovery) copyFrom(d stoppedDisk, group uint32) error {
 	_, own, err := r.ends(group)
 	if err != nil {
 		return err
@@ -326,7 +326,7 @@ func lastShared(a, b *storage.GroupLog, end uint64) uint64 {
 
 // copyState replaces what this disk has of a group by the last checkpoint of another disk. It returns the
 // index of the checkpoint, 0 if there is none.
-func (r *recovery) copyState(d remains, group uint32) (index uint64, err error) {
+func (r *recovery) copyState(d stoppedDisk, group uint32) (index uint64, err error) {
 	source, err := d.dir.OpenState(group)
 	if err != nil {
 		return 0, err
@@ -403,9 +403,9 @@ func cutAfter(log *storage.GroupLog, index uint64) error {
 // copyBytes is the size of the parts in which copyLog writes entries.
 const copyBytes = 4 << 20
 
-// extend appends the entries of the recovery, in a higher term than the group ever had. They replace those of an interrupted
+// appendRecovery appends the entries of the recovery, in a higher term than the group ever had. They replace those of an interrupted
 // recovery, which may have lacked shards that are here now.
-func (r *recovery) extend(group uint32) error {
+func (r *recovery) appendRecovery(group uint32) error {
 	end, last, err := r.ends(group)
 	if err != nil {
 		return err

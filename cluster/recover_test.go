@@ -49,7 +49,7 @@ func TestRecover(t *testing.T) {
 	}
 	n3 := c.start("n3")
 	eventually(t, "n3 is ready", n3.Ready)
-	if now := n3.clusterID(); now != r.ClusterID || now == r.Former {
+	if now := n3.lifecycle.clusterID(); now != r.ClusterID || now == r.Former {
 		t.Errorf("the cluster is %s, recovered %+v", now, r)
 	}
 	for _, d := range subs[:2] {
@@ -63,8 +63,8 @@ func TestRecover(t *testing.T) {
 	// A disk of the former cluster stays outside.
 	n1 := c.start("n1")
 	task.Pause(context.Background(), 30*peers.RetryDelay)
-	if err := n1.Ready(); err == nil || n1.clusterID() != r.Former {
-		t.Errorf("n1 is ready (%v) in cluster %s", err, n1.clusterID())
+	if err := n1.Ready(); err == nil || n1.lifecycle.clusterID() != r.Former {
+		t.Errorf("n1 is ready (%v) in cluster %s", err, n1.lifecycle.clusterID())
 	}
 	c.kill("n3")
 	n3 = c.start("n3") // is to join n1

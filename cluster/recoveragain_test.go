@@ -36,7 +36,7 @@ func halfRecover(t *testing.T, path string) {
 	}
 	defer logs.Close()
 	before, _ := logs.Group(0).LastIndex()
-	r := &recovery{remains: remains{dir, logs}, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: "half"}}
+	r := &recovery{stoppedDisk: stoppedDisk{dir, logs}, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: "half"}}
 	if err := r.run(); !errors.Is(err, syscall.EMFILE) {
 		t.Fatalf("the recovery was not interrupted: %v", err)
 	}
@@ -72,7 +72,7 @@ func TestRecoverAfterInterruption(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	c := newScenario(t, 3, 1)
-	former := c.node("n3").clusterID()
+	former := c.node("n3").lifecycle.clusterID()
 	for _, name := range c.names {
 		c.kill(name)
 	}

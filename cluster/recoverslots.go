@@ -17,15 +17,15 @@ import (
 )
 
 // The copies from which a cluster is recovered are of different age, so the directory's may be wrong about where slots
-// are. A shard deletes what is in a slot when the directory says that it is another's. So a recovery looks at the shards
+// are. A shard deletes what is in a slot when the directory assigns the slot to another shard. So a recovery looks at the shards
 // themselves, gives each slot to the shard that had it last, and corrects the directory.
 
 // returnBytes is about the size of a log entry that gives sessions back to a shard.
 const returnBytes = 256 << 10
 
-// holder is a state of a shard's copy in which it has the contents of a slot. The zero holder is none.
-type holder struct {
-	disk  remains
+// slotHolder is a state of a shard's copy in which it has the contents of a slot. The zero holder is none.
+type slotHolder struct {
+	disk  stoppedDisk
 	group uint32
 	// index is the last entry of the state, fence its fence number, and paused the transfer that is under way.
 	index, fence, paused uint64
@@ -36,16 +36,16 @@ type slotSearch struct {
 	directory *directory.Machine
 	// last has the latest state in which a shard owns each slot. arriving has the states in which a shard
 	// has copies of a slot's contents, perhaps not all, and waits for the end of the transfer.
-	last, arriving [directory.Slots]holder
+	last, arriving [directory.Slots]slotHolder
 	// ends has the last state of each shard's newest copy.
-	ends map[uint32]holder
+	ends map[uint32]slotHolder
 	// transfers is the highest number of a transfer that a copy knows.
 	transfers uint64
 }
 
 // planSlots decides which shard gets each slot. newest has the disk with the newest copy of each group that is kept.
-func (r *recovery) planSlots(newest map[uint32]remains) error {
-	s := &slotSearch{directory: directory.New(), ends: map[uint32]holder{}}
+func (r *recovery) planSlots(newest map[uint32]stoppedDisk) error {
+	s := &slotSearch{directory: directory.New(), ends: map[uint32]slotHolder{}}
 	err := newest[0].replay(0, s.directory.Restore, func(index uint64, e *shoalpb.Entry) error {
 		_, err := s.directory.Apply(index, e, nil)
 		return err
@@ -80,21 +80,21 @@ func (r *recovery) planSlots(newest map[uint32]remains) error {
 }
 
 // findSlots looks at the newest copy of each shard, and at the older ones if these lack a slot.
-func (r *recovery) findSlots(s *slotSearch, newest map[uint32]remains) error {
+func (r *recovery) findSlots(s *slotSearch, newest map[uint32]stoppedDisk) error {
 	for _, group := range r.entry.Kept {
-		if err := s.look(newest[group], group, true); err != nil {
+		if err := s.scanCopy(newest[group], group, true); err != nil {
 			return err
 		}
 	}
-	if s.transfers == 0 || !slices.Contains(s.last[:], holder{}) {
+	if s.transfers == 0 || !slices.Contains(s.last[:], slotHolder{}) {
 		return nil
 	}
-	for _, d := range append([]remains{r.remains}, r.others...) {
+	for _, d := range append([]stoppedDisk{r.stoppedDisk}, r.others...) {
 		for _, group := range r.entry.Kept {
 			if d == newest[group] || !slices.Contains(d.dir.Groups(), group) {
 				continue
 			}
-			if err := s.look(d, group, false); err != nil {
+			if err := s.scanCopy(d, group, false); err != nil {
 				return err
 			}
 		}
@@ -102,11 +102,11 @@ func (r *recovery) findSlots(s *slotSearch, newest map[uint32]remains) error {
 	return nil
 }
 
-// look notes the slots that a copy of a shard has, and those that it has given away since its last checkpoint.
-func (s *slotSearch) look(d remains, group uint32, newest bool) error {
+// scanCopy notes the slots that a copy of a shard has, and those that it has given away since its last checkpoint.
+func (s *slotSearch) scanCopy(d stoppedDisk, group uint32, newest bool) error {
 	m := s.newShard(group)
-	note := func() holder {
-		h := holder{disk: d, group: group, index: m.Applied(), fence: m.FenceNumber()}
+	note := func() slotHolder {
+		h := slotHolder{disk: d, group: group, index: m.Applied(), fence: m.FenceNumber()}
 		h.paused, _ = m.Pause()
 		s.transfers = max(s.transfers, h.paused, m.Moves())
 		for slot, last := range &s.last {
@@ -149,8 +149,8 @@ func (s *slotSearch) newShard(group uint32) *shard.Machine {
 }
 
 // assignSlots returns the shard of each slot, and the slots whose shard has to get their contents back from an earlier state.
-func (r *recovery) assignSlots(s *slotSearch) (owners []uint32, returning map[holder][]int) {
-	owners, returning = make([]uint32, directory.Slots), map[holder][]int{}
+func (r *recovery) assignSlots(s *slotSearch) (owners []uint32, returning map[slotHolder][]int) {
+	owners, returning = make([]uint32, directory.Slots), map[slotHolder][]int{}
 	for slot := range owners {
 		last, arriving, told := s.last[slot], s.arriving[slot], s.directory.ShardOfSlot(slot)
 		// The transfer was completed, and the copy of the former shard ends before it began.
@@ -181,13 +181,13 @@ func (r *recovery) noteIncomplete(group uint32, slots int) {
 
 // planReturns makes the proposals with which shards get back what they have given away: a Fence that begins a transfer, and
 // its pages. The first Fence of the new cluster ends the transfer.
-func (r *recovery) planReturns(s *slotSearch, owners []uint32, returning map[holder][]int) error {
+func (r *recovery) planReturns(s *slotSearch, owners []uint32, returning map[slotHolder][]int) error {
 	count, now := s.directory.Transfers()
 	retained := count == 0 || s.directory.Moves() > 0 || now.GetRetained()
 	r.returns = map[uint32][]*shoalpb.Proposal{}
-	for _, h := range slices.SortedFunc(maps.Keys(returning), func(a, b holder) int { return returning[a][0] - returning[b][0] }) {
+	for _, h := range slices.SortedFunc(maps.Keys(returning), func(a, b slotHolder) int { return returning[a][0] - returning[b][0] }) {
 		pages, err := s.read(h, slotBits(func(slot int) bool { return slices.Contains(returning[h], slot) }), retained)
-		if errors.Is(err, errUnderWay) {
+		if errors.Is(err, errInTransit) {
 			r.noteIncomplete(h.group, len(returning[h]))
 			continue
 		}
@@ -222,11 +222,11 @@ func slotBits(has func(slot int) bool) []byte {
 	return bits
 }
 
-// errUnderWay is returned for a state whose sessions cannot move, because it does not pause.
-var errUnderWay = errors.New("messages of its sessions are under way")
+// errInTransit is returned for a state whose sessions cannot move, because it does not pause.
+var errInTransit = errors.New("messages of its sessions are in transit")
 
 // read returns the contents of slots in a state.
-func (s *slotSearch) read(h holder, slots []byte, retained bool) (pages []*shoalpb.Arrival, err error) {
+func (s *slotSearch) read(h slotHolder, slots []byte, retained bool) (pages []*shoalpb.Arrival, err error) {
 	m := s.newShard(h.group)
 	err = h.disk.replay(h.group, m.Restore, func(index uint64, e *shoalpb.Entry) (err error) {
 		if index <= h.index {
@@ -237,7 +237,7 @@ func (s *slotSearch) read(h holder, slots []byte, retained bool) (pages []*shoal
 		for from := (shard.Departure{}); !from.Done; {
 			page, _, next, err := m.Depart(slots, retained, from, returnBytes)
 			if err != nil {
-				return errors.Join(errUnderWay, err)
+				return errors.Join(errInTransit, err)
 			}
 			if err := loadMessages(state, page); err != nil {
 				return err
@@ -272,7 +272,7 @@ func loadMessages(state *storage.StateFile, page *shoalpb.Arrival) error {
 
 // replay passes a group's checkpoint to restore, and the entries after it to apply, without those of an interrupted
 // recovery. Then it calls use, unless that is nil.
-func (d remains) replay(group uint32, restore func(raftgroup.Scan) error, apply func(uint64, *shoalpb.Entry) error, use func(*storage.StateFile) error) error {
+func (d stoppedDisk) replay(group uint32, restore func(raftgroup.Scan) error, apply func(uint64, *shoalpb.Entry) error, use func(*storage.StateFile) error) error {
 	_, last, err := d.ends(group)
 	if err != nil {
 		return err

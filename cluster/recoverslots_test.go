@@ -129,7 +129,7 @@ func TestRecoverInATransfer(t *testing.T) {
 					err = errors.Join(err, logs.Group(tc.lost).Empty(), dir.RemoveState(tc.lost))
 				}
 				if tc.checkpoint != nil {
-					err = errors.Join(err, writeCheckpoint(remains{dir, logs}, tc.checkpoint))
+					err = errors.Join(err, writeCheckpoint(stoppedDisk{dir, logs}, tc.checkpoint))
 				}
 				return err
 			})
@@ -172,20 +172,20 @@ func TestRecoverInATransfer(t *testing.T) {
 func olderCopy(t *testing.T, from, to string, cut logCut) {
 	t.Helper()
 	edit(t, from, func(dir *storage.Dir, logs *storage.Log) error {
-		d, err := openRemains(to, "n2", nil)
+		d, err := openStoppedDisk(to, "n2", nil)
 		if err != nil {
 			return err
 		}
 		defer d.close()
-		r := &recovery{remains: d}
-		err = errors.Join(d.dir.SetBirth(dir.Identity().ClusterID, 1), r.copyFrom(remains{dir, logs}, 1), cutLog(d.logs.Group(1), cut))
+		r := &recovery{stoppedDisk: d}
+		err = errors.Join(d.dir.SetBirth(dir.Identity().ClusterID, 1), r.copyFrom(stoppedDisk{dir, logs}, 1), cutLog(d.logs.Group(1), cut))
 		_, _, made := d.ends(1) // the state file
 		return errors.Join(err, made)
 	})
 }
 
 // writeCheckpoint writes one of the first shard, so that no earlier state can be read.
-func writeCheckpoint(d remains, cut logCut) error {
+func writeCheckpoint(d stoppedDisk, cut logCut) error {
 	m, ended := shard.New(shard.Config{Group: 1, Life: 1, SlotOf: directory.Slot}), false
 	return d.replay(1, m.Restore, func(index uint64, e *shoalpb.Entry) (err error) {
 		if ended = ended || slices.ContainsFunc(e.Proposals, cut); !ended {

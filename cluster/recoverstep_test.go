@@ -20,7 +20,7 @@ func edit(t *testing.T, path string, f func(*storage.Dir, *storage.Log) error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := openRemains(path, id.NodeID, nil)
+	d, err := openStoppedDisk(path, id.NodeID, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestRecoverAfterEachStep(t *testing.T) {
 			c.must(err)
 			logs, err := dir.OpenLog(storage.LogOptions{})
 			c.must(err)
-			r := &recovery{remains: remains{dir, logs}, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: "new"}}
+			r := &recovery{stoppedDisk: stoppedDisk{dir, logs}, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: "new"}}
 			c.must(r.add(n2, nil))
 			untouched, err := os.Stat(n2)
 			c.must(err)

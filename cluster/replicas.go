@@ -6,13 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/report"
-
-	"github.com/shoalmq/shoal/cluster/task"
-
 	"github.com/shoalmq/shoal/cluster/control"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -22,24 +19,19 @@ import (
 // this disk. It is deleted when the placement no longer names the disk and the group's leader
 // agrees.
 
-// shards opens, closes and deletes this node's replicas of shards, and keeps their memory
-// within the budget.
-type shards struct {
-	*common
-	unsaved task.Signal // wakes maintain: a checkpoint is due
-	noted   int         // number of shards that recordShards has seen
-}
-
 // runShards opens missing replicas and deletes surplus ones. It retries every second until a
 // surplus replica is gone.
-func (n *shards) runShards(ctx context.Context) {
+func (n *Node) runShards(ctx context.Context) {
 	tick := time.NewTicker(control.ReconcileEvery)
 	defer tick.Stop()
-	for {
+	for recorded := 0; ; {
 		changed := n.view.Changed.Next()
-		if err := n.recordShards(); err != nil {
-			n.fatal(err)
-			return
+		if shards := n.view.Shards(); shards != 0 && shards != recorded {
+			recorded = shards
+			if err := n.recordShards(shards); err != nil {
+				n.fatal(err)
+				return
+			}
 		}
 		for id, placed := range n.missingShards() {
 			if err := n.openShard(id, placed); err != nil {
@@ -67,19 +59,14 @@ func (n *shards) runShards(ctx context.Context) {
 }
 
 // recordShards notes on the disk how many shards the cluster has, for a recovery.
-func (n *shards) recordShards() error {
-	shards := n.view.Shards()
-	if shards == 0 || shards == n.noted {
-		return nil
-	}
-	n.noted = shards
+func (n *Node) recordShards(shards int) error {
 	if id := n.dir.Identity(); id.ClusterID != "" && id.Shards < shards {
 		return n.dir.SetBirth(id.ClusterID, shards)
 	}
 	return nil
 }
 
-func (n *shards) missingShards() map[uint32]directory.Placement {
+func (n *Node) missingShards() map[uint32]directory.Placement {
 	missing := make(map[uint32]directory.Placement)
 	n.view.Read(func(d *routing.Machine) {
 		for id := uint32(1); id <= d.Shards(); id++ {
@@ -94,7 +81,7 @@ func (n *shards) missingShards() map[uint32]directory.Placement {
 
 // surplusShards are the shards that have files on this disk, although their placement does not
 // name it.
-func (n *shards) surplusShards() (surplus []uint32) {
+func (n *Node) surplusShards() (surplus []uint32) {
 	have := n.dir.Groups()
 	n.view.Read(func(d *routing.Machine) {
 		for _, id := range have {
@@ -108,7 +95,7 @@ func (n *shards) surplusShards() (surplus []uint32) {
 
 // openShard opens a replica. Only a founder bootstraps its group, and only while the shard has
 // its first placement. Any other replica learns the group's servers from its leader.
-func (n *shards) openShard(id uint32, placed directory.Placement) error {
+func (n *Node) openShard(id uint32, placed directory.Placement) error {
 	var founders []string
 	if placed.Version == 1 && slices.Contains(placed.Founders, string(n.self)) {
 		founders = placed.Founders
@@ -117,7 +104,7 @@ func (n *shards) openShard(id uint32, placed directory.Placement) error {
 	clock := raftgroup.NewClock(n.clocks.Boot)
 	return n.openReplica(raftgroup.Config{
 		ID: id, Founders: raftgroup.Voters(founders), Before: placed.Before, Clock: clock,
-		Fresh: n.Leads.Machine(config, clock), Lead: n.Leads.Run,
+		Fresh: n.Links.Leads.Machine(config, clock), Lead: n.Links.Leads.Run,
 	})
 }
 
@@ -126,12 +113,12 @@ func (n *shards) openShard(id uint32, placed directory.Placement) error {
 // leader before and after it closes the replica. Once closed, the replica acknowledges nothing
 // more, so a leader that adds this server again starts from the answers of an empty replica
 // (Transport.Unmatch).
-func (n *shards) dropShard(ctx context.Context, id uint32) error {
-	if err := n.notNamed(ctx, id); err != nil {
+func (n *Node) dropShard(ctx context.Context, id uint32) error {
+	if err := n.checkNotMember(ctx, id); err != nil {
 		return err
 	}
 	n.closeShard(id)
-	if err := n.notNamed(ctx, id); err != nil {
+	if err := n.checkNotMember(ctx, id); err != nil {
 		if opened := n.openShard(id, directory.Placement{}); opened != nil {
 			n.fatal(opened)
 		}
@@ -148,8 +135,8 @@ func (n *shards) dropShard(ctx context.Context, id uint32) error {
 	return nil
 }
 
-// notNamed returns nil if the committed configuration of a group does not name this server.
-func (n *shards) notNamed(ctx context.Context, id uint32) error {
+// checkNotMember returns nil if the committed configuration of a group does not name this server.
+func (n *Node) checkNotMember(ctx context.Context, id uint32) error {
 	reply, err := n.control.Groups.AskReconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_LOOK, "")
 	if err != nil {
 		return err
@@ -161,8 +148,8 @@ func (n *shards) notNamed(ctx context.Context, id uint32) error {
 }
 
 // closeShard closes a replica and its state file.
-func (n *shards) closeShard(id uint32) {
-	unused := n.takeState(id)
+func (n *Node) closeShard(id uint32) {
+	unused := n.unusedStates.take(id)
 	g := n.replicas.Take(id)
 	n.mux.Members(id, nil)
 	if unused != nil {
@@ -179,15 +166,15 @@ func (n *shards) closeShard(id uint32) {
 	}
 }
 
-// maintain writes checkpoints, one group after the other, and keeps messages within their
+// runCheckpoints writes checkpoints, one group after the other, and keeps messages within their
 // memory budget.
-func (n *shards) maintain(ctx context.Context) {
-	tick := time.NewTicker(time.Second) // not on the common beat: the replicas of a group shall not write at the same time
+func (n *Node) runCheckpoints(ctx context.Context) {
+	tick := time.NewTicker(time.Second) // not task.Beat: the replicas of a group should not write at the same time
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-		case <-n.unsaved:
+		case <-n.checkpointDue:
 		case <-ctx.Done():
 			return
 		}
@@ -198,22 +185,22 @@ func (n *shards) maintain(ctx context.Context) {
 			if err := g.Checkpoints.Write(); err != nil && ctx.Err() == nil {
 				g.Log().Warn("could not write a checkpoint", "err", err)
 			}
-			n.relieve()
+			n.evictOverBudget()
 		}
-		n.relieve()
+		n.evictOverBudget()
 	}
 }
 
 // openReplica opens this node's replica of a group. c has the group's id and the fields that
 // only this group needs; openReplica sets the others.
-func (n *shards) openReplica(c raftgroup.Config) (err error) {
+func (n *Node) openReplica(c raftgroup.Config) (err error) {
 	if c.State, err = n.openState(c.ID); err != nil {
 		return err
 	}
 	commits := n.metrics.Commits.WithLabelValues(report.GroupKind(c.ID))
 	c.Self, c.Logs, c.Mux = n.self, n.logs.Group(c.ID), n.mux
 	c.Election, c.Format, c.Unwilling = n.view.Detection.Election, n.view.Format, n.isUnwilling
-	c.DirtyLimit, c.Unsaved = n.dirtyLimit(), n.unsaved
+	c.DirtyLimit, c.Unsaved = n.dirtyLimit(), n.checkpointDue
 	c.Took = func(d time.Duration) { commits.Observe(d.Seconds()) }
 	c.Log, c.Fatal = n.log.With("group", raftgroup.Name(c.ID)), n.fatal
 	g, err := raftgroup.Open(n.tasks.Context(), c)

@@ -235,7 +235,7 @@ func TestUncommittedTailMayBeLost(t *testing.T) {
 	c := newScenario(t, 3, 1)
 	ends := func(n *testNode) (ends []uint64) {
 		for _, g := range n.replicas.All() {
-			ends = append(ends, n.suspicions.endOf(g.ID()))
+			ends = append(ends, n.logEnd(g.ID()))
 		}
 		return ends
 	}

@@ -5,13 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 
-	peerpb "github.com/shoalmq/shoal/proto/peer"
-
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // peerServer implements the RPCs that other nodes call.
@@ -20,14 +19,12 @@ type peerServer struct {
 	n *Node
 }
 
-func newPeerServer(n *Node) *peerServer { return &peerServer{n: n} }
-
 func (s *peerServer) Feed(stream grpc.BidiStreamingServer[shoalpb.FeedRequest, shoalpb.FeedReply]) error {
-	return s.n.Leads.ServeFeed(stream)
+	return s.n.Links.Leads.ServeFeed(stream)
 }
 
 func (s *peerServer) Forward(stream grpc.BidiStreamingServer[shoalpb.ForwardRequest, shoalpb.ForwardReply]) error {
-	return s.n.ServeForward(stream)
+	return s.n.Links.ServeForward(stream)
 }
 
 func (s *peerServer) Lease(stream grpc.BidiStreamingServer[shoalpb.LeaseRequest, shoalpb.LeaseReply]) error {
@@ -39,11 +36,11 @@ func (s *peerServer) Announce(ctx context.Context, r *shoalpb.AnnounceRequest) (
 }
 
 func (s *peerServer) Takeover(_ context.Context, r *shoalpb.TakeoverRequest) (*shoalpb.TakeoverReply, error) {
-	return s.n.AcceptTakeover(r), nil
+	return s.n.Links.AcceptTakeover(r), nil
 }
 
 func (s *peerServer) Await(ctx context.Context, r *shoalpb.AwaitRequest) (*shoalpb.AwaitReply, error) {
-	return s.n.Leads.AcceptAwait(ctx, r), nil
+	return s.n.Links.Leads.AcceptAwait(ctx, r), nil
 }
 
 func (s *peerServer) Reconfigure(ctx context.Context, r *shoalpb.ReconfigureRequest) (*shoalpb.ReconfigureReply, error) {
@@ -56,25 +53,25 @@ func (s *peerServer) Operate(ctx context.Context, r *shoalpb.OperateRequest) (*s
 
 func (s *peerServer) Retained(ctx context.Context, r *shoalpb.RetainedRequest) (*shoalpb.RetainedReply, error) {
 	if r.Group == 0 {
-		return s.n.RetainedReader.AcceptSearch(ctx, r), nil
+		return s.n.Links.RetainedReader.AcceptSearch(ctx, r), nil
 	}
-	return s.n.Leads.AcceptRetained(ctx, r), nil
+	return s.n.Links.Leads.AcceptRetained(ctx, r), nil
 }
 
 func (s *peerServer) Settle(ctx context.Context, r *shoalpb.SettleRequest) (*shoalpb.SettleReply, error) {
-	return s.n.AcceptSettle(ctx, r), nil
+	return s.n.Links.AcceptSettle(ctx, r), nil
 }
 
 func (s *peerServer) Transfer(ctx context.Context, r *shoalpb.TransferRequest) (*shoalpb.TransferReply, error) {
-	return s.n.Leads.AcceptTransfer(ctx, r.Transfer), nil
+	return s.n.Links.Leads.AcceptTransfer(ctx, r.Transfer), nil
 }
 
 func (s *peerServer) Arrive(ctx context.Context, r *shoalpb.ArriveRequest) (*shoalpb.ArriveReply, error) {
-	return s.n.Leads.AcceptArrive(ctx, r), nil
+	return s.n.Links.Leads.AcceptArrive(ctx, r), nil
 }
 
 func (s *peerServer) Hello(_ context.Context, r *shoalpb.HelloRequest) (*shoalpb.HelloReply, error) {
-	reply := s.n.births.birth.Answer(r)
+	reply := s.n.birth.Answer(r)
 	s.n.clocks.Tell(reply)
 	status, err := json.Marshal(s.n.Status())
 	if err == nil {
@@ -84,15 +81,15 @@ func (s *peerServer) Hello(_ context.Context, r *shoalpb.HelloRequest) (*shoalpb
 }
 
 func (s *peerServer) Sessions(ctx context.Context, r *shoalpb.SessionsRequest) (*shoalpb.SessionsReply, error) {
-	return s.n.Leads.AcceptSessions(ctx, r), nil
+	return s.n.Links.Leads.AcceptSessions(ctx, r), nil
 }
 
 func (s *peerServer) Registers(ctx context.Context, r *shoalpb.RegistersRequest) (*shoalpb.RegistersReply, error) {
-	return s.n.Leads.AcceptRegisters(ctx, r), nil
+	return s.n.Links.Leads.AcceptRegisters(ctx, r), nil
 }
 
 func (s *peerServer) Clients(_ context.Context, r *shoalpb.ClientsRequest) (*shoalpb.ClientsReply, error) {
-	return s.n.AcceptClients(r), nil
+	return s.n.Links.AcceptClients(r), nil
 }
 
 func (s *peerServer) Ask(_ context.Context, r *shoalpb.AskRequest) (*shoalpb.AskReply, error) {
@@ -108,7 +105,7 @@ func (s *peerServer) Watch(r *shoalpb.WatchRequest, stream grpc.ServerStreamingS
 }
 
 func (s *peerServer) Kick(_ context.Context, r *shoalpb.KickRequest) (*shoalpb.KickReply, error) {
-	return s.n.AcceptKick(r), nil
+	return s.n.Links.AcceptKick(r), nil
 }
 
 func (s *peerServer) Hold(r *shoalpb.HoldRequest, stream grpc.ServerStreamingServer[shoalpb.HoldReply]) error {

@@ -185,10 +185,10 @@ func testScenarioSlowDisk(t *testing.T, size int) {
 		sub.publish("a", 1, fmt.Sprint(i))
 	}
 	sub.expect("0", "1", "2", "3", "4")
-	if !c.node("n1").watch.IsSlow() {
+	if n := c.node("n1"); !(diskStatus{health: n.health, logs: n.logs}).IsSlow() {
 		t.Error("n1 does not know that its disk is slow")
 	}
-	if limit := c.node("n1").watch.limit(); limit != slowHangTime {
+	if limit := c.node("n1").health.hangLimit(); limit != slowHangTime {
 		t.Errorf("a commit of a slow disk may take %v, want %v", limit, slowHangTime)
 	}
 	c.ready() // on a busy machine a lease may have lapsed
@@ -289,7 +289,7 @@ func testScenarioNoSpace(t *testing.T, c *testCluster) {
 	}
 	for _, n := range c.up() {
 		eventually(t, n.config.NodeID+" knows", func() error {
-			if !n.watch.IsFull(1) || !n.watch.IsFull(2) {
+			if !n.health.IsFull(1) || !n.health.IsFull(2) {
 				return errors.New("the shards have space")
 			}
 			return nil
@@ -370,7 +370,7 @@ func TestScenarioCloseWithoutSpace(t *testing.T) {
 	sub.subscribe("a", 1)
 	c.disk("n1").setFree(testMinFree / 3)
 	eventually(t, "the disk is low", func() error {
-		if !c.node("n1").watch.IsFull(1) {
+		if !c.node("n1").health.IsFull(1) {
 			return errors.New("it has space")
 		}
 		return nil
@@ -406,7 +406,7 @@ func TestDeleteWithoutSpace(t *testing.T) {
 	c.must(wait(t, "publish", done))
 	c.disk("n1").setFree(testMinFree / 3)
 	eventually(t, "the disk is low", func() error {
-		if !n.watch.IsFull(1) {
+		if !n.health.IsFull(1) {
 			return errors.New("it has space")
 		}
 		return nil
@@ -449,7 +449,7 @@ func TestLow(t *testing.T) {
 		{disk: 49, pages: 1000, low: true}, {disk: 50, pages: 1000},
 		{disk: 149, was: true, low: true}, {disk: 50, pages: 100, was: true}, {disk: 50, pages: 99, was: true, low: true},
 	} {
-		if low := (room{tt.disk, tt.pages}).isLow(want, tt.was); low != tt.low {
+		if low := (freeSpace{tt.disk, tt.pages}).isLow(want, tt.was); low != tt.low {
 			t.Errorf("%+v: %v", tt, low)
 		}
 	}

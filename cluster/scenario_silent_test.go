@@ -44,7 +44,7 @@ func TestScenarioSilentLeader(t *testing.T) {
 		led time.Duration
 	}{
 		{"disk hangs", func(c *testCluster, leader string, _ []string) { c.disk(leader).hang() }, peers.SilentTimeout},
-		{"muted", func(c *testCluster, leader string, _ []string) { c.node(leader).watch.mute(true) }, testElection / 2},
+		{"muted", func(c *testCluster, leader string, _ []string) { c.node(leader).mute(true) }, testElection / 2},
 		{"frozen", func(c *testCluster, leader string, _ []string) { c.net.freeze(leader) }, 0},
 		{"cut off from the shard", func(c *testCluster, leader string, replicas []string) {
 			for _, other := range replicas {
@@ -60,7 +60,7 @@ func TestScenarioSilentLeader(t *testing.T) {
 			test.silence(x.c, x.leader, x.homes[1:])
 			led := x.goesOn()
 			late := x.stalls.sum()
-			if former.watch.wasSlow() { // this machine was so busy that the disk is given more time
+			if former.health.wasSlow() { // this machine was so busy that the disk is given more time
 				late += slowHangTime - hangTime
 			}
 			if test.led != 0 && led > test.led+late {
@@ -68,7 +68,7 @@ func TestScenarioSilentLeader(t *testing.T) {
 			}
 			x.c.healDisks()
 			x.c.net.heal()
-			former.watch.mute(false)
+			former.mute(false)
 			x.c.ready()
 		})
 	}

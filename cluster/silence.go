@@ -20,7 +20,7 @@ import (
 // tells everybody that it does not lead. The other nodes fence it, and its clients are
 // closed when its lease has run out. When the disk answers again, raft continues and
 // learns of the later terms, and the process takes its next boot. A node that the others
-// cannot reach does the same (reachable.go). A silent node also refuses the raft requests of others,
+// cannot reach does the same (reachability.go). A silent node also refuses the raft requests of others,
 // because a replica that cannot commit must not hold a quorum together.
 //
 // Silence helps only if the others can go on without this node. If they cannot, because there are none,
@@ -30,95 +30,102 @@ import (
 
 var errDiskHangs = errors.New("the disk of this node does not answer")
 
-// lookHang is called every hangTick. It decides whether this node is silent, and whether the cluster waits for a disk.
-func (w *diskWatch) lookHang() {
+// hangState is what checkHang remembers between its calls.
+type hangState struct {
+	checked     time.Time // the last call
+	yields      bool      // this node is silent because its disk hangs
+	unreachable bool      // other nodes cannot connect to this one
+}
+
+// checkHang is called every hangCheckInterval. It decides whether this node is silent, and whether the cluster waits for a disk.
+func (n *Node) checkHang(s *hangState) {
 	now := time.Now()
-	asleep := now.Sub(w.looked) > 4*hangTick
-	if w.looked = now; asleep {
+	asleep := now.Sub(s.checked) > 4*hangCheckInterval
+	if s.checked = now; asleep {
 		return // this process was paused or short of processors, which also delayed the commit
 	}
-	busy := w.n.logs.Busy()
-	stalls, hangs := busy > stallTime, busy > w.limit()
-	stalled, hung := w.stalls.Swap(stalls), w.hangs.Swap(hangs)
-	voters := w.voterDisks()
-	yields := hangs && (w.yields || voters.canGoOnWithout(w.n.config.NodeID))
+	busy := n.logs.Busy()
+	stalls, hangs := busy > stallTime, busy > n.health.hangLimit()
+	stalled, hung := n.health.stalls.Swap(stalls), n.health.hangs.Swap(hangs)
+	voters := n.voterDisks()
+	yields := hangs && (s.yields || voters.canGoOnWithout(n.config.NodeID))
 	if hangs && !hung {
-		w.n.metrics.DiskHangs.Inc()
+		n.metrics.DiskHangs.Inc()
 	}
 	switch took := busy.Round(time.Millisecond); {
-	case yields && !w.yields:
-		w.n.log.Error("the disk does not respond: this node stops answering other nodes, so that they take over its leaderships", "for", took)
+	case yields && !s.yields:
+		n.log.Error("the disk does not respond: this node stops answering other nodes, so that they take over its leaderships", "for", took)
 	case hangs && !hung:
-		w.n.log.Error("the disk does not respond, and no other nodes can take over: clients stay connected, and their acknowledgements wait", "for", took)
-	case w.yields && !yields:
-		w.n.log.Warn("the disk responds again: this node answers other nodes again")
+		n.log.Error("the disk does not respond, and no other nodes can take over: clients stay connected, and their acknowledgements wait", "for", took)
+	case s.yields && !yields:
+		n.log.Warn("the disk responds again: this node answers other nodes again")
 	case hung && !hangs:
-		w.n.log.Warn("the disk responds again")
+		n.log.Warn("the disk responds again")
 	}
-	w.yields = yields
-	w.setAwaited(voters.awaited())
-	if changed := w.setSilence(); changed || stalls != stalled || hangs != hung {
-		w.n.gossip.SetMeta(w.n.meta())
+	s.yields = yields
+	n.health.setAwaited(voters.awaited())
+	if changed := n.updateSilence(s); changed || stalls != stalled || hangs != hung {
+		n.updateMeta()
 	}
 }
 
-// setSilence makes this node silent if it has a reason, or ends that. It reports whether that is a change.
-func (w *diskWatch) setSilence() (changed bool) {
-	why := w.n.unreachable()
+// updateSilence makes this node silent if it has a reason, and ends the silence otherwise. It reports whether that is a change.
+func (n *Node) updateSilence(s *hangState) (changed bool) {
+	why := n.checkReachable()
 	switch {
-	case why != nil && !w.unreached:
-		w.n.log.Warn("other nodes cannot reach this node: it hands its leaderships over and closes its client connections", "reason", why)
-	case why == nil && w.unreached:
-		w.n.log.Info("other nodes reach this node again")
+	case why != nil && !s.unreachable:
+		n.log.Warn("other nodes cannot reach this node: it hands its leaderships over and closes its client connections", "reason", why)
+	case why == nil && s.unreachable:
+		n.log.Info("other nodes reach this node again")
 	}
-	if w.unreached = why != nil; w.yields {
+	if s.unreachable = why != nil; s.yields {
 		why = errDiskHangs
 	}
-	was := w.silence()
-	w.silent.Store(&why)
+	was := n.health.silenceReason()
+	n.health.silent.Store(&why)
 	if changed = (was == nil) != (why == nil); changed {
-		w.mute(why != nil)
+		n.mute(why != nil)
 	}
 	return changed
 }
 
-// silence returns why this node is silent, nil if it is not.
-func (w *diskWatch) silence() error {
-	if why := w.silent.Load(); why != nil {
+// silenceReason returns why this node is silent, nil if it is not.
+func (h *health) silenceReason() error {
+	if why := h.silent.Load(); why != nil {
 		return *why
 	}
 	return nil
 }
 
 // mute makes this node silent, so that others take over its leaderships, or ends that.
-func (w *diskWatch) mute(on bool) {
-	w.n.mux.Mute(on)
-	for _, g := range w.n.replicas.All() {
+func (n *Node) mute(on bool) {
+	n.mux.Mute(on)
+	for _, g := range n.replicas.All() {
 		g.Mute(on)
 	}
 }
 
 // setAwaited records the nodes for whose disks the whole cluster waits.
-func (w *diskWatch) setAwaited(nodes []string) {
-	w.awaited.Store(&nodes)
+func (h *health) setAwaited(nodes []string) {
+	h.awaited.Store(&nodes)
 	if len(nodes) > 0 {
-		w.patient.Store(int64(task.BootTime() + leader.AwayTimeout))
+		h.awaitedUntil.Store(int64(task.BootTime() + leader.AwayTimeout))
 	}
 }
 
 // IsAwaited reports whether the whole cluster waits for a disk, or did so less than leader.AwayTimeout ago. Requests
 // are not given up meanwhile: their clients would be closed, and could do no better elsewhere.
-func (w *diskWatch) IsAwaited() bool { return int64(task.BootTime()) < w.patient.Load() }
+func (h *health) IsAwaited() bool { return int64(task.BootTime()) < h.awaitedUntil.Load() }
 
-// trouble returns why a disk or this node's silence keeps it from serving clients, nil if nothing does.
-func (w *diskWatch) trouble() error {
-	if w.hangs.Load() {
-		return fmt.Errorf("the disk has not answered for %v", w.n.logs.Busy().Round(time.Second))
+// healthError returns an error if a hanging disk or this node's silence keeps it from serving clients.
+func (n *Node) healthError() error {
+	if n.health.hangs.Load() {
+		return fmt.Errorf("the disk has not answered for %v", n.logs.Busy().Round(time.Second))
 	}
-	if nodes := w.awaited.Load(); nodes != nil && len(*nodes) > 0 {
+	if nodes := n.health.awaited.Load(); nodes != nil && len(*nodes) > 0 {
 		return fmt.Errorf("no majority can write: the disk of %s does not answer", strings.Join(*nodes, ", "))
 	}
-	return w.silence()
+	return n.health.silenceReason()
 }
 
 // voterDisk is the state of a voter of the directory and its disk, as far as this node knows.
@@ -131,15 +138,15 @@ type voterDisk struct {
 type voterDisks []voterDisk
 
 // voterDisks returns the voters of the directory, or none if no disk hangs.
-func (w *diskWatch) voterDisks() (voters voterDisks) {
-	members := w.n.gossip.Members()
-	if !w.hangs.Load() && !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Hangs }) {
+func (n *Node) voterDisks() (voters voterDisks) {
+	members := n.gossip.Members()
+	if !n.health.hangs.Load() && !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Hangs }) {
 		return nil
 	}
-	for _, node := range w.n.directoryVoters() {
-		v := voterDisk{node: node, away: w.n.router.IsLost(node)}
-		if node == w.n.config.NodeID {
-			v.stalls, v.hangs = w.stalls.Load(), w.hangs.Load()
+	for _, node := range n.directoryVoters() {
+		v := voterDisk{node: node, away: n.router.IsLost(node)}
+		if node == n.config.NodeID {
+			v.stalls, v.hangs = n.health.stalls.Load(), n.health.hangs.Load()
 		} else if i := slices.IndexFunc(members, func(m gossip.Member) bool { return m.Node == node }); i >= 0 {
 			v.stalls, v.hangs = members[i].Stalls, members[i].Hangs
 		}

@@ -33,7 +33,7 @@ func (c *commitTimes) add(now, took time.Duration) {
 func (c *commitTimes) usual(now time.Duration) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if least := slices.Min(c.last[:]); least >= slowerLeast/slowerFactor && now-c.at < commitMemory {
+	if least := slices.Min(c.last[:]); least >= slowerMinCommit/slowerFactor && now-c.at < commitMaxAge {
 		return least
 	}
 	return 0
@@ -54,39 +54,39 @@ func (r *diskRank) update(now, own time.Duration, others []time.Duration) (slowe
 		}
 	}
 	switch {
-	case own < slowerLeast || faster <= (len(others)+1)/2: // without a faster majority, the quorum needs this disk anyway
+	case own < slowerMinCommit || faster <= (len(others)+1)/2: // without a faster majority, the quorum needs this disk anyway
 		r.since = 0
 	case r.since == 0:
 		r.since = now
 	case now-r.since >= slowerTime:
-		r.until = now + calmTime
+		r.until = now + leadershipCooldown
 	}
 	return now < r.until
 }
 
-// compareDisks is called every hangTick.
-func (w *diskWatch) compareDisks() {
+// compareDisks decides whether this node's disk is much slower than the others, and tells them how long its commits take.
+func (n *Node) compareDisks(rank *diskRank) {
 	now := task.BootTime()
-	own, told := w.commits.usual(now), time.Duration(w.toldCommit.Load())
+	own, told := n.health.commits.usual(now), time.Duration(n.health.gossipedCommit.Load())
 	changed := own > 2*told || 2*own < told // smaller changes are not worth a message to all nodes
 	if changed {
-		w.toldCommit.Store(int64(own))
+		n.health.gossipedCommit.Store(int64(own))
 	}
 	var others []time.Duration
-	if own >= slowerLeast {
-		others = commitsOfOthers(w.n.gossip.Members(), w.n.config.NodeID)
+	if own >= slowerMinCommit {
+		others = commitsOfOthers(n.gossip.Members(), n.config.NodeID)
 	}
-	if slower := w.rank.update(now, own, others); w.slower.Swap(slower) != slower {
+	if slower := rank.update(now, own, others); n.health.slower.Swap(slower) != slower {
 		changed = true
 		if slower {
-			w.n.log.Warn("the disk is much slower than those of the other nodes, so this node lets them lead the shards. Check the disk, and what else uses it",
+			n.log.Warn("the disk is much slower than those of the other nodes, so this node lets them lead the shards. Check the disk, and what else uses it",
 				"commit", own.Round(time.Millisecond))
 		} else {
-			w.n.log.Info("the disk is no longer slower than those of the other nodes")
+			n.log.Info("the disk is no longer slower than those of the other nodes")
 		}
 	}
 	if changed {
-		w.n.gossip.SetMeta(w.n.meta())
+		n.updateMeta()
 	}
 }
 

@@ -16,7 +16,7 @@ func TestUsualCommit(t *testing.T) {
 		"just started":  {[]time.Duration{time.Second}, 0, 0},
 		"slow":          {[]time.Duration{ms, 400 * ms, 300 * ms, 500 * ms}, 0, 300 * ms},
 		"fast again":    {[]time.Duration{400 * ms, 300 * ms, 500 * ms, ms}, 0, 0},
-		"slow long ago": {[]time.Duration{400 * ms, 300 * ms, 500 * ms}, commitMemory, 0},
+		"slow long ago": {[]time.Duration{400 * ms, 300 * ms, 500 * ms}, commitMaxAge, 0},
 	} {
 		var c commitTimes
 		for _, took := range test.commits {
@@ -51,10 +51,10 @@ func TestDiskRank(t *testing.T) {
 		if got := r.update(now, test.own, test.others); got != test.want {
 			t.Errorf("%s: slower is %v", name, got)
 		}
-		if got := r.update(now+calmTime-1, 0, nil); got != test.want {
+		if got := r.update(now+leadershipCooldown-1, 0, nil); got != test.want {
 			t.Errorf("%s: just after the disk is fast again, slower is %v", name, got)
 		}
-		if r.update(now+calmTime, 0, nil) {
+		if r.update(now+leadershipCooldown, 0, nil) {
 			t.Errorf("%s: it stays slower", name)
 		}
 	}

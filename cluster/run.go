@@ -15,37 +15,37 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// live runs the node: it joins or creates the cluster, opens the directory and the shards
+// run is the node's main goroutine: it joins or creates the cluster, opens the directory and the shards
 // of which it has a replica, and then runs one process after the other.
-func (n *Node) live(ctx context.Context) {
-	founders, err := n.births.beBorn(ctx)
+func (n *Node) run(ctx context.Context) {
+	founders, err := n.joinOrCreateCluster(ctx)
 	if err == nil {
 		err = n.openDirectory(founders)
 	}
 	if err == nil {
-		n.tasks.Run(func(ctx context.Context) { runLease(ctx, n) })
+		n.tasks.Run(n.runLease)
 		n.tasks.Run(func(ctx context.Context) { raftnet.Watch(ctx, n.mux, n.view.Detection.Election) })
-		n.tasks.Run(n.shards.runShards)
-		n.tasks.Run(n.shards.maintain)
-		n.tasks.Run(n.births.settleBirth)
+		n.tasks.Run(n.runShards)
+		n.tasks.Run(n.runCheckpoints)
+		n.tasks.Run(n.clearBirthPromise)
 		n.tasks.Run(n.control.CountAbsences)
 		n.tasks.Run(n.view.Visible.Run)
 		n.tasks.Run(func(ctx context.Context) {
 			task.Every(ctx, time.Second, func() {
-				if !n.watch.IsAwaited() {
+				if !n.health.IsAwaited() {
 					n.view.Visible.Expire(time.Now().Add(-leader.AwayTimeout))
 				}
 			})
 		})
-		n.tasks.Run(n.leadership.runLeaders)
-		n.tasks.Run(func(ctx context.Context) { task.Every(ctx, compareEvery, func() { n.clocks.Compare(ctx) }) })
+		n.tasks.Run(n.runLeaderships)
+		n.tasks.Run(func(ctx context.Context) { task.Every(ctx, clockCompareInterval, func() { n.clocks.Compare(ctx) }) })
 		n.tasks.Run(func(ctx context.Context) { n.clockSteps.Run(ctx, func() { n.clocks.Own() }) })
 		err = n.runProcesses(ctx)
 	}
 	switch removed := (*removedError)(nil); {
 	case err == nil || ctx.Err() != nil:
 	case errors.As(err, &removed):
-		n.leave(removed.reason)
+		n.lifecycle.setRemoved(removed.reason)
 		n.log.Info("this node was removed from the cluster: it stays idle until you stop it", "reason", removed.reason)
 	default:
 		n.fatal(err)
@@ -54,12 +54,12 @@ func (n *Node) live(ctx context.Context) {
 
 // openDirectory opens this node's copy of the directory.
 func (n *Node) openDirectory(founders []string) error {
-	n.setPhase("opening the directory")
+	n.lifecycle.setPhase("opening the directory")
 	clock := raftgroup.NewClock(n.clocks.Boot)
-	return n.shards.openReplica(raftgroup.Config{
+	return n.openReplica(raftgroup.Config{
 		Founders: raftgroup.Voters(founders),
 		Clock:    clock,
-		Fresh:    n.view.FreshWithClock(n.directoryMoved, clock),
+		Fresh:    n.view.FreshWithClock(n.onDirectoryApplied, clock),
 		Lead:     n.leadDirectory,
 		SetBack:  n.view.Lease.SetBack, // the lease was granted for a copy that knew more
 		Known:    func() (bool, <-chan struct{}) { return n.view.Lease.IsVisible(n.view.Index()) },
@@ -68,27 +68,27 @@ func (n *Node) openDirectory(founders []string) error {
 
 // runProcesses runs one process (boot) of this node after the other, each until it is fenced.
 func (n *Node) runProcesses(ctx context.Context) error {
-	for next := n.boot; ; {
-		n.setPhase("announcing this process to the directory")
-		boot, err := n.announcer.announce(ctx, next)
+	for next := n.firstBoot; ; {
+		n.lifecycle.setPhase("announcing this process to the directory")
+		boot, err := n.announce(ctx, next)
 		if err != nil {
 			return err
 		}
 		var shards uint32
 		n.view.Read(func(d *routing.Machine) { shards = d.Shards() })
 		n.view.Lease.Begin(boot)
-		p := n.Begin(boot, int(shards))
+		p := n.Links.Begin(boot, int(shards))
 		n.view.Lease.Report() // asks for a lease at once
-		n.setPhase("")
+		n.lifecycle.setPhase("")
 		p.Start()
-		p.Run(func(ctx context.Context) { n.reach.run(ctx, int(shards), n.RetainedReader, n.log) })
-		p.Run(func(ctx context.Context) { n.announcer.completeRecord(ctx, boot) })
+		p.Run(func(ctx context.Context) { n.shardProbe.run(ctx, int(shards), n.Links.RetainedReader, n.log) })
+		p.Run(func(ctx context.Context) { n.completeRecord(ctx, boot) })
 		n.log.Info("the cluster has accepted this process", "boot", boot)
-		n.announcer.warnOfTwo()
-		n.untilFenced(ctx, p)
-		n.End()
+		n.warnIfTwoNodes()
+		n.awaitFence(ctx, p)
+		n.Links.End()
 		n.view.Lease.Begin(0)
-		n.setPhase("fenced: closing connections")
+		n.lifecycle.setPhase("fenced: closing connections")
 		if ctx.Err() != nil || p.IsRetired() {
 			p.Stop(errStopping)
 			return ctx.Err()
@@ -101,18 +101,18 @@ func (n *Node) runProcesses(ctx context.Context) error {
 		if next, err = n.dir.NextBoot(); err != nil {
 			return err
 		}
-		n.takeBoot(next)
+		n.setBoot(next)
 	}
 }
 
 var errStopping = errors.New("this node is stopping")
 
-var errFenced = errors.New("the cluster has taken this node for dead and goes on without its connections")
+var errFenced = errors.New("the cluster has declared this node dead, so its connections are closed")
 
-// untilFenced waits until p is fenced. Meanwhile it closes the client connections if the lease
+// awaitFence waits until p is fenced. Meanwhile it closes the client connections if the lease
 // has been missing for too long.
-func (n *Node) untilFenced(ctx context.Context, p *link.Process) {
-	tick := time.NewTimer(task.Beat(leaseTick))
+func (n *Node) awaitFence(ctx context.Context, p *link.Process) {
+	tick := time.NewTimer(task.Beat(leaseCheckInterval))
 	defer tick.Stop()
 	lost := false
 	for {
@@ -125,7 +125,7 @@ func (n *Node) untilFenced(ctx context.Context, p *link.Process) {
 			return
 		case <-changed:
 		case <-tick.C:
-			gone, every := n.view.Lease.CloseClients() && !p.IsRetired(), leaseTick
+			gone, every := n.view.Lease.CloseClients() && !p.IsRetired(), leaseCheckInterval
 			if n.view.Lease.Held.Load() { // nothing is due for CloseAfter
 				every = min(n.view.Detection.Renew, task.Grid)
 			}
@@ -143,16 +143,16 @@ func (n *Node) untilFenced(ctx context.Context, p *link.Process) {
 
 var errNoLease = errors.New("this node has lost contact with the cluster's majority")
 
-// directoryMoved passes on the effects of entries that were applied to this node's copy
+// onDirectoryApplied passes on the effects of entries that were applied to this node's copy
 // of the directory.
-func (n *Node) directoryMoved(eff *directory.Effects, fence uint64) {
-	if n.view.Moved(eff, fence, n.nodesChanged) {
-		n.Leads.Fenced()
+func (n *Node) onDirectoryApplied(eff *directory.Effects, fence uint64) {
+	if n.view.Moved(eff, fence, n.onNodesChanged) {
+		n.Links.Leads.Fenced()
 	}
 }
 
-// nodesChanged is called when processes have started or ended.
-func (n *Node) nodesChanged() {
+// onNodesChanged is called when processes have started or ended.
+func (n *Node) onNodesChanged() {
 	n.control.NodesChanged()
 	var up []string
 	shortest := n.view.Detection.Election

@@ -9,7 +9,7 @@ import (
 )
 
 // Shards refuse clients while a backup is restored. The methods in this file publish without a client, so they have to
-// ask: their messages would miss the subscriptions that are still to come.
+// check for a restore themselves: their messages would miss the subscriptions that are not restored yet.
 
 // Publish is link.Links.Publish, but returns backup.ErrRestoring during a restore.
 func (n *Node) Publish(ctx context.Context, m *shoalpb.Message) error {
@@ -24,6 +24,7 @@ func (n *Node) ClearRetained(ctx context.Context, topics []string) error {
 	return n.unlessRestoring(ctx, func(ctx context.Context) error { return n.Links.ClearRetained(ctx, topics) })
 }
 
+// unlessRestoring calls publish, unless a backup is being restored or a recovered directory still lacks routes.
 func (n *Node) unlessRestoring(parent context.Context, publish func(context.Context) error) error {
 	ctx, cancel, err := link.Asked(parent, n.view)
 	if err != nil {

@@ -22,11 +22,11 @@ func TestPulse(t *testing.T) {
 		{"a turn of fifteen on two processors", 150 * ms, 20 * ms, 200, 0},
 		{"0.3 s now and then", 300 * ms, 2 * time.Second, 50, 0},
 	} {
-		var p pulse
+		var p freezeDetector
 		now, next := time.Hour, time.Hour
 		begin, found := now, time.Duration(0)
 		step := func(to time.Duration) {
-			for ; next <= to; next = max(next+pulseTick, now) {
+			for ; next <= to; next = max(next+freezeCheckInterval, now) {
 				if now = max(now, next); p.tick(now) && found == 0 {
 					found = now - begin
 				}
@@ -47,9 +47,9 @@ func TestPulse(t *testing.T) {
 		}
 		end := now
 		for p.tick(now) {
-			now += pulseTick
+			now += freezeCheckInterval
 		}
-		if c.within != 0 && (now-end < calmTime-c.run-pulseTick || now-end > calmTime+standWindow) {
+		if c.within != 0 && (now-end < leadershipCooldown-c.run-freezeCheckInterval || now-end > leadershipCooldown+freezeWindow) {
 			t.Errorf("%s: steady again %v later", c.name, now-end)
 		}
 	}

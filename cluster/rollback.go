@@ -3,11 +3,11 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/control"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -19,13 +19,12 @@ import (
 // another replica may be behind. If the leader confirms the loss, the disk is condemned,
 // like one whose boot number has fallen.
 
-// suspicions are the groups in which this disk may have lost entries.
+// suspicions has the groups in which this disk may have lost entries. Safe for concurrent use.
 type suspicions struct {
-	*common
+	added task.Signal // wakes runRollbackChecks
 
-	mu     sync.Mutex
-	groups map[uint32]suspicion
-	wake   task.Signal
+	mu      sync.Mutex
+	byGroup map[uint32]suspicion
 }
 
 // suspicion says how many log entries a peer knows this disk to have had.
@@ -34,17 +33,31 @@ type suspicion struct {
 	known uint64
 }
 
-// raftEnds returns the functions with which raftnet compares log ends.
-func (n *suspicions) raftEnds() raftnet.Ends {
-	return raftnet.Ends{Own: n.endOf, Led: n.ledTo, Short: n.suspect}
+// add records a suspicion, and reports whether the group had none.
+func (s *suspicions) add(id uint32, x suspicion) (first bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, had := s.byGroup[id]
+	s.byGroup[id] = x
+	return !had
 }
 
-// endOf returns the last index that this disk has of a group, 0 if it has no replica.
-func (n *suspicions) endOf(id uint32) (end uint64) {
+func (s *suspicions) all() map[uint32]suspicion {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.byGroup)
+}
+
+func (s *suspicions) clear(id uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byGroup, id)
+}
+
+// logEnd returns the last index that this disk has of a group, 0 if it has no replica.
+func (n *Node) logEnd(id uint32) (end uint64) {
 	end = n.logs.Group(id).End() // also knows the end of a state that is being opened; before Marker: an install empties the log last
-	n.statesMu.Lock()
-	state := n.states[id]
-	n.statesMu.Unlock()
+	state := n.unusedStates.get(id)
 	if g := n.replicas.Get(id); g != nil {
 		state = g.State()
 	}
@@ -58,83 +71,59 @@ func (n *suspicions) endOf(id uint32) (end uint64) {
 
 // ledTo returns the term in which this node leads a group, and the index up to which it has
 // committed.
-func (n *suspicions) ledTo(id uint32) (term, commit uint64) {
+func (n *Node) ledTo(id uint32) (term, commit uint64) {
 	if g := n.replicas.Get(id); g != nil {
 		return g.LedTo()
 	}
 	return 0, 0
 }
 
-// suspect notes that a peer knows this disk to have had more entries of a group.
-func (n *suspicions) suspect(id uint32, peer string, known uint64) {
-	s := n
-	s.mu.Lock()
-	_, before := s.groups[id]
-	if s.groups == nil {
-		s.groups = make(map[uint32]suspicion)
-	}
-	s.groups[id] = suspicion{peer, known}
-	s.mu.Unlock()
-	if !before {
+// suspectRollback notes that a peer knows this disk to have had more entries of a group.
+func (n *Node) suspectRollback(id uint32, peer string, known uint64) {
+	if n.suspicions.add(id, suspicion{peer, known}) {
 		n.log.Warn("this disk may have been rolled back: this node takes no part in the group until the group's leader has checked the disk",
-			"group", raftgroup.Name(id), "peer", peer, "known", known, "end", n.endOf(id))
+			"group", raftgroup.Name(id), "peer", peer, "known", known, "end", n.logEnd(id))
 	}
-	s.wake.Set()
+	n.suspicions.added.Set()
 }
 
-// runSuspicions asks the groups' leaders about this disk, and repeats that until they have
+// runRollbackChecks asks the groups' leaders about this disk, and repeats that until they have
 // answered.
-func (n *suspicions) runSuspicions(ctx context.Context) {
+func (n *Node) runRollbackChecks(ctx context.Context) {
 	for {
 		select {
-		case <-n.wake:
+		case <-n.suspicions.added:
 		case <-ctx.Done():
 			return
 		}
-		for id, s := range n.all() {
+		for id, s := range n.suspicions.all() {
 			switch known, err := n.knownToLeader(ctx, id); {
 			case err != nil:
 				n.log.Debug("could not ask the group's leader to check this disk", "group", raftgroup.Name(id), "err", err)
-			case known > n.endOf(id):
+			case known > n.logEnd(id):
 				_ = n.dir.Condemn(fmt.Sprintf("disk %s is rolled back: %s ends at %d, and the disk is known to have had %d committed entries (first noticed by %s)",
-					n.disk, raftgroup.Name(id), n.endOf(id), known, s.peer))
+					n.disk, raftgroup.Name(id), n.logEnd(id), known, s.peer))
 				return
 			default:
-				n.clear(id)
+				n.suspicions.clear(id)
 				n.mux.Trust(id)
 				n.log.Info("the group's leader has checked this disk: nothing is missing", "group", raftgroup.Name(id))
 			}
 		}
-		if len(n.all()) > 0 {
+		if len(n.suspicions.all()) > 0 {
 			task.Pause(ctx, control.ReconcileEvery)
-			n.wake.Set()
+			n.suspicions.added.Set()
 		}
 	}
 }
 
 // knownToLeader asks a group's leader for the highest committed index that this disk is known
 // to have had.
-func (n *suspicions) knownToLeader(ctx context.Context, id uint32) (uint64, error) {
+func (n *Node) knownToLeader(ctx context.Context, id uint32) (uint64, error) {
 	reply, err := n.control.Groups.AskReconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_LOOK, "")
 	if err != nil {
 		return 0, err
 	}
 	self, _ := raftgroup.GroupStatusOf(reply).Find(string(n.self))
 	return self.Known, nil
-}
-
-func (s *suspicions) all() map[uint32]suspicion {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all := make(map[uint32]suspicion, len(s.groups))
-	for id, x := range s.groups {
-		all[id] = x
-	}
-	return all
-}
-
-func (s *suspicions) clear(id uint32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.groups, id)
 }

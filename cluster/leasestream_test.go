@@ -27,9 +27,9 @@ func TestNoLeaseInPlainWords(t *testing.T) {
 		{errors.New("the group has no leader that this node knows of"), "the directory: the group has no leader that this node knows of"},
 		{status.Error(codes.Internal, "broken"), "the directory: broken"},
 	} {
-		a := &leaseAsker{c: &routing.Lease{}}
+		a := &leaseStream{lease: &routing.Lease{}}
 		a.Left(c.err)
-		if got := a.c.Why(); got != c.want || strings.Contains(got, "rpc error") {
+		if got := a.lease.Why(); got != c.want || strings.Contains(got, "rpc error") {
 			t.Errorf("after %v: %q, want %q", c.err, got, c.want)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/birth"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -18,13 +19,6 @@ import (
 	"github.com/shoalmq/shoal/storage"
 )
 
-// births makes this node part of a cluster, and creates the cluster if it does not exist
-// yet.
-type births struct {
-	*common
-	birth *birth.Birth
-}
-
 // birthDisk gives package birth access to the data directory.
 type birthDisk struct{ *storage.Dir }
 
@@ -32,29 +26,33 @@ func (d birthDisk) Promise() []string { return d.Identity().Promise }
 func (d birthDisk) ClusterID() string { return d.Identity().ClusterID }
 
 // birthPeers gives package birth the other nodes that gossip knows.
-type birthPeers struct{ n *common }
+type birthPeers struct {
+	book  *gossip.Book
+	peers *peers.Peers
+}
 
-func (p birthPeers) Members() (peers []birth.Peer) {
-	if p.n.gossip == nil {
+func (p birthPeers) Members() (members []birth.Peer) {
+	g := p.book.Gossip()
+	if g == nil {
 		return nil
 	}
-	for _, m := range p.n.gossip.Members() {
-		peers = append(peers, birth.Peer{
+	for _, m := range g.Members() {
+		members = append(members, birth.Peer{
 			Node: m.Node, Disk: m.Disk, ClusterID: m.ClusterID, Expect: m.Expect, Shards: m.Shards,
 		})
 	}
-	return peers
+	return members
 }
 
 func (p birthPeers) Hello(ctx context.Context, node string, req *shoalpb.HelloRequest) (*shoalpb.HelloReply, error) {
-	peer, err := p.n.Peers.Client(node)
+	peer, err := p.peers.Client(node)
 	if err != nil {
 		return nil, err
 	}
 	return peer.Hello(ctx, req)
 }
 
-func (n *births) birthConfig() birth.Config {
+func (n *Node) birthConfig() birth.Config {
 	id := n.dir.Identity()
 	shards := n.config.Shards
 	if id.ClusterID != "" {
@@ -62,13 +60,13 @@ func (n *births) birthConfig() birth.Config {
 	}
 	return birth.Config{
 		Self: string(n.self), Nonce: id.Nonce, Expect: n.config.BootstrapExpect, Shards: shards, Replicas: n.config.chosenReplicas(),
-		Joining: len(n.config.Join) > 0, Disk: birthDisk{n.dir}, Peers: birthPeers{n.common},
-		Log: n.log, Wake: n.met, Look: n.config.lookForOthers(),
-		Problems: birthProblems{n.stage, n.config.birthPhase()},
+		Joining: len(n.config.Join) > 0, Disk: birthDisk{n.dir}, Peers: birthPeers{n.book, n.Links.Peers},
+		Log: n.log, Wake: n.gossipChanged, Look: n.config.searchTime(),
+		Problems: birthProblems{n.lifecycle, n.config.birthPhase()},
 	}
 }
 
-// chosenReplicas returns Replicas, or 0 for the default: that is how older builds say it.
+// chosenReplicas returns Replicas, or 0 for the default: older builds send 0 for it.
 func (c *Config) chosenReplicas() int {
 	if c.Replicas == directory.Replicas {
 		return 0
@@ -76,9 +74,9 @@ func (c *Config) chosenReplicas() int {
 	return c.Replicas
 }
 
-// lookForOthers is how long a node that may create a cluster alone first looks for one. Nobody else
-// can have it in its join while it listens for gossip on this machine only, as it does by default.
-func (c *Config) lookForOthers() time.Duration {
+// searchTime is how long a node that may create a cluster alone first waits for an existing one. It is 0 if gossip
+// listens only on loopback, which is the default: nodes on other machines cannot contact this one then.
+func (c *Config) searchTime() time.Duration {
 	host, _, _ := net.SplitHostPort(c.GossipAddr)
 	if ip := net.ParseIP(host); host == "localhost" || ip != nil && ip.IsLoopback() {
 		return 0
@@ -86,39 +84,39 @@ func (c *Config) lookForOthers() time.Duration {
 	return othersTimeout
 }
 
-// birthPhase says what a node without a cluster does.
+// birthPhase describes to operators what a node without a cluster waits for.
 func (c *Config) birthPhase() string {
 	switch {
 	case c.BootstrapExpect > 1:
 		return fmt.Sprintf("waiting for %d nodes to create a cluster, or for a cluster to join", c.BootstrapExpect)
 	case len(c.Join) > 0:
 		return "waiting for a cluster to join; to create one, its first nodes need bootstrap-expect"
-	case c.lookForOthers() > 0:
-		return fmt.Sprintf("creating a cluster, unless one comes within %v that has this node in its join", othersTimeout)
+	case c.searchTime() > 0:
+		return fmt.Sprintf("creating a cluster, unless a node of an existing cluster contacts this one within %v", othersTimeout)
 	default:
 		return "creating a cluster"
 	}
 }
 
-// beBorn returns when this node belongs to a cluster. If the node is one of the founders,
+// joinOrCreateCluster returns when this node belongs to a cluster. If the node is one of the founders,
 // it returns their names.
-func (n *births) beBorn(ctx context.Context) (founders []string, err error) {
-	n.setPhase(n.config.birthPhase())
+func (n *Node) joinOrCreateCluster(ctx context.Context) (founders []string, err error) {
+	n.lifecycle.setPhase(n.config.birthPhase())
 	r, err := n.birth.Run(ctx)
 	if err != nil {
 		return nil, err
 	}
-	n.belong(r.ClusterID)
-	n.gossip.SetMeta(n.meta())
+	n.lifecycle.setClusterID(r.ClusterID)
+	n.updateMeta()
 	if r.Founder {
 		return r.Members, nil
 	}
 	return nil, nil
 }
 
-// settleBirth deletes this founder's promise (see package birth) once every founder has
+// clearBirthPromise deletes this founder's promise (see package birth) once every founder has
 // announced itself, has been replaced by another disk, or has been removed.
-func (n *births) settleBirth(ctx context.Context) {
+func (n *Node) clearBirthPromise(ctx context.Context) {
 	promise := n.dir.Identity().Promise
 	for len(promise) > 0 && ctx.Err() == nil {
 		changed := n.view.Changed.Next()
@@ -143,14 +141,14 @@ func (n *births) settleBirth(ctx context.Context) {
 	}
 }
 
-// giveBirth proposes the first command of a new cluster. It runs while this node leads a
+// proposeBirth proposes the first command of a new cluster. It runs while this node leads a
 // directory that has no cluster id yet.
-func (n *births) giveBirth(ctx context.Context, g routing.Replica) {
-	r, err := n.birth.Run(ctx) // in a cluster already, Run only returns the founders again
+func (n *Node) proposeBirth(ctx context.Context, g routing.Replica) {
+	r, err := n.birth.Run(ctx) // the node has a cluster by now, so Run only returns the founders again
 	if err != nil || !r.Founder {
 		return
 	}
-	b := &shoalpb.Birth{ClusterId: r.ClusterID, Shards: uint32(r.Shards), Version: n.config.serves(), Replicas: uint32(n.config.chosenReplicas())}
+	b := &shoalpb.Birth{ClusterId: r.ClusterID, Shards: uint32(r.Shards), Version: n.config.supportedVersion(), Replicas: uint32(n.config.chosenReplicas())}
 	if b.Replicas != 0 { // an entry of the first format would lose the field; all founders know it, because they agree on it
 		n.view.RaiseVersion(b.Version)
 	}
@@ -176,8 +174,10 @@ func (n *births) giveBirth(ctx context.Context, g routing.Replica) {
 
 // birthProblems shows a problem as the reason for which the node is not ready.
 type birthProblems struct {
-	stage *stage
-	usual string
+	lifecycle *lifecycle
+	usual     string
 }
 
-func (p birthProblems) SetBirthProblem(problem string) { p.stage.setPhase(cmp.Or(problem, p.usual)) }
+func (p birthProblems) SetBirthProblem(problem string) {
+	p.lifecycle.setPhase(cmp.Or(problem, p.usual))
+}

@@ -51,7 +51,7 @@ func (s *peerServer) Append(stream grpc.BidiStreamingServer[shoalpb.AppendReques
 func (s *peerServer) acceptBatch(ctx context.Context, req *shoalpb.AppendRequest, slot chan *shoalpb.AppendReply) {
 	g := s.n.replicas.Get(req.Group)
 	if g == nil || !g.Leads() {
-		slot <- &shoalpb.AppendReply{NotLeader: true, Leader: s.n.Peers.Hint(req.Group)}
+		slot <- &shoalpb.AppendReply{NotLeader: true, Leader: s.n.Links.Peers.Hint(req.Group)}
 		return
 	}
 	if err := g.CheckBatch(req.Batch); err != nil {

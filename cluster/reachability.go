@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cluster/routing"
+)
+
+// Package relay connects two nodes if there is any route between them. It cannot help a node that connects
+// to the others while they cannot connect to it, for example because of its firewall. That node would keep its
+// lease and its leaderships, but no message would reach it. So it falls silent (silence.go).
+
+// knownNodes are the nodes that gossip or the directory knows.
+func (n *Node) knownNodes() (nodes []string) {
+	for _, m := range n.gossip.Members() {
+		nodes = append(nodes, m.Node)
+	}
+	n.view.Read(func(d *routing.Machine) {
+		for _, x := range d.Nodes() {
+			nodes = append(nodes, x.Info.Node)
+		}
+	})
+	return nodes
+}
+
+// carriesLease reports whether the directory's leader is at either end of the link to a node.
+func (n *Node) carriesLease(node string) bool {
+	leader := n.Links.Peers.Hint(0)
+	return leader == node || leader == n.config.NodeID
+}
+
+// cutLinks returns the links from this node to other members that do not work. It leaves out nodes that are down and
+// cannot be reached through a relay either.
+func (n *Node) cutLinks() (links []report.CutLink) {
+	cuts := n.router.Cuts()
+	n.view.Read(func(d *routing.Machine) {
+		for _, c := range cuts {
+			if x, known := d.Node(c.To); known && (x.Up || c.Via != "") {
+				links = append(links, report.CutLink{From: n.config.NodeID, To: c.To, Via: c.Via})
+			}
+		}
+	})
+	return links
+}
+
+// directoryVoters returns the nodes that vote in the directory, none if this node does not know them yet.
+func (n *Node) directoryVoters() []string {
+	g := n.replicas.Get(0)
+	if g == nil {
+		return nil
+	}
+	voters, _ := g.VoterNodes() // it fails only while the replica closes
+	return voters
+}
+
+// checkReachable returns an error if a majority of the directory's voters cannot connect to this node, although
+// it reaches them. They can continue without it.
+func (n *Node) checkReachable() error {
+	from := n.router.UnreachableFrom()
+	if len(from) == 0 {
+		return nil
+	}
+	voters := n.directoryVoters()
+	from = slices.DeleteFunc(from, func(node string) bool { return !slices.Contains(voters, node) })
+	if len(from) <= len(voters)/2 {
+		return nil
+	}
+	return fmt.Errorf("the nodes %s cannot connect to this node at %s: check its firewall and advertise-host", strings.Join(from, ", "), n.rpcAddr)
+}

@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/shoalmq/shoal/broker/event"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Status is [report.Reporter.Status].
+func (n *Node) Status() Status { return n.Reporter.Status() }
+
+// Overview is [report.Reporter.Overview].
+func (n *Node) Overview(ctx context.Context) Overview { return n.Reporter.Overview(ctx) }
+
+// Digests is [report.Reporter.Digests].
+func (n *Node) Digests() []GroupDigest { return n.Reporter.Digests() }
+
+// CanLose is [report.Reporter.CanLose].
+func (n *Node) CanLose(ctx context.Context, node string) (Loss, error) {
+	return n.Reporter.CanLose(ctx, node)
+}
+
+// Paths is [report.Reporter.Paths].
+func (n *Node) Paths(ctx context.Context, client, topic string) Paths {
+	return n.Reporter.Paths(ctx, client, topic)
+}
+
+// Elsewhere is [report.Reporter.Elsewhere].
+func (n *Node) Elsewhere(names []string) string { return n.Reporter.Elsewhere(names) }
+
+// PublishesSystem is [report.Reporter.PublishesSystem].
+func (n *Node) PublishesSystem() bool { return n.Reporter.PublishesSystem() }
+
+// Sessions is [report.Inventory.Sessions].
+func (n *Node) Sessions(ctx context.Context, q SessionQuery) (Page[Session], error) {
+	return n.Inventory.Sessions(ctx, q)
+}
+
+// Session is [report.Inventory.Session].
+func (n *Node) Session(ctx context.Context, client string) (*SessionDetails, error) {
+	return n.Inventory.Session(ctx, client)
+}
+
+// Subscriptions is [report.Inventory.Subscriptions].
+func (n *Node) Subscriptions(ctx context.Context, q SubscriptionQuery) (Page[Subscription], error) {
+	return n.Inventory.Subscriptions(ctx, q)
+}
+
+// Registers is [report.Inventory.Registers].
+func (n *Node) Registers(ctx context.Context, filter, cursor string, limit int) (Page[Register], error) {
+	return n.Inventory.Registers(ctx, filter, cursor, limit)
+}
+
+// Kick is [report.Inventory.Kick].
+func (n *Node) Kick(ctx context.Context, client string) (found bool, err error) {
+	return n.Inventory.Kick(ctx, client)
+}
+
+// DeleteSession is [report.Inventory.DeleteSession].
+func (n *Node) DeleteSession(ctx context.Context, client string) (found bool, err error) {
+	return n.Inventory.DeleteSession(ctx, client)
+}
+
+// Ask is [report.Questions.Ask].
+func (n *Node) Ask(ctx context.Context, node, question string, query []byte) ([]byte, error) {
+	return n.Questions.Ask(ctx, node, question, query)
+}
+
+// AskAll is [report.Questions.AskAll].
+func (n *Node) AskAll(ctx context.Context, question string, query []byte) (map[string][]byte, error) {
+	return n.Questions.AskAll(ctx, question, query)
+}
+
+// Trace is [report.Traces.Trace].
+func (n *Node) Trace(ctx context.Context, f event.Filter, limit time.Duration, pass func([]event.Event) error) error {
+	return n.Traces.Trace(ctx, f, limit, pass)
+}
+
+// ServeWatch is [report.Traces.ServeWatch].
+func (n *Node) ServeWatch(r *shoalpb.WatchRequest, stream grpc.ServerStreamingServer[shoalpb.WatchReply]) error {
+	return n.Traces.ServeWatch(r, stream)
+}
