@@ -30,7 +30,7 @@ var order = []string{
 	"link.connection",
 	"link.releases",
 	"link.recordings",
-	"outbound.later",
+	"outbound.pausedMessages",
 	"outbound.feedClient",
 	"link.subscriber",
 	"outbound.ownRoutes",

@@ -11,46 +11,53 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// backlog has the commands of this process to one group that are in no batch yet. Control
-// commands (sessions, acks) go before publishes. Links with waiting publishes take turns.
-// Safe for concurrent use: connections add commands, and the source's goroutine takes them.
+// backlog has the commands for one group that are in no batch yet. Control commands (sessions, acks,
+// routes) go before publishes, and links with waiting publishes take turns. Safe for concurrent use:
+// connections add commands, and the source's goroutine takes them.
 type backlog struct {
-	cycle   *round.Cycle
+	// Immutable.
+	group uint32
+	slots *slotTable
+	cycle *round.Cycle
+	wake  task.Signal // set when commands wait that are not lazy
+
+	// mu guards the rest, and the CommandQueues of this group.
 	mu      lockorder.Mutex[backlog]
 	control []*Command
 	queues  []*CommandQueue // links with waiting publishes, in turn; none is empty
 	waiting int             // commands in control and queues
-	taken   int             // in batches, but not answered
+	taken   int             // commands in batches that are not answered
 	closed  bool            // the source has ended; further commands fail
-	// paused: control commands wait, because slots move from shard to shard.
-	paused bool
-	// accepts reports whether a control command is for this group; nil for the directory.
-	accepts func(*Command) bool
-	// haste is that of the waiting command that has the most.
-	haste Haste
-	// patience calls Hurry when lazyTime has passed. It is nil before the first lazy command, and
-	// runs while all waiting commands are lazy.
-	patience *time.Timer
-	wake     task.Signal // set when commands wait that are not lazy
+	paused  bool            // control commands wait, because slots move between shards
+	haste   Haste           // the most urgent among the waiting commands
+	// lazyTimer calls hurry after lazyTime. It is nil before the first lazy command, and runs while all
+	// waiting commands are lazy.
+	lazyTimer *time.Timer
 }
 
 // CommandQueue has one link's waiting publishes to one group. The lock of the group's backlog
 // guards it.
 type CommandQueue struct {
 	list   []*Command
-	queued bool // in backlog.queues
-	// last is when the last publish was queued, since started; 0 before the first.
-	last time.Duration
-	// dead: a publish has failed, so no later one may be sent. The publisher sends all of them
+	listed bool // it is in backlog.queues
+	// lastQueued is when the last publish was queued, since clockStart; 0 before the first.
+	lastQueued time.Duration
+	// failed: a publish has timed out, so no later one may be sent. The client sends all of them
 	// again, in order, on its next connection.
-	dead bool
+	failed bool
 }
 
-var started = time.Now()
+// clockStart is the zero point of times that are stored as durations.
+var clockStart = time.Now()
 
-// EnqueueControl queues a session command or an ack. Whatever their haste is, control commands
-// leave in the order of the calls. It returns false if another group has the session.
-func (b *backlog) EnqueueControl(c *Command) bool {
+// accepts reports whether a control command belongs to this group. It does not if its slot has moved.
+func (b *backlog) accepts(c *Command) bool {
+	return b.group == 0 || c.Slot == 0 || b.slots.shardOf(c.Slot-1) == b.group
+}
+
+// enqueueControl queues a session command or an ack. Control commands leave in the order of the calls,
+// whatever their Haste. It returns false if another group has the session.
+func (b *backlog) enqueueControl(c *Command) bool {
 	c.Queued = time.Now()
 	b.mu.Lock()
 	if b.closed {
@@ -58,19 +65,19 @@ func (b *backlog) EnqueueControl(c *Command) bool {
 		go c.finish(nil, session.ErrNotOwner) // the caller may hold a lock
 		return true
 	}
-	if b.accepts != nil && !b.accepts(c) {
+	if !b.accepts(c) {
 		b.mu.Unlock()
 		return false
 	}
 	b.control = append(b.control, c)
-	b.count(1, c.Haste)
+	b.addWaiting(1, c.Haste)
 	lazy := b.haste == Lazy
 	switch {
-	case !lazy || b.waiting > 1: // patience is running, or not needed
-	case b.patience == nil:
-		b.patience = time.AfterFunc(lazyTime, b.Hurry)
+	case !lazy || b.waiting > 1: // the timer is running, or not needed
+	case b.lazyTimer == nil:
+		b.lazyTimer = time.AfterFunc(lazyTime, b.hurry)
 	default:
-		b.patience.Reset(lazyTime)
+		b.lazyTimer.Reset(lazyTime)
 	}
 	b.mu.Unlock()
 	if !lazy {
@@ -79,8 +86,8 @@ func (b *backlog) EnqueueControl(c *Command) bool {
 	return true
 }
 
-// count counts n more waiting commands. Called with mu held.
-func (b *backlog) count(n int, haste Haste) {
+// addWaiting counts n more waiting commands with this haste. Called with mu held.
+func (b *backlog) addWaiting(n int, haste Haste) {
 	if b.waiting > 0 {
 		haste = min(haste, b.haste)
 	}
@@ -88,8 +95,8 @@ func (b *backlog) count(n int, haste Haste) {
 	b.haste = haste
 }
 
-// Hurry makes the waiting commands leave now.
-func (b *backlog) Hurry() {
+// hurry makes the waiting commands leave now.
+func (b *backlog) hurry() {
 	b.mu.Lock()
 	b.haste = Now
 	if len(b.control) > 0 {
@@ -99,12 +106,11 @@ func (b *backlog) Hurry() {
 	b.wake.Set()
 }
 
-// join makes commands that were queued as lazy ones leave when the round of t begins. haste is how
-// they leave if they are not in a crowd.
+// join makes lazy commands leave when the round of t begins. Outside a crowd they leave with haste.
 func (b *backlog) join(t *round.Ticket, step round.Step, haste Haste) {
 	b.cycle.Join(t, step, func(crowded bool) {
 		if haste == Now && !crowded {
-			b.Hurry()
+			b.hurry()
 			return
 		}
 		b.mu.Lock()
@@ -114,8 +120,8 @@ func (b *backlog) join(t *round.Ticket, step round.Step, haste Haste) {
 	})
 }
 
-// enqueueControls is EnqueueControl for several commands. They stay together. The caller has to
-// join a round for lazy ones.
+// enqueueControls is enqueueControl for several commands, which stay together. If they are lazy, the caller
+// must join a round.
 func (b *backlog) enqueueControls(list []Command) {
 	now := time.Now()
 	b.mu.Lock()
@@ -133,7 +139,7 @@ func (b *backlog) enqueueControls(list []Command) {
 		list[i].Queued = now
 		b.control = append(b.control, &list[i])
 	}
-	b.count(len(list), list[0].Haste)
+	b.addWaiting(len(list), list[0].Haste)
 	lazy := b.haste == Lazy
 	b.mu.Unlock()
 	if !lazy {
@@ -141,13 +147,14 @@ func (b *backlog) enqueueControls(list []Command) {
 	}
 }
 
-// Enqueue queues a publish of the link that q belongs to. One that follows a pause is Joined: its client does not
-// publish as fast as it is answered, and a fleet of such clients would cause a commit for each message.
-func (b *backlog) Enqueue(q *CommandQueue, c *Command) {
+// enqueue queues a publish of the link that q belongs to. A publish becomes Joined if its link was quiet
+// before: such a client does not wait for the answer to send more, and a fleet of them would cause one
+// commit for each message.
+func (b *backlog) enqueue(q *CommandQueue, c *Command) {
 	c.Queued = time.Now()
-	now := c.Queued.Sub(started)
+	now := c.Queued.Sub(clockStart)
 	b.mu.Lock()
-	if b.closed || q.dead {
+	if b.closed || q.failed {
 		err := session.ErrUnavailable
 		if b.closed {
 			err = session.ErrNotOwner
@@ -157,22 +164,22 @@ func (b *backlog) Enqueue(q *CommandQueue, c *Command) {
 		return
 	}
 	q.list = append(q.list, c)
-	if !q.queued {
-		q.queued = true
+	if !q.listed {
+		q.listed = true
 		b.queues = append(b.queues, q)
 	}
-	if q.last != 0 && now-q.last >= quietTime {
+	if q.lastQueued != 0 && now-q.lastQueued >= quietTime {
 		c.Haste, c.brief = Joined, true
 	}
-	q.last = now
-	b.count(1, c.Haste)
+	q.lastQueued = now
+	b.addWaiting(1, c.Haste)
 	b.mu.Unlock()
 	b.wake.Set()
 }
 
-// Cancel removes a control command that has no number yet. It returns false if the command has
+// cancel removes and fails a control command that has no number yet. It returns false if the command has
 // one.
-func (b *backlog) Cancel(c *Command) bool {
+func (b *backlog) cancel(c *Command) bool {
 	b.mu.Lock()
 	i := slices.Index(b.control, c)
 	if i >= 0 {
@@ -223,31 +230,30 @@ func (b *backlog) take() []*Command {
 		if len(q.list) > 0 {
 			b.queues = append(b.queues, q)
 		} else {
-			q.queued = false
+			q.listed = false
 		}
 	}
 	b.waiting -= len(out)
 	b.taken += len(out)
-	if b.patience != nil {
-		b.patience.Stop()
+	if b.lazyTimer != nil {
+		b.lazyTimer.Stop()
 	}
 	return out
 }
 
-// takeOld removes commands of links that were queued before limit. Commands without an owner
-// are never removed.
-func (b *backlog) takeOld(limit time.Time) (old []*Command) {
+// takeExpired removes the Owned control commands that were queued before limit, and all publishes of each
+// link whose first one was.
+func (b *backlog) takeExpired(limit time.Time) (old []*Command) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.queues = slices.DeleteFunc(b.queues, func(q *CommandQueue) bool {
 		if !q.list[0].Queued.Before(limit) {
 			return false
 		}
-		// Publishes without an owner have no publisher that would send the failed ones
-		// again. So their queue continues.
-		q.dead = q.list[0].Owned
+		// No client repeats publishes that are not Owned, so their queue stays usable.
+		q.failed = q.list[0].Owned
 		old = append(old, q.list...)
-		q.list, q.queued = nil, false
+		q.list, q.listed = nil, false
 		return true
 	})
 	kept := b.control[:0]
@@ -271,14 +277,14 @@ func (b *backlog) close() (left []*Command) {
 	left = b.control
 	for _, q := range b.queues {
 		left = append(left, q.list...)
-		q.list, q.queued = nil, false
+		q.list, q.listed = nil, false
 	}
 	b.control, b.queues, b.waiting = nil, nil, 0
 	return left
 }
 
-// settle counts n commands as answered that take has returned.
-func (b *backlog) settle(n int) {
+// countAnswered records that n commands from take are answered.
+func (b *backlog) countAnswered(n int) {
 	b.mu.Lock()
 	b.taken -= n
 	b.mu.Unlock()
@@ -298,7 +304,7 @@ func (b *backlog) size() int {
 	return b.waiting
 }
 
-// has reports whether a command waits that has at least this haste.
+// has reports whether a waiting command is at least as urgent as haste.
 func (b *backlog) has(haste Haste) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -315,4 +321,54 @@ func (b *backlog) wait(ctx context.Context) bool {
 		}
 	}
 	return true
+}
+
+func (b *backlog) pause() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.paused = true
+}
+
+func (b *backlog) isPaused() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.paused
+}
+
+// hasPaused reports whether no batch is unanswered and no publish waits.
+func (b *backlog) hasPaused() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.taken == 0 && len(b.queues) == 0
+}
+
+// takeMoved removes the waiting session commands whose slots another shard has now.
+func (b *backlog) takeMoved() (others []*Command) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.control = slices.DeleteFunc(b.control, func(c *Command) bool {
+		if b.accepts(c) {
+			return false
+		}
+		others = append(others, c)
+		return true
+	})
+	b.waiting -= len(others)
+	return others
+}
+
+// putFirst puts commands from another backlog at the front. They are older than those that the same clients
+// have added here.
+func (b *backlog) putFirst(list []*Command) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.control = slices.Concat(list, b.control)
+	b.addWaiting(len(list), Now)
+}
+
+func (b *backlog) resume() {
+	b.mu.Lock()
+	b.paused = false
+	b.mu.Unlock()
+	b.wake.Set()
 }

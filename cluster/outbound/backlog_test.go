@@ -8,21 +8,20 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // TestBacklogTakesTurns: session commands go first. Then each link gives one publish in turn,
 // so one that publishes much delays the others by one command each.
 func TestBacklogTakesTurns(t *testing.T) {
-	b := &newSource(1, new(round.Cycle)).backlog
+	b := &idleSource().backlog
 	command := func(data string) *Command { return &Command{Data: []byte(data)} }
 	var busy, other CommandQueue
 	for i := range 3 {
-		b.Enqueue(&busy, command(fmt.Sprint("busy", i)))
+		b.enqueue(&busy, command(fmt.Sprint("busy", i)))
 	}
-	b.Enqueue(&other, command("other"))
-	b.EnqueueControl(command("session"))
+	b.enqueue(&other, command("other"))
+	b.enqueueControl(command("session"))
 	var got []string
 	for _, c := range b.take() {
 		got = append(got, string(c.Data))
@@ -33,7 +32,7 @@ func TestBacklogTakesTurns(t *testing.T) {
 	if b.isSettled() {
 		t.Error("settled before the answer")
 	}
-	if b.settle(len(got)); !b.isSettled() {
+	if b.countAnswered(len(got)); !b.isSettled() {
 		t.Error("not settled after the answer")
 	}
 }
@@ -42,7 +41,7 @@ func TestBacklogTakesTurns(t *testing.T) {
 // came, or after lazyTime, or when somebody hurries.
 func TestLazyCommandsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &newSource(1, new(round.Cycle)).backlog
+		b := &idleSource().backlog
 		command := func(data string, lazy bool) *Command { return &Command{Data: []byte(data), Haste: LazyIf(lazy)} }
 		expect := func(want string) {
 			t.Helper()
@@ -54,30 +53,30 @@ func TestLazyCommandsWait(t *testing.T) {
 				t.Errorf("a batch has %v, want %s", got, want)
 			}
 		}
-		b.EnqueueControl(command("ack", true))
+		b.enqueueControl(command("ack", true))
 		time.Sleep(lazyTime / 2)
-		b.EnqueueControl(command("second ack", true))
+		b.enqueueControl(command("second ack", true))
 		expect("[]")
-		b.EnqueueControl(command("close", false))
+		b.enqueueControl(command("close", false))
 		expect("[ack second ack close]")
 
-		b.EnqueueControl(command("ack", true))
+		b.enqueueControl(command("ack", true))
 		time.Sleep(lazyTime - time.Nanosecond)
-		b.EnqueueControl(command("later ack", true))
+		b.enqueueControl(command("later ack", true))
 		expect("[]")
 		if time.Sleep(time.Nanosecond); !b.wait(t.Context()) {
 			t.Error("the lazy commands do not leave")
 		}
 		expect("[ack later ack]")
 
-		b.EnqueueControl(command("ack", true))
-		b.Hurry()
+		b.enqueueControl(command("ack", true))
+		b.hurry()
 		expect("[ack]")
-		b.Hurry()
+		b.hurry()
 		expect("[]")
 		var q CommandQueue
-		b.EnqueueControl(command("ack", true))
-		b.Enqueue(&q, command("publish", false))
+		b.enqueueControl(command("ack", true))
+		b.enqueue(&q, command("publish", false))
 		expect("[ack publish]")
 	})
 }
@@ -85,9 +84,7 @@ func TestLazyCommandsWait(t *testing.T) {
 // TestJoinedCommandsShareBatches: what can wait for the answer to an earlier batch does, unless
 // something comes that cannot.
 func TestJoinedCommandsShareBatches(t *testing.T) {
-	s := newSource(1, new(round.Cycle))
-	s.flights.fence = func() uint64 { return 0 }
-	s.full, s.met, s.heard = func([]*shoalpb.Target) {}, func(uint64) {}, func(uint64) {}
+	s := idleSource()
 	var q CommandQueue
 	expect := func(step string, commands int, joined bool) {
 		t.Helper()
@@ -98,7 +95,7 @@ func TestJoinedCommandsShareBatches(t *testing.T) {
 		if !some {
 			return
 		}
-		if last := s.flights.list[len(s.flights.list)-1]; len(last.commands) != commands || r.Joined != joined {
+		if last := s.inflight.list[len(s.inflight.list)-1]; len(last.commands) != commands || r.Joined != joined {
 			t.Errorf("%s: %d commands, joined %v", step, len(last.commands), r.Joined)
 		}
 	}
@@ -121,9 +118,7 @@ func TestJoinedCommandsShareBatches(t *testing.T) {
 // TestQuietPublishersShareEntries: only a message that follows a pause of its client waits for others.
 func TestQuietPublishersShareEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSource(1, new(round.Cycle))
-		s.flights.fence = func() uint64 { return 0 }
-		s.full, s.met, s.heard = func([]*shoalpb.Target) {}, func(uint64) {}, func(uint64) {}
+		s := idleSource()
 		var q CommandQueue
 		for i, step := range []struct {
 			pause time.Duration
@@ -144,7 +139,7 @@ func TestQuietPublishersShareEntries(t *testing.T) {
 // TestClosedBacklogRefuses: what a source has left when it ends fails once, and so does
 // what is added later.
 func TestClosedBacklogRefuses(t *testing.T) {
-	s := newSource(1, new(round.Cycle))
+	s := idleSource()
 	failed := make(chan error, 4)
 	command := func() *Command {
 		return &Command{Done: func(_ uint64, _ *shoalpb.Answer, err error) { failed <- err }}
@@ -168,8 +163,7 @@ func TestClosedBacklogRefuses(t *testing.T) {
 
 // TestCancel: only a command that the group cannot have is cancelled.
 func TestCancel(t *testing.T) {
-	s := newSource(1, new(round.Cycle))
-	s.flights.fence = func() uint64 { return 0 }
+	s := idleSource()
 	failed := 0
 	command := func() *Command {
 		return &Command{Done: func(_ uint64, _ *shoalpb.Answer, err error) {
@@ -180,16 +174,16 @@ func TestCancel(t *testing.T) {
 	}
 	numbered, waiting, other := command(), command(), command()
 	s.EnqueueControl(numbered)
-	s.flights.add(s.take())
+	s.inflight.add(s.backlog.take())
 	s.EnqueueControl(other)
 	s.EnqueueControl(waiting)
 	if s.Cancel(numbered) || failed > 0 {
 		t.Error("a command that may be applied is cancelled")
 	}
-	if !s.Cancel(waiting) || failed != 1 || s.size() != 1 || s.Cancel(waiting) || failed != 1 {
-		t.Errorf("%d commands have failed, %d wait", failed, s.size())
+	if !s.Cancel(waiting) || failed != 1 || s.backlog.size() != 1 || s.Cancel(waiting) || failed != 1 {
+		t.Errorf("%d commands have failed, %d wait", failed, s.backlog.size())
 	}
-	if left := s.take(); len(left) != 1 || left[0] != other {
+	if left := s.backlog.take(); len(left) != 1 || left[0] != other {
 		t.Errorf("left are %v", left)
 	}
 }
@@ -197,8 +191,7 @@ func TestCancel(t *testing.T) {
 // TestOldCommands: a client does not wait for ever for a group without a leader. What nobody waits for is sent
 // however late.
 func TestOldCommands(t *testing.T) {
-	s := newSource(1, new(round.Cycle))
-	s.flights.fence = func() uint64 { return 0 }
+	s := idleSource()
 	got := ""
 	add := func(name string, owned bool) {
 		s.EnqueueControl(&Command{Owned: owned, Data: []byte(name), Done: func(_ uint64, _ *shoalpb.Answer, err error) {
@@ -208,14 +201,14 @@ func TestOldCommands(t *testing.T) {
 		}})
 	}
 	add("a", true)
-	s.flights.add(s.take()) // has a number: its client is told, and it stays
+	s.inflight.add(s.backlog.take()) // has a number: its client is told, and it stays
 	add("b", true)
 	add("c", false)
-	s.flights.expire(time.Now().Add(time.Hour))
-	for _, c := range s.takeOld(time.Now().Add(time.Hour)) {
+	s.inflight.expire(time.Now().Add(time.Hour))
+	for _, c := range s.backlog.takeExpired(time.Now().Add(time.Hour)) {
 		c.finish(nil, session.ErrUnavailable)
 	}
-	if left := s.take(); got != "ab" || len(left) != 1 || string(left[0].Data) != "c" || len(s.flights.list) != 1 {
-		t.Errorf("%q are told; %d wait, %d batches are on their way", got, len(left), len(s.flights.list))
+	if left := s.backlog.take(); got != "ab" || len(left) != 1 || string(left[0].Data) != "c" || len(s.inflight.list) != 1 {
+		t.Errorf("%q are told; %d wait, %d batches are on their way", got, len(left), len(s.inflight.list))
 	}
 }

@@ -5,16 +5,16 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Command is one command from this process to a group, or several that are sent together.
+// Command is one command from this process to a group, or several that are sent together. Once it is
+// queued, it belongs to the group's source.
 type Command struct {
 	// Data is an encoded Command. It may be shared by several sources.
 	Data []byte
-	// Several is how many commands Data has, if it does not have just one: then it is encoded as
-	// commands of a Batch. They have one answer, which is an error if one of them fails.
+	// Several, if not 0, is the number of commands in Data, which are then encoded as the field
+	// Batch.commands. They have one answer, which is an error if one of them fails.
 	Several int
 	// Encode, if set, returns the data when a batch takes the command.
 	Encode func() []byte
@@ -22,23 +22,23 @@ type Command struct {
 	// themselves. It takes the place of Data, and must not change until Done is called. It is
 	// encoded in the batch and nowhere else.
 	Message *shoalpb.Message
-	// Owned: a connection waits for the answer, so the command fails after AwayTimeout if it
-	// has no number by then. Other commands are never dropped.
+	// Owned: a connection waits for the answer, so the command fails after leader.AwayTimeout if it
+	// has no number by then. Other control commands are never dropped.
 	Owned bool
 	Haste Haste
-	// Slot is that of the client whose session the command is for, plus 1; 0 if it is for none. The
-	// command goes to the shard that has the slot.
+	// Slot is 1 plus the slot of the command's session, or 0 if it concerns no session. The command goes
+	// to the shard that has the slot.
 	Slot uint16
 	// Keep: AwayTimeout does not end the command once it has a number, because its answer is
 	// needed even if it comes late.
 	Keep bool
-	// brief: it is a message that is Joined.
+	// brief: it is a publish that is Joined, so the leader may delay it only briefly.
 	brief bool
 	// n is its number, or that of the last of several, 0 until it is in a batch.
 	n uint64
 	// Queued is when the command was queued; AwayTimeout counts from then.
 	Queued time.Time
-	// Held is how long of that time it has waited for its round. It is set before Done is called.
+	// Held is how long the command has waited for its round. It is set before Done is called.
 	Held time.Duration
 	// Late, if set, is called once if a command has a number but no answer after AwayTimeout.
 	Late func()
@@ -89,6 +89,7 @@ func (c *Command) finish(a *shoalpb.Answer, err error) {
 	}
 }
 
+// EncodeCommand returns the value for Command.Data.
 func EncodeCommand(c *shoalpb.Command) []byte {
 	data, err := c.MarshalVT()
 	if err != nil {

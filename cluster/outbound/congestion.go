@@ -7,33 +7,33 @@ import (
 	"github.com/shoalmq/shoal/cluster/leader"
 )
 
-// congestedTime is for how long a queue counts as congested after its target has last taken something.
-const congestedTime = time.Second
-
-// congestion says whether the publishers of QoS 0 messages should wait for a queue to another node or shard: it fills up,
-// although its target takes messages. Nobody waits for a target that is away. Safe for concurrent use.
+// congestion says whether publishers of QoS 0 messages should wait for a queue to another node or shard.
+// They should if the queue fills up although its target takes messages. Nobody waits for a target that
+// takes nothing. Safe for concurrent use.
 type congestion struct {
-	filling atomic.Bool
-	taken   atomic.Int64 // when the target last took messages, since started
+	filling   atomic.Bool
+	lastTaken atomic.Int64 // when the target last took messages, since clockStart
 }
 
-// weigh records how many bytes the queue has now. Publishers that were about to wait fill the rest.
-func (c *congestion) weigh(bytes int) {
+// setSize records the size of the queue. A quarter of its limit counts as filling up, which leaves room for
+// publishers that have not stopped yet.
+func (c *congestion) setSize(bytes int) {
 	if filling := bytes > leader.VolatileBytes/4; filling != c.filling.Load() {
 		c.filling.Store(filling)
 	}
 }
 
-// took records that the target has taken messages, and what is left.
-func (c *congestion) took(bytes int) {
-	c.weigh(bytes)
-	c.taken.Store(int64(time.Since(started)))
+// noteTaken records that the target has taken messages, and how many bytes are left.
+func (c *congestion) noteTaken(bytes int) {
+	c.setSize(bytes)
+	c.lastTaken.Store(int64(time.Since(clockStart)))
 }
 
-// IsCongested reports whether publishers should wait.
-func (c *congestion) IsCongested() bool { return c.filling.Load() && c.movesAt(time.Since(started)) }
+func (c *congestion) isCongested() bool {
+	return c.filling.Load() && c.isMovingAt(time.Since(clockStart))
+}
 
-// movesAt reports whether the target has taken messages shortly before now.
-func (c *congestion) movesAt(now time.Duration) bool {
-	return now-time.Duration(c.taken.Load()) < congestedTime
+// isMovingAt reports whether the target has taken messages shortly before now.
+func (c *congestion) isMovingAt(now time.Duration) bool {
+	return now-time.Duration(c.lastTaken.Load()) < congestedTime
 }

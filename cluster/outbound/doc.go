@@ -3,23 +3,30 @@
 //
 // # What it owns
 //
-// Streams belongs to one process and ends with it. A source numbers the commands for one group
-// and sends them, in order, to the group's leader until they are answered: its backlog has the
-// commands without a number, its flights those that are numbered. A forwarder sends messages to
-// the transient subscribers of another process in the same way. A feedClient fetches queue
-// entries for the durable sessions that are connected to this node. ownRoutes tells the
-// directory where this process's transient subscribers are. A redispatcher finds another member
-// of a Shared Subscription for messages that a member has not finished or may not receive.
+// Streams belongs to one process and ends with it. It has these parts:
+//
+//	source         one for each group: numbers commands and sends them to the leader until they are answered.
+//	               Its backlog has those without a number, and inflight those with one.
+//	forwarder      one for each other process: does the same with messages for transient subscribers
+//	feedClient     one for each shard: fetches queue entries for the durable sessions that are connected here
+//	ownRoutes      tells the directory which Topic Filters have transient subscribers here
+//	redispatcher   queues messages of Shared Subscriptions that need another member
+//	underway       lets new subscriptions wait for retained publishes
+//
+// A part gets what it needs from its constructor. Work that needs several parts is a method of Streams.
 //
 // # What always holds
 //
 // Numbers have no gaps and begin at 1 with each process, so a target notices repeats and gaps.
 // A command that has a number may have been applied, so it is sent again until it is answered.
-// Messages without a number are QoS 0: their queues are bounded, and lost messages are
-// counted.
+//
+// A volatile message has QoS 0, or goes only to QoS 0 subscriptions. It has no number and is sent at most
+// once, by a forwarder or a feed. The queues of volatile messages are bounded, and losses are counted.
 //
 // # Locks and goroutines
 //
-// Each stream has one goroutine, driven by sender.Run; a feed sends its requests on another one. A stream
-// also has a lock for its queues, which is not held while anything is sent or answered.
+// Each source, forwarder and feed has one goroutine, in which sender.Run calls the methods of
+// sender.Stream; a feed sends its requests on a second one. Other goroutines only add to a stream's
+// queues, under the stream's lock. That lock is not held while anything is sent or answered. Each type
+// groups its fields by owner.
 package outbound

@@ -11,7 +11,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// NoteTargets records where a message goes, if somebody watches.
+// NoteTargets records the targets of a message as events, if a trace is running.
 func (n *Node) NoteTargets(m *shoalpb.Message, t *directory.Targets) {
 	if !n.Events.Watched() {
 		return
@@ -37,8 +37,7 @@ func (n *Node) NoteTargets(m *shoalpb.Message, t *directory.Targets) {
 	}
 }
 
-// Lose counts a message of QoS 0 that was lost on its way between nodes, and records it. reason is
-// that of the metric.
+// Lose counts a lost message and records it as an event. reason is the label of the metric.
 func (n *Node) Lose(reason string, m *shoalpb.Message) {
 	leader.Lose(n.Dropped, n.Events, reason, "", m)
 }

@@ -4,59 +4,66 @@ import (
 	"context"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/lockorder"
-	peerpb "github.com/shoalmq/shoal/proto/peer"
-
 	"google.golang.org/grpc"
 
+	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/sender"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
-// feedClient fetches queue entries from one shard's leader, for the durable sessions that are
-// connected to this node. The leader has no state that could be lost. After a change of
-// leader, the client asks for all sessions again, starting after the last seq that it has
-// received.
+// feedClient is the stream between this process and one shard's leader. It fetches queue entries and notices
+// for the durable sessions that are connected here, and carries volatile messages to the shard's
+// subscribers. The leader keeps no state for it that could be lost: after a change of leader, the client
+// asks for each session again, starting after the last seq that it has received.
 type feedClient struct {
-	p     *Streams
-	group uint32
-	congestion
+	// Immutable.
+	from   origin
+	group  uint32
+	slots  *slotTable
+	feedOf func(group uint32) *feedClient // returns the feed that takes over a session whose slot has moved
+	wake   task.Signal
 
-	mu        lockorder.Mutex[feedClient]
-	links     map[string]*fetching // by client
-	asks      []*shoalpb.Fetch     // to send on the current stream
-	volatiles volatiles
-	lowered   lowered
-	term      uint64
-	// moved: slots have moved, so other shards may have some of the sessions.
-	moved bool
-	over  bool // run has ended
-	wake  task.Signal
+	congestion congestion // safe for concurrent use
 
-	// Owned by run:
+	// Guarded by mu.
+	mu         lockorder.Mutex[feedClient]
+	sessions   map[string]*fetchedSession // by client
+	fetches    []*shoalpb.Fetch           // to send on the current stream
+	volatiles  volatileQueue
+	downgraded downgraded
+	term       uint64 // the highest of a leader that has answered
+	moved      bool   // slots have moved, so other shards may have needed of the sessions
+	closed     bool   // run has ended
+
+	// Owned by the goroutine of run.
 	leader peers.Search
 	first  bool // nothing has been sent on this stream
-	// sent counts the QoS 0 messages sent on this stream, taken those that the leader has
-	// confirmed. awaited are those of them that somebody waits for.
+	// sent counts the volatile messages sent on this stream, taken those that the leader has confirmed.
 	sent, taken uint64
-	awaited     []awaitedMessage
+	awaited     []awaitedMessage // unconfirmed, in order
 }
 
-// awaitedMessage is a QoS 0 message with its number on the stream.
+// awaitedMessage is a volatile message that a publisher waits for, with its number on the stream.
 type awaitedMessage struct {
 	number uint64
 	done   func(error)
 }
 
-type fetching struct {
-	l     fetcher
+// fetchedSession is a session that a feed serves. The lock of that feed guards after.
+type fetchedSession struct {
+	link  fetcher
 	conn  uint64
-	after uint64
+	after uint64 // the highest seq that has arrived
+}
+
+// resumeRequest asks a leader to go on after the entries that have arrived.
+func (x *fetchedSession) resumeRequest(client string) *shoalpb.Fetch {
+	return &shoalpb.Fetch{Client: client, Conn: x.conn, After: x.after, Replaying: x.link.IsReplaying()}
 }
 
 // fetcher is a connection whose session is fetched. It also receives the notices about the
@@ -72,23 +79,27 @@ type fetcher interface {
 	Completed(id uint16)
 }
 
-func newFeedClient(p *Streams, group uint32) *feedClient {
+func newFeedClient(from origin, group uint32, slots *slotTable, feedOf func(group uint32) *feedClient) *feedClient {
 	return &feedClient{
-		p: p, group: group, links: make(map[string]*fetching), wake: task.NewSignal(), leader: peers.NewSearch(p.N.Peers, group),
+		from: from, group: group, slots: slots, feedOf: feedOf, wake: task.NewSignal(),
+		sessions: make(map[string]*fetchedSession), leader: peers.NewSearch(from.node.Peers, group),
 	}
 }
+
+// IsCongested reports whether publishers of QoS 0 messages should wait for this stream.
+func (f *feedClient) IsCongested() bool { return f.congestion.isCongested() }
 
 // Attach begins to fetch the session of l, unless a later connection of the client has begun to.
 func (f *feedClient) Attach(l fetcher) {
 	client, conn := l.Name()
 	f.mu.Lock()
-	if x := f.links[client]; x != nil && x.conn > conn {
+	if x := f.sessions[client]; x != nil && x.conn > conn {
 		f.mu.Unlock()
 		return
 	}
-	f.links[client] = &fetching{l: l, conn: conn}
-	f.asks = append(f.asks, &shoalpb.Fetch{Client: client, Conn: conn})
-	f.moved = f.moved || f.p.ShardOf(SlotOf(client)) != f.group // just now, after the caller looked
+	f.sessions[client] = &fetchedSession{link: l, conn: conn}
+	f.fetches = append(f.fetches, &shoalpb.Fetch{Client: client, Conn: conn})
+	f.moved = f.moved || f.slots.shardOfClient(client) != f.group // the slot may have just moved
 	f.mu.Unlock()
 	f.wake.Set()
 }
@@ -97,33 +108,34 @@ func (f *feedClient) Attach(l fetcher) {
 // may have come before the leader knew which node to send it to.
 func (f *feedClient) AskReplayed(client string, conn uint64) {
 	f.mu.Lock()
-	if x := f.links[client]; x != nil && x.conn == conn {
-		f.asks = append(f.asks, &shoalpb.Fetch{Client: client, Conn: conn, After: x.after, Replaying: true})
+	if x := f.findLocked(client, conn); x != nil {
+		f.fetches = append(f.fetches, &shoalpb.Fetch{Client: client, Conn: conn, After: x.after, Replaying: true})
 	}
 	f.mu.Unlock()
 	f.wake.Set()
 }
 
-// report tells the leader that a connection has sent all its entries up to seq. It returns false if this shard does not
-// have the session.
+// report tells the leader that a connection has sent all its entries up to seq. It returns false if this
+// feed does not serve the connection.
 func (f *feedClient) report(client string, conn, seq uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	x := f.links[client]
-	if x == nil || x.conn != conn {
+	x := f.findLocked(client, conn)
+	if x == nil {
 		return false
 	}
-	f.asks = append(f.asks, &shoalpb.Fetch{Client: client, Conn: conn, After: x.after, Sent: seq})
+	f.fetches = append(f.fetches, &shoalpb.Fetch{Client: client, Conn: conn, After: x.after, Sent: seq})
 	f.wake.Set()
 	return true
 }
 
+// Detach stops fetching the session of l, unless a later connection of the client has attached.
 func (f *feedClient) Detach(l fetcher) {
 	client, conn := l.Name()
 	f.mu.Lock()
-	if x := f.links[client]; x != nil && x.conn == conn {
-		delete(f.links, client)
-		f.asks = append(f.asks, &shoalpb.Fetch{Client: client, Conn: conn, Gone: true})
+	if f.findLocked(client, conn) != nil {
+		delete(f.sessions, client)
+		f.fetches = append(f.fetches, &shoalpb.Fetch{Client: client, Conn: conn, Gone: true})
 	}
 	f.mu.Unlock()
 	f.wake.Set()
@@ -133,20 +145,20 @@ func (f *feedClient) Detach(l fetcher) {
 // it does not fit into the queue, it is dropped and counted. done, if not nil, is called when the
 // leader has passed m on, or will never get it.
 func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done func(error)) {
-	v := volatileMessage{m: m, picks: picks, done: done, key: loweredKey(m)}
-	if done != nil && f.p.N.View.Format() < stream.FormatOrder { // the leader may not answer for long: see Owed
-		v.end(f.p.ended())
+	v := volatileMessage{m: m, picks: picks, done: done, key: downgradeKey(m)}
+	if done != nil && !f.from.node.hasFormat12() { // the leader may stay silent: see Owed
+		v.finish(f.from.undeliveredError())
 		v.done = nil
 	}
 	f.mu.Lock()
 	why := ""
 	switch {
-	case f.over:
-	case v.done != nil && f.volatiles.contact.isHopeless():
+	case f.closed:
+	case v.done != nil && f.volatiles.reachability.isUnreachable():
 		why = "leader_moved"
 	case f.volatiles.add(v):
-		f.lowered.add(v.key)
-		f.weigh(f.volatiles.bytes)
+		f.downgraded.add(v.key)
+		f.congestion.setSize(f.volatiles.bytes)
 		f.mu.Unlock()
 		f.wake.Set()
 		return
@@ -155,9 +167,9 @@ func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fu
 	}
 	f.mu.Unlock()
 	if why != "" {
-		f.p.N.Lose(why, m)
+		f.from.node.Lose(why, m)
 	}
-	v.end(f.p.ended())
+	v.finish(f.from.undeliveredError())
 }
 
 // resume is called when slots may have moved to other shards.
@@ -172,35 +184,35 @@ func (f *feedClient) resume() {
 // it, so no delivery from this shard is under way.
 func (f *feedClient) handOver() {
 	f.mu.Lock()
-	var gone []*fetching
+	var gone []*fetchedSession
 	if f.moved {
 		f.moved = false
-		for client, x := range f.links {
-			if f.p.ShardOf(SlotOf(client)) != f.group {
+		for client, x := range f.sessions {
+			if f.slots.shardOfClient(client) != f.group {
 				gone = append(gone, x)
-				delete(f.links, client)
-				f.asks = append(f.asks, &shoalpb.Fetch{Client: client, Conn: x.conn, Gone: true})
+				delete(f.sessions, client)
+				f.fetches = append(f.fetches, &shoalpb.Fetch{Client: client, Conn: x.conn, Gone: true})
 			}
 		}
 	}
 	f.mu.Unlock()
 	for _, x := range gone {
-		client, _ := x.l.Name()
-		f.p.Feed(f.p.ShardOf(SlotOf(client))).adopt(client, x)
+		client, _ := x.link.Name()
+		f.feedOf(f.slots.shardOfClient(client)).adopt(client, x)
 	}
 }
 
-// adopt goes on with a session that another shard had.
-func (f *feedClient) adopt(client string, x *fetching) {
+// adopt continues to fetch a session that another shard had.
+func (f *feedClient) adopt(client string, x *fetchedSession) {
 	f.mu.Lock()
-	if later := f.links[client]; later == nil || later.conn < x.conn {
-		f.links[client] = x
-		f.asks = append(f.asks, &shoalpb.Fetch{Client: client, Conn: x.conn, After: x.after, Replaying: x.l.IsReplaying()})
+	if later := f.sessions[client]; later == nil || later.conn < x.conn {
+		f.sessions[client] = x
+		f.fetches = append(f.fetches, x.resumeRequest(client))
 	}
 	f.mu.Unlock()
 	f.wake.Set()
-	if !x.l.IsOpen() { // it has closed meanwhile
-		f.Detach(x.l)
+	if !x.link.IsOpen() { // it has closed meanwhile
+		f.Detach(x.link)
 	}
 }
 
@@ -208,27 +220,27 @@ func (f *feedClient) adopt(client string, x *fetching) {
 func (f *feedClient) run(ctx context.Context) {
 	sender.Run(ctx, f, peers.ToFeed)
 	f.mu.Lock()
-	f.over = true
+	f.closed = true
 	left := f.volatiles.list
-	f.volatiles = volatiles{}
+	f.volatiles = volatileQueue{}
 	f.mu.Unlock()
 	for _, v := range left {
-		v.end(f.p.ended())
+		v.finish(f.from.undeliveredError())
 	}
 }
 
-// Wait implements sender.Stream. It waits until there is something to fetch or to send. A leader that is
-// not waited for any more is looked for all the time.
+// Wait implements sender.Stream. It waits until there is something to fetch or to send. While the leader
+// counts as unreachable it does not wait, so that the feed notices when a leader is back.
 func (f *feedClient) Wait(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		f.handOver()
 		f.mu.Lock()
-		some := len(f.links) > 0 || len(f.volatiles.list) > 0 || f.volatiles.contact.isHopeless()
-		if !some {
-			f.volatiles.contact.made() // nobody looks for it
+		needed := len(f.sessions) > 0 || len(f.volatiles.list) > 0 || f.volatiles.reachability.isUnreachable()
+		if !needed {
+			f.volatiles.reachability.reached() // no attempt is made, so none fails
 		}
 		f.mu.Unlock()
-		if some {
+		if needed {
 			return true
 		}
 		select {
@@ -241,7 +253,7 @@ func (f *feedClient) Wait(ctx context.Context) bool {
 
 // Dial implements sender.Stream.
 func (f *feedClient) Dial(ctx context.Context) (leader.FeedPipe, error) {
-	n := f.p.N
+	n := f.from.node
 	if g := n.Replicas.Get(f.group); g != nil && g.Leads() {
 		f.leader.Here()
 		return n.Leads.OpenFeed(ctx, f.group)
@@ -258,9 +270,9 @@ func (f *feedClient) Begin() {
 	f.sent, f.taken, f.first = 0, 0, true
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asks = f.asks[:0]
-	for client, x := range f.links {
-		f.asks = append(f.asks, &shoalpb.Fetch{Client: client, Conn: x.conn, After: x.after, Replaying: x.l.IsReplaying()})
+	f.fetches = f.fetches[:0]
+	for client, x := range f.sessions {
+		f.fetches = append(f.fetches, x.resumeRequest(client))
 	}
 }
 
@@ -273,31 +285,31 @@ func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 	f.handOver()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.first && f.lowered.takeAsk() {
-		return &shoalpb.FeedRequest{Group: f.group, Node: f.p.N.Peers.Node(), Boot: f.p.boot}, true
+	if !f.first && f.downgraded.takeAsk() {
+		return &shoalpb.FeedRequest{Group: f.group, Node: f.from.node.Peers.Node(), Boot: f.from.boot}, true
 	}
-	if !f.first && len(f.asks)+len(f.volatiles.list) == 0 {
+	if !f.first && len(f.fetches)+len(f.volatiles.list) == 0 {
 		return nil, false
 	}
 	req := &shoalpb.FeedRequest{
-		Group: f.group, Node: f.p.N.Peers.Node(), Boot: f.p.boot, Fetches: f.asks, Reports: f.first,
+		Group: f.group, Node: f.from.node.Peers.Node(), Boot: f.from.boot, Fetches: f.fetches, Reports: f.first,
 	}
 	f.first = false
 	list := f.volatiles.take()
 	if len(list) > 0 {
-		f.took(f.volatiles.bytes)
+		f.congestion.noteTaken(f.volatiles.bytes)
 	}
 	for i, v := range list {
-		f.lowered.send(f.sent+uint64(i)+1, v.key)
+		f.downgraded.send(f.sent+uint64(i)+1, v.key)
 		if v.done != nil {
 			f.awaited = append(f.awaited, awaitedMessage{f.sent + uint64(i) + 1, v.done})
 		}
 	}
-	req.Volatiles, req.Picks = split(list)
+	req.Volatiles, req.Picks = requestFields(list)
 	if len(req.Volatiles) > 0 {
-		req.Fence = f.p.N.View.KnownFence()
+		req.Fence = f.from.node.View.KnownFence()
 	}
-	f.asks = nil
+	f.fetches = nil
 	f.sent += uint64(len(req.Volatiles))
 	return req, true
 }
@@ -305,12 +317,12 @@ func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 // Take implements sender.Stream.
 func (f *feedClient) Take(w leader.FeedWord) error {
 	f.taken = w.Taken
-	f.release(w.Taken)
-	if !w.NotLeader && !f.newest(w.Term) { // a deposed leader: only its QoS 0 messages are lost
+	f.confirm(w.Taken)
+	if !w.NotLeader && !f.acceptTerm(w.Term) { // a deposed leader; its successor sends all but QoS 0 again
 		for _, s := range w.Sessions {
-			f.lose("leader_moved", s.Client, s.Entries)
+			f.countLost("leader_moved", s.Client, s.Entries)
 		}
-		if !f.leader.IsRemote() { // this node has led, and does not know yet that this is over
+		if !f.leader.IsRemote() { // this node does not know yet that it was deposed
 			return peers.NotLeading("")
 		}
 		return nil
@@ -319,7 +331,7 @@ func (f *feedClient) Take(w leader.FeedWord) error {
 		f.deliver(s.Client, s.Conn, s.Entries)
 	}
 	for _, notice := range w.Notices {
-		f.notice(notice)
+		f.deliverNotice(notice)
 	}
 	if w.NotLeader {
 		return peers.NotLeading(w.Leader)
@@ -327,10 +339,9 @@ func (f *feedClient) Take(w leader.FeedWord) error {
 	return nil
 }
 
-// Owed implements sender.Stream. Leaders of builds before format 2 send nothing while they
-// have no entries.
+// Owed implements sender.Stream. Leaders of format 1 send nothing while they have no entries.
 func (f *feedClient) Owed() bool {
-	return f.leader.IsRemote() && f.p.N.View.Format() >= stream.FormatOrder
+	return f.leader.IsRemote() && f.from.node.hasFormat12()
 }
 
 // Tick implements sender.Stream.
@@ -340,74 +351,80 @@ func (f *feedClient) Tick() {}
 // itself.
 func (f *feedClient) Left(err error) time.Duration {
 	if f.leader.IsRemote() && f.sent > f.taken {
-		f.p.N.Dropped.WithLabelValues("leader_moved").Add(float64(f.sent - f.taken)) // some may have been delivered
+		f.from.node.Dropped.WithLabelValues("leader_moved").Add(float64(f.sent - f.taken)) // needed may have been delivered
 	}
-	f.release(f.sent)
+	f.confirm(f.sent)
 	f.sent, f.taken = 0, 0
 	f.leader.Left(err)
 	f.mu.Lock()
-	f.volatiles.contact.broken()
-	hopeless := f.volatiles.contact.isHopeless()
+	f.volatiles.reachability.failed()
+	unreachable := f.volatiles.reachability.isUnreachable()
 	f.mu.Unlock()
-	if hopeless {
-		f.giveUp(func(v *volatileMessage) bool { return v.done != nil })
+	if unreachable {
+		f.dropQueued(func(v *volatileMessage) bool { return v.done != nil })
 	}
 	return 0
 }
 
-// giveUp drops the queued messages that which selects, because somebody waits for them and the leader is out of reach.
-func (f *feedClient) giveUp(which func(*volatileMessage) bool) {
+// dropQueued drops and counts the queued messages that which selects. It is called when publishers wait for
+// them and the leader is unreachable.
+func (f *feedClient) dropQueued(which func(*volatileMessage) bool) {
 	f.mu.Lock()
 	late := f.volatiles.drop(which)
 	for _, v := range late {
-		f.lowered.remove(v.key)
+		f.downgraded.remove(v.key)
 	}
 	f.mu.Unlock()
 	for _, v := range late {
-		f.p.N.Lose("leader_moved", v.m)
-		v.end(nil)
+		f.from.node.Lose("leader_moved", v.m)
+		v.finish(nil)
 	}
 }
 
-// release ends the wait for the QoS 0 messages of this stream up to a number.
-func (f *feedClient) release(last uint64) {
-	if f.lowered.some.Load() {
+// confirm ends the wait for the volatile messages of this stream up to number last.
+func (f *feedClient) confirm(last uint64) {
+	if f.downgraded.nonEmpty.Load() {
 		f.mu.Lock()
-		f.lowered.release(last)
+		f.downgraded.confirm(last)
 		f.mu.Unlock()
 	}
 	for len(f.awaited) > 0 && f.awaited[0].number <= last {
-		f.awaited[0].done(f.p.ended())
+		f.awaited[0].done(f.from.undeliveredError())
 		f.awaited[0], f.awaited = awaitedMessage{}, f.awaited[1:]
 	}
 }
 
-// lose counts and records the QoS 0 messages among entries. The shard has the others.
-func (f *feedClient) lose(reason, client string, entries []session.Delivery) {
+// countLost counts the QoS 0 messages among entries as lost. The shard still has the others.
+func (f *feedClient) countLost(reason, client string, entries []session.Delivery) {
 	for i := range entries {
 		if e := &entries[i]; e.Seq == 0 {
-			leader.Lose(f.p.N.Dropped, f.p.N.Events, reason, client, e.Message)
+			leader.Lose(f.from.node.Dropped, f.from.node.Events, reason, client, e.Message)
 		}
 	}
 }
 
-// newest returns false for replies of a leader that has a successor. Others show that there is contact.
-func (f *feedClient) newest(term uint64) bool {
+// acceptTerm returns false for the term of a deposed leader. Any other reply shows that the leader is
+// reachable.
+func (f *feedClient) acceptTerm(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if term < f.term {
 		return false
 	}
 	f.term = term
-	f.volatiles.contact.made()
+	f.volatiles.reachability.reached()
 	return true
 }
 
-// find returns the link of this connection, nil if there is none.
-func (f *feedClient) find(client string, conn uint64) *fetching {
+// find returns the session of a connection, nil if this feed does not serve it.
+func (f *feedClient) find(client string, conn uint64) *fetchedSession {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if x := f.links[client]; x != nil && x.conn == conn {
+	return f.findLocked(client, conn)
+}
+
+func (f *feedClient) findLocked(client string, conn uint64) *fetchedSession {
+	if x := f.sessions[client]; x != nil && x.conn == conn {
 		return x
 	}
 	return nil
@@ -417,7 +434,7 @@ func (f *feedClient) find(client string, conn uint64) *fetching {
 func (f *feedClient) deliver(client string, conn uint64, entries []session.Delivery) {
 	x := f.find(client, conn)
 	if x == nil {
-		f.lose("session_detached", client, entries)
+		f.countLost("session_detached", client, entries)
 		return
 	}
 	f.mu.Lock()
@@ -425,27 +442,27 @@ func (f *feedClient) deliver(client string, conn uint64, entries []session.Deliv
 		x.after = max(x.after, e.Seq)
 	}
 	f.mu.Unlock()
-	x.l.Deliver(entries)
+	x.link.Deliver(entries)
 }
 
-func (f *feedClient) notice(n *shoalpb.Notice) {
+func (f *feedClient) deliverNotice(n *shoalpb.Notice) {
 	x := f.find(n.Client, n.Conn)
 	if x == nil {
 		return
 	}
 	if n.Superseded {
-		x.l.Superseded()
+		x.link.Superseded()
 	}
 	if n.Replayed {
-		x.l.Replayed()
+		x.link.Replayed()
 	}
 	for _, id := range n.Recorded {
-		x.l.Recorded(uint16(id), false)
+		x.link.Recorded(uint16(id), false)
 	}
 	for _, id := range n.Refused {
-		x.l.Recorded(uint16(id), true)
+		x.link.Recorded(uint16(id), true)
 	}
 	for _, id := range n.Completed {
-		x.l.Completed(uint16(id))
+		x.link.Completed(uint16(id))
 	}
 }

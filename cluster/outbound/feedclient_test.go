@@ -256,7 +256,7 @@ func TestPublisherWaitsForFeed(t *testing.T) {
 	f.Left(nil)
 	expect("the stream has broken", "sent <nil>, ")
 	f.Volatile(&shoalpb.Message{Topic: "may wait"}, nil, nil)
-	f.volatiles.contact.lost = time.Now().Add(-awaitedTime)
+	f.volatiles.reachability.lostAt = time.Now().Add(-unreachableTime)
 	f.Left(nil)
 	expect("no leader", "queued <nil>, ")
 	send("another")
@@ -269,7 +269,7 @@ func TestPublisherWaitsForFeed(t *testing.T) {
 	}
 	f.Volatile(&shoalpb.Message{Payload: make([]byte, leader.VolatileBytes)}, nil, func(err error) { over += fmt.Sprint("large ", err) })
 	expect("too much waits", "large <nil>")
-	f.newest(1)
+	f.acceptTerm(1)
 	send("last")
 	expect("a leader has answered", "")
 	p.Tasks.Stop()
@@ -314,9 +314,9 @@ func TestReportsGoToTheShard(t *testing.T) {
 	if p.Report("c", 4, 7); reported() != want {
 		t.Error("the report is lost")
 	}
-	slots := *p.shards.Load()
+	slots := *p.slots.shards.Load()
 	slots[SlotOf("c")] = 3 - now
-	p.shards.Store(&slots)
+	p.slots.shards.Store(&slots)
 	p.Report("c", 4, 7)
 	slots[SlotOf("c")] = now // it has not moved after all
 	if got := reported(); got != want {

@@ -19,37 +19,39 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// forwarder is the stream from this process to another one. It carries messages for transient
-// subscribers there. Numbered messages are kept and sent again until the target has accepted
-// them or is fenced. When it is fenced, its subscribers are gone, and the messages are done.
-// QoS 0 messages have no number; their queue is bounded, and they may be dropped.
+// forwarder is the stream from this process to the transient subscribers of another one. It keeps numbered
+// messages and sends them again until the target has accepted them or is fenced. A fenced target has no
+// subscribers any more, so its messages count as done. Volatile messages have no number; their queue is
+// bounded, and they may be dropped.
 //
-// Messages are encoded when they are queued, so they are copied once, and nothing else is kept of
-// most of them.
+// Messages are encoded when they are queued, so they are copied once, and most are not kept in any other
+// form.
 type forwarder struct {
-	p  *Streams
-	to routing.Process
-	congestion
+	// Immutable.
+	from         origin
+	to           routing.Process
+	redispatcher *redispatcher
+	wake         task.Signal
 
-	mu sync.Mutex
-	// waiting are runs that are not sent yet. Only the last one grows.
-	waiting []*forwardRun
-	loose   int // bytes of the encoded QoS 0 messages in waiting
-	contact contact
-	// slowdowns go with the next request.
-	slowdowns []*shoalpb.Slowdown
-	over      bool
-	wake      task.Signal
+	congestion congestion // safe for concurrent use
 
-	// Owned by run:
-	next    uint64 // number of the next message
-	flights []*forwardRun
-	sent    int
-	spare   []*forwardRun // their memory is used again; guarded by mu
-	tokens  []session.Token
-	// ends: the target accepts nothing after the message with number last.
-	ends bool
-	last uint64
+	// Guarded by mu.
+	mu            sync.Mutex
+	waiting       []*forwardBatch // not sent yet; only the last one grows
+	spare         []*forwardBatch // answered; their memory is used again
+	volatileBytes int             // size of the encoded volatile messages in waiting
+	reachability  reachability
+	slowdowns     []*shoalpb.Slowdown // go with the next request
+	closed        bool
+
+	// Owned by the goroutine of Streams.runForwarder.
+	next     uint64 // number of the next message
+	inflight []*forwardBatch
+	sent     int             // how many of inflight were sent on this stream
+	tokens   []session.Token // buffer of answer
+	// targetEnded: the target accepts nothing after the message with number targetLast.
+	targetEnded bool
+	targetLast  uint64
 }
 
 // Answerer is told when messages have reached their target.
@@ -59,41 +61,48 @@ type Answerer interface {
 	Answered(tokens []session.Token, err error)
 }
 
-// forwarded is what has to be done when the target has a message.
-type forwarded struct {
-	// by gets token; if it is nil, done is called.
-	by    Answerer
-	token session.Token
-	done  func(error)
+// forwardedMessage says what to do when the target has a numbered message.
+type forwardedMessage struct {
+	// answerer gets token. If it is nil, done is called instead.
+	answerer Answerer
+	token    session.Token
+	done     func(error)
 	// m and picks are kept for messages to members of Shared Subscriptions: other members get
 	// them if the target is gone.
 	m     *shoalpb.Message
 	picks []*shoalpb.Pick
 }
 
-// forwardRun is the content of one request.
-type forwardRun struct {
+// forwardBatch is the content of one request.
+type forwardBatch struct {
+	// The numbered messages.
 	first    uint64
-	messages []forwarded
-	encoded  []byte        // fields of a ForwardRequest with the messages
-	loose    int           // QoS 0 messages; 0 when they are sent and answered, or lost
-	volatile []byte        // fields with these
-	waiting  []func(error) // for the end of these
-	// lowered has hashes of the topics of those that were published with QoS 1 or 2. The target delivers messages
-	// first, so later ones of these topics go into the next run.
-	lowered map[uint64]struct{}
-	// again: the run is being sent for the second time, so gRPC may still use its memory.
-	again bool
+	messages []forwardedMessage
+	encoded  []byte // as fields of a ForwardRequest
+
+	// The volatile messages, until they are answered or lost.
+	volatileCount int
+	volatiles     []byte        // as fields of a ForwardRequest
+	volatileDone  []func(error) // the done functions of those that have one
+	// downgraded has hashes of the topics of those that were published with QoS 1 or 2. The target delivers
+	// numbered messages first, so later numbered messages of these topics go into the next batch.
+	downgraded map[uint64]struct{}
+
+	// resent: the batch was sent on a stream that has broken, so gRPC may still read its memory.
+	resent bool
 }
 
-func newForwarder(p *Streams, to routing.Process) *forwarder {
-	return &forwarder{p: p, to: to, wake: task.NewSignal(), next: 1}
+func newForwarder(from origin, to routing.Process, r *redispatcher) *forwarder {
+	return &forwarder{from: from, to: to, redispatcher: r, wake: task.NewSignal(), next: 1}
 }
+
+// IsCongested reports whether publishers of QoS 0 messages should wait for this stream.
+func (f *forwarder) IsCongested() bool { return f.congestion.isCongested() }
 
 // Enqueue forwards m. It calls done when the target has accepted m or is fenced. With picks, m is
 // kept until then; without, it is only needed during the call.
 func (f *forwarder) Enqueue(m *shoalpb.Message, picks []*shoalpb.Pick, done func(error)) {
-	x := forwarded{done: done}
+	x := forwardedMessage{done: done}
 	if len(picks) > 0 {
 		x.m, x.picks = m, picks
 	}
@@ -102,73 +111,74 @@ func (f *forwarder) Enqueue(m *shoalpb.Message, picks []*shoalpb.Pick, done func
 
 // Pass is Enqueue for a message without picks, whose answer goes to an Answerer. m is only needed
 // during the call.
-func (f *forwarder) Pass(m *shoalpb.Message, by Answerer, token session.Token) {
-	f.enqueue(m, forwarded{by: by, token: token})
+func (f *forwarder) Pass(m *shoalpb.Message, answerer Answerer, token session.Token) {
+	f.enqueue(m, forwardedMessage{answerer: answerer, token: token})
 }
 
-func (f *forwarder) enqueue(m *shoalpb.Message, x forwarded) {
+func (f *forwarder) enqueue(m *shoalpb.Message, x forwardedMessage) {
 	f.mu.Lock()
-	if f.over {
+	if f.closed {
 		f.mu.Unlock()
-		f.giveUp(x, true)
+		f.abandon(x, true)
 		return
 	}
-	r := f.run(m.Topic)
+	b := f.openBatch(m.Topic)
 	if len(x.picks) > 0 {
-		r.encoded = appendFields(r.encoded, &shoalpb.ForwardRequest{Picks: routing.AppendPicks(nil, len(r.messages), x.picks)})
+		b.encoded = appendFields(b.encoded, &shoalpb.ForwardRequest{Picks: routing.AppendPicks(nil, len(b.messages), x.picks)})
 	}
-	r.encoded = appendMessage(r.encoded, fieldMessages, m)
-	r.messages = append(r.messages, x)
+	b.encoded = appendMessage(b.encoded, fieldMessages, m)
+	b.messages = append(b.messages, x)
 	f.mu.Unlock()
 	f.wake.Set()
 }
 
-// Volatile forwards m, which has QoS 0 or is for QoS 0 subscriptions, or drops it. m is only needed
-// during the call. done, if not nil, is called when the target has m, or will never get it.
+// Volatile forwards m without a number, or drops and counts it. m has QoS 0 or is for QoS 0 subscriptions,
+// and is only needed during the call. done, if not nil, is called when the target has m or will never get
+// it.
 func (f *forwarder) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done func(error)) {
 	f.mu.Lock()
-	hopeless := done != nil && f.contact.isHopeless()
-	fits := !f.over && !hopeless && f.loose < leader.VolatileBytes
+	unreachable := done != nil && f.reachability.isUnreachable()
+	fits := !f.closed && !unreachable && f.volatileBytes < leader.VolatileBytes
 	if fits {
-		r := f.run("")
+		b := f.openBatch("")
 		if m.Qos > 0 {
-			if r.lowered == nil {
-				r.lowered = make(map[uint64]struct{})
+			if b.downgraded == nil {
+				b.downgraded = make(map[uint64]struct{})
 			}
-			r.lowered[maphash.String(topicSeed, m.Topic)] = struct{}{}
+			b.downgraded[maphash.String(topicSeed, m.Topic)] = struct{}{}
 		}
-		f.loose -= len(r.volatile)
+		f.volatileBytes -= len(b.volatiles)
 		if len(picks) > 0 {
-			r.volatile = appendFields(r.volatile, &shoalpb.ForwardRequest{VolatilePicks: routing.AppendPicks(nil, r.loose, picks)})
+			b.volatiles = appendFields(b.volatiles, &shoalpb.ForwardRequest{VolatilePicks: routing.AppendPicks(nil, b.volatileCount, picks)})
 		}
-		r.volatile = appendMessage(r.volatile, fieldVolatiles, m)
-		f.loose += len(r.volatile)
-		f.weigh(f.loose)
-		r.loose++
+		b.volatiles = appendMessage(b.volatiles, fieldVolatiles, m)
+		f.volatileBytes += len(b.volatiles)
+		f.congestion.setSize(f.volatileBytes)
+		b.volatileCount++
 		if done != nil {
-			r.waiting = append(r.waiting, done)
+			b.volatileDone = append(b.volatileDone, done)
 		}
 	}
 	f.mu.Unlock()
 	if !fits {
 		why := "forward_full"
-		if hopeless {
+		if unreachable {
 			why = "forward_lost"
 		}
-		f.p.N.Lose(why, m)
+		f.from.node.Lose(why, m)
 		if done != nil {
-			done(f.p.ended())
+			done(f.from.undeliveredError())
 		}
 		return
 	}
 	f.wake.Set()
 }
 
-// Slow sends s before all messages that wait. It replaces one of the same group that was not sent yet.
+// Slow sends s with the next request. It replaces an unsent Slowdown of the same group.
 func (f *forwarder) Slow(s *shoalpb.Slowdown) {
 	f.mu.Lock()
-	if !f.over && len(f.waiting) == 0 {
-		f.run("") // an empty one
+	if !f.closed && len(f.waiting) == 0 {
+		f.openBatch("") // an empty batch carries it
 	}
 	f.slowdowns = append(slices.DeleteFunc(f.slowdowns, func(old *shoalpb.Slowdown) bool { return old.Group == s.Group }), s)
 	f.mu.Unlock()
@@ -177,44 +187,40 @@ func (f *forwarder) Slow(s *shoalpb.Slowdown) {
 
 var topicSeed = maphash.MakeSeed()
 
-// overtakes reports whether the target would deliver a numbered message of a topic before an earlier one in r.
-func (r *forwardRun) overtakes(topic string) bool {
-	if len(r.lowered) == 0 || topic == "" {
+// overtakes reports whether the target would deliver a numbered message of a topic before an earlier
+// volatile one in b.
+func (b *forwardBatch) overtakes(topic string) bool {
+	if len(b.downgraded) == 0 || topic == "" {
 		return false
 	}
-	_, earlier := r.lowered[maphash.String(topicSeed, topic)]
+	_, earlier := b.downgraded[maphash.String(topicSeed, topic)]
 	return earlier
 }
 
-// run returns the run for another message. numbered is the topic if the message has a number, and else "". Called with mu
-// held.
-func (f *forwarder) run(numbered string) *forwardRun {
+// openBatch returns the batch that takes the next message. numberedTopic is the topic of a numbered
+// message, or "" for a volatile one. Called with mu held.
+func (f *forwarder) openBatch(numberedTopic string) *forwardBatch {
 	if n := len(f.waiting); n > 0 {
-		if r := f.waiting[n-1]; !r.overtakes(numbered) && len(r.messages) < runMessages && len(r.encoded)+len(r.volatile) < batchBytes {
-			return r
+		if b := f.waiting[n-1]; !b.overtakes(numberedTopic) && len(b.messages) < forwardBatchMessages && len(b.encoded)+len(b.volatiles) < batchBytes {
+			return b
 		}
 	}
-	r := new(forwardRun)
+	b := new(forwardBatch)
 	if n := len(f.spare); n > 0 {
-		r, f.spare = f.spare[n-1], f.spare[:n-1]
+		b, f.spare = f.spare[n-1], f.spare[:n-1]
 	}
-	f.waiting = append(f.waiting, r)
-	return r
-}
-
-func (f *forwarder) serve(ctx context.Context) {
-	defer f.finish()
-	sender.Run(ctx, f, peers.ToProcess)
+	f.waiting = append(f.waiting, b)
+	return b
 }
 
 // Wait implements sender.Stream.
 func (f *forwarder) Wait(ctx context.Context) bool {
-	return ctx.Err() == nil && !f.p.N.View.IsFenced(f.to)
+	return ctx.Err() == nil && !f.from.node.View.IsFenced(f.to)
 }
 
 // Dial implements sender.Stream. The stream breaks when the process is fenced.
 func (f *forwarder) Dial(parent context.Context) (sender.Pipe[*raftnet.Raw, *shoalpb.ForwardReply], error) {
-	stream, cancel, err := f.p.N.openForward(parent, f.to)
+	stream, cancel, err := f.from.node.openForward(parent, f.to)
 	if err != nil {
 		return nil, err
 	}
@@ -223,41 +229,45 @@ func (f *forwarder) Dial(parent context.Context) (sender.Pipe[*raftnet.Raw, *sho
 
 // encodedPipe is a stream whose requests are encoded already.
 type encodedPipe struct {
-	*peers.RemotePipe[shoalpb.ForwardRequest, shoalpb.ForwardReply]
+	remote *peers.RemotePipe[shoalpb.ForwardRequest, shoalpb.ForwardReply]
 }
 
 // Send implements sender.Pipe.
-func (p encodedPipe) Send(r *raftnet.Raw) error { return p.SendMsg(r) }
+func (p encodedPipe) Send(r *raftnet.Raw) error { return p.remote.SendMsg(r) }
 
-// finish answers all messages that are left.
+// Recv implements sender.Pipe.
+func (p encodedPipe) Recv() (*shoalpb.ForwardReply, error) { return p.remote.Recv() }
+
+// Close implements sender.Pipe.
+func (p encodedPipe) Close() { p.remote.Close() }
+
+// finish ends all messages that are left, and refuses further ones.
 func (f *forwarder) finish() {
-	f.p.dropForward(f.to)
 	f.mu.Lock()
-	f.over = true
+	f.closed = true
 	waiting := f.waiting
 	f.waiting = nil
 	f.mu.Unlock()
-	for _, r := range f.flights {
-		f.lose(r)
-		for i, m := range r.messages {
-			f.giveUp(m, f.ends && r.first+uint64(i) > f.last)
+	for _, b := range f.inflight {
+		f.dropVolatiles(b)
+		for i, m := range b.messages {
+			f.abandon(m, f.targetEnded && b.first+uint64(i) > f.targetLast)
 		}
 	}
-	for _, r := range waiting {
-		f.lose(r)
-		for _, m := range r.messages {
-			f.giveUp(m, true)
+	for _, b := range waiting {
+		f.dropVolatiles(b)
+		for _, m := range b.messages {
+			f.abandon(m, true)
 		}
 	}
 }
 
-// giveUp ends a message that the target has not answered and will not answer. If it was for
-// members of Shared Subscriptions, it goes to other members, unless they may have received it with
-// QoS 2.
-func (f *forwarder) giveUp(m forwarded, unsent bool) {
-	err := f.p.ended()
-	if m.by != nil {
-		m.by.Answered([]session.Token{m.token}, err)
+// abandon ends a message that the target will never answer. If it was for members of Shared Subscriptions,
+// it goes to other members, unless the first ones may have received it with QoS 2.
+func (f *forwarder) abandon(m forwardedMessage, unsent bool) {
+	err := f.from.undeliveredError()
+	if m.answerer != nil {
+		m.answerer.Answered([]session.Token{m.token}, err)
 		return
 	}
 	var picks []*shoalpb.Pick
@@ -273,8 +283,8 @@ func (f *forwarder) giveUp(m forwarded, unsent bool) {
 	var left atomic.Int32
 	left.Store(int32(len(picks)))
 	for _, p := range picks {
-		again := &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}
-		f.p.leftovers.add(leftover{again, m.m, func(e error) {
+		pick := &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}
+		f.redispatcher.add(redispatchItem{pick, m.m, func(e error) {
 			if left.Add(-1) == 0 {
 				m.done(e)
 			}
@@ -282,118 +292,118 @@ func (f *forwarder) giveUp(m forwarded, unsent bool) {
 	}
 }
 
-// Begin implements sender.Stream. QoS 0 messages are not sent again; some may have arrived.
+// Begin implements sender.Stream. Volatile messages are not sent again; some may have arrived.
 func (f *forwarder) Begin() {
 	f.mu.Lock()
-	f.contact.made()
+	f.reachability.reached()
 	f.mu.Unlock()
-	f.loseFlights()
+	f.dropSentVolatiles()
 	f.sent = 0
 }
 
-// loseFlights ends the QoS 0 messages that were sent and not answered.
-func (f *forwarder) loseFlights() {
-	for _, r := range f.flights {
-		f.lose(r)
-		r.loose, r.volatile, r.again = 0, nil, true
+// dropSentVolatiles ends the volatile messages that were sent and not answered.
+func (f *forwarder) dropSentVolatiles() {
+	for _, b := range f.inflight {
+		f.dropVolatiles(b)
+		b.volatileCount, b.volatiles, b.resent = 0, nil, true
 	}
 }
 
 // Wake implements sender.Stream.
 func (f *forwarder) Wake() <-chan struct{} { return f.wake }
 
-// Take implements sender.Stream. r answers the oldest request. Requests with only QoS 0
-// messages are answered too.
+// Take implements sender.Stream. r answers the oldest request. Requests with only volatile messages are
+// answered too.
 func (f *forwarder) Take(r *shoalpb.ForwardReply) error {
 	if r.Ends {
-		f.ends, f.last = true, r.Last
+		f.targetEnded, f.targetLast = true, r.Last
 	}
 	if r.Refusal != shoalpb.Refusal_REFUSAL_NONE || f.sent == 0 {
 		return peers.ErrAgain
 	}
-	run := f.flights[0]
-	f.flights = f.flights[1:]
+	b := f.inflight[0]
+	f.inflight = f.inflight[1:]
 	f.sent--
-	f.answer(run.messages)
-	run.release(nil)
-	if !run.again && cap(run.encoded)+cap(run.volatile) <= 4*batchBytes {
-		clear(run.messages)
-		run.messages, run.encoded, run.loose, run.volatile = run.messages[:0], run.encoded[:0], 0, run.volatile[:0]
-		clear(run.lowered)
+	f.answer(b.messages)
+	b.finishVolatiles(nil)
+	if !b.resent && cap(b.encoded)+cap(b.volatiles) <= 4*batchBytes {
+		clear(b.messages)
+		b.messages, b.encoded, b.volatileCount, b.volatiles = b.messages[:0], b.encoded[:0], 0, b.volatiles[:0]
+		clear(b.downgraded)
 		f.mu.Lock()
 		if len(f.spare) <= peers.BatchesInFlight { // more were needed only for a moment
-			f.spare = append(f.spare, run)
+			f.spare = append(f.spare, b)
 		}
 		f.mu.Unlock()
 	}
 	return nil
 }
 
-// answer says that the target has accepted messages. Those that a client has published one after
-// another are answered together.
-func (f *forwarder) answer(messages []forwarded) {
+// answer reports that the target has accepted messages. Consecutive messages of one client are reported in
+// one call.
+func (f *forwarder) answer(messages []forwardedMessage) {
 	for len(messages) > 0 {
-		by := messages[0].by
-		if by == nil {
+		answerer := messages[0].answerer
+		if answerer == nil {
 			messages[0].done(nil)
 			messages = messages[1:]
 			continue
 		}
 		f.tokens = f.tokens[:0]
-		for len(messages) > 0 && messages[0].by == by {
+		for len(messages) > 0 && messages[0].answerer == answerer {
 			f.tokens = append(f.tokens, messages[0].token)
 			messages = messages[1:]
 		}
-		by.Answered(f.tokens, nil)
+		answerer.Answered(f.tokens, nil)
 	}
 }
 
-// Next implements sender.Stream. It returns runs, with up to BatchesInFlight unanswered.
+// Next implements sender.Stream. It returns batches, with up to BatchesInFlight unanswered.
 func (f *forwarder) Next() (*raftnet.Raw, bool) {
 	if f.sent == peers.BatchesInFlight {
 		return nil, false
 	}
-	if f.sent == len(f.flights) && !f.take() {
+	if f.sent == len(f.inflight) && !f.take() {
 		return nil, false
 	}
-	run := f.flights[f.sent]
+	b := f.inflight[f.sent]
 	f.sent++
 	header := &shoalpb.ForwardRequest{
-		Node: f.p.N.Peers.Node(), Boot: f.p.boot, Target: f.to.Node, TargetBoot: f.to.Boot,
-		First: run.first, Fence: f.p.N.View.KnownFence(),
+		Node: f.from.node.Peers.Node(), Boot: f.from.boot, Target: f.to.Node, TargetBoot: f.to.Boot,
+		First: b.first, Fence: f.from.node.View.KnownFence(),
 	}
 	f.mu.Lock()
 	header.Slowdowns, f.slowdowns = f.slowdowns, nil
 	f.mu.Unlock()
 	var data []byte
 	switch { // without a copy if possible
-	case run.again || len(run.encoded) > 0 && len(run.volatile) > 0:
-		data = appendFields(slices.Concat(run.encoded, run.volatile), header)
-	case len(run.encoded) > 0:
-		data = appendFields(run.encoded, header)
-		run.encoded = data[:len(run.encoded)]
+	case b.resent || len(b.encoded) > 0 && len(b.volatiles) > 0:
+		data = appendFields(slices.Concat(b.encoded, b.volatiles), header)
+	case len(b.encoded) > 0:
+		data = appendFields(b.encoded, header)
+		b.encoded = data[:len(b.encoded)]
 	default:
-		data = appendFields(run.volatile, header)
-		run.volatile = data[:len(run.volatile)]
+		data = appendFields(b.volatiles, header)
+		b.volatiles = data[:len(b.volatiles)]
 	}
 	return &raftnet.Raw{Data: data}, true
 }
 
-// take moves the first waiting run, if there is one, to the flights.
+// take numbers the first waiting batch and moves it to inflight. It returns false if none waits.
 func (f *forwarder) take() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.waiting) == 0 {
 		return false
 	}
-	run := f.waiting[0]
+	b := f.waiting[0]
 	f.waiting[0] = nil
 	f.waiting = f.waiting[1:]
-	f.loose -= len(run.volatile)
-	f.took(f.loose)
-	run.first = f.next
-	f.next += uint64(len(run.messages))
-	f.flights = append(f.flights, run)
+	f.volatileBytes -= len(b.volatiles)
+	f.congestion.noteTaken(f.volatileBytes)
+	b.first = f.next
+	f.next += uint64(len(b.messages))
+	f.inflight = append(f.inflight, b)
 	return true
 }
 
@@ -403,44 +413,44 @@ func (f *forwarder) Owed() bool { return f.sent > 0 }
 // Tick implements sender.Stream.
 func (f *forwarder) Tick() {}
 
-// Left implements sender.Stream. If the target was out of reach for long, nobody waits for it with a
-// retained message any more, and such messages do not go there later.
+// Left implements sender.Stream. If the target has been unreachable for long, it drops the volatile
+// messages that publishers wait for, with the others of their batches.
 func (f *forwarder) Left(error) time.Duration {
-	var late []*forwardRun
+	var late []*forwardBatch
 	f.mu.Lock()
-	f.contact.broken()
-	hopeless := f.contact.isHopeless()
-	for _, r := range f.waiting {
-		if hopeless && len(r.waiting) > 0 {
-			late = append(late, &forwardRun{volatile: r.volatile, waiting: r.waiting})
-			f.loose -= len(r.volatile)
-			r.loose, r.volatile, r.waiting = 0, nil, nil
+	f.reachability.failed()
+	unreachable := f.reachability.isUnreachable()
+	for _, b := range f.waiting {
+		if unreachable && len(b.volatileDone) > 0 {
+			late = append(late, &forwardBatch{volatiles: b.volatiles, volatileDone: b.volatileDone})
+			f.volatileBytes -= len(b.volatiles)
+			b.volatileCount, b.volatiles, b.volatileDone = 0, nil, nil
 		}
 	}
 	f.mu.Unlock()
-	for _, r := range late {
-		f.lose(r)
+	for _, b := range late {
+		f.dropVolatiles(b)
 	}
-	if hopeless {
-		f.loseFlights()
+	if unreachable {
+		f.dropSentVolatiles()
 	}
 	return 0
 }
 
-// release calls those who wait for the end of the run's QoS 0 messages.
-func (r *forwardRun) release(err error) {
-	for _, done := range r.waiting {
+// finishVolatiles calls the done functions of the volatile messages.
+func (b *forwardBatch) finishVolatiles(err error) {
+	for _, done := range b.volatileDone {
 		done(err)
 	}
-	r.waiting = nil
+	b.volatileDone = nil
 }
 
-// lose counts and records the QoS 0 messages of a run, which were lost on the way.
-func (f *forwarder) lose(r *forwardRun) {
-	r.release(f.p.ended())
+// dropVolatiles ends the volatile messages of a batch, and counts them as lost.
+func (f *forwarder) dropVolatiles(b *forwardBatch) {
+	b.finishVolatiles(f.from.undeliveredError())
 	lost := &shoalpb.ForwardRequest{}
-	_ = lost.UnmarshalVT(r.volatile) // never fails: this node has encoded it
+	_ = lost.UnmarshalVT(b.volatiles) // never fails: this node has encoded it
 	for _, m := range lost.Volatiles {
-		f.p.N.Lose("forward_lost", m)
+		f.from.node.Lose("forward_lost", m)
 	}
 }

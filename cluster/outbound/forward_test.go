@@ -21,13 +21,15 @@ import (
 // forwardRig plays process 3 of node b, to which a process forwards messages.
 type forwardRig struct {
 	*forwarder
+	p      *Streams
 	t      *testing.T
 	reader ForwardReader
 	over   []string // finished messages, with their errors
 }
 
 func newForwardRig(t *testing.T) *forwardRig {
-	return &forwardRig{forwarder: newForwarder(idle(t), routing.Process{Node: "b", Boot: 3}), t: t}
+	p := idle(t)
+	return &forwardRig{forwarder: newForwarder(p.origin(), routing.Process{Node: "b", Boot: 3}, p.redispatcher), p: p, t: t}
 }
 
 func (x *forwardRig) enqueue(m *shoalpb.Message, picks ...*shoalpb.Pick) {
@@ -122,7 +124,7 @@ func TestCongestion(t *testing.T) {
 	for range leader.VolatileBytes / 2 / batchBytes {
 		x.Volatile(m, nil, nil)
 	}
-	if x.Next(); !x.filling.Load() || x.movesAt(time.Duration(x.taken.Load())+congestedTime) || !x.movesAt(time.Duration(x.taken.Load())) {
+	if x.Next(); !x.congestion.filling.Load() || x.congestion.isMovingAt(time.Duration(x.congestion.lastTaken.Load())+congestedTime) || !x.congestion.isMovingAt(time.Duration(x.congestion.lastTaken.Load())) {
 		t.Error("the queue is congested at the wrong times")
 	}
 	for x.Take(&shoalpb.ForwardReply{}) == nil {
@@ -151,7 +153,7 @@ func TestForwardsThatAreLeft(t *testing.T) {
 		return x
 	}
 	left := func(x *forwardRig) (all string) {
-		for _, o := range x.p.leftovers.take() {
+		for _, o := range x.p.redispatcher.take() {
 			all += fmt.Sprint(o.m.Topic, " ", o.pick.Share, " ", o.pick.Only, ", ")
 			o.done(nil)
 		}
@@ -233,13 +235,13 @@ func TestPublisherWaitsForForward(t *testing.T) {
 	x.expect(3, "", "")
 	send("out of reach")
 	x.enqueue(qos1("m"))
-	x.contact.lost = time.Now().Add(-awaitedTime)
+	x.reachability.lostAt = time.Now().Add(-unreachableTime)
 	x.Left(nil)
 	expect("contact was lost long ago", "out of reach <nil>")
 	send("later")
 	expect("there still is none", "later <nil>")
-	if n := x.p.dropped(t, "forward_lost"); n != 4 || x.loose != 0 { // with d, and the large one
-		t.Errorf("%d messages are counted as lost, %d bytes wait", n, x.loose)
+	if n := x.p.dropped(t, "forward_lost"); n != 4 || x.volatileBytes != 0 { // with d, and the large one
+		t.Errorf("%d messages are counted as lost, %d bytes wait", n, x.volatileBytes)
 	}
 	x.Begin()
 	send("v")

@@ -1,6 +1,7 @@
 package outbound
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"testing"
@@ -20,11 +21,16 @@ import (
 
 // idle returns the streams of boot 7 of node a. They are not started, so they send only what
 // the test takes from them. Shard 1 has all sessions.
-func idle(t *testing.T) *Streams {
+func idle(t *testing.T) *Streams { return idleUntil(t.Context()) }
+
+// idleSource returns the stream of idle to shard 1.
+func idleSource() *source { return idleUntil(context.Background()).Source(1) }
+
+func idleUntil(ctx context.Context) *Streams {
 	replicas := &raftgroup.Replicas{}
 	view := routing.New("a", replicas, routing.Config{CacheBytes: 1 << 20})
-	p := streams(t, replicas, peers.New("a", nil, replicas, view, nil, nil), 7)
-	p.shards.Store((*[directory.Slots]uint32)(slices.Repeat([]uint32{1}, directory.Slots)))
+	p := streams(ctx, replicas, peers.New("a", nil, replicas, view, nil, nil), 7)
+	p.slots.shards.Store((*[directory.Slots]uint32)(slices.Repeat([]uint32{1}, directory.Slots)))
 	return p
 }
 
@@ -36,14 +42,14 @@ func wired(t *testing.T) (*Streams, *clustertest.Node) {
 	n.Create(2, "a", "b", "c")
 	n.View.Lease.Begin(1)
 	n.View.Lease.Grant(1, task.BootTime()+time.Hour)
-	p := streams(t, &n.Replicas, n.Peers, 1)
+	p := streams(t.Context(), &n.Replicas, n.Peers, 1)
 	t.Cleanup(p.Tasks.Wait)
 	return p, n
 }
 
-func streams(t *testing.T, replicas *raftgroup.Replicas, p *peers.Peers, boot uint64) *Streams {
+func streams(ctx context.Context, replicas *raftgroup.Replicas, p *peers.Peers, boot uint64) *Streams {
 	return NewStreams(&Node{
-		Config: Config{Tasks: task.NewSet(t.Context()), Log: slog.New(slog.DiscardHandler), Space: &disks{}},
+		Config: Config{Tasks: task.NewSet(ctx), Log: slog.New(slog.DiscardHandler), Space: &disks{}},
 		View:   p.View(), Replicas: replicas, Peers: p,
 		Events:  event.New("a"),
 		Dropped: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dropped"}, []string{"reason"}),

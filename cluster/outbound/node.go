@@ -2,10 +2,10 @@ package outbound
 
 import (
 	"log/slog"
-	"strings"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/leader"
@@ -13,12 +13,12 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Node has what processes and connections need from this node. It depends on neither.
+// Node has what processes and connections need from this node. It outlives both. Its fields do not change
+// after link.New has returned, except the atomic ones.
 type Node struct {
 	Config         Config
 	View           *routing.View
@@ -32,23 +32,24 @@ type Node struct {
 	Local  atomic.Pointer[Local]
 	Scarce atomic.Bool   // memory is scarce, see Links.Scarce
 	Boot   atomic.Uint64 // of the present process, 0 if there is none
-	// ToMember gives a message that a member of a Shared Subscription may not receive to
-	// another member. Takes delivers a run of messages to this node's transient subscribers,
-	// and returns the answer.
+
+	// ToMember gives a message to another member of a Shared Subscription, because the first one may not
+	// receive it.
 	ToMember func(pick *shoalpb.Pick, m *shoalpb.Message)
-	Takes    func(*shoalpb.ForwardRequest) *shoalpb.ForwardReply
+	// Takes delivers a request's messages to this node's transient subscribers, and returns the answer.
+	Takes func(*shoalpb.ForwardRequest) *shoalpb.ForwardReply
 }
 
 // Deliver passes m to this node's transient subscribers.
 func (n *Node) Deliver(m *shoalpb.Message, picks []*shoalpb.Pick) {
 	if local := n.Local.Load(); local != nil {
 		if refused := (*local).Deliver(m, picks); refused != nil {
-			n.refusedHere(refused, m)
+			n.passToOtherMembers(refused, m)
 		}
 	}
 }
 
-// Figures returns what the MQTT side of this node counts, nil while there is none.
+// Figures returns the numbers that the MQTT side counts, nil before it is attached.
 func (n *Node) Figures() map[string]float64 {
 	if local := n.Local.Load(); local != nil {
 		return (*local).Figures()
@@ -76,8 +77,7 @@ func (n *Node) MayRetain(m *shoalpb.Message) bool {
 	return !m.Retain || len(m.Payload) == 0 || !n.Config.Space.IsFull(n.View.RegisterOf(m.Topic))
 }
 
-// Local is the MQTT side of this node. It delivers to transient subscribers. It is the only
-// callback of this package.
+// Local is the MQTT side of this node. It delivers to transient subscribers.
 type Local interface {
 	// Deliver passes a message to the matching subscribers. It queues the message, or drops
 	// and counts it, and never waits for a client. m is valid only during the call, unless it has
@@ -111,9 +111,9 @@ type space interface {
 	AnyFull() bool
 }
 
-// refusedHere passes a message on that no transient member on this node may receive. m may be
-// valid only during the call.
-func (n *Node) refusedHere(picks []*shoalpb.Pick, m *shoalpb.Message) {
+// passToOtherMembers looks for other members of Shared Subscriptions, because no transient member on this
+// node may receive m. m may be valid only during the call.
+func (n *Node) passToOtherMembers(picks []*shoalpb.Pick, m *shoalpb.Message) {
 	here := &shoalpb.Target{Node: n.Peers.Node(), Boot: n.Boot.Load()}
 	if m.Qos == 0 {
 		m = shoalpb.Clone(m)
@@ -128,9 +128,9 @@ func (n *Node) refusedHere(picks []*shoalpb.Pick, m *shoalpb.Message) {
 func (n *Node) Replays(subs []*shoalpb.Subscription) []uint32 {
 	first := make([]uint32, len(subs))
 	for i, s := range subs {
-		if s.RetainHandling < 2 && !strings.HasPrefix(s.Filter, "$share/") {
+		if s.RetainHandling < 2 && !isShared(s.Filter) {
 			first[i] = shard.AllRegisters
-			if n.View.Format() < stream.FormatRegisters {
+			if !n.hasFormat12() {
 				first[i] = n.RetainedReader.FirstRegisters(s.Filter)
 			}
 		}

@@ -21,14 +21,14 @@ func TestMovedCommandsGoFirst(t *testing.T) {
 	n.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 3}})
 	p.Pause()
 	p.ToSession(7, &Command{Data: []byte("older")})
-	p.shards.Store(shards(3)) // as Resume does first
+	p.slots.shards.Store(shards(3)) // as Resume does first
 	p.ToSession(7, &Command{Data: []byte("newer")})
-	if early := p.Source(3).take(); len(early) > 0 {
+	if early := p.Source(3).backlog.take(); len(early) > 0 {
 		t.Errorf("%s does not wait for the older command", early[0].Data)
 	}
 	p.Resume(shards(3))
 	got := ""
-	for _, c := range p.Source(3).take() {
+	for _, c := range p.Source(3).backlog.take() {
 		got += fmt.Sprintf("%s ", c.Data)
 	}
 	if got != "older newer " {

@@ -7,20 +7,20 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 )
 
-// PerGroup has a value for each group, made when it is first needed: a cluster may get more shards at
-// any time. Safe for concurrent use.
+// PerGroup has a value for each group. It creates values when they are first needed, because a cluster may
+// get more shards at any time. Safe for concurrent use.
 type PerGroup[T any] struct {
-	fresh func(group uint32) *T
-	of    [directory.MaxShards + 1]atomic.Pointer[T]
+	create func(group uint32) *T
+	values [directory.MaxShards + 1]atomic.Pointer[T]
 
 	mu    sync.Mutex
 	start func(group uint32, x *T) // nil before Start
 }
 
-// NewPerGroup returns a PerGroup with values for the directory and this many shards. fresh makes the
-// others; it must not use the PerGroup.
-func NewPerGroup[T any](shards int, fresh func(group uint32) *T) *PerGroup[T] {
-	g := &PerGroup[T]{fresh: fresh}
+// NewPerGroup returns a PerGroup with values for the directory and this many shards. create makes each
+// value; it must not use the PerGroup.
+func NewPerGroup[T any](shards int, create func(group uint32) *T) *PerGroup[T] {
+	g := &PerGroup[T]{create: create}
 	for group := range uint32(shards + 1) {
 		g.Of(group)
 	}
@@ -29,16 +29,16 @@ func NewPerGroup[T any](shards int, fresh func(group uint32) *T) *PerGroup[T] {
 
 // Of returns the value for a group.
 func (g *PerGroup[T]) Of(group uint32) *T {
-	if x := g.of[group].Load(); x != nil {
+	if x := g.values[group].Load(); x != nil {
 		return x
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if x := g.of[group].Load(); x != nil {
+	if x := g.values[group].Load(); x != nil {
 		return x
 	}
-	x := g.fresh(group)
-	g.of[group].Store(x)
+	x := g.create(group)
+	g.values[group].Store(x)
 	if g.start != nil {
 		g.start(group, x)
 	}
@@ -57,8 +57,8 @@ func (g *PerGroup[T]) Start(start func(group uint32, x *T)) {
 
 // All visits the values that exist, in the order of their groups.
 func (g *PerGroup[T]) All(yield func(group uint32, x *T) bool) {
-	for group := range g.of {
-		if x := g.of[group].Load(); x != nil && !yield(uint32(group), x) {
+	for group := range g.values {
+		if x := g.values[group].Load(); x != nil && !yield(uint32(group), x) {
 			return
 		}
 	}

@@ -10,64 +10,65 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// redispatcher gives messages of Shared Subscriptions to other members, if a transient member
-// has not finished them or may not receive them. Waiting messages are lost with the process,
-// as the members' own queues are.
+// redispatcher queues messages of Shared Subscriptions that need another member, because a transient member
+// has not finished them or may not receive them. Streams.runRedispatch empties it. Waiting messages are lost
+// with the process, as the members' own queues are.
 type redispatcher struct {
-	p *Streams
-	// queues has this redispatcher's publishes to each group. Only run uses it.
-	queues map[uint32]*CommandQueue
-	// sending: a message is being matched and queued.
-	sending atomic.Bool
+	// Immutable.
+	node *Node
+	wake task.Signal
 
-	mu    sync.Mutex
-	list  []leftover
-	bytes int
-	over  bool
-	wake  task.Signal
-	// left counts the messages from closed connections that no other target has accepted yet.
-	left atomic.Int64
+	sending atomic.Bool  // a message is being matched and queued
+	pending atomic.Int64 // messages from SeekMember that no other target has accepted yet
+
+	// Owned by the goroutine of Streams.runRedispatch.
+	queues map[uint32]*CommandQueue // its publishes to each group
+
+	// Guarded by mu.
+	mu     sync.Mutex
+	list   []redispatchItem
+	bytes  int
+	closed bool
 }
 
-// leftover is one message for the redispatcher. done is called when another target has
+// redispatchItem is one message for the redispatcher. done is called when another target has
 // accepted it, or when there is no other member.
-type leftover struct {
-	pick *shoalpb.Pick // for this member only
+type redispatchItem struct {
+	pick *shoalpb.Pick // with Only set, so that other subscribers get no second copy
 	m    *shoalpb.Message
 	done func(error)
 }
 
-func newRedispatcher(p *Streams) *redispatcher {
-	return &redispatcher{p: p, queues: make(map[uint32]*CommandQueue), wake: task.NewSignal()}
+func newRedispatcher(n *Node) *redispatcher {
+	return &redispatcher{node: n, queues: make(map[uint32]*CommandQueue), wake: task.NewSignal()}
 }
 
-// add queues o. If the queue has reached redispatchBytes, o is dropped and counted.
-func (r *redispatcher) add(o leftover) {
-	size := leader.MessageBytes(o.m)
+// add queues item. If the queue has reached redispatchBytes, item is dropped and counted.
+func (r *redispatcher) add(item redispatchItem) {
+	size := leader.MessageBytes(item.m)
 	r.mu.Lock()
-	if r.over || r.bytes+size > redispatchBytes && len(r.list) > 0 {
+	if r.closed || r.bytes+size > redispatchBytes && len(r.list) > 0 {
 		err := session.ErrUnavailable
-		if r.over {
+		if r.closed {
 			err = session.ErrNotOwner
 		}
 		r.mu.Unlock()
-		r.p.N.Lose("redispatch", o.m)
-		o.done(err)
+		r.node.Lose("redispatch", item.m)
+		item.done(err)
 		return
 	}
-	o.m = shoalpb.Clone(o.m) // it may share its memory with a whole request
-	r.list = append(r.list, o)
+	item.m = shoalpb.Clone(item.m) // it may share its memory with a whole request
+	r.list = append(r.list, item)
 	r.bytes += size
 	r.mu.Unlock()
 	r.wake.Set()
 }
 
-func (r *redispatcher) take() []leftover {
+func (r *redispatcher) take() []redispatchItem {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	list := r.list
@@ -75,7 +76,28 @@ func (r *redispatcher) take() []leftover {
 	return list
 }
 
-func (r *redispatcher) run(ctx context.Context) {
+// finish fails and counts the waiting messages, and refuses further ones.
+func (r *redispatcher) finish() {
+	r.mu.Lock()
+	r.closed = true
+	list := r.list
+	r.list = nil
+	r.mu.Unlock()
+	for _, item := range list {
+		r.node.Lose("redispatch", item.m)
+		item.done(session.ErrNotOwner)
+	}
+}
+
+// SeekMember gives a message to a member of a Shared Subscription, in the background.
+func (p *Streams) SeekMember(pick *shoalpb.Pick, m *shoalpb.Message) {
+	p.redispatcher.pending.Add(1)
+	p.redispatcher.add(redispatchItem{pick, m, func(error) { p.redispatcher.pending.Add(-1) }})
+}
+
+// runRedispatch sends the messages of the redispatcher to other members, until ctx ends.
+func (p *Streams) runRedispatch(ctx context.Context) {
+	r := p.redispatcher
 	defer r.finish()
 	for {
 		select {
@@ -83,14 +105,14 @@ func (r *redispatcher) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for _, o := range r.take() {
-			sent := r.send(o)
+		for _, item := range r.take() {
+			sent := p.redispatch(item)
 			for !sent && ctx.Err() == nil {
 				task.Pause(ctx, peers.RetryDelay)
-				sent = r.send(o)
+				sent = p.redispatch(item)
 			}
 			if !sent {
-				o.done(session.ErrNotOwner)
+				item.done(session.ErrNotOwner)
 			}
 		}
 		// If a message found no member at its new target, it comes back at once. Give the
@@ -99,68 +121,57 @@ func (r *redispatcher) run(ctx context.Context) {
 	}
 }
 
-func (r *redispatcher) finish() {
-	r.mu.Lock()
-	r.over = true
-	list := r.list
-	r.list = nil
-	r.mu.Unlock()
-	for _, o := range list {
-		r.p.N.Lose("redispatch", o.m)
-		o.done(session.ErrNotOwner)
-	}
-}
-
-// send sends o to another member. It returns false if this node's lease did not hold: then
-// there may be members that this node does not know.
-func (r *redispatcher) send(o leftover) bool {
+// redispatch sends item to another member. It returns false if this node's lease did not hold: then there
+// may be members that this node does not know.
+func (p *Streams) redispatch(item redispatchItem) bool {
+	r := p.redispatcher
 	r.sending.Store(true) // before the match: see Streams.HasPaused
 	defer r.sending.Store(false)
-	n := r.p.N
+	n := p.N
 	var c *directory.ShareCandidate
 	var key uint64
 	if !n.View.Certain(func() {
-		s := n.View.Members(o.pick.Share)
-		if !r.p.Routes.has(o.pick.Share) { // none here, whatever the directory says
+		s := n.View.Members(item.pick.Share)
+		if !p.Routes.has(item.pick.Share) { // none here, whatever the directory says
 			s.Candidates = slices.DeleteFunc(s.Candidates, func(c directory.ShareCandidate) bool { return c.Node == n.Peers.Node() })
 		}
-		c, key = n.View.PickAgainKeyed(s, o.pick, uint8(o.m.Qos), n.View.KeyOf(o.m))
+		c, key = n.View.PickAgainKeyed(s, item.pick, uint8(item.m.Qos), n.View.KeyOf(item.m))
 	}) {
 		return false
 	}
 	if c != nil {
-		o.pick.Qos = n.View.QoSOfPick(c, uint8(o.m.Qos))
+		item.pick.Qos = n.View.QoSOfPick(c, uint8(item.m.Qos))
 	}
-	if n.View.Format() >= stream.FormatFlow {
-		o.pick.Hint, o.pick.Keyed = key, key != 0
+	if n.hasFormat13() {
+		item.pick.Hint, item.pick.Keyed = key, key != 0
 	}
-	pick := []*shoalpb.Pick{o.pick}
+	pick := []*shoalpb.Pick{item.pick}
 	switch {
 	case c == nil:
-		n.Lose("no_member", o.m)
-		o.done(nil)
+		n.Lose("no_member", item.m)
+		item.done(nil)
 	case c.Node == n.Peers.Node():
-		n.Deliver(o.m, pick)
-		o.done(nil)
-	case o.m.Qos == 0 && c.Node != "":
-		r.p.Forward(c.Node, c.Boot).Volatile(o.m, pick, nil)
-		o.done(nil)
-	case o.m.Qos == 0:
-		r.p.Feed(c.Group).Volatile(o.m, pick, nil)
-		o.done(nil)
+		n.Deliver(item.m, pick)
+		item.done(nil)
+	case item.m.Qos == 0 && c.Node != "":
+		p.Forward(c.Node, c.Boot).Volatile(item.m, pick, nil)
+		item.done(nil)
+	case item.m.Qos == 0:
+		p.Feed(c.Group).Volatile(item.m, pick, nil)
+		item.done(nil)
 	case c.Node != "":
-		r.p.Forward(c.Node, c.Boot).Enqueue(o.m, pick, o.done)
+		p.Forward(c.Node, c.Boot).Enqueue(item.m, pick, item.done)
 	default:
-		data := EncodeCommand(&shoalpb.Command{Append: &shoalpb.Append{Message: o.m, Picks: pick}})
+		data := EncodeCommand(&shoalpb.Command{Append: &shoalpb.Append{Message: item.m, Picks: pick}})
 		if r.queues[c.Group] == nil {
 			r.queues[c.Group] = new(CommandQueue)
 		}
-		r.p.Source(c.Group).Enqueue(r.queues[c.Group], &Command{Data: data, Keep: true, Done: func(_ uint64, _ *shoalpb.Answer, err error) {
-			if err != nil && r.p.Tasks.Context().Err() == nil { // no number, so no member has it
-				r.add(o)
+		p.Source(c.Group).Enqueue(r.queues[c.Group], &Command{Data: data, Keep: true, Done: func(_ uint64, _ *shoalpb.Answer, err error) {
+			if err != nil && p.Tasks.Context().Err() == nil { // no number, so no member has it
+				r.add(item)
 				return
 			}
-			o.done(err)
+			item.done(err)
 		}})
 	}
 	return true

@@ -16,10 +16,10 @@ import (
 // always fits. What is left when the process ends fails.
 func TestLeftoversAreBounded(t *testing.T) {
 	p := idle(t)
-	r := p.leftovers
+	r := p.redispatcher
 	m := &shoalpb.Message{Qos: 1, Payload: make([]byte, redispatchBytes/2)}
 	var over []error
-	add := func() { r.add(leftover{&shoalpb.Pick{}, m, func(err error) { over = append(over, err) }}) }
+	add := func() { r.add(redispatchItem{&shoalpb.Pick{}, m, func(err error) { over = append(over, err) }}) }
 	add()
 	add() // together slightly too large
 	if len(over) != 1 || !errors.Is(over[0], session.ErrUnavailable) || p.dropped(t, "redispatch") != 1 {
@@ -45,15 +45,15 @@ func TestNoMemberWithoutLease(t *testing.T) {
 	p := idle(t)
 	done := 0
 	p.SeekMember(&shoalpb.Pick{Share: "$share/g/a", Only: true}, qos1("a"))
-	o := p.leftovers.take()[0]
+	o := p.redispatcher.take()[0]
 	finish := o.done
 	o.done = func(err error) { done++; finish(err) }
-	if p.leftovers.send(o) || done > 0 || p.IsSettled() {
+	if p.redispatch(o) || done > 0 || p.IsSettled() {
 		t.Error("given up without a lease")
 	}
 	p.N.View.Lease.Begin(7)
 	p.N.View.Lease.Grant(7, task.BootTime()+time.Hour)
-	if !p.leftovers.send(o) || done != 1 || p.dropped(t, "no_member") != 1 || !p.IsSettled() {
+	if !p.redispatch(o) || done != 1 || p.dropped(t, "no_member") != 1 || !p.IsSettled() {
 		t.Errorf("with a lease: done %d times, settled %v", done, p.IsSettled())
 	}
 }
@@ -96,18 +96,18 @@ func TestNextMember(t *testing.T) {
 				p.Routes.Add([]topic.Route{{Filter: share, QoS: 1}}, func(error) {})
 			}
 			m := &shoalpb.Message{Topic: "t", Qos: tc.qos}
-			if !p.leftovers.send(leftover{&shoalpb.Pick{Share: share, Only: true}, m, func(error) { done++ }}) {
+			if !p.redispatch(redispatchItem{&shoalpb.Pick{Share: share, Only: true}, m, func(error) { done++ }}) {
 				t.Fatal("the lease does not hold")
 			}
-			for i, c := range p.Source(2).take() {
+			for i, c := range p.Source(2).backlog.take() {
 				got += "shard"
 				if c.finish(nil, session.ErrUnavailable); i+done > 0 { // it never had a number, so nobody has the message
 					t.Error("given up")
 				}
-				for _, o := range p.leftovers.take() {
-					p.leftovers.send(o)
+				for _, o := range p.redispatcher.take() {
+					p.redispatch(o)
 				}
-				for _, c := range p.Source(2).take() {
+				for _, c := range p.Source(2).backlog.take() {
 					c.finish(nil, nil)
 				}
 			}
@@ -115,7 +115,7 @@ func TestNextMember(t *testing.T) {
 				got += "shard's leader"
 			}
 			p.mu.Lock()
-			for to := range p.forwards {
+			for to := range p.forwarders {
 				got += to.Node
 			}
 			p.mu.Unlock()

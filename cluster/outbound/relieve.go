@@ -8,15 +8,15 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// This file does for transient members of Shared Subscriptions what a shard's leader does for durable ones: it tells the
-// directory how many are behind, and passes their backlog to members with room.
+// This file balances the transient members of Shared Subscriptions, as a shard's leader does with durable
+// ones. It tells the directory how many members are behind, and passes their backlog to members with room.
 
-// sharing is a Local that says more about its members of Shared Subscriptions.
-type sharing interface {
+// localShares is an optional interface of Local: it describes the members of Shared Subscriptions on this
+// node.
+type localShares interface {
 	// ShareClients returns the members, nil if there are more than most.
 	ShareClients(share string, most int) []string
 	// SharesBehind returns how many members are behind, by Shared Subscription. beat is for session.MemberLag.
@@ -25,19 +25,20 @@ type sharing interface {
 	RelieveShare(share string, limit int) int
 }
 
-// sharing returns the MQTT side, nil if there is none or if routes cannot carry what it says.
-func (n *Node) sharing() sharing {
+// localShares returns the MQTT side. It is nil if there is none, or before format 13, when routes cannot
+// describe members.
+func (n *Node) localShares() localShares {
 	local := n.Local.Load()
-	if local == nil || n.View.Format() < stream.FormatFlow {
+	if local == nil || !n.hasFormat13() {
 		return nil
 	}
-	s, _ := (*local).(sharing)
+	s, _ := (*local).(localShares)
 	return s
 }
 
 // seats returns the topic.Seats of the transient members.
 func (n *Node) seats(share string) (seats []byte) {
-	if local := n.sharing(); local != nil {
+	if local := n.localShares(); local != nil {
 		for _, client := range local.ShareClients(share, topic.MaxSeats) {
 			seats = topic.AppendSeat(seats, client, n.Peers.Node())
 		}
@@ -45,19 +46,19 @@ func (n *Node) seats(share string) (seats []byte) {
 	return seats
 }
 
-// MemberCrowded makes the next round begin now, because a transient member has too much.
-func (p *Streams) MemberCrowded() { p.crowded.Set() }
+// MemberCrowded starts the next check now, because a transient member has too many waiting messages.
+func (p *Streams) MemberCrowded() { p.relieveNow.Set() }
 
 // HasRoomElsewhere reports whether another target would keep a message of a Shared Subscription: it has a member that
 // is ready, or a queue on disk.
 func (p *Streams) HasRoomElsewhere(share string) bool {
 	n := p.N
-	return n.sharing() != nil && slices.ContainsFunc(n.View.Members(share).Candidates, func(c directory.ShareCandidate) bool {
+	return n.localShares() != nil && slices.ContainsFunc(n.View.Members(share).Candidates, func(c directory.ShareCandidate) bool {
 		return c.Node != n.Peers.Node() && c.Ready()+c.Storing() > 0
 	})
 }
 
-// runRelieve does a round at each beat, and more while a backlog moves or grows quickly.
+// runRelieve calls relieve every relieveInterval, and more often while a backlog moves or grows quickly.
 func (p *Streams) runRelieve(ctx context.Context) {
 	tick := time.NewTimer(task.Beat(relieveInterval))
 	defer tick.Stop()
@@ -67,12 +68,12 @@ func (p *Streams) runRelieve(ctx context.Context) {
 		case <-tick.C:
 			tick.Reset(task.Beat(relieveInterval))
 			beat = true
-		case <-p.crowded:
+		case <-p.relieveNow:
 		case <-ctx.Done():
 			return
 		}
 		if p.relieve(beat) {
-			p.crowded.Set()
+			p.relieveNow.Set()
 		}
 		if !beat {
 			task.Pause(ctx, peers.RetryDelay)
@@ -80,13 +81,14 @@ func (p *Streams) runRelieve(ctx context.Context) {
 	}
 }
 
-// relieve does one round. It reports whether more messages may be left.
+// relieve checks once which members are behind, and passes on their messages. It reports whether more may
+// be left. beat says that this is a periodic check.
 func (p *Streams) relieve(beat bool) (more bool) {
-	n, local := p.N, p.N.sharing()
+	n, local := p.N, p.N.localShares()
 	if local == nil {
 		return false
 	}
-	behind, busy := local.SharesBehind(beat), p.leftovers.left.Load() >= relieveLimit
+	behind, busy := local.SharesBehind(beat), p.redispatcher.pending.Load() >= relieveLimit
 	for share, count := range behind {
 		members := n.View.Members(share)
 		for i := range members.Candidates { // the directory may not know it yet

@@ -9,15 +9,21 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// remoteFeed is the feed of a leader on another node. It turns the replies into what a leader
-// on this node sends.
+// remoteFeed is the feed of a leader on another node. It converts the replies to the form that a leader on
+// this node sends.
 type remoteFeed struct {
-	*peers.RemotePipe[shoalpb.FeedRequest, shoalpb.FeedReply]
+	remote *peers.RemotePipe[shoalpb.FeedRequest, shoalpb.FeedReply]
 }
+
+// Send implements sender.Pipe.
+func (r *remoteFeed) Send(req *shoalpb.FeedRequest) error { return r.remote.Send(req) }
+
+// Close implements sender.Pipe.
+func (r *remoteFeed) Close() { r.remote.Close() }
 
 // Recv implements sender.Pipe.
 func (r *remoteFeed) Recv() (leader.FeedWord, error) {
-	m, err := r.RemotePipe.Recv()
+	m, err := r.remote.Recv()
 	if err != nil {
 		return leader.FeedWord{}, err
 	}

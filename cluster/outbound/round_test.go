@@ -26,7 +26,6 @@ func TestCommandsLeaveInRounds(t *testing.T) {
 		next := func(what string, group uint32, commands int, joined, again bool) {
 			t.Helper()
 			s := p.Source(group)
-			s.flights.fence = func() uint64 { return 0 }
 			r, some := s.Next()
 			if !some {
 				if commands > 0 {
@@ -34,7 +33,7 @@ func TestCommandsLeaveInRounds(t *testing.T) {
 				}
 				return
 			}
-			if got := len(s.flights.list[0].commands); got != commands || r.Joined != joined || r.Again != again || joined && r.Sender != "a" {
+			if got := len(s.inflight.list[0].commands); got != commands || r.Joined != joined || r.Again != again || joined && r.Sender != "a" {
 				t.Fatalf("%s: %d commands leave, joined %v, again %v, from %q", what, got, r.Joined, r.Again, r.Sender)
 			}
 		}

@@ -11,53 +11,53 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// ownRoutes are the routes of this process's transient subscribers: one for each Topic Filter,
-// with the highest QoS that was requested.
+// ownRoutes are the routes of this process's transient subscribers: one for each Topic Filter, with the
+// highest QoS that was requested. Safe for concurrent use.
 type ownRoutes struct {
+	// Immutable.
 	boot    uint64
 	source  *source // to the directory
 	visible *routing.Visibility
-	// seats returns the topic.Seats of a Shared Subscription.
-	seats func(share string) []byte
-	mu    lockorder.Mutex[ownRoutes]
-	by    map[string]ownRoute
-	text  int // bytes of the keys
-	// behind has the number of members that are behind, by Shared Subscription.
-	behind map[string]uint32
+	seats   func(share string) []byte // returns the topic.Seats of a Shared Subscription
+
+	// mu guards the rest, and each changeResult.
+	mu          lockorder.Mutex[ownRoutes]
+	byFilter    map[string]ownRoute
+	filterBytes int               // size of the keys of byFilter
+	behind      map[string]uint32 // how many members are behind, by Shared Subscription
 }
 
 type ownRoute struct {
-	count uint32
-	qos   uint8 // requested from the directory
-	fate  *fate // of the latest change
+	count  uint32        // subscribers
+	qos    uint8         // requested from the directory
+	result *changeResult // of the latest change
 }
 
-// fate is what becomes of changes that are sent together. Either all become visible, or all have
-// failed. ownRoutes.mu guards it.
-type fate struct {
+// changeResult is the outcome of route changes that were sent together: all become visible, or all fail.
+// It is separate from routeChanges, so that a route does not keep that in memory. ownRoutes.mu guards it.
+type changeResult struct {
 	// Every node knows the routes if settled is true and failed is false.
 	settled, failed bool
 	waiting         []*routeWaiter
 }
 
-// routeChanges are changes of routes that are sent together.
+// routeChanges is one request to the directory: the changes that a call of Add, Remove or setBehind causes.
+// That call owns it until send, and the source's goroutine afterwards.
 type routeChanges struct {
-	o        *ownRoutes
-	routes   []topic.Route       // that may change
-	change   shoalpb.RouteChange // for encoding one after the other
-	commands []Command           // with up to routesTogether changes or about batchBytes each; nil after the last answer
-	fate     *fate
+	owner    *ownRoutes
+	routes   []topic.Route       // that may change; only to size the buffers
+	change   shoalpb.RouteChange // buffer of add
+	commands []Command           // with up to routesPerCommand changes or about batchBytes each; nil after the last answer
+	result   *changeResult
 	ticket   round.Ticket
-	// answered counts the answers, last is the number of the latest, and err an error among
-	// them. The source's goroutine owns them.
-	answered int
-	last     uint64
-	err      error
+	answered int    // how many commands are answered
+	last     uint64 // number of the last of them
+	err      error  // an error among the answers
 }
 
-// routeWaiter is a call of Add that waits for its routes.
+// routeWaiter is a call of Add that waits for its routes. Safe for concurrent use.
 type routeWaiter struct {
-	left atomic.Int32 // fates, and one for Add itself
+	left atomic.Int32 // changeResults that it waits for, and one for Add itself
 	err  atomic.Pointer[error]
 	done func(error)
 }
@@ -75,8 +75,8 @@ func (w *routeWaiter) settle(err error) {
 	w.done(err)
 }
 
-func newOwnRoutes(boot uint64, source *source, visible *routing.Visibility) *ownRoutes {
-	return &ownRoutes{boot: boot, source: source, visible: visible, by: make(map[string]ownRoute)}
+func newOwnRoutes(boot uint64, source *source, visible *routing.Visibility, seats func(share string) []byte) *ownRoutes {
+	return &ownRoutes{boot: boot, source: source, visible: visible, seats: seats, byFilter: make(map[string]ownRoute)}
 }
 
 func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
@@ -85,7 +85,7 @@ func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") 
 func (o *ownRoutes) has(filter string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.by[filter].count > 0
+	return o.byFilter[filter].count > 0
 }
 
 // Add counts one more subscriber for each route. It calls done when all of these routes are
@@ -94,19 +94,19 @@ func (o *ownRoutes) Add(routes []topic.Route, done func(error)) {
 	w := &routeWaiter{done: done}
 	w.left.Store(1)
 	o.mu.Lock()
-	c := &routeChanges{o: o, routes: routes, fate: &fate{}}
+	c := &routeChanges{owner: o, routes: routes, result: &changeResult{}}
 	for _, route := range routes {
-		r, known := o.by[route.Filter]
+		r, known := o.byFilter[route.Filter]
 		if !known {
-			o.text += len(route.Filter)
+			o.filterBytes += len(route.Filter)
 		}
 		r.count++
-		if !known || route.QoS > r.qos || r.fate.failed || isShared(route.Filter) { // the route counts members
-			r.qos, r.fate = max(route.QoS, r.qos), c.fate
+		if !known || route.QoS > r.qos || r.result.failed || isShared(route.Filter) { // the route counts members
+			r.qos, r.result = max(route.QoS, r.qos), c.result
 			c.add(route.Filter, r)
 		}
-		r.fate.await(w)
-		o.by[route.Filter] = r
+		r.result.await(w)
+		o.byFilter[route.Filter] = r
 	}
 	c.send()
 	o.mu.Unlock()
@@ -118,34 +118,35 @@ func (o *ownRoutes) Add(routes []topic.Route, done func(error)) {
 func (o *ownRoutes) Remove(routes []topic.Route) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	c := &routeChanges{o: o, routes: routes, fate: &fate{}}
+	c := &routeChanges{owner: o, routes: routes, result: &changeResult{}}
 	for _, route := range routes {
-		r, known := o.by[route.Filter]
+		r, known := o.byFilter[route.Filter]
 		if !known {
 			continue
 		}
 		r.count--
 		if r.count == 0 || isShared(route.Filter) {
-			r.fate = c.fate
+			r.result = c.result
 			c.add(route.Filter, r)
 		}
-		if o.by[route.Filter] = r; r.count == 0 {
-			delete(o.by, route.Filter)
-			o.text -= len(route.Filter)
+		if o.byFilter[route.Filter] = r; r.count == 0 {
+			delete(o.byFilter, route.Filter)
+			o.filterBytes -= len(route.Filter)
 		}
 	}
 	c.send()
 }
 
-// setBehind changes the routes of Shared Subscriptions in which another number of members is behind. It keeps the map.
+// setBehind updates the routes of the Shared Subscriptions whose number of members that are behind has
+// changed. It keeps the map.
 func (o *ownRoutes) setBehind(behind map[string]uint32) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	before := o.behind
 	o.behind = behind
-	c := &routeChanges{o: o, fate: &fate{}}
+	c := &routeChanges{owner: o, result: &changeResult{}}
 	tell := func(share string) {
-		if r, known := o.by[share]; known {
+		if r, known := o.byFilter[share]; known {
 			c.add(share, r)
 		}
 	}
@@ -166,15 +167,15 @@ func (o *ownRoutes) setBehind(behind map[string]uint32) {
 func (o *ownRoutes) bytes() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.by)*ownRouteBytes + o.text
+	return len(o.byFilter)*ownRouteBytes + o.filterBytes
 }
 
-// add adds the present state of a route. o.mu is held.
+// add encodes the present state of a route. Called with ownRoutes.mu held.
 func (c *routeChanges) add(filter string, r ownRoute) {
 	n := len(c.commands)
-	if n == 0 || c.commands[n-1].Several == routesTogether || len(c.commands[n-1].Data) >= batchBytes {
+	if n == 0 || c.commands[n-1].Several == routesPerCommand || len(c.commands[n-1].Data) >= batchBytes {
 		room := 0
-		for _, route := range c.routes[:min(len(c.routes), routesTogether)] {
+		for _, route := range c.routes[:min(len(c.routes), routesPerCommand)] {
 			room += len(route.Filter) + routeChangeBytes
 		}
 		c.commands = append(c.commands, Command{Data: make([]byte, 0, min(room, 2*batchBytes))})
@@ -183,22 +184,22 @@ func (c *routeChanges) add(filter string, r ownRoute) {
 	c.change.Filter, c.change.Present, c.change.Qos, c.change.Members = filter, r.count > 0, uint32(r.qos), 0
 	c.change.Behind, c.change.Seats = 0, nil
 	if isShared(filter) {
-		c.change.Members, c.change.Behind, c.change.Seats = r.count, min(c.o.behind[filter], r.count), c.o.seats(filter)
+		c.change.Members, c.change.Behind, c.change.Seats = r.count, min(c.owner.behind[filter], r.count), c.owner.seats(filter)
 	}
 	to := &c.commands[n-1]
 	to.Data = shoalpb.AppendRoute(to.Data, &c.change)
 	to.Several++
 }
 
-// await makes w wait for the changes, once. ownRoutes.mu is held.
-func (f *fate) await(w *routeWaiter) {
-	if n := len(f.waiting); !f.settled && (n == 0 || f.waiting[n-1] != w) {
+// await makes w wait for the result, once. Called with ownRoutes.mu held.
+func (r *changeResult) await(w *routeWaiter) {
+	if n := len(r.waiting); !r.settled && (n == 0 || r.waiting[n-1] != w) {
 		w.left.Add(1)
-		f.waiting = append(f.waiting, w)
+		r.waiting = append(r.waiting, w)
 	}
 }
 
-// send queues the changes. o.mu is held, so that the changes of one filter stay in order.
+// send queues the changes. Called with ownRoutes.mu held, so that the changes of one filter stay in order.
 func (c *routeChanges) send() {
 	if len(c.commands) == 0 {
 		return
@@ -211,9 +212,9 @@ func (c *routeChanges) send() {
 	for i := range c.commands {
 		c.commands[i].Done, c.commands[i].Haste = answer, haste
 	}
-	c.o.source.enqueueControls(c.commands)
+	c.owner.source.backlog.enqueueControls(c.commands)
 	if haste == Lazy {
-		c.o.source.join(&c.ticket, round.Subscribe, Joined)
+		c.owner.source.backlog.join(&c.ticket, round.Subscribe, Joined)
 	}
 }
 
@@ -235,17 +236,17 @@ func (c *routeChanges) answer(k uint64, a *shoalpb.Answer, err error) {
 		c.settle(c.err)
 		return
 	}
-	c.o.visible.Await(routing.Source{Boot: c.o.boot}, c.last, c.settle)
+	c.owner.visible.Await(routing.Source{Boot: c.owner.boot}, c.last, c.settle)
 }
 
-// settle tells those who wait for the changes.
+// settle stores the result, and reports it to the waiting calls of Add.
 func (c *routeChanges) settle(err error) {
-	c.o.mu.Lock()
-	waiting := c.fate.waiting
-	*c.fate = fate{settled: true, failed: err != nil}
-	c.o.mu.Unlock()
+	c.owner.mu.Lock()
+	waiting := c.result.waiting
+	*c.result = changeResult{settled: true, failed: err != nil}
+	c.owner.mu.Unlock()
 	for _, w := range waiting {
 		w.settle(err)
 	}
-	c.o.source.cycle.Leave(&c.ticket)
+	c.owner.source.backlog.cycle.Leave(&c.ticket)
 }

@@ -32,7 +32,7 @@ func (x *routesRig) add(name, filter string, qos uint8) {
 // the route is removed, and the members of a Shared Subscription.
 func (x *routesRig) changes() (all string) {
 	x.t.Helper()
-	for _, c := range x.source.take() {
+	for _, c := range x.source.backlog.take() {
 		x.sent = append(x.sent, c)
 		changes := &shoalpb.Batch{}
 		if err := changes.UnmarshalVT(c.Data); err != nil || len(changes.Commands) != c.Several {
@@ -195,7 +195,7 @@ func TestRoutesOfOnePacket(t *testing.T) {
 // TestManyRoutesOfOnePacket: they are sent in parts, and the last answer counts.
 func TestManyRoutesOfOnePacket(t *testing.T) {
 	x := newRoutesRig(t)
-	list := make([]topic.Route, 2*routesTogether+1)
+	list := make([]topic.Route, 2*routesPerCommand+1)
 	for i := range list {
 		list[i].Filter = fmt.Sprint(i)
 	}
@@ -213,14 +213,14 @@ func TestManyRoutesOfOnePacket(t *testing.T) {
 // TestLongRoutesAreSplit: many long filters in one packet make no large entry of the log.
 func TestLongRoutesAreSplit(t *testing.T) {
 	x := newRoutesRig(t)
-	routes := make([]topic.Route, routesTogether)
+	routes := make([]topic.Route, routesPerCommand)
 	for i := range routes {
 		routes[i].Filter = fmt.Sprint(i, strings.Repeat("x", 60_000))
 	}
 	x.Add(routes, func(error) {})
 	changes := 0
 	for {
-		batch := x.source.take()
+		batch := x.source.backlog.take()
 		if len(batch) == 0 {
 			break
 		}

@@ -10,42 +10,63 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/round"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/sender"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// source is the stream of commands from this process to one group. Everybody may add to its
-// backlog. The rest belongs to the goroutine of run: it moves commands from the backlog to the
-// flights, sends these to the group's leader, and sends them again to each new leader until
-// they are answered.
+// source is the stream of commands from this process to one group. Any goroutine may add commands to its
+// backlog. The goroutine of run numbers them, sends them to the group's leader, and sends them again to
+// each new leader until they are answered.
 type source struct {
-	backlog
-	flights flights
+	// Immutable.
+	view       *routing.View
+	name       string // of the group, for the log
+	log        *slog.Logger
+	onIndex    func(group uint32, index uint64) // receives committed indexes of the group's log
+	onFenced   func()                           // called when the group says that the process is fenced
+	awaitsDisk func() bool                      // Config.AwaitsDisk
 
-	name    string
-	log     *slog.Logger
-	met     func(fence uint64)              // receives the target's fence number
-	heard   func(index uint64)              // receives an index of the target's log
-	fenced  func()                          // called when the boot is fenced
-	full    func(targets []*shoalpb.Target) // receives the targets whose outboxes are full
-	patient func() bool                     // Config.AwaitsDisk
+	// Safe for concurrent use.
+	backlog      backlog
+	fullOutboxes fullOutboxes
+	// These times are on the boot-time clock. failingSince is when attempts to send began to fail, 0 if
+	// the group has accepted a batch since. lastFailure is the latest of these attempts. lastAnswer is
+	// when the group last accepted a batch, or a pause ended.
+	failingSince, lastFailure, lastAnswer atomic.Int64
 
-	leader  peers.Search  // of the group
-	over    bool          // the boot is fenced
-	trouble string        // the last trouble that was logged
-	retry   time.Duration // delay before the next stream, because of trouble
-	// silent is since when no leader of the group has taken anything, on the boot-time clock; 0 if one has.
-	// tried is when something has last waited in vain.
-	silent, tried atomic.Int64
-	// answered is when the group last took a batch, or a pause ended, on the same clock.
-	answered atomic.Int64
+	// Owned by the goroutine of run.
+	inflight    inflight
+	leader      peers.Search
+	isFenced    bool
+	lastWarning string        // the reason that warn has logged last
+	retryDelay  time.Duration // before the next attempt; set by warn
 }
 
-func newSource(target uint32, cycle *round.Cycle) *source {
-	return &source{backlog: backlog{cycle: cycle, wake: task.NewSignal()}, flights: flights{target: target, next: 1}}
+func newSource(from origin, group uint32, slots *slotTable, onIndex func(group uint32, index uint64), onFenced func()) *source {
+	n := from.node
+	return &source{
+		view: n.View, name: raftgroup.Name(group), log: n.Config.Log,
+		onIndex: onIndex, onFenced: onFenced, awaitsDisk: n.Config.AwaitsDisk,
+		backlog:  backlog{group: group, slots: slots, cycle: &n.Peers.Cycle, wake: task.NewSignal()},
+		inflight: inflight{node: n.Peers.Node(), boot: from.boot, target: group, view: n.View, next: 1},
+		leader:   peers.NewSearch(n.Peers, group),
+	}
 }
+
+// EnqueueControl queues a command for a session: see backlog.enqueueControl.
+func (s *source) EnqueueControl(c *Command) bool { return s.backlog.enqueueControl(c) }
+
+// Enqueue queues a publish behind the others of q: see backlog.enqueue.
+func (s *source) Enqueue(q *CommandQueue, c *Command) { s.backlog.enqueue(q, c) }
+
+// Hurry makes the waiting commands leave now.
+func (s *source) Hurry() { s.backlog.hurry() }
+
+// Cancel fails a command of EnqueueControl that has no number yet. It returns false if it has one.
+func (s *source) Cancel(c *Command) bool { return s.backlog.cancel(c) }
 
 // run sends until ctx ends. Then all commands that are left fail.
 func (s *source) run(ctx context.Context) {
@@ -58,10 +79,10 @@ func (s *source) run(ctx context.Context) {
 // Wait implements sender.Stream. If the process is fenced, it blocks until ctx ends, and then
 // run answers the waiting commands.
 func (s *source) Wait(ctx context.Context) bool {
-	if s.over {
+	if s.isFenced {
 		<-ctx.Done()
 	}
-	return ctx.Err() == nil && (len(s.flights.list) > 0 || s.backlog.wait(ctx))
+	return ctx.Err() == nil && (len(s.inflight.list) > 0 || s.backlog.wait(ctx))
 }
 
 // Dial implements sender.Stream.
@@ -71,34 +92,34 @@ func (s *source) Dial(ctx context.Context) (peers.BatchPipe, error) {
 
 // Begin implements sender.Stream. All unanswered batches are sent again; the target knows
 // which of them it has.
-func (s *source) Begin() { s.flights.sent = 0 }
+func (s *source) Begin() { s.inflight.sent = 0 }
 
 // Wake implements sender.Stream.
-func (s *source) Wake() <-chan struct{} { return s.wake }
+func (s *source) Wake() <-chan struct{} { return s.backlog.wake }
 
 // Owed implements sender.Stream.
-func (s *source) Owed() bool { return s.flights.sent > 0 }
+func (s *source) Owed() bool { return s.inflight.sent > 0 }
 
 // Tick implements sender.Stream.
 func (s *source) Tick() { s.expire() }
 
-// Left implements sender.Stream.
+// Left implements sender.Stream. It records the failure if commands are waiting.
 func (s *source) Left(err error) time.Duration {
 	s.leader.Left(err)
-	if len(s.flights.list) > 0 || s.backlog.size() > 0 {
+	if len(s.inflight.list) > 0 || s.backlog.size() > 0 {
 		now := int64(task.BootTime())
-		if s.silent.Load() == 0 || now-s.tried.Load() > int64(outdated) {
-			s.silent.Store(now)
+		if s.failingSince.Load() == 0 || now-s.lastFailure.Load() > int64(failureLifetime) {
+			s.failingSince.Store(now)
 		}
-		s.tried.Store(now)
+		s.lastFailure.Store(now)
 	}
 	s.expire()
-	return s.retry
+	return s.retryDelay
 }
 
 // Next implements sender.Stream. It returns batches, with up to BatchesInFlight unanswered.
 func (s *source) Next() (*shoalpb.AppendRequest, bool) {
-	f := &s.flights
+	f := &s.inflight
 	if f.sent == peers.BatchesInFlight {
 		return nil, false
 	}
@@ -116,7 +137,7 @@ func (s *source) Next() (*shoalpb.AppendRequest, bool) {
 	r := &shoalpb.AppendRequest{Group: f.target, Batch: b.data, Joined: b.joined}
 	if b.joined {
 		r.Brief = b.brief
-		r.Sender, r.Again = f.node, (f.target == 0 || len(b.commands) >= regularCommands) && s.cycle.IsCrowded()
+		r.Sender, r.Again = f.node, (f.target == 0 || len(b.commands) >= regularCommands) && s.backlog.cycle.IsCrowded()
 	}
 	return r, true
 }
@@ -127,78 +148,79 @@ func (s *source) Take(r *shoalpb.AppendReply) error {
 	switch {
 	case r.NotLeader:
 		return peers.NotLeading(r.Leader)
-	case a == nil || s.flights.sent == 0:
-		s.log.Debug("batch not taken", "group", s.name, "why", r.Error)
+	case a == nil || s.inflight.sent == 0:
+		s.log.Debug("the group did not accept a batch of commands", "group", s.name, "why", r.Error)
 		return peers.ErrNotTaken
 	}
-	s.full(a.Full)
-	s.met(a.Fence)
-	s.heard(a.Index)
+	s.fullOutboxes.set(a.Full)
+	s.view.MetFence(a.Fence)
+	s.onIndex(s.inflight.target, a.Index)
 	switch a.Refusal {
 	case shoalpb.Refusal_REFUSAL_NONE:
-		s.trouble, s.retry = "", 0
-		s.silent.Store(0)
-		s.answered.Store(int64(task.BootTime()))
+		s.lastWarning, s.retryDelay = "", 0
+		s.failingSince.Store(0)
+		s.lastAnswer.Store(int64(task.BootTime()))
 		s.complete(a)
 		return nil
 	case shoalpb.Refusal_REFUSAL_FENCED:
-		s.over = true
-		s.fenced()
+		s.isFenced = true
+		s.onFenced()
 	case shoalpb.Refusal_REFUSAL_LIFE:
-		s.complain("the group says that this batch is not for it, or for another life of it")
+		s.warn("the commands reached another group, or another incarnation of this group")
 	case shoalpb.Refusal_REFUSAL_GAP:
-		if a.Last+1 < s.flights.list[0].first {
-			s.complain("the group has forgotten what it answered: an older state came back")
+		if a.Last+1 < s.inflight.list[0].first {
+			s.warn("the group lacks commands that it has acknowledged: it has gone back to an older state")
 		}
 	}
 	return peers.ErrAgain
 }
 
-// isAway reports whether no leader has taken anything for longer than an election takes. If nothing
-// was to be taken lately, nobody knows, and it is false. Safe for concurrent use.
+// isAway reports whether attempts to reach a leader have failed for longer than an election takes. It is
+// false if there was no recent attempt, because the group may have a leader again. Safe for concurrent use.
 func (s *source) isAway() bool {
-	since, now := s.silent.Load(), task.BootTime()
-	return since != 0 && now-time.Duration(since) > leaderless && now-time.Duration(s.tried.Load()) < outdated
+	since, now := s.failingSince.Load(), task.BootTime()
+	return since != 0 && now-time.Duration(since) > leaderlessTime && now-time.Duration(s.lastFailure.Load()) < failureLifetime
 }
 
-// SinceAnswer returns how long ago the group last took a batch. A pause counts as an answer, because
+// SinceAnswer returns how long ago the group last accepted a batch. A pause counts as an answer, because
 // the group is not asked meanwhile. Safe for concurrent use.
 func (s *source) SinceAnswer() time.Duration {
-	if s.isPaused() {
+	if s.backlog.isPaused() {
 		return 0
 	}
-	at := s.answered.Load()
+	at := s.lastAnswer.Load()
 	if at == 0 {
 		return math.MaxInt64
 	}
 	return task.BootTime() - time.Duration(at)
 }
 
-// complain logs a problem that will not end by itself, once, and doubles the delay before the
+// warn logs a problem that will not end by itself, once, and doubles the delay before the
 // next attempt.
-func (s *source) complain(trouble string) {
-	if trouble != s.trouble {
-		s.trouble = trouble
-		s.log.Warn("a group refuses what this node sends; trying again", "group", s.name, "why", trouble)
+func (s *source) warn(why string) {
+	if why != s.lastWarning {
+		s.lastWarning = why
+		s.log.Warn("a group refuses this node's commands; retrying", "group", s.name, "why", why)
 	}
-	s.retry = min(max(2*s.retry, peers.RetryDelay), time.Second)
+	s.retryDelay = min(max(2*s.retryDelay, peers.RetryDelay), time.Second)
 }
 
 // complete answers the commands of the oldest batch.
 func (s *source) complete(a *shoalpb.BatchAnswer) {
-	b := s.flights.removeOldest()
+	b := s.inflight.removeOldest()
 	b.finish(a.Answers)
-	s.backlog.settle(len(b.commands)) // last: see hasPaused
+	s.backlog.countAnswered(len(b.commands)) // last, so that a pause also waits for the done functions
 }
 
-// expire ends the wait for commands that were queued more than AwayTimeout ago.
+// expire times out the commands that were queued more than leader.AwayTimeout ago, unless the cluster waits
+// for a disk.
 func (s *source) expire() {
-	if s.patient != nil && s.patient() {
+	if s.awaitsDisk != nil && s.awaitsDisk() {
 		return
 	}
 	limit := time.Now().Add(-leader.AwayTimeout)
-	s.flights.expire(limit)
-	for _, c := range s.backlog.takeOld(limit) {
+	s.inflight.expire(limit)
+	for _, c := range s.backlog.takeExpired(limit) {
 		c.finish(nil, session.ErrUnavailable)
 	}
 }
@@ -206,7 +228,7 @@ func (s *source) expire() {
 // fail ends the source. All remaining commands fail with err.
 func (s *source) fail(err error) {
 	waiting := s.backlog.close()
-	s.flights.fail(err)
+	s.inflight.fail(err)
 	for _, c := range waiting {
 		c.finish(nil, err)
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -21,14 +20,14 @@ import (
 // Shared Subscription, which all connections share.
 func TestQueuesOutliveATimeout(t *testing.T) {
 	for _, keep := range []bool{false, true} {
-		s, q := newSource(1, new(round.Cycle)), &CommandQueue{}
+		s, q := idleSource(), &CommandQueue{}
 		s.Enqueue(q, &Command{Owned: !keep, Done: func(uint64, *shoalpb.Answer, error) {}})
-		old := s.takeOld(time.Now().Add(time.Hour))
-		if len(old) != 1 || s.waiting != 0 {
-			t.Fatalf("keep %v: took %d, %d are waiting", keep, len(old), s.waiting)
+		old := s.backlog.takeExpired(time.Now().Add(time.Hour))
+		if len(old) != 1 || s.backlog.waiting != 0 {
+			t.Fatalf("keep %v: took %d, %d are waiting", keep, len(old), s.backlog.waiting)
 		}
 		s.Enqueue(q, &Command{Owned: !keep, Done: func(uint64, *shoalpb.Answer, error) {}})
-		if taken := len(s.take()) == 1; taken != keep {
+		if taken := len(s.backlog.take()) == 1; taken != keep {
 			t.Errorf("keep %v: after the timeout the next command is taken: %v", keep, taken)
 		}
 	}
@@ -37,9 +36,9 @@ func TestQueuesOutliveATimeout(t *testing.T) {
 // TestQueueAfterATimeout: the publisher of a message behind one that was given up hears the same reason, and not
 // that another connection has its session.
 func TestQueueAfterATimeout(t *testing.T) {
-	s, q, failed := newSource(1, new(round.Cycle)), &CommandQueue{}, make(chan error, 1)
+	s, q, failed := idleSource(), &CommandQueue{}, make(chan error, 1)
 	s.Enqueue(q, &Command{Owned: true})
-	s.takeOld(time.Now().Add(time.Hour))
+	s.backlog.takeExpired(time.Now().Add(time.Hour))
 	s.Enqueue(q, &Command{Owned: true, Done: func(_ uint64, _ *shoalpb.Answer, err error) { failed <- err }})
 	if err := <-failed; !errors.Is(err, session.ErrUnavailable) {
 		t.Error(err)
@@ -49,13 +48,12 @@ func TestQueueAfterATimeout(t *testing.T) {
 // A publish that has a number may be applied however late: a timeout ends its
 // connection, but that has not drained before the answer.
 func TestNumberedPublishIsUnsettledUntilAnswered(t *testing.T) {
-	s := newSource(1, new(round.Cycle))
+	s := idleSource()
 	done, late := 0, 0
 	s.Enqueue(&CommandQueue{}, &Command{Owned: true, Keep: true, Late: func() { late++ }, Done: func(uint64, *shoalpb.Answer, error) { done++ }})
-	s.flights.fence = func() uint64 { return 0 }
-	s.flights.add(s.take())
-	s.flights.list[0].commands[0].Queued = time.Now().Add(-time.Hour)
-	s.flights.send()
+	s.inflight.add(s.backlog.take())
+	s.inflight.list[0].commands[0].Queued = time.Now().Add(-time.Hour)
+	s.inflight.send()
 	s.expire()
 	s.expire()
 	if done != 0 || late != 1 {
@@ -72,11 +70,11 @@ func TestNumberedPublishIsUnsettledUntilAnswered(t *testing.T) {
 func TestRefusedBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, fenced := &strings.Builder{}, 0
-		s := newSource(1, new(round.Cycle))
-		s.flights.fence, s.log, s.name = func() uint64 { return 0 }, slog.New(slog.NewTextHandler(log, nil)), "shard-1"
-		var met, heard uint64
-		s.full, s.met, s.heard = func([]*shoalpb.Target) {}, func(n uint64) { met = n }, func(n uint64) { heard = n }
-		s.fenced = func() { fenced++ }
+		s := idleSource()
+		s.log = slog.New(slog.NewTextHandler(log, nil))
+		var heard uint64
+		s.onIndex = func(_ uint32, index uint64) { heard = index }
+		s.onFenced = func() { fenced++ }
 		send := func() {
 			s.Begin()
 			s.EnqueueControl(&Command{Done: func(uint64, *shoalpb.Answer, error) {}})
@@ -109,11 +107,11 @@ func TestRefusedBatches(t *testing.T) {
 			if i > 0 {
 				send()
 			}
-			if err := s.Take(step.reply); !errors.Is(err, step.want) || s.retry != step.retry || strings.Count(log.String(), "level=WARN") != step.lines {
-				t.Errorf("%s: %v, tries again after %v; the log has\n%s", step.name, err, s.retry, log)
+			if err := s.Take(step.reply); !errors.Is(err, step.want) || s.retryDelay != step.retry || strings.Count(log.String(), "level=WARN") != step.lines {
+				t.Errorf("%s: %v, tries again after %v; the log has\n%s", step.name, err, s.retryDelay, log)
 			}
 		}
-		if fenced != 1 || met != 8 || heard != 9 {
+		if met := s.view.KnownFence(); fenced != 1 || met != 8 || heard != 9 {
 			t.Errorf("fenced %d times, fence %d, index %d", fenced, met, heard)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -134,8 +132,7 @@ func TestRefusedBatches(t *testing.T) {
 func TestExpiryGoesOnWithoutLeader(t *testing.T) {
 	minute := uint64(60_000)
 	m := &shoalpb.Message{Topic: "t", Payload: []byte("x"), Qos: 1, ExpiryMs: &minute, Publisher: "p"}
-	s := newSource(1, new(round.Cycle))
-	s.flights.fence = func() uint64 { return 0 }
+	s := idleSource()
 	for _, c := range []*Command{
 		{Message: m},
 		{Data: EncodeCommand(&shoalpb.Command{Append: &shoalpb.Append{Message: m, Picks: []*shoalpb.Pick{{Share: "s"}}}})},
@@ -146,11 +143,11 @@ func TestExpiryGoesOnWithoutLeader(t *testing.T) {
 		s.Enqueue(q, c)
 		c.Queued = c.Queued.Add(-10 * time.Second)
 	}
-	s.flights.add(s.take())
+	s.inflight.add(s.backlog.take())
 	left := func(most uint64) {
 		t.Helper()
 		b := &shoalpb.Batch{}
-		if err := b.UnmarshalVT(s.flights.send().data); err != nil || len(b.Commands) != 4 || b.First != 1 {
+		if err := b.UnmarshalVT(s.inflight.send().data); err != nil || len(b.Commands) != 4 || b.First != 1 {
 			t.Fatalf("sent is %v: %v", b, err)
 		}
 		for i, c := range b.Commands {
@@ -167,10 +164,10 @@ func TestExpiryGoesOnWithoutLeader(t *testing.T) {
 	}
 	left(50_000)
 	s.Begin() // another leader, after half a minute
-	s.flights.list[0].aged -= 30 * time.Second
+	s.inflight.list[0].deductedAt -= 30 * time.Second
 	left(20_000)
 	s.Begin()
-	s.flights.list[0].aged -= time.Hour
+	s.inflight.list[0].deductedAt -= time.Hour
 	left(0)
 	if minute != 60_000 {
 		t.Error("the publisher's message has changed")
@@ -180,16 +177,15 @@ func TestExpiryGoesOnWithoutLeader(t *testing.T) {
 // TestGroupIsAway: a group counts as away when commands have waited for a leader for longer than an
 // election takes, until it has taken one.
 func TestGroupIsAway(t *testing.T) {
-	s := newSource(1, new(round.Cycle))
-	s.full, s.met, s.heard, s.flights.fence = func([]*shoalpb.Target) {}, func(uint64) {}, func(uint64) {}, func() uint64 { return 0 }
+	s := idleSource()
 	waits := func(want bool) {
 		t.Helper()
 		s.Left(peers.ErrNoLeader)
 		if s.isAway() {
 			t.Error("away at once")
 		}
-		if since := s.silent.Load(); since != 0 {
-			s.silent.Store(since - int64(leaderless) - 1)
+		if since := s.failingSince.Load(); since != 0 {
+			s.failingSince.Store(since - int64(leaderlessTime) - 1)
 		}
 		if s.isAway() != want {
 			t.Errorf("away after a long time: %t", !want)
@@ -207,19 +203,19 @@ func TestGroupIsAway(t *testing.T) {
 // TestGroupIsAwayNoLonger: the only client of a shard gives up while it has no leader. Later nothing is sent there any
 // more, so nobody tells that it has one again. It must not count as away for ever: meanwhile no address is banned.
 func TestGroupIsAwayNoLonger(t *testing.T) {
-	s := newSource(1, new(round.Cycle))
+	s := idleSource()
 	c := &Command{Data: EncodeCommand(&shoalpb.Command{Close: &shoalpb.Close{}})}
 	s.EnqueueControl(c)
 	s.Left(peers.ErrNoLeader)
 	pass := func(d time.Duration) {
-		s.silent.Add(-int64(d))
-		s.tried.Add(-int64(d))
+		s.failingSince.Add(-int64(d))
+		s.lastFailure.Add(-int64(d))
 	}
-	if pass(leaderless + 1); !s.isAway() {
+	if pass(leaderlessTime + 1); !s.isAway() {
 		t.Fatal("not away")
 	}
 	s.Cancel(c)
-	if pass(outdated); s.isAway() {
+	if pass(failureLifetime); s.isAway() {
 		t.Error("still away")
 	}
 }

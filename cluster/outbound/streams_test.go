@@ -18,16 +18,16 @@ func TestFullOutboxHoldsPublishersForAWhile(t *testing.T) {
 		if needs(group, node) {
 			t.Error("full at first")
 		}
-		p.setFull(1, []*shoalpb.Target{{Node: "b", Boot: 1}})
+		p.Source(1).fullOutboxes.set([]*shoalpb.Target{{Node: "b", Boot: 1}})
 		if !needs(group, node) || needs(group) || needs() || needs(&shoalpb.Target{Node: "b", Boot: 2}) || p.IsFull(2, []*shoalpb.Target{node}) {
 			t.Error("the wrong publishers wait")
 		}
-		time.Sleep(fullTime + 1)
+		time.Sleep(fullOutboxTime + 1)
 		if needs(node) {
 			t.Error("nobody tries again")
 		}
-		p.setFull(1, []*shoalpb.Target{node})
-		p.setFull(1, nil)
+		p.Source(1).fullOutboxes.set([]*shoalpb.Target{node})
+		p.Source(1).fullOutboxes.set(nil)
 		if needs(node) {
 			t.Error("full although the shard has said that it is not")
 		}

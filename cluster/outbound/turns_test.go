@@ -10,7 +10,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -31,7 +30,7 @@ type link struct {
 // shards.
 func TestTurns(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		b := &newSource(1, new(round.Cycle)).backlog
+		b := &idleSource().backlog
 		links := make([]*link, rapid.IntRange(1, 4).Draw(t, "links"))
 		for i := range links {
 			links[i] = &link{}
@@ -60,19 +59,19 @@ func TestTurns(t *testing.T) {
 			"publish": func(t *rapid.T) {
 				i := rapid.IntRange(0, len(links)-1).Draw(t, "link")
 				if l := links[i]; !l.failed {
-					b.Enqueue(&l.queue, command(fmt.Sprint(i, " ", l.queued), rapid.SampledFrom([]int{0, batchBytes / 3, 2 * batchBytes}).Draw(t, "size")))
+					b.enqueue(&l.queue, command(fmt.Sprint(i, " ", l.queued), rapid.SampledFrom([]int{0, batchBytes / 3, 2 * batchBytes}).Draw(t, "size")))
 					l.queued++
 				}
 			},
 			"control": func(*rapid.T) {
 				waiting = append(waiting, command(fmt.Sprint("control ", controls), 0))
-				b.EnqueueControl(waiting[len(waiting)-1])
+				b.enqueueControl(waiting[len(waiting)-1])
 				controls++
 			},
 			"cancel": func(t *rapid.T) {
 				if len(waiting) > 0 {
 					i := rapid.IntRange(0, len(waiting)-1).Draw(t, "command")
-					if !b.Cancel(waiting[i]) {
+					if !b.cancel(waiting[i]) {
 						t.Fatal("a waiting command cannot be cancelled")
 					}
 					waiting = slices.Delete(waiting, i, i+1)
@@ -109,13 +108,13 @@ func TestTurns(t *testing.T) {
 						t.Fatalf("link %d has publishes, and the links get %v turns", i, perLink)
 					}
 				}
-				b.settle(len(list))
+				b.countAnswered(len(list))
 			},
 			"time out": func(t *rapid.T) {
 				if rapid.IntRange(0, 3).Draw(t, "rarely") > 0 {
 					return
 				}
-				for _, c := range b.takeOld(time.Now().Add(time.Hour)) {
+				for _, c := range b.takeExpired(time.Now().Add(time.Hour)) {
 					c.finish(nil, session.ErrUnavailable)
 				}
 				waiting = nil

@@ -3,28 +3,27 @@ package outbound
 import (
 	"context"
 	"sync"
-	"time"
 )
 
-// A retained publish goes to its register and to the matching subscribers, and either may get
-// it first. A new subscription reads the registers, so it has to wait for publishes that are
-// on their way:
+// A retained publish goes to its register and to the matching subscribers, and either may get it first. A
+// new subscription reads the registers, so it has to wait for publishes that are under way:
 //
-//   - before it reads, so that a publish that was matched before the subscription was
-//     visible is in the register;
-//   - after it has read, so that a publish that is in the register and matched the
-//     subscription is delivered live before the page is used.
+//   - before it reads, so that the register has each publish that was matched before the subscription
+//     was visible;
+//   - after it has read, so that a publish that is in the register and has matched the subscription is
+//     delivered live before the page is used.
 //
-// To settle means to wait for all retained publishes that are now on their way. First every
-// process waits, from before the match until all targets have answered. For a QoS 2 message of a durable session
-// that is the publisher's shard. Then every shard waits, because its outbox may send a publish further. Publishes of a fenced process need no
-// wait: a target that has applied the fence accepts no more of them.
+// This wait is called settling, and has two steps. First every process waits for its publishes, which count
+// from before the match until all targets have answered. For a QoS 2 message of a durable session, that
+// target is the publisher's shard. Then every shard waits, because its outbox may send a publish further.
+// Publishes of a fenced process need no wait: a target that has applied the fence accepts no more of them.
 //
-// Nearly all new subscriptions match no retained message. For these only the first point matters, so
-// nobody has to ask the processes: with each index of the directory that a process reports, it says
-// up to which index it has settled. See lease.Table.Settled.
+// Nearly all new subscriptions match no retained message. They need only the wait before the read, and
+// nobody has to ask the processes for it: whenever a process reports its index of the directory, it also
+// reports up to which index it has settled. See lease.Table.Settled.
 
-// underway has the retained publishes of a process that some target has not answered.
+// underway has the retained publishes of a process that some target has not answered. Safe for concurrent
+// use.
 type underway struct {
 	mu      sync.Mutex
 	last    uint64
@@ -33,10 +32,11 @@ type underway struct {
 }
 
 type underwayPublish struct {
-	register uint32 // the shard that had the topic's register at the birth of the cluster
+	register uint32 // the shard that had the topic's register when the cluster was created
 	seen     uint64 // index of the directory that the match has seen at least
 }
 
+// underwayWait is a call of Wait. left has the numbers of the publishes that it still waits for.
 type underwayWait struct {
 	left map[uint64]struct{}
 	done chan struct{}
@@ -69,9 +69,8 @@ func (u *underway) end(n uint64) {
 	}
 }
 
-// Settled returns the highest index, at most applied, for which this holds: all publishes that were
-// matched without one of the entries up to it are with their targets. applied is what the directory
-// copy had applied before the call.
+// Settled returns the highest index of the directory, at most applied, that the match of every unanswered
+// publish has seen. applied is what this node's copy had applied before the call.
 func (u *underway) Settled(applied uint64) uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -110,8 +109,3 @@ func (u *underway) Wait(ctx context.Context, register uint32) error {
 		return ctx.Err()
 	}
 }
-
-const (
-	// ReplayPatience is how long SUBACK waits for the end of a replay.
-	ReplayPatience = 2 * time.Second
-)

@@ -9,12 +9,12 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// volatiles is a queue of QoS 0 messages to another node, bounded in bytes. The zero value is
-// empty. Not safe for concurrent use.
-type volatiles struct {
-	list    []volatileMessage
-	bytes   int
-	contact contact // with that node
+// volatileQueue has the volatile messages that wait for a shard's leader, bounded in bytes. The zero value
+// is empty. The lock of the feed guards it.
+type volatileQueue struct {
+	list         []volatileMessage
+	bytes        int
+	reachability reachability // of the leader
 }
 
 // volatileMessage is a message with the Shared Subscriptions for which this target was picked. done,
@@ -23,20 +23,21 @@ type volatileMessage struct {
 	m     *shoalpb.Message
 	picks []*shoalpb.Pick
 	done  func(error)
-	key   uint64 // see loweredKey
+	key   uint64 // see downgradeKey
 }
 
-// size is approximately what the message takes in memory and on its way. It names each Shared Subscription.
+// size is the approximate size of the message in memory and on the wire, with the names of its Shared
+// Subscriptions.
 func (v *volatileMessage) size() int { return leader.MessageBytes(v.m) + outbox.PickBytes(v.picks) }
 
-func (v *volatileMessage) end(err error) {
+func (v *volatileMessage) finish(err error) {
 	if v.done != nil {
 		v.done(err)
 	}
 }
 
-// split converts a list to the fields of a request.
-func split(list []volatileMessage) (messages []*shoalpb.Message, picks []*shoalpb.MessagePick) {
+// requestFields converts a list to the fields of a request.
+func requestFields(list []volatileMessage) (messages []*shoalpb.Message, picks []*shoalpb.MessagePick) {
 	for i, v := range list {
 		messages = append(messages, v.m)
 		picks = routing.AppendPicks(picks, i, v.picks)
@@ -45,7 +46,7 @@ func split(list []volatileMessage) (messages []*shoalpb.Message, picks []*shoalp
 }
 
 // add queues a message. It returns false if there is no room.
-func (v *volatiles) add(m volatileMessage) bool {
+func (v *volatileQueue) add(m volatileMessage) bool {
 	size := m.size()
 	if v.bytes+size > leader.VolatileBytes && len(v.list) > 0 {
 		return false
@@ -56,7 +57,7 @@ func (v *volatiles) add(m volatileMessage) bool {
 }
 
 // drop removes the messages that which selects.
-func (v *volatiles) drop(which func(*volatileMessage) bool) (dropped []volatileMessage) {
+func (v *volatileQueue) drop(which func(*volatileMessage) bool) (dropped []volatileMessage) {
 	v.list = slices.DeleteFunc(v.list, func(m volatileMessage) bool {
 		if !which(&m) {
 			return false
@@ -69,7 +70,7 @@ func (v *volatiles) drop(which func(*volatileMessage) bool) (dropped []volatileM
 }
 
 // take removes up to one batch of messages, and at least one if there is any.
-func (v *volatiles) take() []volatileMessage {
+func (v *volatileQueue) take() []volatileMessage {
 	size, n := 0, 0
 	for n < len(v.list) && (n == 0 || size+v.list[n].size() <= batchBytes) {
 		size += v.list[n].size()

@@ -5,8 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	shoalpb "github.com/shoalmq/shoal/proto"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // The numbers of the fields of ForwardRequest that have messages.
@@ -42,9 +43,9 @@ type ForwardReader struct {
 	// messages stay valid, because they may be kept.
 	Request shoalpb.ForwardRequest
 	data    []byte // what the payloads and properties in Request alias
-	names   names
-	spare   []*shoalpb.Message
-	rest    []byte
+	strings stringCache
+	spare   []*shoalpb.Message // to be used again
+	rest    []byte             // the fields that are not messages
 }
 
 // UnmarshalVT is part of the codec's interface.
@@ -76,7 +77,7 @@ func (x *ForwardReader) UnmarshalVT(b []byte) error {
 		if err := m.UnmarshalVTUnsafe(content); err != nil {
 			return err
 		}
-		m.Topic, m.Publisher = x.names.own(m.Topic), x.names.own(m.Publisher)
+		m.Topic, m.Publisher = x.strings.intern(m.Topic), x.strings.intern(m.Publisher)
 		if field == fieldMessages {
 			messages = append(messages, m)
 		} else {
@@ -101,25 +102,26 @@ func (x *ForwardReader) message() *shoalpb.Message {
 	return m
 }
 
-// names has copies of the latest Topic Names and Client Identifiers, because most of them come
-// again. Events and logs keep these strings.
-type names struct {
+// stringCache has copies of recent Topic Names and Client Identifiers, because most of them come again. The
+// strings must be copied, because events and logs keep them.
+type stringCache struct {
 	seed   maphash.Seed
 	recent [256]string
 }
 
-// longestName is the longest string that names keeps. Clients choose them, and nobody counts this memory.
-const longestName = 256
+// maxCachedString is the longest string that stringCache keeps. Clients choose these strings, and no limit
+// counts this memory.
+const maxCachedString = 256
 
-// own returns a copy of s.
-func (n *names) own(s string) string {
-	if len(s) > longestName {
+// intern returns a copy of s, from the cache if possible.
+func (c *stringCache) intern(s string) string {
+	if len(s) > maxCachedString {
 		return strings.Clone(s)
 	}
-	if n.seed == (maphash.Seed{}) {
-		n.seed = maphash.MakeSeed()
+	if c.seed == (maphash.Seed{}) {
+		c.seed = maphash.MakeSeed()
 	}
-	known := &n.recent[maphash.String(n.seed, s)%uint64(len(n.recent))]
+	known := &c.recent[maphash.String(c.seed, s)%uint64(len(c.recent))]
 	if *known != s {
 		*known = strings.Clone(s)
 	}

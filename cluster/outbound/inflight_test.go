@@ -7,7 +7,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -16,9 +15,7 @@ import (
 // answer.
 func TestStreamsBreakAnywhere(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := newSource(1, new(round.Cycle))
-		s.flights.node, s.flights.boot, s.flights.fence = "a", 7, func() uint64 { return 0 }
-		s.full, s.met, s.heard = func([]*shoalpb.Target) {}, func(uint64) {}, func(uint64) {}
+		s := idleSource()
 		var q CommandQueue
 		queued := 0
 		answers := map[string]uint64{} // by command
@@ -102,11 +99,11 @@ func TestStreamsBreakAnywhere(t *testing.T) {
 			"answer":  func(*rapid.T) { answer() },
 			"break":   func(*rapid.T) { flying = nil; s.Begin() },
 		})
-		for !s.isSettled() {
+		for !s.backlog.isSettled() {
 			send()
 			answer()
 		}
-		if len(answers) != queued || len(seen) != queued || s.flights.age() != 0 {
+		if len(answers) != queued || len(seen) != queued || s.inflight.oldestAge() != 0 {
 			t.Fatalf("of %d commands %d are answered; the group saw %v", queued, len(answers), seen)
 		}
 		for i, name := range seen {

@@ -4,21 +4,22 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
-	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// flights are the batches from this process to one group that have no answer yet. They number
-// the commands without gaps, because the group recognises repeats by the numbers. A batch stays
-// until it is answered, because the group may have applied it. Only the source's goroutine uses
-// flights, except for age.
-type flights struct {
+// inflight has the batches to one group that are not answered yet. It numbers the commands without gaps,
+// because the group recognises repeats by their numbers. A batch stays until it is answered, because the
+// group may have applied it. Owned by the source's goroutine; only oldestAge is safe for concurrent use.
+type inflight struct {
 	node   string
 	boot   uint64
 	target uint32
-	fence  func() uint64 // returns the highest known fence number
+	view   *routing.View // knows the highest fence number
 
 	next     uint64   // number of the next command
 	answered uint64   // all numbers up to it are answered
@@ -28,20 +29,20 @@ type flights struct {
 	oldest atomic.Int64
 }
 
-// batch has numbered commands as they are sent, again and again if need be.
+// batch has numbered commands, encoded so that they can be sent again. Times are on the boot-time clock.
 type batch struct {
-	first    uint64
-	last     uint64
-	data     []byte
-	commands []*Command
-	built    time.Duration
-	aged     time.Duration // until when the Message Expiry Intervals in data have gone on
-	joined   bool          // no command has the haste Now
-	brief    bool          // one of them is a message
+	first      uint64
+	last       uint64
+	data       []byte
+	commands   []*Command
+	built      time.Duration
+	deductedAt time.Duration // the Message Expiry Intervals in data are correct for this time
+	joined     bool          // no command has the Haste Now
+	brief      bool          // some command is brief
 }
 
-// finish ends the commands of an answered batch. A command without an answer of its own has
-// succeeded. Of several that were sent together, one that failed gives the answer.
+// finish ends the commands of an answered batch. A command without an answer of its own has succeeded.
+// Commands that were sent together get the first failure among them.
 func (b *batch) finish(answers []*shoalpb.Answer) {
 	for _, c := range b.commands {
 		var answer *shoalpb.Answer
@@ -56,22 +57,22 @@ func (b *batch) finish(answers []*shoalpb.Answer) {
 
 // add numbers commands and encodes their batch. It reads the fence number after it has encoded
 // the commands, because the group has to know every fence that they may result from.
-func (f *flights) add(commands []*Command) {
+func (f *inflight) add(commands []*Command) {
 	now, at := task.BootTime(), time.Now()
-	b := &batch{first: f.next, commands: commands, built: now, aged: now, joined: true}
+	b := &batch{first: f.next, commands: commands, built: now, deductedAt: now, joined: true}
 	for _, c := range commands {
 		b.joined, b.brief = b.joined && c.Haste != Now, b.brief || c.brief
-		if c.Encode != nil { // its message may have come later
+		if c.Encode != nil { // its message may be newer than c.Queued
 			c.Data = c.Encode()
-		} else if waited := at.Sub(c.Queued); waited >= ageStep && f.target != 0 {
-			c.age(waited)
+		} else if waited := at.Sub(c.Queued); waited >= expiryStep && f.target != 0 {
+			c.deductWait(waited)
 		}
 	}
 	head := shoalpb.Batch{
 		Node: f.node, Boot: f.boot, TargetLife: 1, Target: f.target,
-		First: b.first, Fence: f.fence(), Answered: f.answered,
+		First: b.first, Fence: f.view.KnownFence(), Answered: f.answered,
 	}
-	b.data = appendBatch(&head, commands)
+	b.data = encodeBatch(&head, commands)
 	for _, c := range commands {
 		c.Data, c.Message = nil, nil // b.data has them
 		f.next += uint64(c.count())
@@ -84,18 +85,18 @@ func (f *flights) add(commands []*Command) {
 
 // send returns the first batch that was not sent on this stream, and counts it as
 // sent.
-func (f *flights) send() *batch {
+func (f *inflight) send() *batch {
 	b := f.list[f.sent]
 	f.sent++
-	if now := task.BootTime(); now-b.aged >= ageStep && f.target != 0 {
-		b.age(now - b.aged)
-		b.aged = now
+	if now := task.BootTime(); now-b.deductedAt >= expiryStep && f.target != 0 {
+		b.deductWait(now - b.deductedAt)
+		b.deductedAt = now
 	}
 	return b
 }
 
 // removeOldest removes the oldest batch, because it is answered.
-func (f *flights) removeOldest() *batch {
+func (f *inflight) removeOldest() *batch {
 	b := f.list[0]
 	f.list = f.list[1:]
 	f.sent--
@@ -109,7 +110,7 @@ func (f *flights) removeOldest() *batch {
 
 // expire ends the wait for the answers to commands that were queued before limit. The commands
 // stay in their batches, because the group may have applied them.
-func (f *flights) expire(limit time.Time) {
+func (f *inflight) expire(limit time.Time) {
 	for _, b := range f.list {
 		for _, c := range b.commands {
 			if !c.Queued.Before(limit) {
@@ -127,7 +128,7 @@ func (f *flights) expire(limit time.Time) {
 }
 
 // fail ends all commands with err.
-func (f *flights) fail(err error) {
+func (f *inflight) fail(err error) {
 	for _, b := range f.list {
 		for _, c := range b.commands {
 			c.finish(nil, err)
@@ -136,8 +137,8 @@ func (f *flights) fail(err error) {
 	f.list = nil
 }
 
-// age returns how long the oldest batch has waited for its answer. Safe for concurrent use.
-func (f *flights) age() time.Duration {
+// oldestAge returns how long the oldest batch has waited for its answer. Safe for concurrent use.
+func (f *inflight) oldestAge() time.Duration {
 	at := f.oldest.Load()
 	if at == 0 {
 		return 0
@@ -148,7 +149,8 @@ func (f *flights) age() time.Duration {
 // fieldBatchCommands is Batch.commands.
 const fieldBatchCommands = 10
 
-func appendBatch(head *shoalpb.Batch, commands []*Command) []byte {
+// encodeBatch returns the encoded Batch with this head and these commands.
+func encodeBatch(head *shoalpb.Batch, commands []*Command) []byte {
 	size := head.SizeVT()
 	for _, c := range commands {
 		size += c.size() + 6

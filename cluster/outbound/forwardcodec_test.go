@@ -104,7 +104,7 @@ func TestLongNamesAreNotKept(t *testing.T) {
 		}
 	}
 	bytes := 0
-	for _, name := range reader.names.recent {
+	for _, name := range reader.strings.recent {
 		bytes += len(name)
 	}
 	if bytes > 256<<10 {

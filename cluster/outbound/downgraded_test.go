@@ -43,11 +43,11 @@ func TestEarlierMessages(t *testing.T) {
 	f.Volatile(m, nil, nil)
 	f.Left(nil)
 	expect("no leader", true)
-	f.volatiles.contact.lost = time.Now().Add(-awaitedTime)
+	f.volatiles.reachability.lostAt = time.Now().Add(-unreachableTime)
 	f.HasEarlier(m)
 	expect("no leader for long", false)
-	if n := p.dropped(t, "leader_moved"); n != 1 || len(f.volatiles.list)+len(f.lowered.count) != 0 {
-		t.Errorf("%d messages are counted as lost, left are %v and %v", n, f.volatiles.list, f.lowered.count)
+	if n := p.dropped(t, "leader_moved"); n != 1 || len(f.volatiles.list)+len(f.downgraded.count) != 0 {
+		t.Errorf("%d messages are counted as lost, left are %v and %v", n, f.volatiles.list, f.downgraded.count)
 	}
 }
 
