@@ -26,10 +26,10 @@ var order = []string{
 	// A CONNECT, then the parts of a connection, then the streams where their commands go.
 	"link.clients",
 	"link.opening",
-	"link.summons",
-	"link.connection",
+	"link.takeoverRequests",
+	"link.Link",
 	"link.releases",
-	"link.recordings",
+	"link.receipts",
 	"outbound.pausedMessages",
 	"outbound.feedClient",
 	"link.subscriber",

@@ -34,14 +34,14 @@ func (*slowly) Figures() map[string]float64 { return nil }
 func TestFastClientBehindWill(t *testing.T) {
 	x := newWired(t)
 	x.route(&shoalpb.Target{Node: "a", Boot: 1}, "t", 0)
-	x.Tasks.Run(x.resumes.run)
+	x.Tasks.Run(x.resumer.run)
 	here := &slowly{}
 	var local outbound.Local = here
 	x.N.Local.Store(&local)
 	_, fast := x.linked("fast")
 	_, other := x.linked("other")
-	fast.hold(true)
-	other.hold(false)
+	fast.waitForOwners(true)
+	other.waitForOwners(false)
 	sent, stop := 0, atomic.Bool{}
 	over := make(chan struct{})
 	go func() {
@@ -52,7 +52,7 @@ func TestFastClientBehindWill(t *testing.T) {
 				x.links.PublishQoS0(m)
 			}
 			if sent == 10 {
-				fast.unhold()
+				fast.ownersDrained()
 			}
 			time.Sleep(time.Microsecond)
 		}
@@ -64,7 +64,7 @@ func TestFastClientBehindWill(t *testing.T) {
 	})
 	var published atomic.Bool
 	other.Publish(&shoalpb.Message{Topic: "other", Qos: 1}, func(err error) { published.Store(err == nil) })
-	other.unhold()
+	other.ownersDrained()
 	clustertest.Eventually(t, "the other one publishes", published.Load)
 	stop.Store(true)
 	<-over

@@ -10,30 +10,29 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// bid is what the shard has given to an opening: the session, or a bid for it, which becomes
-// the session when Confirm is committed. Guarded by the lock of the opening.
+// bid is what the shard has given to an opening: the session, or a bid for it, which becomes the session when
+// Confirm is committed. Guarded by the lock of the opening.
 type bid struct {
-	// answer is the shard's answer to the Open that it accepted.
-	answer    *shoalpb.OpenAnswer
-	confirmed bool // Confirm was sent
-	performed bool // Confirm is committed
-	wanted    bool // the client shall be acknowledged as soon as the bid is performed
+	answer         *shoalpb.OpenAnswer // to the Open that the shard has accepted
+	confirmSent    bool
+	committed      bool // Confirm is committed
+	acceptOnCommit bool // the client gets CONNACK as soon as it is
 }
 
-// isSession reports whether the connection owns the session.
-func (b *bid) isSession() bool { return !b.answer.Bid || b.performed }
+// ownsSession reports whether the connection owns the session.
+func (b *bid) ownsSession() bool { return !b.answer.Bid || b.committed }
 
-// opened handles the answer to an Open that the shard accepted.
-func (o *opening) opened(a *shoalpb.OpenAnswer) {
-	l := o.l
+// openAccepted handles the answer to an Open that the shard accepted.
+func (o *opening) openAccepted(a *shoalpb.OpenAnswer) {
+	l := o.link
 	if l.conn = a.Conn; a.Durable {
-		l.endure()
+		l.durable = new(durableState)
 	}
-	l.mortal = !a.Durable && o.open.Will == nil && !o.open.OnlyOwn // until then others are refused
-	known := o.p.remember(l)
-	ended := o.leave(a.Conn)
+	l.lazyClose = !a.Durable && o.open.Will == nil && !o.open.OnlyOwn // with OnlyOwn, other users are refused until it ends
+	known := o.proc.clients.add(l)
+	askedToEnd := o.unregister(a.Conn)
 	o.mu.Lock()
-	o.stage.next(stepSettle)
+	o.stage.next(stepDrain)
 	o.bid.answer = a
 	others := a.Former
 	if a.WillDue {
@@ -41,14 +40,14 @@ func (o *opening) opened(a *shoalpb.OpenAnswer) {
 	}
 	wait := o.open.Ask && len(others) > 0
 	if wait {
-		o.stage.await(others, o.timeUp)
+		o.stage.waitFor(others, o.othersTimedOut)
 	} else {
 		o.stage.others = others
 	}
-	over, turn := o.over, o.stage.turn
+	finished, generation := o.finished, o.stage.generation
 	o.mu.Unlock()
 	switch {
-	case over || ended || !known || !o.p.N.View.Lease.IsValid(): // there may be another owner
+	case finished || askedToEnd || !known || !o.proc.N.View.Lease.IsValid(): // there may be another owner
 		o.fail(session.ErrUndecided)
 		return
 	case a.WillDue:
@@ -57,37 +56,37 @@ func (o *opening) opened(a *shoalpb.OpenAnswer) {
 		o.accept()
 	}
 	if len(a.Former) > 0 && !a.WillDue {
-		o.question(turn, a.Conn)
+		o.awaitOthers(generation, a.Conn)
 	}
-	o.p.summons.call(l.client, a.Former)
+	o.proc.takeovers.request(l.client, a.Former)
 }
 
-// accept hands out the link, which sends CONNACK, as soon as the bid is performed. While
-// former owners remain, the link's publishes wait. accept returns false if the client has been
-// answered before.
+// accept hands out the link, which makes the connection send CONNACK. If the bid is not committed yet, it
+// confirms the bid and is called again afterwards. While former owners remain, the link's publishes wait.
+// accept returns false if the client has been answered before.
 func (o *opening) accept() bool {
-	if !o.p.N.View.Lease.IsValid() {
+	if !o.proc.N.View.Lease.IsValid() {
 		o.fail(session.ErrUndecided)
 	}
 	o.mu.Lock()
-	if o.over || o.stage.step != stepSettle {
+	if o.finished || o.stage.step != stepDrain {
 		o.mu.Unlock()
 		return false
 	}
-	if !o.bid.isSession() {
-		o.bid.wanted = true
+	if !o.bid.ownsSession() {
+		o.bid.acceptOnCommit = true
 		o.mu.Unlock()
 		o.confirm()
 		return true
 	}
-	l := o.l
+	l := o.link
 	will := slices.ContainsFunc(o.stage.others, func(x *shoalpb.Owner) bool { return x.Node == "" && x.Conn != shard.ExchangesConn })
 	unanswered := slices.ContainsFunc(o.stage.others, func(x *shoalpb.Owner) bool { return x.Node != "" })
 	if len(o.stage.others) > 0 { // before an answer can end the wait
-		l.hold(will)
+		l.waitForOwners(will)
 	}
-	o.over, o.accepted = true, true
-	o.stage.next(stepOver)
+	o.finished, o.accepted = true, true
+	o.stage.next(stepDone)
 	a := o.bid.answer
 	o.mu.Unlock()
 	o.timer.Stop()
@@ -102,34 +101,33 @@ func (o *opening) accept() bool {
 func (o *opening) confirm() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.stage.step != stepSettle || o.bid.confirmed {
+	if o.stage.step != stepDrain || o.bid.confirmSent {
 		return
 	}
-	o.bid.confirmed = true
-	data := outbound.EncodeCommand(&shoalpb.Command{Confirm: &shoalpb.Confirm{Client: o.l.client, Conn: o.l.conn}})
-	o.stage.send(&o.l.identity, round.Confirm, &outbound.Command{Keep: true, Data: data, Done: o.confirmed})
+	o.bid.confirmSent = true
+	data := outbound.EncodeCommand(&shoalpb.Command{Confirm: &shoalpb.Confirm{Client: o.link.client, Conn: o.link.conn}})
+	o.send(round.Confirm, &outbound.Command{Keep: true, Data: data, Done: o.confirmAnswered})
 }
 
-// confirmed handles the answer to Confirm. When the connection owns the session, the client is
-// acknowledged if it is time for that, and the shard is asked about the Will that Confirm has
-// made due.
-func (o *opening) confirmed(_ uint64, a *shoalpb.Answer, err error) {
+// confirmAnswered handles the answer to Confirm. If the connection now owns the session, it asks the shard
+// about the Will that Confirm has made due, and calls accept again if that is waiting.
+func (o *opening) confirmAnswered(_ uint64, a *shoalpb.Answer, err error) {
 	switch {
 	case err != nil: // the process ends
 		o.fail(session.ErrUndecided)
 		return
 	case a.GetCode() != shoalpb.Code_CODE_DONE:
-		o.superseded()
+		o.supersede()
 		return
 	}
 	o.mu.Lock()
-	o.bid.performed = true
-	wanted, turn, given := o.bid.wanted, o.stage.turn, o.bid.answer
+	o.bid.committed = true
+	acceptOnCommit, generation, given := o.bid.acceptOnCommit, o.stage.generation, o.bid.answer
 	o.mu.Unlock()
 	if given.WillDue {
-		o.question(turn, given.Conn)
+		o.awaitOthers(generation, given.Conn)
 	}
-	if wanted {
+	if acceptOnCommit {
 		o.accept()
 	}
 }

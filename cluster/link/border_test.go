@@ -16,11 +16,11 @@ import (
 func TestRepeatWithoutDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		disk := x.N.Config.Space.(*space)
 		disk.full = true
 		c, l := x.connected("c")
-		l.tell = func(held bool) { c.note("held ", held) }
+		l.onHeld = func(held bool) { c.note("held ", held) }
 		l.Received(1, false, retained("t", "first"), func(err error) { c.note(err) })
 		synctest.Wait()
 		x.expect("no space", "")
@@ -31,7 +31,7 @@ func TestRepeatWithoutDiskSpace(t *testing.T) {
 		x.answer()
 
 		c, l = x.connected("c")
-		l.tell = func(held bool) { c.note("held ", held) }
+		l.onHeld = func(held bool) { c.note("held ", held) }
 		l.Received(1, true, retained("t", "first"), func(err error) { c.note(err) })
 		synctest.Wait()
 		x.expect("repeated without space", "")
@@ -62,7 +62,7 @@ func TestFalseRepeatWithoutDiskSpace(t *testing.T) {
 		if got := c.take(); got != session.ErrNoSpace.Error() {
 			t.Errorf("retained %t: the client gets %q", retain, got)
 		}
-		x.forget(l)
+		x.clients.remove(l)
 	}
 }
 
@@ -73,15 +73,15 @@ func TestHeldPublishesOfClosed(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			x := newRig(t)
-			x.Tasks.Run(x.resumes.run)
+			x.Tasks.Run(x.resumer.run)
 			c, l := x.connected("c")
-			l.hold(false)
+			l.waitForOwners(false)
 			l.Publish(retained("t", "1"), func(err error) { c.note(err) })
 			l.Retain(retained("t", "2"), func() { c.note("retained") })
 			l.Close(session.CloseRequest{})
 			if !late {
 				time.Sleep(settleTimeout / 2)
-				l.unhold()
+				l.ownersDrained()
 				synctest.Wait()
 				x.expect("the former owner has drained", "retain t1, retain t2")
 				x.answer()
@@ -211,7 +211,7 @@ func TestRefusedIsNotOnItsWay(t *testing.T) {
 		x.commands()
 		x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_QUOTA})
 	}
-	if n := len(l.whole.records().open); n != 0 || l.queues.isOpen(2, "t") {
+	if n := len(l.durable.receipts.marks); n != 0 || l.pub.queues.hasLogged(2, "t") {
 		t.Errorf("%d refused messages count as on their way", n)
 	}
 }

@@ -7,88 +7,84 @@ import (
 	"github.com/shoalmq/shoal/broker/lockorder"
 )
 
-// clients has the connections of a process, by Client Identifier: CONNECTs whose Open may be on
-// its way, and links that are open or have not drained. Safe for concurrent use.
+// clients has the connections of a process, by Client Identifier: CONNECTs whose Open may be on its way, and
+// links that are open or have not drained. Safe for concurrent use.
 type clients struct {
+	// mu guards the rest, and Link.next.
 	mu       lockorder.Mutex[clients]
-	over     bool             // the process has ended, so there are no more links
-	links    map[string]*Link // the first of each client; see Link.next
-	openings map[string]*openings
+	closed   bool             // the process has ended, so add refuses links
+	links    map[string]*Link // the latest of each client; Link.next leads to the others
+	openings map[string]*clientOpenings
 }
 
-// openings are the CONNECTs of one client that this process has not answered yet.
-type openings struct {
+// clientOpenings are the CONNECTs of one client whose Opens may be on their way.
+type clientOpenings struct {
 	count int
-	// latest has for each user the latest opening whose Open may be on its way (see user).
-	// Usually it is one.
+	// latest has the latest opening of each user (see opening.user). Usually there is one.
 	latest []*opening
-	// over is the highest connection number that was asked to end before this process had the
-	// answer to its Open.
-	over uint64
+	// endedUpTo is the highest connection number that was asked to end before this process had the answer to
+	// its Open.
+	endedUpTo uint64
 }
 
-// begin registers an opening and ends an earlier one of the same client and user, which must
-// not reach the shard after this one. Openings of other users, who might own the session, are
-// left to the shard.
-func (c *clients) begin(o *opening) {
+// addOpening registers an opening, and returns the previous one of the same client and user, if any. Openings
+// of other users, who might own the session, are left to the shard.
+func (c *clients) addOpening(o *opening) (earlier *opening) {
 	c.mu.Lock()
-	all := c.openings[o.l.client]
+	defer c.mu.Unlock()
+	all := c.openings[o.link.client]
 	if all == nil {
-		all = &openings{}
-		c.openings[o.l.client] = all
+		all = &clientOpenings{}
+		c.openings[o.link.client] = all
 	}
 	all.count++
-	var earlier *opening
 	if i := slices.IndexFunc(all.latest, func(x *opening) bool { return x.user() == o.user() }); i >= 0 {
 		earlier, all.latest[i] = all.latest[i], o
 	} else {
 		all.latest = append(all.latest, o)
 	}
-	c.mu.Unlock()
-	if earlier != nil {
-		earlier.superseded()
-	}
+	return earlier
 }
 
-// opened removes an opening that begin has registered. It reports whether conn was asked to
-// end meanwhile; conn is 0 if the opening failed.
-func (c *clients) opened(o *opening, conn uint64) (over bool) {
+// removeOpening undoes addOpening. It reports whether conn was asked to end meanwhile; conn is 0 if the
+// opening has failed.
+func (c *clients) removeOpening(o *opening, conn uint64) (askedToEnd bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := c.openings[o.l.client]
+	all := c.openings[o.link.client]
 	all.latest = slices.DeleteFunc(all.latest, func(x *opening) bool { return x == o })
 	if all.count--; all.count == 0 {
-		delete(c.openings, o.l.client)
+		delete(c.openings, o.link.client)
 	}
-	return conn <= all.over
+	return conn <= all.endedUpTo
 }
 
-// endOpened makes opened report that conn was asked to end. It returns false if no Open of the
+// endOpening makes removeOpening report that conn was asked to end. It returns false if no Open of the
 // client is on its way.
-func (c *clients) endOpened(client string, conn uint64) bool {
+func (c *clients) endOpening(client string, conn uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := c.openings[client]
 	if all == nil {
 		return false
 	}
-	all.over = max(all.over, conn)
+	all.endedUpTo = max(all.endedUpTo, conn)
 	return true
 }
 
-// remember adds a link. It returns false if the process has ended.
-func (c *clients) remember(l *Link) bool {
+// add registers a link. It returns false if the process has ended.
+func (c *clients) add(l *Link) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over {
+	if c.closed {
 		return false
 	}
 	l.next, c.links[l.client] = c.links[l.client], l
 	return true
 }
 
-// forget removes a link that has drained.
-func (c *clients) forget(l *Link) {
+// remove removes a link that has drained.
+func (c *clients) remove(l *Link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch first := c.links[l.client]; {
@@ -127,27 +123,27 @@ func (c *clients) linksOf(client string) (links []*Link) {
 	return links
 }
 
-// end returns the links of all clients. From now on remember accepts none.
-func (c *clients) end() []*Link {
+// close returns the links of all clients. From now on add accepts none.
+func (c *clients) close() []*Link {
 	c.mu.Lock()
-	c.over = true
+	c.closed = true
 	c.mu.Unlock()
-	return c.allLinks()
+	return c.all()
 }
 
-// allLinks returns the links of all clients.
-func (c *clients) allLinks() []*Link {
+// all returns the links of all clients.
+func (c *clients) all() []*Link {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Collect(c.each())
 }
 
-// pendingLinks returns the links that wait for notices, which may have been lost.
-func (c *clients) pendingLinks() (pending []*Link) {
+// awaitingNotices returns the links that wait for notices, which may have been lost.
+func (c *clients) awaitingNotices() (pending []*Link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for l := range c.each() {
-		if l.durable != nil && (l.releases.wait() || l.recordings.wait()) {
+		if l.durable != nil && (l.durable.releases.hasPending() || l.durable.receipts.hasPending()) {
 			pending = append(pending, l)
 		}
 	}
@@ -167,16 +163,15 @@ func (c *clients) each() iter.Seq[*Link] {
 	}
 }
 
-// Knows reports whether a client has a connection that is open or has not drained.
-func (c *clients) Knows(client string) bool {
+// has reports whether a client has a link.
+func (c *clients) has(client string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.links[client] != nil
 }
 
-// Clients counts the clients that have connections which are open or have not drained, and the
-// clients whose CONNECT is not answered yet.
-func (c *clients) Clients() (connected, opening int) {
+// count counts the clients with links, and those with openings.
+func (c *clients) count() (connected, opening int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.links), len(c.openings)

@@ -22,7 +22,7 @@ func TestClientsFindsEachConnection(t *testing.T) {
 				last++
 				l := &Link{}
 				l.client, l.conn = rapid.SampledFrom([]string{"a", "b"}).Draw(t, "client"), last
-				if !c.remember(l) {
+				if !c.add(l) {
 					t.Fatal("not remembered")
 				}
 				all[last] = l
@@ -32,7 +32,7 @@ func TestClientsFindsEachConnection(t *testing.T) {
 					return
 				}
 				conn := rapid.SampledFrom(slices.Sorted(maps.Keys(all))).Draw(t, "conn")
-				c.forget(all[conn])
+				c.remove(all[conn])
 				delete(all, conn)
 			},
 			"": func(t *rapid.T) {
@@ -48,29 +48,29 @@ func TestClientsFindsEachConnection(t *testing.T) {
 						}
 					}
 				}
-				if connected, _ := c.Clients(); connected != len(known) || len(c.allLinks()) != len(all) || c.Knows("a") != known["a"] {
-					t.Fatalf("%d clients, %d links, want %d and %d", connected, len(c.allLinks()), len(known), len(all))
+				if connected, _ := c.count(); connected != len(known) || len(c.all()) != len(all) || c.has("a") != known["a"] {
+					t.Fatalf("%d clients, %d links, want %d and %d", connected, len(c.all()), len(known), len(all))
 				}
 			},
 		})
-		if left := c.end(); len(left) != len(all) || c.remember(&Link{}) {
+		if left := c.close(); len(left) != len(all) || c.add(&Link{}) {
 			t.Fatalf("%d links at the end, want %d, and none later", len(left), len(all))
 		}
 	})
 }
 
-// TestTempo: a burst is free, then calls have a steady rate. A call that was not needed does not
+// TestRateLimiter: a burst is free, then calls have a steady rate. A call that was not needed does not
 // count. A call that a fence permits does not wait.
-func TestTempo(t *testing.T) {
+func TestRateLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newTempo(2, time.Second)
+		p := newRateLimiter(2, time.Second)
 		begun := time.Now()
 		for i, want := range []time.Duration{0, 0, 1, 2} {
 			if !p.wait(t.Context(), nil) || time.Since(begun).Round(time.Millisecond) != want*time.Second {
 				t.Errorf("call %d after %v", i, time.Since(begun))
 			}
 		}
-		p.giveBack()
+		p.refund()
 		if p.wait(t.Context(), nil); time.Since(begun).Round(time.Millisecond) != 2*time.Second {
 			t.Errorf("a call after one that did not count: after %v", time.Since(begun))
 		}
@@ -82,7 +82,7 @@ func TestTempo(t *testing.T) {
 		if p.wait(t.Context(), nil); time.Since(before).Round(time.Millisecond) != time.Second {
 			t.Errorf("after a long pause the third call waits %v", time.Since(before))
 		}
-		time.AfterFunc(time.Second/4, p.giveBack)
+		time.AfterFunc(time.Second/4, p.refund)
 		before = time.Now()
 		if p.wait(t.Context(), nil); time.Since(before) != time.Second/4 {
 			t.Errorf("a call goes on waiting after another one has brought its result: %v", time.Since(before))

@@ -22,12 +22,12 @@ func former(conns ...uint64) (all []*shoalpb.Owner) {
 // answer. It first checks which connection the question is about.
 func (x *rig) told(conn uint64, a *shoalpb.AwaitAnswer) (last bool) {
 	x.t.Helper()
-	list := x.groups.Of(x.group).questions.take()
-	if len(list) != 1 || list[0].Conn != conn {
+	list := x.groups.Of(x.group).awaits.take()
+	if len(list) != 1 || list[0].request.Conn != conn {
 		x.t.Fatalf("questions %v, want one about connection %d", list, conn)
 	}
-	if last = list[0].told(a, 0); !last {
-		x.groups.Of(x.group).questions.add(list...)
+	if last = list[0].handle(a, 0); !last {
+		x.groups.Of(x.group).awaits.add(list...)
 	}
 	return last
 }
@@ -57,7 +57,7 @@ func TestConnectAnswers(t *testing.T) {
 		{"in use, and the client has gone", true, &shoalpb.Answer{Code: shoalpb.Code_CODE_ATTACHED, Open: &shoalpb.OpenAnswer{Former: former(2)}}, undecided, ""},
 		{"a limit is reached", false, &shoalpb.Answer{Code: shoalpb.Code_CODE_QUOTA}, session.ErrQuota.Error(), ""},
 		{"the session of another user", false, &shoalpb.Answer{Code: shoalpb.Code_CODE_OTHER_PAYER}, session.ErrOtherPayer.Error(), ""},
-		{"a backup is being restored", false, &shoalpb.Answer{}, restoring{}.Error(), ""},
+		{"a backup is being restored", false, &shoalpb.Answer{}, restoringError{}.Error(), ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -114,11 +114,11 @@ func TestTakeover(t *testing.T) {
 	}{
 		{"they end", func(x *rig, _ *opening) { x.told(0, &shoalpb.AwaitAnswer{Owner: true, Done: true}) }, 0, "open"},
 		{"silent", func(x *rig, _ *opening) {
-			x.summons.mu.Lock()
-			defer x.summons.mu.Unlock()
-			x.summons.of = nil
+			x.takeovers.mu.Lock()
+			defer x.takeovers.mu.Unlock()
+			x.takeovers.targets = nil
 		}, leader.TakeoverAsk, "open by force"},
-		{"they answer, and do not end", func(*rig, *opening) {}, takeoverMost, "open by force"},
+		{"they answer, and do not end", func(*rig, *opening) {}, maxTakeoverWait, "open by force"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -159,7 +159,7 @@ func TestConnectWaitsForSlowShard(t *testing.T) {
 		x.got(c, "the shard is slow", "connack")
 
 		c, _ = x.connect("d")
-		for range openLongest/time.Second - 1 {
+		for range maxOpenTime/time.Second - 1 {
 			x.expect("CONNECT", "open")
 			time.Sleep(time.Second)
 			x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_STALE})
@@ -225,13 +225,13 @@ func TestClientConnectsTwiceAtOnce(t *testing.T) {
 		x := newRig(t)
 		first, o := x.begun("c")
 		second, _ := x.connect("c")
-		o.try(stepOpen, false)
+		o.sendOpen(stepOpen, false)
 		x.got(first, "another CONNECT", session.ErrUndecided.Error())
 		x.expect("two CONNECTs", "open")
 		x.answer(&shoalpb.Answer{Open: &shoalpb.OpenAnswer{Conn: 1}})
 		x.got(second, "the last", "connack")
-		if _, opening := x.Clients(); opening != 0 || x.groups.Of(0).admission.under != 0 {
-			t.Errorf("%d openings are left, %d Opens count as unanswered", opening, x.groups.Of(0).admission.under)
+		if _, opening := x.Clients(); opening != 0 || x.groups.Of(0).admission.inFlight != 0 {
+			t.Errorf("%d openings are left, %d Opens count as unanswered", opening, x.groups.Of(0).admission.inFlight)
 		}
 	})
 }
@@ -243,9 +243,10 @@ func TestUsersDoNotEndEachOther(t *testing.T) {
 		x := newRig(t)
 		begin := func(user uint64) *client {
 			c, o := x.connect("c")
-			x.clients.opened(o, 0) // begin anew, with a user
+			x.clients.removeOpening(o, 0) // begin anew, with a user
 			o.open.Payer, o.open.OnlyOwn = user, true
-			x.begin(o)
+			o.timer.Stop()
+			o.register()
 			return c
 		}
 		first := begin(1)
@@ -274,7 +275,7 @@ func TestEndedBeforeItWasOpened(t *testing.T) {
 			x := newRig(t)
 			c, _ := x.connect("c")
 			x.expect("CONNECT", "open")
-			x.takeover("c", 3)
+			x.endConnection("c", 3)
 			x.expect("not known yet", "")
 			x.answer(&shoalpb.Answer{Open: &shoalpb.OpenAnswer{Conn: tc.conn}})
 			x.got(c, "opened", tc.want)
@@ -289,16 +290,16 @@ func TestTakenOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
 		c, l := x.connected("c")
-		x.takeover("c", 9)
+		x.endConnection("c", 9)
 		x.expect("an unknown connection", "drained 9")
 		x.answer()
 		x.got(c, "an unknown connection", "")
-		x.takeover("c", 1)
+		x.endConnection("c", 1)
 		x.got(c, "its own", "superseded")
 		l.Close(session.CloseRequest{})
 		l.Close(session.CloseRequest{}) // may be called again
 		x.expect("closed", "close 1 drained")
-		x.takeover("c", 1)
+		x.endConnection("c", 1)
 		x.expect("closed before", "drained 1")
 		x.got(c, "after the end", "")
 	})
@@ -315,7 +316,7 @@ func TestEndOfTransientConnection(t *testing.T) {
 			x.answer(&shoalpb.Answer{Open: &shoalpb.OpenAnswer{Conn: 1}})
 			x.got(c, "accepted", "connack")
 			if awaited {
-				x.takeover("c", 1)
+				x.endConnection("c", 1)
 				x.got(c, "taken over", "superseded")
 			}
 			c.link.Close(session.CloseRequest{})
@@ -334,12 +335,12 @@ func TestEndOfTransientConnection(t *testing.T) {
 func TestPublishesWaitForFormerConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		c, _ := x.connect("c")
 		x.expect("CONNECT", "open")
 		x.answer(&shoalpb.Answer{Open: &shoalpb.OpenAnswer{Conn: 3, Former: former(2)}})
 		x.got(c, "the former connection may still drain", "")
-		time.Sleep(takeoverMost)
+		time.Sleep(maxTakeoverWait)
 		synctest.Wait()
 		x.got(c, "that takes too long", "connack")
 		l := c.link.(*Link)

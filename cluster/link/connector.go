@@ -8,7 +8,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -19,7 +18,7 @@ var (
 
 // SupportsConnectors returns nil if all nodes of the cluster know connectors, and otherwise the reason.
 func (n *Links) SupportsConnectors() error {
-	if n.View.Format() < stream.FormatFlow {
+	if !hasFormat13(n.View) {
 		return errOldNodes
 	}
 	return nil
@@ -41,7 +40,7 @@ func (n *Links) ChangeConnector(ctx context.Context, c *shoalpb.ConnectorCommand
 	p.Control(slot, &shoalpb.Command{Connector: c}, true, func(_ uint64, a *shoalpb.Answer, err error) {
 		switch {
 		case err != nil: // it may be ErrNotOwner, if this process has ended
-			done <- fmt.Errorf("%w: %v", session.ErrUnavailable, err)
+			done <- unavailable(err)
 		case a.GetCode() == shoalpb.Code_CODE_STALE:
 			done <- errors.New("a backup is being restored")
 		case a.GetSubscribe() != nil:
@@ -50,5 +49,5 @@ func (n *Links) ChangeConnector(ctx context.Context, c *shoalpb.ConnectorCommand
 			done <- outbound.AnswerError(a)
 		}
 	})
-	return answer(ctx, done)
+	return waitAnswer(ctx, done)
 }

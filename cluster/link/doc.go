@@ -1,33 +1,44 @@
 // Package link connects client connections with their sessions and with the rest of the
-// cluster.
-//
-// DESIGN.md says why the package is as it is.
+// cluster. DESIGN.md explains its protocols.
 //
 // # What it owns
 //
-// The MQTT side calls Links. Its present Process has a Link for each connection, the CONNECTs
-// that are not answered yet, and the streams of package outbound. When the process is fenced,
+// The MQTT side calls Links. Its present Process has a Link for each connection, an opening for each
+// CONNECT that is not answered yet, and the streams of package outbound. When the process is fenced,
 // all of these end, and the streams of the next process begin at number 1.
 //
-// An opening handles one CONNECT until it hands out the Link. Each part of a Link guards its
-// own state:
+// # Files
 //
-//	connection   whether the client connection is open, and whether it has drained
-//	publisher    publishes that wait; it shares the lock of connection
-//	router       the way of a message to its targets, and the order in which they get messages
-//	releases     the ends of QoS 2 exchanges
-//	subscriber   subscriptions and deliveries
+//	Links     broker.go (calls of the MQTT side), operator.go, connector.go, and serve.go and inbox.go
+//	          (calls of other nodes)
+//	Process   process.go, pause.go; its parts are in clients.go, admission.go, takeover_requests.go,
+//	          await.go and resumer.go
+//	opening   opening.go, takeover.go, bid.go
+//	Link      link.go has its state, grouped by owner, and drain.go its end
+//
+// A message from the client passes these files of Link:
+//
+//	publish.go    accepts it, and queues it while it cannot be routed; hold.go does so after a takeover
+//	route.go      finds its targets and puts it into their streams
+//	order.go      keeps it from overtaking earlier messages to a shard, and retain.go to a register
+//	fanout.go     collects the answers of its targets
+//	received.go   sends QoS 2 of a durable session through the outbox of the session's shard; receipts.go
+//	              waits for PUBREC, and releases.go for PUBCOMP
+//
+// subscribe.go and deliver.go have the subscriptions and deliveries of a durable session.
 //
 // # What always holds
 //
-// Messages from one connection reach a shard in the order in which the connection sent them,
-// or the connection ends. A command that has a number may have been applied, so it is sent
-// until it is answered. A closed connection has drained when everything that it sent is
-// answered. Only then may the next connection of the session publish.
+// Messages from one connection reach a shard in the order in which the connection sent them, or the
+// connection ends. A command that has a number may have been applied, so it is sent until it is answered.
+// A publish is settled when all its targets have answered or it has failed. A closed link has drained when
+// all its publishes are settled. Only then may the next connection of the session publish.
 //
-// # Locks
+// # Locks and goroutines
 //
-// A stream's lock may be taken while the lock of an opening or of a part of a Link is held. The
-// locks of a Link may be taken while the lock of clients or of the Link's opening is held. No
-// lock is held while a done function is called.
+// A Link has no goroutine. It is called by its connection's reader, by the goroutines of the streams, by
+// the process's resumer and by timers.
+//
+// Locks are taken in this order: clients, opening, takeoverRequests, Link, the parts of durableState, the
+// streams; package broker/lockorder has the details. No lock is held while a done function is called.
 package link

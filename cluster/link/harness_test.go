@@ -62,7 +62,7 @@ func begin(t *testing.T, replicas *raftgroup.Replicas, p *peers.Peers, boot uint
 		Peers: p, Dropped: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dropped"}, []string{"reason"}),
 	})
 	x.links, x.Process = n, n.Begin(boot, shards)
-	x.summons = newSummons(x.Streams, x.takeover, func(ctx context.Context, of routing.Process, list []*shoalpb.Connection) error {
+	x.takeovers = newTakeoverRequests(x.takeovers.self, x.Tasks, n.Config.Log, x.endConnection, func(ctx context.Context, of routing.Process, list []*shoalpb.Connection) error {
 		if of.Node == x.silent {
 			<-ctx.Done()
 			return ctx.Err()
@@ -246,7 +246,7 @@ func (x *rig) slot() (slot uint16) {
 func (x *rig) connect(name string) (*client, *opening) {
 	x.t.Helper()
 	c, o := x.begun(name)
-	o.try(stepOpen, false)
+	o.sendOpen(stepOpen, false)
 	return c, o
 }
 
@@ -254,7 +254,7 @@ func (x *rig) connect(name string) (*client, *opening) {
 func (x *rig) begun(name string) (*client, *opening) {
 	x.t.Helper()
 	c := &client{}
-	l := newLink(x.Process, identity{client: name, slot: x.slot(), sink: c})
+	l := &Link{proc: x.Process, client: name, slot: x.slot(), sink: c}
 	if !x.groups.Of(x.group).admission.enter() {
 		x.t.Fatal("not admitted")
 	}
@@ -266,10 +266,8 @@ func (x *rig) begun(name string) (*client, *opening) {
 		}
 		c.note("connack")
 	}
-	o := &opening{p: x.Process, l: l, admission: x.groups.Of(x.group).admission, waits: func() bool { return !c.gone }, done: done, began: time.Now(), open: &shoalpb.Open{Client: name, Ask: true}}
-	l.opening.Store(o)
-	o.timer = time.AfterFunc(openTimeout, o.checkTimeout)
-	x.begin(o)
+	o := &opening{proc: x.Process, link: l, admission: x.groups.Of(x.group).admission, clientWaits: func() bool { return !c.gone }, done: done, began: time.Now(), open: &shoalpb.Open{Client: name, Ask: true}}
+	o.register()
 	return c, o
 }
 
@@ -289,9 +287,9 @@ func (x *rig) connected(name string) (*client, *Link) {
 // control the time.
 func (x *rig) linked(name string) (*client, *Link) {
 	c := &client{}
-	l := newLink(x.Process, identity{client: name, slot: x.slot(), conn: 1, sink: c})
-	l.endure()
-	if !x.remember(l) {
+	l := &Link{proc: x.Process, client: name, slot: x.slot(), conn: 1, sink: c}
+	l.durable = new(durableState)
+	if !x.clients.add(l) {
 		x.t.Fatal("the process has ended")
 	}
 	return c, l

@@ -2,88 +2,72 @@ package link
 
 import (
 	"sync/atomic"
-	"time"
 
+	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/outbound"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Link connects one client connection with its session. publisher has what the connection
-// publishes. Each part has its own lock. Most connections are idle, so parts that only some of
-// them need are allocated when they are needed.
+// Link connects one client connection with its session. Its methods lie in several files, by job: see the
+// package comment. Most connections are idle, so state that only some of them need is allocated on demand.
+// Safe for concurrent use.
 type Link struct {
-	publisher
-	// durable is set before the client gets its CONNACK; nil for a transient session.
-	*durable
-	proc *Process
-	// next is the client's next link in clients.links, and guarded by the lock of that map.
-	next *Link
+	// Set before the link is handed out, and immutable afterwards.
+	proc   *Process
+	client string
+	conn   uint64
+	sink   session.Sink
+	onHeld func(held bool) // session.OpenRequest.Held; nil if the client can be told that there is no space
+	// durable is nil for a transient session. Its parts have their own locks.
+	durable *durableState
+	slot    uint16 // of client
+	// ackWindow is how many unfinished entries the session's shard sends at least. It is 0 if acks must
+	// not wait.
+	ackWindow uint16
+
+	// behindWill: QoS 0 messages wait for the Will of a former owner, or those that have waited are still
+	// being sent.
+	behindWill atomic.Bool
 	// opening is nil once the client has received its CONNACK.
 	opening atomic.Pointer[opening]
+
+	// next is the client's next link in clients.links. The lock of clients guards it.
+	next *Link
+
+	// mu guards the rest.
+	mu     lockorder.Mutex[Link]
+	closed bool
+	// drained: the link is closed, all its publishes are settled, and the shard has been told.
+	drained bool
+	// blocked: new publishes go to pub.waiting, because former owners have not drained or other publishes
+	// wait already. Then pub is not nil.
+	blocked      bool
+	behindOwners bool // former owners have not drained
+	// lazyClose: the session ends with the connection and has no Will, so nobody waits for its Close. That
+	// changes if another connection wants the session.
+	lazyClose bool
+	// unsettled counts the publishes that wait or that some target has not answered.
+	unsettled int32
+	// closeRequest is the argument of Close, until it is sent to the shard.
+	closeRequest *session.CloseRequest
+	// pub and publisher do not change once they are set, so whoever has an unsettled publish may read them
+	// without mu. publisher gets the answers to Pass.
+	pub       *publishState
+	publisher session.Publisher
 }
 
 var _ session.Link = (*Link)(nil)
 
-// durable has the parts of a Link that only a durable session needs: its shard completes the QoS 2
-// exchanges of the client, and has its subscriptions.
-type durable struct {
-	releases
-	subscriber
-	recordings recordings
+// durableState is what only the link of a durable session needs.
+type durableState struct {
+	receipts   receipts   // the client's QoS 2 messages, from PUBLISH on
+	releases   releases   // the same from PUBREL to PUBCOMP
+	subscriber subscriber // its subscriptions and deliveries
 }
 
-// newLink returns a link that has no connection number yet.
-func newLink(p *Process, id identity) *Link {
-	id.p = &p.ground
-	l := &Link{proc: p}
-	l.identity, l.whole = id, l
-	return l
-}
-
-// endure adds the parts for a durable session.
-func (l *Link) endure() {
-	l.durable = &durable{releases: releases{publisher: &l.publisher}, subscriber: subscriber{publisher: &l.publisher}, recordings: recordings{of: &l.identity}}
-}
-
-// hasEnded removes the connection from the process.
-func (l *Link) hasEnded() { l.proc.forget(l) }
-
-func (l *Link) records() *recordings { return &l.recordings }
-
-// Close implements session.Link. The shard learns of it when all publishes of the connection
-// are answered, because it accepts a durable session's QoS 2 messages only from the connection
-// that owns the session.
-func (l *Link) Close(r session.CloseRequest) {
-	if !l.publisher.close(r) {
-		return
-	}
-	if l.durable != nil {
-		l.releases.forget()
-		l.p.Feed(l.shard()).Detach(l)
-	}
-	if !l.drainNow() {
-		if l.durable != nil {
-			l.recordings.detach()
-		}
-		time.AfterFunc(settleTimeout, func() {
-			if l.durable != nil {
-				l.recordings.close()
-			}
-			l.giveUp()
-			l.closeNow()
-		})
-	}
-}
-
-// Fetch implements session.Link. The connection may have closed just before.
-func (l *Link) Fetch() {
-	feed := l.p.Feed(l.shard())
-	if feed.Attach(l); l.isClosed() {
-		feed.Detach(l)
-	}
-}
-
-// IsOpen implements outbound's fetcher.
-func (l *Link) IsOpen() bool { return !l.isClosed() }
+// shard returns the shard that has the session. It may change while the cluster pauses.
+func (l *Link) shard() uint32 { return l.proc.ShardOf(l.slot) }
 
 // Conn is the number of the connection. A client's later connection has a higher number.
 func (l *Link) Conn() uint64 { return l.conn }
@@ -91,11 +75,28 @@ func (l *Link) Conn() uint64 { return l.conn }
 // Client is the Client Identifier.
 func (l *Link) Client() string { return l.client }
 
+// Name returns Client and Conn.
+func (l *Link) Name() (client string, conn uint64) { return l.client, l.conn }
+
 // Process is the process that the connection belongs to.
 func (l *Link) Process() *Process { return l.proc }
 
-// Name implements fetcher.
-func (l *Link) Name() (client string, conn uint64) { return l.client, l.conn }
+// IsOpen reports whether the link has not been closed.
+func (l *Link) IsOpen() bool { return !l.isClosed() }
 
-func (l *Link) Superseded()                      { l.sink.Superseded() }
-func (l *Link) Recorded(id uint16, refused bool) { l.recordings.recorded(id, refused) }
+func (l *Link) isClosed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.closed
+}
+
+// countDrop counts a lost message. reason is the label of the metric.
+func (l *Link) countDrop(reason string) { l.proc.N.Dropped.WithLabelValues(reason).Inc() }
+
+// commandError returns why a command has failed, given the arguments of its Done function.
+func commandError(a *shoalpb.Answer, err error) error {
+	if err != nil {
+		return err
+	}
+	return outbound.AnswerError(a)
+}

@@ -187,7 +187,7 @@ func TestRequestsWaitForTheCluster(t *testing.T) {
 		x := newRig(t)
 		begun := time.Now()
 		err := x.links.Publish(t.Context(), &shoalpb.Message{Topic: "t"})
-		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "does not know its cluster") || time.Since(begun) != inventoryTimeout {
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "does not know its cluster") || time.Since(begun) != requestTimeout {
 			t.Errorf("after %v: %v", time.Since(begun), err)
 		}
 	})

@@ -12,37 +12,38 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// opening handles one CONNECT. It sends an Open to the session's shard. If other connections
-// have the session, it asks them to end, and sends another Open when they have ended or the
-// time for that is up. The shard answers an Open with the session, or with a bid for it. The
-// opening then waits briefly until the publishes of the other connections are answered,
-// confirms the bid, and hands out the link when the confirmation is committed. Until then
-// another connection may still take the place of the bid. The client must not be acknowledged
-// before, because then nobody would publish its Will.
+// opening handles one CONNECT. It sends an Open to the session's shard. If other connections have the session,
+// it asks them to end, and sends another Open when they have ended or the time for that is up. The shard
+// answers an Open with the session, or with a bid for it. The opening then waits briefly until the other
+// connections have drained, confirms the bid, and hands out the link when Confirm is committed. Until then
+// another connection may still replace the bid. The client must not get CONNACK earlier, because then nobody
+// would publish its Will.
 //
-// An opening ends once: with a link, with an error, or by timeout. An Open that has a number
-// but no answer may be applied much later. While there is one, the client gets no error: the
-// connection closes without CONNACK (ErrUndecided), and the bid is withdrawn.
+// An opening ends once: with a link, with an error, or by timeout. An Open that has a number but no answer may
+// be applied much later. While there is one, the client gets no error: the connection closes without CONNACK
+// (ErrUndecided), and the bid is withdrawn.
+//
+// Its methods lie in this file, takeover.go and bid.go. Safe for concurrent use.
 type opening struct {
-	p     *Process
-	l     *Link
-	waits func() bool // see session.OpenRequest
-	done  func(session.Link, session.Opened, error)
-	began time.Time
-	timer *time.Timer // calls checkTimeout
-	// admission is that of the shard which had the session at first.
-	admission *admission
+	// Immutable.
+	proc        *Process
+	link        *Link
+	clientWaits func() bool // session.OpenRequest.Waits
+	done        func(session.Link, session.Opened, error)
+	began       time.Time
+	timer       *time.Timer // calls checkTimeout
+	admission   *admission  // of the shard that had the session at first
 
-	// open is the content of every attempt. The source encodes one attempt at a time and sets
-	// Seen and Force.
+	// open is the content of every attempt. While an attempt is queued, the source's goroutine owns Seen and
+	// Force.
 	open *shoalpb.Open
 
-	mu lockorder.Mutex[opening]
-	// over: the client has been answered, or never will be; accepted: it was answered with
-	// CONNACK.
-	over, accepted bool
-	admitted       bool // the first Open has been answered
-	left           bool // the process has forgotten the opening
+	// mu guards the rest.
+	mu            lockorder.Mutex[opening]
+	finished      bool // done has been called, or is about to be
+	accepted      bool // with the link, so the client gets CONNACK
+	firstAnswered bool // the first Open has been answered, and has left admission
+	unregistered  bool // see unregister
 	// command is the Open that has no answer yet, nil if there is none.
 	command *outbound.Command
 	stage   stage
@@ -53,67 +54,78 @@ type opening struct {
 type openingStep uint8
 
 const (
-	stepOpen   openingStep = iota // the answer to its Open
-	stepAsk                       // others to give up the session
-	stepSettle                    // the others' publishes; the shard has accepted its Open
-	stepOver                      // nothing: the link is handed out, or the opening has failed
+	stepOpen     openingStep = iota // the answer to its Open
+	stepTakeover                    // other connections to give up the session
+	stepDrain                       // other connections to drain, or Confirm; the shard has accepted its Open
+	stepDone                        // nothing: the link is handed out, or the opening has failed
 )
 
-// stage says what an opening waits for at present. If it waits for other connections, it also
-// limits the time that they get. Guarded by the lock of the opening.
+// stage says what an opening waits for at present. If it waits for other connections, it also limits the time
+// that they get. Guarded by the lock of the opening.
 type stage struct {
 	step openingStep
-	// turn counts steps, so that timers and answers of earlier steps are ignored.
-	turn int
-	// others are the connections that are known to have, or have had, the session; since is
-	// when they were first asked to end.
+	// generation counts steps, so that timers and answers of earlier steps are ignored.
+	generation int
+	// others are the connections that are known to have, or have had, the session; since is when they were
+	// first asked to end.
 	others []*shoalpb.Owner
 	since  time.Time
-	bound  *time.Timer // ends the wait for others
+	timer  *time.Timer // ends the wait for others
 }
 
 // next begins another step.
 func (s *stage) next(step openingStep) {
 	s.step = step
-	s.turn++
-	if s.bound != nil {
-		s.bound.Stop()
+	s.generation++
+	if s.timer != nil {
+		s.timer.Stop()
 	}
 }
 
-// await sets the connections to wait for. It calls timeUp, with the turn of this step, when
-// they should have answered.
-func (s *stage) await(others []*shoalpb.Owner, timeUp func(turn int)) {
+// waitFor sets the connections to wait for. It calls timedOut, with the generation of this step, when they
+// should have answered.
+func (s *stage) waitFor(others []*shoalpb.Owner, timedOut func(generation int)) {
 	s.others = others
 	if s.since.IsZero() {
 		s.since = time.Now()
 	}
-	s.allow(leader.TakeoverAsk, timeUp)
+	s.startTimer(leader.TakeoverAsk, timedOut)
 }
 
-// allow calls timeUp when the others have had this much time since they were first asked.
-func (s *stage) allow(most time.Duration, timeUp func(turn int)) {
-	turn := s.turn
-	s.bound = time.AfterFunc(time.Until(s.since.Add(most)), func() { timeUp(turn) })
+// startTimer calls timedOut when the others have had this much time since they were first asked.
+func (s *stage) startTimer(limit time.Duration, timedOut func(generation int)) {
+	generation := s.generation
+	s.timer = time.AfterFunc(time.Until(s.since.Add(limit)), func() { timedOut(generation) })
 }
 
-// send queues a command for the session. A client that has waited for other connections may have no time left
-// to wait for a round.
-func (s *stage) send(l *identity, step round.Step, c *outbound.Command) {
-	if s.since.IsZero() {
-		l.p.InRound(l.slot, step, c)
-	} else {
-		l.p.ToSession(l.slot, c)
+// register starts the opening's timer and makes it known to the process. It ends an earlier opening of the
+// same client and user, whose Open must not reach the shard after this one's.
+func (o *opening) register() {
+	o.link.opening.Store(o)
+	o.timer = time.AfterFunc(openTimeout, o.checkTimeout)
+	if earlier := o.proc.clients.addOpening(o); earlier != nil {
+		earlier.supersede()
 	}
 }
 
-// try sends an Open, if the opening is still at this step. The time of the others may be up just when they
-// have ended. Then only one Open may follow, because each that the shard accepts is a connection.
-func (o *opening) try(at openingStep, force bool) {
-	c := &outbound.Command{Haste: outbound.Joined, Owned: true, Keep: true, Done: o.answered}
+// send queues a command for the session. A client that has waited for other connections joins no round,
+// because it may have no time left. Called with mu held.
+func (o *opening) send(step round.Step, c *outbound.Command) {
+	if o.stage.since.IsZero() {
+		o.proc.InRound(o.link.slot, step, c)
+	} else {
+		o.proc.ToSession(o.link.slot, c)
+	}
+}
+
+// sendOpen sends an Open, if the opening is still at the step at. The timer for the other connections may
+// fire just when they have ended. Then only one Open may follow, because each Open that the shard accepts
+// is a connection.
+func (o *opening) sendOpen(at openingStep, force bool) {
+	c := &outbound.Command{Haste: outbound.Joined, Owned: true, Keep: true, Done: o.openAnswered}
 	if o.open.Ask {
 		c.Encode = func() []byte {
-			o.open.Force, o.open.Seen = force, o.p.index(o.l.shard())
+			o.open.Force, o.open.Seen = force, o.proc.knownIndex(o.link.shard())
 			return outbound.EncodeCommand(&shoalpb.Command{Open: o.open})
 		}
 	}
@@ -124,88 +136,91 @@ func (o *opening) try(at openingStep, force bool) {
 	}
 	o.stage.next(stepOpen)
 	o.command = c
-	over := o.over
-	if !over { // with the lock: whoever sees the command can cancel it, and from now on the source changes open
+	finished := o.finished
+	if !finished {
+		// With the lock held, so that whoever sees the command can cancel it. From now on the source changes
+		// open.
 		c.Data = outbound.EncodeCommand(&shoalpb.Command{Open: o.open})
-		o.stage.send(&o.l.identity, round.Open, c)
+		o.send(round.Open, c)
 	}
 	o.mu.Unlock()
-	if over { // another CONNECT was faster
+	if finished { // another CONNECT was faster
 		c.Queued = time.Now()
-		o.answered(0, nil, fmt.Errorf("%w: another CONNECT of this client was faster", session.ErrUnavailable))
+		o.openAnswered(0, nil, fmt.Errorf("%w: another CONNECT of this client was faster", session.ErrUnavailable))
 	}
 }
 
-// checkTimeout gives the opening more time if it waits for a shard that is slow, but answers. Otherwise its time is up.
+// checkTimeout gives the opening more time if it waits for a shard that is slow but answers. Otherwise the
+// opening times out.
 func (o *opening) checkTimeout() {
 	o.mu.Lock()
-	waitsForShard := !o.over && (o.stage.step != stepSettle || o.bid.wanted)
+	waitsForShard := !o.finished && (o.stage.step != stepDrain || o.bid.acceptOnCommit)
 	o.mu.Unlock()
-	if more := min(openTimeout-o.p.Source(o.l.shard()).SinceAnswer(), openLongest-time.Since(o.began)); waitsForShard && more > 0 {
+	if more := min(openTimeout-o.proc.Source(o.link.shard()).SinceAnswer(), maxOpenTime-time.Since(o.began)); waitsForShard && more > 0 {
 		o.timer.Reset(more)
 		return
 	}
-	o.giveUp()
+	o.timeOut()
 }
 
-// giveUp ends the opening when its time is up. It cancels an Open that has no number yet,
+// timeOut ends the opening when its time is up. It cancels an Open that has no number yet,
 // because that must not reach the shard after the client's next Open.
-func (o *opening) giveUp() {
+func (o *opening) timeOut() {
 	o.mu.Lock()
-	step, c, wanted := o.stage.step, o.command, o.bid.wanted
+	step, c, acceptOnCommit := o.stage.step, o.command, o.bid.acceptOnCommit
 	o.mu.Unlock()
 	switch {
-	case step == stepSettle && wanted:
+	case step == stepDrain && acceptOnCommit:
 		o.fail(session.ErrUndecided)
-	case step == stepSettle: // the wait for others has been long enough
-		o.timer.Reset(confirmTime)
+	case step == stepDrain: // the wait for others has been long enough
+		o.timer.Reset(confirmTimeout)
 		o.accept()
-	case step == stepAsk:
+	case step == stepTakeover:
 		o.fail(session.ErrUnavailable)
-	case step == stepOpen && (c == nil || !o.p.Source(o.l.shard()).Cancel(c)):
+	case step == stepOpen && (c == nil || !o.proc.Source(o.link.shard()).Cancel(c)):
 		o.fail(session.ErrUndecided)
 	}
 }
 
-// answered handles the answer to an Open, or its failure.
-func (o *opening) answered(n uint64, a *shoalpb.Answer, err error) {
+// openAnswered handles the answer to an Open, or its failure.
+func (o *opening) openAnswered(n uint64, a *shoalpb.Answer, err error) {
 	now := time.Now()
 	o.mu.Lock()
 	c := o.command
 	o.command = nil
-	first := !o.admitted
-	o.admitted = true
+	first := !o.firstAnswered
+	o.firstAnswered = true
 	o.mu.Unlock()
 	if first {
-		o.admission.leave(now.Sub(c.Queued)-c.Held, now) // what is left says how busy the shard is
+		o.admission.leave(now.Sub(c.Queued)-c.Held, now) // the wait for a round says nothing about the shard
 	}
 	switch {
 	case err != nil && n > 0: // it may still be applied
-		o.end(session.ErrUndecided)
+		o.failAndUnregister(session.ErrUndecided)
 	case err != nil:
-		o.end(session.ErrUnavailable)
+		o.failAndUnregister(session.ErrUnavailable)
 	case a.GetCode() == shoalpb.Code_CODE_STALE:
-		o.again()
+		o.resendStale()
 	case a.GetCode() == shoalpb.Code_CODE_ATTACHED:
-		o.ask(a.Open.GetFormer())
+		o.requestTakeover(a.Open.GetFormer())
 	case outbound.AnswerError(a) != nil:
-		o.end(outbound.AnswerError(a))
-	case a.GetOpen() == nil: // see opening.open in cluster/shard
-		o.end(restoring{})
+		o.failAndUnregister(outbound.AnswerError(a))
+	case a.GetOpen() == nil: // the shard answers like this during a restore
+		o.failAndUnregister(restoringError{})
 	default:
-		o.opened(a.Open)
+		o.openAccepted(a.Open)
 	}
 }
 
-// end fails the opening when its Open has been answered, and no other one follows.
-func (o *opening) end(err error) {
+// failAndUnregister fails the opening when its Open has been answered and no other one follows.
+func (o *opening) failAndUnregister(err error) {
 	o.fail(err)
-	o.leave(0)
+	o.unregister(0)
 }
 
-// fail answers the client with an error, unless it has got one. If the shard has given the session
-// to this connection, fail gives it back. It returns false, and does nothing, if the client has
-// received its CONNACK.
+// fail answers the client with an error, unless it has been answered. If the shard has given the session to
+// this connection, fail gives it back. It returns false, and does nothing, if the client has received its
+// CONNACK.
 func (o *opening) fail(err error) bool {
 	o.mu.Lock()
 	if o.accepted {
@@ -215,22 +230,22 @@ func (o *opening) fail(err error) bool {
 	if o.command != nil {
 		err = session.ErrUndecided
 	}
-	first := !o.over
-	o.over = true
-	taken, asked, confirmed := o.stage.step == stepSettle, o.stage.step == stepAsk, o.bid.confirmed
-	// Confirm discards the delayed Will of the connection before. If the client never comes back, only
-	// this connection's Will says that it is gone.
-	will := confirmed && o.bid.answer.Present && o.open.Will.GetDelayS() > 0
+	first := !o.finished
+	o.finished = true
+	hasSession, inTakeover, confirmed := o.stage.step == stepDrain, o.stage.step == stepTakeover, o.bid.confirmSent
+	// Confirm discards the delayed Will of the previous connection. If the client never comes back, only
+	// this connection's Will can report that it is gone.
+	keepWill := confirmed && o.bid.answer.Present && o.open.Will.GetDelayS() > 0
 	if o.stage.step != stepOpen { // otherwise the answer is still to come
-		o.stage.next(stepOver)
+		o.stage.next(stepDone)
 	}
 	o.mu.Unlock()
 	o.timer.Stop()
-	if taken {
-		o.l.refuse(o.open.Ask && !confirmed, !will)
+	if hasSession {
+		o.link.abandonSession(o.open.Ask && !confirmed, !keepWill)
 	}
-	if asked {
-		o.leave(0)
+	if inTakeover {
+		o.unregister(0)
 	}
 	if first {
 		o.done(nil, session.Opened{}, err)
@@ -238,43 +253,44 @@ func (o *opening) fail(err error) bool {
 	return true
 }
 
-// superseded ends the opening because another connection of the client takes its place. It
+// supersede ends the opening because another connection of the client takes its place. It
 // returns false if the client has received its CONNACK.
-func (o *opening) superseded() bool {
+func (o *opening) supersede() bool {
 	o.mu.Lock()
 	c := o.command
 	o.mu.Unlock()
-	return c != nil && o.p.Source(o.l.shard()).Cancel(c) || o.fail(session.ErrUndecided)
+	return c != nil && o.proc.Source(o.link.shard()).Cancel(c) || o.fail(session.ErrUndecided)
 }
 
-// leave tells the process, once, that no Open is on its way any more. It reports whether this
-// connection was asked to end meanwhile.
-func (o *opening) leave(conn uint64) (over bool) {
+// unregister tells the process, once, that no Open is on its way any more. It reports whether connection
+// conn was asked to end meanwhile.
+func (o *opening) unregister(conn uint64) (askedToEnd bool) {
 	o.mu.Lock()
-	first := !o.left
-	o.left = true
+	first := !o.unregistered
+	o.unregistered = true
 	o.mu.Unlock()
-	return first && o.p.opened(o, conn)
+	return first && o.proc.clients.removeOpening(o, conn)
 }
 
-// again sends another Open, because the former one was numbered before another connection was
+// resendStale sends another Open, because the last one got its number before another connection was
 // accepted.
-func (o *opening) again() {
+func (o *opening) resendStale() {
 	if !o.stillWaits() {
-		o.end(session.ErrUndecided)
+		o.failAndUnregister(session.ErrUndecided)
 		return
 	}
-	o.try(stepOpen, false)
+	o.sendOpen(stepOpen, false)
 }
 
+// stillWaits reports whether the client still waits for its CONNACK.
 func (o *opening) stillWaits() bool {
 	o.mu.Lock()
-	over := o.over
+	finished := o.finished
 	o.mu.Unlock()
-	return !over && (o.waits == nil || o.waits())
+	return !finished && (o.clientWaits == nil || o.clientWaits())
 }
 
-// user says which openings of a client end each other: those with the same user. It is 0 for
+// user returns a key that is equal for those openings of a client that supersede each other. It is 0 for
 // all if users may take over each other's sessions.
 func (o *opening) user() uint64 {
 	if o.open.OnlyOwn {
@@ -283,12 +299,12 @@ func (o *opening) user() uint64 {
 	return 0
 }
 
-// restoring is the error while a shard has only a part of its sessions. Unlike other reasons to be
-// unavailable, it stays until an operator has done something.
-type restoring struct{}
+// restoringError is the error while a shard has only a part of its sessions. Unlike other reasons to be
+// unavailable, it lasts until an operator acts.
+type restoringError struct{}
 
-func (restoring) Error() string {
+func (restoringError) Error() string {
 	return "a backup is being restored: clients are let in when \"shoal restore\" has ended"
 }
 
-func (restoring) Is(err error) bool { return err == session.ErrUnavailable }
+func (restoringError) Is(err error) bool { return err == session.ErrUnavailable }

@@ -27,12 +27,12 @@ func TestOthersGetTimeOnce(t *testing.T) {
 		up := make(chan int, 2)
 		timeUp := func(turn int) { up <- turn }
 		begun := time.Now()
-		s.next(stepAsk)
-		s.await(nil, timeUp)
+		s.next(stepTakeover)
+		s.waitFor(nil, timeUp)
 		time.Sleep(leader.TakeoverAsk / 2)
-		s.next(stepSettle)
-		s.await(nil, timeUp)
-		if turn := <-up; turn != s.turn || time.Since(begun) != leader.TakeoverAsk {
+		s.next(stepDrain)
+		s.waitFor(nil, timeUp)
+		if turn := <-up; turn != s.generation || time.Since(begun) != leader.TakeoverAsk {
 			t.Errorf("time is up in turn %d after %v", turn, time.Since(begun))
 		}
 		time.Sleep(time.Minute)
@@ -54,45 +54,45 @@ func TestEverythingAtOnce(t *testing.T) {
 			name := fmt.Sprint(round)
 			c, o := x.begun(name)
 			if round%4 > 0 {
-				o.try(stepOpen, false)
+				o.sendOpen(stepOpen, false)
 			}
 			for range round%4 - 1 {
 				x.answerAny(&conn)
 			}
-			turn, last, told := o.stage.turn, conn, "" // told is what the client has to get after CONNACK
-			lost := false                              // another connection has the session
+			turn, last, told := o.stage.generation, conn, "" // told is what the client has to get after CONNACK
+			lost := false                                    // another connection has the session
 			o.contend(func() {
-				o.timeUp(turn)
+				o.othersTimedOut(turn)
 			}, func() {
-				for _, q := range x.groups.Of(0).questions.take() {
-					owner := q.Conn == 0 || q.Client != name || rand.IntN(2) == 0
+				for _, q := range x.groups.Of(0).awaits.take() {
+					owner := q.request.Conn == 0 || q.request.Client != name || rand.IntN(2) == 0
 					lost = lost || !owner
-					q.told(&shoalpb.AwaitAnswer{Owner: owner, Done: true}, 0)
+					q.handle(&shoalpb.AwaitAnswer{Owner: owner, Done: true}, 0)
 				}
 			}, func() {
 				if round%4 == 0 {
-					o.try(stepOpen, false)
+					o.sendOpen(stepOpen, false)
 				}
 			}, func() {
 				switch rand.IntN(4) {
 				case 0:
-					if o.superseded() {
+					if o.supersede() {
 						told = "no CONNACK"
 					}
 				case 1:
-					if x.takeover(name, last); last > 0 {
+					if x.endConnection(name, last); last > 0 {
 						told = "superseded"
 					}
 				case 2:
-					for _, l := range x.linksOf(name) {
-						l.lost(session.ErrKicked)
+					for _, l := range x.clients.linksOf(name) {
+						l.disconnect(session.ErrKicked)
 						told = "lost: " + session.ErrKicked.Error()
 					}
 				}
 			})
 			for x.answerAny(&conn) {
 			}
-			for o.giveUp(); x.answerAny(&conn); o.giveUp() {
+			for o.timeOut(); x.answerAny(&conn); o.timeOut() {
 			}
 			if l, _ := c.link.(*Link); l != nil {
 				if told != "" && !slices.Contains(c.log, told) && (told != "superseded" || l.conn == last) ||
@@ -104,8 +104,8 @@ func TestEverythingAtOnce(t *testing.T) {
 				}
 			}
 			answers := slices.DeleteFunc(c.log, func(s string) bool { return s == "superseded" || strings.HasPrefix(s, "lost") })
-			if connected, opening := x.Clients(); len(answers) != 1 || connected+opening+x.groups.Of(0).admission.under > 0 {
-				t.Errorf("answers %q; left are %d connections, %d openings and %d Opens", answers, connected, opening, x.groups.Of(0).admission.under)
+			if connected, opening := x.Clients(); len(answers) != 1 || connected+opening+x.groups.Of(0).admission.inFlight > 0 {
+				t.Errorf("answers %q; left are %d connections, %d openings and %d Opens", answers, connected, opening, x.groups.Of(0).admission.inFlight)
 			}
 			if t.Failed() {
 				return

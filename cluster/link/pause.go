@@ -2,40 +2,39 @@ package link
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 
-	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// pauser lets a process pause while slots of Client Identifiers move from one shard to another, and go
-// on afterwards: see outbound.Streams.Pause. Only its goroutine changes its state.
-type pauser struct {
-	*outbound.Streams
-	visitors visitors
-	// links returns the connections.
-	links func() []*Link
-	// number of the transfer for which the process pauses, 0 for none. done: nothing is on the way.
-	number uint64
-	done   atomic.Uint64
-	begun  bool // follow was called
-	// left are connections that may have something on the way.
-	left []*Link
+// pauseState is the state of a process's pause while slots of Client Identifiers move from one shard to
+// another: see outbound.Streams.Pause.
+type pauseState struct {
+	// reached is the result of Process.PausedFor.
+	reached atomic.Uint64
+
+	// Owned by the goroutine of Process.runPause, and before that by Process.Start.
+	started  bool    // followTransfer has been called
+	transfer uint64  // number of the transfer for which the process pauses, 0 for none
+	busy     []*Link // links that may have something on the way
 }
 
-// run does what this node's copy of the directory says.
-func (x *pauser) run(ctx context.Context) {
+// PausedFor returns the number of the transfer of slots for which nothing of this process is on the way to a
+// shard; 0 if it does not pause, or not yet.
+func (p *Process) PausedFor() uint64 { return p.pause.reached.Load() }
+
+// runPause pauses and resumes the process as this node's copy of the directory says.
+func (p *Process) runPause(ctx context.Context) {
+	x := &p.pause
 	for ctx.Err() == nil {
-		changed := x.N.View.Fences.Next() // wakes with each step of a transfer
-		x.follow()
-		if x.number != 0 && x.done.Load() == 0 {
-			if x.hasPaused() {
-				x.done.Store(x.number)
-				x.N.View.Lease.Report()
+		changed := p.N.View.Fences.Next() // wakes with each step of a transfer
+		p.followTransfer()
+		if x.transfer != 0 && x.reached.Load() == 0 {
+			if p.isPauseReached() {
+				x.reached.Store(x.transfer)
+				p.N.View.Lease.Report()
 			}
 			task.Pause(ctx, peers.RetryDelay/10)
 			continue
@@ -47,83 +46,41 @@ func (x *pauser) run(ctx context.Context) {
 	}
 }
 
-// follow pauses or resumes. A process that begins during a pause has nothing on its way. The first call
-// always does one of both: the node's former process may have ended in a pause, and slots may have moved
-// since this one was created.
-func (x *pauser) follow() {
-	view := x.N.View
+// followTransfer pauses or resumes if the transfer has changed. A process that begins during a pause has
+// nothing on its way. The first call always does one of the two: the node's previous process may have ended
+// during a pause, and slots may have moved since this one was created.
+func (p *Process) followTransfer() {
+	x, view := &p.pause, p.N.View
 	shards, transfer := view.Slots()
-	if transfer == x.number && x.begun {
+	if transfer == x.transfer && x.started {
 		return
 	}
-	x.begun = true
-	x.done.Store(0)
-	if x.number = transfer; transfer != 0 {
+	x.started = true
+	x.reached.Store(0)
+	if x.transfer = transfer; transfer != 0 {
 		view.Lease.Pause(true)
-		x.Pause()
-		x.left = x.links() // a later connection can match nothing
+		p.Pause()
+		x.busy = p.clients.all() // later links cannot match a message
 		return
 	}
-	x.Resume(shards)
+	p.Resume(shards)
 	view.Lease.Pause(false)
 }
 
-// hasPaused reports whether nothing is on the way to a shard. A message that was matched before the
+// isPauseReached reports whether nothing is on the way to a shard. A message that was matched before the
 // pause is unsettled until all its targets have answered.
-func (x *pauser) hasPaused() bool {
-	x.left = slices.DeleteFunc(x.left, (*Link).isStill)
-	return len(x.left) == 0 && x.visitors.areStill() && x.HasPaused()
+func (p *Process) isPauseReached() bool {
+	p.pause.busy = slices.DeleteFunc(p.pause.busy, (*Link).isPaused)
+	return len(p.pause.busy) == 0 && p.operatorLinks.arePaused() && p.HasPaused()
 }
 
-// visitors are the links for messages that come from no client. Safe for concurrent use.
-type visitors struct {
-	mu sync.Mutex
-	// links says of each whether its request is over.
-	links map[*Link]bool
-}
-
-func (v *visitors) enter(l *Link) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.links == nil {
-		v.links = make(map[*Link]bool)
-	}
-	v.links[l] = false
-}
-
-// leave must be called when the request of l is over. Its messages may still be on the way; then l
-// stays until another link leaves.
-func (v *visitors) leave(l *Link) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.links[l] = true
-	maps.DeleteFunc(v.links, func(l *Link, over bool) bool { return over && l.isSettled() })
-}
-
-func (v *visitors) areStill() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	for l := range v.links {
-		if !l.isStill() {
-			return false
-		}
-	}
-	return true
-}
-
-func (l *publisher) isSettled() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.unsettled == 0
-}
-
-// isStill reports whether all unsettled publishes of the connection wait to be matched.
-func (l *publisher) isStill() bool {
+// isPaused reports whether none of the link's unsettled publishes has been routed.
+func (l *Link) isPaused() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	waiting := 0
-	if l.paths != nil {
-		waiting = len(l.waiting)
+	if l.pub != nil {
+		waiting = len(l.pub.waiting)
 	}
 	return int(l.unsettled) == waiting
 }

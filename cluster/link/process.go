@@ -7,77 +7,98 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Process is one boot of this node: it has everything that other nodes know by (node, boot),
-// with or without a number. When the boot is fenced, the whole process ends and a new one
-// takes its place.
+// Process is one boot of this node: it has everything that other nodes know by (node, boot). When the boot is
+// fenced, the whole process ends and a new one takes its place. Safe for concurrent use.
 type Process struct {
-	ground
-	clients
-	groups  *outbound.PerGroup[group]
-	summons *summons
-	pauser  *pauser
+	// Streams is embedded because its fields and methods are part of this type's API.
+	*outbound.Streams
+
+	// Each of these parts guards its own state.
+	clients       clients
+	operatorLinks operatorLinks
+	groups        *outbound.PerGroup[groupState]
+	takeovers     *takeoverRequests
+	resumer       *resumer
+	inboxes       inboxes
+	pause         pauseState
+
 	// fenced is set when a committed entry has fenced the boot.
 	fenced task.Signal
-	// ends: the process accepts no more messages for its subscribers, who are gone; retired:
-	// the process has ended, and waits to be fenced.
-	ends, retired atomic.Bool
-	inboxes       inboxes
+	// awaitsNotices: some link may wait for a notice. Otherwise sweep need not look at the links.
+	awaitsNotices atomic.Bool
+	// refusesForwards: the process accepts no more messages for its subscribers, who are gone.
+	refusesForwards atomic.Bool
+	// retired: the process has ended, and waits to be fenced.
+	retired atomic.Bool
 }
 
-// group is what a process knows of a group.
-type group struct {
+// groupState is what a process keeps for each group. Safe for concurrent use.
+type groupState struct {
 	admission *admission
-	questions *questions // to the shard's leader
-	// seen is the highest known index of the group's log.
-	seen atomic.Uint64
+	awaits    *awaitQueue
+	// committed is the highest index of the group's log that an answer has named.
+	committed atomic.Uint64
 }
 
 func newProcess(n *Links, boot uint64, shards int) *Process {
 	p := &Process{
-		clients: clients{links: make(map[string]*Link), openings: make(map[string]*openings)},
-		inboxes: inboxes{of: make(map[inboxKey]*inbox)},
+		clients: clients{links: make(map[string]*Link), openings: make(map[string]*clientOpenings)},
+		resumer: newResumer(n.View.Lease),
+		inboxes: inboxes{byKey: make(map[inboxKey]*inbox)},
 		fenced:  task.NewSignal(),
 	}
-	p.Streams = outbound.NewStreams(n.Node, boot, shards, p.heard, p.fenced.Set)
-	p.summons = newSummons(p.Streams, p.takeover, n.EndConnections)
-	p.resumes = newResumer(n.View)
-	of := func(client string) *questions { return p.groups.Of(p.ShardOf(outbound.SlotOf(client))).questions }
-	p.groups = outbound.NewPerGroup(shards, func(id uint32) *group {
-		return &group{admission: newAdmission(), questions: newQuestions(p.Streams, id, of)}
+	p.Streams = outbound.NewStreams(n.Node, boot, shards, p.noteIndex, p.fenced.Set)
+	self := routing.Process{Node: n.Peers.Node(), Boot: boot}
+	p.takeovers = newTakeoverRequests(self, p.Tasks, n.Config.Log, p.endConnection, n.EndConnections)
+	p.groups = outbound.NewPerGroup(shards, func(group uint32) *groupState {
+		return &groupState{admission: newAdmission(), awaits: newAwaitQueue(n.Node, p.Tasks, group, p.awaitQueueOf)}
 	})
-	p.pauser = &pauser{Streams: p.Streams, links: p.allLinks}
 	return p
 }
 
+// awaitQueueOf returns the queue for the shard that has a client's session now.
+func (p *Process) awaitQueueOf(client string) *awaitQueue {
+	return p.groups.Of(p.ShardOf(outbound.SlotOf(client))).awaits
+}
+
+// Knows reports whether a client has a connection that is open or has not drained.
+func (p *Process) Knows(client string) bool { return p.clients.has(client) }
+
+// Clients counts the clients that have connections which are open or have not drained, and the clients whose
+// CONNECT is not answered yet.
+func (p *Process) Clients() (connected, opening int) { return p.clients.count() }
+
+// Start starts the goroutines of the process.
 func (p *Process) Start() {
-	p.pauser.follow()
+	p.followTransfer()
 	p.Streams.Start()
-	p.groups.Start(func(id uint32, g *group) {
+	p.groups.Start(func(id uint32, g *groupState) {
 		if id > 0 {
-			p.Tasks.Run(g.questions.run)
+			p.Tasks.Run(g.awaits.run)
 		}
 	})
-	p.Tasks.Run(p.pauser.run)
-	p.Tasks.Run(p.resumes.run)
+	p.Tasks.Run(p.runPause)
+	p.Tasks.Run(p.resumer.run)
 	p.Tasks.Run(p.sweep)
 }
 
-// Stop ends the process: it closes the connections, and then fails everything that waits. In the other
+// Stop ends the process: it closes the connections, and then fails everything that waits. In the opposite
 // order, clients would be told that other connections have their sessions.
 func (p *Process) Stop(err error) {
-	open := p.clients.end()
+	open := p.clients.close()
 	for _, l := range open {
-		l.lost(err)
+		l.disconnect(err)
 	}
 	p.Tasks.Stop()
 	p.Tasks.Wait()
 	p.waitClosed(open)
 	for _, l := range open {
-		l.abandon()
+		l.failWaiting()
 	}
 }
 
@@ -86,15 +107,15 @@ func (p *Process) Stop(err error) {
 // answers about its transient subscribers. Retire returns when the process is fenced or ctx
 // ends.
 func (p *Process) Retire(ctx context.Context) {
-	p.settle(ctx)
+	p.waitSettled(ctx)
 	// From now on the process refuses messages for the members of Shared Subscriptions that it
 	// had. The sender gives them to other members; this process soon cannot.
-	p.N.View.Passing.Lock() // not while a run of messages is being delivered
-	p.ends.Store(true)
+	p.N.View.Passing.Lock() // not while a request's messages are being delivered
+	p.refusesForwards.Store(true)
 	p.N.View.Passing.Unlock()
-	p.settle(ctx)
+	p.waitSettled(ctx)
 	if ctx.Err() != nil || !p.N.View.Lease.IsValid() {
-		return // unanswered commands must not be cut off; and without a lease nobody listens
+		return // commands may still be unanswered, and only a valid lease can be given back
 	}
 	p.N.View.Lease.SetBack() // ends claims that were made under this lease
 	p.N.View.Lease.Begin(0)
@@ -105,8 +126,8 @@ func (p *Process) Retire(ctx context.Context) {
 	}
 }
 
-// settle waits until isSettled returns true.
-func (p *Process) settle(ctx context.Context) {
+// waitSettled waits until isSettled returns true.
+func (p *Process) waitSettled(ctx context.Context) {
 	for !p.isSettled() && ctx.Err() == nil {
 		task.Pause(ctx, peers.RetryDelay)
 	}
@@ -133,12 +154,13 @@ func (p *Process) waitClosed(open []*Link) {
 
 // LoseClients closes all connections, because the lease has been missing for too long.
 func (p *Process) LoseClients(err error) {
-	for _, l := range p.allLinks() {
-		l.lost(err)
+	for _, l := range p.clients.all() {
+		l.disconnect(err)
 	}
 }
 
-// sweep asks again, once a second, because notices may have been lost.
+// sweep runs once a second. It removes outdated state, and asks again about notices that may have been
+// lost.
 func (p *Process) sweep(ctx context.Context) {
 	for {
 		select {
@@ -146,26 +168,22 @@ func (p *Process) sweep(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		p.inboxes.forget(p.N.View)
-		p.summons.forget()
-		if p.pending.Swap(false) {
+		p.inboxes.prune(p.N.View)
+		p.takeovers.prune()
+		if p.awaitsNotices.Swap(false) {
 			p.askAgain(time.Now().Add(-time.Second))
 		}
 	}
 }
 
-// askAgain asks about what has waited for a notice since before limit.
+// askAgain repeats the commands that have waited for a notice since before limit.
 func (p *Process) askAgain(limit time.Time) {
-	for _, l := range p.pendingLinks() {
-		p.pending.Store(true)
-		l.releases.askAgain(limit)
-		l.recordings.askAgain(limit)
+	for _, l := range p.clients.awaitingNotices() {
+		p.awaitsNotices.Store(true)
+		l.repeatReleased(limit)
+		l.repeatReceived(limit)
 	}
 }
-
-// PausedFor returns the number of the transfer of slots for which nothing of this process is on the
-// way to a shard; 0 if it does not pause, or not yet.
-func (p *Process) PausedFor() uint64 { return p.pauser.done.Load() }
 
 // Run starts f in a goroutine that ends with the process.
 func (p *Process) Run(f func(context.Context)) { p.Tasks.Run(f) }
@@ -179,8 +197,8 @@ func (p *Process) SetFenced() { p.fenced.Set() }
 // IsRetired reports whether the process has ended by itself, and waits to be fenced.
 func (p *Process) IsRetired() bool { return p.retired.Load() }
 
-// SpaceChanged lets publishers try again that wait for disk space.
-func (p *Process) SpaceChanged() { p.resumes.space.Set() }
+// SpaceChanged retries the publishes that wait for disk space.
+func (p *Process) SpaceChanged() { p.resumer.space.Set() }
 
 // Backlog says what a process still has to send to a group.
 type Backlog struct {
@@ -197,27 +215,27 @@ type Backlog struct {
 func (p *Process) Backlog() []Backlog {
 	var all []Backlog
 	for id, g := range p.groups.All {
-		b := Backlog{Group: id, OpensBound: g.admission.bound()}
+		b := Backlog{Group: id, OpensBound: g.admission.currentLimit()}
 		b.Oldest, b.Waiting = p.Wait(id)
 		all = append(all, b)
 	}
 	return all
 }
 
-// takeover makes a connection close and drain, because another connection takes the session.
+// endConnection makes a connection close and drain, because another connection takes the session.
 // If this process does not know the connection, there is nothing to drain: its Open was
 // refused, or it has drained already. If its Open is not answered yet, it closes as soon as it
 // is opened.
-func (p *Process) takeover(client string, conn uint64) {
-	opening := p.endOpened(client, conn) // first: an opening is registered until its link is
-	if l := p.find(client, conn); l != nil {
-		if o := l.opening.Load(); o != nil && o.superseded() {
+func (p *Process) endConnection(client string, conn uint64) {
+	opening := p.clients.endOpening(client, conn) // first, because an opening stays registered until its link is
+	if l := p.clients.find(client, conn); l != nil {
+		if o := l.opening.Load(); o != nil && o.supersede() {
 			return
 		}
-		l.connection.mu.Lock()
-		l.mortal = false // the other connection waits for the end of this one
-		l.connection.mu.Unlock()
-		l.disowned()
+		l.mu.Lock()
+		l.lazyClose = false // the other connection waits for the end of this one
+		l.mu.Unlock()
+		l.supersede()
 		return
 	}
 	if !opening {
@@ -225,9 +243,9 @@ func (p *Process) takeover(client string, conn uint64) {
 	}
 }
 
-// heard notes a committed index of a group's log.
-func (p *Process) heard(group uint32, index uint64) {
-	for known := &p.groups.Of(group).seen; ; {
+// noteIndex records a committed index of a group's log.
+func (p *Process) noteIndex(group uint32, index uint64) {
+	for known := &p.groups.Of(group).committed; ; {
 		seen := known.Load()
 		if index <= seen || known.CompareAndSwap(seen, index) {
 			return
@@ -235,9 +253,9 @@ func (p *Process) heard(group uint32, index uint64) {
 	}
 }
 
-// index is the highest index of a group's log that this process knows to be committed.
-func (p *Process) index(group uint32) uint64 {
-	seen := p.groups.Of(group).seen.Load()
+// knownIndex is the highest index of a group's log that this process knows to be committed.
+func (p *Process) knownIndex(group uint32) uint64 {
+	seen := p.groups.Of(group).committed.Load()
 	if g := p.N.Replicas.Get(group); g != nil {
 		seen = max(seen, g.Applied())
 	}

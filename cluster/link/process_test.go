@@ -19,7 +19,7 @@ func TestStop(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			x := newRig(t)
 			c, l := x.connected("c")
-			l.hold(false)
+			l.waitForOwners(false)
 			l.Publish(retained("t", "1"), func(err error) { c.note("published: ", err) })
 			begun, over := time.Now(), atomic.Bool{}
 			go func() {
@@ -44,7 +44,7 @@ func TestStop(t *testing.T) {
 				t.Errorf("closed: %t; the process has not ended after %v", closes, time.Since(begun))
 			}
 			x.got(c, "a publish that nobody can send any more", "published: "+session.ErrNotOwner.Error())
-			if x.remember(&Link{}) {
+			if x.clients.add(&Link{}) {
 				t.Error("a connection begins in a process that has ended")
 			}
 		})
@@ -66,8 +66,8 @@ func TestRetire(t *testing.T) {
 			t.Helper()
 			time.Sleep(2 * peers.RetryDelay)
 			synctest.Wait()
-			if x.ends.Load() != ends || x.IsRetired() != retired || over != ended || x.N.View.Lease.IsValid() == retired {
-				t.Errorf("%s: refuses messages %t, retired %t, ended %t, lease %t", step, x.ends.Load(), x.IsRetired(), over, x.N.View.Lease.IsValid())
+			if x.refusesForwards.Load() != ends || x.IsRetired() != retired || over != ended || x.N.View.Lease.IsValid() == retired {
+				t.Errorf("%s: refuses messages %t, retired %t, ended %t, lease %t", step, x.refusesForwards.Load(), x.IsRetired(), over, x.N.View.Lease.IsValid())
 			}
 		}
 		expect("a client is connected", false, false, false)
@@ -138,7 +138,7 @@ func TestBacklog(t *testing.T) {
 		x.connect("a")
 		x.connect("b")
 		all := x.Backlog()
-		if len(all) != 2 || all[0].Waiting != 2 || all[0].Oldest != 0 || all[1] != (Backlog{Group: 1, OpensBound: openStart}) {
+		if len(all) != 2 || all[0].Waiting != 2 || all[0].Oldest != 0 || all[1] != (Backlog{Group: 1, OpensBound: initialOpenLimit}) {
 			t.Errorf("before they are sent: %+v", all)
 		}
 		x.commands()
@@ -159,13 +159,13 @@ func TestProcessAfterPause(t *testing.T) {
 	x := newWired(t)
 	x.node.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 3}})
 	x.node.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, From: 1, To: 3, Slots: []uint32{0}}})
-	x.pauser.follow()
+	x.followTransfer()
 	if !x.N.View.Lease.IsPaused() {
 		t.Fatal("the process does not pause")
 	}
 	next := x.links.Begin(2, 3)
 	x.node.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, Step: shoalpb.Transfer_STEP_DONE}})
-	next.pauser.follow()
+	next.followTransfer()
 	if shard := next.ShardOf(0); shard != 3 || x.N.View.Lease.IsPaused() {
 		t.Errorf("the next process looks for sessions in shard %d, want 3, and pauses: %t", shard, x.N.View.Lease.IsPaused())
 	}

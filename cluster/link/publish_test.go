@@ -51,7 +51,7 @@ func TestCloseFollowsPublishes(t *testing.T) {
 func TestPublishesWaitForLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		c, l := x.connected("c")
 		x.N.View.Lease.Begin(7) // ends the lease
 		for _, payload := range []string{"1", "2", "3"} {
@@ -71,7 +71,7 @@ func TestPublishesWaitForLease(t *testing.T) {
 func TestNoDiskSpaceAfterClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		x.N.Config.Space.(*space).full = true
 		_, l := x.connected("c")
 		x.N.View.Lease.Begin(7) // ends the lease
@@ -93,7 +93,7 @@ func TestNoDiskSpaceAfterClose(t *testing.T) {
 func TestNoDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		disk := x.N.Config.Space.(*space)
 		disk.full = true
 		c, l := x.connected("c")
@@ -105,7 +105,7 @@ func TestNoDiskSpace(t *testing.T) {
 		x.answer()
 		x.got(c, "deletes a message", "<nil>")
 
-		l.tell = func(held bool) { c.note("held ", held) }
+		l.onHeld = func(held bool) { c.note("held ", held) }
 		publish("2")
 		publish("")
 		synctest.Wait()
@@ -141,8 +141,8 @@ func TestLatestRetainedWins(t *testing.T) {
 		x.answer()
 		x.answer()
 		x.got(c, "answered", "a1, b1, a3, published, a5")
-		if len(l.registers.busy)+len(l.registers.lazy)+l.registers.waiting > 0 {
-			t.Errorf("left behind: %+v", &l.registers)
+		if len(l.pub.registers.busy)+len(l.pub.registers.queued)+l.pub.registers.unanswered > 0 {
+			t.Errorf("left behind: %+v", &l.pub.registers)
 		}
 	})
 }
@@ -156,8 +156,8 @@ func TestReleased(t *testing.T) {
 	notice := func(_ *rig, l *Link) { l.Completed(5) }
 	ask := func(x *rig, l *Link) {
 		time.Sleep(time.Second)
-		l.releases.askAgain(time.Now())
-		l.releases.askAgain(time.Now()) // was just asked
+		l.repeatReleased(time.Now())
+		l.repeatReleased(time.Now()) // was just asked
 		x.expect("asks again", "released 5")
 	}
 	for _, tc := range []struct {
@@ -202,7 +202,7 @@ func TestReceivedRetained(t *testing.T) {
 	}
 	ask := func(x *rig, l *Link) {
 		time.Sleep(time.Second)
-		l.recordings.askAgain(time.Now())
+		l.repeatReceived(time.Now())
 		x.expect("asks again", "received 5 dup")
 	}
 	for _, tc := range []struct {
@@ -220,7 +220,7 @@ func TestReceivedRetained(t *testing.T) {
 		{"only the notice has come", []func(*rig, *Link){notice(false)}, ""},
 		{"the notice is lost", []func(*rig, *Link){answer(pending), ask, answer(nil)}, "<nil>"},
 		{"it still waits", []func(*rig, *Link){answer(pending), ask, answer(pending)}, ""},
-		{"given up", []func(*rig, *Link){answer(pending), func(_ *rig, l *Link) { l.recordings.close() }, notice(false)}, closed},
+		{"given up", []func(*rig, *Link){answer(pending), func(_ *rig, l *Link) { l.durable.receipts.close() }, notice(false)}, closed},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -234,7 +234,7 @@ func TestReceivedRetained(t *testing.T) {
 					step(x, l)
 				}
 				x.got(c, tc.name, tc.want)
-				if waits := l.recordings.wait(); waits != (tc.want == "") {
+				if waits := l.durable.receipts.hasPending(); waits != (tc.want == "") {
 					t.Errorf("waits for a notice: %v", waits)
 				}
 			})
@@ -271,7 +271,7 @@ func TestRetainedOfClosedPublisher(t *testing.T) {
 func TestRetainedAfterClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		_, l := x.connected("c")
 		l.Retain(&shoalpb.Message{Topic: "t", Payload: []byte("1"), Retain: true}, func() {})
 		x.expect("PUBLISH with QoS 0", "retain t1")
@@ -294,7 +294,7 @@ func TestRetainedAfterClose(t *testing.T) {
 func TestRetainedWithChangingQoS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		_, l := x.connected("c")
 		const each = 50
 		var over atomic.Int32
@@ -330,16 +330,16 @@ func TestRetainedWithChangingQoS(t *testing.T) {
 func TestQoS0PassesWhatWaitsForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		disk := x.N.Config.Space.(*space)
 		disk.full = true
 		c, l := x.connected("c")
-		l.tell = func(held bool) { c.note("held ", held) }
-		l.hold(false) // so that all of them wait
+		l.onHeld = func(held bool) { c.note("held ", held) }
+		l.waitForOwners(false) // so that all of them wait
 		l.Publish(retained("a", "1"), func(err error) { c.note("a1 ", err) })
 		l.Retain(&shoalpb.Message{Topic: "a", Payload: []byte("2"), Retain: true}, func() { c.note("a2") })
 		l.Retain(&shoalpb.Message{Topic: "b", Payload: []byte("3"), Retain: true}, func() { c.note("b3") })
-		l.unhold()
+		l.ownersDrained()
 		synctest.Wait()
 		x.got(c, "no space", "held true")
 		x.expect("the retained message would be outdated", "retain b")
@@ -365,22 +365,22 @@ func TestQoS0PassesWhatWaitsForSpace(t *testing.T) {
 func TestHeldQoS0PassesWhatWaitsForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		disk := x.N.Config.Space.(*space)
 		disk.full = true
 		c, l := x.connected("c")
-		l.tell = func(held bool) { c.note("held ", held) }
-		l.hold(true)
+		l.onHeld = func(held bool) { c.note("held ", held) }
+		l.waitForOwners(true)
 		m := &shoalpb.Message{Topic: "a", Payload: []byte("online")}
 		l.Publish(retained("a", "1"), func(err error) { c.note("a1 ", err) })
 		if !l.Hold(m) {
 			t.Error("the message does not wait for the Will")
 		}
-		l.unhold()
+		l.ownersDrained()
 		synctest.Wait()
 		x.got(c, "no space", "held true")
-		if l.Hold(m) || len(l.waiting) != 1 {
-			t.Errorf("%d messages wait for disk space", len(l.waiting))
+		if l.Hold(m) || len(l.pub.waiting) != 1 {
+			t.Errorf("%d messages wait for disk space", len(l.pub.waiting))
 		}
 		disk.full = false
 		x.SpaceChanged()
@@ -399,10 +399,10 @@ func TestTooManyRetained(t *testing.T) {
 			x := newRig(t)
 			_, l := x.connected("c")
 			if held {
-				l.hold(false)
+				l.waitForOwners(false)
 			}
 			over := 0
-			for i := range lazyRetains + 3 {
+			for i := range maxQueuedRetains + 3 {
 				l.Retain(&shoalpb.Message{Topic: fmt.Sprint(i), Retain: true}, func() { over++ })
 			}
 			if n := x.dropped("retain_full"); n != 3 || over != 3 {
@@ -416,7 +416,7 @@ func TestTooManyRetained(t *testing.T) {
 func TestFullOutbox(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		c, l := x.connected("c")
 		received := func(id uint16) {
 			m := retained("t", "1")
@@ -444,7 +444,7 @@ func TestFullOutbox(t *testing.T) {
 func TestPathsToARegister(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		c, l := x.connected("c")
 		second := retained("t", "2")
 		second.Qos = 2
@@ -476,12 +476,12 @@ func TestWaitingCountsForExpiry(t *testing.T) {
 	} {
 		minute := uint64(60_000)
 		p := &publish{m: &shoalpb.Message{ExpiryMs: &minute}, since: task.BootTime() - tc.waits}
-		if p.waited(); *p.m.ExpiryMs < tc.least || *p.m.ExpiryMs > tc.most || minute != 60_000 {
+		if deductWait(p.m, p.since); *p.m.ExpiryMs < tc.least || *p.m.ExpiryMs > tc.most || minute != 60_000 {
 			t.Errorf("after %v, %d ms are left of a minute", tc.waits, *p.m.ExpiryMs)
 		}
 	}
 	p := &publish{m: &shoalpb.Message{}}
-	if p.waited(); p.m.ExpiryMs != nil {
+	if deductWait(p.m, p.since); p.m.ExpiryMs != nil {
 		t.Error("a message that does not expire does so now")
 	}
 }
@@ -517,7 +517,7 @@ func TestExpiryOfReplacedRetain(t *testing.T) {
 func TestRetainedBeforeRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		disk := x.N.Config.Space.(*space)
 		c, l := x.connected("c")
 		first := retained("t", "1")
@@ -542,15 +542,15 @@ func TestRetainedBeforeRefused(t *testing.T) {
 func TestRetainedBeforeRepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		_, l := x.connected("c")
-		l.hold(false)
+		l.waitForOwners(false)
 		other, old := retained("t", "0"), retained("t", "1")
 		other.Qos, old.Qos = 2, 2
 		l.Received(4, true, other, func(error) {})
 		l.Retain(&shoalpb.Message{Topic: "t", Payload: []byte("2"), Retain: true}, func() {})
 		l.Received(5, true, old, func(error) {})
-		l.unhold()
+		l.ownersDrained()
 		for _, want := range []string{"received 4 dup", "retain t2", "received 5 dup"} {
 			synctest.Wait()
 			x.expect("in order", want)
@@ -564,7 +564,7 @@ func TestRetainedBeforeRepeat(t *testing.T) {
 func TestRetriesDoNotAddUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.Tasks.Run(x.resumes.run)
+		x.Tasks.Run(x.resumer.run)
 		_, l := x.connected("c")
 		l.Publish(retained("t", "1"), func(error) {})
 		m := retained("t", "2")
@@ -573,18 +573,18 @@ func TestRetriesDoNotAddUp(t *testing.T) {
 		tries, last := 0, time.Duration(0)
 		for i := range 400 {
 			if i < 100 {
-				x.resumes.wake.Set() // a message of another connection has reached its register
+				x.resumer.wake.Set() // a message of another connection has reached its register
 			}
 			time.Sleep(time.Millisecond)
 			synctest.Wait()
-			l.publisher.mu.Lock()
-			if len(l.waiting) != 1 {
-				t.Fatalf("after %d ms, %d messages wait", i, len(l.waiting))
+			l.mu.Lock()
+			if len(l.pub.waiting) != 1 {
+				t.Fatalf("after %d ms, %d messages wait", i, len(l.pub.waiting))
 			}
-			if since := l.waiting[0].since; i >= 200 && since != last {
+			if since := l.pub.waiting[0].since; i >= 200 && since != last {
 				tries, last = tries+1, since
 			}
-			l.publisher.mu.Unlock()
+			l.mu.Unlock()
 		}
 		if tries > 20 {
 			t.Errorf("it was tried %d times in 200 ms", tries)

@@ -10,37 +10,38 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// resumer resumes connections whose publishes wait for former owners, for the lease, or for
-// disk space.
+// resumer resumes links whose publishes wait. Safe for concurrent use.
 type resumer struct {
-	lease  *routing.Lease
-	mu     sync.Mutex
-	ready  []*publisher
-	parked []*publisher
-	// retrying: the parked ones will be tried again after a short delay.
-	retrying bool
-	// starved are the publishers that have just begun to wait for disk space; run keeps the
-	// earlier ones.
-	starved []*publisher
-	wake    task.Signal
-	// space is set when there may be disk space.
-	space task.Signal
+	// Immutable.
+	lease *routing.Lease
+	wake  task.Signal
+	space task.Signal // set when there may be disk space
+
+	// Guarded by mu.
+	mu       sync.Mutex
+	ready    []*Link // to be resumed now
+	parked   []*Link // to be resumed while the lease is valid
+	retrying bool    // a timer will wake run for the parked links
+	// needSpace has the links that have just begun to wait for disk space; run keeps the earlier ones.
+	needSpace []*Link
 }
 
-func newResumer(view *routing.View) *resumer {
-	return &resumer{lease: view.Lease, wake: task.NewSignal(), space: task.NewSignal()}
+func newResumer(lease *routing.Lease) *resumer {
+	return &resumer{lease: lease, wake: task.NewSignal(), space: task.NewSignal()}
 }
 
-func (r *resumer) add(l *publisher) {
+// add resumes l as soon as possible.
+func (r *resumer) add(l *Link) {
 	r.mu.Lock()
 	r.ready = append(r.ready, l)
 	r.mu.Unlock()
 	r.wake.Set()
 }
 
-// lapsed parks l until the lease is valid again. If the lease is valid, l waits for an outbox
-// that is full or for an earlier message, and is tried again after a short delay, or for a register: see registers.release.
-func (r *resumer) lapsed(l *publisher) {
+// park resumes l when the lease is valid again. If the lease is valid now, l waits for something else, such
+// as a full outbox or an earlier message, and is tried again after a short delay. A register that becomes
+// free wakes the resumer earlier: see Link.releaseRegister.
+func (r *resumer) park(l *Link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.parked = append(r.parked, l)
@@ -57,17 +58,17 @@ func (r *resumer) retry() {
 	r.wake.Set()
 }
 
-// starve parks l until there may be disk space.
-func (r *resumer) starve(l *publisher) {
+// parkForSpace resumes l when there may be disk space.
+func (r *resumer) parkForSpace(l *Link) {
 	r.mu.Lock()
-	r.starved = append(r.starved, l)
+	r.needSpace = append(r.needSpace, l)
 	r.mu.Unlock()
 	r.wake.Set()
 }
 
-// run resumes parked publishers when they may continue.
+// run resumes links when they may continue.
 func (r *resumer) run(ctx context.Context) {
-	var starved []*publisher
+	var needSpace []*Link
 	for {
 		space := false
 		select {
@@ -85,16 +86,16 @@ func (r *resumer) run(ctx context.Context) {
 			list = append(list, r.parked...)
 			r.parked = nil
 		}
-		hungry := r.starved
-		r.starved = nil
+		added := r.needSpace
+		r.needSpace = nil
 		r.mu.Unlock()
-		for _, l := range hungry {
-			l.tellHeld(true)
+		for _, l := range added {
+			l.reportHeld(true)
 		}
-		starved = append(starved, hungry...)
+		needSpace = append(needSpace, added...)
 		if space {
-			list = append(list, starved...)
-			starved = nil
+			list = append(list, needSpace...)
+			needSpace = nil
 		}
 		for _, l := range list {
 			l.resume()

@@ -11,28 +11,28 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// registers knows which retained messages of one connection are on their way to their
-// registers; a register keeps the retained message of one topic. Messages reach the topic's
-// shard through this process's stream. QoS 2 messages of a durable session go through the
-// outbox of the publisher's shard instead. The two paths are not ordered, so for one topic a
-// message waits while the other path is in use. Safe for concurrent use.
-type registers struct {
+// registerWrites tracks the retained messages of one link that are on their way to their registers; a
+// register keeps the retained message of one topic. Most messages reach the topic's shard through this
+// process's stream. QoS 2 messages of a durable session go through the outbox of the publisher's shard
+// instead. The two paths are not ordered, so a message waits while its topic uses the other path. Safe for
+// concurrent use.
+type registerWrites struct {
+	// mu guards the rest, and each queuedRetain.
 	mu sync.Mutex
-	// busy has the topics with messages on their way, nil if there are none.
+	// busy has the topics with messages on their way.
 	busy map[string]*registerPath
-	// lazy has the QoS 0 messages that wait for a batch, by topic. A newer message replaces an
-	// older one. waiting counts all that are not answered yet.
-	lazy    map[string]*lazyRetain
-	waiting int
-	// lost: a message was given up. That ends the connection, and the client sends the message
-	// again on its next one. Until then no later message may reach a register, because the
-	// repeat would replace it.
+	// queued has the QoS 0 messages that wait for a batch, by topic. A newer message replaces an older one.
+	queued map[string]*queuedRetain
+	// unanswered counts the commands for QoS 0 messages that have no answer yet.
+	unanswered int
+	// lost: a message was given up. That ends the connection, and the client sends the message again on its
+	// next one. Until then no later message may reach a register, because the repeat would replace it.
 	lost bool
-	// refused: a message waits until its topic's other path is free.
-	refused bool
-	// unsure has the topics of messages that may still be in the outbox, and whose end this connection does
-	// not learn, because it has closed or lost its session.
-	unsure map[string]bool
+	// contended: a message waits until its topic's other path is free.
+	contended bool
+	// undecided has the topics of messages that may still be in the outbox. The link never learns when they
+	// arrive, because it has closed or lost its session.
+	undecided map[string]bool
 }
 
 // registerPath counts the messages of a topic that are on their way, and says whether they use
@@ -42,15 +42,15 @@ type registerPath struct {
 	count  int
 }
 
-// lazyRetain is a message that waits since a time on the boot-time clock.
-type lazyRetain struct {
+// queuedRetain is a retained QoS 0 message that waits for a batch. since is on the boot-time clock.
+type queuedRetain struct {
 	m     *shoalpb.Message
 	since time.Duration
 }
 
 // claim reports whether a message may now take this path to topic's register. If so, release
 // must be called afterwards.
-func (r *registers) claim(topic string, outbox bool) bool {
+func (r *registerWrites) claim(topic string, outbox bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.busy[topic]
@@ -61,160 +61,169 @@ func (r *registers) claim(topic string, outbox bool) bool {
 		}
 		r.busy[topic] = &registerPath{outbox, 1}
 	case p.outbox != outbox:
-		r.refused = true
+		r.contended = true
 		return false
 	default:
 		p.count++
 	}
-	delete(r.lazy, topic) // a later message must not take the place of an earlier one
+	delete(r.queued, topic) // a later QoS 0 message must not replace one that is ahead of this
 	return true
 }
 
-// release ends the claim of a message. err is the answer to it, if there is one. It reports whether a message that was
-// refused may be tried again.
-func (r *registers) release(topic string, err error) (again bool) {
+// release ends the claim of a message. err is its result, if it has one. release reports whether a waiting
+// message may be tried again.
+func (r *registerWrites) release(topic string, err error) (retry bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lost = r.lost || errors.Is(err, session.ErrUnavailable) || errors.Is(err, session.ErrClosed)
 	if p := r.busy[topic]; p != nil {
 		if p.outbox && (errors.Is(err, session.ErrNotOwner) || errors.Is(err, session.ErrClosed) || errors.Is(err, session.ErrUnavailable)) {
-			if r.unsure == nil {
-				r.unsure = make(map[string]bool)
+			if r.undecided == nil {
+				r.undecided = make(map[string]bool)
 			}
-			r.unsure[topic] = true
+			r.undecided[topic] = true
 		}
 		if p.count--; p.count == 0 {
 			delete(r.busy, topic)
-			again, r.refused = r.refused, false
+			retry, r.contended = r.contended, false
 		}
 	}
-	return again
+	return retry
 }
 
-func (r *registers) haveLost() bool {
+// hasLost reports whether no further message may go to any register.
+func (r *registerWrites) hasLost() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.lost
 }
 
-// isUnsure reports whether an earlier message of a topic could arrive after the next one, and replace it.
-func (r *registers) isUnsure(topic string) bool {
+// isFull reports whether too many QoS 0 messages are unanswered.
+func (r *registerWrites) isFull() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.unsure[topic]
+	return r.unanswered >= maxQueuedRetains
 }
 
-// postpone replaces a waiting QoS 0 message of the same topic by m. If none is waiting, it
-// makes m the waiting one; then first is true, and the caller has to queue a command for it.
-// ok is false if too many messages wait, or the topic's other path is or may be in use.
-func (r *registers) postpone(m *shoalpb.Message) (x *lazyRetain, first, ok bool) {
+// isUndecided reports whether an earlier message of a topic could arrive after the next one, and replace it.
+func (r *registerWrites) isUndecided(topic string) bool {
 	r.mu.Lock()
-	if x := r.lazy[m.Topic]; x != nil {
+	defer r.mu.Unlock()
+	return r.undecided[topic]
+}
+
+// enqueue makes m the queued QoS 0 message of its topic. If it replaces none, first is true, and the caller
+// has to queue a command for it. ok is false if too many messages are unanswered, or the topic's other path
+// is or may be in use.
+func (r *registerWrites) enqueue(m *shoalpb.Message) (x *queuedRetain, first, ok bool) {
+	r.mu.Lock()
+	if x := r.queued[m.Topic]; x != nil {
 		x.m, x.since = m, task.BootTime()
 		r.mu.Unlock()
 		return x, false, true
 	}
-	full := r.waiting >= lazyRetains
+	full := r.unanswered >= maxQueuedRetains
 	r.mu.Unlock()
 	if full || !r.claim(m.Topic, false) {
 		return nil, false, false
 	}
-	if r.isUnsure(m.Topic) { // after the claim, which follows the release of the other path
+	if r.isUndecided(m.Topic) { // after the claim, which follows the release of the other path
 		r.release(m.Topic, nil)
 		return nil, false, false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	x = &lazyRetain{m, task.BootTime()}
-	if r.lazy == nil {
-		r.lazy = make(map[string]*lazyRetain)
+	x = &queuedRetain{m, task.BootTime()}
+	if r.queued == nil {
+		r.queued = make(map[string]*queuedRetain)
 	}
-	r.lazy[m.Topic] = x
-	r.waiting++
+	r.queued[m.Topic] = x
+	r.unanswered++
 	return x, true, true
 }
 
-// take encodes the message of x. It is called when a batch takes the command.
-func (r *registers) take(x *lazyRetain) []byte {
+// encode returns the command for x when a batch takes it. From then on x cannot be replaced.
+func (r *registerWrites) encode(x *queuedRetain) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.lazy[x.m.Topic] == x {
-		delete(r.lazy, x.m.Topic)
+	if r.queued[x.m.Topic] == x {
+		delete(r.queued, x.m.Topic)
 	}
-	if task.BootTime()-x.since >= time.Second { // the interval has seconds
-		(&publish{m: x.m, since: x.since}).waited()
+	if task.BootTime()-x.since >= time.Second { // the interval counts seconds
+		deductWait(x.m, x.since)
 	}
-	return outbound.EncodeCommand(&shoalpb.Command{Retain: &shoalpb.Retain{Message: x.m}})
+	return encodeRetain(x.m)
 }
 
-// taken removes x when its command has ended. It returns what release does.
-func (r *registers) taken(x *lazyRetain, topic string) (again bool) {
-	again = r.release(topic, nil)
+// finish removes x when its command has ended. It reports whether a waiting message may be tried again.
+func (r *registerWrites) finish(x *queuedRetain, topic string) (retry bool) {
+	retry = r.release(topic, nil)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.lazy[topic] == x {
-		delete(r.lazy, topic)
+	if r.queued[topic] == x {
+		delete(r.queued, topic)
 	}
-	r.waiting--
-	return again
+	r.unanswered--
+	return retry
 }
 
-// routeLazy queues a retained QoS 0 message for its register. It returns false if the topic's
-// other path is in use, or the cluster pauses.
-func (l *router) routeLazy(p *publish) bool {
-	if l.p.N.View.Lease.IsPaused() {
+// routeRegisterOnly queues a retained QoS 0 message for its register. It returns false if the topic's other
+// path is in use, or the cluster pauses.
+func (l *Link) routeRegisterOnly(p *publish) bool {
+	n, registers := l.proc.N, &l.pub.registers
+	if n.View.Lease.IsPaused() {
 		return false
 	}
-	if !l.p.N.MayRetain(p.m) {
-		l.discard(p)
+	if !n.MayRetain(p.m) {
+		l.replaceByDeletion(p)
 	}
-	x, first, ok := l.registers.postpone(p.m)
-	if !ok && l.registers.isUnsure(p.m.Topic) {
-		l.p.N.Dropped.WithLabelValues("retain_lost").Inc()
-	} else if !ok {
-		l.registers.mu.Lock()
-		full := l.registers.waiting >= lazyRetains
-		l.registers.mu.Unlock()
-		if !full {
-			return false
-		}
-		l.p.N.Dropped.WithLabelValues("retain_full").Inc()
+	x, first, ok := registers.enqueue(p.m)
+	switch {
+	case ok:
+	case registers.isUndecided(p.m.Topic):
+		l.countDrop("retain_lost")
+	case registers.isFull():
+		l.countDrop("retain_full")
+	default:
+		return false
 	}
-	if !first { // dropped, or it replaced a waiting message
-		p.settled()
+	if !first { // it was dropped, or has replaced a queued message
+		p.endUnderway()
 		l.settle(p.done, nil)
 		return true
 	}
-	group := l.p.N.View.RegisterOf(p.m.Topic)
-	l.p.Source(group).Enqueue(&l.queues.to(group).CommandQueue, &outbound.Command{
-		Data: outbound.EncodeCommand(&shoalpb.Command{Retain: &shoalpb.Retain{Message: p.m}}), Owned: true, Keep: true, Late: l.lose,
-		Encode: func() []byte { return l.registers.take(x) },
-		Done:   func(_ uint64, a *shoalpb.Answer, err error) { l.retained(p, x, a, err) },
+	l.enqueue(n.View.RegisterOf(p.m.Topic), &outbound.Command{
+		Data:   encodeRetain(p.m), // only for its size
+		Encode: func() []byte { return registers.encode(x) },
+		Done:   func(_ uint64, a *shoalpb.Answer, err error) { l.retainAnswered(p, x, a, err) },
 	})
 	return true
 }
 
-// discard replaces a QoS 0 message, for which there is no disk space, by an empty one. That
-// deletes the topic's retained message: an outdated one must not stay ([MQTT-3.3.1-7] of MQTT
+func encodeRetain(m *shoalpb.Message) []byte {
+	return outbound.EncodeCommand(&shoalpb.Command{Retain: &shoalpb.Retain{Message: m}})
+}
+
+// replaceByDeletion replaces a QoS 0 message, for which there is no disk space, by an empty one. That
+// deletes the topic's retained message, which must not stay when it is outdated ([MQTT-3.3.1-7] of MQTT
 // 3.1.1).
-func (l *router) discard(p *publish) {
-	l.p.N.Dropped.WithLabelValues("no_space").Inc()
+func (l *Link) replaceByDeletion(p *publish) {
+	l.countDrop("no_space")
 	p.m = &shoalpb.Message{Topic: p.m.Topic, Retain: true, Publisher: p.m.Publisher}
 }
 
-// retained ends a QoS 0 message that was answered or given up. It is not settled before,
-// because a connection has drained only when everything that it sent is answered. If the
-// message was given up, its group does not answer, and the connection ends with it.
-func (l *router) retained(p *publish, x *lazyRetain, a *shoalpb.Answer, err error) {
-	if l.registers.taken(x, p.m.Topic) {
-		l.p.resumes.wake.Set()
+// retainAnswered settles a QoS 0 message that was answered or has timed out. It is not settled earlier,
+// because a link has drained only when everything that it sent is answered. A timeout ends the connection.
+func (l *Link) retainAnswered(p *publish, x *queuedRetain, a *shoalpb.Answer, err error) {
+	if l.pub.registers.finish(x, p.m.Topic) {
+		l.proc.resumer.wake.Set()
 	}
-	p.settled()
+	p.endUnderway()
 	if err != nil || a != nil {
-		l.p.N.Dropped.WithLabelValues("retain_lost").Inc()
+		l.countDrop("retain_lost")
 	}
-	if err != nil && !l.isClosed() {
-		l.sink.Lost(session.ErrUnavailable)
+	if err != nil {
+		l.timedOut()
 	}
 	l.settle(p.done, nil)
 }

@@ -78,7 +78,7 @@ func TestForwardsAreDeliveredOnce(t *testing.T) {
 		{"for another node", func(r *shoalpb.ForwardRequest) { r.Target = "c" }, 6, "f", "", shoalpb.Refusal_REFUSAL_LIFE, 0},
 		{"for an earlier process", func(r *shoalpb.ForwardRequest) { r.TargetBoot = 6 }, 6, "f", "", shoalpb.Refusal_REFUSAL_LIFE, 0},
 		{"because of a fence that is not applied here", func(r *shoalpb.ForwardRequest) { r.Fence = 1 }, 6, "f", "", shoalpb.Refusal_REFUSAL_FENCE_AHEAD, 0},
-		{"the process is about to end", func(*shoalpb.ForwardRequest) { x.ends.Store(true) }, 6, "f", "", shoalpb.Refusal_REFUSAL_LIFE, 5},
+		{"the process is about to end", func(*shoalpb.ForwardRequest) { x.refusesForwards.Store(true) }, 6, "f", "", shoalpb.Refusal_REFUSAL_LIFE, 5},
 	} {
 		r := &shoalpb.ForwardRequest{Node: "b", Boot: 1, Target: "a", TargetBoot: 7, First: step.first, Messages: messages(step.topics)}
 		if step.change != nil {
@@ -86,7 +86,7 @@ func TestForwardsAreDeliveredOnce(t *testing.T) {
 		}
 		here.got = ""
 		a := x.links.acceptForward(r)
-		if here.got != step.got || a.Refusal != step.refusal || a.Last != step.last || a.Ends != x.ends.Load() {
+		if here.got != step.got || a.Refusal != step.refusal || a.Last != step.last || a.Ends != x.refusesForwards.Load() {
 			t.Errorf("%s: delivered are %q, want %q; answered %v", step.name, here.got, step.got, a)
 		}
 	}
@@ -174,7 +174,7 @@ func TestClients(t *testing.T) {
 	for name, change := range map[string]func(*session.Client){
 		"open":   func(*session.Client) {},
 		"begins": func(c *session.Client) { *c = session.Client{} },
-		"large":  func(c *session.Client) { c.Examined = clientsScan - 1 },
+		"large":  func(c *session.Client) { c.Examined = maxClientsScan - 1 },
 		"ended":  func(*session.Client) {},
 	} {
 		c, l := x.linked(name)
@@ -258,12 +258,12 @@ func TestInboxesOfDeadProcesses(t *testing.T) {
 	for _, k := range all {
 		x.inboxes.from(k).last = 9
 	}
-	x.inboxes.forget(x.N.View)
-	if len(x.inboxes.of) != len(all) {
-		t.Errorf("while all are alive, %d of %d are left", len(x.inboxes.of), len(all))
+	x.inboxes.prune(x.N.View)
+	if len(x.inboxes.byKey) != len(all) {
+		t.Errorf("while all are alive, %d of %d are left", len(x.inboxes.byKey), len(all))
 	}
 	x.node.Down("b", 1)
-	x.inboxes.forget(x.N.View)
+	x.inboxes.prune(x.N.View)
 	for i, k := range all {
 		if last := x.inboxes.from(k).last; (last == 9) != (i > 0) {
 			t.Errorf("%v continues after %d", k, last)

@@ -54,16 +54,16 @@ func TestAcksWait(t *testing.T) {
 	} {
 		x := newWired(t)
 		_, l := x.linked("c")
-		l.ahead = ahead(&session.OpenRequest{Window: 10})
+		l.ackWindow = lazyAckWindow(&session.OpenRequest{Window: 10})
 		deliver(l, 1, 2)
 		tc.do(l)
 		x.expect(tc.name, tc.sent)
 	}
 }
 
-// TestAhead: acks do not wait if the queue of a session is so small that they would take the room
+// TestLazyAckWindow: acks do not wait if the queue of a session is so small that they would take the room
 // of messages. They never take more than half of what a connected client always gets.
-func TestAhead(t *testing.T) {
+func TestLazyAckWindow(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		window uint16
@@ -76,7 +76,7 @@ func TestAhead(t *testing.T) {
 		{32, &shoalpb.QueueLimits{Messages: 100}, 0},
 		{32, &shoalpb.QueueLimits{Messages: 100_000, Bytes: 1 << 20}, 0},
 	} {
-		if got := ahead(&session.OpenRequest{Window: tc.window, Queue: tc.queue}); got != tc.want {
+		if got := lazyAckWindow(&session.OpenRequest{Window: tc.window, Queue: tc.queue}); got != tc.want {
 			t.Errorf("window %d, queue %v: %d, want %d", tc.window, tc.queue, got, tc.want)
 		}
 	}
@@ -109,7 +109,7 @@ func TestSubackWaitsForReplay(t *testing.T) {
 				x := newRig(t)
 				c, l := x.connected("c")
 				if tc.replay {
-					l.replaying = &replaying{}
+					l.durable.subscriber.replay = &replayState{}
 				}
 				begun, took := time.Now(), time.Duration(0)
 				l.Subscribe([]*shoalpb.Subscription{{Filter: "f", RetainHandling: 2}}, func(existed []bool, err error) {

@@ -7,49 +7,49 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// A new connection takes over a session in these steps: the opening asks the other connections
-// to end, and the shard's leader tells it when they have. Both requests are sent in lists: to
-// the processes of the connections (summons), and to the shards' leaders (questions).
+// To take over a session, an opening asks the other connections to end, and the shard's leader tells it
+// when they have. Both requests are sent in lists: to the processes of the connections by takeoverRequests,
+// and to the shards' leaders by awaitQueue.
 
-// ask asks the connections that have the session to end. If this client has gone away
+// requestTakeover asks the connections that have the session to end. If this client has gone away
 // meanwhile, perhaps to one of them, they are left alone.
-func (o *opening) ask(others []*shoalpb.Owner) {
+func (o *opening) requestTakeover(others []*shoalpb.Owner) {
 	if !o.stillWaits() {
-		o.end(session.ErrUndecided)
+		o.failAndUnregister(session.ErrUndecided)
 		return
 	}
 	o.mu.Lock()
-	if o.over {
+	if o.finished {
 		o.mu.Unlock()
-		o.leave(0)
+		o.unregister(0)
 		return
 	}
-	o.stage.next(stepAsk)
-	o.stage.await(others, o.timeUp)
-	turn := o.stage.turn
+	o.stage.next(stepTakeover)
+	o.stage.waitFor(others, o.othersTimedOut)
+	generation := o.stage.generation
 	o.mu.Unlock()
-	o.p.summons.call(o.l.client, others)
-	o.question(turn, 0)
+	o.proc.takeovers.request(o.link.client, others)
+	o.awaitOthers(generation, 0)
 }
 
-// question asks the shard's leader whether connections other than conn still have the session.
-// turn is the step that asks.
-func (o *opening) question(turn int, conn uint64) {
-	shard := o.p.groups.Of(o.l.shard())
-	shard.questions.add(&question{
-		AwaitQuestion: &shoalpb.AwaitQuestion{Client: o.l.client, Conn: conn, Index: shard.seen.Load()},
-		told:          func(a *shoalpb.AwaitAnswer, fence uint64) bool { return o.told(turn, conn, a, fence) },
+// awaitOthers asks the shard's leader to report when no connection but conn has the session. generation is
+// that of the step that asks.
+func (o *opening) awaitOthers(generation int, conn uint64) {
+	group := o.proc.groups.Of(o.link.shard())
+	group.awaits.add(&awaitQuestion{
+		request: &shoalpb.AwaitQuestion{Client: o.link.client, Conn: conn, Index: group.committed.Load()},
+		handle:  func(a *shoalpb.AwaitAnswer, fence uint64) bool { return o.handleAwait(generation, conn, a, fence) },
 	})
 }
 
-// told handles an answer to a question of the step turn, and reports whether it needs no
-// further answer. After the link is handed out, its publishes wait for the answer about its
-// own connection. An answer for connection 0 is then ignored: it was asked before this
-// connection had a number, and would count it among those that have the session.
-func (o *opening) told(turn int, conn uint64, a *shoalpb.AwaitAnswer, fence uint64) (last bool) {
+// handleAwait handles an answer to awaitOthers, and reports whether it needs no further one. After the link
+// is handed out, its publishes wait for the answer about its own connection. An answer for connection 0 is
+// then ignored: that question was asked before this connection had a number, so the answer would count it
+// among the others.
+func (o *opening) handleAwait(generation int, conn uint64, a *shoalpb.AwaitAnswer, fence uint64) (last bool) {
 	o.mu.Lock()
-	step, accepted, current := o.stage.step, o.accepted, turn == o.stage.turn
-	failed := o.over && !accepted
+	step, accepted, current := o.stage.step, o.accepted, generation == o.stage.generation
+	failed := o.finished && !accepted
 	if current && !a.Done {
 		o.stage.others = a.Former
 	}
@@ -58,87 +58,65 @@ func (o *opening) told(turn int, conn uint64, a *shoalpb.AwaitAnswer, fence uint
 	case failed || !current && conn == 0:
 		return true
 	case accepted:
-		return o.l.told(a, fence)
+		return o.link.handleAwait(a, fence)
 	case !current:
 		return true
 	case !a.Owner:
-		return o.superseded() || o.l.told(a, fence)
+		return o.supersede() || o.link.handleAwait(a, fence)
 	case !a.Done:
-		o.p.summons.call(o.l.client, a.Former)
+		o.proc.takeovers.request(o.link.client, a.Former)
 		return false
-	case step == stepAsk:
-		o.try(stepAsk, false)
+	case step == stepTakeover:
+		o.sendOpen(stepTakeover, false)
 		return true
 	}
-	o.p.N.View.MetFence(fence)
+	o.proc.N.View.MetFence(fence)
 	o.mu.Lock()
 	o.stage.others = nil
 	o.mu.Unlock()
 	if !o.accept() { // the time was up just now
-		return o.l.told(a, fence)
+		return o.link.handleAwait(a, fence)
 	}
 	return true
 }
 
-// timeUp ends the wait of the step turn. If the processes of the other connections have
-// answered, these are about to end and get some more time.
-func (o *opening) timeUp(turn int) {
+// othersTimedOut ends the wait of the step with this generation. If the processes of the other connections
+// have answered, these are about to end and get some more time.
+func (o *opening) othersTimedOut(generation int) {
 	o.mu.Lock()
-	w := &o.stage
-	if turn != w.turn || w.step != stepAsk && w.step != stepSettle {
+	s := &o.stage
+	if generation != s.generation || s.step != stepTakeover && s.step != stepDrain {
 		o.mu.Unlock()
 		return
 	}
-	if time.Since(w.since) < takeoverMost && o.p.summons.heard(w.others, w.since) {
-		w.allow(takeoverMost, o.timeUp)
+	if time.Since(s.since) < maxTakeoverWait && o.proc.takeovers.haveAnswered(s.others, s.since) {
+		s.startTimer(maxTakeoverWait, o.othersTimedOut)
 		o.mu.Unlock()
 		return
 	}
-	step := w.step
+	step := s.step
 	o.mu.Unlock()
-	if step == stepAsk {
-		o.try(stepAsk, true)
+	if step == stepTakeover {
+		o.sendOpen(stepTakeover, true)
 	} else {
 		o.accept()
 	}
 }
 
-// lost ends the connection because its process has ended or the lease is missing.
-func (l *Link) lost(err error) {
-	if o := l.opening.Load(); o != nil && o.superseded() {
-		return
-	}
-	if !l.isClosed() {
-		l.sink.Lost(err)
-	}
-}
-
-// refuse gives back the session of a client that has received no CONNACK. With withdraw, the
-// shard acts as if the session had never been opened.
-func (l *Link) refuse(withdraw, discardWill bool) {
-	l.connection.mu.Lock()
-	l.closed, l.drained = true, true
-	l.connection.mu.Unlock()
-	l.p.Control(l.slot, &shoalpb.Command{Close: &shoalpb.Close{
-		Client: l.client, Conn: l.conn, Drained: true, DiscardWill: discardWill, Refused: withdraw,
-	}}, false, nil)
-	l.proc.forget(l)
-}
-
-// told handles an answer to the question whether former owners hold l's publishes, which may
-// be those of a closed connection. It reports whether it needs no further answer.
-func (l *Link) told(a *shoalpb.AwaitAnswer, fence uint64) (last bool) {
+// handleAwait handles an answer to the question whether l's publishes still wait for former owners. l may
+// be closed. It reports whether it needs no further answer.
+func (l *Link) handleAwait(a *shoalpb.AwaitAnswer, fence uint64) (last bool) {
 	if !a.Owner {
-		l.disowned()
+		l.supersede()
 	}
 	switch {
 	case a.Gone || l.HasDrained():
 		return true
 	case a.Done:
-		l.p.N.View.MetFence(fence)
-		l.unhold()
+		l.proc.N.View.MetFence(fence)
+		l.ownersDrained()
 		return true
 	}
-	l.proc.summons.call(l.client, a.Former)
+	l.proc.takeovers.request(l.client, a.Former)
 	return false
 }

@@ -87,9 +87,9 @@ func TestSilentProcessesGetLessTime(t *testing.T) {
 		drained bool // the connection of the silent process
 		after   time.Duration
 	}{
-		{"both answer", "", false, takeoverMost},
+		{"both answer", "", false, maxTakeoverWait},
 		{"one is silent", "d", false, leader.TakeoverAsk},
-		{"one is silent, and its connection has drained", "d", true, takeoverMost},
+		{"one is silent, and its connection has drained", "d", true, maxTakeoverWait},
 	} {
 		for _, attached := range []bool{true, false} { // or the session is given already
 			t.Run(tc.name, func(t *testing.T) {
@@ -132,11 +132,11 @@ func TestOneOpenAtATime(t *testing.T) {
 		c, o := x.connect("c")
 		x.expect("CONNECT", "open")
 		x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_ATTACHED, Open: &shoalpb.OpenAnswer{Former: former(2)}})
-		o.try(stepAsk, false)
-		o.try(stepAsk, true)
+		o.sendOpen(stepTakeover, false)
+		o.sendOpen(stepTakeover, true)
 		x.expect("both at once", "open")
 		o.fail(session.ErrUnavailable)
-		o.try(stepAsk, true)
+		o.sendOpen(stepTakeover, true)
 		if _, opening := x.Clients(); opening != 1 {
 			t.Error("the process has forgotten the opening before the shard has answered")
 		}
@@ -153,7 +153,7 @@ func TestEndedAtConnack(t *testing.T) {
 		x := newRig(t)
 		c, o := x.settling(false)
 		x.told(3, &shoalpb.AwaitAnswer{Owner: true, Done: true})
-		if o.fail(session.ErrUndecided) || o.superseded() {
+		if o.fail(session.ErrUndecided) || o.supersede() {
 			t.Error("the opening says that it has ended the connection")
 		}
 		x.got(c, "accepted", "connack")
@@ -169,18 +169,18 @@ func TestAnswersOfEarlierSteps(t *testing.T) {
 		c, o := x.connect("c")
 		x.expect("CONNECT", "open")
 		x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_ATTACHED, Open: &shoalpb.OpenAnswer{Former: former(2)}})
-		asked := x.groups.Of(0).questions.take()[0]
+		asked := x.groups.Of(0).awaits.take()[0]
 		o.mu.Lock()
-		turn := o.stage.turn
+		turn := o.stage.generation
 		o.mu.Unlock()
 		late := func(step string) {
 			t.Helper()
 			for _, a := range []*shoalpb.AwaitAnswer{{Owner: true, Done: true}, {Owner: true, Former: former(2)}, {Gone: true}} {
-				if !asked.told(a, 0) {
+				if !asked.handle(a, 0) {
 					t.Errorf("%s: it is asked again", step)
 				}
 			}
-			o.timeUp(turn)
+			o.othersTimedOut(turn)
 			x.got(c, step, "")
 			x.expect(step, "")
 		}
@@ -195,18 +195,18 @@ func TestAnswersOfEarlierSteps(t *testing.T) {
 		c, o = x.connect("c")
 		x.expect("CONNECT", "open")
 		x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_ATTACHED, Open: &shoalpb.OpenAnswer{Former: former(2)}})
-		turn = o.stage.turn
+		turn = o.stage.generation
 		x.told(0, &shoalpb.AwaitAnswer{Owner: true, Done: true})
 		x.expect("they have ended", "open")
 		x.answer(&shoalpb.Answer{Open: &shoalpb.OpenAnswer{Conn: 4, Former: former(2)}})
-		o.timeUp(turn)
+		o.othersTimedOut(turn)
 		x.got(c, "the time for the step before is up", "")
-		x.groups.Of(0).questions.take()
+		x.groups.Of(0).awaits.take()
 
 		c, o = x.settling(true)
-		asked, turn = x.groups.Of(0).questions.take()[0], o.stage.turn
-		o.giveUp() // accepts, and waits for the commit
-		o.giveUp()
+		asked, turn = x.groups.Of(0).awaits.take()[0], o.stage.generation
+		o.timeOut() // accepts, and waits for the commit
+		o.timeOut()
 		x.got(c, "not committed in time", session.ErrUndecided.Error())
 		x.expect("not committed in time", "confirm 3, close 3 drained")
 		late("the client has gone")
@@ -262,17 +262,17 @@ func TestAnswersTellFences(t *testing.T) {
 		x := newRig(t)
 		done := &shoalpb.AwaitAnswer{Owner: true, Done: true}
 		c, _ := x.settling(false)
-		x.groups.Of(0).questions.take()[0].told(done, 5)
+		x.groups.Of(0).awaits.take()[0].handle(done, 5)
 		x.got(c, "drained", "connack")
 		if known := x.N.View.KnownFence(); known != 5 {
 			t.Errorf("before CONNACK: fence %d", known)
 		}
 		x.silent = "b"
 		c, _ = x.settling(false)
-		time.Sleep(takeoverMost)
+		time.Sleep(maxTakeoverWait)
 		synctest.Wait()
 		x.got(c, "the time is up", "connack")
-		x.groups.Of(0).questions.take()[0].told(done, 6)
+		x.groups.Of(0).awaits.take()[0].handle(done, 6)
 		if known := x.N.View.KnownFence(); known != 6 {
 			t.Errorf("after CONNACK: fence %d", known)
 		}
@@ -328,15 +328,15 @@ func TestRefusedSession(t *testing.T) {
 func TestOpenTellsWhatItHasSeen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
-		x.heard(0, 5)
+		x.noteIndex(0, 5)
 		x.connect("c")
-		x.heard(0, 9)
-		x.heard(0, 7) // answers may overtake each other
+		x.noteIndex(0, 9)
+		x.noteIndex(0, 7) // answers may overtake each other
 		if list := x.commands(); len(list) != 1 || list[0].Open.Seen != 9 {
 			t.Errorf("the shard gets %v", list)
 		}
 		x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_ATTACHED, Open: &shoalpb.OpenAnswer{Former: former(2)}})
-		if q := x.groups.Of(0).questions.take(); len(q) != 1 || q[0].Index != 9 || q[0].Client != "c" {
+		if q := x.groups.Of(0).awaits.take(); len(q) != 1 || q[0].request.Index != 9 || q[0].request.Client != "c" {
 			t.Errorf("the leader is asked %v", q)
 		}
 	})
@@ -352,13 +352,13 @@ func TestWillBeforeConnack(t *testing.T) {
 			x.expect("CONNECT", "open")
 			x.answer(&shoalpb.Answer{Open: &shoalpb.OpenAnswer{Conn: 3, Bid: true, WillDue: true}})
 			x.expect("at once", "confirm 3")
-			if n := len(x.groups.Of(0).questions.take()); n > 0 {
+			if n := len(x.groups.Of(0).awaits.take()); n > 0 {
 				t.Errorf("the leader is asked %d questions about a Will that is not due", n)
 			}
 			x.answer()
 			x.got(c, "the Will is on its way", "")
 			if silent { // a subscriber's node does not answer
-				time.Sleep(takeoverMost)
+				time.Sleep(maxTakeoverWait)
 				synctest.Wait()
 			} else if !x.told(3, &shoalpb.AwaitAnswer{Owner: true, Done: true}) {
 				t.Error("asks again, although all have the Will")
@@ -407,7 +407,7 @@ func TestWillOfUnansweredConfirm(t *testing.T) {
 			x.expect("CONNECT", "open")
 			x.answer(&shoalpb.Answer{Open: &shoalpb.OpenAnswer{Conn: 3, Bid: true, Present: true}})
 			x.expect("the bid", "confirm 3")
-			time.Sleep(openTimeout + confirmTime)
+			time.Sleep(openTimeout + confirmTimeout)
 			synctest.Wait()
 			x.got(c, "no answer", session.ErrUndecided.Error())
 			x.answer()

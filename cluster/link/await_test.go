@@ -11,11 +11,11 @@ import (
 )
 
 // asking is a question of client c0, c1, … that needs no further answer when the others are done.
-func asking(i int, got *[]string) *question {
+func asking(i int, got *[]string) *awaitQuestion {
 	client := fmt.Sprint("c", i)
-	return &question{
-		AwaitQuestion: &shoalpb.AwaitQuestion{Client: client, Conn: uint64(i)},
-		told: func(a *shoalpb.AwaitAnswer, fence uint64) bool {
+	return &awaitQuestion{
+		request: &shoalpb.AwaitQuestion{Client: client, Conn: uint64(i)},
+		handle: func(a *shoalpb.AwaitAnswer, fence uint64) bool {
 			*got = append(*got, fmt.Sprint(client, " ", a.Done, a.Owner, a.Gone, " ", fence))
 			return a.Done
 		},
@@ -38,8 +38,8 @@ func TestAskInLists(t *testing.T) {
 		asked = append(asked, text)
 		return reply
 	}
-	q := x.groups.Of(1).questions
-	q.of = func(string) *questions { return q } // the shard keeps all of them
+	q := x.groups.Of(1).awaits
+	q.queueOf = func(string) *awaitQueue { return q } // the shard keeps all of them
 	for i := range 3 {
 		q.add(asking(i, &got))
 	}
@@ -55,18 +55,18 @@ func TestAskInLists(t *testing.T) {
 		{"a leader of an older version", &shoalpb.AwaitReply{Done: true, Fence: 6}, "[1 c0 1c0 1 c2 1c2]", "[c0 true false true 6 c2 true false true 6]", ""},
 	} {
 		reply, asked, got = step.reply, nil, nil
-		q.pace.left = 0
+		q.limiter.tokens = 0
 		list := q.take()
 		if step.name == "a leader of an older version" { // one after the other, so that the order is known
-			q.ask(clustertest.Context(t), list[:1])
+			q.call(clustertest.Context(t), list[:1])
 			list = list[1:]
 		}
-		q.ask(clustertest.Context(t), list)
+		q.call(clustertest.Context(t), list)
 		left := q.take()
 		if fmt.Sprint(asked) != step.asked || fmt.Sprint(got) != step.got {
 			t.Errorf("%s: asked are %v, want %s; told are %v, want %s", step.name, asked, step.asked, got, step.got)
 		}
-		if free := q.pace.left > 0; free != (len(got) > 0) { // a storm of takeovers must not wait for its turn
+		if free := q.limiter.tokens > 0; free != (len(got) > 0) { // a storm of takeovers must not wait for its turn
 			t.Errorf("%s: a call with a result does not count: %t", step.name, free)
 		}
 		clients := ""
@@ -74,7 +74,7 @@ func TestAskInLists(t *testing.T) {
 			if i > 0 {
 				clients += " "
 			}
-			clients += x.Client
+			clients += x.request.Client
 		}
 		if clients != step.left {
 			t.Errorf("%s: left are %q, want %q", step.name, clients, step.left)
@@ -88,10 +88,10 @@ func TestAskInLists(t *testing.T) {
 func TestFenceAllowsACall(t *testing.T) {
 	t.Parallel()
 	x := newWired(t)
-	q := x.groups.Of(1).questions
+	q := x.groups.Of(1).awaits
 	x.member().await = func(*shoalpb.AwaitRequest) *shoalpb.AwaitReply { return &shoalpb.AwaitReply{Listed: true} }
 	calls, twice := 0, make(chan struct{})
-	q.pace, q.of = newTempo(1, time.Hour), func(string) *questions { // a call has ended, or failed
+	q.limiter, q.queueOf = newRateLimiter(1, time.Hour), func(string) *awaitQueue { // a call has ended, or failed
 		if calls++; calls == 1 {
 			x.N.View.Fences.Wake()
 		} else {
@@ -111,18 +111,18 @@ func TestFenceAllowsACall(t *testing.T) {
 
 // TestQuestionPages: a storm of takeovers is asked about in lists of limited size.
 func TestQuestionPages(t *testing.T) {
-	q := newQuestions(nil, 1, nil)
+	q := newAwaitQueue(nil, nil, 1, nil)
 	var got []string
 	for i := range leader.TakeoverPage + 5 {
 		q.add(asking(i, &got))
 	}
 	q.add()
 	<-q.wake
-	if first := q.take(); len(first) != leader.TakeoverPage || first[0].Client != "c0" {
+	if first := q.take(); len(first) != leader.TakeoverPage || first[0].request.Client != "c0" {
 		t.Errorf("%d questions in the first list", len(first))
 	}
 	<-q.wake // the rest is not forgotten
-	if rest := q.take(); len(rest) != 5 || rest[4].Conn != leader.TakeoverPage+4 || len(q.wake) > 0 {
+	if rest := q.take(); len(rest) != 5 || rest[4].request.Conn != leader.TakeoverPage+4 || len(q.wake) > 0 {
 		t.Errorf("%d questions in the second list", len(rest))
 	}
 }

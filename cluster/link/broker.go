@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -11,8 +12,6 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/shard/queue"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -24,80 +23,75 @@ func (n *Links) Open(r session.OpenRequest, sink session.Sink, done func(session
 	}
 	p := n.proc.Load()
 	if err := n.Config.Ready(); err != nil || p == nil {
-		done(nil, session.Opened{}, fmt.Errorf("%w: %v", session.ErrUnavailable, err))
+		done(nil, session.Opened{}, unavailable(err))
 		return
 	}
-	if w, most := r.Will, n.Config.MaxWillBytes; w != nil && most > 0 && uint64(len(w.Message.Payload)) > most {
-		// the shard would refuse it, too, but after a commit
-		done(nil, session.Opened{}, fmt.Errorf("%w: the Will has %d bytes, and max-will-bytes is %d", session.ErrQuota, len(w.Message.Payload), most))
+	if w, limit := r.Will, n.Config.MaxWillBytes; w != nil && limit > 0 && uint64(len(w.Message.Payload)) > limit {
+		// The shard would refuse it too, but only after a commit.
+		done(nil, session.Opened{}, fmt.Errorf("%w: the Will has %d bytes, and max-will-bytes is %d", session.ErrQuota, len(w.Message.Payload), limit))
 		return
 	}
-	l := newLink(p, identity{client: r.Client, slot: outbound.SlotOf(r.Client), ahead: ahead(&r), sink: sink, tell: r.Held})
+	l := &Link{proc: p, client: r.Client, slot: outbound.SlotOf(r.Client), ackWindow: lazyAckWindow(&r), sink: sink, onHeld: r.Held}
 	admission := p.groups.Of(l.shard()).admission
 	if !admission.enter() {
 		n.Config.OpensRefused.Inc()
 		done(nil, session.Opened{}, session.ErrBusy)
 		return
 	}
-	o := &opening{p: p, l: l, admission: admission, waits: r.Waits, done: done, began: time.Now(), open: n.OpenCommand(&r)}
-	l.opening.Store(o)
-	o.timer = time.AfterFunc(openTimeout, o.checkTimeout)
-	p.begin(o)
-	o.try(stepOpen, false)
+	o := &opening{proc: p, link: l, admission: admission, clientWaits: r.Waits, done: done, began: time.Now(), open: n.OpenCommand(&r)}
+	o.register()
+	o.sendOpen(stepOpen, false)
 }
 
-// ahead returns identity.ahead for a session. Finished entries count towards the limits of its
-// queue until the shard has the acks. So these may wait only if the queue is much larger than what
-// waits. When all queues together are full, a connected client still gets room for MinSendable
-// entries. So the result is not above that, whatever the window is.
-func ahead(r *session.OpenRequest) uint16 {
-	if q := r.Queue; q != nil && (q.Messages > 0 && q.Messages < lazyQueue || q.Bytes > 0 && q.Bytes < lazyQueueBytes) {
-		return 0
-	}
-	return queue.MinSendable
-}
+// unavailable returns session.ErrUnavailable with the text of its cause.
+func unavailable(cause error) error { return fmt.Errorf("%w: %v", session.ErrUnavailable, cause) }
 
-// OpenCommand encodes r for the shard. It leaves out what older nodes of the cluster would not
-// understand.
+// OpenCommand encodes r for the shard. It leaves out what older nodes of the cluster would not understand.
 func (n *Links) OpenCommand(r *session.OpenRequest) *shoalpb.Open {
-	format := n.View.Format()
 	c := &shoalpb.Open{
 		Client: r.Client, CleanStart: r.CleanStart, ExpiryS: r.ExpirySeconds, Window: uint32(r.Window), Will: r.Will, Limits: r.Queue,
-		Ask: format >= stream.FormatOrder,
 	}
-	if format < stream.FormatFlow && r.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
+	if !hasFormat13(n.View) && r.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
 		c.Limits = proto.CloneOf(r.Queue)
 		c.Limits.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
 	}
-	if format >= stream.FormatPayers {
-		c.Payer = r.Payer
-		if r.PayerSessions > 0 {
-			c.PayerSessions = perShard(uint64(r.PayerSessions), n.View.Parts(r.Client))
-		}
-		c.OnlyOwn = r.OnlyOwn
-		if r.Will != nil {
-			r.Will.Message.Payer = r.Payer
-		}
+	if !hasFormat12(n.View) {
+		return c
+	}
+	c.Ask, c.Payer, c.OnlyOwn = true, r.Payer, r.OnlyOwn
+	if r.PayerSessions > 0 {
+		c.PayerSessions = sessionsPerShard(uint64(r.PayerSessions), n.View.Parts(r.Client))
+	}
+	if r.Will != nil {
+		r.Will.Message.Payer = r.Payer
 	}
 	return c
+}
+
+// sessionsPerShard returns how many sessions of one user a shard may have, if the cluster may have total. A
+// hash spreads the Client Identifiers over the shards, so the result is the mean plus three standard
+// deviations. Users can open as many sessions as their limit says, and sometimes a few more.
+func sessionsPerShard(total, shards uint64) uint64 {
+	mean := float64(total) / float64(max(shards, 1))
+	return min(total, uint64(math.Ceil(mean+3*math.Sqrt(mean))))
 }
 
 // PublishQoS0 implements broker.Cluster.
 func (n *Links) PublishQoS0(m *shoalpb.Message) { n.PassQoS0(m) }
 
-// PassQoS0 is PublishQoS0 for a client that can wait. It reports whether the client should do so before its next message,
-// because a queue to another node or shard fills up.
+// PassQoS0 is PublishQoS0 for a client that can wait. It reports whether the client should wait before its
+// next message, because a queue to another node or shard fills up.
 func (n *Links) PassQoS0(m *shoalpb.Message) (congested bool) {
 	p := n.proc.Load()
 	if p == nil {
 		n.Lose("no_lease", m)
 		return false
 	}
-	return publishQoS0(p.Streams, m)
+	return p.publishQoS0(m)
 }
 
 // publishQoS0 is PassQoS0 of one process.
-func publishQoS0(p *outbound.Streams, m *shoalpb.Message) (congested bool) {
+func (p *Process) publishQoS0(m *shoalpb.Message) (congested bool) {
 	n := p.N
 	if !n.View.Lease.Held.Load() {
 		n.Lose("no_lease", m)
@@ -123,7 +117,8 @@ func publishQoS0(p *outbound.Streams, m *shoalpb.Message) (congested bool) {
 	return congested
 }
 
-// Slow tells the other nodes for which subscribers their publishers have to wait. They may not get it: say it again.
+// Slow tells the other nodes for which subscribers their publishers have to wait. The message may be lost,
+// so the caller has to repeat it.
 func (n *Links) Slow(s *shoalpb.Slowdown) {
 	p := n.proc.Load()
 	if p == nil {
@@ -147,7 +142,7 @@ func (n *Links) Redispatch(share string, m *shoalpb.Message) {
 	n.seekMember(&shoalpb.Pick{Share: share, Only: true}, m)
 }
 
-// MemberCrowded says that a transient member of a Shared Subscription has too much waiting.
+// MemberCrowded reports that a transient member of a Shared Subscription has too many waiting messages.
 func (n *Links) MemberCrowded() {
 	if p := n.proc.Load(); p != nil {
 		p.MemberCrowded()
@@ -164,7 +159,7 @@ func (n *Links) HasRoomElsewhere(share string) bool {
 // for another member. pick is nil if the message has been to too many members; then it is
 // dropped.
 func (n *Links) Refused(pick *shoalpb.Pick, m *shoalpb.Message) {
-	if pick == nil || n.View.Format() < stream.FormatRefusals {
+	if pick == nil || !hasFormat12(n.View) {
 		n.Lose("no_member", m)
 		return
 	}
@@ -209,7 +204,7 @@ func (n *Links) Retained(filter string, from session.RetainedCursor, done func([
 	started := n.Config.Tasks.Run(func(ctx context.Context) {
 		page, _, next, err := n.RetainedReader.Page(ctx, filter, from, 0)
 		if err != nil {
-			err = fmt.Errorf("%w: %v", session.ErrUnavailable, err)
+			err = unavailable(err)
 		}
 		done(page, next, err)
 	})
@@ -223,7 +218,7 @@ func (n *Links) FirstRetained(filters []string, done func([]session.RetainedPage
 	started := n.Config.Tasks.Run(func(ctx context.Context) {
 		pages, err := n.RetainedReader.FirstPages(ctx, filters)
 		if err != nil {
-			err = fmt.Errorf("%w: %v", session.ErrUnavailable, err)
+			err = unavailable(err)
 		}
 		done(pages, err)
 	})

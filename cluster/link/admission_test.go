@@ -49,7 +49,7 @@ func TestAdmissionFollowsTheShard(t *testing.T) {
 		if refused == 0 {
 			t.Errorf("rate %v: nobody was refused", rate)
 		}
-		if slowest := max(3*openGoal, time.Duration(2*openLeast/rate*float64(time.Second))); worst > slowest {
+		if slowest := max(3*openLatencyGoal, time.Duration(2*minOpenLimit/rate*float64(time.Second))); worst > slowest {
 			t.Errorf("rate %v: an Open took %v", rate, worst)
 		}
 	}
@@ -60,7 +60,7 @@ func newFrom(a *admission) *admission { return &admission{limit: a.limit} }
 
 func TestAdmissionLetsBurstsThrough(t *testing.T) {
 	a := newAdmission()
-	for i := range openStart {
+	for i := range initialOpenLimit {
 		if !a.enter() {
 			t.Fatalf("the Open %d of a burst was refused", i)
 		}

@@ -32,8 +32,8 @@ func TestWorstAnswerCounts(t *testing.T) {
 		{[]*shoalpb.Answer{full, retain, nil}, 3, session.ErrUnavailable},
 	} {
 		got := errors.New("not done")
-		w := &parts{l: &connection{}, done: func(err error) { got = err }}
-		w.left.Store(int32(len(test.answers)))
+		w := &fanout{link: &Link{}, done: func(err error) { got = err }}
+		w.missing.Store(int32(len(test.answers)))
 		for i, a := range test.answers {
 			if i+1 == test.lost {
 				w.answered(0, nil, session.ErrUnavailable)
@@ -56,15 +56,15 @@ func TestNothingOvertakesWhatWasLost(t *testing.T) {
 	}{
 		{nil, false}, {session.ErrRetainFull, false}, {session.ErrNotOwner, false}, {session.ErrUnavailable, true}, {session.ErrClosed, true},
 	} {
-		l := &router{paths: new(paths)}
-		l.registers.claim("t", false)
+		l := &Link{pub: new(publishState)}
+		l.pub.registers.claim("t", false)
 		later := &publish{m: &shoalpb.Message{Topic: "t", Retain: true}, received: true}
 		if l.route(later) {
 			t.Fatalf("%v: the later message did not wait", test.answer)
 		}
-		l.registers.release("t", test.answer)
+		l.pub.registers.release("t", test.answer)
 		if !test.lost {
-			if l.registers.haveLost() {
+			if l.pub.registers.hasLost() {
 				t.Errorf("%v: no later message may be sent", test.answer)
 			}
 			continue
@@ -221,14 +221,14 @@ func TestLongShareNames(t *testing.T) {
 	x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
 		Group: 1, SourceLife: 1, TargetLife: 1, First: 1, Commands: []*shoalpb.Command{{Route: &shoalpb.RouteChange{Filter: share, Present: true, Qos: 1, Members: 1}}},
 	}})
-	x.Tasks.Run(x.resumes.run)
+	x.Tasks.Run(x.resumer.run)
 	_, l := x.linked("c")
 	const messages = 200
 	var answered atomic.Int32
 	for i := range messages {
 		l.Publish(&shoalpb.Message{Topic: "t", Payload: []byte{byte(i)}, Qos: 1}, func(error) { answered.Add(1) })
 	}
-	if took := l.picked.Load(); took > pickedBytes+int64(len(share))+1000 {
+	if took := l.pub.pickBytes.Load(); took > maxPickBytes+int64(len(share))+1000 {
 		t.Errorf("%d messages of one byte take %d bytes", messages, took)
 	}
 	for next, end := 0, time.Now().Add(20*time.Second); next < messages; {
@@ -247,5 +247,5 @@ func TestLongShareNames(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond)
 	}
-	clustertest.Eventually(t, "all are answered", func() bool { return answered.Load() == messages && l.picked.Load() == 0 })
+	clustertest.Eventually(t, "all are answered", func() bool { return answered.Load() == messages && l.pub.pickBytes.Load() == 0 })
 }

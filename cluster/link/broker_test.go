@@ -75,7 +75,7 @@ func TestOpenCommand(t *testing.T) {
 		want string
 	}{
 		{"old", newRig(t), "false 0 0 false 0"},
-		{"new", newWired(t), fmt.Sprint("true 7 ", perShard(1000, 2), " true 7")},
+		{"new", newWired(t), fmt.Sprint("true 7 ", sessionsPerShard(1000, 2), " true 7")},
 	} {
 		c := tc.x.links.OpenCommand(request())
 		if c.Client != "c" || !c.CleanStart || c.ExpiryS != 60 || c.Window != 9 {

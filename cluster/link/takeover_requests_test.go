@@ -13,18 +13,19 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// summonsRig has the calls to other processes, which the test answers.
-type summonsRig struct {
-	*summons
+// takeoverRig has the calls to other processes, which the test answers.
+type takeoverRig struct {
+	*takeoverRequests
 	t       *testing.T
 	calls   []string
 	answers chan error
 	ended   []string // connections of this process
 }
 
-func newSummonsRig(t *testing.T) *summonsRig {
-	x := &summonsRig{t: t, answers: make(chan error)}
-	x.summons = newSummons(newRig(t).Streams, func(client string, conn uint64) {
+func newTakeoverRig(t *testing.T) *takeoverRig {
+	x := &takeoverRig{t: t, answers: make(chan error)}
+	p := newRig(t)
+	x.takeoverRequests = newTakeoverRequests(p.takeovers.self, p.Tasks, p.N.Config.Log, func(client string, conn uint64) {
 		x.ended = append(x.ended, fmt.Sprint(client, conn))
 	}, func(ctx context.Context, of routing.Process, list []*shoalpb.Connection) error {
 		text := fmt.Sprint(of.Node, of.Boot, ":")
@@ -43,7 +44,7 @@ func newSummonsRig(t *testing.T) *summonsRig {
 }
 
 // expect checks the calls since the last check.
-func (x *summonsRig) expect(step string, want ...string) {
+func (x *takeoverRig) expect(step string, want ...string) {
 	x.t.Helper()
 	synctest.Wait()
 	if fmt.Sprint(x.calls) != fmt.Sprint(want) {
@@ -52,52 +53,52 @@ func (x *summonsRig) expect(step string, want ...string) {
 	x.calls = nil
 }
 
-// TestSummons: each process gets one call at a time, however many clients come from it.
-func TestSummons(t *testing.T) {
+// TestTakeoverRequests: each process gets one call at a time, however many clients come from it.
+func TestTakeoverRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newSummonsRig(t)
-		x.call("c", former(1))
+		x := newTakeoverRig(t)
+		x.request("c", former(1))
 		x.expect("the first", "b1: c1")
-		x.call("c", former(2))
-		x.call("d", former(3))
-		x.call("d", former(3)) // asks again
-		x.call("e", []*shoalpb.Owner{{Node: "d", Boot: 2, Conn: 4}})
+		x.request("c", former(2))
+		x.request("d", former(3))
+		x.request("d", former(3)) // asks again
+		x.request("e", []*shoalpb.Owner{{Node: "d", Boot: 2, Conn: 4}})
 		x.expect("meanwhile, another process", "d2: e4")
 		x.answers <- nil
 		x.answers <- nil
 		x.expect("what has gathered", "b1: c2 d3")
 		x.answers <- nil
-		x.call("d", former(3))
+		x.request("d", former(3))
 		x.expect("asks again later", "b1: d3")
 	})
 }
 
-// TestSummonsOfEqualNumbers: connections of different clients may have the same number, because each shard numbers
+// TestTakeoverRequestsOfEqualNumbers: connections of different clients may have the same number, because each shard numbers
 // its own. One request names all of them, so that none is asked late.
-func TestSummonsOfEqualNumbers(t *testing.T) {
+func TestTakeoverRequestsOfEqualNumbers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newSummonsRig(t)
-		x.call("c", former(1))
+		x := newTakeoverRig(t)
+		x.request("c", former(1))
 		x.expect("the first", "b1: c1")
-		x.call("d", former(2))
-		x.call("e", former(2))
+		x.request("d", former(2))
+		x.request("e", former(2))
 		x.answers <- nil
 		x.expect("both clients", "b1: d2 e2")
 		x.answers <- nil
 	})
 }
 
-// TestSummonsHere: this process ends its own connections without a call. An earlier process of
+// TestTakeoverRequestsHere: this process ends its own connections without a call. An earlier process of
 // this node has none.
-func TestSummonsHere(t *testing.T) {
+func TestTakeoverRequestsHere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newSummonsRig(t)
-		x.call("c", []*shoalpb.Owner{{Node: "a", Boot: 7, Conn: 1}, {Node: "a", Boot: 6, Conn: 2}, {}})
+		x := newTakeoverRig(t)
+		x.request("c", []*shoalpb.Owner{{Node: "a", Boot: 7, Conn: 1}, {Node: "a", Boot: 6, Conn: 2}, {}})
 		x.expect("no call")
 		if fmt.Sprint(x.ended) != "[c1]" {
 			t.Errorf("ended here are %v", x.ended)
 		}
-		if !x.heard([]*shoalpb.Owner{{Node: "a", Boot: 7}, {}}, time.Now()) {
+		if !x.haveAnswered([]*shoalpb.Owner{{Node: "a", Boot: 7}, {}}, time.Now()) {
 			t.Error("this process has not answered itself")
 		}
 	})
@@ -107,30 +108,30 @@ func TestSummonsHere(t *testing.T) {
 // as one that has answered.
 func TestSilentProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newSummonsRig(t)
+		x := newTakeoverRig(t)
 		begun := time.Now()
-		x.call("c", former(1))
+		x.request("c", former(1))
 		x.expect("the first call", "b1: c1")
 		x.answers <- errors.New("connection refused")
-		x.call("c", former(1))
+		x.request("c", former(1))
 		x.expect("at once again")
-		if x.heard(former(1), begun) {
+		if x.haveAnswered(former(1), begun) {
 			t.Error("it counts as having answered")
 		}
 		time.Sleep(leader.TakeoverAsk)
 		x.expect("after a while", "b1: c1")
 		x.answers <- nil
 		synctest.Wait()
-		if !x.heard(former(1), begun) || x.heard(former(1), time.Now().Add(1)) || x.heard([]*shoalpb.Owner{{Node: "d", Boot: 1}}, begun) {
+		if !x.haveAnswered(former(1), begun) || x.haveAnswered(former(1), time.Now().Add(1)) || x.haveAnswered([]*shoalpb.Owner{{Node: "d", Boot: 1}}, begun) {
 			t.Error("it has answered, once, and no other process has")
 		}
-		x.forget()
-		if len(x.of) != 1 {
+		x.prune()
+		if len(x.targets) != 1 {
 			t.Error("its answer is forgotten while an opening may need it")
 		}
 		time.Sleep(openTimeout + 1)
-		if x.forget(); len(x.of) != 0 {
-			t.Errorf("%d processes are kept for ever", len(x.of))
+		if x.prune(); len(x.targets) != 0 {
+			t.Errorf("%d processes are kept for ever", len(x.targets))
 		}
 	})
 }

@@ -1,0 +1,12 @@
+package link
+
+import (
+	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/stream"
+)
+
+// hasFormat12 reports whether all nodes read log format 12 or later. Otherwise some have format 1.
+func hasFormat12(v *routing.View) bool { return v.Format() >= stream.FormatTaken }
+
+// hasFormat13 reports whether all nodes read log format 13 or later.
+func hasFormat13(v *routing.View) bool { return v.Format() >= stream.FormatFlow }

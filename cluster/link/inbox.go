@@ -1,0 +1,136 @@
+package link
+
+import (
+	"google.golang.org/grpc"
+
+	"github.com/shoalmq/shoal/broker/lockorder"
+	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/routing"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// ServeForward serves a stream of forwards from another node.
+func (n *Links) ServeForward(stream grpc.BidiStreamingServer[shoalpb.ForwardRequest, shoalpb.ForwardReply]) error {
+	if relayed, err := n.Relay(stream); relayed {
+		return err
+	}
+	var reader outbound.ForwardReader
+	number := peers.NumberOf(stream.Context())
+	for {
+		if err := stream.RecvMsg(&reader); err != nil {
+			return err
+		}
+		if err := stream.Send(n.acceptForwardOn(number, &reader.Request)); err != nil {
+			return err
+		}
+	}
+}
+
+// acceptForward delivers the messages of a request to this node's transient subscribers. It refuses the
+// request if its source is fenced, if it is for another boot, if its sender knows fences that this node
+// does not know yet, or if there is a gap before it.
+func (n *Links) acceptForward(r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
+	return n.acceptForwardOn(0, r)
+}
+
+// acceptForwardOn is acceptForward for a numbered stream. It delivers no volatile messages from a stream
+// that the source has replaced: newer ones may have been delivered, and the source has counted these as
+// lost.
+func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
+	p := n.proc.Load()
+	if p == nil || r.Target != n.Peers.Node() || r.TargetBoot != p.Boot() {
+		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_LIFE}
+	}
+	for _, s := range r.Slowdowns {
+		n.applySlowdown(r.Node, s)
+	}
+	// No fence is applied between the check and the last delivery. Otherwise a fenced source's
+	// request could be delivered after a message that was sent because of the fence.
+	n.View.Passing.RLock()
+	defer n.View.Passing.RUnlock()
+	if r.Node != "" && n.View.IsFenced(routing.Process{Node: r.Node, Boot: r.Boot}) {
+		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_FENCED}
+	}
+	if r.Fence > n.View.Fence() {
+		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_FENCE_AHEAD}
+	}
+	in := p.inboxes.from(inboxKey{r.Node, r.Boot, r.Group})
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if p.refusesForwards.Load() {
+		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_LIFE, Ends: true, Last: in.last}
+	}
+	if len(r.Messages) > 0 && r.First > in.last+1 {
+		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_GAP, Last: in.last}
+	}
+	picks, volatilePicks := routing.PicksOf(r.Picks), routing.PicksOf(r.VolatilePicks)
+	for i, m := range r.Messages {
+		if k := r.First + uint64(i); k > in.last {
+			in.last = k
+			n.Deliver(m, picks.At(i))
+		}
+	}
+	if in.stream.Advance(stream) {
+		for i, m := range r.Volatiles {
+			n.Deliver(m, volatilePicks.At(i))
+		}
+	}
+	return &shoalpb.ForwardReply{Last: in.last}
+}
+
+// applySlowdown passes the Slowdown of a node to the MQTT side, if that side can slow publishers.
+func (n *Links) applySlowdown(node string, s *shoalpb.Slowdown) {
+	if local := n.Local.Load(); local != nil {
+		if b, ok := (*local).(interface {
+			SlowFor(string, *shoalpb.Slowdown)
+		}); ok {
+			b.SlowFor(node, s)
+		}
+	}
+}
+
+// inboxes has the target's side of the streams of forwards to one process. Safe for concurrent
+// use.
+type inboxes struct {
+	mu    lockorder.Mutex[inboxes]
+	byKey map[inboxKey]*inbox // guarded by mu
+}
+
+// inboxKey identifies a stream of forwards to this process.
+type inboxKey struct {
+	node  string
+	boot  uint64
+	group uint32
+}
+
+// inbox is the target's side of one stream of forwards.
+type inbox struct {
+	mu     lockorder.Mutex[inbox] // guards the rest, and is held while messages are delivered
+	last   uint64                 // number of the last message that was delivered
+	stream peers.StreamNumber     // the latest stream of the source
+}
+
+func (x *inboxes) from(k inboxKey) *inbox {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	in := x.byKey[k]
+	if in == nil {
+		in = &inbox{}
+		x.byKey[k] = in
+	}
+	return in
+}
+
+// prune removes the inboxes of streams from fenced processes.
+func (x *inboxes) prune(view *routing.View) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	view.Read(func(d *routing.Machine) {
+		for k := range x.byKey {
+			if k.node != "" && d.MinBoot(k.node) > k.boot {
+				delete(x.byKey, k)
+			}
+		}
+	})
+}

@@ -1,0 +1,319 @@
+package link
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/lockorder"
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// publishState is what a link needs once it publishes.
+type publishState struct {
+	// Guarded by the lock of the link, because the link closes and drains together with this queue.
+	waiting   []*publish // publishes that cannot be routed yet, in order
+	heldBytes int        // size of the messages that Hold has kept
+
+	// flushMu guards no memory. It lets one goroutine at a time run flushHeld.
+	flushMu sync.Mutex
+
+	// Owned by the goroutine of the resumer.
+	reportedHeld bool // the last argument of Link.onHeld
+
+	// Safe for concurrent use.
+	queues    groupQueues
+	registers registerWrites
+	pickBytes atomic.Int64 // size of the picks of unanswered messages: see Link.reservePicks
+	// refusedAfterClose: a publish found no disk space after the connection had closed. The client has not
+	// heard that and will repeat it, so its later publishes must not get ahead.
+	refusedAfterClose atomic.Bool
+}
+
+// publish is a message of a link, from its arrival until it is routed. It belongs to the goroutine that
+// routes it, or to publishState.waiting.
+type publish struct {
+	m    *shoalpb.Message
+	done func(error)
+	// received: it is a QoS 2 message of a durable session, with Packet Identifier id and DUP flag dup.
+	received bool
+	id       uint16
+	dup      bool
+	// heldQoS0: it is a QoS 0 message from Hold.
+	heldQoS0 bool
+	// registerOnly: it is a retained QoS 0 message from Retain, which goes only to its topic's register.
+	registerOnly bool
+	// endUnderway removes a retained message from outbound.Streams.Underway. It may be called more than
+	// once.
+	endUnderway func()
+	// needsSpace: the message waits for disk space.
+	needsSpace bool
+	// since is when it began to wait, on the boot-time clock.
+	since time.Duration
+}
+
+// Publish implements session.Link.
+func (l *Link) Publish(m *shoalpb.Message, done func(error)) {
+	l.submit(&publish{m: m, done: done})
+}
+
+// Pass implements session.Link.
+func (l *Link) Pass(m *shoalpb.Message, later session.Publisher, token session.Token) session.Passed {
+	lockorder.NoneHeld("a publish")
+	l.mu.Lock()
+	if m.Retain || l.closed || l.blocked {
+		l.mu.Unlock()
+		return session.PassedNot
+	}
+	l.unsettled++
+	if later != nil {
+		l.publisher = later
+	}
+	l.mu.Unlock()
+	passed := l.pass(m, later != nil, token)
+	if passed != session.PassedLater {
+		l.countSettled(1)
+	}
+	return passed
+}
+
+// Received implements session.Link.
+func (l *Link) Received(id uint16, dup bool, m *shoalpb.Message, done func(error)) {
+	l.submit(&publish{m: m, done: done, received: true, id: id, dup: dup})
+}
+
+// Retain implements session.Link.
+func (l *Link) Retain(m *shoalpb.Message, done func()) {
+	l.mu.Lock()
+	full := l.blocked && len(l.pub.waiting) >= maxQueuedRetains
+	l.mu.Unlock()
+	if full {
+		l.countDrop("retain_full")
+		done()
+		return
+	}
+	endUnderway := l.beginUnderway(m.Topic)
+	l.submit(&publish{m: m, registerOnly: true, endUnderway: endUnderway, done: func(err error) {
+		if err != nil { // the process has ended without sending the message
+			l.countDrop("retain_lost")
+		}
+		endUnderway()
+		done()
+	}})
+}
+
+// beginUnderway makes new subscriptions wait for a retained message of a topic, until end is called.
+func (l *Link) beginUnderway(topic string) (end func()) {
+	view := l.proc.N.View
+	return l.proc.Underway.Begin(view.FirstRegisterOf(topic), view.Index())
+}
+
+// submit routes p, or queues it if other publishes are waiting. Only the connection's reader
+// calls it, one call at a time.
+func (l *Link) submit(p *publish) {
+	lockorder.NoneHeld("a publish")
+	l.mu.Lock()
+	if l.closed {
+		l.mu.Unlock()
+		p.done(session.ErrClosed)
+		return
+	}
+	l.countUnsettled()
+	if l.blocked {
+		p.since = task.BootTime()
+		l.pub.waiting = append(l.pub.waiting, p)
+		l.mu.Unlock()
+		return
+	}
+	l.mu.Unlock()
+	if !l.route(p) {
+		l.postpone(p)
+	}
+}
+
+// countUnsettled counts a publish as unsettled. Called with mu held.
+func (l *Link) countUnsettled() {
+	l.unsettled++
+	l.initPublishState()
+}
+
+// initPublishState allocates pub if necessary. Called with mu held.
+func (l *Link) initPublishState() {
+	if l.pub == nil {
+		l.pub = new(publishState)
+	}
+}
+
+// publishUnordered routes a message that comes from no client. Unlike submit, it does not queue the message
+// behind others that wait.
+func (l *Link) publishUnordered(m *shoalpb.Message, done func(error)) {
+	l.mu.Lock()
+	l.countUnsettled()
+	l.mu.Unlock()
+	if p := (&publish{m: m, done: done}); !l.route(p) {
+		l.postpone(p)
+	}
+}
+
+// postpone puts a publish that could not be routed at the front of the waiting ones, and hands the link to
+// the resumer.
+func (l *Link) postpone(p *publish) {
+	l.mu.Lock()
+	l.blocked = true
+	p.since = task.BootTime()
+	l.pub.waiting = append([]*publish{p}, l.pub.waiting...)
+	var pass, stay, replaced []*publish
+	if p.needsSpace {
+		pass, stay = l.takeRegisterOnly()
+	} else {
+		replaced = l.takeReplaced()
+	}
+	l.mu.Unlock()
+	l.sendAhead(pass, stay)
+	for _, p := range replaced {
+		p.endUnderway()
+		l.settle(p.done, nil)
+	}
+	if p.needsSpace {
+		l.proc.resumer.parkForSpace(l)
+	} else {
+		l.proc.resumer.park(l)
+	}
+}
+
+// takeReplaced removes the waiting registerOnly messages that a later one of the same topic replaces,
+// because new subscriptions wait for all that are left. A later message with a higher QoS replaces nothing:
+// it may be refused or be a repeat, and then the topic would keep the value from before both. Called with
+// mu held.
+func (l *Link) takeReplaced() (replaced []*publish) {
+	if len(l.pub.waiting) == 1 {
+		return nil
+	}
+	later := make(map[string]bool)
+	for _, p := range slices.Backward(l.pub.waiting) {
+		switch {
+		case !p.registerOnly:
+		case later[p.m.Topic]:
+			replaced = append(replaced, p)
+		default:
+			later[p.m.Topic] = true
+		}
+	}
+	if len(replaced) > 0 {
+		isReplaced := make(map[*publish]bool, len(replaced))
+		for _, p := range replaced {
+			isReplaced[p] = true
+		}
+		l.pub.waiting = slices.DeleteFunc(l.pub.waiting, func(p *publish) bool { return isReplaced[p] })
+	}
+	return replaced
+}
+
+// takeRegisterOnly removes the waiting registerOnly messages and returns them in pass. A message that
+// follows another retained one of its topic stays in the queue, and is returned in stay. Called with mu
+// held.
+func (l *Link) takeRegisterOnly() (pass, stay []*publish) {
+	waits := make(map[string]bool)
+	l.pub.waiting = slices.DeleteFunc(l.pub.waiting, func(p *publish) bool {
+		switch {
+		case !p.registerOnly:
+			waits[p.m.Topic] = waits[p.m.Topic] || p.m.Retain
+			return false
+		case waits[p.m.Topic]:
+			stay = append(stay, p)
+			return false
+		}
+		pass = append(pass, p)
+		return true
+	})
+	return pass, stay
+}
+
+// sendAhead sends the messages in pass to their registers, ahead of the publishes that wait for disk space.
+// That wait may take hours, so new subscriptions no longer wait for the messages in stay.
+func (l *Link) sendAhead(pass, stay []*publish) {
+	for _, p := range stay {
+		p.endUnderway()
+	}
+	for _, p := range pass {
+		if !l.routeRegisterOnly(p) { // an earlier QoS 2 message is on its way to the register
+			l.countDrop("no_space")
+			p.endUnderway()
+			l.settle(p.done, nil)
+		}
+	}
+}
+
+// resume routes the waiting publishes until one has to wait again. Only the resumer calls it.
+func (l *Link) resume() {
+	if !l.mayResume() {
+		return
+	}
+	l.flushHeld()
+	for {
+		l.mu.Lock()
+		if !l.blocked {
+			l.mu.Unlock()
+			return
+		}
+		if len(l.pub.waiting) == 0 {
+			l.pub.waiting, l.blocked = nil, false
+			l.mu.Unlock()
+			l.reportHeld(false)
+			return
+		}
+		p := l.pub.waiting[0]
+		l.pub.waiting[0] = nil
+		l.pub.waiting = l.pub.waiting[1:]
+		l.mu.Unlock()
+		deductWait(p.m, p.since)
+		if !l.route(p) {
+			l.postpone(p)
+			return
+		}
+	}
+}
+
+// mayResume reports whether publishes wait, and not for former owners. Once these have drained, the link
+// never waits for them again.
+func (l *Link) mayResume() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.blocked && !l.behindOwners
+}
+
+// reportHeld tells the connection whether its publishes wait for disk space. Only the resumer calls it.
+func (l *Link) reportHeld(held bool) {
+	if l.pub.reportedHeld != held && !l.isClosed() {
+		l.pub.reportedHeld = held
+		l.onHeld(held)
+	}
+}
+
+// failWaiting fails the waiting publishes of a closed connection, because its process has ended
+// and cannot send them.
+func (l *Link) failWaiting() {
+	l.mu.Lock()
+	var waiting []*publish
+	if l.pub != nil {
+		waiting, l.pub.waiting = l.pub.waiting, nil
+	}
+	l.unsettled -= int32(len(waiting))
+	l.mu.Unlock()
+	for _, p := range waiting {
+		p.done(session.ErrNotOwner)
+	}
+}
+
+// deductWait shortens the Message Expiry Interval of m by the time that it has waited ([MQTT-3.3.2-6]). since
+// is on the boot-time clock.
+func deductWait(m *shoalpb.Message, since time.Duration) {
+	if m.ExpiryMs != nil {
+		left := *m.ExpiryMs - min(*m.ExpiryMs, raftgroup.Milliseconds(task.BootTime()-since))
+		m.ExpiryMs = &left
+	}
+}

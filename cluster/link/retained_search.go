@@ -1,0 +1,73 @@
+package link
+
+import (
+	"context"
+	"sync"
+
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/round"
+)
+
+// retainedSearches finds out whether there are retained messages for the new subscriptions of this node.
+// The clients of a round share one request to the shards. Safe for concurrent use.
+type retainedSearches struct {
+	node    *outbound.Node
+	mu      sync.Mutex
+	waiting []*retainedSearch // guarded by mu
+}
+
+// retainedSearch is one client's part of such a request.
+type retainedSearch struct {
+	filters []string
+	done    func(found []bool, err error)
+	ticket  round.Ticket
+}
+
+// add calls done with an answer for each filter: see leader.Registers.Any.
+func (s *retainedSearches) add(filters []string, done func([]bool, error)) {
+	x := &retainedSearch{filters: filters, done: done}
+	s.mu.Lock()
+	s.waiting = append(s.waiting, x)
+	s.mu.Unlock()
+	s.node.Peers.Cycle.Join(&x.ticket, round.Search, s.start)
+}
+
+// start sends one request for all waiting searches.
+func (s *retainedSearches) start(bool) {
+	s.mu.Lock()
+	list := s.waiting
+	s.waiting = nil
+	s.mu.Unlock()
+	if len(list) > 0 && !s.node.Config.Tasks.Run(func(ctx context.Context) { s.ask(ctx, list) }) {
+		go s.answer(list, nil, session.ErrClosed) // the caller may hold a lock
+	}
+}
+
+func (s *retainedSearches) ask(ctx context.Context, list []*retainedSearch) {
+	var filters []string
+	for _, x := range list {
+		filters = append(filters, x.filters...)
+	}
+	search := s.node.RetainedReader.Any
+	if len(list) > 1 { // a crowd has no time for the second search that Any may need
+		search = s.node.RetainedReader.Each
+	}
+	found, err := search(ctx, filters)
+	if err != nil {
+		err = unavailable(err)
+	}
+	s.answer(list, found, err)
+}
+
+// answer gives each search its part of the result.
+func (s *retainedSearches) answer(list []*retainedSearch, found []bool, err error) {
+	for _, x := range list {
+		var own []bool
+		if err == nil {
+			own, found = found[:len(x.filters)], found[len(x.filters):]
+		}
+		x.done(own, err)
+		s.node.Peers.Cycle.Leave(&x.ticket)
+	}
+}

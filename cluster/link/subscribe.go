@@ -1,0 +1,129 @@
+package link
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/round"
+	"github.com/shoalmq/shoal/cluster/routing"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// subscribeRequest is a SUBSCRIBE of a durable session. Its SUBACK waits for three things in turn: the answer
+// of the shard, the visibility of the routes, and the replay of retained messages. Each step owns it until it
+// starts the next.
+type subscribeRequest struct {
+	link    *Link
+	replays bool // some subscription gets retained messages
+	noSpace bool // there is no disk space or memory for new subscriptions
+	done    func(existed []bool, err error)
+	existed []bool    // from the shard's answer
+	once    sync.Once // of acknowledge
+}
+
+// replayState has the SUBACKs that wait for the end of a replay. The lock of the subscriber guards it.
+type replayState struct {
+	unanswered int // SUBSCRIBEs with a replay that the shard has not answered
+	waiting    []*subscribeRequest
+}
+
+// Subscribe implements session.Link.
+func (l *Link) Subscribe(subs []*shoalpb.Subscription, done func(existed []bool, err error)) {
+	n, s := l.proc.N, &l.durable.subscriber
+	c := &shoalpb.Subscribe{Client: l.client, Conn: l.conn, Subscriptions: subs, Replay: n.Replays(subs)}
+	replays := slices.ContainsFunc(c.Replay, func(group uint32) bool { return group != 0 })
+	if replays {
+		s.mu.Lock()
+		if s.replay == nil {
+			s.replay = new(replayState)
+		}
+		s.replay.unanswered++
+		s.mu.Unlock()
+	}
+	c.NoSpace = (n.Config.Space.IsFull(l.shard()) || n.Scarce.Load()) && hasFormat12(n.View)
+	r := &subscribeRequest{link: l, replays: replays, noSpace: c.NoSpace, done: done}
+	l.proc.InRound(l.slot, round.Subscribe, &outbound.Command{
+		Data: outbound.EncodeCommand(&shoalpb.Command{Subscribe: c}), Owned: true, Done: r.answered,
+	})
+}
+
+// answered handles the shard's answer, and waits until the routes are visible on every node.
+func (r *subscribeRequest) answered(_ uint64, a *shoalpb.Answer, err error) {
+	l, s := r.link, &r.link.durable.subscriber
+	if r.replays {
+		s.mu.Lock()
+		s.replay.unanswered--
+		s.mu.Unlock()
+	}
+	switch err = commandError(a, err); {
+	case r.noSpace && errors.Is(err, session.ErrQuota):
+		err = session.ErrNoSpace
+	case err == nil && a.GetSubscribe() == nil:
+		err = session.ErrUnavailable
+	}
+	if err != nil {
+		r.done(nil, err)
+		return
+	}
+	r.existed = a.Subscribe.Existed
+	l.proc.N.View.Visible.Await(routing.Source{Group: l.shard()}, a.Subscribe.Route, r.visible)
+}
+
+// visible waits until all retained messages of the session's subscriptions are delivered, but at most for
+// outbound.ReplayPatience. So SUBACK usually follows a short replay, and messages that are published after it
+// come as live messages.
+func (r *subscribeRequest) visible(err error) {
+	l, s := r.link, &r.link.durable.subscriber
+	closed := l.isClosed()
+	s.mu.Lock()
+	if err != nil || s.replay == nil || closed {
+		s.mu.Unlock()
+		r.done(r.existed, err)
+		return
+	}
+	s.replay.waiting = append(s.replay.waiting, r)
+	s.mu.Unlock()
+	l.proc.Feed(l.shard()).AskReplayed(l.client, l.conn)
+	time.AfterFunc(outbound.ReplayPatience, r.acknowledge)
+}
+
+// acknowledge ends the wait for the replay. Both the notice and the timer call it.
+func (r *subscribeRequest) acknowledge() { r.once.Do(func() { r.done(r.existed, nil) }) }
+
+// IsReplaying reports whether a replay of retained messages may be running.
+func (l *Link) IsReplaying() bool {
+	s := &l.durable.subscriber
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.replay != nil
+}
+
+// Replayed handles the notice that all retained messages of the session's subscriptions are delivered. It
+// ignores the notice while a SUBSCRIBE is unanswered, because the notice may be older than that subscription.
+// subscribeRequest.visible asks for it again.
+func (l *Link) Replayed() {
+	s := &l.durable.subscriber
+	s.mu.Lock()
+	replay := s.replay
+	if replay == nil || replay.unanswered > 0 {
+		s.mu.Unlock()
+		return
+	}
+	s.replay = nil
+	s.mu.Unlock()
+	for _, r := range replay.waiting {
+		r.acknowledge()
+	}
+}
+
+// Unsubscribe implements session.Link.
+func (l *Link) Unsubscribe(filters []string, done func(existed []bool, err error)) {
+	c := &shoalpb.Command{Unsubscribe: &shoalpb.Unsubscribe{Client: l.client, Conn: l.conn, Filters: filters}}
+	l.proc.Control(l.slot, c, true, func(_ uint64, a *shoalpb.Answer, err error) {
+		done(a.GetUnsubscribe().GetExisted(), commandError(a, err))
+	})
+}
