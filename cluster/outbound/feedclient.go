@@ -37,7 +37,7 @@ type feedClient struct {
 	volatiles  volatileQueue
 	downgraded downgraded
 	term       uint64 // the highest of a leader that has answered
-	moved      bool   // slots have moved, so other shards may have needed of the sessions
+	moved      bool   // slots have moved, so other shards may have some of the sessions
 	closed     bool   // run has ended
 
 	// Owned by the goroutine of run.
@@ -351,7 +351,7 @@ func (f *feedClient) Tick() {}
 // itself.
 func (f *feedClient) Left(err error) time.Duration {
 	if f.leader.IsRemote() && f.sent > f.taken {
-		f.from.node.Dropped.WithLabelValues("leader_moved").Add(float64(f.sent - f.taken)) // needed may have been delivered
+		f.from.node.Dropped.WithLabelValues("leader_moved").Add(float64(f.sent - f.taken)) // some may have been delivered
 	}
 	f.confirm(f.sent)
 	f.sent, f.taken = 0, 0
