@@ -20,7 +20,7 @@ func TestTransfers(t *testing.T) {
 			t.Helper()
 			index++
 			before := m.FenceNumber()
-			results, err := m.Apply(index, &shoalpb.Entry{Format: 8, Proposals: []*shoalpb.Proposal{p}}, nil)
+			results, err := m.Apply(index, &shoalpb.Entry{Format: 12, Proposals: []*shoalpb.Proposal{p}}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -30,9 +30,9 @@ func TestTransfers(t *testing.T) {
 			return results[0].Err
 		}
 		members := []*shoalpb.NodeDisk{{Node: "a", Disk: "1"}, {Node: "b", Disk: "1"}, {Node: "c", Disk: "1"}}
-		propose(&shoalpb.Proposal{Birth: &shoalpb.Birth{ClusterId: "c", Shards: founded, Version: 8, Members: members}})
+		propose(&shoalpb.Proposal{Birth: &shoalpb.Birth{ClusterId: "c", Shards: founded, Version: 12, Members: members}})
 		for _, x := range members {
-			propose(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: &shoalpb.NodeInfo{Node: x.Node, Disk: x.Disk, Boot: 1, Version: 8}}})
+			propose(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: &shoalpb.NodeInfo{Node: x.Node, Disk: x.Disk, Boot: 1, Version: 12}}})
 		}
 		registers, older := m.RegisterOf("some/topic"), rapid.IntRange(0, 4).Draw(t, "older build") == 0
 		step := func(s shoalpb.Transfer_Step, number uint64) string {

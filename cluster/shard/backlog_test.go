@@ -139,7 +139,7 @@ func TestBacklogCostsNothing(t *testing.T) {
 	}
 }
 
-// TestOldQueues: a queue in the session's row, as all were before FormatOrder, is
+// TestOldQueues: a queue in the session's row, as all are in format 1, is
 // read, stays there while the format is what it was, and goes into segments with
 // the first message after it.
 func TestOldQueues(t *testing.T) {

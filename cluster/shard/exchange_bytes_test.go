@@ -15,7 +15,7 @@ func TestExchangesAreSharedOut(t *testing.T) {
 	config := testConfig()
 	config.limits.Queued = 100_000
 	f := newFixture(t, New(config))
-	f.m.format = stream.FormatCharges
+	f.m.format = stream.FormatTaken
 	heap := func() int {
 		var s runtime.MemStats
 		runtime.GC()

@@ -18,7 +18,7 @@ func TestFastClients(t *testing.T) {
 		want   uint64
 	}{
 		"fast":             {want: 64 + 4*64},
-		"an older node":    {format: stream.FormatFastClients - 1, want: 64 + 64},
+		"an older node":    {format: stream.FirstFormat, want: 64 + 64},
 		"a short queue":    {limits: &shoalpb.QueueLimits{Messages: 4*queue.MaxSendable - 1}, want: 64 + 64},
 		"a long queue":     {limits: &shoalpb.QueueLimits{Messages: 4 * queue.MaxSendable}, want: 64 + 4*64},
 		"a queue of bytes": {limits: &shoalpb.QueueLimits{Bytes: 4*queue.MaxSendableBytes - 1}, want: 64 + 64},

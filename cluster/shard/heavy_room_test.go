@@ -16,7 +16,7 @@ func TestHeavyDropsNothingInVain(t *testing.T) {
 	config := testConfig()
 	config.limits.Queued = 400
 	f := newFixture(t, New(config))
-	f.format = stream.FormatCharges
+	f.format = stream.FormatTaken
 	conn := f.openOf(1, "a", 0).Open.Conn
 	for i := range 256 {
 		filter := strings.Split("a/b/c/d/e/f/g/h", "/")

@@ -10,8 +10,7 @@ import (
 )
 
 // TestOldFormatHasOldEffect: during a rolling upgrade, replicas of the former version apply the same entries.
-// All must get the same state. The digests are those of the last build that knew only
-// stream.FormatTransfers (904006e).
+// All must get the same state. The digests are those of release b64e7cde.
 func TestOldFormatHasOldEffect(t *testing.T) {
 	retained := func(f *fixture) { // 100 replays, which wait while new retained messages come
 		conn := f.open("s")
@@ -45,14 +44,17 @@ func TestOldFormatHasOldEffect(t *testing.T) {
 		}
 	}
 	for name, test := range map[string]struct {
-		run  func(*fixture)
-		want string
+		run    func(*fixture)
+		format uint32
+		want   string
 	}{
-		"replays":     {retained, "8898b6c8a70efe84"},
-		"identifiers": {identifiers, "fbb01a7e42ef3fb0"},
+		"replays in format 1":      {retained, stream.FirstFormat, "861218a934adf97e"},
+		"replays in format 12":     {retained, stream.FormatTaken, "98e165eed58c72b9"},
+		"identifiers in format 1":  {identifiers, stream.FirstFormat, "3730d85b35922dea"},
+		"identifiers in format 12": {identifiers, stream.FormatTaken, "9157709127060a1a"},
 	} {
 		f := newFixture(t, New(testConfig()))
-		f.format = stream.FormatTransfers
+		f.format = test.format
 		test.run(f)
 		if sum := f.m.Digest(); hex.EncodeToString(sum[:8]) != test.want {
 			t.Errorf("%s: %x, not %s", name, sum[:8], test.want)

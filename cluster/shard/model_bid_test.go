@@ -127,7 +127,7 @@ func (m *model) endFormer(s *modelSession, gone func(*shoalpb.Owner) bool) {
 		switch {
 		case !gone(o):
 			s.former = append(s.former, o)
-		case due && m.format >= stream.FormatOrder || !due && s.wills[o.Conn] != nil:
+		case due && m.format >= stream.FormatTaken || !due && s.wills[o.Conn] != nil:
 			s.former = append(s.former, &shoalpb.Owner{Conn: o.Conn})
 		}
 	}

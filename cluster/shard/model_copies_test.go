@@ -53,7 +53,7 @@ func (m *model) giveCopy(s *modelSession, c modelCopy, msg *shoalpb.Message, unt
 		}
 	}
 	if e.qos == 0 {
-		if m.attached(s) && m.format < stream.FormatOrder {
+		if m.attached(s) && m.format < stream.FormatTaken {
 			m.live(c.replays, msg, false, nil)
 		}
 		if !m.joins(s, msg.Topic) {

@@ -28,7 +28,7 @@ func (m *model) receive(s *modelSession, c *shoalpb.Received) *shoalpb.Answer {
 		case x.hash == c.Hash:
 			x.conn = c.Conn
 			return x.standing()
-		case x.conn == c.Conn || c.Dup && x.conn != 0 && m.format < stream.FormatRegisters: // 0: from a backup
+		case x.conn == c.Conn || c.Dup && x.conn != 0 && m.format < stream.FormatTaken: // 0: from a backup
 			return refuse(shoalpb.Code_CODE_ID_IN_USE)
 		}
 		s.remove(x)
@@ -52,12 +52,12 @@ func (m *model) receive(s *modelSession, c *shoalpb.Received) *shoalpb.Answer {
 		return nil
 	}
 	n, ok := m.retainIn(c.Retain, c.Message, m.until(c.Message))
-	x.refused = !ok && m.format >= stream.FormatRefusals
+	x.refused = !ok && m.format >= stream.FormatTaken
 	if n > 0 {
 		x.retained = waitText(&shoalpb.Target{Group: c.Retain}, n)
 		x.waits[x.retained] = true
 	}
-	if m.format >= stream.FormatOrder {
+	if m.format >= stream.FormatTaken {
 		x.whole, x.retained = len(x.waits) > 0, ""
 	}
 	if a := x.standing(); a.Code != shoalpb.Code_CODE_KNOWN {
@@ -128,7 +128,7 @@ func (m *model) answered(c *shoalpb.OutboxAnswered) {
 			full := slices.ContainsFunc(c.Refused, func(a *shoalpb.Answer) bool {
 				return a.N == n && a.Code == shoalpb.Code_CODE_RETAIN_FULL
 			})
-			m.pop(b, n, full && m.format >= stream.FormatRefusals)
+			m.pop(b, n, full && m.format >= stream.FormatTaken)
 		}
 	}
 }

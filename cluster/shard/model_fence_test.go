@@ -24,7 +24,7 @@ func (m *model) fence(f *shoalpb.Fence) {
 			continue
 		}
 		m.minBoot[n.Node] = n.Boot
-		if m.format >= stream.FormatOrder {
+		if m.format >= stream.FormatTaken {
 			continue
 		}
 		for _, client := range slices.Sorted(maps.Keys(m.sessions)) {
@@ -90,7 +90,7 @@ func (m *model) dropFirst(b *modelBox) {
 // sweep does, as far as the entry may, what fences have left: by process,
 // sessions in order of their connections, then outbox entries.
 func (m *model) sweep() {
-	for ; m.format >= stream.FormatOrder && m.left > 0; m.left-- {
+	for ; m.format >= stream.FormatTaken && m.left > 0; m.left-- {
 		var of *shoalpb.Owner // the least of what is left
 		var next *modelSession
 		for _, s := range m.sessions {

@@ -125,11 +125,7 @@ func (m *model) loadSession(c *shoalpb.LoadSession, s *modelSession) {
 	}
 	for _, f := range c.Replays {
 		if s.subs[f] != nil {
-			group := m.config.Group
-			if m.format >= stream.FormatRegisters {
-				group = AllRegisters
-			}
-			m.replay(s, &shoalpb.Subscription{Filter: f}, false, group)
+			m.replay(s, &shoalpb.Subscription{Filter: f}, false, AllRegisters)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (m *model) mayHaveSession(o *shoalpb.Open) bool {
 		all += isSet(other.durable)
 		own += isSet(other.durable && other.payer == o.Payer)
 	}
-	if m.format < stream.FormatPayers {
+	if m.format < stream.FormatTaken {
 		return all < int(m.limits.Sessions)
 	}
 	return hasLeft(m.limits.Sessions, all, own) && (o.PayerSessions == 0 || own < int(o.PayerSessions))
@@ -96,18 +96,18 @@ func (m *model) mayHold(payer uint64, more int) bool {
 	own, all := m.held()
 	for _, s := range m.sessions {
 		for f := range s.subs {
-			if m.format >= stream.FormatCharges && m.config.bearers > 0 {
+			if m.config.bearers > 0 {
 				own[s.payer] += (&core{cfg: m.config}).sharedBytes(f)
 			}
 		}
 	}
-	return m.format < stream.FormatPayers || more <= 0 || all+more <= int(m.limits.HeldBytes) && hasLeft(m.limits.HeldBytes, all, own[payer])
+	return m.format < stream.FormatTaken || more <= 0 || all+more <= int(m.limits.HeldBytes) && hasLeft(m.limits.HeldBytes, all, own[payer])
 }
 
 // mayQueue tells whether a queue may get longer, after so many entries more.
 func (m *model) mayQueue(s *modelSession, more int) bool {
 	own := len(s.queue) + more
-	return m.format < stream.FormatPayers || m.attached(s) && own < 64 || m.format >= stream.FormatFlow && own < m.roomOf(s) || m.hasShare(s, more)
+	return m.format < stream.FormatTaken || m.attached(s) && own < 64 || m.format >= stream.FormatFlow && own < m.roomOf(s) || m.hasShare(s, more)
 }
 
 // hasShare tells whether a queue has a share of what is free, after so many entries more.
@@ -157,7 +157,7 @@ func (m *model) publisherOf(msg *shoalpb.Message) quota.Key {
 // mayRetain tells whether a publisher has room of its own: its user of what is free,
 // and it of what its user has left.
 func (m *model) mayRetain(msg *shoalpb.Message, another bool) bool {
-	if m.format < stream.FormatPayers {
+	if m.format < stream.FormatTaken {
 		return true
 	}
 	var of, all struct{ messages, bytes int }

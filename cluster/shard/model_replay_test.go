@@ -67,7 +67,7 @@ func (m *model) live(replays []*modelReplay, msg *shoalpb.Message, value bool, e
 			continue
 		}
 		l := r.live[msg.Topic]
-		if m.format < stream.FormatOrder {
+		if m.format < stream.FormatTaken {
 			if l == nil {
 				r.live[msg.Topic] = &modelLive{}
 			}
@@ -95,7 +95,7 @@ func (m *model) live(replays []*modelReplay, msg *shoalpb.Message, value bool, e
 // missed notes a message that did not fit into the queue.
 func (m *model) missed(replays []*modelReplay, msg *shoalpb.Message) {
 	for _, r := range replays {
-		if !msg.Retain || m.format < stream.FormatRegisters || !r.waitsFor(msg.Topic) {
+		if !msg.Retain || m.format < stream.FormatTaken || !r.waitsFor(msg.Topic) {
 			continue
 		}
 		l := r.live[msg.Topic]
@@ -117,7 +117,7 @@ func (m *model) forgetLive(s *modelSession, e *modelEntry) {
 	for _, r := range s.replays {
 		l := r.live[e.message.Topic]
 		switch {
-		case m.format < stream.FormatRegisters || !e.message.Retain || e.share != "":
+		case m.format < stream.FormatTaken || !e.message.Retain || e.share != "":
 		case m.format < stream.FormatFlow:
 			r.live = map[string]*modelLive{"": {publishers: map[string]bool{}, last: m.index}}
 		case l != nil && l.entry == e:
@@ -155,10 +155,10 @@ func (m *model) mayHaveValue(s *modelSession) bool {
 func (m *model) isValue(s *modelSession, replays []*modelReplay, msg *shoalpb.Message) bool {
 	for _, r := range replays {
 		l := r.live[msg.Topic]
-		if m.format >= stream.FormatCharges && msg.Publisher == s.client && s.subs[r.filter].NoLocal {
+		if msg.Publisher == s.client && s.subs[r.filter].NoLocal {
 			continue
 		}
-		if m.format >= stream.FormatOrder && msg.Retain && len(msg.Payload) > 0 && r.waitsFor(msg.Topic) &&
+		if m.format >= stream.FormatTaken && msg.Retain && len(msg.Payload) > 0 && r.waitsFor(msg.Topic) &&
 			(l == nil || l.publishers != nil && !l.given) {
 			return true
 		}
@@ -168,7 +168,7 @@ func (m *model) isValue(s *modelSession, replays []*modelReplay, msg *shoalpb.Me
 
 // joins tells whether a message of QoS 0 in effect goes into the queue.
 func (m *model) joins(s *modelSession, name string) bool {
-	if !m.attached(s) || m.format < stream.FormatOrder {
+	if !m.attached(s) || m.format < stream.FormatTaken {
 		return false
 	}
 	return slices.ContainsFunc(s.queue, func(e *modelEntry) bool { return e.qos == 0 }) ||

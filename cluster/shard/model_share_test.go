@@ -128,7 +128,7 @@ func (m *model) pick(p *shoalpb.Pick, msg *shoalpb.Message, until uint64) (rejec
 	chosen, place := m.best(p, msg, m.members(p.Share, true), func(s *modelSession) bool { return m.attached(s) && !slices.Contains(p.Passed, s.client) })
 	if msg.Qos > 0 {
 		list := m.members(p.Share, false)
-		if m.format >= stream.FormatRegisters {
+		if m.format >= stream.FormatTaken {
 			list = slices.DeleteFunc(list, func(s *modelSession) bool { return s.subs[p.Share].Qos == 0 })
 		}
 		other, at := m.best(p, msg, list, func(s *modelSession) bool { return s.subs[p.Share].Qos > 0 && !slices.Contains(p.Passed, s.client) })
@@ -168,7 +168,7 @@ func (m *model) pick(p *shoalpb.Pick, msg *shoalpb.Message, until uint64) (rejec
 
 // behind is how many messages would wait if one more came.
 func (m *model) behind(s *modelSession) int {
-	if m.format >= stream.FormatOrder && m.attached(s) {
+	if m.format >= stream.FormatTaken && m.attached(s) {
 		return max(0, len(s.queue)+1-int(s.window))
 	}
 	return len(s.queue)

@@ -208,7 +208,7 @@ func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoa
 		return nil
 	case c.Retain != nil:
 		if !m.retain(c.Retain.Message, m.until(c.Retain.Message)) {
-			if m.format >= stream.FormatRefusals {
+			if m.format >= stream.FormatTaken {
 				return refuse(shoalpb.Code_CODE_RETAIN_FULL)
 			}
 			return refuse(shoalpb.Code_CODE_QUOTA)
@@ -351,7 +351,7 @@ func (m *model) attach(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner, p
 	s.payer = payer
 	s.owner, s.expiry, s.window, s.limits = owner, o.ExpiryS, max(o.Window, 1), o.Limits
 	m.attend(s)
-	if m.format < stream.FormatCharges || !o.CleanStart || o.Payer != 0 { // else an operator ends the session
+	if !o.CleanStart || o.Payer != 0 { // else an operator ends the session
 		m.changeStatus(s, true)
 	}
 	s.will = o.Will

@@ -63,7 +63,7 @@ func (m *model) pass() {
 func (m *model) detach(s *modelSession, discard bool) {
 	m.changeStatus(s, false)
 	s.willConn, s.lastConn, s.owner, s.detached = s.owner.Conn, s.owner.Conn, nil, m.clock
-	if m.format < stream.FormatOrder {
+	if m.format < stream.FormatTaken {
 		s.lastConn = 0
 	}
 	m.attend(s)
@@ -77,7 +77,7 @@ func (m *model) detach(s *modelSession, discard bool) {
 
 // makeDue makes a session's Will due.
 func (m *model) makeDue(s *modelSession) {
-	if m.format >= stream.FormatOrder && s.willConn != 0 && s.formerOf(s.willConn) == nil {
+	if m.format >= stream.FormatTaken && s.willConn != 0 && s.formerOf(s.willConn) == nil {
 		s.former = append(s.former, &shoalpb.Owner{Conn: s.willConn})
 	}
 	m.nextDue++

@@ -14,7 +14,7 @@ func (m *model) advance(s *modelSession, acked int) {
 		return
 	}
 	ahead := acked > 0 || m.format < stream.FormatFlow
-	if messages, bytes := m.limitsOf(s); m.format < stream.FormatFastClients || messages < 4096 || bytes < 1<<20 {
+	if messages, bytes := m.limitsOf(s); m.format < stream.FormatTaken || messages < 4096 || bytes < 1<<20 {
 		acked = 0
 	}
 	if len(s.queue) == 0 {

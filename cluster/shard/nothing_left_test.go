@@ -310,10 +310,10 @@ func TestNothingIsLeft(t *testing.T) {
 		config.segment = rapid.SampledFrom([]int{1, 5, 256}).Draw(t, "segment")
 		config.unrowed, config.longFilter, config.bearers = 3, 2, 2
 		config.sweepPage = rapid.SampledFrom([]int{1, 2, 1000}).Draw(t, "page")
-		first := newWorld(t)
-		first.format = stream.FormatRegisters + uint32(first.choose(int(stream.LastFormat-stream.FormatRegisters)+1, "first"))
+		first := newWorld(t, config.limits)
+		first.skipFormat1()
 		p := newPlace(t, config, first, []byte{255})
-		second := newWorld(t)
+		second := newWorld(t, config.limits)
 		second.format, second.index = stream.LastFormat, 1000
 		q := newPlace(t, config, second, []byte{0})
 		number := uint64(0)

@@ -14,7 +14,7 @@ import (
 func TestPatternsOfASession(t *testing.T) {
 	m := New(Config{Group: 1, Life: 1})
 	f := newFixture(t, m)
-	f.format = stream.FormatPatterns - 1
+	f.format = stream.FirstFormat
 	conn := f.open("c")
 	subscribe := func(filter string) shoalpb.Code {
 		return f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{

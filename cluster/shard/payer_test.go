@@ -59,9 +59,9 @@ func TestSessionsAreSharedOut(t *testing.T) {
 	}
 
 	f = newFixture(t, New(config))
-	f.format = stream.FormatRefusals
+	f.format = stream.FirstFormat
 	if got := openAll(0); got != 1000 {
-		t.Errorf("in the format before, %d sessions of 1000", got)
+		t.Errorf("in format 1, %d sessions of 1000", got)
 	}
 }
 

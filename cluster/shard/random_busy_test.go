@@ -43,7 +43,7 @@ func TestRandomBusy(t *testing.T) {
 		config.unrowed = rapid.SampledFrom([]int{1, 3, 32}).Draw(t, "unrowed")
 		config.longFilter, config.bearers = 2, 2
 		config.sweepPage = rapid.SampledFrom([]int{1, 2, 1000}).Draw(t, "page")
-		w := newWorld(t)
+		w := newWorld(t, config.limits)
 		m, plain := New(config), newModel(config)
 		w.replays, w.told = plain.pages, func() uint64 { return plain.told }
 		w.loading = func() *modelLoading { return plain.loading }

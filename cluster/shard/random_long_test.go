@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"pgregory.net/rapid"
 
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -55,8 +54,8 @@ func TestRandomLongNames(t *testing.T) {
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t)}
 		config.segment = rapid.SampledFrom([]int{1, 5, 256}).Draw(t, "segment")
 		config.unrowed, config.longFilter, config.bearers = 3, 2, 2
-		w := newWorld(t)
-		w.format = stream.FormatRegisters + uint32(w.choose(int(stream.LastFormat-stream.FormatRegisters)+1, "first"))
+		w := newWorld(t, config.limits)
+		w.skipFormat1()
 		m, plain := New(config), newModel(config)
 		w.replays, w.told = plain.pages, func() uint64 { return plain.told }
 		w.loading = func() *modelLoading { return plain.loading }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -18,7 +17,6 @@ import (
 // of that topic.
 func TestReplayAfterPushedOut(t *testing.T) {
 	f := newValueFixture(t, 1)
-	f.format = stream.FormatRegisters
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "s", Conn: f.conn, Drained: true}})
 	f.m.sessions["s"].setLimits(&limits{messages: 1, bytes: 1 << 20}) // drop-oldest, the default
 	f.live("a", "a1", "p")
@@ -37,7 +35,6 @@ func TestReplayKnowsBusyTopics(t *testing.T) {
 		t.Skip("takes very many steps")
 	}
 	f := newValueFixture(t, 1)
-	f.format = stream.FormatRegisters
 	f.m.sessions["s"].setLimits(&limits{messages: 1, bytes: 1 << 20})
 	publish := func(name, payload string) {
 		f.live(name, payload, "p")
@@ -63,7 +60,6 @@ func TestReplayOfManyPublishers(t *testing.T) {
 		t.Skip("takes very many steps")
 	}
 	f := newValueFixture(t, 1)
-	f.format = stream.FormatRegisters
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "s", Conn: f.conn, Drained: true}})
 	f.m.sessions["s"].setLimits(&limits{messages: 1, bytes: 1 << 20})
 	for n := range 100_000 {

@@ -19,7 +19,7 @@ func TestReplayGoesOnBesideLongTopics(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, New(testConfig()))
-			f.format = stream.FormatCharges
+			f.format = stream.FormatTaken
 			v := &valueFixture{fixture: f, rows: memRows{}}
 			v.conn = f.open("s")
 			f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
@@ -50,7 +50,7 @@ func TestReplayGoesOnBesideManyOthers(t *testing.T) {
 	config := testConfig()
 	config.limits.HeldBytes = notedPart * leastNoted
 	f := newFixture(t, New(config))
-	f.format = stream.FormatCharges
+	f.format = stream.FormatTaken
 	subscribe := func(user uint64, client, filter string) {
 		conn := f.openOf(user, client, 0).Open.Conn
 		f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{

@@ -101,7 +101,7 @@ func TestReplayBesideFullQueue(t *testing.T) {
 				if policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && x[0] == 100 {
 					continue // the replay goes on until the queue overflows no more
 				}
-				pages, still, last := slowReplay(t, stream.FormatCharges, policy, x[0], x[1], x[2], hot)
+				pages, still, last := slowReplay(t, stream.FormatTaken, policy, x[0], x[1], x[2], hot)
 				if still < 100 {
 					t.Errorf("%s, %v, %v: after %d pages the client has %d topics that do not change, and %d others", hot, policy, x, pages, still, last)
 				}

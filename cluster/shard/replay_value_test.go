@@ -29,7 +29,7 @@ func newValueFixture(t *testing.T, qos uint32) *valueFixture {
 		return 1
 	}
 	f := &valueFixture{fixture: newFixture(t, New(config)), rows: memRows{}}
-	f.format, f.fixture.eff = stream.FormatOrder, &f.eff
+	f.format, f.fixture.eff = stream.FormatTaken, &f.eff
 	f.conn = f.open("s")
 	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 		Client: "s", Conn: f.conn, Subscriptions: []*shoalpb.Subscription{{Filter: "#", Qos: qos}}, Replay: []uint32{1},
@@ -121,7 +121,6 @@ func TestReplayValue(t *testing.T) {
 // begun begins anew.
 func TestReplayInOrderOfLevels(t *testing.T) {
 	f := newValueFixture(t, 1)
-	f.format = stream.FormatRegisters
 	f.page(f.index, 1, 1, value("a/b", "1", "p"))
 	f.page(f.index, AllRegisters, AllRegisters)
 	for _, r := range f.m.sessions["s"].extra.replays {
@@ -234,7 +233,6 @@ func TestSystemTopicsBypassReplay(t *testing.T) {
 // take the place of the retained message with QoS 0: the client loses it if its connection breaks.
 func TestReplayKeepsQoS(t *testing.T) {
 	f := newValueFixture(t, 1)
-	f.format = stream.FormatRegisters
 	m := value("a", "a1", "p") // QoS 1, acknowledged to its publisher
 	f.m.MatchVolatile(m, nil, func(v Volatile) bool {
 		if v.Joins {
@@ -253,7 +251,6 @@ func TestReplayKeepsQoS(t *testing.T) {
 // must bring it, even if the client has got an older message of the same publisher: otherwise it keeps that for ever.
 func TestReplayAfterFullQueue(t *testing.T) {
 	f := newValueFixture(t, 1)
-	f.format = stream.FormatRegisters
 	f.m.sessions["s"].setLimits(&limits{messages: 1, bytes: 1 << 20, policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW})
 	f.live("a", "a1", "p")
 	f.live("a", "a2", "p") // does not fit

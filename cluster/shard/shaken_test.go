@@ -19,7 +19,7 @@ import (
 func TestWhatIsCheckedCanBeApplied(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t)}
-		m, w := New(config), newWorld(t)
+		m, w := New(config), newWorld(t, config.limits)
 		w.replays = func() (list []*shoalpb.Page) { return nil }
 		w.told = func() uint64 { return m.presence.First() }
 		w.loading = func() *modelLoading {

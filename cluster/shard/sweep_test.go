@@ -164,7 +164,7 @@ func TestOpenBesideSweep(t *testing.T) {
 	}
 }
 
-// TestFenceOfFirstFormat: entries of before FormatOrder are applied as all nodes
+// TestFenceOfFirstFormat: entries of format 1 are applied as all nodes
 // apply them.
 func TestFenceOfFirstFormat(t *testing.T) {
 	f := newFixture(t, New(testConfig()))

@@ -135,7 +135,7 @@ func TestTransfer(t *testing.T) {
 		config.segment = rapid.SampledFrom([]int{1, 2, 5, 256}).Draw(t, "segment")
 		config.unrowed = rapid.SampledFrom([]int{1, 3, 32}).Draw(t, "unrowed")
 		config.sweepPage = rapid.SampledFrom([]int{1, 2, 1000}).Draw(t, "page")
-		w := newWorld(t)
+		w := newWorld(t, config.limits)
 		from := &traveller{t: t, config: config, m: New(config), other: New(config), rows: memRows{}}
 		plain := newModel(config)
 		w.replays, w.told = plain.pages, func() uint64 { return plain.told }

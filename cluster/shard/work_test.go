@@ -88,7 +88,7 @@ func TestManyReplaysEnd(t *testing.T) {
 func TestManySharesOfOneAway(t *testing.T) {
 	const shares, messages = 8000, 20
 	f := newFixture(t, New(testConfig()))
-	f.format = stream.FormatPatterns - 1 // now a session gets fewer, but it may still have them
+	f.format = stream.FirstFormat // now a session gets fewer, but it may still have them
 	conn := f.open("s")
 	sub, picks := &shoalpb.Subscribe{Client: "s", Conn: conn}, make([]*shoalpb.Pick, shares)
 	for n := range shares {

@@ -12,7 +12,7 @@ import (
 // loads tells whether a part of a backup comes next. A shard accepts the first one before it has sessions.
 func (w *world) loads() bool {
 	switch {
-	case w.format < stream.FormatBackups:
+	case w.format < stream.FormatTaken:
 		return false
 	case w.loading() != nil:
 		return w.choose(3, "load") > 0

@@ -32,16 +32,23 @@ type world struct {
 	loading func() *modelLoading
 }
 
-func newWorld(t *rapid.T) *world {
+// formats are the log formats that builds write.
+var formats = []uint32{stream.FirstFormat, stream.FormatTaken, stream.LastFormat}
+
+// newWorld returns a world for a shard that starts with these limits.
+func newWorld(t *rapid.T, limits Limits) *world {
 	w := &world{
-		t: t, boots: map[string]uint64{"X": 1, "Y": 1, "Z": 1},
+		t: t, format: stream.FirstFormat, boots: map[string]uint64{"X": 1, "Y": 1, "Z": 1},
 		numbers: map[string]uint64{}, last: map[string]*shoalpb.Batch{},
 	}
-	if w.choose(3, "new cluster") == 0 { // one that loads a backup
-		w.format = stream.LastFormat
+	if limits.Presence || w.choose(4, "new cluster") == 0 { // format 1 has neither presence nor backups
+		w.skipFormat1()
 	}
 	return w
 }
+
+// skipFormat1 makes the world begin with one of the later formats.
+func (w *world) skipFormat1() { w.format = formats[1+w.choose(len(formats)-1, "first format")] }
 
 func (w *world) choose(n int, label string) int { return rapid.IntRange(0, n-1).Draw(w.t, label) }
 
@@ -53,9 +60,9 @@ func (w *world) flip(label string) bool { return rapid.Bool().Draw(w.t, label) }
 func (w *world) entry() *shoalpb.Entry {
 	w.index += 1 + uint64(w.choose(2, "skip"))
 	if w.choose(4, "upgrade") == 0 {
-		w.format = max(w.format, stream.FirstFormat+uint32(w.choose(stream.LastFormat, "format")))
+		w.format = max(w.format, formats[w.choose(len(formats), "format")])
 	}
-	e := &shoalpb.Entry{Format: max(w.format, stream.FirstFormat), ClockMs: w.time()}
+	e := &shoalpb.Entry{Format: w.format, ClockMs: w.time()}
 	for n := 1 + w.choose(3, "proposals"); n > 0; n-- {
 		e.Proposals = append(e.Proposals, w.proposal())
 	}
@@ -96,7 +103,7 @@ func (w *world) share() string { return "$share/g/" + w.one("share", "a", "#") }
 
 // memberQoS is the highest QoS of a target's members, as soon as nodes may say it.
 func (w *world) memberQoS() uint32 {
-	if w.format < stream.FormatRegisters {
+	if w.format < stream.FormatTaken {
 		return 0
 	}
 	return uint32(w.choose(3, "member's QoS"))
@@ -137,7 +144,7 @@ func (w *world) targetPicks(targets []*shoalpb.Target) (list []*shoalpb.TargetPi
 
 // registers is the group of a replay.
 func (w *world) registers() uint32 {
-	if w.format < stream.FormatRegisters {
+	if w.format < stream.FormatTaken {
 		return uint32(w.choose(3, "group"))
 	}
 	return []uint32{0, 1, 2, AllRegisters}[w.choose(4, "group")]
@@ -180,7 +187,11 @@ func (w *world) proposal() *shoalpb.Proposal {
 	if w.loads() {
 		return &shoalpb.Proposal{Load: w.load()}
 	}
-	switch w.choose(15, "proposal") {
+	kind := w.choose(15, "proposal")
+	if w.format < stream.FormatTaken && (kind == 7 || kind == 8) { // format 1 has neither Limits nor Announce
+		kind = 3
+	}
+	switch kind {
 	case 8:
 		return &shoalpb.Proposal{Announce: w.announce()}
 	case 7:
@@ -206,7 +217,7 @@ func (w *world) proposal() *shoalpb.Proposal {
 	case 0:
 		node := w.one("node", "X", "Y", "Z")
 		f := &shoalpb.Fence{}
-		if w.format >= stream.FormatRegisters && w.flip("sent") {
+		if w.format >= stream.FormatTaken && w.flip("sent") {
 			f.Sent = []*shoalpb.OutboxSent{{Target: &shoalpb.Target{Node: node, Boot: w.boots[node]}, Last: uint64(w.choose(6, "last"))}}
 		}
 		w.boots[node] += uint64(w.choose(2, "boot"))
@@ -320,7 +331,7 @@ func (w *world) command(node string) *shoalpb.Command {
 			Limits: w.limits(), Will: w.will(), Ask: w.choose(4, "ask") > 0, Force: w.flip("force"),
 			Seen:  w.index - min(w.index, uint64(w.choose(4, "behind"))),
 			Payer: w.payer(), PayerSessions: uint64(w.choose(3, "payer's sessions")),
-			OnlyOwn: w.format >= stream.FormatPayers && w.choose(3, "only own") == 0,
+			OnlyOwn: w.format >= stream.FormatTaken && w.choose(3, "only own") == 0,
 		}}
 	}
 	c := w.conns[len(w.conns)-1-w.choose(min(len(w.conns), 4), "conn")]
@@ -330,7 +341,7 @@ func (w *world) command(node string) *shoalpb.Command {
 		if w.choose(4, "expire") == 0 {
 			cl.ExpiryS = new(uint32)
 		}
-		if w.format >= stream.FormatPatterns && w.flip("says what was sent") {
+		if w.format >= stream.FormatTaken && w.flip("says what was sent") {
 			cl.SentHi = new(w.seq())
 		}
 		return &shoalpb.Command{Close: cl}
@@ -361,7 +372,7 @@ func (w *world) command(node string) *shoalpb.Command {
 
 // payer is who pays, as soon as nodes may say it.
 func (w *world) payer() uint64 {
-	if w.format < stream.FormatPayers {
+	if w.format < stream.FormatTaken {
 		return 0
 	}
 	return uint64(w.choose(3, "payer"))

@@ -15,7 +15,7 @@ func TestLongTopics(t *testing.T) {
 	if l.Bytes() > 1000 || !l.Find(long+"1").IsFrom("p") || l.Find(long+"2") != nil {
 		t.Errorf("%d bytes: %+v, %+v", l.Bytes(), l.Find(long+"1"), l.Find(long+"2"))
 	}
-	l.Add(long+"2", "p", 2, false) // before stream.FormatCharges
+	l.Add(long+"2", "p", 2, false) // without Key, as in format 1
 	l.Add(l.Key(long+"2"), "q", 3, false)
 	row := &shoalpb.ReplayRow{}
 	l.Record(row)
