@@ -111,10 +111,10 @@ func TestBacklogCostsNothing(t *testing.T) {
 			c.most = max(c.most, bytes)
 			c.apply += apply
 			c.mostApply = max(c.mostApply, apply)
-			for _, s := range b.m.sessions { // as many are consumed
+			for _, s := range b.m.sessions.byClient { // as many are consumed
 				if backlog == 0 {
 					for s.queue.Len() > 0 {
-						b.m.queues.finish(s, s.queue.First())
+						b.m.finishEntry(s, s.queue.First())
 					}
 				}
 			}

@@ -79,7 +79,7 @@ func BenchmarkAppend(b *testing.B) {
 		f.n += 128
 		acks := &shoalpb.Batch{Node: "X", Boot: 1, Target: 1, TargetLife: 1, First: f.n + 1, Answered: f.n}
 		for i := range conns {
-			s := f.m.sessions[fmt.Sprintf("c%d", i)]
+			s := f.m.sessions.byClient[fmt.Sprintf("c%d", i)]
 			ack := &shoalpb.Ack{Client: s.client, Conn: s.conn}
 			for seq := s.queue.NextSeq; seq < s.queue.NextSeq+2; seq++ {
 				ack.Seqs = append(ack.Seqs, seq)

@@ -20,38 +20,38 @@ func (s *session) blocks() bool {
 
 // isBlocking reports whether publishers have to wait for s. Of the limit for all queues they leave a part, because
 // messages beyond that are dropped.
-func (q *queues) isBlocking(s *session) bool {
+func (m *machine) isBlocking(s *session) bool {
 	if !s.blocks() || s.queue.Len() == 0 {
 		return false
 	}
-	l := q.limitsOf(s)
-	return s.queue.Len() >= l.messages || s.queue.Bytes() >= l.bytes || q.queueRoom(s) < s.queue.Len()/4
+	l := m.limitsOf(s)
+	return s.queue.Len() >= l.messages || s.queue.Bytes() >= l.bytes || m.queueRoom(s) < s.queue.Len()/4
 }
 
-// weighBlock updates blocking after a change of the queue of s.
-func (q *queues) weighBlock(s *session) {
-	_, was := q.blocking[s.client]
-	is := q.isBlocking(s)
+// updateBlocking updates blocking after a change of the queue of s.
+func (m *machine) updateBlocking(s *session) {
+	_, was := m.blocking[s.client]
+	is := m.isBlocking(s)
 	switch {
 	case is == was:
 		return
 	case is:
-		q.blocking[s.client] = struct{}{}
+		m.blocking[s.client] = struct{}{}
 	default:
-		delete(q.blocking, s.client)
+		delete(m.blocking, s.client)
 	}
-	if q.eff != nil {
-		q.eff.BlockingMoved = true
+	if m.eff != nil {
+		m.eff.BlockingMoved = true
 	}
 }
 
 // Blocking returns the sessions for which publishers have to wait, with the Topic Filters that fill their queues. Each
 // filter is named once.
-func (r *registry) Blocking() (list []*shoalpb.Starved) {
+func (m *machine) Blocking() (list []*shoalpb.Starved) {
 	size, named := 0, map[*filter]bool{}
-	for _, client := range slices.Sorted(maps.Keys(r.queues.blocking)) {
-		s := r.sessions[client]
-		if s == nil || !r.queues.isBlocking(s) {
+	for _, client := range slices.Sorted(maps.Keys(m.blocking)) {
+		s := m.sessions.byClient[client]
+		if s == nil || !m.isBlocking(s) {
 			continue
 		}
 		one := &shoalpb.Starved{Client: client, Blocks: true}

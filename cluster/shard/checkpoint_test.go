@@ -45,7 +45,7 @@ func TestCheckpointBesideApply(t *testing.T) {
 			for i := range 3 * statefile.StepRows {
 				mu.Lock()
 				client := fmt.Sprintf("c%d", (i*7)%(3*statefile.StepRows))
-				conn := f.m.sessions[client].conn
+				conn := f.m.sessions.byClient[client].conn
 				f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: client, Conn: conn, Seqs: []uint64{uint64(round + 1)}}})
 				f.append("t", i)
 				mu.Unlock()
@@ -102,7 +102,7 @@ func TestCheckpointFails(t *testing.T) {
 		rows := memRows{}
 		save(t, f.m, rows)
 		f.append("t", 4)
-		f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "c1", Conn: f.m.sessions["c1"].conn, Seqs: []uint64{1, 2}}})
+		f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "c1", Conn: f.m.sessions.byClient["c1"].conn, Seqs: []uint64{1, 2}}})
 		f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: "c2", CleanStart: true}})
 		c := f.m.Freeze()
 		f.append("t", 5)
@@ -127,7 +127,7 @@ func TestConsumedStaysOut(t *testing.T) {
 	f := filled(t, 2, 3)
 	rows := memRows{}
 	ack := func(client string, seqs ...uint64) {
-		f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: client, Conn: f.m.sessions[client].conn, Seqs: seqs}})
+		f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: client, Conn: f.m.sessions.byClient[client].conn, Seqs: seqs}})
 	}
 	ack("c0", 1, 2, 3)
 	ack("c1", 1, 3)
@@ -175,7 +175,7 @@ func TestLongNames(t *testing.T) {
 func TestRestoreRefuses(t *testing.T) {
 	f := filled(t, 2, 2)
 	f.do(&shoalpb.Command{Received: &shoalpb.Received{
-		Client: "c0", Conn: f.m.sessions["c0"].conn, Id: 1, Message: &shoalpb.Message{Topic: "x", Qos: 2},
+		Client: "c0", Conn: f.m.sessions.byClient["c0"].conn, Id: 1, Message: &shoalpb.Message{Topic: "x", Qos: 2},
 		Targets: []*shoalpb.Target{{Group: 2}},
 	}})
 	rows := memRows{}
@@ -229,7 +229,7 @@ func TestFenceOrder(t *testing.T) {
 //test:race
 func TestReadsBesideEachOther(t *testing.T) {
 	f := filled(t, 5, 5)
-	f.subscribe("c1", f.m.sessions["c1"].conn, "+", 2)
+	f.subscribe("c1", f.m.sessions.byClient["c1"].conn, "+", 2)
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {
@@ -311,16 +311,16 @@ func TestTooManyExchanges(t *testing.T) {
 			Client: "c", Conn: conn, Id: uint32(id), Hash: 1, Message: &shoalpb.Message{Topic: "t", Qos: 2},
 		}})
 	}
-	for id := 1; id <= maxReceived; id++ {
+	for id := 1; id <= maxExchanges; id++ {
 		if a := receive(id); a != nil {
 			t.Fatalf("exchange %d: %v", id, a)
 		}
 	}
-	if a := receive(maxReceived + 1); a.GetCode() != shoalpb.Code_CODE_QUOTA {
+	if a := receive(maxExchanges + 1); a.GetCode() != shoalpb.Code_CODE_QUOTA {
 		t.Fatalf("answer %v", a)
 	}
 	f.do(&shoalpb.Command{Released: &shoalpb.Released{Client: "c", Conn: conn, Id: 7}})
-	if a := receive(maxReceived + 1); a != nil {
+	if a := receive(maxExchanges + 1); a != nil {
 		t.Fatalf("answer %v", a)
 	}
 }

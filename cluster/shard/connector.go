@@ -35,29 +35,29 @@ func (s *session) noteWritten(seq uint64) {
 // the backup, whose numbers will be used again, so the incarnation ends.
 func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
 	if c != nil {
-		s.more().connector = &shoalpb.ConnectorState{Definition: c.Definition, Paused: c.Paused, SetAside: c.SetAside}
+		s.ensureExtra().connector = &shoalpb.ConnectorState{Definition: c.Definition, Paused: c.Paused, SetAside: c.SetAside}
 	}
 }
 
 // isReserved reports whether an Open must be refused because it would create, replace or end a session with a
 // reserved name. s may be nil.
-func (c *core) isReserved(s *session, open *shoalpb.Open) bool {
-	return c.format >= stream.FormatFlow && mqtt.IsConnector(open.Client) && (s.connector() == nil || open.CleanStart || open.ExpiryS != neverExpires)
+func (m *machine) isReserved(s *session, open *shoalpb.Open) bool {
+	return m.format >= stream.FormatFlow && mqtt.IsConnector(open.Client) && (s.connector() == nil || open.CleanStart || open.ExpiryS != neverExpires)
 }
 
 // receiverOf returns the session that gets a Live, nil if there is none.
-func (r *registry) receiverOf(c *shoalpb.Live) *session {
-	if s := r.sessions[c.Client]; s.connector() != nil {
+func (m *machine) receiverOf(c *shoalpb.Live) *session {
+	if s := m.sessions.byClient[c.Client]; s.connector() != nil {
 		return s
 	}
-	return r.owned(c.Client, c.Conn)
+	return m.sessions.owned(c.Client, c.Conn)
 }
 
 // forConnectors makes the copies for connectors go through their queues, whatever their QoS is. If there is such a
 // copy, it returns the message with its time of receipt, and the place for that message's body. Otherwise it
 // returns b and message.
-func (r *router) forConnectors(b **body.Body, message *shoalpb.Message, copies []match) (**body.Body, *shoalpb.Message) {
-	if r.connectorRows == 0 {
+func (m *machine) forConnectors(b **body.Body, message *shoalpb.Message, copies []match) (**body.Body, *shoalpb.Message) {
+	if m.sessions.connectorRows == 0 {
 		return b, message
 	}
 	some := false
@@ -74,27 +74,27 @@ func (r *router) forConnectors(b **body.Body, message *shoalpb.Message, copies [
 	}
 	return b, &shoalpb.Message{
 		Topic: message.Topic, Payload: message.Payload, Properties: message.Properties, Qos: message.Qos, Retain: message.Retain,
-		ExpiryMs: message.ExpiryMs, Publisher: message.Publisher, Payer: message.Payer, PublishedUs: message.PublishedUs, ReceivedUs: r.wallUs,
+		ExpiryMs: message.ExpiryMs, Publisher: message.Publisher, Payer: message.Payer, PublishedUs: message.PublishedUs, ReceivedUs: m.wallUs,
 	}
 }
 
-// changeConnector applies a ConnectorCommand. The answer is "not the owner" if there is no such connector, or if it has
+// applyConnector applies a ConnectorCommand. The answer is "not the owner" if there is no such connector, or if it has
 // another owner or incarnation than the command needs. It is "stale" while a backup is loaded.
-func (m *Machine) changeConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
-	if m.registry.loading != nil {
+func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
+	if m.sessions.loading != nil {
 		return refuse(shoalpb.Code_CODE_STALE)
 	}
-	s := m.registry.sessions[c.Client]
+	s := m.sessions.byClient[c.Client]
 	state := s.connector()
 	if c.Action == shoalpb.ConnectorCommand_ACTION_CREATE {
 		if state == nil {
 			s = m.createReserved(c.Client, c.Payer, c.Limits)
-			s.more().connector = &shoalpb.ConnectorState{}
+			s.ensureExtra().connector = &shoalpb.ConnectorState{}
 			m.defineConnector(s, c)
 		}
 		return routeAnswer(s)
 	}
-	if state == nil || c.Action >= shoalpb.ConnectorCommand_ACTION_DEFINE && m.registry.owned(c.Client, c.Conn) == nil {
+	if state == nil || c.Action >= shoalpb.ConnectorCommand_ACTION_DEFINE && m.sessions.owned(c.Client, c.Conn) == nil {
 		return notOwner()
 	}
 	m.file.Touch(s)
@@ -104,8 +104,8 @@ func (m *Machine) changeConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 	case shoalpb.ConnectorCommand_ACTION_RESUME:
 		state.Paused, state.Alarm = false, ""
 	case shoalpb.ConnectorCommand_ACTION_REMOVE:
-		m.lifecycle.endReserved(m.registry.sessions[state.SetAside])
-		m.lifecycle.endReserved(s)
+		m.endReserved(m.sessions.byClient[state.SetAside])
+		m.endReserved(s)
 	case shoalpb.ConnectorCommand_ACTION_RETRY, shoalpb.ConnectorCommand_ACTION_DISCARD:
 		if c.Incarnation != state.Incarnation {
 			return notOwner()
@@ -135,41 +135,41 @@ func routeAnswer(s *session) *shoalpb.Answer {
 
 // createReserved creates a detached session that never expires. The limits for clients do not apply. A client of an
 // older version may have a session with that name: it ends.
-func (m *Machine) createReserved(client string, payer uint64, limits *shoalpb.QueueLimits) *session {
-	m.lifecycle.endReserved(m.registry.sessions[client])
-	s := m.registry.sessions[client] // it stays while that client's Will is on its way
+func (m *machine) createReserved(client string, payer uint64, limits *shoalpb.QueueLimits) *session {
+	m.endReserved(m.sessions.byClient[client])
+	s := m.sessions.byClient[client] // it stays while that client's Will is on its way
 	if s == nil {
-		s = m.lifecycle.create(client, payer)
+		s = m.createSession(client, payer)
 	}
 	m.file.Touch(s)
-	m.lifecycle.setPayer(s, payer)
-	m.lifecycle.setDurable(s, true)
+	m.setPayer(s, payer)
+	m.setDurable(s, true)
 	s.expiry, s.detachedAt = neverExpires, m.clock
-	s.setLimits(m.queues.limits(limits))
+	s.setLimits(m.internLimits(limits))
 	return s
 }
 
 // endReserved ends a session with a reserved name, if s is not nil. It does not wait for former owners to drain: their end
 // would reset the session while a backup is filling it.
-func (l *lifecycle) endReserved(s *session) {
+func (m *machine) endReserved(s *session) {
 	if s == nil {
 		return
 	}
-	l.file.Touch(s)
-	l.dropBid(s)
-	l.supersede(s)
-	l.tellEnded(s, endedByOperator)
-	l.reset(s)
-	l.schedule(s)
+	m.file.Touch(s)
+	m.supersedeBid(s)
+	m.supersedeOwner(s)
+	m.notifyEnded(s, endedByOperator)
+	m.resetSession(s)
+	m.scheduleDeadline(s)
 	if s.hasFormer() {
-		l.endFormer(s, func(former) bool { return true })
+		m.removeFormer(s, func(former) bool { return true })
 	} else {
-		l.settle(s)
+		m.endIfUnused(s)
 	}
 }
 
 // defineConnector sets the definition and the subscriptions. The caller has touched s.
-func (m *Machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
+func (m *machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
 	state := s.connector()
 	if state.Incarnation == 0 {
 		state.Incarnation = c.Incarnation
@@ -184,37 +184,37 @@ func (m *Machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
 		}
 	}
 	for _, filter := range c.Filters { // first, so that a topic that both match always has a route
-		m.filters.setSubscription(s, &shoalpb.Subscription{Filter: filter, Qos: 1, RetainHandling: 2})
+		m.setSubscription(s, &shoalpb.Subscription{Filter: filter, Qos: 1, RetainHandling: 2})
 	}
-	m.filters.unsubscribe(s, gone)
+	m.applyUnsubscribe(s, gone)
 }
 
 // setAside moves entries that were sent from the queue of s to that of its rejected messages. The command brings the
 // messages, because those of the entries may have left memory. The caller has touched s.
-func (m *Machine) setAside(s *session, entries []*shoalpb.ConnectorEntry) {
+func (m *machine) setAside(s *session, entries []*shoalpb.ConnectorEntry) {
 	for _, e := range entries {
 		if e.Seq <= s.queue.SentHi && s.queue.Find(e.Seq) != nil {
-			m.queues.finish(s, e.Seq)
+			m.finishEntry(s, e.Seq)
 			m.counters.Acked++
-			m.queues.addBeyondLimits(m.rejectsOf(s), e.Message)
+			m.addBeyondLimits(m.rejectsOf(s), e.Message)
 		}
 	}
-	m.queues.weighBlock(s)
-	if m.queues.advance(s, 0) {
-		m.queues.ready(s)
+	m.updateBlocking(s)
+	if m.advanceWindow(s, 0) {
+		m.notifyReady(s)
 	}
 }
 
 // rejectsOf returns the session with the rejected messages of s, and creates it if there is none. Its name has the first
 // number that gives it the slot of s, so that the two always move together. The caller has touched s.
-func (m *Machine) rejectsOf(s *session) *session {
+func (m *machine) rejectsOf(s *session) *session {
 	state := s.connector()
 	for n, slot := 1, m.cfg.SlotOf(s.client); state.SetAside == ""; n++ {
 		if name := s.client + "/set-aside-" + strconv.Itoa(n); m.cfg.SlotOf(name) == slot {
 			state.SetAside = name
 		}
 	}
-	if rejects := m.registry.sessions[state.SetAside]; rejects != nil && rejects.durable {
+	if rejects := m.sessions.byClient[state.SetAside]; rejects != nil && rejects.durable {
 		return rejects
 	}
 	// With this policy the queue never pays for others: see debt.go.
@@ -223,35 +223,35 @@ func (m *Machine) rejectsOf(s *session) *session {
 }
 
 // takeBack finishes entries that were set aside. For ACTION_RETRY it queues their messages again, with new numbers.
-func (m *Machine) takeBack(s *session, c *shoalpb.ConnectorCommand) {
-	rejects := m.registry.sessions[s.connector().SetAside]
+func (m *machine) takeBack(s *session, c *shoalpb.ConnectorCommand) {
+	rejects := m.sessions.byClient[s.connector().SetAside]
 	for _, e := range c.Entries {
 		if rejects == nil || rejects.queue.Find(e.Seq) == nil {
 			continue
 		}
-		m.queues.finish(rejects, e.Seq)
+		m.finishEntry(rejects, e.Seq)
 		if c.Action == shoalpb.ConnectorCommand_ACTION_DISCARD {
 			m.counters.SessionEnded++
 			continue
 		}
 		m.counters.Acked++
-		m.queues.addBeyondLimits(s, e.Message)
+		m.addBeyondLimits(s, e.Message)
 	}
 }
 
 // addBeyondLimits adds a message that has just left another queue, and so needs no room.
-func (q *queues) addBeyondLimits(s *session, message *shoalpb.Message) {
-	q.file.Touch(s)
+func (m *machine) addBeyondLimits(s *session, message *shoalpb.Message) {
+	m.file.Touch(s)
 	var b *body.Body
-	q.add(s, &b, message, nil, 1)
+	m.pushEntry(s, &b, message, nil, 1)
 }
 
 // eachReserved visits the rows with reserved names, in order.
-func (r *registry) eachReserved(visit func(*session)) {
-	if r.connectorRows == 0 {
+func (m *machine) eachReserved(visit func(*session)) {
+	if m.sessions.connectorRows == 0 {
 		return
 	}
-	r.listed.From(mqtt.ConnectorPrefix, func(s *session) bool {
+	m.sessions.sorted.From(mqtt.ConnectorPrefix, func(s *session) bool {
 		if !mqtt.IsConnector(s.client) {
 			return false
 		}
@@ -261,10 +261,10 @@ func (r *registry) eachReserved(visit func(*session)) {
 }
 
 // forgetIncarnations must be called if the state may be older than what the targets of connectors have got.
-func (r *registry) forgetIncarnations() {
-	r.eachReserved(func(s *session) {
+func (m *machine) forgetIncarnations() {
+	m.eachReserved(func(s *session) {
 		if c := s.connector(); c != nil {
-			r.file.Touch(s)
+			m.file.Touch(s)
 			c.Incarnation, c.Written = 0, 0
 		}
 	})
@@ -272,35 +272,35 @@ func (r *registry) forgetIncarnations() {
 
 // hasOnlyIdleConnectors reports whether the shard is empty enough for a backup. Nodes create the sessions of their
 // connectors as soon as a new cluster is ready, so these do not count while they have no messages.
-func (r *registry) hasOnlyIdleConnectors() bool {
+func (m *machine) hasOnlyIdleConnectors() bool {
 	idle := 0
-	r.eachReserved(func(s *session) {
-		idle += isSet(r.format >= stream.FormatFlow && s.queue.Len() == 0 && r.isFromBeforeLoad(s))
+	m.eachReserved(func(s *session) {
+		idle += boolToInt(m.format >= stream.FormatFlow && s.queue.Len() == 0 && m.isFromBeforeLoad(s))
 	})
-	return idle == len(r.sessions)
+	return idle == len(m.sessions.byClient)
 }
 
 // isFromBeforeLoad reports whether a session is complete and does not come from the backup that is being loaded.
-func (c *core) isFromBeforeLoad(s *session) bool {
-	return s != nil && s.durable && s.detachedAt <= c.clock
+func (m *machine) isFromBeforeLoad(s *session) bool {
+	return s != nil && s.durable && s.detachedAt <= m.clock
 }
 
 // replaceConnector ends a session that hasOnlyIdleConnectors has allowed, because the backup has one of that name.
-func (l *lifecycle) replaceConnector(client string) {
-	s := l.registry.sessions[client]
-	if l.format < stream.FormatFlow || !mqtt.IsConnector(client) || !l.isFromBeforeLoad(s) {
+func (m *machine) replaceConnector(client string) {
+	s := m.sessions.byClient[client]
+	if m.format < stream.FormatFlow || !mqtt.IsConnector(client) || !m.isFromBeforeLoad(s) {
 		return
 	}
-	if rejects := l.registry.sessions[s.connector().GetSetAside()]; l.isFromBeforeLoad(rejects) {
-		l.endReserved(rejects)
+	if rejects := m.sessions.byClient[s.connector().GetSetAside()]; m.isFromBeforeLoad(rejects) {
+		m.endReserved(rejects)
 	}
-	l.endReserved(s)
+	m.endReserved(s)
 }
 
 // Connectors returns the connectors of this shard, in the order of their names. now is the shard's clock as its leader
 // knows it.
-func (m *Machine) Connectors(now uint64) (list []*shoalpb.ConnectorInfo) {
-	m.registry.eachReserved(func(s *session) {
+func (m *machine) Connectors(now uint64) (list []*shoalpb.ConnectorInfo) {
+	m.eachReserved(func(s *session) {
 		if s.connector() == nil || !m.Owns(s.client) { // a transfer of slots has made a copy
 			return
 		}
@@ -310,7 +310,7 @@ func (m *Machine) Connectors(now uint64) (list []*shoalpb.ConnectorInfo) {
 		if first := s.queue.Find(s.queue.First()); first != nil {
 			i.OldestMs = first.Body.Age(now)
 		}
-		if rejects := m.registry.sessions[i.State.SetAside]; rejects != nil {
+		if rejects := m.sessions.byClient[i.State.SetAside]; rejects != nil {
 			i.SetAside, i.LastSetAside = uint64(rejects.queue.Len()), rejects.queue.NextSeq-1
 		}
 		list = append(list, i)

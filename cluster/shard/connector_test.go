@@ -285,8 +285,8 @@ func (w *connectorWorld) check(m *Machine) {
 	checkListed(w.t, m)
 	list := m.Connectors(0)
 	if w.model.state == nil {
-		if len(list) > 0 || len(m.sessions) > 1 || m.connectorRows != 0 {
-			w.t.Fatalf("left of a connector: %v, %d sessions", list, len(m.sessions))
+		if len(list) > 0 || len(m.sessions.byClient) > 1 || m.sessions.connectorRows != 0 {
+			w.t.Fatalf("left of a connector: %v, %d sessions", list, len(m.sessions.byClient))
 		}
 		return
 	}

@@ -21,14 +21,14 @@ func newCopiesFixture(t *testing.T) *fixture {
 func (f *fixture) identify(client string, conn uint64, filter string, id uint32, replay bool) {
 	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 		Client: client, Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: filter, Qos: 1, Identifier: id}},
-		Replay: []uint32{uint32(isSet(replay)) * AllRegisters},
+		Replay: []uint32{uint32(boolToInt(replay)) * AllRegisters},
 	}})
 }
 
 // copies describes the entries of a queue. A star is RETAIN 1.
 func (f *fixture) copies(client string) (list []string) {
 	f.m.Queued(client, 0, 1000, 0, func(d mqtt.Delivery, _ Stored) {
-		list = append(list, fmt.Sprintf("%s%v%s", d.Message.Payload, d.Identifiers, strings.Repeat("*", isSet(d.Retain))))
+		list = append(list, fmt.Sprintf("%s%v%s", d.Message.Payload, d.Identifiers, strings.Repeat("*", boolToInt(d.Retain))))
 	})
 	return list
 }
@@ -85,14 +85,14 @@ func TestCopiesInAnyOrderOfSessions(t *testing.T) {
 		f := newCopiesFixture(t)
 		for _, client := range []string{"short", "long"} {
 			conn := f.open(client)
-			f.subscribe(client, conn, "#", uint32(isSet(client == "short"))) // only one queue has the first copy
+			f.subscribe(client, conn, "#", uint32(boolToInt(client == "short"))) // only one queue has the first copy
 			f.identify(client, conn, "a", 2, false)
 			f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: client, Conn: conn}})
 		}
-		f.m.sessions["short"].setLimits(&limits{messages: 1})
+		f.m.sessions.byClient["short"].setLimits(&sessionLimits{messages: 1})
 		if reversed {
-			slices.Reverse(f.m.filters.lookup("#").subs)
-			slices.Reverse(f.m.filters.lookup("a").subs)
+			slices.Reverse(f.m.filters.find("#").subs)
+			slices.Reverse(f.m.filters.find("a").subs)
 		}
 		f.append("a", 1)
 		if short, long := f.copies("short"), f.copies("long"); len(short) != 1 || len(long) != 1 {

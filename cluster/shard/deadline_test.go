@@ -46,13 +46,13 @@ func TestTimeInPages(t *testing.T) {
 	other := load(t, Config{Group: 1, Life: 1}, rows)
 
 	var left []int
-	for len(m.sessions) > 0 && len(left) < 10 {
+	for len(m.sessions.byClient) > 0 && len(left) < 10 {
 		index++
 		apply(m, 10_000)
 		apply(other, 10_000)
-		left = append(left, len(m.sessions))
+		left = append(left, len(m.sessions.byClient))
 		if m.Digest() != other.Digest() {
-			t.Fatalf("digests differ with %d and %d sessions left", len(m.sessions), len(other.sessions))
+			t.Fatalf("digests differ with %d and %d sessions left", len(m.sessions.byClient), len(other.sessions.byClient))
 		}
 		save(t, other, rows)
 		other = load(t, Config{Group: 1, Life: 1}, rows)
@@ -90,7 +90,7 @@ func TestOpenBeforeItsPage(t *testing.T) {
 	if a := apply(3, 10_000, batch(2, last)).Answers[0].Open; a.Present {
 		t.Error("a session was resumed after its end")
 	}
-	if n := len(m.sessions); n != 1 {
+	if n := len(m.sessions.byClient); n != 1 {
 		t.Errorf("%d sessions, not the new one alone", n)
 	}
 }

@@ -17,13 +17,13 @@ import (
 //
 // heavy is how many entries more the new one counts for. Such an entry gets no credit, because it could be sent and
 // then never be dropped.
-func (q *queues) creditFor(s *session, heavy int) (credit, owes bool) {
-	if q.format < stream.FormatFlow || !q.isCrowded() || q.shareRoom(q.payerOf(s), s.queue.Len()+s.queue.Heavy()) > 0 {
+func (m *machine) creditFor(s *session, heavy int) (credit, owes bool) {
+	if m.format < stream.FormatFlow || !m.isBudgetNearlyFull() || m.fairShareRoom(m.payerOf(s), s.queue.Len()+s.queue.Heavy()) > 0 {
 		return false, false
 	}
-	credit = heavy == 0 && s.dropsOldest() && !q.mayQueue(s)
+	credit = heavy == 0 && s.dropsOldest() && !m.mayQueue(s)
 	// One message for all sessions and the unpaid debt may exceed the budget in the normal course.
-	return credit, credit || q.book.Total().Entries() <= q.queueBudget()+2*uint64(len(q.rows))
+	return credit, credit || m.quotas.Total().Entries() <= m.queueBudget()+2*uint64(len(m.sessions.byClient))
 }
 
 func (s *session) dropsOldest() bool {
@@ -32,11 +32,11 @@ func (s *session) dropsOldest() bool {
 
 // overRoom returns by how many entries the unsent ones of s exceed its own room, 0 if s cannot pay. The newest entry
 // always stays: the caller of enqueue may still use its body.
-func overRoom(s *session, room int) int {
-	if !s.durable || unsent(s) < 2 || !s.dropsOldest() {
+func (s *session) overRoom(room int) int {
+	if !s.durable || s.unsent() < 2 || !s.dropsOldest() {
 		return 0
 	}
-	return max(unsent(s)+s.queue.Heavy()-s.room(room), 0)
+	return max(s.unsent()+s.queue.Heavy()-s.reservedRoom(room), 0)
 }
 
 // debtor is a user whose queues exceed their rooms, by over entries together. queues has the longest first.
@@ -48,20 +48,20 @@ type debtor struct {
 
 // debtors returns the users that can pay, the one that is furthest over its rooms first. So one user's many
 // sessions do not push out another user's single queue.
-func (q *queues) debtors(room int) *ordered.Heap[*debtor] {
+func (m *machine) debtors(room int) *ordered.Heap[*debtor] {
 	longer := func(a, b *session) bool {
-		x, y := overRoom(a, room), overRoom(b, room)
+		x, y := a.overRoom(room), b.overRoom(room)
 		return x > y || x == y && a.client < b.client
 	}
 	byPayer := map[uint32]*debtor{}
-	for _, s := range q.rows {
-		over := overRoom(s, room)
+	for _, s := range m.sessions.byClient {
+		over := s.overRoom(room)
 		if over == 0 {
 			continue
 		}
 		d := byPayer[s.payer]
 		if d == nil {
-			d = &debtor{user: q.payerOf(s).User, queues: ordered.NewHeap(longer, func(*session, int) {})}
+			d = &debtor{user: m.payerOf(s).User, queues: ordered.NewHeap(longer, func(*session, int) {})}
 			byPayer[s.payer] = d
 		}
 		d.over += over
@@ -78,29 +78,29 @@ func (q *queues) debtors(room int) *ordered.Heap[*debtor] {
 
 // payDebt drops the oldest entries of the longest queues. It waits until the debt is worth a search of all rows. A
 // debt is forgiven if nobody can pay it, or if there is room again. Do not call it while the book is suspended.
-func (q *queues) payDebt() {
+func (m *machine) payDebt() {
 	switch {
-	case q.debt == 0 || q.paused != 0:
+	case m.debt == 0 || m.pausedFor != 0:
 		return
-	case !q.isCrowded():
-		q.debt = 0
+	case !m.isBudgetNearlyFull():
+		m.debt = 0
 		return
-	case q.debt <= uint64(len(q.rows)/debtRows):
+	case m.debt <= uint64(len(m.sessions.byClient)/sessionsPerDebtEntry):
 		return
 	}
-	room := q.ownRoom()
-	for debtors := q.debtors(room); q.debt > 0 && debtors.Len() > 0 && debtors.First().over > 0; {
+	room := m.guaranteedRoom()
+	for debtors := m.debtors(room); m.debt > 0 && debtors.Len() > 0 && debtors.First().over > 0; {
 		d := debtors.First()
 		s := d.queues.First()
 		seq, r := s.queue.OldestUnsent()
-		q.debt -= min(q.debt, uint64(1+r.Heavy()))
-		d.over -= overRoom(s, room)
-		q.file.Touch(s)
-		q.dropOldest(s, seq, r, LimitTotal)
-		s.queue.CloseHoles(q.pool)
-		d.over += overRoom(s, room)
+		m.debt -= min(m.debt, uint64(1+r.Heavy()))
+		d.over -= s.overRoom(room)
+		m.file.Touch(s)
+		m.dropOldest(s, seq, r, LimitTotal)
+		s.queue.CloseHoles(m.pool)
+		d.over += s.overRoom(room)
 		d.queues.Set(1, s)
 		debtors.Set(1, d)
 	}
-	q.debt = 0
+	m.debt = 0
 }

@@ -16,8 +16,8 @@ type (
 // Former returns the former owners of the session, and whether conn owns it.
 //
 // Deprecated: Read OpenAnswer.Former in the answer to the Open command.
-func (m *Machine) Former(client string, conn uint64) (former []*shoalpb.Owner, owner bool) {
-	s := m.owned(client, conn)
+func (m *machine) Former(client string, conn uint64) (former []*shoalpb.Owner, owner bool) {
+	s := m.sessions.owned(client, conn)
 	if s == nil {
 		return nil, false
 	}

@@ -146,23 +146,23 @@ const (
 
 // Reset empties e for reuse.
 func (e *Effects) Reset() {
-	e.Ready = empty(e.Ready)
-	e.Volatile = empty(e.Volatile)
-	e.VolatileLost, e.Detached = empty(e.VolatileLost), empty(e.Detached)
-	e.Completed = empty(e.Completed)
-	e.Recorded = empty(e.Recorded)
-	e.Superseded = empty(e.Superseded)
-	e.Replayed = empty(e.Replayed)
-	e.OwnersChanged = empty(e.OwnersChanged)
-	e.Ended = empty(e.Ended)
-	e.Lost, e.Stored, e.TellStored = empty(e.Lost), empty(e.Stored), false
-	e.OutboxGrew = empty(e.OutboxGrew)
+	e.Ready = truncate(e.Ready)
+	e.Volatile = truncate(e.Volatile)
+	e.VolatileLost, e.Detached = truncate(e.VolatileLost), truncate(e.Detached)
+	e.Completed = truncate(e.Completed)
+	e.Recorded = truncate(e.Recorded)
+	e.Superseded = truncate(e.Superseded)
+	e.Replayed = truncate(e.Replayed)
+	e.OwnersChanged = truncate(e.OwnersChanged)
+	e.Ended = truncate(e.Ended)
+	e.Lost, e.Stored, e.TellStored = truncate(e.Lost), truncate(e.Stored), false
+	e.OutboxGrew = truncate(e.OutboxGrew)
 	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false
 	e.BlockingMoved, e.BudgetLow = false, false
 }
 
-// empty keeps the array but drops all references in it.
-func empty[T any](s []T) []T {
+// truncate keeps the array but drops all references in it.
+func truncate[T any](s []T) []T {
 	clear(s)
 	return s[:0]
 }

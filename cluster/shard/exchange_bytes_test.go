@@ -31,7 +31,7 @@ func TestExchangesAreSharedOut(t *testing.T) {
 	for i := range 50 {
 		client := fmt.Sprint("a", i)
 		conn := f.openOf(1, client, 0).Open.Conn
-		begun += untilFull(t, maxReceived, func(id int) *shoalpb.Answer { return receive(client, conn, id+1) })
+		begun += untilFull(t, maxExchanges, func(id int) *shoalpb.Answer { return receive(client, conn, id+1) })
 	}
 	if took := heap() - before; took > 4<<20 {
 		t.Errorf("%d exchanges of one user take %d bytes, %d each; the limit is %d", begun, took, took/begun, 4<<20)

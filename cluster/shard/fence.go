@@ -2,99 +2,79 @@ package shard
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// fences removes everything that dead processes had in this shard: streams, owned sessions,
-// places among former owners, and outbox entries for them. The streams end at once. The
-// rest is swept in pages, by the entry with the fence and those that follow. Until then a
-// session whose owner is a dead process counts as having no owner.
-type fences struct {
-	*core
-	processes *processes
-	shares    *shares
-	lifecycle *lifecycle
-	outgoing  *outgoing
-	// unswept are dead processes that may still have something to sweep, in order of (node,
-	// boot).
-	unswept []*process
-	// page is how much the running entry may still sweep.
-	page int
-}
-
-// beginPage lets the new entry sweep one page.
-func (f *fences) beginPage() {
-	if f.page = f.cfg.sweepPage; f.paused != 0 {
-		f.page = 0
+// resetSweepPage lets the new entry sweep one page.
+func (m *machine) resetSweepPage() {
+	if m.sweepLeft = m.cfg.sweepPage; m.pausedFor != 0 {
+		m.sweepLeft = 0
 	}
 }
 
-// fence applies fences of the directory. Only the entry that fences a process says how much of its
+// fenceProcesses applies fences of the directory. Only the entry that fences a process says how much of its
 // outbox it may have got: for later ones the leader has forgotten that.
-func (f *fences) fence(c *shoalpb.Fence) {
-	alive := slices.DeleteFunc(slices.Clone(c.Sent), func(s *shoalpb.OutboxSent) bool { return f.processes.isDead(s.Target) })
-	fenced := f.in.Fence(c.Number, c.Nodes)
+func (m *machine) fenceProcesses(c *shoalpb.Fence) {
+	alive := slices.DeleteFunc(slices.Clone(c.Sent), func(s *shoalpb.OutboxSent) bool { return m.processes.isDead(s.Target) })
+	fenced := m.streams.Fence(c.Number, c.Nodes)
 	for _, s := range alive {
-		if f.processes.isDead(s.Target) {
-			f.outboxes.End(s.Target, s.Last)
+		if m.processes.isDead(s.Target) {
+			m.outboxes.End(s.Target, s.Last)
 		}
 	}
-	if f.format < stream.FormatOrder {
+	if m.format < stream.FormatOrder {
 		for _, n := range fenced {
-			f.fenceAtOnce(n)
+			m.fenceAtOnce(n)
 		}
 		return
 	}
 	for _, n := range fenced {
-		for _, p := range f.processesBelow(n) {
-			f.processes.markFenced(p)
-			f.unswept = append(f.unswept, p)
+		for _, p := range m.processesBelow(n) {
+			m.processes.markFenced(p)
+			m.processes.unswept = append(m.processes.unswept, p)
 		}
 	}
-	slices.SortFunc(f.unswept, compareProcesses)
-	f.sweep()
-	if len(f.unswept) > 0 && f.eff != nil {
-		f.eff.DeadlineMoved = true
+	slices.SortFunc(m.processes.unswept, compareProcesses)
+	m.sweep()
+	if len(m.processes.unswept) > 0 && m.eff != nil {
+		m.eff.DeadlineMoved = true
 	}
 }
 
 // fenceAtOnce applies a fence as it was done before stream.FormatOrder.
-func (f *fences) fenceAtOnce(n *shoalpb.NodeBoot) {
-	dead := f.processesBelow(n)
+func (m *machine) fenceAtOnce(n *shoalpb.NodeBoot) {
+	dead := m.processesBelow(n)
 	var list []*session
 	for _, p := range dead {
-		f.processes.markFenced(p)
+		m.processes.markFenced(p)
 		list = append(list, p.conns...)
 	}
 	list = slices.DeleteFunc(list, func(s *session) bool { return s == nil })
 	// Ending sessions creates route changes, so the order must be the same on all replicas.
 	slices.SortFunc(list, byClient)
 	for _, s := range slices.Compact(list) {
-		f.fenceSession(s)
+		m.fenceSession(s)
 	}
 	for _, p := range dead {
-		for f.outgoing.dropEntry(p) {
+		for m.dropDeadOutboxEntry(p) {
 		}
-		f.processes.forgetProcess(p)
+		m.processes.remove(p)
 	}
 }
 
-func byClient(a, b *session) int { return strings.Compare(a.client, b.client) }
-
 // processesBelow returns the processes of a node with lower boots than n.Boot that have
 // anything in this shard and are not in unswept yet, by boot.
-func (f *fences) processesBelow(n *shoalpb.NodeBoot) (below []*process) {
-	f.outboxes.Targets(func(t *shoalpb.Target, _ int) bool {
+func (m *machine) processesBelow(n *shoalpb.NodeBoot) (below []*process) {
+	m.outboxes.Targets(func(t *shoalpb.Target, _ int) bool {
 		if t.Node == n.Node && t.Boot < n.Boot {
-			f.processes.process(t.Node, t.Boot)
+			m.processes.findOrAdd(t.Node, t.Boot)
 		}
 		return true
 	})
-	for _, p := range f.processes.byKey {
-		if p.node == n.Node && p.boot < n.Boot && !slices.Contains(f.unswept, p) {
+	for _, p := range m.processes.byKey {
+		if p.node == n.Node && p.boot < n.Boot && !slices.Contains(m.processes.unswept, p) {
 			below = append(below, p)
 		}
 	}
@@ -105,76 +85,74 @@ func (f *fences) processesBelow(n *shoalpb.NodeBoot) (below []*process) {
 // sweep removes a page of what dead processes have left. The order depends only on the
 // state: processes by name and boot, then their sessions by connection, then the outbox
 // entries for the process.
-func (f *fences) sweep() {
-	ended := f.endedRefs()
-	f.shares.beginSweep()
-	for f.page > 0 && f.endedRefs()-ended < deadlineRefs && len(f.unswept) > 0 {
-		switch p := f.unswept[0]; {
+func (m *machine) sweep() {
+	ended := m.endedEntries()
+	m.filters.beginSweep()
+	for m.sweepLeft > 0 && m.endedEntries()-ended < deadlineEntries && len(m.processes.unswept) > 0 {
+		switch p := m.processes.unswept[0]; {
 		case p.swept < len(p.conns):
 			if s := p.conns[p.swept]; s != nil {
-				f.page--
-				f.fenceSession(s)
+				m.sweepLeft--
+				m.fenceSession(s)
 			}
 			p.swept++
-		case f.outgoing.dropEntry(p):
-			f.page--
+		case m.dropDeadOutboxEntry(p):
+			m.sweepLeft--
 		default:
-			f.processes.forgetProcess(p)
-			f.unswept = f.unswept[1:]
+			m.processes.remove(p)
+			m.processes.unswept = m.processes.unswept[1:]
 		}
 	}
-	f.shares.endSweep()
+	m.filters.endSweep()
 }
 
 // fenceSession detaches the session from dead processes. A fenced connection stays a former
 // owner only because of its Will, as no command of it is accepted any more. A bid of a dead
 // process is carried out first: see bid.
-func (f *fences) fenceSession(s *session) {
-	l := f.lifecycle
-	f.file.Touch(s)
+func (m *machine) fenceSession(s *session) {
+	m.file.Touch(s)
 	if b := s.pendingBid(); b != nil && b.process.fenced {
-		l.perform(s)
+		m.acceptBid(s)
 	}
 	if s.owner != nil && s.owner.fenced {
-		l.detach(s)
-		l.leaveWill(s)
-		l.freed(s)
+		m.detach(s)
+		m.publishUndelayedWill(s)
+		m.notifyOwnersChanged(s)
 	}
-	l.endFormer(s, former.isFenced)
-	if l.registry.sessions[s.client] == s {
-		l.settle(s)
+	m.removeFormer(s, former.isFenced)
+	if m.sessions.byClient[s.client] == s {
+		m.endIfUnused(s)
 	}
 }
 
 // catchUp applies fences and deadlines to one session now, if the sweep or the clock's page
 // has not reached it yet. It returns the session, or nil if there is none any more.
-func (f *fences) catchUp(client string) *session {
-	l := f.lifecycle
-	s := l.registry.sessions[client]
+func (m *machine) catchUp(client string) *session {
+	s := m.sessions.byClient[client]
 	if s == nil {
 		return nil
 	}
 	if s.isFenced() {
-		f.fenceSession(s)
+		m.fenceSession(s)
 	}
-	if l.registry.sessions[client] == s {
-		l.expire(s)
+	if m.sessions.byClient[client] == s {
+		m.expireSession(s)
 	}
-	return l.registry.sessions[client]
+	return m.sessions.byClient[client]
 }
 
-// restored finds the dead processes that are still to be swept.
-func (f *fences) restored() {
-	f.outboxes.Targets(func(t *shoalpb.Target, _ int) bool {
-		if f.processes.isDead(t) {
-			f.processes.process(t.Node, t.Boot)
+// findUnswept finds the dead processes that are still to be swept.
+func (m *machine) findUnswept() {
+	m.outboxes.Targets(func(t *shoalpb.Target, _ int) bool {
+		if m.processes.isDead(t) {
+			m.processes.findOrAdd(t.Node, t.Boot)
 		}
 		return true
 	})
-	for _, p := range f.processes.byKey {
+	for _, p := range m.processes.byKey {
 		if p.fenced {
-			f.unswept = append(f.unswept, p)
+			m.processes.unswept = append(m.processes.unswept, p)
 		}
 	}
-	slices.SortFunc(f.unswept, compareProcesses)
+	slices.SortFunc(m.processes.unswept, compareProcesses)
 }

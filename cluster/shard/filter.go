@@ -44,8 +44,8 @@ func optionsOf(s *shoalpb.Subscription) options {
 
 func (o options) qos() uint8 { return uint8(o & optQoS) }
 
-// identify sets the Subscription Identifier, 0 for none.
-func (sub *subscription) identify(identifier uint32) {
+// setIdentifier sets the Subscription Identifier, 0 for none.
+func (sub *subscription) setIdentifier(identifier uint32) {
 	sub.from = nil
 	if identifier != 0 {
 		sub.from = &queue.Origin{IDs: []uint32{identifier}}
@@ -58,8 +58,8 @@ func (sub *subscription) identify(identifier uint32) {
 	}
 }
 
-// through returns the origin of entries that sub's session gets because p has chosen it.
-func (sub *subscription) through(p *shoalpb.Pick) *queue.Origin {
+// originFor returns the origin of entries that sub's session gets because p has chosen it.
+func (sub *subscription) originFor(p *shoalpb.Pick) *queue.Origin {
 	if len(p.Passed) == 0 {
 		return sub.from
 	}
@@ -91,9 +91,9 @@ func (subs subscriptions) find(filter string) (int, bool) {
 	})
 }
 
-// with returns how many subscriptions there would be with more. It may be too high: a new
+// countWith returns how many subscriptions there would be with more. It may be too high: a new
 // filter that occurs twice in more counts twice.
-func (subs subscriptions) with(more []*shoalpb.Subscription) int {
+func (subs subscriptions) countWith(more []*shoalpb.Subscription) int {
 	n := len(subs)
 	for _, sub := range more {
 		if _, has := subs.find(sub.Filter); !has {
@@ -103,8 +103,8 @@ func (subs subscriptions) with(more []*shoalpb.Subscription) int {
 	return n
 }
 
-// beginning returns the subscriptions whose filters begin with prefix.
-func (subs subscriptions) beginning(prefix string) (list []*shoalpb.Subscription) {
+// withPrefix returns the subscriptions whose filters begin with prefix.
+func (subs subscriptions) withPrefix(prefix string) (list []*shoalpb.Subscription) {
 	first, _ := subs.find(prefix)
 	for _, sub := range subs[first:] {
 		if !strings.HasPrefix(sub.filter.name, prefix) {
@@ -135,9 +135,9 @@ func (subs subscriptions) shared() subscriptions {
 // isShared reports whether a valid filter is a Shared Subscription.
 func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
 
-// refused reports whether a shard must refuse a subscription. The client's node should have
+// isInvalidSubscription reports whether a shard must refuse a subscription. The client's node should have
 // refused it before.
-func refused(s *shoalpb.Subscription) bool {
+func isInvalidSubscription(s *shoalpb.Subscription) bool {
 	_, _, shared, err := topic.ParseShare(s.Filter)
 	return shared && s.NoLocal || err != nil
 }
@@ -179,7 +179,7 @@ func (f *filter) add(s *session, o options) *subscription {
 	sub := &subscription{session: s, filter: f, place: uint32(len(f.subs)), options: o}
 	f.count(o.qos(), 1)
 	if isShared(f.name) {
-		f.subs = enter(f.subs, sub)
+		f.subs = insertMember(f.subs, sub)
 		return sub
 	}
 	f.subs = append(f.subs, sub)
@@ -190,7 +190,7 @@ func (f *filter) add(s *session, o options) *subscription {
 func (f *filter) remove(sub *subscription) {
 	f.count(sub.options.qos(), ^uint32(0))
 	if isShared(f.name) {
-		f.subs = leave(f.subs, sub)
+		f.subs = deleteMember(f.subs, sub)
 		return
 	}
 	last := len(f.subs) - 1

@@ -24,7 +24,7 @@ type fixture struct {
 }
 
 func newFixture(t testing.TB, m *Machine) *fixture {
-	return &fixture{t: t, m: m, index: m.Applied(), n: m.in.Last("X", 1, 0)}
+	return &fixture{t: t, m: m, index: m.Applied(), n: m.streams.Last("X", 1, 0)}
 }
 
 func (f *fixture) propose(p *shoalpb.Proposal) Result {

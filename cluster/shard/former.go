@@ -8,16 +8,16 @@ import (
 )
 
 // addFormer adds a connection to the former owners.
-func (l *lifecycle) addFormer(s *session, f former) {
-	x := s.more()
+func (m *machine) addFormer(s *session, f former) {
+	x := s.ensureExtra()
 	x.former = append(x.former, f)
-	l.held[s] = struct{}{}
+	m.withFormer[s] = struct{}{}
 }
 
 // FormerOwners visits the former owners of all sessions that have not drained, in no order.
 // It leaves out connections of dead processes.
-func (l *lifecycle) FormerOwners(yield func(client string, former *shoalpb.Owner) bool) {
-	for s := range l.held {
+func (m *machine) FormerOwners(yield func(client string, former *shoalpb.Owner) bool) {
+	for s := range m.withFormer {
 		for _, f := range s.extra.former {
 			if f.process != nil && !f.process.fenced && !yield(s.client, f.owner()) {
 				return
@@ -26,44 +26,44 @@ func (l *lifecycle) FormerOwners(yield func(client string, former *shoalpb.Owner
 	}
 }
 
-// supersede makes the owner, if there is one, a former owner.
-func (l *lifecycle) supersede(s *session) {
+// supersedeOwner makes the owner, if there is one, a former owner.
+func (m *machine) supersedeOwner(s *session) {
 	if s.owner == nil {
 		return
 	}
-	if l.eff != nil {
-		l.eff.Superseded = append(l.eff.Superseded, Superseded{
+	if m.eff != nil {
+		m.eff.Superseded = append(m.eff.Superseded, Superseded{
 			Node: s.owner.node, Boot: s.owner.boot, Client: s.client, Conn: s.conn,
 		})
 	}
-	l.addFormer(s, former{process: s.owner, conn: s.conn, place: s.place})
-	l.detach(s)
+	m.addFormer(s, former{process: s.owner, conn: s.conn, place: s.place})
+	m.detach(s)
 }
 
-// dropBid makes the connection of a pending bid, if there is one, a former owner.
-func (l *lifecycle) dropBid(s *session) {
+// supersedeBid makes the connection of a pending bid, if there is one, a former owner.
+func (m *machine) supersedeBid(s *session) {
 	if b := s.pendingBid(); b != nil {
 		s.extra.bid = nil
-		l.addFormer(s, former{process: b.process, conn: b.conn, place: b.place})
+		m.addFormer(s, former{process: b.process, conn: b.conn, place: b.place})
 	}
 }
 
-// drained removes a former owner that has no command on the way any more. An unknown
+// applyDrained removes a former owner that has no command on the way any more. An unknown
 // connection is no error: a fence may have removed it before.
-func (l *lifecycle) drained(c *shoalpb.Drained) *shoalpb.Answer {
-	if s := l.registry.sessions[c.Client]; s != nil {
-		l.endFormer(s, func(f former) bool { return f.conn == c.Conn })
+func (m *machine) applyDrained(c *shoalpb.Drained) *shoalpb.Answer {
+	if s := m.sessions.byClient[c.Client]; s != nil {
+		m.removeFormer(s, func(f former) bool { return f.conn == c.Conn })
 	}
 	return nil
 }
 
-// endFormer removes the former owners that gone selects: none of their commands is on the
+// removeFormer removes the former owners that gone selects: none of their commands is on the
 // way any more. A connection that left a Will stays until the Will is settled.
-func (l *lifecycle) endFormer(s *session, gone func(former) bool) {
+func (m *machine) removeFormer(s *session, gone func(former) bool) {
 	if !s.hasFormer() || !slices.ContainsFunc(s.extra.former, gone) {
 		return
 	}
-	l.file.Touch(s)
+	m.file.Touch(s)
 	for i := range s.extra.former {
 		f := &s.extra.former[i]
 		if f.process == nil || !gone(*f) {
@@ -71,37 +71,37 @@ func (l *lifecycle) endFormer(s *session, gone func(former) bool) {
 		}
 		p, place := f.process, f.place
 		f.process, f.place = nil, 0
-		l.processes.leave(p, place)
-		if l.due.Will(s.client, f.conn) != nil { // the Will does not have to wait for the connection any more
-			l.dueGrew()
+		p.removeConn(place)
+		if m.due.Will(s.client, f.conn) != nil { // the Will does not have to wait for the connection any more
+			m.notifyDue()
 		}
 	}
-	s.extra.former = slices.DeleteFunc(s.extra.former, func(f former) bool { return f.process == nil && !l.hasWillOf(s, f) })
-	l.formerLeft(s)
+	s.extra.former = slices.DeleteFunc(s.extra.former, func(f former) bool { return f.process == nil && !m.awaitsWill(s, f) })
+	m.afterFormerRemoved(s)
 }
 
-// hasWillOf reports whether f must stay on the list because of its Will. Before
+// awaitsWill reports whether f must stay on the list because of its Will. Before
 // stream.FormatOrder that is only so while targets have to answer it.
-func (l *lifecycle) hasWillOf(s *session, f former) bool {
-	return f.will != nil || l.format >= stream.FormatOrder && l.due.Will(s.client, f.conn) != nil
+func (m *machine) awaitsWill(s *session, f former) bool {
+	return f.will != nil || m.format >= stream.FormatOrder && m.due.Will(s.client, f.conn) != nil
 }
 
-// formerLeft must be called after former owners were removed. If none is left, it notifies
+// afterFormerRemoved must be called after former owners were removed. If none is left, it notifies
 // those who wait for the session, and removes the row if it is not needed. The caller has
 // touched s.
-func (l *lifecycle) formerLeft(s *session) {
+func (m *machine) afterFormerRemoved(s *session) {
 	if s.hasFormer() {
 		return
 	}
 	s.extra.former = nil
-	delete(l.held, s)
-	l.freed(s)
-	l.settle(s)
+	delete(m.withFormer, s)
+	m.notifyOwnersChanged(s)
+	m.endIfUnused(s)
 }
 
-// freed notifies those who wait for the session if no former owner is left.
-func (l *lifecycle) freed(s *session) {
-	if l.eff != nil && !s.hasFormer() {
-		l.eff.OwnersChanged = append(l.eff.OwnersChanged, s.client)
+// notifyOwnersChanged notifies those who wait for the session if no former owner is left.
+func (m *machine) notifyOwnersChanged(s *session) {
+	if m.eff != nil && !s.hasFormer() {
+		m.eff.OwnersChanged = append(m.eff.OwnersChanged, s.client)
 	}
 }

@@ -84,7 +84,7 @@ func (f *fixture) end(client string, conn uint64) {
 }
 
 // says is what a machine says that it takes, in all and by kind.
-func (m *Machine) says() (sum int, kinds map[string]int) {
+func (m *machine) says() (sum int, kinds map[string]int) {
 	kinds = map[string]int{}
 	m.Held(func(kind string, bytes int) {
 		sum += bytes

@@ -49,7 +49,7 @@ func TestManyIdentifiersCount(t *testing.T) {
 	for i := range 9000 {
 		f.append("a/b/c/d/e/f/g/h/i/j", i)
 	}
-	s := f.m.sessions["a"]
+	s := f.m.sessions.byClient["a"]
 	if took := heapNow() - before; took > 5<<20 {
 		t.Errorf("%d entries, which count for %d more, take %d bytes", s.queue.Len(), s.queue.Heavy(), took)
 	}
@@ -97,7 +97,7 @@ func TestReplaysRememberLittle(t *testing.T) {
 			}
 			queued := int(f.m.Stats().Queued) * 40
 			if took := heapNow() - before - queued; took > 8<<20 {
-				t.Errorf("%d sessions take %d bytes, and count for %d", tc.sessions, took, f.m.book.Total().Noted)
+				t.Errorf("%d sessions take %d bytes, and count for %d", tc.sessions, took, f.m.quotas.Total().Noted)
 			}
 			runtime.KeepAlive(f)
 		})
@@ -162,7 +162,7 @@ func TestReplaysShareTheirPlace(t *testing.T) {
 		t.Errorf("%d replays behind one topic take %d bytes", sessions, took)
 	}
 	for i := range sessions {
-		if r := f.m.sessions[fmt.Sprint("c", i)].extra.replays[0]; len(r.after) != 60_000 {
+		if r := f.m.sessions.byClient[fmt.Sprint("c", i)].extra.replays[0]; len(r.after) != 60_000 {
 			t.Fatalf("replay %d stands at a topic of %d bytes", i, len(r.after))
 		}
 	}

@@ -12,14 +12,14 @@ import (
 // and apply it.
 
 type (
-	proposalKind = stream.Kind[shoalpb.Proposal, func(*Machine, *shoalpb.Proposal) Result]
+	proposalKind = stream.Kind[shoalpb.Proposal, func(*machine, *shoalpb.Proposal) Result]
 	commandKind  = stream.Kind[shoalpb.Command, commandApply]
 )
 
 // commandApply says how a shard applies one kind of Command.
 type commandApply struct {
 	// do applies the command and returns nil for "done".
-	do func(*Machine, *shoalpb.Command) *shoalpb.Answer
+	do func(*machine, *shoalpb.Command) *shoalpb.Answer
 	// relayed: outboxes of other shards may send the command, too.
 	relayed bool
 }
@@ -28,46 +28,46 @@ var proposalKinds = stream.NewKinds(
 	proposalKind{
 		Name:  "batch",
 		Check: func(p *shoalpb.Proposal) error { return checkBatch(p.Batch) },
-		Apply: func(m *Machine, p *shoalpb.Proposal) Result { return m.applyBatch(p.Batch) },
+		Apply: func(m *machine, p *shoalpb.Proposal) Result { return m.applyBatch(p.Batch) },
 	},
-	proposal("outbox_answered", (*shoalpb.Proposal).GetOutboxAnswered, check.OutboxAnswered, (*Machine).outboxAnswered),
-	proposal("tick", (*shoalpb.Proposal).GetTick, check.Tick, (*Machine).tick),
-	unlessPaused(proposal("dispatch", (*shoalpb.Proposal).GetDispatch, check.Dispatch, (*Machine).dispatch)),
-	unlessPaused(proposal("page", (*shoalpb.Proposal).GetPage, check.Page, (*Machine).page)),
-	proposal("live", (*shoalpb.Proposal).GetLive, check.Live, (*Machine).live),
-	unlessPaused(proposal("relieve", (*shoalpb.Proposal).GetRelieve, check.Known, (*Machine).relieve)),
-	unlessPaused(proposal("behind", (*shoalpb.Proposal).GetBehind, check.Known, (*Machine).setBehind)),
-	proposal("fence", (*shoalpb.Proposal).GetFence, check.Fence, (*Machine).takeFence),
-	proposal("budget", (*shoalpb.Proposal).GetBudget, check.Budget, (*Machine).setBudget),
-	proposal("limits", (*shoalpb.Proposal).GetLimits, check.Known, (*Machine).setBounds),
-	unlessPaused(proposal("announce", (*shoalpb.Proposal).GetAnnounce, check.Announce, (*Machine).announce)),
-	proposal("load", (*shoalpb.Proposal).GetLoad, check.Load, (*Machine).loadPart),
-	proposal("arrival", (*shoalpb.Proposal).GetArrival, check.Arrival, (*Machine).arrive),
-	proposal("recover", (*shoalpb.Proposal).GetRecover, check.Recover, (*Machine).recover),
+	newProposalKind("outbox_answered", (*shoalpb.Proposal).GetOutboxAnswered, check.OutboxAnswered, (*machine).applyOutboxAnswered),
+	newProposalKind("tick", (*shoalpb.Proposal).GetTick, check.Tick, (*machine).applyTick),
+	unlessPaused(newProposalKind("dispatch", (*shoalpb.Proposal).GetDispatch, check.Dispatch, (*machine).applyDispatch)),
+	unlessPaused(newProposalKind("page", (*shoalpb.Proposal).GetPage, check.Page, (*machine).applyPage)),
+	newProposalKind("live", (*shoalpb.Proposal).GetLive, check.Live, (*machine).applyLive),
+	unlessPaused(newProposalKind("relieve", (*shoalpb.Proposal).GetRelieve, check.Known, (*machine).applyRelieve)),
+	unlessPaused(newProposalKind("behind", (*shoalpb.Proposal).GetBehind, check.Known, (*machine).applyBehind)),
+	newProposalKind("fence", (*shoalpb.Proposal).GetFence, check.Fence, (*machine).applyFence),
+	newProposalKind("budget", (*shoalpb.Proposal).GetBudget, check.Budget, (*machine).applyBudget),
+	newProposalKind("limits", (*shoalpb.Proposal).GetLimits, check.Known, (*machine).applyLimits),
+	unlessPaused(newProposalKind("announce", (*shoalpb.Proposal).GetAnnounce, check.Announce, (*machine).applyAnnounce)),
+	newProposalKind("load", (*shoalpb.Proposal).GetLoad, check.Load, (*machine).applyLoad),
+	newProposalKind("arrival", (*shoalpb.Proposal).GetArrival, check.Arrival, (*machine).applyArrival),
+	newProposalKind("recover", (*shoalpb.Proposal).GetRecover, check.Recover, (*machine).applyRecover),
 )
 
 var commandKinds = stream.NewKinds(
-	fromAll("append", (*shoalpb.Command).GetAppend, check.Append, (*Machine).appendCommand),
-	fromOwner("ack", (*shoalpb.Command).GetAck, check.Known, (*Machine).ack),
-	fromOwner("received", (*shoalpb.Command).GetReceived, check.Received, (*Machine).receive),
-	fromOwner("released", (*shoalpb.Command).GetReleased, check.Known, (*Machine).released),
-	fromOwner("release", (*shoalpb.Command).GetRelease, check.Known, (*Machine).release),
-	fromAll("retain", (*shoalpb.Command).GetRetain, check.Retain, (*Machine).retainCommand),
-	fromOwner("subscribe", (*shoalpb.Command).GetSubscribe, check.Subscribe, (*Machine).subscribe),
-	fromOwner("unsubscribe", (*shoalpb.Command).GetUnsubscribe, check.Known, (*Machine).unsubscribe),
-	fromNode("open", (*shoalpb.Command).GetOpen, check.Open, (*Machine).openCommand),
-	fromNode("close", (*shoalpb.Command).GetClose, check.Known, (*Machine).close),
-	fromNode("confirm", (*shoalpb.Command).GetConfirm, check.Known, (*Machine).confirm),
-	fromNode("drained", (*shoalpb.Command).GetDrained, check.Known, (*Machine).drained),
-	fromNode("connector", (*shoalpb.Command).GetConnector, check.Connector, (*Machine).changeConnector),
+	relayedCommand("append", (*shoalpb.Command).GetAppend, check.Append, (*machine).applyAppend),
+	ownerCommand("ack", (*shoalpb.Command).GetAck, check.Known, (*machine).applyAck),
+	ownerCommand("received", (*shoalpb.Command).GetReceived, check.Received, (*machine).applyReceived),
+	ownerCommand("released", (*shoalpb.Command).GetReleased, check.Known, (*machine).applyReleased),
+	ownerCommand("release", (*shoalpb.Command).GetRelease, check.Known, (*machine).applyRelease),
+	relayedCommand("retain", (*shoalpb.Command).GetRetain, check.Retain, (*machine).applyRetain),
+	ownerCommand("subscribe", (*shoalpb.Command).GetSubscribe, check.Subscribe, (*machine).applySubscribe),
+	ownerCommand("unsubscribe", (*shoalpb.Command).GetUnsubscribe, check.Known, (*machine).applyUnsubscribe),
+	nodeCommand("open", (*shoalpb.Command).GetOpen, check.Open, (*machine).applyOpen),
+	nodeCommand("close", (*shoalpb.Command).GetClose, check.Known, (*machine).applyClose),
+	nodeCommand("confirm", (*shoalpb.Command).GetConfirm, check.Known, (*machine).applyConfirm),
+	nodeCommand("drained", (*shoalpb.Command).GetDrained, check.Known, (*machine).applyDrained),
+	nodeCommand("connector", (*shoalpb.Command).GetConnector, check.Connector, (*machine).applyConnector),
 )
 
-// proposal returns the row of a kind whose proposer gets no result.
-func proposal[P any](name string, get func(*shoalpb.Proposal) *P, check func(*P) error, apply func(*Machine, *P)) proposalKind {
+// newProposalKind returns the row of a kind whose proposer gets no result.
+func newProposalKind[P any](name string, get func(*shoalpb.Proposal) *P, check func(*P) error, apply func(*machine, *P)) proposalKind {
 	return proposalKind{
 		Name:  name,
 		Check: func(p *shoalpb.Proposal) error { return check(get(p)) },
-		Apply: func(m *Machine, p *shoalpb.Proposal) Result {
+		Apply: func(m *machine, p *shoalpb.Proposal) Result {
 			apply(m, get(p))
 			return Result{}
 		},
@@ -78,8 +78,8 @@ func proposal[P any](name string, get func(*shoalpb.Proposal) *P, check func(*P)
 // thing again, because its repeat does no harm.
 func unlessPaused(row proposalKind) proposalKind {
 	apply := row.Apply
-	row.Apply = func(m *Machine, p *shoalpb.Proposal) Result {
-		if m.paused != 0 {
+	row.Apply = func(m *machine, p *shoalpb.Proposal) Result {
+		if m.pausedFor != 0 {
 			return Result{}
 		}
 		return apply(m, p)
@@ -87,24 +87,24 @@ func unlessPaused(row proposalKind) proposalKind {
 	return row
 }
 
-// fromNode returns the row of a command that only nodes send.
-func fromNode[C any](name string, get func(*shoalpb.Command) *C, check func(*C) error, apply func(*Machine, *C) *shoalpb.Answer) commandKind {
+// nodeCommand returns the row of a command that only nodes send.
+func nodeCommand[C any](name string, get func(*shoalpb.Command) *C, check func(*C) error, apply func(*machine, *C) *shoalpb.Answer) commandKind {
 	return commandKind{
 		Name:  name,
 		Check: func(c *shoalpb.Command) error { return check(get(c)) },
-		Apply: commandApply{do: func(m *Machine, c *shoalpb.Command) *shoalpb.Answer { return apply(m, get(c)) }},
+		Apply: commandApply{do: func(m *machine, c *shoalpb.Command) *shoalpb.Answer { return apply(m, get(c)) }},
 	}
 }
 
-// fromOwner returns the row of a command that only the connection that owns a durable
+// ownerCommand returns the row of a command that only the connection that owns a durable
 // session may send. Commands for transient sessions never come to a shard.
-func fromOwner[C any, P interface {
+func ownerCommand[C any, P interface {
 	*C
 	GetClient() string
 	GetConn() uint64
-}](name string, get func(*shoalpb.Command) *C, check func(*C) error, apply func(*Machine, *session, *C) *shoalpb.Answer) commandKind {
-	return fromNode(name, get, check, func(m *Machine, c *C) *shoalpb.Answer {
-		s := m.owned(P(c).GetClient(), P(c).GetConn())
+}](name string, get func(*shoalpb.Command) *C, check func(*C) error, apply func(*machine, *session, *C) *shoalpb.Answer) commandKind {
+	return nodeCommand(name, get, check, func(m *machine, c *C) *shoalpb.Answer {
+		s := m.sessions.owned(P(c).GetClient(), P(c).GetConn())
 		if s == nil || !s.durable {
 			return notOwner()
 		}
@@ -112,9 +112,9 @@ func fromOwner[C any, P interface {
 	})
 }
 
-// fromAll returns the row of a command that nodes and outboxes of other shards may send.
-func fromAll[C any](name string, get func(*shoalpb.Command) *C, check func(*C) error, apply func(*Machine, *C) *shoalpb.Answer) commandKind {
-	row := fromNode(name, get, check, apply)
+// relayedCommand returns the row of a command that nodes and outboxes of other shards may send.
+func relayedCommand[C any](name string, get func(*shoalpb.Command) *C, check func(*C) error, apply func(*machine, *C) *shoalpb.Answer) commandKind {
+	row := nodeCommand(name, get, check, apply)
 	row.Apply.relayed = true
 	return row
 }

@@ -15,7 +15,7 @@ import (
 // descriptors know them, its row is found, and it can be checked and applied unless
 // it is not for this group.
 func TestEveryKindHasARow(t *testing.T) {
-	streamtest.EveryFieldHasARow(t, proposalKinds, func(f func(*Machine, *shoalpb.Proposal) Result) bool { return f != nil })
+	streamtest.EveryFieldHasARow(t, proposalKinds, func(f func(*machine, *shoalpb.Proposal) Result) bool { return f != nil })
 	streamtest.EveryFieldHasARow(t, commandKinds, func(a commandApply) bool { return a.do != nil })
 }
 

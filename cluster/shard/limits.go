@@ -89,7 +89,7 @@ func (l Limits) Proposal() *shoalpb.Proposal {
 	}}
 }
 
-func limitsIn(c *shoalpb.ShardLimits) Limits {
+func limitsFromProto(c *shoalpb.ShardLimits) Limits {
 	return Limits{
 		QueueMessages: c.QueueMessages, QueueBytes: c.QueueBytes, Subscriptions: c.Subscriptions,
 		RetainedMessages: c.RetainedMessages, RetainedBytes: c.RetainedBytes,
@@ -111,17 +111,17 @@ const (
 
 	// The own rooms of all queues together are a roomsPart of Limits.Queued, or up to fewRooms entries if that is
 	// more. Each has between leastRoom and mostRoom entries.
-	roomsPart = 6
-	fewRooms  = 4096
-	leastRoom = 4
-	mostRoom  = 100
+	guaranteedDivisor  = 6
+	minGuaranteedTotal = 4096
+	minGuaranteedRoom  = 4
+	maxGuaranteedRoom  = 100
 
 	// debtRows is how many rows are searched for the longest queues, for each entry that these lose.
-	debtRows = 8
+	sessionsPerDebtEntry = 8
 
 	// sharedLimits is how many different limits are kept for sessions to share. They come
 	// from the configuration of nodes, which hardly differs.
-	sharedLimits = 64
+	maxInternedLimits = 64
 
 	// pickScan is how many members of a Shared Subscription are compared for one message,
 	// beginning with the next in turn. That takes about a microsecond.
@@ -135,7 +135,7 @@ const (
 	// bearers is up to how many subscribers of a Topic Filter one of them pays for the
 	// filter's memory. If there are more, what all pay for their own subscriptions covers
 	// it, together with core.sharedBytes from stream.FormatCharges on.
-	bearers = 16
+	maxChargedSubscribers = 16
 
 	// Measured memory of subscriptions and Wills. A Topic Filter takes filterOverhead,
 	// levelBytes for each level, and four times its length, here and among the routes of
@@ -154,20 +154,20 @@ const (
 	// MQTT 3 client, which is not told a limit, may resume with as many from former
 	// connections, and begin new ones before it has finished those. oldMaxReceived is the
 	// limit before stream.FormatRefusals.
-	maxReceived    = 4096
-	oldMaxReceived = 1024
+	maxExchanges        = 4096
+	maxExchangesFormat1 = 1024
 	// All sessions together may have a part of Limits.Queued as unfinished exchanges, which take about 110
 	// bytes each. A session may always have fewExchanges.
-	exchangePart = 4
-	fewExchanges = 16
+	exchangeDivisor     = 4
+	guaranteedExchanges = 16
 
 	// The replays of all sessions together may remember a part of Limits.HeldBytes, but at least leastNoted bytes. Those
 	// of a session may always remember fewNoted bytes, and those of a user userNoted bytes: another user's many sessions
 	// may have filled the rest with their fewNoted. A replay that forgets all the time never ends.
-	notedPart  = 4
-	leastNoted = 64 << 10
-	userNoted  = 16 << 10
-	fewNoted   = 1 << 10
+	liveTopicsDivisor      = 4
+	minLiveTopicsBytes     = 64 << 10
+	userLiveTopicsBytes    = 16 << 10
+	sessionLiveTopicsBytes = 1 << 10
 
 	// longClient is for how many bytes of its Client Identifier a session counts as another one.
 	longClient = 256
@@ -179,8 +179,8 @@ const (
 	// deadlinePage and deadlineRefs limit the work that passed deadlines cause in one
 	// entry: the number of sessions, and the queue entries that end with them. This takes a
 	// few milliseconds of apply. The leader proposes a Tick for the next page.
-	deadlinePage = 1000
-	deadlineRefs = 100_000
+	deadlinePage    = 1000
+	deadlineEntries = 100_000
 
 	// sweepPage limits the sessions and outbox entries that one entry sweeps after a fence:
 	// a few milliseconds of apply. The leader proposes Ticks for the next pages, so 100,000
@@ -189,7 +189,7 @@ const (
 
 	// minGone is how many ended connections may remain in a process's list before the list
 	// is compacted.
-	minGone = 64
+	maxGaps = 64
 
 	// retainedScan limits how many topic levels one read of retained messages visits
 	// without a result. Apply waits meanwhile, for about a millisecond.
@@ -206,8 +206,8 @@ const (
 	// messages fills a queue at first. The replay goes on when half of them are finished. Then
 	// the number doubles, up to replayQueueMost. So a client that keeps up does not wait for
 	// pages, and the queues of many clients that do not keep up stay short.
-	replayQueue     = 512
-	replayQueueMost = 4096
+	firstReplayFill = 512
+	maxReplayFill   = 4096
 
 	// maxCommands limits the commands of one entry: the number of a connection has
 	// positionBits for the command's place. Leaders make entries of up to 512 commands.
@@ -220,7 +220,7 @@ const (
 func filterBytes(filter string) int {
 	levels := 1
 	for i := range len(filter) {
-		levels += isSet(filter[i] == '/')
+		levels += boolToInt(filter[i] == '/')
 	}
 	return filterOverhead + levels*levelBytes + 4*len(filter)
 }
@@ -233,9 +233,9 @@ func willBytes(w *shoalpb.Will) int {
 	return willOverhead + body.ContentBytes(w.Message)
 }
 
-// limits limit one session: the unfinished entries of its queue, and its subscriptions.
+// sessionLimits limit one session: the unfinished entries of its queue, and its subscriptions.
 // Sessions with equal limits share one value.
-type limits struct {
+type sessionLimits struct {
 	messages int
 	bytes    int
 	policy   shoalpb.QueuePolicy
@@ -245,28 +245,28 @@ type limits struct {
 	reserved int
 }
 
-// limits returns the limits that a session asks for; nil means the shard's.
-func (q *queues) limits(l *shoalpb.QueueLimits) *limits {
+// internLimits returns the limits that a session asks for; nil means the shard's.
+func (m *machine) internLimits(l *shoalpb.QueueLimits) *sessionLimits {
 	if l == nil {
 		return nil
 	}
-	want := limits{
+	want := sessionLimits{
 		messages: int(min(l.Messages, maxLimit)), bytes: int(min(l.Bytes, maxLimit)), policy: l.Policy,
 		subscriptions: int(min(l.Subscriptions, maxLimit)), reserved: int(min(l.Reserved, maxLimit)),
 	}
-	if want == (limits{}) {
+	if want == (sessionLimits{}) {
 		return nil
 	}
-	if known := q.known[want]; known != nil {
+	if known := m.internedLimits[want]; known != nil {
 		return known
 	}
-	if len(q.known) < sharedLimits {
-		q.known[want] = &want
+	if len(m.internedLimits) < maxInternedLimits {
+		m.internedLimits[want] = &want
 	}
 	return &want
 }
 
-func (l *limits) row() *shoalpb.QueueLimits {
+func (l *sessionLimits) row() *shoalpb.QueueLimits {
 	if l == nil {
 		return nil
 	}
@@ -277,19 +277,19 @@ func (l *limits) row() *shoalpb.QueueLimits {
 
 // limitsOf returns the limits in force for a session: its own, and the shard's where it has
 // none.
-func (q *queues) limitsOf(s *session) limits {
-	var l limits
+func (m *machine) limitsOf(s *session) sessionLimits {
+	var l sessionLimits
 	if s.extra != nil && s.extra.limits != nil {
 		l = *s.extra.limits
 	}
-	setDefault(&l.messages, int(min(q.bounds.QueueMessages, maxLimit)))
-	setDefault(&l.bytes, int(min(q.bounds.QueueBytes, maxLimit)))
+	setDefault(&l.messages, int(min(m.limits.QueueMessages, maxLimit)))
+	setDefault(&l.bytes, int(min(m.limits.QueueBytes, maxLimit)))
 	setDefault(&l.subscriptions, maxLimit)
-	l.subscriptions = int(min(uint64(l.subscriptions), q.bounds.Subscriptions))
+	l.subscriptions = int(min(uint64(l.subscriptions), m.limits.Subscriptions))
 	return l
 }
 
-func isSet(b bool) int {
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}

@@ -17,11 +17,11 @@ import (
 func checkListed(t failer, m *Machine) {
 	t.Helper()
 	var got []*session
-	m.listed.From("", func(s *session) bool {
+	m.sessions.sorted.From("", func(s *session) bool {
 		got = append(got, s)
 		return true
 	})
-	if want := slices.SortedFunc(maps.Values(m.sessions), byClient); !slices.Equal(got, want) {
+	if want := slices.SortedFunc(maps.Values(m.sessions.byClient), byClient); !slices.Equal(got, want) {
 		t.Fatal(fmt.Sprintf("%d sessions are listed, of %d", len(got), len(want)))
 	}
 }

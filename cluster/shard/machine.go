@@ -3,9 +3,15 @@ package shard
 import (
 	"fmt"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
+	"github.com/shoalmq/shoal/cluster/shard/presence"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
+	"github.com/shoalmq/shoal/cluster/shard/quota"
+	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -41,32 +47,114 @@ type Config struct {
 	// sweepPage is how many sessions and outbox entries one entry sweeps after a fence.
 	// segment is how many entries a segment of a queue has. unrowed is how many entries are
 	// stored in the session's row.
-	sweepPage, segment, unrowed, longFilter, bearers int
+	sweepPage, segmentEntries, inlineEntries, longFilter, maxChargedSubscribers int
 }
 
 // Machine is the state of one shard. The package comment says which methods may run at the
 // same time.
 //
-// Machine itself applies entries, saves and restores the state, and keeps statistics. The
-// state belongs to the parts that Machine embeds. Each part's comment says what it owns.
-// They are listed from the lowest to the highest: a part uses those above it in the list,
-// and none below. Each part exports the methods by which nodes read its state.
-type Machine struct {
-	*core      // time and limits; stored messages, rows, outboxes, accounts
-	*processes // processes of nodes, with their connections
-	*queues    // messages that wait for sessions
-	*shares    // Shared Subscriptions and their turns
-	*replays   // retained messages on their way to sessions
-	*filters   // Topic Filters and their subscribers
-	*registers // retained messages
-	*router    // passes a message to all of the above
-	*registry  // the rows of sessions
-	*lifecycle // present and former owners, deadlines, Wills
-	*exchanges // QoS 2 messages of durable publishers
-	*outgoing  // due messages, and answers to outboxes
-	*fences    // removes what is left of dead processes
-	*opening   // opens and closes connections
-	*transfers // brings sessions from other shards and from backups
+// It only wraps a pointer, which keeps it comparable and its methods callable on a value.
+type Machine struct{ *machine }
+
+// machine is the state behind a Machine. It is one type, because a single command may change a
+// session, its queue, its subscriptions, its user's quota and an outbox. Its methods are in one
+// file per subject: see the package comment.
+//
+// The owner's lock guards all fields. The tables and stores do not refer back to the machine.
+type machine struct {
+	cfg Config // immutable
+
+	// Replicated values, stored in the meta row (see metaRow).
+
+	// applied is the index of the last entry.
+	applied uint64
+	// format is the highest log format of the entries so far, at most newestFormat. All nodes
+	// can read it.
+	format uint32
+	// clock is the shard's time in milliseconds: the highest time of all entries. The shard
+	// reads no other clock.
+	clock uint64
+	// The last anchor: clock was anchorClockMs at the wall time anchorWallMs, when the nodes'
+	// clocks showed anchorReadings.
+	anchorWallMs, anchorClockMs uint64
+	anchorReadings              []*shoalpb.ClockReading
+	// proposedLimits are the limits that a leader proposed last, or nil. limits are those in
+	// force: proposedLimits, completed with the defaults.
+	proposedLimits *shoalpb.ShardLimits
+	limits         Limits
+	// budget, if not 0, replaces Limits.Queued: see budget.go. debt is how many entries the
+	// longest queues have yet to drop: see budget_debt.go.
+	budget, debt uint64
+	// slots has a bit for each slot of this shard. It is nil until the cluster's first transfer.
+	slots []byte
+	// pausedFor is the number of the slot transfer for which the cluster is paused, or 0.
+	// arrivedPages counts the pages of that transfer that this shard has applied.
+	pausedFor, arrivedPages uint64
+	// transfersDone counts the finished transfers. It is 0 if retained messages do not move with
+	// their slots.
+	transfersDone uint64
+	// loadedBackup is the name of the last backup that was loaded completely.
+	loadedBackup string
+	// nextReplay is the number of the latest replay.
+	nextReplay uint64
+	counters   *shoalpb.ShardCounters
+	streams    *stream.In     // streams of commands from nodes and other shards
+	presence   *presence.List // status changes of clients that are not announced yet
+
+	// Replicated objects, with a row each. Call file.Touch before changing one.
+
+	file     *statefile.File
+	sessions sessionTable
+	filters  filterTable
+	retained retainedStore
+	pool     *queue.Pool // the segments of all queues
+	bodies   *body.Store
+	outboxes *outbox.Set
+	due      *due.List
+
+	// Indexes and sums, derived from the above. Restore rebuilds them.
+
+	processes processTable
+	quotas    *quota.Book
+	// deadlines has the deadlines of detached sessions, the earliest first.
+	deadlines *ordered.Heap[deadline]
+	// withFormer has the sessions with former owners.
+	withFormer map[*session]struct{}
+	// longFilterBytes has, for each session with filters longer than longFilter, their total
+	// length.
+	longFilterBytes map[*session]uint64
+	patterns        topic.Patterns[*session]
+	// subscriptionCount counts all subscriptions, sharedCount the shared ones, and replaying the
+	// sessions with replays.
+	subscriptionCount, sharedCount, replaying int
+	// storedWillBytes is the size of the Wills that are stored with sessions.
+	storedWillBytes int
+
+	// Hints for the leader. They may differ between replicas, so no change of the replicated
+	// state may depend on them.
+
+	// shareBacklogs has the sessions that may have unsent entries of Shared Subscriptions.
+	shareBacklogs map[*session]backlogShares
+	// replayReady has the sessions whose queue has room for a page of a replay.
+	replayReady map[*session]struct{}
+	// blocking has the clients whose queue blocked publishers when it last changed.
+	blocking map[string]struct{}
+
+	// Caches and buffers.
+
+	internedLimits map[sessionLimits]*sessionLimits
+	matcher        *matcher
+
+	// Valid only during Apply.
+
+	// eff collects the notifications for the leader. It is nil if the caller wants none.
+	eff *Effects
+	// wallUs is Entry.WallUs.
+	wallUs uint64
+	// current is the command that is being applied.
+	current batchPosition
+	// sweepLeft is how many more sessions and outbox entries this entry may sweep.
+	sweepLeft int
 }
 
 // Result is the outcome of one proposal.
@@ -89,33 +177,44 @@ func New(c Config) *Machine {
 		c.SlotOf = func(string) int { return 0 }
 	}
 	setDefault(&c.sweepPage, sweepPage)
-	setDefault(&c.segment, queue.SegmentRefs)
+	setDefault(&c.segmentEntries, queue.SegmentRefs)
 	setDefault(&c.longFilter, longFilter)
-	setDefault(&c.bearers, bearers)
-	setDefault(&c.unrowed, queue.RowRefs)
+	setDefault(&c.maxChargedSubscribers, maxChargedSubscribers)
+	setDefault(&c.inlineEntries, queue.RowRefs)
 
-	m := &Machine{core: newCore(c)}
-	m.processes = newProcesses(m.core)
-	m.queues = newQueues(m.core)
-	m.shares = newShares(m.core, m.queues)
-	m.replays = &replays{core: m.core, queues: m.queues}
-	m.filters = newFilters(m.core, m.queues, m.shares, m.replays)
-	m.registers = newRegisters(m.core)
-	m.router = &router{
-		core: m.core, processes: m.processes, queues: m.queues, shares: m.shares, replays: m.replays,
-		filters: m.filters, registers: m.registers, matcher: newMatcher(),
-	}
-	m.registry = newRegistry(m.core, m.queues)
-	m.lifecycle = newLifecycle(m.core, m.processes, m.queues, m.filters, m.registry)
-	m.exchanges = &exchanges{core: m.core, router: m.router, lifecycle: m.lifecycle}
-	m.outgoing = &outgoing{core: m.core, processes: m.processes, router: m.router, exchanges: m.exchanges, lifecycle: m.lifecycle}
-	m.fences = &fences{core: m.core, processes: m.processes, shares: m.shares, lifecycle: m.lifecycle, outgoing: m.outgoing}
-	m.transfers = &transfers{
-		core: m.core, processes: m.processes, queues: m.queues, filters: m.filters, registry: m.registry, lifecycle: m.lifecycle,
-		fences: m.fences, loader: &loader{core: m.core, lifecycle: m.lifecycle, registers: m.registers}, whole: m,
-	}
-	m.opening = &opening{core: m.core, processes: m.processes, lifecycle: m.lifecycle, fences: m.fences}
-	return m
+	bodies, quotas, streams := body.NewStore(), quota.NewBook(), stream.NewIn(c.Group, c.Life)
+	file := statefile.New(bodies, quotas.UserOf)
+	return &Machine{&machine{
+		cfg:      c,
+		format:   stream.FirstFormat,
+		limits:   c.limits,
+		counters: &shoalpb.ShardCounters{},
+		streams:  streams,
+		presence: &presence.List{},
+
+		file:     file,
+		sessions: newSessionTable(),
+		filters:  filterTable{shares: map[string]*share{}},
+		retained: newRetainedStore(file, bodies, quotas, c.SlotOf),
+		pool:     queue.NewPool(file, bodies, c.segmentEntries, c.inlineEntries),
+		bodies:   bodies,
+		outboxes: outbox.NewSet(file, bodies, c.outboxEntries, c.outboxBytes),
+		due:      due.NewList(file, bodies),
+
+		processes:       processTable{streams: streams, byKey: map[processKey]*process{}},
+		quotas:          quotas,
+		deadlines:       newDeadlines(),
+		withFormer:      map[*session]struct{}{},
+		longFilterBytes: map[*session]uint64{},
+		patterns:        topic.Patterns[*session]{},
+
+		shareBacklogs: map[*session]backlogShares{},
+		replayReady:   map[*session]struct{}{},
+		blocking:      map[string]struct{}{},
+
+		internedLimits: map[sessionLimits]*sessionLimits{},
+		matcher:        newMatcher(),
+	}}
 }
 
 func setDefault(limit *int, value int) {
@@ -125,7 +224,7 @@ func setDefault(limit *int, value int) {
 }
 
 // FenceNumber returns the number of the directory's fences that this shard has applied.
-func (m *Machine) FenceNumber() uint64 { return m.in.FenceNumber() }
+func (m *machine) FenceNumber() uint64 { return m.streams.FenceNumber() }
 
 // Apply applies the log entry e at index and returns one Result for each proposal. Entries
 // that are not newer than Applied are ignored. Apply adds to eff what a leader has to tell
@@ -134,7 +233,7 @@ func (m *Machine) FenceNumber() uint64 { return m.in.FenceNumber() }
 // The machine keeps messages of e, which must not be changed afterwards. It keeps no Command and
 // no Append, because their memory is used again. An error means that this build does not
 // understand e: the state is untouched and the node must stop.
-func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result, error) {
+func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result, error) {
 	if index <= m.applied {
 		return nil, nil
 	}
@@ -142,128 +241,128 @@ func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 		return nil, fmt.Errorf("apply to shard %d: %w", m.cfg.Group, err)
 	}
 	before := m.format
-	m.begin(index, e)
+	m.beginEntry(index, e)
 	m.eff, m.wallUs = eff, e.WallUs
 	if before < stream.FormatFlow && m.format >= stream.FormatFlow && m.replaying > 0 { // once: see turnRoom
-		for _, s := range m.sessions {
-			m.weighReplay(s)
+		for _, s := range m.sessions.byClient {
+			m.updateReplayReady(s)
 		}
 	}
 	m.pool.HasRows = m.format >= stream.FormatOrder
-	m.running.conn = index << positionBits
-	if m.beginPage(); m.paused == 0 {
+	m.current.firstConn = index << positionBits
+	if m.resetSweepPage(); m.pausedFor == 0 {
 		m.sweep()
-		m.passTime()
-		m.fadeOut()
+		m.expireSessions()
+		m.expireRetained()
 	}
 	results := make([]Result, len(e.Proposals))
 	for i, p := range e.Proposals {
 		results[i] = proposalKinds.Apply(p)(m, p)
 	}
 	m.payDebt()
-	m.tellBudgetLow()
-	m.tellMoved()
-	m.running, m.eff = running{}, nil
+	m.notifyBudgetLow()
+	m.sendChangedShares()
+	m.current, m.eff = batchPosition{}, nil
 	return results, nil
 }
 
-func (m *Machine) applyBatch(b *shoalpb.Batch) Result {
-	m.running.batch = b
-	a := m.in.Apply(b, func(n uint64, c *shoalpb.Command) *shoalpb.Answer {
-		m.running.place = n - b.First
+func (m *machine) applyBatch(b *shoalpb.Batch) Result {
+	m.current.batch = b
+	a := m.streams.Apply(b, func(n uint64, c *shoalpb.Command) *shoalpb.Answer {
+		m.current.position = n - b.First
 		return commandKinds.Apply(c).do(m, c)
 	})
 	a.Full = m.outboxes.Full()
 	a.Index = m.applied
-	m.running.conn += uint64(len(b.Commands))
+	m.current.firstConn += uint64(len(b.Commands))
 	return Result{Batch: a}
 }
 
-// openCommand opens a connection and gives it a unique number.
-func (m *Machine) openCommand(c *shoalpb.Open) *shoalpb.Answer {
-	b := m.running.batch
-	return m.open(c, newConn{b.Node, b.Boot, m.running.conn + m.running.place})
+// applyOpen opens a connection and gives it a unique number.
+func (m *machine) applyOpen(c *shoalpb.Open) *shoalpb.Answer {
+	b := m.current.batch
+	return m.openSession(c, newConn{b.Node, b.Boot, m.current.firstConn + m.current.position})
 }
 
-// appendCommand adds a message to the queues of all matching sessions. A full queue is
+// applyAppend adds a message to the queues of all matching sessions. A full queue is
 // counted, but normally does not change the answer: the limit is that subscriber's, and the
 // publisher's message was accepted. Only if the subscriber's policy is to reject is the
 // publisher told, although the others got the message. An outbox is not told, because its
 // message was acknowledged to the publisher long ago.
-func (m *Machine) appendCommand(c *shoalpb.Append) *shoalpb.Answer {
+func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
 	var b *body.Body
-	if rejected := m.deliver(&b, c.Message, c.Picks); rejected && m.running.batch.Node != "" {
+	if rejected := m.deliver(&b, c.Message, c.Picks); rejected && m.current.batch.Node != "" {
 		return refuse(shoalpb.Code_CODE_QUEUE_FULL)
 	}
 	return nil
 }
 
 // ReplayOf returns what Replays says of a client. It returns false if there is nothing.
-func (m *Machine) ReplayOf(client string) (Replay, bool) {
-	if !m.Replaying(client) || m.paused != 0 {
+func (m *machine) ReplayOf(client string) (Replay, bool) {
+	if !m.Replaying(client) || m.pausedFor != 0 {
 		return Replay{}, false
 	}
-	s := m.sessions[client]
-	return m.stateOf(s, s.extra.replays[0]), true
+	s := m.sessions.byClient[client]
+	return m.replayState(s, s.extra.replays[0]), true
 }
 
 // NewReplays returns up to most replays of a client that have not begun.
-func (m *Machine) NewReplays(client string, most int) (list []Replay) {
-	if !m.Replaying(client) || m.paused != 0 {
+func (m *machine) NewReplays(client string, most int) (list []Replay) {
+	if !m.Replaying(client) || m.pausedFor != 0 {
 		return nil
 	}
-	s := m.sessions[client]
+	s := m.sessions.byClient[client]
 	for _, r := range s.extra.replays {
 		if r.group == AllRegisters && r.after == "" && len(list) < most {
-			list = append(list, m.stateOf(s, r))
+			list = append(list, m.replayState(s, r))
 		}
 	}
 	return list
 }
 
-// takeFence applies fences of the directory, and what it says about slots.
-func (m *Machine) takeFence(c *shoalpb.Fence) {
-	m.fence(c)
-	m.follow(c)
+// applyFence applies fences of the directory, and what it says about slots.
+func (m *machine) applyFence(c *shoalpb.Fence) {
+	m.fenceProcesses(c)
+	m.followSlots(c)
 }
 
-// page applies a page of a replay if the session still exists.
-func (m *Machine) page(c *shoalpb.Page) {
-	if s := m.sessions[c.Client]; s != nil {
-		m.takePage(s, c)
+// applyPage applies a page of a replay if the session still exists.
+func (m *machine) applyPage(c *shoalpb.Page) {
+	if s := m.sessions.byClient[c.Client]; s != nil {
+		m.addPage(s, c)
 	}
 }
 
-// live applies a message that was published with QoS 0 and has to take its place in a
+// applyLive applies a message that was published with QoS 0 and has to take its place in a
 // replay.
-func (m *Machine) live(c *shoalpb.Live) {
-	if s := m.receiverOf(c); s != nil && m.paused == 0 {
+func (m *machine) applyLive(c *shoalpb.Live) {
+	if s := m.receiverOf(c); s != nil && m.pausedFor == 0 {
 		m.deliverLive(s, c.Message)
 	} else if m.eff != nil {
 		m.eff.Detached = append(m.eff.Detached, Lost{Client: c.Client, Message: c.Message})
 	}
 }
 
-// setBounds puts the limits in force that a leader proposes. Existing sessions and messages
+// applyLimits puts the limits in force that a leader proposes. Existing sessions and messages
 // stay, even if they exceed the new limits.
-func (m *Machine) setBounds(c *shoalpb.ShardLimits) {
-	before := m.bounds
-	m.said, m.bounds = c, limitsIn(c).Or(m.cfg.limits)
-	if before.QueueMessages != m.bounds.QueueMessages || before.QueueBytes != m.bounds.QueueBytes {
-		for _, s := range m.sessions { // rare: nodes of one build have the same limits
-			m.weighReplay(s)
+func (m *machine) applyLimits(c *shoalpb.ShardLimits) {
+	before := m.limits
+	m.proposedLimits, m.limits = c, limitsFromProto(c).Or(m.cfg.limits)
+	if before.QueueMessages != m.limits.QueueMessages || before.QueueBytes != m.limits.QueueBytes {
+		for _, s := range m.sessions.byClient { // rare: nodes of one build have the same limits
+			m.updateReplayReady(s)
 		}
 	}
 }
 
-// recover makes this copy the shard of a new cluster, after the majority was lost for good.
+// applyRecover makes this copy the shard of a new cluster, after the majority was lost for good.
 // Other shards may be recovered from older or newer copies, so their streams continue from
 // wherever they are (stream.In.Adopt). The directory may not know all routes, so it gets
 // them again. The contents of outboxes are sent once more.
-func (m *Machine) recover(r *shoalpb.Recover) {
-	m.in.Adopt(r.Shards)
+func (m *machine) applyRecover(r *shoalpb.Recover) {
+	m.streams.Adopt(r.Shards)
 	m.forgetIncarnations()
-	m.tellAll()
+	m.sendAllRoutes()
 }
 
 // refuse returns an answer other than "done". The command counts as consumed all the same.

@@ -41,11 +41,11 @@ func (f *match) identifier() uint32 {
 func (f *match) merge(other *match) {
 	f.qos = max(f.qos, other.qos)
 	f.retain = f.retain || other.retain
-	f.through(other.from)
+	f.addIdentifiers(other.from)
 }
 
-// through adds the identifiers of another subscription.
-func (f *match) through(from *queue.Origin) {
+// addIdentifiers adds the identifiers of another subscription.
+func (f *match) addIdentifiers(from *queue.Origin) {
 	switch {
 	case from == nil:
 	case f.from == nil:
@@ -136,7 +136,7 @@ func (mt *matcher) resolveOverlaps() {
 	slices.SortFunc(mt.overlaps, func(a, b overlap) int { return a.first - b.first })
 	for rest := mt.overlaps; len(rest) > 0; {
 		first := rest[0].first
-		mt.copies = append(empty(mt.copies), mt.found[first])
+		mt.copies = append(truncate(mt.copies), mt.found[first])
 		for ; len(rest) > 0 && rest[0].first == first; rest = rest[1:] {
 			mt.copies = append(mt.copies, rest[0].match)
 		}
@@ -151,7 +151,7 @@ func (mt *matcher) resolveOverlaps() {
 func copiesOf(list []match) []match {
 	identified := 0
 	for i := range list {
-		identified += isSet(list[i].from != nil)
+		identified += boolToInt(list[i].from != nil)
 	}
 	if identified > topic.MaxCopies {
 		for i := 1; i < len(list); i++ {
@@ -178,7 +178,7 @@ func (mt *matcher) clear() {
 	clear(mt.found)
 	mt.found = mt.found[:0]
 	clear(mt.at)
-	mt.overlaps, mt.copies = empty(mt.overlaps), empty(mt.copies)
+	mt.overlaps, mt.copies = truncate(mt.overlaps), truncate(mt.copies)
 }
 
 // volatile returns the delivery of a message whose effective QoS is 0.

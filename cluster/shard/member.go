@@ -16,46 +16,46 @@ type choice struct {
 	place int
 }
 
-// choose returns the member that gets a message of the given size, published with qos. Connected members come
+// chooseMember returns the member that gets a message of the given size, published with qos. Connected members come
 // first, unless their queues are full. Members that have passed the message on are left out.
-func (ss *shares) choose(sh *share, p *shoalpb.Pick, qos uint8, size int) choice {
+func (m *machine) chooseMember(sh *share, p *shoalpb.Pick, qos uint8, size int) choice {
 	if sh == nil {
 		return choice{}
 	}
-	c := ss.chooseOf(sh, sh.attached, p, size, func(sub *subscription) bool { return sub.session.attached() })
-	if qos == 0 || c.sub != nil && (ss.format < stream.FormatFlow || isBound(p) || !ss.isFull(c.sub, size)) {
+	c := m.chooseAmong(sh, sh.attached, p, size, func(sub *subscription) bool { return sub.session.attached() })
+	if qos == 0 || c.sub != nil && (m.format < stream.FormatFlow || isPinned(p) || !m.isMemberFull(c.sub, size)) {
 		return c
 	}
 	among := sh.storing
-	if ss.format < stream.FormatRegisters {
+	if m.format < stream.FormatRegisters {
 		among = sh.subs
 	}
-	other := ss.chooseOf(sh, among, p, size, func(sub *subscription) bool { return min(qos, sub.options.qos()) > 0 })
-	if c.sub == nil || other.sub != nil && !ss.isFull(other.sub, size) {
+	other := m.chooseAmong(sh, among, p, size, func(sub *subscription) bool { return min(qos, sub.options.qos()) > 0 })
+	if c.sub == nil || other.sub != nil && !m.isMemberFull(other.sub, size) {
 		return other
 	}
 	return c
 }
 
-// isBound reports whether a message is for the member of its hint, even if that has no room. A message that another
+// isPinned reports whether a message is for the member of its hint, even if that has no room. A message that another
 // member has left is out of order anyway.
-func isBound(p *shoalpb.Pick) bool { return p.Hint != 0 && !p.Loose && !p.Only }
+func isPinned(p *shoalpb.Pick) bool { return p.Hint != 0 && !p.Loose && !p.Only }
 
-func (ss *shares) isFull(sub *subscription, size int) bool {
-	return ss.queues.load(sub.session, size).full
+func (m *machine) isMemberFull(sub *subscription, size int) bool {
+	return m.queueLoad(sub.session, size).full
 }
 
-// chooseOf chooses among the members for which canTake returns true. Unless the pick names one, members with room in their
+// chooseAmong chooses among the members for which canTake returns true. Unless the pick names one, members with room in their
 // queues come first, then those with the fewest waiting messages, then those on the pick's node. Among equals the next in turn is
 // chosen.
-func (ss *shares) chooseOf(sh *share, among []*subscription, p *shoalpb.Pick, size int, canTake func(*subscription) bool) (c choice) {
+func (m *machine) chooseAmong(sh *share, among []*subscription, p *shoalpb.Pick, size int, canTake func(*subscription) bool) (c choice) {
 	if len(p.Passed) > 0 {
-		canTake = butPassed(p, canTake)
+		canTake = excludePassed(p, canTake)
 	}
 	start := sh.turn
 	if p.Loose {
 		start = p.Hint
-	} else if c := hinted(among, p, canTake); c.sub != nil && (!p.Keyed || isBound(p) || !ss.isFull(c.sub, size)) {
+	} else if c := hintedMember(among, p, canTake); c.sub != nil && (!p.Keyed || isPinned(p) || !m.isMemberFull(c.sub, size)) {
 		return c
 	}
 	var best queueLoad
@@ -66,7 +66,7 @@ func (ss *shares) chooseOf(sh *share, among []*subscription, p *shoalpb.Pick, si
 			continue
 		}
 		s := among[at].session
-		load, near := ss.queues.load(s, size), p.Near != 0 && s.attached() && topic.Key(s.owner.node) == p.Near
+		load, near := m.queueLoad(s, size), p.Near != 0 && s.attached() && topic.Key(s.owner.node) == p.Near
 		if c.sub == nil || load.less(best) || load == best && near && !bestIsNear {
 			c, best, bestIsNear = choice{among[at], at}, load, near
 		}
@@ -74,8 +74,8 @@ func (ss *shares) chooseOf(sh *share, among []*subscription, p *shoalpb.Pick, si
 	return c
 }
 
-// hinted returns the member that the hint of a pick names, if it has one.
-func hinted(among []*subscription, p *shoalpb.Pick, canTake func(*subscription) bool) (c choice) {
+// hintedMember returns the member that the hint of a pick names, if it has one.
+func hintedMember(among []*subscription, p *shoalpb.Pick, canTake func(*subscription) bool) (c choice) {
 	if p.Hint == 0 || len(among) == 0 {
 		return c
 	}
@@ -94,18 +94,18 @@ func hinted(among []*subscription, p *shoalpb.Pick, canTake func(*subscription) 
 	return c
 }
 
-// butPassed returns a canTake that leaves out the members that have passed the message on.
-func butPassed(p *shoalpb.Pick, canTake func(*subscription) bool) func(*subscription) bool {
+// excludePassed returns a canTake that leaves out the members that have passed the message on.
+func excludePassed(p *shoalpb.Pick, canTake func(*subscription) bool) func(*subscription) bool {
 	return func(sub *subscription) bool { return canTake(sub) && !slices.Contains(p.Passed, sub.session.client) }
 }
 
-// take returns the member that gets a message, nil if there is none. The next turn then
+// takeTurn returns the member that gets a message, nil if there is none. The next turn then
 // begins after this member, unless the pick named the member.
-func (ss *shares) take(p *shoalpb.Pick, qos uint8, size int) *subscription {
-	sh := ss.byName[p.Share]
-	c := ss.choose(sh, p, qos, size)
+func (m *machine) takeTurn(p *shoalpb.Pick, qos uint8, size int) *subscription {
+	sh := m.filters.shares[p.Share]
+	c := m.chooseMember(sh, p, qos, size)
 	if c.sub != nil && p.Hint == 0 {
-		ss.file.Touch(sh)
+		m.file.Touch(sh)
 		sh.turn = uint64(c.place) + 1
 	}
 	return c.sub
@@ -113,6 +113,6 @@ func (ss *shares) take(p *shoalpb.Pick, qos uint8, size int) *subscription {
 
 // CanTake reports whether this shard has a member that can take a message published with
 // qos.
-func (ss *shares) CanTake(p *shoalpb.Pick, qos uint8) bool {
-	return ss.choose(ss.byName[p.Share], p, qos, 0).sub != nil
+func (m *machine) CanTake(p *shoalpb.Pick, qos uint8) bool {
+	return m.chooseMember(m.filters.shares[p.Share], p, qos, 0).sub != nil
 }

@@ -21,8 +21,8 @@ type modelLoading struct {
 
 // load applies a part of a backup.
 func (m *model) load(c *shoalpb.Load) {
-	if m.loading == nil && len(m.sessions) == 0 && c.Backup != m.loaded && isFirst(c) {
-		row := &modelSession{client: loadingRow + c.Backup, subs: map[string]*shoalpb.Subscription{}}
+	if m.loading == nil && len(m.sessions) == 0 && c.Backup != m.loaded && isLoadStart(c) {
+		row := &modelSession{client: loadingPrefix + c.Backup, subs: map[string]*shoalpb.Subscription{}}
 		m.loading, m.sessions[row.client] = &modelLoading{row: row, backup: c.Backup}, row
 	}
 	l := m.loading
@@ -110,8 +110,8 @@ func (m *model) loadSession(c *shoalpb.LoadSession, s *modelSession) {
 		m.sessions[s.client] = s
 	}
 	s.partly, s.durable, s.payer, s.expiry, s.limits = false, true, c.Payer, c.ExpiryS, c.Limits
-	s.detached = m.clock + asleep
-	s.seq = max(s.seq, c.NextSeq+newIdentifiers-1)
+	s.detached = m.clock + sleepMs
+	s.seq = max(s.seq, c.NextSeq+skippedIdentifiers-1)
 	s.sentHi, s.unseen = min(c.SentHi, s.seq), s.seq+1
 	for _, sub := range c.Subscriptions {
 		if sub.Qos == 2 && m.format >= stream.FormatFlow {
@@ -171,8 +171,8 @@ func loadingText(backup string, source uint32, last, due uint64) string {
 
 // loadingLines is the same of a Machine.
 func loadingLines(m *Machine) (lines []string) {
-	if row := m.registry.loading; row != nil {
-		lines = append(lines, loadingText(strings.TrimPrefix(row.client, loadingRow), row.expiry, row.queue.NextSeq-1, dropped(row)))
+	if row := m.sessions.loading; row != nil {
+		lines = append(lines, loadingText(strings.TrimPrefix(row.client, loadingPrefix), row.expiry, row.queue.NextSeq-1, dropped(row)))
 	}
 	return append(lines, "loaded "+m.Loading().Loaded)
 }

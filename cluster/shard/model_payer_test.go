@@ -42,8 +42,8 @@ func (m *model) mayOpen(s *modelSession, o *shoalpb.Open) bool {
 func (m *model) mayHaveSession(o *shoalpb.Open) bool {
 	all, own := 0, 0
 	for _, other := range m.sessions {
-		all += isSet(other.durable)
-		own += isSet(other.durable && other.payer == o.Payer)
+		all += boolToInt(other.durable)
+		own += boolToInt(other.durable && other.payer == o.Payer)
 	}
 	if m.format < stream.FormatTaken {
 		return all < int(m.limits.Sessions)
@@ -59,7 +59,7 @@ func (m *model) payerFor(s *modelSession, o *shoalpb.Open) uint64 {
 	all, own := 0, 0
 	for _, other := range m.sessions {
 		all += len(other.queue)
-		own += len(other.queue) * isSet(other.payer == o.Payer)
+		own += len(other.queue) * boolToInt(other.payer == o.Payer)
 	}
 	mayQueue := hasLeft(m.limits.Queued, all, own)
 	if m.format >= stream.FormatFlow {
@@ -85,7 +85,7 @@ func (m *model) held() (own map[uint64]int, all int) {
 	}
 	for f, clients := range filters {
 		all += filterBytes(f)
-		if len(clients) <= m.config.bearers {
+		if len(clients) <= m.config.maxChargedSubscribers {
 			own[m.sessions[slices.Min(clients)].payer] += filterBytes(f)
 		}
 	}
@@ -96,8 +96,8 @@ func (m *model) mayHold(payer uint64, more int) bool {
 	own, all := m.held()
 	for _, s := range m.sessions {
 		for f := range s.subs {
-			if m.config.bearers > 0 {
-				own[s.payer] += (&core{cfg: m.config}).sharedBytes(f)
+			if m.config.maxChargedSubscribers > 0 {
+				own[s.payer] += (&machine{cfg: m.config}).filterSurcharge(f)
 			}
 		}
 	}
@@ -144,14 +144,14 @@ func (m *model) subscribed(filter string) bool {
 func (m *model) newBytes(s *modelSession, more []*shoalpb.Subscription) (n int) {
 	for _, sub := range more {
 		if s.subs[sub.Filter] == nil {
-			n += subscriptionBytes + filterBytes(sub.Filter)*isSet(!m.subscribed(sub.Filter))
+			n += subscriptionBytes + filterBytes(sub.Filter)*boolToInt(!m.subscribed(sub.Filter))
 		}
 	}
 	return n
 }
 
 func (m *model) publisherOf(msg *shoalpb.Message) quota.Key {
-	return (&registers{core: &core{present: present{format: m.format}}}).publisherOf(msg)
+	return (&machine{format: m.format}).retainedPayer(msg)
 }
 
 // mayRetain tells whether a publisher has room of its own: its user of what is free,
@@ -180,38 +180,38 @@ func (m *model) mayRetain(msg *shoalpb.Message, another bool) bool {
 // checkPayers counts anew all that payers have.
 func checkPayers(t *rapid.T, m *Machine) {
 	want, users := quota.NewBook(), map[uint64]*quota.Payer{}
-	for _, s := range m.sessions {
+	for _, s := range m.sessions.byClient {
 		p := want.Use(m.payerOf(s).Key)
 		users[p.User] = p
 		want.Hold(p, willBytes(s.will())+len(s.subs)*subscriptionBytes)
 		for _, sub := range s.subs {
-			p.Shared += uint64(m.sharedBytes(sub.filter.name))
+			p.Shared += uint64(m.filterSurcharge(sub.filter.name))
 		}
-		want.CountSessions(p, isSet(s.durable), isSet(s.durable)*longName(s.client))
+		want.CountSessions(p, boolToInt(s.durable), boolToInt(s.durable)*longClientCharge(s.client))
 		heavy := 0
 		for seq, r := s.queue.Next(0, false); r != nil; seq, r = s.queue.Next(seq+1, false) {
 			heavy += r.Heavy()
 		}
 		want.CountQueued(p, s.queue.Len(), heavy)
 		if s.extra != nil {
-			want.CountExchanges(p, len(s.extra.received))
+			want.CountExchanges(p, len(s.extra.exchanges))
 			for _, r := range s.extra.replays {
 				want.CountNoted(p, r.live.Bytes())
 			}
 		}
 	}
-	m.eachFilter(func(f *filter) bool {
+	m.filters.each(func(f *filter) bool {
 		want.HoldCommon(filterBytes(f.name))
-		if s := m.bearer(f); s != nil {
+		if s := m.chargedSubscriber(f); s != nil {
 			users[m.payerOf(s).User].Held += uint64(filterBytes(f.name))
 		}
 		return true
 	})
-	m.topics.All(func(_ string, r *register) bool {
-		want.Use(r.payer.Key).Charge(1, int(r.body.Size), int(longOf(r.topic)))
+	m.retained.topics.All(func(_ string, r *register) bool {
+		want.Use(r.payer.Key).Charge(1, int(r.body.Size), int(longTopicCharge(r.topic)))
 		return true
 	})
-	if err := m.book.Check(want); err != nil {
+	if err := m.quotas.Check(want); err != nil {
 		t.Fatal(err)
 	}
 }

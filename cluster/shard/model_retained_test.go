@@ -83,7 +83,7 @@ func retainedText(topic string, m *shoalpb.Message, until uint64) string {
 
 // retainedLines is the same of a Machine.
 func retainedLines(t failer, m *Machine, rows memRows) (lines []string) {
-	m.topics.All(func(name string, r *register) bool {
+	m.retained.topics.All(func(name string, r *register) bool {
 		message := r.body.Message
 		if message == nil {
 			message, _ = rows.message(t, r.body.Seq)

@@ -60,7 +60,7 @@ func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 			s.renumber()
 		}
 	}
-	m.debt += isSet(owes && len(s.queue) == had)
+	m.debt += boolToInt(owes && len(s.queue) == had)
 	s.seq++
 	e.seq = s.seq
 	s.queue = append(s.queue, e)
@@ -91,7 +91,7 @@ func (m *model) isCrowded() bool { return m.allQueued() >= m.queueBudget()-m.que
 func (m *model) roomOf(of *modelSession) int {
 	durable := 0
 	for _, s := range m.sessions {
-		durable += isSet(s.durable)
+		durable += boolToInt(s.durable)
 	}
 	part := int(m.limits.Queued)
 	return max(min(max(max(part/6, min(part, 4096))/max(durable, 1), 4), 100), int(of.limits.GetReserved()))
@@ -118,7 +118,7 @@ func (m *model) payDebt() {
 		for _, s := range m.sessions {
 			unsent := 0
 			for _, e := range s.queue {
-				unsent += isSet(e.seq > s.sentHi)
+				unsent += boolToInt(e.seq > s.sentHi)
 			}
 			if s.durable && s.dropsOldest() && unsent > m.roomOf(s) {
 				over[s] = unsent - m.roomOf(s)
@@ -162,7 +162,7 @@ func (s *modelSession) renumber() {
 	next := max(s.sentHi, s.queue[0].seq-1, max(s.unseen, 1)-1)
 	unsent := 0
 	for _, e := range s.queue {
-		unsent += isSet(e.seq > s.sentHi)
+		unsent += boolToInt(e.seq > s.sentHi)
 	}
 	if gaps := int(s.seq-next) - unsent; gaps <= max(unsent, 64) {
 		return

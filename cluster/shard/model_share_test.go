@@ -41,7 +41,7 @@ func (m *model) seatsOf(share string) (w memberCount) {
 	for _, s := range m.members(share, false) {
 		w.qos = max(w.qos, uint8(s.subs[share].Qos))
 		w.members++
-		w.attached += isSet(s.owner != nil)
+		w.attached += boolToInt(s.owner != nil)
 	}
 	w.behind = min(m.behindOf(share), uint32(w.attached))
 	var seats []byte
@@ -115,9 +115,9 @@ func (m *model) best(p *shoalpb.Pick, msg *shoalpb.Message, list []*modelSession
 	} else if s := list[p.Hint%n]; p.Hint != 0 && !p.Loose && able(s) {
 		return s, 0
 	}
-	far := func(s *modelSession) int { return isSet(!m.attached(s) || topic.Key(s.owner.Node) != p.Near) }
+	far := func(s *modelSession) int { return boolToInt(!m.attached(s) || topic.Key(s.owner.Node) != p.Near) }
 	s := slices.MinFunc(turns, func(a, b *modelSession) int {
-		return cmp.Or(isSet(m.crowded(a, msg))-isSet(m.crowded(b, msg)), m.behind(a)-m.behind(b), far(a)-far(b))
+		return cmp.Or(boolToInt(m.crowded(a, msg))-boolToInt(m.crowded(b, msg)), m.behind(a)-m.behind(b), far(a)-far(b))
 	})
 	return s, slices.Index(list, s)
 }

@@ -136,7 +136,7 @@ func (m *model) apply(index uint64, e *shoalpb.Entry) (results []*shoalpb.BatchA
 		case p.Announce != nil:
 			m.announce(p.Announce)
 		case p.Limits != nil:
-			m.limits = limitsIn(p.Limits).Or(m.config.limits)
+			m.limits = limitsFromProto(p.Limits).Or(m.config.limits)
 		case p.Budget != nil:
 			m.setBudget(p.Budget)
 		case p.Relieve != nil:
@@ -417,12 +417,12 @@ func (m *model) subscribe(s *modelSession, c *shoalpb.Subscribe) *shoalpb.Answer
 	}
 	total, long, more := len(s.subs), 0, 0
 	for filter := range s.subs {
-		long += len(filter) * isSet(len(filter) > m.config.longFilter)
+		long += len(filter) * boolToInt(len(filter) > m.config.longFilter)
 	}
 	for _, sub := range c.Subscriptions {
 		if s.subs[sub.Filter] == nil {
 			total++
-			more += len(sub.Filter) * isSet(len(sub.Filter) > m.config.longFilter)
+			more += len(sub.Filter) * boolToInt(len(sub.Filter) > m.config.longFilter)
 		}
 		if more > 0 && long+more > int(m.limits.SubscriptionBytes) {
 			return refuse(shoalpb.Code_CODE_QUOTA)

@@ -63,7 +63,7 @@ func (m *model) lines() (lines []string) {
 
 // stateLines is the same of a Machine, whose state file is rows.
 func stateLines(t failer, m *Machine, rows memRows) (lines []string) {
-	for _, s := range m.sessions {
+	for _, s := range m.sessions.byClient {
 		var owner *shoalpb.Owner
 		if s.owner != nil {
 			owner = &shoalpb.Owner{Node: s.owner.node, Boot: s.owner.boot, Conn: s.conn}
@@ -98,9 +98,9 @@ func stateLines(t failer, m *Machine, rows memRows) (lines []string) {
 		}
 		lines = append(lines, fmt.Sprintf("due %d %s of %s %d%s until %d", d.ID, message.Payload, d.Client, d.Conn, sharedText(d.Pick.GetShare(), d.Pick.GetPassed(), d.Pick.GetWithout()), d.Body.Until))
 	}
-	m.eachFilter(func(f *filter) bool {
+	m.filters.each(func(f *filter) bool {
 		var turn modelShare
-		if sh := m.shares.byName[f.name]; sh != nil {
+		if sh := m.filters.shares[f.name]; sh != nil {
 			turn = modelShare{sh.turn, sh.behind}
 		}
 		lines = append(lines, fmt.Sprintf("filter %s q%d n%d %v", f.name, f.qos(), f.route, turn))
@@ -173,7 +173,7 @@ func exchangeLines(s *session) (lines []string) {
 	if s.extra == nil {
 		return nil
 	}
-	for i, x := range s.extra.received {
+	for i, x := range s.extra.exchanges {
 		waits := []string{}
 		for _, p := range x.Pending {
 			waits = append(waits, rowText(p.Row()))
@@ -182,8 +182,8 @@ func exchangeLines(s *session) (lines []string) {
 		if len(waits) == 0 {
 			waits = nil
 		}
-		line := fmt.Sprintf("session %s exchange %d: %d %x %d %v %v %v %v", s.client, i, x.id, x.hash, x.conn, x.released, x.whole, x.refused, waits)
-		if p := x.retained; p.IsSet() {
+		line := fmt.Sprintf("session %s exchange %d: %d %x %d %v %v %v %v", s.client, i, x.id, x.hash, x.conn, x.released, x.holdsPubrec, x.refused, waits)
+		if p := x.retainedEntry; p.IsSet() {
 			line += rowText(p.Row())
 		}
 		lines = append(lines, line)

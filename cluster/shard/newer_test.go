@@ -13,7 +13,7 @@ func TestStateOfNewerVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &restorer{m: New(Config{Group: 1, Life: 1})}
+	r := &restorer{m: New(Config{Group: 1, Life: 1}).machine}
 	if err := r.metaRow(nil, v); err == nil || !strings.Contains(err.Error(), "newer version") {
 		t.Errorf("the error does not say why: %v", err)
 	}

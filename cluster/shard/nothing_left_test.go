@@ -37,7 +37,7 @@ func newPlace(t *rapid.T, config Config, w *world, slots []byte) *place {
 		return list
 	}
 	w.loading = func() *modelLoading {
-		row := p.m.registry.loading
+		row := p.m.sessions.loading
 		if row == nil {
 			return nil
 		}
@@ -94,7 +94,7 @@ func (p *place) check() {
 		checkRoomy(p.t, m)
 		checkListed(p.t, m)
 		patterns := topic.Patterns[*session]{}
-		for _, s := range m.sessions {
+		for _, s := range m.sessions.byClient {
 			for _, sub := range s.subs {
 				patterns.Add(s, sub.filter.name)
 			}
@@ -108,8 +108,8 @@ func (p *place) check() {
 			}
 		}
 	}
-	if p.m.book.Total() != p.again.book.Total() {
-		p.t.Fatalf("%+v, and the replica %+v", p.m.book.Total(), p.again.book.Total())
+	if p.m.quotas.Total() != p.again.quotas.Total() {
+		p.t.Fatalf("%+v, and the replica %+v", p.m.quotas.Total(), p.again.quotas.Total())
 	}
 	if p.m.Digest() != p.again.Digest() {
 		p.t.Fatalf("replicas differ after entry %d: %q\n%q", p.w.index, stateLines(p.t, p.m, nil), stateLines(p.t, p.again, nil))
@@ -125,7 +125,7 @@ func (p *place) propose(x *shoalpb.Proposal) {
 // command applies a command of a process that never dies.
 func (p *place) command(c *shoalpb.Command) *shoalpb.Answer {
 	p.w.index++
-	b := &shoalpb.Batch{Node: "X", Boot: 1 << 20, Target: 1, TargetLife: 1, Fence: p.w.fence, First: p.m.in.Last("X", 1<<20, 0) + 1, Commands: []*shoalpb.Command{c}}
+	b := &shoalpb.Batch{Node: "X", Boot: 1 << 20, Target: 1, TargetLife: 1, Fence: p.w.fence, First: p.m.streams.Last("X", 1<<20, 0) + 1, Commands: []*shoalpb.Command{c}}
 	results := p.entry(&shoalpb.Entry{Format: max(p.w.format, stream.FirstFormat), ClockMs: p.w.clock, Proposals: []*shoalpb.Proposal{{Batch: b}}})
 	if len(results[0].Batch.Answers) == 0 {
 		return nil
@@ -169,7 +169,7 @@ func (p *place) answerAll() {
 }
 
 func (p *place) sweepAll() {
-	for len(p.m.unswept) > 0 {
+	for len(p.m.processes.unswept) > 0 {
 		p.propose(&shoalpb.Proposal{Tick: &shoalpb.Tick{}})
 	}
 }
@@ -187,7 +187,7 @@ func (p *place) end() {
 		p.propose(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: backup, End: true}})
 	}
 	for range 100 {
-		p.w.clock += 2 * asleep
+		p.w.clock += 2 * sleepMs
 		p.propose(&shoalpb.Proposal{Tick: &shoalpb.Tick{}})
 		p.answerAll()
 		var dues []uint64
@@ -202,14 +202,14 @@ func (p *place) end() {
 			p.propose(&shoalpb.Proposal{Announce: &shoalpb.Announce{First: first, Runs: []*shoalpb.AnnounceRun{{Count: uint32(len(list))}}}})
 		}
 		var topics []string
-		p.m.topics.All(func(name string, _ *register) bool {
+		p.m.retained.topics.All(func(name string, _ *register) bool {
 			topics = append(topics, name)
 			return true
 		})
 		for _, name := range topics {
 			p.command(&shoalpb.Command{Retain: &shoalpb.Retain{Message: &shoalpb.Message{Topic: name}}})
 		}
-		for _, client := range slices.Sorted(maps.Keys(p.m.sessions)) { // those of a restore that was given up
+		for _, client := range slices.Sorted(maps.Keys(p.m.sessions.byClient)) { // those of a restore that was given up
 			if a := p.command(&shoalpb.Command{Open: &shoalpb.Open{Client: client, CleanStart: true}}); a.GetOpen() != nil {
 				p.command(&shoalpb.Command{Close: &shoalpb.Close{Client: client, Conn: a.Open.Conn, Drained: true}})
 			}
@@ -224,13 +224,13 @@ func (p *place) end() {
 		left := []int{
 			st.Sessions, st.Durable, st.Attached, st.Subscriptions, st.Shared, st.Filters, int(st.HeldBytes), st.Queued, st.Bodies, st.BodyBytes, st.MemoryBytes,
 			st.Retained, st.Replays, int(st.RetainedBytes), st.OutboxEntries, st.OutboxBytes, st.Due, st.Statuses,
-			int(m.longTopics), m.names, m.wills, len(m.long), len(m.patterns), len(m.held), len(m.stranded), len(m.roomy), m.deadlines.Len(), m.fading.Len(), m.pool.Used(),
-			len(m.bySlot), len(m.byName), m.topics.Bytes(), m.tree.Bytes(),
+			int(m.retained.longTopics), m.sessions.nameBytes, m.storedWillBytes, len(m.longFilterBytes), len(m.patterns), len(m.withFormer), len(m.shareBacklogs), len(m.replayReady), m.deadlines.Len(), m.retained.expiring.Len(), m.pool.Used(),
+			len(m.retained.bySlot), len(m.filters.shares), m.retained.topics.Bytes(), m.filters.plain.Bytes(),
 		}
 		if slices.ContainsFunc(left, func(n int) bool { return n != 0 }) {
 			p.t.Fatalf("something is left: %v %s\n%q", left, fmt.Sprintf("%+v", st), stateLines(p.t, m, nil))
 		}
-		if err := m.book.Check(quota.NewBook()); err != nil {
+		if err := m.quotas.Check(quota.NewBook()); err != nil {
 			p.t.Fatal(err)
 		}
 		for k := range m.processes.byKey {
@@ -254,7 +254,7 @@ func (p *place) move(q *place, number *uint64) {
 	both := []*place{p, q}
 	nodes := func() (list []*shoalpb.NodeBoot) {
 		for _, node := range []string{"X", "Y", "Z"} {
-			boot := max(p.m.in.MinBoot(node), q.m.in.MinBoot(node))
+			boot := max(p.m.streams.MinBoot(node), q.m.streams.MinBoot(node))
 			list = append(list, &shoalpb.NodeBoot{Node: node, Boot: boot})
 			p.w.boots[node], q.w.boots[node] = max(boot, p.w.boots[node], q.w.boots[node]), max(boot, p.w.boots[node], q.w.boots[node])
 		}
@@ -307,8 +307,8 @@ func TestNothingIsLeft(t *testing.T) {
 			return len(key) % 8
 		}
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t), SlotOf: slotOf}
-		config.segment = rapid.SampledFrom([]int{1, 5, 256}).Draw(t, "segment")
-		config.unrowed, config.longFilter, config.bearers = 3, 2, 2
+		config.segmentEntries = rapid.SampledFrom([]int{1, 5, 256}).Draw(t, "segment")
+		config.inlineEntries, config.longFilter, config.maxChargedSubscribers = 3, 2, 2
 		config.sweepPage = rapid.SampledFrom([]int{1, 2, 1000}).Draw(t, "page")
 		first := newWorld(t, config.limits)
 		first.skipFormat1()

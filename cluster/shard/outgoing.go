@@ -11,111 +11,100 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// outgoing dispatches due messages and handles the answers of targets. It passes each
-// answer on to whatever waits for it: a QoS 2 exchange, or the connection that left a Will.
-// It owns no state.
-type outgoing struct {
-	*core
-	processes *processes
-	router    *router
-	exchanges *exchanges
-	lifecycle *lifecycle
-}
-
-// dispatch distributes a due message, once. It does nothing if the message is not due any
+// applyDispatch distributes a due message, once. It does nothing if the message is not due any
 // more: another Dispatch was first, or a DISCONNECT has discarded the Will.
-func (o *outgoing) dispatch(c *shoalpb.Dispatch) {
-	d := o.due.Find(c.Due)
+func (m *machine) applyDispatch(c *shoalpb.Dispatch) {
+	d := m.due.Find(c.Due)
 	if d == nil {
 		return
 	}
-	o.due.Remove(d)
+	m.due.Remove(d)
 	if d.Pick != nil {
-		o.dispatchPick(d, c)
-		o.bodies.Drop(d.Body)
+		m.dispatchPick(d, c)
+		m.bodies.Drop(d.Body)
 		return
 	}
-	s := o.lifecycle.registry.sessions[d.Client]
+	s := m.sessions.byClient[d.Client]
 	if s.formerOf(d.Conn) == nil { // no connection waits for it
-		o.distributeDue(d.Body, c, nil)
-		o.bodies.Drop(d.Body)
+		m.distributeDue(d.Body, c, nil)
+		m.bodies.Drop(d.Body)
 		return
 	}
-	w := newLastWill(s, d.Conn)
-	o.distributeDue(d.Body, c, &w.Waiter)
-	o.bodies.Drop(d.Body)
+	w := newPendingWill(s, d.Conn)
+	m.distributeDue(d.Body, c, &w.Waiter)
+	m.bodies.Drop(d.Body)
 	if len(w.Pending) == 0 {
-		o.lifecycle.settleWill(s, d.Conn)
+		m.settleWill(s, d.Conn)
 		return
 	}
-	o.file.Touch(s)
+	m.file.Touch(s)
 	s.formerOf(d.Conn).will = w
 }
 
-func (o *outgoing) distributeDue(b *body.Body, c *shoalpb.Dispatch, w *outbox.Waiter) {
-	o.router.distribute(&b, b.Message, c.Targets, c.Picks, w)
+func (m *machine) distributeDue(b *body.Body, c *shoalpb.Dispatch, w *outbox.Waiter) {
+	m.distribute(&b, b.Message, c.Targets, c.Picks, w)
 	if c.Retain != 0 {
-		o.router.distributeRetained(&b, b.Message, c.Retain, w)
+		m.distributeRetained(&b, b.Message, c.Retain, w)
 	}
 }
 
 // dispatchPick gives a message to a member at the first of c's targets. The message itself may
 // have left memory.
-func (o *outgoing) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
+func (m *machine) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
 	if len(c.Targets) == 0 {
-		o.counters.NoMember++
+		m.counters.NoMember++
 		return
 	}
 	b, p := d.Body, d.Pick
 	to := c.Targets[0]
-	returnable := o.format >= stream.FormatFlow && to.Node == "" && to.Group != o.cfg.Group
+	returnable := m.format >= stream.FormatFlow && to.Node == "" && to.Group != m.cfg.Group
 	if c.Qos != 0 || c.Key != 0 || returnable {
 		p = &shoalpb.Pick{
 			Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Qos: c.Qos,
 			Hint: c.Key, Keyed: c.Key != 0, Returnable: returnable,
 		}
 	}
-	o.router.distribute(&b, b.Message, c.Targets[:1], []*shoalpb.TargetPick{{Target: to, Pick: p}}, nil)
+	m.distribute(&b, b.Message, c.Targets[:1], []*shoalpb.TargetPick{{Target: to, Pick: p}}, nil)
 }
 
-// announce publishes the oldest changes of clients' statuses. It does nothing if another Announce
+// applyAnnounce publishes the oldest changes of clients' statuses. It does nothing if another Announce
 // was first.
-func (o *outgoing) announce(c *shoalpb.Announce) {
-	if c.First != o.presence.First() {
+func (m *machine) applyAnnounce(c *shoalpb.Announce) {
+	if c.First != m.presence.First() {
 		return
 	}
 	for _, run := range c.Runs {
 		for range run.Count {
-			s := o.presence.Take()
+			s := m.presence.Take()
 			if s == nil {
 				return
 			}
-			o.file.Changed()
+			m.file.Changed()
 			message := presence.Message(s)
 			var live, kept *body.Body
-			o.router.distribute(&live, message, run.Targets, run.Picks, nil)
-			group := o.cfg.Group // a client's status is kept where its session is
-			if o.moves == 0 {
-				group = o.cfg.RegisterOf(message.Topic)
+			m.distribute(&live, message, run.Targets, run.Picks, nil)
+			group := m.cfg.Group // a client's status is kept where its session is
+			if m.transfersDone == 0 {
+				group = m.cfg.RegisterOf(message.Topic)
 			}
-			o.router.distributeRetained(&kept, presence.Retained(s, message), group, nil)
+			m.distributeRetained(&kept, presence.Retained(s, message), group, nil)
 		}
 	}
 }
 
 // Statuses returns the oldest changes of clients' statuses that wait for an Announce, at most this
 // many, and the number of the first. They are shared: read only.
-func (o *outgoing) Statuses(most int) (first uint64, list []*shoalpb.ClientStatus) {
-	return o.presence.First(), slices.Clone(o.presence.Oldest(most))
+func (m *machine) Statuses(most int) (first uint64, list []*shoalpb.ClientStatus) {
+	return m.presence.First(), slices.Clone(m.presence.Oldest(most))
 }
 
 // HasFullOutbox reports whether the outbox for any target is full.
-func (o *outgoing) HasFullOutbox() bool { return len(o.outboxes.Full()) > 0 }
+func (m *machine) HasFullOutbox() bool { return len(m.outboxes.Full()) > 0 }
 
-// outboxAnswered removes the entries that their target has answered. Entries that were
+// applyOutboxAnswered removes the entries that their target has answered. Entries that were
 // removed before, by an answer or a fence, are not counted again.
-func (o *outgoing) outboxAnswered(c *shoalpb.OutboxAnswered) {
-	box := o.outboxes.Find(c.Target)
+func (m *machine) applyOutboxAnswered(c *shoalpb.OutboxAnswered) {
+	box := m.outboxes.Find(c.Target)
 	if box == nil {
 		return
 	}
@@ -124,7 +113,7 @@ func (o *outgoing) outboxAnswered(c *shoalpb.OutboxAnswered) {
 	var codes map[uint64]shoalpb.Code // nearly always stays nil
 	for _, a := range c.Refused {
 		if a.N >= first && a.N < end {
-			o.counters.OutboxRefused++
+			m.counters.OutboxRefused++
 			if codes == nil {
 				codes = make(map[uint64]shoalpb.Code)
 			}
@@ -132,47 +121,47 @@ func (o *outgoing) outboxAnswered(c *shoalpb.OutboxAnswered) {
 		}
 	}
 	for ; first < end; first++ {
-		o.pop(box, codes[first])
+		m.popOutbox(box, codes[first])
 	}
 }
 
-// pop removes the oldest entry, which its target has answered with code, and notifies
+// popOutbox removes the oldest entry, which its target has answered with code, and notifies
 // whatever waits for it.
-func (o *outgoing) pop(box *outbox.Outbox, code shoalpb.Code) {
-	e, p := o.outboxes.Pop(box)
+func (m *machine) popOutbox(box *outbox.Outbox, code shoalpb.Code) {
+	e, p := m.outboxes.Pop(box)
 	if e.Waiter == nil {
 		return
 	}
 	switch w := e.Waiter.Of.(type) {
-	case *received:
-		o.exchanges.answered(w, p, code)
-	case *lastWill:
-		o.lifecycle.willAnswered(w, p)
+	case *exchange:
+		m.exchangeAnswered(w, p, code)
+	case *pendingWill:
+		m.willAnswered(w, p)
 	}
 }
 
-// dropEntry removes the oldest entry of the outbox for a dead process. When the outbox is
+// dropDeadOutboxEntry removes the oldest entry of the outbox for a dead process. When the outbox is
 // empty it removes the outbox. It returns false if there is none. The entries are lost with
 // the process and are counted; nothing waits for them any more.
-func (o *outgoing) dropEntry(p *process) bool {
-	box := o.outboxes.Find(&shoalpb.Target{Node: p.node, Boot: p.boot})
+func (m *machine) dropDeadOutboxEntry(p *process) bool {
+	box := m.outboxes.Find(&shoalpb.Target{Node: p.node, Boot: p.boot})
 	if box == nil {
 		return false
 	}
 	if first, next := box.Range(); first == next {
-		o.outboxes.Remove(box)
+		m.outboxes.Remove(box)
 		return true
 	}
 	e := box.First()
-	o.router.missProcess(&e.Body, nil, e.Picks, box.WasSent())
-	o.pop(box, shoalpb.Code_CODE_DONE)
+	m.handleDeadTarget(&e.Body, nil, e.Picks, box.WasSent())
+	m.popOutbox(box, shoalpb.Code_CODE_DONE)
 	return true
 }
 
 // SentToShards visits the outboxes for other shards: the number of the oldest entry, and the
 // number that the next entry will get.
-func (o *outgoing) SentToShards(yield func(group uint32, first, next uint64)) {
-	for _, x := range o.outboxes.Meta() {
+func (m *machine) SentToShards(yield func(group uint32, first, next uint64)) {
+	for _, x := range m.outboxes.Meta() {
 		if x.Target.Group > 0 {
 			yield(x.Target.Group, x.Base, x.Next)
 		}
@@ -181,8 +170,8 @@ func (o *outgoing) SentToShards(yield func(group uint32, first, next uint64)) {
 
 // SentToProcesses visits the outboxes for nodes' processes, and the number that the next entry
 // will get.
-func (o *outgoing) SentToProcesses(yield func(t *shoalpb.Target, next uint64)) {
-	for _, x := range o.outboxes.Meta() {
+func (m *machine) SentToProcesses(yield func(t *shoalpb.Target, next uint64)) {
+	for _, x := range m.outboxes.Meta() {
 		if x.Target.Node != "" {
 			yield(x.Target, x.Next)
 		}
@@ -191,9 +180,9 @@ func (o *outgoing) SentToProcesses(yield func(t *shoalpb.Target, next uint64)) {
 
 // OutboxTargets visits the living targets with unanswered entries, in order of (group,
 // node, boot). A target is shared: read only.
-func (o *outgoing) OutboxTargets(yield func(*shoalpb.Target) bool) {
-	o.outboxes.Targets(func(t *shoalpb.Target, entries int) bool {
-		return entries == 0 || o.processes.isDead(t) || yield(t)
+func (m *machine) OutboxTargets(yield func(*shoalpb.Target) bool) {
+	m.outboxes.Targets(func(t *shoalpb.Target, entries int) bool {
+		return entries == 0 || m.processes.isDead(t) || yield(t)
 	})
 }
 
@@ -206,8 +195,8 @@ type Missing = outbox.Missing
 // rest of their Message Expiry Interval at now, which is the shard's clock as its leader
 // knows it. Messages are shared: read only. missing lists the commands whose message has
 // left memory.
-func (o *outgoing) Outbox(t *shoalpb.Target, after uint64, maxBytes int, now uint64) (first uint64, commands []*shoalpb.Command, missing []Missing) {
-	return o.outboxes.Read(t, after, maxBytes, now)
+func (m *machine) Outbox(t *shoalpb.Target, after uint64, maxBytes int, now uint64) (first uint64, commands []*shoalpb.Command, missing []Missing) {
+	return m.outboxes.Read(t, after, maxBytes, now)
 }
 
 // Retaining is a mark: how far the shard had got with passing on retained messages at some
@@ -218,29 +207,29 @@ type Retaining struct {
 }
 
 // RetainedDue returns the mark for the messages that are due now.
-func (o *outgoing) RetainedDue() Retaining { return Retaining{due: o.due.Next()} }
+func (m *machine) RetainedDue() Retaining { return Retaining{due: m.due.Next()} }
 
 // RetainedSent returns the mark for the present contents of the outboxes. ok reports
 // whether everything that was due at an earlier mark has got there. A Will that still waits
 // for its connection does not count, because it has not been matched yet.
-func (o *outgoing) RetainedSent(at Retaining) (sent Retaining, ok bool) {
-	for d := range o.due.All {
-		if d.ID < at.due && d.Body.Retain && d.Pick == nil && !o.lifecycle.waits(d) {
-			return Retaining{outboxes: o.outboxes.Mark()}, false
+func (m *machine) RetainedSent(at Retaining) (sent Retaining, ok bool) {
+	for d := range m.due.All {
+		if d.ID < at.due && d.Body.Retain && d.Pick == nil && !m.willAwaitsDrain(d) {
+			return Retaining{outboxes: m.outboxes.Mark()}, false
 		}
 	}
-	return Retaining{outboxes: o.outboxes.Mark()}, true
+	return Retaining{outboxes: m.outboxes.Mark()}, true
 }
 
 // RetainedPassed returns how many retained messages the shard has passed on since the process began.
 // sent reports whether none is due, answered whether the targets have answered those in the outboxes.
-func (o *outgoing) RetainedPassed(known func(*shoalpb.Target) uint64) (passed uint64, sent, answered bool) {
-	at, sent := o.RetainedSent(o.RetainedDue())
-	return o.outboxes.Retained(), sent, o.RetainedAnswered(at, known)
+func (m *machine) RetainedPassed(known func(*shoalpb.Target) uint64) (passed uint64, sent, answered bool) {
+	at, sent := m.RetainedSent(m.RetainedDue())
+	return m.outboxes.Retained(), sent, m.RetainedAnswered(at, known)
 }
 
 // RetainedAnswered reports whether the targets have answered everything that was in the
 // outboxes at a mark. answered returns the last number that a target has answered: its entries may stay for longer.
-func (o *outgoing) RetainedAnswered(at Retaining, answered func(*shoalpb.Target) uint64) bool {
-	return o.outboxes.HasAnswered(at.outboxes, answered)
+func (m *machine) RetainedAnswered(at Retaining, answered func(*shoalpb.Target) uint64) bool {
+	return m.outboxes.HasAnswered(at.outboxes, answered)
 }

@@ -30,31 +30,31 @@ func MayReplace(p *shoalpb.Pick, qos uint8, sent bool) bool {
 	return !sent || qos == 1 || p.Qos == 1
 }
 
-// passOn makes the queue entry seq due for another member, if it came through a Shared
+// redispatchEntry makes the queue entry seq due for another member, if it came through a Shared
 // Subscription. An entry that was never sent can always be passed on. One that may have
 // been sent is passed on with QoS 1, but never with QoS 2 ([MQTT-4.8.2-4], [MQTT-4.8.2-5]).
 // If it returns true, the caller must remove the entry from the queue and drop its
 // reference.
-func (q *queues) passOn(s *session, seq uint64, r *queue.Ref) bool {
-	if !r.From.IsShared() || seq <= s.queue.SentHi && r.Flag.QoS() != 1 || r.Body.IsExpired(q.clock) {
+func (m *machine) redispatchEntry(s *session, seq uint64, r *queue.Ref) bool {
+	if !r.From.IsShared() || seq <= s.queue.SentHi && r.Flag.QoS() != 1 || r.Body.IsExpired(m.clock) {
 		return false
 	}
 	b := r.Body
-	q.addDue(&due.Message{Body: q.use(&b, nil), Pick: queue.PickOf(r.From.Share)})
-	q.counters.Redispatched++
+	m.addDue(&due.Message{Body: m.useBody(&b, nil), Pick: queue.PickOf(r.From.Share)})
+	m.counters.Redispatched++
 	return true
 }
 
-// passUnsent passes on up to limit entries that came to s through one of these Shared Subscriptions
+// redispatchUnsent passes on up to limit entries that came to s through one of these Shared Subscriptions
 // and were never sent. left are the other Shared Subscriptions of which s has unsent entries.
 // It is complete only if all is set. Entries that other members have passed on could come back, so they
 // stay unless refused is set.
-func (q *queues) passUnsent(s *session, shares []string, limit int, refused bool) (left waiting, all bool) {
+func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refused bool) (left backlogShares, all bool) {
 	of := make(map[string]bool, len(shares))
 	for _, share := range shares {
 		of[share] = true
 	}
-	left, all = waiting{}, true
+	left, all = backlogShares{}, true
 	for seq := s.queue.SentHi; ; {
 		var r *queue.Ref
 		if seq, r = s.queue.Next(seq+1, true); r == nil {
@@ -74,27 +74,27 @@ func (q *queues) passUnsent(s *session, shares []string, limit int, refused bool
 			left[share] = true
 			continue
 		}
-		if q.passOn(s, seq, r) {
-			q.finish(s, seq)
+		if m.redispatchEntry(s, seq, r) {
+			m.finishEntry(s, seq)
 			limit--
 		}
 	}
-	s.queue.CloseHoles(q.pool)
+	s.queue.CloseHoles(m.pool)
 	return left, all
 }
 
-// refuseEntry finishes an entry that its client may not receive. An entry of a Shared
+// finishForbidden finishes an entry that its client may not receive. An entry of a Shared
 // Subscription goes to another member, unless it has QoS 2 and a former connection may have
 // sent it ([MQTT-4.8.2-4]).
-func (q *queues) refuseEntry(s *session, seq uint64, r *queue.Ref) {
+func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 	begun := r.Flag.QoS() == 2 && (seq <= s.queue.OpenSentHi || r.Flag&queue.Released != 0)
-	if !r.From.IsShared() || begun || r.Body.IsExpired(q.clock) {
-		q.counters.Acked++
-		q.finish(s, seq)
+	if !r.From.IsShared() || begun || r.Body.IsExpired(m.clock) {
+		m.counters.Acked++
+		m.finishEntry(s, seq)
 		return
 	}
-	q.counters.Redispatched++
+	m.counters.Redispatched++
 	b := r.Body
-	q.seekMember(&b, nil, queue.PassedBy(s.client, queue.PickOf(r.From.Share)), b.QoS)
-	q.finish(s, seq)
+	m.redispatch(&b, nil, queue.PassedBy(s.client, queue.PickOf(r.From.Share)), b.QoS)
+	m.finishEntry(s, seq)
 }

@@ -37,8 +37,8 @@ func TestPassedEnds(t *testing.T) {
 	steps := 0
 	for ; f.m.Stats().Queued > 0; steps++ {
 		for client, conn := range conns {
-			if f.m.sessions[client].queue.Len() > 0 {
-				seq := f.m.sessions[client].queue.First()
+			if f.m.sessions.byClient[client].queue.Len() > 0 {
+				seq := f.m.sessions.byClient[client].queue.First()
 				f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: client, Conn: conn, Passed: []uint64{seq}}})
 			}
 		}
@@ -69,7 +69,7 @@ func TestPassedByLongNames(t *testing.T) {
 			Message: &shoalpb.Message{Topic: "t", Qos: 1}, Picks: []*shoalpb.Pick{{Share: share, Only: true, Passed: passed}},
 		}})
 	}
-	held, q := 0, &f.m.sessions["away"].queue
+	held, q := 0, &f.m.sessions.byClient["away"].queue
 	for seq, r := q.Next(0, true); r != nil; seq, r = q.Next(seq+1, true) {
 		held += len(r.From.Text())
 	}

@@ -16,7 +16,7 @@ func TestManySubscribersPay(t *testing.T) {
 	config.limits.HeldBytes = 4 << 20
 	f := newFixture(t, New(config))
 	f.m.format = stream.FormatTaken
-	const clients = bearers + 1
+	const clients = maxChargedSubscribers + 1
 	var conns [clients]uint64
 	for i := range conns {
 		conns[i] = f.openOf(1, fmt.Sprintf("a%02d", i), 0).Open.Conn
@@ -60,7 +60,7 @@ func TestLongRetainedTopics(t *testing.T) {
 	}
 	long := strings.Repeat("x", 60_000)
 	kept := untilFull(t, 1000, func(i int) *shoalpb.Answer { return retain(1, fmt.Sprint(i, long)) })
-	if bytes := f.m.topics.Bytes(); bytes > longTopic*10_000 {
+	if bytes := f.m.retained.topics.Bytes(); bytes > longTopic*10_000 {
 		t.Errorf("%d topics take %d bytes", kept, bytes)
 	}
 	if a := retain(1, "0"+long); a != nil {
@@ -74,7 +74,7 @@ func TestLongRetainedTopics(t *testing.T) {
 	for i := range kept {
 		f.do(&shoalpb.Command{Retain: &shoalpb.Retain{Message: &shoalpb.Message{Topic: fmt.Sprint(i, long), Retain: true}}})
 	}
-	if f.m.longTopics != 0 {
-		t.Errorf("nothing is left, and counts for %d", f.m.longTopics)
+	if f.m.retained.longTopics != 0 {
+		t.Errorf("nothing is left, and counts for %d", f.m.retained.longTopics)
 	}
 }

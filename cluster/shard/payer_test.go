@@ -99,7 +99,7 @@ func TestSessionsOfOthers(t *testing.T) {
 					}
 					others := first != 0 && (connected || expiry > 0)
 					row := func() string {
-						return string(f.m.sessions["c"].Row(statefile.Encoder{Use: func(*body.Body) {}, UserOf: f.m.book.UserOf}))
+						return string(f.m.sessions.byClient["c"].Row(statefile.Encoder{Use: func(*body.Body) {}, UserOf: f.m.quotas.UserOf}))
 					}
 					before := ""
 					if others {
@@ -239,7 +239,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 		for i := range 2000 {
 			f.append(client, i)
 		}
-		if q := &f.m.sessions[client].queue; q.Len() > 0 {
+		if q := &f.m.sessions.byClient[client].queue; q.Len() > 0 {
 			_, first := q.Next(0, false)
 			last := q.Find(q.NextSeq - 1)
 			if got := string(last.Body.Message.Payload); got != "1999" || string(first.Body.Message.Payload) != fmt.Sprint(2000-q.Len()) {
@@ -265,7 +265,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 	for i := range queue.MinSendable {
 		f.append("here", i)
 	}
-	if got := f.m.sessions["here"].queue.Len(); got != queue.MinSendable {
+	if got := f.m.sessions.byClient["here"].queue.Len(); got != queue.MinSendable {
 		t.Errorf("%d messages are on the way to a client that is connected, not %d", got, queue.MinSendable)
 	}
 	replays := func() {
@@ -299,7 +299,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 			f.propose(&shoalpb.Proposal{Page: p})
 			return true
 		})
-		if got := f.m.sessions["here"].queue.Len(); got != page.taken {
+		if got := f.m.sessions.byClient["here"].queue.Len(); got != page.taken {
 			t.Errorf("of a page of %d messages %d are in the queue, not %d", page.messages, got, page.taken)
 		}
 	}
@@ -311,7 +311,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "gone", Conn: conn, Drained: true}})
 	f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{Client: "gone", Replay: f.m.nextReplay, Group: 1, NextGroup: 2,
 		Messages: []*shoalpb.Message{{Topic: "r/0", Payload: []byte("x"), Qos: 1}}}})
-	if gone := f.m.sessions["gone"]; gone.findReplay(f.m.nextReplay) == nil || dropped(gone) != 0 {
+	if gone := f.m.sessions.byClient["gone"]; gone.findReplay(f.m.nextReplay) == nil || dropped(gone) != 0 {
 		t.Errorf("a replay without room ended and lost %d messages", dropped(gone))
 	}
 	if got := f.m.Stats().Queued; got > 1000+queue.MinSendable {
@@ -322,7 +322,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 	for i := range 200 {
 		f.append("wide", i)
 	}
-	if got := f.m.sessions["wide"].queue.Len(); got != 100 {
+	if got := f.m.sessions.byClient["wide"].queue.Len(); got != 100 {
 		t.Errorf("%d messages are on the way to a client with a window of 100", got)
 	}
 	st := f.m.Stats()
@@ -378,19 +378,19 @@ func TestShareGoesWhereRoomIs(t *testing.T) {
 	for i := range 4000 {
 		f.append("full", i)
 	}
-	for i := range mostRoom {
+	for i := range maxGuaranteedRoom {
 		f.append("member of full", i)
 	}
-	for i := range mostRoom + 1 {
+	for i := range maxGuaranteedRoom + 1 {
 		f.append("member", i)
 	}
-	before := f.m.sessions["member of full"].queue.Len()
+	before := f.m.sessions.byClient["member of full"].queue.Len()
 	for range 20 {
 		f.do(&shoalpb.Command{Append: &shoalpb.Append{
 			Message: &shoalpb.Message{Topic: "jobs", Qos: 1}, Picks: []*shoalpb.Pick{{Share: "$share/g/jobs"}},
 		}})
 	}
-	if of, other := f.m.sessions["member of full"].queue.Len()-before, f.m.sessions["member"].queue.Len()-mostRoom-1; of != 0 || other != 20 {
+	if of, other := f.m.sessions.byClient["member of full"].queue.Len()-before, f.m.sessions.byClient["member"].queue.Len()-maxGuaranteedRoom-1; of != 0 || other != 20 {
 		t.Errorf("%d messages went to the member whose user has no room, %d to the other", of, other)
 	}
 }

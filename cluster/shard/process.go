@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -19,11 +20,11 @@ type process struct {
 	// the order of the connections; nil if the connection has gone. A session occurs twice
 	// if two of these connections had it.
 	conns []*session
-	// readyAt[i] is the index of conns[i] in Effects.Ready. It may be shorter than conns.
-	readyAt []uint32
-	gone    int // number of nils in conns
-	swept   int // once fenced: the elements of conns below are swept
-	owned   int // number of sessions that it owns
+	// readyIndex[i] is the index of conns[i] in Effects.Ready. It may be shorter than conns.
+	readyIndex []uint32
+	gaps       int // number of nils in conns
+	swept      int // once fenced: the elements of conns below are swept
+	owned      int // number of sessions that it owns
 }
 
 type processKey struct {
@@ -41,89 +42,86 @@ func compareConns(a *session, connA uint64, b *session, connB uint64) int {
 	return cmp.Or(cmp.Compare(connA, connB), strings.Compare(a.client, b.client))
 }
 
-// processes has one record for each process of a node, with the list of its connections.
-// The session stores the place of its connection in that list; only processes changes the
-// place.
-type processes struct {
-	*core
-	byKey map[processKey]*process
-	// attached is the number of sessions whose owner is alive.
+// processTable has a record for each node process with connections or outbox entries in this shard.
+type processTable struct {
+	streams *stream.In // says which processes are fenced; read only
+	byKey   map[processKey]*process
+	// attached counts the sessions whose owner is alive.
 	attached int
+	// unswept are the fenced processes that may still have something to sweep, ordered by node
+	// and boot.
+	unswept []*process
 }
 
-func newProcesses(c *core) *processes {
-	return &processes{core: c, byKey: map[processKey]*process{}}
-}
-
-// process returns the record of (node, boot); it makes one if there is none.
-func (ps *processes) process(node string, boot uint64) *process {
-	if p := ps.byKey[processKey{node, boot}]; p != nil {
+// findOrAdd returns the record of (node, boot); it makes one if there is none.
+func (t *processTable) findOrAdd(node string, boot uint64) *process {
+	if p := t.byKey[processKey{node, boot}]; p != nil {
 		return p
 	}
-	p := &process{node: strings.Clone(node), boot: boot, fenced: boot < ps.in.MinBoot(node)}
-	ps.byKey[processKey{p.node, boot}] = p
+	p := &process{node: strings.Clone(node), boot: boot, fenced: boot < t.streams.MinBoot(node)}
+	t.byKey[processKey{p.node, boot}] = p
 	return p
 }
 
 // isDead reports whether a target is a fenced process.
-func (ps *processes) isDead(t *shoalpb.Target) bool {
-	return t.Node != "" && t.Boot < ps.in.MinBoot(t.Node)
+func (t *processTable) isDead(to *shoalpb.Target) bool {
+	return to.Node != "" && to.Boot < t.streams.MinBoot(to.Node)
 }
 
-// forgetProcess removes the record of a dead process to which nothing refers any more.
-func (ps *processes) forgetProcess(p *process) { delete(ps.byKey, processKey{p.node, p.boot}) }
+// remove removes the record of a dead process to which nothing refers any more.
+func (t *processTable) remove(p *process) { delete(t.byKey, processKey{p.node, p.boot}) }
 
-func (ps *processes) markFenced(p *process) {
+func (t *processTable) markFenced(p *process) {
 	if !p.fenced {
 		p.fenced = true
-		ps.attached -= p.owned
+		t.attached -= p.owned
 	}
 }
 
 // countOwned adds more, which may be negative, to the number of sessions that p owns.
-func (ps *processes) countOwned(p *process, more int) {
+func (t *processTable) countOwned(p *process, more int) {
 	p.owned += more
 	if !p.fenced {
-		ps.attached += more
+		t.attached += more
 	}
 }
 
-// enter adds the newest connection and returns its place, for leave.
-func (p *process) enter(s *session) uint32 {
+// addConn adds the newest connection and returns its place, for leave.
+func (p *process) addConn(s *session) uint32 {
 	p.conns = append(p.conns, s)
 	return uint32(len(p.conns) - 1)
 }
 
-// leave removes a connection from the list.
-func (ps *processes) leave(p *process, place uint32) {
+// removeConn removes a connection from the list.
+func (p *process) removeConn(place uint32) {
 	p.conns[place] = nil
-	if p.gone++; p.gone > minGone && p.gone > len(p.conns)/2 && !p.fenced {
-		ps.closeUp(p)
+	if p.gaps++; p.gaps > maxGaps && p.gaps > len(p.conns)/2 && !p.fenced {
+		p.compact()
 	}
 }
 
-// closeUp removes the gaps that ended connections left in the list.
-func (ps *processes) closeUp(p *process) {
+// compact removes the gaps that ended connections left in the list.
+func (p *process) compact() {
 	kept := p.conns[:0]
 	for was, s := range p.conns {
 		if s != nil {
-			if was < len(p.readyAt) {
-				p.readyAt[len(kept)] = p.readyAt[was]
+			if was < len(p.readyIndex) {
+				p.readyIndex[len(kept)] = p.readyIndex[was]
 			}
-			ps.moved(s, p, uint32(was), uint32(len(kept)))
+			s.movePlace(p, uint32(was), uint32(len(kept)))
 			kept = append(kept, s)
 		}
 	}
 	clear(p.conns[len(kept):])
-	p.conns, p.gone = kept, 0
+	p.conns, p.gaps = kept, 0
 	if cap(kept) > 4*len(kept) {
 		p.conns = slices.Clip(slices.Clone(kept))
 	}
 }
 
-// order puts the connections of a process in their order, after some have come with sessions of
+// sortConns puts the connections of a process in their order, after some have come with sessions of
 // another shard.
-func (ps *processes) order(p *process) {
+func (p *process) sortConns() {
 	type entry struct {
 		conn    uint64
 		session *session
@@ -135,14 +133,14 @@ func (ps *processes) order(p *process) {
 		}
 	}
 	slices.SortFunc(list, func(a, b entry) int { return compareConns(a.session, a.conn, b.session, b.conn) })
-	p.conns, p.readyAt, p.gone, p.swept = p.conns[:0], nil, 0, 0
+	p.conns, p.readyIndex, p.gaps, p.swept = p.conns[:0], nil, 0, 0
 	for _, e := range list {
-		e.session.setPlace(e.conn, p.enter(e.session))
+		e.session.setPlace(e.conn, p.addConn(e.session))
 	}
 }
 
-// moved updates the place in p.conns of one of the session's connections.
-func (ps *processes) moved(s *session, p *process, was, is uint32) {
+// movePlace updates the place in p.conns of one of the session's connections.
+func (s *session) movePlace(p *process, was, is uint32) {
 	if s.owner == p && s.place == was {
 		s.place = is
 		return

@@ -39,9 +39,9 @@ func TestRandomBusy(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t)}
 		config.RestoreBytes = rapid.SampledFrom([]int{1, 1000, 1 << 20}).Draw(t, "restored")
-		config.segment = rapid.SampledFrom([]int{1, 2, 5, 256}).Draw(t, "segment")
-		config.unrowed = rapid.SampledFrom([]int{1, 3, 32}).Draw(t, "unrowed")
-		config.longFilter, config.bearers = 2, 2
+		config.segmentEntries = rapid.SampledFrom([]int{1, 2, 5, 256}).Draw(t, "segment")
+		config.inlineEntries = rapid.SampledFrom([]int{1, 3, 32}).Draw(t, "unrowed")
+		config.longFilter, config.maxChargedSubscribers = 2, 2
 		config.sweepPage = rapid.SampledFrom([]int{1, 2, 1000}).Draw(t, "page")
 		w := newWorld(t, config.limits)
 		m, plain := New(config), newModel(config)

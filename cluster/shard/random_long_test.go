@@ -52,8 +52,8 @@ func lengthened(name string) string {
 func TestRandomLongNames(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t)}
-		config.segment = rapid.SampledFrom([]int{1, 5, 256}).Draw(t, "segment")
-		config.unrowed, config.longFilter, config.bearers = 3, 2, 2
+		config.segmentEntries = rapid.SampledFrom([]int{1, 5, 256}).Draw(t, "segment")
+		config.inlineEntries, config.longFilter, config.maxChargedSubscribers = 3, 2, 2
 		w := newWorld(t, config.limits)
 		w.skipFormat1()
 		m, plain := New(config), newModel(config)
@@ -90,8 +90,8 @@ func TestRandomLongNames(t *testing.T) {
 			}
 			checkCounts(t, m)
 			checkCounts(t, r.m)
-			if m.book.Total() != r.m.book.Total() {
-				t.Fatalf("%+v, and the replica %+v", m.book.Total(), r.m.book.Total())
+			if m.quotas.Total() != r.m.quotas.Total() {
+				t.Fatalf("%+v, and the replica %+v", m.quotas.Total(), r.m.quotas.Total())
 			}
 			if m.Digest() != r.m.Digest() {
 				t.Fatalf("digests differ after entry %d\nmachine: %q\nreplica: %q", w.index, stateLines(t, m, nil), stateLines(t, r.m, r.rows))

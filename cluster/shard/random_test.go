@@ -77,9 +77,9 @@ func TestRandom(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t)}
 		config.RestoreBytes = rapid.SampledFrom([]int{1, 1000, 1 << 20}).Draw(t, "restored")
-		config.segment = rapid.SampledFrom([]int{1, 2, 5, 256}).Draw(t, "segment")
-		config.unrowed = rapid.SampledFrom([]int{1, 3, 32}).Draw(t, "unrowed")
-		config.longFilter, config.bearers = 2, 2
+		config.segmentEntries = rapid.SampledFrom([]int{1, 2, 5, 256}).Draw(t, "segment")
+		config.inlineEntries = rapid.SampledFrom([]int{1, 3, 32}).Draw(t, "unrowed")
+		config.longFilter, config.maxChargedSubscribers = 2, 2
 		config.sweepPage = rapid.SampledFrom([]int{1, 2, 1000}).Draw(t, "page")
 		w := newWorld(t, config.limits)
 		m, plain := New(config), newModel(config)
@@ -217,7 +217,7 @@ func checkCounts(t *rapid.T, m *Machine) {
 	}
 	bodies := map[*body.Body]int32{}
 	long := map[*session]uint64{}
-	for _, s := range m.sessions {
+	for _, s := range m.sessions.byClient {
 		for _, sub := range s.subs {
 			if n := len(sub.filter.name); n > m.cfg.longFilter {
 				long[s] += uint64(n)
@@ -232,14 +232,14 @@ func checkCounts(t *rapid.T, m *Machine) {
 		bodies[d.Body]++
 	}
 	kept := uint64(0)
-	m.topics.All(func(_ string, r *register) bool {
+	m.retained.topics.All(func(_ string, r *register) bool {
 		bodies[r.body]++
 		kept += uint64(r.body.Size)
 		return true
 	})
 	checkPayers(t, m)
-	if !maps.Equal(m.long, long) {
-		t.Fatalf("long filters take %v, counted %v", long, m.long)
+	if !maps.Equal(m.longFilterBytes, long) {
+		t.Fatalf("long filters take %v, counted %v", long, m.longFilterBytes)
 	}
 	if st.RetainedBytes != kept {
 		t.Fatalf("%d bytes are retained, counted %d", kept, st.RetainedBytes)
@@ -261,10 +261,10 @@ func checkCounts(t *rapid.T, m *Machine) {
 // checkConns checks the index of connections by process.
 func checkConns(t *rapid.T, m *Machine) {
 	conns, attached := 0, 0
-	for _, s := range m.sessions {
+	for _, s := range m.sessions.byClient {
 		if s.owner != nil {
 			conns++
-			attached += isSet(s.attached())
+			attached += boolToInt(s.attached())
 			if s.owner.conns[s.place] != s {
 				t.Fatalf("%s is not at its place", s.client)
 			}
@@ -289,7 +289,7 @@ func checkConns(t *rapid.T, m *Machine) {
 	}
 	for _, p := range m.processes.byKey {
 		for _, s := range p.conns {
-			conns -= isSet(s != nil)
+			conns -= boolToInt(s != nil)
 		}
 	}
 	if got := m.Stats().Attached; conns != 0 || got != attached {
@@ -305,10 +305,10 @@ func checkConns(t *rapid.T, m *Machine) {
 // checkRoomy checks which replays may go on.
 func checkRoomy(t *rapid.T, m *Machine) {
 	replaying := 0
-	for _, s := range m.sessions {
-		_, roomy := m.roomy[s]
+	for _, s := range m.sessions.byClient {
+		_, roomy := m.replayReady[s]
 		want := false
-		if s.replays() {
+		if s.hasReplays() {
 			replaying++
 			room, bytes, _ := m.replayRoom(s)
 			want = room > 0 && bytes > 0
@@ -317,15 +317,15 @@ func checkRoomy(t *rapid.T, m *Machine) {
 			t.Fatalf("a page has room in the queue of %s: %v, noted %v", s.client, want, roomy)
 		}
 	}
-	if got := m.Stats().Replays; got != replaying || len(m.roomy) > replaying {
-		t.Fatalf("%d sessions with replays, counted %d, %d with room", replaying, got, len(m.roomy))
+	if got := m.Stats().Replays; got != replaying || len(m.replayReady) > replaying {
+		t.Fatalf("%d sessions with replays, counted %d, %d with room", replaying, got, len(m.replayReady))
 	}
 }
 
 // repeat applies an entry again: as old, and under a new index. Nothing may
 // change.
 func repeat(t *rapid.T, m *Machine, l logged) {
-	if len(m.unswept) > 0 {
+	if len(m.processes.unswept) > 0 {
 		return // any entry goes on with the sweep
 	}
 	before := m.Digest()
@@ -368,8 +368,8 @@ func repeat(t *rapid.T, m *Machine, l logged) {
 }
 
 func consumed(m *Machine, b *shoalpb.Batch) bool {
-	if b.Node != "" && b.Boot < m.in.MinBoot(b.Node) {
+	if b.Node != "" && b.Boot < m.streams.MinBoot(b.Node) {
 		return true // refused again
 	}
-	return m.in.Last(b.Node, b.Boot, b.Group) >= b.First+uint64(len(b.Commands))-1
+	return m.streams.Last(b.Node, b.Boot, b.Group) >= b.First+uint64(len(b.Commands))-1
 }

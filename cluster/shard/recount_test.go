@@ -12,7 +12,7 @@ import (
 func recount(t *rapid.T, m *Machine) {
 	names, wills, subscribed, sharing := 0, 0, 0, 0
 	held := map[*session]struct{}{}
-	for _, s := range m.sessions {
+	for _, s := range m.sessions.byClient {
 		names += len(s.client)
 		if s.hasWill() {
 			wills += body.ContentBytes(s.will().Message) + body.Overhead
@@ -23,11 +23,11 @@ func recount(t *rapid.T, m *Machine) {
 			held[s] = struct{}{}
 		}
 	}
-	if m.names != names || m.wills != wills || m.subscribed != subscribed || m.sharing != sharing {
-		t.Fatalf("names %d %d, wills %d %d, subscribed %d %d, sharing %d %d", m.names, names, m.wills, wills, m.subscribed, subscribed, m.sharing, sharing)
+	if m.sessions.nameBytes != names || m.storedWillBytes != wills || m.subscriptionCount != subscribed || m.sharedCount != sharing {
+		t.Fatalf("names %d %d, wills %d %d, subscribed %d %d, sharing %d %d", m.sessions.nameBytes, names, m.storedWillBytes, wills, m.subscriptionCount, subscribed, m.sharedCount, sharing)
 	}
-	if !maps.Equal(held, m.held) {
-		t.Fatalf("held %d, %d", len(m.held), len(held))
+	if !maps.Equal(held, m.withFormer) {
+		t.Fatalf("held %d, %d", len(m.withFormer), len(held))
 	}
 	pinned, due := map[*body.Body]bool{}, 0
 	for d := range m.due.All {
@@ -39,38 +39,38 @@ func recount(t *rapid.T, m *Machine) {
 	if m.due.Len() != due || m.bodies.Pinned() != len(pinned) {
 		t.Fatalf("due %d %d, pinned %d %d", m.due.Len(), due, m.bodies.Pinned(), len(pinned))
 	}
-	for s := range m.stranded {
-		if m.sessions[s.client] != s {
+	for s := range m.shareBacklogs {
+		if m.sessions.byClient[s.client] != s {
 			t.Fatalf("%s is stranded and gone", s.client)
 		}
 	}
-	for _, sh := range m.shares.byName {
+	for _, sh := range m.filters.shares {
 		attached := 0
 		for _, sub := range sh.subs {
 			if sub.session.owner != nil {
 				attached++
 			}
 		}
-		if attached != len(sh.attached) || sh.left != 0 || sh.told != sh.count() {
-			t.Fatalf("share %s: attached %d %d left %d told %v", sh.name, attached, len(sh.attached), sh.left, sh.told)
+		if attached != len(sh.attached) || sh.detached != 0 || sh.sent != sh.count() {
+			t.Fatalf("share %s: attached %d %d left %d told %v", sh.name, attached, len(sh.attached), sh.detached, sh.sent)
 		}
 	}
 	slots := 0
-	for _, r := range m.bySlot {
-		for ; r != nil; r = r.after {
+	for _, r := range m.retained.bySlot {
+		for ; r != nil; r = r.next {
 			slots++
 		}
 	}
-	if slots != m.topics.Len() {
-		t.Fatalf("slots %d topics %d", slots, m.topics.Len())
+	if slots != m.retained.topics.Len() {
+		t.Fatalf("slots %d topics %d", slots, m.retained.topics.Len())
 	}
 	for k, p := range m.processes.byKey {
 		live := 0
 		for _, s := range p.conns {
-			live += isSet(s != nil)
+			live += boolToInt(s != nil)
 		}
-		if live != len(p.conns)-p.gone && p.swept == 0 {
-			t.Fatalf("process %v gone %d of %d, %d", k, p.gone, len(p.conns), live)
+		if live != len(p.conns)-p.gaps && p.swept == 0 {
+			t.Fatalf("process %v gone %d of %d, %d", k, p.gaps, len(p.conns), live)
 		}
 	}
 }

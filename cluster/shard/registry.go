@@ -5,68 +5,16 @@ import (
 	"time"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
-
-// registry owns the rows of Client Identifiers, and answers the nodes' questions about
-// single sessions. A row exists for each Client Identifier that has an owner, a durable
-// session, or former owners.
-type registry struct {
-	*core
-	queues   *queues
-	sessions map[string]*session
-	listed   *ordered.List[*session] // the same sessions, in order
-	names    int                     // total length of the Client Identifiers
-	loading  *session                // the row of a backup that is being loaded, or nil: see loader
-}
-
-func newRegistry(c *core, q *queues) *registry {
-	return &registry{
-		core: c, queues: q, sessions: q.rows,
-		listed: ordered.NewList(func(s *session) string { return s.client }),
-	}
-}
-
-// enlist adds the row of a new Client Identifier.
-func (r *registry) enlist(s *session) {
-	r.sessions[s.client] = s
-	r.listed.Insert(s)
-	if strings.HasPrefix(s.client, loadingRow) {
-		r.loading = s
-	}
-	r.names += len(s.client)
-	r.connectorRows += isSet(mqtt.IsConnector(s.client))
-}
-
-// remove removes a row.
-func (r *registry) remove(s *session) {
-	r.file.Forget(s)
-	r.book.Leave(r.payerOf(s))
-	delete(r.sessions, s.client)
-	r.listed.Remove(s)
-	r.names -= len(s.client)
-	r.connectorRows -= isSet(mqtt.IsConnector(s.client))
-	if r.loading == s {
-		r.loading = nil
-	}
-}
-
-// owned returns the session if conn owns it, else nil.
-func (r *registry) owned(client string, conn uint64) *session {
-	if s := r.sessions[client]; s != nil && s.attached() && s.conn == conn {
-		return s
-	}
-	return nil
-}
 
 // Entries visits the entries after the number after that conn may send, ascending, at most
 // limit of them. It returns false if conn does not own the session. Ages are relative to
 // now, the shard's clock as its leader knows it. What a Delivery refers to is shared: read
 // only. Its Message is nil if it has left memory.
-func (r *registry) Entries(client string, conn, after uint64, limit int, now uint64, yield func(mqtt.Delivery, Stored) bool) (owner bool) {
-	s := r.owned(client, conn)
+func (m *machine) Entries(client string, conn, after uint64, limit int, now uint64, yield func(mqtt.Delivery, Stored) bool) (owner bool) {
+	s := m.sessions.owned(client, conn)
 	if s == nil {
 		return false
 	}
@@ -94,8 +42,8 @@ func delivery(seq uint64, e *queue.Ref, now uint64) mqtt.Delivery {
 
 // Queued is like Entries, but for operators: it visits the entries whether or not they may be
 // sent, and needs no owner. more reports that there are entries after the last one.
-func (r *registry) Queued(client string, after uint64, limit int, now uint64, yield func(mqtt.Delivery, Stored)) (more bool) {
-	s := r.sessions[client]
+func (m *machine) Queued(client string, after uint64, limit int, now uint64, yield func(mqtt.Delivery, Stored)) (more bool) {
+	s := m.sessions.byClient[client]
 	if s == nil {
 		return false
 	}
@@ -110,15 +58,15 @@ func (r *registry) Queued(client string, after uint64, limit int, now uint64, yi
 
 // Replaying reports whether a client's session is getting retained messages now. The result
 // is false while its queue is too full for them, which may last: it depends on the client.
-func (r *registry) Replaying(client string) bool {
-	_, roomy := r.queues.roomy[r.sessions[client]]
+func (m *machine) Replaying(client string) bool {
+	_, roomy := m.replayReady[m.sessions.byClient[client]]
 	return roomy
 }
 
 // ReceivedPending returns whether the QoS 2 exchange of a Packet Identifier is released and
 // still waits for targets, and whether conn owns the session.
-func (r *registry) ReceivedPending(client string, conn uint64, id uint32) (pending, owner bool) {
-	s := r.owned(client, conn)
+func (m *machine) ReceivedPending(client string, conn uint64, id uint32) (pending, owner bool) {
+	s := m.sessions.owned(client, conn)
 	if s == nil {
 		return false, false
 	}
@@ -126,8 +74,8 @@ func (r *registry) ReceivedPending(client string, conn uint64, id uint32) (pendi
 }
 
 // Attached visits the owner of each session that has one, in no order.
-func (r *registry) Attached(yield func(client, node string, boot, conn uint64) bool) {
-	for _, s := range r.sessions {
+func (m *machine) Attached(yield func(client, node string, boot, conn uint64) bool) {
+	for _, s := range m.sessions.byClient {
 		if s.attached() && !yield(s.client, s.owner.node, s.owner.boot, s.conn) {
 			return
 		}
@@ -137,22 +85,22 @@ func (r *registry) Attached(yield func(client, node string, boot, conn uint64) b
 // Others returns the other connections that own the session of client, bid for it, or are
 // former owners that have not settled: those before conn, or all if conn is 0. owner
 // reports whether conn owns the session or bids for it, known whether it is any of these.
-func (r *registry) Others(client string, conn uint64) (others []*shoalpb.Owner, owner, known bool) {
-	s := r.sessions[client]
+func (m *machine) Others(client string, conn uint64) (others []*shoalpb.Owner, owner, known bool) {
+	s := m.sessions.byClient[client]
 	if s == nil {
 		return nil, conn == 0, conn == 0
 	}
 	b := s.pendingBid()
 	owner = conn == 0 || s.owner != nil && s.conn == conn || b != nil && b.conn == conn
 	known = owner
-	for _, o := range s.others(conn) {
+	for _, o := range s.otherOwners(conn) {
 		known = known || o.Conn == conn
 		if o.Conn < conn || conn == 0 {
 			others = append(others, o)
 		}
 	}
 	if conn != 0 {
-		others = r.addExchanges(others, s)
+		others = m.withPendingExchanges(others, s)
 	}
 	return others, owner, known
 }
@@ -161,8 +109,8 @@ func (r *registry) Others(client string, conn uint64) (others []*shoalpb.Owner, 
 func OpenIndex(conn uint64) uint64 { return conn >> positionBits }
 
 // Conn returns the number of the connection that owns the session, 0 if there is none.
-func (r *registry) Conn(client string) uint64 {
-	if s := r.sessions[client]; s != nil && s.attached() {
+func (m *machine) Conn(client string) uint64 {
+	if s := m.sessions.byClient[client]; s != nil && s.attached() {
 		return s.conn
 	}
 	return 0
@@ -173,10 +121,10 @@ func (r *registry) Conn(client string) uint64 {
 // not loaded yet. now is the shard's clock as its leader knows
 // it. It reads a limited number of sessions, because apply waits meanwhile. If more is set, there
 // are more sessions: call it again with place as after.
-func (r *registry) OldestQueued(after string, now uint64) (age uint64, place string, more bool) {
+func (m *machine) OldestQueued(after string, now uint64) (age uint64, place string, more bool) {
 	left := sessionScan
-	r.listed.From(after, func(s *session) bool {
-		if s.client == after || s == r.loading {
+	m.sessions.sorted.From(after, func(s *session) bool {
+		if s.client == after || s == m.sessions.loading {
 			return true
 		}
 		if left <= 0 {
@@ -193,26 +141,26 @@ func (r *registry) OldestQueued(after string, now uint64) (age uint64, place str
 	return age, place, more
 }
 
-// selects reports whether a session is among those that q asks for, apart from its name.
-func (r *registry) selects(q *shoalpb.SessionsRequest, s *session) bool {
+// matchesRequest reports whether a session is among those that q asks for, apart from its name.
+func (m *machine) matchesRequest(q *shoalpb.SessionsRequest, s *session) bool {
 	attached := s.attached()
 	return s.exists() && (attached || !q.Connected) && (!attached || !q.Away) &&
 		(q.Node == "" || attached && s.owner.node == q.Node) &&
-		(q.Payer == 0 || r.payerOf(s).User == q.Payer) &&
+		(q.Payer == 0 || m.payerOf(s).User == q.Payer) &&
 		uint64(s.queue.Len()) >= q.MinQueued
 }
 
 // Session returns the one session that an exact request selects, nil if there is none. now
 // is the shard's clock as its leader knows it.
-func (r *registry) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.SessionInfo {
-	s := r.sessions[q.Prefix]
-	if s == nil || !r.selects(q, s) {
+func (m *machine) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.SessionInfo {
+	s := m.sessions.byClient[q.Prefix]
+	if s == nil || !m.matchesRequest(q, s) {
 		return nil
 	}
-	i, limits := s.info(now), r.queues.limitsOf(s)
+	i, limits := s.info(now), m.limitsOf(s)
 	i.Limits = limits.row()
 	if q.Subscriptions {
-		i.List = s.subs.beginning(q.Filter)
+		i.List = s.subs.withPrefix(q.Filter)
 	}
 	return i
 }
@@ -221,9 +169,9 @@ func (r *registry) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.Sess
 // Identifiers. It reads a limited number of sessions and subscriptions, because apply waits
 // meanwhile. If more is set, there may be more sessions: call it again with place as
 // q.After. The caller counts the answers, so q.Limit has no effect here.
-func (r *registry) Sessions(q *shoalpb.SessionsRequest, now uint64, yield func(*shoalpb.SessionInfo) bool) (place string, more bool) {
+func (m *machine) Sessions(q *shoalpb.SessionsRequest, now uint64, yield func(*shoalpb.SessionInfo) bool) (place string, more bool) {
 	left := sessionScan
-	r.listed.From(max(q.Prefix, q.After), func(s *session) bool {
+	m.sessions.sorted.From(max(q.Prefix, q.After), func(s *session) bool {
 		switch {
 		case s.client == q.After:
 			return true
@@ -235,12 +183,12 @@ func (r *registry) Sessions(q *shoalpb.SessionsRequest, now uint64, yield func(*
 		}
 		left--
 		place = s.client
-		if !r.selects(q, s) {
+		if !m.matchesRequest(q, s) {
 			return true
 		}
 		var list []*shoalpb.Subscription
 		if q.Subscriptions {
-			list = s.subs.beginning(q.Filter)
+			list = s.subs.withPrefix(q.Filter)
 			left -= len(list)
 			if s.durable && len(list) == 0 {
 				return true

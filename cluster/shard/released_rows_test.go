@@ -25,7 +25,7 @@ var rowTypes = map[string]proto.Message{
 func TestRowsOfOldFormats(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		format := rapid.SampledFrom([]uint32{stream.FirstFormat, stream.FormatTaken}).Draw(t, "release")
-		config := Config{Group: 1, Life: 1, limits: randomLimits(t), segment: 2, unrowed: 1, longFilter: 2, bearers: 2, sweepPage: 2}
+		config := Config{Group: 1, Life: 1, limits: randomLimits(t), segmentEntries: 2, inlineEntries: 1, longFilter: 2, maxChargedSubscribers: 2, sweepPage: 2}
 		config.limits.Presence, config.limits.SeparateCopies = false, false // only a proposal turns them on
 		w, m, plain, rows := newWorld(t, config.limits), New(config), newModel(config), memRows{}
 		w.replays, w.told, w.loading = plain.pages, func() uint64 { return plain.told }, func() *modelLoading { return plain.loading }

@@ -26,31 +26,31 @@ type replay struct {
 	// stream.FormatRegisters, it is the shard whose topics come next.
 	group uint32
 	after string
-	// shared keeps the text of after, for all replays that stand at the same topic: see stand.
-	shared unique.Handle[string]
+	// afterHandle keeps the text of after, for all replays that stand at the same topic: see stand.
+	afterHandle unique.Handle[string]
 	// live has the topics that the replay has not reached yet, and of which the session got
 	// a newly published retained message since the replay began.
 	live live.Topics
-	// needs is the size of a message that did not fit into the queue. It is a hint for
+	// neededBytes is the size of a message that did not fit into the queue. It is a hint for
 	// Replays and not part of the state.
-	needs int
-	// most is how many entries the replay may fill the queue with. full: it has, and waits for
+	neededBytes int
+	// fillLimit is how many entries the replay may fill the queue with. full: it has, and waits for
 	// the client. Both are hints like needs.
-	most int
-	full bool
+	fillLimit int
+	filled    bool
 	// nextSeq and dropped are those of the session after the last page: see turnRoom. stuck: a page was refused, and
 	// the owed topics are read before the next one. These are hints, too.
 	nextSeq, dropped uint64
-	stuck            bool
+	owedFirst        bool
 }
 
 // AllRegisters is the group of a replay that goes through the topics of all shards in one order, that of
 // topic.CompareNames. So it does not matter if topics move to another shard meanwhile.
 const AllRegisters = math.MaxUint32
 
-// takes reports whether the session gets a retained message. It does not if the message has
+// accepts reports whether the session gets a retained message. It does not if the message has
 // expired, or if it is the client's own and the subscription has No Local ([MQTT-3.8.3-3]).
-func (r *replay) takes(s *session, message *shoalpb.Message) bool {
+func (r *replay) accepts(s *session, message *shoalpb.Message) bool {
 	expired := message.ExpiryMs != nil && *message.ExpiryMs == 0
 	return !expired && !r.isOwn(s, message)
 }
@@ -60,10 +60,10 @@ func (r *replay) isOwn(s *session, message *shoalpb.Message) bool {
 	return r.sub.options&optNoLocal != 0 && message.Publisher == s.client
 }
 
-// stand sets after. Thousands of replays may wait behind one topic of 64 KB.
-func (r *replay) stand(after string) {
-	r.shared = unique.Make(after)
-	r.after = r.shared.Value()
+// setAfter sets after. Thousands of replays may wait behind one topic of 64 KB.
+func (r *replay) setAfter(after string) {
+	r.afterHandle = unique.Make(after)
+	r.after = r.afterHandle.Value()
 }
 
 func (r *replay) row() *shoalpb.ReplayRow {
@@ -72,44 +72,34 @@ func (r *replay) row() *shoalpb.ReplayRow {
 	return row
 }
 
-// replays manages the replays of all sessions. It owns the numbers of replays; each replay
-// is part of its session's row.
-type replays struct {
-	*core
-	queues     *queues
-	nextReplay uint64
-	// replaying is the number of sessions with replays.
-	replaying int
-}
-
-// replayFor begins a replay if Retain Handling asks for it (MQTT 5 §3.8.3.1) and the node
+// beginReplay begins a replay if Retain Handling asks for it (MQTT 5 §3.8.3.1) and the node
 // has named a group to begin with. The new replay replaces a running one. If none begins, a
 // running one continues with the new options, so replacing a subscription loses no message
 // ([MQTT-3.8.4-4]).
-func (rs *replays) replayFor(s *session, sub *subscription, retainHandling uint32, existed bool, group uint32) {
+func (m *machine) beginReplay(s *session, sub *subscription, retainHandling uint32, existed bool, group uint32) {
 	if group == 0 || retainHandling >= 2 || existed && retainHandling == 1 {
 		return
 	}
-	rs.end(s, sub)
-	rs.nextReplay++
-	x := s.more()
-	rs.replaying += isSet(len(x.replays) == 0)
+	m.endReplay(s, sub)
+	m.nextReplay++
+	x := s.ensureExtra()
+	m.replaying += boolToInt(len(x.replays) == 0)
 	sub.options |= optReplays
-	x.replays = append(x.replays, &replay{id: rs.nextReplay, sub: sub, group: group, most: replayQueue, nextSeq: s.queue.NextSeq, dropped: x.dropped})
-	rs.queues.weighReplay(s)
+	x.replays = append(x.replays, &replay{id: m.nextReplay, sub: sub, group: group, fillLimit: firstReplayFill, nextSeq: s.queue.NextSeq, dropped: x.dropped})
+	m.updateReplayReady(s)
 }
 
-// end ends the replay of a subscription, if there is one. The caller has touched s.
-func (rs *replays) end(s *session, sub *subscription) {
+// endReplay ends the replay of a subscription, if there is one. The caller has touched s.
+func (m *machine) endReplay(s *session, sub *subscription) {
 	if sub.options&optReplays != 0 {
-		rs.endAll(s, func(of *subscription) bool { return of == sub })
+		m.endReplays(s, func(of *subscription) bool { return of == sub })
 	}
 }
 
-// endAll ends the replays of all subscriptions that gone selects. A session may have thousands, so
+// endReplays ends the replays of all subscriptions that gone selects. A session may have thousands, so
 // they are ended together if possible. The caller has touched s.
-func (rs *replays) endAll(s *session, gone func(*subscription) bool) {
-	if !s.replays() {
+func (m *machine) endReplays(s *session, gone func(*subscription) bool) {
+	if !s.hasReplays() {
 		return
 	}
 	s.extra.replays = slices.DeleteFunc(s.extra.replays, func(r *replay) bool {
@@ -117,21 +107,21 @@ func (rs *replays) endAll(s *session, gone func(*subscription) bool) {
 			return false
 		}
 		r.sub.options &^= optReplays
-		rs.book.CountNoted(rs.payerOf(s), -r.live.Bytes())
+		m.quotas.CountNoted(m.payerOf(s), -r.live.Bytes())
 		return true
 	})
 	if len(s.extra.replays) == 0 {
 		s.extra.replays = nil
-		rs.replaying--
-		rs.queues.tellReplayed(s)
-		delete(rs.queues.roomy, s)
+		m.replaying--
+		m.notifyReplayed(s)
+		delete(m.replayReady, s)
 	}
-	rs.queues.weighReplay(s)
+	m.updateReplayReady(s)
 }
 
-// waitsFor reports whether r has not reached a topic yet, or has to come back to it. The topic may have no
+// replayAwaits reports whether r has not reached a topic yet, or has to come back to it. The topic may have no
 // retained message.
-func (rs *replays) waitsFor(r *replay, name string) bool {
+func (m *machine) replayAwaits(r *replay, name string) bool {
 	if !topic.MatchOne(r.sub.filter.name, name) {
 		return false
 	}
@@ -141,31 +131,31 @@ func (rs *replays) waitsFor(r *replay, name string) bool {
 	if r.group == AllRegisters {
 		return topic.CompareNames(name, r.after) > 0
 	}
-	group := rs.cfg.RegisterOf(name)
+	group := m.cfg.RegisterOf(name)
 	return group > r.group || group == r.group && name > r.after
 }
 
-// isValue reports whether a copy of a new message takes the place of the topic's retained
+// replacesRetained reports whether a copy of a new message takes the place of the topic's retained
 // message in a running replay. It does if the replay has not reached the topic yet and no
 // earlier message has taken that place. It is then delivered with RETAIN 1, and the page
 // leaves the topic out.
-func (rs *replays) isValue(f *match, message *shoalpb.Message) bool {
+func (m *machine) replacesRetained(f *match, message *shoalpb.Message) bool {
 	s := f.session
-	if s.extra == nil || !message.Retain || len(message.Payload) == 0 || rs.format < stream.FormatOrder {
+	if s.extra == nil || !message.Retain || len(message.Payload) == 0 || m.format < stream.FormatOrder {
 		return false
 	}
 	return slices.ContainsFunc(s.extra.replays, func(r *replay) bool {
-		if !f.isFor(r.sub) || !rs.waitsFor(r, message.Topic) || rs.format >= stream.FormatCharges && r.isOwn(s, message) {
+		if !f.isFor(r.sub) || !m.replayAwaits(r, message.Topic) || m.format >= stream.FormatCharges && r.isOwn(s, message) {
 			return false
 		}
 		return r.live.Find(message.Topic).MayBeValue()
 	})
 }
 
-// seenLive records in the replays that f is for that a new message with RETAIN was queued. given
+// noteLiveQueued records in the replays that f is for that a new message with RETAIN was queued. given
 // says whether it took the place of the topic's retained message, body is its number. The caller has
 // touched the session.
-func (rs *replays) seenLive(f *match, message *shoalpb.Message, given bool, body uint64) {
+func (m *machine) noteLiveQueued(f *match, message *shoalpb.Message, given bool, body uint64) {
 	s := f.session
 	if s.extra == nil {
 		return
@@ -176,117 +166,117 @@ func (rs *replays) seenLive(f *match, message *shoalpb.Message, given bool, body
 		}
 		before := r.live.Bytes()
 		switch {
-		case rs.format < stream.FormatOrder:
+		case m.format < stream.FormatOrder:
 			if topic.MatchOne(r.sub.filter.name, message.Topic) {
 				r.live.Age(message.Topic)
 				r.live.AddOfAnybody(message.Topic)
 			}
-		case !rs.waitsFor(r, message.Topic):
-		case rs.format < stream.FormatRegisters:
+		case !m.replayAwaits(r, message.Topic):
+		case m.format < stream.FormatRegisters:
 			r.live.Age(message.Topic)
-			r.live.Add(message.Topic, message.Publisher, rs.applied, given)
-		case rs.mayNote(s, r, message):
-			name := rs.noteOf(r, message)
-			if r.live.Add(name, message.Publisher, rs.applied, given); rs.format >= stream.FormatFlow {
+			r.live.Add(message.Topic, message.Publisher, m.applied, given)
+		case m.trimLiveTopics(s, r, message):
+			name := m.liveKey(r, message)
+			if r.live.Add(name, message.Publisher, m.applied, given); m.format >= stream.FormatFlow {
 				r.live.Queued(name, body)
 			}
 		}
-		rs.book.CountNoted(rs.payerOf(s), r.live.Bytes()-before)
+		m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
 	}
 }
 
-// mayNote makes r forget what came if it remembers too much. It returns false if it must not remember the topic
+// trimLiveTopics makes r forget what came if it remembers too much. It returns false if it must not remember the topic
 // of a message either. All replays may wait for clients that are away, and get the same messages. So a user has a
 // share of what they may remember, and above it each session only a little.
-func (rs *replays) mayNote(s *session, r *replay, message *shoalpb.Message) bool {
-	most := rs.noteRoom(s)
+func (m *machine) trimLiveTopics(s *session, r *replay, message *shoalpb.Message) bool {
+	most := m.liveTopicsLimit(s)
 	// A message counts only after all sessions have got it.
-	if rs.format >= stream.FormatCharges && live.Size(rs.noteOf(r, message), message.Publisher) > most && !r.live.Owes(message.Topic) {
-		r.live.Forget(rs.applied)
+	if m.format >= stream.FormatCharges && live.Size(m.liveKey(r, message), message.Publisher) > most && !r.live.Owes(message.Topic) {
+		r.live.Forget(m.applied)
 		return false
 	}
-	r.live.Bound(most, rs.applied)
+	r.live.Bound(most, m.applied)
 	return true
 }
 
-// noteRoom returns how many bytes each replay of s may remember. It may owe as many.
-func (rs *replays) noteRoom(s *session) int {
+// liveTopicsLimit returns how many bytes each replay of s may remember. It may owe as many.
+func (m *machine) liveTopicsLimit(s *session) int {
 	most := live.MaxBytes
-	if p := rs.payerOf(s); rs.format >= stream.FormatCharges && p.Noted >= userNoted && !rs.book.MayNote(max(rs.bounds.HeldBytes/notedPart, leastNoted), p) {
-		most = fewNoted
+	if p := m.payerOf(s); m.format >= stream.FormatCharges && p.Noted >= userLiveTopicsBytes && !m.quotas.MayNote(max(m.limits.HeldBytes/liveTopicsDivisor, minLiveTopicsBytes), p) {
+		most = sessionLiveTopicsBytes
 	}
 	return most / len(s.extra.replays)
 }
 
-// noteOf returns the name under which r remembers the topic of a message.
-func (rs *replays) noteOf(r *replay, message *shoalpb.Message) string {
-	if rs.format < stream.FormatCharges {
+// liveKey returns the name under which r remembers the topic of a message.
+func (m *machine) liveKey(r *replay, message *shoalpb.Message) string {
+	if m.format < stream.FormatCharges {
 		return message.Topic
 	}
 	return r.live.Key(message.Topic)
 }
 
-// missedLive records in the replays that f is for that a new message with RETAIN did not fit into the queue.
-func (rs *replays) missedLive(f *match, message *shoalpb.Message) {
+// noteLiveDropped records in the replays that f is for that a new message with RETAIN did not fit into the queue.
+func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
 	s := f.session
-	if s.extra == nil || rs.format < stream.FormatRegisters {
+	if s.extra == nil || m.format < stream.FormatRegisters {
 		return
 	}
 	for _, r := range s.extra.replays {
-		if f.isFor(r.sub) && rs.waitsFor(r, message.Topic) {
-			rs.file.Touch(s)
+		if f.isFor(r.sub) && m.replayAwaits(r, message.Topic) {
+			m.file.Touch(s)
 			before := r.live.Bytes()
-			if rs.mayNote(s, r, message) {
-				r.live.Missed(rs.noteOf(r, message), message.Publisher, rs.applied)
+			if m.trimLiveTopics(s, r, message) {
+				r.live.Missed(m.liveKey(r, message), message.Publisher, m.applied)
 			}
-			if rs.format >= stream.FormatFlow {
-				r.live.Refused(rs.noteOf(r, message))
+			if m.format >= stream.FormatFlow {
+				r.live.Refused(m.liveKey(r, message))
 			}
-			rs.book.CountNoted(rs.payerOf(s), r.live.Bytes()-before)
+			m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
 		}
 	}
 }
 
-// joins reports whether a message whose effective QoS is 0 must go through the session's
+// mustQueueQoS0 reports whether a message whose effective QoS is 0 must go through the session's
 // queue. It must if QoS 0 messages of a replay wait there, or if a replay has not reached
 // its topic. All others bypass the queue.
-func (rs *replays) joins(s *session, name string) bool {
+func (m *machine) mustQueueQoS0(s *session, name string) bool {
 	if !s.attached() {
 		return false
 	}
 	if s.queue.HasVolatile() {
 		return true
 	}
-	return s.extra != nil && slices.ContainsFunc(s.extra.replays, func(r *replay) bool { return rs.waitsFor(r, name) })
+	return s.extra != nil && slices.ContainsFunc(s.extra.replays, func(r *replay) bool { return m.replayAwaits(r, name) })
 }
 
-// takePage adds a page of a replay to the session's queue. It ignores a page that does not
+// addPage adds a page of a replay to the session's queue. It ignores a page that does not
 // begin where the replay stands: if two leaders propose the same page, only one is used.
 //
 // A replay that has begun before stream.FormatRegisters begins anew, with a page without messages.
-func (rs *replays) takePage(s *session, c *shoalpb.Page) {
+func (m *machine) addPage(s *session, c *shoalpb.Page) {
 	r := s.findReplay(c.Replay)
-	if r != nil && c.Group == OwedTopics && rs.format >= stream.FormatFlow {
-		rs.takeOwed(s, r, c)
+	if r != nil && c.Group == OwedTopics && m.format >= stream.FormatFlow {
+		m.addOwedPage(s, r, c)
 		return
 	}
 	if r != nil && r.group < OwedTopics && c.Group == AllRegisters && len(c.Messages) == 0 {
-		rs.file.Touch(s)
+		m.file.Touch(s)
 		r.group, r.after = AllRegisters, ""
-		rs.queues.weighReplay(s)
+		m.updateReplayReady(s)
 		return
 	}
 	if r == nil || r.group != c.Group || r.after != c.After {
 		return
 	}
-	taken, passed := rs.choosePage(s, r, c)
-	owed, ok := rs.lacking(s, r, c, passed)
+	taken, passed := m.selectFromPage(s, r, c)
+	owed, ok := m.missingTopics(s, r, c, passed)
 	if !ok {
-		r.stuck = r.live.OwesAny()
-		rs.queues.weighReplay(s)
+		r.owedFirst = r.live.OwesAny()
+		m.updateReplayReady(s)
 		return
 	}
-	if !rs.enqueuePage(s, r, taken, c.Force) {
+	if !m.enqueuePage(s, r, taken, c.Force) {
 		return
 	}
 	noted := r.live.Bytes()
@@ -298,58 +288,58 @@ func (rs *replays) takePage(s *session, c *shoalpb.Page) {
 			r.live.Passed(message.Topic)
 		}
 	}
-	rs.book.CountNoted(rs.payerOf(s), r.live.Bytes()-noted)
+	m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-noted)
 	switch {
 	case passed == len(c.Messages):
 		r.group = c.NextGroup
-		r.stand(c.NextAfter)
+		r.setAfter(c.NextAfter)
 	case passed > 0:
-		r.stand(c.Messages[passed-1].Topic)
+		r.setAfter(c.Messages[passed-1].Topic)
 		if r.group != AllRegisters {
-			r.group = rs.cfg.RegisterOf(r.after)
+			r.group = m.cfg.RegisterOf(r.after)
 		}
 	}
 	if r.group == 0 {
-		rs.finishPass(s, r)
+		m.finishPass(s, r)
 	}
-	rs.queues.weighReplay(s)
+	m.updateReplayReady(s)
 }
 
 // enqueuePage adds the chosen messages of a page to the queue, and touches s. It returns false if they do not fit.
-func (rs *replays) enqueuePage(s *session, r *replay, taken []replayed, force bool) bool {
-	if force = force && rs.format >= stream.FormatFlow; !force && !rs.fits(s, r, taken) {
-		rs.queues.weighReplay(s)
+func (m *machine) enqueuePage(s *session, r *replay, taken []pageMessage, force bool) bool {
+	if force = force && m.format >= stream.FormatFlow; !force && !m.pageFits(s, r, taken) {
+		m.updateReplayReady(s)
 		return false
 	}
-	rs.file.Touch(s)
+	m.file.Touch(s)
 	for _, x := range taken {
 		var b *body.Body
 		flag := queue.Flag(min(uint8(x.message.Qos), r.sub.options.qos()))
 		if x.retain {
 			flag |= queue.Retain
 		}
-		if rs.format >= stream.FormatFlow {
+		if m.format >= stream.FormatFlow {
 			flag |= queue.Value
 		}
-		if force && body.ContentBytes(x.message) <= rs.queues.limitsOf(s).bytes {
-			rs.queues.add(s, &b, x.message, r.sub.from, flag)
+		if force && body.ContentBytes(x.message) <= m.limitsOf(s).bytes {
+			m.pushEntry(s, &b, x.message, r.sub.from, flag)
 		} else {
-			rs.queues.enqueue(s, &b, x.message, r.sub.from, flag)
+			m.enqueue(s, &b, x.message, r.sub.from, flag)
 		}
 	}
 	if len(taken) > 0 || force {
-		beginTurn(s)
+		s.beginTurn()
 	}
 	return true
 }
 
-// replayed is a message of a page that the session gets.
-type replayed struct {
+// pageMessage is a message of a page that the session gets.
+type pageMessage struct {
 	message *shoalpb.Message
 	retain  bool // the RETAIN flag to send
 }
 
-// choosePage returns the messages of a page that the session gets, and how many messages of
+// selectFromPage returns the messages of a page that the session gets, and how many messages of
 // the page are dealt with. It stops at the first message for which it cannot tell whether
 // the session has got a newer one of the topic. The leader reads the rest again later.
 //
@@ -368,30 +358,30 @@ type replayed struct {
 //   - Messages of others, the last one later. This message may be older or newer.
 //
 // If the queue has lost the last one, and that came later, the replay comes back to the topic: see lacking.
-func (rs *replays) choosePage(s *session, r *replay, c *shoalpb.Page) (taken []replayed, passed int) {
+func (m *machine) selectFromPage(s *session, r *replay, c *shoalpb.Page) (taken []pageMessage, passed int) {
 	for i, message := range c.Messages {
-		if !r.takes(s, message) {
+		if !r.accepts(s, message) {
 			continue
 		}
 		t := r.live.Find(message.Topic)
 		switch {
 		case t == nil:
-			taken = append(taken, replayed{message, true})
+			taken = append(taken, pageMessage{message, true})
 		case t.IsFrom(message.Publisher), t.IsMissed(c.ReadIndex) && r.group == AllRegisters:
 		case c.ReadIndex == 0 || t.Last > c.ReadIndex:
 			return taken, i
 		default:
-			taken = append(taken, replayed{message, !t.Given || r.sub.options&optRetainAsPublished != 0})
+			taken = append(taken, pageMessage{message, !t.Given || r.sub.options&optRetainAsPublished != 0})
 		}
 	}
 	return taken, len(c.Messages)
 }
 
-// fits reports whether the queue has room for the chosen messages of a page. New messages
+// pageFits reports whether the queue has room for the chosen messages of a page. New messages
 // may have come since the page was read, and a replay must not push them out. A single
 // message fits into an empty queue whatever its size. An empty selection always fits, even
 // if the queue is longer than its limit.
-func (rs *replays) fits(s *session, r *replay, taken []replayed) bool {
+func (m *machine) pageFits(s *session, r *replay, taken []pageMessage) bool {
 	if len(taken) == 0 {
 		return true
 	}
@@ -399,12 +389,12 @@ func (rs *replays) fits(s *session, r *replay, taken []replayed) bool {
 	for _, x := range taken {
 		size += body.ContentBytes(x.message)
 	}
-	r.needs = 0
+	r.neededBytes = 0
 	alone := s.queue.Len() == 0 && len(taken) == 1
-	if rs.queues.hasRoom(s, len(taken), size) || alone && rs.queues.mayQueue(s) {
+	if m.queueFits(s, len(taken), size) || alone && m.mayQueue(s) {
 		return true
 	}
-	r.needs = body.ContentBytes(taken[0].message)
+	r.neededBytes = body.ContentBytes(taken[0].message)
 	return false
 }
 
@@ -434,51 +424,51 @@ type Replay struct {
 // Replays visits one replay of each session whose queue has room for a page, in no order.
 // If the session's user has no room left in the queues, Messages is 0. That may change when
 // other sessions do. While the cluster pauses there are none.
-func (rs *replays) Replays(yield func(Replay) bool) {
-	if rs.paused != 0 {
+func (m *machine) Replays(yield func(Replay) bool) {
+	if m.pausedFor != 0 || m.sessions.loading != nil {
 		return
 	}
-	for s := range rs.queues.roomy {
-		if !yield(rs.stateOf(s, s.extra.replays[0])) {
+	for s := range m.replayReady {
+		if !yield(m.replayState(s, s.extra.replays[0])) {
 			return
 		}
 	}
 }
 
-// stateOf describes a replay of s.
-func (rs *replays) stateOf(s *session, r *replay) Replay {
-	room, bytes, force := rs.queues.replayRoom(s)
-	if free := rs.queues.queueRoom(s); force { // as much as any connected client may have
+// replayState describes a replay of s.
+func (m *machine) replayState(s *session, r *replay) Replay {
+	room, bytes, force := m.replayRoom(s)
+	if free := m.queueRoom(s); force { // as much as any connected client may have
 		room = min(room, max(free, queue.MinSendable))
 	} else {
 		room = min(room, free)
 	}
 	group := r.group
-	if r.stuck {
+	if r.owedFirst {
 		group = OwedTopics
 	}
 	return Replay{
 		Client: s.client, ID: r.id, Filter: r.sub.filter.name, Group: group, After: r.after,
 		Messages: max(room, 0), Bytes: bytes, Force: force,
-		Route: r.sub.filter.route, Index: rs.applied, Live: r.live.Len() > 0,
+		Route: r.sub.filter.route, Index: m.applied, Live: r.live.Len() > 0,
 	}
 }
 
 // restoreReplays restores the replays of a session.
-func (rs *replays) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
+func (m *machine) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
 	for _, row := range rows {
 		i, ok := s.subs.find(row.Subscription.GetFilter())
 		if !ok || row.Group == 0 {
 			return fmt.Errorf("replay %d of %q: %w", row.Id, row.Subscription.GetFilter(), statefile.ErrCorrupt)
 		}
-		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, most: replayQueue, nextSeq: s.queue.NextSeq, dropped: s.more().dropped}
-		x.stand(row.After)
+		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, fillLimit: firstReplayFill, nextSeq: s.queue.NextSeq, dropped: s.ensureExtra().dropped}
+		x.setAfter(row.After)
 		x.sub.options |= optReplays
 		x.live = live.Restore(row)
-		rs.book.CountNoted(rs.payerOf(s), x.live.Bytes())
-		s.more().replays = append(s.more().replays, x)
+		m.quotas.CountNoted(m.payerOf(s), x.live.Bytes())
+		s.ensureExtra().replays = append(s.ensureExtra().replays, x)
 	}
-	rs.replaying += isSet(len(rows) > 0)
-	rs.queues.weighReplay(s)
+	m.replaying += boolToInt(len(rows) > 0)
+	m.updateReplayReady(s)
 	return nil
 }

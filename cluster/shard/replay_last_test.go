@@ -62,8 +62,8 @@ func (v *lastValues) publish() {
 func (v *lastValues) lost() {
 	for _, l := range v.eff.Lost {
 		waits := false
-		if x := v.m.sessions["s"].extra; x != nil {
-			waits = slices.ContainsFunc(x.replays, func(r *replay) bool { return v.m.replays.waitsFor(r, l.Message.Topic) })
+		if x := v.m.sessions.byClient["s"].extra; x != nil {
+			waits = slices.ContainsFunc(x.replays, func(r *replay) bool { return v.m.replayAwaits(r, l.Message.Topic) })
 		}
 		v.excused[l.Message.Topic] = v.excused[l.Message.Topic] || !waits || len(l.Message.Payload) == 0 // no page says what is not retained any more
 	}
@@ -147,7 +147,7 @@ func TestLastValues(outer *testing.T) {
 		}
 		v.flush()
 		v.conn = v.open("s")
-		v.m.sessions["s"].setLimits(&limits{
+		v.m.sessions.byClient["s"].setLimits(&sessionLimits{
 			messages: rapid.SampledFrom([]int{3, 70, 1000}).Draw(t, "queue"), bytes: 1 << 30, policy: shoalpb.QueuePolicy(rapid.IntRange(0, 1).Draw(t, "policy")),
 		})
 		filters := rapid.SampledFrom([][]string{{"#"}, {"#", "b/+"}, {"+/#", "b/1", "b/#", "a"}}).Draw(t, "filters")
@@ -209,8 +209,8 @@ func TestReplayWhileQueueStaysFull(t *testing.T) {
 				m := value(fmt.Sprintf("m/%03d", i), "old", "q")
 				registers[m.Topic] = m
 			}
-			conn, s := f.open("s"), f.m.sessions["s"]
-			s.setLimits(&limits{messages: 100, bytes: 1 << 20, policy: shoalpb.QueuePolicy(policy)})
+			conn, s := f.open("s"), f.m.sessions.byClient["s"]
+			s.setLimits(&sessionLimits{messages: 100, bytes: 1 << 20, policy: shoalpb.QueuePolicy(policy)})
 			f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 				Client: "s", Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: "#", Qos: 1}}, Replay: []uint32{AllRegisters},
 			}})
@@ -242,7 +242,7 @@ func TestReplayWhileQueueStaysFull(t *testing.T) {
 			}
 			missing := 0
 			for topic, m := range registers {
-				missing += isSet(string(m.Payload) == "old" && len(got[topic]) != 1)
+				missing += boolToInt(string(m.Payload) == "old" && len(got[topic]) != 1)
 			}
 			if missing > 0 {
 				t.Errorf("%s: %d topics that do not change have not come once", name, missing)

@@ -25,13 +25,13 @@ func TestReplayForgets(t *testing.T) {
 	for n := range total {
 		publish(n)
 	}
-	known := &f.m.sessions["s"].extra.replays[0].live
+	known := &f.m.sessions.byClient["s"].extra.replays[0].live
 	has := func(name string) bool { return known.Find(name).IsFrom("") }
 	if has("0") || !has(fmt.Sprint(total-1)) || !has(fmt.Sprint(total-100)) {
 		t.Fatalf("wrong topics are forgotten: %d known", known.Len())
 	}
 	f = f.restored(memRows{})
-	known = &f.m.sessions["s"].extra.replays[0].live
+	known = &f.m.sessions.byClient["s"].extra.replays[0].live
 	last := fmt.Sprint(total - 1)
 	f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{
 		Client: "s", Replay: 1, Group: 1, NextGroup: 1, NextAfter: last, ReadIndex: f.index,

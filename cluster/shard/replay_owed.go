@@ -20,54 +20,54 @@ const OwedTopics = AllRegisters - 1
 
 // valueFlag returns the flag for a new entry that is the retained message of a replay, or takes its place. Such entries
 // fill at most half of the queue, so that it still has room for the newest messages.
-func (q *queues) valueFlag(s *session) queue.Flag {
-	if q.format < stream.FormatFlow {
+func (m *machine) valueFlag(s *session) queue.Flag {
+	if m.format < stream.FormatFlow {
 		return 0
 	}
-	l := q.limitsOf(s)
+	l := m.limitsOf(s)
 	if values, bytes := s.queue.UnsentValues(); values > l.messages/2 || bytes > l.bytes/2 {
 		return 0
 	}
 	return queue.Value
 }
 
-// turnRoom returns the room of a replay whose session has a long queue all the time. It has some when the client has got
+// busyQueueRoom returns the room of a replay whose session has a long queue all the time. It has some when the client has got
 // past all entries that were there after its last page. force: the queue is at its limit, which the page may exceed.
-func (q *queues) turnRoom(s *session, r *replay) (messages, bytes int, force bool) {
-	if q.format < stream.FormatFlow || s.owner == nil || s.queue.First() <= r.nextSeq {
+func (m *machine) busyQueueRoom(s *session, r *replay) (messages, bytes int, force bool) {
+	if m.format < stream.FormatFlow || s.owner == nil || s.queue.First() <= r.nextSeq {
 		return 0, 0, false
 	}
-	l := q.limitsOf(s)
-	messages, bytes = min(max(l.messages/4, 1), replayQueueMost), max(l.bytes/4, 1)
+	l := m.limitsOf(s)
+	messages, bytes = min(max(l.messages/4, 1), maxReplayFill), max(l.bytes/4, 1)
 	if s.extra.dropped != r.dropped || s.blocks() {
 		return messages, bytes, true
 	}
-	if l.bytes-s.queue.Bytes() < r.needs {
+	if l.bytes-s.queue.Bytes() < r.neededBytes {
 		return 0, 0, false
 	}
 	return min(messages, l.messages-s.queue.Len()), min(bytes, l.bytes-s.queue.Bytes()), false
 }
 
 // beginTurn starts the wait of all replays of s for turnRoom.
-func beginTurn(s *session) {
+func (s *session) beginTurn() {
 	for _, r := range s.extra.replays {
 		r.nextSeq, r.dropped = s.queue.NextSeq, s.extra.dropped
 	}
 }
 
-// pushedOut tells the replays of s that a retained message was dropped from the queue.
-func (q *queues) pushedOut(s *session, dropped *queue.Ref) {
+// notePushedOut tells the replays of s that a retained message was dropped from the queue.
+func (m *machine) notePushedOut(s *session, dropped *queue.Ref) {
 	for _, r := range s.extra.replays {
 		before := r.live.Bytes()
-		r.live.PushedOut(dropped.Body.Seq, dropped.Flag&queue.Value != 0, q.applied)
-		q.book.CountNoted(q.payerOf(s), r.live.Bytes()-before)
+		r.live.PushedOut(dropped.Body.Seq, dropped.Flag&queue.Value != 0, m.applied)
+		m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
 	}
 }
 
-// lacking returns the topics that r has to come back to if it passes the first messages of a page. ok is false if it
+// missingTopics returns the topics that r has to come back to if it passes the first messages of a page. ok is false if it
 // cannot remember them: then the page has to be read again.
-func (rs *replays) lacking(s *session, r *replay, c *shoalpb.Page, passed int) (names []string, ok bool) {
-	if rs.format < stream.FormatFlow || r.group != AllRegisters {
+func (m *machine) missingTopics(s *session, r *replay, c *shoalpb.Page, passed int) (names []string, ok bool) {
+	if m.format < stream.FormatFlow || r.group != AllRegisters {
 		return nil, true
 	}
 	last, all := c.NextAfter, c.NextGroup == 0
@@ -77,20 +77,20 @@ func (rs *replays) lacking(s *session, r *replay, c *shoalpb.Page, passed int) (
 		}
 		last, all = c.Messages[passed-1].Topic, false
 	}
-	return r.live.Lacks(c.ReadIndex, func(name string) bool { return all || topic.CompareNames(name, last) <= 0 }, rs.noteRoom(s))
+	return r.live.Lacks(c.ReadIndex, func(name string) bool { return all || topic.CompareNames(name, last) <= 0 }, m.liveTopicsLimit(s))
 }
 
-// takeOwed adds the messages of owed topics to the session's queue. A topic stays owed if the session has lost another
+// addOwedPage adds the messages of owed topics to the session's queue. A topic stays owed if the session has lost another
 // message of it since the page was asked for.
-func (rs *replays) takeOwed(s *session, r *replay, c *shoalpb.Page) {
+func (m *machine) addOwedPage(s *session, r *replay, c *shoalpb.Page) {
 	isSettled := func(name string) bool { return r.live.Owes(name) && !r.live.Find(name).IsMissed(c.ReadIndex) }
-	taken, _ := rs.choosePage(s, r, &shoalpb.Page{
+	taken, _ := m.selectFromPage(s, r, &shoalpb.Page{
 		ReadIndex: c.ReadIndex,
-		Messages: slices.DeleteFunc(slices.Clone(c.Messages), func(m *shoalpb.Message) bool {
-			return !isSettled(m.Topic) || !slices.Contains(c.Topics, m.Topic)
+		Messages: slices.DeleteFunc(slices.Clone(c.Messages), func(message *shoalpb.Message) bool {
+			return !isSettled(message.Topic) || !slices.Contains(c.Topics, message.Topic)
 		}),
 	})
-	if !rs.enqueuePage(s, r, taken, c.Force) {
+	if !m.enqueuePage(s, r, taken, c.Force) {
 		return
 	}
 	noted := r.live.Bytes()
@@ -99,27 +99,27 @@ func (rs *replays) takeOwed(s *session, r *replay, c *shoalpb.Page) {
 			r.live.Passed(name)
 		}
 	}
-	rs.book.CountNoted(rs.payerOf(s), r.live.Bytes()-noted)
-	if r.stuck = false; r.group == OwedTopics {
-		rs.finishPass(s, r)
+	m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-noted)
+	if r.owedFirst = false; r.group == OwedTopics {
+		m.finishPass(s, r)
 	}
-	rs.queues.weighReplay(s)
+	m.updateReplayReady(s)
 }
 
 // finishPass ends a replay that has passed all topics. If it owes some, the session's other replays go first.
-func (rs *replays) finishPass(s *session, r *replay) {
+func (m *machine) finishPass(s *session, r *replay) {
 	if !r.live.OwesAny() {
-		rs.end(s, r.sub)
+		m.endReplay(s, r.sub)
 		return
 	}
 	r.group = OwedTopics
-	r.stand("")
+	r.setAfter("")
 	s.extra.replays = append(slices.DeleteFunc(s.extra.replays, func(x *replay) bool { return x == r }), r)
 }
 
 // Owed returns up to most topics that a replay with the group OwedTopics has to come back to.
-func (m *Machine) Owed(client string, id uint64, most int) []string {
-	if s := m.sessions[client]; s != nil {
+func (m *machine) Owed(client string, id uint64, most int) []string {
+	if s := m.sessions.byClient[client]; s != nil {
 		if r := s.findReplay(id); r != nil {
 			return r.live.Owed(most)
 		}

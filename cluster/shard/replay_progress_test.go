@@ -32,9 +32,9 @@ func TestReplayGoesOnBesideLongTopics(t *testing.T) {
 					v.restore()
 				}
 				v.page(asked, AllRegisters, AllRegisters, value(fmt.Sprint("a", i), fmt.Sprint("old", i), "p"))
-				if r := f.m.sessions["s"].extra.replays[0]; r.after == "" {
+				if r := f.m.sessions.byClient["s"].extra.replays[0]; r.after == "" {
 					// valueFixture.page goes on behind the last topic
-					r.stand(fmt.Sprint("a", i))
+					r.setAfter(fmt.Sprint("a", i))
 				}
 			}
 			v.expect("new* old0* new old1* new old2*")
@@ -48,7 +48,7 @@ func TestReplayGoesOnBesideLongTopics(t *testing.T) {
 // for what these remember. Others get their retained messages, also while new ones come.
 func TestReplayGoesOnBesideManyOthers(t *testing.T) {
 	config := testConfig()
-	config.limits.HeldBytes = notedPart * leastNoted
+	config.limits.HeldBytes = liveTopicsDivisor * minLiveTopicsBytes
 	f := newFixture(t, New(config))
 	f.format = stream.FormatTaken
 	subscribe := func(user uint64, client, filter string) {
@@ -57,7 +57,7 @@ func TestReplayGoesOnBesideManyOthers(t *testing.T) {
 			Client: client, Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: filter, Qos: 1}}, Replay: []uint32{AllRegisters},
 		}})
 	}
-	for i := range 2 * leastNoted / fewNoted {
+	for i := range 2 * minLiveTopicsBytes / sessionLiveTopicsBytes {
 		subscribe(1, fmt.Sprint("g", i), "g/#")
 	}
 	for i := range 6 { // that is less than fewNoted for each session
@@ -75,7 +75,7 @@ func TestReplayGoesOnBesideManyOthers(t *testing.T) {
 			Messages: []*shoalpb.Message{value(name, "old", "p")},
 		}})
 		if now, _ := f.m.ReplayOf("s"); now.After != name {
-			t.Fatalf("page %d is refused; replays remember %d bytes", i, f.m.book.Total().Noted)
+			t.Fatalf("page %d is refused; replays remember %d bytes", i, f.m.quotas.Total().Noted)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (f *valueFixture) liveQoS0(name, payload, by string) {
 // page proposes a page as the leader does that asked for it now.
 func (f *valueFixture) page(asked uint64, group, next uint32, messages ...*shoalpb.Message) {
 	after := ""
-	for _, r := range f.m.sessions["s"].extra.replays {
+	for _, r := range f.m.sessions.byClient["s"].extra.replays {
 		after = r.after
 	}
 	f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{
@@ -74,7 +74,7 @@ func (f *valueFixture) page(asked uint64, group, next uint32, messages ...*shoal
 func (f *valueFixture) got() string {
 	var list []string
 	f.m.Entries("s", f.conn, 0, 100, 0, func(d mqtt.Delivery, _ Stored) bool {
-		list = append(list, fmt.Sprintf("%s%s", d.Message.Payload, []string{"", "*"}[isSet(d.Retain)]))
+		list = append(list, fmt.Sprintf("%s%s", d.Message.Payload, []string{"", "*"}[boolToInt(d.Retain)]))
 		return true
 	})
 	for _, v := range f.eff.Volatile {
@@ -123,7 +123,7 @@ func TestReplayInOrderOfLevels(t *testing.T) {
 	f := newValueFixture(t, 1)
 	f.page(f.index, 1, 1, value("a/b", "1", "p"))
 	f.page(f.index, AllRegisters, AllRegisters)
-	for _, r := range f.m.sessions["s"].extra.replays {
+	for _, r := range f.m.sessions.byClient["s"].extra.replays {
 		if r.group != AllRegisters || r.after != "" {
 			t.Fatalf("the replay stands at %d/%s", r.group, r.after)
 		}
@@ -153,7 +153,7 @@ func TestReplayValueOfTwoWriters(t *testing.T) {
 		if restored {
 			f.restore()
 		}
-		r := f.m.sessions["s"].extra.replays[0]
+		r := f.m.sessions.byClient["s"].extra.replays[0]
 		if r.group != 1 || r.after != "b" {
 			t.Fatalf("the replay stands at %d/%s", r.group, r.after)
 		}
@@ -197,7 +197,7 @@ func TestReplayQoS0(t *testing.T) {
 // TestReplayQoS0Full: what joins the queue pushes nothing out of it.
 func TestReplayQoS0Full(t *testing.T) {
 	f := newValueFixture(t, 0)
-	f.m.sessions["s"].setLimits(&limits{messages: 1})
+	f.m.sessions.byClient["s"].setLimits(&sessionLimits{messages: 1})
 	f.live("a", "a1", "p")
 	f.live("b", "b1", "p")
 	f.expect("a1*")
@@ -251,7 +251,7 @@ func TestReplayKeepsQoS(t *testing.T) {
 // must bring it, even if the client has got an older message of the same publisher: otherwise it keeps that for ever.
 func TestReplayAfterFullQueue(t *testing.T) {
 	f := newValueFixture(t, 1)
-	f.m.sessions["s"].setLimits(&limits{messages: 1, bytes: 1 << 20, policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW})
+	f.m.sessions.byClient["s"].setLimits(&sessionLimits{messages: 1, bytes: 1 << 20, policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW})
 	f.live("a", "a1", "p")
 	f.live("a", "a2", "p") // does not fit
 	f.expect("a1*")

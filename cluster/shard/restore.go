@@ -15,7 +15,7 @@ import (
 // Restore fills a new Machine from the rows of a state file. scan must visit all rows of a
 // bucket; a missing bucket has none. k and v are valid only during fn. A file without rows
 // leaves the machine empty. After an error the machine must not be used.
-func (m *Machine) Restore(scan func(bucket string, fn func(k, v []byte) error) error) error {
+func (m *machine) Restore(scan func(bucket string, fn func(k, v []byte) error) error) error {
 	if err := newRestorer(m).restore(scan); err != nil {
 		return fmt.Errorf("restore shard %d: %w", m.cfg.Group, err)
 	}
@@ -39,31 +39,31 @@ func (r *restorer) metaRow(_, v []byte) error {
 	}
 	m.format = row.Format
 	m.applied, m.clock = row.Applied, row.ClockMs
-	m.wall, m.wallClock, m.readings = row.WallMs, row.WallClockMs, row.Readings
+	m.anchorWallMs, m.anchorClockMs, m.anchorReadings = row.WallMs, row.WallClockMs, row.Readings
 	m.nextReplay = row.NextReplay
 	m.due.Restore(row.NextDue)
 	m.presence.Restore(row.FirstStatus, row.Statuses)
-	m.loaded = row.Loaded
-	m.slots, m.paused, m.arrived, m.moves = row.Slots, row.Paused, row.Arrived, row.Moves
+	m.loadedBackup = row.Loaded
+	m.slots, m.pausedFor, m.arrivedPages, m.transfersDone = row.Slots, row.Paused, row.Arrived, row.Moves
 	m.budget, m.debt = row.Budget, row.Debt
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
-		m.setBounds(row.Limits)
+		m.applyLimits(row.Limits)
 	}
 	if row.Counters != nil {
 		m.counters = row.Counters
 	}
 	m.outboxes.Restore(row.Outboxes)
-	r.meta = true
-	return m.in.LoadRow(row.Streams)
+	r.hasMeta = true
+	return m.streams.LoadRow(row.Streams)
 }
 
 // restorer reads a state file into a new Machine. Each part restores its own rows.
 type restorer struct {
-	m      *Machine
-	bodies *body.Restorer
-	queues *queue.Restorer
-	meta   bool
+	m       *machine
+	bodies  *body.Restorer
+	queues  *queue.Restorer
+	hasMeta bool
 	// pinned has the numbers of the bodies that apply will need in memory.
 	pinned map[uint64]bool
 	conns  []restoredConn
@@ -76,7 +76,7 @@ type restoredConn struct {
 	session *session
 }
 
-func newRestorer(m *Machine) *restorer {
+func newRestorer(m *machine) *restorer {
 	bodies := m.bodies.Restore(m.cfg.RestoreBytes)
 	return &restorer{m: m, bodies: bodies, queues: queue.NewRestorer(m.pool, bodies), pinned: map[uint64]bool{}}
 }
@@ -105,8 +105,8 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 	if err := r.check(); err != nil {
 		return err
 	}
-	r.enterConns()
-	m.fences.restored()
+	r.placeConns()
+	m.findUnswept()
 	return nil
 }
 
@@ -135,25 +135,25 @@ func (r *restorer) bodyRow(k, v []byte) error {
 	return nil
 }
 
-// conn records a connection of s and returns its process.
-func (r *restorer) conn(s *session, node string, boot, conn uint64) *process {
-	p := r.m.process(node, boot)
+// noteConn records a connection of s and returns its process.
+func (r *restorer) noteConn(s *session, node string, boot, conn uint64) *process {
+	p := r.m.processes.findOrAdd(node, boot)
 	r.conns = append(r.conns, restoredConn{p, conn, s})
 	return p
 }
 
-// enterConns gives all connections their places in their processes' lists, in order.
-func (r *restorer) enterConns() {
+// placeConns gives all connections their places in their processes' lists, in order.
+func (r *restorer) placeConns() {
 	slices.SortFunc(r.conns, func(a, b restoredConn) int { return compareConns(a.session, a.conn, b.session, b.conn) })
 	for _, c := range r.conns {
-		c.session.setPlace(c.conn, c.process.enter(c.session))
+		c.session.setPlace(c.conn, c.process.addConn(c.session))
 	}
 }
 
 // check returns an error if a row is missing or nothing refers to it.
 func (r *restorer) check() error {
 	m := r.m
-	if !r.meta && (len(m.sessions) > 0 || r.bodies.Len() > 0 || m.tree.Len()+len(m.shares.byName) > 0) {
+	if !r.hasMeta && (len(m.sessions.byClient) > 0 || r.bodies.Len() > 0 || m.filters.len() > 0) {
 		return fmt.Errorf("no meta row: %w", statefile.ErrCorrupt)
 	}
 	if seq, ok := r.bodies.Unused(); ok {
@@ -165,11 +165,11 @@ func (r *restorer) check() error {
 	if err := m.outboxes.Restored(); err != nil {
 		return err
 	}
-	return m.filtersRestored()
+	return m.finishFilterRestore()
 }
 
 // restoreFilter restores a filter. Its subscribers are restored with their sessions.
-func (fs *filters) restoreFilter(k, v []byte) error {
+func (m *machine) restoreFilter(k, v []byte) error {
 	row := &shoalpb.FilterRow{}
 	if err := statefile.Decode(v, row); err != nil {
 		return err
@@ -178,42 +178,42 @@ func (fs *filters) restoreFilter(k, v []byte) error {
 	if err != nil {
 		return err
 	}
-	fs.filter(name).route = row.Route
-	if sh := fs.shares.byName[name]; sh != nil {
+	m.filters.findOrAdd(name).route = row.Route
+	if sh := m.filters.shares[name]; sh != nil {
 		sh.turn, sh.behind = row.Turn, row.Behind
 	}
 	return nil
 }
 
 // restoreSubscriptions restores the subscriptions of a session.
-func (fs *filters) restoreSubscriptions(s *session, rows []*shoalpb.Subscription) error {
+func (m *machine) restoreSubscriptions(s *session, rows []*shoalpb.Subscription) error {
 	if len(rows) > 0 {
 		s.subs = make([]*subscription, len(rows))
 	}
 	for i, row := range rows {
-		f := fs.lookup(row.Filter)
+		f := m.filters.find(row.Filter)
 		if f == nil {
 			return fmt.Errorf("filter %q is missing: %w", row.Filter, statefile.ErrCorrupt)
 		}
 		s.subs[i] = f.add(s, optionsOf(row))
-		fs.shares.enter(s.subs[i])
-		s.subs[i].identify(row.Identifier)
-		fs.countSubscribed(s, row.Filter, 1)
+		m.filters.addMember(s.subs[i])
+		s.subs[i].setIdentifier(row.Identifier)
+		m.countSubscription(s, row.Filter, 1)
 	}
 	return nil
 }
 
-// filtersRestored must be called after the last session was restored. It returns an error
+// finishFilterRestore must be called after the last session was restored. It returns an error
 // if a filter has no subscriber.
-func (fs *filters) filtersRestored() (err error) {
-	fs.eachFilter(func(f *filter) bool {
+func (m *machine) finishFilterRestore() (err error) {
+	m.filters.each(func(f *filter) bool {
 		if len(f.subs) == 0 {
 			err = fmt.Errorf("nobody subscribes %q: %w", f.name, statefile.ErrCorrupt)
 		}
-		if sh := fs.shares.byName[f.name]; sh != nil {
-			sh.told = sh.count()
+		if sh := m.filters.shares[f.name]; sh != nil {
+			sh.sent = sh.count()
 		}
-		fs.paid(f, false, nil)
+		m.chargeFilter(f, false, nil)
 		return err == nil
 	})
 	return err

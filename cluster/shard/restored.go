@@ -12,36 +12,28 @@ import (
 // noteRestored marks a session whose client may wait for PUBRELs that the backup knows nothing of. The client would
 // take a new QoS 2 message with such a Packet Identifier for a repeat. Nobody knows which identifiers these
 // are, so the broker releases each one before it uses it: see session.Opened.RestoredSeq.
-func (l *loader) noteRestored(s *session, c *shoalpb.LoadSession) {
+func (m *machine) noteRestored(s *session, c *shoalpb.LoadSession) {
 	for _, sub := range c.Subscriptions {
-		if sub.Qos == 2 && l.format >= stream.FormatFlow {
-			s.more().restored = s.queue.NextSeq
+		if sub.Qos == 2 && m.format >= stream.FormatFlow {
+			s.ensureExtra().restoredSeq = s.queue.NextSeq
 		}
 	}
 }
 
-// restoredSeq returns what the Open of s is told, if it finds the session present.
-func (s *session) restoredSeq(present bool) uint64 {
+// restoredSeqFor returns what the Open of s is told, if it finds the session present.
+func (s *session) restoredSeqFor(present bool) uint64 {
 	if !present || s.extra == nil {
 		return 0
 	}
-	return s.extra.restored
+	return s.extra.restoredSeq
 }
 
 // isFromBackup reports whether the exchange was loaded from a backup, and its client has not named it since. The
 // client may have finished it long ago.
-func (r *received) isFromBackup() bool { return r.conn == 0 }
-
-// Replays is replays.Replays, except that there are none while a backup is loaded: they would miss
-// the retained messages that are still to come.
-func (m *Machine) Replays(yield func(Replay) bool) {
-	if m.registry.loading == nil {
-		m.replays.Replays(yield)
-	}
-}
+func (r *exchange) isFromBackup() bool { return r.conn == 0 }
 
 // HasUnsentRoutes reports whether the directory has yet to confirm route changes of this shard.
-func (m *Machine) HasUnsentRoutes() bool {
+func (m *machine) HasUnsentRoutes() bool {
 	o := m.outboxes.Find(outbox.Directory)
 	if o == nil {
 		return false
@@ -51,9 +43,9 @@ func (m *Machine) HasUnsentRoutes() bool {
 }
 
 // RestoredRoutes returns the number of the shard's last route change while it loads a backup, and 0 otherwise.
-func (m *Machine) RestoredRoutes() uint64 {
+func (m *machine) RestoredRoutes() uint64 {
 	o := m.outboxes.Find(outbox.Directory)
-	if o == nil || m.registry.loading == nil {
+	if o == nil || m.sessions.loading == nil {
 		return 0
 	}
 	_, next := o.Range()

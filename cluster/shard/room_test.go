@@ -37,7 +37,7 @@ func (f *fixture) budget(queued, reclaim uint64) {
 // expectQueue expects that a client has so many entries, and has lost so many.
 func (f *fixture) expectQueue(client string, queued int, lost uint64) {
 	f.t.Helper()
-	if s := f.m.sessions[client]; s.queue.Len() != queued || dropped(s) != lost {
+	if s := f.m.sessions.byClient[client]; s.queue.Len() != queued || dropped(s) != lost {
 		f.t.Errorf("%s has %d messages and has lost %d, want %d and %d", client, s.queue.Len(), dropped(s), queued, lost)
 	}
 	st := f.m.Stats()
@@ -58,7 +58,7 @@ func TestTenMinutesAway(t *testing.T) {
 	for i := range devices / shards {
 		f.away(1, fmt.Sprint("device", i), "commands", nil)
 	}
-	room := f.m.ownRoom()
+	room := f.m.guaranteedRoom()
 	f.budget(uint64(total-devices*room*(shards-1)/shards), 0)
 	m := &shoalpb.Message{Topic: "data", Payload: make([]byte, 1000), Qos: 1}
 	for range messages {
@@ -81,7 +81,7 @@ func TestLongestQueuePays(t *testing.T) {
 	f.appendMany("short", 300)
 	f.expectQueue("short", 300, 0)
 	f.expectQueue("long", 642, 1358)
-	if _, r := f.m.sessions["long"].queue.OldestUnsent(); string(r.Body.Message.Payload) != "1358" {
+	if _, r := f.m.sessions.byClient["long"].queue.OldestUnsent(); string(r.Body.Message.Payload) != "1358" {
 		t.Errorf("the oldest message is %s", r.Body.Message.Payload)
 	}
 	if len(f.eff.Lost) != 296 || slices.ContainsFunc(f.eff.Lost, func(x Lost) bool { return x.Client != "long" || x.Limit != LimitTotal }) {
@@ -102,14 +102,14 @@ func TestRoomsAreWithinTheLimit(t *testing.T) {
 	for i := range 150 {
 		client := fmt.Sprint("new", i)
 		f.away(uint64(1+i%3), client, client, nil)
-		f.appendMany(client, mostRoom)
+		f.appendMany(client, maxGuaranteedRoom)
 	}
-	for client, s := range f.m.sessions {
-		if s.queue.Len() < fewRooms/151 {
+	for client, s := range f.m.sessions.byClient {
+		if s.queue.Len() < minGuaranteedTotal/151 {
 			t.Errorf("%s has %d messages, less than its room", client, s.queue.Len())
 		}
 	}
-	if n := f.m.Stats().Queued; n > limit+151/debtRows {
+	if n := f.m.Stats().Queued; n > limit+151/sessionsPerDebtEntry {
 		t.Errorf("%d messages wait, and the limit is %d", n, limit)
 	}
 }
@@ -140,17 +140,17 @@ func TestLowerLimitDeletesNothing(t *testing.T) {
 		f.appendMany("long", 2000)
 		f.propose(Limits{Queued: 200}.Proposal())
 		f.budget(1200, 0)
-		f.appendMany("empty", mostRoom)
+		f.appendMany("empty", maxGuaranteedRoom)
 		f.expectQueue("long", 2000, 0)
-		f.expectQueue("empty", mostRoom, 0)
+		f.expectQueue("empty", maxGuaranteedRoom, 0)
 		f.appendMany("long", 10)
 		f.expectQueue("long", 2000, 10)
 		if f.append("empty", 0); l.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
 			f.expectQueue("long", 1999, 11)
-			f.expectQueue("empty", mostRoom+1, 0)
+			f.expectQueue("empty", maxGuaranteedRoom+1, 0)
 		} else {
 			f.expectQueue("long", 2000, 10)
-			f.expectQueue("empty", mostRoom, 1)
+			f.expectQueue("empty", maxGuaranteedRoom, 1)
 		}
 	}
 }
@@ -205,7 +205,7 @@ func TestLargeWindowIsBounded(t *testing.T) {
 		for range messages {
 			f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: m}})
 		}
-		return f.m.sessions["wide"].queue.Sent()
+		return f.m.sessions.byClient["wide"].queue.Sent()
 	}
 	if _, bytes := sent(limitedTo(t, 1<<20), 3000, 64<<10-4); bytes != windowBytes {
 		t.Errorf("%d bytes may be sent", bytes)
@@ -228,11 +228,11 @@ func TestReservedRoom(t *testing.T) {
 	f.appendMany("data", 8000)
 	f.appendMany("noise", 12_000)
 	f.expectQueue("application", 8000, 0)
-	if other := f.m.sessions["other"].queue.Len(); other > 2000 {
+	if other := f.m.sessions.byClient["other"].queue.Len(); other > 2000 {
 		t.Errorf("the other queue has %d messages, which exceeds the limit for all", other)
 	}
 	f.appendMany("data", 5000)
-	if s := f.m.sessions["application"]; s.queue.Len() < 8000 || s.queue.Len() > 9000 {
+	if s := f.m.sessions.byClient["application"]; s.queue.Len() < 8000 || s.queue.Len() > 9000 {
 		t.Errorf("the queue has %d messages, want its room and half of what is left at most", s.queue.Len())
 	}
 }

@@ -168,7 +168,7 @@ func orNone(list []string) []string {
 }
 
 func (s *script) former(a *args) []string {
-	session := s.m.sessions[a.plain[0]]
+	session := s.m.sessions.byClient[a.plain[0]]
 	if session == nil {
 		return []string{"no row"}
 	}
@@ -195,7 +195,7 @@ func (s *script) exchange(a *args) []string {
 	if pending, _ := s.m.ReceivedPending(c.client, c.conn, id); pending {
 		return []string{"pending"}
 	}
-	if s.m.sessions[c.client].exchange(id, false) != nil {
+	if s.m.sessions.byClient[c.client].exchange(id, false) != nil {
 		return []string{"received"}
 	}
 	return []string{"none"}
@@ -281,9 +281,9 @@ func (s *script) effects(*args) []string {
 
 // state is a digest without what every entry changes.
 func (s *script) state() [32]byte {
-	applied, streams := s.m.applied, s.m.in
-	s.m.applied, s.m.in = 0, New(s.config).in
-	defer func() { s.m.applied, s.m.in = applied, streams }()
+	applied, streams := s.m.applied, s.m.streams
+	s.m.applied, s.m.streams = 0, New(s.config).streams
+	defer func() { s.m.applied, s.m.streams = applied, streams }()
 	return s.m.Digest()
 }
 

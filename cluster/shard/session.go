@@ -44,15 +44,15 @@ type session struct {
 
 // extra has the parts of the state that few sessions need.
 type extra struct {
-	former   []former
-	will     *shoalpb.Will
-	willConn uint64      // the connection that left the Will of a detached session
-	bid      *bid        // an Open that waits for its Confirm; nil for none
-	received []*received // in order of arrival
-	replays  []*replay
-	dropped  uint64  // messages dropped at the queue's limits in this incarnation
-	restored uint64  // see loader.noteRestored
-	limits   *limits // limits of the queue; nil for the shard's
+	former      []former
+	will        *shoalpb.Will
+	willConn    uint64      // the connection that left the Will of a detached session
+	bid         *bid        // an Open that waits for its Confirm; nil for none
+	exchanges   []*exchange // in order of arrival
+	replays     []*replay
+	dropped     uint64         // messages dropped at the queue's limits in this incarnation
+	restoredSeq uint64         // see loader.noteRestored
+	limits      *sessionLimits // limits of the queue; nil for the shard's
 
 	connector *shoalpb.ConnectorState // nil for a client's session
 }
@@ -64,13 +64,13 @@ type former struct {
 	// then stays only for the Will, which is due, or dispatched (will is not nil).
 	process *process
 	conn    uint64
-	place   uint32    // index in process.conns
-	will    *lastWill // nil until the Will is dispatched
+	place   uint32       // index in process.conns
+	will    *pendingWill // nil until the Will is dispatched
 }
 
-// lastWill is a dispatched Will that waits for the answers of its targets. That of ExchangesConn waits for
+// pendingWill is a dispatched Will that waits for the answers of its targets. That of ExchangesConn waits for
 // QoS 2 messages.
-type lastWill struct {
+type pendingWill struct {
 	session *session
 	conn    uint64
 	outbox.Waiter
@@ -92,8 +92,8 @@ type bid struct {
 	present bool // the Session Present flag in the answer
 }
 
-// more returns the session's extra; it makes one if there is none.
-func (s *session) more() *extra {
+// ensureExtra returns the session's extra; it makes one if there is none.
+func (s *session) ensureExtra() *extra {
 	if s.extra == nil {
 		s.extra = &extra{}
 	}
@@ -246,9 +246,9 @@ func (s *session) formerOwners() []*shoalpb.Owner {
 	return owners
 }
 
-// others returns the connections other than conn that own the session, owned it, or bid for
+// otherOwners returns the connections other than conn that own the session, owned it, or bid for
 // it.
-func (s *session) others(conn uint64) []*shoalpb.Owner {
+func (s *session) otherOwners(conn uint64) []*shoalpb.Owner {
 	list := s.formerOwners()
 	if s.owner != nil && s.conn != conn {
 		list = append(list, &shoalpb.Owner{Node: s.owner.node, Boot: s.owner.boot, Conn: s.conn})
@@ -262,11 +262,11 @@ func (s *session) others(conn uint64) []*shoalpb.Owner {
 // exchange returns the session's exchange with a Packet Identifier that is released or not,
 // as asked; nil if there is none. The same identifier may have a released exchange and a
 // new one.
-func (s *session) exchange(id uint32, released bool) *received {
+func (s *session) exchange(id uint32, released bool) *exchange {
 	if s.extra == nil {
 		return nil
 	}
-	for _, r := range s.extra.received {
+	for _, r := range s.extra.exchanges {
 		if r.id == id && r.released == released {
 			return r
 		}
@@ -274,8 +274,8 @@ func (s *session) exchange(id uint32, released bool) *received {
 	return nil
 }
 
-// replays reports whether s has any replays.
-func (s *session) replays() bool { return s.extra != nil && len(s.extra.replays) > 0 }
+// hasReplays reports whether s has any replays.
+func (s *session) hasReplays() bool { return s.extra != nil && len(s.extra.replays) > 0 }
 
 // findReplay returns the replay with a number, nil if there is none.
 func (s *session) findReplay(id uint64) *replay {
@@ -291,9 +291,9 @@ func (s *session) findReplay(id uint64) *replay {
 }
 
 // setLimits gives a session the limits of its new owner.
-func (s *session) setLimits(l *limits) {
+func (s *session) setLimits(l *sessionLimits) {
 	if l != nil {
-		s.more().limits = l
+		s.ensureExtra().limits = l
 	} else if s.extra != nil {
 		s.extra.limits = nil
 	}

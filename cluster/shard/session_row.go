@@ -52,7 +52,7 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 }
 
 func (x *extra) record(row *shoalpb.SessionRow) {
-	row.Will, row.WillConn, row.RestoredSeq = x.will, x.willConn, x.restored
+	row.Will, row.WillConn, row.RestoredSeq = x.will, x.willConn, x.restoredSeq
 	row.Dropped, row.Limits = x.dropped, x.limits.row()
 	row.Connector = x.connector
 	if b := x.bid; b != nil {
@@ -63,7 +63,7 @@ func (x *extra) record(row *shoalpb.SessionRow) {
 			row.Wills = append(row.Wills, &shoalpb.WillRow{Conn: f.will.conn, Pending: pendingRows(f.will.Pending)})
 		}
 	}
-	for _, r := range x.received {
+	for _, r := range x.exchanges {
 		row.Received = append(row.Received, r.row())
 	}
 	for _, r := range x.replays {
@@ -82,14 +82,14 @@ func (r *restorer) sessionRow(k, v []byte) error {
 		return err
 	}
 	m := r.m
-	s := m.create(client, row.Payer)
+	s := m.createSession(client, row.Payer)
 	s.queue.NextSeq, s.queue.SentHi, s.queue.OpenSentHi = row.NextSeq, row.SentHi, row.OpenSentHi
 	s.detachedAt, s.expiry, s.window = row.DetachedMs, row.ExpiryS, uint16(row.Window)
 	s.announced = row.Announced
 	m.setDurable(s, row.Durable)
 	if s.conn = row.Conn; row.Conn != 0 {
-		s.owner = r.conn(s, row.Node, row.Boot, row.Conn)
-		m.countOwned(s.owner, 1)
+		s.owner = r.noteConn(s, row.Node, row.Boot, row.Conn)
+		m.processes.countOwned(s.owner, 1)
 	} else {
 		s.conn = row.LastConn
 	}
@@ -98,36 +98,36 @@ func (r *restorer) sessionRow(k, v []byte) error {
 		err = r.queues.Queue(&s.queue, s, string(k), row)
 	}
 	if err == nil {
-		m.book.CountQueued(m.payerOf(s), s.queue.Len(), s.queue.Heavy())
+		m.quotas.CountQueued(m.payerOf(s), s.queue.Len(), s.queue.Heavy())
 		err = r.extra(s, row)
 	}
 	if err != nil {
 		return fmt.Errorf("session %q: %w", client, err)
 	}
-	m.schedule(s)
-	m.strand(s, "")
+	m.scheduleDeadline(s)
+	m.noteShareBacklog(s, "")
 	return nil
 }
 
 // extra restores the parts of the state that few sessions have.
 func (r *restorer) extra(s *session, row *shoalpb.SessionRow) error {
-	m, x := r.m, s.more()
-	x.limits = m.queues.limits(row.Limits)
+	m, x := r.m, s.ensureExtra()
+	x.limits = m.internLimits(row.Limits)
 	x.connector = row.Connector
 	m.setWill(s, row.Will)
-	x.willConn, x.dropped, x.restored = row.WillConn, row.Dropped, row.RestoredSeq
+	x.willConn, x.dropped, x.restoredSeq = row.WillConn, row.Dropped, row.RestoredSeq
 	for _, o := range row.Former {
 		f := former{conn: o.Conn}
 		if o.Node != "" {
-			f.process = r.conn(s, o.Node, o.Boot, o.Conn)
+			f.process = r.noteConn(s, o.Node, o.Boot, o.Conn)
 		}
 		m.addFormer(s, f)
 	}
 	if b := row.Bid; b != nil {
-		x.bid = &bid{process: r.conn(s, b.Node, b.Boot, b.Conn), conn: b.Conn, present: b.Present, open: b.Open}
+		x.bid = &bid{process: r.noteConn(s, b.Node, b.Boot, b.Conn), conn: b.Conn, present: b.Present, open: b.Open}
 	}
 	for _, w := range row.Wills {
-		if err := r.lastWill(s, w); err != nil {
+		if err := r.pendingWill(s, w); err != nil {
 			return err
 		}
 	}
@@ -143,13 +143,13 @@ func (r *restorer) extra(s *session, row *shoalpb.SessionRow) error {
 	return nil
 }
 
-// lastWill restores a Will that some of its targets have not answered yet.
-func (r *restorer) lastWill(s *session, row *shoalpb.WillRow) error {
+// pendingWill restores a Will that some of its targets have not answered yet.
+func (r *restorer) pendingWill(s *session, row *shoalpb.WillRow) error {
 	f := s.formerOf(row.Conn)
 	if f == nil {
 		return fmt.Errorf("will of %d, which is no former owner: %w", row.Conn, statefile.ErrCorrupt)
 	}
-	f.will = newLastWill(s, row.Conn)
+	f.will = newPendingWill(s, row.Conn)
 	for _, p := range row.Pending {
 		if err := r.m.outboxes.RestoreWait(&f.will.Waiter, p); err != nil {
 			return fmt.Errorf("will of %d: %w", row.Conn, err)

@@ -23,7 +23,7 @@ func TestWhatIsCheckedCanBeApplied(t *testing.T) {
 		w.replays = func() (list []*shoalpb.Page) { return nil }
 		w.told = func() uint64 { return m.presence.First() }
 		w.loading = func() *modelLoading {
-			row := m.registry.loading
+			row := m.sessions.loading
 			if row == nil {
 				return nil
 			}

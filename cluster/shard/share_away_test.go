@@ -63,9 +63,9 @@ func TestManyMessagesOfExpiredMembers(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Log(time.Since(began))
-		if n := f.m.Stats().Due - due; n > deadlineRefs+each {
+		if n := f.m.Stats().Due - due; n > deadlineEntries+each {
 			t.Errorf("one entry has made %d messages due", n)
 		}
-		ended, due = members-len(f.m.sessions), f.m.Stats().Due
+		ended, due = members-len(f.m.sessions.byClient), f.m.Stats().Due
 	}
 }

@@ -17,13 +17,13 @@ func BenchmarkChoose(b *testing.B) {
 				conn := f.open(client)
 				f.subscribe(client, conn, "$share/g/t", 1)
 			}
-			sh := f.m.shares.byName["$share/g/t"]
+			sh := f.m.filters.shares["$share/g/t"]
 			if sh == nil || len(sh.attached) != members {
 				b.Fatal("not all are members")
 			}
 			pick := &shoalpb.Pick{Share: sh.name}
 			for b.Loop() {
-				if c := f.m.choose(sh, pick, 1, 100); c.sub == nil {
+				if c := f.m.chooseMember(sh, pick, 1, 100); c.sub == nil {
 					b.Fatal("nobody")
 				}
 			}

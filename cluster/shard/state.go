@@ -39,14 +39,14 @@ func Remaining(m *shoalpb.Message, at, now uint64) *shoalpb.Message {
 
 // Freeze begins a checkpoint of the state at Applied. It is fast. Done must be called
 // before the next Freeze.
-func (m *Machine) Freeze() *statefile.Checkpoint {
+func (m *machine) Freeze() *statefile.Checkpoint {
 	c := m.file.Freeze(m.metaRow())
 	c.Add(m.outboxes.Freeze(c.Use))
 	return c
 }
 
 // metaRow encodes all small parts of the state.
-func (m *Machine) metaRow() []byte {
+func (m *machine) metaRow() []byte {
 	firstStatus, statuses := m.Statuses(m.presence.Len())
 	return statefile.Encode(&shoalpb.ShardMeta{
 		Format:   m.format,
@@ -54,23 +54,23 @@ func (m *Machine) metaRow() []byte {
 		Applied:  m.applied,
 		ClockMs:  m.clock,
 		BodySeq:  m.bodies.LastSeq(),
-		Streams:  m.in.AppendRow(nil),
+		Streams:  m.streams.AppendRow(nil),
 		Counters: m.counters,
 
-		WallMs:      m.wall,
-		WallClockMs: m.wallClock,
-		Readings:    m.readings,
+		WallMs:      m.anchorWallMs,
+		WallClockMs: m.anchorClockMs,
+		Readings:    m.anchorReadings,
 		NextReplay:  m.nextReplay,
 		NextDue:     m.due.Next(),
-		Limits:      m.said,
+		Limits:      m.proposedLimits,
 		Outboxes:    m.outboxes.Meta(),
 		FirstStatus: firstStatus,
 		Statuses:    statuses,
-		Loaded:      m.loaded,
+		Loaded:      m.loadedBackup,
 		Slots:       m.slots,
-		Paused:      m.paused,
-		Arrived:     m.arrived,
-		Moves:       m.moves,
+		Paused:      m.pausedFor,
+		Arrived:     m.arrivedPages,
+		Moves:       m.transfersDone,
 		Budget:      m.budget,
 		Debt:        m.debt,
 	})
@@ -79,18 +79,18 @@ func (m *Machine) metaRow() []byte {
 // Digest returns a hash of the complete state. It is the same on all replicas that applied
 // the same entries, whenever they took checkpoints or were restored. It reads the whole
 // state.
-func (m *Machine) Digest() [32]byte {
+func (m *machine) Digest() [32]byte {
 	d := digest{sha256.New()}
 	d.add(m.metaRow())
 	bodies := map[*body.Body]struct{}{}
-	enc := statefile.Encoder{Use: func(b *body.Body) { bodies[b] = struct{}{} }, UserOf: m.book.UserOf}
-	for _, s := range slices.SortedFunc(maps.Values(m.sessions), byClient) {
+	enc := statefile.Encoder{Use: func(b *body.Body) { bodies[b] = struct{}{} }, UserOf: m.quotas.UserOf}
+	for _, s := range slices.SortedFunc(maps.Values(m.sessions.byClient), byClient) {
 		d.add([]byte(s.client))
 		d.add(statefile.Encode(s.record(enc, true)))
 	}
-	m.eachFilter(func(f *filter) bool {
+	m.filters.each(func(f *filter) bool {
 		d.add([]byte(f.name))
-		if sh := m.shares.byName[f.name]; sh != nil {
+		if sh := m.filters.shares[f.name]; sh != nil {
 			d.add(sh.Row(enc))
 		} else {
 			d.add(f.Row(enc))
@@ -105,11 +105,11 @@ func (m *Machine) Digest() [32]byte {
 		d.add(e.Row())
 		return true
 	})
-	for due := range m.due.All {
-		d.add(statefile.NumberKey(due.ID))
-		d.add(due.Row(enc))
+	for waiting := range m.due.All {
+		d.add(statefile.NumberKey(waiting.ID))
+		d.add(waiting.Row(enc))
 	}
-	m.topics.All(func(name string, r *register) bool {
+	m.retained.topics.All(func(name string, r *register) bool {
 		d.add([]byte(name))
 		d.add(r.Row(enc))
 		return true

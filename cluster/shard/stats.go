@@ -55,24 +55,24 @@ type Stats struct {
 }
 
 // Stats returns the shard's metrics.
-func (m *Machine) Stats() Stats {
-	total := m.book.Total()
+func (m *machine) Stats() Stats {
+	total := m.quotas.Total()
 	memory, _ := m.bodies.Memory()
 	entries, bytes := m.outboxes.Size()
 	return Stats{
-		Sessions:      len(m.sessions),
+		Sessions:      len(m.sessions.byClient),
 		Durable:       int(total.Sessions),
-		Attached:      m.attached,
-		Subscriptions: m.subscribed,
-		Shared:        m.sharing,
-		Filters:       m.tree.Len() + len(m.shares.byName),
+		Attached:      m.processes.attached,
+		Subscriptions: m.subscriptionCount,
+		Shared:        m.sharedCount,
+		Filters:       m.filters.len(),
 		HeldBytes:     total.Held,
 		Queued:        int(total.Queued),
 		Bodies:        m.bodies.Count(),
 		BodyBytes:     m.bodies.Bytes(),
 		MemoryBytes:   memory,
-		Retained:      m.topics.Len(),
-		RetainedBytes: m.registers.bytes,
+		Retained:      m.retained.topics.Len(),
+		RetainedBytes: m.retained.bytes,
 		Replays:       m.replaying,
 		OutboxEntries: entries,
 		OutboxBytes:   bytes,
@@ -113,66 +113,66 @@ func (s *Stats) Account() error {
 // compares these figures with the heap. They may change: the figures that limits are
 // checked against are in limits.go, and must be the same on all replicas.
 const (
-	sessionTakes      = 220 // its row, and its places in maps and lists
-	subscriptionTakes = 56
-	filterTakes       = 64
-	queueTakes        = 240 // the queue of one session, with its first segment
-	refTakes          = 26
-	bodyTakes         = 56
-	registerTakes     = 56
-	outboxTakes       = 160
-	statusTakes       = 130
-	dirtyTakes        = 100
+	sessionMemory      = 220 // its row, and its places in maps and lists
+	subscriptionMemory = 56
+	filterMemory       = 64
+	queueMemory        = 240 // the queue of one session, with its first segment
+	entryMemory        = 26
+	bodyMemory         = 56
+	registerMemory     = 56
+	outboxMemory       = 160
+	statusMemory       = 130
+	dirtyMemory        = 100
 )
 
 // Held calls add with approximately how much memory this shard takes, by kind. It leaves
 // out what only few sessions have: former owners and QoS 2 exchanges.
-func (m *Machine) Held(add func(kind string, bytes int)) {
+func (m *machine) Held(add func(kind string, bytes int)) {
 	memory, _ := m.bodies.Memory()
 	entries, _ := m.outboxes.Size()
-	total := m.book.Total()
-	add("sessions", len(m.sessions)*sessionTakes+m.names+int(total.Noted))
-	add("session_subscriptions", m.subscribed*subscriptionTakes+m.tree.Len()*filterTakes+m.tree.Bytes())
-	add("session_wills", m.wills)
-	add("stored_messages", memory+m.bodies.Count()*bodyTakes+m.pool.Used()*queueTakes+int(total.Queued)*refTakes+int(total.Heavy)*queue.HeavyBytes)
-	add("retained_topics", m.topics.Len()*registerTakes+m.topics.Bytes())
-	add("outboxes", entries*outboxTakes+m.presence.Len()*statusTakes)
-	add("checkpoints", m.file.Dirty()*dirtyTakes)
+	total := m.quotas.Total()
+	add("sessions", len(m.sessions.byClient)*sessionMemory+m.sessions.nameBytes+int(total.Noted))
+	add("session_subscriptions", m.subscriptionCount*subscriptionMemory+m.filters.plain.Len()*filterMemory+m.filters.plain.Bytes())
+	add("session_wills", m.storedWillBytes)
+	add("stored_messages", memory+m.bodies.Count()*bodyMemory+m.pool.Used()*queueMemory+int(total.Queued)*entryMemory+int(total.Heavy)*queue.HeavyBytes)
+	add("retained_topics", m.retained.topics.Len()*registerMemory+m.retained.topics.Bytes())
+	add("outboxes", entries*outboxMemory+m.presence.Len()*statusMemory)
+	add("checkpoints", m.file.Dirty()*dirtyMemory)
 }
 
 // DirtyRefs returns how many changes the next checkpoint has to write, DirtyBytes the size
 // of the messages stored since the last one. A checkpoint is due when one of them is large.
-func (m *Machine) DirtyRefs() int  { return m.file.Changes().Refs }
-func (m *Machine) DirtyBytes() int { return m.file.Changes().Bytes }
+func (m *machine) DirtyRefs() int  { return m.file.Changes().Refs }
+func (m *machine) DirtyBytes() int { return m.file.Changes().Bytes }
 
 // Evict removes messages from memory that are in the state file, the oldest first. It stops
 // when it has freed about the given bytes or has done enough for one hold of the lock. It
 // returns how much it freed, and how many of the Listed messages it looked at. The owner
 // must hold its lock as for Apply.
-func (m *Machine) Evict(bytes int) (freed, looked int) { return m.bodies.Evict(bytes) }
+func (m *machine) Evict(bytes int) (freed, looked int) { return m.bodies.Evict(bytes) }
 
 // Listed returns how many messages Evict can look at in total.
-func (m *Machine) Listed() int { return m.bodies.Listed() }
+func (m *machine) Listed() int { return m.bodies.Listed() }
 
 // Memory returns approximately how much memory the messages take, and how much of it Evict
 // can free.
-func (m *Machine) Memory() (bytes, evictable int) { return m.bodies.Memory() }
+func (m *machine) Memory() (bytes, evictable int) { return m.bodies.Memory() }
 
 // Timed reports whether anything in the state depends on the time.
-func (m *Machine) Timed() bool { return m.deadlines.Len() > 0 || m.bodies.Count() > 0 }
+func (m *machine) Timed() bool { return m.deadlines.Len() > 0 || m.bodies.Count() > 0 }
 
 // NextDeadline returns the next time, by the shard's clock, at which the state changes only
 // because time passes; ok is false if there is none. The time may be in the past: each
 // entry handles only a limited number of deadlines, and of the sessions that a fence has
 // left to sweep.
-func (m *Machine) NextDeadline() (clockMs uint64, ok bool) {
-	if m.paused != 0 {
+func (m *machine) NextDeadline() (clockMs uint64, ok bool) {
+	if m.pausedFor != 0 {
 		return 0, false
 	}
-	if len(m.unswept) > 0 {
+	if len(m.processes.unswept) > 0 {
 		return 0, true
 	}
-	clockMs = m.fadesAt()
+	clockMs = m.retained.nextExpiry()
 	if m.deadlines.Len() > 0 {
 		clockMs = min(clockMs, m.deadlines.First().at)
 	}

@@ -9,33 +9,33 @@ import (
 // This file tells the leader in which queues messages of Shared Subscriptions wait, so that it can have them
 // passed to other members.
 
-// waiting has the Shared Subscriptions of which a queue may have unsent entries; nil if they are not known. The value is
+// backlogShares has the Shared Subscriptions of which a queue may have unsent entries; nil if they are not known. The value is
 // false if there are only entries that other members have passed on.
-type waiting map[string]bool
+type backlogShares map[string]bool
 
-// strand records that a session may have entries that other members could deliver: of
+// noteShareBacklog records that a session may have entries that other members could deliver: of
 // this Shared Subscription, or of any if share is "".
-func (q *queues) strand(s *session, share string) {
-	if s.attached() && q.format < stream.FormatFlow || !s.durable {
+func (m *machine) noteShareBacklog(s *session, share string) {
+	if s.attached() && m.format < stream.FormatFlow || !s.durable {
 		return
 	}
-	load := q.memberLoad(s)
+	load := m.memberLoad(s)
 	crowded := s.attached() && load.IsCrowded()
 	if load.Waiting == 0 && !crowded || !s.subs.haveShared() {
 		return
 	}
-	if of, known := q.stranded[s]; !known || share == "" {
-		q.stranded[s] = nil
+	if of, known := m.shareBacklogs[s]; !known || share == "" {
+		m.shareBacklogs[s] = nil
 	} else if of != nil {
 		of[share] = true
 	}
-	if q.eff != nil && (crowded || !s.attached()) { // others may catch up by themselves
-		q.eff.Stranded = true
+	if m.eff != nil && (crowded || !s.attached()) { // others may catch up by themselves
+		m.eff.Stranded = true
 	}
 }
 
-func (q *queues) memberLoad(s *session) mqtt.MemberLoad {
-	l := q.limitsOf(s)
+func (m *machine) memberLoad(s *session) mqtt.MemberLoad {
+	l := m.limitsOf(s)
 	sent, _ := s.queue.Sent()
 	return mqtt.MemberLoad{
 		Unfinished: s.queue.Len(), Waiting: s.queue.Len() - sent, Window: int(s.window), Sent: s.queue.SentHi, Last: s.queue.NextSeq - 1,
@@ -43,25 +43,25 @@ func (q *queues) memberLoad(s *session) mqtt.MemberLoad {
 	}
 }
 
-// relieve passes unsent messages of a member to other members.
-func (r *registry) relieve(c *shoalpb.Relieve) {
-	s := r.sessions[c.Client]
-	if s == nil || s.attached() && r.format < stream.FormatFlow {
+// applyRelieve passes unsent messages of a member to other members.
+func (m *machine) applyRelieve(c *shoalpb.Relieve) {
+	s := m.sessions.byClient[c.Client]
+	if s == nil || s.attached() && m.format < stream.FormatFlow {
 		return
 	}
-	switch left, all := r.queues.passUnsent(s, []string{c.Share}, int(c.Limit), c.Refused); {
+	switch left, all := m.redispatchUnsent(s, []string{c.Share}, int(c.Limit), c.Refused); {
 	case !all:
 	case len(left) == 0 && !s.attached():
-		delete(r.queues.stranded, s)
+		delete(m.shareBacklogs, s)
 	default: // otherwise the leader would propose the same again, as long as a member is connected
-		r.queues.stranded[s] = left
+		m.shareBacklogs[s] = left
 	}
 }
 
 // Stranded visits, in no order, detached sessions that may have unsent messages of a Shared
 // Subscription. Connected members could get these messages instead: see Relieve.
-func (q *queues) Stranded(yield func(client, share string) bool) {
-	for b := range q.MemberBacklogs {
+func (m *machine) Stranded(yield func(client, share string) bool) {
+	for b := range m.MemberBacklogs {
 		if !b.Attached && !b.Refused && !yield(b.Client, b.Share) {
 			return
 		}
@@ -79,9 +79,9 @@ type MemberBacklog struct {
 }
 
 // MemberBacklogs visits the backlogs of members, in no order.
-func (q *queues) MemberBacklogs(yield func(MemberBacklog) bool) {
-	for s, of := range q.stranded {
-		b := MemberBacklog{Client: s.client, Attached: s.attached(), Waiting: q.memberLoad(s).Waiting}
+func (m *machine) MemberBacklogs(yield func(MemberBacklog) bool) {
+	for s, of := range m.shareBacklogs {
+		b := MemberBacklog{Client: s.client, Attached: s.attached(), Waiting: m.memberLoad(s).Waiting}
 		if b.Waiting == 0 {
 			continue
 		}
@@ -103,12 +103,12 @@ func (q *queues) MemberBacklogs(yield func(MemberBacklog) bool) {
 
 // MemberLoads visits the connected members that have had a backlog, in no order. shares visits the Shared Subscriptions
 // of the member.
-func (q *queues) MemberLoads(yield func(client string, load mqtt.MemberLoad, shares func(func(string) bool))) {
-	for s := range q.stranded {
+func (m *machine) MemberLoads(yield func(client string, load mqtt.MemberLoad, shares func(func(string) bool))) {
+	for s := range m.shareBacklogs {
 		if !s.attached() {
 			continue
 		}
-		yield(s.client, q.memberLoad(s), func(yield func(string) bool) {
+		yield(s.client, m.memberLoad(s), func(yield func(string) bool) {
 			for _, sub := range s.subs.shared() {
 				if !yield(sub.filter.name) {
 					return
@@ -119,8 +119,8 @@ func (q *queues) MemberLoads(yield func(client string, load mqtt.MemberLoad, sha
 }
 
 // HasDue reports whether messages wait for a Dispatch.
-func (l *lifecycle) HasDue() (some bool) {
-	l.Due(func(Due) bool {
+func (m *machine) HasDue() (some bool) {
+	m.Due(func(Due) bool {
 		some = true
 		return false
 	})

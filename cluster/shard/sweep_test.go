@@ -103,7 +103,7 @@ func TestSharesBesideSweep(t *testing.T) {
 			n += 2
 		}
 		f.fence()
-		if len(f.m.unswept) == 0 {
+		if len(f.m.processes.unswept) == 0 {
 			t.Fatal("nothing is left to sweep")
 		}
 		queued := f.m.Stats().Queued
@@ -113,7 +113,7 @@ func TestSharesBesideSweep(t *testing.T) {
 				Message: &shoalpb.Message{Topic: "a", Qos: 1}, Picks: []*shoalpb.Pick{{Share: share, Hint: hint}},
 			}})
 			n++
-			if len(f.m.unswept) == 0 {
+			if len(f.m.processes.unswept) == 0 {
 				t.Fatal("nothing is left to sweep")
 			}
 			if f.m.Stats().Queued != queued+1 {
@@ -142,7 +142,7 @@ func TestOpenBesideSweep(t *testing.T) {
 	f.append("t", 1)
 	f.fence()
 	answer := f.fromY(1, &shoalpb.Command{Open: &shoalpb.Open{Client: "c8", ExpiryS: 60, Window: 5}}).Answers[0].Open
-	if len(f.m.unswept) == 0 {
+	if len(f.m.processes.unswept) == 0 {
 		t.Fatal("nothing is left to sweep")
 	}
 	if !answer.Present || len(answer.Former) != 1 || answer.Former[0].Node != "" || answer.SentHi != 1 {

@@ -14,233 +14,210 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// transfers moves sessions and retained messages between shards, while the cluster pauses. DESIGN.md of
-// package control has the steps. The shard that gets the slots first has copies (Arrival). The next Fence
-// says who has the slots, and the other shard forgets what is in them. So there is always exactly one
-// shard that clients reach.
-//
-// During the pause nodes send nothing, the shard's time stands still, and what its leader proposes
-// by itself has no effect (see kinds.go). So nothing changes while it is copied.
-type transfers struct {
-	*core
-	*loader
-	processes *processes
-	queues    *queues
-	filters   *filters
-	registry  *registry
-	lifecycle *lifecycle
-	fences    *fences
-	whole     *Machine
-	// slots are those of this shard, one bit for each; nil until the first transfer in the cluster.
-	slots []byte
-	// arrived counts the pages of the present transfer that this shard has taken.
-	arrived uint64
-}
-
-// follow applies what a Fence says about slots.
-func (x *transfers) follow(c *shoalpb.Fence) {
-	if c.Slots == nil || c.Number < x.in.FenceNumber() { // a former leader may be late
+// followSlots applies what a Fence says about slots.
+func (m *machine) followSlots(c *shoalpb.Fence) {
+	if c.Slots == nil || c.Number < m.streams.FenceNumber() { // a former leader may be late
 		return
 	}
-	x.file.Changed()
-	changed, was := !bytes.Equal(x.slots, c.Slots), x.paused
+	m.file.Changed()
+	changed, was := !bytes.Equal(m.slots, c.Slots), m.pausedFor
 	// A recovered directory may not know of the first transfer, in which retained messages have arrived.
-	retained := max(x.moves, c.Moves) > 0 || was == 1 && x.arrived > 0
-	x.slots, x.paused, x.moves = bytes.Clone(c.Slots), c.Paused, c.Moves
+	retained := max(m.transfersDone, c.Moves) > 0 || was == 1 && m.arrivedPages > 0
+	m.slots, m.pausedFor, m.transfersDone = bytes.Clone(c.Slots), c.Paused, c.Moves
 	if was == c.Paused && !changed {
 		return
 	}
-	if changed || x.arrived > 0 {
-		x.forgetOthers(retained)
+	if changed || m.arrivedPages > 0 {
+		m.removeOtherSlots(retained)
 	}
-	x.arrived = 0
-	if x.eff != nil && x.paused == 0 { // what has waited for the end of the pause
-		x.eff.DeadlineMoved, x.eff.ReplayMoved, x.eff.DueGrew, x.eff.StatusChanged, x.eff.Stranded = true, true, true, true, true
+	m.arrivedPages = 0
+	if m.eff != nil && m.pausedFor == 0 { // what has waited for the end of the pause
+		m.eff.DeadlineMoved, m.eff.ReplayMoved, m.eff.DueGrew, m.eff.StatusChanged, m.eff.Stranded = true, true, true, true, true
 	}
 }
 
 // Owns reports whether a client's session belongs to this shard.
-func (x *transfers) Owns(client string) bool { return x.slots == nil || x.within(x.slots, client) }
+func (m *machine) Owns(client string) bool { return m.slots == nil || m.inSlots(m.slots, client) }
 
-// forgetOthers removes what belongs to other shards. retained: retained messages move with the slots.
-func (x *transfers) forgetOthers(retained bool) {
+// removeOtherSlots removes what belongs to other shards. retained: retained messages move with the slots.
+func (m *machine) removeOtherSlots(retained bool) {
 	if retained {
-		x.presence.RemoveIf(func(client string) bool { return !x.Owns(client) })
-		x.registers.unretainOthers(x.slots)
+		m.presence.RemoveIf(func(client string) bool { return !m.Owns(client) })
+		m.retained.removeOtherSlots(m.slots)
 	}
 	var others []*session
-	for _, s := range x.registry.sessions {
-		if s != x.registry.loading && !x.Owns(s.client) {
+	for _, s := range m.sessions.byClient {
+		if s != m.sessions.loading && !m.Owns(s.client) {
 			others = append(others, s)
 		}
 	}
 	slices.SortFunc(others, byClient) // removing them creates route changes
 	for _, s := range others {
-		x.forget(s)
+		m.removeTransferred(s)
 	}
 }
 
-// forget removes a session that another shard has. For its client nothing has changed: no Will is
+// removeTransferred removes a session that another shard has. For its client nothing has changed: no Will is
 // published, and nobody is told that the client has gone.
-func (x *transfers) forget(s *session) {
-	x.file.Touch(s)
+func (m *machine) removeTransferred(s *session) {
+	m.file.Touch(s)
 	switch {
 	case s.owner != nil:
-		x.processes.leave(s.owner, s.place)
-		x.processes.countOwned(s.owner, -1)
+		s.owner.removeConn(s.place)
+		m.processes.countOwned(s.owner, -1)
 	case s.place > 0:
-		x.lifecycle.deadlines.Remove(int(s.place))
+		m.deadlines.Remove(int(s.place))
 	}
 	s.owner, s.place = nil, 0
 	if b := s.pendingBid(); b != nil {
-		x.processes.leave(b.process, b.place)
+		b.process.removeConn(b.place)
 	}
 	if s.hasFormer() {
 		for _, f := range s.extra.former {
 			if f.process != nil {
-				x.processes.leave(f.process, f.place)
+				f.process.removeConn(f.place)
 			}
-			if d := x.due.Will(s.client, f.conn); d != nil {
-				x.due.Remove(d)
-				x.bodies.Drop(d.Body)
+			if d := m.due.Will(s.client, f.conn); d != nil {
+				m.due.Remove(d)
+				m.bodies.Drop(d.Body)
 			}
 		}
-		delete(x.lifecycle.held, s)
+		delete(m.withFormer, s)
 	}
-	x.filters.unsubscribeAll(s)
+	m.unsubscribeAll(s)
 	left := s.queue.Len()
-	x.book.CountQueued(x.payerOf(s), -left, -s.queue.Heavy())
-	s.queue.Discard(x.queues.pool, func(uint64, *queue.Ref) {})
-	x.counters.Transferred += uint64(left)
-	delete(x.queues.stranded, s)
-	x.lifecycle.setWill(s, nil)
-	x.lifecycle.setDurable(s, false)
+	m.quotas.CountQueued(m.payerOf(s), -left, -s.queue.Heavy())
+	s.queue.Discard(m.pool, func(uint64, *queue.Ref) {})
+	m.counters.Transferred += uint64(left)
+	delete(m.shareBacklogs, s)
+	m.setWill(s, nil)
+	m.setDurable(s, false)
 	if s.extra != nil {
-		x.book.CountExchanges(x.payerOf(s), -len(s.extra.received))
-		for _, r := range s.extra.received {
+		m.quotas.CountExchanges(m.payerOf(s), -len(s.extra.exchanges))
+		for _, r := range s.extra.exchanges {
 			r.session = nil
 		}
 	}
-	x.registry.remove(s)
+	m.removeSession(s)
 }
 
-// arrive takes a page of sessions and retained messages from another shard.
-func (x *transfers) arrive(c *shoalpb.Arrival) {
-	if c.Transfer != x.paused || c.Page != x.arrived+1 || x.registry.loading != nil {
+// applyArrival takes a page of sessions and retained messages from another shard.
+func (m *machine) applyArrival(c *shoalpb.Arrival) {
+	if c.Transfer != m.pausedFor || c.Page != m.arrivedPages+1 || m.sessions.loading != nil {
 		return
 	}
-	x.arrived++
-	x.file.Changed()
-	if x.isTimeless() {
-		if ahead := c.ClockMs - min(x.clock, c.ClockMs); x.format >= stream.FormatPatterns {
-			x.wallClock += ahead // no time has passed
+	m.arrivedPages++
+	m.file.Changed()
+	if m.isClockUnused() {
+		if ahead := c.ClockMs - min(m.clock, c.ClockMs); m.format >= stream.FormatPatterns {
+			m.anchorClockMs += ahead // no time has passed
 		}
-		x.clock = max(x.clock, c.ClockMs)
+		m.clock = max(m.clock, c.ClockMs)
 	}
-	a := arrival{x, c.ClockMs, map[uint64]*shoalpb.Message{}, map[uint64]*body.Body{}, &restorer{m: x.whole}}
-	for _, m := range c.Messages {
-		a.messages[m.Number] = m.Message
+	a := arrival{m, c.ClockMs, map[uint64]*shoalpb.Message{}, map[uint64]*body.Body{}, &restorer{m: m}}
+	for _, arrived := range c.Messages {
+		a.messages[arrived.Number] = arrived.Message
 	}
 	for _, q := range c.Queues {
-		a.queue(q)
+		a.addQueue(q)
 	}
 	for _, data := range c.Sessions {
 		row := &shoalpb.SessionRow{}
 		_ = row.UnmarshalVT(data) // Check has decoded it without an error
-		a.session(row)
+		a.addSession(row)
 	}
 	for _, w := range c.Wills {
-		x.addDue(&due.Message{Body: a.body(w.Message), Client: w.Client, Conn: w.Conn})
+		m.addDue(&due.Message{Body: a.useBody(w.Message), Client: w.Client, Conn: w.Conn})
 	}
 	for _, r := range c.Retained {
-		x.registers.restore(a.messages[r.Message], quota.Key{User: r.Payer, Client: r.Client})
+		m.importRetained(a.messages[r.Message], quota.Key{User: r.Payer, Client: r.Client})
 	}
 	for _, s := range c.Statuses {
-		x.presence.Add(s)
+		m.presence.Add(s)
 	}
-	a.restorer.enterConns()
+	a.restorer.placeConns()
 	ordered := map[*process]bool{}
 	for _, conn := range a.restorer.conns {
 		if !ordered[conn.process] {
 			ordered[conn.process] = true
-			x.processes.order(conn.process)
+			conn.process.sortConns()
 		}
 	}
-	x.fences.unswept = nil
-	x.fences.restored() // a process may have died since the pause began
+	m.processes.unswept = nil
+	m.findUnswept() // a process may have died since the pause began
 }
 
-// isTimeless reports whether nothing depends on the shard's time yet, as in a new shard.
-func (x *transfers) isTimeless() bool {
-	return len(x.registry.sessions)+x.registers.topics.Len() == 0 && (x.format < stream.FormatFlow || x.bodies.Count() == 0)
+// isClockUnused reports whether nothing depends on the shard's time yet, as in a new shard.
+func (m *machine) isClockUnused() bool {
+	return len(m.sessions.byClient)+m.retained.topics.Len() == 0 && (m.format < stream.FormatFlow || m.bodies.Count() == 0)
 }
 
 // arrival is a page that is being taken.
 type arrival struct {
-	*transfers
-	then     uint64 // the clock of the other shard
-	messages map[uint64]*shoalpb.Message
-	bodies   map[uint64]*body.Body
-	restorer *restorer
+	m           *machine
+	sourceClock uint64 // the clock of the other shard
+	messages    map[uint64]*shoalpb.Message
+	bodies      map[uint64]*body.Body
+	restorer    *restorer
 }
 
-// body returns the body of a message of the page, with another reference.
-func (a *arrival) body(number uint64) *body.Body {
+// useBody returns the body of a message of the page, with another reference.
+func (a *arrival) useBody(number uint64) *body.Body {
 	b := a.bodies[number]
-	a.use(&b, a.messages[number])
+	a.m.useBody(&b, a.messages[number])
 	a.bodies[number] = b
 	return b
 }
 
-// row returns the row of a client.
-func (a *arrival) row(client string) *session {
-	s := a.registry.sessions[client]
+// findOrCreate returns the row of a client.
+func (a *arrival) findOrCreate(client string) *session {
+	s := a.m.sessions.byClient[client]
 	if s == nil {
-		s = a.lifecycle.create(client, 0)
+		s = a.m.createSession(client, 0)
 	}
-	a.file.Touch(s)
+	a.m.file.Touch(s)
 	return s
 }
 
-// queue adds a part of a session's queue.
-func (a *arrival) queue(q *shoalpb.LoadQueue) {
-	s := a.row(q.Client)
+// addQueue adds a part of a session's queue.
+func (a *arrival) addQueue(q *shoalpb.LoadQueue) {
+	s := a.findOrCreate(q.Client)
 	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
-		a.give(s, seq, queue.Ref{Body: a.body(number), From: from, Flag: flag})
+		a.m.loadEntry(s, seq, queue.Ref{Body: a.useBody(number), From: from, Flag: flag})
 		return true
 	})
 }
 
-// session completes a session whose queue is there.
-func (a *arrival) session(row *shoalpb.SessionRow) {
-	s, l := a.row(row.Client), a.lifecycle
-	l.setPayer(s, row.Payer)
-	l.setDurable(s, row.Durable)
+// addSession completes a session whose queue is there.
+func (a *arrival) addSession(row *shoalpb.SessionRow) {
+	m, s := a.m, a.findOrCreate(row.Client)
+	m.setPayer(s, row.Payer)
+	m.setDurable(s, row.Durable)
 	s.queue.Continue(row.NextSeq, row.SentHi, row.UnseenSeq)
 	s.queue.OpenSentHi = row.OpenSentHi
 	s.expiry, s.window, s.announced = row.ExpiryS, uint16(row.Window), row.Announced
-	away := a.then - min(row.DetachedMs, a.then)
-	s.detachedAt = a.clock - min(away, a.clock)
+	away := a.sourceClock - min(row.DetachedMs, a.sourceClock)
+	s.detachedAt = a.m.clock - min(away, a.m.clock)
 	if s.conn = row.Conn; s.conn != 0 {
-		s.owner = a.restorer.conn(s, row.Node, row.Boot, row.Conn)
-		a.processes.countOwned(s.owner, 1)
+		s.owner = a.restorer.noteConn(s, row.Node, row.Boot, row.Conn)
+		a.m.processes.countOwned(s.owner, 1)
 	} else {
 		s.conn = row.LastConn
 	}
 	for _, sub := range row.Subscriptions {
-		a.filters.setSubscription(s, sub)
+		a.m.setSubscription(s, sub)
 	}
 	for _, r := range row.Replays {
-		a.filters.replays.nextReplay = max(a.filters.replays.nextReplay, r.Id)
+		a.m.nextReplay = max(a.m.nextReplay, r.Id)
 	}
 	_ = a.restorer.extra(s, row) // Check has found nothing that could be an error here
-	if s.replays() {
+	if s.hasReplays() {
 		for _, r := range s.extra.replays {
 			r.live.Unnumber()
 		}
 	}
-	l.schedule(s)
-	a.queues.strand(s, "")
+	m.scheduleDeadline(s)
+	a.m.noteShareBacklog(s, "")
 }
 
 // Departure says how far the contents of a transfer's slots have been read.
@@ -260,34 +237,32 @@ type Departure struct {
 // and then, if retained is set, the retained messages. The page has about room bytes. missing are the
 // numbers of messages that have left memory; the caller has to add them. Depart returns an error if
 // something of a session is still under way to other shards: then the pause began too early.
-func (x *transfers) Depart(slots []byte, retained bool, from Departure, room int) (page *shoalpb.Arrival, missing []uint64, next Departure, err error) {
-	d := departure{core: x.core, registry: x.registry, registers: x.registers, slots: slots, page: &shoalpb.Arrival{ClockMs: x.clock}, room: room, has: map[uint64]bool{}}
+func (m *machine) Depart(slots []byte, retained bool, from Departure, room int) (page *shoalpb.Arrival, missing []uint64, next Departure, err error) {
+	d := departure{m: m, slots: slots, page: &shoalpb.Arrival{ClockMs: m.clock}, room: room, included: map[uint64]bool{}}
 	if !from.NoSessions {
-		next, err = d.sessions(from)
+		next, err = d.addSessions(from)
 		next.Done = next.NoSessions && !retained
 	} else {
-		next, err = d.retained(from)
+		next, err = d.addRetained(from)
 	}
 	return d.page, d.missing, next, err
 }
 
 // departure is a page that is being made.
 type departure struct {
-	*core
-	registry  *registry
-	registers *registers
-	slots     []byte
-	page      *shoalpb.Arrival
-	room      int
-	has       map[uint64]bool // messages in the page
-	missing   []uint64
+	m        *machine
+	slots    []byte
+	page     *shoalpb.Arrival
+	room     int
+	included map[uint64]bool // messages in the page
+	missing  []uint64
 }
 
-// sessions adds sessions.
-func (d *departure) sessions(from Departure) (next Departure, err error) {
+// addSessions adds sessions.
+func (d *departure) addSessions(from Departure) (next Departure, err error) {
 	next, looked := from, 0
 	next.NoSessions = true
-	d.registry.listed.From(from.Client, func(s *session) bool {
+	d.m.sessions.sorted.From(from.Client, func(s *session) bool {
 		if s.client == from.Client && from.Seq == 0 && from.Client != "" {
 			return true
 		}
@@ -301,10 +276,10 @@ func (d *departure) sessions(from Departure) (next Departure, err error) {
 			after = from.Seq
 		}
 		next.Client, next.Seq = s.client, 0
-		if s == d.registry.loading || !d.within(d.slots, s.client) {
+		if s == d.m.sessions.loading || !d.m.inSlots(d.slots, s.client) {
 			return true
 		}
-		if next.Seq, err = d.session(s, after); err != nil || next.Seq != 0 {
+		if next.Seq, err = d.addSession(s, after); err != nil || next.Seq != 0 {
 			next.NoSessions = false
 			return false
 		}
@@ -313,35 +288,35 @@ func (d *departure) sessions(from Departure) (next Departure, err error) {
 	return next, err
 }
 
-// retained adds the changes of clients' statuses, and retained messages.
-func (d *departure) retained(from Departure) (next Departure, err error) {
-	rs, first := d.registers, 0
+// addRetained adds the changes of clients' statuses, and retained messages.
+func (d *departure) addRetained(from Departure) (next Departure, err error) {
+	m, first := d.m, 0
 	var last *register
 	if from.Topic == "" {
-		for _, s := range d.presence.Oldest(d.presence.Len()) {
-			if d.within(d.slots, s.Client) {
+		for _, s := range d.m.presence.Oldest(d.m.presence.Len()) {
+			if d.m.inSlots(d.slots, s.Client) {
 				d.page.Statuses = append(d.page.Statuses, s)
 			}
 		}
-	} else if last, _ = rs.topics.Lookup(from.Topic); last == nil {
+	} else if last, _ = m.retained.topics.Lookup(from.Topic); last == nil {
 		return from, fmt.Errorf("%q is not retained any more", from.Topic)
 	} else {
-		first = rs.slotOf(from.Topic)
+		first = m.retained.slotOf(from.Topic)
 	}
 	next = from
 	for slot := first; slot < 8*len(d.slots); slot++ {
 		if !hasSlot(d.slots, slot) {
 			continue
 		}
-		r := rs.bySlot[slot]
+		r := m.retained.bySlot[slot]
 		if last != nil {
-			r, last = last.after, nil
+			r, last = last.next, nil
 		}
-		for ; r != nil; r = r.after {
+		for ; r != nil; r = r.next {
 			if d.room <= 0 {
 				return next, nil
 			}
-			d.message(r.body)
+			d.addMessage(r.body)
 			d.page.Retained = append(d.page.Retained, &shoalpb.ArrivalRetained{Message: r.body.Seq, Payer: r.payer.User, Client: r.payer.Client})
 			next.Topic = r.topic
 		}
@@ -350,14 +325,14 @@ func (d *departure) retained(from Departure) (next Departure, err error) {
 	return next, nil
 }
 
-// session adds a session without the entries up to after. If the page is full before all entries
+// addSession adds a session without the entries up to after. If the page is full before all entries
 // are in it, it returns the last one that is.
-func (d *departure) session(s *session, after uint64) (last uint64, err error) {
-	if s.unsettled() {
+func (d *departure) addSession(s *session, after uint64) (last uint64, err error) {
+	if s.hasUnanswered() {
 		return 0, fmt.Errorf("messages of client %q are still under way", s.client)
 	}
 	part, shares, last := s.queue.Part(after, func(b *body.Body) bool {
-		d.message(b)
+		d.addMessage(b)
 		return d.room > 0
 	})
 	if len(part) > 0 {
@@ -367,55 +342,55 @@ func (d *departure) session(s *session, after uint64) (last uint64, err error) {
 	if last != 0 {
 		return last, nil
 	}
-	row := s.record(statefile.Encoder{Use: func(*body.Body) {}, UserOf: d.book.UserOf}, false)
+	row := s.record(statefile.Encoder{Use: func(*body.Body) {}, UserOf: d.m.quotas.UserOf}, false)
 	row.Client, row.Queue, row.Shares, row.QueueRows = s.client, nil, nil, 0
 	data := statefile.Encode(row)
 	d.room -= len(data)
 	d.page.Sessions = append(d.page.Sessions, data)
 	for _, f := range row.Former {
-		if w := d.due.Will(s.client, f.Conn); w != nil {
-			d.message(w.Body)
+		if w := d.m.due.Will(s.client, f.Conn); w != nil {
+			d.addMessage(w.Body)
 			d.page.Wills = append(d.page.Wills, &shoalpb.ArrivalWill{Client: s.client, Conn: f.Conn, Message: w.Body.Seq})
 		}
 	}
 	return 0, nil
 }
 
-// message adds a message to the page, once.
-func (d *departure) message(b *body.Body) {
-	if d.has[b.Seq] {
+// addMessage adds a message to the page, once.
+func (d *departure) addMessage(b *body.Body) {
+	if d.included[b.Seq] {
 		return
 	}
-	d.has[b.Seq] = true
+	d.included[b.Seq] = true
 	d.room -= b.Bytes()
-	d.page.Messages = append(d.page.Messages, &shoalpb.LoadMessage{Number: b.Seq, Message: b.Remaining(d.clock)})
+	d.page.Messages = append(d.page.Messages, &shoalpb.LoadMessage{Number: b.Seq, Message: b.Remaining(d.m.clock)})
 	if b.Message == nil {
 		d.missing = append(d.missing, b.Seq)
 	}
 }
 
-// unsettled reports whether a QoS 2 message or a Will of the session has not been answered by all
+// hasUnanswered reports whether a QoS 2 message or a Will of the session has not been answered by all
 // its targets.
-func (s *session) unsettled() bool {
+func (s *session) hasUnanswered() bool {
 	if s.extra == nil {
 		return false
 	}
-	return slices.ContainsFunc(s.extra.received, func(r *received) bool { return len(r.Pending) > 0 }) ||
+	return slices.ContainsFunc(s.extra.exchanges, func(r *exchange) bool { return len(r.Pending) > 0 }) ||
 		slices.ContainsFunc(s.extra.former, func(f former) bool { return f.will != nil })
 }
 
 // KnowsSlots reports whether the shard has heard of a transfer.
-func (x *transfers) KnowsSlots() bool { return x.slots != nil }
+func (m *machine) KnowsSlots() bool { return m.slots != nil }
 
 // Moves returns how many transfers are over, 0 if retained messages do not move with the slots.
-func (x *transfers) Moves() uint64 { return x.moves }
+func (m *machine) Moves() uint64 { return m.transfersDone }
 
 // Pause returns the number of the transfer for which the shard pauses, 0 if it does not, and how
 // many pages it has taken.
-func (x *transfers) Pause() (number, pages uint64) { return x.paused, x.arrived }
+func (m *machine) Pause() (number, pages uint64) { return m.pausedFor, m.arrivedPages }
 
 // IsQuiet reports whether all outboxes are empty and dead processes have left nothing.
-func (x *transfers) IsQuiet() bool {
-	entries, _ := x.outboxes.Size()
-	return entries == 0 && len(x.fences.unswept) == 0 && x.registry.loading == nil
+func (m *machine) IsQuiet() bool {
+	entries, _ := m.outboxes.Size()
+	return entries == 0 && len(m.processes.unswept) == 0 && m.sessions.loading == nil
 }

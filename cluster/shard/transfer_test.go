@@ -72,7 +72,7 @@ func (x *traveller) contents(clients []string) (lines []string) {
 			lines = append(lines, line)
 		}
 	}
-	x.m.topics.All(func(name string, r *register) bool {
+	x.m.retained.topics.All(func(name string, r *register) bool {
 		if slices.Contains(clients, topic.KeyOf(name)) {
 			lines = append(lines, fmt.Sprint("payer of ", name, r.payer.Key))
 		}
@@ -88,7 +88,7 @@ func (x *traveller) contents(clients []string) (lines []string) {
 		}
 	}
 	for d := range x.m.due.All {
-		if slices.Contains(clients, d.Client) && x.m.sessions[d.Client].formerOf(d.Conn) != nil {
+		if slices.Contains(clients, d.Client) && x.m.sessions.byClient[d.Client].formerOf(d.Conn) != nil {
 			lines = append(lines, fmt.Sprintf("will of %s %d: %s", d.Client, d.Conn, d.Body.Message.Payload))
 		}
 	}
@@ -107,7 +107,7 @@ func slotsOf(list []string) []byte {
 
 // settle makes the shard ready for a pause, and then lets it pause.
 func (x *traveller) settle(fence uint64, slots []byte) {
-	for len(x.m.unswept) > 0 {
+	for len(x.m.processes.unswept) > 0 {
 		x.apply(&shoalpb.Proposal{Tick: &shoalpb.Tick{}})
 	}
 	x.apply(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: fence, Slots: slots, Paused: 1}})
@@ -132,8 +132,8 @@ func TestTransfer(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		slotOf := func(key string) int { return slices.Index(keys, key) }
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t), SlotOf: slotOf}
-		config.segment = rapid.SampledFrom([]int{1, 2, 5, 256}).Draw(t, "segment")
-		config.unrowed = rapid.SampledFrom([]int{1, 3, 32}).Draw(t, "unrowed")
+		config.segmentEntries = rapid.SampledFrom([]int{1, 2, 5, 256}).Draw(t, "segment")
+		config.inlineEntries = rapid.SampledFrom([]int{1, 3, 32}).Draw(t, "unrowed")
 		config.sweepPage = rapid.SampledFrom([]int{1, 2, 1000}).Draw(t, "page")
 		w := newWorld(t, config.limits)
 		from := &traveller{t: t, config: config, m: New(config), other: New(config), rows: memRows{}}
@@ -175,7 +175,7 @@ func TestTransfer(t *testing.T) {
 		to := &traveller{t: t, config: config, m: New(config), other: New(config), rows: memRows{}, index: 1 << 40}
 		fence := &shoalpb.Fence{Number: w.fence, Slots: slotsOf(nil), Paused: 1}
 		for _, node := range []string{"X", "Y", "Z"} {
-			fence.Nodes = append(fence.Nodes, &shoalpb.NodeBoot{Node: node, Boot: from.m.in.MinBoot(node)})
+			fence.Nodes = append(fence.Nodes, &shoalpb.NodeBoot{Node: node, Boot: from.m.streams.MinBoot(node)})
 		}
 		to.apply(&shoalpb.Proposal{Fence: fence})
 		place, number := Departure{}, uint64(0)
@@ -198,7 +198,7 @@ func TestTransfer(t *testing.T) {
 			if rapid.IntRange(0, 3).Draw(t, "a process dies") == 0 {
 				node := w.one("node", "X", "Y", "Z")
 				w.fence++
-				dead := []*shoalpb.NodeBoot{{Node: node, Boot: from.m.in.MinBoot(node) + 1}}
+				dead := []*shoalpb.NodeBoot{{Node: node, Boot: from.m.streams.MinBoot(node) + 1}}
 				from.apply(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: w.fence, Nodes: dead, Slots: slotsOf(keys), Paused: 1}})
 				to.apply(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: w.fence, Nodes: dead, Slots: slotsOf(nil), Paused: 1}})
 			}
@@ -231,7 +231,7 @@ func TestTransfer(t *testing.T) {
 			fence.Nodes = append(fence.Nodes, &shoalpb.NodeBoot{Node: node, Boot: 1 << 20})
 		}
 		for _, x := range []*traveller{from, to} {
-			for x.apply(&shoalpb.Proposal{Fence: fence}); len(x.m.unswept) > 0; {
+			for x.apply(&shoalpb.Proposal{Fence: fence}); len(x.m.processes.unswept) > 0; {
 				x.apply(&shoalpb.Proposal{Tick: &shoalpb.Tick{}})
 			}
 		}
@@ -292,7 +292,7 @@ func TestClockOfArrival(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	f.propose(&shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: 1_800_000_000_000}})
 	before := f.m.Clock()
-	f.m.arrive(&shoalpb.Arrival{Page: 1, ClockMs: before + 1_000_000})
+	f.m.applyArrival(&shoalpb.Arrival{Page: 1, ClockMs: before + 1_000_000})
 	if wall, clock := f.m.Anchor(); wall != 1_800_000_000_000 || clock != f.m.Clock() || clock != before+1_000_000 {
 		t.Errorf("at %d the clock was %d, and is %d", wall, clock, f.m.Clock())
 	}

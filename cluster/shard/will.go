@@ -16,103 +16,103 @@ import (
 // Session Expiry Interval), or when the session ends.
 
 // setWill replaces the Will by the new owner's; w may be nil.
-func (l *lifecycle) setWill(s *session, w *shoalpb.Will) {
-	l.book.Hold(l.payerOf(s), willBytes(w)-willBytes(s.will()))
+func (m *machine) setWill(s *session, w *shoalpb.Will) {
+	m.quotas.Hold(m.payerOf(s), willBytes(w)-willBytes(s.will()))
 	if s.hasWill() {
-		l.wills -= body.ContentBytes(s.extra.will.Message) + body.Overhead
+		m.storedWillBytes -= body.ContentBytes(s.extra.will.Message) + body.Overhead
 	}
 	if w != nil {
-		l.wills += body.ContentBytes(w.Message) + body.Overhead
-		x := s.more()
+		m.storedWillBytes += body.ContentBytes(w.Message) + body.Overhead
+		x := s.ensureExtra()
 		x.will, x.willConn = w, 0
 	} else if s.extra != nil {
 		s.extra.will, s.extra.willConn = nil, 0
 	}
 }
 
-// leaveWill publishes the Will of a session whose connection has ended, unless it has a
+// publishUndelayedWill publishes the Will of a session whose connection has ended, unless it has a
 // delay.
-func (l *lifecycle) leaveWill(s *session) {
+func (m *machine) publishUndelayedWill(s *session) {
 	if s.hasWill() && s.willDelay() == 0 {
-		l.publishWill(s)
+		m.publishWill(s)
 	}
 }
 
-// overtakeWill decides about the Will of the former connection when a new connection
+// resolveWillOnOpen decides about the Will of the former connection when a new connection
 // opens the session. If the session is resumed within the Will Delay Interval, the Will
 // is discarded ([MQTT-3.1.3-9]). Otherwise it is published.
-func (l *lifecycle) overtakeWill(s *session, resumed bool) {
+func (m *machine) resolveWillOnOpen(s *session, resumed bool) {
 	switch {
 	case !s.hasWill():
 	case resumed && s.willDelay() > 0:
-		l.setWill(s, nil)
+		m.setWill(s, nil)
 	default:
-		l.publishWill(s)
+		m.publishWill(s)
 	}
 }
 
 // publishWill makes the Will of a detached session due. The Will counts as sent by its
 // connection, so the connection is on the list of former owners until the Will is settled.
 // The caller has touched s.
-func (l *lifecycle) publishWill(s *session) {
+func (m *machine) publishWill(s *session) {
 	var b *body.Body
 	w, conn := s.extra.will, s.extra.willConn
-	l.counters.Wills++
-	if l.format >= stream.FormatOrder && conn != 0 && s.formerOf(conn) == nil {
-		l.addFormer(s, former{conn: conn})
+	m.counters.Wills++
+	if m.format >= stream.FormatOrder && conn != 0 && s.formerOf(conn) == nil {
+		m.addFormer(s, former{conn: conn})
 	}
-	l.addDue(&due.Message{Body: l.use(&b, w.Message), Client: s.client, Conn: conn})
-	l.setWill(s, nil)
+	m.addDue(&due.Message{Body: m.useBody(&b, w.Message), Client: s.client, Conn: conn})
+	m.setWill(s, nil)
 }
 
-func newLastWill(s *session, conn uint64) *lastWill {
-	w := &lastWill{session: s, conn: conn}
+func newPendingWill(s *session, conn uint64) *pendingWill {
+	w := &pendingWill{session: s, conn: conn}
 	w.Of = w
 	return w
 }
 
 // willAnswered handles the answer to an outbox entry that a Will waited for.
-func (l *lifecycle) willAnswered(w *lastWill, p outbox.Pending) {
-	l.file.Touch(w.session)
+func (m *machine) willAnswered(w *pendingWill, p outbox.Pending) {
+	m.file.Touch(w.session)
 	w.Left(p)
 	if len(w.Pending) == 0 {
-		l.settleWill(w.session, w.conn)
+		m.settleWill(w.session, w.conn)
 	}
 }
 
 // settleWill must be called when all targets have answered the Will of a connection, or the
 // connection has discarded it. It removes the connection from the former owners, unless it
 // has not drained yet.
-func (l *lifecycle) settleWill(s *session, conn uint64) {
+func (m *machine) settleWill(s *session, conn uint64) {
 	f := s.formerOf(conn)
 	if f == nil {
 		return
 	}
-	l.file.Touch(s)
+	m.file.Touch(s)
 	f.will = nil
 	if f.process != nil {
 		return
 	}
 	s.extra.former = slices.DeleteFunc(s.extra.former, func(f former) bool { return f.conn == conn })
-	l.formerLeft(s)
+	m.afterFormerRemoved(s)
 }
 
 // discardWill removes the due Will of a connection that lost its session before its
 // DISCONNECT came here.
-func (l *lifecycle) discardWill(c *shoalpb.Close) {
-	if d := l.due.Will(c.Client, c.Conn); d != nil {
-		l.due.Remove(d)
-		l.bodies.Drop(d.Body)
-		l.settleWill(l.registry.sessions[d.Client], d.Conn)
+func (m *machine) discardWill(c *shoalpb.Close) {
+	if d := m.due.Will(c.Client, c.Conn); d != nil {
+		m.due.Remove(d)
+		m.bodies.Drop(d.Body)
+		m.settleWill(m.sessions.byClient[d.Client], d.Conn)
 	}
 }
 
-// waits reports whether d is the Will of a connection that may still discard it.
-func (l *lifecycle) waits(d *due.Message) bool {
+// willAwaitsDrain reports whether d is the Will of a connection that may still discard it.
+func (m *machine) willAwaitsDrain(d *due.Message) bool {
 	if d.Conn == 0 {
 		return false
 	}
-	f := l.registry.sessions[d.Client].formerOf(d.Conn)
+	f := m.sessions.byClient[d.Client].formerOf(d.Conn)
 	return f != nil && f.process != nil
 }
 
@@ -131,9 +131,9 @@ type Due struct {
 
 // Due visits the messages that may be dispatched now, the oldest first. The messages are
 // shared: read only.
-func (l *lifecycle) Due(yield func(Due) bool) {
-	for d := range l.due.All {
-		if !l.waits(d) && !yield(Due{d.ID, d.Body.Message, d.Pick, d.Body.QoS, d.Body.Stored()}) {
+func (m *machine) Due(yield func(Due) bool) {
+	for d := range m.due.All {
+		if !m.willAwaitsDrain(d) && !yield(Due{d.ID, d.Body.Message, d.Pick, d.Body.QoS, d.Body.Stored()}) {
 			return
 		}
 	}

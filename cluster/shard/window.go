@@ -10,38 +10,38 @@ import (
 
 // This file decides which entries of a queue may be sent, and handles the client's answers.
 
-// advance lets the queue send as much as is allowed now, after the client has acknowledged
+// advanceWindow lets the queue send as much as is allowed now, after the client has acknowledged
 // acked messages. It reports whether entries became deliverable.
 //
 // Entries that may have been sent are never dropped. So a large window takes at most half of the queue, and
 // is not served while the shard's queues are nearly full.
-func (q *queues) advance(s *session, acked int) bool {
+func (m *machine) advanceWindow(s *session, acked int) bool {
 	if !s.attached() || s.pendingBid() != nil { // the bidder was told SentHi, so it must not change
 		return false
 	}
-	if q.format < stream.FormatFlow {
-		return s.queue.Advance(s.window, q.fast(s, acked))
+	if m.format < stream.FormatFlow {
+		return s.queue.Advance(s.window, m.fastAcks(s, acked))
 	}
-	l := q.limitsOf(s)
+	l := m.limitsOf(s)
 	most := windowMessages
-	if q.isCrowded() {
+	if m.isBudgetNearlyFull() {
 		most = queue.MaxSendable
 	}
-	more := s.queue.AdvanceWithin(s.window, q.fast(s, acked), min(l.messages/2, most), min(l.bytes/2, windowBytes), acked > 0)
-	q.weighReplay(s)
+	more := s.queue.AdvanceWithin(s.window, m.fastAcks(s, acked), min(l.messages/2, most), min(l.bytes/2, windowBytes), acked > 0)
+	m.updateReplayReady(s)
 	return more
 }
 
-// ack finishes three sorts of entries: those that the client acknowledged, which must have
+// applyAck finishes three sorts of entries: those that the client acknowledged, which must have
 // been sent; those that expired before they were sent; and those that the client may not
 // receive. An entry that a former connection may have sent never expires: the client may
 // still answer it, so its Packet Identifier is not free.
-func (q *queues) ack(s *session, c *shoalpb.Ack) *shoalpb.Answer {
+func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 	acked := 0
 	for _, seq := range c.Seqs {
 		if seq <= s.queue.SentHi && s.queue.Find(seq) != nil {
-			q.finish(s, seq)
-			q.counters.Acked++
+			m.finishEntry(s, seq)
+			m.counters.Acked++
 			acked++
 			s.noteWritten(seq)
 		}
@@ -49,44 +49,44 @@ func (q *queues) ack(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 	finished := acked > 0
 	for _, seq := range c.Expired {
 		if r := s.queue.Find(seq); seq > s.queue.OpenSentHi && r != nil && r.Flag&queue.Released == 0 {
-			q.finish(s, seq)
-			q.counters.Expired++
+			m.finishEntry(s, seq)
+			m.counters.Expired++
 			finished = true
 		}
 	}
 	for _, seq := range c.Passed {
 		if r := s.queue.Find(seq); r != nil && seq <= s.queue.SentHi {
-			q.refuseEntry(s, seq, r)
+			m.finishForbidden(s, seq, r)
 			finished = true
 		}
 	}
-	q.weighBlock(s)
+	m.updateBlocking(s)
 	if c.Window != 0 {
-		q.file.Touch(s)
+		m.file.Touch(s)
 		s.window = uint16(min(c.Window, math.MaxUint16))
 	}
-	if (finished || c.Window != 0) && q.advance(s, acked) {
-		q.ready(s)
+	if (finished || c.Window != 0) && m.advanceWindow(s, acked) {
+		m.notifyReady(s)
 	}
 	return nil
 }
 
-// fast returns how many of the messages that a client has just acknowledged count for
+// fastAcks returns how many of the messages that a client has just acknowledged count for
 // queue.Advance. Messages that may have been sent are never dropped, so a queue with a low limit
 // must not be full of them.
-func (q *queues) fast(s *session, acked int) int {
-	if l := q.limitsOf(s); q.format < stream.FormatFastClients || l.messages < 4*queue.MaxSendable || l.bytes < 4*queue.MaxSendableBytes {
+func (m *machine) fastAcks(s *session, acked int) int {
+	if l := m.limitsOf(s); m.format < stream.FormatFastClients || l.messages < 4*queue.MaxSendable || l.bytes < 4*queue.MaxSendableBytes {
 		return 0
 	}
 	return acked
 }
 
-// release records the PUBREC for QoS 2 entries. It ignores entries that are finished or
+// applyRelease records the PUBREC for QoS 2 entries. It ignores entries that are finished or
 // released already.
-func (q *queues) release(s *session, c *shoalpb.Release) *shoalpb.Answer {
+func (m *machine) applyRelease(s *session, c *shoalpb.Release) *shoalpb.Answer {
 	one := func(seq uint64) {
 		if r := s.queue.Find(seq); r != nil && seq <= s.queue.SentHi && r.Flag.QoS() == 2 && r.Flag&queue.Released == 0 {
-			s.queue.Release(q.pool, seq)
+			s.queue.Release(m.pool, seq)
 		}
 	}
 	one(c.Seq)
@@ -98,19 +98,19 @@ func (q *queues) release(s *session, c *shoalpb.Release) *shoalpb.Answer {
 
 // Backlog says how much the queue of a client has after the entry seq, which may be sent. It returns nil
 // if that is little, or if conn does not own the session. filters asks for the session's Topic Filters.
-func (r *registry) Backlog(client string, conn, seq uint64, filters bool) *shoalpb.Backlog {
-	s := r.owned(client, conn)
+func (m *machine) Backlog(client string, conn, seq uint64, filters bool) *shoalpb.Backlog {
+	s := m.sessions.owned(client, conn)
 	if s == nil {
 		return nil
 	}
 	queued := s.queue.Len()
 	sendable, _ := s.queue.Sent()
 	waiting := queued - sendable + min(int(s.queue.SentHi-seq), sendable)
-	if waiting < leastBacklog {
+	if waiting < minBacklog {
 		return nil
 	}
-	l := r.queues.limitsOf(s)
-	room := min(l.messages-queued, (l.bytes-s.queue.Bytes())/max(s.queue.Bytes()/queued, 1), r.queues.queueRoom(s))
+	l := m.limitsOf(s)
+	room := min(l.messages-queued, (l.bytes-s.queue.Bytes())/max(s.queue.Bytes()/queued, 1), m.queueRoom(s))
 	b := &shoalpb.Backlog{Waiting: uint64(waiting), Sendable: uint64(sendable), Room: uint64(max(room, 0))}
 	if filters {
 		b.Filters = make([]string, len(s.subs))
@@ -122,4 +122,4 @@ func (r *registry) Backlog(client string, conn, seq uint64, filters bool) *shoal
 }
 
 // leastBacklog is the shortest backlog of which a session's node is told.
-const leastBacklog = 16
+const minBacklog = 16

@@ -31,7 +31,7 @@ func TestWindowChanges(t *testing.T) {
 	} {
 		f, conn := withQueue(t, c.limits, 1)
 		f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "c", Conn: conn, Window: uint32(c.window)}})
-		if got := f.m.sessions["c"].queue.SentHi; got != c.want {
+		if got := f.m.sessions.byClient["c"].queue.SentHi; got != c.want {
 			t.Errorf("%s: up to %d may be sent, want %d", name, got, c.want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestSeveralAreReleased(t *testing.T) {
 	f, conn := withQueue(t, nil, 2)
 	f.do(&shoalpb.Command{Release: &shoalpb.Release{Client: "c", Conn: conn, Seq: 1, More: []uint64{3, 900}}})
 	for seq, want := range map[uint64]bool{1: true, 2: false, 3: true, 900: false} { // 900 was not sent
-		if got := f.m.sessions["c"].queue.Find(seq).Flag&queue.Released != 0; got != want {
+		if got := f.m.sessions.byClient["c"].queue.Find(seq).Flag&queue.Released != 0; got != want {
 			t.Errorf("entry %d is released: %t", seq, got)
 		}
 	}
@@ -62,8 +62,8 @@ func TestBacklog(t *testing.T) {
 // TestQueueBlocks: a queue that blocks drops nothing at its own limit, and is named as long as it is full.
 func TestQueueBlocks(t *testing.T) {
 	f, conn := withQueue(t, &shoalpb.QueueLimits{Messages: 990, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK}, 1)
-	if got := f.m.Blocking(); f.m.sessions["c"].queue.Len() != 1000 || len(got) != 1 || !got[0].Blocks || !slices.Equal(got[0].Filters, []string{"t"}) {
-		t.Errorf("%d are queued, and blocking are %v", f.m.sessions["c"].queue.Len(), got)
+	if got := f.m.Blocking(); f.m.sessions.byClient["c"].queue.Len() != 1000 || len(got) != 1 || !got[0].Blocks || !slices.Equal(got[0].Filters, []string{"t"}) {
+		t.Errorf("%d are queued, and blocking are %v", f.m.sessions.byClient["c"].queue.Len(), got)
 	}
 	f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "c", Conn: conn, Seqs: []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}}})
 	if got := f.m.Blocking(); len(got) != 0 {

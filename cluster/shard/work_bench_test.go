@@ -40,7 +40,7 @@ func BenchmarkReplays(b *testing.B) {
 			continue
 		}
 		page := &shoalpb.Page{Client: c, Replay: uint64(i) + 1, Group: 1, NextGroup: 1, NextAfter: "r/z"}
-		for n := range replayQueue/2 + 1 {
+		for n := range firstReplayFill/2 + 1 {
 			page.Messages = append(page.Messages, &shoalpb.Message{Topic: fmt.Sprint("r/", n), Payload: []byte("x"), Qos: 1})
 		}
 		f.propose(&shoalpb.Proposal{Page: page})

@@ -78,7 +78,7 @@ func TestManyReplaysEnd(t *testing.T) {
 	if took > 200*time.Millisecond { // usually 30 ms
 		t.Errorf("SUBSCRIBE takes %v", took)
 	}
-	if n := len(f.m.sessions["s"].extra.replays); n != 10_000 {
+	if n := len(f.m.sessions.byClient["s"].extra.replays); n != 10_000 {
 		t.Errorf("the session has %d replays", n)
 	}
 }

@@ -1,0 +1,56 @@
+package shard
+
+import (
+	"strings"
+
+	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/shard/ordered"
+)
+
+// sessionTable has a row for each Client Identifier with an owner, a durable session or former
+// owners.
+type sessionTable struct {
+	byClient map[string]*session
+	sorted   *ordered.List[*session] // the same sessions, by Client Identifier
+	// nameBytes is the total length of the Client Identifiers.
+	nameBytes int
+	// connectorRows counts the rows with names that are reserved for connectors.
+	connectorRows int
+	// loading is the row that tracks a backup while it is loaded, or nil: see backup_load.go.
+	loading *session
+}
+
+func newSessionTable() sessionTable {
+	return sessionTable{byClient: map[string]*session{}, sorted: ordered.NewList(func(s *session) string { return s.client })}
+}
+
+// add adds the row of a new Client Identifier.
+func (t *sessionTable) add(s *session) {
+	t.byClient[s.client] = s
+	t.sorted.Insert(s)
+	if strings.HasPrefix(s.client, loadingPrefix) {
+		t.loading = s
+	}
+	t.nameBytes += len(s.client)
+	t.connectorRows += boolToInt(mqtt.IsConnector(s.client))
+}
+
+func (t *sessionTable) remove(s *session) {
+	delete(t.byClient, s.client)
+	t.sorted.Remove(s)
+	t.nameBytes -= len(s.client)
+	t.connectorRows -= boolToInt(mqtt.IsConnector(s.client))
+	if t.loading == s {
+		t.loading = nil
+	}
+}
+
+// owned returns the session if conn owns it, else nil.
+func (t *sessionTable) owned(client string, conn uint64) *session {
+	if s := t.byClient[client]; s != nil && s.attached() && s.conn == conn {
+		return s
+	}
+	return nil
+}
+
+func byClient(a, b *session) int { return strings.Compare(a.client, b.client) }
