@@ -8,7 +8,6 @@ import (
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/shard/body"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -42,7 +41,7 @@ func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
 // isReserved reports whether an Open must be refused because it would create, replace or end a session with a
 // reserved name. s may be nil.
 func (m *machine) isReserved(s *session, open *shoalpb.Open) bool {
-	return m.format >= stream.FormatFlow && mqtt.IsConnector(open.Client) && (s.connector() == nil || open.CleanStart || open.ExpiryS != neverExpires)
+	return m.hasFormat13() && mqtt.IsConnector(open.Client) && (s.connector() == nil || open.CleanStart || open.ExpiryS != neverExpires)
 }
 
 // receiverOf returns the session that gets a Live, nil if there is none.
@@ -275,7 +274,7 @@ func (m *machine) forgetIncarnations() {
 func (m *machine) hasOnlyIdleConnectors() bool {
 	idle := 0
 	m.eachReserved(func(s *session) {
-		idle += boolToInt(m.format >= stream.FormatFlow && s.queue.Len() == 0 && m.isFromBeforeLoad(s))
+		idle += boolToInt(m.hasFormat13() && s.queue.Len() == 0 && m.isFromBeforeLoad(s))
 	})
 	return idle == len(m.sessions.byClient)
 }
@@ -288,7 +287,7 @@ func (m *machine) isFromBeforeLoad(s *session) bool {
 // replaceConnector ends a session that hasOnlyIdleConnectors has allowed, because the backup has one of that name.
 func (m *machine) replaceConnector(client string) {
 	s := m.sessions.byClient[client]
-	if m.format < stream.FormatFlow || !mqtt.IsConnector(client) || !m.isFromBeforeLoad(s) {
+	if !m.hasFormat13() || !mqtt.IsConnector(client) || !m.isFromBeforeLoad(s) {
 		return
 	}
 	if rejects := m.sessions.byClient[s.connector().GetSetAside()]; m.isFromBeforeLoad(rejects) {

@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -58,7 +57,7 @@ type batchPosition struct {
 // endedEntries counts the queue entries that have ended with their sessions, for deadlineRefs. Those that other
 // members of Shared Subscriptions are to get cost more than others.
 func (m *machine) endedEntries() uint64 {
-	if m.format < stream.FormatPatterns {
+	if m.isFormat1() {
 		return m.counters.SessionEnded
 	}
 	return m.counters.SessionEnded + m.counters.Redispatched
@@ -82,7 +81,7 @@ func (m *machine) payerOf(s *session) *quota.Payer { return m.quotas.At(s.payer)
 
 // mayHoldBytes reports whether a user may use more bytes for subscriptions and Wills.
 func (m *machine) mayHoldBytes(user uint64, more int) bool {
-	return m.format < stream.FormatPayers || m.quotas.MayHold(m.limits.HeldBytes, user, more, m.format >= stream.FormatCharges)
+	return m.isFormat1() || m.quotas.MayHold(m.limits.HeldBytes, user, more, true)
 }
 
 // filterSurcharge returns what a subscription costs its user in addition to subscriptionBytes. If a filter

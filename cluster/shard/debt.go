@@ -2,11 +2,10 @@ package shard
 
 import (
 	"github.com/shoalmq/shoal/cluster/shard/ordered"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file decides who pays when the limit for all queues is reached, from stream.FormatFlow on.
+// This file decides who pays when the limit for all queues is reached, since format 13.
 //
 // A queue takes a message into its own room even if nothing is free, and with QUEUE_POLICY_DROP_OLDEST also beyond it.
 // That adds one to the shard's debt, and the longest queue pays it with its oldest message. Only new messages make
@@ -18,7 +17,7 @@ import (
 // heavy is how many entries more the new one counts for. Such an entry gets no credit, because it could be sent and
 // then never be dropped.
 func (m *machine) creditFor(s *session, heavy int) (credit, owes bool) {
-	if m.format < stream.FormatFlow || !m.isBudgetNearlyFull() || m.fairShareRoom(m.payerOf(s), s.queue.Len()+s.queue.Heavy()) > 0 {
+	if !m.hasFormat13() || !m.isBudgetNearlyFull() || m.fairShareRoom(m.payerOf(s), s.queue.Len()+s.queue.Heavy()) > 0 {
 		return false, false
 	}
 	credit = heavy == 0 && s.dropsOldest() && !m.mayQueue(s)

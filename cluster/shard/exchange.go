@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -29,7 +28,7 @@ type exchange struct {
 	// client this ends the exchange. The record stays in case the client did not get the
 	// PUBREC and repeats the message, which must not be distributed again.
 	refused bool
-	// retainedEntry is used by exchanges that began before stream.FormatOrder: it is the element
+	// retainedEntry is used by exchanges that began in format 1: it is the element
 	// of Pending that PUBREC waits for, the entry for the register.
 	retainedEntry outbox.Pending
 }
@@ -76,14 +75,14 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 		switch {
 		case r.isRefused() && !c.Dup: // the client knows of the refusal and reuses the identifier
 			m.endExchange(r)
-		case r.isFromBackup() && !c.Dup && m.format >= stream.FormatFlow: // a new message, even with the same contents
+		case r.isFromBackup() && !c.Dup && m.hasFormat13(): // a new message, even with the same contents
 			m.endExchange(r)
 			m.counters.ReceivedReplaced++
 		case r.hash == c.Hash: // a repeat, whatever its DUP flag is
 			m.file.Touch(s)
 			r.conn = c.Conn
 			return r.answer()
-		case r.conn == c.Conn || c.Dup && r.conn != 0 && m.format < stream.FormatRegisters:
+		case r.conn == c.Conn || c.Dup && r.conn != 0 && m.isFormat1():
 			return refuse(shoalpb.Code_CODE_ID_IN_USE)
 		default:
 			// The client lost its state and reuses the identifier for a new message, which may
@@ -93,7 +92,7 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 			m.counters.ReceivedReplaced++
 		}
 	}
-	if c.NoSpace && m.format >= stream.FormatRegisters || !m.makeExchangeRoom(s) {
+	if c.NoSpace && !m.isFormat1() || !m.makeExchangeRoom(s) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
 	m.file.Touch(s)
@@ -109,11 +108,10 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 		return nil
 	}
 	register, ok := m.distributeRetained(&b, c.Message, c.Retain, &r.Waiter)
-	r.refused = !ok && m.format >= stream.FormatRefusals
-	if m.format >= stream.FormatOrder {
-		r.holdsPubrec = len(r.Pending) > 0
-	} else {
+	if m.isFormat1() {
 		r.retainedEntry = register
+	} else {
+		r.refused, r.holdsPubrec = !ok, len(r.Pending) > 0
 	}
 	if a := r.answer(); a.Code != shoalpb.Code_CODE_KNOWN {
 		return a
@@ -124,15 +122,16 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 // makeExchangeRoom reports whether s may begin another exchange. If there are too many, it first
 // ends the oldest one that was refused, or else is left from a backup.
 func (m *machine) makeExchangeRoom(s *session) bool {
-	limit := maxExchanges
-	if m.format < stream.FormatRefusals {
-		limit = maxExchangesFormat1
-	}
-	if s.extra == nil || len(s.extra.exchanges) < limit && m.hasExchangeQuota(s) {
+	switch {
+	case s.extra == nil:
+		return true
+	case m.isFormat1():
+		return len(s.extra.exchanges) < maxExchangesFormat1
+	case len(s.extra.exchanges) < maxExchanges && m.hasExchangeQuota(s):
 		return true
 	}
 	i := slices.IndexFunc(s.extra.exchanges, (*exchange).isRefused)
-	if i < 0 && m.format >= stream.FormatFlow { // a client repeats what it has begun before it sends new messages
+	if i < 0 && m.hasFormat13() { // a client repeats what it has begun before it sends new messages
 		i = slices.IndexFunc(s.extra.exchanges, (*exchange).isFromBackup)
 	}
 	if i < 0 {
@@ -145,7 +144,7 @@ func (m *machine) makeExchangeRoom(s *session) bool {
 // hasExchangeQuota reports whether the user of s may begin another exchange, given what all users have begun. Each
 // session may always have a few.
 func (m *machine) hasExchangeQuota(s *session) bool {
-	return m.format < stream.FormatCharges || len(s.extra.exchanges) < guaranteedExchanges || m.quotas.MayExchange(m.limits.Queued/exchangeDivisor, m.payerOf(s))
+	return len(s.extra.exchanges) < guaranteedExchanges || m.quotas.MayExchange(m.limits.Queued/exchangeDivisor, m.payerOf(s))
 }
 
 // applyReleased handles the publisher's PUBREL.
@@ -186,7 +185,7 @@ const ExchangesConn = 1
 func (m *machine) abandonExchange(r *exchange) {
 	s := r.session
 	r.session = nil
-	if len(r.Pending) == 0 || m.format < stream.FormatFlow {
+	if len(r.Pending) == 0 || !m.hasFormat13() {
 		return
 	}
 	if !s.isFormer(ExchangesConn) {
@@ -202,7 +201,7 @@ func (m *machine) abandonExchange(r *exchange) {
 // resumed session sends its QoS 2 messages through the same outbox, so only retained ones matter for it: the next
 // value of the topic may have another QoS.
 func (m *machine) withPendingExchanges(others []*shoalpb.Owner, s *session) []*shoalpb.Owner {
-	if m.format < stream.FormatFlow || s.extra == nil || s.isFormer(ExchangesConn) {
+	if !m.hasFormat13() || s.extra == nil || s.isFormer(ExchangesConn) {
 		return others
 	}
 	ends := s.extra.bid != nil && !s.extra.bid.present
@@ -222,7 +221,7 @@ func (m *machine) exchangeAnswered(r *exchange, p outbox.Pending, code shoalpb.C
 	if s == nil {
 		return
 	}
-	if code == shoalpb.Code_CODE_RETAIN_FULL && m.format >= stream.FormatRefusals {
+	if code == shoalpb.Code_CODE_RETAIN_FULL && !m.isFormat1() {
 		r.refused = true
 	}
 	if m.eff != nil && len(r.Pending) == 0 && (s.pendingBid() != nil || r.holdsPubrec && r.conn != s.conn) { // see addExchanges

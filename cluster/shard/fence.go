@@ -3,7 +3,6 @@ package shard
 import (
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -24,7 +23,7 @@ func (m *machine) fenceProcesses(c *shoalpb.Fence) {
 			m.outboxes.End(s.Target, s.Last)
 		}
 	}
-	if m.format < stream.FormatOrder {
+	if m.isFormat1() {
 		for _, n := range fenced {
 			m.fenceAtOnce(n)
 		}
@@ -43,7 +42,7 @@ func (m *machine) fenceProcesses(c *shoalpb.Fence) {
 	}
 }
 
-// fenceAtOnce applies a fence as it was done before stream.FormatOrder.
+// fenceAtOnce applies a fence in format 1, which has no sweep in pages.
 func (m *machine) fenceAtOnce(n *shoalpb.NodeBoot) {
 	dead := m.processesBelow(n)
 	var list []*session

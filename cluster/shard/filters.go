@@ -5,14 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // applySubscribe adds or replaces subscriptions: all of them, or none if a limit is exceeded.
 func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answer {
 	most := m.limitsOf(s).subscriptions
-	if c.NoSpace && m.format >= stream.FormatRefusals {
+	if c.NoSpace && !m.isFormat1() {
 		most = min(most, len(s.subs))
 	}
 	if s.subs.countWith(c.Subscriptions) > most || !m.longFiltersFit(s, c.Subscriptions) || !m.patternsFit(s, c.Subscriptions) || !m.mayHoldBytes(m.payerOf(s).User, m.newSubscriptionBytes(s, c.Subscriptions)) ||
@@ -54,7 +53,7 @@ func (m *machine) longFiltersFit(s *session, more []*shoalpb.Subscription) bool 
 
 // patternsFit reports whether the session's filters do not get too many patterns by more.
 func (m *machine) patternsFit(s *session, more []*shoalpb.Subscription) bool {
-	if m.format < stream.FormatPatterns {
+	if m.isFormat1() {
 		return true
 	}
 	list := make([]string, len(more))
@@ -207,7 +206,7 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 			left = append(left, name)
 		}
 	}
-	if m.format < stream.FormatRegisters {
+	if m.isFormat1() {
 		for _, name := range left {
 			m.redispatchUnsent(s, []string{name}, maxLimit, s.attached())
 		}

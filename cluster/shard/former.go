@@ -3,7 +3,6 @@ package shard
 import (
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -80,10 +79,10 @@ func (m *machine) removeFormer(s *session, gone func(former) bool) {
 	m.afterFormerRemoved(s)
 }
 
-// awaitsWill reports whether f must stay on the list because of its Will. Before
-// stream.FormatOrder that is only so while targets have to answer it.
+// awaitsWill reports whether f must stay on the list because of its Will. In
+// format 1 that is only so while targets have to answer it.
 func (m *machine) awaitsWill(s *session, f former) bool {
-	return f.will != nil || m.format >= stream.FormatOrder && m.due.Will(s.client, f.conn) != nil
+	return f.will != nil || !m.isFormat1() && m.due.Will(s.client, f.conn) != nil
 }
 
 // afterFormerRemoved must be called after former owners were removed. If none is left, it notifies

@@ -6,7 +6,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -55,7 +54,7 @@ func (m *machine) takeOver(s *session, c *shoalpb.Open, owner *process, conn uin
 		m.setDurable(s, c.ExpiryS > 0)
 	}
 	m.setPayer(s, payer)
-	m.attach(s, owner, conn, m.limits.Presence && s.connector() == nil && (m.format < stream.FormatCharges || !isOperatorDelete(c)))
+	m.attach(s, owner, conn, m.limits.Presence && s.connector() == nil && !isOperatorDelete(c))
 	delete(m.shareBacklogs, s)
 	m.filters.updateAttached(s)
 	s.expiry = c.ExpiryS
@@ -109,7 +108,7 @@ func (m *machine) detach(s *session) {
 	}
 	m.processes.countOwned(p, -1)
 	s.owner, s.place = nil, 0
-	if m.format < stream.FormatOrder {
+	if m.isFormat1() {
 		s.conn = 0
 	}
 	s.queue.OpenSentHi = 0
@@ -127,9 +126,7 @@ func (m *machine) recordStatus(s *session, online bool) {
 		change.ExpiryS = s.expiry
 	}
 	m.presence.Add(change)
-	if m.format >= stream.FormatPatterns {
-		m.presence.Thin()
-	}
+	m.presence.Thin()
 	m.file.Changed()
 	if m.eff != nil {
 		m.eff.StatusChanged = true
@@ -255,7 +252,7 @@ func (m *machine) setDurable(s *session, durable bool) {
 // sessions could use up what all users share.
 func (m *machine) payerFor(s *session, c *shoalpb.Open) uint64 {
 	of := m.payerOf(s).User
-	if m.format < stream.FormatTaken || of == 0 || of == c.Payer || !s.durable || c.OnlyOwn || c.CleanStart && c.ExpiryS == 0 {
+	if m.isFormat1() || of == 0 || of == c.Payer || !s.durable || c.OnlyOwn || c.CleanStart && c.ExpiryS == 0 {
 		return c.Payer
 	}
 	p := m.quotas.Use(quota.Key{User: c.Payer})

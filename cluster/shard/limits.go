@@ -23,16 +23,16 @@ type Limits struct {
 	WillBytes, Sessions uint64
 	// HeldBytes limits the memory for the subscriptions and Wills of all sessions. Queued
 	// limits the entries of all queues, unless the shard has a budget (Machine.QueueUsage). Log
-	// entries have both from stream.FormatPayers on.
+	// entries have both since format 12.
 	HeldBytes, Queued uint64
 	// RetainedMessages and RetainedBytes limit the number and total size of retained
 	// messages.
 	RetainedMessages, RetainedBytes uint64
 	// Presence is no limit, but must also be the same on all replicas: subscribers are told when
-	// clients connect and go. Log entries have it from stream.FormatPresence on.
+	// clients connect and go. Log entries have it since format 12.
 	Presence bool
 	// SeparateCopies is like Presence: each matching subscription with a Subscription Identifier gets
-	// its own copy of a message. Log entries have it from stream.FormatFlow on.
+	// its own copy of a message. Log entries have it since format 13.
 	SeparateCopies bool
 }
 
@@ -71,9 +71,8 @@ func (l Limits) Or(others Limits) Limits {
 	}
 }
 
-// Proposal returns the proposal that puts l in force. Log entries may have it from
-// stream.FormatRefusals on. It leaves out HeldBytes and Queued if they are unlimited, so
-// that it fits entries older than stream.FormatPayers.
+// Proposal returns the proposal that puts l in force. Format 1 does not have it. HeldBytes and Queued
+// are left out if they are unlimited, which is their default.
 func (l Limits) Proposal() *shoalpb.Proposal {
 	if l.HeldBytes == FirstLimits.HeldBytes {
 		l.HeldBytes = 0
@@ -134,7 +133,7 @@ const (
 
 	// bearers is up to how many subscribers of a Topic Filter one of them pays for the
 	// filter's memory. If there are more, what all pay for their own subscriptions covers
-	// it, together with core.sharedBytes from stream.FormatCharges on.
+	// it, together with core.sharedBytes.
 	maxChargedSubscribers = 16
 
 	// Measured memory of subscriptions and Wills. A Topic Filter takes filterOverhead,
@@ -153,7 +152,7 @@ const (
 	// most 1,024 at a time from a connection, and far fewer from MQTT 5 clients. But an
 	// MQTT 3 client, which is not told a limit, may resume with as many from former
 	// connections, and begin new ones before it has finished those. oldMaxReceived is the
-	// limit before stream.FormatRefusals.
+	// limit in format 1.
 	maxExchanges        = 4096
 	maxExchangesFormat1 = 1024
 	// All sessions together may have a part of Limits.Queued as unfinished exchanges, which take about 110

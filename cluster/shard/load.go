@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -74,7 +73,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 			m.loadSession(s)
 		}
 	}
-	if c.Source == 0 || c.Source == row.expiry || m.format < stream.FormatFlow { // a Will may have deleted them since
+	if c.Source == 0 || c.Source == row.expiry || !m.hasFormat13() { // a Will may have deleted them since
 		for _, x := range c.Retained {
 			m.importRetained(x.Message, quota.Key{User: x.Payer, Client: x.Client})
 		}
@@ -146,7 +145,7 @@ func (m *machine) loadQueue(row *session, q *shoalpb.LoadQueue) {
 	// Check has decoded the queue without an error.
 	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
 		if kept := row.queue.Find(number); kept != nil && seq >= s.queue.NextSeq {
-			if m.format < stream.FormatFlow { // replicas on older nodes do not know it
+			if !m.hasFormat13() { // replicas on older nodes do not know it
 				flag &^= queue.Value
 			}
 			b := kept.Body
@@ -184,15 +183,7 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	}
 	for _, filter := range c.Replays {
 		if i, ok := s.subs.find(filter); ok {
-			group := uint32(AllRegisters)
-			switch {
-			case m.format >= stream.FormatRegisters:
-			case strings.ContainsAny(filter, "+#"):
-				group = 1
-			default:
-				group = m.cfg.RegisterOf(filter)
-			}
-			m.beginReplay(s, s.subs[i], 0, false, group)
+			m.beginReplay(s, s.subs[i], 0, false, AllRegisters)
 		}
 	}
 	m.scheduleDeadline(s)

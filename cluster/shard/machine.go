@@ -16,10 +16,6 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// newestFormat is the newest format of entries that changes the effect of Apply or the
-// contents of rows.
-const newestFormat = stream.FormatFlow
-
 // Config says which shard this is, and has limits that are the same in every build. Limits
 // has the others that apply uses. 0 means the default.
 type Config struct {
@@ -240,15 +236,15 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	if err := Check(e); err != nil {
 		return nil, fmt.Errorf("apply to shard %d: %w", m.cfg.Group, err)
 	}
-	before := m.format
+	hadFormat13 := m.hasFormat13()
 	m.beginEntry(index, e)
 	m.eff, m.wallUs = eff, e.WallUs
-	if before < stream.FormatFlow && m.format >= stream.FormatFlow && m.replaying > 0 { // once: see turnRoom
+	if !hadFormat13 && m.hasFormat13() && m.replaying > 0 { // once: see turnRoom
 		for _, s := range m.sessions.byClient {
 			m.updateReplayReady(s)
 		}
 	}
-	m.pool.HasRows = m.format >= stream.FormatOrder
+	m.pool.HasRows = !m.isFormat1()
 	m.current.firstConn = index << positionBits
 	if m.resetSweepPage(); m.pausedFor == 0 {
 		m.sweep()

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -23,11 +22,11 @@ func (m *machine) chooseMember(sh *share, p *shoalpb.Pick, qos uint8, size int) 
 		return choice{}
 	}
 	c := m.chooseAmong(sh, sh.attached, p, size, func(sub *subscription) bool { return sub.session.attached() })
-	if qos == 0 || c.sub != nil && (m.format < stream.FormatFlow || isPinned(p) || !m.isMemberFull(c.sub, size)) {
+	if qos == 0 || c.sub != nil && (!m.hasFormat13() || isPinned(p) || !m.isMemberFull(c.sub, size)) {
 		return c
 	}
 	among := sh.storing
-	if m.format < stream.FormatRegisters {
+	if m.isFormat1() {
 		among = sh.subs
 	}
 	other := m.chooseAmong(sh, among, p, size, func(sub *subscription) bool { return min(qos, sub.options.qos()) > 0 })

@@ -3,7 +3,6 @@ package shard
 import (
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -51,7 +50,7 @@ func (m *machine) openSession(c *shoalpb.Open, conn newConn) *shoalpb.Answer {
 }
 
 // belongsToOtherUser reports whether the session exists and belongs to another user. Sessions from
-// before stream.FormatPayers belong to nobody.
+// format 1 belong to nobody.
 func (m *machine) belongsToOtherUser(s *session, user uint64) bool {
 	of := m.payerOf(s).User
 	return of != 0 && of != user && (s.owner != nil || s.durable || s.pendingBid() != nil)
@@ -74,20 +73,17 @@ func (m *machine) mayOpen(s *session, c *shoalpb.Open) bool {
 	return c.ExpiryS == 0 || s != nil && s.durable || m.mayHaveSession(c)
 }
 
-// mayHaveSession reports whether the user of c may have another durable session.
+// mayHaveSession reports whether the user of an Open may have another durable session.
 func (m *machine) mayHaveSession(open *shoalpb.Open) bool {
-	total, of := m.quotas.Total(), m.quotas.Of(quota.Key{User: open.Payer})
-	all, has := uint64(total.Sessions), uint64(of.Sessions)
-	if m.format < stream.FormatPayers {
-		return quota.Free(m.limits.Sessions, all) > 0
+	total, user := m.quotas.Total(), m.quotas.Of(quota.Key{User: open.Payer})
+	if m.isFormat1() {
+		return quota.Free(m.limits.Sessions, uint64(total.Sessions)) > 0
 	}
-	if open.PayerSessions != 0 && has >= open.PayerSessions {
+	if open.PayerSessions != 0 && uint64(user.Sessions) >= open.PayerSessions {
 		return false
 	}
-	if m.format >= stream.FormatCharges {
-		all, has = all+uint64(total.Names), has+uint64(of.Names)
-	}
-	return quota.Left(quota.Free(m.limits.Sessions, all), has) > 0
+	free := quota.Free(m.limits.Sessions, uint64(total.Sessions)+uint64(total.Names))
+	return quota.Left(free, uint64(user.Sessions)+uint64(user.Names)) > 0
 }
 
 // longClientCharge returns how many sessions more a Client Identifier counts for.

@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/presence"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -57,7 +56,7 @@ func (m *machine) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
 	}
 	b, p := d.Body, d.Pick
 	to := c.Targets[0]
-	returnable := m.format >= stream.FormatFlow && to.Node == "" && to.Group != m.cfg.Group
+	returnable := m.hasFormat13() && to.Node == "" && to.Group != m.cfg.Group
 	if c.Qos != 0 || c.Key != 0 || returnable {
 		p = &shoalpb.Pick{
 			Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Qos: c.Qos,

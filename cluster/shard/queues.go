@@ -3,7 +3,6 @@ package shard
 import (
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -39,7 +38,7 @@ func (m *machine) enqueue(s *session, b **body.Body, message *shoalpb.Message, f
 
 // pushEntry is enqueue without limits. The caller has touched s.
 func (m *machine) pushEntry(s *session, b **body.Body, message *shoalpb.Message, from *queue.Origin, flag queue.Flag) {
-	if m.format >= stream.FormatRegisters && len(from.List()) > queue.FewIDs || m.format >= stream.FormatPatterns && from.IsLarge() {
+	if !m.isFormat1() && from.IsLarge() {
 		flag |= queue.ManyIDs
 	}
 	s.queue.Push(m.pool, s, queue.Ref{Body: m.useBody(b, message), From: from, Flag: flag})
@@ -143,7 +142,7 @@ func (m *machine) makeRoom(s *session, size, heavy int, credit bool) bool {
 			return false
 		}
 		l.messages = min(l.messages, queued)
-		if heavy > 0 && m.format >= stream.FormatCharges {
+		if heavy > 0 {
 			owed = 1 + heavy
 			if !s.canFree(owed) {
 				return false
@@ -208,10 +207,10 @@ func (s *session) canFree(owed int) bool {
 // noteDroppedRetained tells the replays of s that a message is dropped. A replay has to bring it if it is still retained. Before
 // stream.FormatFlow they forget all new retained messages that the session got.
 func (m *machine) noteDroppedRetained(s *session, dropped *queue.Ref) {
-	if m.format < stream.FormatRegisters || !dropped.Body.Retain || dropped.From.IsShared() {
+	if m.isFormat1() || !dropped.Body.Retain || dropped.From.IsShared() {
 		return
 	}
-	if m.format >= stream.FormatFlow {
+	if m.hasFormat13() {
 		m.notePushedOut(s, dropped)
 		return
 	}
@@ -248,7 +247,7 @@ func (m *machine) queueLoad(s *session, size int) queueLoad {
 	}
 	l := m.limitsOf(s)
 	full := queued >= l.messages || s.queue.Bytes()+size > l.bytes || !m.mayQueue(s)
-	if m.format >= stream.FormatOrder && s.attached() {
+	if !m.isFormat1() && s.attached() {
 		// Messages in flight do not count. Otherwise a member that acknowledges a little
 		// faster would get the others' turns.
 		queued = max(0, queued+1-int(s.window))
@@ -294,7 +293,7 @@ func (m *machine) replayRoom(s *session) (messages, bytes int, force bool) {
 	r, l, queued, size := s.extra.replays[0], m.limitsOf(s), s.queue.Len(), s.queue.Bytes()
 	most := min(r.fillLimit, l.messages)
 	messages, bytes = most-queued, max(l.bytes-size, boolToInt(queued == 0))
-	if m.format >= stream.FormatFlow && s.dropsOldest() { // new messages cannot push these out, and need room too
+	if m.hasFormat13() && s.dropsOldest() { // new messages cannot push these out, and need room too
 		values, valueBytes := s.queue.UnsentValues()
 		messages, bytes = min(messages, max(l.messages/2, queue.MinSendable)-values), min(bytes, max(l.bytes/2, 1)-valueBytes)
 	}

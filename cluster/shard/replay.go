@@ -11,7 +11,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/live"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -22,8 +21,8 @@ import (
 type replay struct {
 	id  uint64
 	sub *subscription
-	// The next page begins after the topic after. group is AllRegisters; before
-	// stream.FormatRegisters, it is the shard whose topics come next.
+	// The next page begins after the topic after. group is AllRegisters; in a
+	// replay that began in format 1, it is the shard whose topics come next.
 	group uint32
 	after string
 	// afterHandle keeps the text of after, for all replays that stand at the same topic: see stand.
@@ -141,11 +140,11 @@ func (m *machine) replayAwaits(r *replay, name string) bool {
 // leaves the topic out.
 func (m *machine) replacesRetained(f *match, message *shoalpb.Message) bool {
 	s := f.session
-	if s.extra == nil || !message.Retain || len(message.Payload) == 0 || m.format < stream.FormatOrder {
+	if s.extra == nil || !message.Retain || len(message.Payload) == 0 || m.isFormat1() {
 		return false
 	}
 	return slices.ContainsFunc(s.extra.replays, func(r *replay) bool {
-		if !f.isFor(r.sub) || !m.replayAwaits(r, message.Topic) || m.format >= stream.FormatCharges && r.isOwn(s, message) {
+		if !f.isFor(r.sub) || !m.replayAwaits(r, message.Topic) || r.isOwn(s, message) {
 			return false
 		}
 		return r.live.Find(message.Topic).MayBeValue()
@@ -166,18 +165,15 @@ func (m *machine) noteLiveQueued(f *match, message *shoalpb.Message, given bool,
 		}
 		before := r.live.Bytes()
 		switch {
-		case m.format < stream.FormatOrder:
+		case m.isFormat1():
 			if topic.MatchOne(r.sub.filter.name, message.Topic) {
 				r.live.Age(message.Topic)
 				r.live.AddOfAnybody(message.Topic)
 			}
 		case !m.replayAwaits(r, message.Topic):
-		case m.format < stream.FormatRegisters:
-			r.live.Age(message.Topic)
-			r.live.Add(message.Topic, message.Publisher, m.applied, given)
 		case m.trimLiveTopics(s, r, message):
-			name := m.liveKey(r, message)
-			if r.live.Add(name, message.Publisher, m.applied, given); m.format >= stream.FormatFlow {
+			name := r.live.Key(message.Topic)
+			if r.live.Add(name, message.Publisher, m.applied, given); m.hasFormat13() {
 				r.live.Queued(name, body)
 			}
 		}
@@ -191,7 +187,7 @@ func (m *machine) noteLiveQueued(f *match, message *shoalpb.Message, given bool,
 func (m *machine) trimLiveTopics(s *session, r *replay, message *shoalpb.Message) bool {
 	most := m.liveTopicsLimit(s)
 	// A message counts only after all sessions have got it.
-	if m.format >= stream.FormatCharges && live.Size(m.liveKey(r, message), message.Publisher) > most && !r.live.Owes(message.Topic) {
+	if live.Size(r.live.Key(message.Topic), message.Publisher) > most && !r.live.Owes(message.Topic) {
 		r.live.Forget(m.applied)
 		return false
 	}
@@ -202,24 +198,16 @@ func (m *machine) trimLiveTopics(s *session, r *replay, message *shoalpb.Message
 // liveTopicsLimit returns how many bytes each replay of s may remember. It may owe as many.
 func (m *machine) liveTopicsLimit(s *session) int {
 	most := live.MaxBytes
-	if p := m.payerOf(s); m.format >= stream.FormatCharges && p.Noted >= userLiveTopicsBytes && !m.quotas.MayNote(max(m.limits.HeldBytes/liveTopicsDivisor, minLiveTopicsBytes), p) {
+	if p := m.payerOf(s); p.Noted >= userLiveTopicsBytes && !m.quotas.MayNote(max(m.limits.HeldBytes/liveTopicsDivisor, minLiveTopicsBytes), p) {
 		most = sessionLiveTopicsBytes
 	}
 	return most / len(s.extra.replays)
 }
 
-// liveKey returns the name under which r remembers the topic of a message.
-func (m *machine) liveKey(r *replay, message *shoalpb.Message) string {
-	if m.format < stream.FormatCharges {
-		return message.Topic
-	}
-	return r.live.Key(message.Topic)
-}
-
 // noteLiveDropped records in the replays that f is for that a new message with RETAIN did not fit into the queue.
 func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
 	s := f.session
-	if s.extra == nil || m.format < stream.FormatRegisters {
+	if s.extra == nil || m.isFormat1() {
 		return
 	}
 	for _, r := range s.extra.replays {
@@ -227,10 +215,10 @@ func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
 			m.file.Touch(s)
 			before := r.live.Bytes()
 			if m.trimLiveTopics(s, r, message) {
-				r.live.Missed(m.liveKey(r, message), message.Publisher, m.applied)
+				r.live.Missed(r.live.Key(message.Topic), message.Publisher, m.applied)
 			}
-			if m.format >= stream.FormatFlow {
-				r.live.Refused(m.liveKey(r, message))
+			if m.hasFormat13() {
+				r.live.Refused(r.live.Key(message.Topic))
 			}
 			m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
 		}
@@ -253,10 +241,10 @@ func (m *machine) mustQueueQoS0(s *session, name string) bool {
 // addPage adds a page of a replay to the session's queue. It ignores a page that does not
 // begin where the replay stands: if two leaders propose the same page, only one is used.
 //
-// A replay that has begun before stream.FormatRegisters begins anew, with a page without messages.
+// A replay that began in format 1 begins anew, with a page without messages.
 func (m *machine) addPage(s *session, c *shoalpb.Page) {
 	r := s.findReplay(c.Replay)
-	if r != nil && c.Group == OwedTopics && m.format >= stream.FormatFlow {
+	if r != nil && c.Group == OwedTopics && m.hasFormat13() {
 		m.addOwedPage(s, r, c)
 		return
 	}
@@ -307,7 +295,7 @@ func (m *machine) addPage(s *session, c *shoalpb.Page) {
 
 // enqueuePage adds the chosen messages of a page to the queue, and touches s. It returns false if they do not fit.
 func (m *machine) enqueuePage(s *session, r *replay, taken []pageMessage, force bool) bool {
-	if force = force && m.format >= stream.FormatFlow; !force && !m.pageFits(s, r, taken) {
+	if force = force && m.hasFormat13(); !force && !m.pageFits(s, r, taken) {
 		m.updateReplayReady(s)
 		return false
 	}
@@ -318,7 +306,7 @@ func (m *machine) enqueuePage(s *session, r *replay, taken []pageMessage, force 
 		if x.retain {
 			flag |= queue.Retain
 		}
-		if m.format >= stream.FormatFlow {
+		if m.hasFormat13() {
 			flag |= queue.Value
 		}
 		if force && body.ContentBytes(x.message) <= m.limitsOf(s).bytes {
@@ -403,7 +391,7 @@ type Replay struct {
 	Client string
 	ID     uint64
 	// Filter is the Topic Filter. The next page begins after the topic After, in the
-	// registers of Group: AllRegisters, or, before stream.FormatRegisters, those of a shard. With
+	// registers of Group: AllRegisters, or, if it began in format 1, those of a shard. With
 	// OwedTopics it has the topics of Machine.Owed.
 	Filter string
 	Group  uint32

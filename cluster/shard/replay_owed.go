@@ -5,11 +5,10 @@ import (
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file makes a replay complete although the session's queue overflows, from stream.FormatFlow on:
+// This file makes a replay complete although the session's queue overflows, since format 13:
 //
 //   - Newer messages do not push its entries out (queue.Value).
 //   - It gets a page each time the client has read through the queue, even if that is still full (turnRoom).
@@ -21,7 +20,7 @@ const OwedTopics = AllRegisters - 1
 // valueFlag returns the flag for a new entry that is the retained message of a replay, or takes its place. Such entries
 // fill at most half of the queue, so that it still has room for the newest messages.
 func (m *machine) valueFlag(s *session) queue.Flag {
-	if m.format < stream.FormatFlow {
+	if !m.hasFormat13() {
 		return 0
 	}
 	l := m.limitsOf(s)
@@ -34,7 +33,7 @@ func (m *machine) valueFlag(s *session) queue.Flag {
 // busyQueueRoom returns the room of a replay whose session has a long queue all the time. It has some when the client has got
 // past all entries that were there after its last page. force: the queue is at its limit, which the page may exceed.
 func (m *machine) busyQueueRoom(s *session, r *replay) (messages, bytes int, force bool) {
-	if m.format < stream.FormatFlow || s.owner == nil || s.queue.First() <= r.nextSeq {
+	if !m.hasFormat13() || s.owner == nil || s.queue.First() <= r.nextSeq {
 		return 0, 0, false
 	}
 	l := m.limitsOf(s)
@@ -67,7 +66,7 @@ func (m *machine) notePushedOut(s *session, dropped *queue.Ref) {
 // missingTopics returns the topics that r has to come back to if it passes the first messages of a page. ok is false if it
 // cannot remember them: then the page has to be read again.
 func (m *machine) missingTopics(s *session, r *replay, c *shoalpb.Page, passed int) (names []string, ok bool) {
-	if m.format < stream.FormatFlow || r.group != AllRegisters {
+	if !m.hasFormat13() || r.group != AllRegisters {
 		return nil, true
 	}
 	last, all := c.NextAfter, c.NextGroup == 0

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -14,7 +13,7 @@ import (
 // are, so the broker releases each one before it uses it: see session.Opened.RestoredSeq.
 func (m *machine) noteRestored(s *session, c *shoalpb.LoadSession) {
 	for _, sub := range c.Subscriptions {
-		if sub.Qos == 2 && m.format >= stream.FormatFlow {
+		if sub.Qos == 2 && m.hasFormat13() {
 			s.ensureExtra().restoredSeq = s.queue.NextSeq
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -44,41 +43,39 @@ func (m *machine) retain(b **body.Body, message *shoalpb.Message) bool {
 // retainedFits reports whether there is room for a message that replaces old, which may be
 // nil. A message that is not larger than old always fits, even if a limit was lowered.
 func (m *machine) retainedFits(old *register, message *shoalpb.Message) bool {
-	size, was := uint64(body.ContentBytes(message)), uint64(0)
+	size, oldSize := uint64(body.ContentBytes(message)), uint64(0)
 	if old != nil {
-		was = uint64(old.body.Size)
-	} else if uint64(m.retained.topics.Len())+m.chargedLongTopics(m.retained.longTopics+longTopicCharge(message.Topic)) >= m.limits.RetainedMessages {
-		return false
+		oldSize = uint64(old.body.Size)
+	} else {
+		count := uint64(m.retained.topics.Len())
+		if !m.isFormat1() {
+			count += m.retained.longTopics + longTopicCharge(message.Topic)
+		}
+		if count >= m.limits.RetainedMessages {
+			return false
+		}
 	}
-	return size <= was || m.retained.bytes-was+size <= m.limits.RetainedBytes && m.publisherMayRetain(message, old == nil)
+	return size <= oldSize || m.retained.bytes-oldSize+size <= m.limits.RetainedBytes && m.publisherMayRetain(message, old == nil)
 }
 
 // publisherMayRetain reports whether the publisher of a message may have another retained message
 // or, if another is false, more bytes of them.
 func (m *machine) publisherMayRetain(message *shoalpb.Message, another bool) bool {
-	if m.format < stream.FormatPayers {
+	if m.isFormat1() {
 		return true
 	}
 	client := m.quotas.Of(m.retainedPayer(message))
 	user := m.quotas.Of(quota.Key{User: message.Payer})
-	messages := quota.Free(m.limits.RetainedMessages, uint64(m.retained.topics.Len())+m.chargedLongTopics(m.retained.longTopics))
+	messages := quota.Free(m.limits.RetainedMessages, uint64(m.retained.topics.Len())+m.retained.longTopics)
 	bytes := quota.Free(m.limits.RetainedBytes, m.retained.bytes)
 	return quota.Left(quota.Left(bytes, user.RetainedBytes), client.RetainedBytes) > 0 &&
-		(!another || quota.Left(quota.Left(messages, user.Retained+m.chargedLongTopics(user.Long)), client.Retained+m.chargedLongTopics(client.Long)) > 0)
-}
-
-// chargedLongTopics returns what long topics count for, which is nothing in formats before stream.FormatCharges.
-func (m *machine) chargedLongTopics(long uint64) uint64 {
-	if m.format >= stream.FormatCharges {
-		return long
-	}
-	return 0
+		(!another || quota.Left(quota.Left(messages, user.Retained+user.Long), client.Retained+client.Long) > 0)
 }
 
 // retainedPayer returns the payer of a retained message. Clients whose identifiers have the
 // same hash share a payer, but only with clients of the same user.
 func (m *machine) retainedPayer(message *shoalpb.Message) quota.Key {
-	if m.format < stream.FormatPayers {
+	if m.isFormat1() {
 		return quota.Key{}
 	}
 	h := fnv.New64a()
@@ -92,7 +89,7 @@ func (m *machine) applyRetain(c *shoalpb.Retain) *shoalpb.Answer {
 	switch {
 	case m.retain(&b, c.Message):
 		return nil
-	case m.format < stream.FormatRefusals:
+	case m.isFormat1():
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
 	return refuse(shoalpb.Code_CODE_RETAIN_FULL)

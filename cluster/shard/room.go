@@ -6,13 +6,12 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file decides how much of the limit for all queues a queue may use.
 //
-// Limits.Queued is the shard's part of the cluster's limit. From stream.FormatFlow on, the leader may replace it by a
+// Limits.Queued is the shard's part of the cluster's limit. Since format 13, the leader may replace it by a
 // budget, which depends on what the other shards use. A queue may always fill its own room, whatever the others
 // have. Beyond it, it has a share of what is free of the budget. Beyond that, see debt.go.
 
@@ -41,10 +40,10 @@ func (m *machine) isBudgetNearlyFull() bool {
 
 // fairShareRoom returns how many more entries of what is free a queue of p may get that has own entries.
 func (m *machine) fairShareRoom(p *quota.Payer, own int) int {
-	if m.format >= stream.FormatFlow {
+	if m.hasFormat13() {
 		return int(m.quotas.BudgetRoom(m.queueBudget(), p, own, maxLimit))
 	}
-	return int(m.quotas.QueueRoom(m.limits.Queued, p, own, maxLimit, m.format >= stream.FormatCharges))
+	return int(m.quotas.QueueRoom(m.limits.Queued, p, own, maxLimit, true))
 }
 
 // mayQueue reports whether the queue of s may grow at no other queue's cost.
@@ -53,24 +52,18 @@ func (m *machine) mayQueue(s *session) bool { return m.queueRoom(s) > 0 }
 // queueRoom returns how many more entries the queue of s may get at no other queue's cost. A connected client always
 // gets enough room for the messages that are in flight to it.
 func (m *machine) queueRoom(s *session) int {
-	if m.format < stream.FormatPayers {
+	if m.isFormat1() {
 		return math.MaxInt
 	}
-	own, weight := s.queue.Len(), s.queue.Len()
-	if m.format >= stream.FormatCharges {
-		weight += s.queue.Heavy()
-	}
-	always := 0
+	own, weight := s.queue.Len(), s.queue.Len()+s.queue.Heavy()
+	guaranteed := 0
 	if s.attached() {
-		always = queue.MinSendable
-		if m.format >= stream.FormatFastClients {
-			always = max(always, min(int(s.window), queue.MaxSendable))
-		}
+		guaranteed = max(queue.MinSendable, min(int(s.window), queue.MaxSendable))
 	}
-	if m.format >= stream.FormatFlow {
-		own, always = weight, max(always, s.reservedRoom(m.guaranteedRoom()))
+	if m.hasFormat13() {
+		own, guaranteed = weight, max(guaranteed, s.reservedRoom(m.guaranteedRoom()))
 	}
-	return max(m.fairShareRoom(m.payerOf(s), own), always-weight)
+	return max(m.fairShareRoom(m.payerOf(s), own), guaranteed-weight)
 }
 
 // usableBudget returns how much of a budget a single queue may take.
@@ -78,7 +71,7 @@ func usableBudget(budget uint64) uint64 { return budget - budget/16 }
 
 // applyBudget applies what the leader has found out about the other shards.
 func (m *machine) applyBudget(c *shoalpb.Budget) {
-	if m.format < stream.FormatFlow {
+	if !m.hasFormat13() {
 		return
 	}
 	m.budget = c.Queued

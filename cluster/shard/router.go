@@ -5,7 +5,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -103,7 +102,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		m.pushOutbox(&shoalpb.Target{Group: from}, outbox.Entry{Body: m.useBody(b, message), Picks: []*shoalpb.Pick{back}})
 		return false
 	}
-	if m.format >= stream.FormatFlow && len(p.Without) > 0 && len(p.Passed) == 0 { // the entry keeps only Passed
+	if m.hasFormat13() && len(p.Without) > 0 && len(p.Passed) == 0 { // the entry keeps only Passed
 		p = &shoalpb.Pick{Share: p.Share, Only: p.Only, Passed: []string{someTransient}}
 	}
 	if m.eff != nil && message != nil {
@@ -112,7 +111,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 	found := match{
 		session: sub.session, from: sub.originFor(p), qos: min(qos, sub.options.qos()), retain: retain && sub.options&optRetainAsPublished != 0,
 		// A message that another member has left may have left memory, and the feed reads only queue entries back.
-		queued: m.format >= stream.FormatFlow && p.Only,
+		queued: m.hasFormat13() && p.Only,
 	}
 	return m.deliverCopy(b, message, &found)
 }
@@ -187,7 +186,7 @@ func (m *machine) entryFlags(f *match, value bool) queue.Flag {
 // another one.
 func (m *machine) deliverQoS0(f *match, b **body.Body, message *shoalpb.Message) {
 	s := f.session
-	if m.format < stream.FormatOrder || message == nil || f.from.IsShared() || !m.mustQueueQoS0(s, message.Topic) {
+	if m.isFormat1() || message == nil || f.from.IsShared() || !m.mustQueueQoS0(s, message.Topic) {
 		m.sendVolatile(f, message)
 		return
 	}
@@ -221,7 +220,7 @@ func (m *machine) sendVolatile(f *match, message *shoalpb.Message) {
 		}
 		return
 	}
-	if m.format < stream.FormatOrder && !f.from.IsShared() && message.Retain && s.hasReplays() {
+	if m.isFormat1() && !f.from.IsShared() && message.Retain && s.hasReplays() {
 		m.file.Touch(s)
 		m.noteLiveQueued(f, message, false, 0)
 	}
@@ -239,9 +238,6 @@ func (m *machine) deliverLive(s *session, message *shoalpb.Message) {
 	_, message = m.forConnectors(&b, message, copies)
 	for _, f := range copies {
 		if f.session == s {
-			if m.format < stream.FormatRegisters {
-				f.qos = 0
-			}
 			m.deliverCopy(&b, message, &f)
 		}
 	}

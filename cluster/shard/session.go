@@ -15,8 +15,8 @@ import (
 type session struct {
 	client string
 	// owner is the process of the connection conn. It is nil if the session is detached.
-	// Then conn is the last owner's connection, or 0 if an entry older than
-	// stream.FormatOrder detached the session.
+	// Then conn is the last owner's connection, or 0 if an entry of
+	// format 1 detached the session.
 	owner *process
 	conn  uint64
 

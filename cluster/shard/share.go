@@ -5,7 +5,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -94,7 +93,7 @@ func (m *machine) sendChangedShares() {
 // Shared Subscription without members.
 func (m *machine) sendShareRoute(sh *share) {
 	now := sh.count()
-	if m.format < stream.FormatFlow { // no route has seats; told follows them, as it does in a restored replica
+	if !m.hasFormat13() { // no route has seats; told follows them, as it does in a restored replica
 		sh.sent.seats = now.seats
 	}
 	if now == sh.sent {
@@ -106,7 +105,7 @@ func (m *machine) sendShareRoute(sh *share) {
 		Filter: sh.name, Present: now.members > 0, Qos: uint32(now.qos),
 		Members: uint32(now.members), Attached: uint32(now.attached),
 	}
-	if m.format >= stream.FormatFlow {
+	if m.hasFormat13() {
 		change.Behind, change.Seats = now.behind, []byte(now.seats)
 	}
 	sh.route = m.pushRoute(change)

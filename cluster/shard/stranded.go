@@ -2,7 +2,6 @@ package shard
 
 import (
 	mqtt "github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -16,7 +15,7 @@ type backlogShares map[string]bool
 // noteShareBacklog records that a session may have entries that other members could deliver: of
 // this Shared Subscription, or of any if share is "".
 func (m *machine) noteShareBacklog(s *session, share string) {
-	if s.attached() && m.format < stream.FormatFlow || !s.durable {
+	if s.attached() && !m.hasFormat13() || !s.durable {
 		return
 	}
 	load := m.memberLoad(s)
@@ -46,7 +45,7 @@ func (m *machine) memberLoad(s *session) mqtt.MemberLoad {
 // applyRelieve passes unsent messages of a member to other members.
 func (m *machine) applyRelieve(c *shoalpb.Relieve) {
 	s := m.sessions.byClient[c.Client]
-	if s == nil || s.attached() && m.format < stream.FormatFlow {
+	if s == nil || s.attached() && !m.hasFormat13() {
 		return
 	}
 	switch left, all := m.redispatchUnsent(s, []string{c.Share}, int(c.Limit), c.Refused); {

@@ -10,7 +10,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -109,10 +108,9 @@ func (m *machine) applyArrival(c *shoalpb.Arrival) {
 	m.arrivedPages++
 	m.file.Changed()
 	if m.isClockUnused() {
-		if ahead := c.ClockMs - min(m.clock, c.ClockMs); m.format >= stream.FormatPatterns {
-			m.anchorClockMs += ahead // no time has passed
-		}
-		m.clock = max(m.clock, c.ClockMs)
+		ahead := c.ClockMs - min(m.clock, c.ClockMs)
+		m.clock += ahead
+		m.anchorClockMs += ahead // no wall time has passed
 	}
 	a := arrival{m, c.ClockMs, map[uint64]*shoalpb.Message{}, map[uint64]*body.Body{}, &restorer{m: m}}
 	for _, arrived := range c.Messages {
@@ -149,7 +147,7 @@ func (m *machine) applyArrival(c *shoalpb.Arrival) {
 
 // isClockUnused reports whether nothing depends on the shard's time yet, as in a new shard.
 func (m *machine) isClockUnused() bool {
-	return len(m.sessions.byClient)+m.retained.topics.Len() == 0 && (m.format < stream.FormatFlow || m.bodies.Count() == 0)
+	return len(m.sessions.byClient)+m.retained.topics.Len() == 0 && (!m.hasFormat13() || m.bodies.Count() == 0)
 }
 
 // arrival is a page that is being taken.

@@ -6,7 +6,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -58,7 +57,7 @@ func (m *machine) publishWill(s *session) {
 	var b *body.Body
 	w, conn := s.extra.will, s.extra.willConn
 	m.counters.Wills++
-	if m.format >= stream.FormatOrder && conn != 0 && s.formerOf(conn) == nil {
+	if !m.isFormat1() && conn != 0 && s.formerOf(conn) == nil {
 		m.addFormer(s, former{conn: conn})
 	}
 	m.addDue(&due.Message{Body: m.useBody(&b, w.Message), Client: s.client, Conn: conn})

@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/shoalmq/shoal/cluster/shard/queue"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -19,7 +18,7 @@ func (m *machine) advanceWindow(s *session, acked int) bool {
 	if !s.attached() || s.pendingBid() != nil { // the bidder was told SentHi, so it must not change
 		return false
 	}
-	if m.format < stream.FormatFlow {
+	if !m.hasFormat13() {
 		return s.queue.Advance(s.window, m.fastAcks(s, acked))
 	}
 	l := m.limitsOf(s)
@@ -75,7 +74,7 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 // queue.Advance. Messages that may have been sent are never dropped, so a queue with a low limit
 // must not be full of them.
 func (m *machine) fastAcks(s *session, acked int) int {
-	if l := m.limitsOf(s); m.format < stream.FormatFastClients || l.messages < 4*queue.MaxSendable || l.bytes < 4*queue.MaxSendableBytes {
+	if l := m.limitsOf(s); m.isFormat1() || l.messages < 4*queue.MaxSendable || l.bytes < 4*queue.MaxSendableBytes {
 		return 0
 	}
 	return acked

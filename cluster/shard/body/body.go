@@ -142,7 +142,7 @@ func contentSum(m *shoalpb.Message) uint32 {
 	if m.ExpiryMs != nil {
 		h = binary.LittleEndian.AppendUint64(h, *m.ExpiryMs)
 	}
-	if m.Payer != 0 { // from stream.FormatPayers on
+	if m.Payer != 0 { // since format 12
 		h = binary.LittleEndian.AppendUint64(h, m.Payer)
 	}
 	if m.ReceivedUs != 0 {

@@ -49,7 +49,7 @@ type Topics struct {
 type Topic struct {
 	name string // its key in Topics.byName
 	// publishers are the clients that published the messages, ascending. nil means that any
-	// client may have: the entry was older than stream.FormatOrder.
+	// client may have: the entry had format 1.
 	publishers []string
 	// Last is the index of the entry with the latest message.
 	Last uint64
@@ -78,7 +78,7 @@ func (l *Topics) Bytes() int { return l.bytes }
 // Size is how much a new topic and its publisher take.
 func Size(name, client string) int { return topicBytes + len(name) + clientBytes + len(client) }
 
-// Key returns the name under which a topic is recorded from stream.FormatCharges on: a hash, if the
+// Key returns the name under which a topic is recorded since format 12: a hash, if the
 // topic is long and has no record under its own name. So records are small, and none has to be
 // forgotten because of its length.
 func (l *Topics) Key(name string) string {
@@ -145,8 +145,7 @@ func (l *Topics) Missed(name, client string, index uint64) {
 	}
 }
 
-// AddOfAnybody records a message without its publisher, as entries older than stream.FormatOrder
-// require.
+// AddOfAnybody records a message without its publisher, as format 1 requires.
 func (l *Topics) AddOfAnybody(name string) { l.add(name, nil) }
 
 // Bound forgets the topics that are not owed once their size in bytes reaches most. index is as for
@@ -157,7 +156,7 @@ func (l *Topics) Bound(most int, index uint64) {
 	}
 }
 
-// Age takes the place of Bound for formats before stream.FormatRegisters. Call it before a message of
+// Age takes the place of Bound in format 1. Call it before a message of
 // a topic is recorded. There are two generations of topics. If the younger one is full, the older one
 // is forgotten.
 func (l *Topics) Age(name string) {
@@ -178,7 +177,7 @@ func (l *Topics) Age(name string) {
 func (l *Topics) Forget(index uint64) {
 	was := *l
 	*l = Topics{}
-	if index > 0 { // pages older than stream.FormatOrder do not say when they were read
+	if index > 0 { // pages of format 1 do not say when they were read
 		l.forgotten = &Topic{publishers: []string{}, Last: index, missed: was.missed > 0 || was.forgotten != nil && was.forgotten.missed}
 	}
 	if was.owedBytes == 0 {

@@ -28,7 +28,7 @@ type Pool struct {
 	// segmentRefs is how many entries a segment has. maxInlineRefs is how many entries may be inline, that
 	// is, in the session's row.
 	segmentRefs, maxInlineRefs int
-	// HasRows: segments have their own rows. This is so from stream.FormatOrder on.
+	// HasRows: segments have their own rows. This is so since format 12.
 	HasRows bool
 	// lastRow is the highest row number of a segment.
 	lastRow uint64
@@ -117,7 +117,7 @@ func (q *Queue) Check(p *Pool) error {
 		return fmt.Errorf("counts %+v and has %+v", got, want)
 	case next > q.NextSeq:
 		return fmt.Errorf("ends at %d, not %d", next, q.NextSeq)
-	case young > p.maxInlineRefs && want.rows > 0: // else from before stream.FormatOrder
+	case young > p.maxInlineRefs && want.rows > 0: // else from format 1
 		return fmt.Errorf("%d entries are in the session's row", young)
 	}
 	return nil

@@ -269,7 +269,7 @@ func (q *Queue) Recede(sent uint64) {
 func (q *Queue) Finish(p *Pool, seq uint64) {
 	e := q.entries
 	p.file.Touch(e.session)
-	if e.inlineRefs > 2*p.maxInlineRefs { // a row from before stream.FormatOrder
+	if e.inlineRefs > 2*p.maxInlineRefs { // a row from format 1
 		e.spillFrom(p, 0)
 	}
 	g := e.at(seq)

@@ -3,7 +3,7 @@
 //
 // A payer is a user, or the address of anonymous clients, and below it each client that has
 // retained messages. Nodes identify users and addresses by a hash; 0 is the payer for
-// everything from before stream.FormatPayers.
+// everything that was stored in format 1.
 //
 // A payer may use up to a multiple of what is still free of a limit (Left). So the number
 // of payers need not be known, and a payer that uses little always finds room. Payers are
