@@ -301,7 +301,7 @@ func TestOutboxRun(t *testing.T) {
 	}
 }
 
-// TestTooManyExchanges: one more than maxReceived unfinished QoS 2 exchanges is refused. All up to that number
+// TestTooManyExchanges: one more than maxExchanges unfinished QoS 2 exchanges is refused. All up to that number
 // are accepted, so an MQTT 3 client that resumes with open exchanges can begin new ones.
 func TestTooManyExchanges(t *testing.T) {
 	f := newFixture(t, New(testConfig()))

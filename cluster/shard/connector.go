@@ -62,7 +62,7 @@ func (m *machine) forConnectors(b **body.Body, message *shoalpb.Message, copies 
 	some := false
 	for i := range copies {
 		if f := &copies[i]; f.session.connector() != nil {
-			f.qos, some = 1, true // a new owner would lose entries with QoS 0: see forgetVolatile
+			f.qos, some = 1, true // a new owner would lose entries with QoS 0: see finishSentQoS0
 		}
 	}
 	if !some || message.ReceivedUs != 0 {
@@ -189,7 +189,7 @@ func (m *machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
 }
 
 // setAside moves entries that were sent from the queue of s to that of its rejected messages. The command brings the
-// messages, because those of the entries may have left memory. The caller has touched s.
+// messages, because those of the entries may have been evicted from memory. The caller has touched s.
 func (m *machine) setAside(s *session, entries []*shoalpb.ConnectorEntry) {
 	for _, e := range entries {
 		if e.Seq <= s.queue.SentHi && s.queue.Find(e.Seq) != nil {
@@ -216,7 +216,7 @@ func (m *machine) rejectsOf(s *session) *session {
 	if rejects := m.sessions.byClient[state.SetAside]; rejects != nil && rejects.durable {
 		return rejects
 	}
-	// With this policy the queue never pays for others: see debt.go.
+	// With this policy the queue never pays for others: see budget_debt.go.
 	limits := &shoalpb.QueueLimits{Messages: maxLimit, Bytes: maxLimit, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW}
 	return m.createReserved(state.SetAside, m.payerOf(s).User, limits)
 }

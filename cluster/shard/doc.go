@@ -12,6 +12,24 @@
 // Checkpoint.Write may run at the same time as all of them, and takes the owner's lock for
 // short periods.
 //
+// # Files
+//
+// The state is one type, machine (machine.go), whose fields say what is replicated and what is
+// derived. kinds.go maps each proposal and command to its method.
+//
+//	sessions              session*.go, opening.go, lifecycle.go, former_owners.go, expiry.go, will.go
+//	dead processes        process.go, fence.go
+//	subscriptions         subscription.go, subscribe.go, filter_table.go, match.go
+//	Shared Subscriptions  share*.go
+//	delivery              deliver.go, queue*.go, qos2.go, dispatch.go, outbox.go
+//	retained messages     retained*.go, replay*.go
+//	connectors            connector.go
+//	limits                limits.go, charges.go, budget*.go
+//	state file            checkpoint.go, restore.go, session_row.go
+//	moving state          transfer*.go, backup_load.go
+//	for the leader        effects.go, query.go, stats.go, clock.go
+//	log formats           format.go
+//
 // # Sessions
 //
 // A row exists for each Client Identifier that has an owner (an open connection), a durable
@@ -19,7 +37,7 @@
 // log, so it is unique. A command from a connection that is not the owner has come late: it
 // changes nothing, and its answer is "not the owner". A connection that lost the session
 // stays in the row as a former owner until its node reports that none of its commands is
-// still on the way (Drained), or its process is fenced.
+// still in transit (Drained), or its process is fenced.
 //
 // # Queues
 //
@@ -41,7 +59,8 @@
 //
 // The state file lags behind memory. Freeze quickly fixes the state at one index: it takes
 // the list of changed rows and starts a new generation. Write encodes the rows of the list
-// later; an Apply that is about to change one of them before that encodes it first. Bodies
+// later; an Apply that is about to change one of them before that encodes it first. So call
+// file.Touch before changing an object; "the caller has touched s" refers to this. Bodies
 // are written only for rows that refer to them, so a message that was finished before a
 // checkpoint is never written to the file.
 package shard

@@ -10,11 +10,11 @@ type Effects struct {
 	Ready []ReadyRef
 	// Volatile are QoS 0 deliveries of messages that were published with a higher QoS.
 	Volatile []Volatile
-	// VolatileLost are QoS 0 deliveries that were lost because the message had left memory,
-	// without a reason. Before stream.FormatFlow this happens when a message of a Shared Subscription
-	// is passed on to a member with QoS 0.
+	// VolatileLost are QoS 0 deliveries that were lost because the message was evicted from memory.
+	// Before format 13 this happens when a message of a Shared Subscription is redispatched to a member
+	// with QoS 0. Why is empty.
 	VolatileLost []Lost
-	// Detached are QoS 0 deliveries whose connection has ended meanwhile, without a reason.
+	// Detached are QoS 0 deliveries whose connection has ended meanwhile. Why is empty.
 	Detached []Lost
 	// Completed are QoS 2 exchanges for which PUBCOMP may be sent.
 	Completed []Completed
@@ -32,7 +32,7 @@ type Effects struct {
 	Ended []Ended
 	// Lost are messages that were lost because a queue was full.
 	Lost []Lost
-	// Stored are the messages that queues got, without a reason; only if TellStored is set.
+	// Stored are the messages that were added to queues, if the owner has set TellStored. Why is empty.
 	Stored     []Lost
 	TellStored bool
 	// OutboxGrew has the targets with new outbox entries, each once.
@@ -45,7 +45,8 @@ type Effects struct {
 	ReplayMoved bool
 	// DeadlineMoved: NextDeadline may be earlier than before.
 	DeadlineMoved bool
-	// Stranded: the backlog of a member that is away or crowded has grown, see Machine.MemberBacklogs.
+	// Stranded: the backlog of a member that is away or overloaded has grown, see
+	// Machine.MemberBacklogs.
 	Stranded bool
 	// BlockingMoved: Machine.Blocking may return other sessions than before.
 	BlockingMoved bool
@@ -118,8 +119,8 @@ const (
 	endedByOperator = "an operator deleted it"
 )
 
-// Lost is a message that the queue of a session had no room for. Message is nil if it has left
-// memory. Why says in words which message was dropped, and who knows.
+// Lost is a message that a session's queue had no room for. Message is nil if it was evicted from
+// memory. Why says in words which message was dropped, and whether its publisher was told.
 type Lost struct {
 	Client, Why string
 	Message     *shoalpb.Message
@@ -161,7 +162,7 @@ func (e *Effects) Reset() {
 	e.BlockingMoved, e.BudgetLow = false, false
 }
 
-// truncate keeps the array but drops all references in it.
+// truncate empties s. It keeps the array but drops all references in it.
 func truncate[T any](s []T) []T {
 	clear(s)
 	return s[:0]

@@ -6,15 +6,23 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// resetSweepPage lets the new entry sweep one page.
-func (m *machine) resetSweepPage() {
-	if m.sweepLeft = m.cfg.sweepPage; m.pausedFor != 0 {
-		m.sweepLeft = 0
-	}
+// This file removes everything that dead processes had in this shard: streams, ownership of sessions,
+// places among former owners, and outbox entries. The streams end at once. The rest is swept in pages,
+// by the entry with the fence and the entries after it. Until then a session whose owner is dead counts
+// as detached.
+
+// applyFence applies fences of the directory, and what it says about slots.
+func (m *machine) applyFence(c *shoalpb.Fence) {
+	m.fenceProcesses(c)
+	m.followSlots(c)
 }
 
-// fenceProcesses applies fences of the directory. Only the entry that fences a process says how much of its
-// outbox it may have got: for later ones the leader has forgotten that.
+// FenceNumber returns the number of the directory's fences that this shard has applied.
+func (m *machine) FenceNumber() uint64 { return m.streams.FenceNumber() }
+
+// fenceProcesses marks processes as dead and begins their sweep. c.Sent says how much of its outbox
+// each process may have received. That is valid only in the entry that fences the process: afterwards
+// the leader has forgotten it.
 func (m *machine) fenceProcesses(c *shoalpb.Fence) {
 	alive := slices.DeleteFunc(slices.Clone(c.Sent), func(s *shoalpb.OutboxSent) bool { return m.processes.isDead(s.Target) })
 	fenced := m.streams.Fence(c.Number, c.Nodes)
@@ -124,8 +132,8 @@ func (m *machine) fenceSession(s *session) {
 	}
 }
 
-// catchUp applies fences and deadlines to one session now, if the sweep or the clock's page
-// has not reached it yet. It returns the session, or nil if there is none any more.
+// catchUp applies fences and deadlines to one session now, in case the paged sweep or expiry has not
+// reached it yet. It returns the session, or nil if it has ended.
 func (m *machine) catchUp(client string) *session {
 	s := m.sessions.byClient[client]
 	if s == nil {

@@ -64,7 +64,7 @@ func (t *filterTable) each(yield func(*filter) bool) {
 	}
 }
 
-// addMember and leave update the lists of members when a session subscribes or unsubscribes.
+// addMember adds a new subscription to the lists of its Shared Subscription, if it has one.
 func (t *filterTable) addMember(sub *subscription) {
 	sh := t.shares[sub.filter.name]
 	if sh == nil {
@@ -90,6 +90,7 @@ func (t *filterTable) changeMember(sub *subscription, options options) {
 	}
 }
 
+// removeMember reverses addMember.
 func (t *filterTable) removeMember(sub *subscription) {
 	sh := t.shares[sub.filter.name]
 	if sh == nil {
@@ -136,7 +137,7 @@ func (t *filterTable) endSweep() {
 	}
 }
 
-// noteTaker remembers for operators which member got a message.
+// noteTaker remembers which member got the latest message of a topic, for ShareMembers.
 func (t *filterTable) noteTaker(share, name string, sub *subscription) {
 	if sh := t.shares[share]; sh != nil {
 		if sh.takers == nil {
@@ -146,7 +147,7 @@ func (t *filterTable) noteTaker(share, name string, sub *subscription) {
 	}
 }
 
-// insertMember adds a member to a list that is ascending by client, and leave removes it.
+// insertMember adds a member to a list that is sorted by Client Identifier.
 func insertMember(list []*subscription, sub *subscription) []*subscription {
 	i, _ := findMember(list, sub.session.client)
 	return slices.Insert(list, i, sub)

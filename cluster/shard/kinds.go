@@ -62,7 +62,7 @@ var commandKinds = stream.NewKinds(
 	nodeCommand("connector", (*shoalpb.Command).GetConnector, check.Connector, (*machine).applyConnector),
 )
 
-// newProposalKind returns the row of a kind whose proposer gets no result.
+// newProposalKind returns the table row for a kind whose proposer gets no result.
 func newProposalKind[P any](name string, get func(*shoalpb.Proposal) *P, check func(*P) error, apply func(*machine, *P)) proposalKind {
 	return proposalKind{
 		Name:  name,
@@ -74,12 +74,12 @@ func newProposalKind[P any](name string, get func(*shoalpb.Proposal) *P, check f
 	}
 }
 
-// unlessPaused returns a row that has no effect while the cluster pauses. Leaders propose such a
-// thing again, because its repeat does no harm.
+// unlessPaused returns a row that has no effect while the cluster is paused. Use it for proposals that
+// the leader repeats after the pause, and that are safe to repeat.
 func unlessPaused(row proposalKind) proposalKind {
 	apply := row.Apply
 	row.Apply = func(m *machine, p *shoalpb.Proposal) Result {
-		if m.pausedFor != 0 {
+		if m.isPaused() {
 			return Result{}
 		}
 		return apply(m, p)
@@ -137,7 +137,7 @@ func Check(e *shoalpb.Entry) error {
 		commands += len(p.GetBatch().GetCommands())
 	}
 	if commands > maxCommands {
-		return fmt.Errorf("entry of %d commands: %w", commands, check.ErrValue)
+		return fmt.Errorf("the entry has %d commands, more than %d: %w", commands, maxCommands, check.ErrValue)
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func checkCommand(c *shoalpb.Command, fromNode bool) error {
 	case err != nil:
 		return err
 	case !fromNode && !kind.Apply.relayed:
-		return fmt.Errorf("%s from an outbox: %w", kind.Name, check.ErrNotForShard)
+		return fmt.Errorf("command %s came from another shard, but only nodes may send it: %w", kind.Name, check.ErrNotForShard)
 	}
 	return kind.Check(c)
 }

@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster/shard/body"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -28,8 +27,8 @@ type Limits struct {
 	// RetainedMessages and RetainedBytes limit the number and total size of retained
 	// messages.
 	RetainedMessages, RetainedBytes uint64
-	// Presence is no limit, but must also be the same on all replicas: subscribers are told when
-	// clients connect and go. Log entries have it since format 12.
+	// Presence is not a limit, but must also be the same on all replicas: subscribers are told when
+	// clients connect and disconnect. Log entries have it since format 12.
 	Presence bool
 	// SeparateCopies is like Presence: each matching subscription with a Subscription Identifier gets
 	// its own copy of a message. Log entries have it since format 13.
@@ -104,21 +103,24 @@ const (
 	// maxLimit means no limit in practice; it fits a 32-bit int.
 	maxLimit = 1<<31 - 1
 
-	// windowMessages and windowBytes bound what a large window takes of a queue, however long that may be.
+	// windowMessages and windowBytes limit how much of a queue a large window may take, however long
+	// the queue is.
 	windowMessages = 1 << 16
 	windowBytes    = 128 << 20
 
-	// The own rooms of all queues together are a roomsPart of Limits.Queued, or up to fewRooms entries if that is
-	// more. Each has between leastRoom and mostRoom entries.
+	// The guaranteed rooms of all queues add up to Limits.Queued / guaranteedDivisor, or to at most
+	// minGuaranteedTotal entries if that is more. Each queue gets between minGuaranteedRoom and
+	// maxGuaranteedRoom entries.
 	guaranteedDivisor  = 6
 	minGuaranteedTotal = 4096
 	minGuaranteedRoom  = 4
 	maxGuaranteedRoom  = 100
 
-	// debtRows is how many rows are searched for the longest queues, for each entry that these lose.
+	// sessionsPerDebtEntry limits the cost of payDebt: it scans at most this many sessions for each
+	// entry of debt.
 	sessionsPerDebtEntry = 8
 
-	// sharedLimits is how many different limits are kept for sessions to share. They come
+	// maxInternedLimits is how many different sessionLimits are kept for sessions to share. They come
 	// from the configuration of nodes, which hardly differs.
 	maxInternedLimits = 64
 
@@ -131,9 +133,9 @@ const (
 	// length of longer filters is counted; sessions without any need no counter.
 	longFilter = 100
 
-	// bearers is up to how many subscribers of a Topic Filter one of them pays for the
-	// filter's memory. If there are more, what all pay for their own subscriptions covers
-	// it, together with core.sharedBytes.
+	// maxChargedSubscribers: if a Topic Filter has at most this many subscribers, one of them is
+	// charged for the filter's memory. If it has more, the charges for their own subscriptions cover
+	// it, together with filterSurcharge.
 	maxChargedSubscribers = 16
 
 	// Measured memory of subscriptions and Wills. A Topic Filter takes filterOverhead,
@@ -148,34 +150,34 @@ const (
 	// defaultRestoreBytes is enough for everything that a small shard has.
 	defaultRestoreBytes = 64 << 20
 
-	// maxReceived limits the unfinished QoS 2 exchanges of one publisher. Nodes accept at
-	// most 1,024 at a time from a connection, and far fewer from MQTT 5 clients. But an
-	// MQTT 3 client, which is not told a limit, may resume with as many from former
-	// connections, and begin new ones before it has finished those. oldMaxReceived is the
-	// limit in format 1.
+	// maxExchanges limits the unfinished QoS 2 exchanges of one publisher. Nodes accept at most 1,024
+	// at a time from a connection, and far fewer from MQTT 5 clients. But an MQTT 3 client, which is
+	// not told a limit, may resume with as many from former connections, and begin new ones before it
+	// has finished those.
 	maxExchanges        = 4096
 	maxExchangesFormat1 = 1024
-	// All sessions together may have a part of Limits.Queued as unfinished exchanges, which take about 110
-	// bytes each. A session may always have fewExchanges.
+	// All sessions together may have Limits.Queued / exchangeDivisor unfinished exchanges, which take
+	// about 110 bytes each. A session may always have guaranteedExchanges.
 	exchangeDivisor     = 4
 	guaranteedExchanges = 16
 
-	// The replays of all sessions together may remember a part of Limits.HeldBytes, but at least leastNoted bytes. Those
-	// of a session may always remember fewNoted bytes, and those of a user userNoted bytes: another user's many sessions
-	// may have filled the rest with their fewNoted. A replay that forgets all the time never ends.
+	// The live topics of all replays may take Limits.HeldBytes / liveTopicsDivisor, but at least
+	// minLiveTopicsBytes. A session may always use sessionLiveTopicsBytes. A user may always use
+	// userLiveTopicsBytes, because another user's many sessions may have taken the rest, and a replay
+	// that keeps forgetting its live topics never ends.
 	liveTopicsDivisor      = 4
 	minLiveTopicsBytes     = 64 << 10
 	userLiveTopicsBytes    = 16 << 10
 	sessionLiveTopicsBytes = 1 << 10
 
-	// longClient is for how many bytes of its Client Identifier a session counts as another one.
+	// A session counts as one more session for every longClient bytes of its Client Identifier.
 	longClient = 256
 
-	// longTopic is for how many bytes of its topic a retained message counts as another one: topics are
-	// always in memory, on every replica.
+	// A retained message counts as one more message for every longTopic bytes of its topic, because
+	// topics are always in memory on every replica.
 	longTopic = 256
 
-	// deadlinePage and deadlineRefs limit the work that passed deadlines cause in one
+	// deadlinePage and deadlineEntries limit the work that passed deadlines cause in one
 	// entry: the number of sessions, and the queue entries that end with them. This takes a
 	// few milliseconds of apply. The leader proposes a Tick for the next page.
 	deadlinePage    = 1000
@@ -186,7 +188,7 @@ const (
 	// sessions take about fifty commits.
 	sweepPage = 2000
 
-	// minGone is how many ended connections may remain in a process's list before the list
+	// maxGaps is how many ended connections may remain in a process's list before the list
 	// is compacted.
 	maxGaps = 64
 
@@ -194,17 +196,17 @@ const (
 	// without a result. Apply waits meanwhile, for about a millisecond.
 	retainedScan = 4096
 
-	// mayRetainScan is the same for the question whether there is any. It must be above
-	// topic.MaxLevels, or a long filter would always look as if it matched something.
+	// mayRetainScan is the same limit for MayRetain. It must be above topic.MaxLevels, or a long filter
+	// would always seem to match something.
 	mayRetainScan = 2 * topic.MaxLevels
 	// sessionScan limits the sessions, or with their subscriptions the sum of both, that are
 	// visited for one page of a list: about 1 ms.
 	sessionScan = 4096
 
-	// replayQueue is the number of unfinished entries up to which a replay of retained
-	// messages fills a queue at first. The replay goes on when half of them are finished. Then
-	// the number doubles, up to replayQueueMost. So a client that keeps up does not wait for
-	// pages, and the queues of many clients that do not keep up stay short.
+	// firstReplayFill is the number of unfinished entries up to which a replay fills a queue at first.
+	// The replay continues when half of them are finished. Then the number doubles, up to
+	// maxReplayFill. So a client that keeps up does not wait for pages, and the queues of many slow
+	// clients stay short.
 	firstReplayFill = 512
 	maxReplayFill   = 4096
 
@@ -214,37 +216,20 @@ const (
 	maxCommands  = 1<<positionBits - 1
 )
 
-// filterBytes returns approximately how much memory a Topic Filter takes, here and among
-// the routes of each node. Each level is a node of a tree.
-func filterBytes(filter string) int {
-	levels := 1
-	for i := range len(filter) {
-		levels += boolToInt(filter[i] == '/')
-	}
-	return filterOverhead + levels*levelBytes + 4*len(filter)
-}
-
-// willBytes returns approximately how much memory a Will takes; w may be nil.
-func willBytes(w *shoalpb.Will) int {
-	if w == nil {
-		return 0
-	}
-	return willOverhead + body.ContentBytes(w.Message)
-}
-
-// sessionLimits limit one session: the unfinished entries of its queue, and its subscriptions.
-// Sessions with equal limits share one value.
+// sessionLimits limit one session: the unfinished entries of its queue, and its subscriptions. Sessions
+// with equal limits share one value.
 type sessionLimits struct {
 	messages int
 	bytes    int
 	policy   shoalpb.QueuePolicy
 	// subscriptions is the limit of the session, 0 for the shard's.
 	subscriptions int
-	// reserved is the room of the queue, if it is larger than that of every queue.
+	// reserved is the guaranteed room of the queue, if it is larger than the common one.
 	reserved int
 }
 
-// internLimits returns the limits that a session asks for; nil means the shard's.
+// internLimits returns the limits that a session asks for, shared with other sessions if possible. nil
+// means the shard's limits.
 func (m *machine) internLimits(l *shoalpb.QueueLimits) *sessionLimits {
 	if l == nil {
 		return nil
@@ -293,4 +278,19 @@ func boolToInt(b bool) int {
 		return 1
 	}
 	return 0
+}
+
+// Limits returns the limits in force.
+func (m *machine) Limits() Limits { return m.limits }
+
+// applyLimits puts the limits in force that a leader proposes. Existing sessions and messages
+// stay, even if they exceed the new limits.
+func (m *machine) applyLimits(c *shoalpb.ShardLimits) {
+	before := m.limits
+	m.proposedLimits, m.limits = c, limitsFromProto(c).Or(m.cfg.limits)
+	if before.QueueMessages != m.limits.QueueMessages || before.QueueBytes != m.limits.QueueBytes {
+		for _, s := range m.sessions.byClient { // rare: nodes of one build have the same limits
+			m.updateReplayReady(s)
+		}
+	}
 }

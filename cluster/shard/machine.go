@@ -40,9 +40,8 @@ type Config struct {
 	limits Limits
 	// An outbox with outboxEntries or outboxBytes counts as full.
 	outboxEntries, outboxBytes int
-	// sweepPage is how many sessions and outbox entries one entry sweeps after a fence.
-	// segment is how many entries a segment of a queue has. unrowed is how many entries are
-	// stored in the session's row.
+	// sweepPage, longFilter and maxChargedSubscribers replace the constants of these names.
+	// segmentEntries and inlineEntries replace queue.SegmentRefs and queue.RowRefs.
 	sweepPage, segmentEntries, inlineEntries, longFilter, maxChargedSubscribers int
 }
 
@@ -153,6 +152,14 @@ type machine struct {
 	sweepLeft int
 }
 
+// batchPosition is a batch while its commands are applied.
+type batchPosition struct {
+	batch *shoalpb.Batch
+	// firstConn is the connection number for an Open at position 0 of batch. position is that of the
+	// current command.
+	firstConn, position uint64
+}
+
 // Result is the outcome of one proposal.
 type Result struct {
 	// Batch is the answer to a Batch; nil for other proposals. It is shared with the state:
@@ -219,9 +226,6 @@ func setDefault(limit *int, value int) {
 	}
 }
 
-// FenceNumber returns the number of the directory's fences that this shard has applied.
-func (m *machine) FenceNumber() uint64 { return m.streams.FenceNumber() }
-
 // Apply applies the log entry e at index and returns one Result for each proposal. Entries
 // that are not newer than Applied are ignored. Apply adds to eff what a leader has to tell
 // nodes; eff may be nil.
@@ -236,17 +240,9 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	if err := Check(e); err != nil {
 		return nil, fmt.Errorf("apply to shard %d: %w", m.cfg.Group, err)
 	}
-	hadFormat13 := m.hasFormat13()
-	m.beginEntry(index, e)
-	m.eff, m.wallUs = eff, e.WallUs
-	if !hadFormat13 && m.hasFormat13() && m.replaying > 0 { // once: see turnRoom
-		for _, s := range m.sessions.byClient {
-			m.updateReplayReady(s)
-		}
-	}
-	m.pool.HasRows = !m.isFormat1()
-	m.current.firstConn = index << positionBits
-	if m.resetSweepPage(); m.pausedFor == 0 {
+	m.beginEntry(index, e, eff)
+	if !m.isPaused() {
+		m.sweepLeft = m.cfg.sweepPage
 		m.sweep()
 		m.expireSessions()
 		m.expireRetained()
@@ -258,10 +254,27 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	m.payDebt()
 	m.notifyBudgetLow()
 	m.sendChangedShares()
-	m.current, m.eff = batchPosition{}, nil
+	m.eff, m.current, m.sweepLeft = nil, batchPosition{}, 0
 	return results, nil
 }
 
+// beginEntry takes the index, the time and the format from an entry.
+func (m *machine) beginEntry(index uint64, e *shoalpb.Entry, eff *Effects) {
+	m.applied, m.eff, m.wallUs = index, eff, e.WallUs
+	m.clock = max(m.clock, e.ClockMs)
+	m.current.firstConn = index << positionBits
+
+	hadFormat13 := m.hasFormat13()
+	m.format = max(m.format, min(e.Format, newestFormat))
+	m.pool.HasRows = !m.isFormat1()
+	if !hadFormat13 && m.hasFormat13() && m.replaying > 0 { // the upgrade changes replayRoom
+		for _, s := range m.sessions.byClient {
+			m.updateReplayReady(s)
+		}
+	}
+}
+
+// applyBatch applies the commands of a batch that its stream has not consumed yet.
 func (m *machine) applyBatch(b *shoalpb.Batch) Result {
 	m.current.batch = b
 	a := m.streams.Apply(b, func(n uint64, c *shoalpb.Command) *shoalpb.Answer {
@@ -272,83 +285,6 @@ func (m *machine) applyBatch(b *shoalpb.Batch) Result {
 	a.Index = m.applied
 	m.current.firstConn += uint64(len(b.Commands))
 	return Result{Batch: a}
-}
-
-// applyOpen opens a connection and gives it a unique number.
-func (m *machine) applyOpen(c *shoalpb.Open) *shoalpb.Answer {
-	b := m.current.batch
-	return m.openSession(c, newConn{b.Node, b.Boot, m.current.firstConn + m.current.position})
-}
-
-// applyAppend adds a message to the queues of all matching sessions. A full queue is
-// counted, but normally does not change the answer: the limit is that subscriber's, and the
-// publisher's message was accepted. Only if the subscriber's policy is to reject is the
-// publisher told, although the others got the message. An outbox is not told, because its
-// message was acknowledged to the publisher long ago.
-func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
-	var b *body.Body
-	if rejected := m.deliver(&b, c.Message, c.Picks); rejected && m.current.batch.Node != "" {
-		return refuse(shoalpb.Code_CODE_QUEUE_FULL)
-	}
-	return nil
-}
-
-// ReplayOf returns what Replays says of a client. It returns false if there is nothing.
-func (m *machine) ReplayOf(client string) (Replay, bool) {
-	if !m.Replaying(client) || m.pausedFor != 0 {
-		return Replay{}, false
-	}
-	s := m.sessions.byClient[client]
-	return m.replayState(s, s.extra.replays[0]), true
-}
-
-// NewReplays returns up to most replays of a client that have not begun.
-func (m *machine) NewReplays(client string, most int) (list []Replay) {
-	if !m.Replaying(client) || m.pausedFor != 0 {
-		return nil
-	}
-	s := m.sessions.byClient[client]
-	for _, r := range s.extra.replays {
-		if r.group == AllRegisters && r.after == "" && len(list) < most {
-			list = append(list, m.replayState(s, r))
-		}
-	}
-	return list
-}
-
-// applyFence applies fences of the directory, and what it says about slots.
-func (m *machine) applyFence(c *shoalpb.Fence) {
-	m.fenceProcesses(c)
-	m.followSlots(c)
-}
-
-// applyPage applies a page of a replay if the session still exists.
-func (m *machine) applyPage(c *shoalpb.Page) {
-	if s := m.sessions.byClient[c.Client]; s != nil {
-		m.addPage(s, c)
-	}
-}
-
-// applyLive applies a message that was published with QoS 0 and has to take its place in a
-// replay.
-func (m *machine) applyLive(c *shoalpb.Live) {
-	if s := m.receiverOf(c); s != nil && m.pausedFor == 0 {
-		m.deliverLive(s, c.Message)
-	} else if m.eff != nil {
-		m.eff.Detached = append(m.eff.Detached, Lost{Client: c.Client, Message: c.Message})
-	}
-}
-
-// applyLimits puts the limits in force that a leader proposes. Existing sessions and messages
-// stay, even if they exceed the new limits.
-func (m *machine) applyLimits(c *shoalpb.ShardLimits) {
-	before := m.limits
-	m.proposedLimits, m.limits = c, limitsFromProto(c).Or(m.cfg.limits)
-	if before.QueueMessages != m.limits.QueueMessages || before.QueueBytes != m.limits.QueueBytes {
-		for _, s := range m.sessions.byClient { // rare: nodes of one build have the same limits
-			m.updateReplayReady(s)
-		}
-	}
 }
 
 // applyRecover makes this copy the shard of a new cluster, after the majority was lost for good.
@@ -365,3 +301,11 @@ func (m *machine) applyRecover(r *shoalpb.Recover) {
 func refuse(code shoalpb.Code) *shoalpb.Answer { return &shoalpb.Answer{Code: code} }
 
 func notOwner() *shoalpb.Answer { return refuse(shoalpb.Code_CODE_NOT_OWNER) }
+
+// Applied returns the index of the last applied entry.
+func (m *machine) Applied() uint64 { return m.applied }
+
+// useBody adds a reference to the body in *b. If *b is nil, it makes the body from message.
+func (m *machine) useBody(b **body.Body, message *shoalpb.Message) *body.Body {
+	return m.bodies.Use(b, message, m.clock)
+}

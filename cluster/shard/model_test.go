@@ -62,7 +62,7 @@ type modelSession struct {
 	payer                        uint64
 	announced                    bool
 	partly                       bool   // a backup has loaded a part of its queue, and nothing else
-	restored                     uint64 // see loader.noteRestored
+	restored                     uint64 // see noteRestored
 	unseen                       uint64 // the client may have seen lower numbers: see queue.Queue.Resume
 }
 

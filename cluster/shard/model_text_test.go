@@ -160,7 +160,7 @@ func bidLines(s *session) (lines []string) {
 			continue
 		}
 		waits := []string{}
-		for _, p := range f.will.Pending {
+		for _, p := range f.will.waiter.Pending {
 			waits = append(waits, rowText(p.Row()))
 		}
 		slices.Sort(waits)
@@ -175,7 +175,7 @@ func exchangeLines(s *session) (lines []string) {
 	}
 	for i, x := range s.extra.exchanges {
 		waits := []string{}
-		for _, p := range x.Pending {
+		for _, p := range x.waiter.Pending {
 			waits = append(waits, rowText(p.Row()))
 		}
 		slices.Sort(waits)

@@ -2,22 +2,33 @@ package shard
 
 import (
 	"github.com/shoalmq/shoal/cluster/shard/body"
-	"github.com/shoalmq/shoal/cluster/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// newConn is a connection that is being opened.
-type newConn struct {
+// This file applies Open, Confirm and Close. An Open that could take the session from another
+// connection is first only recorded: see bid.
+
+// openingConn is a connection that is being opened.
+type openingConn struct {
 	node   string
 	boot   uint64
 	number uint64
 }
 
-// openSession makes conn the owner of the session. If c asks first and there is something to lose,
-// it only records a bid.
-func (m *machine) openSession(c *shoalpb.Open, conn newConn) *shoalpb.Answer {
+// applyOpen opens a connection and gives it a unique number.
+func (m *machine) applyOpen(c *shoalpb.Open) *shoalpb.Answer {
+	b := m.current.batch
+	return m.openSession(c, openingConn{b.Node, b.Boot, m.current.firstConn + m.current.position})
+}
+
+// OpenIndex returns the index of the entry that opened a connection.
+func OpenIndex(conn uint64) uint64 { return conn >> positionBits }
+
+// openSession makes conn the owner of the session. If c.Ask is set and another connection or a stored
+// session would be affected, it only places a bid.
+func (m *machine) openSession(c *shoalpb.Open, conn openingConn) *shoalpb.Answer {
 	if m.sessions.loading != nil {
-		return nil // an answer without a connection: the client comes again later
+		return nil // an answer without a connection: the client has to retry
 	}
 	s := m.catchUp(c.Client)
 	if c.OnlyOwn && s != nil && m.belongsToOtherUser(s, c.Payer) || m.isReserved(s, c) {
@@ -52,8 +63,8 @@ func (m *machine) openSession(c *shoalpb.Open, conn newConn) *shoalpb.Answer {
 // belongsToOtherUser reports whether the session exists and belongs to another user. Sessions from
 // format 1 belong to nobody.
 func (m *machine) belongsToOtherUser(s *session, user uint64) bool {
-	of := m.payerOf(s).User
-	return of != 0 && of != user && (s.owner != nil || s.durable || s.pendingBid() != nil)
+	payer := m.payerOf(s).User
+	return payer != 0 && payer != user && (s.owner != nil || s.durable || s.pendingBid() != nil)
 }
 
 // mayOpen reports whether the shard's limits allow what c asks for. An existing durable
@@ -73,30 +84,15 @@ func (m *machine) mayOpen(s *session, c *shoalpb.Open) bool {
 	return c.ExpiryS == 0 || s != nil && s.durable || m.mayHaveSession(c)
 }
 
-// mayHaveSession reports whether the user of an Open may have another durable session.
-func (m *machine) mayHaveSession(open *shoalpb.Open) bool {
-	total, user := m.quotas.Total(), m.quotas.Of(quota.Key{User: open.Payer})
-	if m.isFormat1() {
-		return quota.Free(m.limits.Sessions, uint64(total.Sessions)) > 0
-	}
-	if open.PayerSessions != 0 && uint64(user.Sessions) >= open.PayerSessions {
-		return false
-	}
-	free := quota.Free(m.limits.Sessions, uint64(total.Sessions)+uint64(total.Names))
-	return quota.Left(free, uint64(user.Sessions)+uint64(user.Names)) > 0
-}
-
-// longClientCharge returns how many sessions more a Client Identifier counts for.
-func longClientCharge(client string) int { return len(client) / longClient }
-
-// askFirst answers an Open that asks before it takes a session over. It returns nil if
-// there is nothing to lose: then the session may be opened at once.
+// askFirst answers an Open with Ask, which must not take a session over without a Confirm. It returns
+// nil if there is no connection, stored session or Will to lose: then the session may be opened at
+// once.
 //
-// If several connections try to open the session, the newest one must win, and no clocks
-// are compared for that. c.Seen is the highest index of this shard that the node of c had
-// heard of when c got its number. A connection that was accepted at a higher index was
-// accepted after that, so it is newer than c.
-func (m *machine) askFirst(s *session, c *shoalpb.Open, conn newConn) *shoalpb.Answer {
+// If several connections try to open the session, the newest one must win, and no clocks are compared
+// for that. c.Seen is the highest index of this shard that the node of c had heard of when c got its
+// number. A connection that was accepted at a higher index was accepted after that, so it is newer than
+// c.
+func (m *machine) askFirst(s *session, c *shoalpb.Open, conn openingConn) *shoalpb.Answer {
 	b := s.pendingBid()
 	switch {
 	case !c.Force && (s.owner != nil || b != nil):
@@ -111,7 +107,7 @@ func (m *machine) askFirst(s *session, c *shoalpb.Open, conn newConn) *shoalpb.A
 
 // placeBid records c until it is confirmed, withdrawn or fenced. If it replaces another bid,
 // that one's connection becomes a former owner.
-func (m *machine) placeBid(s *session, c *shoalpb.Open, conn newConn) *shoalpb.Answer {
+func (m *machine) placeBid(s *session, c *shoalpb.Open, conn openingConn) *shoalpb.Answer {
 	m.file.Touch(s)
 	m.supersedeBid(s)
 	b := &bid{process: m.processes.findOrAdd(conn.node, conn.boot), conn: conn.number, open: c, present: s.resumedBy(c, m.clock)}
@@ -140,8 +136,8 @@ func (m *machine) applyConfirm(c *shoalpb.Confirm) *shoalpb.Answer {
 	return nil
 }
 
-// applyClose ends the owner's connection. If the connection lost its session before, close only
-// removes it from the former owners.
+// applyClose ends the owner's connection. If the connection has lost its session already, applyClose at
+// most discards its Will and removes it from the former owners.
 func (m *machine) applyClose(c *shoalpb.Close) *shoalpb.Answer {
 	if c.Refused {
 		return m.undoOpen(c)

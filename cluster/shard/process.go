@@ -36,8 +36,8 @@ func compareProcesses(a, b *process) int {
 	return cmp.Or(strings.Compare(a.node, b.node), cmp.Compare(a.boot, b.boot))
 }
 
-// compareConns gives connections the order of the process lists: that of their numbers. Connections
-// that come from different shards may have the same number.
+// compareConns is the order of process.conns: by connection number, then by Client Identifier, because
+// connections from different shards may have the same number.
 func compareConns(a *session, connA uint64, b *session, connB uint64) int {
 	return cmp.Or(cmp.Compare(connA, connB), strings.Compare(a.client, b.client))
 }
@@ -78,15 +78,15 @@ func (t *processTable) markFenced(p *process) {
 	}
 }
 
-// countOwned adds more, which may be negative, to the number of sessions that p owns.
-func (t *processTable) countOwned(p *process, more int) {
-	p.owned += more
+// countOwned adds delta, which may be negative, to the number of sessions that p owns.
+func (t *processTable) countOwned(p *process, delta int) {
+	p.owned += delta
 	if !p.fenced {
-		t.attached += more
+		t.attached += delta
 	}
 }
 
-// addConn adds the newest connection and returns its place, for leave.
+// addConn appends the newest connection and returns its place, for removeConn.
 func (p *process) addConn(s *session) uint32 {
 	p.conns = append(p.conns, s)
 	return uint32(len(p.conns) - 1)
@@ -103,12 +103,12 @@ func (p *process) removeConn(place uint32) {
 // compact removes the gaps that ended connections left in the list.
 func (p *process) compact() {
 	kept := p.conns[:0]
-	for was, s := range p.conns {
+	for from, s := range p.conns {
 		if s != nil {
-			if was < len(p.readyIndex) {
-				p.readyIndex[len(kept)] = p.readyIndex[was]
+			if from < len(p.readyIndex) {
+				p.readyIndex[len(kept)] = p.readyIndex[from]
 			}
-			s.movePlace(p, uint32(was), uint32(len(kept)))
+			s.movePlace(p, uint32(from), uint32(len(kept)))
 			kept = append(kept, s)
 		}
 	}
@@ -119,8 +119,7 @@ func (p *process) compact() {
 	}
 }
 
-// sortConns puts the connections of a process in their order, after some have come with sessions of
-// another shard.
+// sortConns restores the order of conns after connections have arrived from another shard.
 func (p *process) sortConns() {
 	type entry struct {
 		conn    uint64
@@ -140,18 +139,18 @@ func (p *process) sortConns() {
 }
 
 // movePlace updates the place in p.conns of one of the session's connections.
-func (s *session) movePlace(p *process, was, is uint32) {
-	if s.owner == p && s.place == was {
-		s.place = is
+func (s *session) movePlace(p *process, from, to uint32) {
+	if s.owner == p && s.place == from {
+		s.place = to
 		return
 	}
-	if b := s.pendingBid(); b != nil && b.process == p && b.place == was {
-		b.place = is
+	if b := s.pendingBid(); b != nil && b.process == p && b.place == from {
+		b.place = to
 		return
 	}
 	for i := range s.extra.former {
-		if f := &s.extra.former[i]; f.process == p && f.place == was {
-			f.place = is
+		if f := &s.extra.former[i]; f.process == p && f.place == from {
+			f.place = to
 			return
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"unique"
 
-	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/live"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
@@ -14,10 +13,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// replay brings a durable session the retained messages that match a subscription
-// (MQTT 5 §3.8.4), in pages. Each page is committed together with the place where the next
-// one begins. So a replay continues under a new leader or on a new connection, and no topic
-// comes twice.
+// replay sends a durable session the retained messages that match a subscription (MQTT 5 §3.8.4), in
+// pages. Each page is committed together with the position of the next one. So a replay continues under
+// a new leader or on a new connection, and no topic comes twice.
 type replay struct {
 	id  uint64
 	sub *subscription
@@ -25,20 +23,21 @@ type replay struct {
 	// replay that began in format 1, it is the shard whose topics come next.
 	group uint32
 	after string
-	// afterHandle keeps the text of after, for all replays that stand at the same topic: see stand.
+	// afterHandle keeps the interned text of after alive: see setAfter.
 	afterHandle unique.Handle[string]
 	// live has the topics that the replay has not reached yet, and of which the session got
 	// a newly published retained message since the replay began.
 	live live.Topics
-	// neededBytes is the size of a message that did not fit into the queue. It is a hint for
-	// Replays and not part of the state.
+	// The fields below are hints for Replays, and are not replicated.
+	//
+	// neededBytes is the size of a message that did not fit into the queue.
 	neededBytes int
-	// fillLimit is how many entries the replay may fill the queue with. full: it has, and waits for
-	// the client. Both are hints like needs.
+	// fillLimit is how many entries the replay may fill the queue with. filled: it has done so, and
+	// waits for the client.
 	fillLimit int
 	filled    bool
-	// nextSeq and dropped are those of the session after the last page: see turnRoom. stuck: a page was refused, and
-	// the owed topics are read before the next one. These are hints, too.
+	// nextSeq and dropped are the session's values after the last page: see busyQueueRoom. owedFirst: a
+	// page was refused, so the owed topics are read before the next one.
 	nextSeq, dropped uint64
 	owedFirst        bool
 }
@@ -59,7 +58,7 @@ func (r *replay) isOwn(s *session, message *shoalpb.Message) bool {
 	return r.sub.options&optNoLocal != 0 && message.Publisher == s.client
 }
 
-// setAfter sets after. Thousands of replays may wait behind one topic of 64 KB.
+// setAfter sets after, and interns the string: thousands of replays may wait behind one topic of 64 KB.
 func (r *replay) setAfter(after string) {
 	r.afterHandle = unique.Make(after)
 	r.after = r.afterHandle.Value()
@@ -118,131 +117,15 @@ func (m *machine) endReplays(s *session, gone func(*subscription) bool) {
 	m.updateReplayReady(s)
 }
 
-// replayAwaits reports whether r has not reached a topic yet, or has to come back to it. The topic may have no
-// retained message.
-func (m *machine) replayAwaits(r *replay, name string) bool {
-	if !topic.MatchOne(r.sub.filter.name, name) {
-		return false
-	}
-	if r.live.Owes(name) {
-		return true
-	}
-	if r.group == AllRegisters {
-		return topic.CompareNames(name, r.after) > 0
-	}
-	group := m.cfg.RegisterOf(name)
-	return group > r.group || group == r.group && name > r.after
-}
-
-// replacesRetained reports whether a copy of a new message takes the place of the topic's retained
-// message in a running replay. It does if the replay has not reached the topic yet and no
-// earlier message has taken that place. It is then delivered with RETAIN 1, and the page
-// leaves the topic out.
-func (m *machine) replacesRetained(f *match, message *shoalpb.Message) bool {
-	s := f.session
-	if s.extra == nil || !message.Retain || len(message.Payload) == 0 || m.isFormat1() {
-		return false
-	}
-	return slices.ContainsFunc(s.extra.replays, func(r *replay) bool {
-		if !f.isFor(r.sub) || !m.replayAwaits(r, message.Topic) || r.isOwn(s, message) {
-			return false
-		}
-		return r.live.Find(message.Topic).MayBeValue()
-	})
-}
-
-// noteLiveQueued records in the replays that f is for that a new message with RETAIN was queued. given
-// says whether it took the place of the topic's retained message, body is its number. The caller has
-// touched the session.
-func (m *machine) noteLiveQueued(f *match, message *shoalpb.Message, given bool, body uint64) {
-	s := f.session
-	if s.extra == nil {
-		return
-	}
-	for _, r := range s.extra.replays {
-		if !f.isFor(r.sub) {
-			continue
-		}
-		before := r.live.Bytes()
-		switch {
-		case m.isFormat1():
-			if topic.MatchOne(r.sub.filter.name, message.Topic) {
-				r.live.Age(message.Topic)
-				r.live.AddOfAnybody(message.Topic)
-			}
-		case !m.replayAwaits(r, message.Topic):
-		case m.trimLiveTopics(s, r, message):
-			name := r.live.Key(message.Topic)
-			if r.live.Add(name, message.Publisher, m.applied, given); m.hasFormat13() {
-				r.live.Queued(name, body)
-			}
-		}
-		m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
-	}
-}
-
-// trimLiveTopics makes r forget what came if it remembers too much. It returns false if it must not remember the topic
-// of a message either. All replays may wait for clients that are away, and get the same messages. So a user has a
-// share of what they may remember, and above it each session only a little.
-func (m *machine) trimLiveTopics(s *session, r *replay, message *shoalpb.Message) bool {
-	most := m.liveTopicsLimit(s)
-	// A message counts only after all sessions have got it.
-	if live.Size(r.live.Key(message.Topic), message.Publisher) > most && !r.live.Owes(message.Topic) {
-		r.live.Forget(m.applied)
-		return false
-	}
-	r.live.Bound(most, m.applied)
-	return true
-}
-
-// liveTopicsLimit returns how many bytes each replay of s may remember. It may owe as many.
-func (m *machine) liveTopicsLimit(s *session) int {
-	most := live.MaxBytes
-	if p := m.payerOf(s); p.Noted >= userLiveTopicsBytes && !m.quotas.MayNote(max(m.limits.HeldBytes/liveTopicsDivisor, minLiveTopicsBytes), p) {
-		most = sessionLiveTopicsBytes
-	}
-	return most / len(s.extra.replays)
-}
-
-// noteLiveDropped records in the replays that f is for that a new message with RETAIN did not fit into the queue.
-func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
-	s := f.session
-	if s.extra == nil || m.isFormat1() {
-		return
-	}
-	for _, r := range s.extra.replays {
-		if f.isFor(r.sub) && m.replayAwaits(r, message.Topic) {
-			m.file.Touch(s)
-			before := r.live.Bytes()
-			if m.trimLiveTopics(s, r, message) {
-				r.live.Missed(r.live.Key(message.Topic), message.Publisher, m.applied)
-			}
-			if m.hasFormat13() {
-				r.live.Refused(r.live.Key(message.Topic))
-			}
-			m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
-		}
-	}
-}
-
-// mustQueueQoS0 reports whether a message whose effective QoS is 0 must go through the session's
-// queue. It must if QoS 0 messages of a replay wait there, or if a replay has not reached
-// its topic. All others bypass the queue.
-func (m *machine) mustQueueQoS0(s *session, name string) bool {
-	if !s.attached() {
-		return false
-	}
-	if s.queue.HasVolatile() {
-		return true
-	}
-	return s.extra != nil && slices.ContainsFunc(s.extra.replays, func(r *replay) bool { return m.replayAwaits(r, name) })
-}
-
-// addPage adds a page of a replay to the session's queue. It ignores a page that does not
-// begin where the replay stands: if two leaders propose the same page, only one is used.
+// applyPage adds a page of a replay to the session's queue. It ignores a page that does not begin at
+// the replay's position: if two leaders propose the same page, only one is used.
 //
-// A replay that began in format 1 begins anew, with a page without messages.
-func (m *machine) addPage(s *session, c *shoalpb.Page) {
+// An empty page for AllRegisters restarts a replay that began in format 1.
+func (m *machine) applyPage(c *shoalpb.Page) {
+	s := m.sessions.byClient[c.Client]
+	if s == nil {
+		return
+	}
 	r := s.findReplay(c.Replay)
 	if r != nil && c.Group == OwedTopics && m.hasFormat13() {
 		m.addOwedPage(s, r, c)
@@ -345,7 +228,8 @@ type pageMessage struct {
 //     register before the page was read, so this message is newer. The session gets it.
 //   - Messages of others, the last one later. This message may be older or newer.
 //
-// If the queue has lost the last one, and that came later, the replay comes back to the topic: see lacking.
+// If the queue has lost the last one, and that came later, the replay comes back to the topic: see
+// missingTopics.
 func (m *machine) selectFromPage(s *session, r *replay, c *shoalpb.Page) (taken []pageMessage, passed int) {
 	for i, message := range c.Messages {
 		if !r.accepts(s, message) {
@@ -398,7 +282,7 @@ type Replay struct {
 	After  string
 	// Messages and Bytes are how much the queue has room for. Messages may be 0.
 	Messages, Bytes int
-	// Force: the queue is full, and takes the page if that says so.
+	// Force: the queue is full, and accepts the page only with Page.Force.
 	Force bool
 	// Route is the number of the subscription's route change. No page may be read before
 	// that change is visible.
@@ -409,11 +293,12 @@ type Replay struct {
 	Live  bool
 }
 
-// Replays visits one replay of each session whose queue has room for a page, in no order.
-// If the session's user has no room left in the queues, Messages is 0. That may change when
-// other sessions do. While the cluster pauses there are none.
+// Replays visits one replay of each session whose queue has room for a page, in no order. If the
+// session's user has no quota left, Messages is 0; that may change without any change to this session.
+// There are no replays while the cluster is paused, or while a backup is loaded: they would miss the
+// retained messages that are still to come.
 func (m *machine) Replays(yield func(Replay) bool) {
-	if m.pausedFor != 0 || m.sessions.loading != nil {
+	if m.isPaused() || m.sessions.loading != nil {
 		return
 	}
 	for s := range m.replayReady {
@@ -447,7 +332,7 @@ func (m *machine) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
 	for _, row := range rows {
 		i, ok := s.subs.find(row.Subscription.GetFilter())
 		if !ok || row.Group == 0 {
-			return fmt.Errorf("replay %d of %q: %w", row.Id, row.Subscription.GetFilter(), statefile.ErrCorrupt)
+			return fmt.Errorf("replay %d of filter %q has no subscription or no position: %w", row.Id, row.Subscription.GetFilter(), statefile.ErrCorrupt)
 		}
 		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, fillLimit: firstReplayFill, nextSeq: s.queue.NextSeq, dropped: s.ensureExtra().dropped}
 		x.setAfter(row.After)
@@ -459,4 +344,81 @@ func (m *machine) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
 	m.replaying += boolToInt(len(rows) > 0)
 	m.updateReplayReady(s)
 	return nil
+}
+
+// ReplayOf returns the replay that Replays would visit for a client, or false if there is none.
+func (m *machine) ReplayOf(client string) (Replay, bool) {
+	if !m.Replaying(client) || m.isPaused() {
+		return Replay{}, false
+	}
+	s := m.sessions.byClient[client]
+	return m.replayState(s, s.extra.replays[0]), true
+}
+
+// NewReplays returns up to most replays of a client that have not begun.
+func (m *machine) NewReplays(client string, most int) (list []Replay) {
+	if !m.Replaying(client) || m.isPaused() {
+		return nil
+	}
+	s := m.sessions.byClient[client]
+	for _, r := range s.extra.replays {
+		if r.group == AllRegisters && r.after == "" && len(list) < most {
+			list = append(list, m.replayState(s, r))
+		}
+	}
+	return list
+}
+
+// Replaying reports whether a client's session is getting retained messages now. The result
+// is false while its queue is too full for them, which may last: it depends on the client.
+func (m *machine) Replaying(client string) bool {
+	_, roomy := m.replayReady[m.sessions.byClient[client]]
+	return roomy
+}
+
+// updateReplayReady updates the membership of s in replayReady, and notifies the leader if there is
+// room for a page. Call it after any change of the session's queue or replays.
+func (m *machine) updateReplayReady(s *session) {
+	if !s.hasReplays() {
+		return
+	}
+	r := s.extra.replays[0]
+	if room, bytes, _ := m.replayRoom(s); room <= 0 || bytes <= 0 {
+		r.filled = r.filled || s.queue.Len() > r.fillLimit/2
+		if _, was := m.replayReady[s]; was {
+			m.notifyReplayed(s) // the replay now waits for the client
+		}
+		delete(m.replayReady, s)
+		return
+	}
+	if r.filled { // the client has made room
+		r.filled, r.fillLimit = false, min(2*r.fillLimit, maxReplayFill)
+	}
+	m.replayReady[s] = struct{}{}
+	if m.eff != nil {
+		m.eff.ReplayMoved = true
+	}
+}
+
+// notifyReplayed notifies the session's connection that no replay is under way.
+func (m *machine) notifyReplayed(s *session) {
+	if m.eff != nil && s.attached() {
+		m.eff.Replayed = append(m.eff.Replayed, Superseded{s.owner.node, s.owner.boot, s.client, s.conn})
+	}
+}
+
+// replayRoom returns how many messages and bytes a page for s may have, by the limits of its own queue.
+// force is as for busyQueueRoom.
+func (m *machine) replayRoom(s *session) (messages, bytes int, force bool) {
+	r, l, queued, size := s.extra.replays[0], m.limitsOf(s), s.queue.Len(), s.queue.Bytes()
+	most := min(r.fillLimit, l.messages)
+	messages, bytes = most-queued, max(l.bytes-size, boolToInt(queued == 0))
+	if m.hasFormat13() && s.dropsOldest() { // leave half of the queue to new messages, which cannot push these out
+		values, valueBytes := s.queue.UnsentValues()
+		messages, bytes = min(messages, max(l.messages/2, queue.MinSendable)-values), min(bytes, max(l.bytes/2, 1)-valueBytes)
+	}
+	if queued > most/2 || queued > 0 && l.bytes-size < r.neededBytes || messages <= 0 || bytes <= 0 {
+		return m.busyQueueRoom(s, r)
+	}
+	return messages, bytes, false
 }

@@ -8,17 +8,20 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file makes a replay complete although the session's queue overflows, since format 13:
+// Since format 13, a replay is complete even if the session's queue overflows:
 //
-//   - Newer messages do not push its entries out (queue.Value).
-//   - It gets a page each time the client has read through the queue, even if that is still full (turnRoom).
-//   - It comes back to topics whose latest message did not fit, or was pushed out, after their page was read.
+//   - Newer messages do not push its entries out of the queue (queue.Value).
+//   - It gets a page each time the client has read through the queue, even if the queue is still full
+//     (busyQueueRoom).
+//   - If the latest message of a topic was dropped after its page was read, the replay owes the topic
+//     and reads it again.
 
 // OwedTopics is the group of a replay that has passed all topics and owes some, and of a page with owed topics.
 const OwedTopics = AllRegisters - 1
 
-// valueFlag returns the flag for a new entry that is the retained message of a replay, or takes its place. Such entries
-// fill at most half of the queue, so that it still has room for the newest messages.
+// valueFlag returns queue.Value, which protects an entry from being dropped, for a live message that
+// replaces a retained one in a replay. It returns 0 if such entries fill half of the queue already, so
+// that room is left for the newest messages.
 func (m *machine) valueFlag(s *session) queue.Flag {
 	if !m.hasFormat13() {
 		return 0
@@ -30,8 +33,9 @@ func (m *machine) valueFlag(s *session) queue.Flag {
 	return queue.Value
 }
 
-// busyQueueRoom returns the room of a replay whose session has a long queue all the time. It has some when the client has got
-// past all entries that were there after its last page. force: the queue is at its limit, which the page may exceed.
+// busyQueueRoom is replayRoom for a queue that never gets short. There is room once the client has
+// finished all entries that were queued at the replay's last page. force means that the queue is at its
+// limit, and that the page may exceed it.
 func (m *machine) busyQueueRoom(s *session, r *replay) (messages, bytes int, force bool) {
 	if !m.hasFormat13() || s.owner == nil || s.queue.First() <= r.nextSeq {
 		return 0, 0, false
@@ -47,7 +51,7 @@ func (m *machine) busyQueueRoom(s *session, r *replay) (messages, bytes int, for
 	return min(messages, l.messages-s.queue.Len()), min(bytes, l.bytes-s.queue.Bytes()), false
 }
 
-// beginTurn starts the wait of all replays of s for turnRoom.
+// beginTurn records the end of the queue in all replays of s, for busyQueueRoom.
 func (s *session) beginTurn() {
 	for _, r := range s.extra.replays {
 		r.nextSeq, r.dropped = s.queue.NextSeq, s.extra.dropped
@@ -63,8 +67,8 @@ func (m *machine) notePushedOut(s *session, dropped *queue.Ref) {
 	}
 }
 
-// missingTopics returns the topics that r has to come back to if it passes the first messages of a page. ok is false if it
-// cannot remember them: then the page has to be read again.
+// missingTopics returns the topics that r will owe after the first passed messages of a page. ok is
+// false if r cannot record them: then the page has to be read again.
 func (m *machine) missingTopics(s *session, r *replay, c *shoalpb.Page, passed int) (names []string, ok bool) {
 	if !m.hasFormat13() || r.group != AllRegisters {
 		return nil, true
@@ -79,8 +83,8 @@ func (m *machine) missingTopics(s *session, r *replay, c *shoalpb.Page, passed i
 	return r.live.Lacks(c.ReadIndex, func(name string) bool { return all || topic.CompareNames(name, last) <= 0 }, m.liveTopicsLimit(s))
 }
 
-// addOwedPage adds the messages of owed topics to the session's queue. A topic stays owed if the session has lost another
-// message of it since the page was asked for.
+// addOwedPage adds the messages of owed topics to the session's queue. A topic stays owed if another of
+// its messages was dropped after the page was requested.
 func (m *machine) addOwedPage(s *session, r *replay, c *shoalpb.Page) {
 	isSettled := func(name string) bool { return r.live.Owes(name) && !r.live.Find(name).IsMissed(c.ReadIndex) }
 	taken, _ := m.selectFromPage(s, r, &shoalpb.Page{
@@ -105,7 +109,8 @@ func (m *machine) addOwedPage(s *session, r *replay, c *shoalpb.Page) {
 	m.updateReplayReady(s)
 }
 
-// finishPass ends a replay that has passed all topics. If it owes some, the session's other replays go first.
+// finishPass ends a replay that has passed all topics. If it still owes some, it moves behind the
+// session's other replays instead.
 func (m *machine) finishPass(s *session, r *replay) {
 	if !r.live.OwesAny() {
 		m.endReplay(s, r.sub)

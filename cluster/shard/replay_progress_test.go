@@ -60,7 +60,7 @@ func TestReplayGoesOnBesideManyOthers(t *testing.T) {
 	for i := range 2 * minLiveTopicsBytes / sessionLiveTopicsBytes {
 		subscribe(1, fmt.Sprint("g", i), "g/#")
 	}
-	for i := range 6 { // that is less than fewNoted for each session
+	for i := range 6 { // that is less than sessionLiveTopicsBytes for each session
 		f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: value(fmt.Sprint("g/", i), "x", "p")}})
 	}
 	subscribe(2, "s", "h/#")

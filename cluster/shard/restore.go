@@ -22,20 +22,20 @@ func (m *machine) Restore(scan func(bucket string, fn func(k, v []byte) error) e
 	return nil
 }
 
-// metaRow restores what Machine.metaRow has encoded.
+// metaRow restores what machine.metaRow has encoded.
 func (r *restorer) metaRow(_, v []byte) error {
 	m, row := r.m, &shoalpb.ShardMeta{}
 	if err := statefile.Decode(v, row); err != nil {
 		return err
 	}
 	if row.Format > newestFormat {
-		return fmt.Errorf("format %d, which a newer version of shoal has written; this one reads up to %d", row.Format, newestFormat)
+		return fmt.Errorf("the state has format %d and was written by a newer version of shoal; this version reads up to format %d", row.Format, newestFormat)
 	}
 	if row.Format < stream.FirstFormat {
 		return fmt.Errorf("unknown format %d", row.Format)
 	}
 	if row.Group != m.cfg.Group {
-		return fmt.Errorf("state of shard %d", row.Group)
+		return fmt.Errorf("the file contains the state of shard %d", row.Group)
 	}
 	m.format = row.Format
 	m.applied, m.clock = row.Applied, row.ClockMs
@@ -58,7 +58,8 @@ func (r *restorer) metaRow(_, v []byte) error {
 	return m.streams.LoadRow(row.Streams)
 }
 
-// restorer reads a state file into a new Machine. Each part restores its own rows.
+// restorer reads a state file into a new machine. applyArrival also uses it, for the sessions of
+// another shard.
 type restorer struct {
 	m       *machine
 	bodies  *body.Restorer
@@ -110,7 +111,8 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 	return nil
 }
 
-// pinRow records the body of a due message.
+// pinRow records that the body of a due message must stay in memory, unless it is for a Shared
+// Subscription.
 func (r *restorer) pinRow(_, v []byte) error {
 	row := &shoalpb.DueRow{}
 	if err := statefile.Decode(v, row); err != nil {
@@ -128,7 +130,7 @@ func (r *restorer) bodyRow(k, v []byte) error {
 		return err
 	}
 	if len(k) != 8 {
-		return fmt.Errorf("body %x: %w", k, statefile.ErrCorrupt)
+		return fmt.Errorf("invalid key %x of a message body: %w", k, statefile.ErrCorrupt)
 	}
 	seq := binary.BigEndian.Uint64(k)
 	r.bodies.Add(message, seq, at, r.pinned[seq])
@@ -150,14 +152,14 @@ func (r *restorer) placeConns() {
 	}
 }
 
-// check returns an error if a row is missing or nothing refers to it.
+// check returns an error if a row is missing, or if nothing refers to a row.
 func (r *restorer) check() error {
 	m := r.m
 	if !r.hasMeta && (len(m.sessions.byClient) > 0 || r.bodies.Len() > 0 || m.filters.len() > 0) {
-		return fmt.Errorf("no meta row: %w", statefile.ErrCorrupt)
+		return fmt.Errorf("the meta row is missing: %w", statefile.ErrCorrupt)
 	}
 	if seq, ok := r.bodies.Unused(); ok {
-		return fmt.Errorf("nothing refers to body %d: %w", seq, statefile.ErrCorrupt)
+		return fmt.Errorf("message body %d is not referenced: %w", seq, statefile.ErrCorrupt)
 	}
 	if err := r.queues.Done(); err != nil {
 		return err
@@ -208,7 +210,7 @@ func (m *machine) restoreSubscriptions(s *session, rows []*shoalpb.Subscription)
 func (m *machine) finishFilterRestore() (err error) {
 	m.filters.each(func(f *filter) bool {
 		if len(f.subs) == 0 {
-			err = fmt.Errorf("nobody subscribes %q: %w", f.name, statefile.ErrCorrupt)
+			err = fmt.Errorf("filter %q has no subscribers: %w", f.name, statefile.ErrCorrupt)
 		}
 		if sh := m.filters.shares[f.name]; sh != nil {
 			sh.sent = sh.count()

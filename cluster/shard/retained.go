@@ -58,8 +58,8 @@ func (m *machine) retainedFits(old *register, message *shoalpb.Message) bool {
 	return size <= oldSize || m.retained.bytes-oldSize+size <= m.limits.RetainedBytes && m.publisherMayRetain(message, old == nil)
 }
 
-// publisherMayRetain reports whether the publisher of a message may have another retained message
-// or, if another is false, more bytes of them.
+// publisherMayRetain reports whether the quotas of the publisher and its user allow more bytes of
+// retained messages and, if another is set, another message.
 func (m *machine) publisherMayRetain(message *shoalpb.Message, another bool) bool {
 	if m.isFormat1() {
 		return true
@@ -126,8 +126,8 @@ func (m *machine) expireRetained() {
 
 // Retained visits the retained messages whose topics match filter and come after the given
 // one, in order of their topics. It leaves out expired ones. Messages contain the rest of
-// their Message Expiry Interval at now. They are shared: read only; one that has left
-// memory is nil. A visit reads a limited number of topics. If more is set, there may be
+// their Message Expiry Interval at now. They are shared: read only; one that was evicted
+// from memory is nil. A visit reads a limited number of topics. If more is set, there may be
 // more messages: call it again with place as after.
 func (m *machine) Retained(filter, after string, now uint64, yield func(*shoalpb.Message, Stored) bool) (place string, more bool) {
 	return m.retained.topics.MatchNamesAfter(filter, after, retainedScan, func(_ string, r *register) bool {

@@ -20,8 +20,8 @@ type register struct {
 	topic     string
 	body      *body.Body
 	payer     *quota.Payer // the client that published it
-	heapIndex int          // in registers.fading, from 1; 0 if it never expires
-	// prev and after are neighbours in registers.bySlot.
+	heapIndex int          // in retainedStore.expiring, from 1; 0 if it never expires
+	// prev and next are its neighbours in retainedStore.bySlot.
 	prev, next *register
 	statefile.Tracked
 }
@@ -73,7 +73,7 @@ func newRetainedStore(file *statefile.File, bodies *body.Store, quotas *quota.Bo
 // slotOf returns the slot of a topic.
 func (t *retainedStore) slotOf(name string) int { return t.slotOfKey(topic.KeyOf(name)) }
 
-// link adds a new register.
+// link adds a new register to topics and bySlot.
 func (t *retainedStore) link(r *register) {
 	t.topics.Set(r.topic, r)
 	slot := t.slotOf(r.topic)
@@ -83,7 +83,7 @@ func (t *retainedStore) link(r *register) {
 	t.bySlot[slot] = r
 }
 
-// unlink removes a register from topics and bySlot.
+// unlink reverses link.
 func (t *retainedStore) unlink(r *register) {
 	t.topics.Delete(r.topic)
 	if r.next != nil {
@@ -118,8 +118,8 @@ func (t *retainedStore) removeOtherSlots(slots []byte) {
 	}
 }
 
-// setBody gives a register a body, with a reference that the caller has added, and charges the
-// payer for it. empty reverses this for a former body and payer.
+// setBody gives a register a body and charges the payer for it. The caller has added the reference to
+// b.
 func (t *retainedStore) setBody(r *register, b *body.Body, by quota.Key) {
 	r.body, r.payer = b, t.quotas.Use(by)
 	r.payer.Charge(1, int(b.Size), int(longTopicCharge(r.topic)))
@@ -127,6 +127,7 @@ func (t *retainedStore) setBody(r *register, b *body.Body, by quota.Key) {
 	t.longTopics += longTopicCharge(r.topic)
 }
 
+// releaseBody reverses setBody, for a previous body and payer of a topic.
 func (t *retainedStore) releaseBody(topic string, b *body.Body, by *quota.Payer) {
 	by.Charge(-1, -int(b.Size), -int(longTopicCharge(topic)))
 	t.longTopics -= longTopicCharge(topic)
@@ -157,5 +158,5 @@ func (t *retainedStore) nextExpiry() uint64 {
 	return t.expiring.First().body.Until
 }
 
-// longTopicCharge returns how many retained messages more a topic counts for.
+// longTopicCharge returns how many extra retained messages a long topic counts as.
 func longTopicCharge(topic string) uint64 { return uint64(len(topic) / longTopic) }

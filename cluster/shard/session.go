@@ -9,9 +9,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// session is the row of one Client Identifier. An idle durable session must take less than
-// 600 bytes, so parts that few sessions need are in extra. Its methods only read and make
-// simple changes.
+// session is the row of one Client Identifier. An idle durable session must take less than 600 bytes,
+// so fields that few sessions need are in extra. Its methods touch nothing outside the session; the
+// machine makes all changes that involve other state.
 type session struct {
 	client string
 	// owner is the process of the connection conn. It is nil if the session is detached.
@@ -30,14 +30,14 @@ type session struct {
 	// durable says that the session outlives its connection. A detached session that is not
 	// durable has no state: its row exists only for its former owners.
 	durable bool
-	// announced: subscribers are told that the owner has connected. They will be told that it
-	// has gone, even if the shard does not announce clients any more.
+	// announced: subscribers are told that the owner has connected. So they must be told when it
+	// disconnects, even if Limits.Presence is off by then.
 	announced bool
 
-	payer uint32 // place in core.book
-	// place of an attached session is the index of its connection in owner.conns. Of a
-	// detached session it is the place in lifecycle.deadlines, from 1, or 0 if it has no
-	// deadline.
+	payer uint32 // ID in machine.quotas
+	// place has two meanings, to save memory. For an attached session it is the index of its connection
+	// in owner.conns. For a detached session it is its index in machine.deadlines, from 1, or 0 if it
+	// has no deadline.
 	place uint32
 	statefile.Tracked
 }
@@ -51,13 +51,13 @@ type extra struct {
 	exchanges   []*exchange // in order of arrival
 	replays     []*replay
 	dropped     uint64         // messages dropped at the queue's limits in this incarnation
-	restoredSeq uint64         // see loader.noteRestored
+	restoredSeq uint64         // see noteRestored
 	limits      *sessionLimits // limits of the queue; nil for the shard's
 
 	connector *shoalpb.ConnectorState // nil for a client's session
 }
 
-// former is a connection that lost its session, but may still have commands on the way:
+// former is a connection that lost its session, but may still have commands in transit:
 // messages that it published, and then its Will.
 type former struct {
 	// process is nil when the connection has drained or its process is fenced. The record
@@ -68,12 +68,12 @@ type former struct {
 	will    *pendingWill // nil until the Will is dispatched
 }
 
-// pendingWill is a dispatched Will that waits for the answers of its targets. That of ExchangesConn waits for
-// QoS 2 messages.
+// pendingWill is a dispatched Will that waits for the answers of its targets. For ExchangesConn it
+// waits for abandoned QoS 2 exchanges instead.
 type pendingWill struct {
 	session *session
 	conn    uint64
-	outbox.Waiter
+	waiter  outbox.Waiter
 }
 
 // bid is an Open that would take over or change a session that somebody may want to keep.
@@ -160,8 +160,8 @@ func (s *session) willAt() (uint64, bool) {
 	return s.detachedAt + uint64(s.willDelay())*1000, true
 }
 
-// nextDeadline returns the earlier of the two. Only detached durable sessions have
-// deadlines, and not while a bid is pending.
+// nextDeadline returns the earlier of willAt and endsAt. Only detached durable sessions have deadlines,
+// and not while a bid is pending.
 func (s *session) nextDeadline() (uint64, bool) {
 	if s.owner != nil || !s.durable || s.pendingBid() != nil {
 		return 0, false
@@ -216,7 +216,7 @@ func (s *session) formerOf(conn uint64) *former {
 }
 
 // owner returns the names of the connection and its process. Without a process, only the
-// connection's Will is still on the way.
+// connection's Will is still in transit.
 func (f former) owner() *shoalpb.Owner {
 	o := &shoalpb.Owner{Conn: f.conn}
 	if f.process != nil {

@@ -60,7 +60,7 @@ func (x *extra) record(row *shoalpb.SessionRow) {
 	}
 	for _, f := range x.former {
 		if f.will != nil {
-			row.Wills = append(row.Wills, &shoalpb.WillRow{Conn: f.will.conn, Pending: pendingRows(f.will.Pending)})
+			row.Wills = append(row.Wills, &shoalpb.WillRow{Conn: f.will.conn, Pending: pendingRows(f.will.waiter.Pending)})
 		}
 	}
 	for _, r := range x.exchanges {
@@ -147,12 +147,12 @@ func (r *restorer) extra(s *session, row *shoalpb.SessionRow) error {
 func (r *restorer) pendingWill(s *session, row *shoalpb.WillRow) error {
 	f := s.formerOf(row.Conn)
 	if f == nil {
-		return fmt.Errorf("will of %d, which is no former owner: %w", row.Conn, statefile.ErrCorrupt)
+		return fmt.Errorf("connection %d has a Will but is not a former owner: %w", row.Conn, statefile.ErrCorrupt)
 	}
 	f.will = newPendingWill(s, row.Conn)
 	for _, p := range row.Pending {
-		if err := r.m.outboxes.RestoreWait(&f.will.Waiter, p); err != nil {
-			return fmt.Errorf("will of %d: %w", row.Conn, err)
+		if err := r.m.outboxes.RestoreWait(&f.will.waiter, p); err != nil {
+			return fmt.Errorf("restore the Will of connection %d: %w", row.Conn, err)
 		}
 	}
 	return nil

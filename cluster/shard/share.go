@@ -8,13 +8,14 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// share is a Shared Subscription (MQTT 5 §4.8.2). It is separate from the filters that are
-// matched here, because the publisher's node chooses which shard gets a message.
+// share is the filter of a Shared Subscription (MQTT 5 §4.8.2), with its members; its row replaces that
+// of the filter. Shards do not match it, because the publisher's node chooses which shard gets a
+// message.
 type share struct {
 	*filter
-	// attached are the connected members. Both attached and filter.subs are ascending by
-	// client, so that all replicas choose the same member. left is how many elements of
-	// attached are not connected any more, while a fence is being swept: see clear.
+	// attached are the connected members. Both attached and filter.subs are sorted by client, so that
+	// all replicas choose the same member. During a sweep, detached counts the elements of attached
+	// that are not connected any more: see removeDetached.
 	attached []*subscription
 	detached int
 	// storing are the members whose sessions store messages while they are away: those with QoS 1 or 2.
@@ -24,9 +25,9 @@ type share struct {
 	turn uint64
 	// behind is how many connected members have no room for more, as the leader has said last.
 	behind uint32
-	// sent is what the directory was last told.
+	// sent is what was last sent to the directory.
 	sent memberCount
-	// changed: it is in shares.moved.
+	// changed: it is in filterTable.changedShares.
 	changed bool
 	// takers remembers which member got a message while this node leads the shard; nil before
 	// the first. It is not part of the state.
@@ -64,7 +65,7 @@ func (sh *share) seats(attached int) topic.Seats {
 	return topic.Seats(seats)
 }
 
-// removeDetached removes the members from attached that a sweep has detached, all at once.
+// removeDetached removes from attached, in one pass, the members that a sweep has detached.
 func (sh *share) removeDetached() {
 	if sh.detached > 0 {
 		sh.detached = 0
@@ -77,7 +78,8 @@ func (sh *share) Row(statefile.Encoder) []byte {
 	return statefile.Encode(&shoalpb.FilterRow{Route: sh.route, Filter: statefile.NameInside(sh.name), Turn: sh.turn, Behind: sh.behind})
 }
 
-// sendChangedShares tells the directory of the Shared Subscriptions whose members have changed.
+// sendChangedShares sends the routes of the Shared Subscriptions whose connected members have changed
+// in this entry.
 func (m *machine) sendChangedShares() {
 	for i, sh := range m.filters.changedShares {
 		m.filters.changedShares[i] = nil
@@ -93,7 +95,7 @@ func (m *machine) sendChangedShares() {
 // Shared Subscription without members.
 func (m *machine) sendShareRoute(sh *share) {
 	now := sh.count()
-	if !m.hasFormat13() { // no route has seats; told follows them, as it does in a restored replica
+	if !m.hasFormat13() { // routes have no seats, so new seats are no reason to send one
 		sh.sent.seats = now.seats
 	}
 	if now == sh.sent {

@@ -3,7 +3,6 @@ package shard
 import (
 	"fmt"
 
-	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 )
 
@@ -157,24 +156,3 @@ func (m *machine) Listed() int { return m.bodies.Listed() }
 // Memory returns approximately how much memory the messages take, and how much of it Evict
 // can free.
 func (m *machine) Memory() (bytes, evictable int) { return m.bodies.Memory() }
-
-// Timed reports whether anything in the state depends on the time.
-func (m *machine) Timed() bool { return m.deadlines.Len() > 0 || m.bodies.Count() > 0 }
-
-// NextDeadline returns the next time, by the shard's clock, at which the state changes only
-// because time passes; ok is false if there is none. The time may be in the past: each
-// entry handles only a limited number of deadlines, and of the sessions that a fence has
-// left to sweep.
-func (m *machine) NextDeadline() (clockMs uint64, ok bool) {
-	if m.pausedFor != 0 {
-		return 0, false
-	}
-	if len(m.processes.unswept) > 0 {
-		return 0, true
-	}
-	clockMs = m.retained.nextExpiry()
-	if m.deadlines.Len() > 0 {
-		clockMs = min(clockMs, m.deadlines.First().at)
-	}
-	return clockMs, clockMs != body.Never
-}

@@ -66,15 +66,15 @@ func (m *machine) publishWill(s *session) {
 
 func newPendingWill(s *session, conn uint64) *pendingWill {
 	w := &pendingWill{session: s, conn: conn}
-	w.Of = w
+	w.waiter.Of = w
 	return w
 }
 
 // willAnswered handles the answer to an outbox entry that a Will waited for.
 func (m *machine) willAnswered(w *pendingWill, p outbox.Pending) {
 	m.file.Touch(w.session)
-	w.Left(p)
-	if len(w.Pending) == 0 {
+	w.waiter.Left(p)
+	if len(w.waiter.Pending) == 0 {
 		m.settleWill(w.session, w.conn)
 	}
 }
@@ -113,27 +113,4 @@ func (m *machine) willAwaitsDrain(d *due.Message) bool {
 	}
 	f := m.sessions.byClient[d.Client].formerOf(d.Conn)
 	return f != nil && f.process != nil
-}
-
-// Due is a message that has to be dispatched.
-type Due struct {
-	ID uint64
-	// Message may be nil if Pick is set: the message has left memory.
-	Message *shoalpb.Message
-	// Pick, if not nil, names the Shared Subscription that alone gets the message.
-	Pick *shoalpb.Pick
-	// QoS is the QoS with which the message was published.
-	QoS uint8
-	// Stored says where the message is if it has left memory.
-	Stored Stored
-}
-
-// Due visits the messages that may be dispatched now, the oldest first. The messages are
-// shared: read only.
-func (m *machine) Due(yield func(Due) bool) {
-	for d := range m.due.All {
-		if !m.willAwaitsDrain(d) && !yield(Due{d.ID, d.Body.Message, d.Pick, d.Body.QoS, d.Body.Stored()}) {
-			return
-		}
-	}
 }

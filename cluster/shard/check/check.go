@@ -20,10 +20,10 @@ import (
 var (
 	// ErrUnknownField is the error for an entry that a later build has written.
 	ErrUnknownField = errors.New("field unknown to this build")
-	errIncomplete   = errors.New("incomplete command")
+	errIncomplete   = errors.New("a required field is missing")
 	// ErrNotForShard is the error for a command that only the directory accepts, or that
 	// only nodes may send.
-	ErrNotForShard = errors.New("not for a shard")
+	ErrNotForShard = errors.New("not allowed in a shard's log")
 	// ErrValue is the error for a number that is too large.
 	ErrValue = errors.New("value out of range")
 )
@@ -118,12 +118,12 @@ func Arrival(a *shoalpb.Arrival) error {
 	}
 	for _, w := range a.Wills {
 		if err := checkClient(w.Client); err != nil || !has[w.Message] {
-			return fmt.Errorf("will of client %q: %w", w.Client, ErrValue)
+			return fmt.Errorf("the Will of client %q has an invalid client identifier or no message: %w", w.Client, ErrValue)
 		}
 	}
 	for _, r := range a.Retained {
 		if !has[r.Message] {
-			return fmt.Errorf("retained message %d: %w", r.Message, ErrValue)
+			return fmt.Errorf("retained message %d is not in the page: %w", r.Message, ErrValue)
 		}
 	}
 	for _, data := range a.Sessions {
@@ -151,16 +151,16 @@ func checkArrivingSession(data []byte) error {
 	}
 	for _, r := range row.Received {
 		if len(r.Pending) > 0 || r.Retained != nil {
-			return fmt.Errorf("client %q has messages on their way: %w", row.Client, ErrValue)
+			return fmt.Errorf("client %q has messages in transit: %w", row.Client, ErrValue)
 		}
 	}
 	for _, r := range row.Replays {
 		if !filters[r.Subscription.GetFilter()] || r.Group == 0 {
-			return fmt.Errorf("replay of %q: %w", r.Subscription.GetFilter(), ErrValue)
+			return fmt.Errorf("replay of filter %q has no subscription or no position: %w", r.Subscription.GetFilter(), ErrValue)
 		}
 	}
 	if len(row.Queue) > 0 || row.QueueRows > 0 || len(row.Wills) > 0 || row.Conn != 0 && row.Node == "" {
-		return fmt.Errorf("session of client %q: %w", row.Client, ErrValue)
+		return fmt.Errorf("session of client %q has a queue, pending Wills or an owner without a node: %w", row.Client, ErrValue)
 	}
 	return errors.Join(checkClient(row.Client), checkNumber(row.NextSeq), checkNumber(row.SentHi), Subscribe(&shoalpb.Subscribe{Subscriptions: row.Subscriptions}))
 }
@@ -391,7 +391,7 @@ func Announce(a *shoalpb.Announce) error {
 func checkTargets(targets []*shoalpb.Target, picks []*shoalpb.TargetPick) error {
 	check := func(t *shoalpb.Target) error {
 		if (t.GetNode() == "") == (t.GetGroup() == 0) {
-			return fmt.Errorf("target: %w", ErrValue)
+			return fmt.Errorf("a target must name either a node or a shard: %w", ErrValue)
 		}
 		return Known(t)
 	}

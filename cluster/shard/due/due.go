@@ -149,7 +149,7 @@ func (l *List) RestoreRow(k, v []byte, bodies *body.Restorer) error {
 	}
 	id, ok := statefile.NumberOf([]byte(name))
 	if !ok || id >= l.next {
-		return fmt.Errorf("due message %x is not below %d: %w", k, l.next, statefile.ErrCorrupt)
+		return fmt.Errorf("due message %x has an invalid number; the next free one is %d: %w", k, l.next, statefile.ErrCorrupt)
 	}
 	m := &Message{ID: id, Client: row.Client, Conn: row.Conn, Pick: row.Pick}
 	if m.Body = bodies.Use(row.Body); m.Body == nil {

@@ -159,9 +159,9 @@ func TestDamagedRows(t *testing.T) {
 		corrupt    bool
 	}{
 		{name: "good", key: key(2), value: good},
-		{name: "a number that was never given", key: key(3), value: good, want: "is not below 3", corrupt: true},
-		{name: "a key that is too short", key: statefile.RowKey("2", 0), value: good, want: "is not below 3", corrupt: true},
-		{name: "no key", value: good, want: "does not fit", corrupt: true},
+		{name: "a number that was never given", key: key(3), value: good, want: "the next free one is 3", corrupt: true},
+		{name: "a key that is too short", key: statefile.RowKey("2", 0), value: good, want: "the next free one is 3", corrupt: true},
+		{name: "no key", value: good, want: "does not match", corrupt: true},
 		{name: "a body that is not there", key: key(2), value: statefile.Encode(&shoalpb.DueRow{Body: 7}), want: "body 7 is missing", corrupt: true},
 		{name: "noise", key: key(2), value: []byte{0xff}, want: "decode row"},
 		{name: "a row of a newer build", key: key(2), value: append(slices.Clone(good), 0x98, 0x06, 0x01), want: "newer build"},

@@ -31,7 +31,7 @@ func rowKey(t *shoalpb.Target, n uint64) []byte {
 // ParseKey returns the target and the number of the entry in a row.
 func ParseKey(k []byte) (*shoalpb.Target, uint64, error) {
 	if len(k) < 20 {
-		return nil, 0, fmt.Errorf("outbox key %x: %w", k, statefile.ErrCorrupt)
+		return nil, 0, fmt.Errorf("invalid outbox key %x: %w", k, statefile.ErrCorrupt)
 	}
 	end := len(k) - 8
 	return &shoalpb.Target{
@@ -150,7 +150,7 @@ func (s *Set) RestoreRow(k, v []byte, bodies *body.Restorer) error {
 	}
 	o := s.Find(t)
 	if o == nil || n < o.base || n >= o.next() {
-		return fmt.Errorf("outbox entry %d to %v: %w", n, t, statefile.ErrCorrupt)
+		return fmt.Errorf("unexpected outbox entry %d to %v: %w", n, t, statefile.ErrCorrupt)
 	}
 	e := Entry{Route: row.Route, Retain: row.Retain, Picks: row.Picks}
 	if row.Route == nil {
@@ -167,7 +167,7 @@ func (s *Set) RestoreRow(k, v []byte, bodies *body.Restorer) error {
 func (s *Set) RestoreWait(w *Waiter, row *shoalpb.PendingRow) error {
 	o := s.Find(row.Target)
 	if o == nil || row.N < o.base || row.N >= o.next() {
-		return fmt.Errorf("it waits for entry %d to %v, which is not there: %w", row.N, row.Target, statefile.ErrCorrupt)
+		return fmt.Errorf("awaited outbox entry %d to %v is missing: %w", row.N, row.Target, statefile.ErrCorrupt)
 	}
 	o.entries[row.N-o.base].Waiter = w
 	w.Pending = append(w.Pending, Pending{o, row.N})

@@ -136,7 +136,7 @@ func (r *Restorer) Segment(k, v []byte) error {
 		return err
 	}
 	if len(k) <= 8 || row.First == 0 {
-		return fmt.Errorf("segment %x: %w", k, statefile.ErrCorrupt)
+		return fmt.Errorf("invalid queue segment with key %x: %w", k, statefile.ErrCorrupt)
 	}
 	g := &segment{first: row.First, number: binary.BigEndian.Uint64(k)}
 	r.pool.lastRow = max(r.pool.lastRow, g.number)
@@ -159,7 +159,7 @@ func (r *Restorer) Queue(q *Queue, session statefile.Object, key string, row *sh
 	segments := r.segments[key]
 	delete(r.segments, key)
 	if len(segments) != int(row.QueueRows) {
-		return fmt.Errorf("%d segments, not %d: %w", len(segments), row.QueueRows, statefile.ErrCorrupt)
+		return fmt.Errorf("the queue has %d segments, want %d: %w", len(segments), row.QueueRows, statefile.ErrCorrupt)
 	}
 	if len(segments) == 0 && len(row.Queue) == 0 {
 		return nil
@@ -170,7 +170,7 @@ func (r *Restorer) Queue(q *Queue, session statefile.Object, key string, row *sh
 	next := uint64(1)
 	for _, g := range segments {
 		if g.first < next {
-			return fmt.Errorf("segment %d: %w", g.number, statefile.ErrCorrupt)
+			return fmt.Errorf("invalid queue segment %d: %w", g.number, statefile.ErrCorrupt)
 		}
 		g.queue = e
 		for i := range g.refs {
@@ -193,7 +193,7 @@ func (r *Restorer) Queue(q *Queue, session statefile.Object, key string, row *sh
 		return err
 	}
 	if next > q.NextSeq || e.unfinished == 0 {
-		return fmt.Errorf("queue: %w", statefile.ErrCorrupt)
+		return fmt.Errorf("invalid queue encoding: %w", statefile.ErrCorrupt)
 	}
 	e.base, _ = e.next(0, false)
 	return nil
@@ -243,11 +243,11 @@ func Decode(b []byte, shares []string, add func(seq, number uint64, from *Origin
 			break
 		}
 		if step == 0 || !add(seq, bodySeq, from, flag&^(hasIDs|isShared)) {
-			return fmt.Errorf("queue entry %d: %w", seq, statefile.ErrCorrupt)
+			return fmt.Errorf("invalid queue entry %d: %w", seq, statefile.ErrCorrupt)
 		}
 	}
 	if d.bad {
-		return fmt.Errorf("queue: %w", statefile.ErrCorrupt)
+		return fmt.Errorf("invalid queue encoding: %w", statefile.ErrCorrupt)
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func NameOf(key []byte, inside string) (string, error) {
 	case len(key) > 0 && key[0] == keyIsHash && string(nameKey(inside)) == string(key):
 		return inside, nil
 	}
-	return "", fmt.Errorf("key %x does not fit the row: %w", key, ErrCorrupt)
+	return "", fmt.Errorf("key %x does not match the name in its row: %w", key, ErrCorrupt)
 }
 
 // NameInside returns the name as it must be stored inside the row: "" if the key contains
@@ -102,7 +102,7 @@ func NumberOf(k []byte) (n uint64, ok bool) {
 }
 
 // MissingBody returns the error for a row that refers to a missing body.
-func MissingBody(seq uint64) error { return fmt.Errorf("body %d is missing: %w", seq, ErrCorrupt) }
+func MissingBody(seq uint64) error { return fmt.Errorf("message body %d is missing: %w", seq, ErrCorrupt) }
 
 // Encode marshals a row. It panics on an error: rows are made from valid state, so that
 // would be a bug.
@@ -134,7 +134,7 @@ func DecodeBody(v []byte) (message *shoalpb.Message, at uint64, err error) {
 		return nil, 0, err
 	}
 	if row.Message == nil {
-		return nil, 0, fmt.Errorf("body without message: %w", ErrCorrupt)
+		return nil, 0, fmt.Errorf("a body row has no message: %w", ErrCorrupt)
 	}
 	return row.Message, row.AtMs, nil
 }

@@ -10,6 +10,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+// This file handles the QoS 2 messages of durable publishers. It distributes each message once, and
+// notifies the publisher's connection when all targets have answered.
+
 // exchange is a QoS 2 message of a durable publisher whose exchange is not finished: PUBREL
 // or answers of targets are missing.
 type exchange struct {
@@ -17,25 +20,26 @@ type exchange struct {
 	conn    uint64   // the last connection that sent a packet of the exchange; 0 if it comes from a backup
 	hash    uint64
 	id      uint32
-	// released: PUBREL has come; PUBCOMP waits until Pending is empty.
-	released      bool
-	outbox.Waiter // waits for all its targets
-	// holdsPubrec: the message is retained, and PUBREC waits until Pending is empty. So once the
-	// message is acknowledged it is in its register, and no copy can reach a subscription
-	// that is made later.
+	// released: PUBREL has come; PUBCOMP waits until all targets have answered.
+	released bool
+	// waiter has the outbox entries whose targets have not answered yet.
+	waiter outbox.Waiter
+	// holdsPubrec: the message is retained, and PUBREC waits until all targets have answered. So once
+	// the message is acknowledged it is in its register, and no copy can reach a subscription that is
+	// made later.
 	holdsPubrec bool
 	// refused: the register had no room for the message, and PUBREC says so. For an MQTT 5
 	// client this ends the exchange. The record stays in case the client did not get the
 	// PUBREC and repeats the message, which must not be distributed again.
 	refused bool
-	// retainedEntry is used by exchanges that began in format 1: it is the element
-	// of Pending that PUBREC waits for, the entry for the register.
+	// retainedEntry is used by exchanges that began in format 1. Their PUBREC waits only for this
+	// outbox entry, the one for the register.
 	retainedEntry outbox.Pending
 }
 
 func newExchange(s *session, conn uint64, id uint32, hash uint64) *exchange {
 	r := &exchange{session: s, conn: conn, id: id, hash: hash}
-	r.Of = r
+	r.waiter.Of = r
 	return r
 }
 
@@ -55,7 +59,7 @@ func (r *exchange) answer() *shoalpb.Answer {
 
 func (r *exchange) row() *shoalpb.ReceivedRow {
 	row := &shoalpb.ReceivedRow{Id: r.id, Conn: r.conn, Hash: r.hash, Released: r.released, Whole: r.holdsPubrec, Refused: r.refused}
-	row.Pending = pendingRows(r.Pending)
+	row.Pending = pendingRows(r.waiter.Pending)
 	if r.retainedEntry.IsSet() {
 		row.Retained = r.retainedEntry.Row()
 	}
@@ -85,9 +89,9 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 		case r.conn == c.Conn || c.Dup && r.conn != 0 && m.isFormat1():
 			return refuse(shoalpb.Code_CODE_ID_IN_USE)
 		default:
-			// The client lost its state and reuses the identifier for a new message, which may
-			// be repeated itself by now. The old message was accepted, so it is still delivered.
-			// Or the exchange is from a backup, and has ended since.
+			// The client has lost its state and reuses the identifier for a new message, which may itself be a
+			// retry by now. Or the exchange is from a backup and has ended since. The old message was accepted,
+			// so it is still delivered.
 			m.endExchange(r)
 			m.counters.ReceivedReplaced++
 		}
@@ -97,21 +101,20 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 	}
 	m.file.Touch(s)
 	r := newExchange(s, c.Conn, c.Id, c.Hash)
-	more := s.ensureExtra()
-	more.exchanges = append(more.exchanges, r)
+	s.ensureExtra().exchanges = append(s.ensureExtra().exchanges, r)
 	m.quotas.CountExchanges(m.payerOf(s), 1)
 	// A subscriber's full queue does not change the answer, even if its policy is to
 	// reject: PUBREC is decided now, and other shards cannot be asked.
 	var b *body.Body
-	m.distribute(&b, c.Message, c.Targets, c.Picks, &r.Waiter)
+	m.distribute(&b, c.Message, c.Targets, c.Picks, &r.waiter)
 	if c.Retain == 0 {
 		return nil
 	}
-	register, ok := m.distributeRetained(&b, c.Message, c.Retain, &r.Waiter)
+	register, ok := m.distributeRetained(&b, c.Message, c.Retain, &r.waiter)
 	if m.isFormat1() {
 		r.retainedEntry = register
 	} else {
-		r.refused, r.holdsPubrec = !ok, len(r.Pending) > 0
+		r.refused, r.holdsPubrec = !ok, len(r.waiter.Pending) > 0
 	}
 	if a := r.answer(); a.Code != shoalpb.Code_CODE_KNOWN {
 		return a
@@ -119,8 +122,8 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 	return nil
 }
 
-// makeExchangeRoom reports whether s may begin another exchange. If there are too many, it first
-// ends the oldest one that was refused, or else is left from a backup.
+// makeExchangeRoom reports whether s may begin another exchange. At the limit it makes room by ending
+// the oldest refused exchange or, failing that, the oldest one from a backup.
 func (m *machine) makeExchangeRoom(s *session) bool {
 	switch {
 	case s.extra == nil:
@@ -131,7 +134,7 @@ func (m *machine) makeExchangeRoom(s *session) bool {
 		return true
 	}
 	i := slices.IndexFunc(s.extra.exchanges, (*exchange).isRefused)
-	if i < 0 && m.hasFormat13() { // a client repeats what it has begun before it sends new messages
+	if i < 0 && m.hasFormat13() { // a client resends its unfinished messages before new ones
 		i = slices.IndexFunc(s.extra.exchanges, (*exchange).isFromBackup)
 	}
 	if i < 0 {
@@ -141,8 +144,8 @@ func (m *machine) makeExchangeRoom(s *session) bool {
 	return true
 }
 
-// hasExchangeQuota reports whether the user of s may begin another exchange, given what all users have begun. Each
-// session may always have a few.
+// hasExchangeQuota reports whether the quota of the session's user allows another exchange. Each
+// session may always have guaranteedExchanges.
 func (m *machine) hasExchangeQuota(s *session) bool {
 	return len(s.extra.exchanges) < guaranteedExchanges || m.quotas.MayExchange(m.limits.Queued/exchangeDivisor, m.payerOf(s))
 }
@@ -159,7 +162,7 @@ func (m *machine) applyReleased(s *session, c *shoalpb.Released) *shoalpb.Answer
 	m.file.Touch(s)
 	r.released = true
 	r.conn = c.Conn
-	if len(r.Pending) == 0 {
+	if len(r.waiter.Pending) == 0 {
 		m.endExchange(r)
 		return nil
 	}
@@ -169,43 +172,44 @@ func (m *machine) applyReleased(s *session, c *shoalpb.Released) *shoalpb.Answer
 // endExchange removes an exchange from its session. Its outbox entries are still sent.
 func (m *machine) endExchange(r *exchange) {
 	m.file.Touch(r.session)
-	more := r.session.extra
+	x := r.session.extra
 	m.quotas.CountExchanges(m.payerOf(r.session), -1)
-	more.exchanges = slices.DeleteFunc(more.exchanges, func(o *exchange) bool { return o == r })
+	x.exchanges = slices.DeleteFunc(x.exchanges, func(o *exchange) bool { return o == r })
 	m.abandonExchange(r)
 }
 
-// ExchangesConn stands in lists of former owners for the client's QoS 2 messages that are still in the outbox, from
-// stream.FormatFlow on. Messages that take no outbox could overtake them, so a new connection waits for them as for
-// a Will. No connection has this number, and each has a higher one.
+// ExchangesConn is a placeholder in lists of former owners, since format 13. It stands for the client's
+// QoS 2 messages that are still in an outbox. Messages that need no outbox could overtake them, so a
+// new connection waits for them as it does for a Will. All real connections have higher numbers.
 const ExchangesConn = 1
 
-// abandonExchange separates an exchange from its session. If targets have not answered, the session keeps that under
-// ExchangesConn. The caller has touched the session.
+// abandonExchange separates an exchange from its session. Outbox entries that are still unanswered move
+// to the placeholder ExchangesConn. The caller has touched the session.
 func (m *machine) abandonExchange(r *exchange) {
 	s := r.session
 	r.session = nil
-	if len(r.Pending) == 0 || !m.hasFormat13() {
+	if len(r.waiter.Pending) == 0 || !m.hasFormat13() {
 		return
 	}
 	if !s.isFormer(ExchangesConn) {
 		m.addFormer(s, former{conn: ExchangesConn, will: newPendingWill(s, ExchangesConn)})
 	}
 	w := s.formerOf(ExchangesConn).will
-	for _, p := range r.Pending {
-		w.Take(p)
+	for _, p := range r.waiter.Pending {
+		w.waiter.Take(p)
 	}
 }
 
-// withPendingExchanges adds ExchangesConn to the connections that a new one waits for, if it could overtake an exchange of s. A
-// resumed session sends its QoS 2 messages through the same outbox, so only retained ones matter for it: the next
-// value of the topic may have another QoS.
+// withPendingExchanges adds ExchangesConn to others, the connections that a new one waits for, if its
+// messages could overtake an exchange of s. A resumed session sends its QoS 2 messages through the same
+// outbox. So for it only retained messages matter, because the next message of that topic may have
+// another QoS.
 func (m *machine) withPendingExchanges(others []*shoalpb.Owner, s *session) []*shoalpb.Owner {
 	if !m.hasFormat13() || s.extra == nil || s.isFormer(ExchangesConn) {
 		return others
 	}
 	ends := s.extra.bid != nil && !s.extra.bid.present
-	if slices.ContainsFunc(s.extra.exchanges, func(r *exchange) bool { return r.holdsPubrec || ends && len(r.Pending) > 0 }) {
+	if slices.ContainsFunc(s.extra.exchanges, func(r *exchange) bool { return r.holdsPubrec || ends && len(r.waiter.Pending) > 0 }) {
 		others = append(others, &shoalpb.Owner{Conn: ExchangesConn})
 	}
 	return others
@@ -217,27 +221,27 @@ func (m *machine) exchangeAnswered(r *exchange, p outbox.Pending, code shoalpb.C
 	if s != nil {
 		m.file.Touch(s)
 	}
-	r.Left(p)
+	r.waiter.Left(p)
 	if s == nil {
 		return
 	}
 	if code == shoalpb.Code_CODE_RETAIN_FULL && !m.isFormat1() {
 		r.refused = true
 	}
-	if m.eff != nil && len(r.Pending) == 0 && (s.pendingBid() != nil || r.holdsPubrec && r.conn != s.conn) { // see addExchanges
+	if m.eff != nil && len(r.waiter.Pending) == 0 && (s.pendingBid() != nil || r.holdsPubrec && r.conn != s.conn) { // see withPendingExchanges
 		m.eff.OwnersChanged = append(m.eff.OwnersChanged, s.client)
 	}
-	tells := m.eff != nil && s.attached() && s.conn == r.conn
-	if r.retainedEntry == p || r.holdsPubrec && len(r.Pending) == 0 {
+	notify := m.eff != nil && s.attached() && s.conn == r.conn
+	if r.retainedEntry == p || r.holdsPubrec && len(r.waiter.Pending) == 0 {
 		r.retainedEntry, r.holdsPubrec = outbox.Pending{}, false
-		if tells {
+		if notify {
 			m.eff.Recorded = append(m.eff.Recorded, r.completed(r.refused))
 		}
 	}
-	if len(r.Pending) > 0 || !r.released {
+	if len(r.waiter.Pending) > 0 || !r.released {
 		return
 	}
-	if tells {
+	if notify {
 		m.eff.Completed = append(m.eff.Completed, r.completed(false))
 	}
 	m.endExchange(r)
@@ -257,15 +261,15 @@ func (m *machine) restoreExchanges(s *session, rows []*shoalpb.ReceivedRow) erro
 		s.ensureExtra().exchanges = append(s.ensureExtra().exchanges, r)
 		m.quotas.CountExchanges(m.payerOf(s), 1)
 		for _, p := range row.Pending {
-			if err := m.outboxes.RestoreWait(&r.Waiter, p); err != nil {
-				return fmt.Errorf("exchange %d: %w", row.Id, err)
+			if err := m.outboxes.RestoreWait(&r.waiter, p); err != nil {
+				return fmt.Errorf("QoS 2 exchange %d: %w", row.Id, err)
 			}
 			if row.Retained != nil && row.Retained.N == p.N && outbox.CompareTargets(row.Retained.Target, p.Target) == 0 {
-				r.retainedEntry = r.Pending[len(r.Pending)-1]
+				r.retainedEntry = r.waiter.Pending[len(r.waiter.Pending)-1]
 			}
 		}
 		if row.Retained != nil && !r.retainedEntry.IsSet() {
-			return fmt.Errorf("exchange %d: its retained entry is not pending: %w", row.Id, statefile.ErrCorrupt)
+			return fmt.Errorf("QoS 2 exchange %d does not wait for the outbox entry of its retained message: %w", row.Id, statefile.ErrCorrupt)
 		}
 	}
 	return nil

@@ -9,10 +9,12 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+// This file has the methods by which nodes and operators read sessions and their queues.
+
 // Entries visits the entries after the number after that conn may send, ascending, at most
 // limit of them. It returns false if conn does not own the session. Ages are relative to
 // now, the shard's clock as its leader knows it. What a Delivery refers to is shared: read
-// only. Its Message is nil if it has left memory.
+// only. Its Message is nil if it was evicted from memory.
 func (m *machine) Entries(client string, conn, after uint64, limit int, now uint64, yield func(mqtt.Delivery, Stored) bool) (owner bool) {
 	s := m.sessions.owned(client, conn)
 	if s == nil {
@@ -54,13 +56,6 @@ func (m *machine) Queued(client string, after uint64, limit int, now uint64, yie
 		}
 		yield(delivery(seq, e, now), e.Body.Stored())
 	}
-}
-
-// Replaying reports whether a client's session is getting retained messages now. The result
-// is false while its queue is too full for them, which may last: it depends on the client.
-func (m *machine) Replaying(client string) bool {
-	_, roomy := m.replayReady[m.sessions.byClient[client]]
-	return roomy
 }
 
 // ReceivedPending returns whether the QoS 2 exchange of a Packet Identifier is released and
@@ -105,9 +100,6 @@ func (m *machine) Others(client string, conn uint64) (others []*shoalpb.Owner, o
 	return others, owner, known
 }
 
-// OpenIndex returns the index of the entry that opened a connection.
-func OpenIndex(conn uint64) uint64 { return conn >> positionBits }
-
 // Conn returns the number of the connection that owns the session, 0 if there is none.
 func (m *machine) Conn(client string) uint64 {
 	if s := m.sessions.byClient[client]; s != nil && s.attached() {
@@ -116,11 +108,10 @@ func (m *machine) Conn(client string) uint64 {
 	return 0
 }
 
-// OldestQueued returns for how many milliseconds the oldest queued message has waited, 0 if
-// there is none. It leaves out retained messages, and those that a restore keeps for queues that are
-// not loaded yet. now is the shard's clock as its leader knows
-// it. It reads a limited number of sessions, because apply waits meanwhile. If more is set, there
-// are more sessions: call it again with place as after.
+// OldestQueued returns for how many milliseconds the oldest queued message has waited, 0 if there is
+// none. It ignores retained messages and the messages of a backup whose queues are not loaded yet. now
+// is the shard's clock as its leader knows it. It reads a limited number of sessions, because apply
+// waits meanwhile. If more is set, call it again with place as after.
 func (m *machine) OldestQueued(after string, now uint64) (age uint64, place string, more bool) {
 	left := sessionScan
 	m.sessions.sorted.From(after, func(s *session) bool {
@@ -197,6 +188,35 @@ func (m *machine) Sessions(q *shoalpb.SessionsRequest, now uint64, yield func(*s
 		i := s.info(now)
 		i.List = list
 		return yield(i)
+	})
+	return place, more
+}
+
+// QueueLevel is how full the queue of a session is, by its own limits.
+type QueueLevel struct {
+	Client                string
+	Messages, MaxMessages int
+	Bytes, MaxBytes       int
+}
+
+// QueueLevels visits the queues with entries that cannot be sent yet. It reads a limited number of sessions, because
+// apply waits meanwhile. If more is set, there are more sessions: call it again with place as after.
+func (m *machine) QueueLevels(after string, yield func(QueueLevel)) (place string, more bool) {
+	left := sessionScan
+	m.sessions.sorted.From(after, func(s *session) bool {
+		if s.client == after {
+			return true
+		}
+		if more = left == 0; more {
+			return false
+		}
+		left--
+		place = s.client
+		if s.durable && s.unsent() > 0 {
+			l := m.limitsOf(s)
+			yield(QueueLevel{s.client, s.queue.Len(), l.messages, s.queue.Bytes(), l.bytes})
+		}
+		return true
 	})
 	return place, more
 }

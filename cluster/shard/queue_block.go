@@ -7,9 +7,10 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// A queue with QUEUE_POLICY_BLOCK takes messages beyond its own limits. The leader tells all nodes that it is
-// full, and they keep the next messages of its publishers back. So the queue exceeds its limits by what was on
-// its way. The list of full queues is no part of the state: the next message after a restart puts a queue there again.
+// A queue with QUEUE_POLICY_BLOCK accepts messages beyond its own limits. The leader tells all nodes
+// that the queue is full, and they hold back the next messages of its publishers. So the queue exceeds
+// its limits by the messages that were in transit. The set of full queues is not replicated: after a
+// restart, a queue enters it again with its next message.
 
 // blockingBytes bounds what Blocking returns.
 const blockingBytes = 256 << 10
@@ -18,8 +19,8 @@ func (s *session) blocks() bool {
 	return s.extra != nil && s.extra.limits != nil && s.extra.limits.policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 }
 
-// isBlocking reports whether publishers have to wait for s. Of the limit for all queues they leave a part, because
-// messages beyond that are dropped.
+// isBlocking reports whether publishers have to wait for s. They also wait shortly before the limit for
+// all queues is reached, because messages beyond that limit are dropped.
 func (m *machine) isBlocking(s *session) bool {
 	if !s.blocks() || s.queue.Len() == 0 {
 		return false
@@ -61,7 +62,7 @@ func (m *machine) Blocking() (list []*shoalpb.Starved) {
 				one.Filters = append(one.Filters, sub.filter.name)
 			}
 		}
-		if len(one.Filters) > 0 || s.attached() { // one that is connected may be a publisher, too
+		if len(one.Filters) > 0 || s.attached() { // a connected client may be a publisher, too
 			list = append(list, one)
 			size += one.SizeVT()
 		}

@@ -5,15 +5,15 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file tells the leader in which queues messages of Shared Subscriptions wait, so that it can have them
-// passed to other members.
+// This file tracks the queues in which messages of Shared Subscriptions wait, so that the leader can
+// have them moved to other members.
 
-// backlogShares has the Shared Subscriptions of which a queue may have unsent entries; nil if they are not known. The value is
-// false if there are only entries that other members have passed on.
+// backlogShares has the Shared Subscriptions of which a queue may have unsent entries; nil if they are
+// not known. The value is false if all those entries were passed on by other members.
 type backlogShares map[string]bool
 
-// noteShareBacklog records that a session may have entries that other members could deliver: of
-// this Shared Subscription, or of any if share is "".
+// noteShareBacklog records that a session may have entries of a Shared Subscription that other members
+// could get instead. If share is "", they may be of any of its Shared Subscriptions.
 func (m *machine) noteShareBacklog(s *session, share string) {
 	if s.attached() && !m.hasFormat13() || !s.durable {
 		return
@@ -23,12 +23,12 @@ func (m *machine) noteShareBacklog(s *session, share string) {
 	if load.Waiting == 0 && !crowded || !s.subs.haveShared() {
 		return
 	}
-	if of, known := m.shareBacklogs[s]; !known || share == "" {
+	if shares, known := m.shareBacklogs[s]; !known || share == "" {
 		m.shareBacklogs[s] = nil
-	} else if of != nil {
-		of[share] = true
+	} else if shares != nil {
+		shares[share] = true
 	}
-	if m.eff != nil && (crowded || !s.attached()) { // others may catch up by themselves
+	if m.eff != nil && (crowded || !s.attached()) { // other members may catch up without help
 		m.eff.Stranded = true
 	}
 }
@@ -79,17 +79,17 @@ type MemberBacklog struct {
 
 // MemberBacklogs visits the backlogs of members, in no order.
 func (m *machine) MemberBacklogs(yield func(MemberBacklog) bool) {
-	for s, of := range m.shareBacklogs {
+	for s, shares := range m.shareBacklogs {
 		b := MemberBacklog{Client: s.client, Attached: s.attached(), Waiting: m.memberLoad(s).Waiting}
 		if b.Waiting == 0 {
 			continue
 		}
-		for share, fresh := range of {
+		for share, fresh := range shares {
 			if b.Share, b.Refused = share, !fresh; !yield(b) {
 				return
 			}
 		}
-		if of != nil {
+		if shares != nil {
 			continue
 		}
 		for _, sub := range s.subs.shared() {
@@ -115,13 +115,4 @@ func (m *machine) MemberLoads(yield func(client string, load mqtt.MemberLoad, sh
 			}
 		})
 	}
-}
-
-// HasDue reports whether messages wait for a Dispatch.
-func (m *machine) HasDue() (some bool) {
-	m.Due(func(Due) bool {
-		some = true
-		return false
-	})
-	return some
 }

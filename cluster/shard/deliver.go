@@ -8,9 +8,37 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// distribute sends a message to targets: to this shard's own sessions at once, to others
-// through the outbox. *b is the body of message, or nil; distribute sets it if it stores
-// the message. waiter, if not nil, waits for the answers.
+// This file delivers messages: to the queues of matching sessions in this shard, to the retained store,
+// and to the outboxes for other targets.
+//
+// Many functions take a message and b, a pointer to its stored body. *b is nil until the first queue or
+// outbox stores the message; all later ones share that body. If the message was evicted from memory,
+// message is nil and *b is set.
+
+// applyAppend adds a message to the queues of all matching sessions. A full queue is
+// counted, but normally does not change the answer: the limit is that subscriber's, and the
+// publisher's message was accepted. Only if the subscriber's policy is to reject is the
+// publisher told, although the others got the message. An outbox is not told, because its
+// message was acknowledged to the publisher long ago.
+func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
+	var b *body.Body
+	if rejected := m.deliver(&b, c.Message, c.Picks); rejected && m.current.batch.Node != "" {
+		return refuse(shoalpb.Code_CODE_QUEUE_FULL)
+	}
+	return nil
+}
+
+// applyLive applies a message that MatchVolatile has marked with Volatile.Joins.
+func (m *machine) applyLive(c *shoalpb.Live) {
+	if s := m.receiverOf(c); s != nil && !m.isPaused() {
+		m.deliverLive(s, c.Message)
+	} else if m.eff != nil {
+		m.eff.Detached = append(m.eff.Detached, Lost{Client: c.Client, Message: c.Message})
+	}
+}
+
+// distribute sends a message to targets: to this shard's own sessions at once, to other targets through
+// their outboxes. waiter, if not nil, waits for the answers.
 func (m *machine) distribute(b **body.Body, message *shoalpb.Message, targets []*shoalpb.Target, picks []*shoalpb.TargetPick, waiter *outbox.Waiter) {
 	for _, t := range targets {
 		switch own := picksOf(t, picks); {
@@ -48,9 +76,9 @@ func picksOf(t *shoalpb.Target, all []*shoalpb.TargetPick) (own []*shoalpb.Pick)
 	return own
 }
 
-// deliver gives a message to all matching sessions. *b is the body of message, or nil;
-// deliver sets it if it stores the message. An expired message is counted as enqueued and
-// expired ([MQTT-3.3.2-5]). rejected reports whether a session rejected the message.
+// deliver gives a message to all matching sessions, and to one member for each pick. An expired message
+// is counted as enqueued and expired ([MQTT-3.3.2-5]). rejected reports whether a session rejected the
+// message.
 func (m *machine) deliver(b **body.Body, message *shoalpb.Message, picks []*shoalpb.Pick) (rejected bool) {
 	m.counters.Appended++
 	if *b != nil { // the message was stored before
@@ -71,8 +99,8 @@ func (m *machine) deliver(b **body.Body, message *shoalpb.Message, picks []*shoa
 
 // deliverCopies gives the copies of a message to their sessions. The state must not depend on the order of the sessions.
 func (m *machine) deliverCopies(b **body.Body, message *shoalpb.Message, copies []match) (rejected bool) {
-	// A copy may push an earlier one out of a short queue. Whether the body would then get another number depends
-	// on which other sessions have it already.
+	// A copy may push an earlier copy out of a short queue. If that freed the body, the message would
+	// be stored again under another number, depending on the order of the sessions. held prevents that.
 	var held *body.Body
 	m.quotas.Suspend()
 	for i := range copies {
@@ -88,8 +116,8 @@ func (m *machine) deliverCopies(b **body.Body, message *shoalpb.Message, copies 
 	return rejected
 }
 
-// deliverPick gives a message to one member of a Shared Subscription. If no member here can
-// take it, it is made due. message is nil if it has left memory; then *b is its body.
+// deliverPick gives a message to one member of a Shared Subscription. If no member in this shard can
+// take it, it becomes due.
 func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick) (rejected bool) {
 	qos, retain, size := messageInfo(*b, message)
 	sub := m.takeTurn(p, qos, size)
@@ -110,7 +138,8 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 	}
 	found := match{
 		session: sub.session, from: sub.originFor(p), qos: min(qos, sub.options.qos()), retain: retain && sub.options&optRetainAsPublished != 0,
-		// A message that another member has left may have left memory, and the feed reads only queue entries back.
+		// A redispatched message may have been evicted from memory, and the leader reads only queue entries
+		// back from disk.
 		queued: m.hasFormat13() && p.Only,
 	}
 	return m.deliverCopy(b, message, &found)
@@ -126,9 +155,9 @@ func (m *machine) handleNoMember(b **body.Body, message *shoalpb.Message, p *sho
 	m.redispatch(b, message, p, qos)
 }
 
-// handleDeadTarget handles a message for a dead process. The process's own subscribers are gone,
-// but for each pick another member may get the message, unless it may have got it already.
-// sent says that the message may have reached the process.
+// handleDeadTarget handles a message for a dead process. The process's own subscribers are gone, but
+// for each pick another member gets the message if MayReplace allows it. sent says that the message may
+// have reached the process.
 func (m *machine) handleDeadTarget(b **body.Body, message *shoalpb.Message, picks []*shoalpb.Pick, sent bool) {
 	qos, _, _ := messageInfo(*b, message)
 	for _, p := range picks {
@@ -141,8 +170,7 @@ func (m *machine) handleDeadTarget(b **body.Body, message *shoalpb.Message, pick
 	}
 }
 
-// deliverCopy gives one copy of a message to its session. message is nil if it has left memory;
-// then *b is its body.
+// deliverCopy gives one copy of a message to its session.
 func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match) (rejected bool) {
 	expired := *b != nil && (*b).IsExpired(m.clock) || *b == nil && message.ExpiryMs != nil && *message.ExpiryMs == 0
 	switch {
@@ -214,7 +242,7 @@ func (m *machine) sendVolatile(f *match, message *shoalpb.Message) {
 	if !s.attached() {
 		return
 	}
-	if message == nil { // only of a Shared Subscription: see give
+	if message == nil { // a redispatched message: see deliverPick
 		if m.eff != nil {
 			m.eff.VolatileLost = append(m.eff.VolatileLost, Lost{Client: s.client})
 		}
@@ -229,8 +257,8 @@ func (m *machine) sendVolatile(f *match, message *shoalpb.Message) {
 	}
 }
 
-// deliverLive gives s a message that came beside the log, and has to take its place in a replay. It may
-// have been published with QoS 1 or 2, if the shard's route had QoS 0 until a moment ago.
+// deliverLive gives s a message that was forwarded outside the log, but must be ordered with a replay.
+// It may have been published with QoS 1 or 2, if the shard's route had QoS 0 until a moment ago.
 func (m *machine) deliverLive(s *session, message *shoalpb.Message) {
 	defer m.matcher.clear()
 	var b *body.Body
@@ -265,8 +293,8 @@ func (m *machine) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick,
 			continue
 		}
 		v := found[i].volatile(message)
-		// What only the server publishes with QoS 0 is not retained in a shard, so it needs no
-		// place among retained messages.
+		// QoS 0 messages of system topics are never retained in a shard, so they need no order with a
+		// replay.
 		v.Joins = !topic.IsSystem(message.Topic) && m.mustQueueQoS0(found[i].session, message.Topic)
 		if !yield(v) {
 			return missed
@@ -286,8 +314,7 @@ func (m *machine) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick,
 	return missed
 }
 
-// messageInfo returns the unchangeable properties of a message. message is nil if it has left
-// memory; then b is its body.
+// messageInfo returns the properties of a message that are known even if it was evicted from memory.
 func messageInfo(b *body.Body, message *shoalpb.Message) (qos uint8, retain bool, size int) {
 	if b != nil {
 		return b.QoS, b.Retain, int(b.Size)

@@ -9,11 +9,11 @@ import (
 
 // This file decides which entries of a queue may be sent, and handles the client's answers.
 
-// advanceWindow lets the queue send as much as is allowed now, after the client has acknowledged
-// acked messages. It reports whether entries became deliverable.
+// advanceWindow raises the highest entry that may be sent, after the client has acknowledged acked
+// messages. It reports whether entries became deliverable.
 //
-// Entries that may have been sent are never dropped. So a large window takes at most half of the queue, and
-// is not served while the shard's queues are nearly full.
+// Entries that may have been sent are never dropped. So a large window takes at most half of the queue,
+// and is capped at queue.MaxSendable while the shard's budget is nearly used up.
 func (m *machine) advanceWindow(s *session, acked int) bool {
 	if !s.attached() || s.pendingBid() != nil { // the bidder was told SentHi, so it must not change
 		return false
@@ -70,9 +70,8 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 	return nil
 }
 
-// fastAcks returns how many of the messages that a client has just acknowledged count for
-// queue.Advance. Messages that may have been sent are never dropped, so a queue with a low limit
-// must not be full of them.
+// fastAcks returns how many of the acknowledgements let queue.Advance send further ahead: all or none.
+// A queue with a low limit gets none, because sent entries are never dropped and would fill it.
 func (m *machine) fastAcks(s *session, acked int) int {
 	if l := m.limitsOf(s); m.isFormat1() || l.messages < 4*queue.MaxSendable || l.bytes < 4*queue.MaxSendableBytes {
 		return 0
@@ -95,8 +94,9 @@ func (m *machine) applyRelease(s *session, c *shoalpb.Release) *shoalpb.Answer {
 	return nil
 }
 
-// Backlog says how much the queue of a client has after the entry seq, which may be sent. It returns nil
-// if that is little, or if conn does not own the session. filters asks for the session's Topic Filters.
+// Backlog describes the part of a client's queue after seq, an entry that may be sent. It returns nil
+// if that part is short, or if conn does not own the session. If filters is set, the result has the
+// session's Topic Filters.
 func (m *machine) Backlog(client string, conn, seq uint64, filters bool) *shoalpb.Backlog {
 	s := m.sessions.owned(client, conn)
 	if s == nil {
@@ -120,5 +120,5 @@ func (m *machine) Backlog(client string, conn, seq uint64, filters bool) *shoalp
 	return b
 }
 
-// leastBacklog is the shortest backlog of which a session's node is told.
+// minBacklog is the shortest backlog that Backlog reports.
 const minBacklog = 16

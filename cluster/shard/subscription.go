@@ -27,7 +27,7 @@ const (
 	optNoLocal           options = 1 << 2
 	optRetainAsPublished options = 1 << 3
 	optRetainHandling            = 4 // a shift, not a mask
-	// optReplays is no option: the subscription has a replay.
+	// optReplays is not an MQTT option: it marks a subscription that has a replay.
 	optReplays options = 1 << 6
 )
 
@@ -91,11 +91,11 @@ func (subs subscriptions) find(filter string) (int, bool) {
 	})
 }
 
-// countWith returns how many subscriptions there would be with more. It may be too high: a new
-// filter that occurs twice in more counts twice.
-func (subs subscriptions) countWith(more []*shoalpb.Subscription) int {
+// countWith returns how many subscriptions there would be with added. It may be too high: a new
+// filter that occurs twice in added counts twice.
+func (subs subscriptions) countWith(added []*shoalpb.Subscription) int {
 	n := len(subs)
-	for _, sub := range more {
+	for _, sub := range added {
 		if _, has := subs.find(sub.Filter); !has {
 			n++
 		}
@@ -135,8 +135,8 @@ func (subs subscriptions) shared() subscriptions {
 // isShared reports whether a valid filter is a Shared Subscription.
 func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
 
-// isInvalidSubscription reports whether a shard must refuse a subscription. The client's node should have
-// refused it before.
+// isInvalidSubscription reports whether a subscription has an invalid filter, or No Local on a Shared
+// Subscription. The client's node should have refused it already.
 func isInvalidSubscription(s *shoalpb.Subscription) bool {
 	_, _, shared, err := topic.ParseShare(s.Filter)
 	return shared && s.NoLocal || err != nil

@@ -1,36 +1,34 @@
 package shard
 
-import (
-	"github.com/shoalmq/shoal/cluster/shard/ordered"
-	shoalpb "github.com/shoalmq/shoal/proto"
-)
+import "github.com/shoalmq/shoal/cluster/shard/ordered"
 
-// This file decides who pays when the limit for all queues is reached, since format 13.
+// This file decides which queues drop messages when the limit for all queues is reached, since format
+// 13.
 //
-// A queue takes a message into its own room even if nothing is free, and with QUEUE_POLICY_DROP_OLDEST also beyond it.
-// That adds one to the shard's debt, and the longest queue pays it with its oldest message. Only new messages make
-// debt, here or in other shards (setBudget), so a lower limit alone deletes nothing.
+// A queue accepts a message within its guaranteed room even if the budget is used up, and with
+// QUEUE_POLICY_DROP_OLDEST also beyond that room. Each such message adds one to the shard's debt, which
+// the longest queue pays by dropping its oldest message. Only new messages cause debt, here or in other
+// shards (applyBudget). So lowering the limit deletes nothing by itself.
 
-// creditFor reports whether s takes another entry although it has no room, and whether the entry adds to the debt. In a
-// shard that is above its budget already, own rooms cost nobody anything: what it has stored stays.
+// creditFor decides about a new entry for s when the queue has used up its fair share. credit: the
+// queue accepts the entry although it has no room. owes: the entry adds to the debt. If the shard is
+// far above its budget already, as after the limit was lowered, entries within the guaranteed room add
+// no debt, so stored messages stay.
 //
-// heavy is how many entries more the new one counts for. Such an entry gets no credit, because it could be sent and
-// then never be dropped.
+// heavy is the extra charge of the entry (queue.Ref.Heavy). A heavy entry gets no credit, because it
+// could never be dropped once it is sent.
 func (m *machine) creditFor(s *session, heavy int) (credit, owes bool) {
 	if !m.hasFormat13() || !m.isBudgetNearlyFull() || m.fairShareRoom(m.payerOf(s), s.queue.Len()+s.queue.Heavy()) > 0 {
 		return false, false
 	}
 	credit = heavy == 0 && s.dropsOldest() && !m.mayQueue(s)
-	// One message for all sessions and the unpaid debt may exceed the budget in the normal course.
+	// In normal operation the budget is exceeded by at most one message per session, and as much unpaid
+	// debt.
 	return credit, credit || m.quotas.Total().Entries() <= m.queueBudget()+2*uint64(len(m.sessions.byClient))
 }
 
-func (s *session) dropsOldest() bool {
-	return s.extra == nil || s.extra.limits == nil || s.extra.limits.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
-}
-
-// overRoom returns by how many entries the unsent ones of s exceed its own room, 0 if s cannot pay. The newest entry
-// always stays: the caller of enqueue may still use its body.
+// overRoom returns by how many entries the unsent ones of s exceed its guaranteed room, or 0 if s
+// cannot drop any. The newest entry always stays: the caller of enqueue may still use its body.
 func (s *session) overRoom(room int) int {
 	if !s.durable || s.unsent() < 2 || !s.dropsOldest() {
 		return 0
@@ -38,15 +36,16 @@ func (s *session) overRoom(room int) int {
 	return max(s.unsent()+s.queue.Heavy()-s.reservedRoom(room), 0)
 }
 
-// debtor is a user whose queues exceed their rooms, by over entries together. queues has the longest first.
+// debtor is a user whose queues exceed their guaranteed rooms, by over entries in total. queues has the
+// longest first.
 type debtor struct {
 	user   uint64
 	over   int
 	queues *ordered.Heap[*session]
 }
 
-// debtors returns the users that can pay, the one that is furthest over its rooms first. So one user's many
-// sessions do not push out another user's single queue.
+// debtors returns the users whose queues can drop messages, the one with the largest excess first. It
+// ranks users, not queues, so that one user's many sessions do not empty another user's single queue.
 func (m *machine) debtors(room int) *ordered.Heap[*debtor] {
 	longer := func(a, b *session) bool {
 		x, y := a.overRoom(room), b.overRoom(room)
@@ -75,11 +74,12 @@ func (m *machine) debtors(room int) *ordered.Heap[*debtor] {
 	return all
 }
 
-// payDebt drops the oldest entries of the longest queues. It waits until the debt is worth a search of all rows. A
-// debt is forgiven if nobody can pay it, or if there is room again. Do not call it while the book is suspended.
+// payDebt drops the oldest entries of the longest queues. That takes a scan of all sessions, so it
+// waits until the debt is large enough. The debt is cancelled if no queue can pay it, or if there is
+// room again. Do not call it between quota.Book.Suspend and Resume.
 func (m *machine) payDebt() {
 	switch {
-	case m.debt == 0 || m.pausedFor != 0:
+	case m.debt == 0 || m.isPaused():
 		return
 	case !m.isBudgetNearlyFull():
 		m.debt = 0

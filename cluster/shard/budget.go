@@ -9,22 +9,23 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file decides how much of the limit for all queues a queue may use.
+// This file decides how much of the limit for all queues one queue may use.
 //
-// Limits.Queued is the shard's part of the cluster's limit. Since format 13, the leader may replace it by a
-// budget, which depends on what the other shards use. A queue may always fill its own room, whatever the others
-// have. Beyond it, it has a share of what is free of the budget. Beyond that, see debt.go.
+// Limits.Queued is this shard's part of the cluster's limit. Since format 13 the leader may replace it
+// with a budget, which depends on what the other shards use. Every queue has a guaranteed room,
+// whatever the others hold. Beyond that it gets a fair share of the free budget. budget_debt.go says
+// what happens when both are used up.
 
 // queueBudget returns how many entries all queues may have.
 func (m *machine) queueBudget() uint64 { return cmp.Or(m.budget, m.limits.Queued) }
 
-// guaranteedRoom returns how many entries each queue may have whatever the others have.
+// guaranteedRoom returns how many entries every queue may have, whatever the others hold.
 func (m *machine) guaranteedRoom() int {
 	all := max(m.limits.Queued/guaranteedDivisor, min(m.limits.Queued, minGuaranteedTotal))
 	return int(min(max(all/uint64(max(m.quotas.Total().Sessions, 1)), minGuaranteedRoom), maxGuaranteedRoom))
 }
 
-// reservedRoom returns the own room of s, where every queue has common.
+// reservedRoom returns the guaranteed room of s: common, or more if the session's limits reserve more.
 func (s *session) reservedRoom(common int) int {
 	if s.extra == nil || s.extra.limits == nil {
 		return common
@@ -38,7 +39,8 @@ func (m *machine) isBudgetNearlyFull() bool {
 	return m.quotas.Total().Entries() >= budget-budget/8
 }
 
-// fairShareRoom returns how many more entries of what is free a queue of p may get that has own entries.
+// fairShareRoom returns how much of the free budget a queue may still take. The queue belongs to p and
+// has own entries.
 func (m *machine) fairShareRoom(p *quota.Payer, own int) int {
 	if m.hasFormat13() {
 		return int(m.quotas.BudgetRoom(m.queueBudget(), p, own, maxLimit))
@@ -46,11 +48,11 @@ func (m *machine) fairShareRoom(p *quota.Payer, own int) int {
 	return int(m.quotas.QueueRoom(m.limits.Queued, p, own, maxLimit, true))
 }
 
-// mayQueue reports whether the queue of s may grow at no other queue's cost.
+// mayQueue reports whether the queue of s may grow without making another queue drop a message.
 func (m *machine) mayQueue(s *session) bool { return m.queueRoom(s) > 0 }
 
-// queueRoom returns how many more entries the queue of s may get at no other queue's cost. A connected client always
-// gets enough room for the messages that are in flight to it.
+// queueRoom returns by how many entries the queue of s may grow without making another queue drop a
+// message. A connected client always has room for the messages in flight to it.
 func (m *machine) queueRoom(s *session) int {
 	if m.isFormat1() {
 		return math.MaxInt
@@ -69,7 +71,8 @@ func (m *machine) queueRoom(s *session) int {
 // usableBudget returns how much of a budget a single queue may take.
 func usableBudget(budget uint64) uint64 { return budget - budget/16 }
 
-// applyBudget applies what the leader has found out about the other shards.
+// applyBudget sets the budget that the leader has computed from the use of all shards. If other shards
+// need room, it adds debt.
 func (m *machine) applyBudget(c *shoalpb.Budget) {
 	if !m.hasFormat13() {
 		return
@@ -80,7 +83,8 @@ func (m *machine) applyBudget(c *shoalpb.Budget) {
 	m.payDebt()
 }
 
-// notifyBudgetLow lets the leader raise the budget before it is used up.
+// notifyBudgetLow tells the leader when three quarters of the budget are used, so that it can raise the
+// budget in time.
 func (m *machine) notifyBudgetLow() {
 	if budget := m.queueBudget(); m.eff != nil && m.quotas.Total().Entries() > budget-budget/4 {
 		m.eff.BudgetLow = true
@@ -89,13 +93,13 @@ func (m *machine) notifyBudgetLow() {
 
 // QueueUsage says how much of the limit for all queues a shard uses, in entries.
 type QueueUsage struct {
-	// Used is what the queues count for, without what they are about to lose. Budget is what they may have.
+	// Used is what the queues are charged for, minus the debt. Budget is what they may have.
 	Used, Budget uint64
-	// Moving: sessions come from another shard or from a backup, or leave. They may count twice.
+	// Moving: a transfer or the load of a backup is under way, so sessions may count in two shards.
 	Moving bool
 }
 
-// Excess returns how many entries a Budget would reclaim at most that leaves the shard budget entries.
+// Excess returns how many entries the shard would drop at most if its budget were lowered to budget.
 func (u QueueUsage) Excess(budget uint64) uint64 { return quota.Free(u.Used, usableBudget(budget)) }
 
 // Left returns about how many more entries the queues could get with a budget.
@@ -104,41 +108,6 @@ func (u QueueUsage) Left(budget uint64) uint64 { return quota.Free(usableBudget(
 // QueueUsage returns how much of the limit for all queues the shard uses.
 func (m *machine) QueueUsage() QueueUsage {
 	return QueueUsage{
-		Used: quota.Free(m.quotas.Total().Entries(), m.debt), Budget: m.queueBudget(), Moving: m.pausedFor != 0 || m.sessions.loading != nil,
+		Used: quota.Free(m.quotas.Total().Entries(), m.debt), Budget: m.queueBudget(), Moving: m.isPaused() || m.sessions.loading != nil,
 	}
-}
-
-// QueueLevel is how full the queue of a session is, by its own limits.
-type QueueLevel struct {
-	Client                string
-	Messages, MaxMessages int
-	Bytes, MaxBytes       int
-}
-
-// QueueLevels visits the queues with entries that cannot be sent yet. It reads a limited number of sessions, because
-// apply waits meanwhile. If more is set, there are more sessions: call it again with place as after.
-func (m *machine) QueueLevels(after string, yield func(QueueLevel)) (place string, more bool) {
-	left := sessionScan
-	m.sessions.sorted.From(after, func(s *session) bool {
-		if s.client == after {
-			return true
-		}
-		if more = left == 0; more {
-			return false
-		}
-		left--
-		place = s.client
-		if s.durable && s.unsent() > 0 {
-			l := m.limitsOf(s)
-			yield(QueueLevel{s.client, s.queue.Len(), l.messages, s.queue.Bytes(), l.bytes})
-		}
-		return true
-	})
-	return place, more
-}
-
-// unsent returns how many entries of s were never sent.
-func (s *session) unsent() int {
-	sent, _ := s.queue.Sent()
-	return s.queue.Len() - sent
 }

@@ -8,24 +8,28 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+// This file adds and removes subscriptions. A filter without subscribers is removed. Whenever the
+// shard's route for a filter changes, the outbox sends the change to the directory.
+
 // applySubscribe adds or replaces subscriptions: all of them, or none if a limit is exceeded.
 func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answer {
-	most := m.limitsOf(s).subscriptions
+	limit := m.limitsOf(s).subscriptions
 	if c.NoSpace && !m.isFormat1() {
-		most = min(most, len(s.subs))
+		limit = min(limit, len(s.subs))
 	}
-	if s.subs.countWith(c.Subscriptions) > most || !m.longFiltersFit(s, c.Subscriptions) || !m.patternsFit(s, c.Subscriptions) || !m.mayHoldBytes(m.payerOf(s).User, m.newSubscriptionBytes(s, c.Subscriptions)) ||
+	if s.subs.countWith(c.Subscriptions) > limit || !m.longFiltersFit(s, c.Subscriptions) || !m.patternsFit(s, c.Subscriptions) ||
+		!m.mayHoldBytes(m.payerOf(s).User, m.newSubscriptionBytes(s, c.Subscriptions)) ||
 		slices.ContainsFunc(c.Subscriptions, isInvalidSubscription) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
 	a := &shoalpb.SubscribeAnswer{Existed: make([]bool, len(c.Subscriptions))}
-	if s.hasReplays() { // those that begin anew; replayFor would look for each of them
-		anew := make(map[string]bool, len(c.Replay))
+	if s.hasReplays() { // end them in one pass; beginReplay would search for each
+		restarted := make(map[string]bool, len(c.Replay))
 		for i, want := range c.Subscriptions[:min(len(c.Replay), len(c.Subscriptions))] {
-			anew[want.Filter] = anew[want.Filter] || c.Replay[i] != 0 && want.RetainHandling == 0
+			restarted[want.Filter] = restarted[want.Filter] || c.Replay[i] != 0 && want.RetainHandling == 0
 		}
 		m.file.Touch(s)
-		m.endReplays(s, func(sub *subscription) bool { return anew[sub.filter.name] })
+		m.endReplays(s, func(sub *subscription) bool { return restarted[sub.filter.name] })
 	}
 	for i, want := range c.Subscriptions {
 		sub, existed := m.setSubscription(s, want)
@@ -39,11 +43,11 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 	return &shoalpb.Answer{Subscribe: a}
 }
 
-// longFiltersFit reports whether the session has room for the long filters in more that it does
+// longFiltersFit reports whether the session has room for the long filters in added that it does
 // not have yet. A filter that occurs twice counts twice.
-func (m *machine) longFiltersFit(s *session, more []*shoalpb.Subscription) bool {
+func (m *machine) longFiltersFit(s *session, added []*shoalpb.Subscription) bool {
 	size := uint64(0)
-	for _, sub := range more {
+	for _, sub := range added {
 		if _, has := s.subs.find(sub.Filter); !has && len(sub.Filter) > m.cfg.longFilter {
 			size += uint64(len(sub.Filter))
 		}
@@ -51,22 +55,22 @@ func (m *machine) longFiltersFit(s *session, more []*shoalpb.Subscription) bool 
 	return size == 0 || m.longFilterBytes[s]+size <= m.limits.SubscriptionBytes
 }
 
-// patternsFit reports whether the session's filters do not get too many patterns by more.
-func (m *machine) patternsFit(s *session, more []*shoalpb.Subscription) bool {
+// patternsFit reports whether the session stays within topic.MaxPatterns with the added subscriptions.
+func (m *machine) patternsFit(s *session, added []*shoalpb.Subscription) bool {
 	if m.isFormat1() {
 		return true
 	}
-	list := make([]string, len(more))
-	for i, sub := range more {
+	list := make([]string, len(added))
+	for i, sub := range added {
 		list[i] = sub.Filter
 	}
 	return m.patterns.Fit(s, list...)
 }
 
-// newSubscriptionBytes returns how much memory the subscriptions in more take that s does not have yet.
+// newSubscriptionBytes returns how much memory the subscriptions in added take that s does not have yet.
 // A filter that occurs twice counts twice.
-func (m *machine) newSubscriptionBytes(s *session, more []*shoalpb.Subscription) (size int) {
-	for _, sub := range more {
+func (m *machine) newSubscriptionBytes(s *session, added []*shoalpb.Subscription) (size int) {
+	for _, sub := range added {
 		if _, has := s.subs.find(sub.Filter); !has {
 			size += subscriptionBytes
 			if m.filters.find(sub.Filter) == nil {
@@ -77,7 +81,8 @@ func (m *machine) newSubscriptionBytes(s *session, more []*shoalpb.Subscription)
 	return size
 }
 
-// countLongFilter updates long when a session subscribes to a filter or unsubscribes from it.
+// countLongFilter updates longFilterBytes when a session subscribes to a filter or unsubscribes from
+// it.
 func (m *machine) countLongFilter(s *session, filter string, subscribed bool) {
 	size := uint64(len(filter))
 	switch {
@@ -115,20 +120,20 @@ func (m *machine) setSubscription(s *session, want *shoalpb.Subscription) (sub *
 	return s.subs[i], existed
 }
 
-// countSubscription counts a subscription that a session got (more is 1) or lost (-1).
-func (m *machine) countSubscription(s *session, filter string, more int) {
-	m.subscriptionCount += more
+// countSubscription counts a subscription that a session got (delta is 1) or lost (-1).
+func (m *machine) countSubscription(s *session, filter string, delta int) {
+	m.subscriptionCount += delta
 	if isShared(filter) {
-		m.sharedCount += more
+		m.sharedCount += delta
 	}
-	if more > 0 {
+	if delta > 0 {
 		m.patterns.Add(s, filter)
 	} else {
 		m.patterns.Remove(s, filter)
 	}
-	m.quotas.Hold(m.payerOf(s), more*subscriptionBytes)
-	m.payerOf(s).Shared += uint64(more * m.filterSurcharge(filter))
-	m.countLongFilter(s, filter, more > 0)
+	m.quotas.Hold(m.payerOf(s), delta*subscriptionBytes)
+	m.payerOf(s).Shared += uint64(delta * m.filterSurcharge(filter))
+	m.countLongFilter(s, filter, delta > 0)
 }
 
 // RouteFilters visits the Topic Filters with durable subscribers, and their highest QoS.
@@ -137,12 +142,12 @@ func (m *machine) RouteFilters(yield func(filter string, qos uint8) bool) {
 	m.filters.each(func(f *filter) bool { return yield(f.name, f.qos()) })
 }
 
-// changeFilter calls how, which changes the subscribers of f or their options. If that changes
+// changeFilter calls change, which changes the subscribers of f or their options. If that changes
 // the shard's route for f, the directory is told.
-func (m *machine) changeFilter(f *filter, how func(*filter)) {
-	had, qos, bearer := len(f.subs) > 0, f.qos(), m.chargedSubscriber(f)
-	how(f)
-	m.chargeFilter(f, had, bearer)
+func (m *machine) changeFilter(f *filter, change func(*filter)) {
+	had, qos, charged := len(f.subs) > 0, f.qos(), m.chargedSubscriber(f)
+	change(f)
+	m.chargeFilter(f, had, charged)
 	if sh := m.filters.shares[f.name]; sh != nil {
 		m.sendShareRoute(sh)
 		return
@@ -232,38 +237,4 @@ func (m *machine) unsubscribeAll(s *session) {
 		m.removeSubscription(sub)
 	}
 	s.subs = nil
-}
-
-// chargedSubscriber returns the session whose user pays for a filter: the first subscriber by Client
-// Identifier, or nil if the filter has many subscribers.
-func (m *machine) chargedSubscriber(f *filter) (s *session) {
-	if len(f.subs) > m.cfg.maxChargedSubscribers {
-		return nil
-	}
-	for _, sub := range f.subs {
-		if s == nil || sub.session.client < s.client {
-			s = sub.session
-		}
-	}
-	return s
-}
-
-// chargeFilter updates the accounts of a filter's memory after its subscribers have changed. had
-// says whether it had any before, and bearer is the session that paid before.
-func (m *machine) chargeFilter(f *filter, had bool, bearer *session) {
-	size := filterBytes(f.name)
-	switch has := len(f.subs) > 0; {
-	case has && !had:
-		m.quotas.HoldCommon(size)
-	case had && !has:
-		m.quotas.HoldCommon(-size)
-	}
-	if now := m.chargedSubscriber(f); now != bearer {
-		if bearer != nil {
-			m.payerOf(bearer).Held -= uint64(size)
-		}
-		if now != nil {
-			m.payerOf(now).Held += uint64(size)
-		}
-	}
 }

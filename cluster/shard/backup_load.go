@@ -5,23 +5,33 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+// This file loads a backup. Meanwhile the shard opens no sessions, and keeps its progress in a session
+// row with a name that no client can have (sessionTable.loading). So the progress is in the state file,
+// too. In that row:
+//
+//   - the queue holds the messages that queues in the backup may still refer to, under their numbers in
+//     the backup;
+//   - expiry is the first shard of the backup (source) that is not completely loaded;
+//   - extra.dropped is the number of the last due message that was loaded.
+
 const (
-	// loadingRow begins the name of that row. Client Identifiers have no U+0000
+	// loadingPrefix begins the name of the row with the progress. Client Identifiers have no U+0000
 	// ([MQTT-1.5.4-2]).
 	loadingPrefix = "\x00backup "
 
-	// asleep is how far in the future the end of a connection is set, by the shard's clock,
-	// until a LoadWake comes: 50 years. Time does not run for the session before.
+	// sleepMs is added to the disconnect time of a loaded session, so that it cannot expire before its
+	// LoadWake comes: 50 years.
 	sleepMs = 50 * 365 * 24 * 3600 * 1000
 
-	// newIdentifiers is how many Packet Identifiers a loaded session skips, half of all. Those
-	// that follow were used after the backup: for messages that the client would confuse with
-	// new ones, if their exchanges with QoS 2 have not ended.
+	// skippedIdentifiers is how many Packet Identifiers a loaded session skips: half of all. The next
+	// ones may have been used after the backup, for QoS 2 messages that the client still remembers and
+	// would confuse with new ones.
 	skippedIdentifiers = 1 << 15
 
 	// loadPage is how many messages one Load removes at most.
@@ -64,7 +74,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 		m.releaseLoadedMessages(row, row.queue.Len())
 		row.expiry, row.queue.NextSeq = c.Source, 1
 	}
-	if c.Source == row.expiry { // otherwise all of it is loaded
+	if c.Source == row.expiry { // a lower source is loaded already
 		m.loadMessages(row, c.Messages)
 		for _, q := range c.Queues {
 			m.loadQueue(row, q)
@@ -73,7 +83,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 			m.loadSession(s)
 		}
 	}
-	if c.Source == 0 || c.Source == row.expiry || !m.hasFormat13() { // a Will may have deleted them since
+	if c.Source == 0 || c.Source == row.expiry || !m.hasFormat13() { // a repeated part must not undo a Will that cleared them
 		for _, x := range c.Retained {
 			m.importRetained(x.Message, quota.Key{User: x.Payer, Client: x.Client})
 		}
@@ -100,7 +110,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 	}
 }
 
-// isLoadStart reports whether c only names a backup.
+// isLoadStart reports whether c is the first part of a backup, which has only its name.
 func isLoadStart(c *shoalpb.Load) bool {
 	return c.Source == 0 && !c.End && len(c.Retained)+len(c.Wakes)+len(c.Due) == 0
 }
@@ -145,7 +155,7 @@ func (m *machine) loadQueue(row *session, q *shoalpb.LoadQueue) {
 	// Check has decoded the queue without an error.
 	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
 		if kept := row.queue.Find(number); kept != nil && seq >= s.queue.NextSeq {
-			if !m.hasFormat13() { // replicas on older nodes do not know it
+			if !m.hasFormat13() { // replicas on older nodes do not know this flag
 				flag &^= queue.Value
 			}
 			b := kept.Body
@@ -155,7 +165,7 @@ func (m *machine) loadQueue(row *session, q *shoalpb.LoadQueue) {
 	})
 }
 
-// loadSession completes a session, whose queue is there.
+// loadSession loads the rest of a session, after its queue.
 func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	m.replaceConnector(c.Client)
 	s := m.sessions.byClient[c.Client]
@@ -190,7 +200,7 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	m.noteShareBacklog(s, "")
 }
 
-// loadWake lets the time of a session run, as if its connection had ended now.
+// loadWake starts the expiry and Will timers of a loaded session, as if its connection had ended now.
 func (m *machine) loadWake(c *shoalpb.LoadWake) {
 	s := m.sessions.byClient[c.Client]
 	if s == nil || !s.durable || s.owner != nil || s.detachedAt <= m.clock {
@@ -203,7 +213,7 @@ func (m *machine) loadWake(c *shoalpb.LoadWake) {
 	m.scheduleDeadline(s)
 }
 
-// loadDue makes messages due that have not been made due before.
+// loadDue adds due messages, except those that an earlier part has added.
 func (m *machine) loadDue(row *session, list []*shoalpb.LoadDue) {
 	for _, d := range list {
 		if last := &row.ensureExtra().dropped; d.Number > *last {
@@ -212,4 +222,38 @@ func (m *machine) loadDue(row *session, list []*shoalpb.LoadDue) {
 			m.addDue(&due.Message{Body: m.useBody(&b, d.Message), Pick: d.Pick})
 		}
 	}
+}
+
+// noteRestored marks a restored session with a QoS 2 subscription. Its client may be waiting for
+// PUBRELs of messages that were sent after the backup, and would take a new message with such a Packet
+// Identifier for a duplicate. Nobody knows which identifiers these are, so the broker releases each one
+// before it uses it: see session.Opened.RestoredSeq.
+func (m *machine) noteRestored(s *session, c *shoalpb.LoadSession) {
+	for _, sub := range c.Subscriptions {
+		if sub.Qos == 2 && m.hasFormat13() {
+			s.ensureExtra().restoredSeq = s.queue.NextSeq
+		}
+	}
+}
+
+// restoredSeqFor returns OpenAnswer.RestoredSeq for an Open with this Session Present flag.
+func (s *session) restoredSeqFor(present bool) uint64 {
+	if !present || s.extra == nil {
+		return 0
+	}
+	return s.extra.restoredSeq
+}
+
+// isFromBackup reports whether the exchange was loaded from a backup, and its client has sent no packet
+// for it since. The client may have finished it long ago.
+func (r *exchange) isFromBackup() bool { return r.conn == 0 }
+
+// RestoredRoutes returns the number of the shard's last route change while it loads a backup, and 0 otherwise.
+func (m *machine) RestoredRoutes() uint64 {
+	o := m.outboxes.Find(outbox.Directory)
+	if o == nil || m.sessions.loading == nil {
+		return 0
+	}
+	_, next := o.Range()
+	return next - 1
 }

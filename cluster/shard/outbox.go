@@ -1,100 +1,24 @@
 package shard
 
 import (
-	"slices"
-
-	"github.com/shoalmq/shoal/cluster/shard/body"
-	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
-	"github.com/shoalmq/shoal/cluster/shard/presence"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// applyDispatch distributes a due message, once. It does nothing if the message is not due any
-// more: another Dispatch was first, or a DISCONNECT has discarded the Will.
-func (m *machine) applyDispatch(c *shoalpb.Dispatch) {
-	d := m.due.Find(c.Due)
-	if d == nil {
-		return
+// This file fills the outboxes, lets the leader read them, and passes each answer of a target to the
+// QoS 2 exchange or the Will that waits for it.
+
+// pushOutbox adds an entry to the outbox for t, and notifies the leader.
+func (m *machine) pushOutbox(t *shoalpb.Target, e outbox.Entry) outbox.Pending {
+	if m.eff == nil {
+		return m.outboxes.Push(t, e, nil)
 	}
-	m.due.Remove(d)
-	if d.Pick != nil {
-		m.dispatchPick(d, c)
-		m.bodies.Drop(d.Body)
-		return
-	}
-	s := m.sessions.byClient[d.Client]
-	if s.formerOf(d.Conn) == nil { // no connection waits for it
-		m.distributeDue(d.Body, c, nil)
-		m.bodies.Drop(d.Body)
-		return
-	}
-	w := newPendingWill(s, d.Conn)
-	m.distributeDue(d.Body, c, &w.Waiter)
-	m.bodies.Drop(d.Body)
-	if len(w.Pending) == 0 {
-		m.settleWill(s, d.Conn)
-		return
-	}
-	m.file.Touch(s)
-	s.formerOf(d.Conn).will = w
+	return m.outboxes.Push(t, e, &m.eff.OutboxGrew)
 }
 
-func (m *machine) distributeDue(b *body.Body, c *shoalpb.Dispatch, w *outbox.Waiter) {
-	m.distribute(&b, b.Message, c.Targets, c.Picks, w)
-	if c.Retain != 0 {
-		m.distributeRetained(&b, b.Message, c.Retain, w)
-	}
-}
-
-// dispatchPick gives a message to a member at the first of c's targets. The message itself may
-// have left memory.
-func (m *machine) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
-	if len(c.Targets) == 0 {
-		m.counters.NoMember++
-		return
-	}
-	b, p := d.Body, d.Pick
-	to := c.Targets[0]
-	returnable := m.hasFormat13() && to.Node == "" && to.Group != m.cfg.Group
-	if c.Qos != 0 || c.Key != 0 || returnable {
-		p = &shoalpb.Pick{
-			Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Qos: c.Qos,
-			Hint: c.Key, Keyed: c.Key != 0, Returnable: returnable,
-		}
-	}
-	m.distribute(&b, b.Message, c.Targets[:1], []*shoalpb.TargetPick{{Target: to, Pick: p}}, nil)
-}
-
-// applyAnnounce publishes the oldest changes of clients' statuses. It does nothing if another Announce
-// was first.
-func (m *machine) applyAnnounce(c *shoalpb.Announce) {
-	if c.First != m.presence.First() {
-		return
-	}
-	for _, run := range c.Runs {
-		for range run.Count {
-			s := m.presence.Take()
-			if s == nil {
-				return
-			}
-			m.file.Changed()
-			message := presence.Message(s)
-			var live, kept *body.Body
-			m.distribute(&live, message, run.Targets, run.Picks, nil)
-			group := m.cfg.Group // a client's status is kept where its session is
-			if m.transfersDone == 0 {
-				group = m.cfg.RegisterOf(message.Topic)
-			}
-			m.distributeRetained(&kept, presence.Retained(s, message), group, nil)
-		}
-	}
-}
-
-// Statuses returns the oldest changes of clients' statuses that wait for an Announce, at most this
-// many, and the number of the first. They are shared: read only.
-func (m *machine) Statuses(most int) (first uint64, list []*shoalpb.ClientStatus) {
-	return m.presence.First(), slices.Clone(m.presence.Oldest(most))
+// pushRoute sends a route change to the directory, and returns the number of the change.
+func (m *machine) pushRoute(r *shoalpb.RouteChange) uint64 {
+	return m.pushOutbox(outbox.Directory, outbox.Entry{Route: r}).Number()
 }
 
 // HasFullOutbox reports whether the outbox for any target is full.
@@ -139,9 +63,9 @@ func (m *machine) popOutbox(box *outbox.Outbox, code shoalpb.Code) {
 	}
 }
 
-// dropDeadOutboxEntry removes the oldest entry of the outbox for a dead process. When the outbox is
-// empty it removes the outbox. It returns false if there is none. The entries are lost with
-// the process and are counted; nothing waits for them any more.
+// dropDeadOutboxEntry drops and counts the oldest entry of the outbox for a dead process, and releases
+// whatever waits for it. If the outbox is empty, it removes the outbox. It returns false if there is no
+// outbox.
 func (m *machine) dropDeadOutboxEntry(p *process) bool {
 	box := m.outboxes.Find(&shoalpb.Target{Node: p.node, Boot: p.boot})
 	if box == nil {
@@ -198,8 +122,8 @@ func (m *machine) Outbox(t *shoalpb.Target, after uint64, maxBytes int, now uint
 	return m.outboxes.Read(t, after, maxBytes, now)
 }
 
-// Retaining is a mark: how far the shard had got with passing on retained messages at some
-// time.
+// Retaining marks how far the shard had got, at some time, with sending on the retained messages that
+// are due or in its outboxes.
 type Retaining struct {
 	due      uint64 // number of the next due message
 	outboxes outbox.Mark
@@ -208,9 +132,9 @@ type Retaining struct {
 // RetainedDue returns the mark for the messages that are due now.
 func (m *machine) RetainedDue() Retaining { return Retaining{due: m.due.Next()} }
 
-// RetainedSent returns the mark for the present contents of the outboxes. ok reports
-// whether everything that was due at an earlier mark has got there. A Will that still waits
-// for its connection does not count, because it has not been matched yet.
+// RetainedSent returns the mark for the present contents of the outboxes. ok reports whether all
+// retained messages that were due at the earlier mark have reached the outboxes. A Will that still
+// waits for its connection does not count, because it has not been matched yet.
 func (m *machine) RetainedSent(at Retaining) (sent Retaining, ok bool) {
 	for d := range m.due.All {
 		if d.ID < at.due && d.Body.Retain && d.Pick == nil && !m.willAwaitsDrain(d) {
@@ -227,8 +151,19 @@ func (m *machine) RetainedPassed(known func(*shoalpb.Target) uint64) (passed uin
 	return m.outboxes.Retained(), sent, m.RetainedAnswered(at, known)
 }
 
-// RetainedAnswered reports whether the targets have answered everything that was in the
-// outboxes at a mark. answered returns the last number that a target has answered: its entries may stay for longer.
+// RetainedAnswered reports whether the targets have answered everything that was in the outboxes at a
+// mark. answered returns the last number that a target has answered, because entries stay in the outbox
+// until the answer is committed.
 func (m *machine) RetainedAnswered(at Retaining, answered func(*shoalpb.Target) uint64) bool {
 	return m.outboxes.HasAnswered(at.outboxes, answered)
+}
+
+// HasUnsentRoutes reports whether the directory has yet to confirm route changes of this shard.
+func (m *machine) HasUnsentRoutes() bool {
+	o := m.outboxes.Find(outbox.Directory)
+	if o == nil {
+		return false
+	}
+	first, next := o.Range()
+	return first < next
 }

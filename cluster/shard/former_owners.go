@@ -47,8 +47,8 @@ func (m *machine) supersedeBid(s *session) {
 	}
 }
 
-// applyDrained removes a former owner that has no command on the way any more. An unknown
-// connection is no error: a fence may have removed it before.
+// applyDrained removes a former owner that has no command in transit any more. An unknown connection is
+// no error: a fence may have removed it before.
 func (m *machine) applyDrained(c *shoalpb.Drained) *shoalpb.Answer {
 	if s := m.sessions.byClient[c.Client]; s != nil {
 		m.removeFormer(s, func(f former) bool { return f.conn == c.Conn })
@@ -56,8 +56,8 @@ func (m *machine) applyDrained(c *shoalpb.Drained) *shoalpb.Answer {
 	return nil
 }
 
-// removeFormer removes the former owners that gone selects: none of their commands is on the
-// way any more. A connection that left a Will stays until the Will is settled.
+// removeFormer removes the former owners that gone selects; none of their commands may be in transit. A
+// connection that left a Will stays until the Will is settled.
 func (m *machine) removeFormer(s *session, gone func(former) bool) {
 	if !s.hasFormer() || !slices.ContainsFunc(s.extra.former, gone) {
 		return
@@ -79,15 +79,14 @@ func (m *machine) removeFormer(s *session, gone func(former) bool) {
 	m.afterFormerRemoved(s)
 }
 
-// awaitsWill reports whether f must stay on the list because of its Will. In
-// format 1 that is only so while targets have to answer it.
+// awaitsWill reports whether f must stay a former owner because its Will is due or dispatched. In
+// format 1 only a dispatched Will counts.
 func (m *machine) awaitsWill(s *session, f former) bool {
 	return f.will != nil || !m.isFormat1() && m.due.Will(s.client, f.conn) != nil
 }
 
-// afterFormerRemoved must be called after former owners were removed. If none is left, it notifies
-// those who wait for the session, and removes the row if it is not needed. The caller has
-// touched s.
+// afterFormerRemoved must be called after former owners were removed. If none is left, it notifies the
+// connections that wait for them, and removes the row if it is not needed. The caller has touched s.
 func (m *machine) afterFormerRemoved(s *session) {
 	if s.hasFormer() {
 		return
@@ -98,7 +97,7 @@ func (m *machine) afterFormerRemoved(s *session) {
 	m.endIfUnused(s)
 }
 
-// notifyOwnersChanged notifies those who wait for the session if no former owner is left.
+// notifyOwnersChanged notifies the connections that wait for the former owners of s, if none is left.
 func (m *machine) notifyOwnersChanged(s *session) {
 	if m.eff != nil && !s.hasFormer() {
 		m.eff.OwnersChanged = append(m.eff.OwnersChanged, s.client)

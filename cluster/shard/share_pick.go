@@ -36,8 +36,8 @@ func (m *machine) chooseMember(sh *share, p *shoalpb.Pick, qos uint8, size int) 
 	return c
 }
 
-// isPinned reports whether a message is for the member of its hint, even if that has no room. A message that another
-// member has left is out of order anyway.
+// isPinned reports whether a message must go to the member that its hint names, even if that queue is
+// full. A redispatched message is not pinned, because it is out of order anyway.
 func isPinned(p *shoalpb.Pick) bool { return p.Hint != 0 && !p.Loose && !p.Only }
 
 func (m *machine) isMemberFull(sub *subscription, size int) bool {
@@ -114,4 +114,32 @@ func (m *machine) takeTurn(p *shoalpb.Pick, qos uint8, size int) *subscription {
 // qos.
 func (m *machine) CanTake(p *shoalpb.Pick, qos uint8) bool {
 	return m.chooseMember(m.filters.shares[p.Share], p, qos, 0).sub != nil
+}
+
+// queueLoad says how many entries a new message would have to wait for in a queue.
+type queueLoad struct {
+	full   bool
+	queued int
+}
+
+func (c queueLoad) less(than queueLoad) bool {
+	if c.full != than.full {
+		return than.full
+	}
+	return c.queued < than.queued
+}
+
+func (m *machine) queueLoad(s *session, size int) queueLoad {
+	queued := s.queue.Len()
+	if queued == 0 {
+		return queueLoad{full: !m.mayQueue(s)}
+	}
+	l := m.limitsOf(s)
+	full := queued >= l.messages || s.queue.Bytes()+size > l.bytes || !m.mayQueue(s)
+	if !m.isFormat1() && s.attached() {
+		// Messages in flight do not count. Otherwise a member that acknowledges a little
+		// faster would get the others' turns.
+		queued = max(0, queued+1-int(s.window))
+	}
+	return queueLoad{full, queued}
 }

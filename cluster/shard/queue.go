@@ -6,6 +6,10 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+// This file adds messages to the queues of sessions and removes them. It decides what a full queue
+// drops, and counts the outcome of each entry. Every change of a queue must keep shareBacklogs,
+// replayReady and blocking up to date.
+
 // enqueue adds an entry with a reference to the body in *b; if *b is nil, the body is made
 // from message. If the session's queue is full, its policy decides which message is
 // dropped, and that is counted. rejected reports that the new message was dropped and the
@@ -57,8 +61,8 @@ func (m *machine) pushEntry(s *session, b **body.Body, message *shoalpb.Message,
 	m.updateBlocking(s)
 }
 
-// notifyReady adds s to eff.Ready, once. The owner's readyAt has the index of each connection in
-// that list; it is valid only if the element there is for s.
+// notifyReady adds s to eff.Ready, once. process.readyIndex finds the element without a search. It is
+// never cleared, so an index is valid only if that element is for s.
 func (m *machine) notifyReady(s *session) {
 	eff := m.eff
 	if eff == nil {
@@ -78,7 +82,7 @@ func (m *machine) notifyReady(s *session) {
 	eff.Ready = append(eff.Ready, r)
 }
 
-// finishEntry removes the entry seq. The caller must call advance afterwards.
+// finishEntry removes the entry seq. The caller must call advanceWindow afterwards.
 func (m *machine) finishEntry(s *session, seq uint64) {
 	heavy := s.queue.Heavy()
 	s.queue.Finish(m.pool, seq)
@@ -116,35 +120,38 @@ func (m *machine) finishSentQoS0(s *session) {
 	}
 }
 
-// queueFits reports whether more messages fit into the session's queue.
+// queueFits reports whether this many messages, of size bytes in total, fit into the session's queue
+// without dropping any.
 func (m *machine) queueFits(s *session, messages, size int) bool {
 	l := m.limitsOf(s)
 	return s.queue.Len()+messages <= l.messages && s.queue.Bytes()+size <= l.bytes && messages <= m.queueRoom(s)
 }
 
-// makeRoom makes room for a message of size bytes in the session's queue, as its policy
-// says. It returns false if the new message must be dropped.
+// makeRoom makes room for a message of size bytes in the session's queue, as its policy says. It
+// returns false if the new message must be dropped. heavy is the extra charge of the new entry
+// (queue.Ref.Heavy). With credit, only the session's own limits count.
 //
-// Messages that may have been sent are never dropped: the client may still answer them, and
-// their identifiers are not free. Nor are the retained messages for a new subscription. Expired messages are dropped first if they are the
-// oldest. heavy is how many entries more the new one counts for. With credit, only the session's own
-// limits count. For transient sessions, subscriber.makeRoom of package broker decides.
+// Messages that may have been sent are never dropped: the client may still answer them, so their Packet
+// Identifiers are not free. Nor are the retained messages for a new subscription. If the oldest unsent
+// message has expired, it is dropped under any policy.
+//
+// For transient sessions, package broker makes this decision.
 func (m *machine) makeRoom(s *session, size, heavy int, credit bool) bool {
 	l := m.limitsOf(s)
 	if s.blocks() { // publishers wait before their next message
 		return m.mayQueue(s)
 	}
 	queued := s.queue.Len()
-	// owed is how many entries must go for a heavy one.
-	owed := 0
+	// toFree is how many entries must be dropped for a heavy one.
+	toFree := 0
 	if !credit && !m.mayQueue(s) { // an old entry must go for each new one
 		if queued == 0 {
 			return false
 		}
 		l.messages = min(l.messages, queued)
 		if heavy > 0 {
-			owed = 1 + heavy
-			if !s.canFree(owed) {
+			toFree = 1 + heavy
+			if !s.canFree(toFree) {
 				return false
 			}
 		}
@@ -155,16 +162,16 @@ func (m *machine) makeRoom(s *session, size, heavy int, credit bool) bool {
 	// Drop unsent entries only if that makes enough room.
 	sent, sentBytes := s.queue.Sent()
 	values, valueBytes := s.queue.UnsentValues()
-	helps := l.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && sent+values < l.messages && sentBytes+valueBytes+size <= l.bytes
-	for s.queue.Len() > 0 && (s.queue.Len() >= l.messages || s.queue.Bytes()+size > l.bytes || owed > 0) {
+	mayDropUnsent := l.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && sent+values < l.messages && sentBytes+valueBytes+size <= l.bytes
+	for s.queue.Len() > 0 && (s.queue.Len() >= l.messages || s.queue.Bytes()+size > l.bytes || toFree > 0) {
 		seq, r := s.queue.OldestUnsent()
-		if r != nil && helps && !r.Body.IsExpired(m.clock) {
+		if r != nil && mayDropUnsent && !r.Body.IsExpired(m.clock) {
 			seq, r = s.queue.OldestDroppable()
 		}
-		if r == nil || !helps && !r.Body.IsExpired(m.clock) {
+		if r == nil || !mayDropUnsent && !r.Body.IsExpired(m.clock) {
 			return false
 		}
-		owed -= 1 + r.Heavy()
+		toFree -= 1 + r.Heavy()
 		m.dropOldest(s, seq, r, m.limitReached(s, size))
 	}
 	s.queue.CloseHoles(m.pool)
@@ -196,28 +203,13 @@ func (m *machine) limitReached(s *session, size int) QueueLimit {
 	return LimitTotal
 }
 
-// canFree reports whether the unsent entries of s count for owed entries.
-func (s *session) canFree(owed int) bool {
-	for seq, r := s.queue.OldestUnsent(); r != nil && owed > 0; seq, r = s.queue.Next(seq+1, false) {
-		owed -= 1 + r.Heavy()
+// canFree reports whether dropping all unsent entries of s would free at least count entries, including
+// their extra charges.
+func (s *session) canFree(count int) bool {
+	for seq, r := s.queue.OldestUnsent(); r != nil && count > 0; seq, r = s.queue.Next(seq+1, false) {
+		count -= 1 + r.Heavy()
 	}
-	return owed <= 0
-}
-
-// noteDroppedRetained tells the replays of s that a message is dropped. A replay has to bring it if it is still retained. Before
-// stream.FormatFlow they forget all new retained messages that the session got.
-func (m *machine) noteDroppedRetained(s *session, dropped *queue.Ref) {
-	if m.isFormat1() || !dropped.Body.Retain || dropped.From.IsShared() {
-		return
-	}
-	if m.hasFormat13() {
-		m.notePushedOut(s, dropped)
-		return
-	}
-	for _, r := range s.extra.replays {
-		m.quotas.CountNoted(m.payerOf(s), -r.live.Bytes())
-		r.live.Forget(m.applied)
-	}
+	return count <= 0
 }
 
 // notifyLost tells the leader that a session has lost a message.
@@ -227,78 +219,12 @@ func (m *machine) notifyLost(s *session, message *shoalpb.Message, why string, l
 	}
 }
 
-// queueLoad says how many entries a new message would have to wait for in a queue.
-type queueLoad struct {
-	full   bool
-	queued int
+// unsent returns how many entries of s were never sent.
+func (s *session) unsent() int {
+	sent, _ := s.queue.Sent()
+	return s.queue.Len() - sent
 }
 
-func (c queueLoad) less(than queueLoad) bool {
-	if c.full != than.full {
-		return than.full
-	}
-	return c.queued < than.queued
-}
-
-func (m *machine) queueLoad(s *session, size int) queueLoad {
-	queued := s.queue.Len()
-	if queued == 0 {
-		return queueLoad{full: !m.mayQueue(s)}
-	}
-	l := m.limitsOf(s)
-	full := queued >= l.messages || s.queue.Bytes()+size > l.bytes || !m.mayQueue(s)
-	if !m.isFormat1() && s.attached() {
-		// Messages in flight do not count. Otherwise a member that acknowledges a little
-		// faster would get the others' turns.
-		queued = max(0, queued+1-int(s.window))
-	}
-	return queueLoad{full, queued}
-}
-
-// updateReplayReady updates roomy: whether the session's queue has room for a page of a replay.
-// Call it after any change of the queue or the replays. It notifies the leader if there is
-// room.
-func (m *machine) updateReplayReady(s *session) {
-	if !s.hasReplays() {
-		return
-	}
-	r := s.extra.replays[0]
-	if room, bytes, _ := m.replayRoom(s); room <= 0 || bytes <= 0 {
-		r.filled = r.filled || s.queue.Len() > r.fillLimit/2
-		if _, was := m.replayReady[s]; was {
-			m.notifyReplayed(s) // the replay now waits for the client
-		}
-		delete(m.replayReady, s)
-		return
-	}
-	if r.filled { // the client has made room
-		r.filled, r.fillLimit = false, min(2*r.fillLimit, maxReplayFill)
-	}
-	m.replayReady[s] = struct{}{}
-	if m.eff != nil {
-		m.eff.ReplayMoved = true
-	}
-}
-
-// notifyReplayed notifies the session's connection that no replay is under way.
-func (m *machine) notifyReplayed(s *session) {
-	if m.eff != nil && s.attached() {
-		m.eff.Replayed = append(m.eff.Replayed, Superseded{s.owner.node, s.owner.boot, s.client, s.conn})
-	}
-}
-
-// replayRoom returns how many messages and bytes a page for s may have by the limits of its
-// own queue. force is as for turnRoom.
-func (m *machine) replayRoom(s *session) (messages, bytes int, force bool) {
-	r, l, queued, size := s.extra.replays[0], m.limitsOf(s), s.queue.Len(), s.queue.Bytes()
-	most := min(r.fillLimit, l.messages)
-	messages, bytes = most-queued, max(l.bytes-size, boolToInt(queued == 0))
-	if m.hasFormat13() && s.dropsOldest() { // new messages cannot push these out, and need room too
-		values, valueBytes := s.queue.UnsentValues()
-		messages, bytes = min(messages, max(l.messages/2, queue.MinSendable)-values), min(bytes, max(l.bytes/2, 1)-valueBytes)
-	}
-	if queued > most/2 || queued > 0 && l.bytes-size < r.neededBytes || messages <= 0 || bytes <= 0 {
-		return m.busyQueueRoom(s, r)
-	}
-	return messages, bytes, false
+func (s *session) dropsOldest() bool {
+	return s.extra == nil || s.extra.limits == nil || s.extra.limits.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
 }

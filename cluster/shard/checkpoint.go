@@ -14,8 +14,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file has the state as a whole: checkpoints, digest, and restoring from the state
-// file.
+// This file has checkpoints and the digest. restore.go reads the rows back.
 
 // Stored says where to find a message: in memory or in the state file.
 type Stored = body.Stored

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -45,14 +46,14 @@ func (m *machine) redispatchEntry(s *session, seq uint64, r *queue.Ref) bool {
 	return true
 }
 
-// redispatchUnsent passes on up to limit entries that came to s through one of these Shared Subscriptions
-// and were never sent. left are the other Shared Subscriptions of which s has unsent entries.
-// It is complete only if all is set. Entries that other members have passed on could come back, so they
-// stay unless refused is set.
+// redispatchUnsent redispatches up to limit entries of s that came through one of these Shared
+// Subscriptions and were never sent. Entries that other members have passed on could come back, so they
+// stay unless refused is set. left has the Shared Subscriptions of the entries that stay; it is
+// complete only if all is set.
 func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refused bool) (left backlogShares, all bool) {
-	of := make(map[string]bool, len(shares))
+	selected := make(map[string]bool, len(shares))
 	for _, share := range shares {
-		of[share] = true
+		selected[share] = true
 	}
 	left, all = backlogShares{}, true
 	for seq := s.queue.SentHi; ; {
@@ -70,7 +71,7 @@ func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refus
 			all = false
 			break
 		}
-		if share := r.From.ShareName(); !of[share] {
+		if share := r.From.ShareName(); !selected[share] {
 			left[share] = true
 			continue
 		}
@@ -83,9 +84,9 @@ func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refus
 	return left, all
 }
 
-// finishForbidden finishes an entry that its client may not receive. An entry of a Shared
-// Subscription goes to another member, unless it has QoS 2 and a former connection may have
-// sent it ([MQTT-4.8.2-4]).
+// finishForbidden finishes an entry that the access rules forbid its client to receive. An entry of a
+// Shared Subscription goes to another member, unless it has QoS 2 and a former connection may have sent
+// it ([MQTT-4.8.2-4]).
 func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 	begun := r.Flag.QoS() == 2 && (seq <= s.queue.OpenSentHi || r.Flag&queue.Released != 0)
 	if !r.From.IsShared() || begun || r.Body.IsExpired(m.clock) {
@@ -97,4 +98,15 @@ func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 	b := r.Body
 	m.redispatch(&b, nil, queue.PassedBy(s.client, queue.PickOf(r.From.Share)), b.QoS)
 	m.finishEntry(s, seq)
+}
+
+// redispatch makes a message due for another member of the Shared Subscription in p. If p
+// is nil (too many members have passed the message on) or the QoS is 0, the message is
+// dropped and counted. message is nil if it was evicted from memory; then *b is its body.
+func (m *machine) redispatch(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick, qos uint8) {
+	if p == nil || qos == 0 {
+		m.counters.NoMember++
+		return
+	}
+	m.addDue(&due.Message{Body: m.useBody(b, message), Pick: &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}})
 }

@@ -1,0 +1,151 @@
+package shard
+
+import (
+	"slices"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/shard/live"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file tracks the retained messages that are published while a replay is running ("live"
+// messages), so that no page brings an older message of the same topic afterwards.
+
+// replayAwaits reports whether r has not reached a topic yet, or has to come back to it. The topic may have no
+// retained message.
+func (m *machine) replayAwaits(r *replay, name string) bool {
+	if !topic.MatchOne(r.sub.filter.name, name) {
+		return false
+	}
+	if r.live.Owes(name) {
+		return true
+	}
+	if r.group == AllRegisters {
+		return topic.CompareNames(name, r.after) > 0
+	}
+	group := m.cfg.RegisterOf(name)
+	return group > r.group || group == r.group && name > r.after
+}
+
+// replacesRetained reports whether a copy of a new message takes the place of the topic's retained
+// message in a running replay. It does if the replay has not reached the topic yet and no
+// earlier message has taken that place. It is then delivered with RETAIN 1, and the page
+// leaves the topic out.
+func (m *machine) replacesRetained(f *match, message *shoalpb.Message) bool {
+	s := f.session
+	if s.extra == nil || !message.Retain || len(message.Payload) == 0 || m.isFormat1() {
+		return false
+	}
+	return slices.ContainsFunc(s.extra.replays, func(r *replay) bool {
+		if !f.isFor(r.sub) || !m.replayAwaits(r, message.Topic) || r.isOwn(s, message) {
+			return false
+		}
+		return r.live.Find(message.Topic).MayBeValue()
+	})
+}
+
+// noteLiveQueued records that a new message with RETAIN was queued, in the replays that the copy f is
+// for. given says whether it replaced the topic's retained message. body is the message's number. The
+// caller has touched the session.
+func (m *machine) noteLiveQueued(f *match, message *shoalpb.Message, given bool, body uint64) {
+	s := f.session
+	if s.extra == nil {
+		return
+	}
+	for _, r := range s.extra.replays {
+		if !f.isFor(r.sub) {
+			continue
+		}
+		before := r.live.Bytes()
+		switch {
+		case m.isFormat1():
+			if topic.MatchOne(r.sub.filter.name, message.Topic) {
+				r.live.Age(message.Topic)
+				r.live.AddOfAnybody(message.Topic)
+			}
+		case !m.replayAwaits(r, message.Topic):
+		case m.trimLiveTopics(s, r, message):
+			name := r.live.Key(message.Topic)
+			if r.live.Add(name, message.Publisher, m.applied, given); m.hasFormat13() {
+				r.live.Queued(name, body)
+			}
+		}
+		m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
+	}
+}
+
+// trimLiveTopics makes r forget its live topics if they exceed liveTopicsLimit. It returns false if the
+// topic of message is too large to be recorded at all.
+func (m *machine) trimLiveTopics(s *session, r *replay, message *shoalpb.Message) bool {
+	limit := m.liveTopicsLimit(s)
+	// Quotas are updated only after all sessions have got the message, so check its size here.
+	if live.Size(r.live.Key(message.Topic), message.Publisher) > limit && !r.live.Owes(message.Topic) {
+		r.live.Forget(m.applied)
+		return false
+	}
+	r.live.Bound(limit, m.applied)
+	return true
+}
+
+// liveTopicsLimit returns how many bytes of live topics each replay of s may keep, and as many of owed
+// topics. Many replays may wait for clients that are away, and all get the same messages. So each user
+// has a quota, and above it each session keeps only a few topics.
+func (m *machine) liveTopicsLimit(s *session) int {
+	limit := live.MaxBytes
+	if p := m.payerOf(s); p.Noted >= userLiveTopicsBytes && !m.quotas.MayNote(max(m.limits.HeldBytes/liveTopicsDivisor, minLiveTopicsBytes), p) {
+		limit = sessionLiveTopicsBytes
+	}
+	return limit / len(s.extra.replays)
+}
+
+// noteLiveDropped records that a new message with RETAIN did not fit into the queue, in the replays
+// that the copy f is for.
+func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
+	s := f.session
+	if s.extra == nil || m.isFormat1() {
+		return
+	}
+	for _, r := range s.extra.replays {
+		if f.isFor(r.sub) && m.replayAwaits(r, message.Topic) {
+			m.file.Touch(s)
+			before := r.live.Bytes()
+			if m.trimLiveTopics(s, r, message) {
+				r.live.Missed(r.live.Key(message.Topic), message.Publisher, m.applied)
+			}
+			if m.hasFormat13() {
+				r.live.Refused(r.live.Key(message.Topic))
+			}
+			m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
+		}
+	}
+}
+
+// noteDroppedRetained tells the replays of s that an entry was dropped from the queue: they have to
+// bring its message if it is still retained. In format 12 they forget all their live topics for that.
+func (m *machine) noteDroppedRetained(s *session, dropped *queue.Ref) {
+	if m.isFormat1() || !dropped.Body.Retain || dropped.From.IsShared() {
+		return
+	}
+	if m.hasFormat13() {
+		m.notePushedOut(s, dropped)
+		return
+	}
+	for _, r := range s.extra.replays {
+		m.quotas.CountNoted(m.payerOf(s), -r.live.Bytes())
+		r.live.Forget(m.applied)
+	}
+}
+
+// mustQueueQoS0 reports whether a message whose effective QoS is 0 must go through the session's
+// queue. It must if QoS 0 messages of a replay wait there, or if a replay has not reached
+// its topic. All others bypass the queue.
+func (m *machine) mustQueueQoS0(s *session, name string) bool {
+	if !s.attached() {
+		return false
+	}
+	if s.queue.HasVolatile() {
+		return true
+	}
+	return s.extra != nil && slices.ContainsFunc(s.extra.replays, func(r *replay) bool { return m.replayAwaits(r, name) })
+}

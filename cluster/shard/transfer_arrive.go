@@ -1,0 +1,127 @@
+package shard
+
+import (
+	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+	"github.com/shoalmq/shoal/cluster/shard/quota"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// applyArrival takes a page of sessions and retained messages from another shard.
+func (m *machine) applyArrival(c *shoalpb.Arrival) {
+	if c.Transfer != m.pausedFor || c.Page != m.arrivedPages+1 || m.sessions.loading != nil {
+		return
+	}
+	m.arrivedPages++
+	m.file.Changed()
+	if m.isClockUnused() {
+		ahead := c.ClockMs - min(m.clock, c.ClockMs)
+		m.clock += ahead
+		m.anchorClockMs += ahead // no wall time has passed
+	}
+	a := arrival{m, c.ClockMs, map[uint64]*shoalpb.Message{}, map[uint64]*body.Body{}, &restorer{m: m}}
+	for _, arrived := range c.Messages {
+		a.messages[arrived.Number] = arrived.Message
+	}
+	for _, q := range c.Queues {
+		a.addQueue(q)
+	}
+	for _, data := range c.Sessions {
+		row := &shoalpb.SessionRow{}
+		_ = row.UnmarshalVT(data) // Check has decoded it without an error
+		a.addSession(row)
+	}
+	for _, w := range c.Wills {
+		m.addDue(&due.Message{Body: a.useBody(w.Message), Client: w.Client, Conn: w.Conn})
+	}
+	for _, r := range c.Retained {
+		m.importRetained(a.messages[r.Message], quota.Key{User: r.Payer, Client: r.Client})
+	}
+	for _, s := range c.Statuses {
+		m.presence.Add(s)
+	}
+	a.restorer.placeConns()
+	ordered := map[*process]bool{}
+	for _, conn := range a.restorer.conns {
+		if !ordered[conn.process] {
+			ordered[conn.process] = true
+			conn.process.sortConns()
+		}
+	}
+	m.processes.unswept = nil
+	m.findUnswept() // a process may have died since the pause began
+}
+
+// isClockUnused reports whether nothing depends on the shard's time yet, as in a new shard.
+func (m *machine) isClockUnused() bool {
+	return len(m.sessions.byClient)+m.retained.topics.Len() == 0 && (!m.hasFormat13() || m.bodies.Count() == 0)
+}
+
+// arrival is the state of applyArrival for one page.
+type arrival struct {
+	m           *machine
+	sourceClock uint64 // the clock of the other shard
+	messages    map[uint64]*shoalpb.Message
+	bodies      map[uint64]*body.Body
+	restorer    *restorer
+}
+
+// useBody returns the body of a message of the page, with another reference.
+func (a *arrival) useBody(number uint64) *body.Body {
+	b := a.bodies[number]
+	a.m.useBody(&b, a.messages[number])
+	a.bodies[number] = b
+	return b
+}
+
+// findOrCreate returns the row of a client.
+func (a *arrival) findOrCreate(client string) *session {
+	s := a.m.sessions.byClient[client]
+	if s == nil {
+		s = a.m.createSession(client, 0)
+	}
+	a.m.file.Touch(s)
+	return s
+}
+
+// addQueue adds a part of a session's queue.
+func (a *arrival) addQueue(q *shoalpb.LoadQueue) {
+	s := a.findOrCreate(q.Client)
+	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
+		a.m.loadEntry(s, seq, queue.Ref{Body: a.useBody(number), From: from, Flag: flag})
+		return true
+	})
+}
+
+// addSession completes a session whose queue is there.
+func (a *arrival) addSession(row *shoalpb.SessionRow) {
+	m, s := a.m, a.findOrCreate(row.Client)
+	m.setPayer(s, row.Payer)
+	m.setDurable(s, row.Durable)
+	s.queue.Continue(row.NextSeq, row.SentHi, row.UnseenSeq)
+	s.queue.OpenSentHi = row.OpenSentHi
+	s.expiry, s.window, s.announced = row.ExpiryS, uint16(row.Window), row.Announced
+	away := a.sourceClock - min(row.DetachedMs, a.sourceClock)
+	s.detachedAt = a.m.clock - min(away, a.m.clock)
+	if s.conn = row.Conn; s.conn != 0 {
+		s.owner = a.restorer.noteConn(s, row.Node, row.Boot, row.Conn)
+		a.m.processes.countOwned(s.owner, 1)
+	} else {
+		s.conn = row.LastConn
+	}
+	for _, sub := range row.Subscriptions {
+		a.m.setSubscription(s, sub)
+	}
+	for _, r := range row.Replays {
+		a.m.nextReplay = max(a.m.nextReplay, r.Id)
+	}
+	_ = a.restorer.extra(s, row) // Check has found nothing that could be an error here
+	if s.hasReplays() {
+		for _, r := range s.extra.replays {
+			r.live.Unnumber()
+		}
+	}
+	m.scheduleDeadline(s)
+	a.m.noteShareBacklog(s, "")
+}
