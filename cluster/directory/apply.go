@@ -3,7 +3,6 @@ package directory
 import (
 	"fmt"
 
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -37,7 +36,7 @@ func (e *Effects) Reset() { *e = Effects{Routed: e.Routed[:0]} }
 // that is not above Applied. After an error the state is unchanged and the node must stop:
 // a committed entry must not be skipped or applied in part. eff may be nil. The entry's
 // clock only ends bans. Strings of e may be kept.
-func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result, error) {
+func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result, error) {
 	if index <= m.applied {
 		return nil, nil
 	}
@@ -47,12 +46,12 @@ func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	if eff == nil {
 		eff = &Effects{}
 	}
-	m.advanceClock(e)
+	m.bans.advanceClock(e)
 	results := make([]Result, len(e.Proposals))
 	for i, p := range e.Proposals {
 		results[i] = proposalKinds.Apply(p)(m, p, eff)
 	}
-	m.sweep(m.sweepPage)
+	m.routes.sweep(m.sweepPage)
 	m.applied = index
 	return results, nil
 }
@@ -61,12 +60,12 @@ func (m *Machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 // refusal, or "".
 
 // applyBirth creates the cluster.
-func (m *Machine) applyBirth(b *shoalpb.Birth, eff *Effects) string {
+func (m *machine) applyBirth(b *shoalpb.Birth, eff *Effects) string {
 	if m.clusterID != "" {
-		return "the cluster is born already: " + m.clusterID
+		return "the cluster exists already: " + m.clusterID
 	}
 	if b.ClusterId == "" || b.Shards == 0 || b.Shards > MaxShards || len(b.Members) == 0 || b.Version == 0 {
-		return "a birth needs an id, a version, members and 1 to 1024 shards"
+		return "a new cluster needs an id, a version, members and 1 to 1024 shards"
 	}
 	if err := CheckReplicas(int(b.Replicas)); err != nil && b.Replicas != 0 {
 		return err.Error()
@@ -76,18 +75,18 @@ func (m *Machine) applyBirth(b *shoalpb.Birth, eff *Effects) string {
 			return refused
 		}
 		if i > 0 && member.Node <= b.Members[i-1].Node {
-			return "the members are not in name order"
+			return "the members are not sorted by name"
 		}
 	}
-	m.membership.create(b)
-	m.placements.create(b)
+	m.createNodes(b)
+	m.createShards(b)
 	eff.Nodes = true
 	return ""
 }
 
 // applyRemoveNode removes a node that is leaving and that no placement names. Its processes
 // are fenced, and its disk is refused for ever.
-func (m *Machine) applyRemoveNode(r *shoalpb.RemoveNode, eff *Effects) string {
+func (m *machine) applyRemoveNode(r *shoalpb.RemoveNode, eff *Effects) string {
 	if reason := m.refuseRemoval(r); reason != "" {
 		return reason
 	}
@@ -106,22 +105,22 @@ func (m *Machine) applyRemoveNode(r *shoalpb.RemoveNode, eff *Effects) string {
 // jump above everything that they can have reached. A shard without a replica on this disk
 // begins empty, and its routes are removed. The routes of the other shards stay until the
 // shards have sent theirs again, because a message may come before that.
-func (m *Machine) applyRecover(r *shoalpb.Recover, eff *Effects) string {
+func (m *machine) applyRecover(r *shoalpb.Recover, eff *Effects) string {
 	if m.clusterID == "" {
-		return "the cluster is not born"
+		return "the cluster has not been created yet"
 	}
 	if reason := m.checkRecoveredShards(r); reason != "" {
 		return reason
 	}
 	m.adoptRecoveredShards(r)
 	shards := m.Shards()
-	if m.version >= stream.FormatCharges {
+	if !m.isVersion1() {
 		shards = max(shards, r.Shards) // this copy may not know of shards that were added later; they may be added again
 	}
-	m.in.Adopt(shards)
-	m.in.Jump(recoverJump)
+	m.streams.Adopt(shards)
+	m.streams.Jump(recoverJump)
 	m.reduceToOneNode(r.ClusterId, r.Server, eff)
-	m.removeShards(m.Shards(), r.Kept)
+	m.routes.removeShards(m.Shards(), r.Kept)
 	m.placeAll(ServerID(r.Server), r.Kept)
 	m.activeTransfer = nil // a shard drops its copies of sessions when it learns that the transfer is over
 	eff.Nodes = true

@@ -113,11 +113,11 @@ func TestRestoreRefusesWrongRows(t *testing.T) {
 		want              string
 	}{
 		{"a node without a process", bucketNodes, "a", &shoalpb.NodeRow{Format: rowFormat}, "no node"},
-		{"the placement of no shard", bucketPlacement, "\x00\x00\x00\x09", &shoalpb.PlacementRow{Format: rowFormat}, "no shard 9"},
-		{"a placement with a wrong key", bucketPlacement, "1", &shoalpb.PlacementRow{Format: rowFormat}, "key of 1 bytes"},
+		{"the placement of no shard", bucketPlacement, "\x00\x00\x00\x09", &shoalpb.PlacementRow{Format: rowFormat}, "shard 9 does not exist"},
+		{"a placement with a wrong key", bucketPlacement, "1", &shoalpb.PlacementRow{Format: rowFormat}, "the key has 1 bytes"},
 		{"a route with QoS 3", bucketRoutes, "f", &shoalpb.RouteRow{Format: rowFormat, Targets: []*shoalpb.RouteTarget{{Group: 1, Qos: 3}}}, "QoS 3"},
-		{"a cluster without slots", bucketCluster, string(onlyKey), &shoalpb.DirectoryRow{Format: rowFormat, ClusterId: "c", Shards: 1}, "0 slots"},
-		{"slots of no shard", bucketCluster, string(onlyKey), &shoalpb.DirectoryRow{Format: rowFormat, ClusterId: "c", Shards: 1, Slots: slots(2)}, "no shard 2"},
+		{"a cluster without slots", bucketCluster, string(onlyKey), &shoalpb.DirectoryRow{Format: rowFormat, ClusterId: "c", Shards: 1}, "number of slots (0)"},
+		{"slots of no shard", bucketCluster, string(onlyKey), &shoalpb.DirectoryRow{Format: rowFormat, ClusterId: "c", Shards: 1, Slots: slots(2)}, "shard 2 does not exist"},
 	} {
 		f, m := newFile(), born(t, 2, "x")
 		f.reopened(t, m)

@@ -50,7 +50,8 @@ type bans struct {
 }
 
 // Time returns the directory's clock, its last anchor, and when the next ban ends. next is 0 if none does.
-func (b *bans) Time() (clockMs uint64, anchor *shoalpb.Tick, next uint64) {
+func (m *machine) Time() (clockMs uint64, anchor *shoalpb.Tick, next uint64) {
+	b := &m.bans
 	if b.list == nil {
 		return 0, nil, 0
 	}
@@ -69,19 +70,21 @@ func (b *bans) advanceClock(e *shoalpb.Entry) {
 }
 
 // applyTick records an anchor: see package timekeeper.
-func (b *bans) applyTick(t *shoalpb.Tick, _ *Effects) string {
-	if t.WallMs != 0 && b.list != nil && b.list.nextEndMs != 0 {
+func (m *machine) applyTick(t *shoalpb.Tick, _ *Effects) string {
+	if b := &m.bans; t.WallMs != 0 && b.list != nil && b.list.nextEndMs != 0 {
 		b.anchor = t
 	}
 	return ""
 }
 
 // Bans returns the present list, nil if there was never a ban.
-func (b *bans) Bans() *BanList { return b.list }
+func (m *machine) Bans() *BanList { return m.bans.list }
 
 // applySetBan adds, replaces or lifts a ban, and removes those without EndsMs that had ended when the new one
 // was set. It returns the reason of a refusal, or "".
-func (b *bans) applySetBan(s *shoalpb.SetBan, eff *Effects) string {
+func (m *machine) applySetBan(s *shoalpb.SetBan, _ *Effects) string { return m.bans.update(s) }
+
+func (b *bans) update(s *shoalpb.SetBan) string {
 	var old []*shoalpb.Ban
 	if b.list != nil {
 		old = b.list.Bans
@@ -106,7 +109,7 @@ func (b *bans) applySetBan(s *shoalpb.SetBan, eff *Effects) string {
 		return x != ban && x.EndsMs == 0 && x.UntilMs != 0 && x.UntilMs <= ban.SinceMs
 	})
 	if len(now) > maxBans {
-		return fmt.Sprintf("there are %d bans already, and more are not possible", maxBans)
+		return fmt.Sprintf("the limit of %d bans is reached: remove one first", maxBans)
 	}
 	b.clock = b.entry.clock
 	b.set(now)

@@ -38,9 +38,9 @@ type Checkpoint struct {
 // abandons the former checkpoint if that is not done.
 func newCheckpoint(r *routes, small []row, page int) *Checkpoint {
 	if r.frozen != nil {
-		r.frozen.Done(errors.New("another checkpoint was frozen"))
+		r.frozen.Done(errors.New("abandoned for a newer checkpoint"))
 	}
-	c := &Checkpoint{routes: r, pageRows: page, smallRows: small, todo: r.dirty, saved: map[string]row{}, alive: slices.Clone(r.alive), singleTargetRows: map[uint32][]byte{}}
+	c := &Checkpoint{routes: r, pageRows: page, smallRows: small, todo: r.dirty, saved: map[string]row{}, alive: slices.Clone(r.sources.alive), singleTargetRows: map[uint32][]byte{}}
 	r.dirty, r.frozen = nil, c
 	r.nextCheckpoint++
 	return c

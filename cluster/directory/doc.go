@@ -6,8 +6,7 @@
 //
 // Machine is that state. It is pure: a function of the entries applied, without a clock of its own,
 // randomness, goroutine or lock. After the same index it is the same on every replica;
-// Digest lets tests compare it. Each part of the state has a type of its own, which Machine
-// embeds.
+// Digest lets tests compare it.
 //
 // Invariants:
 //

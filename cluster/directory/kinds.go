@@ -12,7 +12,7 @@ import (
 // check and apply it. Check looks for unknown fields in the whole entry.
 
 type (
-	proposalApply = func(*Machine, *shoalpb.Proposal, *Effects) Result
+	proposalApply = func(*machine, *shoalpb.Proposal, *Effects) Result
 	commandApply  = func(*routes, Source, *shoalpb.Command) *shoalpb.Answer
 	proposalKind  = stream.Kind[shoalpb.Proposal, proposalApply]
 	commandKind   = stream.Kind[shoalpb.Command, commandApply]
@@ -22,24 +22,22 @@ var proposalKinds = stream.NewKinds(
 	proposalKind{
 		Name:  "batch",
 		Check: func(p *shoalpb.Proposal) error { return checkBatch(p.Batch) },
-		Apply: func(m *Machine, p *shoalpb.Proposal, eff *Effects) Result { return m.applyBatch(p.Batch, eff) },
+		Apply: func(m *machine, p *shoalpb.Proposal, eff *Effects) Result { return m.applyBatch(p.Batch, eff) },
 	},
-	newProposalKind("birth", (*shoalpb.Proposal).GetBirth, noCheck, (*Machine).applyBirth),
-	newProposalKind("node_up", (*shoalpb.Proposal).GetNodeUp, checkNodeUp, (*Machine).applyNodeUp),
-	newProposalKind("node_down", (*shoalpb.Proposal).GetNodeDown, noCheck, (*Machine).applyNodeDown),
-	newProposalKind("place", (*shoalpb.Proposal).GetPlace, noCheck, (*Machine).applyPlace),
-	newProposalKind("set_node", (*shoalpb.Proposal).GetSetNode, noCheck, (*Machine).applySetNode),
-	newProposalKind("remove_node", (*shoalpb.Proposal).GetRemoveNode, noCheck, (*Machine).applyRemoveNode),
-	// From stream.FormatBans on.
-	newProposalKind("set_ban", (*shoalpb.Proposal).GetSetBan, checkSetBan, (*Machine).applySetBan),
-	// From stream.FormatFlow on.
-	newProposalKind("tick", (*shoalpb.Proposal).GetTick, noCheck, (*Machine).applyTick),
-	// From stream.FormatTransfers on.
-	newProposalKind("add_shards", (*shoalpb.Proposal).GetAddShards, noCheck, (*Machine).applyAddShards),
-	newProposalKind("transfer", (*shoalpb.Proposal).GetTransfer, noCheck, (*Machine).applyTransfer),
-	newProposalKind("recover", (*shoalpb.Proposal).GetRecover, checkRecover, (*Machine).applyRecover),
-	// From stream.FormatFlow on.
-	newProposalKind("set_replicas", (*shoalpb.Proposal).GetSetReplicas, noCheck, (*Machine).applySetReplicas),
+	newProposalKind("birth", (*shoalpb.Proposal).GetBirth, noCheck, (*machine).applyBirth),
+	newProposalKind("node_up", (*shoalpb.Proposal).GetNodeUp, checkNodeUp, (*machine).applyNodeUp),
+	newProposalKind("node_down", (*shoalpb.Proposal).GetNodeDown, noCheck, (*machine).applyNodeDown),
+	newProposalKind("place", (*shoalpb.Proposal).GetPlace, noCheck, (*machine).applyPlace),
+	newProposalKind("set_node", (*shoalpb.Proposal).GetSetNode, noCheck, (*machine).applySetNode),
+	newProposalKind("remove_node", (*shoalpb.Proposal).GetRemoveNode, noCheck, (*machine).applyRemoveNode),
+	newProposalKind("recover", (*shoalpb.Proposal).GetRecover, checkRecover, (*machine).applyRecover),
+	// Since format 12.
+	newProposalKind("set_ban", (*shoalpb.Proposal).GetSetBan, checkSetBan, (*machine).applySetBan),
+	newProposalKind("add_shards", (*shoalpb.Proposal).GetAddShards, noCheck, (*machine).applyAddShards),
+	newProposalKind("transfer", (*shoalpb.Proposal).GetTransfer, noCheck, (*machine).applyTransfer),
+	// Since format 13.
+	newProposalKind("tick", (*shoalpb.Proposal).GetTick, noCheck, (*machine).applyTick),
+	newProposalKind("set_replicas", (*shoalpb.Proposal).GetSetReplicas, noCheck, (*machine).applySetReplicas),
 )
 
 var commandKinds = stream.NewKinds(
@@ -51,11 +49,11 @@ var commandKinds = stream.NewKinds(
 )
 
 // newProposalKind returns the table entry for a kind whose apply returns the reason of a refusal.
-func newProposalKind[P any](name string, get func(*shoalpb.Proposal) *P, check func(*P) error, apply func(*Machine, *P, *Effects) string) proposalKind {
+func newProposalKind[P any](name string, get func(*shoalpb.Proposal) *P, check func(*P) error, apply func(*machine, *P, *Effects) string) proposalKind {
 	return proposalKind{
 		Name:  name,
 		Check: func(p *shoalpb.Proposal) error { return check(get(p)) },
-		Apply: func(m *Machine, p *shoalpb.Proposal, eff *Effects) Result {
+		Apply: func(m *machine, p *shoalpb.Proposal, eff *Effects) Result {
 			return Result{Err: apply(m, get(p), eff)}
 		},
 	}
@@ -95,7 +93,7 @@ func checkBatch(b *shoalpb.Batch) error {
 	return nil
 }
 
-var errIncomplete = errors.New("incomplete proposal")
+var errIncomplete = errors.New("a required field is missing or too long")
 
 func checkNodeUp(up *shoalpb.NodeUp) error {
 	if up.Node == nil {

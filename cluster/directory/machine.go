@@ -1,6 +1,9 @@
 package directory
 
-import "github.com/shoalmq/shoal/cluster/stream"
+import (
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
 
 // Group is the directory's group number; shards are numbered from 1.
 const Group = 0
@@ -12,18 +15,46 @@ const life = 1
 // Machine is one replica's copy of the directory. The package comment says what it contains
 // and which methods may run at the same time.
 //
-// Machine itself applies entries, and saves and restores the state. The state belongs to
-// the parts that Machine embeds. Each part's comment says what it owns. They are listed
-// from the lowest to the highest: a part uses those above it in the list, and none below.
-// Each part exports the methods by which nodes read its state.
-type Machine struct {
-	applied     uint64
-	*routes     // which targets have subscribers for a Topic Filter
-	*streams    // the route changes that targets have sent; fences
-	*membership // the cluster's id and version; nodes and their processes
-	*placements // the shard of each key; the servers of each shard
-	*transfers  // transfers of slots between shards
-	*bans       // whom operators have banned
+// It only wraps a pointer, which keeps it comparable and its methods callable on a value.
+type Machine struct{ *machine }
+
+// machine is the state behind a Machine. Nodes, fences, placements and transfers change together,
+// so they are one type, with one file of methods each. routes and bans stand alone and do not refer
+// back to it. The owner's lock guards all fields.
+type machine struct {
+	applied uint64
+
+	// The cluster and its nodes: nodes.go.
+
+	clusterID string
+	version   uint32
+	nodes     nodeTable
+
+	// Where keys and shards are: placement.go. No two replicas of a shard are on the same node,
+	// and a new replica is on the present disk of a member.
+
+	slots         []uint32    // the shard of each slot; nil before birth; only transfers change it
+	initialShards uint32      // number of shards at birth
+	placement     []Placement // element i is for shard i+1
+	// replicas is what an operator has chosen; 0 means Replicas, and keeps the row readable for older builds.
+	replicas uint32
+
+	// Added shards and transfers of slots: transfer.go.
+
+	// additions counts the AddShards.
+	additions uint32
+	// lastTransfer is the number of the last transfer. activeTransfer is the one that is under way, or
+	// nil.
+	lastTransfer   uint64
+	activeTransfer *shoalpb.Transfer
+	// retainedMoves: retained messages move with the slots. The first transfer decides it.
+	retainedMoves bool
+
+	// streams has the streams of route changes, and knows which processes are fenced: streams.go.
+	streams *stream.In
+	routes  *routes
+	bans    bans
+
 	// sweepPage and checkpointPage are the constants of limits.go, or less in tests.
 	sweepPage      int
 	checkpointPage int
@@ -31,13 +62,11 @@ type Machine struct {
 
 // New returns the directory of a cluster that has not been created yet.
 func New() *Machine {
-	m := &Machine{routes: newRoutes(), bans: &bans{}, sweepPage: sweepPage, checkpointPage: checkpointPage}
-	m.streams = &streams{in: stream.NewIn(Group, life), routes: m.routes}
-	m.membership = &membership{nodes: map[string]*Node{}, streams: m.streams}
-	m.placements = &placements{membership: m.membership}
-	m.transfers = &transfers{placements: m.placements, streams: m.streams}
-	return m
+	return &Machine{&machine{
+		nodes: nodeTable{}, streams: stream.NewIn(Group, life), routes: newRoutes(),
+		sweepPage: sweepPage, checkpointPage: checkpointPage,
+	}}
 }
 
 // Applied returns the index of the last entry applied.
-func (m *Machine) Applied() uint64 { return m.applied }
+func (m *machine) Applied() uint64 { return m.applied }

@@ -38,18 +38,20 @@ type NodeTarget struct {
 }
 
 // Match fills t with everything that a publish to the Topic Name must go to.
-func (r *routes) Match(topic string, t *Targets) {
+func (m *machine) Match(topic string, t *Targets) { m.routes.match(topic, t) }
+
+func (r *routes) match(topic string, t *Targets) {
 	t.Shards, t.Nodes = t.Shards[:0], t.Nodes[:0]
-	r.shared.match(topic, r.alive, t)
-	t.sum = slices.Grow(t.sum[:0], len(r.alive))[:len(r.alive)]
+	r.shared.match(topic, r.sources.alive, t)
+	t.sum = slices.Grow(t.sum[:0], len(r.sources.alive))[:len(r.sources.alive)]
 	clear(t.sum)
 	r.trie.Match(topic, func(p filterPos) bool {
-		r.at(p).merge(t.sum)
+		r.filters.at(p).merge(t.sum)
 		return true
 	})
 	for i := range t.sum {
-		t.sum[i].each(r.alive[i], func(bit int, qos uint8) {
-			if o := r.byID[64*i+bit]; o.Node == "" {
+		t.sum[i].each(r.sources.alive[i], func(bit int, qos uint8) {
+			if o := r.sources.byID[64*i+bit]; o.Node == "" {
 				t.Shards = append(t.Shards, ShardTarget{Group: o.Group, QoS: qos})
 			} else {
 				t.Nodes = append(t.Nodes, NodeTarget{Node: o.Node, Boot: o.Boot, QoS: qos})
@@ -59,14 +61,18 @@ func (r *routes) Match(topic string, t *Targets) {
 }
 
 // HasRoutes reports whether anybody subscribes to a Topic Filter whose first level is level.
-func (r *routes) HasRoutes(level string) bool {
+func (m *machine) HasRoutes(level string) bool { return m.routes.hasFirstLevel(level) }
+
+func (r *routes) hasFirstLevel(level string) bool {
 	return r.trie.Begins(level) || r.shared.byFilter.Begins(level)
 }
 
 // Share returns the candidates of a Shared Subscription: none if it has no members.
-func (r *routes) Share(name string) ShareTargets {
+func (m *machine) Share(name string) ShareTargets { return m.routes.shareTargets(name) }
+
+func (r *routes) shareTargets(name string) ShareTargets {
 	if sh := r.shared.share(name); sh != nil {
-		return ShareTargets{Share: name, Candidates: sh.candidates(r.alive), Turns: sh.turns}
+		return ShareTargets{Share: name, Candidates: sh.candidates(r.sources.alive), Turns: sh.turns}
 	}
 	return ShareTargets{Share: name}
 }
@@ -99,12 +105,14 @@ func (c *recentChanges) record(filter string) {
 }
 
 // Generation changes whenever the result of Match may have changed.
-func (c *recentChanges) Generation() uint64 { return c.generation }
+func (m *machine) Generation() uint64 { return m.routes.recent.generation }
 
 // Changed returns the Topic Filter of the route change that led to a generation: only for
 // Topic Names that it matches may Match have another result. It returns "" if that is
 // possible for all Topic Names, or if the change is not remembered any more.
-func (c *recentChanges) Changed(generation uint64) string {
+func (m *machine) Changed(generation uint64) string { return m.routes.recent.filterAt(generation) }
+
+func (c *recentChanges) filterAt(generation uint64) string {
 	if c.generation-generation >= maxRecentChanges {
 		return ""
 	}

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
-	"google.golang.org/protobuf/proto"
 )
 
 // Node is what the directory knows about a node. Info is read-only.
@@ -34,37 +35,24 @@ func (n *Node) refuseDisk(disk string) {
 	n.refused = n.refused[max(0, len(n.refused)-maxRefusedDisks):]
 }
 
-// membership owns the cluster's id and version, and the list of its nodes. A node has at
-// most one process that is up, and one disk. Whenever its process ends or changes,
-// membership fences the former one.
-type membership struct {
-	clusterID string
-	version   uint32
-	nodes     map[string]*Node
-	streams   *streams
-}
+// nodeTable has the nodes by name, including removed ones. A node has one disk, and at most one
+// process that is up.
+type nodeTable map[string]*Node
 
-// ClusterID returns the cluster's id, "" before birth.
-func (m *membership) ClusterID() string { return m.clusterID }
-
-// Version returns the cluster version, which every node can serve. It never falls; a node
-// that cannot serve it is refused.
-func (m *membership) Version() uint32 { return m.version }
-
-// Nodes returns all nodes in name order, without those that were removed.
-func (m *membership) Nodes() []Node {
-	nodes := make([]Node, 0, len(m.nodes))
-	for _, name := range slices.Sorted(maps.Keys(m.nodes)) {
-		if n := m.nodes[name]; !n.removed {
+// members returns the nodes that were not removed, in name order.
+func (t nodeTable) members() []Node {
+	nodes := make([]Node, 0, len(t))
+	for _, name := range slices.Sorted(maps.Keys(t)) {
+		if n := t[name]; !n.removed {
 			nodes = append(nodes, *n)
 		}
 	}
 	return nodes
 }
 
-// Node returns a node that was not removed.
-func (m *membership) Node(name string) (Node, bool) {
-	n, ok := m.nodes[name]
+// member returns a node that was not removed.
+func (t nodeTable) member(name string) (Node, bool) {
+	n, ok := t[name]
 	if !ok || n.removed {
 		return Node{}, false
 	}
@@ -72,29 +60,49 @@ func (m *membership) Node(name string) (Node, bool) {
 }
 
 // isCurrentDisk reports whether a server's node is a member, and still has this disk.
-func (m *membership) isCurrentDisk(server string) bool {
+func (t nodeTable) isCurrentDisk(server string) bool {
 	node, disk, _ := strings.Cut(server, "/")
-	n, ok := m.Node(node)
+	n, ok := t.member(node)
 	return ok && n.Info.Disk == disk
 }
 
-// IsUp reports whether a server's node is up with this disk.
-func (m *membership) IsUp(server string) bool {
-	n, _ := m.Node(nodeOf(server))
-	return n.Up && m.isCurrentDisk(server)
+func (t nodeTable) isUp(server string) bool {
+	n, _ := t.member(nodeOf(server))
+	return n.Up && t.isCurrentDisk(server)
 }
+
+func (t nodeTable) isAbandoned(server string) bool {
+	n, _ := t.member(nodeOf(server))
+	return !t.isCurrentDisk(server) || !n.Up && (n.Drained || n.Leaving)
+}
+
+// ClusterID returns the cluster's id, "" before birth.
+func (m *machine) ClusterID() string { return m.clusterID }
+
+// Version returns the cluster version, which every node can serve. It never falls; a node
+// that cannot serve it is refused.
+func (m *machine) Version() uint32 { return m.version }
+
+// isVersion1 reports whether nodes that know only log format 1 may apply the same entries.
+func (m *machine) isVersion1() bool { return m.version < stream.FormatTaken }
+
+// Nodes returns all nodes in name order, without those that were removed.
+func (m *machine) Nodes() []Node { return m.nodes.members() }
+
+// Node returns a node that was not removed.
+func (m *machine) Node(name string) (Node, bool) { return m.nodes.member(name) }
+
+// IsUp reports whether a server's node is up with this disk.
+func (m *machine) IsUp(server string) bool { return m.nodes.isUp(server) }
 
 // IsAbandoned reports whether a server is down and has to give its replicas away: an operator has drained
 // its node or removes it, or the node has another disk.
-func (m *membership) IsAbandoned(server string) bool {
-	n, _ := m.Node(nodeOf(server))
-	return !m.isCurrentDisk(server) || !n.Up && (n.Drained || n.Leaving)
-}
+func (m *machine) IsAbandoned(server string) bool { return m.nodes.isAbandoned(server) }
 
 // FencesSince returns the fences that a group at this fence number has not applied yet. For each node
 // that changed later, it returns the lowest boot that is not fenced, in the order of the nodes' last
 // changes.
-func (m *membership) FencesSince(number uint64) []*shoalpb.NodeBoot {
+func (m *machine) FencesSince(number uint64) []*shoalpb.NodeBoot {
 	changed := map[uint64]string{}
 	for name, n := range m.nodes {
 		if n.Fence > number {
@@ -104,13 +112,13 @@ func (m *membership) FencesSince(number uint64) []*shoalpb.NodeBoot {
 	var fences []*shoalpb.NodeBoot
 	for _, fence := range slices.Sorted(maps.Keys(changed)) {
 		name := changed[fence]
-		fences = append(fences, &shoalpb.NodeBoot{Node: name, Boot: m.streams.MinBoot(name)})
+		fences = append(fences, &shoalpb.NodeBoot{Node: name, Boot: m.MinBoot(name)})
 	}
 	return fences
 }
 
-// create makes the founding members the nodes of a new cluster.
-func (m *membership) create(b *shoalpb.Birth) {
+// createNodes makes the founding members the nodes of a new cluster.
+func (m *machine) createNodes(b *shoalpb.Birth) {
 	m.clusterID, m.version = b.ClusterId, b.Version
 	for _, member := range b.Members {
 		m.nodes[member.Node] = &Node{Info: &shoalpb.NodeInfo{Node: member.Node, Disk: member.Disk}}
@@ -119,7 +127,7 @@ func (m *membership) create(b *shoalpb.Birth) {
 
 // applyNodeUp admits a process and fences all lower boots of its node. It returns the
 // reason of a refusal, or "".
-func (m *membership) applyNodeUp(up *shoalpb.NodeUp, eff *Effects) string {
+func (m *machine) applyNodeUp(up *shoalpb.NodeUp, eff *Effects) string {
 	info := up.Node
 	if refused := m.Refuse(info); refused.Reason != "" {
 		return refused.Reason
@@ -143,26 +151,26 @@ func (m *membership) applyNodeUp(up *shoalpb.NodeUp, eff *Effects) string {
 			now.Drained, now.Leaving = known.Drained, known.Leaving
 		}
 	}
-	now.Fence = m.streams.fence(info.Node, info.Boot, eff)
+	now.Fence = m.fenceBelow(info.Node, info.Boot, eff)
 	m.nodes[info.Node] = now
 	m.raiseVersion()
 	return ""
 }
 
 // applyNodeDown fences a process, unless the node has another one by now.
-func (m *membership) applyNodeDown(down *shoalpb.NodeDown, eff *Effects) string {
+func (m *machine) applyNodeDown(down *shoalpb.NodeDown, eff *Effects) string {
 	n := m.nodes[down.Node]
 	if n == nil || !n.Up || n.Info.Boot != down.Boot {
 		return ""
 	}
 	n.Up = false
-	n.Fence = m.streams.fence(down.Node, down.Boot+1, eff)
+	n.Fence = m.fenceBelow(down.Node, down.Boot+1, eff)
 	return ""
 }
 
 // applySetNode records what an operator wants for a node. It returns the reason of a
 // refusal, or "".
-func (m *membership) applySetNode(s *shoalpb.SetNode, eff *Effects) string {
+func (m *machine) applySetNode(s *shoalpb.SetNode, eff *Effects) string {
 	n := m.nodes[s.Node]
 	if n == nil || n.removed {
 		return fmt.Sprintf("there is no node %q", s.Node)
@@ -175,17 +183,17 @@ func (m *membership) applySetNode(s *shoalpb.SetNode, eff *Effects) string {
 }
 
 // removeNode removes a node, fences its processes, and refuses its disk for ever.
-func (m *membership) removeNode(name string, eff *Effects) {
+func (m *machine) removeNode(name string, eff *Effects) {
 	n := m.nodes[name]
 	n.Up, n.Drained, n.Leaving, n.removed = false, false, false, true
 	n.refuseDisk(n.Info.Disk)
-	n.Fence = m.streams.fence(name, max(n.Info.Boot+1, m.streams.MinBoot(name)), eff)
+	n.Fence = m.fenceBelow(name, max(n.Info.Boot+1, m.MinBoot(name)), eff)
 	m.raiseVersion()
 }
 
 // raiseVersion sets the cluster version to the highest one that all nodes can serve. It
 // does not rise while a founding member has not announced itself.
-func (m *membership) raiseVersion() {
+func (m *machine) raiseVersion() {
 	lowest := ^uint32(0)
 	for _, n := range m.nodes {
 		if !n.removed {
@@ -199,7 +207,7 @@ func (m *membership) raiseVersion() {
 
 // reduceToOneNode makes server the only node, in a cluster with another id. All processes that the
 // former cluster can have had are fenced, and the disks of the other nodes refused.
-func (m *membership) reduceToOneNode(clusterID string, server *shoalpb.NodeDisk, eff *Effects) {
+func (m *machine) reduceToOneNode(clusterID string, server *shoalpb.NodeDisk, eff *Effects) {
 	m.clusterID = clusterID
 	for _, name := range slices.Sorted(maps.Keys(m.nodes)) {
 		n := m.nodes[name]
@@ -208,18 +216,18 @@ func (m *membership) reduceToOneNode(clusterID string, server *shoalpb.NodeDisk,
 			n.removed = true
 			n.refuseDisk(n.Info.Disk)
 		}
-		boot := m.streams.MinBoot(name) + recoverJump
-		if name == server.Node && n.Info.Disk == server.Disk && m.version < stream.FormatCharges { // wrong if the node had another disk later
-			boot = max(m.streams.MinBoot(name), 1)
+		boot := m.MinBoot(name) + recoverJump
+		if name == server.Node && n.Info.Disk == server.Disk && m.isVersion1() { // wrong if the node had another disk later
+			boot = max(m.MinBoot(name), 1)
 		}
-		n.Fence = m.streams.fence(name, boot, eff)
+		n.Fence = m.fenceBelow(name, boot, eff)
 	}
 	m.readmitDisk(server)
 }
 
 // readmitDisk makes server the present disk of its node, even if the disk was refused or the node
 // removed.
-func (m *membership) readmitDisk(server *shoalpb.NodeDisk) {
+func (m *machine) readmitDisk(server *shoalpb.NodeDisk) {
 	n := m.nodes[server.Node]
 	if n == nil {
 		n = &Node{Info: &shoalpb.NodeInfo{Node: server.Node, Disk: server.Disk, Version: m.version}}

@@ -16,8 +16,8 @@ func Slot(key string) int {
 	return int((h ^ h>>32) % Slots)
 }
 
-// RegisterSlot returns the slot of a topic's retained message: see topic.KeyOf. No entry older than
-// stream.FormatPresence retains a client's status.
+// RegisterSlot returns the slot of a topic's retained message: see topic.KeyOf. No entry of
+// format 1 retains a client's status.
 func RegisterSlot(name string) int {
 	return Slot(topic.KeyOf(name))
 }

@@ -72,7 +72,7 @@ func (p Placement) check() string {
 		return fmt.Sprintf("a shard has 1 to %d replicas, not %d", MaxReplicas, len(p.Replicas))
 	}
 	if p.Leaving != "" && !slices.Contains(p.Replicas, p.Leaving) {
-		return p.Leaving + " leaves without being a replica"
+		return p.Leaving + " cannot leave the shard: it is not a replica"
 	}
 	if len(p.Finished()) == 0 {
 		return "the last replica cannot leave"
@@ -93,44 +93,29 @@ func (p Placement) check() string {
 	return ""
 }
 
-// placements owns where keys and shards are: which shard has each slot of keys, and on which
-// servers the replicas of each shard are. After birth only transfers change slots. No two replicas of a
-// shard are on the same node, and a new replica is on the present disk of a member.
-type placements struct {
-	slots         []uint32    // the shard of each slot; nil before birth
-	initialShards uint32      // number of shards at birth
-	placement     []Placement // element i is for shard i+1
-	membership    *membership
-	// replicas is what an operator has chosen; 0 means Replicas, and keeps the row readable for older builds.
-	replicas uint32
-	// retainedMoves: retained messages move with the slots. It is false before the first transfer, and in
-	// clusters whose first transfer was older than stream.FormatRegisters.
-	retainedMoves bool
-}
-
 // Shards returns the number of shards, 0 before birth.
-func (p *placements) Shards() uint32 { return uint32(len(p.placement)) }
+func (m *machine) Shards() uint32 { return uint32(len(m.placement)) }
 
 // ShardOf returns the shard of a Client Identifier, 0 before birth.
-func (p *placements) ShardOf(client string) uint32 { return p.ShardOfSlot(Slot(client)) }
+func (m *machine) ShardOf(client string) uint32 { return m.ShardOfSlot(Slot(client)) }
 
 // RegisterOf returns the shard that keeps the retained message of a topic, 0 before birth.
-func (p *placements) RegisterOf(topic string) uint32 { return p.RegisterOfSlot(RegisterSlot(topic)) }
+func (m *machine) RegisterOf(topic string) uint32 { return m.RegisterOfSlot(RegisterSlot(topic)) }
 
 // RegisterOfSlot returns the shard that keeps the retained messages of a slot, 0 before birth.
-func (p *placements) RegisterOfSlot(slot int) uint32 {
-	if p.retainedMoves {
-		return p.ShardOfSlot(slot)
+func (m *machine) RegisterOfSlot(slot int) uint32 {
+	if m.retainedMoves {
+		return m.ShardOfSlot(slot)
 	}
-	return FirstShardOf(slot, p.initialShards)
+	return FirstShardOf(slot, m.initialShards)
 }
 
 // Registers returns the shards that keep retained messages. Shards that were just added are not among
 // them.
-func (p *placements) Registers() (shards []uint32) {
+func (m *machine) Registers() (shards []uint32) {
 	var has [MaxShards + 1]bool
-	for slot := range p.slots {
-		if shard := p.RegisterOfSlot(slot); !has[shard] {
+	for slot := range m.slots {
+		if shard := m.RegisterOfSlot(slot); !has[shard] {
 			has[shard] = true
 			shards = append(shards, shard)
 		}
@@ -141,8 +126,8 @@ func (p *placements) Registers() (shards []uint32) {
 
 // FirstRegisterOf returns the shard that had the retained message of a topic at the birth of the
 // cluster, 0 before. It never changes.
-func (p *placements) FirstRegisterOf(topic string) uint32 {
-	return FirstRegisterOf(topic, p.initialShards)
+func (m *machine) FirstRegisterOf(topic string) uint32 {
+	return FirstRegisterOf(topic, m.initialShards)
 }
 
 // FirstRegisterOf returns the shard that has the retained message of a topic in a new cluster with
@@ -160,33 +145,33 @@ func FirstShardOf(slot int, founded uint32) uint32 {
 }
 
 // Founded returns the number of shards at birth.
-func (p *placements) Founded() uint32 { return p.initialShards }
+func (m *machine) Founded() uint32 { return m.initialShards }
 
 // ShardOfSlot returns the shard of a slot, 0 before birth.
-func (p *placements) ShardOfSlot(slot int) uint32 {
-	if p.slots == nil {
+func (m *machine) ShardOfSlot(slot int) uint32 {
+	if m.slots == nil {
 		return 0
 	}
-	return p.slots[slot]
+	return m.slots[slot]
 }
 
 // Placement returns the servers of a shard's serving replicas, the preferred leader first;
 // nil if there is no such shard. The result is read-only.
-func (p *placements) Placement(group uint32) []string { return p.Placed(group).Replicas }
+func (m *machine) Placement(group uint32) []string { return m.Placed(group).Replicas }
 
 // Placed returns the whole placement of a shard; the zero Placement if there is no such
 // shard.
-func (p *placements) Placed(group uint32) Placement {
-	if group == 0 || group > p.Shards() {
+func (m *machine) Placed(group uint32) Placement {
+	if group == 0 || group > m.Shards() {
 		return Placement{}
 	}
-	return p.placement[group-1]
+	return m.placement[group-1]
 }
 
 // firstShardOn returns the first shard that has a replica on a node, or is to get one there; 0 if
 // there is none.
-func (p *placements) firstShardOn(node string) uint32 {
-	for i, placed := range p.placement {
+func (m *machine) firstShardOn(node string) uint32 {
+	for i, placed := range m.placement {
 		if slices.ContainsFunc(placed.Homes(), func(home string) bool { return nodeOf(home) == node }) {
 			return uint32(i + 1)
 		}
@@ -194,23 +179,23 @@ func (p *placements) firstShardOn(node string) uint32 {
 	return 0
 }
 
-// create divides the slots among the shards of a new cluster, and the shards among its
+// createShards divides the slots among the shards of a new cluster, and the shards among its
 // founding members.
-func (p *placements) create(b *shoalpb.Birth) {
-	p.slots, p.initialShards, p.replicas = make([]uint32, Slots), b.Shards, b.Replicas
-	for i := range p.slots {
-		p.slots[i] = FirstShardOf(i, p.initialShards)
+func (m *machine) createShards(b *shoalpb.Birth) {
+	m.slots, m.initialShards, m.replicas = make([]uint32, Slots), b.Shards, b.Replicas
+	for i := range m.slots {
+		m.slots[i] = FirstShardOf(i, m.initialShards)
 	}
-	for _, replicas := range Place(b.Shards, p.ReplicaCount(), b.Members) {
-		p.placement = append(p.placement, Placement{Replicas: replicas, Version: 1, Founders: replicas})
+	for _, replicas := range Place(b.Shards, m.ReplicaCount(), b.Members) {
+		m.placement = append(m.placement, Placement{Replicas: replicas, Version: 1, Founders: replicas})
 	}
 }
 
 // placeAll gives every shard a single replica, on server. Shards that are not in kept start with a new
 // log.
-func (p *placements) placeAll(server string, kept []uint32) {
-	for i := range p.placement {
-		now := &p.placement[i]
+func (m *machine) placeAll(server string, kept []uint32) {
+	for i := range m.placement {
+		now := &m.placement[i]
 		*now = Placement{Replicas: []string{server}, Version: now.Version + 1, Before: now.Before}
 		if !slices.Contains(kept, uint32(i+1)) {
 			now.Before = 0
@@ -221,11 +206,11 @@ func (p *placements) placeAll(server string, kept []uint32) {
 // applyPlace changes the placement of a shard. It returns the reason of a refusal, or "".
 // Two leaders of the directory may plan at the same time, so a plan that is based on
 // another version is refused.
-func (p *placements) applyPlace(place *shoalpb.Place, eff *Effects) string {
-	if place.Group == 0 || place.Group > p.Shards() {
+func (m *machine) applyPlace(place *shoalpb.Place, eff *Effects) string {
+	if place.Group == 0 || place.Group > m.Shards() {
 		return fmt.Sprintf("there is no shard %d", place.Group)
 	}
-	now := &p.placement[place.Group-1]
+	now := &m.placement[place.Group-1]
 	if place.Version != now.Version {
 		return fmt.Sprintf("the placement of shard %d has version %d, not %d", place.Group, now.Version, place.Version)
 	}
@@ -233,8 +218,8 @@ func (p *placements) applyPlace(place *shoalpb.Place, eff *Effects) string {
 	if reason := next.check(); reason != "" {
 		return reason
 	}
-	if next.Joining != "" && !p.membership.isCurrentDisk(next.Joining) {
-		return next.Joining + " is not a member with this disk"
+	if next.Joining != "" && !m.nodes.isCurrentDisk(next.Joining) {
+		return next.Joining + " cannot join the shard: its node is not a member, or has another disk"
 	}
 	*now = next
 	eff.Nodes = true

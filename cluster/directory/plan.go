@@ -22,8 +22,8 @@ type Conditions struct {
 }
 
 // Plan returns what PlanWith returns if no node is away and all have disk space.
-func (p *placements) Plan(settled func(node string) bool) []*shoalpb.Place {
-	return p.PlanWith(Conditions{Settled: settled})
+func (m *machine) Plan(settled func(node string) bool) []*shoalpb.Place {
+	return m.PlanWith(Conditions{Settled: settled})
 }
 
 // PlanWith returns the moves that would improve the placement of shards, the most urgent first;
@@ -36,8 +36,8 @@ func (p *placements) Plan(settled func(node string) bool) []*shoalpb.Place {
 // host, or in the same zone; move replicas from more to less loaded nodes; and spread the
 // preferred leaders. The last two are made only if loads become more equal and no shard
 // becomes more vulnerable, so they end at some point.
-func (p *placements) PlanWith(c Conditions) []*shoalpb.Place {
-	by := p.planner(c)
+func (m *machine) PlanWith(c Conditions) []*shoalpb.Place {
+	by := m.newPlanner(c)
 	return slices.Concat(by.eachShard(by.removeExtraReplica), by.repairs(), by.eachShard(by.replaceReplica), by.eachShard(by.addMissingReplica), by.spreadLocations(), by.balance(), by.eachShard(by.balancePreferredLeader))
 }
 
@@ -45,7 +45,7 @@ func (p *placements) PlanWith(c Conditions) []*shoalpb.Place {
 type planner struct {
 	Conditions
 	placement []Placement // element i is for shard i+1
-	members   *membership
+	nodes     nodeTable
 	// replicaCount is the value of ReplicaCount. wantReplicas is how many replicas a shard should have
 	// with the nodes that stay.
 	replicaCount, wantReplicas int
@@ -54,7 +54,7 @@ type planner struct {
 	load, preferredLeads map[string]int
 }
 
-func (p *placements) planner(c Conditions) *planner {
+func (m *machine) newPlanner(c Conditions) *planner {
 	none := func(string) bool { return false }
 	if c.Settled == nil {
 		c.Settled = none
@@ -65,12 +65,12 @@ func (p *placements) planner(c Conditions) *planner {
 	if c.Fits == nil {
 		c.Fits = func(string, uint32) bool { return true }
 	}
-	by := &planner{Conditions: c, placement: p.placement, members: p.membership, replicaCount: p.ReplicaCount(), load: map[string]int{}, preferredLeads: map[string]int{}}
-	for _, n := range p.membership.Nodes() {
+	by := &planner{Conditions: c, placement: m.placement, nodes: m.nodes, replicaCount: m.ReplicaCount(), load: map[string]int{}, preferredLeads: map[string]int{}}
+	for _, n := range m.Nodes() {
 		by.wantReplicas += boolToInt(!n.Leaving)
 	}
 	by.wantReplicas = min(by.wantReplicas, by.replicaCount)
-	for _, placed := range p.placement {
+	for _, placed := range m.placement {
 		for _, r := range placed.Finished() {
 			by.load[nodeOf(r)]++
 		}
@@ -113,9 +113,9 @@ func (p *planner) removeExtraReplica(group uint32, placed Placement) *shoalpb.Pl
 		return nil
 	}
 	rank := func(r string) []int {
-		n, _ := p.members.Node(nodeOf(r))
-		if !p.members.IsUp(r) {
-			return []int{2, boolToInt(p.members.IsAbandoned(r))}
+		n, _ := p.nodes.member(nodeOf(r))
+		if !p.nodes.isUp(r) {
+			return []int{2, boolToInt(p.nodes.isAbandoned(r))}
 		}
 		return []int{boolToInt(n.Drained || n.Leaving), p.colocation(placed.without(r), n), p.load[nodeOf(r)], boolToInt(r != placed.Replicas[0])}
 	}
@@ -127,11 +127,11 @@ func (p *planner) removeExtraReplica(group uint32, placed Placement) *shoalpb.Pl
 func (p *planner) replaceReplica(group uint32, placed Placement) *shoalpb.Place {
 	replicas := slices.Clone(placed.Replicas)
 	slices.SortStableFunc(replicas, func(a, b string) int {
-		return boolToInt(p.members.IsAbandoned(b)) - boolToInt(p.members.IsAbandoned(a))
+		return boolToInt(p.nodes.isAbandoned(b)) - boolToInt(p.nodes.isAbandoned(a))
 	})
 	for _, r := range replicas {
-		n, member := p.members.Node(nodeOf(r))
-		gone := !p.members.isCurrentDisk(r)
+		n, member := p.nodes.member(nodeOf(r))
+		gone := !p.nodes.isCurrentDisk(r)
 		if !gone && !n.Leaving && !n.Drained {
 			continue
 		}
@@ -169,7 +169,7 @@ func (p *planner) candidate(group uint32, otherReplicas []string, needed bool) s
 // candidates returns the nodes that are up, are not leaving, and have none of otherReplicas. It
 // includes drained nodes only if needed is set.
 func (p *planner) candidates(otherReplicas []string, needed bool) []Node {
-	return slices.DeleteFunc(p.members.Nodes(), func(n Node) bool {
+	return slices.DeleteFunc(p.nodes.members(), func(n Node) bool {
 		taken := slices.ContainsFunc(otherReplicas, func(r string) bool { return nodeOf(r) == n.Info.Node })
 		return taken || !n.Up || n.Leaving || n.Drained && !needed
 	})
@@ -208,7 +208,7 @@ func (p *planner) isBetter(group uint32, otherReplicas []string, a, b Node) bool
 // those in the same zone. A node with unknown location scores 0.
 func (p *planner) colocation(otherReplicas []string, n Node) (shared int) {
 	for _, r := range otherReplicas {
-		other, _ := p.members.Node(nodeOf(r))
+		other, _ := p.nodes.member(nodeOf(r))
 		if host := n.Info.Host; host != "" && host == other.Info.GetHost() {
 			shared += MaxReplicas
 		}
@@ -278,7 +278,7 @@ func (p *planner) balance() (plan []*shoalpb.Place) {
 
 // settledNodes returns the settled nodes that may get replicas for balance.
 func (p *planner) settledNodes() []Node {
-	return slices.DeleteFunc(p.members.Nodes(), func(n Node) bool { return !n.Up || n.Leaving || n.Drained || !p.Settled(n.Info.Node) })
+	return slices.DeleteFunc(p.nodes.members(), func(n Node) bool { return !n.Up || n.Leaving || n.Drained || !p.Settled(n.Info.Node) })
 }
 
 // balancePreferredLeader makes another replica the preferred leader: one whose node may lead and is the
@@ -302,6 +302,6 @@ func (p *planner) balancePreferredLeader(group uint32, placed Placement) *shoalp
 }
 
 func (p *planner) mayLead(server string) bool {
-	n, ok := p.members.Node(nodeOf(server))
-	return ok && p.members.isCurrentDisk(server) && !n.Leaving && !n.Drained
+	n, ok := p.nodes.member(nodeOf(server))
+	return ok && p.nodes.isCurrentDisk(server) && !n.Leaving && !n.Drained
 }

@@ -113,7 +113,7 @@ func settled(t *rapid.T, m *Machine) {
 		for _, r := range p.Replicas {
 			load[nodeOf(r)]++
 			n, _ := m.Node(nodeOf(r))
-			if bad := !m.isCurrentDisk(r) || n.Leaving || n.Drained; bad && len(unused) > 0 {
+			if bad := !m.nodes.isCurrentDisk(r) || n.Leaving || n.Drained; bad && len(unused) > 0 {
 				t.Fatalf("shard %d stays on %s (%v), and %v are free", group, r, p.Replicas, unused)
 			}
 		}

@@ -25,9 +25,9 @@ type Refusal struct {
 }
 
 // Refuse returns why a NodeUp would be refused now, if so.
-func (m *membership) Refuse(info *shoalpb.NodeInfo) Refusal {
+func (m *machine) Refuse(info *shoalpb.NodeInfo) Refusal {
 	if m.clusterID == "" {
-		return Refusal{Reason: "the cluster is not born", Wait: true}
+		return Refusal{Reason: "the cluster has not been created yet", Wait: true}
 	}
 	if reason := checkNames(info.Node, info.Disk); reason != "" {
 		return Refusal{Reason: reason}
@@ -48,27 +48,27 @@ func (m *membership) Refuse(info *shoalpb.NodeInfo) Refusal {
 	case known.Info.Disk == info.Disk && info.Boot < known.Info.Boot:
 		return Refusal{Reason: fmt.Sprintf("disk %s of node %s is rolled back: boot %d was seen, this is %d", info.Disk, info.Node, known.Info.Boot, info.Boot), BadDisk: true}
 	}
-	if lowest := max(1, m.streams.MinBoot(info.Node)); info.Boot < lowest {
+	if lowest := max(1, m.MinBoot(info.Node)); info.Boot < lowest {
 		return Refusal{Reason: fmt.Sprintf("boot %d of node %s is fenced: it needs %d or more", info.Boot, info.Node, lowest), MinBoot: lowest}
 	}
 	return Refusal{}
 }
 
 // Refused reports whether a disk may never join again.
-func (m *membership) Refused(node, disk string) bool {
+func (m *machine) Refused(node, disk string) bool {
 	n := m.nodes[node]
 	return n != nil && slices.Contains(n.refused, disk)
 }
 
 // Removed reports whether an operator has removed a node, and it has not joined again.
-func (m *membership) Removed(node string) bool {
+func (m *machine) Removed(node string) bool {
 	n := m.nodes[node]
 	return n != nil && n.removed
 }
 
 // refuseRemoval returns why a node cannot be removed, or "". It does not know whether the
 // node has replicas.
-func (m *membership) refuseRemoval(r *shoalpb.RemoveNode) string {
+func (m *machine) refuseRemoval(r *shoalpb.RemoveNode) string {
 	n := m.nodes[r.Node]
 	switch {
 	case n == nil || n.removed:
@@ -84,7 +84,7 @@ func (m *membership) refuseRemoval(r *shoalpb.RemoveNode) string {
 // checkNames returns what is wrong with the two names of a future ServerID, or "".
 func checkNames(node, disk string) string {
 	if node == "" || disk == "" || strings.Contains(node, "/") || strings.Contains(disk, "/") {
-		return fmt.Sprintf("%q, %q: names of nodes and disks are not empty and have no slash", node, disk)
+		return fmt.Sprintf("%q, %q: node and disk ids must not be empty or contain a slash", node, disk)
 	}
 	return ""
 }

@@ -40,7 +40,7 @@ func TestRefuse(t *testing.T) {
 		{"the next process", node("up", "d", 6), Refusal{}},
 		{"a newcomer", node("new", "d", 1), Refusal{}},
 		{"an old version", old, Refusal{Reason: "the cluster has 1"}},
-		{"a name with a slash", node("a/b", "d", 1), Refusal{Reason: "have no slash"}},
+		{"a name with a slash", node("a/b", "d", 1), Refusal{Reason: "contain a slash"}},
 		{"a second process with another disk", node("up", "e", 1), Refusal{Reason: "is up with another disk, d", Wait: true, Twin: "up:1"}},
 		{"another disk of a node that is down", node("down", "e", 6), Refusal{}},
 		{"another disk that does not know the boots before it", node("down", "e", 1), Refusal{Reason: "it needs 6 or more", MinBoot: 6}},

@@ -19,14 +19,14 @@ var (
 )
 
 // Missing returns the replicas of a shard that cannot serve: their node is down, or has another disk.
-func (p *placements) Missing(group uint32) []string {
-	return slices.DeleteFunc(slices.Clone(p.Placement(group)), p.membership.IsUp)
+func (m *machine) Missing(group uint32) []string {
+	return slices.DeleteFunc(slices.Clone(m.Placement(group)), m.IsUp)
 }
 
 // CheckRepair returns why a missing replica of a shard could not be rebuilt on another node now, or
 // nil. It does not know how much disk space the nodes have.
-func (p *placements) CheckRepair(group uint32, server string) error {
-	_, err := p.planner(Conditions{}).findReplacement(group, p.Placed(group), server)
+func (m *machine) CheckRepair(group uint32, server string) error {
+	_, err := m.newPlanner(Conditions{}).findReplacement(group, m.Placed(group), server)
 	return err
 }
 
@@ -35,7 +35,7 @@ func (p *placements) CheckRepair(group uint32, server string) error {
 func (p *planner) repairs() []*shoalpb.Place {
 	plan := p.eachShard(func(group uint32, placed Placement) *shoalpb.Place {
 		for _, r := range placed.Replicas {
-			if p.members.IsUp(r) || !p.Away(nodeOf(r)) {
+			if p.nodes.isUp(r) || !p.Away(nodeOf(r)) {
 				continue
 			}
 			if joining, err := p.findReplacement(group, placed, r); err == nil {
@@ -84,7 +84,7 @@ var failureDomains = []failureDomain{(*shoalpb.NodeInfo).GetHost, (*shoalpb.Node
 func (p *planner) hasMajority(replicas []string, of failureDomain) bool {
 	count := map[string]int{}
 	for _, r := range replicas {
-		n, _ := p.members.Node(nodeOf(r))
+		n, _ := p.nodes.member(nodeOf(r))
 		at := of(n.Info)
 		if count[at]++; at != "" && 2*count[at] > len(replicas) {
 			return true
@@ -96,7 +96,7 @@ func (p *planner) hasMajority(replicas []string, of failureDomain) bool {
 // countUp counts the servers that are up.
 func (p *planner) countUp(servers []string) (n int) {
 	for _, s := range servers {
-		n += boolToInt(p.members.IsUp(s))
+		n += boolToInt(p.nodes.isUp(s))
 	}
 	return n
 }

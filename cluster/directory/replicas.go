@@ -17,18 +17,18 @@ func CheckReplicas(n int) error {
 }
 
 // ReplicaCount returns how many replicas each shard has if the cluster has enough nodes.
-func (p *placements) ReplicaCount() int { return int(cmp.Or(p.replicas, Replicas)) }
+func (m *machine) ReplicaCount() int { return int(cmp.Or(m.replicas, Replicas)) }
 
 // applySetReplicas changes ReplicaCount; Plan then adds or removes replicas. It returns the reason of a
 // refusal, or "".
-func (p *placements) applySetReplicas(s *shoalpb.SetReplicas, eff *Effects) string {
-	if p.membership.clusterID == "" {
-		return "the cluster is not born"
+func (m *machine) applySetReplicas(s *shoalpb.SetReplicas, eff *Effects) string {
+	if m.clusterID == "" {
+		return "the cluster has not been created yet"
 	}
 	if err := CheckReplicas(int(s.Replicas)); err != nil {
 		return err.Error()
 	}
-	p.replicas = s.Replicas
+	m.replicas = s.Replicas
 	eff.Nodes = true
 	return ""
 }

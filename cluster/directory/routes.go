@@ -13,11 +13,11 @@ import (
 // have subscribers. It also knows which of them the state file lacks. Code that changes the targets of
 // a filter calls markDirty first, and calls record if Match may return something else.
 type routes struct {
-	filterList
-	trie   topic.Trie[filterPos] // of the plain filters
-	shared shares
-	sources
-	recentChanges
+	filters filterList
+	trie    topic.Trie[filterPos] // of the plain filters
+	shared  shares
+	sources sources
+	recent  recentChanges
 	// dirty are the filters whose routes changed since the last checkpoint was frozen. A filter that was
 	// removed and added again may be listed several times. nextCheckpoint is the number of the checkpoint
 	// that will write them.
@@ -69,7 +69,7 @@ func (r *routes) markDirty(f *filter) {
 // find returns the record of a plain filter, nil if it has no routes.
 func (r *routes) find(filter string) *filter {
 	if p := r.trie.Find(filter); p != nil {
-		return r.at(*p)
+		return r.filters.at(*p)
 	}
 	return nil
 }
@@ -78,14 +78,14 @@ func (r *routes) find(filter string) *filter {
 func (r *routes) findOrAdd(name string) *filter {
 	p := r.trie.Grow(name)
 	if *p == 0 {
-		*p = r.add(name)
+		*p = r.filters.add(name)
 	}
-	return r.at(*p)
+	return r.filters.at(*p)
 }
 
 // drop removes the record of a filter or Shared Subscription that has no targets any more.
 func (r *routes) drop(p filterPos) {
-	if moved := r.filterList.remove(p); moved == "" {
+	if moved := r.filters.remove(p); moved == "" {
 		return
 	} else if sh := r.shared.share(moved); sh != nil {
 		sh.pos = p
@@ -96,13 +96,13 @@ func (r *routes) drop(p filterPos) {
 
 // set adds or changes the route of source for filter. It keeps the string.
 func (r *routes) set(source Source, filter string, qos uint8) {
-	t, f := r.target(source), r.findOrAdd(filter)
+	t, f := r.sources.target(source), r.findOrAdd(filter)
 	have, known := f.qos(t.id)
 	if known && have == qos {
 		return
 	}
 	r.markDirty(f) // a checkpoint treats a filter without targets as missing
-	r.record(f.name)
+	r.recent.record(f.name)
 	r.put(t, f, qos)
 }
 
@@ -115,14 +115,14 @@ func (r *routes) put(t *target, f *filter, qos uint8) {
 
 // remove removes the route of source for filter, if there is one.
 func (r *routes) remove(source Source, filter string) {
-	id, ok := r.ids[source]
+	id, ok := r.sources.ids[source]
 	if !ok {
 		return
 	}
 	if f := r.find(filter); f != nil {
 		if _, ok := f.qos(id); ok {
-			r.record(f.name)
-			r.clear(r.byID[id], f)
+			r.recent.record(f.name)
+			r.clear(r.sources.byID[id], f)
 		}
 	}
 }
@@ -149,16 +149,16 @@ func (r *routes) setShare(source Source, name string, w memberCount) {
 	} else {
 		sh = r.addShare(name)
 	}
-	r.markDirty(r.at(sh.pos))
+	r.markDirty(r.filters.at(sh.pos))
 	filter, _ := innerFilter(sh.name)
-	r.record(filter)
-	r.putShare(r.target(source), sh, w)
+	r.recent.record(filter)
+	r.putShare(r.sources.target(source), sh, w)
 }
 
 // addShare adds a Shared Subscription without targets. It must not exist yet.
 func (r *routes) addShare(name string) *share {
 	sh := r.shared.add(strings.Clone(name))
-	sh.pos = r.add(sh.name)
+	sh.pos = r.filters.add(sh.name)
 	return sh
 }
 
@@ -175,14 +175,14 @@ func (r *routes) removeShare(source Source, name string) {
 	if sh := r.shared.share(name); sh != nil {
 		if i, ok := sh.find(source); ok {
 			filter, _ := innerFilter(name)
-			r.record(filter)
+			r.recent.record(filter)
 			r.clearShare(sh.targets[i].target, sh)
 		}
 	}
 }
 
 func (r *routes) clearShare(t *target, sh *share) {
-	r.markDirty(r.at(sh.pos))
+	r.markDirty(r.filters.at(sh.pos))
 	t.routes--
 	if sh.remove(t.Source); len(sh.targets) == 0 {
 		r.shared.delete(sh)
@@ -192,8 +192,8 @@ func (r *routes) clearShare(t *target, sh *share) {
 
 // fence invalidates the routes of all processes of node below boot. sweep removes them.
 func (r *routes) fence(node string, boot uint64) {
-	for range r.invalidate(node, boot) {
-		r.record("")
+	for range r.sources.invalidate(node, boot) {
+		r.recent.record("")
 	}
 }
 
@@ -201,12 +201,12 @@ func (r *routes) fence(node string, boot uint64) {
 // find them. It goes from the last filter to the first, so a filter that takes the position of a
 // removed one has been scanned already.
 func (r *routes) sweep(limit int) {
-	for left := limit * scansPerRemoval; len(r.dead) > 0; r.release() {
-		t := r.dead[0]
+	for left := limit * scansPerRemoval; len(r.sources.dead) > 0; r.sources.release() {
+		t := r.sources.dead[0]
 		if r.sweepCursor == 0 {
-			r.sweepCursor = r.count + 1
+			r.sweepCursor = r.filters.count + 1
 		}
-		for r.sweepCursor = min(r.sweepCursor, r.count+1); t.routes > 0; left-- {
+		for r.sweepCursor = min(r.sweepCursor, r.filters.count+1); t.routes > 0; left-- {
 			if left <= 0 {
 				return
 			}
@@ -221,7 +221,7 @@ func (r *routes) sweep(limit int) {
 
 // sweepFrom removes the route of t for the filter at p, if there is one.
 func (r *routes) sweepFrom(t *target, p filterPos) (removed bool) {
-	f := r.at(p)
+	f := r.filters.at(p)
 	if _, removed = f.qos(t.id); removed {
 		r.clear(t, f)
 	} else if sh := r.shareAt(f); sh != nil {
@@ -244,7 +244,7 @@ func (r *routes) shareAt(f *filter) *share {
 // removeShards removes the routes of the shards 1 to shards, except those in kept.
 func (r *routes) removeShards(shards uint32, kept []uint32) {
 	var filters, shared []string
-	r.each(func(f *filter) {
+	r.filters.each(func(f *filter) {
 		if r.shareAt(f) == nil {
 			filters = append(filters, f.name)
 		} else {
@@ -272,7 +272,9 @@ const (
 )
 
 // Held returns approximately how many bytes of memory the routes take.
-func (r *routes) Held() int {
+func (m *machine) Held() int { return m.routes.memory() }
+
+func (r *routes) memory() int {
 	shared := &r.shared.byFilter
-	return r.trie.Bytes() + shared.Bytes() + shared.Len()*sharedBytes + int(r.count)*int(unsafe.Sizeof(filter{})) + r.dirty.count()*changeBytes
+	return r.trie.Bytes() + shared.Bytes() + shared.Len()*sharedBytes + int(r.filters.count)*int(unsafe.Sizeof(filter{})) + r.dirty.count()*changeBytes
 }

@@ -130,8 +130,8 @@ func TestNothingStays(t *testing.T) {
 	if n := m.routes.trie.Len(); n != 5 || len(f.rows[bucketRoutes]) != 5 {
 		t.Errorf("%d routes and %d rows are left", n, len(f.rows[bucketRoutes]))
 	}
-	if len(m.routes.byID) > 2 || m.routes.dead != nil || m.dirty.count() != 0 {
-		t.Errorf("%d ids, %d dead, %d dirty", len(m.routes.byID), len(m.routes.dead), m.dirty.count())
+	if len(m.routes.sources.byID) > 2 || m.routes.sources.dead != nil || m.routes.dirty.count() != 0 {
+		t.Errorf("%d ids, %d dead, %d dirty", len(m.routes.sources.byID), len(m.routes.sources.dead), m.routes.dirty.count())
 	}
 }
 
@@ -146,8 +146,8 @@ func TestIDsAreReused(t *testing.T) {
 		}
 	}
 	apply(t, m, up("x", 101))
-	if len(m.routes.byID) > 2 || m.routes.trie.Len() != 0 {
-		t.Errorf("%d ids, %d filters", len(m.routes.byID), m.routes.trie.Len())
+	if len(m.routes.sources.byID) > 2 || m.routes.trie.Len() != 0 {
+		t.Errorf("%d ids, %d filters", len(m.routes.sources.byID), m.routes.trie.Len())
 	}
 }
 

@@ -3,15 +3,17 @@ package directory
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
-	"google.golang.org/protobuf/proto"
 )
 
 // This file has the format of the state file: its buckets, and how each part of the state
@@ -62,13 +64,13 @@ func decode(v []byte, r vtRow) error {
 		return err
 	}
 	if r.GetFormat() != rowFormat {
-		return fmt.Errorf("unknown format %d", r.GetFormat())
+		return fmt.Errorf("unknown row format %d", r.GetFormat())
 	}
 	return stream.CheckKnown(r)
 }
 
-// rows returns the rows of all nodes, also of those that were removed.
-func (m *membership) rows() (rows []row) {
+// nodeRows returns the rows of all nodes, also of those that were removed.
+func (m *machine) nodeRows() (rows []row) {
 	for _, name := range slices.Sorted(maps.Keys(m.nodes)) {
 		n := m.nodes[name]
 		rows = append(rows, row{bucketNodes, []byte(name), encode(&shoalpb.NodeRow{
@@ -79,13 +81,13 @@ func (m *membership) rows() (rows []row) {
 	return rows
 }
 
-func (m *membership) load(k, v []byte) error {
+func (m *machine) loadNode(k, v []byte) error {
 	var r shoalpb.NodeRow
 	if err := decode(v, &r); err != nil {
 		return err
 	}
 	if r.Info == nil {
-		return fmt.Errorf("no node")
+		return errors.New("the row has no node information")
 	}
 	m.nodes[string(k)] = &Node{
 		Info: r.Info, Up: r.Up, Fence: r.Fence,
@@ -94,8 +96,8 @@ func (m *membership) load(k, v []byte) error {
 	return nil
 }
 
-func (p *placements) rows() (rows []row) {
-	for i, placed := range p.placement {
+func (m *machine) placementRows() (rows []row) {
+	for i, placed := range m.placement {
 		key := binary.BigEndian.AppendUint32(nil, uint32(i+1))
 		rows = append(rows, row{bucketPlacement, key, encode(&shoalpb.PlacementRow{
 			Format: rowFormat, Replicas: placed.Replicas, Version: placed.Version,
@@ -105,19 +107,19 @@ func (p *placements) rows() (rows []row) {
 	return rows
 }
 
-func (p *placements) load(k, v []byte) error {
+func (m *machine) loadPlacement(k, v []byte) error {
 	var r shoalpb.PlacementRow
 	if err := decode(v, &r); err != nil {
 		return err
 	}
 	if len(k) != 4 {
-		return fmt.Errorf("key of %d bytes", len(k))
+		return fmt.Errorf("the key has %d bytes, want 4", len(k))
 	}
 	group := binary.BigEndian.Uint32(k)
-	if group == 0 || group > p.Shards() {
-		return fmt.Errorf("no shard %d", group)
+	if group == 0 || group > m.Shards() {
+		return fmt.Errorf("shard %d does not exist", group)
 	}
-	p.placement[group-1] = Placement{r.Replicas, r.Version, r.Joining, r.Leaving, r.Founders, r.Before}
+	m.placement[group-1] = Placement{r.Replicas, r.Version, r.Joining, r.Leaving, r.Founders, r.Before}
 	return nil
 }
 
@@ -142,16 +144,16 @@ func (r *routes) eachRow(add func(row)) {
 		}
 	}
 	var plain []*filter
-	r.each(func(f *filter) {
+	r.filters.each(func(f *filter) {
 		if r.shareAt(f) == nil {
 			plain = append(plain, f)
 		}
 	})
 	slices.SortFunc(plain, func(a, b *filter) int { return strings.Compare(a.name, b.name) })
 	for _, f := range plain {
-		addLiving(f.name, r.sources.rows(&f.targetSet, r.alive))
+		addLiving(f.name, r.sources.rows(&f.targetSet, r.sources.alive))
 	}
-	r.shared.each(func(sh *share) { addLiving(sh.name, sh.rows(r.alive)) })
+	r.shared.each(func(sh *share) { addLiving(sh.name, sh.rows(r.sources.alive)) })
 }
 
 // load loads the routes of a filter. It leaves out routes of processes that were fenced
@@ -167,7 +169,7 @@ func (r *routes) load(k, v []byte, known routeRows, isFenced func(Source) bool) 
 	}
 	for _, t := range stored.Targets {
 		if t.Qos > 2 {
-			return fmt.Errorf("QoS %d", t.Qos)
+			return fmt.Errorf("invalid QoS %d", t.Qos)
 		}
 		source := Source{Group: t.Group, Node: t.Node, Boot: t.Boot}
 		if isFenced(source) {
@@ -201,14 +203,14 @@ func (known routeRows) decode(v []byte) (*shoalpb.RouteRow, error) {
 // restore adds a route that the state file has.
 func (r *routes) restore(source Source, filter string, t *shoalpb.RouteTarget) {
 	if _, shared := innerFilter(filter); !shared {
-		r.put(r.target(source), r.findOrAdd(filter), uint8(t.Qos))
+		r.put(r.sources.target(source), r.findOrAdd(filter), uint8(t.Qos))
 		return
 	}
 	sh := r.shared.share(filter)
 	if sh == nil {
 		sh = r.addShare(filter)
 	}
-	r.putShare(r.target(source), sh, memberCount{uint8(t.Qos), t.Members, t.Attached, t.Behind, topic.Seats(t.Seats)})
+	r.putShare(r.sources.target(source), sh, memberCount{uint8(t.Qos), t.Members, t.Attached, t.Behind, topic.Seats(t.Seats)})
 }
 
 // routeRow returns the row of a filter. It has no value if there are no targets.

@@ -125,7 +125,7 @@ func BenchmarkScale(b *testing.B) {
 		b.ReportMetric((cpu(b) - used).Seconds(), "restore-cpu-s")
 		b.ReportMetric(status(b, "RssAnon")/(1<<20), "restored-rss-MiB")
 		b.ReportMetric(status(b, "VmHWM")/(1<<20), "peak-MiB") // with pages of the mapped file
-		if n := int(m.routes.count); n != *scaleRoutes || m.Applied() != last {
+		if n := int(m.routes.filters.count); n != *scaleRoutes || m.Applied() != last {
 			b.Fatalf("restored %d routes at entry %d, want %d at %d", n, m.Applied(), *scaleRoutes, last)
 		}
 		close()

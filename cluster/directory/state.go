@@ -16,24 +16,24 @@ import (
 // Freeze starts a checkpoint of the state at Applied. It takes about as long as an apply.
 // The caller then calls Write and Done. Freeze abandons the former checkpoint if that is
 // not done.
-func (m *Machine) Freeze() *Checkpoint {
+func (m *machine) Freeze() *Checkpoint {
 	return newCheckpoint(m.routes, m.smallRows(m.applied), m.checkpointPage)
 }
 
 // smallRows returns all rows except those of routes. There are only a few.
-func (m *Machine) smallRows(applied uint64) []row {
+func (m *machine) smallRows(applied uint64) []row {
 	return slices.Concat(
 		[]row{
-			{bucketStreams, onlyKey, m.in.AppendRow(nil)},
+			{bucketStreams, onlyKey, m.streams.AppendRow(nil)},
 			{bucketCluster, onlyKey, encode(m.clusterRow(applied))},
 		},
-		m.membership.rows(),
-		m.placements.rows(),
+		m.nodeRows(),
+		m.placementRows(),
 		m.bans.rows(),
 	)
 }
 
-func (m *Machine) clusterRow(applied uint64) *shoalpb.DirectoryRow {
+func (m *machine) clusterRow(applied uint64) *shoalpb.DirectoryRow {
 	r := &shoalpb.DirectoryRow{
 		Format: rowFormat, Applied: applied, ClusterId: m.clusterID, Shards: m.Shards(), Version: m.version, Slots: m.slots,
 		Additions: m.additions, Transfers: m.lastTransfer, Transfer: m.activeTransfer, Retained: m.retainedMoves, Replicas: m.replicas,
@@ -47,7 +47,7 @@ func (m *Machine) clusterRow(applied uint64) *shoalpb.DirectoryRow {
 // Digest returns a hash of the replicated state. It is the same on all replicas that
 // applied the same entries. It does not contain Applied, because not every replica applies
 // raft's own entries. It reads all routes.
-func (m *Machine) Digest() [32]byte {
+func (m *machine) Digest() [32]byte {
 	h := sha256.New()
 	var buf []byte
 	add := func(r row) {
@@ -82,17 +82,17 @@ func StoredVersion(scan func(bucket string, fn func(k, v []byte) error) error) (
 // Restore fills a new machine with the rows that checkpoints have written. scan must call
 // fn for each row of a bucket; a missing bucket has no rows. Restore does not keep k and v.
 // After an error the machine must not be used.
-func (m *Machine) Restore(scan func(bucket string, fn func(k, v []byte) error) error) error {
+func (m *machine) Restore(scan func(bucket string, fn func(k, v []byte) error) error) error {
 	known := routeRows{}
 	// Streams come before routes, because they say which processes are fenced.
 	for _, b := range []struct {
 		bucket string
 		load   func(k, v []byte) error
 	}{
-		{bucketStreams, func(_, v []byte) error { return m.in.LoadRow(v) }},
+		{bucketStreams, func(_, v []byte) error { return m.streams.LoadRow(v) }},
 		{bucketCluster, m.loadCluster},
-		{bucketNodes, m.membership.load},
-		{bucketPlacement, m.placements.load},
+		{bucketNodes, m.loadNode},
+		{bucketPlacement, m.loadPlacement},
 		{bucketBans, m.bans.load},
 		{bucketRoutes, func(k, v []byte) error { return m.routes.load(k, v, known, m.isFenced) }},
 	} {
@@ -109,17 +109,17 @@ func (m *Machine) Restore(scan func(bucket string, fn func(k, v []byte) error) e
 	return nil
 }
 
-func (m *Machine) loadCluster(_, v []byte) error {
+func (m *machine) loadCluster(_, v []byte) error {
 	var r shoalpb.DirectoryRow
 	if err := decode(v, &r); err != nil {
 		return err
 	}
 	if born := r.ClusterId != ""; born && len(r.Slots) != Slots || !born && len(r.Slots) != 0 || r.Shards > MaxShards {
-		return fmt.Errorf("%d slots, %d shards", len(r.Slots), r.Shards)
+		return fmt.Errorf("invalid number of slots (%d) or shards (%d)", len(r.Slots), r.Shards)
 	}
 	for _, shard := range r.Slots {
 		if shard == 0 || shard > r.Shards {
-			return fmt.Errorf("no shard %d", shard)
+			return fmt.Errorf("shard %d does not exist", shard)
 		}
 	}
 	m.applied, m.clusterID, m.version = r.Applied, r.ClusterId, r.Version

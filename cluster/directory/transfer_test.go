@@ -116,7 +116,7 @@ func TestTransfers(t *testing.T) {
 
 // TestParts: shards that were added take no part of the limits from the others before they have slots.
 func TestParts(t *testing.T) {
-	x := New().transfers
+	x := New()
 	for slot := range Slots {
 		x.slots = append(x.slots, uint32(slot%3)+1)
 	}
