@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/shard/check"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -17,6 +18,9 @@ func fullEntry() *shoalpb.Entry {
 	batch := &shoalpb.Batch{Node: "X", Boot: 1, Target: 1, TargetLife: 1, First: 1}
 	e := &shoalpb.Entry{Format: stream.FirstFormat, Proposals: []*shoalpb.Proposal{{Batch: batch}}}
 	eachKind(&shoalpb.Command{}, func(m proto.Message) {
+		if c := m.(*shoalpb.Command).Connector; c != nil {
+			c.Client, c.Action = mqtt.ConnectorPrefix+"c", shoalpb.ConnectorCommand_ACTION_CREATE
+		}
 		if _, err := commandKinds.Of(m.(*shoalpb.Command)); err == nil {
 			batch.Commands = append(batch.Commands, m.(*shoalpb.Command))
 		}
