@@ -798,7 +798,7 @@ func (x *RemoveNode) GetDisk() string {
 	return ""
 }
 
-// AddShards, of format 8, adds shards. They get their slots by Transfers.
+// AddShards, of format 12, adds shards. They get their slots by Transfers.
 type AddShards struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// shards is how many the cluster has then.
@@ -844,7 +844,7 @@ func (x *AddShards) GetShards() uint32 {
 	return 0
 }
 
-// Transfer, of format 8, gives slots of one shard, with the sessions of their clients, to
+// Transfer, of format 12, gives slots of one shard, with the sessions of their clients, to
 // another. The cluster pauses between the first and the last step.
 type Transfer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -855,7 +855,7 @@ type Transfer struct {
 	From  uint32   `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
 	To    uint32   `protobuf:"varint,4,opt,name=to,proto3" json:"to,omitempty"`
 	Slots []uint32 `protobuf:"varint,5,rep,packed,name=slots,proto3" json:"slots,omitempty"`
-	// retained, of format 9: retained messages move with the slots. It is the same for all transfers
+	// retained, of format 12: retained messages move with the slots. It is the same for all transfers
 	// of a cluster.
 	Retained      bool `protobuf:"varint,6,opt,name=retained,proto3" json:"retained,omitempty"`
 	unknownFields protoimpl.UnknownFields

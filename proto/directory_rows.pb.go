@@ -280,7 +280,7 @@ type DirectoryRow struct {
 	// transfers counts the transfers of slots, and transfer is the one that is under way.
 	Transfers uint64    `protobuf:"varint,9,opt,name=transfers,proto3" json:"transfers,omitempty"`
 	Transfer  *Transfer `protobuf:"bytes,10,opt,name=transfer,proto3" json:"transfer,omitempty"`
-	// retained: retained messages move with the slots. Of format 9.
+	// retained: retained messages move with the slots. Of format 12.
 	Retained bool `protobuf:"varint,11,opt,name=retained,proto3" json:"retained,omitempty"`
 	// replicas is as in SetReplicas; 0 means 3. Of format 13.
 	Replicas      uint32 `protobuf:"varint,12,opt,name=replicas,proto3" json:"replicas,omitempty"`

@@ -45,7 +45,7 @@ type Message struct {
 	// publisher is the publishing client's identifier, for No Local
 	// ([MQTT-3.8.3-3]).
 	Publisher string `protobuf:"bytes,7,opt,name=publisher,proto3" json:"publisher,omitempty"`
-	// payer, of format 4, is for whom the message is kept if it is retained: as in
+	// payer, of format 12, is for whom the message is kept if it is retained: as in
 	// Open. Of others it is 0.
 	Payer uint64 `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
 	// published_us, of format 13, is when its PUBLISH was read, in microseconds since 1970 by the clock of that

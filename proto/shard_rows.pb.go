@@ -51,15 +51,15 @@ type ShardMeta struct {
 	// next_due and next_replay are the next numbers of due messages and replays.
 	NextDue    uint64 `protobuf:"varint,11,opt,name=next_due,json=nextDue,proto3" json:"next_due,omitempty"`
 	NextReplay uint64 `protobuf:"varint,12,opt,name=next_replay,json=nextReplay,proto3" json:"next_replay,omitempty"`
-	// limits, of format 3, are those that a leader has said last.
+	// limits, of format 12, are those that a leader has said last.
 	Limits *ShardLimits `protobuf:"bytes,13,opt,name=limits,proto3" json:"limits,omitempty"`
-	// statuses, of format 5, are those that subscribers have not been told yet, the oldest
+	// statuses, of format 12, are those that subscribers have not been told yet, the oldest
 	// first; first_status is its number.
 	Statuses    []*ClientStatus `protobuf:"bytes,14,rep,name=statuses,proto3" json:"statuses,omitempty"`
 	FirstStatus uint64          `protobuf:"varint,15,opt,name=first_status,json=firstStatus,proto3" json:"first_status,omitempty"`
-	// loaded, of format 6, is the last backup that was loaded completely.
+	// loaded, of format 12, is the last backup that was loaded completely.
 	Loaded string `protobuf:"bytes,16,opt,name=loaded,proto3" json:"loaded,omitempty"`
-	// slots and paused, of format 8, are as in the last Fence. arrived counts the pages of
+	// slots and paused, of format 12, are as in the last Fence. arrived counts the pages of
 	// the transfer that has the number paused.
 	Slots   []byte `protobuf:"bytes,17,opt,name=slots,proto3" json:"slots,omitempty"`
 	Paused  uint64 `protobuf:"varint,18,opt,name=paused,proto3" json:"paused,omitempty"`
@@ -725,7 +725,7 @@ type RetainedRow struct {
 	Body  uint64                 `protobuf:"varint,1,opt,name=body,proto3" json:"body,omitempty"`
 	// topic, only if the key is its hash.
 	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
-	// payer, of format 4, is that of the message, client a hash of its publisher.
+	// payer, of format 12, is that of the message, client a hash of its publisher.
 	Payer         uint64 `protobuf:"fixed64,3,opt,name=payer,proto3" json:"payer,omitempty"`
 	Client        uint64 `protobuf:"fixed64,4,opt,name=client,proto3" json:"client,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -900,18 +900,18 @@ type SessionRow struct {
 	// shares are the Shared Subscriptions that entries of queue came through; the
 	// queue names them by place.
 	Shares []string `protobuf:"bytes,21,rep,name=shares,proto3" json:"shares,omitempty"`
-	// last_conn, of format 2, is the last owner of a session that is detached.
+	// last_conn, of format 12, is the last owner of a session that is detached.
 	LastConn uint64 `protobuf:"varint,22,opt,name=last_conn,json=lastConn,proto3" json:"last_conn,omitempty"`
-	// bid, of format 2, is an Open that its node has not confirmed yet.
+	// bid, of format 12, is an Open that its node has not confirmed yet.
 	Bid *BidRow `protobuf:"bytes,23,opt,name=bid,proto3" json:"bid,omitempty"`
-	// wills, of format 2, are those of former whose Will is on its way.
+	// wills, of format 12, are those of former whose Will is on its way.
 	Wills []*WillRow `protobuf:"bytes,24,rep,name=wills,proto3" json:"wills,omitempty"`
-	// payer, of format 4, is as in Open.
+	// payer, of format 12, is as in Open.
 	Payer uint64 `protobuf:"fixed64,25,opt,name=payer,proto3" json:"payer,omitempty"`
-	// announced, of format 5: subscribers are told that the owner has connected, so they
+	// announced, of format 12: subscribers are told that the owner has connected, so they
 	// will be told that it has gone.
 	Announced bool `protobuf:"varint,26,opt,name=announced,proto3" json:"announced,omitempty"`
-	// unseen_seq, of format 6: the client may have seen any number below it. It is 0 unless
+	// unseen_seq, of format 12: the client may have seen any number below it. It is 0 unless
 	// entries of the queue were loaded from a backup.
 	UnseenSeq uint64 `protobuf:"varint,27,opt,name=unseen_seq,json=unseenSeq,proto3" json:"unseen_seq,omitempty"`
 	// restored_seq, of format 13, is the number of the first entry since the session
@@ -919,7 +919,7 @@ type SessionRow struct {
 	RestoredSeq uint64 `protobuf:"varint,40,opt,name=restored_seq,json=restoredSeq,proto3" json:"restored_seq,omitempty"`
 	// connector, of format 13, is set if the session is that of a connector.
 	Connector *ConnectorState `protobuf:"bytes,41,opt,name=connector,proto3" json:"connector,omitempty"`
-	// queue_rows is the number of the session's QueueRows. From format 2 of
+	// queue_rows is the number of the session's QueueRows. From format 12 of
 	// ShardMeta on.
 	QueueRows     uint32 `protobuf:"varint,30,opt,name=queue_rows,json=queueRows,proto3" json:"queue_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1299,7 +1299,7 @@ func (x *WillRow) GetPending() []*PendingRow {
 }
 
 // QueueRow is a part of a session's queue. Key: a number that is higher for later
-// parts, and the Client Identifier. From format 2 of ShardMeta on.
+// parts, and the Client Identifier. From format 12 of ShardMeta on.
 type QueueRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// first is the lowest seq of the part.
@@ -1373,9 +1373,9 @@ type ReplayRow struct {
 	// live are topics above that were published retained and delivered since the
 	// replay began: the replay leaves them out.
 	Live []string `protobuf:"bytes,5,rep,name=live,proto3" json:"live,omitempty"`
-	// older are those of them that will be forgotten first. Not written for what comes from format 9 on.
+	// older are those of them that will be forgotten first. Not written for what comes from format 12 on.
 	Older []string `protobuf:"bytes,6,rep,name=older,proto3" json:"older,omitempty"`
-	// seen are such topics with who published what came live. From format 2 on.
+	// seen are such topics with who published what came live. From format 12 on.
 	Seen          []*LiveRow `protobuf:"bytes,7,rep,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1583,9 +1583,9 @@ type ReceivedRow struct {
 	Pending []*PendingRow `protobuf:"bytes,5,rep,name=pending,proto3" json:"pending,omitempty"`
 	// retained is the one of pending that the PUBREC waits for, if any.
 	Retained *PendingRow `protobuf:"bytes,6,opt,name=retained,proto3" json:"retained,omitempty"`
-	// whole, of format 2: the PUBREC waits for all of pending.
+	// whole, of format 12: the PUBREC waits for all of pending.
 	Whole bool `protobuf:"varint,7,opt,name=whole,proto3" json:"whole,omitempty"`
-	// refused, of format 3: the register has no room for the message. The exchange is
+	// refused, of format 12: the register has no room for the message. The exchange is
 	// over, and remembered only for a client that repeats it.
 	Refused       bool `protobuf:"varint,8,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -167,7 +167,7 @@ const (
 	// changed.
 	Code_CODE_STALE Code = 9
 	// Retain, Received: the shard of the topic keeps as many retained messages as it
-	// may (0x97). To Received from format 3 on, to Retain of older ones CODE_QUOTA.
+	// may (0x97). To Received from format 12 on, to Retain of older ones CODE_QUOTA.
 	Code_CODE_RETAIN_FULL Code = 10
 	// Open: the session is kept for another payer. Nothing has changed.
 	Code_CODE_OTHER_PAYER Code = 11
@@ -401,11 +401,11 @@ type Proposal struct {
 	Relieve        *Relieve        `protobuf:"bytes,7,opt,name=relieve,proto3" json:"relieve,omitempty"`
 	Live           *Live           `protobuf:"bytes,15,opt,name=live,proto3" json:"live,omitempty"`
 	Limits         *ShardLimits    `protobuf:"bytes,16,opt,name=limits,proto3" json:"limits,omitempty"`
-	// From format 5 on.
+	// From format 12 on.
 	Announce *Announce `protobuf:"bytes,17,opt,name=announce,proto3" json:"announce,omitempty"`
-	// From format 6 on.
+	// From format 12 on.
 	Load *Load `protobuf:"bytes,19,opt,name=load,proto3" json:"load,omitempty"`
-	// From format 8 on.
+	// From format 12 on.
 	Arrival *Arrival `protobuf:"bytes,20,opt,name=arrival,proto3" json:"arrival,omitempty"`
 	// From format 13 on.
 	Behind *Behind `protobuf:"bytes,30,opt,name=behind,proto3" json:"behind,omitempty"`
@@ -417,9 +417,9 @@ type Proposal struct {
 	Place      *Place      `protobuf:"bytes,11,opt,name=place,proto3" json:"place,omitempty"`
 	SetNode    *SetNode    `protobuf:"bytes,12,opt,name=set_node,json=setNode,proto3" json:"set_node,omitempty"`
 	RemoveNode *RemoveNode `protobuf:"bytes,13,opt,name=remove_node,json=removeNode,proto3" json:"remove_node,omitempty"`
-	// From format 6 on.
+	// From format 12 on.
 	SetBan *SetBan `protobuf:"bytes,18,opt,name=set_ban,json=setBan,proto3" json:"set_ban,omitempty"`
-	// From format 8 on.
+	// From format 12 on.
 	AddShards *AddShards `protobuf:"bytes,21,opt,name=add_shards,json=addShards,proto3" json:"add_shards,omitempty"`
 	Transfer  *Transfer  `protobuf:"bytes,22,opt,name=transfer,proto3" json:"transfer,omitempty"`
 	// From format 13 on.
@@ -782,7 +782,7 @@ type Command struct {
 	Route *RouteChange `protobuf:"bytes,11,opt,name=route,proto3" json:"route,omitempty"`
 	// To the shard of the Topic Name, from nodes and outboxes:
 	Retain *Retain `protobuf:"bytes,12,opt,name=retain,proto3" json:"retain,omitempty"`
-	// To shards, from nodes; of format 2:
+	// To shards, from nodes; of format 12:
 	Confirm *Confirm `protobuf:"bytes,13,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	// To shards, from nodes; of format 13:
 	Connector     *ConnectorCommand `protobuf:"bytes,14,opt,name=connector,proto3" json:"connector,omitempty"`
@@ -985,12 +985,12 @@ type Pick struct {
 	// only: the message is for the member alone. It has been to those who match by
 	// themselves, and to another member who left it unfinished.
 	Only bool `protobuf:"varint,3,opt,name=only,proto3" json:"only,omitempty"`
-	// passed, of format 3, are durable members who may not receive the message and
+	// passed, of format 12, are durable members who may not receive the message and
 	// passed it on. The target gives it to none of them.
 	Passed []string `protobuf:"bytes,4,rep,name=passed,proto3" json:"passed,omitempty"`
-	// without, of format 3, are targets that have no member who may receive it.
+	// without, of format 12, are targets that have no member who may receive it.
 	Without []*Target `protobuf:"bytes,5,rep,name=without,proto3" json:"without,omitempty"`
-	// qos, of format 9, is the highest QoS that a member at the target has; 0: not known.
+	// qos, of format 12, is the highest QoS that a member at the target has; 0: not known.
 	Qos uint32 `protobuf:"varint,6,opt,name=qos,proto3" json:"qos,omitempty"`
 	// keyed, of format 13: hint is the hash of a topic or publisher, and the member
 	// with the highest affinity to it gets the message.
@@ -1166,23 +1166,23 @@ type Open struct {
 	Will   *Will  `protobuf:"bytes,5,opt,name=will,proto3" json:"will,omitempty"`
 	// limits of the session's queue from now on; absent for the shard's own.
 	Limits *QueueLimits `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"`
-	// ask, of format 2: a session that is attached is not taken
+	// ask, of format 12: a session that is attached is not taken
 	// (CODE_ATTACHED), and one that has a state is kept as it is until the node
 	// confirms what it bids (Confirm).
 	Ask bool `protobuf:"varint,7,opt,name=ask,proto3" json:"ask,omitempty"`
-	// force, of format 2: bid for a session that is attached.
+	// force, of format 12: bid for a session that is attached.
 	Force bool `protobuf:"varint,8,opt,name=force,proto3" json:"force,omitempty"`
-	// seen, of format 2: the highest index of the shard's log that the node had
+	// seen, of format 12: the highest index of the shard's log that the node had
 	// heard of when this command got its number. If a connection has been
 	// accepted at a higher one, this Open is the older try (CODE_STALE).
 	Seen uint64 `protobuf:"varint,9,opt,name=seen,proto3" json:"seen,omitempty"`
-	// payer, of format 4, is for whom the session is kept: a hash of the client's user,
+	// payer, of format 12, is for whom the session is kept: a hash of the client's user,
 	// or of its address if it is anonymous. 0 if nobody has said it.
 	Payer uint64 `protobuf:"fixed64,10,opt,name=payer,proto3" json:"payer,omitempty"`
-	// payer_sessions, of format 4, is how many durable sessions the payer may have in
+	// payer_sessions, of format 12, is how many durable sessions the payer may have in
 	// the shard, if it has a bound of its own; else 0.
 	PayerSessions uint64 `protobuf:"varint,11,opt,name=payer_sessions,json=payerSessions,proto3" json:"payer_sessions,omitempty"`
-	// only_own, of format 4: a session that is kept for another payer is not touched
+	// only_own, of format 12: a session that is kept for another payer is not touched
 	// (CODE_OTHER_PAYER).
 	OnlyOwn       bool `protobuf:"varint,12,opt,name=only_own,json=onlyOwn,proto3" json:"only_own,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1303,7 +1303,7 @@ func (x *Open) GetOnlyOwn() bool {
 	return false
 }
 
-// Confirm, of format 2, performs what the Open numbered conn bids for: CONNACK
+// Confirm, of format 12, performs what the Open numbered conn bids for: CONNACK
 // leaves.
 type Confirm struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1450,10 +1450,10 @@ type Close struct {
 	ExpiryS *uint32 `protobuf:"varint,4,opt,name=expiry_s,json=expiryS,proto3,oneof" json:"expiry_s,omitempty"`
 	// discard_will: DISCONNECT with Reason Code 0x00 ([MQTT-3.1.2-10]).
 	DiscardWill bool `protobuf:"varint,5,opt,name=discard_will,json=discardWill,proto3" json:"discard_will,omitempty"`
-	// refused, of format 2: the client has got no CONNACK and has sent nothing.
+	// refused, of format 12: the client has got no CONNACK and has sent nothing.
 	// The bid is withdrawn; of an Open that made a session nothing stays.
 	Refused bool `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
-	// sent_hi, of format 10, is the highest number of a queue entry that the connection
+	// sent_hi, of format 12, is the highest number of a queue entry that the connection
 	// has sent to the client; absent if unknown.
 	SentHi        *uint64 `protobuf:"varint,7,opt,name=sent_hi,json=sentHi,proto3,oneof" json:"sent_hi,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1602,7 +1602,7 @@ type Subscribe struct {
 	// subscriptions[i] begins, if there is to be one.
 	Replay []uint32 `protobuf:"varint,4,rep,packed,name=replay,proto3" json:"replay,omitempty"`
 	// no_space: there is no disk space for another subscription; the session's own
-	// may be replaced. From format 3 on.
+	// may be replaced. From format 12 on.
 	NoSpace       bool `protobuf:"varint,5,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1752,7 +1752,7 @@ type Received struct {
 	// message is to be retained.
 	Retain uint32 `protobuf:"varint,9,opt,name=retain,proto3" json:"retain,omitempty"`
 	// no_space: there is no disk space for another message; one that was accepted
-	// before may be repeated. From format 9 on.
+	// before may be repeated. From format 12 on.
 	NoSpace       bool `protobuf:"varint,10,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2111,7 +2111,7 @@ type Ack struct {
 	Seqs   []uint64               `protobuf:"varint,3,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
 	// expired finishes entries that were never sent and whose message expired.
 	Expired []uint64 `protobuf:"varint,4,rep,packed,name=expired,proto3" json:"expired,omitempty"`
-	// passed, of format 3, finishes entries of Shared Subscriptions that the client
+	// passed, of format 12, finishes entries of Shared Subscriptions that the client
 	// may not receive: they go to another member.
 	Passed []uint64 `protobuf:"varint,5,rep,packed,name=passed,proto3" json:"passed,omitempty"`
 	// window, of format 13, replaces that of the connection's Open; 0 changes nothing.
@@ -2801,7 +2801,7 @@ type Page struct {
 	// replay names the replay among the session's.
 	Replay uint64 `protobuf:"varint,2,opt,name=replay,proto3" json:"replay,omitempty"`
 	// group and after are where the page begins: topics of group's register
-	// above after. It is taken only if the replay stands there. From format 9 on, group is
+	// above after. It is taken only if the replay stands there. From format 12 on, group is
 	// 2^32-1: the replay goes through the topics of all shards in one order.
 	Group uint32 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
 	After string `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
@@ -2814,7 +2814,7 @@ type Page struct {
 	NextAfter string `protobuf:"bytes,7,opt,name=next_after,json=nextAfter,proto3" json:"next_after,omitempty"`
 	// read_index is the index of the shard's state when the page was asked for, before
 	// all that was under way to the registers was waited for; 0 if it was not waited
-	// for. From format 2 on.
+	// for. From format 12 on.
 	ReadIndex uint64 `protobuf:"varint,8,opt,name=read_index,json=readIndex,proto3" json:"read_index,omitempty"`
 	// topics, of format 13, are those that were read one by one, because the replay owes them.
 	// Then group is 2^32-2, and the replay does not move.
@@ -2926,7 +2926,7 @@ func (x *Page) GetForce() bool {
 }
 
 // Live gives a message of QoS 0 in effect to one session whose replay of retained
-// messages is under way: it takes its place among them. From format 2 on. From format
+// messages is under way: it takes its place among them. From format 12 on. From format
 // 13 on it also stores such a message for a connector, and then has no conn.
 type Live struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2988,7 +2988,7 @@ func (x *Live) GetMessage() *Message {
 	return nil
 }
 
-// ShardLimits are the bounds that apply decides by, of format 3. The shard's leader
+// ShardLimits are the bounds that apply decides by, of format 12. The shard's leader
 // says them when those of its node's configuration differ. A field that is 0 stands
 // for what it always was before.
 type ShardLimits struct {
@@ -3007,12 +3007,12 @@ type ShardLimits struct {
 	SubscriptionBytes uint64 `protobuf:"varint,6,opt,name=subscription_bytes,json=subscriptionBytes,proto3" json:"subscription_bytes,omitempty"`
 	WillBytes         uint64 `protobuf:"varint,7,opt,name=will_bytes,json=willBytes,proto3" json:"will_bytes,omitempty"`
 	Sessions          uint64 `protobuf:"varint,8,opt,name=sessions,proto3" json:"sessions,omitempty"`
-	// held_bytes, of format 4, bounds what all sessions of the shard take in memory for
+	// held_bytes, of format 12, bounds what all sessions of the shard take in memory for
 	// their subscriptions and Wills.
 	HeldBytes uint64 `protobuf:"varint,9,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`
-	// queued, of format 4, bounds the entries of all queues of the shard.
+	// queued, of format 12, bounds the entries of all queues of the shard.
 	Queued uint64 `protobuf:"varint,10,opt,name=queued,proto3" json:"queued,omitempty"`
-	// presence, of format 5: subscribers are told when clients connect and go.
+	// presence, of format 12: subscribers are told when clients connect and go.
 	Presence bool `protobuf:"varint,11,opt,name=presence,proto3" json:"presence,omitempty"`
 	// separate_copies, of format 13: each matching subscription with a Subscription
 	// Identifier gets its own copy of a message.
@@ -4068,7 +4068,7 @@ func (x *LoadDue) GetSent() *LoadSent {
 	return nil
 }
 
-// Arrival, of format 8, brings sessions with the slots that a shard gets from another one.
+// Arrival, of format 12, brings sessions with the slots that a shard gets from another one.
 // The shard takes each page once, in order, and only during that transfer.
 type Arrival struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -4084,7 +4084,7 @@ type Arrival struct {
 	// sessions are SessionRows without queues.
 	Sessions [][]byte       `protobuf:"bytes,6,rep,name=sessions,proto3" json:"sessions,omitempty"`
 	Wills    []*ArrivalWill `protobuf:"bytes,7,rep,name=wills,proto3" json:"wills,omitempty"`
-	// retained and statuses, of format 9, are the retained messages of topics with these slots, and
+	// retained and statuses, of format 12, are the retained messages of topics with these slots, and
 	// the changes of these clients' statuses that nobody has been told yet.
 	Retained      []*ArrivalRetained `protobuf:"bytes,8,rep,name=retained,proto3" json:"retained,omitempty"`
 	Statuses      []*ClientStatus    `protobuf:"bytes,9,rep,name=statuses,proto3" json:"statuses,omitempty"`
@@ -4317,7 +4317,7 @@ type Dispatch struct {
 	Targets []*Target     `protobuf:"bytes,2,rep,name=targets,proto3" json:"targets,omitempty"`
 	Picks   []*TargetPick `protobuf:"bytes,3,rep,name=picks,proto3" json:"picks,omitempty"`
 	Retain  uint32        `protobuf:"varint,4,opt,name=retain,proto3" json:"retain,omitempty"`
-	// qos, of format 9, is that of the Pick if the message is one of a Shared Subscription.
+	// qos, of format 12, is that of the Pick if the message is one of a Shared Subscription.
 	Qos uint32 `protobuf:"varint,5,opt,name=qos,proto3" json:"qos,omitempty"`
 	// key, of format 13, is the hint of a keyed Pick, 0 for none.
 	Key           uint64 `protobuf:"varint,6,opt,name=key,proto3" json:"key,omitempty"`
@@ -4530,13 +4530,13 @@ type Fence struct {
 	// number is the directory's fence number after these.
 	Number uint64      `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Nodes  []*NodeBoot `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Of format 8, as soon as slots have been transferred: slots are those of this shard, a
+	// Of format 12, as soon as slots have been transferred: slots are those of this shard, a
 	// bit for each, and paused is the number of the transfer for which the cluster pauses.
 	Slots  []byte `protobuf:"bytes,3,opt,name=slots,proto3" json:"slots,omitempty"`
 	Paused uint64 `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
-	// moves, of format 9, is how many transfers are over, if retained messages move with the slots.
+	// moves, of format 12, is how many transfers are over, if retained messages move with the slots.
 	Moves uint64 `protobuf:"varint,5,opt,name=moves,proto3" json:"moves,omitempty"`
-	// sent, of format 9, says how much of their outboxes dead processes may have got. One that is
+	// sent, of format 12, says how much of their outboxes dead processes may have got. One that is
 	// not listed may have got everything.
 	Sent          []*OutboxSent `protobuf:"bytes,6,rep,name=sent,proto3" json:"sent,omitempty"`
 	unknownFields protoimpl.UnknownFields
