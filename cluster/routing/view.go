@@ -190,7 +190,7 @@ func (v *View) Format() uint32 {
 	if version == 0 { // nothing has changed since the start
 		v.Read(func(d *Machine) { version = d.Version() })
 	}
-	return min(max(version, stream.FirstFormat), stream.LastFormat)
+	return stream.FormatOf(version)
 }
 
 // RaiseVersion records that the cluster has reached a version. The version never falls, so a caller

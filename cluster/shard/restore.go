@@ -34,6 +34,9 @@ func (r *restorer) metaRow(_, v []byte) error {
 	if row.Format < stream.FirstFormat {
 		return fmt.Errorf("unknown format %d", row.Format)
 	}
+	if err := stream.CheckFormat(row.Format); err != nil {
+		return err
+	}
 	if row.Group != m.cfg.Group {
 		return fmt.Errorf("the file contains the state of shard %d", row.Group)
 	}

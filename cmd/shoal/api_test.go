@@ -289,7 +289,7 @@ func (d *described) askOwn(b *daemon) {
 // askBans bans a client through one node, and expects that another one refuses it.
 func (d *described) askBans(other *daemon) {
 	d.t.Helper()
-	eventually(d.t, "all nodes know such bans", new(buffer), func() bool { return other.node.Status().Version >= stream.FormatBans })
+	eventually(d.t, "all nodes know such bans", new(buffer), func() bool { return other.node.Status().Version >= stream.FormatTaken })
 	banned := mqtttest.DialTest(d.t, other.mqtt(), packet.V5)
 	banned.Connect(mqtttest.ID("banned"))
 	d.ask(200, "POST", "/api/v1/bans", `{"client": "banned", "seconds": 3600, "reason": "stolen"}`, nil)
