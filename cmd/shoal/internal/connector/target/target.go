@@ -30,8 +30,9 @@ type Writer interface {
 	// when all messages are durable in the target, including those that an earlier call has stored.
 	//
 	// With [Rejections], the connector sets these messages aside, and calls Write again with the others.
-	// Write has then stored no message that comes after the first rejected one. After any other error
-	// the outcome is unknown: the connector closes the Writer, waits, opens another, and tries again.
+	// A target that keeps a position has then stored no message after the first rejected one; another
+	// may have, and skips these in the next call. After any other error the outcome is unknown: the
+	// connector closes the Writer, waits, opens another from the same Target, and tries again.
 	Write(ctx context.Context, batch []Message) error
 	// Position returns the highest Seq of this Source that the target had stored when it was last asked,
 	// by Open or at the beginning of Write. known is false if the target keeps no position. A position

@@ -20,8 +20,8 @@ import (
 // Source is the queue of most tests.
 var Source = target.Source{Cluster: "c1", Connector: "test", Incarnation: 0xfedcba9876543210}
 
-// Received is the time of all messages that this package makes.
-var Received = time.Now().Truncate(time.Second)
+// Received is the time of all messages that this package makes. They are old, as in a backlog.
+var Received = time.Now().Add(-time.Hour).Truncate(time.Second)
 
 // Messages returns a message for each payload, numbered from first.
 func Messages(first uint64, payloads ...string) []target.Message {

@@ -1,0 +1,214 @@
+package webhook
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+const (
+	requestTimeout = 30 * time.Second
+	// maxRetryAfter keeps one wrong answer from stopping a connector for days.
+	maxRetryAfter = 5 * time.Minute
+	// maxAnswerBytes is how much of an answer is read. A longer one costs the connection.
+	maxAnswerBytes = 64 << 10
+)
+
+// client posts to one URL, with the secrets that the files had when it was made.
+type client struct {
+	url       *url.URL
+	headers   http.Header
+	keys      [][]byte
+	transport *http.Transport
+	// secrets are removed from answers, because servers quote requests in their errors.
+	secrets []string
+}
+
+func (c *Config) newClient() (*client, error) {
+	text, origin := c.URL, "url"
+	var err error
+	if c.URLFile != "" {
+		if text, err = credential.ReadURL(c.URLFile); err != nil {
+			return nil, fmt.Errorf("url-file: %w", err)
+		}
+		origin = "url-file: " + c.URLFile
+	}
+	cl := &client{headers: http.Header{}}
+	if cl.url, err = c.parseURL(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", origin, err)
+	}
+	if c.HeadersFile != "" {
+		if cl.headers, err = readHeaders(c.HeadersFile); err != nil {
+			return nil, fmt.Errorf("headers-file: %w", err)
+		}
+	}
+	if password, ok := cl.url.User.Password(); cl.url.User != nil && cl.headers.Get("Authorization") == "" {
+		(&http.Request{Header: cl.headers}).SetBasicAuth(cl.url.User.Username(), password)
+		if ok {
+			cl.secrets = append(cl.secrets, password)
+		}
+	}
+	if c.SecretFile != "" {
+		if cl.keys, err = readKeys(c.SecretFile); err != nil {
+			return nil, fmt.Errorf("secret-file: %w", err)
+		}
+	}
+	config, err := c.TLS.Load()
+	if err != nil {
+		return nil, err
+	}
+	cl.transport = &http.Transport{
+		TLSClientConfig: config, ForceAttemptHTTP2: true, Proxy: http.ProxyFromEnvironment,
+		IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxAnswerBytes,
+	}
+	cl.collectSecrets(c.URLFile != "")
+	return cl, nil
+}
+
+var headerLine = regexp.MustCompile("^([-\\w!#$%&'*+.^`|~]+)\\s*:\\s*(.*)$")
+
+func readHeaders(path string) (http.Header, error) {
+	lines, err := credential.ReadLines(path)
+	if err != nil {
+		return nil, err
+	}
+	headers := http.Header{}
+	for _, line := range lines {
+		m := headerLine.FindStringSubmatch(line)
+		if m == nil {
+			return nil, fmt.Errorf(`%s: want lines "Name: value"`, path)
+		}
+		headers.Add(m[1], m[2])
+	}
+	return headers, nil
+}
+
+// publicParameters are those of InfluxDB whose values help to understand its errors.
+var publicParameters = []string{"db", "rp", "org", "bucket", "precision"}
+
+func (cl *client) collectSecrets(isPathSecret bool) {
+	for name, values := range cl.headers {
+		if name != "Content-Type" {
+			for _, v := range values {
+				cl.secrets = append(cl.secrets, v[strings.LastIndexByte(v, ' ')+1:]) // without "Bearer"
+			}
+		}
+	}
+	for name, values := range cl.url.Query() {
+		if !slices.Contains(publicParameters, name) {
+			cl.secrets = append(cl.secrets, values...)
+		}
+	}
+	cl.secrets = append(cl.secrets, cl.url.RawQuery)
+	if isPathSecret {
+		cl.secrets = append(cl.secrets, cl.url.Path, cl.url.EscapedPath())
+	}
+	// To replace very short values would only garble the answer.
+	cl.secrets = slices.DeleteFunc(cl.secrets, func(s string) bool { return len(s) < 4 })
+	slices.SortFunc(cl.secrets, func(a, b string) int { return len(b) - len(a) })
+}
+
+// refusal is an answer that blames the request's messages.
+type refusal struct{ answer string }
+
+func (r *refusal) Error() string { return r.answer }
+
+// post sends one request. Errors name only the host, because the rest of the URL may be a secret.
+func (cl *client) post(ctx context.Context, id string, headers http.Header, body []byte) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, requestTimeout, fmt.Errorf("no answer within %v", requestTimeout))
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, cl.url.String(), bytes.NewReader(body))
+	if err != nil {
+		return fmt.Errorf("post to %s: the URL is invalid", cl.url.Host)
+	}
+	request.Header = headers
+	headers.Set("User-Agent", "shoal")
+	maps.Copy(headers, cl.headers)
+	request.Host = cl.headers.Get("Host")
+	sign(headers, cl.keys, id, time.Now(), body)
+	// This sends nothing. It lets the transport repeat the request if an idle connection was closed.
+	if _, isSet := headers["Idempotency-Key"]; !isSet {
+		headers["Idempotency-Key"] = nil
+	}
+	response, err := cl.transport.RoundTrip(request) // follows no redirect
+	if err != nil {
+		return fmt.Errorf("post to %s: %w", cl.url.Host, err)
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes)) // the status alone decides
+	status := response.StatusCode
+	if status/100 == 2 {
+		return nil
+	}
+	answer := strings.TrimSpace(fmt.Sprintf("%s answers %d %s", cl.url.Host, status, http.StatusText(status)))
+	if status/100 == 3 {
+		answer += "; Shoal follows no redirect, so set the final URL"
+	} else if excerpt := cl.excerpt(text); excerpt != "" {
+		answer += ": " + excerpt
+	}
+	switch status {
+	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
+		return &refusal{answer}
+	}
+	if wait := retryAfter(response.Header.Get("Retry-After"), time.Now()); wait > 0 {
+		return &target.RetryAfter{Wait: wait, Err: errors.New(answer)}
+	}
+	return errors.New(answer)
+}
+
+// excerpt returns the beginning of an answer as one line without secrets.
+func (cl *client) excerpt(answer []byte) string {
+	text := string(answer)
+	for _, secret := range cl.secrets {
+		text = strings.ReplaceAll(text, secret, "***")
+	}
+	return fmt.Sprintf("%.300s", strings.Join(strings.Fields(strings.ToValidUTF8(text, "?")), " "))
+}
+
+// retryAfter reads the header Retry-After, which has seconds or a date.
+func retryAfter(header string, now time.Time) time.Duration {
+	if seconds, err := strconv.ParseUint(header, 10, 31); err == nil || errors.Is(err, strconv.ErrRange) {
+		return min(time.Duration(seconds)*time.Second, maxRetryAfter)
+	}
+	if date, err := http.ParseTime(header); err == nil {
+		return min(max(date.Sub(now), 0), maxRetryAfter)
+	}
+	return 0
+}
+
+// dial connects to the server and completes TLS, without a request. With a proxy, it only connects to that.
+func (cl *client) dial(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	proxy, err := cl.transport.Proxy(&http.Request{URL: cl.url})
+	if err != nil {
+		return errors.New("the variable HTTPS_PROXY or HTTP_PROXY is invalid")
+	}
+	to, dial := cmp.Or(proxy, cl.url), new(net.Dialer).DialContext
+	if proxy == nil && to.Scheme == "https" {
+		dial = (&tls.Dialer{Config: cl.transport.TLSClientConfig}).DialContext
+	}
+	port := cmp.Or(to.Port(), map[string]string{"http": "80", "https": "443"}[to.Scheme], "1080")
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(to.Hostname(), port))
+	if err != nil {
+		return fmt.Errorf("connect to %s: %w", to.Host, err)
+	}
+	conn.Close()
+	return nil
+}

@@ -1,0 +1,105 @@
+package webhook
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+)
+
+// Config is the section http of a connector.
+type Config struct {
+	URL         string         `yaml:"url,omitempty" doc:"URL to which messages are posted"`
+	URLFile     string         `yaml:"url-file,omitempty" doc:"file with the URL, instead of url, if it has a password or a token"`
+	SecretFile  string         `yaml:"secret-file,omitempty" doc:"file with the secret that signs requests as Standard Webhooks; no signature if missing"`
+	HeadersFile string         `yaml:"headers-file,omitempty" doc:"file with headers for each request, such as Authorization"`
+	Format      string         `yaml:"format,omitempty" doc:"json (the default), raw for the payload alone, or line for InfluxDB's line protocol"`
+	Batch       int            `yaml:"batch,omitempty" doc:"maximum messages in a request; 1 if missing, and 5000 for line"`
+	Line        *Line          `yaml:"line,omitempty" doc:"how a message becomes a point of line protocol"`
+	TLS         credential.TLS `yaml:",inline"`
+}
+
+// Line maps a message to a point of InfluxDB's line protocol.
+type Line struct {
+	Measurement   string            `yaml:"measurement,omitempty" doc:"measurement; it may have fields of the message, as in ${topic.1}; mqtt if missing"`
+	Tags          map[string]string `yaml:"tags,omitempty" doc:"the field of the message for each tag, such as topic.2; the tag topic if missing"`
+	Fields        map[string]string `yaml:"fields,omitempty" doc:"the field of the message for each float, string or boolean, such as json.temp; all values of the payload if missing"`
+	IntegerFields map[string]string `yaml:"integer-fields,omitempty" doc:"the same for integers"`
+	Time          string            `yaml:"time,omitempty" doc:"field of the message with the time of the point; received if missing"`
+}
+
+// Validate checks the keys. It reads no file and does not connect.
+func (c Config) Validate() error {
+	_, err := New(c)
+	return err
+}
+
+// New returns the target that c describes. It reads no file and does not connect.
+func New(c Config) (target.Target, error) {
+	var err error
+	if c.Line != nil {
+		c.Format = cmp.Or(c.Format, "line")
+	}
+	if c.Format, err = value.Word(cmp.Or(c.Format, "json"), "json", "raw", "line"); err != nil {
+		return nil, fmt.Errorf("format: %w", err)
+	}
+	switch {
+	case c.URL == "" && c.URLFile == "":
+		return nil, errors.New("url: is missing; want https://host/path")
+	case c.URL != "" && c.URLFile != "":
+		return nil, errors.New("url and url-file: set only one")
+	case strings.Contains(c.URLFile, "://"):
+		return nil, errors.New("url-file: want the name of a file that has the URL")
+	case c.Batch < 0:
+		return nil, errors.New("batch: want 1 or more")
+	case c.Batch > 1 && c.Format == "raw":
+		return nil, errors.New("batch: the format raw has one message in a request; leave batch out, or use json")
+	case c.Line != nil && c.Format != "line":
+		return nil, fmt.Errorf("line: is not for the format %s; set format to line", c.Format)
+	}
+	if c.URL != "" {
+		u, err := c.parseURL(c.URL)
+		if err != nil {
+			return nil, fmt.Errorf("url: %w", err)
+		}
+		if query := u.Query(); u.User != nil || query.Has("p") && query.Has("u") {
+			return nil, errors.New("url: has a password; put the URL into url-file")
+		}
+	}
+	if err := c.TLS.Validate(); err != nil {
+		return nil, err
+	}
+	e := &endpoint{config: c, batch: cmp.Or(c.Batch, 1)}
+	switch c.Format {
+	case "json":
+		e.format = jsonFormat{isList: e.batch > 1}
+	case "raw":
+		e.format = rawFormat{}
+	case "line":
+		e.batch = cmp.Or(c.Batch, 5000)
+		if e.format, err = newLineFormat(cmp.Or(c.Line, &Line{})); err != nil {
+			return nil, fmt.Errorf("line: %w", err)
+		}
+	}
+	return e, nil
+}
+
+// parseURL does not quote the URL in errors, because it may be a secret.
+func (c *Config) parseURL(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	switch {
+	case err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http":
+		return nil, errors.New("want https://host/path or http://host/path")
+	case u.Scheme == "http" && c.TLS.IsSet():
+		return nil, errors.New("begins with http, so ca and cert have no effect; want https")
+	}
+	if precision := u.Query().Get("precision"); c.Format == "line" && precision != "" && !strings.HasPrefix(precision, "n") {
+		return nil, errors.New("leave out precision, because Shoal writes nanoseconds")
+	}
+	return u, nil
+}

@@ -1,0 +1,142 @@
+package webhook
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+// format turns messages into requests.
+type format interface {
+	// encode returns the message's part of a body, or why the format cannot express it.
+	encode(from target.Source, m *target.Message) ([]byte, error)
+	request(parts []part) (http.Header, []byte)
+}
+
+// part is a message with the result of encode.
+type part struct {
+	message *target.Message
+	text    []byte
+}
+
+func join(parts []part, separator string) []byte {
+	texts := make([][]byte, len(parts))
+	for i, p := range parts {
+		texts[i] = p.text
+	}
+	return bytes.Join(texts, []byte(separator))
+}
+
+// jsonFormat sends an object for each message.
+type jsonFormat struct{ isList bool }
+
+type jsonMessage struct {
+	ID              string          `json:"id"`
+	Time            string          `json:"time"`
+	Topic           string          `json:"topic"`
+	Client          string          `json:"client"`
+	QoS             uint8           `json:"qos"`
+	Retain          bool            `json:"retain"`
+	Payload         *string         `json:"payload,omitempty"`
+	PayloadBase64   []byte          `json:"payload_base64,omitempty"`
+	JSON            json.RawMessage `json:"json,omitempty"`
+	Properties      json.RawMessage `json:"properties,omitempty"`
+	ContentType     string          `json:"content_type,omitempty"`
+	ResponseTopic   string          `json:"response_topic,omitempty"`
+	CorrelationData []byte          `json:"correlation_data_base64,omitempty"`
+}
+
+// maxDepth keeps a payload from exceeding the limits of the receiver's parser, which begin at 64.
+const maxDepth = 32
+
+var propertiesField = field.MustParse("properties")
+
+func (jsonFormat) encode(from target.Source, m *target.Message) ([]byte, error) {
+	j := jsonMessage{
+		ID: from.MessageID(m.Seq), Time: m.Received.UTC().Format(field.TimeLayout), Topic: m.Topic, Client: m.Client, QoS: m.QoS, Retain: m.Retain,
+		ContentType: m.ContentType, ResponseTopic: m.ResponseTopic, CorrelationData: m.CorrelationData,
+	}
+	if utf8.Valid(m.Payload) {
+		j.Payload = new(string(m.Payload))
+	} else {
+		j.PayloadBase64 = m.Payload
+	}
+	reader := field.NewReader(from, m)
+	if document, ok := reader.JSON(); ok && depth(document) <= maxDepth {
+		j.JSON = json.RawMessage(document)
+	}
+	properties, _ := reader.Read(propertiesField) // only JSON paths can fail
+	j.Properties = json.RawMessage(properties.Text)
+	return json.Marshal(j)
+}
+
+// depth returns how deeply a valid JSON document is nested.
+func depth(document string) (deepest int) {
+	level, isInString := 0, false
+	for i := 0; i < len(document); i++ {
+		switch c := document[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			isInString = !isInString
+		case isInString:
+		case c == '[' || c == '{':
+			level++
+			deepest = max(deepest, level)
+		case c == ']' || c == '}':
+			level--
+		}
+	}
+	return deepest
+}
+
+func (f jsonFormat) request(parts []part) (http.Header, []byte) {
+	headers := http.Header{"Content-Type": {"application/json"}}
+	if f.isList {
+		return headers, fmt.Appendf(nil, "[%s]", join(parts, ","))
+	}
+	return headers, parts[0].text
+}
+
+// rawFormat sends the payload as the body, and the rest in headers.
+//
+// A publisher must not be able to cause an answer that makes the connector wait for ever. So its
+// Content Type does not become the request's (415), and long headers are rejected (431).
+type rawFormat struct{}
+
+// maxHeaderBytes leaves room for other headers within the 8 KiB that many servers allow.
+const maxHeaderBytes = 6000
+
+func (rawFormat) encode(_ target.Source, m *target.Message) ([]byte, error) {
+	if n := len(escape(m.Topic)) + len(escape(m.Client)) + len(escape(m.ContentType)); n > maxHeaderBytes {
+		return nil, fmt.Errorf("topic, Client Identifier and Content Type need %d bytes of headers, and %d are allowed; use the format json", n, maxHeaderBytes)
+	}
+	return m.Payload, nil
+}
+
+func (rawFormat) request(parts []part) (http.Header, []byte) {
+	m := parts[0].message
+	headers := http.Header{
+		"Content-Type": {"application/octet-stream"},
+		"Mqtt-Topic":   {escape(m.Topic)},
+		"Mqtt-Client":  {escape(m.Client)},
+		"Mqtt-Qos":     {strconv.Itoa(int(m.QoS))},
+		"Mqtt-Retain":  {strconv.FormatBool(m.Retain)},
+		"Mqtt-Time":    {m.Received.UTC().Format(field.TimeLayout)},
+	}
+	if m.ContentType != "" {
+		headers.Set("Mqtt-Content-Type", escape(m.ContentType))
+	}
+	return headers, parts[0].text
+}
+
+// escape percent-encodes a text for a header, except for its slashes.
+func escape(text string) string { return strings.ReplaceAll(url.PathEscape(text), "%2F", "/") }

@@ -1,0 +1,274 @@
+package webhook
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+// These limits keep a payload from becoming a far longer line, because nested names repeat their parents.
+const (
+	maxFields    = 1000
+	maxNameBytes = 256
+)
+
+// lineFormat sends a point of InfluxDB's line protocol for each message.
+type lineFormat struct {
+	measurement            field.Template
+	tags, fields, integers []field.Named
+	time                   field.Field
+}
+
+func newLineFormat(c *Line) (*lineFormat, error) {
+	f := new(lineFormat)
+	var err error
+	if f.measurement, err = field.ParseTemplate(cmp.Or(c.Measurement, "mqtt")); err == nil {
+		_, err = appendMeasurement(nil, f.measurement.Sample())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("measurement: %w", err)
+	}
+	tags := c.Tags
+	if len(tags) == 0 {
+		tags = map[string]string{"topic": "topic"}
+	}
+	isTaken := map[string]bool{"time": true}
+	for _, section := range []struct {
+		key     string
+		mapping map[string]string
+		into    *[]field.Named
+	}{{"tags", tags, &f.tags}, {"fields", c.Fields, &f.fields}, {"integer-fields", c.IntegerFields, &f.integers}} {
+		if *section.into, err = field.ParseMap(section.mapping); err != nil {
+			return nil, fmt.Errorf("%s: %w", section.key, err)
+		}
+		for _, n := range *section.into {
+			if _, err := appendKey(nil, n.Name); err != nil {
+				return nil, fmt.Errorf("%s: %w", section.key, err)
+			}
+			if isTaken[n.Name] {
+				return nil, fmt.Errorf("%s: %s: is the name of the time, or of another tag or field; want another name", section.key, n.Name)
+			}
+			isTaken[n.Name] = true
+		}
+	}
+	if f.time, err = field.Parse(cmp.Or(c.Time, "received")); err != nil {
+		return nil, fmt.Errorf("time: %w", err)
+	}
+	return f, nil
+}
+
+func (*lineFormat) request(parts []part) (http.Header, []byte) {
+	return http.Header{"Content-Type": {"text/plain; charset=utf-8"}}, join(parts, "")
+}
+
+func (f *lineFormat) encode(from target.Source, m *target.Message) ([]byte, error) {
+	r := field.NewReader(from, m)
+	measurement, err := f.measurement.Expand(&r)
+	var line []byte
+	if err == nil {
+		line, err = appendMeasurement(make([]byte, 0, 128), measurement)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("measurement: %w", err)
+	}
+	for _, tag := range f.tags {
+		v, err := r.Read(tag.Field)
+		if err == nil && v.Text != "" { // the protocol has no empty tags
+			line, _ = appendKey(append(line, ','), tag.Name) // checked by newLineFormat
+			line, err = appendEscaped(append(line, '='), v.Text, ",= ")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("tag %s: %w", tag.Name, err)
+		}
+	}
+	set := fieldSet{line: line}
+	if err := f.addFields(&set, &r); err != nil {
+		return nil, err
+	}
+	if set.count == 0 {
+		return nil, errors.New("the message has no value for any field")
+	}
+	nanoseconds, err := f.timestamp(&r, m)
+	if err != nil {
+		return nil, fmt.Errorf("time: %w", err)
+	}
+	return append(strconv.AppendInt(append(set.line, ' '), nanoseconds, 10), '\n'), nil
+}
+
+var jsonField, payloadField = field.MustParse("json"), field.MustParse("payload")
+
+func (f *lineFormat) addFields(set *fieldSet, r *field.Reader) error {
+	if len(f.fields)+len(f.integers) == 0 {
+		v, err := r.Read(jsonField)
+		if err != nil {
+			v, _ = r.Read(payloadField)
+		}
+		if v.Kind == field.Object {
+			return set.addAll("", v)
+		}
+		return set.addAll("value", v)
+	}
+	for i, n := range slices.Concat(f.fields, f.integers) {
+		v, err := r.Read(n.Field)
+		if err != nil {
+			return fmt.Errorf("field %s: %w", n.Name, err)
+		}
+		if n.Field == payloadField { // such as 21.5 or true
+			if scalar, _ := r.Read(jsonField); scalar.Kind == field.Number || scalar.Kind == field.Bool {
+				v = scalar
+			}
+		}
+		if err := set.add(n.Name, v, i >= len(f.fields)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *lineFormat) timestamp(r *field.Reader, m *target.Message) (int64, error) {
+	if f.time.IsReceived() {
+		// InfluxDB keeps one point for each series and time, and many messages arrive in one millisecond.
+		return m.Received.UnixMilli()*1e6 + int64(m.Seq%1e6), nil
+	}
+	v, err := r.Require(f.time)
+	if err != nil {
+		return 0, err
+	}
+	t, ok := v.UnixTime()
+	if !ok {
+		t, err = time.Parse(time.RFC3339, v.Text)
+	}
+	if err != nil || !time.Unix(0, t.UnixNano()).Equal(t) {
+		return 0, fmt.Errorf("%.100q is not a time; want a number since 1970, or the form 2026-03-01T08:15:00Z", v.Text)
+	}
+	return t.UnixNano(), nil
+}
+
+// fieldSet appends fields to a line.
+type fieldSet struct {
+	line  []byte
+	count int
+}
+
+// addAll adds all values in v, with their paths as names.
+func (s *fieldSet) addAll(name string, v field.Value) error {
+	switch {
+	case len(name) > maxNameBytes:
+		return fmt.Errorf("the payload has a path of more than %d bytes; choose values with fields", maxNameBytes)
+	case name == "time": // InfluxDB refuses that name
+		name = "payload_time"
+	}
+	if v.Kind != field.Object && v.Kind != field.Array {
+		return s.add(name, v, false)
+	}
+	for key, member := range v.Members() {
+		if name != "" || key == "" {
+			key = name + "_" + key
+		}
+		if err := s.addAll(key, member); err != nil {
+			return err
+		}
+		if s.count > maxFields {
+			return fmt.Errorf("the payload has more than %d values; choose some with fields", maxFields)
+		}
+	}
+	return nil
+}
+
+func (s *fieldSet) add(name string, v field.Value, isInteger bool) error {
+	if v.Kind == field.Missing {
+		return nil
+	}
+	separator := byte(',')
+	if s.count++; s.count == 1 {
+		separator = ' '
+	}
+	line, err := appendKey(append(s.line, separator), name)
+	if err == nil {
+		s.line, err = appendValue(append(line, '='), v, isInteger)
+	}
+	if err != nil {
+		return fmt.Errorf("field %s: %w", name, err)
+	}
+	return nil
+}
+
+var stringEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+func appendValue(line []byte, v field.Value, isInteger bool) ([]byte, error) {
+	isLarge := v.Kind == field.Number && isLargeInteger(v.Text)
+	if isInteger || isLarge {
+		if n, ok := v.Int(); ok {
+			return append(strconv.AppendInt(line, n, 10), 'i'), nil
+		} else if isInteger {
+			return nil, fmt.Errorf("%.100q is not an integer of 64 bits", v.Text)
+		}
+	}
+	switch {
+	case v.Kind == field.Number && !isLarge:
+		if n, _ := strconv.ParseFloat(v.Text, 64); math.IsInf(n, 0) {
+			return nil, fmt.Errorf("%.100s is too large for a float", v.Text)
+		}
+		return append(line, v.Text...), nil
+	case v.Kind == field.Bool:
+		return append(line, v.Text...), nil
+	case !utf8.ValidString(v.Text):
+		return nil, errors.New("the value is not UTF-8")
+	case strings.ContainsAny(v.Text, "\n\r"): // servers that split at line breaks would read a second point
+		return nil, errors.New("the value has a line break, which line protocol cannot express")
+	}
+	return append(append(append(line, '"'), stringEscaper.Replace(v.Text)...), '"'), nil
+}
+
+// isLargeInteger reports whether a JSON number is a whole one above 2^53, where floats lose digits.
+func isLargeInteger(number string) bool {
+	if strings.ContainsAny(number, ".eE") {
+		return false
+	}
+	n, err := strconv.ParseInt(number, 10, 64)
+	return err != nil || n > 1<<53 || n < -1<<53
+}
+
+func appendMeasurement(line []byte, name string) ([]byte, error) {
+	if name == "" || name[0] == '#' { // a comment
+		return nil, fmt.Errorf("%.100q is empty or begins with #", name)
+	}
+	return appendEscaped(line, name, ", ")
+}
+
+// appendKey refuses quotes, because InfluxDB would take the next lines for a part of a string.
+func appendKey(line []byte, name string) ([]byte, error) {
+	if name == "" || strings.Contains(name, `"`) {
+		return nil, fmt.Errorf("the name %.100q is empty or has a quote", name)
+	}
+	return appendEscaped(line, name, ",= ")
+}
+
+// appendEscaped puts a backslash before the special characters. A backslash itself has no escape that all
+// servers read alike, so it is refused where it could be taken for one.
+func appendEscaped(line []byte, text, special string) ([]byte, error) {
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl) {
+		return nil, fmt.Errorf("%.100q has a character that line protocol cannot express", text)
+	}
+	for i := range len(text) {
+		if text[i] == '\\' && (i+1 == len(text) || strings.IndexByte(`,= "\`, text[i+1]) >= 0) {
+			return nil, fmt.Errorf("%.100q has a backslash that line protocol cannot express", text)
+		}
+		if strings.IndexByte(special, text[i]) >= 0 {
+			line = append(line, '\\')
+		}
+		line = append(line, text[i])
+	}
+	return line, nil
+}
