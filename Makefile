@@ -110,9 +110,11 @@ microbench:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 # interop installs other people's software, and compares what it does with Shoal and with
-# Mosquitto. INTEROP chooses programs: make interop INTEROP='node-red spring'.
+# Mosquitto. INTEROP chooses programs: make interop INTEROP='node-red spring'. With kafka, a connector
+# writes to Apache Kafka.
 interop:
-	SHOAL_INTEROP='$(or $(INTEROP),all)' $(GO) test -count=1 -timeout 3h -v -run '^TestInterop$$' ./cmd/shoal/e2e
+	SHOAL_INTEROP='$(filter all kafka,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 1h -v -run '^TestInterop$$' ./cmd/shoal/internal/connector/kafka
+	SHOAL_INTEROP='$(filter-out kafka,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 3h -v -run '^TestInterop$$' ./cmd/shoal/e2e
 
 # e2e-k8s tries the chart on the Kubernetes of KUBECONFIG, see docs/contributing.md#testing. The
 # programs are static: their images have nothing else.

@@ -1,0 +1,158 @@
+package kafka
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+)
+
+// installApache fetches Kafka's jars into the user's cache, and returns the class path.
+func installApache(t *testing.T) string {
+	const pom = "testdata/apache/pom.xml"
+	text, err := os.ReadFile(pom)
+	tt.Must(t, err)
+	cache, err := os.UserCacheDir()
+	tt.Must(t, err)
+	dir := filepath.Join(cache, "shoal-interop", fmt.Sprintf("kafka-%.4x", sha256.Sum256(text)))
+	if _, err := os.Stat(dir); err != nil {
+		t.Logf("installing into %s", dir)
+		output(t, exec.Command("mvn", "--batch-mode", "--quiet", "--file", pom, "dependency:copy-dependencies", "-DoutputDirectory="+dir+".new"))
+		tt.Must(t, os.Rename(dir+".new", dir))
+	}
+	return filepath.Join(dir, "*")
+}
+
+func output(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s%s", cmd, err, out, &stderr)
+	}
+	return string(out)
+}
+
+// TestInterop writes to Apache Kafka, which is killed once, and reads with Kafka's own consumer.
+func TestInterop(t *testing.T) {
+	if chosen := strings.Fields(os.Getenv("SHOAL_INTEROP")); !slices.Contains(chosen, "all") && !slices.Contains(chosen, "kafka") {
+		t.Skip("it downloads Apache Kafka: make interop INTEROP=kafka")
+	}
+	classPath, dir, addr := installApache(t), t.TempDir(), tt.UnusedAddr(t)
+	java := func(args ...string) *exec.Cmd {
+		return exec.Command("java", append([]string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp", classPath}, args...)...)
+	}
+	config := tt.File(t, fmt.Sprintf(`process.roles=broker,controller
+node.id=1
+listeners=PLAINTEXT://%s,CONTROLLER://%s
+controller.listener.names=CONTROLLER
+controller.quorum.voters=1@%[2]s
+log.dirs=%s
+num.partitions=3
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+transaction.state.log.num.partitions=1
+log.cleaner.dedupe.buffer.size=2097152
+`, addr, tt.UnusedAddr(t), filepath.ToSlash(filepath.Join(dir, "data"))))
+	output(t, java("kafka.tools.StorageTool", "format", "--cluster-id", "c2hvYWwtaW50ZXJvcC0wMQ", "--config", config))
+	to := newTarget(t, []string{addr}, Config{})
+	start := func() *tt.Process {
+		p := tt.StartProcess(t, java("kafka.Kafka", config), filepath.Join(dir, "log"), tt.Listens(addr))
+		t.Cleanup(func() { p.Stop(os.Kill) })
+		return p
+	}
+	// reopen tries again as a connector does, because a broker that has just started is not ready.
+	reopen := func() target.Writer {
+		for end := time.Now().Add(3 * time.Minute); ; time.Sleep(time.Second) {
+			w, err := to.Open(t.Context(), tt.Source)
+			if err == nil {
+				t.Cleanup(w.Close)
+				return w
+			}
+			if t.Log(err); time.Now().After(end) {
+				t.FailNow()
+			}
+		}
+	}
+	broker := start()
+
+	all := tt.Hostile()
+	w := reopen()
+	tt.Must(t, newTarget(t, []string{addr}, Config{Topic: "not-yet", PositionTopic: "neither"}).Check(t.Context()))
+	all = append(all, tt.Messages(40, tt.Noise(2<<20), "small", tt.Noise(3<<20))...)
+	rejected := tt.Deliver(t, w, all)
+	tt.WantRejected(t, rejected, map[uint64]string{18: "too large", 40: "too large", 42: "too large"})
+	next := func() []target.Message {
+		batch := tt.Numbered(len(all)+100, len(all)+1099)
+		for i := range batch {
+			batch[i].Topic = fmt.Sprint("plant/", i%17)
+		}
+		all = append(all, batch...)
+		return batch
+	}
+
+	// A writer is frozen with an open transaction, and wakes after its successor has begun.
+	batch := next()
+	former := w.(*writer)
+	tt.Must(t, former.producer.client.BeginTransaction())
+	e, err := former.cluster.newEntry(tt.Source, &batch[0])
+	tt.Must(t, err)
+	tt.Must(t, former.producer.produce(t.Context(), &e.record, former.cluster.positionRecord(tt.Source, e.seq)))
+	began := time.Now()
+	w = reopen()
+	t.Logf("the takeover took %v", time.Since(began))
+	tt.Deliver(t, w, batch[:500])
+	tt.WantError(t, former.producer.client.EndTransaction(t.Context(), kgo.TryCommit), "")
+	tt.Deliver(t, w, batch)
+
+	// A writer is frozen between two batches.
+	batch = next()
+	former, w = w.(*writer), reopen()
+	tt.Deliver(t, w, batch[:500])
+	tt.WantError(t, former.Write(t.Context(), batch), "")
+	tt.Deliver(t, w, batch)
+
+	// The broker is killed before the connector has acknowledged a batch.
+	batch = next()
+	tt.Deliver(t, w, batch[:500])
+	broker.Stop(os.Kill)
+	w.Close()
+	start()
+	w = reopen()
+	wantPosition(t, w, batch[499].Seq)
+	tt.Deliver(t, w, batch)
+	for range 20 {
+		tt.Deliver(t, w, next())
+	}
+
+	templated := tt.Open(t, newTarget(t, []string{addr}, Config{Topic: "line-${topic.2}"}), target.Source{Cluster: "c1", Connector: "lines"})
+	tt.WantRejected(t, tt.Deliver(t, templated, tt.Numbered(1, 3)), nil)
+
+	topicOf, want, got := map[string]string{}, map[string][]string{}, map[string][]string{}
+	for _, m := range all {
+		if rejected[m.Seq] == "" {
+			line := fmt.Sprintln(tt.Source.MessageID(m.Seq), crc32.ChecksumIEEE(append([]byte(m.Topic), m.Payload...)))
+			topicOf[line], want[m.Topic] = m.Topic, append(want[m.Topic], line)
+		}
+	}
+	for line := range strings.Lines(output(t, java("testdata/apache/Consume.java", addr, "plant"))) {
+		got[topicOf[line]] = append(got[topicOf[line]], line)
+	}
+	tt.WantEqual(t, got[""], nil)
+	for topic := range want {
+		tt.WantEqual(t, got[topic], want[topic])
+	}
+	t.Logf("compared %d records", len(topicOf))
+}

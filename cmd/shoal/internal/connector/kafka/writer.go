@@ -1,0 +1,212 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+// maxChunkBytes is just below the default of Kafka's max.message.bytes, which limits a batch of records.
+const maxChunkBytes = 1_000_000
+
+// writer is owned by one goroutine.
+type writer struct {
+	cluster  *cluster
+	from     target.Source
+	producer *producer
+	// position is the last Seq that Kafka has, and askedPosition was that when the last call began.
+	// Without transactions, they count only what this writer has written.
+	position, askedPosition uint64
+	// chunkBytes limits the records of a transaction. It falls until it is below the topics' limits, so
+	// only a record that is sent alone can be too large.
+	chunkBytes int
+	// isWritable has the topics that were looked up with success.
+	isWritable map[string]bool
+}
+
+// Position implements target.Writer.
+func (w *writer) Position() (uint64, bool) {
+	if w.cluster.config.AtLeastOnce {
+		return 0, false
+	}
+	return w.askedPosition, true
+}
+
+// Close implements target.Writer. The next writer or Kafka's timeout aborts an open transaction.
+func (w *writer) Close() {
+	if w.producer != nil {
+		w.producer.close()
+	}
+}
+
+// reconnect replaces the producer, which aborts its transaction, and reads the position.
+func (w *writer) reconnect(ctx context.Context) error {
+	w.Close()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	k := w.cluster
+	p, err := k.newProducer(ctx, w.from)
+	if err != nil {
+		return err
+	}
+	w.producer = p
+	if k.topic.IsConstant() {
+		var problems map[string]error
+		problems, err = prepareTopics(ctx, p.client, []string{k.config.Topic})
+		err = cmp.Or(err, problems[k.config.Topic])
+	}
+	if err == nil && p.isTransactional {
+		var position uint64
+		if position, err = k.takeOver(ctx, p, w.from); err == nil {
+			w.position = position
+		}
+	}
+	if err != nil {
+		w.Close()
+	}
+	return err
+}
+
+// Write implements target.Writer.
+func (w *writer) Write(ctx context.Context, batch []target.Message) error {
+	w.askedPosition = w.position
+	entries, rejected, err := w.prepare(ctx, batch)
+	if err == nil && len(rejected) == 0 {
+		rejected, err = w.send(ctx, entries)
+	}
+	if err != nil {
+		w.Close()
+		return err
+	}
+	if len(rejected) > 0 {
+		return rejected
+	}
+	return nil
+}
+
+// prepare makes records of the messages that Kafka does not have yet. It rejects those without a key
+// or a topic that can be written.
+func (w *writer) prepare(ctx context.Context, batch []target.Message) (entries []entry, rejected target.Rejections, err error) {
+	entries = make([]entry, 0, len(batch))
+	newTopics := map[string]bool{}
+	for i := range batch {
+		if batch[i].Seq <= w.position {
+			continue
+		}
+		e, err := w.cluster.newEntry(w.from, &batch[i])
+		if err != nil {
+			rejected = append(rejected, target.Rejection{Seq: batch[i].Seq, Reason: err.Error()})
+			continue
+		}
+		if !w.cluster.topic.IsConstant() && !w.isWritable[e.record.Topic] {
+			newTopics[e.record.Topic] = true
+		}
+		entries = append(entries, e)
+	}
+	if len(newTopics) == 0 {
+		return entries, rejected, nil
+	}
+	problems, err := prepareTopics(ctx, w.producer.client, slices.Collect(maps.Keys(newTopics)))
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, e := range entries {
+		if problem := problems[e.record.Topic]; problem != nil {
+			rejected = append(rejected, target.Rejection{Seq: e.seq, Reason: problem.Error()})
+		} else {
+			w.isWritable[e.record.Topic] = true
+		}
+	}
+	slices.SortFunc(rejected, func(a, b target.Rejection) int { return cmp.Compare(a.Seq, b.Seq) })
+	return entries, rejected, nil
+}
+
+// send commits entries in chunks. Kafka refuses a whole batch for one record, so send halves a chunk
+// that is refused, until that record is alone.
+func (w *writer) send(ctx context.Context, entries []entry) (target.Rejections, error) {
+	for limit := w.chunkBytes; ; {
+		for len(entries) > 0 && entries[0].seq <= w.position {
+			entries = entries[1:]
+		}
+		if len(entries) == 0 {
+			return nil, nil
+		}
+		n, size := 1, entries[0].size()
+		for ; n < len(entries) && size+entries[n].size() <= limit; n++ {
+			size += entries[n].size()
+		}
+		err := w.commit(ctx, entries[:n])
+		if err == nil {
+			continue
+		}
+		if answer, ok := errors.AsType[*produceError](err); !ok || !isRefusal(err) || answer.topic == w.cluster.config.PositionTopic {
+			return nil, err
+		}
+		if n == 1 {
+			rejected := w.findRefused(ctx, entries, err)
+			return rejected, w.reconnect(ctx)
+		}
+		if limit = size / 2; isTooLarge(err) {
+			w.chunkBytes = limit
+		}
+		if err := w.reconnect(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (w *writer) commit(ctx context.Context, chunk []entry) error {
+	// The client changes records, and a chunk may be sent again.
+	copies := make([]kgo.Record, len(chunk))
+	records := make([]*kgo.Record, len(chunk), len(chunk)+1)
+	for i := range chunk {
+		copies[i] = chunk[i].record
+		records[i] = &copies[i]
+	}
+	last := chunk[len(chunk)-1].seq
+	if w.producer.isTransactional {
+		records = append(records, w.cluster.positionRecord(w.from, last))
+	}
+	err := w.producer.commit(ctx, records...)
+	if err == nil {
+		w.position = last
+	}
+	return err
+}
+
+// findRefused returns the rejection of the first entry, and of the later ones that Kafka refuses too. It
+// tries them in the transaction that has failed, which the caller aborts.
+func (w *writer) findRefused(ctx context.Context, entries []entry, first error) target.Rejections {
+	rejected := target.Rejections{newRejection(&entries[0], first)}
+	if !w.producer.isTransactional {
+		return rejected
+	}
+	w.producer.guard(ctx, func(ctx context.Context) error {
+		for _, e := range entries[1:] {
+			if isTooLarge(first) && e.size() <= min(w.chunkBytes, entries[0].size()/2) {
+				continue
+			}
+			if err := w.producer.produce(ctx, &e.record); isRefusal(err) {
+				rejected = append(rejected, newRejection(&e, err))
+			} else if err != nil {
+				break // a later Write finds the others
+			}
+		}
+		return nil
+	})
+	return rejected
+}
+
+func newRejection(e *entry, err error) target.Rejection {
+	if isTooLarge(err) {
+		err = fmt.Errorf("a record of %d bytes is too large for topic %q; raise its max.message.bytes", e.size(), e.record.Topic)
+	}
+	return target.Rejection{Seq: e.seq, Reason: err.Error()}
+}
