@@ -39,7 +39,7 @@
 //
 // Some mutexes guard no memory, but let only one goroutine at a time do a piece of work. They are
 // held until that is done, and taken before any lock that guards memory: Controller.operatorMu of package
-// control, dispatcher.dispatchMu and nodeFeed.requestMu of leader, paths.passing of link, and
+// control, dispatcher.dispatchMu and nodeFeed.requestMu of leader, publishState.flushMu of link, and
 // Membership.changing, Checkpoints.writing and Replica.life of raftgroup.
 //
 // The file order.go of package broker/lockorder has the order in which locks may be taken.
