@@ -7,12 +7,12 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/internal/tally"
 )
 
 // Flow is messages from publishers to subscribers, to one each. Subscriber i receives what
@@ -53,19 +53,19 @@ type flow struct {
 	start       time.Time // when message 0 was due
 	due         int       // messages, until now
 	measuring   bool
-	delivered   int // while measuring
-	twice       int // messages that came again
-	late        []time.Duration
+	delivered   int             // while measuring
+	twice       int             // messages that came again
+	latencies   tally.Latencies // while measuring, with a Rate
 }
 
 type publisher struct {
-	flow                 *flow
-	conn                 *conn
-	packet               []byte // PUBLISH; each message changes its numbers
-	header, topic        int    // where in packet the payload begins, and the topic ends
-	free                 []uint16
-	due, sent, delivered int
-	arrived              []bool // by number
+	flow          *flow
+	conn          *conn
+	packet        []byte // PUBLISH; each message changes its numbers
+	header, topic int    // where in packet the payload begins, and the topic ends
+	free          []uint16
+	due, sent     int
+	arrived       tally.Messages
 }
 
 // Run publishes for a while. It returns CPU and Rate, and with a rate also P50 and P99.
@@ -177,12 +177,11 @@ func (r *flow) dueAt(number int) time.Time {
 
 // send sends the messages that are due, as far as window and lag allow.
 func (p *publisher) send() {
-	for p.sent < p.due && p.sent-p.delivered < cmp.Or(p.flow.Lag, lag) && (p.flow.QoS == 0 || len(p.free) > 0) {
+	for p.sent < p.due && p.sent-p.arrived.Len() < cmp.Or(p.flow.Lag, lag) && (p.flow.QoS == 0 || len(p.free) > 0) {
 		if p.flow.QoS > 0 {
 			packet.SetPacketID(p.packet, p.free[len(p.free)-1])
 			p.free = p.free[:len(p.free)-1]
 		}
-		p.arrived = append(p.arrived, false)
 		if p.flow.Filters > 0 {
 			setTopic(p.packet[:p.topic], rand.IntN(p.flow.Filters))
 		}
@@ -233,18 +232,16 @@ func (r *flow) count(payload []byte) error {
 		return fmt.Errorf("message %d of publisher %d arrived, but was not sent", number, i)
 	}
 	p := r.publishers[i]
-	if p.arrived[number] {
+	if !p.arrived.Add(uint32(number)) {
 		r.twice++
 		return nil
 	}
-	p.arrived[number] = true
-	p.delivered++
 	if !r.measuring {
 		return nil
 	}
 	r.delivered++
 	if r.Rate > 0 {
-		r.late = append(r.late, time.Since(r.dueAt(number*r.Publishers+i)))
+		r.latencies.Add(time.Since(r.dueAt(number*r.Publishers + i)))
 	}
 	return nil
 }
@@ -264,23 +261,15 @@ func (r *flow) measure(t Target) (Figures, error) {
 	r.measuring = false
 	used = t.cpu() - used
 	f := Figures{CPU: perUnit(used, r.delivered), Rate: float64(r.delivered) / time.Since(begin).Seconds()}
-	f.setLatency(r.late)
+	if p := r.latencies.Percentiles(); p != nil {
+		f[P50], f[P99] = p.P50, p.P99
+	}
 	err := r.settle(patience / 3)
 	if r.twice > 0 {
 		f[Twice] = float64(r.twice)
 	}
 	return f, err
 }
-
-// setLatency sets P50 and P99, if there are any messages. It sorts late.
-func (f Figures) setLatency(late []time.Duration) {
-	if len(late) > 0 {
-		slices.Sort(late)
-		f[P50], f[P99] = milliseconds(late[len(late)/2]), milliseconds(late[len(late)*99/100])
-	}
-}
-
-func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // settle waits until all messages have been acknowledged and have arrived, but only for so long
 // after the last one. At QoS 1 some of them may arrive twice.
@@ -290,7 +279,7 @@ func (r *flow) settle(longest time.Duration) error {
 		sent, delivered, acknowledged := 0, 0, true
 		for _, p := range r.publishers {
 			sent += p.sent
-			delivered += p.delivered
+			delivered += p.arrived.Len()
 			p.due = p.sent // and no more
 			acknowledged = acknowledged && (r.QoS == 0 || len(p.free) == window)
 		}

@@ -132,7 +132,7 @@ func TestWrongMessages(t *testing.T) {
 		}
 		defer l.close()
 		r := &flow{Flow: Flow{QoS: tc.qos}, loop: l}
-		r.publishers = []*publisher{{sent: 3, arrived: make([]bool, 3), free: make([]uint16, window)}}
+		r.publishers = []*publisher{{sent: 3, free: make([]uint16, window)}}
 		for _, number := range tc.arrived {
 			err = errors.Join(err, r.count(binary.BigEndian.AppendUint32(make([]byte, 4), number)))
 		}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/internal/tally"
 )
 
 // Storm is a fleet that loses its first node. Each client has one subscription. Those of the dead node
@@ -69,9 +70,8 @@ func (s Storm) Run(t Target) (Figures, error) {
 		figures[Seconds], figures[CPU], figures[Refused] = took.Seconds(), perUnit(used, back), float64(r.refused)
 		return err
 	})
-	figures.setLatency(late)
-	if len(late) > 0 {
-		figures[Longest] = milliseconds(slices.Max(late))
+	if late != nil {
+		figures[P50], figures[P99], figures[Longest] = late.P50, late.P99, late.Max
 	}
 	return figures, err
 }
@@ -186,9 +186,9 @@ func (r *storm) connect(t Target, client int, back func()) error {
 }
 
 // during publishes at the Rate, and calls event when that has gone on For a while, with the processors that the nodes took
-// meanwhile. It returns how late each message was that was due while event ran.
+// meanwhile. It returns the latencies of the messages that were due while event ran, or nil.
 // The clients have their own goroutine, so that the event's work does not delay them.
-func (f Flow) during(t Target, event func(processors float64) error) ([]time.Duration, error) {
+func (f Flow) during(t Target, event func(processors float64) error) (*tally.Percentiles, error) {
 	r, err := f.begin(t)
 	if err != nil {
 		return nil, err
@@ -209,5 +209,5 @@ func (f Flow) during(t Target, event func(processors float64) error) ([]time.Dur
 	if err = errors.Join(err, <-over); err == nil {
 		err = r.settle(patience)
 	}
-	return r.late, err
+	return r.latencies.Percentiles(), err
 }

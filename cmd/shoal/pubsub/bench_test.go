@@ -66,17 +66,3 @@ func TestBenchCountsFromWhenMessagesAreDue(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
-
-func TestNumbers(t *testing.T) {
-	var some, others bitSet
-	for _, n := range []uint32{0, 1, 64, 200} {
-		if !some.add(n) || some.add(n) {
-			t.Errorf("%d is new twice, or never", n)
-		}
-	}
-	others.add(1)
-	others.add(3)
-	if got := some.countNotIn(others); got != 3 {
-		t.Errorf("%d are missing, want 3", got)
-	}
-}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/bits"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
+	"github.com/shoalmq/shoal/cmd/internal/tally"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
@@ -43,7 +43,7 @@ type benchRun struct {
 // measurements are the results of a run. Any goroutine may update them.
 type measurements struct {
 	connected, sent, acknowledged, delivered, duplicates, reconnects atomic.Int64
-	connectLatency, ackLatency, deliveryLatency, generatorLag        latencies
+	connectLatency, ackLatency, deliveryLatency, generatorLag        tally.Latencies
 }
 
 const (
@@ -99,7 +99,7 @@ func (l *benchRun) runConnections(ctx context.Context) {
 				return
 			}
 			l.connected.Add(1)
-			l.connectLatency.add(time.Since(l.start) - l.dueTime(k))
+			l.connectLatency.Add(time.Since(l.start) - l.dueTime(k))
 		})
 	})
 	openers.Wait()
@@ -146,7 +146,7 @@ func (l *benchRun) pace(ctx context.Context, n int, release func(k int)) {
 			sleep(min(-late, longestSleep))
 			continue
 		}
-		l.generatorLag.add(late)
+		l.generatorLag.Add(late)
 		release(k)
 		k++
 	}
@@ -289,7 +289,7 @@ type publisher struct {
 	mu        sync.Mutex // guards the fields below
 	client    *mqtt.Client
 	due, sent uint32
-	expected  bitSet // what has to arrive: all messages at QoS 0, else the acknowledged ones
+	expected  tally.Messages // what has to arrive: all messages at QoS 0, else the acknowledged ones
 }
 
 func (p *publisher) connect(ctx context.Context) error {
@@ -323,7 +323,7 @@ func (p *publisher) send() {
 		if err != nil {
 			p.run.fail(err)
 		} else if p.run.sent.Add(1); p.run.flags.qos == 0 {
-			p.expected.add(p.sent)
+			p.expected.Add(p.sent)
 		}
 		p.sent++
 	}
@@ -349,10 +349,10 @@ func (p *publisher) handleAck(m *packet.Publish, code packet.Code) {
 		p.run.fail(fmt.Errorf("publish: refused with %w", &mqtt.Refusal{Code: code}))
 		return
 	}
-	p.run.ackLatency.add(p.lateness(number))
+	p.run.ackLatency.Add(p.lateness(number))
 	p.run.acknowledged.Add(1)
 	p.mu.Lock()
-	p.expected.add(number)
+	p.expected.Add(number)
 	p.mu.Unlock()
 }
 
@@ -360,7 +360,7 @@ func (p *publisher) handleAck(m *packet.Publish, code packet.Code) {
 type subscriber struct {
 	run       *benchRun
 	publisher *publisher
-	seen      bitSet // owned by the client, until it has ended
+	seen      tally.Messages // owned by the client, until it has ended
 }
 
 func (s *subscriber) connect(ctx context.Context, i int) error {
@@ -381,36 +381,11 @@ func (s *subscriber) handleMessage(m *packet.Publish) bool {
 		return true // somebody else publishes here
 	}
 	number := binary.BigEndian.Uint32(m.Payload[12:])
-	if !s.seen.add(number) {
+	if !s.seen.Add(number) {
 		s.run.duplicates.Add(1)
 		return true
 	}
 	s.run.delivered.Add(1)
-	s.run.deliveryLatency.add(s.publisher.lateness(number))
+	s.run.deliveryLatency.Add(s.publisher.lateness(number))
 	return true
-}
-
-// bitSet is a set of small numbers, a bit for each.
-type bitSet []uint64
-
-// add returns false if the number was there.
-func (s *bitSet) add(n uint32) (isNew bool) {
-	word, bit := int(n/64), uint64(1)<<(n%64)
-	if more := word + 1 - len(*s); more > 0 {
-		*s = append(*s, make([]uint64, more)...)
-	}
-	isNew = (*s)[word]&bit == 0
-	(*s)[word] |= bit
-	return isNew
-}
-
-// countNotIn returns how many numbers are in s and not in other.
-func (s bitSet) countNotIn(other bitSet) (n int) {
-	for i, word := range s {
-		if i < len(other) {
-			word &^= other[i]
-		}
-		n += bits.OnesCount64(word)
-	}
-	return n
 }

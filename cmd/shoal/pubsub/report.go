@@ -8,46 +8,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
+	"github.com/shoalmq/shoal/cmd/internal/tally"
 )
-
-// maxLatency is recorded in place of any longer latency.
-const maxLatency = time.Hour
-
-// latencies is a histogram of times, with three significant digits.
-type latencies struct {
-	mu     sync.Mutex
-	values *hdrhistogram.Histogram // of microseconds; nil if there are none
-}
-
-func (l *latencies) add(d time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.values == nil {
-		l.values = hdrhistogram.New(1, maxLatency.Microseconds(), 3)
-	}
-	_ = l.values.RecordValue(min(max(d, 0), maxLatency).Microseconds()) // within its range
-}
-
-// percentiles are latencies in milliseconds.
-type percentiles struct {
-	P50  float64 `json:"p50"`
-	P90  float64 `json:"p90"`
-	P99  float64 `json:"p99"`
-	P999 float64 `json:"p99.9"`
-	Max  float64 `json:"max"`
-}
-
-// percentiles returns nil if there are no values.
-func (l *latencies) percentiles() *percentiles {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.values == nil {
-		return nil
-	}
-	at := func(p float64) float64 { return float64(l.values.ValueAtPercentile(p)) / 1000 }
-	return &percentiles{at(50), at(90), at(99), at(99.9), at(100)}
-}
 
 // result is what bench prints.
 type result struct {
@@ -67,12 +29,12 @@ type result struct {
 	Problems     int     `json:"problems"`
 
 	// Milliseconds since the message, or the connection, was due.
-	ConnectedMS    *percentiles `json:"connected_ms,omitempty"`
-	AcknowledgedMS *percentiles `json:"acknowledged_ms,omitempty"`
-	DeliveredMS    *percentiles `json:"delivered_ms,omitempty"`
+	ConnectedMS    *tally.Percentiles `json:"connected_ms,omitempty"`
+	AcknowledgedMS *tally.Percentiles `json:"acknowledged_ms,omitempty"`
+	DeliveredMS    *tally.Percentiles `json:"delivered_ms,omitempty"`
 	// GeneratorMS is how late bench itself was. If it is not small, the machine is too slow for
 	// this rate, and the other latencies contain it.
-	GeneratorMS *percentiles `json:"generator_ms,omitempty"`
+	GeneratorMS *tally.Percentiles `json:"generator_ms,omitempty"`
 }
 
 // result returns the result after run.
@@ -81,14 +43,14 @@ func (l *benchRun) result(scenario string) *result {
 		Scenario: scenario, Seconds: l.end.Sub(l.start).Seconds(), QoS: l.flags.qos, Publishers: len(l.publishers), Subscribers: len(l.subscribers),
 		Connected: l.connected.Load(), Sent: l.sent.Load(), Acknowledged: l.acknowledged.Load(), Delivered: l.delivered.Load(), Doubled: l.duplicates.Load(),
 		Reconnects: l.reconnects.Load(), Problems: l.errorCounter.count,
-		ConnectedMS: l.connectLatency.percentiles(), AcknowledgedMS: l.ackLatency.percentiles(), DeliveredMS: l.deliveryLatency.percentiles(),
-		GeneratorMS: l.generatorLag.percentiles(),
+		ConnectedMS: l.connectLatency.Percentiles(), AcknowledgedMS: l.ackLatency.Percentiles(), DeliveredMS: l.deliveryLatency.Percentiles(),
+		GeneratorMS: l.generatorLag.Percentiles(),
 	}
 	for _, p := range l.publishers {
 		r.Unsent += int64(p.due - p.sent)
 	}
 	for _, s := range l.subscribers {
-		r.Lost += int64(s.publisher.expected.countNotIn(s.seen))
+		r.Lost += int64(s.seen.Missing(&s.publisher.expected))
 	}
 	return r
 }
@@ -120,9 +82,9 @@ func (r *result) print(out io.Writer) error {
 	fmt.Fprint(w, "ms since due\tp50\tp90\tp99\tp99.9\tmax\t\n")
 	for _, row := range []struct {
 		name string
-		*percentiles
+		*tally.Percentiles
 	}{{"connected", r.ConnectedMS}, {"acknowledged", r.AcknowledgedMS}, {"delivered", r.DeliveredMS}, {"bench itself", r.GeneratorMS}} {
-		if p := row.percentiles; p != nil {
+		if p := row.Percentiles; p != nil {
 			fmt.Fprintf(w, "%s\t%.2f\t%.2f\t%.2f\t%.2f\t%.2f\t\n", row.name, p.P50, p.P90, p.P99, p.P999, p.Max)
 		}
 	}
@@ -158,7 +120,7 @@ func (l *benchRun) showProgress() (stop func()) {
 
 func (l *benchRun) progressLine() string {
 	seconds := time.Since(l.start).Round(time.Second)
-	p := cmp.Or(l.connectLatency.percentiles(), l.deliveryLatency.percentiles(), l.ackLatency.percentiles(), &percentiles{})
+	p := cmp.Or(l.connectLatency.Percentiles(), l.deliveryLatency.Percentiles(), l.ackLatency.Percentiles(), &tally.Percentiles{})
 	if l.plan.publishers == 0 {
 		return fmt.Sprintf("%v  %d connected, p50 %.2f ms, p99 %.2f ms", seconds, l.connected.Load(), p.P50, p.P99)
 	}
