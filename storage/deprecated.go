@@ -13,3 +13,8 @@ var ErrStop = errors.New("stop")
 func (s *StateFile) ScanFrom(bucket string, from []byte, fn func(key, value []byte) error) error {
 	return s.scanFrom(bucket, from, fn)
 }
+
+// EmptyGroup deletes all entries of a group.
+//
+// Deprecated: Use [GroupLog.Empty].
+func (l *Log) EmptyGroup(id uint32) error { return l.Group(id).Empty() }

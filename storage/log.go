@@ -103,9 +103,6 @@ func (l *Log) Rest() {
 	}
 }
 
-// EmptyGroup deletes all entries of a group: see GroupLog.Empty.
-func (l *Log) EmptyGroup(id uint32) error { return l.Group(id).Empty() }
-
 // Close commits the queued operations and closes the file. Raft groups must be shut down
 // before.
 func (l *Log) Close() error {

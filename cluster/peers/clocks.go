@@ -128,12 +128,6 @@ func (c *Clocks) others() (nodes []string) {
 	return nodes
 }
 
-// Agree reports whether another node's wall clock is close to this one's (wallTolerance).
-func (c *Clocks) Agree(ctx context.Context, node string) bool {
-	ahead, ok := c.offset(ctx, node)
-	return ok && ahead.Abs() <= wallTolerance
-}
-
 // offset asks another node for its time, and returns by how much its wall clock is ahead of
 // this one's. The result is the smallest possible difference, because the exact moment of the
 // answer is not known.

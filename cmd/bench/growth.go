@@ -37,12 +37,7 @@ var growing = []scenario{
 // measureGrowth prints what the same load costs Shoal in each layout. All run at the same time, and get
 // each load in turn.
 func measureGrowth(ctx context.Context, o options, out io.Writer) (err error) {
-	raiseFileLimit()
-	program, err := given(o.shoal)(ctx)
-	if err != nil {
-		return err
-	}
-	dir, err := os.MkdirTemp("", "shoal-bench-")
+	program, dir, err := prepareShoal(ctx, o)
 	if err != nil {
 		return err
 	}

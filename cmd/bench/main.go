@@ -100,6 +100,16 @@ func measureAll(ctx context.Context, o options, r *results, docs string) (err er
 	return err
 }
 
+// prepareShoal prepares a measurement of Shoal alone. The caller removes dir.
+func prepareShoal(ctx context.Context, o options) (program, dir string, err error) {
+	raiseFileLimit()
+	if program, err = given(o.shoal)(ctx); err != nil {
+		return "", "", err
+	}
+	dir, err = os.MkdirTemp("", "shoal-bench-")
+	return program, dir, err
+}
+
 // raiseFileLimit allows this process, and the brokers that it starts, as many connections as
 // possible.
 func raiseFileLimit() {

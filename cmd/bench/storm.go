@@ -22,12 +22,7 @@ const (
 
 // measureStorms prints what happens when a node dies and its clients connect to the others. Each round has a new cluster.
 func measureStorms(ctx context.Context, o options, out io.Writer) error {
-	raiseFileLimit()
-	program, err := given(o.shoal)(ctx)
-	if err != nil {
-		return err
-	}
-	dir, err := os.MkdirTemp("", "shoal-bench-")
+	program, dir, err := prepareShoal(ctx, o)
 	if err != nil {
 		return err
 	}
