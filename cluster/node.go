@@ -24,7 +24,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/quiet"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/report"
@@ -170,7 +169,7 @@ func (n *Node) open() (err error) {
 	if n.listener, err = n.config.listen(n.config.RPCAddr); err != nil {
 		return fmt.Errorf("listen for other nodes (rpc-addr): %w", err)
 	}
-	n.listener = early.Listener(n.listener, quiet.Conn)
+	n.listener = early.Listener(n.listener, nil)
 	if err = n.config.tryListen(n.config.GossipAddr); err != nil {
 		return fmt.Errorf("listen for gossip (gossip-addr): %w", err)
 	}

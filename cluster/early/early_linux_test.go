@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/shoalmq/shoal/cluster/quiet"
 )
 
 func must[T any](v T, err error) T {
@@ -41,7 +39,7 @@ func descriptors(t *testing.T) (n int) {
 // TestClose: each socket has a high descriptor, which does not keep it open. These descriptors let the kernel
 // close the sockets between nodes before those of clients when the process is killed.
 func TestClose(t *testing.T) {
-	l := Listener(must(net.Listen("tcp", "127.0.0.1:0")), quiet.Conn)
+	l := Listener(must(net.Listen("tcp", "127.0.0.1:0")), nil)
 	dialled := Conn(must(net.Dial("tcp", l.Addr().String())))
 	accepted := must(l.Accept())
 	if n := descriptors(t); n != 3 {
@@ -67,7 +65,7 @@ func TestClose(t *testing.T) {
 
 // TestStrangers: they take a limited number of descriptors, and connections without one work.
 func TestStrangers(t *testing.T) {
-	l := Listener(must(net.Listen("tcp", "127.0.0.1:0")), quiet.Conn)
+	l := Listener(must(net.Listen("tcp", "127.0.0.1:0")), nil)
 	defer l.Close()
 	for range mostCopies + 10 {
 		dialled := must(net.Dial("tcp", l.Addr().String()))

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/shoalmq/shoal/cluster/early"
-	"github.com/shoalmq/shoal/cluster/quiet"
 )
 
 // dialer dials one node for one class. It looks up the addresses each time.
@@ -134,7 +133,7 @@ func (p *Pool) dialTCP(ctx context.Context, node string, class Class, hostport s
 	if err != nil {
 		return nil, err
 	}
-	return early.Conn(quiet.Conn(c)), nil
+	return early.Conn(c), nil
 }
 
 // tcpDialer detects dead peers: by TCP keep-alives on idle connections, and by

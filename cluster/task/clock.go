@@ -26,8 +26,9 @@ func isVirtual(now time.Time) bool { return now == now.Round(0) && now.Year() < 
 // lease has ended. Every message needs that check. In Go, BootTime is a system call and
 // time.Now is not. So LateClock takes a reading of BootTime and adds the time that the
 // monotonic clock has counted since. The monotonic clock stops while the machine is suspended,
-// but the wall clock then jumps ahead of it, and LateClock takes a new reading. The zero value
-// is ready for use, by any number of goroutines.
+// but the wall clock then jumps ahead of it, and LateClock takes a new reading. It costs a tenth
+// of BootTime or less (BenchmarkLateClock, BenchmarkBootTime). The zero value is ready for use, by
+// any number of goroutines.
 type LateClock struct{ last atomic.Pointer[clockReading] }
 
 // clockReading has the clocks' times, read in this order.
