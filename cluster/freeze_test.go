@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestPulse: what makes a process unsteady, how soon, and for how long.
-func TestPulse(t *testing.T) {
+// TestFreezeDetector: what makes a process unsteady, how soon, and for how long.
+func TestFreezeDetector(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		name      string

@@ -23,7 +23,7 @@ import (
 // returnBytes is about the size of a log entry that gives sessions back to a shard.
 const returnBytes = 256 << 10
 
-// slotHolder is a state of a shard's copy in which it has the contents of a slot. The zero holder is none.
+// slotHolder is a state of a shard's copy in which it has the contents of a slot. The zero value means none.
 type slotHolder struct {
 	disk  stoppedDisk
 	group uint32

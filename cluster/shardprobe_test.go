@@ -2,9 +2,9 @@ package cluster
 
 import "testing"
 
-// TestReachWithoutAShard: a node that starts lets clients in when all shards have a leader. If one gets none, it does so
+// TestShardProbeWithoutAShard: a node that starts lets clients in when all shards have a leader. If one gets none, it does so
 // after some time, but never while there is none at all.
-func TestReachWithoutAShard(t *testing.T) {
+func TestShardProbeWithoutAShard(t *testing.T) {
 	var r shardProbe
 	r.begin(3)
 	if r.reached(2); r.err() == nil {

@@ -131,7 +131,7 @@ func (n *Node) healthError() error {
 // voterDisk is the state of a voter of the directory and its disk, as far as this node knows.
 type voterDisk struct {
 	node string
-	// away: the node does not answer. The others are as in gossip.Meta.
+	// away is true if the node does not answer. The others are as in gossip.Meta.
 	away, stalls, hangs bool
 }
 

@@ -108,7 +108,7 @@ func loadReply(m *shard.Machine, name string, load *shoalpb.Load) *shoalpb.LoadR
 
 // Load passes a part of a backup to the leader of a shard. It tries again until ctx ends.
 func (t *Taker) Load(ctx context.Context, group uint32, load []byte) (*shoalpb.LoadReply, error) {
-	if t.Peers.View().Format() < stream.FormatTaken {
+	if t.isFirstFormat() {
 		return nil, errTooOld
 	}
 	req := &shoalpb.LoadRequest{Group: group, Load: load}

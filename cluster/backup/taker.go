@@ -60,7 +60,7 @@ func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, e
 	switch {
 	case t.Peers.View().Shards() == 0:
 		return nil, errors.New("take a backup: this node does not know its cluster yet")
-	case t.Peers.View().Format() < stream.FormatTaken:
+	case t.isFirstFormat():
 		return nil, errTooOld
 	}
 	total, err := t.take(ctx, head, w)
@@ -335,3 +335,6 @@ func addCounts(sum, more *shoalpb.BackupCounts) {
 	sum.Wills += more.GetWills()
 	sum.Exchanges += more.GetExchanges()
 }
+
+// isFirstFormat reports whether the cluster still has the log format of the first release, which knows no backups.
+func (t *Taker) isFirstFormat() bool { return t.Peers.View().Format() < stream.FormatTaken }

@@ -9,8 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	peerpb "github.com/shoalmq/shoal/proto/peer"
-
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/peers"
@@ -19,6 +17,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // Operate carries out an operator's command, on whichever node the directory's leader is:
@@ -60,7 +59,7 @@ func (n *Controller) AddShards(ctx context.Context, shards uint32, force bool) (
 
 // addShards commits the new number of shards. It runs at the directory's leader.
 func (n *Controller) addShards(ctx context.Context, g routing.Replica, shards uint32, force bool) (text string, err error) {
-	if n.view.Format() < stream.FormatTaken {
+	if isFirstFormat(n.view) {
 		return "", errors.New("a node runs a version of shoal that does not support this: upgrade it first")
 	}
 	nodes := 0
@@ -282,7 +281,7 @@ var errNoBans = errors.New("some nodes run an older version, which does not supp
 // stored the change and this node's copy of the directory has it. The other nodes apply it
 // within moments.
 func (n *Controller) SetBan(ctx context.Context, s *shoalpb.SetBan) error {
-	if n.view.Format() < stream.FormatTaken {
+	if isFirstFormat(n.view) {
 		return &Refused{errNoBans.Error()}
 	}
 	r, err := n.operate(ctx, &shoalpb.OperateRequest{Command: "ban", SetBan: s})
@@ -318,7 +317,7 @@ func (n *Controller) hasBanChange(s *shoalpb.SetBan) (yes bool) {
 
 // commitBan stores a change of a ban. It runs at the directory's leader.
 func (n *Controller) commitBan(ctx context.Context, g routing.Replica, s *shoalpb.SetBan) error {
-	if s == nil || s.Ban == nil || n.view.Format() < stream.FormatTaken {
+	if s == nil || s.Ban == nil || isFirstFormat(n.view) {
 		return errNoBans
 	}
 	refused, err := g.Commit(ctx, &shoalpb.Proposal{SetBan: s})
@@ -327,3 +326,7 @@ func (n *Controller) commitBan(ctx context.Context, g routing.Replica, s *shoalp
 	}
 	return err
 }
+
+// isFirstFormat reports whether the cluster still has the log format of the first release, which knows neither
+// bans nor added shards.
+func isFirstFormat(v *routing.View) bool { return v.Format() < stream.FormatTaken }

@@ -10,7 +10,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -76,7 +75,7 @@ func (x *slotMover) transferNext(ctx context.Context) (done bool, err error) {
 	switch {
 	case t.GetStep() == shoalpb.Transfer_STEP_GIVEN_UP:
 		return true, x.end(ctx, t)
-	case t == nil || x.peers.View().Format() < stream.FormatTaken:
+	case t == nil || isFirstFormat(x.peers.View()):
 		x.oversizedSlots = nil // at most these slots are left to move: try them again
 		return false, nil
 	}

@@ -105,7 +105,7 @@ func (s *outboxSender) hasEntries() bool {
 func (s *outboxSender) readOutbox(after uint64, bytes int) (first uint64, commands []*shoalpb.Command, missing []shard.Missing) {
 	now := s.shard.replica.Clock().Now()
 	s.shard.replica.Read(func(m *Machine) {
-		if m.term <= s.shard.term { // else another node leads, and counts what it sends: see outboxes.sentToFenced
+		if m.term <= s.shard.term { // otherwise another node leads, and counts what it sends: see outboxes.sentToFenced
 			first, commands, missing = m.Outbox(s.target, after, bytes, now)
 		}
 	})
