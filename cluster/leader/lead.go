@@ -35,7 +35,7 @@ type Lead struct {
 	firstLoss     chan shard.Lost // runLossLog; the first loss since its last warning
 
 	forecast atomic.Pointer[forecast] // written by runForecast; nil if no queue grows
-	confirms task.Together            // lets concurrent reads share one confirmation of the leadership
+	confirms *task.Together           // lets concurrent reads share one confirmation of the leadership
 }
 
 func newLead(ctx context.Context, c *Config, usage *usageCache, g Replica, term uint64) *Lead {
@@ -58,6 +58,8 @@ func newLead(ctx context.Context, c *Config, usage *usageCache, g Replica, term 
 		blockingMoved: task.NewSignal(),
 		budgetLow:     task.NewSignal(),
 		firstLoss:     make(chan shard.Lost, 1),
+
+		confirms: new(task.Together),
 	}
 	l.announcer.begun.Store(1) // see awaitFormerLeads
 	l.dispatcher.begun.Store(1)
