@@ -55,5 +55,5 @@ var order = []string{
 	"wheel.Wheel",
 	"memory.Watch",
 	"transport.flusher",
-	"transport.errands",
+	"transport.taskQueue",
 }

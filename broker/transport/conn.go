@@ -15,17 +15,20 @@ import (
 // the User keeps for the connection. "Locked" in a comment means that the caller holds this
 // lock.
 type Conn struct {
-	// Times says when things happened last. Any goroutine may read it.
+	// Times has the timestamps of the last reads and writes. Any goroutine may read it.
 	Times
 
 	hub  *Hub // immutable, like user, after Open
 	user User
-	carrier
+	// The wire is stream, or socket if stream is nil. socket is a value, because most connections
+	// are idle sockets and a second allocation would cost memory.
+	stream *stream
+	socket socket
 
-	mu lockorder.Mutex[Conn]
-	input
-	output
-	state atomic.Int32 // changes only under the lock, and only grows
+	mu     lockorder.Mutex[Conn]
+	input  input
+	output output
+	state  atomic.Int32 // changes only under the lock, and only grows
 	// refs counts the goroutines of the connection, plus one for the connection itself until it is
 	// closed. When it becomes 0, the connection is freed, and refs stays below 0.
 	refs int32
@@ -34,18 +37,11 @@ type Conn struct {
 // freed is the value of Conn.refs after the last goroutine has ended.
 const freed = -1 << 30
 
-// carrier is the wire of a Conn: stream, or own if that is nil. Most connections are sockets, and
-// are idle.
-type carrier struct {
-	stream *stream
-	own    socket
-}
-
-func (c *carrier) wire() wire {
+func (c *Conn) wire() wire {
 	if c.stream != nil {
 		return c.stream
 	}
-	return c.own.wire()
+	return c.socket.wire()
 }
 
 // The states of a Conn.
@@ -104,14 +100,14 @@ type Incoming interface {
 // Open takes ownership of nc. Nothing is read before Resume.
 func (c *Conn) Open(h *Hub, u User, nc Incoming) (err error) {
 	c.hub, c.user, c.refs = h, u, 1
-	c.stream, err = h.adopt(&c.own, nc)
+	c.stream, err = h.adopt(&c.socket, nc)
 	return err
 }
 
 // Replace continues on nc, the connection below TLS or WebSocket, because only plain bytes
 // follow. read was read from nc already. If the Conn was closed meanwhile, Replace closes nc.
 func (c *Conn) Replace(nc net.Conn, read []byte) error {
-	s, err := c.hub.adopt(&c.own, nc)
+	s, err := c.hub.adopt(&c.socket, nc)
 	if err != nil {
 		return err
 	}
@@ -122,9 +118,11 @@ func (c *Conn) Replace(nc net.Conn, read []byte) error {
 		c.input.keep(read)
 	}
 	c.Unlock()
-	if late {
-		unused := carrier{s, c.own}
-		unused.wire().Close()
+	switch {
+	case late && s != nil:
+		s.Close()
+	case late:
+		c.socket.wire().Close()
 	}
 	return nil
 }
@@ -132,9 +130,9 @@ func (c *Conn) Replace(nc net.Conn, read []byte) error {
 // RemoteAddr returns the address of the remote end.
 func (c *Conn) RemoteAddr() net.Addr { return c.wire().RemoteAddr() }
 
-// Parts reports whether both ends of the wire send a closing message, as with WebSocket. Finish sends it, Close
-// does not. Locked.
-func Parts(c *Conn) bool {
+// HasCloseHandshake reports whether both ends send a closing message, as with WebSocket. Finish
+// sends that message, Close does not. Locked.
+func (c *Conn) HasCloseHandshake() bool {
 	if c.stream == nil {
 		return false
 	}
@@ -142,9 +140,9 @@ func Parts(c *Conn) bool {
 	return ok && p.Parts()
 }
 
-// Arrived returns when bytes last arrived, in the form of Times. Unlike Heard it counts those of a TLS record that is
-// not complete. Locked.
-func Arrived(c *Conn) int64 {
+// LastArrival returns when bytes last arrived, in the form of Times. Unlike Heard, it counts the
+// bytes of an incomplete TLS record. Locked.
+func (c *Conn) LastArrival() int64 {
 	heard := c.Heard.Load()
 	if c.stream != nil {
 		if s, ok := c.stream.Conn.(interface{ Arriving() time.Time }); ok {

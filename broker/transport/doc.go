@@ -20,14 +20,14 @@
 // returned, it writes the output of all connections on the list, with one write for each. So
 // all messages of one read share the costs of wake-ups and system calls.
 //
-// # Errands
+// # Short tasks
 //
 // Answers to CONNECT and SUBSCRIBE come for many connections at once. They wait in one queue
-// (errands.go), so that they do not stand between a message and a processor.
+// (tasks.go), so that they do not keep all processors from delivering messages.
 //
 // # Ownership
 //
 // Each Conn has one lock, which its User shares, so that an acknowledgement gets its place in
 // the output in the same step. No two of these locks are ever held together, and none is held
-// while reading or writing. The locks of flusher, errands and poller may be taken while holding it.
+// while reading or writing. The locks of flusher, taskQueue and poller may be taken while holding it.
 package transport

@@ -6,10 +6,10 @@ import (
 	"github.com/shoalmq/shoal/broker/lockorder"
 )
 
-// flusher is the list of connections with output to write. A reader calls Enter before and
-// Leave after it handles the input of one read, and Leave writes the whole list. If no reader
+// flusher is the list of connections with output to write. A reader calls enter before and
+// leave after it handles the input of one read, and leave writes the whole list. If no reader
 // is active, the goroutine in run writes the list. Every listed connection is flushed: when
-// add is called, either a reader has not called Leave yet, or add signals that goroutine.
+// add is called, either a reader has not called leave yet, or add signals that goroutine.
 type flusher struct {
 	mu      lockorder.Mutex[flusher]
 	list    []*Conn
@@ -17,7 +17,8 @@ type flusher struct {
 	readers int
 	// signal has room for one value: one is enough to start run.
 	signal chan struct{}
-	busy   func() // called before writing to many connections, because that takes long
+	// beforeLongFlush is called before writing to many connections, because that takes long.
+	beforeLongFlush func()
 }
 
 // add puts c on the list. c must not be on it, and is locked.
@@ -34,15 +35,15 @@ func (f *flusher) add(c *Conn) {
 	}
 }
 
-// Enter announces that the caller will call Leave soon, without blocking before.
-func (f *flusher) Enter() {
+// enter registers a reader.
+func (f *flusher) enter() {
 	f.mu.Lock()
 	f.readers++
 	f.mu.Unlock()
 }
 
-// Leave undoes Enter and writes the output of the listed connections.
-func (f *flusher) Leave() {
+// leave undoes enter and writes the output of the listed connections.
+func (f *flusher) leave() {
 	f.mu.Lock()
 	f.readers--
 	list := f.take()
@@ -50,11 +51,11 @@ func (f *flusher) Leave() {
 	f.flush(list)
 }
 
-// yield is Leave and Enter. A long-running reader calls it, because the output of other connections
+// yield is leave and enter. A long-running reader calls it, because the output of other connections
 // waits for that reader.
 func (f *flusher) yield() {
-	f.Leave()
-	f.Enter()
+	f.leave()
+	f.enter()
 }
 
 // run writes output that is added while no reader is active, until done is closed.
@@ -90,7 +91,7 @@ func (f *flusher) flush(list []*Conn) {
 	case len(list) == 0:
 		return
 	case len(list) > connsPerFlush:
-		f.busy()
+		f.beforeLongFlush()
 		flushParallel(list)
 	default:
 		flushAll(list)

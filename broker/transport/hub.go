@@ -8,11 +8,11 @@ import (
 )
 
 // Hub is the state that all connections of one broker share: the list of those with output to
-// write, the poller, their errands, and the buffers for reading. Its methods may be called from any
+// write, the poller, the queue of short tasks, and the buffers for reading. Its methods may be called from any
 // goroutine.
 type Hub struct {
-	flusher
-	errands errands
+	flusher flusher
+	tasks   taskQueue
 	// Received and Sent count bytes.
 	Received, Sent atomic.Uint64
 	maxOutput      int
@@ -22,20 +22,27 @@ type Hub struct {
 	// pollers are started with the first socket. opened counts the sockets.
 	pollers []*poller
 	opened  int
-	tasks   sync.WaitGroup // flusher, pollers and the runners of errands
-	done    chan struct{}
+
+	goroutines sync.WaitGroup // of the flusher, the pollers and the task queue
+	done       chan struct{}
 }
 
 // NewHub returns a Hub that does nothing until Start. The client of a connection is not read
 // while more than maxOutput bytes, 1 GiB at most, wait for it.
 func NewHub(maxOutput int) *Hub {
 	h := &Hub{flusher: flusher{signal: make(chan struct{}, 1)}, maxOutput: min(maxOutput, 1<<30), done: make(chan struct{})}
-	h.busy = h.ensureWaiters
+	h.flusher.beforeLongFlush = h.ensureWaiters
 	return h
 }
 
 // Start starts the goroutine that writes. It is called once, before the first Open of a Conn.
-func (h *Hub) Start() { h.tasks.Go(func() { h.run(h.done) }) }
+func (h *Hub) Start() { h.goroutines.Go(func() { h.flusher.run(h.done) }) }
+
+// Enter announces that the caller will call Leave soon, without blocking before.
+func (h *Hub) Enter() { h.flusher.enter() }
+
+// Leave undoes Enter, and writes the output of all connections that have some.
+func (h *Hub) Leave() { h.flusher.leave() }
 
 // Close ends the Hub's goroutines and waits for them. All connections must have ended before.
 func (h *Hub) Close() {
@@ -46,7 +53,7 @@ func (h *Hub) Close() {
 	for _, p := range pollers {
 		p.close()
 	}
-	h.tasks.Wait()
+	h.goroutines.Wait()
 }
 
 // adopt takes over nc. A plain TCP or Unix connection becomes the socket s, if the system
@@ -73,7 +80,7 @@ func (h *Hub) nextPoller() (*poller, error) {
 	h.pollersMu.Lock()
 	defer h.pollersMu.Unlock()
 	for len(h.pollers)*procsPerPoller < runtime.GOMAXPROCS(0) {
-		p, err := newPoller(&h.tasks)
+		p, err := newPoller(&h.goroutines)
 		if err != nil {
 			return nil, err
 		}

@@ -69,10 +69,10 @@ const (
 )
 
 // Paused returns the reasons why the connection is not read, 0 if it is read.
-func (in *input) Paused() Pause { return Pause(in.paused.Load()) }
+func (c *Conn) Paused() Pause { return Pause(c.input.paused.Load()) }
 
 // Pause stops reading for this reason, after the current packet. Locked.
-func (in *input) Pause(why Pause) { in.paused.Or(uint32(why)) }
+func (c *Conn) Pause(why Pause) { c.input.paused.Or(uint32(why)) }
 
 // Resume removes reasons for the pause, and reads again if none is left. Locked.
 func (c *Conn) Resume(off Pause) {
@@ -173,7 +173,7 @@ func (c *Conn) handle(r *Reader, inline bool) readResult {
 		}
 		if packets%packetsPerClockCheck == 0 && time.Since(since) > maxFlushDelay {
 			c.user.Handled(r)
-			c.hub.yield()
+			c.hub.flusher.yield()
 			since = time.Now()
 			c.Heard.Store(Nanos(since)) // the client is not late: the broker has not caught up
 			c.Begun.Store(0)

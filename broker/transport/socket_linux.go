@@ -37,8 +37,8 @@ type poller struct {
 	// not block a thread.
 	file *os.File
 	// hasWaiter: a goroutine waits for events, or will do so at once.
-	hasWaiter atomic.Bool
-	tasks     *sync.WaitGroup // of run
+	hasWaiter  atomic.Bool
+	goroutines *sync.WaitGroup // counts the calls of run
 }
 
 // owners has the connection of each descriptor that is a socket. Block i has the descriptors of i
@@ -56,8 +56,8 @@ func ownerOf(fd int32) *atomic.Pointer[Conn] {
 	return &(*block.Load())[fd-first]
 }
 
-// newPoller returns a poller that watches nothing until ensureWaiter. Its goroutines belong to tasks.
-func newPoller(tasks *sync.WaitGroup) (*poller, error) {
+// newPoller returns a poller that watches nothing until ensureWaiter. It adds its goroutines to the WaitGroup.
+func newPoller(goroutines *sync.WaitGroup) (*poller, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("create epoll set: %w", err)
@@ -66,7 +66,7 @@ func newPoller(tasks *sync.WaitGroup) (*poller, error) {
 		unix.Close(fd)
 		return nil, fmt.Errorf("create epoll set: %w", err)
 	}
-	return &poller{fd: fd, file: os.NewFile(uintptr(fd), "epoll"), tasks: tasks}, nil
+	return &poller{fd: fd, file: os.NewFile(uintptr(fd), "epoll"), goroutines: goroutines}, nil
 }
 
 // Socket is a connection as a descriptor that does not block.
@@ -134,7 +134,7 @@ func (p *poller) adopt(s *socket, of *Socket) {
 // calls it when that may take long.
 func (p *poller) ensureWaiter() {
 	if !p.hasWaiter.Swap(true) {
-		p.tasks.Go(p.run)
+		p.goroutines.Go(p.run)
 	}
 }
 

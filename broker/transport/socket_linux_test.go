@@ -41,7 +41,7 @@ func openBy(t *testing.T, p *poller, h *Hub, u User, of *peer, nc *net.TCPConn) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.adopt(&of.own, socket)
+	p.adopt(&of.socket, socket)
 	of.Lock()
 	of.Resume(0)
 	of.Unlock()
@@ -62,13 +62,13 @@ func TestPollerForgets(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.adopt(&c.own, of)
-		c.own.arm(c, true, false, false)
-		owner := ownerOf(c.own.fd)
+		p.adopt(&c.socket, of)
+		c.socket.arm(c, true, false, false)
+		owner := ownerOf(c.socket.fd)
 		if owner.Load() != c {
 			t.Error("the connection is not found")
 		}
-		c.own.Close()
+		c.socket.Close()
 		if owner.Load() == c {
 			t.Error("the connection is not forgotten")
 		}
@@ -108,7 +108,7 @@ func TestHangUpIsReportedOnce(t *testing.T) {
 	gone.Unlock()
 	client.SetLinger(0)
 	client.Close()
-	for reports[gone.own.fd] == 0 {
+	for reports[gone.socket.fd] == 0 {
 		poll()
 	}
 	client = connect(here)
@@ -120,7 +120,7 @@ func TestHangUpIsReportedOnce(t *testing.T) {
 			poll()
 		}
 	}
-	if n := reports[gone.own.fd]; n > 2 {
+	if n := reports[gone.socket.fd]; n > 2 {
 		t.Errorf("the hang-up was reported %d times", n)
 	}
 	for _, u := range []*peer{gone, here} {
@@ -240,7 +240,7 @@ func TestLongFlushRelievesPoller(t *testing.T) {
 		openAt(t, h, &peers[i], &peers[i], true)
 	}
 	relieved := 0
-	h.busy = func() { relieved++ }
+	h.flusher.beforeLongFlush = func() { relieved++ }
 	for _, some := range [][]peer{peers[:connsPerFlush], peers} {
 		h.Enter()
 		for i := range some {

@@ -66,16 +66,16 @@ func (c *Conn) SetOutput(b []byte) (appended int) {
 }
 
 // Pending returns how many bytes wait to be written. Locked.
-func (o *output) Pending() int { return int(o.pending) }
+func (c *Conn) Pending() int { return int(c.output.pending) }
 
 // IsMute reports whether writing has failed. Locked.
-func (o *output) IsMute() bool { return o.failed }
+func (c *Conn) IsMute() bool { return c.output.failed }
 
 // scheduleFlush makes sure that the output is written soon (see flusher). Locked.
 func (c *Conn) scheduleFlush() {
 	if !c.output.dirty {
 		c.output.dirty = true
-		c.hub.add(c)
+		c.hub.flusher.add(c)
 	}
 }
 

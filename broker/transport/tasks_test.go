@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestErrands: however many are due at once, all are done and their output is written, but they leave half of the
+// TestLater: however many are due at once, all are done and their output is written, but they leave half of the
 // processors to others. The connection is freed after the last one: see openAt.
-func TestErrands(t *testing.T) {
+func TestLater(t *testing.T) {
 	both(t, func(t *testing.T, socket bool) {
 		const burst = 5000
 		p := &peer{}
@@ -36,13 +36,13 @@ func TestErrands(t *testing.T) {
 				t.Fatal(err)
 			}
 			await(t, "the runners end", func() bool {
-				p.hub.errands.mu.Lock()
-				defer p.hub.errands.mu.Unlock()
-				return p.hub.errands.runners == 0
+				p.hub.tasks.mu.Lock()
+				defer p.hub.tasks.mu.Unlock()
+				return p.hub.tasks.runners == 0
 			})
 		}
 		if n := tooMany.Load(); n > 0 {
-			t.Errorf("%d errands at the same time on %d processors", n, runtime.GOMAXPROCS(0))
+			t.Errorf("%d tasks at the same time on %d processors", n, runtime.GOMAXPROCS(0))
 		}
 	})
 }
