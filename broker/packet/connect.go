@@ -76,9 +76,9 @@ func (p *Connect) Decode(h Header, body []byte, _ Version) error {
 }
 
 // ConnectVersion returns the Version that Decode would set for a CONNECT that begins with b,
-// 0 if b is too short.
+// 0 if b is too short or begins another packet.
 func ConnectVersion(b []byte) Version {
-	if len(b) == 0 {
+	if len(b) == 0 || Type(b[0]>>4) != TypeConnect {
 		return 0
 	}
 	_, size := varint(b[1:])
@@ -112,21 +112,6 @@ func (p *Connect) decodeProtocol(r *reader) {
 		p.Version = V311
 	}
 	r.fail(&Error{Code: CodeUnsupportedProtocolVersion, Packet: TypeConnect, Reason: "unknown protocol name or level"})
-}
-
-// VersionOf returns the client's version if the beginning of a CONNECT is long enough to
-// contain it, otherwise 0.
-func VersionOf(begun []byte) Version {
-	if len(begun) < 2 || Type(begun[0]>>4) != TypeConnect {
-		return 0
-	}
-	_, size := varint(begun[1:])
-	if size <= 0 {
-		return 0
-	}
-	p, r := Connect{}, reader{rest: begun[1+size:], packet: TypeConnect}
-	p.decodeProtocol(&r)
-	return p.Version
 }
 
 // checkFlags checks the Connect Flags. MQTT 3.1 §3.1 ignores the reserved flag, and the Will flags if
