@@ -5,17 +5,19 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file lets messages of QoS 1 and 2 wait in their connection's line while a subscriber's queue is full, if the
-// policy is to block. The client's acknowledgements and PINGREQs overtake them.
+// This file implements the queue policy block: messages of QoS 1 and 2 stay pending in the
+// publisher's connection while a subscriber's queue is full. The publisher's acknowledgements and
+// PINGREQs overtake them.
 
-// blocks reports whether the client's full queue lets publishers wait.
-func (a *accepted) blocks() bool {
+// blocksPublishers reports whether publishers have to wait when the client's queue is full.
+func (a *connectResult) blocksPublishers() bool {
 	return a.bounds.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 }
 
-// isBlocking reports whether publishers have to wait for the full queue of a transient session. Locked.
-func (c *subscriber) isBlocking() bool {
-	if !c.accepted.blocks() || c.outgoing == nil {
+// isBlocking reports whether publishers have to wait for the full queue of a transient session.
+// Locked.
+func (c *conn) isBlocking() bool {
+	if !c.accepted.blocksPublishers() || c.outgoing == nil {
 		return false
 	}
 	s, limits := c.outgoing.session, c.accepted.bounds
@@ -23,16 +25,17 @@ func (c *subscriber) isBlocking() bool {
 }
 
 // mayBeBlocked reports whether isBlocked has to look at a PUBLISH. It needs no lock.
-func (c *flow) mayBeBlocked(h packet.Header) bool {
-	return h.Flags>>1&3 > 0 && c.node.slowdowns.matcher.Load().BlocksAny()
+func (c *conn) mayBeBlocked(h packet.Header) bool {
+	return h.Flags>>1&3 > 0 && c.broker.slowdowns.matcher.Load().BlocksAny()
 }
 
-// isBlocked reports whether a PUBLISH has to wait for a full queue. Then slowdowns calls work when it may go on.
-// Nobody handles a packet of the client meanwhile. Locked.
+// isBlocked reports whether a PUBLISH has to wait for a full queue. If so, slowdowns calls
+// resumePending when it may continue. No packet handler may be running, except the caller. Locked.
 //
-// A client whose line is full is not read, so its acknowledgements cannot empty its own queue. If that blocks others, they
-// might wait for each other for ever. So its messages pass, and the queues take them.
-func (c *flow) isBlocked(p *held) bool {
+// A client with too many pending packets is not read, so its acknowledgements cannot empty its own
+// queue. If that queue blocks others, they might wait for each other for ever. So the messages of
+// such a client pass, and the queues take them.
+func (c *conn) isBlocked(p *pendingPacket) bool {
 	if !c.mayBeBlocked(p.header) {
 		return false
 	}
@@ -41,17 +44,17 @@ func (c *flow) isBlocked(p *held) bool {
 		return false // handlePublish refuses it
 	}
 	name := string(publish.Topic)
-	if name == "" && c.names != nil {
-		name = c.names.aliases.Name(publish.TopicAlias)
+	if name == "" && c.topicNames != nil {
+		name = c.topicNames.aliases.Name(publish.TopicAlias)
 	}
-	m := c.node.slowdowns.matcher.Load()
+	m := c.broker.slowdowns.matcher.Load()
 	full := m.BlockedBy(name)
-	if full == "" || c.io.Paused()&pauseLine != 0 && m.IsBlocking(c.accepted.client) {
+	if full == "" || c.io.Paused()&pausePending != 0 && m.IsBlocking(c.accepted.clientID) {
 		return false
 	}
-	if !c.blocked && c.phase.Load() == serving {
-		c.blocked = true
-		c.node.slowdowns.block(c.conn, name, full)
+	if !c.blockedByQueue && c.phase.Load() == phaseServing {
+		c.blockedByQueue = true
+		c.broker.slowdowns.block(c, name, full)
 	}
 	return true
 }

@@ -24,12 +24,11 @@ func TestClockJumps(t *testing.T) {
 		t.Fatal("package time has changed")
 	}
 	b := New(Config{})
-	k := &conn{node: &b.node, accepted: &accepted{keepAlive: 30_000}, listener: &listener{}}
-	k.flow.conn = k
+	k := &conn{broker: b, accepted: &connectResult{keepAliveMs: 30_000}, listener: &listener{}}
 	k.io.Hold()
-	k.phase.Store(serving)
+	k.phase.Store(phaseServing)
 	k.io.Heard.Store(transport.Nanos(now))
-	if k.checkKeepAlive(later); b.metrics.keepAliveEnded.Load() != 0 {
+	if k.checkKeepAlive(later); b.metrics.keepAliveTimeouts.Load() != 0 {
 		t.Fatal("a client that was heard a second ago is disconnected")
 	}
 	k.io.Heard.Store(transport.Nanos(later))

@@ -11,8 +11,8 @@ import (
 type Cluster interface {
 	// Ready returns nil if this node can serve clients now, otherwise the reason.
 	Ready() error
-	// IsAway reports whether Open cannot succeed at the moment for a client, because what keeps its session
-	// does not answer; with "" whether there is any such client.
+	// IsAway reports whether Open cannot succeed for a client at the moment, because its shard has
+	// no leader that answers. With "" it reports whether that holds for any client.
 	IsAway(client string) bool
 	// Open makes the new connection, represented by sink, the owner of its session. Without a
 	// quorum done gets ErrUnavailable within 2 s. The rules of session.Link for done apply.

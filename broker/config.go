@@ -2,11 +2,8 @@ package broker
 
 import (
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/netip"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,7 +13,6 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/sys"
 	"github.com/shoalmq/shoal/broker/tracing"
-	"github.com/shoalmq/shoal/broker/transport"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -54,17 +50,17 @@ type Config struct {
 	// OwnSessions refuses a client (0x85) if the session of its Client Identifier belongs to
 	// another user.
 	OwnSessions bool
-	// SingleCopy: a transient session gets one copy of a message, with the Subscription Identifiers of all
-	// matching subscriptions. Otherwise each subscription with an identifier gets its own, up to
-	// topic.MaxCopies. For durable sessions the Cluster decides.
+	// SingleCopy: a transient session gets one copy of a message, with the Subscription Identifiers
+	// of all matching subscriptions. Otherwise each subscription with an identifier gets its own,
+	// up to topic.MaxCopies. For durable sessions the Cluster decides.
 	SingleCopy bool
 
 	// LetGoRate is how many connections are ended per second when the broker closes:
 	// 1,000, or more if the time is too short for that rate.
 	LetGoRate int
-	// Elsewhere returns the address of another server for a client that has to leave this one,
-	// empty if there is none. Only the servers with these names come into question; nil means
-	// all. A nil Elsewhere means that there is never one.
+	// Elsewhere returns the address of another server for a client that has to leave this one, or
+	// "" if there is none. It chooses among the servers with these names, or among all if names is
+	// nil. If Elsewhere is nil, clients get no address.
 	Elsewhere func(names []string) string
 
 	// Tracer records how messages pass through this node; nil for none.
@@ -109,12 +105,12 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	or(&c.Log, slog.Default())
-	or(&c.LetGoRate, defaultLetGoRate)
-	or(&c.TopicAliasMaximum, defaultTopicAliasMaximum)
-	or(&c.MaxOutputBytes, defaultMaxOutputBytes)
-	or(&c.MaxUnfinishedBytes, defaultMaxUnfinishedBytes)
-	or(&c.CacheBytes, defaultCacheBytes)
+	setDefault(&c.Log, slog.Default())
+	setDefault(&c.LetGoRate, defaultLetGoRate)
+	setDefault(&c.TopicAliasMaximum, defaultTopicAliasMaximum)
+	setDefault(&c.MaxOutputBytes, defaultMaxOutputBytes)
+	setDefault(&c.MaxUnfinishedBytes, defaultMaxUnfinishedBytes)
+	setDefault(&c.CacheBytes, defaultCacheBytes)
 	c.applyDeprecated()
 	c.Config = c.Config.WithDefaults()
 	c.TopicAliasMaximum = min(max(c.TopicAliasMaximum, 0), 65535)
@@ -130,99 +126,15 @@ func (c *Config) subscriptionBytes() int {
 	if c.MemoryLimit <= 0 {
 		return defaultMaxSubscriptionBytes
 	}
-	return int(min(max(c.MemoryLimit/subscriptionPart, minSubscriptionBytes), defaultMaxSubscriptionBytes))
+	return int(min(max(c.MemoryLimit/subscriptionMemoryDivisor, minSubscriptionBytes), defaultMaxSubscriptionBytes))
 }
 
-// or sets *v to def if *v is zero.
-func or[T comparable](v *T, def T) {
+// setDefault sets *v to def if *v is zero.
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def
 	}
-}
-
-// Listener accepts clients and says what holds for them. A field that is zero means the
-// value in Config.
-type Listener struct {
-	net.Listener
-	// Name names the listener in logs, metrics and rules; its address by default.
-	Name string
-	// AllowAnonymous admits clients without User Name, Password and certificate. nil means
-	// the value in Config.
-	AllowAnonymous *bool
-	// Authenticator, Enhanced and Authorizer replace those of Config.
-	Authenticator access.Authenticator
-	Enhanced      access.EnhancedAuthenticator
-	Authorizer    access.Authorizer
-	// ClientIDs says where the Client Identifiers of its clients come from.
-	ClientIDs ClientIDs
-	// Unannounced: clients of this listener are not told Config.Elsewhere, because that
-	// is the address of another kind of listener.
-	Unannounced bool
-	// Limits apply to this listener only.
-	Limits admission.ListenerLimits
-}
-
-// ClientIDs says where Client Identifiers come from.
-type ClientIDs int
-
-const (
-	// AnyClientID lets the client choose, and assigns a Client Identifier if it sends none.
-	AnyClientID ClientIDs = iota
-	// RequiredClientID refuses a client that sends none.
-	RequiredClientID
-	// UsernameAsClientID replaces the Client Identifier by the authenticated user name, and
-	// refuses clients that have none.
-	UsernameAsClientID
-)
-
-// listener is a Listener that is served, with Config's values filled in for empty fields. Its
-// fields do not change; limits and counts may be used from any goroutine.
-type listener struct {
-	net.Listener
-	name        string
-	unannounced bool
-	clientIDs   ClientIDs
-	policy      admission.Policy
-	limits      *admission.Listener
-	counts      *listenerCounts
-}
-
-// next returns the next connection.
-func (l *listener) next() (transport.Incoming, error) {
-	if s, ok := l.Listener.(interface {
-		AcceptSocket() (int, netip.AddrPort, error)
-	}); ok {
-		fd, from, err := s.AcceptSocket()
-		if err == nil {
-			return &transport.Socket{FD: fd, From: from}, nil
-		}
-		if !errors.Is(err, errors.ErrUnsupported) {
-			return nil, err
-		}
-	}
-	return l.Accept()
-}
-
-// newListener fills in l's empty fields.
-func newListener(n *node, l *Listener) *listener {
-	c := &n.config
-	full := &listener{
-		Listener: l.Listener, name: l.Name, unannounced: l.Unannounced, clientIDs: l.ClientIDs,
-		policy: admission.Policy{AllowAnonymous: c.AllowAnonymous, Authenticator: l.Authenticator, Enhanced: l.Enhanced, Authorizer: l.Authorizer},
-		limits: n.admission.Config().NewListener(&l.Limits),
-	}
-	if full.name == "" && l.Listener != nil {
-		full.name = l.Addr().String()
-	}
-	if l.AllowAnonymous != nil {
-		full.policy.AllowAnonymous = *l.AllowAnonymous
-	}
-	or(&full.policy.Authenticator, c.Authenticator)
-	or(&full.policy.Enhanced, c.Enhanced)
-	or(&full.policy.Authorizer, c.Authorizer)
-	full.counts = n.metrics.listeners.of(full.name)
-	return full
 }
 
 // burstBytes returns how much may wait for one client in a burst.
@@ -230,5 +142,5 @@ func (c *Config) burstBytes() int {
 	if c.MemoryLimit == 0 {
 		return maxBurstBytes
 	}
-	return int(min(c.MemoryLimit/(burstClients*burstMemoryPart), maxBurstBytes))
+	return int(min(c.MemoryLimit/(burstClients*burstMemoryDivisor), maxBurstBytes))
 }

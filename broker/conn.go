@@ -7,139 +7,189 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/alias"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/subscriptions"
 	"github.com/shoalmq/shoal/broker/transport"
 	"github.com/shoalmq/shoal/broker/wheel"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// conn is one connection, from Accept until its last goroutine has ended. All parts of a
-// client share it. It sends packets to the client, and ends the connection.
+// conn is the connection of one client, from Accept until its last goroutine has ended. Its
+// methods lie in one file for each job: see the package's comment.
 //
-// "Locked" in a comment means that the caller holds the lock of io. The lock guards every
-// field whose comment does not say otherwise. Methods may be called from any goroutine.
+// It has one lock, that of io. "Locked" in a comment means that the caller holds it. Methods may
+// be called from any goroutine, unless their comments say otherwise.
+//
+// A node may have a million idle connections. So state that only some of them need is allocated on
+// first use, and small fields are kept together.
 type conn struct {
-	node     *node // immutable, like listener
+	// Immutable.
+	broker   *Broker
 	listener *listener
-	io       transport.Conn
-	timer    wheel.Entry[*conn]
-	account  memory.Account // see memory.Account for its locking
-	flow     flow
-	phase    atomic.Int32 // changes only under the lock, and only grows
-	place    int32        // in Broker.clients, from 1, and guarded by the Broker's lock
-	// format is set when CONNECT comes, before anything is sent.
-	format format
-	// accepted is nil before CONNACK and immutable from then on; peer is nil before the first
-	// byte of MQTT and immutable from then on. peer stays nil for a plain socket without TLS,
-	// WebSocket or proxy: see from.
-	accepted *accepted
-	peer     *access.Peer
-	who      *access.Identity // nil for an anonymous client
-	// may says what the client may do; nil allows everything.
-	may     atomic.Pointer[access.Permissions]
-	passing *passing // nil for most connections, from CONNACK to their end: see passingOf
+
+	// These parts have their own rules for locking.
+	io            transport.Conn
+	timer         wheel.Entry[*conn]
+	account       memory.Account
+	subscriptions subscriptions.Set[*conn] // of a transient session; guarded by Broker.subs
+	index         int32                    // position in Broker.conns, from 1; guarded by Broker.mu
+
+	// These change only under the lock, and may be read without it.
+	phase       atomic.Int32                       // only grows
+	permissions atomic.Pointer[access.Permissions] // nil allows everything
+	// barriers counts the SUBSCRIBE and UNSUBSCRIBE packets in progress, plus one while pending is
+	// not nil. While it is 0, a PUBLISH need not wait for earlier packets.
+	barriers atomic.Int32
+
+	// These are set while the client connects, and are immutable afterwards.
+	format wireFormat // set by CONNECT, before anything is sent
+	// peer is set by the handshake. It stays nil for a plain socket without TLS, WebSocket or
+	// proxy: see remotePeer.
+	peer *access.Peer
+	// accepted is nil before CONNACK, and then points to acceptedStorage. Before CONNACK only the
+	// owner of the connectRequest uses acceptedStorage.
+	accepted        *connectResult
+	acceptedStorage connectResult
+
+	// Only the packet handler (see order.go) uses this.
+	topicNames *topicNames // nil until the first PUBLISH
+
+	// The lock guards all other fields.
+	identity *access.Identity // nil for an anonymous client
+	cold     *coldState       // nil for most connections between CONNACK and their end
+
+	// Packets from the client.
+	incoming     *incoming       // nil until the first packet of QoS 1 or 2
+	pending      *pendingPackets // packets that wait for earlier ones; nil for none
+	requestBytes int32           // estimated memory of the unanswered requests
+	// subscribing and unsubscribing count the unanswered SUBSCRIBE and UNSUBSCRIBE packets.
+	// retaining counts the retained messages of QoS 0 that are on their way to their registers.
+	// maxRequestBytes and maxRetaining bound them.
+	subscribing, unsubscribing, retaining int16
+
+	awaitsDisk        bool // messages from the client wait for disk space
+	blockedByQueue    bool // slowdowns knows that a message from the client waits for a full queue
+	closingAfterInput bool // the connection ends as soon as all input that has arrived is handled
+
+	// Messages to the client. See unlockAndReport.
+	backlogTracked bool         // slowdowns tracks the client's backlog
+	outgoing       *outgoing    // nil until the first delivery of QoS 1 or 2
+	replays        *replayState // nil if no subscription waits for retained messages
+	outAliases     *alias.Given // Topic Aliases that the broker assigns; nil for none
 }
 
-// passing is what most connections need only before CONNACK and at their end. Locked.
-type passing struct {
-	// deadline is when the connection ends if the client has not done by then what it must:
-	// send CONNECT, finish an exchange of AUTH, or read why the connection ends. In
-	// the form of transport.Times; 0 for no deadline.
+var (
+	_ transport.User    = (*conn)(nil)
+	_ session.Sink      = (*conn)(nil)
+	_ session.Publisher = (*conn)(nil)
+)
+
+func newConn(b *Broker, l *listener) *conn {
+	return &conn{broker: b, listener: l, cold: &coldState{deadline: transport.Nanos(time.Now().Add(b.config.ConnectTimeout))}}
+}
+
+// coldState is the state that most connections need only before CONNACK and at their end. The
+// connection's lock guards it.
+type coldState struct {
+	// deadline is when the connection ends unless the client has sent CONNECT, finished an exchange
+	// of AUTH, or read why the connection ends. It has the form of transport.Times; 0 means no
+	// deadline.
 	deadline int64
-	// stopDeciding cancels the authentication or authorization that is in progress.
-	stopDeciding context.CancelFunc
-	// authentication is the exchange of AUTH packets; nil for a client without a method.
-	authentication *authentication
-	request        *session.CloseRequest // for Link.Close; nil for an empty one
-	slowed         *time.Timer           // see flow.slowDown
+	// cancelAuth cancels the authentication or authorization that is in progress.
+	cancelAuth context.CancelFunc
+	// auth is the exchange of AUTH packets; nil for a client without a method.
+	auth         *enhancedAuth
+	closeRequest *session.CloseRequest // for Link.Close; nil for an empty one
+	rateTimer    *time.Timer           // see pauseForRate
 }
 
-// passingOf returns c.passing, and creates it if need be. Locked.
-func passingOf(c *conn) *passing {
-	if c.passing == nil {
-		c.passing = new(passing)
+// ensureCold returns c.cold, and creates it if need be. Locked.
+func (c *conn) ensureCold() *coldState {
+	if c.cold == nil {
+		c.cold = new(coldState)
 	}
-	return c.passing
+	return c.cold
 }
 
-// until returns the deadline, 0 for none.
-func (p *passing) until() int64 {
+// deadlineNanos returns the deadline, 0 for none.
+func (p *coldState) deadlineNanos() int64 {
 	if p == nil {
 		return 0
 	}
 	return p.deadline
 }
 
-// format says how packets for the client are encoded.
-type format struct {
+// wireFormat says how packets for the client are encoded.
+type wireFormat struct {
 	maxPacket uint32 // the client's Maximum Packet Size, 0 for none
 	version   packet.Version
-	// problems is Request Problem Information ([MQTT-3.1.2-29]).
-	problems bool
+	// problemInfo is Request Problem Information ([MQTT-3.1.2-29]).
+	problemInfo bool
 }
 
 // tooLarge reports whether a packet of this size is too large for the client. Size 0 stands
 // for a packet that cannot be encoded ([MQTT-3.1.2-24]).
-func (f *format) tooLarge(size int) bool {
+func (f *wireFormat) tooLarge(size int) bool {
 	return size == 0 || f.maxPacket > 0 && uint32(size) > f.maxPacket
 }
 
-// accepted is the result of CONNECT. It is immutable.
-type accepted struct {
-	client    string
-	link      session.Link
-	bounds    *admission.Bounds
-	payer     uint64 // pays for the messages that the client retains; see session.Opened
-	keepAlive uint32 // milliseconds, including keepAliveFactor; 0 for none
-	expiry    uint32 // seconds, the Session Expiry Interval granted
-	// window is where the window begins, mostWindow how far it may grow. asksWindow: the client speaks MQTT 5, and
-	// so has asked for that much.
-	window, mostWindow uint16
-	asksWindow         bool
-	durable            bool
-	resumed            bool
+// connectResult is the result of CONNECT. It is immutable after CONNACK, except behindWill and
+// lastProgress.
+type connectResult struct {
+	clientID      string
+	link          session.Link
+	bounds        *admission.Bounds
+	payer         uint64 // pays for the messages that the client retains; see session.Opened
+	keepAliveMs   uint32 // including keepAliveFactor; 0 for none
+	expirySeconds uint32 // the Session Expiry Interval that was granted
+	// initialWindow is the first size of the window, and maxWindow its limit. windowRequested says
+	// that the client has asked for maxWindow, as every MQTT 5 client does.
+	initialWindow, maxWindow uint16
+	windowRequested          bool
+	durable                  bool
+	resumed                  bool
 	// bridge says that the client is a broker that forwards messages (packet.Connect).
 	bridge bool
-	// behindWill is session.Opened.BehindWill. Only the reader changes it then.
-	behindWill bool
-	since      time.Duration // when CONNACK was sent, by metrics.clock
-	sentHi     uint64        // see session.Opened
-	restored   uint64        // session.Opened.RestoredSeq
-	// taken is when the client of a durable session last acknowledged something, or got a message while
-	// nothing was unacknowledged, or made room for a retained message of QoS 0. In the form of transport.Times;
-	// guarded by the connection's lock.
-	taken int64
+	// behindWill is session.Opened.BehindWill. Only the packet handler clears it.
+	behindWill  bool
+	connectedAt time.Duration // when CONNACK was sent, by metrics.clock
+	sentHi      uint64        // see session.Opened
+	restoredSeq uint64        // session.Opened.RestoredSeq
+	// lastProgress is when the client of a durable session last acknowledged something, or got a
+	// message while nothing was unacknowledged, or made room for a retained message of QoS 0. In
+	// the form of transport.Times; guarded by the connection's lock.
+	lastProgress int64
 }
 
 // The phases of a connection.
 const (
-	awaiting int32 = iota // for CONNECT
-	proving               // CONNECT has come; AUTH packets decide who the client is
-	opening               // CONNECT has come; Authenticator and Cluster decide
-	serving               // CONNACK is in the output
-	closing               // has ended; the output is still written, input is discarded
+	phaseAwaitingConnect int32 = iota // CONNECT has not arrived
+	phaseAuthenticating               // CONNECT has come; AUTH packets decide who the client is
+	phaseOpening                      // CONNECT has come; Authenticator and Cluster decide
+	phaseServing                      // CONNACK is in the output
+	phaseClosing                      // the connection has ended; the output is still written, input is discarded
 )
 
 // Reasons to stop reading from the client, besides transport.PauseOutput.
 const (
-	pauseOpening transport.Pause = transport.PauseOutput << (1 + iota) // before CONNACK
-	pausePublish                                                       // unanswered publishes
-	pauseMemory                                                        // it publishes, and memory is short
-	pauseRate                                                          // it has exceeded a rate
-	pauseAsked                                                         // unanswered requests
-	pauseBefore                                                        // a Handshake is in progress
-	pauseLine                                                          // its line is full
-	pauseSlowed                                                        // it publishes to a starved subscriber
+	pauseOpening   transport.Pause = transport.PauseOutput << (1 + iota) // before CONNACK
+	pausePublish                                                         // unanswered publishes
+	pauseMemory                                                          // it publishes, and memory is short
+	pauseRate                                                            // it has exceeded a rate
+	pauseRequests                                                        // unanswered requests
+	pauseHandshake                                                       // a Handshake is in progress
+	pausePending                                                         // too many of its packets are pending
+	pauseSlowdown                                                        // it publishes to a starved subscriber
 
-	// pauseWork are the reasons to stop handling the packets in the line.
-	pauseWork = pausePublish | pauseMemory | pauseRate | pauseAsked | pauseSlowed
-	// pauseLong are the reasons that may last long. A connection that ends does not wait for
-	// unread input while one of them applies. It does wait for a client that was only a little too
-	// fast.
-	pauseLong = transport.PauseOutput | pauseMemory
+	// handlingPauses are the reasons to stop handling pending packets.
+	handlingPauses = pausePublish | pauseMemory | pauseRate | pauseRequests | pauseSlowdown
+	// longPauses are the reasons that may last long. While one of them applies, a connection that
+	// ends does not wait for unread input. With other reasons it does, because the client was only
+	// a little too fast.
+	longPauses = transport.PauseOutput | pauseMemory
 )
 
 // Entry is part of wheel.Item.
@@ -149,107 +199,118 @@ func (c *conn) Entry() *wheel.Entry[*conn] { return &c.timer }
 // the lock.
 func (c *conn) unlock() {
 	if !c.io.Freed() { // afterwards Released has closed the account
-		c.report(memory.Incoming, c.flow.held())
+		c.reportMemory(memory.Incoming, c.unansweredBytes())
 	}
 	c.io.Unlock()
+}
+
+// unlockAndReport is unlock for code that may have queued, sent or finished deliveries, or advanced
+// a replay. It also reports their memory to the ledger. After it has released the lock, it makes
+// the calls to Link and Cluster that this code has prepared.
+func (c *conn) unlockAndReport() {
+	var finished []finishedDelivery
+	var want func()
+	queued, owed, sent, window := 0, 0, uint64(0), uint16(0)
+	if out := c.outgoing; out != nil {
+		sent, window = out.takeSentReport(), out.window.Changed()
+		queued = out.session.Bytes() + out.extraBytes
+		finished, out.finished = out.finished, nil
+	}
+	rs := c.replays
+	if rs != nil {
+		owed = rs.bytes()
+		want, rs.nextRequest = rs.nextRequest, nil
+	}
+	c.reportMemory(memory.Queue, queued)
+	c.reportMemory(memory.Replays, owed)
+	c.unlock()
+	for _, f := range finished {
+		c.reportFinished(f)
+	}
+	if sent > 0 {
+		c.accepted.link.Sent(sent)
+	}
+	if window > 0 && c.accepted.durable {
+		if l, ok := c.accepted.link.(windowLink); ok {
+			l.SetWindow(window)
+		}
+	}
+	if want != nil {
+		want()
+	}
 }
 
 // resume removes reasons for the pause. If none is left, the client is read and its packets
 // are handled again. Locked.
 func (c *conn) resume(off transport.Pause) {
-	if off&(pauseWork|pauseLine) != 0 {
+	if off&(handlingPauses|pausePending) != 0 {
 		c.io.Heard.Store(transport.Nanos(time.Now())) // the client was not read
 	}
 	c.io.Resume(off)
-	c.flow.work()
-}
-
-// ReadOn is part of memory.Paused.
-func (c *conn) ReadOn() {
-	c.io.Lock()
-	defer c.unlock()
-	c.resume(pauseMemory)
+	c.resumePending()
 }
 
 // mayReceive reports whether the client may receive a message. It is called before every
 // delivery: live, queued, shared or retained.
 func (c *conn) mayReceive(m *shoalpb.Message) bool {
-	may := c.may.Load()
-	return may == nil || (*may).Receive(m.Topic)
+	permissions := c.permissions.Load()
+	return permissions == nil || (*permissions).Receive(m.Topic)
 }
 
-// append puts a packet into the output. write appends nothing if the packet is too large for
+// appendPacket puts a packet into the output. write appends nothing if the packet is too large for
 // the client. Locked.
-func (c *conn) append(t packet.Type, write func(dst []byte) []byte) {
-	if c.phase.Load() >= closing || c.io.IsMute() {
+func (c *conn) appendPacket(t packet.Type, write func(dst []byte) []byte) {
+	if c.phase.Load() >= phaseClosing || c.io.IsMute() {
 		return
 	}
 	switch n := c.io.SetOutput(write(c.io.Output())); {
 	case n > 0:
-		c.node.metrics.packetsSent[t].Add(1)
+		c.broker.metrics.packetsSent[t].Add(1)
 	case t == packet.TypeSuback || t == packet.TypeUnsuback:
 		// The packet is larger than the client accepts ([MQTT-3.1.2-24]). Without it the
 		// client would wait for ever, so the connection ends.
-		c.endLocked(ending{code: packet.CodePacketTooLarge, farewell: true, why: t.String() + " is above the client's maximum packet size"})
+		c.closeLocked(closeReason{code: packet.CodePacketTooLarge, notify: true, text: t.String() + " is above the client's maximum packet size"})
 	}
 }
 
 // appendAck puts PUBACK, PUBREC, PUBREL or PUBCOMP into the output. Locked.
 func (c *conn) appendAck(t packet.Type, id uint16, code packet.Code) {
-	c.append(t, func(dst []byte) []byte {
+	c.appendPacket(t, func(dst []byte) []byte {
 		p := packet.Ack{Type: t, PacketID: id, Code: code}
-		if code == packet.CodeTopicNameInvalid && c.format.problems {
-			p.ReasonString = reservedTopic
+		if code == packet.CodeTopicNameInvalid && c.format.problemInfo {
+			p.ReasonString = reasonReservedTopic
 			return p.AppendLimit(dst, c.format.version, c.format.maxPacket)
 		}
 		return p.Append(dst, c.format.version)
 	})
 }
 
-// send puts a packet into the output.
-func (c *conn) send(t packet.Type, p packet.Packet) {
+// sendPacket puts a packet into the output.
+func (c *conn) sendPacket(t packet.Type, p packet.Packet) {
 	c.io.Lock()
-	c.append(t, func(dst []byte) []byte { return p.Append(dst, c.format.version) })
+	c.appendPacket(t, func(dst []byte) []byte { return p.Append(dst, c.format.version) })
 	c.unlock()
 }
 
-// about returns an event about the client and a message, or a Topic Filter. Only live events have
-// the address.
-func about(c *conn, kind event.Kind, publisher, topic string, qos uint8) event.Event {
-	return event.Event{Kind: kind, Client: c.accepted.client, Address: event.AddressOf(c.from().Remote), Publisher: publisher, Topic: topic, QoS: qos}
-}
-
-// isWatched reports whether somebody wants to see what happens.
-func (n *node) isWatched() bool { return n.config.Events.Watched() }
-
-// from returns what is known about the remote end. For a plain socket it is built at each
+// remotePeer returns what is known about the remote end. For a plain socket it is built at each
 // call: that is rare, and saves memory for a million connections.
-func (c *conn) from() *access.Peer {
+func (c *conn) remotePeer() *access.Peer {
 	if c.peer != nil {
 		return c.peer
 	}
 	return &access.Peer{Remote: c.io.RemoteAddr(), Listener: c.listener.name}
 }
 
-// stillWaits reports whether the client still waits for its CONNACK. It does not if it has
+// awaitsConnack reports whether the client still waits for its CONNACK. It does not if it has
 // closed the connection and left nothing unread.
-func (c *conn) stillWaits() bool {
+func (c *conn) awaitsConnack() bool {
 	c.io.Lock()
 	defer c.io.Unlock()
-	return c.phase.Load() == opening && !c.io.HungUp()
+	return c.phase.Load() == phaseOpening && !c.io.HungUp()
 }
 
-// hold, keep and report record the memory that the connection holds: see memory.Account.
-func (c *conn) hold(kind memory.Kind, n int) { c.account.Hold(&c.node.ledger, kind, n) }
+// ClientID is part of subscriptions.Subscriber.
+func (c *conn) ClientID() string { return c.accepted.clientID }
 
-func (c *conn) keep(kind memory.Kind, size int) { c.account.Keep(&c.node.ledger, kind, size) }
-
-// report is called locked. It ignores answers that arrive after the account is closed.
-func (c *conn) report(kind memory.Kind, bytes int) {
-	if !c.io.Freed() {
-		c.account.Report(&c.node.ledger, kind, bytes)
-	}
-}
-
-// servesAll reports whether all clients could be served now.
-func (n *node) servesAll() bool { return n.cluster.Ready() == nil && !n.cluster.IsAway("") }
+// Subscriptions is part of subscriptions.Subscriber.
+func (c *conn) Subscriptions() *subscriptions.Set[*conn] { return &c.subscriptions }

@@ -19,19 +19,18 @@ var (
 	errLargeWill     = &packet.Error{Code: packet.CodeQuotaExceeded, Packet: packet.TypeConnect, Reason: "the server is short of memory, and this Will is large"}
 )
 
-// connect is a CONNECT that is being decided: first who the client is and what it may do,
-// then which session it gets (open.go). Only one goroutine at a time uses it, the one that
-// decides. Meanwhile nothing is read from the client ([MQTT-3.1.4-6]).
-type connect struct {
-	*client
-	packet   *packet.Connect
-	assigned bool // the server assigned the Client Identifier
-	who      *access.Identity
-	may      *access.Permissions
-	bounds   *admission.Bounds // nil until the client counts towards its user's limits
+// connectRequest is a CONNECT that is not answered yet. The client is authenticated and authorized
+// first, and then gets its session (open.go). One goroutine at a time owns the request. Meanwhile
+// nothing is read from the client ([MQTT-3.1.4-6]).
+type connectRequest struct {
+	packet      *packet.Connect
+	assigned    bool // the server assigned the Client Identifier
+	identity    *access.Identity
+	permissions *access.Permissions
+	bounds      *admission.Bounds // nil until the client counts towards its user's limits
 }
 
-// connectBytes returns the memory that a CONNECT holds until it is decided.
+// connectBytes returns the memory that a CONNECT holds until it is answered.
 func connectBytes(p *packet.Connect) int {
 	n := len(p.ClientID) + len(p.Username) + len(p.Password) + len(p.AuthData)
 	if p.Will != nil {
@@ -40,26 +39,54 @@ func connectBytes(p *packet.Connect) int {
 	return n
 }
 
-// begin starts the decision, or refuses the CONNECT at once.
-func (q *connect) begin() error {
-	if err := q.check(); err != nil {
+// handleConnect handles CONNECT.
+func (c *conn) handleConnect(p *packet.Connect) error {
+	phase := phaseOpening
+	if p.HasAuthMethod {
+		phase = phaseAuthenticating
+	}
+	c.io.Lock()
+	if c.phase.Load() != phaseAwaitingConnect { // its deadline has passed
+		c.io.Unlock()
+		return nil
+	}
+	c.phase.Store(phase)
+	c.format = wireFormat{version: p.Version, maxPacket: p.MaximumPacketSize, problemInfo: p.RequestProblemInfo && p.Version == packet.V5}
+	c.io.Unlock()
+	if phase == phaseOpening {
+		c.broker.halfOpen.Leave()
+	}
+	p.UserProperties = nil // nobody needs them, and they take many times their size in the packet
+	c.setMemory(memory.Connect, connectBytes(p))
+	q := &connectRequest{packet: p}
+	err := c.beginConnect(q)
+	if err != nil {
+		c.recordRefusal(q, err)
+		c.logRefusal(q, err)
+	}
+	return err
+}
+
+// beginConnect starts the authentication that the listener needs, or refuses the CONNECT at once.
+func (c *conn) beginConnect(q *connectRequest) error {
+	if err := c.checkConnect(q); err != nil {
 		return err
 	}
-	switch policy := &q.listener.policy; {
+	switch policy := &c.listener.policy; {
 	case q.packet.HasAuthMethod:
-		return q.prove()
-	case !policy.AsksNobody() || q.listener.clientIDs == UsernameAsClientID:
-		q.admit()
+		return c.beginEnhancedAuth(q)
+	case !policy.AsksNobody() || c.listener.clientIDs == UsernameAsClientID:
+		c.startAuthentication(q)
 		return nil
 	case !policy.AllowAnonymous:
 		return &packet.Error{Code: packet.CodeNotAuthorized, Packet: packet.TypeConnect, Reason: access.ErrNotAuthorized.Error()}
 	}
-	return q.enter()
+	return c.admit(q)
 }
 
-// check refuses a CONNECT that is well-formed but cannot be served. It assigns a Client
+// checkConnect refuses a CONNECT that is well-formed but cannot be served. It assigns a Client
 // Identifier if the client sent none.
-func (q *connect) check() error {
+func (c *conn) checkConnect(q *connectRequest) error {
 	p, will := q.packet, q.packet.Will
 	refuse := func(code packet.Code, reason string) error {
 		return &packet.Error{Code: code, Packet: packet.TypeConnect, Reason: reason}
@@ -67,7 +94,7 @@ func (q *connect) check() error {
 	switch {
 	case len(p.ClientID) > access.MaxNameBytes: // [MQTT-3.1.3-8]
 		return refuse(packet.CodeClientIdentifierNotValid, "client identifier is too long")
-	case p.ClientID == "" && (q.listener.clientIDs == RequiredClientID || p.Version == packet.V31 || p.Version == packet.V311 && !p.CleanStart):
+	case p.ClientID == "" && (c.listener.clientIDs == RequiredClientID || p.Version == packet.V31 || p.Version == packet.V311 && !p.CleanStart):
 		return refuse(packet.CodeClientIdentifierNotValid, "client identifier is empty")
 	}
 	if will != nil {
@@ -75,47 +102,47 @@ func (q *connect) check() error {
 			return refuse(packet.CodeTopicNameInvalid, "will "+err.Error())
 		}
 		if IsReserved(will.Topic) {
-			return refuse(packet.CodeNotAuthorized, "the topic of the will is the server's")
+			return refuse(packet.CodeNotAuthorized, "the will's topic is reserved for the server")
 		}
 	}
 	if p.ClientID == "" {
-		p.ClientID, q.assigned = q.node.config.NewClientID(), true
+		p.ClientID, q.assigned = c.broker.config.NewClientID(), true
 	}
-	if q.node.memory.IsShort(memory.RefuseConnects) {
+	if c.broker.memory.IsShort(memory.RefuseConnects) {
 		return errShortOfMemory
 	}
-	if will != nil && len(will.Topic)+len(will.Payload)+len(will.Forward) > largeWill && q.node.memory.IsScarce() {
+	if will != nil && len(will.Topic)+len(will.Payload)+len(will.Forward) > largeWillBytes && c.broker.memory.IsScarce() {
 		return errLargeWill
 	}
-	return q.node.admission.AdmitUnbanned(p.ClientID, nil, q.from)
+	return c.broker.admission.AdmitUnbanned(p.ClientID, nil, c.remotePeer)
 }
 
-// admit authenticates and authorizes the client, and then requests its session. That may take
-// long, so it runs in its own goroutine.
-func (q *connect) admit() {
-	q.own()
-	ctx, cancel := context.WithTimeout(q.node.ctx, admissionTimeout)
-	q.io.Lock()
-	defer q.io.Unlock()
-	q.io.Pause(pauseOpening)
-	passingOf(&q.conn).stopDeciding = cancel
-	q.io.Spawn(func() {
+// startAuthentication authenticates and authorizes the client, and then requests its session. That
+// may take long, so it runs in its own goroutine.
+func (c *conn) startAuthentication(q *connectRequest) {
+	q.cloneBuffers()
+	ctx, cancel := context.WithTimeout(c.broker.ctx, admissionTimeout)
+	c.io.Lock()
+	defer c.io.Unlock()
+	c.io.Pause(pauseOpening)
+	c.ensureCold().cancelAuth = cancel
+	c.io.Spawn(func() {
 		defer cancel()
-		if err := q.decide(ctx); err != nil {
-			q.noteRefused(err)
-			q.refuse(err)
+		if err := c.authenticate(ctx, q); err != nil {
+			c.recordRefusal(q, err)
+			c.refuse(err)
 		}
 	})
 }
 
-// noteRefused records that the client was refused.
-func (q *connect) noteRefused(err error) {
-	q.node.noteClient(event.Refuse, q.packet.ClientID, q.who, q.from(), err.Error())
+// recordRefusal records that the client was refused.
+func (c *conn) recordRefusal(q *connectRequest, err error) {
+	c.broker.recordClientEvent(event.Refuse, q.packet.ClientID, q.identity, c.remotePeer(), err.Error())
 }
 
-// own copies the parts of the packet that are needed later: the packet's body is valid only
+// cloneBuffers copies the parts of the packet that are needed later: the packet's body is valid only
 // while the packet is handled.
-func (q *connect) own() {
+func (q *connectRequest) cloneBuffers() {
 	p := q.packet
 	p.Password = bytes.Clone(p.Password)
 	p.AuthData = bytes.Clone(p.AuthData)
@@ -125,96 +152,117 @@ func (q *connect) own() {
 	}
 }
 
-// decide authenticates and authorizes the client, and requests its session.
-func (q *connect) decide(ctx context.Context) error {
-	who, err := q.listener.policy.Authenticate(ctx, q.credentials())
+// authenticate asks the Authenticator who the client is, and continues with afterAuthentication.
+func (c *conn) authenticate(ctx context.Context, q *connectRequest) error {
+	identity, err := c.listener.policy.Authenticate(ctx, c.credentials(q))
 	if err != nil {
-		q.node.admission.LoginFailed(q.credentials(), err)
-		return q.refusal(err)
+		c.broker.admission.LoginFailed(c.credentials(q), err)
+		return c.authError(err)
 	}
-	return q.admitted(who)
+	return c.afterAuthentication(q, identity)
 }
 
-func (q *connect) credentials() *access.Credentials {
+func (c *conn) credentials(q *connectRequest) *access.Credentials {
 	p := q.packet
 	return &access.Credentials{
 		ClientID: p.ClientID, Assigned: q.assigned, Version: p.Version,
 		HasUsername: p.HasUsername, Username: p.Username,
 		HasPassword: p.HasPassword, Password: p.Password,
-		Method: p.AuthMethod, Peer: q.from(),
+		Method: p.AuthMethod, Peer: c.remotePeer(),
 	}
 }
 
-// admitted continues after authentication; who is nil for an anonymous client.
-func (q *connect) admitted(who *access.Identity) error {
-	err := q.authorize(who)
+// afterAuthentication authorizes the client and logs a refusal. identity is nil for an anonymous
+// client.
+func (c *conn) afterAuthentication(q *connectRequest, identity *access.Identity) error {
+	err := c.authorizeConnect(q, identity)
 	if err != nil {
-		q.logRefused(err)
+		c.logRefusal(q, err)
 	}
 	return err
 }
 
-// logRefused logs that a CONNECT is refused for another reason than its credentials.
-func (q *connect) logRefused(why error) {
-	if others, ok := q.node.throttles.refused.Allow(time.Now()); ok {
-		q.node.log.Info("client refused", "client", access.Logged(q.packet.ClientID), "user", access.LoggedName(q.packet.Username), "remote", q.from().Remote,
-			"listener", q.listener.name, "reason", why, "others", others)
+// logRefusal logs that a CONNECT is refused for another reason than its credentials.
+func (c *conn) logRefusal(q *connectRequest, reason error) {
+	if others, ok := c.broker.throttles.connectRefused.Allow(time.Now()); ok {
+		c.broker.log.Info("client refused", "client", access.Logged(q.packet.ClientID), "user", access.LoggedName(q.packet.Username), "remote", c.remotePeer().Remote,
+			"listener", c.listener.name, "reason", reason, "others", others)
 	}
 }
 
-// authorize checks that the client may connect and may publish its Will, and requests its
+// authorizeConnect checks that the client may connect and may publish its Will, and requests its
 // session.
-func (q *connect) authorize(who *access.Identity) error {
+func (c *conn) authorizeConnect(q *connectRequest, identity *access.Identity) error {
 	p := q.packet
-	if who != nil {
-		q.node.admission.LoginSucceeded()
-		if who.ClientID != "" {
-			p.ClientID = who.ClientID
+	if identity != nil {
+		c.broker.admission.LoginSucceeded()
+		if identity.ClientID != "" {
+			p.ClientID = identity.ClientID
 		}
 	}
-	if q.listener.clientIDs == UsernameAsClientID {
-		if who == nil || who.Username == "" {
-			return q.refusal(fmt.Errorf("%w without a user name", access.ErrNotAuthorized))
+	if c.listener.clientIDs == UsernameAsClientID {
+		if identity == nil || identity.Username == "" {
+			return c.authError(fmt.Errorf("%w without a user name", access.ErrNotAuthorized))
 		}
-		p.ClientID = who.Username
+		p.ClientID = identity.Username
 	}
-	may, err := q.permissions(p.ClientID, who)
+	permissions, err := c.askAuthorizer(p.ClientID, identity)
 	if err != nil {
-		return q.refusal(err)
+		return c.authError(err)
 	}
-	if w := p.Will; w != nil && may != nil && !(*may).Publish(w.Topic, w.QoS, w.Retain) {
-		return q.refusal(fmt.Errorf("%w to publish the will", access.ErrNotAuthorized))
+	if w := p.Will; w != nil && permissions != nil && !(*permissions).Publish(w.Topic, w.QoS, w.Retain) {
+		return c.authError(fmt.Errorf("%w to publish the will", access.ErrNotAuthorized))
 	}
-	q.who, q.may = who, may
-	return q.enter()
+	q.identity, q.permissions = identity, permissions
+	return c.admit(q)
 }
 
-// enter applies the limits of the client's listener and user, and requests the session. A client that
-// cannot be served at the moment comes again and again, and must not be banned for that. So it does not
-// count.
-func (q *connect) enter() (err error) {
-	if err := q.refuseWithdrawn(); err != nil {
+// admit applies the limits of the client's listener and user, and requests the session. An attempt
+// that cannot be served at the moment does not count towards a ban, because the client has to try
+// again.
+func (c *conn) admit(q *connectRequest) (err error) {
+	if err := c.refuseIfRevoked(q); err != nil {
 		return err
 	}
-	if err := q.node.admission.AdmitUnbanned(q.packet.ClientID, q.who, q.from); err != nil {
+	if err := c.broker.admission.AdmitUnbanned(q.packet.ClientID, q.identity, c.remotePeer); err != nil {
 		return err
 	}
-	if err := q.node.cluster.Ready(); err != nil {
+	if err := c.broker.cluster.Ready(); err != nil {
 		return &packet.Error{Code: packet.CodeServerUnavailable, Packet: packet.TypeConnect, Reason: err.Error()}
 	}
-	if q.bounds, err = q.node.admission.AdmitClient(q.listener.limits, q.packet.ClientID, q.who, q.from(), !q.node.cluster.IsAway(q.packet.ClientID)); err != nil {
+	if q.bounds, err = c.broker.admission.AdmitClient(c.listener.limits, q.packet.ClientID, q.identity, c.remotePeer(), !c.broker.cluster.IsAway(q.packet.ClientID)); err != nil {
 		return err
 	}
 	if w := q.packet.Will; w != nil && q.bounds.IsTooLarge(w.Payload) {
 		err = &packet.Error{Code: packet.CodeQuotaExceeded, Packet: packet.TypeConnect, Reason: "the payload of the will is too large"}
 	} else {
-		err = q.open()
+		err = c.openSession(q)
 	}
 	if err != nil {
-		q.leave()
+		c.undoAdmit(q)
 	}
 	return err
 }
 
-// leave undoes enter for a client that gets no session.
-func (q *connect) leave() { q.node.admission.Leave(q.listener.limits, q.bounds, q.packet.ClientID) }
+// undoAdmit undoes admit for a client that gets no session.
+func (c *conn) undoAdmit(q *connectRequest) {
+	c.broker.admission.Leave(c.listener.limits, q.bounds, q.packet.ClientID)
+}
+
+// authError returns the error that the client gets when an Authenticator or Authorizer fails.
+func (c *conn) authError(err error) error {
+	e := c.broker.admission.Refusal(c.remotePeer(), err)
+	if c.phase.Load() >= phaseServing && !e.Code.In(packet.TypeDisconnect) && e.Code != packet.CodeServerUnavailable {
+		e.Code = packet.CodeNotAuthorized
+	}
+	return e
+}
+
+// askAuthorizer asks the Authorizer what the client may do; nil allows everything.
+func (c *conn) askAuthorizer(id string, identity *access.Identity) (*access.Permissions, error) {
+	permissions, err := c.listener.policy.Permissions(&access.Client{ID: id, Identity: identity, Peer: c.remotePeer()})
+	if err != nil || permissions == nil {
+		return nil, err
+	}
+	return &permissions, nil
+}

@@ -4,81 +4,80 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
 	"github.com/shoalmq/shoal/broker/wheel"
 )
 
-// check is called by the sweeper. It ends the connection if a deadline has passed, and
+// checkDeadlines is called by the sweeper. It ends the connection if a deadline has passed, and
 // returns when to check again, zero for never.
-func (c *conn) check(now time.Time) (again time.Time) {
+func (c *conn) checkDeadlines(now time.Time) (again time.Time) {
 	c.io.Lock()
 	defer c.unlock()
 	switch c.phase.Load() {
-	case awaiting, proving, closing:
-		if at := transport.At(c.passing.until()); now.Before(at) {
+	case phaseAwaitingConnect, phaseAuthenticating, phaseClosing:
+		if at := transport.At(c.cold.deadlineNanos()); now.Before(at) {
 			return at
 		}
-		c.abortLocked("its time was up")
-	case opening:
+		c.abortLocked("timed out waiting for the client")
+	case phaseOpening:
 		return now.Add(wheel.Interval)
-	case serving:
+	case phaseServing:
 		return c.checkServing(now)
 	}
 	return time.Time{}
 }
 
-// checkServing is check for a connection that is served. Locked.
+// checkServing is checkDeadlines after CONNACK. Locked.
 func (c *conn) checkServing(now time.Time) (again time.Time) {
 	again = sooner(c.checkKeepAlive(now), c.checkProgress(now))
-	if c.phase.Load() != serving {
+	if c.phase.Load() != phaseServing {
 		return again
 	}
-	if until := c.passing.until(); until != 0 {
+	if until := c.cold.deadlineNanos(); until != 0 {
 		at := transport.At(until)
 		if !now.Before(at) { // [MQTT-4.12.1-2]
-			c.endLocked(ending{code: packet.CodeNotAuthorized, farewell: true, why: "re-authentication was not finished in time"})
-			return transport.At(c.passing.until())
+			c.closeLocked(closeReason{code: packet.CodeNotAuthorized, notify: true, text: "re-authentication was not finished in time"})
+			return transport.At(c.cold.deadlineNanos())
 		}
 		again = sooner(again, at)
 	}
-	if c.who == nil || c.who.Expires.IsZero() {
+	if c.identity == nil || c.identity.Expires.IsZero() {
 		return again
 	}
-	if !now.Before(c.who.Expires) {
-		c.node.metrics.proofEnded.Add(1)
-		c.endLocked(ending{code: packet.CodeNotAuthorized, farewell: true, why: "what proved who the client is has expired"})
-		return transport.At(c.passing.until())
+	if !now.Before(c.identity.Expires) {
+		c.broker.metrics.identitiesExpired.Add(1)
+		c.closeLocked(closeReason{code: packet.CodeNotAuthorized, notify: true, text: "the client's credentials have expired"})
+		return transport.At(c.cold.deadlineNanos())
 	}
-	return sooner(again, now.Add(min(c.who.Expires.Sub(now), proofLook)))
+	return sooner(again, now.Add(min(c.identity.Expires.Sub(now), identityCheckInterval)))
 }
 
 // checkProgress ends a connection if its client takes too long to send a packet, or does
 // not read what is sent to it: both hold memory. A client is not to blame while the
 // broker itself has paused it. Locked.
 func (c *conn) checkProgress(now time.Time) (again time.Time) {
-	config := c.node.admission.Config()
+	config := c.broker.admission.Config()
 	again = now.Add(min(config.PacketTimeout, config.StallTimeout))
-	if c.phase.Load() != serving {
+	if c.phase.Load() != phaseServing {
 		return again
 	}
 	if begun := c.io.Begun.Load(); begun != 0 && c.io.Paused() == 0 {
 		at := transport.At(begun).Add(config.PacketTimeout)
 		if !now.Before(at) {
-			c.node.admission.Count(admission.LimitPacketTime)
-			c.endLocked(ending{code: packet.CodeUnspecifiedError, farewell: true, why: "a packet that was begun took too long"})
-			return transport.At(c.passing.until())
+			c.broker.admission.Count(admission.LimitPacketTime)
+			c.closeLocked(closeReason{code: packet.CodeUnspecifiedError, notify: true, text: "the rest of a packet did not arrive in time"})
+			return transport.At(c.cold.deadlineNanos())
 		}
 		again = at
 	}
 	if stuck := c.io.Stuck.Load(); stuck != 0 {
 		at := transport.At(stuck).Add(config.StallTimeout)
 		if !now.Before(at) {
-			c.node.admission.Count(admission.LimitStalled)
-			const why = "the client does not read what is sent to it"
-			logClosed(c, ending{code: packet.CodeUnspecifiedError, why: why})
-			c.abortLocked(why)
+			c.broker.admission.Count(admission.LimitStalled)
+			const reason = "the client does not read what is sent to it"
+			c.logClosed(closeReason{code: packet.CodeUnspecifiedError, text: reason})
+			c.abortLocked(reason)
 			return again
 		}
 		if at.Before(again) {
@@ -92,50 +91,23 @@ func (c *conn) checkProgress(now time.Time) (again time.Time) {
 // read from it because its publishes or requests are unanswered, or because much output waits and
 // the client is reading it.
 func (c *conn) checkKeepAlive(now time.Time) (again time.Time) {
-	if c.accepted.keepAlive == 0 {
+	if c.accepted.keepAliveMs == 0 {
 		return time.Time{}
 	}
-	patience := time.Duration(c.accepted.keepAlive) * time.Millisecond
-	paused, heard := c.io.Paused(), transport.Arrived(&c.io)
+	timeout := time.Duration(c.accepted.keepAliveMs) * time.Millisecond
+	paused, heard := c.io.Paused(), c.io.LastArrival()
 	switch stuck := c.io.Stuck.Load(); {
-	case paused&(pauseWork|pauseLine) != 0, paused&transport.PauseOutput != 0 && stuck == 0:
-		return now.Add(patience)
+	case paused&(handlingPauses|pausePending) != 0, paused&transport.PauseOutput != 0 && stuck == 0:
+		return now.Add(timeout)
 	case paused&transport.PauseOutput != 0:
 		heard = max(heard, stuck)
 	}
-	if at := transport.At(heard).Add(patience); now.Before(at) {
+	if at := transport.At(heard).Add(timeout); now.Before(at) {
 		return at
 	}
-	c.node.metrics.keepAliveEnded.Add(1)
-	c.endLocked(ending{code: packet.CodeKeepAliveTimeout, farewell: true, why: "nothing came within one and a half times the keep alive"})
-	return transport.At(c.passing.until())
-}
-
-// Frees is part of memory.Client: it estimates how much memory closing the connection
-// would free. The queue of a durable session does not count while the client acknowledges some of it,
-// and its output does not while the client reads some of it: both would come back with the next
-// connection. But a client that has long done neither may never do so, and meanwhile nobody else could
-// connect.
-func (c *conn) Frees(now time.Time) int {
-	n := c.account.Sum()
-	if n < memory.Worth {
-		return 0
-	}
-	c.io.Lock()
-	defer c.io.Unlock()
-	phase := c.phase.Load()
-	if phase >= closing {
-		return 0
-	}
-	if phase == serving && c.accepted.durable {
-		if taken := c.accepted.taken; taken == 0 || now.Sub(transport.At(taken)) < memory.Patience {
-			n -= c.account.Reported(memory.Queue)
-		}
-		if now.Sub(transport.At(c.io.Stuck.Load())) < memory.Patience {
-			n -= c.account.Reported(memory.Output)
-		}
-	}
-	return n
+	c.broker.metrics.keepAliveTimeouts.Add(1)
+	c.closeLocked(closeReason{code: packet.CodeKeepAliveTimeout, notify: true, text: "no packet arrived within one and a half times the keep alive"})
+	return transport.At(c.cold.deadlineNanos())
 }
 
 // sooner returns the earlier of two times; zero means never.
@@ -144,4 +116,22 @@ func sooner(a, b time.Time) time.Time {
 		return b
 	}
 	return a
+}
+
+// sweep checks the deadlines of all connections.
+func (b *Broker) sweep() {
+	ticker := time.NewTicker(wheel.Interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case now := <-ticker.C:
+			for _, c := range b.wheel.Advance(now) {
+				if again := c.checkDeadlines(now); !again.IsZero() {
+					b.wheel.Schedule(c, again)
+				}
+			}
+		case <-b.done:
+			return
+		}
+	}
 }

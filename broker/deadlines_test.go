@@ -20,22 +20,22 @@ func TestFrees(t *testing.T) {
 		phase      int32
 		held, free int
 	}{
-		{"transient", false, time.Second, serving, size, 3 * size},
-		{"durable, drains", true, time.Second, serving, size, size},
-		{"durable, takes nothing", true, memory.Patience, serving, size, 2 * size},
-		{"not served yet", false, time.Second, awaiting, size, 3 * size},
-		{"ends already", false, time.Second, closing, size, 0},
-		{"holds little", false, time.Second, serving, 1000, 0},
+		{"transient", false, time.Second, phaseServing, size, 3 * size},
+		{"durable, drains", true, time.Second, phaseServing, size, size},
+		{"durable, takes nothing", true, memory.Patience, phaseServing, size, 2 * size},
+		{"not served yet", false, time.Second, phaseAwaitingConnect, size, 3 * size},
+		{"ends already", false, time.Second, phaseClosing, size, 0},
+		{"holds little", false, time.Second, phaseServing, 1000, 0},
 	} {
 		now := time.Now()
 		b := New(Config{})
-		k := &conn{node: &b.node, accepted: &accepted{durable: c.durable}}
+		k := &conn{broker: b, accepted: &connectResult{durable: c.durable}}
 		k.io.Hold()
 		k.phase.Store(c.phase)
 		k.io.Stuck.Store(transport.Nanos(now.Add(-c.stuck)))
-		k.report(memory.Output, c.held)
-		k.report(memory.Queue, c.held)
-		k.hold(memory.Aliases, c.held)
+		k.reportMemory(memory.Output, c.held)
+		k.reportMemory(memory.Queue, c.held)
+		k.addMemory(memory.Aliases, c.held)
 		if free := k.Frees(now); free != c.free {
 			t.Errorf("%s: closing it would free %d, want %d", c.what, free, c.free)
 		}

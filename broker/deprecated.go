@@ -73,12 +73,12 @@ const (
 
 // applyDeprecated copies each deprecated field to Client, unless Client has a value of its own.
 func (c *Config) applyDeprecated() {
-	or(&c.Client.MaxPacketBytes, c.MaxPacketBytes)
-	or(&c.Client.MaxInFlight, c.MaxInFlight)
-	or(&c.Client.ReceiveMaximum, c.ReceiveMaximum)
-	or(&c.Client.MaxKeepAlive, c.MaxKeepAlive)
-	or(&c.Client.MaxSessionExpiry, c.MaxSessionExpiry)
-	or(&c.Client.MaxQueuedMessages, c.MaxQueue)
-	or(&c.Client.MaxQueuedBytes, c.MaxQueueBytes)
-	or(&c.Client.Queue, c.Queue)
+	setDefault(&c.Client.MaxPacketBytes, c.MaxPacketBytes)
+	setDefault(&c.Client.MaxInFlight, c.MaxInFlight)
+	setDefault(&c.Client.ReceiveMaximum, c.ReceiveMaximum)
+	setDefault(&c.Client.MaxKeepAlive, c.MaxKeepAlive)
+	setDefault(&c.Client.MaxSessionExpiry, c.MaxSessionExpiry)
+	setDefault(&c.Client.MaxQueuedMessages, c.MaxQueue)
+	setDefault(&c.Client.MaxQueuedBytes, c.MaxQueueBytes)
+	setDefault(&c.Client.Queue, c.Queue)
 }

@@ -1,65 +1,66 @@
 // Package broker is the MQTT side of one node. It handles CONNECT, PUBLISH and SUBSCRIBE, and
-// delivers messages to the clients of this node. State that must survive the node is behind
-// the interface Cluster.
+// delivers messages to the clients of this node. State that must survive the node is behind the
+// interface Cluster.
 //
-// # A client and its parts
+// # Two types
 //
-// A client consists of several types, one for each task. Each type owns its state; its doc
-// comment says who may use it and when. A type uses only types further down in this list:
+// A Broker owns the listeners, the connections, and the state that they share. A conn is the
+// connection of one client. Each is one type, whose methods lie in one file for each job:
 //
-//	client          handles what the client sends; ends it
-//	connect         a CONNECT that is being decided, until CONNACK
-//	authentication  the exchange of AUTH packets
-//	subscribe       a SUBSCRIBE until its SUBACK
-//	publisher       messages from the client, and their acknowledgements
-//	subscriber      messages to the client: deliveries, window, retained messages
-//	flow            when the next packet may be handled; how long the client has to wait
-//	conn            the phase, packets to the client, deadlines, the end
-//	accepted        the result of CONNECT; immutable
-//	transport.Conn  bytes in and out, goroutines, the lock
+//	accepting   listener.go, descriptors.go
+//	connecting  handshake.go, connect.go, enhanced_auth.go, open.go
+//	reading     receive.go, order.go, pending.go, ratelimit.go
+//	publishing  publish.go, publish_ack.go
+//	subscribing subscribe.go, replay*.go (retained messages), share*.go (Shared Subscriptions)
+//	delivering  deliver.go, outgoing.go, window.go
+//	overload    backlog.go, slowdown.go, block.go, waits.go, memory.go
+//	closing     close.go, deadlines.go, revoke.go, move.go
+//	observing   metrics.go, events.go, explain.go
 //
-// A client has one lock, that of its transport.Conn. So an acknowledgement, the state that it
-// changes, and its place in the output change in one step. State that only one goroutine uses
-// at a time needs no lock: a connect belongs to the goroutine that decides about it, Topic
-// Aliases belong to the one that handles packets.
+// A conn is not split into a publishing and a subscribing half, because they share the output, the
+// phase and the order of packets, and either may end the connection. Its parts, such as incoming,
+// outgoing, pendingPackets and replayState, hold state and do not refer to the conn. Most are
+// allocated on first use, so that an idle connection is one small object. A connectRequest or
+// subscribeRequest holds a packet until it is answered, and is passed to the methods that handle it.
 //
-// # A CONNECT walks one way
+// # The way of a CONNECT
 //
-//	transport.Conn.read → client.Receive → handleConnect → connect.check
-//	→ connect.admit → decide → admitted → enter → open → Cluster.Open
-//	→ connect.opened → serve: CONNACK
+//	transport.Conn → conn.Receive → handleConnect → checkConnect
+//	→ authenticate → authorizeConnect → admit → openSession → Cluster.Open
+//	→ openDone → startServing: CONNACK
 //
-// With an Authentication Method, authentication.step and AUTH packets replace decide.
+// With an Authentication Method, an exchange of AUTH packets replaces authenticate. If the listener
+// has no Authenticator and no Authorizer, admit follows checkConnect at once.
 //
-// # A PUBLISH walks one way
+// # The way of a PUBLISH
 //
-//	transport.Conn.read → client.Receive → handle → publisher.handlePublish → publish → route
-//	→ Link.Publish, or Received for QoS 2 of a durable session; Cluster.PublishQoS0 for QoS 0
+//	transport.Conn → conn.Receive → handlePublish
+//	QoS 0:    → publishQoS0 → Cluster.PublishQoS0
+//	QoS 1, 2: → publishWithAck → Link.Pass, Link.Publish or Link.Received
+//	          → publishDone or Answered → sendReadyAcks: PUBACK or PUBREC
 //
-// and its answer comes back one way:
-//
-//	done of the Link → publisher.published → sendAnswers: PUBACK or PUBREC
-//
-// Only sendAnswers writes PUBACK and PUBREC: in the order in which the messages arrived, and
-// only after the Cluster has reported that the message is committed.
+// PUBACK and PUBREC leave in the order in which the messages arrived, and only after the Link has
+// reported success or a refusal. If Link.Pass finishes a message at once and no earlier one waits,
+// sendBatchedAcks writes its acknowledgement, together with the others of the same read.
 //
 // Transient sessions get their messages from Broker.Deliver, which finds them with package
-// subscriptions. Durable sessions get theirs through session.Sink. Both ways end in a
-// subscriber.
+// subscriptions. Durable sessions get theirs from conn.Deliver, which the Link calls.
 //
 // # Locks
 //
-// No two connections are ever locked together, nor a connection and subscriptions.Index. A
-// holder of either lock may take the locks of package wheel, of Broker, and those inside
-// transport and memory. A holder of one of these takes no other lock. No lock is held while
-// reading, writing, or calling the Cluster, a Link or an Authenticator. So done functions and
-// methods of Sink may be called from any goroutine, even before the call that they answer has
-// returned. Package lockorder has the order of all locks, and tests with the race detector
-// check it.
+// A connection has one lock, that of its transport.Conn. So an acknowledgement, the state that it
+// changes, and its place in the output change in one step.
+//
+// No two connections are ever locked together, nor a connection and subscriptions.Index. A holder
+// of either lock may take the locks of package wheel, of Broker, and those inside transport and
+// memory. A holder of one of these takes no other lock. No lock is held while reading, writing, or
+// calling the Cluster, a Link or an Authenticator. So done functions and methods of session.Sink
+// may be called from any goroutine, even before the call that they answer has returned. Package
+// lockorder has the order of all locks, and tests with the race detector check it.
 //
 // # Goroutines
 //
-// Broker owns all goroutines. While it is open it runs the sweeper (deadlines), the memory
-// watcher, slowdowns.run (flow control), sys.Tree.Run (the topics below $SYS) and those of transport.Hub. transport.Conn counts
-// the goroutines of each connection. Close returns when all have ended.
+// Broker owns all goroutines. While it is open it runs sweep (deadlines), memory.Watch.Run,
+// slowdowns.run (flow control), sys.Tree.Run (the topics below $SYS) and those of transport.Hub.
+// transport.Conn counts the goroutines of each connection. Close returns when all have ended.
 package broker

@@ -12,7 +12,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/histogram"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -20,16 +19,16 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// drop is the reason why a copy of a message did not reach its client. Every copy that
+// dropReason is the reason why a copy of a message did not reach its client. Every copy that
 // matched is delivered, queued, expired, or dropped for one of these reasons.
-type drop int
+type dropReason int
 
 // notDropped means that the copy was not dropped.
-const notDropped drop = -1
+const notDropped dropReason = -1
 
 const (
 	// dropOutputFull: QoS 0, and the connection's output was full.
-	dropOutputFull drop = iota
+	dropOutputFull dropReason = iota
 	// dropQueueFull: QoS 1 or 2, and the queue of the transient session was full. Its policy
 	// keeps the older messages.
 	dropQueueFull
@@ -52,14 +51,14 @@ const (
 	dropPassedOn
 	// dropNotAuthorized: the client may not receive it (Permissions.Receive).
 	dropNotAuthorized
-	drops
+	numDropReasons
 )
 
-var dropNames = [drops]string{"output_full", "queue_full", "packet_too_large", "connection_closed", "expired", "memory", "dropped_oldest", "no_member", "passed_on", "not_authorized"}
+var dropNames = [numDropReasons]string{"output_full", "queue_full", "packet_too_large", "connection_closed", "expired", "memory", "dropped_oldest", "no_member", "passed_on", "not_authorized"}
 
-// losses say for operators why a copy was lost. The reasons that are missing are no losses, or
-// follow from the access rules.
-var losses = [drops]string{
+// lossTexts tell operators why a copy was lost. The other reasons are not losses, or follow from
+// the access rules.
+var lossTexts = [numDropReasons]string{
 	dropOutputFull: "the client did not read fast enough",
 	dropQueueFull:  "the queue was full, so the new message was dropped",
 	dropTooLarge:   "it was too large for the client",
@@ -70,7 +69,7 @@ var losses = [drops]string{
 }
 
 // remedies say what an operator can do about the losses that a limit causes.
-var remedies = [drops]string{
+var remedies = [numDropReasons]string{
 	dropOutputFull: "make the client faster, or use QoS 1 and a persistent session",
 	dropQueueFull:  queueRemedy,
 	dropOldest:     queueRemedy,
@@ -79,33 +78,21 @@ var remedies = [drops]string{
 
 const queueRemedy = "make the client faster, give it a persistent session, or raise max-queued-messages and max-queued-bytes in the section limits"
 
-// lose counts a copy that did not reach a client, and records the loss.
-func (n *node) lose(client string, m *shoalpb.Message, why drop) {
-	n.metrics.dropped[why].Add(1)
-	if remedy := remedies[why]; remedy != "" && n.lossLogged.allow(n.metrics.clock(), lossLogEvery) {
-		n.log.Warn("a subscriber loses messages: "+losses[why], "client", client, "reason", dropNames[why], "remedy", remedy)
+// countDrop counts a copy that did not reach a client, and records the loss.
+func (b *Broker) countDrop(client string, m *shoalpb.Message, reason dropReason) {
+	b.metrics.dropped[reason].Add(1)
+	if remedy := remedies[reason]; remedy != "" && b.lossLogGate.allow(b.metrics.clock(), lossLogInterval) {
+		b.log.Warn("a subscriber loses messages: "+lossTexts[reason], "client", client, "reason", dropNames[reason], "remedy", remedy)
 	}
-	n.noteLoss(client, m, why)
+	b.recordLoss(client, m, reason)
 }
 
-// noteLoss records a loss for those who trace or explain it.
-func (n *node) noteLoss(client string, m *shoalpb.Message, why drop) {
-	if m == nil || losses[why] == "" {
-		return
-	}
-	kind := event.Drop
-	if why == dropExpired {
-		kind = event.Expire
-	}
-	n.config.Events.Note(event.Event{Kind: kind, Client: client, Publisher: m.Publisher, Topic: m.Topic, QoS: uint8(m.Qos), Reason: losses[why]})
-}
-
-// refusal is the reason why a PUBLISH was refused, or its message not retained.
-type refusal int
+// publishRefusal is the reason why a PUBLISH was refused, or its message not retained.
+type publishRefusal int
 
 const (
 	// refusedNotAuthorized: Permissions.Publish forbids it.
-	refusedNotAuthorized refusal = iota
+	refusedNotAuthorized publishRefusal = iota
 	// refusedEnded: the connection ended while the packet waited for earlier ones.
 	refusedEnded
 	// refusedRetainFull: subscribers got the message, but it was not retained because the
@@ -115,39 +102,38 @@ const (
 	refusedNoSpace
 	// refusedTooLarge: the payload is larger than the client's limit. MQTT 5 clients get 0x97.
 	refusedTooLarge
-	refusals
+	numPublishRefusals
 )
 
-var refusalNames = [refusals]string{"not_authorized", "connection_ended", "retain_full", "no_space", "too_large"}
+var refusalNames = [numPublishRefusals]string{"not_authorized", "connection_ended", "retain_full", "no_space", "too_large"}
 
-// metrics are plain counters. Collect converts them to Prometheus metrics.
+// metrics are plain counters. A collector converts them to Prometheus metrics.
 type metrics struct {
-	connections    atomic.Int64
-	served         atomic.Int64      // clients that have CONNACK, and whose connection has not ended
-	accepted       atomic.Uint64     // connections since the start
-	connects       atomic.Uint64     // accepted CONNECTs
-	refused        atomic.Uint64     // refused CONNECTs
-	packets        [16]atomic.Uint64 // received, by type
-	packetsSent    [16]atomic.Uint64
-	received       [3]histogram.Sizes // payloads of messages, by QoS
-	delivered      [3]atomic.Uint64
-	publishRefused [refusals]atomic.Uint64
-	matched        atomic.Uint64
-	redelivered    atomic.Uint64
-	queued         atomic.Int64
-	dropped        [drops]atomic.Uint64
-	slowed         atomic.Uint64 // pauses of publishers for starved subscribers
-	slowedNow      atomic.Int64
-	keepAliveEnded atomic.Uint64
-	proofEnded     atomic.Uint64
-	halfOpenClosed atomic.Uint64
-	letGo          [departures]atomic.Uint64
-	broker         *Broker
-	listeners      countsByListener
-	started        time.Time              // see clock
-	ackDelays      [2]histogram.Durations // by QoS, 1 and 2
-	deliveries     [2]histogram.Durations // by QoS, 1 and 2
-	wholeWays      [2]histogram.Durations // by QoS, 1 and 2
+	connections       atomic.Int64
+	served            atomic.Int64      // clients that have CONNACK, and whose connection has not ended
+	accepted          atomic.Uint64     // connections since the start
+	connects          atomic.Uint64     // accepted CONNECTs
+	refused           atomic.Uint64     // refused CONNECTs
+	packets           [16]atomic.Uint64 // received, by type
+	packetsSent       [16]atomic.Uint64
+	received          [3]histogram.Sizes // payloads of messages, by QoS
+	delivered         [3]atomic.Uint64
+	publishRefused    [numPublishRefusals]atomic.Uint64
+	matched           atomic.Uint64
+	redelivered       atomic.Uint64
+	queued            atomic.Int64
+	dropped           [numDropReasons]atomic.Uint64
+	slowed            atomic.Uint64 // pauses of publishers for starved subscribers
+	slowedNow         atomic.Int64
+	keepAliveTimeouts atomic.Uint64
+	identitiesExpired atomic.Uint64
+	halfOpenClosed    atomic.Uint64
+	moved             [numMoveReasons]atomic.Uint64
+	listeners         countsByListener
+	started           time.Time              // see clock
+	ackDelays         [2]histogram.Durations // by QoS, 1 and 2
+	deliveries        [2]histogram.Durations // by QoS, 1 and 2
+	endToEnd          [2]histogram.Durations // by QoS, 1 and 2
 }
 
 // acksAbove returns how many PUBACKs and PUBRECs have taken longer than d.
@@ -159,29 +145,29 @@ func (m *metrics) acksAbove(d time.Duration) uint64 {
 type description struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
-	read func(*metrics, func(value float64, labels ...string))
+	read func(*Broker, func(value float64, labels ...string))
 }
 
-func describe(name, help string, kind prometheus.ValueType, labels []string, read func(*metrics, func(float64, ...string))) description {
+func describe(name, help string, kind prometheus.ValueType, labels []string, read func(*Broker, func(float64, ...string))) description {
 	return description{prometheus.NewDesc("shoal_"+name, help, labels, nil), kind, read}
 }
 
-func single(name, help string, kind prometheus.ValueType, value func(*metrics) float64) description {
-	return describe(name, help, kind, nil, func(m *metrics, emit func(float64, ...string)) { emit(value(m)) })
+func single(name, help string, kind prometheus.ValueType, value func(*Broker) float64) description {
+	return describe(name, help, kind, nil, func(b *Broker, emit func(float64, ...string)) { emit(value(b)) })
 }
 
-func total(name, help string, counter func(*metrics) *atomic.Uint64) description {
-	return single(name, help, prometheus.CounterValue, func(m *metrics) float64 { return float64(counter(m).Load()) })
+func total(name, help string, counter func(*Broker) *atomic.Uint64) description {
+	return single(name, help, prometheus.CounterValue, func(b *Broker) float64 { return float64(counter(b).Load()) })
 }
 
-func gauge(name, help string, value func(*metrics) *atomic.Int64) description {
-	return single(name, help, prometheus.GaugeValue, func(m *metrics) float64 { return float64(value(m).Load()) })
+func gauge(name, help string, value func(*Broker) *atomic.Int64) description {
+	return single(name, help, prometheus.GaugeValue, func(b *Broker) float64 { return float64(value(b).Load()) })
 }
 
 // vector emits one value for each counter of a slice that has a name.
-func vector(name, help, label string, names []string, counters func(*metrics) []atomic.Uint64) description {
-	return describe(name, help, prometheus.CounterValue, []string{label}, func(m *metrics, emit func(float64, ...string)) {
-		cs := counters(m)
+func vector(name, help, label string, names []string, counters func(*Broker) []atomic.Uint64) description {
+	return describe(name, help, prometheus.CounterValue, []string{label}, func(b *Broker, emit func(float64, ...string)) {
+		cs := counters(b)
 		for i := range cs {
 			if names[i] != "" {
 				emit(float64(cs[i].Load()), names[i])
@@ -192,8 +178,8 @@ func vector(name, help, label string, names []string, counters func(*metrics) []
 
 // byListener emits a value for each listener.
 func byListener(name, help string, kind prometheus.ValueType, value func(*listenerCounts) float64) description {
-	return describe(name, help, kind, []string{"listener"}, func(m *metrics, emit func(float64, ...string)) {
-		m.listeners.each(func(name string, d *listenerCounts) { emit(value(d), name) })
+	return describe(name, help, kind, []string{"listener"}, func(b *Broker, emit func(float64, ...string)) {
+		b.metrics.listeners.each(func(name string, d *listenerCounts) { emit(value(d), name) })
 	})
 }
 
@@ -210,92 +196,92 @@ func qosNames() []string {
 }
 
 var descriptions = []description{
-	gauge("connections", "Connections that are open.", func(m *metrics) *atomic.Int64 { return &m.connections }),
-	single("connections_limit", "Clients that the limit of open files has room for, 0 for no limit.", prometheus.GaugeValue, func(m *metrics) float64 { return float64(m.broker.admission.FileBudget().Clients) }),
-	total("connections_accepted_total", "Connections that clients have opened.", func(m *metrics) *atomic.Uint64 { return &m.accepted }),
-	gauge("subscriptions_transient", "Subscriptions of transient sessions.", func(m *metrics) *atomic.Int64 { return &m.broker.subs.Count }),
-	gauge("messages_queued", "QoS 1 and 2 messages that wait for the window of a transient client.", func(m *metrics) *atomic.Int64 { return &m.queued }),
-	total("connects_accepted_total", "CONNECT packets answered with success.", func(m *metrics) *atomic.Uint64 { return &m.connects }),
-	total("connects_refused_total", "CONNECT packets refused.", func(m *metrics) *atomic.Uint64 { return &m.refused }),
-	total("received_bytes_total", "Bytes read from clients.", func(m *metrics) *atomic.Uint64 { return &m.broker.hub.Received }),
-	total("sent_bytes_total", "Bytes written to clients.", func(m *metrics) *atomic.Uint64 { return &m.broker.hub.Sent }),
-	total("messages_matched_total", "Copies of messages for subscribers here; each is delivered, queued or dropped.", func(m *metrics) *atomic.Uint64 { return &m.matched }),
-	total("messages_redelivered_total", "Messages sent again on a new connection (DUP).", func(m *metrics) *atomic.Uint64 { return &m.redelivered }),
-	total("publishers_slowed_total", "Pauses of clients that published to a subscriber whose backlog grew although it could take more, or whose full queue blocks.", func(m *metrics) *atomic.Uint64 { return &m.slowed }),
-	gauge("publishers_slowed", "Clients that are in such a pause.", func(m *metrics) *atomic.Int64 { return &m.slowedNow }),
-	total("keep_alive_timeouts_total", "Connections closed for want of packets.", func(m *metrics) *atomic.Uint64 { return &m.keepAliveEnded }),
-	total("identities_expired_total", "Connections closed because what proved who the client is had expired.", func(m *metrics) *atomic.Uint64 { return &m.proofEnded }),
-	vector("clients_let_go_total", "Clients that were disconnected so that they use other nodes.", "reason", departureNames[:], func(m *metrics) []atomic.Uint64 { return m.letGo[:] }),
-	total("half_open_closed_total", "Connections closed because too many had sent no CONNECT, or were not through with AUTH, or because those without CONNACK held too much memory, or others waited for their file descriptors.", func(m *metrics) *atomic.Uint64 { return &m.halfOpenClosed }),
-	single("connections_half_open", "Connections that have not sent CONNECT, or are not through with AUTH.", prometheus.GaugeValue, func(m *metrics) float64 { return float64(m.broker.halfOpen.Count()) }),
-	single("connect_rate", "Connections that are accepted per second at most, now; 0 for no bound.", prometheus.GaugeValue, func(m *metrics) float64 { return m.broker.admission.Pace.Rate() }),
-	single("memory_limit_bytes", "Memory that the process may use, 0 for no limit.", prometheus.GaugeValue, func(m *metrics) float64 { return float64(m.broker.memory.Limit()) }),
-	single("memory_used_bytes", "Memory in use when last looked at: alive at the last garbage collection, and all that is not heap.", prometheus.GaugeValue, func(m *metrics) float64 { return float64(m.broker.memory.Last()) }),
-	single("memory_level", "0 enough memory, 1 CONNECT is refused, 2 publishers are paused, 3 QoS 0 is dropped, 4 the slowest clients are closed.", prometheus.GaugeValue, func(m *metrics) float64 { return float64(m.broker.memory.Level()) }),
-	describe("memory_held_bytes", "What holds memory: connections, by kind; what this node has of shards and the directory; caches; recent events; stacks of goroutines.", prometheus.GaugeValue, []string{"kind"}, func(m *metrics, emit func(float64, ...string)) {
-		for kind := range m.broker.ledger {
-			emit(float64(m.broker.ledger[kind].Load()), memory.Names[kind])
+	gauge("connections", "Open connections.", func(b *Broker) *atomic.Int64 { return &b.metrics.connections }),
+	single("connections_limit", "Most clients that the limit of open files allows; 0 for no limit.", prometheus.GaugeValue, func(b *Broker) float64 { return float64(b.admission.FileBudget().Clients) }),
+	total("connections_accepted_total", "Connections that clients have opened.", func(b *Broker) *atomic.Uint64 { return &b.metrics.accepted }),
+	gauge("subscriptions_transient", "Subscriptions of transient sessions.", func(b *Broker) *atomic.Int64 { return &b.subs.Count }),
+	gauge("messages_queued", "QoS 1 and 2 messages that wait for the window of a transient client.", func(b *Broker) *atomic.Int64 { return &b.metrics.queued }),
+	total("connects_accepted_total", "CONNECT packets answered with success.", func(b *Broker) *atomic.Uint64 { return &b.metrics.connects }),
+	total("connects_refused_total", "CONNECT packets refused.", func(b *Broker) *atomic.Uint64 { return &b.metrics.refused }),
+	total("received_bytes_total", "Bytes read from clients.", func(b *Broker) *atomic.Uint64 { return &b.hub.Received }),
+	total("sent_bytes_total", "Bytes written to clients.", func(b *Broker) *atomic.Uint64 { return &b.hub.Sent }),
+	total("messages_matched_total", "Copies of messages for subscribers on this node; each is delivered, queued or dropped.", func(b *Broker) *atomic.Uint64 { return &b.metrics.matched }),
+	total("messages_redelivered_total", "Messages sent again on a new connection (DUP).", func(b *Broker) *atomic.Uint64 { return &b.metrics.redelivered }),
+	total("publishers_slowed_total", "Pauses of publishers by flow control: the cluster delivered too slowly to a subscriber, or a full queue had the policy block.", func(b *Broker) *atomic.Uint64 { return &b.metrics.slowed }),
+	gauge("publishers_slowed", "Publishers that flow control pauses now.", func(b *Broker) *atomic.Int64 { return &b.metrics.slowedNow }),
+	total("keep_alive_timeouts_total", "Connections closed because no packet arrived within 1.5 times their Keep Alive.", func(b *Broker) *atomic.Uint64 { return &b.metrics.keepAliveTimeouts }),
+	total("identities_expired_total", "Connections closed because the client's credentials expired.", func(b *Broker) *atomic.Uint64 { return &b.metrics.identitiesExpired }),
+	vector("clients_let_go_total", "Clients that were disconnected so that they use other nodes.", "reason", moveReasonNames[:], func(b *Broker) []atomic.Uint64 { return b.metrics.moved[:] }),
+	total("half_open_closed_total", "Connections closed before CONNACK because there were too many of them, they held too much memory, or file descriptors ran out.", func(b *Broker) *atomic.Uint64 { return &b.metrics.halfOpenClosed }),
+	single("connections_half_open", "Connections that have not sent CONNECT, or have not finished AUTH.", prometheus.GaugeValue, func(b *Broker) float64 { return float64(b.halfOpen.Count()) }),
+	single("connect_rate", "Current limit of new connections per second; 0 for no limit.", prometheus.GaugeValue, func(b *Broker) float64 { return b.admission.Pace.Rate() }),
+	single("memory_limit_bytes", "Memory that the process may use, 0 for no limit.", prometheus.GaugeValue, func(b *Broker) float64 { return float64(b.memory.Limit()) }),
+	single("memory_used_bytes", "Memory in use: the live heap at the last garbage collection, plus memory outside the heap.", prometheus.GaugeValue, func(b *Broker) float64 { return float64(b.memory.Last()) }),
+	single("memory_level", "0 enough memory, 1 CONNECT is refused, 2 publishers are paused, 3 QoS 0 is dropped, 4 the slowest clients are closed.", prometheus.GaugeValue, func(b *Broker) float64 { return float64(b.memory.Level()) }),
+	describe("memory_held_bytes", "Memory by holder: connections (several kinds), replicas of shards and the directory, caches, recent events and goroutine stacks.", prometheus.GaugeValue, []string{"kind"}, func(b *Broker, emit func(float64, ...string)) {
+		for kind := range b.ledger {
+			emit(float64(b.ledger[kind].Load()), memory.Names[kind])
 		}
-		emit(float64(m.broker.subs.CacheBytes()), "match_cache")
+		emit(float64(b.subs.CacheBytes()), "match_cache")
 		emit(float64(memory.Stacks()), "stacks")
-		emit(float64(m.broker.config.Events.Bytes()), "events")
-		if m.broker.attached.Load() {
-			m.broker.cluster.Memory(func(kind string, bytes int) { emit(float64(bytes), kind) })
+		emit(float64(b.config.Events.Bytes()), "events")
+		if b.attached.Load() {
+			b.cluster.Memory(func(kind string, bytes int) { emit(float64(bytes), kind) })
 		}
 	}),
-	total("memory_publishers_paused_total", "Pauses of clients that published while memory was short.", func(m *metrics) *atomic.Uint64 { return &m.broker.memory.Pauses }),
-	total("memory_clients_closed_total", "Clients closed because memory was short and they held most.", func(m *metrics) *atomic.Uint64 { return &m.broker.memory.Closed }),
-	vector("authentications_total", "Clients that an authenticator was asked about; unavailable are those it could not find out about, which are refused.", "result", admission.LoginNames[:], func(m *metrics) []atomic.Uint64 { return m.broker.admission.Logins() }),
-	vector("limits_hit_total", "Limits that clients came up against; each time a rate was exceeded, and each packet, subscription or connection that was refused or ended.", "limit", admission.LimitNames(), func(m *metrics) []atomic.Uint64 { return m.broker.admission.Hits() }),
-	byListener("listener_connections", "Connections that are open, by listener.", prometheus.GaugeValue, func(d *listenerCounts) float64 { return float64(d.connections.Load()) }),
+	total("memory_publishers_paused_total", "Pauses of clients that published while memory was short.", func(b *Broker) *atomic.Uint64 { return &b.memory.Pauses }),
+	total("memory_clients_closed_total", "Clients closed because memory was short and they held most.", func(b *Broker) *atomic.Uint64 { return &b.memory.Closed }),
+	vector("authentications_total", "Authentications by result. With the result unavailable the authenticator failed, and the client was refused.", "result", admission.LoginNames[:], func(b *Broker) []atomic.Uint64 { return b.admission.Logins() }),
+	vector("limits_hit_total", "Times that a client hit a limit: a rate was exceeded, or a packet, subscription or connection was refused or ended.", "limit", admission.LimitNames(), func(b *Broker) []atomic.Uint64 { return b.admission.Hits() }),
+	byListener("listener_connections", "Open connections, by listener.", prometheus.GaugeValue, func(d *listenerCounts) float64 { return float64(d.connections.Load()) }),
 	byListener("listener_connects_accepted_total", "CONNECT packets answered with success, by listener.", prometheus.CounterValue, func(d *listenerCounts) float64 { return float64(d.connects.Load()) }),
 	byListener("listener_connects_refused_total", "CONNECT packets refused, by listener.", prometheus.CounterValue, func(d *listenerCounts) float64 { return float64(d.refused.Load()) }),
-	describe("listener_handshakes_failed_total", "Connections that failed before MQTT began: PROXY header, TLS, WebSocket.", prometheus.CounterValue, []string{"listener", "reason"}, func(m *metrics, emit func(float64, ...string)) {
-		m.listeners.each(func(name string, d *listenerCounts) {
+	describe("listener_handshakes_failed_total", "Connections that failed before MQTT began: PROXY header, TLS, WebSocket.", prometheus.CounterValue, []string{"listener", "reason"}, func(b *Broker, emit func(float64, ...string)) {
+		b.metrics.listeners.each(func(name string, d *listenerCounts) {
 			for i := range d.failed {
 				emit(float64(d.failed[i].Load()), name, access.HandshakeFailures[i])
 			}
 		})
 	}),
-	vector("packets_received_total", "Control Packets received.", "type", typeNames(), func(m *metrics) []atomic.Uint64 { return m.packets[:] }),
-	vector("packets_sent_total", "Control Packets put into a connection's output.", "type", typeNames(), func(m *metrics) []atomic.Uint64 { return m.packetsSent[:] }),
-	describe("messages_received_total", "Messages published by clients.", prometheus.CounterValue, []string{"qos"}, func(m *metrics, emit func(float64, ...string)) {
+	vector("packets_received_total", "Control Packets received.", "type", typeNames(), func(b *Broker) []atomic.Uint64 { return b.metrics.packets[:] }),
+	vector("packets_sent_total", "Control Packets put into a connection's output.", "type", typeNames(), func(b *Broker) []atomic.Uint64 { return b.metrics.packetsSent[:] }),
+	describe("messages_received_total", "Messages published by clients.", prometheus.CounterValue, []string{"qos"}, func(b *Broker, emit func(float64, ...string)) {
 		for qos, name := range qosNames() {
-			emit(float64(m.received[qos].Count()), name)
+			emit(float64(b.metrics.received[qos].Count()), name)
 		}
 	}),
-	vector("publishes_refused_total", "PUBLISH packets that became no message, or no retained one.", "reason", refusalNames[:], func(m *metrics) []atomic.Uint64 { return m.publishRefused[:] }),
-	vector("messages_delivered_total", "Messages put into a client's output.", "qos", qosNames(), func(m *metrics) []atomic.Uint64 { return m.delivered[:] }),
-	vector("messages_dropped_total", "Copies of messages that did not reach their client.", "reason", dropNames[:], func(m *metrics) []atomic.Uint64 { return m.dropped[:] }),
+	vector("publishes_refused_total", "PUBLISH packets that were refused, or whose message could not be retained.", "reason", refusalNames[:], func(b *Broker) []atomic.Uint64 { return b.metrics.publishRefused[:] }),
+	vector("messages_delivered_total", "Messages put into a client's output.", "qos", qosNames(), func(b *Broker) []atomic.Uint64 { return b.metrics.delivered[:] }),
+	vector("messages_dropped_total", "Copies of messages that did not reach their client.", "reason", dropNames[:], func(b *Broker) []atomic.Uint64 { return b.metrics.dropped[:] }),
 }
 
-// figures returns the metrics that the topics below $SYS show. Messages that another client gets
-// instead, or that the rules withhold, are not lost.
-func (m *metrics) figures() sys.Figures {
+// sysFigures returns the metrics that the topics below $SYS show. Messages that another member gets
+// instead, or that the access rules forbid, do not count as dropped.
+func (b *Broker) sysFigures() sys.Figures {
 	sum := func(counters []atomic.Uint64) (n float64) {
 		for i := range counters {
 			n += float64(counters[i].Load())
 		}
 		return n
 	}
-	withheld := m.dropped[dropPassedOn].Load() + m.dropped[dropNotAuthorized].Load()
+	withheld := b.metrics.dropped[dropPassedOn].Load() + b.metrics.dropped[dropNotAuthorized].Load()
 	f := sys.Figures{
-		sys.Connected:        float64(m.clients()),
-		sys.Subscriptions:    float64(m.broker.subs.Count.Load()),
-		sys.Shared:           float64(m.broker.subs.Shared.Load()),
-		sys.OutputBytes:      float64(m.broker.ledger[memory.Output].Load()),
-		sys.Sockets:          float64(m.accepted.Load()),
-		sys.Connects:         float64(m.connects.Load()),
-		sys.BytesReceived:    float64(m.broker.hub.Received.Load()),
-		sys.BytesSent:        float64(m.broker.hub.Sent.Load()),
-		sys.PacketsReceived:  sum(m.packets[:]),
-		sys.PacketsSent:      sum(m.packetsSent[:]),
-		sys.MessagesReceived: float64(m.received[0].Count() + m.received[1].Count() + m.received[2].Count()),
-		sys.MessagesSent:     sum(m.delivered[:]),
-		sys.MessagesDropped:  max(sum(m.dropped[:])-float64(withheld), 0),
+		sys.Connected:        float64(b.metrics.clients()),
+		sys.Subscriptions:    float64(b.subs.Count.Load()),
+		sys.Shared:           float64(b.subs.Shared.Load()),
+		sys.OutputBytes:      float64(b.ledger[memory.Output].Load()),
+		sys.Sockets:          float64(b.metrics.accepted.Load()),
+		sys.Connects:         float64(b.metrics.connects.Load()),
+		sys.BytesReceived:    float64(b.hub.Received.Load()),
+		sys.BytesSent:        float64(b.hub.Sent.Load()),
+		sys.PacketsReceived:  sum(b.metrics.packets[:]),
+		sys.PacketsSent:      sum(b.metrics.packetsSent[:]),
+		sys.MessagesReceived: float64(b.metrics.received[0].Count() + b.metrics.received[1].Count() + b.metrics.received[2].Count()),
+		sys.MessagesSent:     sum(b.metrics.delivered[:]),
+		sys.MessagesDropped:  max(sum(b.metrics.dropped[:])-float64(withheld), 0),
 	}
-	if m.broker.memory.Limit() > 0 { // else memory is not measured
-		f[sys.Memory] = float64(m.broker.memory.Last())
+	if b.memory.Limit() > 0 { // else memory is not measured
+		f[sys.Memory] = float64(b.memory.Last())
 	}
 	return f
 }
@@ -306,42 +292,46 @@ func (m *metrics) clients() int { return int(m.served.Load()) }
 // The histograms of messages.
 var (
 	descAckDelays = prometheus.NewDesc("shoal_publish_ack_seconds",
-		"From PUBLISH to its PUBACK or PUBREC: commit by a quorum, and those of earlier messages.", []string{"qos"}, nil)
+		"Time from PUBLISH to its PUBACK or PUBREC. It includes the commit by a quorum, and the wait for earlier messages.", []string{"qos"}, nil)
 	descDeliveries = prometheus.NewDesc("shoal_delivery_seconds",
-		"From when a message was stored for a subscriber, or came to the node of a transient one, until it was put into the output. Left out are QoS 0, retained and repeated messages, and those that came before the subscriber connected.", []string{"qos"}, nil)
-	descWholeWays = prometheus.NewDesc("shoal_end_to_end_seconds",
-		"From PUBLISH at any node until the message was put into a subscriber's output here, by the wall clocks of both. It leaves out what shoal_delivery_seconds does, and all but the first of the messages that a client sends at once.", []string{"qos"}, nil)
-	descMessageSizes = prometheus.NewDesc("shoal_message_size_bytes", "Payloads of the messages published by clients.", []string{"qos"}, nil)
+		"Time from storing a message for a subscriber, or from its arrival at the node of a transient one, until it was put into the output. Excludes QoS 0, retained and repeated messages, and those from before the subscriber connected.", []string{"qos"}, nil)
+	descEndToEnd = prometheus.NewDesc("shoal_end_to_end_seconds",
+		"Time from PUBLISH at any node until the message was put into a subscriber's output on this node, by the wall clocks of both. Excludes the same messages as shoal_delivery_seconds, and all but the first of those that a client sends at once.", []string{"qos"}, nil)
+	descMessageSizes = prometheus.NewDesc("shoal_message_size_bytes", "Payload sizes of the messages published by clients.", []string{"qos"}, nil)
 )
 
 // clock returns the time since the broker was made. It costs half of time.Now.
 func (m *metrics) clock() time.Duration { return time.Since(m.started) }
 
+// collector shows the metrics of a Broker and of its parts to Prometheus.
+type collector struct{ broker *Broker }
+
 // Describe is part of prometheus.Collector.
-func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
+func (collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range descriptions {
 		ch <- d.desc
 	}
 	ch <- descAckDelays
 	ch <- descDeliveries
-	ch <- descWholeWays
+	ch <- descEndToEnd
 	ch <- descMessageSizes
 }
 
 // Collect is part of prometheus.Collector.
-func (m *metrics) Collect(ch chan<- prometheus.Metric) {
+func (c collector) Collect(ch chan<- prometheus.Metric) {
+	b := c.broker
 	for _, d := range descriptions {
-		d.read(m, func(value float64, labels ...string) {
+		d.read(b, func(value float64, labels ...string) {
 			ch <- prometheus.MustNewConstMetric(d.desc, d.kind, value, labels...)
 		})
 	}
 	for i, qos := range []string{"1", "2"} {
-		ch <- m.ackDelays[i].Collect(descAckDelays, qos)
-		ch <- m.deliveries[i].Collect(descDeliveries, qos)
-		ch <- m.wholeWays[i].Collect(descWholeWays, qos)
+		ch <- b.metrics.ackDelays[i].Collect(descAckDelays, qos)
+		ch <- b.metrics.deliveries[i].Collect(descDeliveries, qos)
+		ch <- b.metrics.endToEnd[i].Collect(descEndToEnd, qos)
 	}
 	for qos, name := range qosNames() {
-		ch <- m.received[qos].Collect(descMessageSizes, name)
+		ch <- b.metrics.received[qos].Collect(descMessageSizes, name)
 	}
 }
 
@@ -352,7 +342,7 @@ type listenerCounts struct {
 	connects    atomic.Uint64 // accepted CONNECTs
 	refused     atomic.Uint64 // refused CONNECTs
 	failed      [len(access.HandshakeFailures)]atomic.Uint64
-	logged      atomic.Int64 // second of the last log line about an unknown client
+	lastLogged  atomic.Int64 // second of the last log line about an unknown client
 }
 
 // handshakeFailed counts a failure by its reason.

@@ -20,101 +20,101 @@ import (
 // MQTT 3 session with Clean Session 0.
 const neverExpires = math.MaxUint32
 
-// open requests the session from the Cluster. Nothing is read from the client until the
+// openSession requests the session from the Cluster. Nothing is read from the client until the
 // Cluster has answered.
-func (q *connect) open() error {
+func (c *conn) openSession(q *connectRequest) error {
 	if w := q.packet.Will; w != nil && q.bounds.IsTooLong(w.Topic) {
-		return q.node.admission.Refuse(admission.LimitTopic, packet.TypeConnect)
+		return c.broker.admission.Refuse(admission.LimitTopic, packet.TypeConnect)
 	}
-	a := q.accept()
-	if q.tooLargeConnack(a) {
+	a := c.negotiate(q)
+	if c.isConnackTooLarge(q, a) {
 		// Such a CONNACK must not be sent [MQTT-3.1.2-24], and no other packet may be sent
 		// before it [MQTT-3.2.0-1].
 		return &packet.Error{Code: packet.CodePacketTooLarge, Packet: packet.TypeConnect, Reason: "CONNACK is above the client's maximum packet size"}
 	}
-	request := q.request(a)
-	q.io.Lock()
-	if q.phase.Load() != opening { // the connection has ended
-		q.io.Unlock()
-		q.leave()
+	request := c.newOpenRequest(q, a)
+	c.io.Lock()
+	if c.phase.Load() != phaseOpening { // the connection has ended
+		c.io.Unlock()
+		c.undoAdmit(q)
 		return nil
 	}
-	q.io.Pause(pauseOpening)
-	q.io.Hold()
-	q.io.Unlock()
-	q.node.cluster.Open(request, &q.subscriber, func(l session.Link, o session.Opened, err error) {
-		answer := func() { q.opened(a, l, o, err) } // it calls the Link, and done functions must not
+	c.io.Pause(pauseOpening)
+	c.io.Hold()
+	c.io.Unlock()
+	c.broker.cluster.Open(request, c, func(l session.Link, o session.Opened, err error) {
+		answer := func() { c.openDone(q, a, l, o, err) } // calls the Link, which a done function must not do
 		if err == nil {
-			q.node.hub.Later(&q.io, answer)
-		} else { // it logs, and the log may make it wait
-			go func() { answer(); q.io.Drop() }()
+			c.broker.hub.Later(&c.io, answer)
+		} else { // openDone logs the refusal, which may block
+			go func() { answer(); c.io.Drop() }()
 		}
 	})
 	return nil
 }
 
-// tooLargeConnack reports whether the client would not accept the CONNACK. Without a Maximum Packet
+// isConnackTooLarge reports whether the client would not accept the CONNACK. Without a Maximum Packet
 // Size and data for authentication there is no need to encode it.
-func (q *connect) tooLargeConnack(a *accepted) bool {
-	if q.format.maxPacket == 0 && !q.packet.HasAuthMethod {
+func (c *conn) isConnackTooLarge(q *connectRequest, a *connectResult) bool {
+	if c.format.maxPacket == 0 && !q.packet.HasAuthMethod {
 		return false
 	}
-	return q.format.tooLarge(len(q.connack(a, session.Opened{}).Append(nil, q.format.version)))
+	return c.format.tooLarge(len(c.newConnack(q, a, session.Opened{}).Append(nil, c.format.version)))
 }
 
-// accept returns the limits that will apply to the client if it gets its session.
-func (q *connect) accept() *accepted {
+// negotiate returns the limits that will apply to the client if it gets its session.
+func (c *conn) negotiate(q *connectRequest) *connectResult {
 	p, limits := q.packet, q.bounds.Limits
-	a := &q.granted
-	*a = accepted{
-		client:    p.ClientID,
-		bounds:    q.bounds,
-		keepAlive: uint32(keepAliveFactor * float64(limits.KeepAlive(askedKeepAlive(p), p.Version).Milliseconds())),
-		expiry:    limits.SessionExpiry(askedExpiry(p)),
-		window:    max(limits.MaxInFlight, minWindow),
-		bridge:    p.Bridge,
+	a := &c.acceptedStorage
+	*a = connectResult{
+		clientID:      p.ClientID,
+		bounds:        q.bounds,
+		keepAliveMs:   uint32(keepAliveFactor * float64(limits.KeepAlive(requestedKeepAlive(p), p.Version).Milliseconds())),
+		expirySeconds: limits.SessionExpiry(requestedExpiry(p)),
+		initialWindow: max(limits.MaxInFlight, minWindow),
+		bridge:        p.Bridge,
 	}
-	if a.mostWindow, a.asksWindow = a.window, p.Version == packet.V5; limits.WindowGrows {
-		a.mostWindow = math.MaxUint16
+	if a.maxWindow, a.windowRequested = a.initialWindow, p.Version == packet.V5; limits.WindowGrows {
+		a.maxWindow = math.MaxUint16
 	}
 	if p.ReceiveMaximum != 0 {
-		a.mostWindow = min(a.mostWindow, p.ReceiveMaximum)
+		a.maxWindow = min(a.maxWindow, p.ReceiveMaximum)
 	}
 	if p.Bridge {
-		a.mostWindow = min(a.mostWindow, bridgeWindow)
+		a.maxWindow = min(a.maxWindow, bridgeWindow)
 	}
-	a.window = min(a.window, a.mostWindow)
+	a.initialWindow = min(a.initialWindow, a.maxWindow)
 	return a
 }
 
-// request returns the request for the Cluster. It does not refer to the packet's body.
-func (q *connect) request(a *accepted) session.OpenRequest {
+// newOpenRequest returns the request for the Cluster. It does not refer to the packet's body.
+func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenRequest {
 	r := session.OpenRequest{
-		Client:        a.client,
+		Client:        a.clientID,
 		CleanStart:    q.packet.CleanStart,
-		ExpirySeconds: a.expiry,
-		Window:        a.window,
+		ExpirySeconds: a.expirySeconds,
+		Window:        a.initialWindow,
 		Queue:         q.bounds.Queue,
-		Waits:         q.conn.stillWaits, // may be kept, so it must not refer to q
-		Payer:         admission.Payer(q.who, q.from()),
-		OnlyOwn:       q.node.config.OwnSessions,
+		Waits:         c.awaitsConnack, // may be kept, so it must not refer to q
+		Payer:         admission.Payer(q.identity, c.remotePeer()),
+		OnlyOwn:       c.broker.config.OwnSessions,
 	}
-	if q.who != nil {
-		if u := q.node.admission.Config().Users[q.who.Username]; u != nil {
+	if q.identity != nil {
+		if u := c.broker.admission.Config().Users[q.identity.Username]; u != nil {
 			r.PayerSessions = u.MaxSessions
 		}
 	}
-	if q.format.version != packet.V5 {
-		r.Held = q.flow.publishesHeld
+	if c.format.version != packet.V5 {
+		r.Held = c.setAwaitsDisk
 	}
 	if w := q.packet.Will; w != nil {
-		r.Will = willMessage(w, a.client)
+		r.Will = willMessage(w, a.clientID)
 	}
 	return r
 }
 
-// askedExpiry returns the Session Expiry Interval that the client requests.
-func askedExpiry(p *packet.Connect) uint32 {
+// requestedExpiry returns the Session Expiry Interval that the client requests.
+func requestedExpiry(p *packet.Connect) uint32 {
 	switch {
 	case p.Version == packet.V5:
 		return p.SessionExpiry
@@ -124,8 +124,10 @@ func askedExpiry(p *packet.Connect) uint32 {
 	return neverExpires
 }
 
-// askedKeepAlive returns the Keep Alive that the client requests.
-func askedKeepAlive(p *packet.Connect) time.Duration { return time.Duration(p.KeepAlive) * time.Second }
+// requestedKeepAlive returns the Keep Alive that the client requests.
+func requestedKeepAlive(p *packet.Connect) time.Duration {
+	return time.Duration(p.KeepAlive) * time.Second
+}
 
 func willMessage(w *packet.Will, publisher string) *shoalpb.Will {
 	m := &shoalpb.Message{
@@ -142,78 +144,77 @@ func willMessage(w *packet.Will, publisher string) *shoalpb.Will {
 	return &shoalpb.Will{Message: m, DelayS: w.DelaySeconds}
 }
 
-// opened handles the Cluster's answer. Without an error, it must not wait: see transport.Hub.Later.
-func (q *connect) opened(a *accepted, l session.Link, o session.Opened, err error) {
+// openDone handles the Cluster's answer. Without an error, it must not wait: see transport.Hub.Later.
+func (c *conn) openDone(q *connectRequest, a *connectResult, l session.Link, o session.Opened, err error) {
 	switch {
 	case errors.Is(err, session.ErrUndecided):
-		q.leave()
-		q.undecided(err.Error())
+		c.undoAdmit(q)
+		c.closeWithoutConnack(err.Error())
 	case err != nil:
-		q.leave()
-		q.noteRefused(err)
-		q.logRefused(err)
-		q.refuseConnect(openCode(err), err.Error())
-	case !q.serve(a, l, o):
-		q.leave()
-		// The client got no CONNACK. But the delayed Will of its connection before is gone, as it was to resume the
-		// session. If it never comes back, only this Will says so.
+		c.undoAdmit(q)
+		c.recordRefusal(q, err)
+		c.logRefusal(q, err)
+		c.refuseConnect(connackCode(err), err.Error())
+	case !c.startServing(q, a, l, o):
+		c.undoAdmit(q)
+		// The client got no CONNACK. But resuming the session has cancelled the delayed Will of its
+		// previous connection. So this Will must stay, in case the client never returns.
 		l.Close(session.CloseRequest{DiscardWill: !o.Present || q.packet.Will == nil || q.packet.Will.DelaySeconds == 0})
 	default:
-		q.node.metrics.connects.Add(1)
-		q.listener.counts.connects.Add(1)
-		if q.node.isWatched() {
-			q.node.noteClient(event.Connect, a.client, q.who, q.from(), "listener "+q.listener.name)
+		c.broker.metrics.connects.Add(1)
+		c.listener.counts.connects.Add(1)
+		if c.broker.hasEventWatchers() {
+			c.broker.recordClientEvent(event.Connect, a.clientID, q.identity, c.remotePeer(), "listener "+c.listener.name)
 		}
-		q.node.log.Debug("client connected", "client", a.client, "version", q.format.version, "durable", o.Durable, "present", o.Present)
+		c.broker.log.Debug("client connected", "client", a.clientID, "version", c.format.version, "durable", o.Durable, "present", o.Present)
 		if o.BehindOwner { // as a rule its node is dead, and thousands of clients follow
-			q.node.memory.PutOffCollection()
+			c.broker.memory.PutOffCollection()
 		}
-		q.endIfBanned() // the ban may have come after enter
-		q.endIfWithdrawn()
+		c.closeIfBanned() // the ban may have come after admit
+		c.closeIfRevoked()
 		if o.Durable {
 			l.Fetch()
 		}
-		q.io.Lock()
-		q.resume(pauseOpening)
-		q.unlock()
+		c.io.Lock()
+		c.resume(pauseOpening)
+		c.unlock()
 	}
 }
 
-// serve answers CONNECT with success and starts to serve the client. It reports false if the
+// startServing answers CONNECT with success and starts to serve the client. It reports false if the
 // connection has ended.
-func (q *connect) serve(a *accepted, l session.Link, o session.Opened) bool {
+func (c *conn) startServing(q *connectRequest, a *connectResult, l session.Link, o session.Opened) bool {
 	a.link, a.payer = l, o.Payer
-	a.durable, a.resumed, a.sentHi, a.since = o.Durable, o.Present && o.Durable, o.SentHi, q.node.metrics.clock()
-	a.behindWill, a.restored = o.BehindWill, o.RestoredSeq
-	c := q.client
+	a.durable, a.resumed, a.sentHi, a.connectedAt = o.Durable, o.Present && o.Durable, o.SentHi, c.broker.metrics.clock()
+	a.behindWill, a.restoredSeq = o.BehindWill, o.RestoredSeq
 	c.io.Lock()
 	defer c.unlock()
-	if c.phase.Load() != opening {
+	if c.phase.Load() != phaseOpening {
 		return false
 	}
-	c.accepted, c.who = a, q.who
-	c.subscriber.aliases = alias.Give(q.packet.TopicAliasMaximum)
-	c.may.Store(q.may)
+	c.accepted, c.identity = a, q.identity
+	c.outAliases = alias.Give(q.packet.TopicAliasMaximum)
+	c.permissions.Store(q.permissions)
 	if o.Durable || q.packet.Will == nil { // a durable session's Will outlives the connection
-		c.keep(memory.Connect, 0)
+		c.setMemory(memory.Connect, 0)
 	}
-	ack := q.connack(a, o)
-	c.append(packet.TypeConnack, func(dst []byte) []byte { return ack.AppendLimit(dst, c.format.version, c.format.maxPacket) })
+	ack := c.newConnack(q, a, o)
+	c.appendPacket(packet.TypeConnack, func(dst []byte) []byte { return ack.AppendLimit(dst, c.format.version, c.format.maxPacket) })
 	now := time.Now()
-	c.phase.Store(serving)
-	c.node.metrics.served.Add(1)
-	if c.passing.authentication == nil {
-		c.passing = nil
+	c.phase.Store(phaseServing)
+	c.broker.metrics.served.Add(1)
+	if c.cold.auth == nil {
+		c.cold = nil
 	} else {
-		c.passing.deadline = 0
+		c.cold.deadline = 0
 	}
-	c.node.halfOpen.Release(&c.conn)
+	c.broker.halfOpen.Release(c)
 	c.io.Heard.Store(transport.Nanos(now))
-	c.node.wheel.Schedule(&c.conn, c.checkServing(now))
+	c.broker.wheel.Schedule(c, c.checkServing(now))
 	return true
 }
 
-func openCode(err error) packet.Code {
+func connackCode(err error) packet.Code {
 	if errors.Is(err, session.ErrOtherPayer) {
 		return packet.CodeClientIdentifierNotValid
 	}
@@ -223,25 +224,25 @@ func openCode(err error) packet.Code {
 	return packet.CodeServerUnavailable
 }
 
-// connack returns the CONNACK for success, with the limits that apply to the client.
-func (q *connect) connack(a *accepted, o session.Opened) *packet.Connack {
-	asked, limits := q.packet, q.bounds.Limits
+// newConnack returns the CONNACK for success, with the limits that apply to the client.
+func (c *conn) newConnack(q *connectRequest, a *connectResult, o session.Opened) *packet.Connack {
+	connect, limits := q.packet, q.bounds.Limits
 	p := &packet.Connack{
 		SessionPresent:    o.Present,
 		ReceiveMaximum:    limits.ReceiveMaximum,
 		MaximumPacketSize: uint32(limits.MaxPacketBytes),
-		TopicAliasMaximum: uint16(q.node.topicAliasMaximum(limits)),
+		TopicAliasMaximum: uint16(c.broker.topicAliasMaximum(limits)),
 	}
 	if q.assigned { // [MQTT-3.2.2-16]
-		p.AssignedClientID = a.client
+		p.AssignedClientID = a.clientID
 	}
-	if asked.HasAuthMethod { // [MQTT-4.12.0-5]
-		p.AuthMethod, p.AuthData = asked.AuthMethod, asked.AuthData
+	if connect.HasAuthMethod { // [MQTT-4.12.0-5]
+		p.AuthMethod, p.AuthData = connect.AuthMethod, connect.AuthData
 	}
-	if a.expiry != askedExpiry(asked) {
-		p.HasSessionExpiry, p.SessionExpiry = true, a.expiry
+	if a.expirySeconds != requestedExpiry(connect) {
+		p.HasSessionExpiry, p.SessionExpiry = true, a.expirySeconds
 	}
-	if keepAlive := limits.KeepAlive(askedKeepAlive(asked), asked.Version); keepAlive != askedKeepAlive(asked) {
+	if keepAlive := limits.KeepAlive(requestedKeepAlive(connect), connect.Version); keepAlive != requestedKeepAlive(connect) {
 		p.HasServerKeepAlive, p.ServerKeepAlive = true, uint16(keepAlive/time.Second)
 	}
 	return p

@@ -9,65 +9,56 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 )
 
-// This file lets the replay of a transient session come back to topics whose latest message the client has lost after
-// their page was requested. Reading the page again instead would never end while some topic changes all the time.
-
-// revisiting is what a replay has to come back to.
-type revisiting struct {
-	// missed has the topics, each with liveTopics.count after its latest loss.
-	missed map[string]uint64
-	// revisits: the replay has passed all topics, and its next page has missed ones.
-	revisits bool
-	// repeats: there were too many to remember, so the replay begins again at its end.
-	repeats bool
-}
+// This file lets the replay of a transient session come back to topics whose latest message the
+// client has lost after their page was requested. Reading the page again instead would never end
+// while some topic changes all the time.
 
 // revisit records that r has to come back to a topic.
-func (rs *replays) revisit(r *replay, name string) {
-	if r.missed[name] == 0 {
-		if r.repeats = r.repeats || rs.missedBytes >= maxMissedBytes; r.repeats {
+func (rs *replayState) revisit(r *replay, name string) {
+	if r.progress.missed[name] == 0 {
+		if r.progress.mustRestart = r.progress.mustRestart || rs.missedBytes >= maxMissedBytes; r.progress.mustRestart {
 			return
 		}
 		rs.missedBytes += len(name) + liveTopicBytes
 	}
-	if r.missed == nil {
-		r.missed = make(map[string]uint64)
+	if r.progress.missed == nil {
+		r.progress.missed = make(map[string]uint64)
 	}
-	r.missed[strings.Clone(name)] = rs.live.count // name may share its memory with a packet
+	r.progress.missed[strings.Clone(name)] = rs.live.count // name may share its memory with a packet
 }
 
-// settle records that r need not come back to a topic.
-func (rs *replays) settle(r *replay, name string) {
-	if r.reading != nil && r.missed[name] != 0 {
+// clearMissed records that r need not come back to a topic.
+func (rs *replayState) clearMissed(r *replay, name string) {
+	if r.progress != nil && r.progress.missed[name] != 0 {
 		rs.missedBytes -= len(name) + liveTopicBytes
-		delete(r.missed, name)
+		delete(r.progress.missed, name)
 	}
 }
 
 // forgetUnread forgets the missed topics that the next pages will bring anyway.
-func (rs *replays) forgetUnread(r *replay) {
-	for name := range r.missed {
-		if r.isUnread(name) {
-			rs.settle(r, name)
+func (rs *replayState) forgetUnread(r *replay) {
+	for name := range r.progress.missed {
+		if r.progress.isUnread(name) {
+			rs.clearMissed(r, name)
 		}
 	}
 }
 
-func (rs *replays) forgetMissed(r *replay) {
-	for name := range r.missed {
-		rs.settle(r, name)
+func (rs *replayState) forgetMissed(r *replay) {
+	for name := range r.progress.missed {
+		rs.clearMissed(r, name)
 	}
 }
 
-// finishPass ends the current replay, which has sent its last page. If it has to come back to topics, the other replays
-// go first.
-func (rs *replays) finishPass(r *replay) {
+// finishPass ends the current replay, which has sent its last page. If it has to come back to
+// topics, the other replays go first.
+func (rs *replayState) finishPass(r *replay) {
 	switch {
-	case r.repeats:
+	case r.progress.mustRestart:
 		rs.forgetMissed(r)
-		*r.reading = reading{}
-	case len(r.missed) > 0:
-		r.revisits = true
+		*r.progress = replayProgress{}
+	case len(r.progress.missed) > 0:
+		r.progress.revisiting = true
 	default:
 		rs.end(r)
 		return
@@ -75,8 +66,9 @@ func (rs *replays) finishPass(r *replay) {
 	rs.current, rs.queue = nil, append(rs.queue, r)
 }
 
-// missedTopics returns as many missed topics as one request may have, first those that have been quiet for longest.
-func (r *reading) missedTopics() []string {
+// missedTopics returns as many missed topics as one request may have, first those that have been
+// quiet for longest.
+func (r *replayProgress) missedTopics() []string {
 	names := slices.SortedFunc(maps.Keys(r.missed), func(a, b string) int { return cmp.Compare(r.missed[a], r.missed[b]) })
 	n := 0
 	for bytes := 0; n < min(len(names), anyRetainedFilters) && bytes < anyRetainedBytes; n++ {
@@ -86,24 +78,24 @@ func (r *reading) missedTopics() []string {
 }
 
 // readMissed requests a page with missed topics. The caller must not hold the lock.
-func (rs *replays) readMissed(r *replay, names []string, asked uint64) {
-	rs.fetch(names, session.RetainedCursor{}, func(pages []session.RetainedPage, err error) {
-		sub, stands := rs.node.subs.Lookup(rs.subscriber, r.filter)
-		rs.io.Lock()
-		defer rs.unlock()
-		if rs.hasEnded() {
+func (c *conn) readMissed(rs *replayState, r *replay, names []string, liveCount uint64) {
+	c.fetchRetained(names, session.RetainedCursor{}, func(pages []session.RetainedPage, err error) {
+		sub, exists := c.broker.subs.Lookup(c, r.filter)
+		c.io.Lock()
+		defer c.unlockAndReport()
+		if c.replaysEnded(rs) {
 			return
 		}
-		if rs.asking = false; rs.accepts(r, stands, err) {
-			p := &page{asked: asked, sub: sub, revisits: true}
+		if rs.requesting = false; c.acceptPage(rs, r, exists, err) {
+			p := &retainedPage{liveCount: liveCount, sub: sub, isRevisit: true}
 			for i, got := range pages {
-				if p.messages = append(p.messages, got.Messages...); len(got.Messages) == 0 && r.missed[names[i]] <= asked {
-					rs.settle(r, names[i]) // it has no retained message any more
+				if p.messages = append(p.messages, got.Messages...); len(got.Messages) == 0 && r.progress.missed[names[i]] <= liveCount {
+					rs.clearMissed(r, names[i]) // it has no retained message any more
 				}
 			}
-			r.revisits = false
+			r.progress.revisiting = false
 			rs.keepPage(r, p)
 		}
-		rs.goOn()
+		c.continueReplays()
 	})
 }

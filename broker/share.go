@@ -15,21 +15,21 @@ import (
 // node chooses one member. If a member does not finish a message, another member gets it:
 // with QoS 1 always, with QoS 2 unless it was sent ([MQTT-4.8.2-5]).
 
-type sharer = subscriptions.Member[*subscriber]
+type shareMember = subscriptions.Member[*conn]
 
-// deliverShared gives m to one member. If p has a hint that is not loose, the hint chooses the member.
-// Otherwise it is the one with the shortest queue, and members with equal queues take turns.
-// deliverShared returns refused if no member may receive m. If there is no member, a message
+// deliverShared gives m to one member. If p has a hint that is not loose, the hint chooses the
+// member. Otherwise it is the one with the shortest queue, and members with equal queues take
+// turns. deliverShared returns refused if no member may receive m. If there is no member, a message
 // of QoS ≥ 1 goes back to the Cluster.
 func (b *Broker) deliverShared(m *shoalpb.Message, p *shoalpb.Pick) (refused bool) {
-	relieving, _ := b.cluster.(relievingCluster)
-	why := b.offer(m, p, relieving != nil && isFree(p) && !wasRefused(p))
-	if why == dropQueueFull && !relieving.HasRoomElsewhere(p.Share) {
-		why = b.offer(m, p, false)
+	balancer, _ := b.cluster.(shareBalancer)
+	reason := b.offerShared(m, p, balancer != nil && anyMemberMayTake(p) && !wasRefused(p))
+	if reason == dropQueueFull && !balancer.HasRoomElsewhere(p.Share) {
+		reason = b.offerShared(m, p, false)
 	}
 	switch {
-	case why == notDropped:
-	case why.isRefusal():
+	case reason == notDropped:
+	case reason.isRefusal():
 		return true
 	case m.Qos > 0:
 		b.cluster.Redispatch(p.Share, m)
@@ -40,18 +40,19 @@ func (b *Broker) deliverShared(m *shoalpb.Message, p *shoalpb.Pick) (refused boo
 	return false
 }
 
-// isFree reports whether any member may get the message of a pick.
-func isFree(p *shoalpb.Pick) bool { return p.Hint == 0 || p.Loose }
+// anyMemberMayTake reports whether any member may get the message of a pick.
+func anyMemberMayTake(p *shoalpb.Pick) bool { return p.Hint == 0 || p.Loose }
 
 // wasRefused reports whether members elsewhere may not receive the message of a pick.
 func wasRefused(p *shoalpb.Pick) bool { return len(p.Passed)+len(p.Without) > 0 }
 
-// offer asks members until one takes m, and returns notDropped then. Otherwise it returns a refusal if there are members
-// and all have refused m, or else why nobody has it. needsRoom leaves out members whose queue is full.
-func (b *Broker) offer(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool) drop {
+// offerShared asks members until one takes m, and returns notDropped then. Otherwise it returns a
+// refusal if there are members and all have refused m, or else why nobody has it. needsRoom leaves
+// out members whose queue is full.
+func (b *Broker) offerShared(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool) dropReason {
 	from, result := p.Hint, dropNoMember
-	for asked := 0; asked < memberOffers; {
-		var list []sharer
+	for asked := 0; asked < maxMemberOffers; {
+		var list []shareMember
 		if p.Keyed {
 			list = b.subs.ByAffinity(p.Share, p.Hint, asked)
 		} else {
@@ -61,21 +62,21 @@ func (b *Broker) offer(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool) drop
 			break
 		}
 		asked += len(list)
-		if isFree(p) {
-			rank(list)
+		if anyMemberMayTake(p) {
+			sortByLoad(list)
 		}
 		for i := range list {
-			why, crowded := list[i].To.take(m, &list[i].Grant, p, needsRoom)
+			reason, crowded := list[i].To.takeShared(m, &list[i].Grant, p, needsRoom)
 			if crowded {
-				b.cluster.(relievingCluster).MemberCrowded()
+				b.cluster.(shareBalancer).MemberCrowded()
 			}
 			switch {
-			case why == notDropped:
-				list[i].Takers.Note(m.Topic, &list[i].To.accepted.client)
+			case reason == notDropped:
+				list[i].Takers.Note(m.Topic, &list[i].To.accepted.clientID)
 				b.metrics.matched.Add(1)
 				return notDropped
-			case why == dropQueueFull, result == dropNoMember, result.isRefusal():
-				result = why
+			case reason == dropQueueFull, result == dropNoMember, result.isRefusal():
+				result = reason
 			}
 		}
 	}
@@ -93,26 +94,26 @@ func (b *Broker) ShareMembers(share, topic string) (clients []string, taker stri
 	return clients, taker
 }
 
-// rank sorts members by the length of their queues; members with equal queues keep their
+// sortByLoad sorts members by the length of their queues; members with equal queues keep their
 // order.
-func rank(list []sharer) {
+func sortByLoad(list []shareMember) {
 	if len(list) < 2 {
 		return
 	}
-	loads := make(map[*subscriber]int, len(list))
+	loads := make(map[*conn]int, len(list))
 	for i := range list {
-		loads[list[i].To] = loadOf(list[i].To)
+		loads[list[i].To] = list[i].To.shareLoad()
 	}
-	slices.SortStableFunc(list, func(a, b sharer) int { return loads[a.To] - loads[b.To] })
+	slices.SortStableFunc(list, func(a, b shareMember) int { return loads[a.To] - loads[b.To] })
 }
 
-// loadOf returns how many messages wait to be sent to a member. Messages in flight do not count:
+// shareLoad returns how many messages wait to be sent to a member. Messages in flight do not count:
 // otherwise a member that acknowledges a little faster would get the others' turns, and
 // the Receive Maximum bounds what is in flight anyway. A member whose client does not
 // read for the moment comes after all others.
-func loadOf(c *subscriber) int {
+func (c *conn) shareLoad() int {
 	c.io.Lock()
-	defer c.unlock()
+	defer c.unlockAndReport()
 	const busy = 1 << 30
 	load := 0
 	if c.outgoing != nil {
@@ -122,81 +123,81 @@ func loadOf(c *subscriber) int {
 			load += busy
 		}
 	}
-	if c.phase.Load() != serving || c.io.Pending() >= c.node.config.MaxOutputBytes {
+	if c.phase.Load() != phaseServing || c.io.Pending() >= c.broker.config.MaxOutputBytes {
 		load = busy
 	}
 	return load
 }
 
-// take gives m to a member of a Shared Subscription. It returns notDropped if the member has
+// takeShared gives m to a member of a Shared Subscription. It returns notDropped if the member has
 // taken m, even if m is then dropped for lack of room. Otherwise it returns the reason: the
 // connection ends, the client may not receive m, or needsRoom is set and its queue is full. crowded
-// is the result of noteLag.
-func (c *subscriber) take(m *shoalpb.Message, g *subscriptions.Grant, p *shoalpb.Pick, needsRoom bool) (why drop, crowded bool) {
+// is the result of trackLag.
+func (c *conn) takeShared(m *shoalpb.Message, g *subscriptions.Grant, p *shoalpb.Pick, needsRoom bool) (reason dropReason, crowded bool) {
 	qos, retain := min(uint8(m.Qos), g.QoS), m.Retain && g.Retain
 	c.io.Lock()
-	defer c.unlock()
+	defer c.unlockAndReport()
 	if qos == 0 {
 		f := message.NewFanout(m)
 		defer f.Free()
-		why := c.put(f, retain, g.IDs)
-		if why == notDropped || why == dropClosed || why.isRefusal() {
-			return why, false
+		reason := c.appendQoS0(f, retain, g.IDs)
+		if reason == notDropped || reason == dropClosed || reason.isRefusal() {
+			return reason, false
 		}
-		c.node.lose(c.accepted.client, m, why)
+		c.broker.countDrop(c.accepted.clientID, m, reason)
 		return notDropped, false
 	}
 	d := session.Delivery{QoS: qos, Retain: retain, Identifiers: g.IDs, Message: m, Share: p.Share, Refused: wasRefused(p)}
 	switch {
-	case c.phase.Load() != serving:
+	case c.phase.Load() != phaseServing:
 		return dropClosed, false
 	case !c.mayReceive(m):
 		return dropNotAuthorized, false
-	case c.format.maxPacket > 0 && !c.fits(&d):
+	case c.format.maxPacket > 0 && !c.fitsMaxPacket(&d):
 		return dropTooLarge, false
 	case needsRoom && c.isFullFor(&d):
-		return dropQueueFull, c.noteLag()
+		return dropQueueFull, c.trackLag()
 	}
 	d.Message = shoalpb.Clone(m) // it may share its memory with a whole request
 	c.enqueue(d)
-	return notDropped, c.noteLag()
+	return notDropped, c.trackLag()
 }
 
 // isFullFor reports whether the queue would have to drop a message for d. Locked.
-func (c *subscriber) isFullFor(d *session.Delivery) bool {
-	s, limits := c.outgoingState().session, c.accepted.bounds
+func (c *conn) isFullFor(d *session.Delivery) bool {
+	s, limits := c.ensureOutgoing().session, c.accepted.bounds
 	full := s.Queued() >= limits.MaxQueuedMessages || s.QueuedBytes()+session.ContentBytes(d) > limits.MaxQueuedBytes
 	return full && s.Queued() > 0 && !c.queueTakesBurst(d)
 }
 
-// fits reports whether d fits into the client's Maximum Packet Size. A packet may fit
+// fitsMaxPacket reports whether d fits into the client's Maximum Packet Size. A packet may fit
 // only because a Topic Alias replaces its topic. If the alias is gone when the packet is
 // sent, another member gets the message. Locked.
-func (c *subscriber) fits(d *session.Delivery) bool {
+func (c *conn) fitsMaxPacket(d *session.Delivery) bool {
 	p := packet.Publish{QoS: packet.QoS(d.QoS), SubscriptionIDs: d.Identifiers}
 	message.FillPublish(&p, d.Message)
 	if !c.format.tooLarge(p.Size(c.format.version)) {
 		return true
 	}
-	return c.aliases != nil && !c.aliases.Apply(&p) && !c.format.tooLarge(p.Size(c.format.version))
+	return c.outAliases != nil && !c.outAliases.Apply(&p) && !c.format.tooLarge(p.Size(c.format.version))
 }
 
-// leftover is a message of a Shared Subscription that a transient session has not finished.
-type leftover struct {
+// sharedMessage is a message of a Shared Subscription that a transient session has not finished.
+type sharedMessage struct {
 	share   string
 	message *shoalpb.Message
 }
 
-// leftovers returns the unfinished messages of a connection that ends. unsent is how many of
+// unfinishedShared returns the unfinished messages of a connection that ends. unsent is how many of
 // them were never sent. Locked.
-func (c *subscriber) leftovers() (list []leftover, unsent int) {
+func (c *conn) unfinishedShared() (list []sharedMessage, unsent int) {
 	c.outgoing.session.Unfinished(func(d session.Delivery, sent bool) bool {
 		if d.Share == "" || d.Message == nil || sent && d.QoS != 1 {
 			return true
 		}
-		m, ok := c.outgoing.left(&d)
+		m, ok := c.outgoing.unexpiredMessage(&d)
 		if ok {
-			list = append(list, leftover{d.Share, m})
+			list = append(list, sharedMessage{d.Share, m})
 			if !sent {
 				unsent++
 			}
@@ -206,30 +207,31 @@ func (c *subscriber) leftovers() (list []leftover, unsent int) {
 	return list, unsent
 }
 
-// passOn gives the unsent messages of a Shared Subscription to other members, because the
+// passOnShare gives the unsent messages of a Shared Subscription to other members, because the
 // client has unsubscribed.
-func (c *subscriber) passOn(share string) {
-	c.withdraw(func(d *session.Delivery) bool { return d.Share == share })
+func (c *conn) passOnShare(share string) {
+	c.withdrawShared(func(d *session.Delivery) bool { return d.Share == share })
 }
 
-// withdraw gives the unsent messages that wanted selects to other members of their Shared Subscriptions.
-func (c *subscriber) withdraw(wanted func(*session.Delivery) bool) {
-	var list []leftover
+// withdrawShared gives the unsent messages that wanted selects to other members of their Shared
+// Subscriptions.
+func (c *conn) withdrawShared(wanted func(*session.Delivery) bool) {
+	var list []sharedMessage
 	c.io.Lock()
 	if c.outgoing != nil && !c.accepted.durable {
 		withdrawn := c.outgoing.session.Withdraw(wanted)
 		for i := range withdrawn {
-			if m, ok := c.outgoing.left(&withdrawn[i]); ok {
-				list = append(list, leftover{withdrawn[i].Share, m})
+			if m, ok := c.outgoing.unexpiredMessage(&withdrawn[i]); ok {
+				list = append(list, sharedMessage{withdrawn[i].Share, m})
 			}
 			delete(c.outgoing.deadlines, withdrawn[i].Seq)
 		}
-		c.node.metrics.queued.Add(-int64(len(withdrawn)))
-		c.node.metrics.dropped[dropPassedOn].Add(uint64(len(list)))
-		c.node.metrics.dropped[dropExpired].Add(uint64(len(withdrawn) - len(list)))
+		c.broker.metrics.queued.Add(-int64(len(withdrawn)))
+		c.broker.metrics.dropped[dropPassedOn].Add(uint64(len(list)))
+		c.broker.metrics.dropped[dropExpired].Add(uint64(len(withdrawn) - len(list)))
 	}
-	c.unlock()
+	c.unlockAndReport()
 	for _, o := range list {
-		c.node.cluster.Redispatch(o.share, o.message)
+		c.broker.cluster.Redispatch(o.share, o.message)
 	}
 }

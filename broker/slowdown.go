@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -13,31 +14,34 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// slowingCluster is a Cluster that takes part in flow control.
-type slowingCluster interface {
+// flowControlCluster is a Cluster that takes part in flow control.
+type flowControlCluster interface {
 	// Slow tells the other nodes for whom their publishers have to wait. They call SlowFor.
 	Slow(*shoalpb.Slowdown)
-	// PassQoS0 is PublishQoS0, and reports whether the publisher should wait because the way to a subscriber is congested.
+	// PassQoS0 is PublishQoS0, and reports whether the publisher should wait because the way to a
+	// subscriber is congested.
 	PassQoS0(*shoalpb.Message) (congested bool)
 }
 
-// slowdowns pauses the publishers that feed starved subscribers, on any node: see internal/flowcontrol/DESIGN.md.
-// Its goroutine sleeps while no subscriber has a backlog and no publisher waits.
+// slowdowns pauses the publishers that feed starved subscribers, on any node: see
+// internal/flowcontrol/DESIGN.md. Its goroutine sleeps while no subscriber has a backlog and no
+// publisher waits.
 type slowdowns struct {
-	node *node
+	log     *slog.Logger
+	metrics *metrics
 	// matcher is nil unless a subscriber is starved.
-	matcher                     atomic.Pointer[flowcontrol.Matcher]
-	wake                        chan struct{}
-	slowedLogged, blockedLogged logGate
+	matcher                       atomic.Pointer[flowcontrol.Matcher]
+	wake                          chan struct{}
+	slowedLogGate, blockedLogGate logGate
 
 	mu sync.Mutex // no other lock is taken while it is held
-	// behind are the subscribers whose backlog run does not follow yet, and paused the publishers that it does not know.
-	behind []*subscriber
-	paused []pausedPublisher
-	// ofNodes has the last Slowdown of each source. The node of those that run makes is "".
-	ofNodes map[slowdownSource]heardSlowdown
-	changed bool            // since the matcher was made
-	waits   map[string]Wait // by subscriber
+	// newlyBehind and newlyPaused are the subscribers and publishers that run has not taken yet.
+	newlyBehind []*conn
+	newlyPaused []pausedPublisher
+	// bySource has the last Slowdown of each source. This node has the name "".
+	bySource map[slowdownSource]receivedSlowdown
+	changed  bool            // since the matcher was made
+	waits    map[string]Wait // by subscriber
 }
 
 type slowdownSource struct {
@@ -45,36 +49,36 @@ type slowdownSource struct {
 	group uint32
 }
 
-type heardSlowdown struct {
-	*shoalpb.Slowdown
-	until time.Duration // by metrics.clock
+type receivedSlowdown struct {
+	slowdown *shoalpb.Slowdown
+	until    time.Duration // by metrics.clock
 }
 
 type pausedPublisher struct {
-	*conn
+	conn  *conn
 	topic string
 	until time.Duration // 0 if its message is blocked
-	// congested: it waits for no subscriber, but for a queue between nodes.
+	// congested: it waits for a queue between nodes, not for a subscriber.
 	congested bool
 }
 
-func newSlowdowns(n *node) *slowdowns {
-	return &slowdowns{node: n, wake: make(chan struct{}, 1), ofNodes: map[slowdownSource]heardSlowdown{}, waits: map[string]Wait{}}
+func newSlowdowns(log *slog.Logger, m *metrics) *slowdowns {
+	return &slowdowns{log: log, metrics: m, wake: make(chan struct{}, 1), bySource: map[slowdownSource]receivedSlowdown{}, waits: map[string]Wait{}}
 }
 
-// SlowFor slows the clients that publish to the subscribers that a node has named, until that says something else or
-// nothing for half a second.
+// SlowFor slows the clients that publish to the subscribers in s. That lasts until the node sends
+// another Slowdown, or for half a second.
 func (b *Broker) SlowFor(node string, s *shoalpb.Slowdown) {
-	b.slowdowns.hear(node, s)
+	b.slowdowns.receive(node, s)
 	b.slowdowns.signal()
 }
 
-func (x *slowdowns) hear(node string, s *shoalpb.Slowdown) {
+func (x *slowdowns) receive(node string, s *shoalpb.Slowdown) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	source := slowdownSource{node, s.Group}
-	x.changed = x.changed || !proto.Equal(s, x.ofNodes[source].Slowdown)
-	x.ofNodes[source] = heardSlowdown{s, x.node.metrics.clock() + slowdownLasts}
+	x.changed = x.changed || !proto.Equal(s, x.bySource[source].slowdown)
+	x.bySource[source] = receivedSlowdown{s, x.metrics.clock() + slowdownTTL}
 }
 
 func (x *slowdowns) signal() {
@@ -84,78 +88,76 @@ func (x *slowdowns) signal() {
 	}
 }
 
-// follow makes run look at the backlog of c until that is gone.
-func (x *slowdowns) follow(c *subscriber) {
+// track makes run sample the backlog of c until it is gone.
+func (x *slowdowns) track(c *conn) {
 	x.mu.Lock()
-	x.behind = append(x.behind, c)
+	x.newlyBehind = append(x.newlyBehind, c)
 	x.mu.Unlock()
 	x.signal()
 }
 
-// pause stops reading from a client, which has just published to a topic, if a subscriber of it is starved.
-func (x *slowdowns) pause(c *conn, topic string) {
+// pauseIfSlowed stops reading from a client, which has just published to a topic, if a subscriber
+// of it is starved.
+func (x *slowdowns) pauseIfSlowed(c *conn, topic string) {
 	starved := x.matcher.Load().SlowedBy(topic, c.accepted.payer)
-	if starved != "" && x.stopReading(pausedPublisher{conn: c, topic: topic}, longestSlowdown, "subscriber", starved) {
-		x.noteWait(starved, false)
+	if starved != "" && x.stopReading(pausedPublisher{conn: c, topic: topic}, maxSlowdownPause, "subscriber", starved) {
+		x.recordWait(starved, false)
 	}
 }
 
-// publishQoS0 hands a client's message to the Cluster, and stops reading from the client for a moment if that asks for it.
-func (x *slowdowns) publishQoS0(c *conn, m *shoalpb.Message) {
-	switch n := x.node; {
-	case n.slowing == nil:
-		n.cluster.PublishQoS0(m)
-	case n.slowing.PassQoS0(m):
-		x.stopReading(pausedPublisher{conn: c, topic: m.Topic, congested: true}, backlogTick, "congested", "between nodes")
-	}
+// pauseForCongestion stops reading from a client for a moment, because the way from this node to a
+// subscriber of its QoS 0 message is congested.
+func (x *slowdowns) pauseForCongestion(c *conn, topic string) {
+	x.stopReading(pausedPublisher{conn: c, topic: topic, congested: true}, backlogTick, "congested", "between nodes")
 }
 
-// stopReading pauses a client for at most a time, and returns false if it is paused already. key and why go into the log.
-func (x *slowdowns) stopReading(p pausedPublisher, most time.Duration, key, why string) bool {
-	p.io.Lock()
-	first := p.phase.Load() == serving && p.io.Paused()&pauseSlowed == 0
+// stopReading pauses a client for limit at most, and returns false if it is paused already. key and
+// reason go into the log.
+func (x *slowdowns) stopReading(p pausedPublisher, limit time.Duration, key, reason string) bool {
+	p.conn.io.Lock()
+	first := p.conn.phase.Load() == phaseServing && p.conn.io.Paused()&pauseSlowdown == 0
 	if first {
-		p.io.Pause(pauseSlowed)
+		p.conn.io.Pause(pauseSlowdown)
 	}
-	p.io.Unlock()
+	p.conn.io.Unlock()
 	if !first {
 		return false
 	}
-	now := x.node.metrics.clock()
-	p.until = now + most
+	now := x.metrics.clock()
+	p.until = now + limit
 	x.add(p)
-	if x.slowedLogged.allow(now, slowdownLogEvery) {
-		x.node.log.Info("publishers are slowed, because the cluster cannot deliver as fast as they publish",
-			"client", p.accepted.client, "topic", p.topic, key, why)
+	if x.slowedLogGate.allow(now, slowdownLogInterval) {
+		x.log.Info("publishers are slowed, because the cluster cannot deliver as fast as they publish",
+			"client", p.conn.accepted.clientID, "topic", p.topic, key, reason)
 	}
 	return true
 }
 
 // block remembers a client whose message of a topic waits for the full queue of a subscriber.
 func (x *slowdowns) block(c *conn, topic, subscriber string) {
-	x.noteWait(subscriber, true)
+	x.recordWait(subscriber, true)
 	x.add(pausedPublisher{conn: c, topic: topic})
-	if x.blockedLogged.allow(x.node.metrics.clock(), slowdownLogEvery) {
-		x.node.log.Warn("publishers wait, because a subscriber's queue is full and queue-overflow is block",
-			"client", c.accepted.client, "topic", topic, "subscriber", subscriber,
+	if x.blockedLogGate.allow(x.metrics.clock(), slowdownLogInterval) {
+		x.log.Warn("publishers wait, because a subscriber's queue is full and queue-overflow is block",
+			"client", c.accepted.clientID, "topic", topic, "subscriber", subscriber,
 			"remedy", "let the subscriber read, raise max-queued-messages and max-queued-bytes, or delete its session")
 	}
 }
 
 func (x *slowdowns) add(p pausedPublisher) {
 	x.mu.Lock()
-	x.paused = append(x.paused, p)
+	x.newlyPaused = append(x.newlyPaused, p)
 	x.mu.Unlock()
 	x.signal()
-	x.node.metrics.slowed.Add(1)
+	x.metrics.slowed.Add(1)
 }
 
-// run follows backlogs and resumes publishers, until done is closed.
-func (x *slowdowns) run(done <-chan struct{}) {
-	followed := map[*subscriber]*backlogs{}
+// run tracks backlogs and resumes publishers, until done is closed. cluster may be nil.
+func (x *slowdowns) run(cluster flowControlCluster, done <-chan struct{}) {
+	tracked := map[*conn]*backlogTracker{}
 	var paused []pausedPublisher
-	var told *shoalpb.Slowdown
-	var sampled, toldAt time.Duration
+	var sent *shoalpb.Slowdown
+	var sampled, sentAt time.Duration
 	turns := 0 // how many more slowed publishers may go on in this tick
 	tick := time.NewTimer(backlogTick)
 	defer tick.Stop()
@@ -167,26 +169,26 @@ func (x *slowdowns) run(done <-chan struct{}) {
 			return
 		}
 		x.mu.Lock()
-		for _, c := range x.behind {
-			followed[c] = new(backlogs)
+		for _, c := range x.newlyBehind {
+			tracked[c] = new(backlogTracker)
 		}
-		paused, x.behind, x.paused = append(paused, x.paused...), nil, nil
+		paused, x.newlyBehind, x.newlyPaused = append(paused, x.newlyPaused...), nil, nil
 		x.mu.Unlock()
-		now := x.node.metrics.clock()
+		now := x.metrics.clock()
 		if now-sampled >= backlogTick {
-			sampled, turns = now, leastResumed+len(paused)/resumedPart
+			sampled, turns = now, minResumedPerTick+len(paused)/resumedDivisor
 			if len(paused) > 0 {
 				x.prolongBlocks()
 			}
-			own := flowcontrol.SlowdownFor(starvedAmong(followed, now), now)
-			if some := len(own.Subscribers) > 0; some && now-toldAt >= slowdownLasts/4 || !slices.EqualFunc(own.Subscribers, told.GetSubscribers(), sameStarved) {
-				told, toldAt = own, now
-				x.tell(own)
+			own := flowcontrol.SlowdownFor(findStarved(tracked, now), now)
+			if some := len(own.Subscribers) > 0; some && now-sentAt >= slowdownTTL/4 || !slices.EqualFunc(own.Subscribers, sent.GetSubscribers(), sameStarved) {
+				sent, sentAt = own, now
+				x.broadcast(cluster, own)
 			}
 		}
-		heard := x.update(now)
+		sources := x.update(now)
 		paused = x.resume(paused, &turns, now)
-		if len(followed)+len(paused)+heard > 0 {
+		if len(tracked)+len(paused)+sources > 0 {
 			tick.Reset(backlogTick - (now - sampled))
 		}
 	}
@@ -194,36 +196,37 @@ func (x *slowdowns) run(done <-chan struct{}) {
 
 func sameStarved(a, b *shoalpb.Starved) bool { return proto.Equal(a, b) }
 
-// tell passes the Slowdown of this node to all nodes.
-func (x *slowdowns) tell(own *shoalpb.Slowdown) {
-	x.hear("", own)
-	if c := x.node.slowing; c != nil {
-		c.Slow(own)
+// broadcast passes the Slowdown of this node to all nodes.
+func (x *slowdowns) broadcast(cluster flowControlCluster, own *shoalpb.Slowdown) {
+	x.receive("", own)
+	if cluster != nil {
+		cluster.Slow(own)
 	}
 }
 
-// update forgets what nodes have not repeated, and makes the matcher anew if need be. It returns how many nodes have
-// said something lately.
-func (x *slowdowns) update(now time.Duration) (nodes int) {
+// update removes expired Slowdowns, and rebuilds the matcher after a change. It returns how many
+// are left.
+func (x *slowdowns) update(now time.Duration) (sources int) {
 	x.mu.Lock()
-	before := len(x.ofNodes)
-	maps.DeleteFunc(x.ofNodes, func(_ slowdownSource, s heardSlowdown) bool { return now >= s.until })
-	nodes = len(x.ofNodes)
-	changed := x.changed || nodes < before
+	before := len(x.bySource)
+	maps.DeleteFunc(x.bySource, func(_ slowdownSource, s receivedSlowdown) bool { return now >= s.until })
+	sources = len(x.bySource)
+	changed := x.changed || sources < before
 	x.changed = false
 	var all []*shoalpb.Slowdown
-	for _, s := range x.ofNodes {
-		all = append(all, s.Slowdown)
+	for _, s := range x.bySource {
+		all = append(all, s.slowdown)
 	}
 	x.mu.Unlock()
 	if changed {
 		x.matcher.Store(flowcontrol.NewMatcher(all))
 	}
-	return nodes
+	return sources
 }
 
-// resume reads again from the publishers that need not wait any more, or have waited long enough. It returns the others.
-// Each has saved up messages, so only as many go on as there are turns, those first who have waited longest.
+// resume continues to read from the publishers that need not wait any more, or have waited long
+// enough. It returns the others. Each has saved up messages, so only *turns of them continue early,
+// the oldest first.
 func (x *slowdowns) resume(paused []pausedPublisher, turns *int, now time.Duration) []pausedPublisher {
 	m := x.matcher.Load()
 	paused = slices.DeleteFunc(paused, func(p pausedPublisher) bool {
@@ -236,36 +239,28 @@ func (x *slowdowns) resume(paused []pausedPublisher, turns *int, now time.Durati
 			}
 			*turns--
 		}
-		p.io.Lock()
-		defer p.unlock()
+		p.conn.io.Lock()
+		defer p.conn.unlock()
 		switch {
-		case p.io.Freed():
+		case p.conn.io.Freed():
 		case p.until == 0:
-			p.flow.blocked = false
-			p.flow.work()
+			p.conn.blockedByQueue = false
+			p.conn.resumePending()
 		default:
-			p.resume(pauseSlowed)
+			p.conn.resume(pauseSlowdown)
 		}
 		return true
 	})
-	x.node.metrics.slowedNow.Store(int64(len(paused)))
+	x.metrics.slowedNow.Store(int64(len(paused)))
 	return paused
 }
 
-// mustWait reports whether the reason for the pause still holds: see flow.isBlocked for a blocked message.
+// mustWait reports whether the reason for the pause still holds: see conn.isBlocked for a blocked
+// message.
 func (p *pausedPublisher) mustWait(m *flowcontrol.Matcher, now time.Duration) bool {
 	if p.until > 0 {
-		return now < p.until && (p.congested || m.SlowedBy(p.topic, p.accepted.payer) != "")
+		return now < p.until && (p.congested || m.SlowedBy(p.topic, p.conn.accepted.payer) != "")
 	}
-	breaksCycle := p.io.Paused()&pauseLine != 0 && m.IsBlocking(p.accepted.client)
-	return m.BlockedBy(p.topic) != "" && !breaksCycle && p.phase.Load() == serving
-}
-
-// logGate lets a line into the log once in a while. Safe for concurrent use.
-type logGate struct{ next atomic.Int64 }
-
-// allow reports whether the last line is long enough ago. now is by metrics.clock.
-func (g *logGate) allow(now, every time.Duration) bool {
-	next := g.next.Load()
-	return int64(now) >= next && g.next.CompareAndSwap(next, int64(now+every))
+	breaksCycle := p.conn.io.Paused()&pausePending != 0 && m.IsBlocking(p.conn.accepted.clientID)
+	return m.BlockedBy(p.topic) != "" && !breaksCycle && p.conn.phase.Load() == phaseServing
 }

@@ -19,18 +19,18 @@ import (
 
 // handleSubscribe handles SUBSCRIBE. SUBACK has one code for each Topic Filter, in order
 // ([MQTT-3.8.4-6]). It is sent when the granted subscriptions are visible on every node.
-func (c *client) handleSubscribe(p *packet.Subscribe) error {
-	if err := c.flow.meterRequest(packet.TypeSubscribe); err != nil {
+func (c *conn) handleSubscribe(p *packet.Subscribe) error {
+	if err := c.limitRequestRate(packet.TypeSubscribe); err != nil {
 		return err
 	}
-	asking := len(p.Subscriptions)
-	s := &subscribe{
-		client: c, id: p.PacketID, identifier: p.SubscriptionID, asked: p.Subscriptions,
-		codes: make([]packet.Code, asking), places: make([]int, 0, asking),
+	count := len(p.Subscriptions)
+	s := &subscribeRequest{
+		id: p.PacketID, identifier: p.SubscriptionID, requested: p.Subscriptions,
+		codes: make([]packet.Code, count), granted: make([]int, 0, count),
 	}
-	for i := range s.asked {
-		asked := &s.asked[i]
-		code, err := c.checkSubscription(*asked)
+	for i := range s.requested {
+		sub := &s.requested[i]
+		code, err := c.checkSubscription(*sub)
 		if err != nil {
 			return err
 		}
@@ -38,228 +38,234 @@ func (c *client) handleSubscribe(p *packet.Subscribe) error {
 		if code.Failed() {
 			continue
 		}
-		if sys.Concerns(asked.Filter) && asked.RetainHandling != 2 && c.node.sys.IsOn() {
-			s.system = append(s.system, systemFilter{asked.Filter, p.SubscriptionID, len(s.places), asked.RetainHandling == 1})
+		if sys.Concerns(sub.Filter) && sub.RetainHandling != 2 && c.broker.sys.IsOn() {
+			s.sysFilters = append(s.sysFilters, sysFilter{sub.Filter, p.SubscriptionID, len(s.granted), sub.RetainHandling == 1})
 		}
-		s.places = append(s.places, i)
+		s.granted = append(s.granted, i)
 		if c.accepted.bridge {
-			*asked = bridged(*asked)
+			*sub = withBridgeOptions(*sub)
 		}
 	}
-	if len(s.places) == 0 {
+	if len(s.granted) == 0 {
 		c.io.Lock()
-		s.answer(nil)
+		c.appendSuback(s, nil)
 		c.unlock()
 		return nil
 	}
-	s.weight = filtersWeight(s.asked, func(asked packet.Subscription) string { return asked.Filter }) // s keeps the refused ones too
-	c.flow.ask(s.weight)
-	c.flow.begin(&c.flow.subscribing)
+	s.bytes = filtersBytes(s.requested, func(sub packet.Subscription) string { return sub.Filter }) // s keeps the refused ones too
+	c.beginRequest(s.bytes)
+	c.beginBarrier(&c.subscribing)
 	if c.accepted.durable {
-		granted := make([]*shoalpb.Subscription, len(s.places))
+		granted := make([]*shoalpb.Subscription, len(s.granted))
 		for i := range granted {
 			granted[i] = &shoalpb.Subscription{}
 			s.fill(granted[i], i)
 		}
 		c.accepted.link.Subscribe(granted, func(existed []bool, err error) {
 			for i := range existed {
-				s.replaced(i, existed[i])
+				s.noteReplaced(i, existed[i])
 			}
-			s.finish(err)
+			c.finishSubscribe(s, err)
 		})
 	} else {
-		s.here()
+		c.subscribeTransient(s)
 	}
 	return nil
 }
 
-// subscribe is a SUBSCRIBE that is not answered yet. The packet handler (see flow) owns it
-// until it calls the Link or requests routes. Then it belongs to the callback of the last
+// subscribeRequest is a SUBSCRIBE that is not answered yet. The packet handler (see order.go) owns
+// it until it calls the Link or requests routes. Then it belongs to the callback of the last
 // answer.
-type subscribe struct {
-	*client
+type subscribeRequest struct {
 	id         uint16
 	identifier uint32 // Subscription Identifier, 0 for none
-	asked      []packet.Subscription
+	requested  []packet.Subscription
 	codes      []packet.Code
-	places     []int // positions in asked and codes of the subscriptions that are granted
-	weight     int
-	system     []systemFilter
-	// The fields below are only for transient sessions. waiting counts the requests for routes,
-	// plus one until all are made, so that SUBACK is not sent too early. failed is the
-	// last error.
-	waiting atomic.Int32
-	failed  atomic.Pointer[error]
-	owed    []*replay
+	granted    []int // positions in requested and codes of the subscriptions that are granted
+	bytes      int   // its part of conn.requestBytes
+	sysFilters []sysFilter
+
+	// The other fields are only for transient sessions.
+
+	// pendingRoutes counts the unanswered requests for routes, plus one until all are made, so that
+	// SUBACK is not sent too early. failed is their last error.
+	pendingRoutes atomic.Int32
+	failed        atomic.Pointer[error]
+	// replays are the replays that begin with SUBACK. They were added to replayState.
+	replays     []*replay
+	replayState *replayState
 }
 
-// systemFilter is a subscription that gets the present values of topics below $SYS, as retained
+// sysFilter is a subscription that gets the present values of topics below $SYS, as retained
 // messages, right after SUBACK.
-type systemFilter struct {
+type sysFilter struct {
 	filter  string
 	id      uint32 // Subscription Identifier, 0 for none
-	granted int    // position in subscribe.places
+	granted int    // position in subscribeRequest.granted
 	onlyNew bool   // Retain Handling 1: not if the subscription has replaced another
 }
 
 // fill sets all fields of p to those of a granted subscription.
-func (s *subscribe) fill(p *shoalpb.Subscription, granted int) {
-	asked := &s.asked[s.places[granted]]
-	p.Filter, p.Qos, p.Identifier = asked.Filter, uint32(asked.QoS), s.identifier
-	p.NoLocal, p.RetainAsPublished, p.RetainHandling = asked.NoLocal, asked.RetainAsPublished, uint32(asked.RetainHandling)
+func (s *subscribeRequest) fill(p *shoalpb.Subscription, granted int) {
+	sub := &s.requested[s.granted[granted]]
+	p.Filter, p.Qos, p.Identifier = sub.Filter, uint32(sub.QoS), s.identifier
+	p.NoLocal, p.RetainAsPublished, p.RetainHandling = sub.NoLocal, sub.RetainAsPublished, uint32(sub.RetainHandling)
 }
 
-// replaced says whether a granted subscription has replaced another.
-func (s *subscribe) replaced(granted int, existed bool) {
+// noteReplaced records whether a granted subscription has replaced another.
+func (s *subscribeRequest) noteReplaced(granted int, existed bool) {
 	if existed {
-		s.system = slices.DeleteFunc(s.system, func(f systemFilter) bool { return f.onlyNew && f.granted == granted })
+		s.sysFilters = slices.DeleteFunc(s.sysFilters, func(f sysFilter) bool { return f.onlyNew && f.granted == granted })
 	}
 }
 
-// here subscribes for a transient session: first in the index, then it requests the routes
-// that bring messages to this node.
-func (s *subscribe) here() {
-	s.waiting.Store(1)
-	r := routing{routes: make([]topic.Route, 0, len(s.places))}
-	var p shoalpb.Subscription // for one after the other
-	for i, place := range s.places {
+// subscribeTransient subscribes for a transient session: first in the index, then it requests the
+// routes that bring messages to this node.
+func (c *conn) subscribeTransient(s *subscribeRequest) {
+	s.pendingRoutes.Store(1)
+	r := routeBatch{routes: make([]topic.Route, 0, len(s.granted))}
+	var p shoalpb.Subscription // reused for each subscription
+	for i, at := range s.granted {
 		s.fill(&p, i)
-		s.replaced(i, s.add(&p, &s.codes[place], &r))
+		s.noteReplaced(i, c.addSubscription(s, &p, &s.codes[at], &r))
 	}
-	s.request(&r)
-	s.routed(nil)
+	c.requestRoutes(s, &r)
+	c.routesAdded(s, nil)
 }
 
-// routing are the routes that still have to be requested, and those that they replace.
-type routing struct{ routes, former []topic.Route }
+// routeBatch has the routes that still have to be requested, and those that they replace.
+type routeBatch struct{ routes, replaced []topic.Route }
 
-// request requests the routes, which may be none.
-func (s *subscribe) request(r *routing) {
-	routes, former := r.routes, r.former
-	if *r = (routing{}); len(routes) == 0 {
+// requestRoutes requests the routes, which may be none.
+func (c *conn) requestRoutes(s *subscribeRequest, r *routeBatch) {
+	routes, former := r.routes, r.replaced
+	if *r = (routeBatch{}); len(routes) == 0 {
 		return
 	}
-	s.waiting.Add(1)
-	s.node.cluster.AddRoutes(routes, func(err error) {
+	s.pendingRoutes.Add(1)
+	c.broker.cluster.AddRoutes(routes, func(err error) {
 		if len(former) > 0 { // now the new routes exist, so no message is missed
-			s.node.cluster.RemoveRoutes(former)
+			c.broker.cluster.RemoveRoutes(former)
 		}
-		s.routed(err)
+		c.routesAdded(s, err)
 	})
-	if gone := s.node.subs.Routed(&s.subscriber, routes); len(gone) > 0 {
-		s.node.cluster.RemoveRoutes(gone)
+	if gone := c.broker.subs.Routed(c, routes); len(gone) > 0 {
+		c.broker.cluster.RemoveRoutes(gone)
 	}
 }
 
-// add adds one subscription, and its route to r. It reports whether the subscription has
+// addSubscription adds one subscription, and its route to r. It reports whether the subscription has
 // replaced another.
-func (s *subscribe) add(p *shoalpb.Subscription, code *packet.Code, r *routing) (existed bool) {
-	to, node := &s.subscriber, s.node
+func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, code *packet.Code, r *routeBatch) (existed bool) {
 	replays := p.RetainHandling != 2 && !subscriptions.IsShared(p.Filter) // MQTT 5 §3.3.1.3, §4.8.2
-	var owed *replay
+	var rs *replayState
+	var announced *replay
 	if replays {
-		owed = announce(to, p.Filter, p.NoLocal)
+		rs, announced = c.announceReplay(p.Filter, p.NoLocal)
 	}
-	most := s.accepted.bounds.TransientSubscriptions()
-	if node.memory.IsShort(memory.RefuseConnects) {
-		most = 0
+	limit := c.accepted.bounds.TransientSubscriptions()
+	if c.broker.memory.IsShort(memory.RefuseConnects) {
+		limit = 0
 	}
-	former, grown, ok := node.subs.Add(to, p, most)
+	former, grown, ok := c.broker.subs.Add(c, p, limit)
 	if former == subscriptions.Unrouted { // the packet has this filter twice
-		s.request(r)
-		former, grown, ok = node.subs.Add(to, p, most)
+		c.requestRoutes(s, r)
+		former, grown, ok = c.broker.subs.Add(c, p, limit)
 	}
-	s.hold(memory.Subscriptions, grown)
+	c.addMemory(memory.Subscriptions, grown)
 	if replays { // [MQTT-3.3.1-9] to [MQTT-3.3.1-11]
-		sub, stands := node.subs.Lookup(to, p.Filter)
-		if owed.owe(sub.Born, ok && stands && (p.RetainHandling == 0 || former == subscriptions.NoRoute), former != subscriptions.NoRoute) {
-			s.owed = append(s.owed, owed)
+		sub, exists := c.broker.subs.Lookup(c, p.Filter)
+		if c.confirmReplay(rs, announced, sub.Born, ok && exists && (p.RetainHandling == 0 || former == subscriptions.NoRoute), former != subscriptions.NoRoute) {
+			if len(s.replays) == 0 {
+				s.replayState = rs
+			}
+			s.replays = append(s.replays, announced)
 		}
 	}
 	if !ok {
 		*code = packet.CodeQuotaExceeded
-		node.admission.Count(admission.LimitSubscriptions)
+		c.broker.admission.Count(admission.LimitSubscriptions)
 		return false
 	}
 	r.routes = append(r.routes, topic.Route{Filter: p.Filter, QoS: uint8(p.Qos)})
 	if former != subscriptions.NoRoute {
-		r.former = append(r.former, topic.Route{Filter: p.Filter, QoS: uint8(former)})
+		r.replaced = append(r.replaced, topic.Route{Filter: p.Filter, QoS: uint8(former)})
 	}
 	return former != subscriptions.NoRoute
 }
 
-// routed handles the answer to one request for routes. After the last one SUBACK is sent.
-func (s *subscribe) routed(err error) {
+// routesAdded handles the answer to one request for routes. After the last one SUBACK is sent.
+func (c *conn) routesAdded(s *subscribeRequest, err error) {
 	if err != nil {
 		s.failed.Store(&err)
 	}
-	if s.waiting.Add(-1) > 0 {
+	if s.pendingRoutes.Add(-1) > 0 {
 		return
 	}
-	if s.failed.Load() != nil || len(s.owed) == 0 || !s.owed[0].among.prefetch(s.owed, s.finishHere) {
-		s.finishHere()
+	if s.failed.Load() != nil || len(s.replays) == 0 || !c.prefetchReplay(s.replayState, s.replays, func() { c.finishTransientSubscribe(s) }) {
+		c.finishTransientSubscribe(s)
 	}
 }
 
-// finishHere is finish for a transient session.
-func (s *subscribe) finishHere() {
+// finishTransientSubscribe is finishSubscribe with the last error of the requests for routes.
+func (c *conn) finishTransientSubscribe(s *subscribeRequest) {
 	if err := s.failed.Load(); err != nil {
-		s.finish(*err)
+		c.finishSubscribe(s, *err)
 	} else {
-		s.finish(nil)
+		c.finishSubscribe(s, nil)
 	}
 }
 
-// finish answers the client. Before, it reads the present values of topics below $SYS, if the
-// client has subscribed to such topics.
-func (s *subscribe) finish(err error) {
-	if err != nil || len(s.system) == 0 {
-		s.complete(err, nil)
+// finishSubscribe answers the client. If the client has subscribed to topics below $SYS, it first
+// reads their present values.
+func (c *conn) finishSubscribe(s *subscribeRequest, err error) {
+	if err != nil || len(s.sysFilters) == 0 {
+		c.completeSubscribe(s, err, nil)
 		return
 	}
-	s.io.Lock()
-	reads := s.phase.Load() == serving
+	c.io.Lock()
+	reads := c.phase.Load() == phaseServing
 	if reads {
-		s.io.Spawn(func() { s.complete(nil, s.node.sys.Values(s.node.ctx)) })
+		c.io.Spawn(func() { c.completeSubscribe(s, nil, c.broker.sys.Values(c.broker.ctx)) })
 	}
-	s.unlock()
+	c.unlock()
 	if !reads {
-		s.complete(nil, nil)
+		c.completeSubscribe(s, nil, nil)
 	}
 }
 
-// complete sends SUBACK, and then lets everything continue that waited for it, such as retained
-// messages.
-func (s *subscribe) complete(err error, values []*shoalpb.Message) {
-	s.io.Lock()
-	s.answer(err)
-	for _, f := range s.system {
-		if !s.codes[s.places[f.granted]].Failed() {
-			s.subscriber.present(values, f.filter, f.id)
+// completeSubscribe sends SUBACK, and then lets everything continue that waited for it, such as
+// retained messages.
+func (c *conn) completeSubscribe(s *subscribeRequest, err error, values []*shoalpb.Message) {
+	c.io.Lock()
+	c.appendSuback(s, err)
+	for _, f := range s.sysFilters {
+		if !s.codes[s.granted[f.granted]].Failed() {
+			c.sendSysValues(values, f.filter, f.id)
 		}
 	}
-	if len(s.owed) > 0 {
-		s.owed[0].among.start(s.owed, err == nil)
+	if len(s.replays) > 0 {
+		c.startReplays(s.replayState, s.replays, err == nil)
 	}
-	s.flow.done(&s.flow.subscribing)
-	s.subscriber.takeHeld()
-	s.subscriber.unlock()
-	s.flow.answered(s.weight)
+	c.endBarrier(&c.subscribing)
+	c.releaseHeld()
+	c.unlockAndReport()
+	c.endRequest(s.bytes)
 }
 
-// answer puts SUBACK into the output. Locked.
-func (s *subscribe) answer(err error) {
-	if s.phase.Load() != serving {
+// appendSuback puts SUBACK into the output. Locked.
+func (c *conn) appendSuback(s *subscribeRequest, err error) {
+	if c.phase.Load() != phaseServing {
 		return
 	}
 	if err != nil {
 		code, ok := errorCode(err)
 		if !ok {
-			s.fail(err)
+			c.closeOnClusterError(err)
 			return
 		}
 		if errors.Is(err, session.ErrQuota) {
-			s.node.admission.Count(admission.LimitSubscriptions)
+			c.broker.admission.Count(admission.LimitSubscriptions)
 		}
 		for i := range s.codes {
 			if !s.codes[i].Failed() {
@@ -267,31 +273,31 @@ func (s *subscribe) answer(err error) {
 			}
 		}
 	}
-	for _, i := range s.places {
-		if code := s.codes[i]; !code.Failed() && s.node.isWatched() {
-			s.node.config.Events.Note(about(&s.conn, event.Subscribe, "", s.asked[i].Filter, uint8(code)))
+	for _, i := range s.granted {
+		if code := s.codes[i]; !code.Failed() && c.broker.hasEventWatchers() {
+			c.broker.config.Events.Note(c.newEvent(event.Subscribe, "", s.requested[i].Filter, uint8(code)))
 		}
 	}
 	p := packet.Suback{PacketID: s.id, Codes: s.codes}
-	s.append(packet.TypeSuback, func(dst []byte) []byte { return p.AppendLimit(dst, s.format.version, s.format.maxPacket) })
+	c.appendPacket(packet.TypeSuback, func(dst []byte) []byte { return p.AppendLimit(dst, c.format.version, c.format.maxPacket) })
 }
 
-// bridged adds options of MQTT 5 to a subscription of an MQTT 3 bridge: No Local, so that the
-// bridge does not get its own messages back, and Retain As Published, so that RETAIN stays as
+// withBridgeOptions adds options of MQTT 5 to a subscription of an MQTT 3 bridge: No Local, so that
+// the bridge does not get its own messages back, and Retain As Published, so that RETAIN stays as
 // it was.
-func bridged(s packet.Subscription) packet.Subscription {
+func withBridgeOptions(s packet.Subscription) packet.Subscription {
 	s.NoLocal = !subscriptions.IsShared(s.Filter)
 	s.RetainAsPublished = true
 	return s
 }
 
-// checkForm returns an error for an invalid Topic Filter if the client speaks MQTT 3. Such a
+// checkFilterSyntax returns an error for an invalid Topic Filter if the client speaks MQTT 3. Such a
 // violation of the protocol ends the connection ([MQTT-4.8.0-1], [MQTT-4.7.1-2],
 // [MQTT-4.7.1-3]), because 3.1.1 has no Reason Code for it, and 3.1 has none for any failure.
 // MQTT 5 has a code for each filter (0x8F in SUBACK and UNSUBACK). In MQTT 3 a Shared
 // Subscription without a Share Name is an ordinary filter, and a filter with more levels than
 // Shoal supports breaks no rule.
-func (c *client) checkForm(t packet.Type, filter string) error {
+func (c *conn) checkFilterSyntax(t packet.Type, filter string) error {
 	if c.format.version == packet.V5 {
 		return nil
 	}
@@ -303,8 +309,8 @@ func (c *client) checkForm(t packet.Type, filter string) error {
 }
 
 // checkSubscription returns the QoS to grant, or the Reason Code of the refusal.
-func (c *client) checkSubscription(s packet.Subscription) (packet.Code, error) {
-	if err := c.checkForm(packet.TypeSubscribe, s.Filter); err != nil {
+func (c *conn) checkSubscription(s packet.Subscription) (packet.Code, error) {
+	if err := c.checkFilterSyntax(packet.TypeSubscribe, s.Filter); err != nil {
 		return 0, err
 	}
 	_, filter, shared, err := topic.ParseShare(s.Filter)
@@ -314,37 +320,38 @@ func (c *client) checkSubscription(s packet.Subscription) (packet.Code, error) {
 	case shared && s.NoLocal: // [MQTT-3.8.3-4]
 		return 0, &packet.Error{Code: packet.CodeProtocolError, Packet: packet.TypeSubscribe, Reason: "no local on a shared subscription"}
 	case c.accepted.bounds.IsTooLong(filter), shared && len(s.Filter) > maxSharedBytes:
-		c.node.admission.Count(admission.LimitTopic)
+		c.broker.admission.Count(admission.LimitTopic)
 		return packet.CodeTopicFilterInvalid, nil
-	case !maySubscribe(c.may.Load(), filter, s.QoS, shared || s.QoS > 0 && c.accepted.mayReject()):
-		c.node.noteTopic(event.Deny, c.accepted.client, s.Filter, "the client may not subscribe to it")
+	case !maySubscribe(c.permissions.Load(), filter, s.QoS, shared || s.QoS > 0 && c.accepted.mayStallPublishers()):
+		c.broker.recordTopicEvent(event.Deny, c.accepted.clientID, s.Filter, "the client may not subscribe to it")
 		return packet.CodeNotAuthorized, nil
 	}
 	return packet.Code(s.QoS), nil
 }
 
-// mayReject reports whether publishers are refused, or have to wait, when the client's queue is full. Then it
-// must not get those that it may not receive: it could go away, and nobody else could publish any more.
-func (a *accepted) mayReject() bool {
-	return a.durable && a.bounds.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT || a.blocks()
+// mayStallPublishers reports whether publishers are refused, or have to wait, when the client's
+// queue is full. Such a client must not queue messages that it may not receive: it could
+// disconnect, and stop the publishers of topics that it has no right to.
+func (a *connectResult) mayStallPublishers() bool {
+	return a.durable && a.bounds.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT || a.blocksPublishers()
 }
 
 // maySubscribe asks whether a client may subscribe to a Topic Filter. filter has no $share prefix.
-func maySubscribe(may *access.Permissions, filter string, qos packet.QoS, shared bool) bool {
-	return may == nil || (*may).Subscribe(filter, qos, shared)
+func maySubscribe(permissions *access.Permissions, filter string, qos packet.QoS, shared bool) bool {
+	return permissions == nil || (*permissions).Subscribe(filter, qos, shared)
 }
 
 // handleUnsubscribe handles UNSUBSCRIBE. UNSUBACK is sent even if no subscription was deleted
 // ([MQTT-3.10.4-5]), with 0x11 for each such filter ([MQTT-3.11.3-2]).
-func (c *client) handleUnsubscribe(p *packet.Unsubscribe) error {
-	if err := c.flow.meterRequest(packet.TypeUnsubscribe); err != nil {
+func (c *conn) handleUnsubscribe(p *packet.Unsubscribe) error {
+	if err := c.limitRequestRate(packet.TypeUnsubscribe); err != nil {
 		return err
 	}
 	p.UserProperties = nil // as in handleConnect: p is kept until the answer
 	codes := make([]packet.Code, len(p.Filters))
 	var valid []string
 	for i, filter := range p.Filters {
-		if err := c.checkForm(packet.TypeUnsubscribe, filter); err != nil {
+		if err := c.checkFilterSyntax(packet.TypeUnsubscribe, filter); err != nil {
 			return err
 		}
 		if _, _, _, err := topic.ParseShare(filter); err != nil {
@@ -355,65 +362,64 @@ func (c *client) handleUnsubscribe(p *packet.Unsubscribe) error {
 	}
 	switch {
 	case len(valid) == 0:
-		c.unsubscribed(p.PacketID, codes, nil, nil)
+		c.sendUnsuback(p.PacketID, codes, nil, nil)
 	case c.accepted.durable:
-		weight := filtersWeight(p.Filters, func(f string) string { return f })
-		c.flow.ask(weight)
-		c.flow.begin(&c.flow.unsubscribing)
+		bytes := filtersBytes(p.Filters, func(f string) string { return f })
+		c.beginRequest(bytes)
+		c.beginBarrier(&c.unsubscribing)
 		c.accepted.link.Unsubscribe(valid, func(existed []bool, err error) {
 			for i := range existed {
 				if existed[i] {
-					c.node.noteTopic(event.Unsubscribe, c.accepted.client, valid[i], "")
+					c.broker.recordTopicEvent(event.Unsubscribe, c.accepted.clientID, valid[i], "")
 				}
 			}
-			c.unsubscribed(p.PacketID, codes, existed, err)
+			c.sendUnsuback(p.PacketID, codes, existed, err)
 			c.io.Lock()
-			c.flow.done(&c.flow.unsubscribing)
+			c.endBarrier(&c.unsubscribing)
 			c.unlock()
-			c.flow.answered(weight)
+			c.endRequest(bytes)
 		})
 	default:
-		c.unsubscribed(p.PacketID, codes, c.unsubscribeHere(valid), nil)
+		c.sendUnsuback(p.PacketID, codes, c.unsubscribeTransient(valid), nil)
 	}
 	return nil
 }
 
-func (c *client) unsubscribeHere(filters []string) (existed []bool) {
-	s := &c.subscriber
+func (c *conn) unsubscribeTransient(filters []string) (existed []bool) {
 	var routes []topic.Route
 	for _, filter := range filters {
-		qos := c.node.subs.Remove(s, filter)
+		qos := c.broker.subs.Remove(c, filter)
 		c.io.Lock()
-		s.replays.unsubscribed(filter)
-		s.unlock()
+		c.cancelReplay(filter)
+		c.unlockAndReport()
 		if qos >= 0 {
-			c.node.noteTopic(event.Unsubscribe, c.accepted.client, filter, "")
-			c.hold(memory.Subscriptions, -subscriptions.Bytes(filter))
+			c.broker.recordTopicEvent(event.Unsubscribe, c.accepted.clientID, filter, "")
+			c.addMemory(memory.Subscriptions, -subscriptions.Bytes(filter))
 			routes = append(routes, topic.Route{Filter: filter, QoS: uint8(qos)})
 		}
 		existed = append(existed, qos >= 0)
 	}
 	if len(routes) > 0 {
-		c.node.cluster.RemoveRoutes(routes)
+		c.broker.cluster.RemoveRoutes(routes)
 	}
 	for _, route := range routes {
 		if subscriptions.IsShared(route.Filter) {
-			s.passOn(route.Filter)
+			c.passOnShare(route.Filter)
 		}
 	}
 	return existed
 }
 
-// unsubscribed sends UNSUBACK. existed has one entry for each filter whose code is not a
+// sendUnsuback sends UNSUBACK. existed has one entry for each filter whose code is not a
 // failure.
-func (c *client) unsubscribed(id uint16, codes []packet.Code, existed []bool, err error) {
+func (c *conn) sendUnsuback(id uint16, codes []packet.Code, existed []bool, err error) {
 	c.io.Lock()
 	defer c.unlock()
-	if c.phase.Load() != serving {
+	if c.phase.Load() != phaseServing {
 		return
 	}
 	if err != nil {
-		c.fail(err)
+		c.closeOnClusterError(err)
 		return
 	}
 	n := 0
@@ -427,5 +433,5 @@ func (c *client) unsubscribed(id uint16, codes []packet.Code, existed []bool, er
 		n++
 	}
 	p := packet.Unsuback{PacketID: id, Codes: codes}
-	c.append(packet.TypeUnsuback, func(dst []byte) []byte { return p.AppendLimit(dst, c.format.version, c.format.maxPacket) })
+	c.appendPacket(packet.TypeUnsuback, func(dst []byte) []byte { return p.AppendLimit(dst, c.format.version, c.format.maxPacket) })
 }

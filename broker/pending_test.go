@@ -446,8 +446,8 @@ func TestExchangesOfMQTT3OutliveConnection(t *testing.T) {
 	}
 }
 
-// TestFullLineOfMQTT3: the line is full because of a SUBSCRIBE, and the client is not read. After SUBACK
-// the line has room, and its first message waits for a PUBREL. So the client must be read again.
+// TestFullLineOfMQTT3: too many packets are pending behind a SUBSCRIBE, and the client is not read. After SUBACK
+// there is room again, and the first pending message waits for a PUBREL. So the client must be read again.
 func TestFullLineOfMQTT3(t *testing.T) {
 	n := start(t)
 	c, _ := n.durable(packet.V311, "p")

@@ -1,0 +1,86 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/session"
+)
+
+// Subscriber describes a connected client for operators, with regard to the messages of one topic.
+type Subscriber struct {
+	User, Address, Listener string
+	// Since is when the client connected.
+	Since time.Time
+	// Receive says whether the client may receive the topic, nil if there are no rules.
+	Receive *access.Decision
+	// Window is how many messages of QoS 1 and 2 may be in flight, InFlight how many are.
+	Window, InFlight int
+	// Waiting are the messages of the topic that this node has for the client. For a durable
+	// session there may be more in its shard. Unsent counts those that were not sent.
+	Waiting session.Waiting
+	Unsent  int
+	// OutputBytes is what waits until the client reads, MaxOutputBytes the limit.
+	OutputBytes, MaxOutputBytes int
+	// MaxPacketBytes is the client's Maximum Packet Size, 0 for none.
+	MaxPacketBytes uint32
+}
+
+// Explain describes a client that is connected to this node; of is its session.Sink. It returns
+// nil before CONNACK, and for a connection that is ending.
+func (b *Broker) Explain(of session.Sink, topic string) *Subscriber {
+	c, ok := of.(*conn)
+	if !ok {
+		return nil
+	}
+	c.io.Lock()
+	defer c.unlockAndReport()
+	if c.phase.Load() != phaseServing {
+		return nil
+	}
+	from := c.remotePeer()
+	s := &Subscriber{
+		Address: from.Remote.String(), Listener: from.Listener, Since: c.broker.metrics.started.Add(c.accepted.connectedAt), Window: int(c.accepted.initialWindow),
+		OutputBytes: c.io.Pending(), MaxOutputBytes: c.broker.config.MaxOutputBytes, MaxPacketBytes: c.format.maxPacket,
+	}
+	if c.identity != nil {
+		s.User = c.identity.Username
+	}
+	if permissions := c.permissions.Load(); permissions != nil {
+		d := access.Decision{Allowed: (*permissions).Receive(topic)}
+		if e, ok := (*permissions).(access.Explainer); ok {
+			d = e.ExplainReceive(topic)
+		}
+		s.Receive = &d
+	}
+	if c.outgoing != nil {
+		now := c.broker.metrics.clock()
+		s.Window, s.InFlight = int(c.outgoing.window.Size()), c.outgoing.session.InFlight()
+		c.outgoing.session.Unfinished(func(d session.Delivery, sent bool) bool {
+			s.Waiting.Add(topic, d.Message, d.Age+now)
+			if !sent && d.Message != nil && d.Message.Topic == topic {
+				s.Unsent++
+			}
+			return s.Waiting.Examined < explainScan
+		})
+	}
+	return s
+}
+
+// Describe is part of session.Sink.
+func (c *conn) Describe(filters string) session.Client {
+	c.io.Lock()
+	a, identity := c.accepted, c.identity
+	d := session.Client{Address: c.remotePeer().Remote.String(), Listener: c.listener.name, Protocol: uint8(c.format.version)}
+	c.io.Unlock()
+	if a == nil {
+		return session.Client{}
+	}
+	if identity != nil {
+		d.User = identity.Username
+	}
+	if !a.durable {
+		d.Subscriptions, d.Examined = c.broker.subs.List(c, filters)
+	}
+	return d
+}

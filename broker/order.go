@@ -1,0 +1,149 @@
+package broker
+
+import "github.com/shoalmq/shoal/broker/packet"
+
+// This file decides when the next packet of a client may be handled. It keeps the client's packets
+// in order, and stops reading from the client while too many of them are unfinished.
+//
+// Everybody sees the effects of a connection's packets in the order in which the client sent
+// them, although some packets take time:
+//
+//   - PUBLISH waits until all earlier SUBSCRIBEs and UNSUBSCRIBEs are answered, so that it
+//     matches the subscriptions that result from them.
+//   - SUBSCRIBE and UNSUBSCRIBE wait for each other, and for the earlier messages that the
+//     Link has not settled. They do not wait for messages that wait for disk space: that may
+//     take hours, and the client may have to subscribe to the messages that fill the disk.
+//     Several packets of one kind are handled at the same time.
+//   - DISCONNECT waits for SUBSCRIBE and UNSUBSCRIBE. It need not wait for earlier messages:
+//     the Link finishes them after the connection has ended.
+//
+// A packet that has to wait becomes pending (pending.go), and so does every later packet that
+// must not overtake it. Acknowledgements, PINGREQ and AUTH do not wait, and PUBREL waits only if
+// its PUBLISH is pending. Pending packets have been read: they take effect even if the network
+// connection ends first.
+//
+// One goroutine at a time handles these ordered packets. It is called the packet handler: the
+// reader while nothing is pending, otherwise the goroutine in handlePending.
+
+// unansweredBytes estimates the memory of everything that is unanswered. Locked.
+func (c *conn) unansweredBytes() int {
+	n := int(c.requestBytes)
+	if c.pending != nil {
+		n += c.pending.bytes
+	}
+	if c.incoming != nil {
+		n += c.incoming.memoryBytes()
+	}
+	return n
+}
+
+// mayHandle reports whether a packet may be handled now: no packet that it must not overtake
+// is in progress. Locked.
+func (c *conn) mayHandle(p *pendingPacket) bool {
+	switch p.header.Type {
+	case packet.TypePublish:
+		return c.subscribing+c.unsubscribing == 0 && !c.awaitsPubrel(p) && !c.isBlocked(p)
+	case packet.TypeSubscribe:
+		return c.unsubscribing == 0 && c.unsettledMessages() == 0
+	case packet.TypeUnsubscribe:
+		return c.subscribing == 0 && c.unsettledMessages() == 0
+	case packet.TypeDisconnect:
+		return c.subscribing+c.unsubscribing == 0 || c.pending != nil && c.pending.overdue
+	}
+	return true
+}
+
+// awaitsPubrel reports whether a packet must wait until the client completes a QoS 2 exchange. After
+// the connection has ended, no PUBREL will come. Locked.
+func (c *conn) awaitsPubrel(p *pendingPacket) bool {
+	return p.id != 0 && c.countsExchanges(p.header) && !c.mayBeginExchange(p.id) && c.phase.Load() < phaseClosing
+}
+
+// countsExchanges reports whether a PUBLISH begins a QoS 2 exchange that is counted here.
+// That is so for MQTT 3 clients, because no Receive Maximum bounds their exchanges.
+func (c *conn) countsExchanges(h packet.Header) bool {
+	return h.Type == packet.TypePublish && h.Flags>>1&3 == 2 && c.format.version != packet.V5
+}
+
+// mayBeginExchange reports whether the client may begin a QoS 2 exchange with this Packet
+// Identifier, or has begun it already. Locked.
+func (c *conn) mayBeginExchange(id uint16) bool {
+	return c.incoming == nil || c.incoming.session.Exchanges() < maxExchanges || c.incoming.session.Knows(id)
+}
+
+// setAwaitsDisk is called when messages of the client begin to wait for disk space, and when
+// they no longer do.
+func (c *conn) setAwaitsDisk(waits bool) {
+	c.io.Lock()
+	defer c.unlock()
+	if c.io.Freed() {
+		return
+	}
+	c.awaitsDisk = waits
+	c.resumePending()
+}
+
+// unsettledMessages counts the messages that the Link has got, but whose order relative to later
+// packets is not certain yet. Locked.
+func (c *conn) unsettledMessages() int {
+	if c.awaitsDisk {
+		return 0
+	}
+	if c.incoming == nil {
+		return int(c.retaining)
+	}
+	return int(c.retaining) + c.incoming.unanswered()
+}
+
+// beginBarrier records that a SUBSCRIBE or UNSUBSCRIBE, counted in *kind, is in progress.
+func (c *conn) beginBarrier(kind *int16) {
+	c.io.Lock()
+	*kind++
+	c.barriers.Add(1)
+	c.io.Unlock()
+}
+
+// endBarrier undoes beginBarrier when the packet is answered. Locked.
+func (c *conn) endBarrier(kind *int16) {
+	*kind--
+	c.barriers.Add(-1)
+	c.resumePending()
+}
+
+// The memory of a client's unanswered requests (SUBSCRIBE, UNSUBSCRIBE, PUBREL) is limited: above
+// maxRequestBytes the client is not read. So a client cannot fill this node's memory while a shard
+// is unavailable, and the load that it causes for others is bounded. Publishes have their own
+// limit: see pausePublisher.
+
+// beginRequest records a request before it is sent to the Cluster.
+func (c *conn) beginRequest(bytes int) {
+	c.io.Lock()
+	c.requestBytes += int32(bytes)
+	if c.requestBytes > maxRequestBytes {
+		c.io.Pause(pauseRequests)
+	}
+	c.io.Unlock()
+}
+
+// endRequest undoes beginRequest when the request is answered.
+func (c *conn) endRequest(bytes int) {
+	c.io.Lock()
+	defer c.unlock()
+	if c.io.Freed() {
+		return
+	}
+	c.requestBytes -= int32(bytes)
+	if c.io.Paused()&pauseRequests != 0 && c.requestBytes <= maxRequestBytes/2 {
+		c.resume(pauseRequests)
+	}
+}
+
+// filtersBytes estimates the memory that a request with these topic filters takes until it
+// is answered.
+func filtersBytes[F any](filters []F, name func(F) string) int {
+	bytes := requestOverheadBytes
+	for _, f := range filters {
+		bytes += requestOverheadBytes + len(name(f))
+	}
+	return bytes
+}

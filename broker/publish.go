@@ -1,0 +1,369 @@
+package broker
+
+import (
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/alias"
+	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/message"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/broker/tracing"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file handles the messages that a client publishes. It checks a PUBLISH, lets the session
+// record it, and hands its message to the Cluster (Cluster.PublishQoS0, Link.Publish or
+// Link.Received). publish_ack.go handles the answers.
+
+// topicNames are the Topic Names that a client has used. aliases has those of its Topic Aliases.
+// last saves an allocation if the next message has the same name; the ledger does not count it, so
+// it is limited to maxLastNameBytes.
+type topicNames struct {
+	last    string
+	aliases alias.Taken
+}
+
+// handlePublish checks a PUBLISH and hands its message to the Cluster.
+func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
+	p := &s.publish
+	if err := p.Decode(h, body, c.format.version); err != nil {
+		return err
+	}
+	if err := p.CheckClient(); err != nil {
+		return err
+	}
+	name, err := c.topicName(p)
+	if err != nil {
+		return err
+	}
+	if err := c.limitPublishRate(len(name) + len(p.Payload)); err != nil {
+		return err
+	}
+	c.broker.slowdowns.pauseIfSlowed(c, name)
+	c.broker.metrics.received[p.QoS].Observe(len(p.Payload))
+	var span tracing.Span
+	if t := c.broker.config.Tracer; t != nil {
+		span = t.Publish(tracing.Message{Topic: name, Properties: p.Forward, Bytes: len(p.Payload), QoS: uint8(p.QoS), Client: c.accepted.clientID})
+	}
+	code := c.checkPublish(p, name)
+	if !code.Failed() && c.broker.hasEventWatchers() {
+		e := c.newEvent(event.Publish, "", name, uint8(p.QoS))
+		e.PacketID = p.PacketID
+		c.broker.config.Events.Note(e)
+	}
+	if p.QoS == packet.QoS0 {
+		err := c.publishQoS0(s, name, code)
+		if span != nil {
+			span.End(spanFailure(code))
+		}
+		return err
+	}
+	return c.publishWithAck(s, name, code, span)
+}
+
+// publishQoS0 hands the message of s.publish to the Cluster, unless code refuses it.
+func (c *conn) publishQoS0(s *scratch, name string, code packet.Code) error {
+	if code.Failed() {
+		return c.refusePublish(code)
+	}
+	p, m := &s.publish, &s.message
+	message.Fill(m, p, name, c.accepted.clientID)
+	if p.Retain { // [MQTT-3.3.1-5]; before the match, see session.Link
+		c.retainQoS0(c.copyMessage(s, name))
+	}
+	if a := c.accepted; a.behindWill {
+		if a.link.Hold(m) {
+			return nil
+		}
+		a.behindWill = false
+	}
+	switch b := c.broker; {
+	case b.flowControl == nil:
+		b.cluster.PublishQoS0(m)
+	case b.flowControl.PassQoS0(m):
+		b.slowdowns.pauseForCongestion(c, m.Topic)
+	}
+	return nil
+}
+
+// topicAliasMaximum is how many Topic Aliases a client with these limits may use.
+func (b *Broker) topicAliasMaximum(l *admission.Limits) int {
+	if l.NoTopicAliases {
+		return 0
+	}
+	return b.config.TopicAliasMaximum
+}
+
+// topicName returns the Topic Name of a PUBLISH, also if the packet has only a Topic Alias.
+func (c *conn) topicName(p *packet.Publish) (string, error) {
+	if p.HasAlias && int(p.TopicAlias) > c.broker.topicAliasMaximum(c.accepted.bounds.Limits) { // [MQTT-3.3.2-9]
+		return "", &packet.Error{Code: packet.CodeTopicAliasInvalid, Packet: packet.TypePublish, Reason: "topic alias is above the maximum"}
+	}
+	if c.topicNames == nil {
+		c.topicNames = new(topicNames)
+	}
+	if len(p.Topic) == 0 {
+		name := c.topicNames.aliases.Name(p.TopicAlias)
+		if name == "" { // MQTT 5 §3.3.2.3.4
+			return "", &packet.Error{Code: packet.CodeProtocolError, Packet: packet.TypePublish, Reason: "topic alias has no topic name"}
+		}
+		return name, nil
+	}
+	name := c.topicNames.last
+	if string(p.Topic) != name {
+		name = string(p.Topic)
+		if err := topic.ValidateName(name); err != nil { // [MQTT-3.3.2-2]
+			return "", &packet.Error{Code: packet.CodeTopicNameInvalid, Packet: packet.TypePublish, Reason: err.Error()}
+		}
+		if c.accepted.bounds.IsTooLong(name) {
+			return "", c.broker.admission.Refuse(admission.LimitTopic, packet.TypePublish)
+		}
+		if len(name) <= maxLastNameBytes {
+			c.topicNames.last = name
+		}
+	}
+	if p.HasAlias {
+		if err := c.setAlias(p.TopicAlias, name); err != nil {
+			return "", err
+		}
+	}
+	return name, nil
+}
+
+// setAlias assigns a Topic Name to one of the client's Topic Aliases. MQTT has no limit for
+// their bytes, so the connection must end if they take too many.
+func (c *conn) setAlias(alias uint16, name string) error {
+	grown := c.topicNames.aliases.Set(alias, name)
+	c.addMemory(memory.Aliases, grown)
+	if grown > 0 && c.topicNames.aliases.Bytes() > maxAliasBytes {
+		return c.broker.admission.Refuse(admission.LimitTopicAliases, packet.TypePublish)
+	}
+	return nil
+}
+
+// IsReserved reports whether a Topic Name is reserved for the server, or looks like the filter
+// of a Shared Subscription.
+func IsReserved(name string) bool {
+	return name[0] == '$' && (topic.IsSystem(name) || strings.HasPrefix(name, "$share/"))
+}
+
+// reasonReservedTopic is the reason that a client gets for 0x90.
+const reasonReservedTopic = "only the server publishes to topics below $SYS and $share"
+
+// checkPublish returns the Reason Code with which a PUBLISH is refused, or CodeSuccess.
+func (c *conn) checkPublish(p *packet.Publish, name string) packet.Code {
+	if IsReserved(name) {
+		return packet.CodeTopicNameInvalid
+	}
+	if c.accepted.bounds.IsTooLarge(p.Payload) {
+		c.broker.recordTopicEvent(event.Deny, c.accepted.clientID, name, "the payload is larger than max-payload-bytes")
+		return packet.CodeQuotaExceeded // a PUBACK cannot have 0x95
+	}
+	if permissions := c.permissions.Load(); permissions != nil && !(*permissions).Publish(name, p.QoS, p.Retain) {
+		c.broker.recordTopicEvent(event.Deny, c.accepted.clientID, name, "not authorized to publish to it")
+		return packet.CodeNotAuthorized
+	}
+	if p.Retain && len(p.Payload) == 0 {
+		c.broker.recordTopicEvent(event.Clear, c.accepted.clientID, name, "")
+	}
+	return packet.CodeSuccess
+}
+
+// refusePublish counts a PUBLISH that the client may not send. It returns the error that ends
+// the connection, if Config.DisconnectDenied asks for that.
+func (c *conn) refusePublish(code packet.Code) error {
+	if code == packet.CodeQuotaExceeded {
+		c.broker.metrics.publishRefused[refusedTooLarge].Add(1)
+		return nil
+	}
+	c.broker.metrics.publishRefused[refusedNotAuthorized].Add(1)
+	if !c.broker.config.DisconnectDenied {
+		return nil
+	}
+	reason := "not authorized to publish to this topic"
+	if code == packet.CodeTopicNameInvalid {
+		reason = reasonReservedTopic
+	}
+	return &packet.Error{Code: code, Packet: packet.TypePublish, Reason: reason}
+}
+
+// copyMessage returns the message of s.publish, in memory of its own.
+func (c *conn) copyMessage(s *scratch, name string) *shoalpb.Message {
+	p := &s.publish
+	m := s.slab.Own(p, name, c.accepted.clientID)
+	if p.Retain {
+		m.Payer = c.accepted.payer
+	}
+	return m
+}
+
+// publishWithAck lets the session record a message of QoS 1 or 2 and hands the message to the Link.
+// publish_ack.go handles the Link's answer. A message that code refuses is recorded too, because
+// its answer must wait for the answers to earlier messages.
+//
+// Most messages concern only transient subscribers: see session.Link.Pass. If they are on this
+// node, and no earlier message waits for its answer, this one need not wait either: see batchedAcks.
+func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span tracing.Span) error {
+	p := &s.publish
+	qos, id := uint8(p.QoS), p.PacketID
+	pass := !code.Failed() && span == nil && !c.broker.hasEventWatchers() && (qos == 1 || !c.accepted.durable)
+	published := s.takeTimestamp()
+	if pass {
+		message.Fill(&s.message, p, name, c.accepted.clientID)
+		s.message.PublishedUs = published
+	}
+	atOnce := pass && !c.broker.memory.IsShort(memory.PausePublishers)
+	if atOnce && qos == 1 && c.incoming == nil {
+		if c.accepted.link.Pass(&s.message, nil, 0) == session.PassedOn {
+			s.acksOut.pubacks = append(s.acksOut.pubacks, id)
+			return nil
+		}
+	}
+	c.io.Lock()
+	in := c.ensureIncoming()
+	result := in.session.Publish(qos, id)
+	if result != session.InboundNew && !s.acksOut.isEmpty() { // one of them may change that
+		c.sendBatchedAcks(&s.acksOut)
+		result = in.session.Publish(qos, id)
+	}
+	if atOnce && qos == 2 && result == session.InboundNew && in.pubrecs.Len() == 0 {
+		c.io.Unlock()
+		if c.accepted.link.Pass(&s.message, nil, 0) == session.PassedOn {
+			s.acksOut.pubrecs = append(s.acksOut.pubrecs, id)
+			return nil
+		}
+		c.io.Lock()
+	}
+	c.sendBatchedAcks(&s.acksOut)
+	a := pendingAck{qos: qos, id: id, size: len(p.Payload) + len(p.Forward), receivedAt: c.broker.metrics.clock(), span: span}
+	if len(name) > messageOverheadBytes { // messageOverheadBytes includes shorter names
+		a.size += len(name)
+	}
+	var token session.Token
+	switch result {
+	case session.InboundNew:
+		a.recorded = true
+		token = in.order(qos).Push(a)
+		in.bytes += a.size
+		c.pausePublisher()
+	case session.InboundRepeat:
+		c.ackWithoutCommit(in, a)
+	case session.InboundInUse:
+		a.code = packet.CodePacketIdentifierInUse
+		c.ackWithoutCommit(in, a)
+	}
+	c.unlock()
+	switch result {
+	case session.InboundExceeded: // [MQTT-3.3.4-7]
+		a.endSpan(spanFailure(packet.CodeReceiveMaximumExceeded))
+		return &packet.Error{Code: packet.CodeReceiveMaximumExceeded, Packet: packet.TypePublish, Reason: "receive maximum exceeded"}
+	case session.InboundNew:
+		if code.Failed() {
+			return c.denyPublish(p.Dup, a, token, code)
+		}
+		if pass && qos == 1 {
+			switch c.accepted.link.Pass(&s.message, c, token) {
+			case session.PassedOn:
+				c.publishDone(a, token, nil)
+				return nil
+			case session.PassedLater:
+				return nil
+			}
+		}
+		m := c.copyMessage(s, name)
+		m.PublishedUs = published
+		c.routePublish(p.Dup, m, a, token)
+	}
+	return nil
+}
+
+// denyPublish answers a PUBLISH that is refused: with the Reason Code in MQTT 5, and with a
+// normal acknowledgement in MQTT 3, which has no codes.
+func (c *conn) denyPublish(dup bool, a pendingAck, token session.Token, code packet.Code) error {
+	if err := c.refusePublish(code); err != nil {
+		a.endSpan(spanFailure(code))
+		return err
+	}
+	if c.format.version == packet.V5 {
+		a.code = code
+	}
+	if dup && a.qos == 2 && c.accepted.durable && a.code.Failed() {
+		// An earlier connection may have begun the exchange while it was allowed. The client
+		// considers it finished after this answer, so the shard must finish it too.
+		c.accepted.link.Released(a.id, func(_ bool, err error) { c.publishDone(a, token, err) })
+		return nil
+	}
+	c.publishDone(a, token, nil)
+	return nil
+}
+
+// routePublish hands a message to the Link. For a QoS 2 message of a durable publisher it calls
+// Received, so that the shard accepts the message only once.
+func (c *conn) routePublish(dup bool, m *shoalpb.Message, a pendingAck, token session.Token) {
+	if a.span != nil {
+		a.span.Route()
+	}
+	done := func(err error) { c.publishDone(a, token, err) }
+	if c.broker.hasEventWatchers() {
+		done = c.withAnswerEvent(m, a.id, done)
+	}
+	if a.qos == 2 && c.accepted.durable {
+		c.accepted.link.Received(a.id, dup, m, done)
+	} else {
+		c.accepted.link.Publish(m, done)
+	}
+}
+
+// retainQoS0 sends a retained message of QoS 0 to its register.
+func (c *conn) retainQoS0(m *shoalpb.Message) {
+	bytes := len(m.Topic) + len(m.Payload) + len(m.Properties) + messageOverheadBytes
+	c.beginRequest(bytes)
+	c.io.Lock()
+	if c.retaining++; c.retaining >= maxRetaining {
+		c.io.Pause(pausePublish)
+	}
+	c.io.Unlock()
+	c.accepted.link.Retain(m, func() {
+		c.io.Lock()
+		c.retaining--
+		c.resumePublisher()
+		c.resumePending()
+		c.unlock()
+		c.endRequest(bytes)
+	})
+}
+
+// pausePublisher stops reading from a client while too many of its messages are unanswered,
+// or while memory is short. Locked.
+func (c *conn) pausePublisher() {
+	if c.hasTooManyUnanswered() {
+		c.io.Pause(pausePublish)
+	}
+	if c.broker.memory.IsShort(memory.PausePublishers) && c.io.Paused()&pauseMemory == 0 {
+		c.io.Pause(pauseMemory)
+		c.broker.memory.Pause(c)
+	}
+}
+
+// resumePublisher reads from a client again after pausePublisher has paused it for its unanswered
+// messages. Locked.
+func (c *conn) resumePublisher() {
+	if c.io.Paused()&pausePublish != 0 && !c.hasTooManyUnanswered() {
+		c.resume(pausePublish)
+	}
+}
+
+// hasTooManyUnanswered reports whether too many messages of the client are unanswered. It counts
+// those of QoS 1 and 2 only for MQTT 3 clients: for others the Receive Maximum limits them.
+// Locked.
+func (c *conn) hasTooManyUnanswered() bool {
+	if c.retaining >= maxRetaining {
+		return true
+	}
+	in, config := c.incoming, &c.broker.config
+	return in != nil && (in.bytes > config.MaxUnfinishedBytes || c.format.version != packet.V5 && in.unanswered() >= int(c.accepted.bounds.ReceiveMaximum))
+}

@@ -1,0 +1,222 @@
+package broker
+
+import (
+	"hash/maphash"
+
+	"github.com/shoalmq/shoal/broker/subscriptions"
+	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// liveTopics remembers the live messages with RETAIN 1 that a session got while replays wait for
+// their topics. Its keys are hashes of the replay's filter and the topic, and of these and the
+// publisher. A collision of 64 bits, once in 10^9 replays of 100,000 topics, would leave a topic
+// out of the replay. It keeps between maxLiveTopics and twice that many. Older ones can be
+// forgotten: their messages have reached the registers before a later page is read.
+type liveTopics struct {
+	current, previous map[uint64]liveTopic
+	count             uint64 // messages recorded or missed so far
+	// previousCount is count when previous was completed. Messages up to forgotten may have been
+	// forgotten.
+	previousCount, forgotten uint64
+}
+
+// liveTopic describes the latest message of a topic. stamp is when it was matched, in the time of
+// subscriptions.Index. valueStamp is the same for the latest message that replaced a replay's
+// retained message. count is the message's number among all that were recorded.
+type liveTopic struct{ stamp, valueStamp, count uint64 }
+
+// liveRetained is a live message with RETAIN 1 that is being delivered. stamp is when it was
+// matched, in the time of subscriptions.Index. If the session gets several copies, this is
+// copies[index].
+type liveRetained struct {
+	message *shoalpb.Message
+	stamp   uint64
+	copies  subscriptions.Copies[*conn]
+	index   int
+}
+
+// ofCopy returns m for one of several copies. m may be nil.
+func (m *liveRetained) ofCopy(copies subscriptions.Copies[*conn], index int) *liveRetained {
+	if m == nil {
+		return nil
+	}
+	return &liveRetained{m.message, m.stamp, copies, index}
+}
+
+var topicSeed = maphash.MakeSeed()
+
+// hashOf hashes strings that contain no zero byte.
+func hashOf(parts ...string) uint64 {
+	var h maphash.Hash
+	h.SetSeed(topicSeed)
+	for _, s := range parts {
+		h.WriteString(s)
+		h.WriteByte(0)
+	}
+	return h.Sum64()
+}
+
+// record stores a message under a hash. isValue says that it replaced a replay's retained message.
+func (l *liveTopics) record(hash, stamp uint64, isValue bool) {
+	if len(l.current) >= maxLiveTopics {
+		l.current, l.previous = nil, l.current
+		l.previousCount, l.forgotten = l.count, l.previousCount
+	}
+	if l.current == nil {
+		l.current = make(map[uint64]liveTopic)
+	}
+	t, known := l.current[hash]
+	if !known {
+		t = l.previous[hash]
+	}
+	t.stamp, t.count = max(t.stamp, stamp), l.count
+	if isValue {
+		t.valueStamp = max(t.valueStamp, stamp)
+	}
+	l.current[hash] = t
+}
+
+// latestSince returns the latest message under a hash, or nil if none was matched at or after
+// since.
+func (l *liveTopics) latestSince(hash, since uint64) *liveTopic {
+	if l.count == 0 {
+		return nil
+	}
+	t, known := l.current[hash]
+	if !known {
+		t, known = l.previous[hash]
+	}
+	if !known || t.stamp < since {
+		return nil
+	}
+	return &t
+}
+
+// eachWaiting calls visit for the replays that wait for the topic of m, among those of the
+// subscriptions that m is for. rs and m may be nil.
+func (rs *replayState) eachWaiting(m *liveRetained, visit func(*replay)) {
+	if m == nil || rs == nil {
+		return
+	}
+	name := m.message.Topic
+	try := func(r *replay) bool {
+		if m.stamp >= r.subscribedAt && r.waitsFor(name) && (m.copies == nil || m.copies.IsFor(m.index, r.filter)) {
+			visit(r)
+		}
+		return true
+	}
+	rs.unfinished.match(name, try)
+	for _, r := range rs.subscribing {
+		if topic.MatchOne(r.filter, name) {
+			try(r)
+		}
+	}
+}
+
+// replacesRetained reports whether a live message replaces the retained message of a replay: it is
+// the first of its topic, and the replay waits for the topic. m may be nil. Locked.
+func (c *conn) replacesRetained(m *liveRetained) (value bool) {
+	rs := c.replays
+	if m == nil || rs == nil || len(m.message.Payload) == 0 {
+		return false
+	}
+	rs.eachWaiting(m, func(r *replay) {
+		if !value && (!r.noLocal || m.message.Publisher != c.accepted.clientID) {
+			live := rs.live.latestSince(hashOf(r.filter, m.message.Topic), r.subscribedAt)
+			value = live == nil || live.valueStamp < r.subscribedAt
+		}
+	})
+	return value
+}
+
+// recordLive records a live message that the client will get. value is the result of
+// replacesRetained. rs and m may be nil. Locked.
+func (rs *replayState) recordLive(m *liveRetained, value bool) {
+	if m == nil || rs == nil {
+		return
+	}
+	rs.eachWaiting(m, func(r *replay) {
+		l, name := &rs.live, m.message.Topic
+		l.count++
+		l.record(hashOf(r.filter, name), m.stamp, value)
+		l.record(hashOf(r.filter, name, m.message.Publisher), m.stamp, value)
+		rs.clearMissed(r, name)
+	})
+}
+
+// recordMissed records that the client does not get a live message, because its queue or its output
+// is full. Replays that wait for the topic have to bring the message, or a newer one, from a page
+// that is requested later. rs may be nil. Locked.
+func (rs *replayState) recordMissed(m *liveRetained) {
+	rs.eachWaiting(m, func(r *replay) {
+		l, own := &rs.live, hashOf(r.filter, m.message.Topic, m.message.Publisher)
+		l.count++
+		delete(l.current, own)
+		delete(l.previous, own)
+		r.hasMissed = true
+		if r.progress != nil && (rs.requesting || !r.progress.isUnread(m.message.Topic)) {
+			rs.revisit(r, m.message.Topic)
+		}
+	})
+}
+
+// replaySet has the unfinished replays of a session, at most one for each filter. A client may
+// subscribe to thousands of filters at once, and mostly there are no messages for any of them. So
+// the filters are indexed only at the first lookup. The zero value is empty.
+type replaySet struct {
+	list    []*replay // see replay.index
+	filters topic.Trie[*replay]
+	indexed bool // filters has what list has; otherwise it is empty
+}
+
+func (o *replaySet) add(r *replay) {
+	r.index = len(o.list)
+	o.list = append(o.list, r)
+	if o.indexed {
+		o.filters.Set(r.filter, r)
+	}
+}
+
+// remove removes a replay, which must be there.
+func (o *replaySet) remove(r *replay) {
+	last := len(o.list) - 1
+	o.list[r.index] = o.list[last]
+	o.list[r.index].index = r.index
+	o.list[last] = nil
+	o.list = o.list[:last]
+	if o.indexed {
+		o.filters.Delete(r.filter)
+	}
+	if last == 0 {
+		*o = replaySet{}
+	}
+}
+
+func (o *replaySet) buildIndex() {
+	if o.indexed {
+		return
+	}
+	o.indexed, o.filters.Unordered = true, true
+	for _, r := range o.list {
+		o.filters.Set(r.filter, r)
+	}
+}
+
+// find returns the replay of a filter, nil if there is none.
+func (o *replaySet) find(filter string) *replay {
+	if len(o.list) == 0 {
+		return nil
+	}
+	o.buildIndex()
+	r, _ := o.filters.Lookup(filter)
+	return r
+}
+
+// match calls yield for the replays whose filters match a Topic Name, until yield returns false.
+func (o *replaySet) match(name string, yield func(*replay) bool) {
+	if len(o.list) > 0 {
+		o.buildIndex()
+		o.filters.Match(name, yield)
+	}
+}
