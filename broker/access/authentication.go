@@ -64,7 +64,7 @@ var (
 	ErrNotAuthorized = errors.New("not authorized")
 	// ErrAnonymous is an ErrNotAuthorized for a client that has sent nothing that is checked here. An
 	// Identity that comes with it has only a Client Identifier. It holds if anonymous clients may connect.
-	ErrAnonymous = fmt.Errorf("%w: no user name, password or certificate that is checked here", ErrNotAuthorized)
+	ErrAnonymous = fmt.Errorf("%w: the client has no user name, password or certificate that this listener checks", ErrNotAuthorized)
 	// ErrBanned: CONNACK 0x8A (3.1.1: 0x05).
 	ErrBanned = errors.New("banned")
 	// ErrUnknownMethod: CONNACK 0x8C.

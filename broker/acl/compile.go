@@ -69,7 +69,7 @@ func (l *list) addClientFilters(rule *rule, at int32, c *access.Client) {
 }
 
 // unsafeName denies everything to clients whose names must not be in filters.
-var unsafeName = rule{where: "client's name has one of + # /, or is too long", deny: true, publish: true, receive: true}
+var unsafeName = rule{where: "the client's name contains +, # or /, or is too long", deny: true, publish: true, receive: true}
 
 // each calls f with all clauses, in the order of their rules, until f returns false.
 func (s *clauses) each(f func(*clause) bool) {

@@ -22,7 +22,7 @@ func clausesOf(grants []access.Grant, receives func(*access.Grant) bool) *clause
 	out := &clauses{common: &list{}}
 	for i := range grants {
 		g := &grants[i]
-		r := &rule{where: "the identity's own rights", deny: g.Deny, publish: g.Publish && !g.Exact, receive: g.Subscribe && receives(g), retain: g.Retain}
+		r := &rule{where: "the rights in the client's token or HTTP response", deny: g.Deny, publish: g.Publish && !g.Exact, receive: g.Subscribe && receives(g), retain: g.Retain}
 		for qos := range packet.QoS(3) {
 			if g.QoS != 0 && hasQoS(g, qos) {
 				r.qos = append(r.qos, qos)

@@ -48,7 +48,7 @@ func (s *Set) Permissions(c *access.Client) (access.Permissions, error) {
 	chosen, connect := rules.clausesFor(c)
 	if !connect {
 		s.log.Debug("client may not connect", "client", c.ID, "user", c.Identity.Username)
-		return nil, fmt.Errorf("%w to connect by this name, from here", access.ErrNotAuthorized)
+		return nil, fmt.Errorf("%w: the access rules forbid this client to connect", access.ErrNotAuthorized)
 	}
 	if s.path == "" && c.Identity.Grants == nil {
 		return nil, nil

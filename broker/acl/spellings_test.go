@@ -75,7 +75,7 @@ func TestWarnings(t *testing.T) {
 		"pattern read a/ b":            "a space beside a /",
 		"pattern $share/g/a":           "Shared Subscriptions",
 		"pattern %{site}/a":            "only the rules of acl-rules",
-		"pattern deny":                 "the topic after it is missing",
+		"pattern deny":                 "no topic follows it",
 		"topic a":                      "clients without a user name",
 		"user ann\ntopic %u/#":         `only "pattern" lines replace`,
 		"\nuser bob\ntopic a\ntopic b": `r:2: user "bob" is in no password file`,
@@ -84,7 +84,7 @@ func TestWarnings(t *testing.T) {
 
 		"rules: {allow: publish, topics: ' a'}":        "begins or ends with a space",
 		"rules: {deny: connect, users: bob}":           "is in no password file",
-		"rules: {deny: connect, clients: '^dev.*'}":    "only * stands for any text",
+		"rules: {deny: connect, clients: '^dev.*'}":    "the only wildcard in names is *",
 		"rules: {deny: connect, listeners: mqtts}":     "this node has mqtt",
 		"rules: {deny: connect, groups: '${GROUP}-a'}": "has ${GROUP}",
 	} {

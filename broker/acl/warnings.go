@@ -100,7 +100,7 @@ func (r *rule) filterWarning(filter string) string {
 	case isMosquitto && claimPlaceholder.MatchString(filter):
 		return "has %{…}, which only the rules of acl-rules replace"
 	case isMosquitto && slices.Contains([]string{"read", "write", "readwrite", "deny"}, filter):
-		return "is taken as the name of a topic: the topic after it is missing"
+		return "is read as a topic, because no topic follows it"
 	case strings.HasPrefix(filter, "eq "):
 		return "begins with eq, which is matched like any other text"
 	}
@@ -109,7 +109,7 @@ func (r *rule) filterWarning(filter string) string {
 
 func nameWarning(name string) string {
 	if name == "#" || name == "+" || strings.HasPrefix(name, "^") || strings.HasSuffix(name, ".*") {
-		return "is no pattern of names: only * stands for any text"
+		return "is matched literally: the only wildcard in names is *"
 	}
 	return textWarning(name)
 }
@@ -121,7 +121,7 @@ func (on *Surroundings) userWarning(name string, isMosquitto bool) string {
 	case on.HasUser != nil && on.HasUser(name):
 		return ""
 	case isMosquitto && (isPattern || name == "#"):
-		return `is taken as it is: "user" lines have no wildcards or placeholders, and "pattern" is for everybody`
+		return `is matched literally: "user" lines have no wildcards or placeholders, and "pattern" is for everybody`
 	case isMosquitto && strings.Contains(name, " #"):
 		return "includes the comment, which needs a line of its own"
 	case nameWarning(name) != "":

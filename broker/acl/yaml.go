@@ -203,7 +203,7 @@ func (r *rule) parseTopics() error {
 		return nil
 	}
 	if !r.publish && !r.receive {
-		return errors.New("topics: a rule about connecting has none")
+		return errors.New("topics: not allowed in a connect rule")
 	}
 	for _, f := range r.filters {
 		if err := checkPlaceholders(f); err != nil {
@@ -227,7 +227,7 @@ func (r *rule) parseAddresses(list []string) error {
 		}
 		if ip := net.Addr(); ip.Is4In6() { // clients' addresses are compared as IPv4
 			if net, err = ip.Unmap().Prefix(net.Bits() - 96); err != nil {
-				return fmt.Errorf("address %q: want IPv4 networks as such, 10.0.0.0/8", text)
+				return fmt.Errorf("address %q: write an IPv4 network in IPv4 form, such as 10.0.0.0/8", text)
 			}
 		}
 		r.addresses = append(r.addresses, net.Masked())
@@ -237,7 +237,7 @@ func (r *rule) parseAddresses(list []string) error {
 
 func (r *rule) parseConditions(qos []string) error {
 	if (qos != nil || r.retain != nil) && (r.receive || r.connect) {
-		return errors.New("qos and retain are conditions of a publish; make a rule for publish alone")
+		return errors.New("qos and retain apply only to publish; put publish in a rule of its own")
 	}
 	for _, text := range qos {
 		q, ok := textfile.ParseNumber(text)

@@ -141,6 +141,7 @@ var limitTable = [numLimits]struct {
 	code   packet.Code
 	reason string
 }{
+	// shoal explain, also that of other releases, recognises the next two texts in events.
 	LimitListenerConnections: {"listener_connections", packet.CodeQuotaExceeded, "the listener has as many connections as it may"},
 	LimitUserConnections:     {"user_connections", packet.CodeQuotaExceeded, "the user has as many connections as it may"},
 	LimitAddressRate:         {name: "address_rate"},
@@ -149,13 +150,13 @@ var limitTable = [numLimits]struct {
 	LimitPublishRate:         {"publish_rate", packet.CodeMessageRateTooHigh, "publish_rate exceeded"},
 	LimitRequestRate:         {"request_rate", packet.CodeMessageRateTooHigh, "request_rate exceeded"},
 	LimitPacketSize:          {name: "packet_size"},
-	LimitTopic:               {"topic", packet.CodeTopicNameInvalid, "topic name is longer, or has more levels, than it may"},
+	LimitTopic:               {"topic", packet.CodeTopicNameInvalid, "topic name exceeds the limit for length or levels"},
 	LimitSubscriptions:       {name: "subscriptions"},
 	LimitPacketTime:          {name: "packet_time"},
 	LimitStalled:             {name: "stalled"},
-	LimitTopicAliases:        {"topic_aliases", packet.CodeQuotaExceeded, "the topic names of the connection's topic aliases are too long together"},
+	LimitTopicAliases:        {"topic_aliases", packet.CodeQuotaExceeded, "the connection's topic aliases exceed their total size limit"},
 	LimitOperatorBan:         {"operator_ban", packet.CodeBanned, "banned by an operator"},
-	LimitOpenFiles:           {"open_files", packet.CodeServerBusy, "the server has as many clients as its limit of open files allows"},
+	LimitOpenFiles:           {"open_files", packet.CodeServerBusy, "the server's limit of open files is reached"},
 }
 
 // LimitNames returns the names of all limits, in the order of Limit.

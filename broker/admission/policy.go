@@ -50,7 +50,7 @@ func (p *Policy) Authenticate(ctx context.Context, c *access.Credentials) (*acce
 func (p *Policy) Permissions(c *access.Client) (access.Permissions, error) {
 	if p.Authorizer == nil {
 		if c.Identity != nil && c.Identity.Grants != nil { // nobody would enforce them
-			return nil, errors.New("rights came with the identity, and there is no Authorizer")
+			return nil, errors.New("the identity carries rights, but no Authorizer is configured to enforce them")
 		}
 		return nil, nil
 	}

@@ -183,14 +183,14 @@ func TestCallbackIll(t *testing.T) {
 			t.Errorf("back end down: %s", err)
 		}
 	}
-	if err := ask(); !strings.Contains(err, "left alone") {
+	if err := ask(); !strings.Contains(err, "requests are paused") {
 		t.Errorf("after %d failures: %s", breakerFailures, err)
 	}
 	now.advance(breakerPause)
 	if err := ask(); !strings.Contains(err, "refused") {
 		t.Errorf("no probe: %s", err)
 	}
-	if err := ask(); !strings.Contains(err, "left alone") {
+	if err := ask(); !strings.Contains(err, "requests are paused") {
 		t.Errorf("after the probe: %s", err)
 	}
 }
@@ -256,7 +256,7 @@ func TestCallbackFailsForOne(t *testing.T) {
 	for host := range byte(breakerAddresses) {
 		ask(10+host, "\x00")
 	}
-	if err := ask(2, "x"); err == nil || !strings.Contains(err.Error(), "left alone") {
+	if err := ask(2, "x"); err == nil || !strings.Contains(err.Error(), "requests are paused") {
 		t.Errorf("after failures for many: %v", err)
 	}
 }

@@ -116,11 +116,11 @@ func (b *Callback) Authenticate(ctx context.Context, c *access.Credentials) (*ac
 // queryBackend sends the request to the back end.
 func (b *Callback) queryBackend(ctx context.Context, q *callbackRequest, c *access.Credentials) (*access.Identity, error) {
 	if err := b.queue.acquire(ctx, c.Peer.Host()); err != nil {
-		return nil, fmt.Errorf("http: %d requests are under way: %w", maxCallbacks, err)
+		return nil, fmt.Errorf("http: %d requests are already in progress: %w", maxCallbacks, err)
 	}
 	defer b.queue.release()
 	if !b.breaker.allow(c.Peer.Host()) {
-		return nil, errors.New("http: the back end has failed several times and is left alone for a moment")
+		return nil, errors.New("http: requests are paused after repeated failures of the back end")
 	}
 	a, err := b.send(ctx, q)
 	if err == nil && a.Result != "allow" && a.Result != "deny" && a.Result != "ignore" {

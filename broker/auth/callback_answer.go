@@ -43,7 +43,7 @@ var knownKeys = []string{
 const maxExpireAt = 1e12
 
 // errRequest means that the back end works, but refuses this request (4xx).
-var errRequest = errors.New("the back end does not take the request")
+var errRequest = errors.New("the back end rejected the request")
 
 func readAnswer(response *http.Response) (*answer, error) {
 	kind, _, _ := mime.ParseMediaType(response.Header.Get("Content-Type"))
@@ -72,7 +72,7 @@ func readAnswer(response *http.Response) (*answer, error) {
 func formAsJSON(data []byte) ([]byte, error) {
 	form, err := url.ParseQuery(strings.TrimSpace(string(data)))
 	if err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	object := make(map[string]string, len(form))
 	for name, values := range form {
@@ -86,20 +86,20 @@ func formAsJSON(data []byte) ([]byte, error) {
 func parseAnswer(data []byte) (*answer, error) {
 	a, keys := &answer{}, map[string]json.RawMessage{}
 	if err := json.Unmarshal(data, &keys); err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	if json.Unmarshal(keys["result"], &a.Result) == nil && a.Result != "allow" {
 		return a, nil
 	}
 	if err := json.Unmarshal(data, a); err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	if a.Zone != "" {
-		return nil, errors.New("read the answer: zone_override: there are no zones; give the user limits instead")
+		return nil, errors.New("read the response: zone_override: there are no zones; give the user limits instead")
 	}
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		if keys["is_superuser"] == nil && !slices.Contains(knownKeys, strings.ToLower(key)) {
-			return nil, fmt.Errorf("read the answer: unknown key %.40q", key)
+			return nil, fmt.Errorf("read the response: unknown key %.40q", key)
 		}
 	}
 	return a, nil
@@ -113,16 +113,16 @@ func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Ident
 		who.Username = *a.Username
 	}
 	if err := validateNames(who); err != nil || len(a.Groups) > maxGroups {
-		return nil, errors.Join(errors.New("http: the answer has names that cannot be"), err)
+		return nil, errors.Join(errors.New("http: the response has an invalid user name, client identifier or group list"), err)
 	}
 	if len(a.Attributes) > 0 {
 		if who.Claims, err = textClaims(a.Attributes); err != nil {
-			return nil, fmt.Errorf("http: client_attrs of the answer: want %d at most", maxClaims)
+			return nil, fmt.Errorf("http: client_attrs of the response: want %d at most", maxClaims)
 		}
 	}
 	if a.ExpireAt != nil {
 		if *a.ExpireAt > maxExpireAt {
-			return nil, fmt.Errorf("http: expire_at %d of the answer: want seconds since 1970", *a.ExpireAt)
+			return nil, fmt.Errorf("http: expire_at %d of the response: want seconds since 1970", *a.ExpireAt)
 		}
 		if who.Expires = time.Unix(*a.ExpireAt, 0); !who.Expires.After(b.config.Now()) {
 			return nil, fmt.Errorf("%w: expired", access.ErrNotAuthorized)
@@ -134,7 +134,7 @@ func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Ident
 			who.Grants, err = readGrants(acl, grantPlaceholderValues(c, who, a.Attributes))
 		}
 		if err != nil {
-			return nil, fmt.Errorf("http: acl of the answer: %w", err)
+			return nil, fmt.Errorf("http: acl of the response: %w", err)
 		}
 	}
 	return who, nil

@@ -88,12 +88,12 @@ func (s *Certificates) Authenticate(_ context.Context, c *access.Credentials) (*
 	who := &access.Identity{By: "certificate"}
 	if s.username != nil {
 		if who.Username = s.username(p); who.Username == "" {
-			return nil, fmt.Errorf("%w: the certificate has no name to be the user's", access.ErrNotAuthorized)
+			return nil, fmt.Errorf("%w: the certificate lacks the field configured as user name", access.ErrNotAuthorized)
 		}
 	}
 	if s.clientID != nil {
 		if who.ClientID = s.clientID(p); who.ClientID == "" {
-			return nil, fmt.Errorf("%w: the certificate has no name to be the client identifier", access.ErrNotAuthorized)
+			return nil, fmt.Errorf("%w: the certificate lacks the field configured as client identifier", access.ErrNotAuthorized)
 		}
 		if !c.Assigned && c.ClientID != who.ClientID {
 			return nil, fmt.Errorf("%w: the certificate is for another client identifier", access.ErrNotAuthorized)

@@ -41,7 +41,7 @@ func (c Chain) ask(ctx context.Context, who *access.Credentials) (*access.Identi
 			continue
 		}
 		if err == nil && identity == nil {
-			return nil, errors.New("a part of the chain said neither yes nor no")
+			return nil, errors.New("an authenticator returned neither an identity nor an error")
 		}
 		return withClientID(identity, named), err
 	}

@@ -19,4 +19,4 @@ import "errors"
 
 // ErrNotMine means that a part of the chain does not know this client, or, with an Identity, only
 // its Client Identifier.
-var ErrNotMine = errors.New("nothing is known of this client")
+var ErrNotMine = errors.New("the authenticator does not know this client")

@@ -32,7 +32,7 @@ type addressQueue struct {
 // turn receives nil when the hash may be computed, or the reason why it must not be.
 type turn chan error
 
-var errTooManyLogins = errors.New("too many logins wait to be checked")
+var errTooManyLogins = errors.New("too many logins are waiting to be checked")
 
 // newFairQueue returns a fairQueue that allows atOnce hashes at the same time.
 func newFairQueue(atOnce int) *fairQueue {

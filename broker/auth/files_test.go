@@ -160,7 +160,7 @@ func TestSecretsInKeySet(t *testing.T) {
 			t.Errorf("%s is taken as a secret", key)
 		}
 	}
-	if strings.Count(log.String(), "is left out") != 4 || !strings.Contains(log.String(), "key 1: secret of 5 bytes") {
+	if strings.Count(log.String(), "is ignored") != 4 || !strings.Contains(log.String(), "key 1: secret of 5 bytes") {
 		t.Errorf("log:\n%s", &log)
 	}
 	if keys, _, err := parseJWKS([]byte(set), false); err != nil || slices.ContainsFunc(keys, func(k key) bool { return k.family == secrets }) {

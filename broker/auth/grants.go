@@ -127,7 +127,7 @@ func (l *grantList) addRule(item any) error {
 	one, ok1 := asStrings(object["topic"])
 	more, ok2 := asStrings(object["topics"])
 	if !ok1 || !ok2 || len(one)+len(more) == 0 {
-		return errors.New("a rule wants topic or topics")
+		return errors.New("a rule needs topic or topics")
 	}
 	for _, f := range append(one, more...) {
 		if err := l.add(g, f); err != nil {

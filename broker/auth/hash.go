@@ -87,7 +87,7 @@ func parseHash(text string) (hash, error) {
 			return h, nil
 		}
 	}
-	return nil, errors.New("the password is not hashed in a known way; make the line with shoal user or mosquitto_passwd (-U hashes a plain file)")
+	return nil, errors.New("unknown password hash format; create the line with shoal user or mosquitto_passwd (-U hashes a plain file)")
 }
 
 // pbkdf2Hash is PBKDF2 with HMAC-SHA-512 (RFC 8018 §5.2).
@@ -137,7 +137,7 @@ func (h *sha512Hash) verify(password []byte) bool {
 func parseSHA512(text string) (hash, error) {
 	salt, sum, err := saltAndSum(text, base64.StdEncoding)
 	if err == nil && len(sum) != sha512.Size {
-		err = fmt.Errorf("hash of %d bytes: want %d (crypt's $6$ is another one)", len(sum), sha512.Size)
+		err = fmt.Errorf("hash of %d bytes: want %d (the $6$ format of crypt is not supported)", len(sum), sha512.Size)
 	}
 	if err != nil {
 		return nil, err
@@ -209,7 +209,7 @@ func parseBcrypt(prefix string) func(string) (hash, error) {
 
 func makeBcrypt(password []byte) (string, error) {
 	if len(password) > 72 {
-		return "", errors.New("bcrypt looks at the first 72 bytes of a password only; choose another hash for longer ones")
+		return "", errors.New("bcrypt uses only the first 72 bytes of a password; choose another hash for longer ones")
 	}
 	h, err := bcrypt.GenerateFromPassword(password, bcryptCost)
 	return string(h), err

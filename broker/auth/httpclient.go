@@ -40,9 +40,9 @@ func (c *HTTPConfig) newClient(address string) (*http.Client, error) {
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
 		return nil, errors.New("url: want https://host/path")
 	case u.Scheme == "http" && !isLoopback(u.Hostname()):
-		return nil, fmt.Errorf("url of host %s: want https: what is sent and believed must not be read or changed on its way (http is for this host only)", u.Host)
+		return nil, fmt.Errorf("url of host %s: want https; http is allowed only for localhost", u.Host)
 	case u.User != nil:
-		return nil, fmt.Errorf("url of host %s: has a password in it; put it into a headers-file", u.Host)
+		return nil, fmt.Errorf("url of host %s: contains a password; move it to a headers-file", u.Host)
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {

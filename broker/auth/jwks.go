@@ -158,7 +158,7 @@ func (r *remoteKeys) fetch() ([]key, error) {
 func readBounded(r io.Reader, limit int64) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r, limit+1))
 	if err == nil && int64(len(data)) > limit {
-		err = errors.New("the answer is too large")
+		err = errors.New("the response is too large")
 	}
 	return data, err
 }

@@ -114,7 +114,7 @@ func (j *JWT) Authenticate(ctx context.Context, c *access.Credentials) (*access.
 		return nil, &unverifiedError{err}
 	}
 	if len(token.Headers) != 1 {
-		return nil, &unverifiedError{errors.New("the token has not one signature")}
+		return nil, &unverifiedError{errors.New("the token must have exactly one signature")}
 	}
 	id, algorithm := token.Headers[0].KeyID, jose.SignatureAlgorithm(token.Headers[0].Algorithm)
 	claims, registered, err := verify(token, j.keys.inFiles(id, algorithm))
@@ -165,7 +165,7 @@ func (j *JWT) identityFromClaims(c *access.Credentials, claims map[string]any, r
 		expected.AnyAudience = jwt.Audience{j.config.Audience}
 	}
 	if registered.Expiry == nil && !j.config.AllowEndless {
-		return nil, fmt.Errorf("%w: the token has no end (claim exp)", access.ErrNotAuthorized)
+		return nil, fmt.Errorf("%w: the token has no expiry time (claim exp)", access.ErrNotAuthorized)
 	}
 	registered.IssuedAt = nil // RFC 7519 §4.1.6: iat is no reason to refuse; nbf is
 	if err := registered.ValidateWithLeeway(expected, j.config.Leeway); err != nil {
@@ -215,7 +215,7 @@ func (j *JWT) checkRequired(c *access.Credentials, _ *access.Identity, claims ma
 	names := strings.NewReplacer("%c", c.ClientID, "%u", c.Username)
 	for name, want := range j.config.Required {
 		if !claimMatches(claims, name, want, names) {
-			return fmt.Errorf("%w: claim %s of the token is not as demanded", access.ErrNotAuthorized, name)
+			return fmt.Errorf("%w: claim %s of the token does not have the required value", access.ErrNotAuthorized, name)
 		}
 	}
 	return nil

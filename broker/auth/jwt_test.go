@@ -357,7 +357,7 @@ func TestJWTConfiguration(t *testing.T) {
 		"no key in it can verify": func(c *JWTConfig) { c.Keys.JWKSFile = writeFile(t, "j", `{"keys":[{"kty":"XYZ"}]}`) },
 		"read key set":            func(c *JWTConfig) { c.Keys.JWKSFile = writeFile(t, "j", `[`) },
 		"want https":              func(c *JWTConfig) { c.Keys.JWKSURL = "http://issuer.example/keys" },
-		"put it into a headers":   func(c *JWTConfig) { c.Keys.JWKSURL = "https://u:p@issuer.example/keys" },
+		"move it to a headers":    func(c *JWTConfig) { c.Keys.JWKSURL = "https://u:p@issuer.example/keys" },
 		"leeway":                  func(c *JWTConfig) { c.Leeway = time.Hour },
 	} {
 		c := JWTConfig{Algorithms: []string{"ES256"}, Keys: KeysConfig{KeyFiles: []string{writeFile(t, "ok", publicPEM(t, issuerKeys()[jose.ES256].Public()))}}}

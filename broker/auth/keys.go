@@ -184,7 +184,7 @@ func (r *keyring) read() error {
 			return fmt.Errorf("%s: %w", f, err)
 		}
 		for _, why := range unusable {
-			r.log.Warn("a key of jwks-file cannot verify tokens, and is left out", "file", f, "error", why)
+			r.log.Warn("a key of jwks-file cannot verify tokens and is ignored", "file", f, "error", why)
 		}
 		keys = append(keys, more...)
 	}
@@ -332,7 +332,7 @@ func parseJWK(raw []byte, maySecret bool) (key, error) {
 	case j.Use != "" && j.Use != "sig":
 		return key{}, errNotForSignatures
 	case isSecret && !maySecret:
-		return key{}, errors.New("a secret (kty oct) counts only in jwks-file")
+		return key{}, errors.New("a secret (kty oct) is accepted only in jwks-file")
 	case isSecret: // Valid does not support secrets
 	case !j.Valid():
 		return key{}, errors.New("the key is not complete")
@@ -345,7 +345,7 @@ func parseJWK(raw []byte, maySecret bool) (key, error) {
 	}
 	k.algorithm = jose.SignatureAlgorithm(j.Algorithm)
 	if of, known := algorithms[k.algorithm]; j.Algorithm != "" && (!known || of != k.family) {
-		return key{}, fmt.Errorf("alg %.20q is no signature algorithm for this type of key", j.Algorithm)
+		return key{}, fmt.Errorf("alg %.20q is not a signature algorithm for this type of key", j.Algorithm)
 	}
 	return k, nil
 }

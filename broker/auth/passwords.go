@@ -95,7 +95,7 @@ func parsePasswords(data []byte) (*passwordFile, error) {
 		}
 		user, e, err := parseLine(text)
 		if _, twice := f.users[user]; twice && err == nil {
-			err = fmt.Errorf("user %q has a line already", user)
+			err = fmt.Errorf("user %q appears twice", user)
 		}
 		if err != nil {
 			if len(errs) < 10 {
@@ -116,7 +116,7 @@ func parseLine(text string) (string, entry, error) {
 	case !ok:
 		return "", entry{}, errors.New("want user:hash")
 	case user == "":
-		return "", entry{}, errors.New("the user has no name")
+		return "", entry{}, errors.New("the user name is empty")
 	case len(user) > access.MaxNameBytes:
 		return "", entry{}, fmt.Errorf("the user's name is longer than %d bytes", access.MaxNameBytes)
 	}

@@ -128,7 +128,7 @@ func TestPasswordsReload(t *testing.T) {
 	if !try("u", "new") {
 		t.Error("a bad file let nobody in")
 	}
-	for _, want := range []string{p.path, "line 2: user \"v\": the password is not hashed", "line 3: want user:hash", "line 4: the user has no name", "line 5: user \"u\" has a line already"} {
+	for _, want := range []string{p.path, "line 2: user \"v\": the password is not hashed", "line 3: want user:hash", "line 4: the user name is empty", "line 5: user \"u\" has a line already"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q in %v", want, err)
 		}
@@ -151,11 +151,11 @@ func TestPasswordLines(t *testing.T) {
 		"$argon2id$v=19$m=8,t=0,p=1$AAAAAAAA$AAAAAAAAAAAAAAAAAAAAAA":         "t from 1",
 		"$argon2id$v=19$m=8,t=1,p=0$AAAAAAAA$AAAAAAAAAAAAAAAAAAAAAA":         "p from 1",
 		"$argon2id$v=16$m=8,t=1,p=1$AAAAAAAA$AAAAAAAAAAAAAAAAAAAAAA":         "parameters",
-		"$argon2i$v=19$m=8,t=1,p=1$AAAAAAAA$AAAAAAAAAAAAAAAAAAAAAA":          "not hashed in a known way",
+		"$argon2i$v=19$m=8,t=1,p=1$AAAAAAAA$AAAAAAAAAAAAAAAAAAAAAA":          "unknown password hash format",
 		"$2b$31$" + strings.Repeat("a", 53):                                  "cost 31",
 		"$2b$10$short":                                                       "bcrypt",
-		"plain":                                                              "not hashed in a known way",
-		"":                                                                   "not hashed in a known way",
+		"plain":                                                              "unknown password hash format",
+		"":                                                                   "unknown password hash format",
 	} {
 		if _, err := parsePasswords([]byte("u:" + line)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: want %q, got %v", line, want, err)

@@ -182,7 +182,7 @@ type scramExchange struct {
 
 // errSCRAM is the error for invalid messages. It helps an engineer, but reveals nothing about
 // users.
-var errSCRAM = fmt.Errorf("%w: not a message of %s, or one that asks for channel binding", access.ErrNotAuthorized, scramMethod)
+var errSCRAM = fmt.Errorf("%w: the %s message is malformed, or asks for channel binding", access.ErrNotAuthorized, scramMethod)
 
 // Step is part of access.Exchange.
 func (x *scramExchange) Step(_ context.Context, data []byte) (reply []byte, who *access.Identity, err error) {
@@ -218,13 +218,13 @@ func (x *scramExchange) identity() (*access.Identity, error) {
 		return nil, access.ErrBadCredentials
 	}
 	if other := x.conversation.AuthzID(); other != "" && !x.isUser(other) {
-		return nil, fmt.Errorf("%w to be another user", access.ErrNotAuthorized)
+		return nil, fmt.Errorf("%w to act as another user", access.ErrNotAuthorized)
 	}
 	if x.credentials.HasUsername && !x.isUser(x.credentials.Username) {
 		if x.credentials.Proved != nil {
 			return nil, fmt.Errorf("%w: re-authentication as another user of %s", access.ErrNotAuthorized, scramMethod)
 		}
-		return nil, fmt.Errorf("%w: the User Name is not that of %s", access.ErrNotAuthorized, scramMethod)
+		return nil, fmt.Errorf("%w: the User Name differs from the user in the %s exchange", access.ErrNotAuthorized, scramMethod)
 	}
 	return &access.Identity{Username: h.name, By: scramMethod, Proof: &scramProof{x.scram, x.name, h.StoredKey}}, nil
 }

@@ -98,7 +98,7 @@ func (f *UserFile) Has(name string) bool { return f.find(name) >= 0 }
 // Set sets the hash of a user, and adds the user if necessary.
 func (f *UserFile) Set(name, hash string) error {
 	if strings.ContainsAny(name, ":\r\n\x00") || strings.HasPrefix(name, "#") || strings.TrimSpace(name) != name {
-		return fmt.Errorf("user %q: a name has no colon and no line break, does not begin with #, and has no blanks around it", name)
+		return fmt.Errorf("user %q: a name must not contain a colon or line break, begin with #, or have spaces around it", name)
 	}
 	line := name + ":" + hash
 	if text, err := textfile.Decode([]byte(line)); err != nil || string(text) != line { // the file could not be read back

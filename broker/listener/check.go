@@ -30,7 +30,7 @@ func OutdatedLists(path string) (warnings []string) {
 	lists, _ := parseLists(file)
 	for _, l := range lists {
 		if !l.NextUpdate.IsZero() && time.Now().After(l.NextUpdate) {
-			warnings = append(warnings, fmt.Sprintf("%s: the revocation list of %q is out of date since %s, so the clients of this CA are refused; put a new one there",
+			warnings = append(warnings, fmt.Sprintf("%s: the revocation list of %q is out of date since %s, so the clients of this CA are refused; replace the list",
 				path, l.Issuer, l.NextUpdate.Format(time.RFC3339)))
 		}
 	}

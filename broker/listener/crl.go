@@ -146,11 +146,11 @@ func parseScope(der []byte) (scope, error) {
 		case f.Tag == 2:
 			s.onlyCAs = isTrue
 		case f.Tag == 3:
-			return scope{}, errors.New("is only about some reasons of revocation (onlySomeReasons); want a complete one")
+			return scope{}, errors.New("covers only some reasons of revocation (onlySomeReasons); want a complete one")
 		case f.Tag == 4 && isTrue:
 			return scope{}, errIndirect
 		case isTrue:
-			return scope{}, errors.New("is only about attribute certificates; want a complete one")
+			return scope{}, errors.New("covers only attribute certificates; want a complete one")
 		}
 	}
 	return s, nil

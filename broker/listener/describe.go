@@ -24,7 +24,7 @@ func describeTLS(err error) *access.HandshakeError {
 	case errors.As(err, &refused):
 		return &access.HandshakeError{Reason: access.FailedCertificate, Err: err}
 	case strings.Contains(err.Error(), "didn't provide a certificate"):
-		return &access.HandshakeError{Reason: access.FailedCertificate, Err: errors.New("client certificate: none was shown")}
+		return &access.HandshakeError{Reason: access.FailedCertificate, Err: errors.New("client certificate: the client sent none")}
 	case errors.As(err, &alert) && alert.Op == "remote error":
 		return &access.HandshakeError{Reason: access.FailedTLS, Err: fmt.Errorf("the client ended the handshake (does it trust this server's certificate?): %w", alert.Err)}
 	}

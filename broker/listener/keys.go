@@ -106,7 +106,7 @@ func (t *TLS) read() (*tlsSnapshot, error) {
 		c.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	if t.ClientCAFile == "" {
-		return nil, errors.New("client certificates are asked for, but there are no authorities (client-ca) to check them with")
+		return nil, errors.New("client certificates need client-ca, the CAs that verify them")
 	}
 	file, err := textfile.ReadPEM(t.ClientCAFile)
 	if err != nil {

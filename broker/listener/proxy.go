@@ -88,7 +88,7 @@ func proxyLength(b []byte) (int, error) {
 		}
 		n := v2FixedBytes + int(binary.BigEndian.Uint16(b[14:]))
 		if n > maxProxyBytes {
-			return 0, fmt.Errorf("PROXY header of %d bytes; at most %d are taken", n, maxProxyBytes)
+			return 0, fmt.Errorf("PROXY header of %d bytes; the limit is %d", n, maxProxyBytes)
 		}
 		return n, nil
 	default:

@@ -203,7 +203,7 @@ func TestUnusableLists(t *testing.T) {
 	config.CertFile, config.KeyFile = f.keyPair(ca.issue("server"))
 	for want, list := range map[string][]byte{
 		"is a delta list":                      ca.listWith(27, []byte{2, 1, 1}),
-		"only about some reasons":              ca.listWith(issuingPoint, tagged(0x30, tagged(0x83, 6, 0x40)...)),
+		"covers only some reasons":             ca.listWith(issuingPoint, tagged(0x30, tagged(0x83, 6, 0x40)...)),
 		"is an indirect list":                  ca.listWith(issuingPoint, tagged(0x30, tagged(0x84, 0xff)...)),
 		"attribute certificates":               ca.listWith(issuingPoint, tagged(0x30, tagged(0x85, 0xff)...)),
 		"unknown critical extension 2.5.29.99": ca.listWith(99, tagged(0x30)),

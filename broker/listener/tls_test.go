@@ -140,7 +140,7 @@ func TestClientCertificates(t *testing.T) {
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
 		return c
 	}
-	d.refused(d.client(), access.FailedCertificate, "none was shown")
+	d.refused(d.client(), access.FailedCertificate, "the client sent none")
 	d.refused(insist(other.issue("device")), access.FailedCertificate, "unknown authority")
 	d.refused(insist(d.ca.issue("device", expired)), access.FailedCertificate, "expired or is not yet valid")
 	d.refused(insist(d.ca.issue("device", early)), access.FailedCertificate, "expired or is not yet valid")
@@ -386,7 +386,7 @@ func TestHalfOpen(t *testing.T) {
 				t.Fatal(err)
 			}
 			if name != "bare" {
-				n.failed(access.FailedLate, 1, "connection did not come to MQTT")
+				n.failed(access.FailedLate, 1, "connection failed before MQTT began")
 			}
 		})
 		t.Run(name+" one too many", func(t *testing.T) {

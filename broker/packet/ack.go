@@ -25,7 +25,7 @@ func (p *Ack) Decode(h Header, body []byte, v Version) error {
 	}
 	r := newReader(h.Type, h, body, v)
 	if h.Type < TypePuback || h.Type > TypePubcomp {
-		r.protocolError("packet is no acknowledgement of PUBLISH")
+		r.protocolError("packet is not an acknowledgement of PUBLISH")
 	}
 	p.PacketID = r.packetID()
 	if v == V5 && len(r.rest) > 0 {

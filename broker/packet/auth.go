@@ -40,7 +40,7 @@ func (p *Auth) Decode(h Header, body []byte, v Version) error {
 // CheckClient refuses a Reason Code that only a server may send (MQTT 5 table 3-11).
 func (p *Auth) CheckClient() error {
 	if p.Code == CodeSuccess {
-		return protocolError(TypeAuth, "success from a client")
+		return protocolError(TypeAuth, "a client must not send the reason code success")
 	}
 	return nil
 }

@@ -51,10 +51,10 @@ func (p *Disconnect) CheckClient() error {
 		CodeReceiveMaximumExceeded, CodeTopicAliasInvalid, CodePacketTooLarge, CodeMessageRateTooHigh,
 		CodeQuotaExceeded, CodeAdministrativeAction, CodePayloadFormatInvalid, CodeBadAuthenticationMethod:
 	default:
-		return protocolError(TypeDisconnect, "reason code from a client")
+		return protocolError(TypeDisconnect, "a client must not send this reason code")
 	}
 	if p.ServerReference != "" {
-		return protocolError(TypeDisconnect, "server reference from a client")
+		return protocolError(TypeDisconnect, "a client must not send a server reference")
 	}
 	return nil
 }

@@ -154,7 +154,7 @@ func (r *reader) next() bool {
 		return false
 	}
 	if int(id) >= len(propertyTable) || propertyTable[id].in&(1<<ps.in) == 0 {
-		r.malformed("property is not one of this packet")
+		r.malformed("property is not allowed in this packet")
 		return false
 	}
 	ps.id = property(id)

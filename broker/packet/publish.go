@@ -87,7 +87,7 @@ func (p *Publish) decodeProperties(r *reader) {
 // CheckClient refuses Subscription Identifiers, which only a server may send [MQTT-3.3.4-6].
 func (p *Publish) CheckClient() error {
 	if len(p.SubscriptionIDs) > 0 {
-		return protocolError(TypePublish, "subscription identifier from a client")
+		return protocolError(TypePublish, "a client must not send a subscription identifier")
 	}
 	return nil
 }

@@ -74,7 +74,7 @@ func decodeSubscription(r *reader, v Version) Subscription {
 	s.QoS = QoS(options & optionQoS)
 	if v != V5 {
 		if options > byte(QoS2) { // MQTT 3.1.1 [MQTT-3-8.3-4]
-			r.malformed("requested QoS is none, or has reserved bits")
+			r.malformed("requested QoS is invalid, or has reserved bits")
 		}
 		return s
 	}

@@ -128,7 +128,7 @@ func (r *reader) packetID() uint16 {
 func (r *reader) code() Code {
 	c := Code(r.byte("reason code"))
 	if r.err == nil && !c.In(r.packet) {
-		r.protocolError("reason code is not one of this packet")
+		r.protocolError("reason code is not allowed in this packet")
 	}
 	return c
 }

@@ -22,7 +22,7 @@ var (
 	// ErrUnavailable: there is no quorum or no lease, or a shard was unavailable for too
 	// long. CONNECT gets 0x88 (3.1.1: 0x03). A connection that was waiting is closed with
 	// 0x88, and nothing that it waited for is acknowledged.
-	ErrUnavailable = errors.New("the cluster cannot do this at the moment: it has no quorum for it, or too much to do")
+	ErrUnavailable = errors.New("the cluster is unavailable: it has no quorum, or is overloaded")
 	// ErrNotOwner: another connection owns the session now (0x8E), or this node's process was
 	// fenced. The connection closes.
 	ErrNotOwner = errors.New("another connection owns the session")
@@ -30,7 +30,7 @@ var (
 	ErrQuota = errors.New("quota exceeded")
 	// ErrNoSpace: there is no disk space to store the message (0x97). No subscriber has got
 	// it.
-	ErrNoSpace = errors.New("no disk space to store it")
+	ErrNoSpace = errors.New("no disk space to store the message")
 	// ErrQueueFull: the queue of a matching session is full, and its policy is to report that
 	// to the publisher (0x97). The other subscribers got the message.
 	ErrQueueFull = errors.New("the queue of a subscriber is full")

@@ -52,7 +52,7 @@ func keepEarliest(expiries map[string]time.Time, path string, end time.Time) {
 func (w *Watcher) warnExpired(expiries map[string]time.Time) {
 	for path, end := range expiries {
 		if time.Now().After(end) {
-			w.log.Warn("a certificate has expired: put a new one there, and the node uses it within seconds", "file", path, "expired", end)
+			w.log.Warn("a certificate has expired: replace the file, and the node loads it within seconds", "file", path, "expired", end)
 		}
 	}
 }

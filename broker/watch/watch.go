@@ -143,7 +143,7 @@ func (e *entry) loadIfChanged(w *Watcher, wait bool) (loaded bool) {
 		return false
 	}
 	e.lastError = ""
-	w.log.Info("read anew", "what", e.what, "files", e.paths)
+	w.log.Info("files reloaded", "what", e.what, "files", e.paths)
 	return true
 }
 
