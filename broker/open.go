@@ -167,9 +167,6 @@ func (c *conn) openDone(q *connectRequest, a *connectResult, l session.Link, o s
 			c.broker.recordClientEvent(event.Connect, a.clientID, q.identity, c.remotePeer(), "listener "+c.listener.name)
 		}
 		c.broker.log.Debug("client connected", "client", a.clientID, "version", c.format.version, "durable", o.Durable, "present", o.Present)
-		if o.BehindOwner { // as a rule its node is dead, and thousands of clients follow
-			c.broker.memory.PutOffCollection()
-		}
 		c.closeIfBanned() // the ban may have come after admit
 		c.closeIfRevoked()
 		if o.Durable {

@@ -14,6 +14,9 @@ import (
 
 // fdListener is a TCP listener that returns connections as descriptors. Most connections never need a
 // net.Conn, which would cost five more system calls for each.
+//
+// Gain: with a net.Conn, a connect takes about 6 % more processor time (a node of each kind; median
+// of eight pairs of runs, which range from -12 to +40 %).
 type fdListener struct {
 	file *os.File // its poller waits for connections
 	raw  syscall.RawConn

@@ -23,8 +23,9 @@ const (
 	// pauseTicks is the number of ticks for which a publisher is paused while memory is short. After that
 	// it may send transport.ChunkBytes again.
 	pauseTicks = 5
-	// collectAfter is the longest time without a garbage collection while memory is short.
-	// After it one is started.
+	// collectAfter is the longest time without a garbage collection while memory is short. After it
+	// one is started: only a collection shows that memory is free again, and a node that refuses
+	// clients may allocate too little to cause one for two minutes.
 	collectAfter = 2 * time.Second
 	// shedInterval is the time between two rounds of closing clients. It is long enough for a
 	// garbage collection to show how much memory the last round has freed.
@@ -116,7 +117,6 @@ type Watch struct {
 	// scarce: memory is short, no matter what uses it. Nothing may be added that outlives its
 	// connection.
 	scarce atomic.Bool
-	putOff atomic.Bool // PutOffCollection was called since the last measurement
 
 	mu     lockorder.Mutex[Watch]
 	paused []Paused
@@ -130,7 +130,6 @@ type state struct {
 	lastGC     time.Time // when cycles last changed
 	lastShed   time.Time // when clients were last closed
 	lastEnough time.Time // the last measurement with enough memory
-	respite    respite
 }
 
 // New returns a Watch that does nothing until Run.
@@ -171,14 +170,13 @@ func (m *Watch) IsShort(level int32) bool { return m.level.Load() >= level }
 func (m *Watch) Run(done <-chan struct{}) {
 	timer := time.NewTimer(tick)
 	defer timer.Stop()
-	defer m.state.respite.end()
-	q, measure, before := burstDetector{}, newAllocationReader(), uint64(0)
+	bursts, measure, before := burstDetector{}, newAllocationReader(), uint64(0)
 	for n := 1; ; n++ {
 		select {
 		case now := <-timer.C:
 			m.check(now)
 			allocated, live := measure()
-			if n%int(burstCheckInterval/tick) == 0 && q.shouldRelease(allocated, live) {
+			if n%int(burstCheckInterval/tick) == 0 && bursts.shouldRelease(allocated, live) {
 				go m.releaseMemory()
 			}
 			if n%pauseTicks == 0 {
@@ -206,7 +204,6 @@ func (m *Watch) releaseMemory() {
 func (m *Watch) check(now time.Time) {
 	used, held, cycles := m.config.Used()
 	m.last.Store(used)
-	m.state.respite.look(now, m.putOff.Swap(false), used, m.Limit(), cycles)
 	m.scarce.Store(m.fractionOfLimit(used) >= thresholds[RefuseConnects] || m.scarce.Load() && m.fractionOfLimit(used) >= thresholds[RefuseConnects]-hysteresis)
 	m.config.Scarce(m.scarce.Load())
 	level := m.levelFor(m.pressureBytes(used, held))

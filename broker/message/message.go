@@ -28,7 +28,9 @@ func ExpiryMillis(seconds uint32) *uint64 {
 // FillPublish sets the fields of p that are the same for all subscribers. p aliases m, so it
 // must not be used longer than m.
 func FillPublish(p *packet.Publish, m *shoalpb.Message) {
-	p.Topic = unsafe.Slice(unsafe.StringData(m.Topic), len(m.Topic)) // only for reading
+	// p.Topic is only read. A copy would allocate: FillPublish and Append then take 137 ns instead of
+	// 47 in a loop, for a topic of 37 bytes. A whole message of QoS 1 takes about 1 µs.
+	p.Topic = unsafe.Slice(unsafe.StringData(m.Topic), len(m.Topic))
 	p.Payload, p.Forward = m.Payload, m.Properties
 	if m.ExpiryMs != nil {
 		p.HasExpiry = true

@@ -30,8 +30,9 @@ type Trie[V any] struct {
 // node is one level of the hierarchy. A leaf also stands for the levels below it: so the last
 // levels of a filter need no nodes until another filter shares them.
 type node[V any] struct {
-	// data and size are the text: see put and clear. There may be millions of nodes, and with a
-	// string instead they would take half as much memory again.
+	// data and size are the text: see put and clear. Every cluster node holds the routes of all
+	// subscriptions, so there may be millions of these. With a string instead, a filter takes 110
+	// bytes instead of 94 (BenchmarkMemory).
 	data *byte
 	// children is nil if the node is a leaf. Then it has a value.
 	children *children[V]

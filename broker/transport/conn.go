@@ -198,12 +198,6 @@ func (c *Conn) Drop() {
 	c.Unlock()
 }
 
-// notifyEnded tells the User that the connection has ended.
-func notifyEnded(u User) {
-	growStack()
-	u.Ended()
-}
-
 // Spawn runs f as a goroutine of the connection. Locked.
 func (c *Conn) Spawn(f func()) {
 	c.refs++
@@ -220,7 +214,7 @@ func (c *Conn) Finish() {
 		return
 	}
 	c.state.Store(finishing)
-	c.Spawn(func() { notifyEnded(c.user) })
+	c.Spawn(c.user.Ended)
 	c.scheduleFlush()
 	c.Resume(c.Paused())
 }
@@ -231,7 +225,7 @@ func (c *Conn) Close() {
 	case closed:
 		return
 	case open:
-		c.Spawn(func() { notifyEnded(c.user) })
+		c.Spawn(c.user.Ended)
 	}
 	c.state.Store(closed)
 	c.output.discard()

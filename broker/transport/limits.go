@@ -11,8 +11,6 @@ const (
 	// goroutine handles the next packets.
 	maxInlineBytes = 2 << 10
 	maxInlineTime  = time.Millisecond
-	// stackBytes is how much stack the handling of packets takes.
-	stackBytes = 6 << 10
 	// streamReadBytes is the first buffer size of a connection whose goroutine waits in Read,
 	// because such a connection always keeps its buffer. The buffer grows to ChunkBytes when
 	// it is full.

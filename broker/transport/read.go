@@ -3,7 +3,6 @@ package transport
 import (
 	"errors"
 	"io"
-	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -100,11 +99,8 @@ func (c *Conn) mayRead() bool {
 // If input is left, another goroutine continues.
 func (c *Conn) read(inline bool) {
 	maxBytes := ChunkBytes
-	switch {
-	case inline:
+	if inline {
 		maxBytes = maxInlineBytes
-	case !c.wire().isBlocking(): // otherwise this goroutine may be idle for hours
-		growStack()
 	}
 	began, largest := time.Now(), 0
 	r := c.takeReader()
@@ -115,15 +111,6 @@ func (c *Conn) read(inline bool) {
 	}
 	c.releaseReader(r)
 	c.stopReading(v, largest >= maxInlineBytes || time.Since(began) > maxInlineTime)
-}
-
-// growStack gives a new goroutine the stack that it needs to handle packets. Otherwise the stack
-// grows in several steps, each of which copies and adjusts it: 4 µs for each read.
-//
-//go:noinline
-func growStack() {
-	var room [stackBytes]byte
-	runtime.KeepAlive(&room)
 }
 
 // readChunk reads at most maxBytes from the wire, once, and handles the input.

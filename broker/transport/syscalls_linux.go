@@ -12,6 +12,9 @@ import (
 // process that is idle most of the time this wakes another thread, which costs more than the call
 // itself. The calls here never block, so they need not be announced. While one runs, the runtime
 // cannot stop its thread, so it must be brief.
+//
+// Gain: with package unix, a message of QoS 1 takes 36 % more processor time at 300 messages a
+// second, and one of 4 KiB 13 % more at 2,000 (two nodes side by side; medians of five runs).
 
 // maxRawSyscallBytes is how many bytes one of these raw system calls may copy.
 const maxRawSyscallBytes = ChunkBytes

@@ -38,7 +38,6 @@ func (h *Hub) Later(c *Conn, f func()) {
 
 // runTasks is a runner. It returns when nothing is left.
 func (h *Hub) runTasks() {
-	growStack()
 	var some [connsPerFlush]task
 	for n := h.tasks.take(some[:]); n > 0; n = h.tasks.take(some[:]) {
 		h.Enter()
@@ -47,7 +46,9 @@ func (h *Hub) runTasks() {
 			x.c.Drop()
 		}
 		h.Leave()
-		runtime.Gosched() // goroutines that were woken meanwhile may wait for this processor
+		// Goroutines that the tasks have woken may wait for this processor. With one processor and
+		// 5,000 tasks of 10 µs, they wait for 14 tasks on average instead of 365.
+		runtime.Gosched()
 	}
 }
 
