@@ -70,8 +70,8 @@ func TestUser(t *testing.T) {
 	fails("--stdin", "", "add", "eve")
 	fails("want 1 to", "\n", "add", "eve", "--stdin")
 	fails("want one of", "x\n", "add", "eve", "--stdin", "--hash", "md5")
-	fails("no colon", "x\n", "add", "e:ve", "--stdin")
-	fails("no colon", "x\n", "add", "#eve", "--stdin")
+	fails("must not contain a colon", "x\n", "add", "e:ve", "--stdin")
+	fails("must not contain a colon", "x\n", "add", "#eve", "--stdin")
 	if out := ok("", "list"); !strings.Contains(out, "ann   pbkdf2\nbob   bcrypt\n") {
 		t.Errorf("list:\n%s", out)
 	}

@@ -221,7 +221,7 @@ func (k *kube) rotate() {
 		k.setSecret(nodesSecret, step)
 		within(k.t, kubeTime, "nodes read their secrets", func() error {
 			for i := range k.replicas {
-				if k.logs.count(pod(i), begin, "read anew") == 0 {
+				if k.logs.count(pod(i), begin, "files reloaded") == 0 {
 					return fmt.Errorf("%s has not", pod(i))
 				}
 			}
