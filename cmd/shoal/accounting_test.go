@@ -31,7 +31,7 @@ func TestReasonsAreDocumented(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, f := range files {
-			add(f, regexp.MustCompile(`(?:Dropped\.WithLabelValues|\.[Ll]ose)\((.*?)\)`), word)
+			add(f, regexp.MustCompile(`(?:Dropped\.WithLabelValues|\.[Ll]ose|\.drop|\.countDrop|\.countLost)\((.*?)\)`), word)
 		}
 	}
 	if len(reasons) < 25 {
