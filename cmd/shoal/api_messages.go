@@ -69,9 +69,9 @@ func (a apiMessages) Publish(ctx context.Context, m admin.Message) error {
 	}
 	err := a.node.Publish(ctx, &shoalpb.Message{Topic: m.Topic, Payload: m.Payload, Qos: uint32(m.QoS), Retain: m.Retain})
 	for full, advice := range map[error]string{
-		session.ErrNoSpace:    "nobody has got the message; enlarge the volumes, or empty queues",
-		session.ErrQueueFull:  "all others have got the message; shoal session list --backlog-gt 0 shows whose queue it is",
-		session.ErrRetainFull: "subscribers have got the message; delete retained messages, or raise max-retained-messages",
+		session.ErrNoSpace:    "nobody has received the message; enlarge the volumes, or empty queues",
+		session.ErrQueueFull:  "all other subscribers have received the message; shoal session list --backlog-gt 0 shows whose queue it is",
+		session.ErrRetainFull: "subscribers have received the message; delete retained messages, or raise max-retained-messages",
 	} {
 		if errors.Is(err, full) {
 			return &admin.Refusal{Status: http.StatusInsufficientStorage, Reason: full.Error() + ": " + advice}

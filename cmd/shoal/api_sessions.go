@@ -38,8 +38,8 @@ func (a apiSessions) Subscriptions(ctx context.Context, q admin.Query) (cluster.
 	return page, questions.Refusal(err)
 }
 
-// maxDeletesPerRequest is how many sessions or connections one request can end, and maxConcurrentDeletes how
-// many it ends at the same time. Each of them waits for its shard.
+// maxDeletesPerRequest is how many sessions or connections one request can end, and
+// maxConcurrentDeletes how many it ends at the same time. Each of them waits for its shard.
 const (
 	maxDeletesPerRequest = 100
 	maxConcurrentDeletes = 16
@@ -55,7 +55,8 @@ func (a apiSessions) DeleteSessions(ctx context.Context, q admin.Query) (admin.D
 }
 
 // endAll calls end for each client of a page. end returns found = false if the client has
-// disappeared in the meantime. missing is the error if that is the one client of q.
+// disappeared in the meantime. If q names one client and it is not found, the error is a 404 with the
+// text missing.
 func (a apiSessions) endAll(ctx context.Context, q admin.Query, end func(context.Context, string) (found bool, err error), missing string) (admin.Deleted, error) {
 	q.Limit = min(q.Limit, maxDeletesPerRequest)
 	page, err := a.Sessions(ctx, q)

@@ -108,7 +108,7 @@ func TestConfigCheck(t *testing.T) {
 		{args: tls + "--tls-cert={expired} --tls-key={expiredkey}", warnings: []string{"a certificate has expired"}},
 		{args: tls + "--tls-cert={cert} --tls-key={key} --tls-client-ca={ca} --tls-crl={crl}", warnings: []string{"is out of date since"}},
 		{args: tls + "--tls-cert={cert} --tls-key={key} --tls-client-ca={ca} --tls-crl={garbage}", errors: []string{"no revocation list"}},
-		{args: "--tls-cert={cert} --tls-key={key} --data-dir={dir}/${NODE}", warnings: []string{"${NODE} is taken as it is", "--tls-cert: has no effect"}},
+		{args: "--tls-cert={cert} --tls-key={key} --data-dir={dir}/${NODE}", warnings: []string{"${NODE} is used literally", "--tls-cert: has no effect"}},
 	} {
 		code, out := run("config check -o json --node-id=a --data-dir={dir}/data " + tc.args)
 		var got findings

@@ -75,7 +75,7 @@ func TestPubOverTransports(t *testing.T) {
 		{"--ws --cafile " + cert + " -p " + port("wss"), ""},
 		{"-L wss://127.0.0.1:" + port("wss") + "/ --cafile " + cert, ""},
 		{"--unix " + socket, ""},
-		{"-p " + port("mqtts"), "does it want TLS"},
+		{"-p " + port("mqtts"), "does it require TLS"},
 	} {
 		_, err := shoal(ctx, nil, append([]string{"pub", "-t", "t", "-m", "m", "-q", "1"}, strings.Fields(tc.args)...)...)
 		if err == nil && tc.want != "" || err != nil && (tc.want == "" || !strings.Contains(err.Error(), tc.want)) {

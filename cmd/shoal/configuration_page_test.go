@@ -135,7 +135,7 @@ func configurationPage(t *testing.T) string {
 	for key := range headings {
 		t.Errorf("keyGroups: there is no key %s", key)
 	}
-	page.WriteString("\n## Sections\n\nThe file can also have these keys, which are lists or mappings. Changed `limits` hold for new\nconnections after SIGHUP. Other changes need a restart. A limit of 0 counts as missing: the less specific\nlimit or the default applies.\n")
+	page.WriteString("\n## Sections\n\nThe file can also have these keys, which are lists or mappings. Changed `limits` apply to new\nconnections after SIGHUP. Other changes need a restart. A limit of 0 counts as missing: the less specific\nlimit or the default applies.\n")
 	for _, s := range configSections(t) {
 		s.write(t, &page, "")
 	}
@@ -171,6 +171,9 @@ func keyRow(t *testing.T, f *pflag.Flag) string {
 		}
 	} else if f.Value.Type() == "bool" {
 		fallback = "`" + loadConfig(t).Values()[f.Name] + "`"
+	}
+	if details := config.Details(f); details != "" {
+		usage += ". " + details
 	}
 	value := wanted(t, f.Name)
 	change := map[config.Change]string{config.OnRestart: "restart", config.OnReload: "SIGHUP", config.Never: "never"}[config.ChangeOf(f.Name)]

@@ -66,7 +66,7 @@ func TestSidecarWithoutToken(t *testing.T) {
 	if text, err := os.ReadFile(audit); err != nil || !strings.Contains(string(text), line) || strings.Count(string(text), "\n") != 2 {
 		t.Errorf("the audit log is\n%s%v", text, err)
 	}
-	if _, err := shoal(testContext(t), nil, "cluster", "status", "--http-addr", p.http, flags[0]); err == nil || !strings.Contains(err.Error(), "wants TLS: write https://") {
+	if _, err := shoal(testContext(t), nil, "cluster", "status", "--http-addr", p.http, flags[0]); err == nil || !strings.Contains(err.Error(), "requires TLS: write https://") {
 		t.Errorf("without TLS: %v", err)
 	}
 	if _, err := shoal(testContext(t), nil, "cluster", "status", "--http-addr", "http://"+p.http, "--ca", dir+"/ca.crt"); !hasCode(err, cli.ExitUsage) {

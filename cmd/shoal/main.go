@@ -103,7 +103,7 @@ func untilSignal(beforeExit func()) (context.Context, context.CancelFunc) {
 }
 
 func rootCommand() *cobra.Command {
-	return cli.Root("A clustered MQTT broker that acknowledges only what a majority of nodes has stored", pubsub.Commands(), operate.Commands(), []*cobra.Command{
+	return cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(), []*cobra.Command{
 		serveCommand(), devCommand(), configCommand(), userCommand(), kubernetesSecretsCommand(), withUpgradeCheck(versionCommand()),
 		completionCommand(), manPagesCommand(),
 	})

@@ -102,6 +102,9 @@ func writeManFlag(page *strings.Builder, f *pflag.Flag) {
 	alone.AddFlag(f)
 	names, usage, _ := strings.Cut(strings.TrimSpace(alone.FlagUsages()), "  ")
 	fmt.Fprintf(page, ".TP\n\\fB%s\\fR\n%s\n", roff(names), roff(strings.Join(strings.Fields(usage), " ")))
+	if details := config.Details(f); details != "" {
+		fmt.Fprintf(page, ".br\n%s.\n", roff(details))
+	}
 }
 
 // roff escapes text, so that it is shown as it is and can be pasted into a shell.

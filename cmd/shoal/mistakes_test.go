@@ -79,24 +79,24 @@ var mistakes = []mistake{
 	{"config from-mosquitto {dir}/none.conf", 2, "{dir}/none.conf: no such file"},
 
 	// Messages.
-	{"pub -m on", 2, "-t is missing: which topic?"},
+	{"pub -m on", 2, "-t is missing: want a topic"},
 	{"pub -t a", 2, "want one of -m message"},
 	{"pub -t a/# -m on", 2, `-t "a/#": a message cannot be published to a wildcard`},
 	{"pub -t a -m on -q 3", 2, "-q 3: want 0, 1 or 2"},
 	{"pub -t a -m on -q high", 2, `-q, --qos "high": want 0, 1 or 2`},
 	{"pub -t a -m on -p 99999", 2, `-p, --port "99999": want a whole number from 0 to 65535`},
 	{"pub -t a -f {dir}/none", 1, "{dir}/none: no such file"},
-	{"sub", 2, "-t is missing: which topic?"},
+	{"sub", 2, "-t is missing: want a topic"},
 	{"sub -t a/#/b", 2, `-t "a/#/b": topic filter has '#' elsewhere than alone in the last level`},
 	{"sub -t a -o json -F %p", 2, "-o json and -F: want one of them"},
-	{"pub -t a -m on -P secret -V 311", 2, "-P wants -u"},
+	{"pub -t a -m on -P secret -V 311", 2, "-P needs -u"},
 	{"pub -t a -m on -L http://localhost/a", 2, "want mqtt://, mqtts://, ws:// or wss://"},
 
 	// Servers.
 	{"pub -t a -m on -p {free}", 1, "127.0.0.1:{free} refuses the connection|no broker listens there: check -h and -p"},
 	{"pub -t a -m on -h no-such..host", 1, "the host name no-such..host is unknown"}, // no DNS server has to say so
 	{"pub -t a -m on -p {http}", 1, "the server speaks HTTP there, and not MQTT"},
-	{"pub -t a -m on -p {mqtts}", 1, "does it want TLS"},
+	{"pub -t a -m on -p {mqtts}", 1, "does it require TLS"},
 	{"pub -t a -m on -p {mqtt} --cafile {cert}", 1, "TLS with 127.0.0.1:{mqtt}|does it speak TLS there?"},
 	{"pub -t a -m on -p {mqtts} --cafile {cert} -h localhost", 1, "use a name that is in the server's certificate"},
 	{"pub -t a -m on -p {mqtts} --cafile {othercert}", 1, "signed by unknown authority; give the CA of the server with --cafile"},
@@ -107,7 +107,7 @@ var mistakes = []mistake{
 	{"client list --http-addr 127.0.0.1:{mqtt}", 1, "is that its port for MQTT?"},
 	{"client list --http-addr 18083", 2, `--http-addr "18083": want host:port`},
 	{"client list --http-addr https://127.0.0.1:{http}", 1, "it speaks HTTP without TLS"},
-	{"client list --http-addr 127.0.0.1:{https} --http-token-file {view}", 1, "127.0.0.1:{https} wants TLS: write https:// in --http-addr"},
+	{"client list --http-addr 127.0.0.1:{https} --http-token-file {view}", 1, "127.0.0.1:{https} requires TLS: write https:// in --http-addr"},
 	{"client list --http-addr https://127.0.0.1:{https} --http-token-file {view}", 1, "signed by unknown authority|--ca"},
 	{"client list --http-addr 127.0.0.1:{late} --ca {expired}", 1, "the certificate is not valid now"},
 
@@ -124,8 +124,8 @@ var mistakes = []mistake{
 	{"cluster drain nobody --http-addr 127.0.0.1:{http}", 1, `there is no node "nobody"`},
 	{"cluster can-lose nobody --http-addr 127.0.0.1:{http}", 1, `node "nobody": the cluster has no such node`},
 	{"ban remove --client nobody --http-addr 127.0.0.1:{http}", 1, "there is no such ban"},
-	{"ban add --http-addr 127.0.0.1:{http}", 2, "say whom to ban"},
-	{"ban add --client a --user b --http-addr 127.0.0.1:{http}", 2, "want one of --client, --user and --address"},
+	{"ban add --http-addr 127.0.0.1:{http}", 2, "nothing to ban"},
+	{"ban add --client a --user b --http-addr 127.0.0.1:{http}", 2, "want exactly one of --client, --user and --address"},
 	{"client ban x --for ever", 2, `--for "ever": want a time such as 30s, 5m or 1h`},
 	{"client ban x --for 1000000h", 2, "--for 1000000h0m0s: want a time from 1s to 100 years"},
 
@@ -152,13 +152,13 @@ var mistakes = []mistake{
 	{"serve --memory-limit=much", 2, `--memory-limit: "much": want`},
 	{"serve --drain-delay=5", 2, `--drain-delay: "5": want a time`},
 	{"serve --mqtt-addr=1883", 2, `--mqtt-addr: "1883": want host:port, such as 127.0.0.1:1883`},
-	{"serve --acl-file={short} --acl-rules={short}", 2, "--acl-rules: --acl-file is there too"},
-	{"serve --mqtts-addr=127.0.0.1:0 --data-dir={dir}/new", 2, "TLS wants a certificate and its key"},
+	{"serve --acl-file={short} --acl-rules={short}", 2, "--acl-rules: conflicts with --acl-file"},
+	{"serve --mqtts-addr=127.0.0.1:0 --data-dir={dir}/new", 2, "TLS needs a certificate and its key"},
 
 	// Starting a node.
 	{"serve {free ports} --mqtt-addr=127.0.0.1:{mqtt} --data-dir={dir}/new", 1, "listener mqtt: 127.0.0.1:{mqtt} is in use by another process"},
 	{"serve {free ports} --http-addr=127.0.0.1:{http} --data-dir={dir}/new", 1, "(http-addr): 127.0.0.1:{http} is in use by another process"},
-	{"serve {free ports} --mqtt-addr=192.0.2.1:1883 --allow-anonymous --data-dir={dir}/new", 1, "192.0.2.1:1883 is no address of this machine"},
+	{"serve {free ports} --mqtt-addr=192.0.2.1:1883 --allow-anonymous --data-dir={dir}/new", 1, "192.0.2.1:1883 is not an address of this machine"},
 	{"serve {free ports} --data-dir={data}", 1, "{data}|in use by another process"},
 	{"serve {free ports} --data-dir={foreign}", 1, `{foreign}|belongs to another node: "other", not "a"`},
 	{"serve {free ports} --data-dir=/proc/shoal", 1, "/proc/shoal"},

@@ -35,8 +35,8 @@ type disconnecter interface {
 }
 
 // readiness reports whether this node serves clients, and disconnects them when an operator
-// has drained it. The goroutine of daemon.watchReady calls refusals.record and followDrain, and owns the
-// fields that are not atomic. Any goroutine may call Ready and Live.
+// has drained it. The goroutine of daemon.watchReady calls refusals.record and followDrain,
+// and owns the fields that are not atomic. Any goroutine may call Ready and Live.
 type readiness struct {
 	node       drainable
 	broker     disconnecter

@@ -44,8 +44,8 @@ func TestSCRAM(t *testing.T) {
 		{"-u bob -P pencil --scram", "connect: refused with 0x86"},
 		{"-u ann -P pen", "connect: refused with 0x86"},
 		{"", "connect: refused with 0x87"},
-		{"-u ann --scram", "--scram wants -u and -P"},
-		{"-u ann -P pencil --scram -V 311", "--scram wants -u and -P, and MQTT 5"},
+		{"-u ann --scram", "--scram needs -u and -P"},
+		{"-u ann -P pencil --scram -V 311", "--scram needs -u and -P, and MQTT 5"},
 	} {
 		err := pub(strings.Fields(c.args)...)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.HasPrefix(err.Error(), c.want)) {

@@ -49,7 +49,10 @@ func serveCommand() *cobra.Command {
 
 Every flag is also a key of the YAML file given by --config, and an environment
 variable: --node-id is node-id: and SHOAL_NODE_ID. Flags win over the
-environment, the environment over the file, the file over defaults.`,
+environment, the environment over the file, the file over defaults.
+
+Sizes are written like 512MiB, and times like 30s. "man shoal-serve" and
+docs/configuration.md have the details of each key.`,
 	}
 	config.AddFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -65,7 +65,7 @@ var versionFlags = []string{"--version", "-version", "-v", "-V"}
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "Print the version, and the commit that it was built from (also: shoal --version)",
+		Short: "Print the version and the commit (also: shoal --version)",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "shoal %s commit %s %s %s/%s\n", build(), revision(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 			return err

@@ -100,7 +100,7 @@ func New(c Config) *Server {
 	// Web pages in an operator's browser can reach loopback too, so block their requests.
 	crossOrigin := http.NewCrossOriginProtection()
 	crossOrigin.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g.refuse(w, r, "web pages of other origins may change nothing here", http.StatusForbidden)
+		g.refuse(w, r, "cross-origin requests may not change anything", http.StatusForbidden)
 	}))
 	s.http = http.Server{
 		Handler:           crossOrigin.Handler(mux),

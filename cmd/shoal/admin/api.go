@@ -131,7 +131,7 @@ func postWithLimit[B, T any](path string, maxBytes int64, answer func(*request, 
 		case err != nil:
 			return nil, &Refusal{http.StatusBadRequest, "body: " + err.Error()}
 		case d.More(): // further objects would be ignored silently
-			return nil, &Refusal{http.StatusBadRequest, "body: want one JSON object, and nothing behind it"}
+			return nil, &Refusal{http.StatusBadRequest, "body: want one JSON object, and nothing after it"}
 		}
 		return answer(r, body)
 	}}
@@ -157,7 +157,7 @@ func deleteEndpoint(path string, how func(*Backend) deleter, params ...string) e
 	return endpoint{method: http.MethodDelete, path: path, role: Admin, params: params, answer: reflect.TypeFor[Deleted](), serve: func(r *request) (any, error) {
 		q := r.query
 		if q.Client == "" && q.Prefix == "" && q.Filter == "" && q.Address == "" && q.User == "" {
-			return nil, &Refusal{http.StatusBadRequest, "say what to delete: want " + strings.Join(selects, " or ")}
+			return nil, &Refusal{http.StatusBadRequest, "nothing selected to delete: want " + strings.Join(selects, " or ")}
 		}
 		d, err := how(r.backend)(r.Context(), q)
 		args := []any{"deleted", len(d.Items)}
@@ -239,7 +239,7 @@ func (s *Server) handleAPI(mux *http.ServeMux) {
 	for path, known := range methods {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Allow", strings.Join(known, ", "))
-			writeProblem(w, fmt.Sprintf("%s is not possible here: want %s", r.Method, strings.Join(known, " or ")), http.StatusMethodNotAllowed)
+			writeProblem(w, fmt.Sprintf("method %s is not allowed here: want %s", r.Method, strings.Join(known, " or ")), http.StatusMethodNotAllowed)
 		})
 	}
 	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {

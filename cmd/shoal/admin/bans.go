@@ -86,7 +86,7 @@ func (n *NewBan) toBan() (Ban, error) {
 	}
 	switch {
 	case given != 1:
-		return b, errors.New("say whom to ban: want one of client, user and address")
+		return b, errors.New("nothing to ban: want exactly one of client, user and address")
 	case len(n.Client) > access.MaxNameBytes:
 		return b, fmt.Errorf("client: has %d bytes; want at most %d", len(n.Client), access.MaxNameBytes)
 	case len(n.User) > access.MaxNameBytes:

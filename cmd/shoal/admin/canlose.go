@@ -8,7 +8,7 @@ import (
 
 func canLose(r *request) (cluster.Loss, error) {
 	if r.query.Node == "" {
-		return cluster.Loss{}, &Refusal{http.StatusBadRequest, "say which node is to stop: want node"}
+		return cluster.Loss{}, &Refusal{http.StatusBadRequest, "a parameter is missing: want node"}
 	}
 	return r.backend.Nodes.CanLose(r.Context(), r.query.Node)
 }

@@ -35,7 +35,7 @@ func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http
 			w.Header().Set("WWW-Authenticate", "Bearer")
 		}
 		if status == http.StatusOK && needs > View && g.tokens == nil && isCrossOrigin(r) {
-			why, status = "web pages of other origins may not ask for this", http.StatusForbidden
+			why, status = "cross-origin requests are not allowed for this endpoint", http.StatusForbidden
 		}
 		if status != http.StatusOK {
 			g.refuse(w, r, why, status)
@@ -65,7 +65,7 @@ func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http
 func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 	if g.tokens == nil {
 		if !isOverLoopback(r) {
-			return by, "the API answers only over loopback: http-token-file opens it to those who know a token", http.StatusForbidden
+			return by, "the API answers only over loopback: set http-token-file to allow other hosts", http.StatusForbidden
 		}
 		return Token{Name: "loopback", Role: Admin}, "", http.StatusOK
 	}

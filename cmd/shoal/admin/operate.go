@@ -38,13 +38,13 @@ const (
 func (o *Operation) check(command string) error {
 	switch {
 	case command == "replicas" && (o.Node != "" || o.Replicas != 3 && o.Replicas != 5), command != "replicas" && o.Replicas != 0:
-		return &Refusal{http.StatusBadRequest, "body: want 3 or 5 replicas and no node for replicas, and a number of replicas for nothing else"}
+		return &Refusal{http.StatusBadRequest, "body: the operation replicas needs 3 or 5 replicas and no node; other operations take no replicas"}
 	case (o.Node == "") != (command == "rebalance" || command == "shards" || command == "replicas"):
-		return &Refusal{http.StatusBadRequest, "body: want the name of a node, and for rebalance and shards none"}
+		return &Refusal{http.StatusBadRequest, "body: drain, undrain and remove need a node; other operations take none"}
 	case (o.Shards > 0) != (command == "shards"):
-		return &Refusal{http.StatusBadRequest, "body: want the number of shards for shards, and for nothing else"}
+		return &Refusal{http.StatusBadRequest, "body: the operation shards needs a number of shards; other operations take none"}
 	case o.Clients != "" && (command != "rebalance" || o.Clients != MoveClients && o.Clients != StopClients):
-		return &Refusal{http.StatusBadRequest, "clients: is for rebalance; want move or stop"}
+		return &Refusal{http.StatusBadRequest, "clients: want move or stop, and only for rebalance"}
 	case o.Rate < 0 || o.Rate > 0 && o.Clients != MoveClients:
 		return &Refusal{http.StatusBadRequest, "rate: want how many clients may be moved per second, and only if clients are moved"}
 	}

@@ -28,7 +28,7 @@ func TestPublish(t *testing.T) {
 		`{"topic": "a", "qos": -1}`:                                              "body: json: cannot unmarshal number -1",
 		`{"topic": "a", "payload": "x", "payload_base64": "AP8="}`:               "exclude each other",
 		`{"topic": "a", "payload_base64": "?"}`:                                  "body: illegal base64 data",
-		`{"topic": "a"} {"topic": "b"}`:                                          "body: want one JSON object, and nothing behind it",
+		`{"topic": "a"} {"topic": "b"}`:                                          "body: want one JSON object, and nothing after it",
 		`{"topic": "a", "pay": "x"}`:                                             `body: json: unknown field \"pay\"`,
 		`{"topic": "a", "payload": "` + strings.Repeat("x", maxBodyBytes) + `"}`: "body: more than 2097152 bytes",
 	} {

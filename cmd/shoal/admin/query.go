@@ -134,7 +134,7 @@ func (e *endpoint) parseQuery(raw string) (Query, error) {
 		case !slices.Contains(e.params, name):
 			return q, fmt.Errorf("unknown parameter %q: want %s", name, cmp.Or(strings.Join(e.params, ", "), "none"))
 		case len(values[name]) > 1:
-			return q, fmt.Errorf("parameter %q is there %d times", name, len(values[name]))
+			return q, fmt.Errorf("parameter %q is given %d times", name, len(values[name]))
 		case v == "":
 			continue
 		}

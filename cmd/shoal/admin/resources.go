@@ -57,7 +57,7 @@ func sessions(r *request) (cluster.Page[cluster.Session], error) {
 func session(r *request) (*cluster.SessionDetails, error) {
 	client := r.query.Client
 	if client == "" {
-		return nil, &Refusal{http.StatusBadRequest, "say whose session: want client"}
+		return nil, &Refusal{http.StatusBadRequest, "a parameter is missing: want client"}
 	}
 	s, err := r.backend.Sessions.Session(r.Context(), client)
 	if err == nil && s == nil {
@@ -68,7 +68,7 @@ func session(r *request) (*cluster.SessionDetails, error) {
 
 func explanation(r *request) (*explain.Explanation, error) {
 	if r.query.Client == "" || r.query.Topic == "" {
-		return nil, &Refusal{http.StatusBadRequest, "say who misses messages of which topic: want client and topic"}
+		return nil, &Refusal{http.StatusBadRequest, "a parameter is missing: want client and topic"}
 	}
 	return r.backend.Diagnostics.Explain(r.Context(), r.query)
 }
@@ -91,7 +91,7 @@ type RetainedMessage struct {
 func retainedMessage(r *request) (*RetainedMessage, error) {
 	topic := r.query.Topic
 	if topic == "" {
-		return nil, &Refusal{http.StatusBadRequest, "say whose retained message: want topic"}
+		return nil, &Refusal{http.StatusBadRequest, "a parameter is missing: want topic"}
 	}
 	m, err := r.backend.Messages.RetainedMessage(r.Context(), topic)
 	if err == nil && m == nil {

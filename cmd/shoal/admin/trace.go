@@ -33,7 +33,7 @@ func trace(r *request) (eventStream, error) {
 	q := &r.query
 	f := event.Filter{Client: q.Client, Topic: q.Filter}
 	if f.Client == "" && f.Topic == "" && q.Address == "" {
-		return nil, &Refusal{http.StatusBadRequest, "say what to trace: want client or topic or address"}
+		return nil, &Refusal{http.StatusBadRequest, "nothing to trace: want client, topic or address"}
 	}
 	if q.Address != "" {
 		f.Address, _ = ParseNetwork(q.Address) // parseQuery has checked it

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"regexp"
 	"strings"
 )
@@ -15,33 +16,52 @@ var errorRewrites = []struct {
 	{regexp.MustCompile(`dial unix (\S+): connect: no such file or directory`), "there is no socket $1"},
 	{regexp.MustCompile(`dial tcp: lookup (\S+?)(?: on \S+)?: (?:no such host|.*server misbehaving|.*Temporary failure in name resolution)`), "the host name $1 is unknown"},
 	{regexp.MustCompile(`dial tcp (\S+): (?:connect: )?(?:i/o timeout|connection timed out|no route to host|network is unreachable)`), "$1 cannot be reached"},
-	{regexp.MustCompile(`dial tcp: address (\S+): (?:missing|too many).*`), "$1 is no address: want host:port"},
+	{regexp.MustCompile(`dial tcp: address (\S+): (?:missing|too many).*`), "$1 is not an address: want host:port"},
 	{regexp.MustCompile(`listen (?:tcp|udp|unix)[46]? (\S+): bind: address already in use`), "$1 is in use by another process"},
-	{regexp.MustCompile(`listen (?:tcp|udp)[46]? (\S+): bind: permission denied`), "$1 needs more rights: choose a port above 1023"},
-	{regexp.MustCompile(`listen (?:tcp|udp)[46]? (\S+): bind: cannot assign requested address`), "$1 is no address of this machine"},
+	{regexp.MustCompile(`listen (?:tcp|udp)[46]? (\S+): bind: permission denied`), "$1 needs privileges: choose a port above 1023"},
+	{regexp.MustCompile(`listen (?:tcp|udp)[46]? (\S+): bind: cannot assign requested address`), "$1 is not an address of this machine"},
 	{regexp.MustCompile(`listen (?:tcp|udp)[46]?: lookup (\S+?)(?: on \S+)?: no such host`), "the host name $1 is unknown"},
 	{regexp.MustCompile(`http: server gave HTTP response to HTTPS client`), "it speaks HTTP without TLS: write http://, and leave out --ca"},
-	{regexp.MustCompile(`tls: first record does not look like a TLS handshake`), "it speaks without TLS"},
+	{regexp.MustCompile(`(?:tls: )?first record does not look like a TLS handshake`), "it does not use TLS"},
 	{regexp.MustCompile(`(?:net/http: HTTP/1.x transport connection broken: )?malformed HTTP (?:response|status code|version).*`), "it does not speak HTTP"},
-	{regexp.MustCompile(`tls: failed to verify certificate: `), ""},
-	{regexp.MustCompile(`tls: failed to find any PEM data in (certificate|key) input`), "the $1 file has no PEM $1"},
-	{regexp.MustCompile(`tls: private key does not match public key`), "the key belongs to another certificate"},
+	{regexp.MustCompile(`(?:tls: )?failed to verify certificate: `), ""},
+	{regexp.MustCompile(`(?:tls: )?failed to find any PEM data in (certificate|key) input`), "the $1 file has no PEM $1"},
+	{regexp.MustCompile(`(?:tls: )?private key does not match public key`), "the key belongs to another certificate"},
 	{regexp.MustCompile(`x509: certificate has expired or is not yet valid: current time (\S+) is (before|after) (\S+)`), "the certificate is not valid now: $1 is $2 $3"},
 	{regexp.MustCompile(` \(possibly because of [^;]*\)`), ""},
 	{regexp.MustCompile(` \((?:unexpected )?EOF\)`), ""},
-	{regexp.MustCompile(`(^|[ (])(?:x509|tls|yaml|net/http): `), "$1"},
+	{regexp.MustCompile(`(^|[ (])(?:x509|yaml|net/http): `), "$1"},
+	{regexp.MustCompile(`((?:remote|local) error: )tls: `), "$1"},
 	{regexp.MustCompile(`mapping values are not allowed in this context`), "this does not fit the line before; check the indentation and the colons"},
 	{regexp.MustCompile(`did not find expected [^;]*`), "this line does not fit the others; check the indentation, brackets and quotes"},
 	{regexp.MustCompile(`found character that cannot start any token`), "want spaces for the indentation, no tabs, and quotes around special characters"},
-	{regexp.MustCompile(`context deadline exceeded(?: \(.*?\))?`), "no answer in time"},
+	{regexp.MustCompile(`context deadline exceeded(?: \(.*?\))?`), "timed out"},
 }
 
 // Plain returns the text of an error for users: without the jargon of libraries, and without
 // characters that would change the terminal.
 func Plain(err error) string {
-	text := err.Error()
+	text := stripTLSPrefix(err.Error(), err)
 	for _, p := range errorRewrites {
 		text = p.found.ReplaceAllString(text, p.means)
 	}
 	return Visible(strings.TrimSpace(text))
+}
+
+// stripTLSPrefix removes from text the "tls: " with which crypto/tls begins its errors. It looks for
+// those among the errors that err wraps, because elsewhere tls may be a key, as in
+// "listeners: secure: tls: cert".
+func stripTLSPrefix(text string, err error) string {
+	if err == nil {
+		return text
+	}
+	if rest, found := strings.CutPrefix(err.Error(), "tls: "); found {
+		text = strings.ReplaceAll(text, err.Error(), rest)
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, one := range joined.Unwrap() {
+			text = stripTLSPrefix(text, one)
+		}
+	}
+	return stripTLSPrefix(text, errors.Unwrap(err))
 }

@@ -9,9 +9,9 @@ import (
 type Authentication struct {
 	PasswordFile string       `yaml:"password-file,omitempty" doc:"file with users and hashed passwords"`
 	Certificate  *Certificate `yaml:"certificate,omitempty" doc:"names from the client certificate"`
-	JWT          *JWT         `yaml:"jwt,omitempty" doc:"signed tokens"`
-	HTTP         *HTTP        `yaml:"http,omitempty" doc:"an HTTP server decides"`
-	SCRAM        *SCRAM       `yaml:"scram,omitempty" doc:"SCRAM-SHA-256, of MQTT 5"`
+	JWT          *JWT         `yaml:"jwt,omitempty" doc:"JSON Web Tokens"`
+	HTTP         *HTTP        `yaml:"http,omitempty" doc:"authentication by an HTTP server"`
+	SCRAM        *SCRAM       `yaml:"scram,omitempty" doc:"SCRAM-SHA-256, for MQTT 5 clients"`
 }
 
 // SCRAM configures enhanced authentication with SCRAM-SHA-256. It uses only those lines of
@@ -23,8 +23,8 @@ type SCRAM struct {
 // Certificate takes the user name and Client Identifier from the client's certificate
 // (docs/security.md).
 type Certificate struct {
-	Username string `yaml:"username,omitempty" doc:"what becomes the user name: cn, dn, san-dns, san-email or san-uri"`
-	ClientID string `yaml:"client-id,omitempty" doc:"what becomes the Client Identifier, in the same way; the client chooses it if missing"`
+	Username string `yaml:"username,omitempty" doc:"certificate field to use as user name: cn, dn, san-dns, san-email or san-uri"`
+	ClientID string `yaml:"client-id,omitempty" doc:"certificate field to use as Client Identifier, with the same values; the client chooses it if missing"`
 }
 
 // JWT accepts signed tokens.
@@ -41,12 +41,12 @@ type JWT struct {
 	Issuer          string            `yaml:"issuer,omitempty" doc:"required issuer (iss)"`
 	Audience        string            `yaml:"audience,omitempty" doc:"required audience (aud)"`
 	Leeway          Duration          `yaml:"leeway,omitempty" doc:"allowed difference between the clocks; 5s if missing"`
-	AllowEndless    bool              `yaml:"allow-endless,omitempty" doc:"accept tokens without an end (exp)"`
+	AllowEndless    bool              `yaml:"allow-endless,omitempty" doc:"accept tokens without an expiry (exp)"`
 	Required        map[string]string `yaml:"required,omitempty" doc:"other claims that the token must have, with their values"`
 	UsernameClaim   string            `yaml:"username-claim,omitempty" doc:"claim with the user name; sub if missing"`
 	ClientIDClaim   string            `yaml:"client-id-claim,omitempty" doc:"claim with the Client Identifier"`
 	GroupsClaim     string            `yaml:"groups-claim,omitempty" doc:"claim with the groups of the user, for access rules"`
-	PermissionClaim string            `yaml:"acl-claim,omitempty" doc:"claim with what the client may do"`
+	PermissionClaim string            `yaml:"acl-claim,omitempty" doc:"claim with the client's permissions"`
 }
 
 // HTTP asks an HTTP server whether a client may connect.
@@ -55,8 +55,8 @@ type HTTP struct {
 	Method       string             `yaml:"method,omitempty" doc:"post (the default), or get with the fields in the query"`
 	Body         *map[string]string `yaml:"body,omitempty" doc:"fields of the request, with placeholders such as ${username}; all that is known of the client if missing"`
 	Timeout      Duration           `yaml:"timeout,omitempty" doc:"how long the answer may take; 5s if missing"`
-	CacheAllowed Duration           `yaml:"cache-allowed,omitempty" doc:"how long the answer yes is remembered; not at all if missing"`
-	CacheDenied  Duration           `yaml:"cache-denied,omitempty" doc:"how long the answer no is remembered; not at all if missing"`
+	CacheAllowed Duration           `yaml:"cache-allowed,omitempty" doc:"how long an accepted login is cached; no caching if missing"`
+	CacheDenied  Duration           `yaml:"cache-denied,omitempty" doc:"how long a refused login is cached; no caching if missing"`
 	Client       HTTPClient         `yaml:",inline"`
 }
 

@@ -11,7 +11,7 @@ import (
 func (c *draft) checkAuthentication() error {
 	var errs []error
 	if c.ACLFile != "" && c.ACLRules != "" {
-		errs = append(errs, fmt.Errorf("%s: %s is there too: which of them decides would not be clear; put all rules into one", c.origin["acl-rules"].where, c.origin["acl-file"].where))
+		errs = append(errs, fmt.Errorf("%s: conflicts with %s; put all rules into one of them", c.origin["acl-rules"].where, c.origin["acl-file"].where))
 	}
 	return errors.Join(append(errs, checkAuthChain(c.section("authentication"), c.PasswordFile, c.Authentication))...)
 }
@@ -43,10 +43,10 @@ func checkAuthChain(at position, passwordFile string, parts []Authentication) er
 			from.Username, from.ClientID = normalizeKey(from.Username), normalizeKey(from.ClientID)
 		}
 		if a.Certificate != nil && a.Certificate.ClientID != "" && passwordFile != "" {
-			errs = append(errs, part.key("certificate").key("client-id").errorf("would not hold for users of password-file, which is asked first: make that file a part behind this one"))
+			errs = append(errs, part.key("certificate").key("client-id").errorf("does not apply to users of password-file, which is checked first: list that file under authentication, after this entry"))
 		}
 		if a.Certificate != nil && a.Certificate.Username == "" && i == len(parts)-1 {
-			errs = append(errs, part.key("certificate").errorf("without username it only checks the client identifier: say username, or add a part that finds out who the user is"))
+			errs = append(errs, part.key("certificate").errorf("without username it checks only the Client Identifier: set username, or add an entry that identifies the user"))
 		}
 		if a.JWT != nil && a.JWT.From != "" && normalizeChoice(&a.JWT.From, "password", "username") != nil {
 			errs = append(errs, part.key("jwt").key("from").errorf("%q: want password or username", a.JWT.From))
@@ -79,9 +79,9 @@ func (c *draft) checkSecrets() error {
 	}
 	switch {
 	case set != "" && len(missing) > 0:
-		return fmt.Errorf("%s: %s missing: certificates and the key of gossip guard the nodes together (shoal cluster secrets makes them)", set, strings.Join(missing, ", "))
+		return fmt.Errorf("%s: %s missing: the nodes need both certificates and a gossip key (shoal cluster secrets creates them)", set, strings.Join(missing, ", "))
 	case set != "" && c.InsecureCluster:
-		return fmt.Errorf("%s: --insecure-cluster says the contrary: leave one of them out, or see --cluster-security", set)
+		return fmt.Errorf("%s: conflicts with --insecure-cluster: remove one of them, or see --cluster-security", set)
 	case set == "" && c.ClusterSecurity != "require":
 		return fmt.Errorf("%s: needs %s", c.origin["cluster-security"].where, strings.Join(missing, ", "))
 	case set != "" || c.InsecureCluster:
@@ -89,7 +89,7 @@ func (c *draft) checkSecrets() error {
 	}
 	for _, name := range []string{"gossip-addr", "rpc-addr"} {
 		if addr := keyByName(name).format(c.Config); !Loopback(addr) {
-			return fmt.Errorf("%s: %q: whoever reaches this port could become a node, and read and change everything; make secrets with shoal cluster secrets and give them with %s, or say that it is meant with --insecure-cluster", c.origin[name].where, addr, strings.Join(missing, ", "))
+			return fmt.Errorf("%s: %q: whoever reaches this port could become a node, and read and change everything; create secrets with shoal cluster secrets and pass them with %s, or allow it explicitly with --insecure-cluster", c.origin[name].where, addr, strings.Join(missing, ", "))
 		}
 	}
 	return nil
@@ -99,11 +99,11 @@ func (c *draft) checkSecrets() error {
 func (c *draft) checkHTTP() error {
 	switch {
 	case c.HTTPTLSCert != "" && c.HTTPTLSKey == "":
-		return fmt.Errorf("%s: --http-tls-key is missing: TLS wants a certificate and its key", c.origin["http-tls-cert"].where)
+		return fmt.Errorf("%s: --http-tls-key is missing: TLS needs a certificate and its key", c.origin["http-tls-cert"].where)
 	case c.HTTPTLSCert == "" && c.HTTPTLSKey != "":
-		return fmt.Errorf("%s: --http-tls-cert is missing: TLS wants a certificate and its key", c.origin["http-tls-key"].where)
+		return fmt.Errorf("%s: --http-tls-cert is missing: TLS needs a certificate and its key", c.origin["http-tls-key"].where)
 	case c.HTTPProtectMetrics && c.HTTPTokenFile == "":
-		return fmt.Errorf("%s: there is no token to ask for: name one with --http-token-file", c.origin["http-protect-metrics"].where)
+		return fmt.Errorf("%s: needs --http-token-file", c.origin["http-protect-metrics"].where)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func TestSecretsBetweenNodes(t *testing.T) {
 		{name: "for others, as is meant", args: "--gossip-addr=:1 --rpc-addr=:2 --insecure-cluster"},
 		{name: "for others, with secrets", args: "--gossip-addr=:1 --rpc-addr=:2 " + all},
 		{name: "secrets on this host only", args: all},
-		{name: "secrets and a word that none are wanted", args: all + " --insecure-cluster", want: "--insecure-cluster says the contrary"},
+		{name: "secrets and a word that none are wanted", args: all + " --insecure-cluster", want: "conflicts with --insecure-cluster"},
 		{name: "no authority", args: "--cluster-cert=plain --cluster-key=plain --gossip-key-file=plain", want: "--cluster-ca missing"},
 		{name: "no certificate", args: "--cluster-ca=plain --cluster-key=plain --gossip-key-file=plain", want: "--cluster-cert missing"},
 		{name: "no key", args: "--cluster-ca=plain --cluster-cert=plain --gossip-key-file=plain", want: "--cluster-key missing"},
@@ -41,7 +41,7 @@ func TestGuardsOfHTTP(t *testing.T) {
 	}{
 		{name: "a token", args: "--http-token-file=plain"},
 		{name: "a token for metrics too", args: "--http-token-file=plain --http-protect-metrics"},
-		{name: "metrics without a token", args: "--http-protect-metrics", want: "--http-protect-metrics: there is no token to ask for: name one with --http-token-file"},
+		{name: "metrics without a token", args: "--http-protect-metrics", want: "--http-protect-metrics: needs --http-token-file"},
 		{name: "TLS", args: "--http-tls-cert=plain --http-tls-key=plain"},
 		{name: "a certificate alone", args: "--http-tls-cert=plain", want: "--http-tls-cert: --http-tls-key is missing"},
 		{name: "a key alone", args: "--http-tls-key=plain", want: "--http-tls-key: --http-tls-cert is missing"},
@@ -63,11 +63,11 @@ func TestChainOfAuthentication(t *testing.T) {
 		{name: "two methods", file: "authentication:\n- scram: {file: plain}\n- http: {url: 'http://a'}\n- scram: {file: plain}\n", want: "c.yaml:4: authentication: part 3: want one scram at most"},
 		{name: "a certificate that only checks, and who the user is", file: "authentication:\n- certificate: {client-id: cn}\n- password-file: plain\n"},
 		{name: "a certificate that only checks", file: "authentication:\n- password-file: plain\n- certificate: {client-id: cn}\n",
-			want: "c.yaml:3: authentication: part 2: certificate: without username it only checks the client identifier"},
+			want: "c.yaml:3: authentication: part 2: certificate: without username it checks only the Client Identifier"},
 		{name: "a certificate that password-file goes round", args: "--password-file=plain", file: "authentication:\n- certificate: {username: cn, client-id: cn}\n",
-			want: "c.yaml:2: authentication: part 1: certificate: client-id: would not hold for users of password-file"},
+			want: "c.yaml:2: authentication: part 1: certificate: client-id: does not apply to users of password-file"},
 		{name: "rules of one kind", args: "--acl-file=plain"},
-		{name: "rules of both kinds", args: "--acl-file=plain", file: "acl-rules: plain\n", want: "c.yaml:1: acl-rules: --acl-file is there too"},
+		{name: "rules of both kinds", args: "--acl-file=plain", file: "acl-rules: plain\n", want: "c.yaml:1: acl-rules: conflicts with --acl-file"},
 	} {
 		t.Run(tc.name, func(t *testing.T) { expectError(t, tc.args, tc.file, tc.want) })
 	}
@@ -104,7 +104,7 @@ func TestBans(t *testing.T) {
 		} {
 			want := ""
 			if tc.wrong {
-				want = "c.yaml:2: limits: " + rule + ": events: want how many are too many"
+				want = "c.yaml:2: limits: " + rule + ": events: want the number of allowed events, 1 or more"
 			}
 			expectError(t, "", "limits:\n  "+rule+": "+tc.given+"\n", want)
 		}
@@ -120,7 +120,7 @@ func TestNothingInAList(t *testing.T) {
 		"listeners:\n- {name: x, addr: '127.0.0.1:1', protocol: ws, origins: [~]}\n":                  "listeners: x: origins: part 1: is empty",
 		"listeners:\n- {name: x, addr: '127.0.0.1:1', protocol: ws, origins: []}\n":                   "listeners: x: origins: is empty",
 		"limits:\n  addresses: {events: 3, exempt: [null]}\n":                                         "limits: addresses: exempt: part 1: is empty",
-		"limits:\n  users: {null: {max-connections: 1}}\n":                                            "limits: users: null: means no name here; write it in quotes",
+		"limits:\n  users: {null: {max-connections: 1}}\n":                                            "limits: users: null: YAML reads this name as null; write it in quotes",
 		"authentication:\n- jwt: {algorithms: [HS256], secret-file: plain, audience: }\n":             "part 1: jwt: audience: is empty",
 		"authentication:\n- jwt: {algorithms: [HS256], secret-file: plain, acl-claim: ''}\n":          "part 1: jwt: acl-claim: is empty",
 		"authentication:\n- jwt: {algorithms: [HS256], secret-file: plain, required: }\n":             "part 1: jwt: required: is empty",
@@ -149,7 +149,7 @@ func TestAllProblemsAreTold(t *testing.T) {
 	}
 	// Of two users the error comes in the order of their names, so that it is always the same.
 	expectError(t, "", "limits:\n  users: {bob: {max-sessions: -1}, ann: {max-sessions: -2}}\n",
-		"c.yaml:2: limits: users: ann: max-sessions: -2 is below 0; leave the line out for no bound\nc.yaml:2: limits: users: bob: max-sessions: -1 is below 0")
+		"c.yaml:2: limits: users: ann: max-sessions: -2 is below 0; leave the line out for no limit\nc.yaml:2: limits: users: bob: max-sessions: -1 is below 0")
 }
 
 // expectError loads flags and a file, and looks for a text in the error; there must be none

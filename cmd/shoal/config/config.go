@@ -180,7 +180,7 @@ type Config struct {
 func (c *Config) Again() (*Config, error) {
 	next, err := c.reload()
 	if err == nil && next.emptyFile != "" && c.emptyFile == "" {
-		return nil, fmt.Errorf("%s: is empty now; write {} to it if all its keys shall have their defaults", next.emptyFile)
+		return nil, fmt.Errorf("%s: is empty now; write {} to it to reset all keys to their defaults", next.emptyFile)
 	}
 	return next, err
 }

@@ -43,7 +43,7 @@ func (c *draft) deriveDataDir() error {
 		c.DataDir = c.imageDataDir
 		c.origin["data-dir"] = source{fromEnv, envDefaultDataDir, c.imageDataDir}
 	} else if holdsNode(c.imageDataDir) {
-		return fmt.Errorf("%s: %q is empty, but %s holds a node's data; remove data-dir from the file, or set %s to the directory that is meant", from.where, c.DataDir, c.imageDataDir, EnvName("data-dir"))
+		return fmt.Errorf("%s: %q is empty, but %s holds a node's data; remove data-dir from the file, or set %s to the intended directory", from.where, c.DataDir, c.imageDataDir, EnvName("data-dir"))
 	}
 	return nil
 }

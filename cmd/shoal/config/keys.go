@@ -12,8 +12,8 @@ import (
 // the YAML file share, and the functions that parse and print the value.
 type key struct {
 	name         string
-	defaultValue string // the default, in the form a user would write
-	usage        string
+	defaultValue string   // the default, in the form a user would write
+	usage        string   // one line for --help; after a \n, details for the manual
 	isBool       bool     // the flag needs no value
 	isFile       bool     // the value is the path of an existing file
 	isFixed      bool     // the first start decides the value for ever
@@ -25,15 +25,15 @@ type key struct {
 // keys is the table of all keys, in the order in which the help and the effective
 // configuration show them.
 var keys = []key{
-	fixed(text("node-id", "", "stable name of this node (default: the name stored in data-dir, or until the node is in a cluster, default-node-id or the host name)", checkNodeID, func(c *Config) *string { return &c.NodeID })),
-	fixed(text("default-node-id", "", "name of this node if node-id is not set and data-dir is new; nodes of a cluster take their host names instead (default: none)", checkNodeID, func(c *Config) *string { return &c.defaultNodeID })),
+	fixed(text("node-id", "", "stable name of this node (default: the name in data-dir, else default-node-id or the host name)\nThe name in data-dir counts only once the node is in a cluster", checkNodeID, func(c *Config) *string { return &c.NodeID })),
+	fixed(text("default-node-id", "", "name of this node if node-id is not set and data-dir is new (default: none)\nNodes of a cluster take their host names instead", checkNodeID, func(c *Config) *string { return &c.defaultNodeID })),
 	text("data-dir", "./data", "directory for all data of this node", checkDataDir, func(c *Config) *string { return &c.DataDir }),
 	listenAddr("mqtt-addr", "127.0.0.1:1883", "MQTT listener", func(c *Config) *string { return &c.MQTTAddr }),
 	listenAddr("mqtts-addr", off, "listener for MQTT over TLS", func(c *Config) *string { return &c.MQTTSAddr }),
 	listenAddr("ws-addr", off, "listener for MQTT over WebSocket", func(c *Config) *string { return &c.WSAddr }),
 	listenAddr("wss-addr", off, "listener for MQTT over WebSocket over TLS", func(c *Config) *string { return &c.WSSAddr }),
 	text("ws-path", "", "the only URL path that ws-addr and wss-addr accept (default: any path)", checkURLPath, func(c *Config) *string { return &c.WSPath }),
-	text("unix-socket", "", "path of a Unix socket for clients on this host", checkOptionalSocketPath, func(c *Config) *string { return &c.UnixSocket }),
+	text("unix-socket", "", "path of a Unix socket for clients on this host (default: none)", checkOptionalSocketPath, func(c *Config) *string { return &c.UnixSocket }),
 	{
 		name: "unix-socket-mode", defaultValue: "0660", usage: "file mode of unix-socket; clients need write permission to connect",
 		parse: func(c *Config, v string) (err error) {
@@ -45,7 +45,7 @@ var keys = []key{
 	file("tls-cert", "PEM file with the certificate of mqtts-addr and wss-addr, and its intermediate certificates", func(c *Config) *string { return &c.TLS.Cert }),
 	file("tls-key", "PEM file with the private key of tls-cert", func(c *Config) *string { return &c.TLS.Key }),
 	file("tls-client-ca", "PEM file with the CAs that sign client certificates", func(c *Config) *string { return &c.TLS.ClientCA }),
-	choice("tls-client-cert", "", "client certificates: none, request (optional) or require (default: require if tls-client-ca is set, else none)", func(c *Config) *string { return &c.TLS.ClientCert }, "none", "request", "require"),
+	choice("tls-client-cert", "", "client certificates: none, request or require (default: require with tls-client-ca, else none)\nWith request, a certificate is optional", func(c *Config) *string { return &c.TLS.ClientCert }, "none", "request", "require"),
 	file("tls-crl", "PEM file with the revocation lists (CRLs) of the CAs in tls-client-ca", func(c *Config) *string { return &c.TLS.CRL }),
 	choice("tls-min-version", "1.2", "lowest TLS version for clients: 1.2 or 1.3", func(c *Config) *string { return &c.TLS.MinVersion }, "1.2", "1.3"),
 	{
@@ -62,34 +62,34 @@ var keys = []key{
 			return strings.Join(all, ",")
 		},
 	},
-	boolean("allow-anonymous", "accept clients without user name, password and certificate (default: true if no authentication is configured and only this host can reach the listeners)", func(c *Config) *bool { return &c.AllowAnonymous }),
-	file("password-file", "file with users and hashed passwords in Mosquitto's format; the command \"shoal user\" edits it", func(c *Config) *string { return &c.PasswordFile }),
+	boolean("allow-anonymous", "accept clients without user name, password and certificate (default: true for a local node)\nThe default is true if no authentication is configured and only this host can reach the listeners", func(c *Config) *bool { return &c.AllowAnonymous }),
+	file("password-file", "file with users and hashed passwords in Mosquitto's format; \"shoal user\" edits it", func(c *Config) *string { return &c.PasswordFile }),
 	file("acl-file", "file with access rules in Mosquitto's ACL format", func(c *Config) *string { return &c.ACLFile }),
 	file("acl-rules", "YAML file with access rules, instead of acl-file", func(c *Config) *string { return &c.ACLRules }),
 	listenAddr("http-addr", "127.0.0.1:18083", "HTTP listener for health, metrics and status", func(c *Config) *string { return &c.HTTPAddr }),
-	file("http-token-file", "file with the tokens of the HTTP API; every request needs one (default: none, and only this host can use the API)", func(c *Config) *string { return &c.HTTPTokenFile }),
+	file("http-token-file", "file with the tokens of the HTTP API (default: none, so only this host can use the API)\nWith this file, every request needs a token", func(c *Config) *string { return &c.HTTPTokenFile }),
 	boolean("http-protect-metrics", "require a token of http-token-file for /metrics too", func(c *Config) *bool { return &c.HTTPProtectMetrics }),
-	text("http-audit-file", "", "file to which each request to change something over the HTTP API is appended, as JSON (default: only the log has them)", checkAppendable, func(c *Config) *string { return &c.HTTPAuditFile }),
+	text("http-audit-file", "", "file that records each change requested over the HTTP API, as JSON (default: none)\nThe log has these requests in any case", checkAppendable, func(c *Config) *string { return &c.HTTPAuditFile }),
 	file("http-tls-cert", "PEM file with the certificate of http-addr; http-addr then accepts HTTPS only", func(c *Config) *string { return &c.HTTPTLSCert }),
 	file("http-tls-key", "PEM file with the private key of http-tls-cert", func(c *Config) *string { return &c.HTTPTLSKey }),
 	text("gossip-addr", "127.0.0.1:7946", "gossip listener (TCP and UDP)", checkAddress, func(c *Config) *string { return &c.GossipAddr }),
 	text("rpc-addr", "127.0.0.1:7947", "listener for raft and streams between nodes", checkAddress, func(c *Config) *string { return &c.RPCAddr }),
-	text("advertise-host", "", "host name or address at which other nodes reach this node (default: the host of rpc-addr; if rpc-addr is on all interfaces, node-id if it is set, else the host name)", checkHostName, func(c *Config) *string { return &c.AdvertiseHost }),
-	text("host", "", "name of the machine that this node runs on, if nodes can share a machine; replicas of a shard are placed on different machines if possible", checkHostOrZone, func(c *Config) *string { return &c.Host }),
-	text("zone", "", "zone of that machine, such as a data centre; replicas of a shard are placed in different zones if possible", checkHostOrZone, func(c *Config) *string { return &c.Zone }),
-	text("fencing-socket", "", "Unix socket for \"shoal fencing-agent\", which tells the cluster at once if this process is killed (default: none)", checkOptionalSocketPath, func(c *Config) *string { return &c.FencingSocket }),
-	text("advertise-mqtt", "", "host:port at which clients reach this node; another node that stops sends it to its MQTT 5 clients (default: none)", checkDialable, func(c *Config) *string { return &c.AdvertiseMQTT }),
+	text("advertise-host", "", "host name or address at which other nodes reach this node (default: the host of rpc-addr)\nIf rpc-addr is on all interfaces, the default is node-id if that is set, else the host name", checkHostName, func(c *Config) *string { return &c.AdvertiseHost }),
+	text("host", "", "name of the machine that this node runs on, if nodes can share one (default: none)\nReplicas of a shard are placed on different machines if possible", checkHostOrZone, func(c *Config) *string { return &c.Host }),
+	text("zone", "", "zone of this node, such as a data centre (default: none)\nReplicas of a shard are placed in different zones if possible", checkHostOrZone, func(c *Config) *string { return &c.Zone }),
+	text("fencing-socket", "", "Unix socket for \"shoal fencing-agent\" (default: none)\nThe agent tells the cluster at once if this process is killed", checkOptionalSocketPath, func(c *Config) *string { return &c.FencingSocket }),
+	text("advertise-mqtt", "", "host:port at which clients reach this node (default: none)\nAnother node that stops redirects its MQTT 5 clients to this address", checkDialable, func(c *Config) *string { return &c.AdvertiseMQTT }),
 	{
 		name: "join", usage: "gossip addresses or DNS names of other nodes, comma-separated",
 		parse:  func(c *Config, v string) error { return parseJoin(c, v) },
 		format: func(c *Config) string { return strings.Join(c.Join, ",") },
 	},
-	choice("failure-detection", "normal", "how soon the cluster gives up a node that does not answer: fast (0.8 s, with false alarms on busy machines), normal (2 s, tolerates pauses of a second), or slow (4 s); nodes may differ", func(c *Config) *string { return &c.FailureDetection }, "fast", "normal", "slow"),
+	choice("failure-detection", "normal", "how soon a silent node counts as dead: fast (0.8 s), normal (2 s) or slow (4 s)\nfast raises false alarms on busy machines; normal tolerates pauses of a second. Nodes may have different values", func(c *Config) *string { return &c.FailureDetection }, "fast", "normal", "slow"),
 	fixed(number("bootstrap-expect", "1", "number of nodes that create the cluster; ignored once the cluster exists", 1, maxNodes, func(c *Config) *int { return &c.BootstrapExpect })),
-	fixed(number("shards", "6", "number of shards (raft groups) of a new cluster, which divide the sessions; shoal cluster shards --count adds some later", 1, maxShards, func(c *Config) *int { return &c.Shards })),
+	fixed(number("shards", "6", "number of shards (raft groups) of a new cluster\nThe shards divide the sessions. shoal cluster shards --count adds more later", 1, maxShards, func(c *Config) *int { return &c.Shards })),
 	{
 		name: "replicas", defaultValue: "3", isFixed: true,
-		usage: "replicas of each shard in a new cluster: 3 (any one node may fail), or 5 (any two at once, if there are five nodes); shoal cluster replicas --count changes it later",
+		usage: "replicas of each shard in a new cluster: 3 or 5\nWith 3, any one node may fail; with 5 on five nodes, any two at once. shoal cluster replicas --count changes it later",
 		parse: func(c *Config, v string) error {
 			n, err := value.Int(v)
 			if c.Replicas = int(n); n != 3 && n != 5 {
@@ -100,54 +100,54 @@ var keys = []key{
 		format: func(c *Config) string { return strconv.Itoa(c.Replicas) },
 	},
 	{
-		name: "repair-after", defaultValue: "10m0s", usage: `how long a node may be down before its replicas are made again on other nodes, or "off"; give all nodes the same value`,
+		name: "repair-after", defaultValue: "10m0s", usage: "how long a node may be down before its replicas are rebuilt elsewhere, or \"off\"\nGive all nodes the same value",
 		parse:  parseRepairAfter,
 		format: func(c *Config) string { return formatRepairAfter(c.RepairAfter) },
 	},
-	boolean("insecure-cluster", "allow connections between nodes without TLS; anybody who can reach their ports can read and change everything", func(c *Config) *bool { return &c.InsecureCluster }),
+	boolean("insecure-cluster", "allow connections between nodes without TLS, which is not safe\nAnybody who can reach their ports can read and change everything", func(c *Config) *bool { return &c.InsecureCluster }),
 	file("cluster-ca", "PEM file with the CA that signed the nodes' certificates", func(c *Config) *string { return &c.ClusterCA }),
 	file("cluster-cert", "PEM file with this node's certificate", func(c *Config) *string { return &c.ClusterCert }),
 	file("cluster-key", "PEM file with this node's private key", func(c *Config) *string { return &c.ClusterKey }),
-	choice("cluster-security", "require", "TLS between nodes; to turn it on in a running cluster, set accept on all nodes, then speak, then require. accept: takes both, connects without TLS; speak: takes both, connects with TLS; require: TLS only", func(c *Config) *string { return &c.ClusterSecurity }, "require", "speak", "accept"),
+	choice("cluster-security", "require", "TLS between nodes: require; accept and speak are steps for turning it on\nrequire: TLS only. accept: accepts both, connects without TLS. speak: accepts both, connects with TLS. To turn TLS on in a running cluster, set accept on all nodes, then speak, then require", func(c *Config) *string { return &c.ClusterSecurity }, "require", "speak", "accept"),
 	boolean("cluster-wildcards", "accept wildcard names such as *.example.org in the nodes' certificates", func(c *Config) *bool { return &c.ClusterWildcards }),
 	{
 		name: "cluster-names", defaultValue: "auto", parse: parseClusterNames, format: formatClusterNames,
-		usage: "host names that new nodes may have, comma-separated; * stands for any characters (auto: in a StatefulSet the pods of this node's Service, otherwise any)",
+		usage: "host names that new nodes may have, comma-separated; * matches any characters\nauto: in a StatefulSet the pods of this node's Service, otherwise any name",
 	},
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
-	reloaded(applyLimits, countOrAuto("max-queued-messages", "maximum queued messages of a persistent session (auto: max-total-queued-messages, at least 100,000; transient sessions: 1,000)", func(c *Config) *int { return &c.MaxQueuedMessages })),
-	reloaded(applyLimits, size("max-queued-bytes", "default", "default", "maximum size of the queued messages of a persistent session; \"default\" is 2GiB, which is the most", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
-	reloaded(applyLimits, choice("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject (drops the new message and tells its QoS 1 publisher), or block (publishers wait)", func(c *Config) *string { return &c.QueueOverflow }, dropOldest, "drop-new", "reject", "block")),
-	countOrAuto("max-retained-messages", "maximum retained messages in the cluster; further ones are refused (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxRetainedMessages }),
-	size("max-retained-bytes", "4GiB", off, "maximum size of all retained messages in the cluster, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxRetainedBytes }),
-	countOrAuto("max-sessions", "maximum persistent sessions in the cluster; further ones are refused at CONNECT (auto: one for each 4KiB of memory-limit)", func(c *Config) *int { return &c.MaxSessions }),
-	countOrAuto("max-total-queued-messages", "maximum queued messages of all persistent sessions together; beyond it queue-overflow applies to the longest queues (auto: one for each 512 bytes of memory-limit)", func(c *Config) *int { return &c.MaxTotalQueued }),
-	size("max-sessions-bytes", "auto", "auto", "maximum memory for the subscriptions of all persistent sessions and the Wills of all clients; further ones are refused (auto: a quarter of memory-limit)", func(c *Config) *int64 { return &c.MaxSessionsBytes }),
-	size("max-subscription-bytes", "1MiB", off, "maximum total size of the Topic Filters over 100 bytes in a persistent session, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxSubscriptionBytes }),
-	size("max-will-bytes", "16KiB", off, "maximum size of a Will (topic, payload and properties), or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxWillBytes }),
-	choice("denied-publish", "drop", "what happens when a client publishes without permission: drop (the message; MQTT 5 clients get an error for QoS 1 and 2), or disconnect (the client)", func(c *Config) *string { return &c.DeniedPublish }, "drop", "disconnect"),
-	choice("session-owner", "anybody", "who may connect with the Client Identifier of an existing session: anybody, or only the user that the session belongs to", func(c *Config) *string { return &c.SessionOwner }, "anybody", "user"),
-	choice("overlapping-subscriptions", "separate", "how a client gets a message that matches several of its subscriptions: separate (a copy for each Subscription Identifier), or single (one copy with all identifiers)", func(c *Config) *string { return &c.OverlappingSubscriptions }, "separate", "single"),
-	choice("shared-strategy", "round-robin", "which member of a shared subscription gets a message: round-robin, random, sticky (one member for each publisher), hash (one member for each topic), or local (clients of this node first)", func(c *Config) *string { return &c.SharedStrategy }, "round-robin", "random", "sticky", "hash", "local"),
-	size("queue-memory", "auto", "auto", "maximum memory for stored messages, at most half of memory-limit; the rest is read from disk when needed (auto: 512MiB, or an eighth of memory-limit if that is less)", func(c *Config) *int64 { return &c.QueueMemory }),
-	size("min-free-bytes", "256MiB", off, "minimum free disk space; below it, messages that must be stored are refused, or \"off\"", func(c *Config) *int64 { return &c.MinFreeBytes }),
-	choice("log-engine", "segments", "format of the raft log: segments (one flush of the disk for each commit), or bbolt (two); a start converts an existing log, but not during an upgrade", func(c *Config) *string { return &c.LogEngine }, "segments", "bbolt"),
-	size("memory-limit", "auto", "auto", "maximum memory of the process; near it, new clients are refused, then publishers slowed, then clients disconnected (auto: GOMEMLIMIT, or three quarters of the container's or the machine's memory)", func(c *Config) *int64 { return &c.MemoryLimit }),
+	reloaded(applyLimits, countOrAuto("max-queued-messages", "maximum queued messages of a persistent session\nauto: max-total-queued-messages, at least 100,000. Transient sessions: 1,000", func(c *Config) *int { return &c.MaxQueuedMessages })),
+	reloaded(applyLimits, size("max-queued-bytes", "default", "default", "maximum bytes in the queue of a persistent session; \"default\" is 2GiB, the upper limit", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
+	reloaded(applyLimits, choice("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject or block\nreject drops the new message and tells its QoS 1 publisher. block makes publishers wait", func(c *Config) *string { return &c.QueueOverflow }, dropOldest, "drop-new", "reject", "block")),
+	countOrAuto("max-retained-messages", "maximum retained messages in the cluster; further ones are refused\nauto: one for each 4KiB of memory-limit", func(c *Config) *int { return &c.MaxRetainedMessages }),
+	size("max-retained-bytes", "4GiB", off, "maximum bytes of all retained messages in the cluster, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxRetainedBytes }),
+	countOrAuto("max-sessions", "maximum persistent sessions in the cluster; further ones are refused at CONNECT\nauto: one for each 4KiB of memory-limit", func(c *Config) *int { return &c.MaxSessions }),
+	countOrAuto("max-total-queued-messages", "maximum queued messages of all persistent sessions together\nBeyond it, queue-overflow applies to the longest queues. auto: one for each 512 bytes of memory-limit", func(c *Config) *int { return &c.MaxTotalQueued }),
+	size("max-sessions-bytes", "auto", "auto", "maximum bytes of memory for all subscriptions of persistent sessions and all Wills\nFurther ones are refused. auto: a quarter of memory-limit", func(c *Config) *int64 { return &c.MaxSessionsBytes }),
+	size("max-subscription-bytes", "1MiB", off, "maximum total bytes of the long Topic Filters of a persistent session, or \"off\"\nA Topic Filter is long if it has more than 100 bytes", func(c *Config) *int64 { return &c.MaxSubscriptionBytes }),
+	size("max-will-bytes", "16KiB", off, "maximum bytes of a Will (topic, payload and properties), or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxWillBytes }),
+	choice("denied-publish", "drop", "when a client publishes without permission: drop (the message) or disconnect (the client)\nWith drop, MQTT 5 clients get an error for QoS 1 and 2", func(c *Config) *string { return &c.DeniedPublish }, "drop", "disconnect"),
+	choice("session-owner", "anybody", "who may connect to an existing session: anybody, or user (only the user that owns it)", func(c *Config) *string { return &c.SessionOwner }, "anybody", "user"),
+	choice("overlapping-subscriptions", "separate", "copies of a message that matches several subscriptions of a client: separate or single\nseparate: a copy for each Subscription Identifier. single: one copy with all identifiers", func(c *Config) *string { return &c.OverlappingSubscriptions }, "separate", "single"),
+	choice("shared-strategy", "round-robin", "how a shared subscription picks a member: round-robin, random, sticky, hash or local\nsticky: one member for each publisher. hash: one member for each topic. local: clients of this node first", func(c *Config) *string { return &c.SharedStrategy }, "round-robin", "random", "sticky", "hash", "local"),
+	size("queue-memory", "auto", "auto", "maximum bytes of memory for stored messages; the rest is read from disk\nIt is capped at half of memory-limit. auto: 512MiB, or an eighth of memory-limit if that is less", func(c *Config) *int64 { return &c.QueueMemory }),
+	size("min-free-bytes", "256MiB", off, "bytes to keep free on the disk, or \"off\"; below that, new stored messages are refused", func(c *Config) *int64 { return &c.MinFreeBytes }),
+	choice("log-engine", "segments", "format of the raft log: segments or bbolt\nsegments flushes the disk once for each commit, bbolt twice. A start converts an existing log, but not during an upgrade", func(c *Config) *string { return &c.LogEngine }, "segments", "bbolt"),
+	size("memory-limit", "auto", "auto", "maximum bytes of memory for the process, such as 2GiB\nNear the limit, the node refuses new clients, then slows publishers, then disconnects clients. auto: GOMEMLIMIT, or three quarters of the container's or the machine's memory", func(c *Config) *int64 { return &c.MemoryLimit }),
 	number("connect-rate", "0", "maximum new connections per second; 0 means 1,000 for each processor", 0, 1_000_000, func(c *Config) *int { return &c.ConnectRate }),
-	choice("rebalance-clients", off, "what happens if some nodes have many more clients than others after nodes have come or gone: off (they stay until \"shoal cluster rebalance --clients\"), or auto (they are moved)", func(c *Config) *string { return &c.RebalanceClients }, off, "auto"),
-	number("rebalance-rate", "100", "maximum clients that the whole cluster disconnects per second to move them to other nodes", 1, 1_000_000, func(c *Config) *int { return &c.RebalanceRate }),
-	duration("drain-delay", "0s", "how long a stopping node still serves clients while it reports \"not ready\", so that load balancers notice in time", 0, time.Minute, func(c *Config) *time.Duration { return &c.DrainDelay }),
-	duration("sys-interval", "10s", "how often the values of the topics below $SYS are published, 0s for never", minSysInterval, time.Hour, func(c *Config) *time.Duration { return &c.SysInterval }),
-	boolean("client-status", "publish which clients are connected, to the topics $SYS/clients/{Client Identifier}/status", func(c *Config) *bool { return &c.ClientStatus }),
+	choice("rebalance-clients", off, "whether to even out clients after nodes have joined or left: off or auto\nWith off, clients stay until \"shoal cluster rebalance --clients\"", func(c *Config) *string { return &c.RebalanceClients }, off, "auto"),
+	number("rebalance-rate", "100", "maximum clients per second that the cluster disconnects to move them to other nodes", 1, 1_000_000, func(c *Config) *int { return &c.RebalanceRate }),
+	duration("drain-delay", "0s", "how long a stopping node reports \"not ready\" but still serves clients\nThis gives load balancers time to notice", 0, time.Minute, func(c *Config) *time.Duration { return &c.DrainDelay }),
+	duration("sys-interval", "10s", "how often the $SYS topics are published; 0s for never", minSysInterval, time.Hour, func(c *Config) *time.Duration { return &c.SysInterval }),
+	boolean("client-status", "publish which clients are connected, to $SYS/clients/{Client Identifier}/status", func(c *Config) *bool { return &c.ClientStatus }),
 	{
 		name: "log-level", defaultValue: "info", usage: "lowest level to log: debug, info, warn or error", applier: applyLogLevel,
 		parse:  func(c *Config, v string) error { return parseLevel(c, v) },
 		format: func(c *Config) string { return formatLevel(c.LogLevel) },
 	},
 	choice("log-format", "text", "format of the log: text or json", func(c *Config) *string { return &c.LogFormat }, "text", "json"),
-	text("tracing-endpoint", "", "URL of the OpenTelemetry collector (OTLP over HTTP) that gets traces of messages (default: that of OTEL_EXPORTER_OTLP_ENDPOINT, else no traces)", checkCollectorURL, func(c *Config) *string { return &c.TracingEndpoint }),
+	text("tracing-endpoint", "", "URL of the OpenTelemetry collector for traces (default: OTEL_EXPORTER_OTLP_ENDPOINT, else none)\nThe protocol is OTLP over HTTP", checkCollectorURL, func(c *Config) *string { return &c.TracingEndpoint }),
 	{
-		name: "tracing-sample", defaultValue: "0.01", usage: "share of the messages to trace, of those whose publisher sends no traceparent; with one, the publisher decides",
+		name: "tracing-sample", defaultValue: "0.01", usage: "share of messages to trace, from 0 to 1\nIt applies to messages without a traceparent; with one, the publisher decides",
 		parse: func(c *Config, v string) (err error) {
 			c.TracingSample, err = value.Float(v)
 			if err != nil || !(c.TracingSample >= 0 && c.TracingSample <= 1) {

@@ -23,7 +23,7 @@ type Limits struct {
 	MaxConnectBytes Size `yaml:"max-connect-bytes,omitempty" doc:"maximum size of CONNECT; 128KiB if missing"`
 	// PacketTimeout and StallTimeout close connections that make no progress.
 	PacketTimeout Duration `yaml:"packet-timeout,omitempty" doc:"how long a packet may take to arrive; 1m if missing"`
-	StallTimeout  Duration `yaml:"stall-timeout,omitempty" doc:"how long a client may read nothing of what is sent to it; 1m if missing"`
+	StallTimeout  Duration `yaml:"stall-timeout,omitempty" doc:"how long a client may leave its data unread; 1m if missing"`
 }
 
 // minConnectBytes is enough for a Client Identifier, a User Name and a Password of usual
@@ -43,22 +43,22 @@ type ClientLimits struct {
 	MaxPayloadBytes   Size     `yaml:"max-payload-bytes,omitempty" doc:"maximum size of a payload; a larger message is refused, and the connection stays"`
 	MaxInFlight       uint16   `yaml:"max-in-flight,omitempty" doc:"maximum unacknowledged messages to the client; if missing, 128 at first and then as many as it needs and allows"`
 	ReceiveMaximum    uint16   `yaml:"receive-maximum,omitempty" doc:"maximum unacknowledged messages from the client; 1,024 if missing"`
-	NoTopicAliases    bool     `yaml:"no-topic-aliases,omitempty" doc:"allow the client no Topic Aliases, for libraries that use those of a lost connection again"`
-	MaxKeepAlive      Duration `yaml:"max-keep-alive,omitempty" doc:"longest Keep Alive, of MQTT 5 clients"`
+	NoTopicAliases    bool     `yaml:"no-topic-aliases,omitempty" doc:"allow the client no Topic Aliases, for libraries that reuse aliases after a reconnect"`
+	MaxKeepAlive      Duration `yaml:"max-keep-alive,omitempty" doc:"maximum Keep Alive of MQTT 5 clients"`
 	MaxSessionExpiry  Duration `yaml:"max-session-expiry,omitempty" doc:"longest time that a session outlives its connection"`
-	MaxTopicBytes     int      `yaml:"max-topic-bytes,omitempty" doc:"longest Topic Name and Topic Filter"`
+	MaxTopicBytes     int      `yaml:"max-topic-bytes,omitempty" doc:"maximum bytes of a Topic Name or Topic Filter"`
 	MaxTopicLevels    int      `yaml:"max-topic-levels,omitempty" doc:"maximum levels of a Topic Name and Topic Filter"`
 	MaxSubscriptions  int      `yaml:"max-subscriptions,omitempty" doc:"maximum subscriptions of a session; 10,000 if missing, of a transient session 100,000"`
 	MaxQueuedMessages int      `yaml:"max-queued-messages,omitempty" doc:"maximum queued messages of a session, instead of the key max-queued-messages"`
-	MaxQueuedBytes    Size     `yaml:"max-queued-bytes,omitempty" doc:"their maximum size, instead of the key max-queued-bytes"`
+	MaxQueuedBytes    Size     `yaml:"max-queued-bytes,omitempty" doc:"maximum bytes in the queue of a session, instead of the key max-queued-bytes"`
 	ReservedMessages  int      `yaml:"reserved-messages,omitempty" doc:"queued messages that a persistent session keeps when max-total-queued-messages is reached; up to 100 if missing"`
 }
 
 // Quota limits several clients together, on each node.
 type Quota struct {
-	MaxConnections   int     `yaml:"max-connections,omitempty" doc:"maximum connections together, on each node"`
-	PublishRate      float64 `yaml:"publish-rate,omitempty" doc:"published messages per second together, on each node"`
-	PublishBytesRate Size    `yaml:"publish-bytes-rate,omitempty" doc:"bytes of topics and payloads published per second together, on each node"`
+	MaxConnections   int     `yaml:"max-connections,omitempty" doc:"maximum total connections, on each node"`
+	PublishRate      float64 `yaml:"publish-rate,omitempty" doc:"total published messages per second, on each node"`
+	PublishBytesRate Size    `yaml:"publish-bytes-rate,omitempty" doc:"total bytes of topics and payloads published per second, on each node"`
 }
 
 // UserLimits are the limits of a user as a whole and of each of its clients.
@@ -79,8 +79,8 @@ type ListenerLimits struct {
 // Ban is a rule: more than Events events within the time Within lead to a ban for the time
 // For.
 type Ban struct {
-	Events int      `yaml:"events" doc:"how many are allowed; the next one leads to the ban"`
-	Within Duration `yaml:"within,omitempty" doc:"the time in which they are counted"`
+	Events int      `yaml:"events" doc:"number of allowed events; the next one causes the ban"`
+	Within Duration `yaml:"within,omitempty" doc:"time window in which events are counted"`
 	For    Duration `yaml:"for,omitempty" doc:"how long the ban lasts"`
 }
 
@@ -104,7 +104,7 @@ func (l *ClientLimits) check(at position) error {
 	case l.MaxPacketBytes > maxPacketBytes:
 		return at.key("max-packet-bytes").errorf("want %s at most, the largest packet of MQTT", formatSize(maxPacketBytes))
 	case l.MaxPacketBytes != 0 && l.MaxPacketBytes < minPacketBytes: // often the unit is missing
-		return at.key("max-packet-bytes").errorf("%s: want %d or more: it holds for CONNECT too, so nobody could connect", formatSize(int64(l.MaxPacketBytes)), minPacketBytes)
+		return at.key("max-packet-bytes").errorf("%s: want %d or more: it applies to CONNECT too, so nobody could connect", formatSize(int64(l.MaxPacketBytes)), minPacketBytes)
 	}
 	return errors.Join(
 		checkNotNegative(at, "publish-rate", l.PublishRate), checkNotNegative(at, "request-rate", l.RequestRate),
@@ -116,7 +116,7 @@ func (l *ClientLimits) check(at position) error {
 // checkNotNegative reports a limit below 0.
 func checkNotNegative[N int | float64](at position, key string, n N) error {
 	if n < 0 {
-		return at.key(key).errorf("%v is below 0; leave the line out for no bound", n)
+		return at.key(key).errorf("%v is below 0; leave the line out for no limit", n)
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func (l *Limits) check(at position) error {
 
 func (b *AddressBan) check(at position) error {
 	if b.Events < 0 || b.Events == 0 && (b.Ban != (Ban{}) || len(b.Exempt) > 0) {
-		return at.key("events").errorf("want how many are too many")
+		return at.key("events").errorf("want the number of allowed events, 1 or more")
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (l *Listener) checkAccess(node *Config) error {
 		}
 	}
 	if l.ACLFile != "" && l.ACLRules != "" {
-		errs = append(errs, l.where.key("acl-rules").errorf("acl-file is there too; put all rules into one of them"))
+		errs = append(errs, l.where.key("acl-rules").errorf("conflicts with acl-file; put all rules into one of them"))
 	}
 	_ = normalizeChoice(&l.ClientID, "any", "required", "username") // a wrong word is reported below
 	switch at := l.where.key("client-id"); l.ClientID {

@@ -231,7 +231,7 @@ func (l *Listener) checkIPVersion() error {
 	case l.IPVersion != 4 && l.IPVersion != 6:
 		return errors.New("want 4 or 6")
 	case l.unixPath() != "" || err == nil && at.Addr().Is4() != (l.IPVersion == 4):
-		return fmt.Errorf("%s is no address of this version", l.Addr)
+		return fmt.Errorf("%s is not an address of this IP version", l.Addr)
 	}
 	return nil
 }
@@ -258,7 +258,7 @@ func (l *Listener) completePath() error {
 // complete sets defaults and checks the values. where is the listener's place.
 func (t *ListenerTLS) complete(where position) error {
 	if t.Cert == "" || t.Key == "" {
-		return where.errorf("TLS wants a certificate and its key (tls-cert and tls-key, or cert and key of tls)")
+		return where.errorf("TLS needs a certificate and its key (tls-cert and tls-key, or cert and key of tls)")
 	}
 	at := where.key("tls")
 	for _, f := range []struct{ key, path string }{{"cert", t.Cert}, {"key", t.Key}, {"client-ca", t.ClientCA}, {"crl", t.CRL}} {
@@ -281,9 +281,9 @@ func (t *ListenerTLS) complete(where position) error {
 	}
 	switch {
 	case t.ClientCert != "none" && t.ClientCA == "":
-		return where.errorf("client certificates are asked for: client-ca must name the authorities that they are checked with")
+		return where.errorf("client certificates need client-ca, the CAs that verify them")
 	case t.CRL != "" && t.ClientCert == "none":
-		return where.errorf("crl is for client certificates, which are not asked for")
+		return where.errorf("crl applies to client certificates, but the listener requests none")
 	}
 	return nil
 }
@@ -335,7 +335,7 @@ func (c *draft) checkAnonymous() error {
 			allow := c.AllowAnonymous && (isExplicit || !l.Authenticates())
 			l.AllowAnonymous = &allow
 			if !isExplicit && allow && !l.isRestricted() {
-				errs = append(errs, fmt.Errorf("%s: %q: this listener would let anyone in from beyond this host; bind to 127.0.0.1, configure authentication (password-file), or say that it is meant with --allow-anonymous", l.where, l.Addr))
+				errs = append(errs, fmt.Errorf("%s: %q: this listener would accept anonymous clients from other hosts; bind to 127.0.0.1, configure authentication (password-file), or allow it explicitly with --allow-anonymous", l.where, l.Addr))
 			}
 		}
 		open = open || *l.AllowAnonymous || l.Authenticates()

@@ -84,7 +84,7 @@ listeners:
 // TestWhoIsLetInWithoutAName: a listener that others can reach lets nobody in without
 // authentication, unless somebody says so.
 func TestWhoIsLetInWithoutAName(t *testing.T) {
-	const open = "this listener would let anyone in from beyond this host"
+	const open = "this listener would accept anonymous clients from other hosts"
 	const nobody = "nobody could connect"
 	for _, tc := range []struct {
 		name string

@@ -21,7 +21,7 @@ const FileFlag = "config"
 func AddFlags(fs *pflag.FlagSet) {
 	fs.StringP(FileFlag, "c", "", "YAML file with any of these keys")
 	for _, k := range keys {
-		usage := k.usage
+		usage, _, _ := strings.Cut(k.usage, "\n")
 		if k.defaultValue != "" {
 			usage += fmt.Sprintf(" (default %s)", k.defaultValue)
 		}
@@ -30,6 +30,16 @@ func AddFlags(fs *pflag.FlagSet) {
 			f.NoOptDefVal = "true"
 		}
 	}
+}
+
+// Details returns what the manual says about a key's flag in addition to its line of help: sentences
+// without the last full stop, or "".
+func Details(f *pflag.Flag) string {
+	if !IsKey(f) {
+		return ""
+	}
+	_, details, _ := strings.Cut(keyByName(f.Name).usage, "\n")
+	return details
 }
 
 // IsKey reports whether AddFlags has defined the flag for a key.
@@ -226,7 +236,7 @@ func (c *draft) deriveNodeID() error {
 		return fmt.Errorf("node-id: read host name: %w; set --node-id", err)
 	}
 	if err := checkNodeID(name); err != nil {
-		return fmt.Errorf("node-id: the host name %q cannot be one: %w; set --node-id", name, err)
+		return fmt.Errorf("node-id: the host name %q is not a valid node id: %w; set --node-id", name, err)
 	}
 	c.NodeID = name
 	return nil

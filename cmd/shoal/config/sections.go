@@ -186,7 +186,7 @@ func (p position) readMapping(t reflect.Type) (*yaml.Node, error) {
 		case !known:
 			errs = append(errs, unknownSectionKeyError(fmt.Sprintf("%s:%d", p.file, key.Line), section, key.Value, names))
 		case key.Tag == "!!null": // the decoder would leave it out
-			errs = append(errs, fmt.Errorf("%s:%d: %s: means no name here; write it in quotes", p.file, key.Line, at.name))
+			errs = append(errs, fmt.Errorf("%s:%d: %s: YAML reads this name as null; write it in quotes", p.file, key.Line, at.name))
 		case seen[key.Value]:
 			errs = append(errs, fmt.Errorf("%s:%d: %s: given twice", p.file, key.Line, at.name))
 		case slices.Contains(accessControlTypes, t) && isEmpty(at.node, of):

@@ -23,7 +23,7 @@ type sectionCase struct {
 
 const (
 	wantDuration = "want a duration such as 30s or 5m"
-	belowZero    = "-1 is below 0; leave the line out for no bound"
+	belowZero    = "-1 is below 0; leave the line out for no limit"
 )
 
 // clientCases are the limits of a client, which have their place in three others.
@@ -54,7 +54,7 @@ var quotaCases = []sectionCase{
 }
 
 var banCases = []sectionCase{
-	{key: "events", value: "3", bad: "-3", want: "want how many are too many"},
+	{key: "events", value: "3", bad: "-3", want: "want the number of allowed events, 1 or more"},
 	{key: "within", value: "10s", bad: "soon", want: `"soon": ` + wantDuration, with: "events: 3"},
 	{key: "for", value: "5m0s", bad: "-1s", want: `"-1s": ` + wantDuration, with: "events: 3"},
 }
@@ -86,7 +86,7 @@ var sectionCases = map[string][]sectionCase{
 	"listeners: x": {
 		{key: "name", value: "x", bad: "a b", want: `"a b": want 1 to 64 letters, digits, '.', '_' or '-'`},
 		{key: "addr", value: "unix:/run/s", bad: "'unix:'", want: `"unix:": want a path of 1 to 107 bytes`},
-		{key: "ip-version", value: "4", bad: "6", want: "6: 127.0.0.1:1 is no address of this version"},
+		{key: "ip-version", value: "4", bad: "6", want: "6: 127.0.0.1:1 is not an address of this IP version"},
 		{key: "password-file", value: "plain", bad: "absent", want: wantFile},
 		{key: "authentication", value: "[{password-file: plain}]", bad: "[]", want: "is empty; leave the line out if it is not wanted"},
 		{key: "acl-file", value: "plain", bad: "absent", want: wantFile},

@@ -313,7 +313,7 @@ func addressError(v string) error {
 // checkHostOrZone checks the name of a host or zone.
 func checkHostOrZone(v string) error {
 	if len(v) > 253 || strings.ContainsFunc(v, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return errors.New("want a name of at most 253 letters, digits and signs, without blanks")
+		return errors.New("want a name of at most 253 printable ASCII characters, without spaces")
 	}
 	return nil
 }

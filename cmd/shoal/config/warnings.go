@@ -25,14 +25,14 @@ func (c *Config) Warnings() (all []string) {
 	for _, k := range keys {
 		text := k.format(c)
 		if found := unexpanded.FindString(text); found != "" {
-			warn(k.name, "%s is taken as it is: Shoal replaces no variables and no ~", found)
+			warn(k.name, "%s is used literally: Shoal expands neither variables nor ~", found)
 		} else if value.Trim(text) != text {
 			warn(k.name, "%q: the blanks or quotes are a part of the value", text)
 		}
 	}
 	for _, s := range sections {
 		if found := unexpanded.FindString(s.format(c)); found != "" {
-			all = append(all, fmt.Sprintf("%s: %s: %s is taken as it is: Shoal replaces no variables", c.file, s.name, found))
+			all = append(all, fmt.Sprintf("%s: %s: %s is used literally: Shoal does not expand variables", c.file, s.name, found))
 		}
 	}
 	if c.MQTTSAddr == "" && c.WSSAddr == "" {
@@ -44,13 +44,13 @@ func (c *Config) Warnings() (all []string) {
 		warn("tls-client-ca", "has no effect: tls-client-cert is none")
 	}
 	if c.InsecureCluster {
-		warn("insecure-cluster", "whoever reaches this node's ports for nodes can become one, and read and change everything")
+		warn("insecure-cluster", "anybody who can reach gossip-addr and rpc-addr can join as a node, and read and change everything")
 	}
 	if c.MaxQueuedBytes > queuedBytesCap {
 		warn("max-queued-bytes", "a queue gets %s at most", formatSize(queuedBytesCap))
 	}
 	if c.MemoryLimit > 0 && c.QueueMemory > c.MemoryLimit/2 {
-		warn("queue-memory", "is more than half of memory-limit: stored messages get that half")
+		warn("queue-memory", "is more than half of memory-limit: stored messages are limited to that half")
 	}
 	if i := slices.IndexFunc(c.Join, isRemoteIP); i >= 0 && (Loopback(c.GossipAddr) || Loopback(c.RPCAddr)) {
 		warn("join", "%s cannot reach this node: gossip-addr or rpc-addr is on loopback", c.Join[i])

@@ -57,7 +57,7 @@ func TestConsole(t *testing.T) {
 	p.fill("Token of the HTTP API", token)
 	p.click("Log in")
 
-	p.shows(".health", "All is well")
+	p.shows(".health", "Healthy")
 	p.shows("main", "Leads")
 	p.shows(".tiles", "Connected clients")
 	p.shows(".tiles", "Nodes that may fail")

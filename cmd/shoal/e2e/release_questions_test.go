@@ -20,10 +20,8 @@ import (
 // check looks for something that only the other node knows.
 func TestReleaseQuestions(t *testing.T) {
 	skipIfShort(t)
-	eachRelease(t, func(t *testing.T, r releasetest.Release) {
-		if !hasOperators(r) {
-			return
-		}
+	t.Parallel()
+	for _, r := range releasetest.All[1:] { // the first release has no questions
 		c := newCluster(t, 2, 1)
 		old, now := c.nodes[0], c.nodes[1]
 		old.program = r.Program(t)
@@ -37,7 +35,7 @@ func TestReleaseQuestions(t *testing.T) {
 		c.awaitReady()
 		c.awaitVersion(formats.LastFormat)
 		askAllQuestions(t, now, old, "3")
-	})
+	}
 }
 
 // writeLimits writes a configuration that bans a client at its second connection.

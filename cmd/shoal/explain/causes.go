@@ -76,7 +76,7 @@ func sessionEndedVerdict(f *facts, e *event.Event) *verdict {
 	case strings.Contains(e.Reason, "Clean Start"):
 		v.reason, v.todo = CleanStart, "To keep its session, the client has to connect with Clean Start 0 (MQTT 3: Clean Session 0)."
 	case strings.Contains(e.Reason, "Expiry"):
-		v.reason, v.todo = SessionExpired, "The client has to come back sooner, or to connect with a longer Session Expiry Interval."
+		v.reason, v.todo = SessionExpired, "The client has to reconnect sooner, or to connect with a longer Session Expiry Interval."
 	}
 	return v
 }
@@ -254,7 +254,7 @@ func checkDropped(f *facts) *verdict {
 		}
 	}
 	if e.Kind == event.Expire {
-		v.reason, v.todo = Expired, "Publish with a longer Message Expiry Interval, or let the client come sooner."
+		v.reason, v.todo = Expired, "Publish with a longer Message Expiry Interval, or let the client reconnect sooner."
 	}
 	v.text = fmt.Sprintf("%s of %q for %q %s lost, the last %s: %s%s.", messagesText(max(e.Count, 1)), f.Topic, f.Client,
 		map[bool]string{true: "was", false: "were"}[e.Count <= 1], f.ago(e.Time), e.Reason, limitText(f, v.reason))
@@ -281,9 +281,9 @@ var dropCauses = []struct {
 	reason Reason
 	todo   string
 }{
-	{"oldest", DroppedOldest, "Let the client read faster or come sooner, or raise max-queued-messages."},
-	{"publisher was told", Rejected, "Let the client read faster or come sooner, or raise max-queued-messages."},
-	{"queue", DroppedNew, "Let the client read faster or come sooner, or raise max-queued-messages."},
+	{"oldest", DroppedOldest, "Let the client read faster or reconnect sooner, or raise max-queued-messages."},
+	{"publisher was told", Rejected, "Let the client read faster or reconnect sooner, or raise max-queued-messages."},
+	{"queue", DroppedNew, "Let the client read faster or reconnect sooner, or raise max-queued-messages."},
 	{"large", TooLarge, "Publish smaller messages, or let the client accept larger packets."},
 	{"not connected", OfflineQoS0, "Publish and subscribe with QoS 1 if messages have to wait for the client."},
 	{"read", SlowClient, "Subscribe with QoS 1 if no message may be lost, or let the client read faster."},
@@ -300,7 +300,7 @@ func checkQueued(f *facts) *verdict {
 	n := messagesText(w.Messages)
 	if w.Expired == w.Messages {
 		return &verdict{Expired, fmt.Sprintf("%s of %q expired while waiting for %q, and will not be sent.", n, f.Topic, f.Client),
-			"Publish with a longer Message Expiry Interval, or let the client come sooner."}
+			"Publish with a longer Message Expiry Interval, or let the client reconnect sooner."}
 	}
 	c := f.subscriber
 	switch {
@@ -309,10 +309,10 @@ func checkQueued(f *facts) *verdict {
 			"Nothing is lost. Find out why the client is away."}
 	case c != nil && c.InFlight >= c.Window && (c.Unsent > 0 || w.Messages > c.Waiting.Messages):
 		return &verdict{WaitsForWindow, fmt.Sprintf("%q has not acknowledged %s, and takes %d at a time. Until it answers, %s of %q cannot be sent.", f.Client, messagesText(c.InFlight), c.Window, n, f.Topic),
-			"Nothing is lost. Find out why the client does not acknowledge: it may hang, or handle each message for long."}
+			"Nothing is lost. Find out why the client does not acknowledge: it may hang, or take long for each message."}
 	}
 	return &verdict{Unacknowledged, fmt.Sprintf("%s of %q %s on the way to %q, and it has not acknowledged them.", n, f.Topic, isOrAre(w.Messages), f.Client),
-		"The client has probably got it, but does not answer. After a new connection it gets the message again."}
+		"The client has probably received it, but does not answer. After a new connection it gets the message again."}
 }
 
 // checkDiskFull applies if the shard of the session cannot store new messages.
@@ -361,7 +361,7 @@ func checkOffline(f *facts) *verdict {
 		return &verdict{OfflineQoS0, fmt.Sprintf("%q is not connected, and its subscription %q has QoS 0: such messages are not kept.", f.Client, f.matching[0].Filter),
 			"Subscribe with QoS 1 if messages have to wait for the client."}
 	}
-	return &verdict{OfflineQoS0, fmt.Sprintf("%q is not connected, and no message of %q waits. It has got those that were kept for it, or there were none: messages with QoS 0 are not kept.", f.Client, f.Topic),
+	return &verdict{OfflineQoS0, fmt.Sprintf("%q is not connected, and no message of %q waits. It has received those that were kept for it, or there were none: messages with QoS 0 are not kept.", f.Client, f.Topic),
 		"Publish with QoS 1 if messages have to wait for the client."}
 }
 

@@ -99,9 +99,9 @@ func explainShallowerTopic(filter, name string) string {
 		return ""
 	}
 	if levels[len(levels)-1] == "#" {
-		return fmt.Sprintf("the filter wants %d levels or more, and the topic has %d", len(levels)-1, n)
+		return fmt.Sprintf("the filter needs %d levels or more, and the topic has %d", len(levels)-1, n)
 	}
-	return fmt.Sprintf("the filter wants %d levels, and the topic has %d", len(levels), n)
+	return fmt.Sprintf("the filter needs %d levels, and the topic has %d", len(levels), n)
 }
 
 func explainDifferentLevel(filter, name string) string {

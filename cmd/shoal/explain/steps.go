@@ -228,7 +228,7 @@ func (f *facts) queueText() string {
 	case w == nil:
 		b.WriteString("It is unknown whether messages of the topic wait.")
 	case w.Messages == 0 && w.Partly:
-		fmt.Fprintf(&b, "Among the first %d messages of its queue is none of this topic.", w.Examined)
+		fmt.Fprintf(&b, "None of the first %d messages in its queue has this topic.", w.Examined)
 	case w.Messages == 0:
 		b.WriteString("No message of this topic waits for the client.")
 	default:

@@ -127,7 +127,7 @@ func globalConnections(c *conversion, s *setting) (err error) {
 func globalClients(c *conversion, s *setting) error {
 	n, err := c.limit(s, maxCount)
 	if c.remarks.forget(s); n > 0 {
-		c.remarks.add(closing, s, "all listeners are closed, because Shoal has no one limit for connected and absent clients. Use max-sessions, and max-connections of each listener")
+		c.remarks.add(closing, s, "all listeners are closed, because Shoal has no combined limit for connected and absent clients. Use max-sessions, and max-connections of each listener")
 	}
 	return err
 }

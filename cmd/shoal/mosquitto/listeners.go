@@ -231,7 +231,7 @@ func (c *conversion) opened() []*listener {
 	switch from := c.implied.from; {
 	case from == nil:
 		for _, s := range c.implied.lines {
-			c.report(note, s, "left out: it stands above the first listener line of its file, so it holds for none of the listeners")
+			c.report(note, s, "left out: it stands above the first listener line of its file, so it applies to none of the listeners")
 		}
 	case from.key != "port" && from.key != "bind_address":
 		c.report(note, from, "this stands above the first listener line of its file, so it opens another listener, on port %d", defaultPort)
@@ -317,7 +317,7 @@ func checkAddresses(all []*listener) {
 		case l.host != "" && notIP != nil && !hostName.MatchString(l.host):
 			l.remarks.add(closing, l.from, "the listener is closed, because %q is neither an IP address nor a host name", l.host)
 		case l.socket == "" && l.ipVersion != 0 && l.ipVersion != l.version():
-			l.remarks.add(closing, l.from, "the listener is closed, because %s is no address of its socket_domain", l.host)
+			l.remarks.add(closing, l.from, "the listener is closed, because %s is not an address of its socket_domain", l.host)
 		case len(l.socket) > maxSocketPath:
 			l.remarks.add(closing, l.from, "the listener is closed, because the path of a Unix socket has %d bytes at most", maxSocketPath)
 		case l.socket != "" && l.proxied:

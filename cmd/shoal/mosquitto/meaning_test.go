@@ -128,7 +128,7 @@ func TestBlockers(t *testing.T) {
 		// These let nobody do more.
 		{two + "connection a\naddress b\ntopic # both", ":4: connection: ", "1 2"},
 		{two + "queue_qos0_messages true", ":4: queue_qos0_messages: ", "1 2"},
-		{two + "acl_file /absent", "believes every user name", "1 2"},
+		{two + "acl_file /absent", "trusts every user name", "1 2"},
 	} {
 		r := convert(t, c.text)
 		if len(r.Blockers) == 0 || !strings.Contains(r.Blockers[0], c.blocker) {

@@ -103,9 +103,9 @@ func (c *conversion) convertSecurity(l *listener, item *config.Listener) {
 			l.remarks.add(note, l.from, "without a listener line Mosquitto lets anonymous clients in. Remove allow-anonymous before other hosts can connect")
 		}
 	case l.usernameAsID:
-		l.remarks.add(closing, l.from, "the listener is closed: use_username_as_clientid needs user names, and Shoal believes only those that it has authenticated. Add password-file")
+		l.remarks.add(closing, l.from, "the listener is closed: use_username_as_clientid needs user names, and Shoal trusts only those that it has authenticated. Add password-file")
 	case anonymous && item.ACLFile != "" && mayNameUsers(item.ACLFile):
-		l.remarks.add(blocker, l.from, "without a password file, Mosquitto believes every user name. Shoal takes all clients for anonymous, so user lines and %%u in %s would allow nothing. Add password-file", item.ACLFile)
+		l.remarks.add(blocker, l.from, "without a password file, Mosquitto trusts every user name. Shoal treats all clients as anonymous, so user lines and %%u in %s would allow nothing. Add password-file", item.ACLFile)
 	}
 }
 

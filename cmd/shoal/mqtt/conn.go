@@ -33,7 +33,7 @@ var _ transport.User = (*conn)(nil)
 // pingTimeout is how long a server may take to answer PINGREQ.
 const pingTimeout = 10 * time.Second
 
-var errPingTimeout = fmt.Errorf("connection lost: the server has answered nothing for %v", pingTimeout)
+var errPingTimeout = fmt.Errorf("connection lost: no answer from the server for %v", pingTimeout)
 
 // scratch is memory that a reader reuses for each packet.
 type scratch struct {
@@ -193,7 +193,7 @@ func (cn *conn) handle(s *scratch, h packet.Header, body []byte) error {
 	case *packet.Disconnect:
 		return fmt.Errorf("disconnected by the server with %w", &Refusal{Code: p.Code, Reason: p.ReasonString})
 	default:
-		return &packet.Error{Code: packet.CodeProtocolError, Packet: h.Type, Reason: "not expected from a server now"}
+		return &packet.Error{Code: packet.CodeProtocolError, Packet: h.Type, Reason: "unexpected packet from the server"}
 	}
 	return nil
 }

@@ -183,7 +183,7 @@ func TestWhatEndsAClient(t *testing.T) {
 		{&packet.Suback{PacketID: subscribeID, Codes: []packet.Code{packet.CodeNotAuthorized}}, `subscribe to "a": refused with 0x87: not authorized`},
 		{&packet.Suback{PacketID: subscribeID, Codes: []packet.Code{packet.CodeUnspecifiedError}}, `subscribe to "a": refused with 0x80: unspecified error`},
 		{&packet.Publish{HasAlias: true, TopicAlias: 3}, "PUBLISH: unknown topic alias (0x94)"},
-		{&packet.Pingreq{}, "PINGREQ: protocol error: not expected from a server now (0x82)"},
+		{&packet.Pingreq{}, "PINGREQ: protocol error: unexpected packet from the server (0x82)"},
 	} {
 		s := newServer(t)
 		open := s.open(func(o *Options) { o.Subscribe.Subscriptions = []packet.Subscription{{Filter: "a"}} })

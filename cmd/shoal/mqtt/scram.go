@@ -36,7 +36,7 @@ func newSCRAM(p *packet.Connect) (*scramLogin, error) {
 // answer answers a challenge.
 func (l *scramLogin) answer(challenge *packet.Auth) (packet.Packet, error) {
 	if l == nil {
-		return nil, errors.New("the server asks for a proof of another kind than a password")
+		return nil, errors.New("the server asks for an authentication method other than SCRAM-SHA-256")
 	}
 	proof, err := l.conversation.Step(string(challenge.AuthData))
 	if err != nil {

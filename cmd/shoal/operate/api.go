@@ -59,7 +59,7 @@ func (a *api) target() (base string, client *http.Client, err error) {
 		scheme = "https://"
 	}
 	if strings.Contains(a.addr, "://") && a.addrName() == "SHOAL_HTTP_ADDR" {
-		return "", nil, cli.Usage(fmt.Errorf("SHOAL_HTTP_ADDR %q: is where a node listens, host:port; SHOAL_API_ADDR tells commands which node to ask", a.addr))
+		return "", nil, cli.Usage(fmt.Errorf("SHOAL_HTTP_ADDR %q: want host:port, the address at which a node listens; to choose the node that commands ask, set SHOAL_API_ADDR", a.addr))
 	}
 	if base = strings.TrimSuffix(a.addr, "/"); !strings.Contains(base, "://") {
 		if _, port, err := net.SplitHostPort(base); err != nil || port == "" {
@@ -115,7 +115,7 @@ func (a *api) callWithoutTimeout(ctx context.Context, what, method, path string,
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
 	if err != nil {
-		return unreachableError{fmt.Errorf("%s: the answer of %s broke off: %w", what, resp.Request.URL.Host, err)}
+		return unreachableError{fmt.Errorf("%s: the answer of %s was cut short: %w", what, resp.Request.URL.Host, err)}
 	}
 	if err := json.Unmarshal(text, answer); err != nil {
 		return fmt.Errorf("%s: read answer of %s: %w", what, resp.Request.URL.Host, err)
@@ -152,7 +152,7 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 	}
 	resp, err := client.Do(r)
 	if errors.Is(ctx.Err(), context.Canceled) && method != http.MethodGet {
-		return nil, fmt.Errorf("%s: interrupted before the answer, so it may have been done all the same", what)
+		return nil, fmt.Errorf("%s: interrupted before the answer; the request may still have been carried out", what)
 	}
 	if err != nil {
 		return nil, unreachableError{fmt.Errorf("%s: no answer from %s: %w (--http-addr names a node to ask)", what, addr, explainHTTPError(err))}
@@ -163,12 +163,12 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
 	if err != nil {
-		return nil, unreachableError{fmt.Errorf("%s: the answer of %s broke off: %w", what, addr, err)}
+		return nil, unreachableError{fmt.Errorf("%s: the answer of %s was cut short: %w", what, addr, err)}
 	}
 	switch resp.StatusCode {
 	case http.StatusBadRequest, http.StatusNotFound, http.StatusConflict: // the body has the reason
 		if strings.Contains(string(text), "HTTP request to an HTTPS server") {
-			return nil, fmt.Errorf("%s: %s wants TLS: write https:// in --http-addr, and give the node's CA with --ca", what, addr)
+			return nil, fmt.Errorf("%s: %s requires TLS: write https:// in --http-addr, and give the node's CA with --ca", what, addr)
 		}
 		if strings.Contains(string(text), "MQTT over WebSocket") {
 			return nil, fmt.Errorf("%s: %s is a listener for MQTT over WebSocket: give the node's http-addr with --http-addr", what, addr)

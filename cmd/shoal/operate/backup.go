@@ -88,7 +88,7 @@ What clients notice:
 - Messages that subscribers have acknowledged since the backup come again, also with
   QoS 2. A QoS 2 message comes once if its PUBREC was stored before the backup.
 - A publisher that repeats a QoS 2 message which got its PUBREC before the backup
-  does not double it. If the message was sent later, it may be doubled.
+  does not duplicate it. If the message was sent later, it may arrive twice.
 - All clients count as disconnected: Wills are published, unless their clients come
   back within the Will Delay Interval. Session Expiry Intervals begin anew.
 - Message Expiry Intervals have gone on since the backup.`,
@@ -230,7 +230,7 @@ func writeBackupSummary(out io.Writer, c *backup.Contents) error {
 	fmt.Fprintf(w, "sessions\t%d\nsubscriptions\t%d\nqueued messages\t%d\nretained messages\t%d\nWills\t%d\nQoS 2 exchanges\t%d\n",
 		x.Sessions, x.Subscriptions, x.Queued, x.Retained, x.Wills, x.Exchanges)
 	if len(x.Again) > 0 {
-		fmt.Fprintf(w, "begun again\tshards %v: a node was lost while it sent\n", x.Again)
+		fmt.Fprintf(w, "begun again\tshards %v: a node failed during the transfer\n", x.Again)
 	}
 	return w.Flush()
 }

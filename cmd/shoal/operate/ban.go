@@ -36,7 +36,7 @@ func banSelectors(does string) []selector {
 
 const banHelp = `
 
-The ban holds on all nodes, also after a restart. Clients that are connected are
+The ban applies on all nodes, also after a restart. Clients that are connected are
 disconnected (0x98), and refused when they come back (0x8A; MQTT 3: 0x05). Their
 sessions stay: "shoal session delete" deletes one. The HTTP API and its commands
 are not subject to bans.`
@@ -69,14 +69,14 @@ func clientBanCommand() *cobra.Command {
 func banFlags(cmd *cobra.Command, b *admin.NewBan) {
 	a := apiFlags(cmd)
 	var lasts time.Duration
-	cmd.Flags().DurationVar(&lasts, "for", 0, "end the ban after this time, such as 1h; by default it does not end by itself")
-	cmd.Flags().StringVar(&b.Reason, "reason", "", "why; the log and \"shoal ban list\" show it, but clients do not see it")
+	cmd.Flags().DurationVar(&lasts, "for", 0, "end the ban after this time, such as 1h (default: never)")
+	cmd.Flags().StringVar(&b.Reason, "reason", "", "reason for the ban; the log and \"shoal ban list\" show it, but clients do not see it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for _, client := range args {
 			b.Client = client
 		}
 		if len(slices.DeleteFunc([]string{b.Client, b.User, b.Address}, func(s string) bool { return s == "" })) != 1 {
-			return cli.Usage(errors.New("say whom to ban: want one of --client, --user and --address"))
+			return cli.Usage(errors.New("nothing to ban: want exactly one of --client, --user and --address"))
 		}
 		if cmd.Flags().Changed("for") && (lasts < time.Second || lasts > admin.MaxBanTime) {
 			return cli.Usage(fmt.Errorf("--for %v: want a time from 1s to 100 years, or no --for for a ban that does not end by itself", lasts))
@@ -108,7 +108,7 @@ func banRemoveCommand() *cobra.Command {
 			setParam(q, f.param, given[i])
 		}
 		if len(q) != 1 {
-			return cli.Usage(errors.New("say whose ban to end: want one of --client, --user and --address"))
+			return cli.Usage(errors.New("no ban selected: want one of --client, --user and --address"))
 		}
 		var d admin.Deleted
 		if err := a.call(cmd.Context(), "end a ban", http.MethodDelete, "/api/v1/bans?"+q.Encode(), nil, &d); err != nil {

@@ -14,8 +14,8 @@ import (
 
 func canLoseCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "can-lose NODE", Short: "Say whether a node can be stopped now, and why not", Args: cobra.ExactArgs(1),
-		Long: `Say whether a node can be stopped now, and why not.
+		Use: "can-lose NODE", Short: "Check whether a node can be stopped now, and show the reasons", Args: cobra.ExactArgs(1),
+		Long: `Check whether a node can be stopped now, and show the reasons.
 
 The answer is yes if the directory and every shard keep a majority of replicas without
 the node, its clients can connect elsewhere, all other nodes that are up are healthy

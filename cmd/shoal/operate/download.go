@@ -95,7 +95,7 @@ func backupClusterID(name string) (id string, err error) {
 	defer file.Close()
 	r, err := backup.NewReader(file)
 	if errors.Is(err, backup.ErrNoBackup) {
-		return "", errors.New("there is a file that is no backup: delete it, or use another name")
+		return "", errors.New("the file exists and is not a backup: delete it, or use another name")
 	}
 	if err == nil {
 		if b, err := r.Next(); err == nil {
@@ -171,7 +171,7 @@ func (a *api) download(ctx context.Context, name string, out io.Writer) (*backup
 	case w.err != nil:
 		return nil, fmt.Errorf("write %s: %w", name, withoutPath(w.err))
 	case err != nil:
-		return nil, fmt.Errorf("take a backup: the answer of %s broke off, see its log: %w", resp.Request.URL.Host, explainHTTPError(err))
+		return nil, fmt.Errorf("take a backup: the answer of %s was cut short, see its log: %w", resp.Request.URL.Host, explainHTTPError(err))
 	}
 	return c, nil
 }

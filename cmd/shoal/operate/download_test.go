@@ -60,7 +60,7 @@ func TestBackupFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{
-		text:    "write " + text + ": there is a file that is no backup",
+		text:    "write " + text + ": the file exists and is not a backup",
 		missing: "write " + missing + ": no such file or directory",
 		pipe:    "write " + pipe + ": it is not a regular file",
 		dir:     "write " + dir + ": it is not a regular file",

@@ -31,7 +31,7 @@ func TestPlace(t *testing.T) {
 func TestAddressOfNode(t *testing.T) {
 	cmd := topCommand()
 	a := &api{apiLocation: locationFromEnv(func(name string) string { return map[string]string{"SHOAL_HTTP_ADDR": "https://far:18083"}[name] }), cmd: cmd}
-	const want = `SHOAL_HTTP_ADDR "https://far:18083": is where a node listens, host:port; SHOAL_API_ADDR tells commands which node to ask`
+	const want = `SHOAL_HTTP_ADDR "https://far:18083": want host:port, the address at which a node listens; to choose the node that commands ask, set SHOAL_API_ADDR`
 	if _, _, err := a.target(); err == nil || err.Error() != want {
 		t.Errorf("%v, want %s", err, want)
 	}

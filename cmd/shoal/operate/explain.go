@@ -19,8 +19,8 @@ import (
 
 func explainCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "explain --client CLIENT --topic TOPIC", Short: "Say why a client got no messages of a topic", Args: cobra.NoArgs,
-		Long: `Say why a client got no messages of a topic, and what to do about it.
+		Use: "explain --client CLIENT --topic TOPIC", Short: "Explain why a client got no messages of a topic", Args: cobra.NoArgs,
+		Long: `Explain why a client got no messages of a topic, and what to do about it.
 
 The command asks all nodes of the cluster. It looks at the client's session, its
 subscriptions, the access rules, the way between the nodes, the queue, and the
@@ -34,10 +34,10 @@ forgets them when it restarts.`,
 	var client, topic, at string
 	cmd.Flags().StringVar(&client, "client", "", "Client Identifier of the client that misses messages")
 	cmd.Flags().StringVar(&topic, "topic", "", "topic of these messages, without wildcards")
-	cmd.Flags().StringVar(&at, "at", "", "look only at the 10 minutes before and after this time: 02:15, 2026-12-21T02:15:00Z, or how long ago, such as 3h")
+	cmd.Flags().StringVar(&at, "at", "", "look only 10 minutes around this time: 02:15, 2026-12-21T02:15:00Z, or 3h for three hours ago")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if client == "" || topic == "" {
-			return cli.Usage(errors.New("want --client and --topic: who misses messages of which topic?"))
+			return cli.Usage(errors.New("want both --client and --topic"))
 		}
 		q := url.Values{"client": {client}, "topic": {topic}}
 		if at != "" {

@@ -28,12 +28,12 @@ waits while the node does not run, and ends after the node when it gets SIGTERM.
 		Args: cobra.NoArgs,
 	}
 	cmd.Flags().StringVar(&socket, "fencing-socket", "", "Unix socket of the node: the value of its own fencing-socket")
-	cmd.Flags().StringVar(&format, "log-format", "text", "text or json")
+	cmd.Flags().StringVar(&format, "log-format", "text", "format of the log: text or json")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var log slog.Handler = slog.NewTextHandler(cmd.ErrOrStderr(), nil)
 		switch {
 		case socket == "":
-			return cli.Usage(errors.New("--fencing-socket is missing: which node?"))
+			return cli.Usage(errors.New("--fencing-socket is missing: want the node's socket"))
 		case format == "json":
 			log = slog.NewJSONHandler(cmd.ErrOrStderr(), nil)
 		case format != "text":

@@ -172,7 +172,7 @@ func missingShardsError(shards []string) error {
 	if len(shards) == 0 {
 		return nil
 	}
-	return fmt.Errorf("what %s has is missing here, because no leader answers: see shoal cluster status, and repeat the command later",
+	return fmt.Errorf("the result is incomplete, because no leader answers for %s: see shoal cluster status, and repeat the command later",
 		strings.Join(shards, ", "))
 }
 
@@ -180,7 +180,7 @@ func (l listCommand[T]) print(out io.Writer, all cluster.Page[T]) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	l.write(w, all.Items)
 	if all.Next != "" {
-		fmt.Fprintf(w, "\nThere may be more: go on with --cursor %s\n", explain.InShell(all.Next))
+		fmt.Fprintf(w, "\nThere may be more: continue with --cursor %s\n", explain.InShell(all.Next))
 	}
 	return w.Flush()
 }

@@ -50,7 +50,7 @@ func writeCutLinks(out io.Writer, o *cluster.Overview) error {
 		for _, l := range m.CutLinks {
 			way := "relayed by " + l.Via
 			if l.Via == "" {
-				way = "no way through other nodes"
+				way = "no relay through other nodes"
 			}
 			lines += fmt.Sprintf("cut link: %s -> %s, %s\n", l.From, l.To, way)
 		}
@@ -67,7 +67,7 @@ func writeDownNodes(out io.Writer, nodes []string) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	_, err := fmt.Fprintf(out, "\nnot asked, because they do not answer: %s. What only they know is missing here.\n", strings.Join(nodes, ", "))
+	_, err := fmt.Fprintf(out, "\nnot asked, because they do not answer: %s. Their data is missing here.\n", strings.Join(nodes, ", "))
 	return err
 }
 

@@ -44,7 +44,7 @@ type progress func(o *cluster.Overview, m *cluster.Member) (left string, done bo
 
 func drainProgress(o *cluster.Overview, m *cluster.Member) (left string, done bool) {
 	if m == nil {
-		return "it is no member", true
+		return "it is not a member", true
 	}
 	return countText(m.Leads, "leadership") + " and " + countText(m.Replicas, "replica") + " left",
 		m.Leads == 0 && (m.Replicas == 0 || !hasMovingShard(o) && o.Waiting == "")
@@ -53,7 +53,7 @@ func drainProgress(o *cluster.Overview, m *cluster.Member) (left string, done bo
 func removeProgress(o *cluster.Overview, m *cluster.Member) (left string, done bool) {
 	switch {
 	case len(o.Members) == 0: // the node that is asked has a new disk
-		return "the node that is asked knows no cluster yet", false
+		return "the node has not joined a cluster yet", false
 	case m == nil:
 		return "removed", true
 	}
@@ -100,9 +100,9 @@ The command returns at once. "shoal top" shows the numbers, and --stop ends the 
 	a := apiFlags(cmd)
 	var o admin.Operation
 	var clients, stop bool
-	cmd.Flags().BoolVar(&clients, "clients", false, "move clients, too: disconnect some of those on the nodes that have most")
-	cmd.Flags().IntVar(&o.Rate, "rate", 0, "with --clients: how many the whole cluster may disconnect per second (default: the configured rebalance-rate)")
-	cmd.Flags().BoolVar(&stop, "stop", false, "move no more clients, and change nothing else")
+	cmd.Flags().BoolVar(&clients, "clients", false, "also move clients, by disconnecting some from the fullest nodes")
+	cmd.Flags().IntVar(&o.Rate, "rate", 0, "with --clients: maximum disconnects per second in the cluster (default: rebalance-rate)")
+	cmd.Flags().BoolVar(&stop, "stop", false, "stop moving clients, and change nothing else")
 	cmd.MarkFlagsMutuallyExclusive("clients", "stop")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch {

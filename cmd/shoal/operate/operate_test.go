@@ -186,14 +186,14 @@ func TestWait(t *testing.T) {
 		{drainProgress, []*cluster.Overview{leads, idle, busy, nil, busy, moved}, `1 leadership and 2 replicas left; waiting: b is down
 0 leaderships and 2 replicas left
 0 leaderships and 1 replica left
-broke off
+was cut short
 0 leaderships and 1 replica left
 0 leaderships and 0 replicas left
 done
 `},
 		{drainProgress, []*cluster.Overview{idle}, "0 leaderships and 2 replicas left\ndone\n"},
 		{removeProgress, []*cluster.Overview{busy, {}, {}, {}, {}, busy, gone}, // the node that is asked has a new disk
-			"1 replica left\nthe node that is asked knows no cluster yet\n1 replica left\nremoved\ndone\n"},
+			"1 replica left\nthe node has not joined a cluster yet\n1 replica left\nremoved\ndone\n"},
 		{removeProgress, []*cluster.Overview{idle, busy, gone}, "2 replicas left\n1 replica left\nremoved\ndone\n"},
 	} {
 		s := &scripted{t: t, overviews: c.overviews}
@@ -204,8 +204,8 @@ done
 		}
 		lines := strings.SplitAfter(out.String(), "\n")
 		for i, line := range lines {
-			if strings.Contains(line, "broke off") {
-				lines[i] = "broke off\n"
+			if strings.Contains(line, "was cut short") {
+				lines[i] = "was cut short\n"
 			}
 		}
 		if got := strings.Join(lines, ""); got != c.want {

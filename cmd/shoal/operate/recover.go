@@ -22,7 +22,7 @@ func clusterRecoverCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "recover --data-dir DIR [--other DIR]... --force",
-		Short: "Make a new cluster from the disks that are left, when too many are lost for good",
+		Short: "Make a new cluster from the remaining disks, after too many were lost",
 		Long: `Make a new cluster from the disks that are left, when too many are lost for good:
 the majority of all disks, or of those that have one shard.
 
@@ -49,7 +49,7 @@ Without --force the command only says which shards it would keep.`,
 	output := cli.OutputFlag(cmd, "text")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if dir == "" {
-			return cli.Usage(errors.New("--data-dir is missing: which disk?"))
+			return cli.Usage(errors.New("--data-dir is missing: want the data directory of a stopped node"))
 		}
 		log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 		if !force {
@@ -57,7 +57,7 @@ Without --force the command only says which shards it would keep.`,
 			if err != nil {
 				return err
 			}
-			return cli.Usage(fmt.Errorf("nothing was changed. This would make a cluster of node %s.\n%sIt gives up what only other disks have: say --force if they are lost for good", r.Node, groupsText(r)))
+			return cli.Usage(fmt.Errorf("nothing was changed. This would make a cluster of node %s.\n%sData that is only on other disks would be lost: add --force if they are gone for good", r.Node, groupsText(r)))
 		}
 		r, err := cluster.Recover(dir, log, others...)
 		if err != nil {

@@ -46,7 +46,7 @@ connected: replicas are added or removed one at a time. --watch shows how far it
 // writeReplicas prints how many shards have the number of replicas that is set.
 func writeReplicas(out io.Writer, o *cluster.Overview) error {
 	if o.ReplicaCount == 0 {
-		_, err := fmt.Fprintln(out, "the node that is asked runs an older version of shoal, with 3 replicas of each shard")
+		_, err := fmt.Fprintln(out, "the node runs an older version of shoal, with 3 replicas of each shard")
 		return err
 	}
 	have := 0

@@ -53,7 +53,7 @@ func connectionText(s *cluster.SessionDetails) string {
 	case c == nil:
 		return "none for " + secondsText(s.AwaySeconds)
 	case c.Unknown != "":
-		return "to node " + s.Node + "; more is not known: " + c.Unknown
+		return "to node " + s.Node + "; details are unavailable: " + c.Unknown
 	}
 	user := "anonymous"
 	if c.User != "" {

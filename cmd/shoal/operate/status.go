@@ -15,7 +15,7 @@ import (
 )
 
 func clusterCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "Look at a cluster and change its members"}
+	cmd := &cobra.Command{Use: "cluster", Short: "Inspect a cluster and change its members"}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	cmd.AddCommand(
 		apiCommand("status", "Show the cluster as one node sees it", (*api).status, writeStatus),

@@ -37,7 +37,7 @@ A connection that HOLDS much memory belongs to a client that reads or acknowledg
 If publishers have had to wait for a subscriber in the last minute, the page names it.`,
 	}
 	t := top{api: apiFlags(cmd)}
-	cmd.Flags().DurationVar(&t.interval, "interval", 2*time.Second, "time between two pages")
+	cmd.Flags().DurationVar(&t.interval, "interval", 2*time.Second, "time between two updates")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if t.interval < minTopInterval {
 			return cli.Usage(fmt.Errorf("--interval %v: want at least %v", t.interval, minTopInterval))

@@ -43,17 +43,17 @@ are shown. The trace ends by itself after --for or --count; Ctrl-C ends it earli
 	var client, topic, address string
 	var limit time.Duration
 	var count int
-	cmd.Flags().StringVar(&client, "client", "", "what happens to the client with this Client Identifier, and to what it publishes")
-	cmd.Flags().StringVar(&topic, "topic", "", "what happens to messages and subscriptions that match this Topic Filter")
-	cmd.Flags().StringVar(&address, "address", "", "what happens at connections from this IP address or network")
+	cmd.Flags().StringVar(&client, "client", "", "trace the client with this Client Identifier, and the messages that it publishes")
+	cmd.Flags().StringVar(&topic, "topic", "", "trace messages and subscriptions that match this Topic Filter")
+	cmd.Flags().StringVar(&address, "address", "", "trace connections from this IP address or network")
 	cmd.Flags().DurationVar(&limit, "for", time.Minute, fmt.Sprintf("how long to trace, at most %s", event.MaxWatch))
-	cmd.Flags().IntVar(&count, "count", 0, "end after this many events (default no limit)")
+	cmd.Flags().IntVar(&count, "count", 0, "end after this many events (default: no limit)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		setParam(q, "client", client)
 		setParam(q, "topic", topic)
 		setParam(q, "address", address)
 		if len(q) == 0 {
-			return cli.Usage(errors.New("say what to trace: want --client, --topic or --address"))
+			return cli.Usage(errors.New("nothing to trace: want --client, --topic or --address"))
 		}
 		if count < 0 {
 			return cli.Usage(fmt.Errorf("--count %d: want 1 or more", count))
@@ -93,7 +93,7 @@ func followTrace(parent context.Context, a *api, q url.Values, show func(line []
 		case errors.Is(err, io.EOF), parent.Err() != nil:
 			return nil
 		case err != nil:
-			return unreachableError{fmt.Errorf("%s: the answer of %s broke off: %w", what, resp.Request.URL.Host, err)}
+			return unreachableError{fmt.Errorf("%s: the answer of %s was cut short: %w", what, resp.Request.URL.Host, err)}
 		}
 		if more, err := show(line); !more || err != nil {
 			return err

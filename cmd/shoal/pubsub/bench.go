@@ -47,7 +47,7 @@ var scenarios = []scenario{
 		plan: func(clients int) plan { return plan{subscribers: clients} },
 	},
 	{
-		name: "pub", short: "Publish to nobody: how fast does the server acknowledge?", clientsUsage: "publishers", defaultClients: 10, rate: 1000, unit: "messages",
+		name: "pub", short: "Publishers without subscribers: measure acknowledgements", clientsUsage: "publishers", defaultClients: 10, rate: 1000, unit: "messages",
 		qos: 1, duration: 10 * time.Second,
 		plan: func(clients int) plan { return plan{publishers: clients} },
 	},
@@ -142,11 +142,11 @@ func (s scenario) check(f *benchFlags) error {
 	case s.name == "connect":
 		return nil
 	case f.size < headerBytes:
-		return fmt.Errorf("--size %d: want at least %d bytes, which say what the message is", f.size, headerBytes)
+		return fmt.Errorf("--size %d: want at least %d bytes, which identify the message", f.size, headerBytes)
 	case f.window < 1:
 		return fmt.Errorf("-M %d: want at least 1", f.window)
 	case s.name == "durable" && (f.protocol() != packet.V5 || f.qos == 0):
-		return errors.New("durable wants QoS 1 or 2, and MQTT 5, which removes the sessions at the end")
+		return errors.New("durable needs QoS 1 or 2, and MQTT 5, which removes the sessions at the end")
 	}
 	return nil
 }

@@ -49,19 +49,19 @@ func (f *clientFlags) add(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVarP(&f.url, "url", "L", "", "server and topic as mqtt(s)://[user[:password]@]host[:port]/topic, or ws(s)://…")
 	fs.StringVarP(&f.id, "id", "i", "", "Client Identifier (default: a random one)")
-	fs.StringVarP(&f.prefix, "id-prefix", "I", "", "Client Identifier, to which the process id is added")
+	fs.StringVarP(&f.prefix, "id-prefix", "I", "", "prefix of the Client Identifier; the process id is appended")
 	fs.BoolVarP(&f.resume, "disable-clean-session", "c", false, "resume the session, and keep it after disconnecting (needs -i)")
-	fs.Int64VarP(&f.expiry, "session-expiry-interval", "x", 0, "seconds to keep the session after disconnecting, -1 for ever; MQTT 5 only (default: 0, with -c for ever)")
+	fs.Int64VarP(&f.expiry, "session-expiry-interval", "x", 0, "seconds to keep the session after a disconnect, -1 for ever; MQTT 5 only (default: 0, with -c -1)")
 	fs.StringVar(&f.will.Topic, "will-topic", "", "topic of the Will, which the server publishes when the connection is lost")
 	fs.StringVar(&f.willPayload, "will-payload", "", "message of the Will")
 	fs.Uint8Var((*uint8)(&f.will.QoS), "will-qos", 0, "QoS of the Will")
 	fs.BoolVar(&f.will.Retain, "will-retain", false, "retain the Will")
-	fs.Uint32Var(&f.will.DelaySeconds, "will-delay", 0, "seconds between the loss of the connection and the Will, MQTT 5 only; none is sent if the client reconnects before")
+	fs.Uint32Var(&f.will.DelaySeconds, "will-delay", 0, "seconds to delay the Will, which a reconnect cancels; MQTT 5 only")
 	cli.ReadWith(fs, cli.Seconds, "session-expiry-interval", "will-delay")
 	fs.StringArrayVarP(&f.topics, "topic", "t", nil, "topic")
-	fs.StringArrayVarP(&f.properties.packets, "property", "D", nil, "MQTT 5 property: `packet` name value, such as -D publish content-type text/plain; user-property has two values")
+	fs.StringArrayVarP(&f.properties.packets, "property", "D", nil, "MQTT 5 property: `packet` name value (user-property: two), as in -D publish content-type text/plain")
 	fs.BoolVarP(&f.debug, "debug", "d", false, "show each packet on standard error")
-	fs.Bool("nodelay", false, "accepted for scripts: packets are never delayed")
+	fs.Bool("nodelay", false, "no effect, for compatibility: packets are never delayed")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		rest, err := f.properties.parseArgs(args)
 		if err != nil {
@@ -84,21 +84,21 @@ func (f *clientFlags) check() error {
 	case f.id != "" && f.prefix != "":
 		return errors.New("-i and -I: want one of them")
 	case f.resume && f.id == "":
-		return errors.New("-c wants -i: a session is resumed by its Client Identifier")
+		return errors.New("-c needs -i: a session is resumed by its Client Identifier")
 	case f.expiry < -1 || f.expiry > math.MaxUint32:
 		return fmt.Errorf("-x %d: want seconds from 0 to %d, or -1 for ever", f.expiry, uint32(math.MaxUint32))
 	case given("session-expiry-interval") && !v5:
-		return errors.New("-x is known to MQTT 5 only")
+		return errors.New("-x needs MQTT 5")
 	case f.expiry == -1 && f.id == "":
-		return errors.New("-x -1 wants -i: nobody could resume the session")
+		return errors.New("-x -1 needs -i: nobody could resume the session")
 	case f.will.Topic == "" && (f.willPayload != "" || f.will.QoS != 0 || f.will.Retain || f.will.DelaySeconds != 0):
-		return errors.New("a Will wants --will-topic")
+		return errors.New("a Will needs --will-topic")
 	case f.will.QoS > packet.QoS2:
 		return fmt.Errorf("--will-qos %d: want 0, 1 or 2", f.will.QoS)
 	case f.will.DelaySeconds != 0 && !v5:
-		return errors.New("--will-delay is known to MQTT 5 only")
+		return errors.New("--will-delay needs MQTT 5")
 	case len(f.properties.packets) > 0 && !v5:
-		return errors.New("-D is known to MQTT 5 only")
+		return errors.New("-D needs MQTT 5")
 	case f.will.Topic != "":
 		return checkTopicName("--will-topic", f.will.Topic)
 	}
@@ -178,7 +178,7 @@ var adviceFor = map[packet.Code]string{
 	packet.CodeUnsupportedProtocolVersion: "try -V 311",
 	packet.CodeClientIdentifierNotValid:   "choose another one with -i",
 	packet.CodeBadUserNameOrPassword:      "check -u and -P",
-	packet.CodeNotAuthorized:              "the server may want -u and -P, or its access rules forbid it",
+	packet.CodeNotAuthorized:              "the server may require -u and -P, or its access rules forbid it",
 	packet.CodeSessionTakenOver:           "another client uses the same Client Identifier: choose your own with -i",
 }
 

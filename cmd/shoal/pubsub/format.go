@@ -234,7 +234,7 @@ func parsePart(kind, letter byte, f fieldSpec) (func(b []byte, m *receivedMessag
 		if part := messageParts[letter]; part != nil {
 			return func(b []byte, m *receivedMessage) []byte { return part(b, f, m) }, nil
 		}
-		return nil, errors.New("is no part of a message: the letters are ACDEFIJPRSUXjlmpqrtx, and %% is a percent sign")
+		return nil, errors.New("is not a message field: the letters are ACDEFIJPRSUXjlmpqrtx, and %% is a percent sign")
 	case '@':
 		if layout := timeLayouts[letter]; layout != "" {
 			return func(b []byte, m *receivedMessage) []byte { return m.at.AppendFormat(b, layout) }, nil
@@ -242,11 +242,11 @@ func parsePart(kind, letter byte, f fieldSpec) (func(b []byte, m *receivedMessag
 		if moment := timeFormatters[letter]; moment != nil {
 			return func(b []byte, m *receivedMessage) []byte { return append(b, moment(m.at)...) }, nil
 		}
-		return nil, errors.New("is no part of a time: the letters are those of strftime, and @@ is an at sign")
+		return nil, errors.New("is not a time field: the letters are those of strftime, and @@ is an at sign")
 	}
 	char, ok := escapes[letter]
 	if !ok {
-		return nil, errors.New(`is no character: want one of \\ \0 \a \e \n \r \t \v`)
+		return nil, errors.New(`is not an escape sequence: want one of \\ \0 \a \e \n \r \t \v`)
 	}
 	return func(b []byte, _ *receivedMessage) []byte { return append(b, char...) }, nil
 }

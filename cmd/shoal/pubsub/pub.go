@@ -90,11 +90,11 @@ func (f *pubFlags) checkOneSource() error {
 func (f *pubFlags) checkMessage() error {
 	switch {
 	case len(f.topics) == 0:
-		return errors.New("-t is missing: which topic?")
+		return errors.New("-t is missing: want a topic")
 	case len(f.topics) > 1:
 		return errors.New("-t may be given once")
 	case f.stdinLines && f.repeat != 1:
-		return errors.New("--repeat does not go with -l")
+		return errors.New("--repeat cannot be combined with -l")
 	case f.repeat == 0:
 		return errors.New("--repeat 0: want at least 1")
 	case !(f.repeatDelay >= 0 && f.repeatDelay <= math.MaxUint32): // also if it is no number
@@ -102,7 +102,7 @@ func (f *pubFlags) checkMessage() error {
 	case f.window == 0:
 		return errors.New("-M 0: want at least 1")
 	case f.messageExpiry > 0 && f.protocol() != packet.V5:
-		return errors.New("--message-expiry is known to MQTT 5 only")
+		return errors.New("--message-expiry needs MQTT 5")
 	}
 	return checkTopicName("-t", f.topics[0])
 }

@@ -71,7 +71,7 @@ func (r *result) print(out io.Writer) error {
 		}
 		fmt.Fprintf(out, "%d lost, %d doubled\n", r.Lost, r.Doubled)
 		if r.Unsent > 0 {
-			fmt.Fprintf(out, "%d were due and not sent, because the server is slower than this rate; the latencies lack them\n", r.Unsent)
+			fmt.Fprintf(out, "%d were due and not sent, because the server is slower than this rate; the latencies exclude them\n", r.Unsent)
 		}
 		if r.Reconnects > 0 {
 			fmt.Fprintf(out, "connections were lost %d times\n", r.Reconnects)

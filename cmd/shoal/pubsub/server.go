@@ -41,7 +41,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	f.flagSet = fs
 	fs.Bool("help", false, "show this help") // so that cobra does not use -h
-	fs.StringVarP(&f.hosts, "host", "h", "127.0.0.1", "host to connect to; of several, a,b:1884,c, the next one that answers")
+	fs.StringVarP(&f.hosts, "host", "h", "127.0.0.1", "host to connect to, or a list such as a,b:1884,c whose hosts are tried in turn")
 	fs.Uint16VarP(&f.port, "port", "p", 0, "port to connect to (default 1883, with TLS 8883, with --ws 8083 and 8084)")
 	fs.StringVar(&f.unix, "unix", "", "Unix socket to connect to, in place of a host")
 	fs.BoolVar(&f.webSocket, "ws", false, "speak MQTT over a WebSocket")
@@ -49,11 +49,11 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	fs.StringVarP(&f.user, "username", "u", "", "user name")
 	fs.StringVarP(&f.password, "pw", "P", "", "password")
 	fs.BoolVar(&f.scram, "scram", false, "prove the password by SCRAM-SHA-256 instead of sending it, MQTT 5 only (needs -u and -P)")
-	fs.StringVarP(&f.version, "protocol-version", "V", "5", "5, 311 or 31 (also mqttv5, mqttv311, mqttv31)")
+	fs.StringVarP(&f.version, "protocol-version", "V", "5", "MQTT version: 5, 311 or 31 (also mqttv5, mqttv311, mqttv31)")
 	fs.Uint16VarP(&f.keepAlive, "keepalive", "k", 60, "Keep Alive in seconds")
 	cli.ReadWith(fs, cli.Seconds, "keepalive")
 	fs.Uint8VarP(&f.qos, "qos", "q", 0, "QoS: 0, 1 or 2")
-	fs.BoolVar(&f.quiet, "quiet", false, "do not tell when a connection is lost and regained")
+	fs.BoolVar(&f.quiet, "quiet", false, "do not report lost and restored connections")
 }
 
 // protocol returns the protocol version, or 0 if the flag is invalid.
@@ -95,9 +95,9 @@ func (f *serverFlags) check() error {
 	case slices.Contains(strings.Split(f.hosts, ","), ""):
 		return fmt.Errorf("-h %q: want a host, or several with commas between them", f.hosts)
 	case f.scram && (f.protocol() != packet.V5 || f.user == "" || f.password == ""):
-		return errors.New("--scram wants -u and -P, and MQTT 5")
+		return errors.New("--scram needs -u and -P, and MQTT 5")
 	case f.password != "" && f.user == "" && f.protocol() != packet.V5:
-		return errors.New("-P wants -u: before MQTT 5 there is no password without a user name")
+		return errors.New("-P needs -u: before MQTT 5 there is no password without a user name")
 	}
 	return f.tls.check()
 }

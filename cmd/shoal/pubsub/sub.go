@@ -103,7 +103,7 @@ func (f *subFlags) check() error {
 		return err
 	}
 	if len(f.topics) == 0 && len(f.unsubscribe) == 0 {
-		return errors.New("-t is missing: which topic?")
+		return errors.New("-t is missing: want a topic")
 	}
 	handling := slices.Index(retainHandlings, f.retainHandling)
 	f.options.RetainHandling = byte(max(handling, 0))
@@ -111,11 +111,11 @@ func (f *subFlags) check() error {
 	case handling < 0:
 		return fmt.Errorf("--retain-handling %q: want one of %s", f.retainHandling, strings.Join(retainHandlings, ", "))
 	case f.protocol() != packet.V5 && f.options != packet.Subscription{}:
-		return errors.New("--retain-handling, --retain-as-published and --no-local are known to MQTT 5 only")
+		return errors.New("--retain-handling, --retain-as-published and --no-local need MQTT 5")
 	case f.exitAfterSubscribe && f.removeRetained:
 		return errors.New("-E waits for no message, so --remove-retained has nothing to do")
 	case f.noRetained && f.retainedOnly:
-		return errors.New("-R and --retained-only leave nothing")
+		return errors.New("-R and --retained-only together would hide all messages")
 	}
 	return cmp.Or(checkFilters("-t", f.topics), checkFilters("-T", f.filterOut), checkFilters("-U", f.unsubscribe))
 }

@@ -81,7 +81,7 @@ func (m *Mover) Start(ctx context.Context, rate int) (text string, err error) {
 	}
 	for _, n := range nodes {
 		if n.Moves {
-			return "", fmt.Errorf("node %s moves clients already: wait until it is done, or end it with shoal cluster rebalance --stop", n.Name)
+			return "", fmt.Errorf("node %s is already moving clients: wait until it is done, or end it with shoal cluster rebalance --stop", n.Name)
 		}
 	}
 	if orders, _ := new(progress).plan(nodes, 1); len(orders) == 0 {
@@ -91,7 +91,7 @@ func (m *Mover) Start(ctx context.Context, rate int) (text string, err error) {
 		rate = m.config.Rate
 	}
 	if !m.begin(rate, "an operator asked for it") {
-		return "", errors.New("this node moves clients already: wait until it is done, or end it with shoal cluster rebalance --stop")
+		return "", errors.New("this node is already moving clients: wait until it is done, or end it with shoal cluster rebalance --stop")
 	}
 	nodes, clients := acceptingNodes(nodes)
 	return fmt.Sprintf("clients are being moved, at most %d per second, until each node has about %d", rate, clients/len(nodes)), nil
@@ -138,7 +138,7 @@ func (m *Mover) Run(ctx context.Context) {
 				continue
 			}
 			if nodes, err := m.config.Cluster.Nodes(ctx); err == nil && w.isDue(time.Now(), nodes) {
-				m.begin(m.config.Rate, "nodes have come or gone, and some have many more clients than others")
+				m.begin(m.config.Rate, "nodes have joined or left, and some have many more clients than others")
 			}
 		case <-ctx.Done():
 			return
@@ -156,13 +156,13 @@ func (m *Mover) runMove(x *move) {
 		switch {
 		case x.ctx.Err() != nil: // see below
 		case err != nil:
-			log.Warn("cannot move clients: a node does not say how many it has", "error", err)
+			log.Warn("cannot move clients: counting the clients of the nodes failed", "error", err)
 			return
 		case p.isFutile(nodes):
-			log.Warn("moving clients is in vain: they come back to the nodes that they have left. Check whether the load balancer sends new connections to all nodes", "moved", p.disconnected)
+			log.Warn("stopped moving clients: they reconnect to the same nodes. Check whether the load balancer sends new connections to all nodes", "moved", p.disconnected)
 			return
 		case slices.ContainsFunc(nodes, func(n Node) bool { return n.Moves && n.Name < m.config.Node }):
-			log.Info("leaving it to another node to move clients", "moved", p.disconnected)
+			log.Info("stopped moving clients: another node is moving them too", "moved", p.disconnected)
 			return
 		}
 		if asked := m.runRound(x, &p, nodes); asked > 0 {
@@ -186,7 +186,7 @@ func (m *Mover) runRound(x *move, p *progress, nodes []Node) (asked int) {
 	for _, o := range orders {
 		n, err := m.config.Cluster.LetGo(x.ctx, o.node, broker.Move{Clients: o.clients, Within: roundInterval, Before: o.before, To: to})
 		if err != nil { // the next round asks again
-			m.config.Log.Debug("a node did not let clients go", "other", o.node, "error", err)
+			m.config.Log.Debug("cannot ask a node to disconnect clients", "other", o.node, "error", err)
 		}
 		asked += n
 	}

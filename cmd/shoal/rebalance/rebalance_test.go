@@ -261,7 +261,7 @@ func TestInVain(t *testing.T) {
 			}
 			finish(m)
 		})
-		if moved := w.check(t, 200); moved > 5000 || !strings.Contains(log, "in vain") {
+		if moved := w.check(t, 200); moved > 5000 || !strings.Contains(log, "they reconnect to the same nodes") {
 			t.Errorf("%d clients moved\n%s", moved, log)
 		}
 	})

@@ -10,7 +10,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No Shoal node can be scraped
-          description: Either all nodes are down, or Prometheus does not reach port 18083. Look whether the nodes run, and at the targets of Prometheus.
+          description: Either all nodes are down, or Prometheus does not reach port 18083. Check that the nodes run, and check the targets of Prometheus.
 
       - alert: ShoalNodeNotReady
         expr: shoal_cluster_ready == 0
@@ -18,7 +18,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} serves no clients"
-          description: The node runs, but has no contact with the majority, or still copies its data. GET /readyz tells the reason; `shoal cluster members` shows which nodes are missing.
+          description: The node runs, but has no contact with the majority, or is still copying its data. GET /readyz gives the reason; `shoal cluster members` shows which nodes are missing.
 
       - alert: ShoalMemberMissing
         expr: max by (namespace, job, node) (shoal_raft_follower_silent_seconds) > 30
@@ -26,7 +26,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} does not answer the others"
-          description: Until its replicas are made again on other nodes, the loss of another node may stop shards; `shoal cluster members` shows how far that is. Start it again. If its machine is lost for good, follow "A lost host" in docs/kubernetes.md, or `shoal cluster remove` it.
+          description: Until its replicas are rebuilt on other nodes, the loss of another node may stop shards; `shoal cluster members` shows the progress. Start the node again. If its machine is lost for good, follow "A lost host" in docs/kubernetes.md, or `shoal cluster remove` it.
 
       - alert: ShoalCannotLoseNode
         expr: min by (namespace, job) (shoal_cluster_can_lose_nodes) < 1 and max by (namespace, job) (shoal_cluster_nodes_down) > 0
@@ -34,7 +34,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Nodes are down, and the next failure may stop the cluster or a shard
-          description: Stop no other node. `shoal cluster members` shows which nodes are down, and whether their replicas are being made again. Start these nodes, or add others.
+          description: Stop no other node. `shoal cluster members` shows which nodes are down, and whether their replicas are being rebuilt. Start these nodes, or add others.
 
       - alert: ShoalReplicasNotRepaired
         expr: max by (namespace, job) (shoal_cluster_replicas_missing) > 0
@@ -42,7 +42,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} replicas have been missing for an hour"
-          description: "`shoal cluster members` says why they are not made again: no other node is up, has disk space, or is on another host and in another zone; or repair-after is off. Start the nodes that are down, or add others."
+          description: "`shoal cluster members` says why they are not rebuilt: no other node is up, has disk space, or is on another host and in another zone; or repair-after is off. Start the nodes that are down, or add others."
 
       - alert: ShoalShardWithoutLeader
         expr: sum by (namespace, job, group) (shoal_raft_leader) == 0
@@ -50,13 +50,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Group {{ $labels.group }} has no leader"
-          description: Its sessions stand still, and what is published to them is not acknowledged. Most of its replicas are down or cut off. `shoal cluster shards` shows which; start those nodes.
+          description: Its sessions are stalled, and messages for them are not acknowledged. Most of its replicas are down or cut off. `shoal cluster shards` shows which; start those nodes.
 
       - alert: ShoalNodeFenced
         expr: increase(shoal_cluster_fenced_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The others took {{ $labels.instance }} for dead although it runs"
+          summary: "{{ $labels.instance }} was declared dead although it is running"
           description: It did not answer for seconds, and its clients had to connect again. Look for a processor limit, a slow disk, or a network that loses packets.
 
       - alert: ShoalLinkCut
@@ -73,7 +73,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot check logins, and refuses these clients"
-          description: The server that a part of the section authentication asks fails or does not answer. The node's log says why, in the lines "clients are refused".
+          description: An authentication back end fails or does not answer. The node's log says why, in the lines "clients are refused".
 
       - alert: ShoalQueuesGrow
         expr: |
@@ -83,8 +83,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} messages wait in group {{ $labels.group }}, half as many again as an hour ago"
-          description: Clients with persistent sessions are away, or slower than their publishers. `shoal session list` shows whose queues are long. Bring these clients back, or `shoal session delete` them with all that waits.
+          summary: "{{ $value | humanize }} messages wait in group {{ $labels.group }}, 50 % more than an hour ago"
+          description: Clients with persistent sessions are away, or slower than their publishers. `shoal session list` shows whose queues are long. Bring these clients back, or `shoal session delete` them with their queued messages.
 
       - alert: ShoalQueueFullSoon
         expr: min by (namespace, job, group) (shoal_shard_queue_full_seconds) < 3600
@@ -120,7 +120,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no disk space for new messages"
-          description: Where most nodes are like that, messages that have to be stored are refused. Enlarge the volumes, or empty queues with `shoal session list` and `shoal session delete`.
+          description: If most nodes are full, messages that have to be stored are refused. Enlarge the volumes, or empty queues with `shoal session list` and `shoal session delete`.
 
       - alert: ShoalDiskFillsUp
         expr: predict_linear(shoal_disk_free_bytes[1h], 24 * 3600) < 0
@@ -135,7 +135,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} did not answer for seconds"
-          description: The node gave its leaderships away and fell silent. Look at the storage; other volumes on it may be as slow.
+          description: The node handed over its leaderships and stopped taking part in raft. Check the storage; other volumes on it may be as slow.
 
       - alert: ShoalMemoryShort
         expr: shoal_memory_level > 0
@@ -143,7 +143,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is short of memory and refuses new clients"
-          description: Level {{ $value }} of 4. shoal_memory_held_bytes tells what holds the memory. Give the nodes more, or add nodes.
+          description: Level {{ $value }} of 4. shoal_memory_held_bytes shows what uses the memory. Give the nodes more memory, or add nodes.
 
       - alert: ShoalOpenFilesShort
         expr: shoal_connections_limit > 0 and shoal_connections > 0.9 * shoal_connections_limit
@@ -158,15 +158,15 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "One in a hundred commits led by {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
-          description: Acknowledgements wait as long. `shoal cluster status` names who keeps others waiting. Compare shoal_disk_commit_seconds of all nodes; the cause is mostly a slow disk or too few processors.
+          summary: "The 99th percentile of commits led by {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: Acknowledgements are delayed as much. `shoal cluster status` names the slow node. Compare shoal_disk_commit_seconds of all nodes; the cause is mostly a slow disk or too few processors.
 
       - alert: ShoalCertificateEnds
         expr: shoal_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}
         annotations:
-          summary: "A certificate in {{ $labels.file }} of {{ $labels.instance }} {{ if gt $value 0.0 }}ends in {{ $value | humanizeDuration }}{{ else }}has ended{{ end }}"
-          description: Whoever is shown one that has ended refuses it, clients and nodes alike. Renew it, or take it out of the file if another one there replaces it; no restart is needed. Who renews those of the chart is in docs/kubernetes.md.
+          summary: "A certificate in {{ $labels.file }} of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          description: Clients and nodes refuse an expired certificate. Renew it, or take it out of the file if another one there replaces it; no restart is needed. docs/kubernetes.md says how the chart's certificates are renewed.
 
       - alert: ShoalClockWrong
         expr: min by (namespace, job, node) (abs(shoal_clock_offset_seconds)) > 2
@@ -174,4 +174,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.node }} differs from those of all other nodes, by {{ $value | humanizeDuration }} or more"
-          description: Look why its machine is not synchronised (`timedatectl`, `chronyc tracking`). Tokens and certificates are judged by this clock. If clocks differ by more than 5 s when all nodes start again, sessions and messages live longer than they should.
+          description: Find out why its machine is not synchronised (`timedatectl`, `chronyc tracking`). The node checks the expiry of tokens and certificates with this clock. If clocks differ by more than 5 s when all nodes start again, sessions and messages live longer than they should.

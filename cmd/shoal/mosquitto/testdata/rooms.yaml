@@ -24,7 +24,7 @@ listeners:
     allow-anonymous: true
 
 # Notes. What is different from Mosquitto:
-# * rooms.conf:16: http_dir: Shoal serves no files: let a web server have them
+# * rooms.conf:16: http_dir: Shoal serves no files: use a web server
 # * rooms.conf: max-packet-bytes is the default of Mosquitto 2.1. Earlier versions accept packets of
 #   any size: raise it if clients send larger ones
 # * rooms.conf: without max_queued_messages Mosquitto keeps 1,000 messages for an absent client,

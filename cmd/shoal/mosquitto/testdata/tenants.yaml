@@ -2,7 +2,7 @@
 
 # BLOCKERS. Resolve these before clients move:
 # * tenants.conf:4: mount_point: the listener is closed, because Shoal has no mount points, and its
-#   clients would get at all topics. Let them use the whole topics, and write access rules
+#   clients could access all topics. Let them use the whole topics, and write access rules
 # * tenants.conf:8: psk_hint: the listener is closed, because Shoal has no pre-shared keys. Give the
 #   clients certificates or passwords (docs/security.md)
 

@@ -66,12 +66,12 @@ function Session({ session: s, at }) {
             {s.durable && <><dt>Ends</dt><dd>{ends(s)}</dd></>}
             {s.durable && <><dt>When the queue is full</dt><dd>{overflows[s.queue_overflow] ?? s.queue_overflow}</dd></>}
             {s.receive_maximum > 0 && <><dt>Receive Maximum</dt><dd>{plural(s.receive_maximum, "message")} at a time</dd></>}
-            <dt>Kept by</dt><dd>{s.shard}</dd>
+            <dt>Shard</dt><dd>{s.shard}</dd>
           </dl>
         </section>
         {c && <section>
           <h2>Connection</h2>
-          {c.unknown ? <Notice>Nothing is known of it: {c.unknown}</Notice> : <dl class="facts">
+          {c.unknown ? <Notice>Details are unavailable: {c.unknown}</Notice> : <dl class="facts">
             <dt>User</dt><dd>{c.user ? <span class="id">{visible(c.user)}</span> : "anonymous"}</dd>
             <dt>Address</dt><dd class="id">{c.address}</dd>
             <dt>Listener</dt><dd>{c.listener}</dd>

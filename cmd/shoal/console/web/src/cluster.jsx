@@ -65,7 +65,7 @@ function condition(m) {
 
 // cutText says what becomes of the traffic on a link that does not work.
 function cutText(l) {
-  return `The link to ${l.to} is cut. ${l.via ? `Node ${l.via} relays the traffic.` : "There is no way through other nodes."}`;
+  return `The link to ${l.to} is cut. ${l.via ? `Node ${l.via} relays the traffic.` : "No other node can relay it."}`;
 }
 
 function Node({ node: m, total, ask }) {

@@ -90,7 +90,7 @@ function Subscription({ address, filter, anonymous }) {
         <Field label="WebSocket" class="wide"><input name="url" type="url" required defaultValue={address} readOnly={state.running} spellcheck={false} /></Field>
         <button class={state.running ? "" : "primary"}>{state.running ? "Stop" : "Subscribe"}</button>
       </form>
-      {state.why && <Notice tone="bad">{state.running ? "Disconnected, and trying again" : "Not subscribed"}: {state.why}.</Notice>}
+      {state.why && <Notice tone="bad">{state.running ? "Disconnected, reconnecting" : "Not subscribed"}: {state.why}.</Notice>}
       {state.running && !state.why && <p class="muted">{!state.opened ? "Connecting…" : series.length ? `${plural(feed.current.messages, "message")} received` : "Subscribed. Waiting for the first message."}</p>}
       <ul class="live">{series.slice(0, maxCards).map((s) => <Series key={s.key} series={s} />)}</ul>
       {series.length > maxCards && <p class="muted">{feed.current.overflow && "More than "}{count(series.length)} series have arrived. These are the first {maxCards}: a narrower Topic Filter shows others.</p>}

@@ -121,7 +121,7 @@ function Health({ cluster: { data, error } }) {
   const cut = new Set(data.members.flatMap((m) => m.cut_links ?? []).map((l) => [l.from, l.to].sort().join())).size; // both directions are one link
   const [tone, text] = headless ? ["bad", `${plural(headless, "shard")} without leader`]
     : unready ? ["warn", `${plural(unready, "node")} not ready`]
-    : cut ? ["warn", `${plural(cut, "link")} cut`] : ["good", "All is well"];
+    : cut ? ["warn", `${plural(cut, "link")} cut`] : ["good", "Healthy"];
   return <a class={`health ${tone}`} href={href("cluster")}>{text}</a>;
 }
 

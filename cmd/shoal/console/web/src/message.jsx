@@ -18,7 +18,7 @@ export function Message({ route }) {
     <Page title={visible(topic)} actions={actions} intro={<a href={href("retained")}>All retained messages</a>}>
       {gone ? <Notice>This topic has no retained message{m && " any more"}.</Notice> : <Stale error={error} at={at} />}
       {m && !gone && <>
-        <pre class="card payload" tabIndex={0} aria-label="Payload">{m.payload ?? (m.payload_base64 ? `${m.payload_base64}\n(base64: this is no text)` : "")}</pre>
+        <pre class="card payload" tabIndex={0} aria-label="Payload">{m.payload ?? (m.payload_base64 ? `${m.payload_base64}\n(base64: the payload is not text)` : "")}</pre>
         <dl class="facts">
           <dt>Published by</dt><dd class="id">{m.publisher ? <a href={href("clients", m.publisher)}>{visible(m.publisher)}</a> : "the HTTP API"}</dd>
           <dt>Age</dt><dd>{seconds(m.age_seconds)}</dd>

@@ -16,7 +16,7 @@ const reasons = {
   0x88: "the node cannot serve clients now",
   0x89: "the node is busy",
   0x8b: "the node is stopping",
-  0x8f: "this is no Topic Filter",
+  0x8f: "the Topic Filter is invalid",
   0x97: "a limit was reached",
   0x98: "an operator ended the connection",
   0x9c: "the node is stopping",

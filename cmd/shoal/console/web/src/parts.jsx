@@ -100,7 +100,7 @@ export function Confirm({ title, action, danger, run, close, children }) {
     <dialog ref={dialog} onClose={close} aria-labelledby="dialog-title">
       <h2 id="dialog-title">{title}</h2>
       {state.done ? <p role="status">{state.done}</p> : children}
-      {state.error && <Notice tone="bad">This did not work: {state.error.message}.</Notice>}
+      {state.error && <Notice tone="bad">The request failed: {state.error.message}.</Notice>}
       <div class="buttons">
         <button onClick={() => dialog.current.close()}>{state.done ? "Close" : "Cancel"}</button>
         {!state.done && <button class={danger ? "danger" : "primary"} disabled={state.running} onClick={go}>{action}</button>}

@@ -28,7 +28,7 @@ export function Traffic({ cluster, rates, delays }) {
   );
   const took = (title, kind) => {
     const values = (percent) => delays.data.column(node, kind, percent);
-    return chart(title, delay, delays.data.times, ["Half within", values(50)], ["99 % within", values(99)]);
+    return chart(title, delay, delays.data.times, ["Median", values(50)], ["99th percentile", values(99)]);
   };
   return (
     <Page title="Traffic" intro="What clients send and receive." actions={members.length > 1 && (
@@ -67,7 +67,7 @@ function Lost() {
       {data?.length === 0 && <p class="muted">None.</p>}
       {data?.length > 0 && <Scroll label="Lost messages by reason">
         <table aria-labelledby="losses">
-          <thead><tr><th scope="col">Reason</th><th scope="col" class="optional">Where</th><th scope="col" class="number">Last hour</th><th scope="col" class="number">In all</th></tr></thead>
+          <thead><tr><th scope="col">Reason</th><th scope="col" class="optional">Where</th><th scope="col" class="number">Last hour</th><th scope="col" class="number">Total</th></tr></thead>
           <tbody>{data.map((l) => (
             <tr key={l.key}>
               <th scope="row">{l.why}</th><td class="optional muted">{l.where}</td>
