@@ -155,6 +155,8 @@ func TestConstraintsAndTriggers(t *testing.T) {
 				CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 					INSERT INTO audit VALUES (NEW.n);
 					IF NEW.n = 13 THEN RAISE 'unlucky'; END IF;
+					IF NEW.n = 14 THEN RAISE 'own code' USING ERRCODE = 'U0001'; END IF;
+					IF NEW.n = 15 THEN RAISE 'try later' USING ERRCODE = 'serialization_failure'; END IF;
 					RAISE NOTICE 'seen'; NEW.filled = 'yes'; RETURN NEW;
 				END $$;
 				CREATE TRIGGER audit BEFORE INSERT ON readings FOR EACH ROW EXECUTE FUNCTION audit()`)
@@ -167,11 +169,13 @@ func TestConstraintsAndTriggers(t *testing.T) {
 				map[uint64]string{2: "already exists", 3: "not-null", 4: "check constraint", 6: `integer: "x"`, 7: "unlucky", 8: "foreign key",
 					9: "too long", 10: "tsvector", 11: "not JSON", 12: "zero byte"})
 			tt.WantRejected(t, tt.Deliver(t, w, tt.Messages(20, `{"n": 4, "press": "p2"}`)), map[uint64]string{20: "foreign key"})
+			tt.WantRejected(t, tt.Deliver(t, w, tt.Messages(21, `{"n": 14}`)), map[uint64]string{21: "own code"})
 
 			bad := tt.Messages(100, strings.Fields(strings.Repeat(`{"n":-1} `, 2500))...)
 			if rejected := tt.Deliver(t, w, bad); len(rejected) != len(bad) {
 				t.Errorf("%d of %d bad messages are rejected", len(rejected), len(bad))
 			}
+			tt.WantError(t, w.Write(t.Context(), tt.Messages(5000, `{"n": -1}`, `{"n": 15}`, `{"n": 16}`)), "try later")
 			wantRows(t, url, "SELECT n FROM readings ORDER BY id", "1", "2", "3")
 			wantRows(t, url, "SELECT n FROM audit ORDER BY n", "1", "2", "3")
 		})

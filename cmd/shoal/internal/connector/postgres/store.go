@@ -27,6 +27,9 @@ const (
 	raisedByFunction   = "P0"
 )
 
+// passingFaults are the classes for connections, conflicts, resources, locks, operators and the system.
+var passingFaults = []string{"08", "40", "53", "55", "57", "58"}
+
 // refusal is the server's answer to a row that it does not take.
 type refusal struct {
 	row    row
@@ -71,6 +74,8 @@ func isFaultOfRow(err error) bool {
 		return false
 	case answer.Routine == "ExecWithCheckOptions": // a policy of the table, or the condition of a view
 		return true
+	case answer.Routine == "exec_stmt_raise": // a trigger may choose any code
+		return !hasCode(err, passingFaults...)
 	case hasCode(err, notSupported, syntaxOrAccess): // some types answer a bad value so
 		return strings.Contains(answer.Where, "unnamed portal parameter")
 	}

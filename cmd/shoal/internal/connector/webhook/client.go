@@ -129,6 +129,11 @@ type refusal struct{ answer string }
 
 func (r *refusal) Error() string { return r.answer }
 
+// wrongURL matches answers with the status 400 that every message would get: those of Go and nginx to
+// http in place of https, and that of InfluxDB. It is anchored, because an answer may quote a payload.
+var wrongURL = regexp.MustCompile(`^(Client sent an HTTP request to an HTTPS server|` +
+	`<html>\s*<head><title>400 The plain HTTP request was sent to HTTPS port|\{"error":"database is required"\})`)
+
 // post sends one request. Errors name only the host, because the rest of the URL may be a secret.
 func (cl *client) post(ctx context.Context, id string, headers http.Header, body []byte) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, requestTimeout, fmt.Errorf("no answer within %v", requestTimeout))
@@ -164,6 +169,9 @@ func (cl *client) post(ctx context.Context, id string, headers http.Header, body
 	}
 	switch status {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
+		if wrongURL.Match(text) {
+			return errors.New(answer + "; correct the URL")
+		}
 		return &refusal{answer}
 	}
 	if wait := retryAfter(response.Header.Get("Retry-After"), time.Now()); wait > 0 {

@@ -117,6 +117,7 @@ func TestInfluxDB(t *testing.T) {
 	server := startInfluxDB(t)
 	c := Config{URL: server + "/write?db=plant", Format: "line"}
 	tt.WantError(t, newTarget(t, c).Check(t.Context()), "database not found")
+	tt.WantError(t, newTarget(t, Config{URL: server + "/write", Format: "line"}).Check(t.Context()), "correct the URL")
 	query(t, server, "CREATE DATABASE plant")
 
 	// Messages of one millisecond stay apart, and a repeat by another node adds nothing.

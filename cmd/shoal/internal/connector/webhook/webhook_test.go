@@ -248,6 +248,7 @@ func TestTLSAndBasicAuthentication(t *testing.T) {
 	urlFile := tt.File(t, strings.Replace(server.URL, "//", "//shoal:"+tt.Password+"@", 1))
 	tt.Deliver(t, open(t, Config{URLFile: urlFile, TLS: files}), tt.Numbered(1, 2))
 	tt.WantError(t, newTarget(t, Config{URLFile: urlFile}).Check(t.Context()), "certificate")
+	tt.WantError(t, open(t, Config{URL: strings.Replace(server.URL, "https", "http", 1)}).Write(t.Context(), tt.Numbered(1, 2)), "127.0.0.1") // 400, or a reset
 	tt.WantError(t, open(t, Config{URLFile: urlFile, TLS: credential.TLS{CA: files.CA}}).Write(t.Context(), tt.Numbered(1, 2)), "post to")
 }
 
