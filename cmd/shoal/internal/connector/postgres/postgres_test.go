@@ -93,6 +93,15 @@ func TestDefaultTableStoresEveryPayload(t *testing.T) {
 	wantRows(t, url, "SELECT count(*) FROM readings WHERE properties->>topic = topic", "10")
 }
 
+// TestCopyTakesAllText: a mistake in COPY's escapes would only make the writer fall back to INSERT.
+func TestCopyTakesAllText(t *testing.T) {
+	url := newDatabase(t)
+	pgtest.Query(t, url, "CREATE TABLE readings (n serial, payload text, statement text DEFAULT left(current_query(), 4))")
+	payloads := []string{"", "a\rb", "a\nb", "a\tb", `\`, `\.`, `\N`, "\n\\.\n"}
+	tt.Deliver(t, open(t, url, Config{}), tt.Messages(1, payloads...))
+	wantRows(t, url, "SELECT payload FROM readings WHERE statement = 'COPY' ORDER BY n", payloads...)
+}
+
 func TestDatabasesThatAreNotUTF8StoreEveryPayload(t *testing.T) {
 	for encoding, want := range map[string][]string{"LATIN1": {"ä|NULL", "NULL|NULL", `"\u20ac"|NULL`}, "SQL_ASCII": {"ä|NULL", "€|NULL", `"\u20ac"|NULL`}} {
 		t.Run(encoding, func(t *testing.T) {
