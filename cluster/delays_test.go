@@ -68,7 +68,7 @@ func TestDelaysNameTheNode(t *testing.T) {
 		return nil
 	})
 	eventually(t, "the status of n2 says so", func() error {
-		if slow := strings.Join(c.node("n2").Status().Slow, "\n"); !strings.Contains(slow, "shard-1: nothing has been heard of n3") {
+		if slow := strings.Join(c.node("n2").Status().Slow, "\n"); !strings.Contains(slow, "shard-1: replica n3 has not answered") {
 			return errors.New(slow)
 		}
 		return nil

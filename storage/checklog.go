@@ -53,11 +53,11 @@ func checkLog(path, disk string, bad func(problem string)) map[uint32]*groupRows
 	case h.Format != boltFormat:
 		bad(fmt.Sprintf("has format %d, this program knows %d", h.Format, boltFormat))
 	case disk != "" && h.Disk != disk:
-		bad(fmt.Sprintf("is of disk %s, not %s", h.Disk, disk))
+		bad(fmt.Sprintf("belongs to disk %s, not %s", h.Disk, disk))
 	case h.Tx != tx:
-		bad(fmt.Sprintf("pages of transaction %d are missing, the head is of %d", tx, h.Tx))
+		bad(fmt.Sprintf("pages of transaction %d are missing: the head was written by transaction %d", tx, h.Tx))
 	case h.HeadsSum != sum:
-		bad("the groups' heads do not add up")
+		bad("the checksums of the groups' heads do not match the head of the file")
 	}
 	return groups
 }
@@ -75,7 +75,7 @@ func (c *logCheck) row(path []string, key, value []byte) {
 	case !ok:
 		c.problem("row %x of bucket %x: CRC does not match", key, path[0])
 	case len(path) == 1 && string(key) != string(headKey):
-		c.problem("row %x of bucket %x is none of ours", key, path[0])
+		c.problem("unknown row %x in bucket %x", key, path[0])
 	case len(path) == 1 && path[0] == string(headKey):
 		h := new(shoalpb.LogHead)
 		if err := h.UnmarshalVT(payload); err != nil {
@@ -83,7 +83,7 @@ func (c *logCheck) row(path []string, key, value []byte) {
 		}
 		c.head = h
 	case len(path[0]) != 5 || path[0][0] != 'g' || len(path) > 2:
-		c.problem("bucket %x is none of ours", path[0])
+		c.problem("unknown bucket %x", path[0])
 	default:
 		id := binary.BigEndian.Uint32([]byte(path[0][1:]))
 		if len(path) == 1 {
@@ -124,7 +124,7 @@ func (c *logCheck) groupHead(id uint32, payload []byte, crc uint32) {
 func (c *logCheck) entryRow(id uint32, chunk string, key, payload []byte, crc uint32) {
 	g := c.group(id)
 	if len(key) != 12 || len(chunk) != 8 {
-		c.problem("group %d: row %x of chunk %x is none of ours", id, key, chunk)
+		c.problem("group %d: unknown row %x in chunk %x", id, key, chunk)
 		return
 	}
 	index, part := binary.BigEndian.Uint64(key), binary.BigEndian.Uint32(key[8:])
@@ -148,7 +148,7 @@ func (c *logCheck) entryRow(id uint32, chunk string, key, payload []byte, crc ui
 		g.index, g.part = index, part
 	}
 	if uint64(len(payload)) > g.missingBytes {
-		c.problem("group %d: entry %d has bytes too many", id, index)
+		c.problem("group %d: entry %d is longer than its header says", id, index)
 		g.missingBytes = 0
 		return
 	}
@@ -182,7 +182,7 @@ func (c *logCheck) finish(id uint32, g *groupCheck) {
 		sum += s
 	}
 	if sum != g.sum {
-		c.problem("group %d: the rows do not add up", id)
+		c.problem("group %d: the checksums of the rows do not match the head", id)
 	}
 	h := &g.rows.head
 	if h.last == 0 {

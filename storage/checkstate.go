@@ -35,24 +35,24 @@ func checkState(path, disk string, group uint32, bad func(problem string)) *shoa
 	case h.Format != boltFormat:
 		c.problem("has format %d, this program knows %d", h.Format, boltFormat)
 	case disk != "" && h.Disk != disk:
-		c.problem("is of disk %s, not %s", h.Disk, disk)
+		c.problem("belongs to disk %s, not %s", h.Disk, disk)
 	case h.Group != group:
-		c.problem("is of group %d, not %d", h.Group, group)
+		c.problem("belongs to group %d, not %d", h.Group, group)
 	case h.Tx != tx:
-		c.problem("pages of transaction %d are missing, the head is of %d", tx, h.Tx)
+		c.problem("pages of transaction %d are missing: the head was written by transaction %d", tx, h.Tx)
 	case h.RowsSum != c.sum:
-		c.problem("the rows do not add up")
+		c.problem("the checksums of the rows do not match the head")
 	case h.Marker == nil && len(c.foundParts)+len(c.expectedParts) > 0:
-		c.problem("rows without a marker")
+		c.problem("has rows, but no checkpoint marker")
 	}
 	for name := range c.foundParts {
 		if _, ok := c.expectedParts[name]; !ok {
-			c.problem("bucket %q has parts of values only", name)
+			c.problem("bucket %q has continuation rows, but no first rows", name)
 		}
 	}
 	for name, n := range c.expectedParts {
 		if n != c.foundParts[name] {
-			c.problem("bucket %q has %d parts of values, not %d", name, c.foundParts[name], n)
+			c.problem("bucket %q has %d continuation rows, want %d", name, c.foundParts[name], n)
 		}
 	}
 	return h
@@ -62,7 +62,7 @@ func (c *stateCheck) problem(format string, args ...any) { c.report(fmt.Sprintf(
 
 func (c *stateCheck) row(path []string, key, value []byte) {
 	if len(path) != 1 || path[0] == "" {
-		c.problem("row %x in bucket %q is none of ours", key, path)
+		c.problem("unknown row %x in bucket %q", key, path)
 		return
 	}
 	name := path[0]
@@ -87,7 +87,7 @@ func (c *stateCheck) row(path []string, key, value []byte) {
 	case 'm':
 		c.foundParts[name[1:]]++
 	default:
-		c.problem("bucket %q is none of ours", name)
+		c.problem("unknown bucket %q", name)
 	}
 }
 

@@ -208,7 +208,7 @@ func TestMissingRowsDoNotAddUp(t *testing.T) {
 		name, file, says string
 		remove           func(tx *bolt.Tx) error
 	}{
-		{"row of an entry", logName, "group 1: the rows do not add up", func(tx *bolt.Tx) error {
+		{"row of an entry", logName, "group 1: the checksums of the rows do not match", func(tx *bolt.Tx) error {
 			return tx.Bucket(groupBucket(1)).Bucket(chunkKey(0)).Delete(rowKey(9, 0)) // below first
 		}},
 		{"last entry", logName, "entries between 11 and 142 are missing", func(tx *bolt.Tx) error {
@@ -221,15 +221,15 @@ func TestMissingRowsDoNotAddUp(t *testing.T) {
 		{"entry in the middle", logName, "entries between 11 and 142 are missing", func(tx *bolt.Tx) error {
 			return tx.Bucket(groupBucket(1)).Bucket(chunkKey(0)).Delete(rowKey(99, 0))
 		}},
-		{"group", logName, "heads do not add up", func(tx *bolt.Tx) error { return tx.DeleteBucket(groupBucket(2)) }},
+		{"group", logName, "heads do not match", func(tx *bolt.Tx) error { return tx.DeleteBucket(groupBucket(2)) }},
 		{"head of a group", logName, "group 2: the head is missing", func(tx *bolt.Tx) error {
 			return tx.Bucket(groupBucket(2)).Delete(headKey)
 		}},
 		{"head of the log", logName, "the head is missing", func(tx *bolt.Tx) error { return tx.DeleteBucket(headKey) }},
-		{"state row", stateName(1), "the rows do not add up", func(tx *bolt.Tx) error {
+		{"state row", stateName(1), "the checksums of the rows do not match", func(tx *bolt.Tx) error {
 			return tx.Bucket(rowsBucket("a")).Delete([]byte{1})
 		}},
-		{"part of a value", stateName(1), "parts of values", func(tx *bolt.Tx) error {
+		{"part of a value", stateName(1), "continuation rows", func(tx *bolt.Tx) error {
 			return tx.Bucket(moreBucket("a")).Delete(partKey([]byte{29}, 1))
 		}},
 		{"head of the state", stateName(1), "the head is missing", func(tx *bolt.Tx) error { return tx.DeleteBucket(headKey) }},
@@ -357,7 +357,7 @@ func testFileOfAnotherDisk(t *testing.T) {
 		mine, err := os.ReadFile(filepath.Join(b, name))
 		must(t, err)
 		must(t, os.WriteFile(filepath.Join(b, name), theirs, 0o600))
-		if _, err := readAll(t, b); err == nil || !strings.Contains(err.Error(), "is of disk") {
+		if _, err := readAll(t, b); err == nil || !strings.Contains(err.Error(), "belongs to disk") {
 			t.Errorf("%s: %v", name, err)
 		}
 		must(t, os.WriteFile(filepath.Join(b, name), mine, 0o600))

@@ -120,7 +120,7 @@ func (d *Dir) load() error {
 	if err := removeLeftovers(d.path, &id); err != nil || id.NodeID == d.opt.NodeID {
 		return err
 	}
-	d.log.Info("the node is in no cluster yet, and takes its new name", "former", id.NodeID)
+	d.log.Info("the node id has changed, which is allowed because the node is in no cluster yet", "former", id.NodeID)
 	id.NodeID = d.opt.NodeID
 	return d.saveIdentity(id)
 }
@@ -169,7 +169,7 @@ func readIdentity(dir string) (Identity, error) {
 	}
 	for _, e := range entries {
 		if base := e.Name(); base == logName || base == segmentsName || base == durable.TaintName || isStateName(base) {
-			return Identity{}, durable.BadDisk(file, "missing, but %s is there", base)
+			return Identity{}, durable.BadDisk(file, "missing, although %s exists", base)
 		}
 	}
 	return Identity{}, fs.ErrNotExist

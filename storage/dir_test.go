@@ -94,7 +94,7 @@ func testRefusalChangesNothing(t *testing.T) {
 		{name: "identity cut", says: "CRC does not match", spoil: func(t *testing.T, path string) {
 			must(t, os.Truncate(filepath.Join(path, identityName), 20))
 		}},
-		{name: "identity gone", says: "missing, but " + logFile() + " is there", spoil: func(t *testing.T, path string) {
+		{name: "identity gone", says: "missing, although " + logFile() + " exists", spoil: func(t *testing.T, path string) {
 			must(t, os.Remove(filepath.Join(path, identityName)))
 		}},
 		{name: "log gone", says: logFile() + ": missing", spoil: func(t *testing.T, path string) {

@@ -27,9 +27,9 @@ var (
 	ErrMovedOn = errors.New("there is a newer checkpoint already")
 	// ErrInTheWay is returned for a copy that ended because others had to wait for it. The caller
 	// may try again.
-	ErrInTheWay = errors.New("the state file was needed: another node sent a newer state, or a checkpoint needed another file or more addresses")
+	ErrInTheWay = errors.New("the copy of the state file was cancelled, because it blocked a snapshot install or a checkpoint")
 	// ErrTermFalls is returned for a term, or a vote in a term, below the stored one.
-	ErrTermFalls = errors.New("a term never falls")
+	ErrTermFalls = errors.New("the raft term must not decrease")
 	// ErrNoServers is returned for a snapshot with an empty configuration.
 	ErrNoServers = errors.New("the configuration has no servers")
 )

@@ -26,7 +26,7 @@ func (k *sink) ID() string { return snapshotID(k.marker) }
 
 func (k *sink) Checkpoint(write func(Rows) error) error {
 	if k.received != nil {
-		return errors.New("checkpoint: the sink holds an install")
+		return errors.New("checkpoint: the sink is already receiving a snapshot")
 	}
 	if err := k.s.Checkpoint(k.marker, write); err != nil {
 		return err

@@ -469,7 +469,7 @@ func (s *segLog) replay(at int64, body []byte, most int) error {
 			continue
 		}
 		if len(s.spans) == 0 {
-			return errors.New("reading cannot begin here")
+			return errors.New("the first record is not the start of a span")
 		}
 		group := uint32(r.uvarint())
 		switch kind {
@@ -509,7 +509,7 @@ type segReader struct {
 func (r *segReader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 {
-		r.b, r.err = nil, errors.New("a record is cut off")
+		r.b, r.err = nil, errors.New("a record is truncated")
 		return 0
 	}
 	r.b = r.b[n:]
@@ -520,7 +520,7 @@ func (r *segReader) uvarint() uint64 {
 func (r *segReader) count() uint64 {
 	n := r.uvarint()
 	if n > uint64(len(r.b)) {
-		r.b, r.err = nil, errors.New("a record is cut off")
+		r.b, r.err = nil, errors.New("a record is truncated")
 		return 0
 	}
 	return n

@@ -165,7 +165,7 @@ func TestInstallRefusesWhatIsNotIt(t *testing.T) {
 		{"flipped bit", "CRC", flipped, m},
 		{"cut short", "pages need", good[:len(good)-durable.PageBytes], m},
 		{"nothing of ours", "page 0", []byte("hello"), m},
-		{"other group", "of group 5", read(other), m},
+		{"other group", "belongs to group 5", read(other), m},
 		{"other index", "is at 7-1", good, markerAt(8)},
 		{"other term", "is at 7-1", good, Marker{Index: 7, Term: 9, Configuration: m.Configuration}},
 	}

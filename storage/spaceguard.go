@@ -23,7 +23,7 @@ func (s *spaceGuard) checkSpace(n int) error {
 	if err != nil || free >= s.dir.opt.SpareBytes+uint64(n) {
 		return nil
 	}
-	s.dir.log.Warn("there is no disk space for a copy of a state, so a replica stays behind", "path", s.dir.path, "free", free, "bytes", n)
+	s.dir.log.Warn("not enough disk space to copy a snapshot, so a replica cannot catch up: free some space", "path", s.dir.path, "free", free, "bytes", n)
 	return &fs.PathError{Op: "write", Path: s.dir.path, Err: syscall.ENOSPC}
 }
 

@@ -66,7 +66,7 @@ func (g *GroupLog) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(b) != 8 {
-		return 0, fmt.Errorf("read stable value %q of group %d: %d bytes are no number", key, g.id, len(b))
+		return 0, fmt.Errorf("read stable value %q of group %d: has %d bytes, want 8", key, g.id, len(b))
 	}
 	return binary.BigEndian.Uint64(b), nil
 }

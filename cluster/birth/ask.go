@@ -83,7 +83,7 @@ func classifyMember(peers Peers, name string, set []string, reply *shoalpb.Hello
 	switch {
 	case reply.Disk != disk && isAlive(peers, name):
 		// Two processes use the same node name, or gossip has not noticed the change yet.
-		m.relation, m.why = unreachable, fmt.Sprintf("%s: its node answers with disk %s, but gossip sees both", name, reply.Disk)
+		m.relation, m.why = unreachable, fmt.Sprintf("%s: the node answers with disk %s, and gossip reports both disks alive", name, reply.Disk)
 	case reply.Disk != disk:
 		m.relation = replaced
 	case reply.ClusterId != "" && p.isFor(set) && !p.void:

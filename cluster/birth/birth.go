@@ -106,7 +106,7 @@ func New(c Config) *Birth {
 // error of the disk, and if the disk has the promise of another disk.
 func (b *Birth) Run(ctx context.Context) (Result, error) {
 	if b.c.Expect < 1 || b.c.Expect > maxMembers {
-		return Result{}, fmt.Errorf("expect %d nodes at birth: must be 1 to %d", b.c.Expect, maxMembers)
+		return Result{}, fmt.Errorf("bootstrap-expect is %d: want 1 to %d", b.c.Expect, maxMembers)
 	}
 	timer := time.NewTimer(roundInterval)
 	defer timer.Stop()
@@ -121,7 +121,7 @@ func (b *Birth) Run(ctx context.Context) (Result, error) {
 		case <-b.changed:
 		case <-timer.C:
 		case <-ctx.Done():
-			return Result{}, fmt.Errorf("wait for birth: %w", ctx.Err())
+			return Result{}, fmt.Errorf("wait to create or join a cluster: %w", ctx.Err())
 		}
 	}
 }
@@ -133,7 +133,7 @@ func (b *Birth) round(ctx context.Context) (r Result, done bool, err error) {
 	case err != nil:
 		return Result{}, false, err
 	case s.promise.members != nil && !slices.Contains(s.promise.members, b.c.Self):
-		return Result{}, false, fmt.Errorf("disk of %s holds a promise without it, %q: was it copied?", b.c.Self, s.promise.members)
+		return Result{}, false, fmt.Errorf("the data directory of %s has agreed to create a cluster of other nodes, %q: was it copied from one of them?", b.c.Self, s.promise.members)
 	case s.cluster != "":
 		return s.result(), true, nil
 	case s.promise.members == nil:

@@ -38,16 +38,16 @@ func (b *Birth) freeRound(ctx context.Context, s snapshot) error {
 	case alone && time.Since(b.began) > b.c.Look:
 		return b.create(ctx, s)
 	case alone:
-		b.logWaiting("nodes that have this one in their join, for %v: if none comes, it creates a cluster", b.c.Look)
+		b.logWaiting("a node of an existing cluster to contact this one; after %v this node creates a new cluster", b.c.Look)
 		return nil
 	case twice != "" && (b.c.Expect == 1 || len(unborn)+1 < b.c.Expect):
 		b.logProblem("%s: give each its own node-id, or host name, and start it again; a node that is in no cluster yet can keep its data directory", twice)
 		return nil
 	case b.c.Expect == 1:
-		b.logWaiting("a cluster to join: a node with join creates none unless bootstrap-expect says how many do")
+		b.logWaiting("a cluster to join; with join set, a node creates a cluster only if bootstrap-expect is above 1")
 		return nil
 	case unequal != nil:
-		b.logProblem("node %s has expect %d, shards %d; this node has expect %d, shards %d: they must be equal",
+		b.logProblem("node %s has bootstrap-expect %d, shards %d; this node has bootstrap-expect %d, shards %d: they must be equal",
 			unequal.Node, unequal.Expect, unequal.Shards, b.c.Expect, b.c.Shards)
 		return nil
 	}
@@ -83,7 +83,7 @@ func (b *Birth) create(ctx context.Context, s snapshot) error {
 func (b *Birth) join(ctx context.Context, s snapshot, clusters, born []string) error {
 	slices.Sort(clusters)
 	if clusters = slices.Compact(clusters); len(clusters) > 1 {
-		b.logProblem("nodes of DIFFERENT CLUSTERS are in sight, %s: keep them apart", strings.Join(clusters, ", "))
+		b.logProblem("gossip has found nodes of DIFFERENT CLUSTERS, %s: check the join addresses, and give each cluster its own gossip key", strings.Join(clusters, ", "))
 		return nil
 	}
 	for _, node := range born {
@@ -95,7 +95,7 @@ func (b *Birth) join(ctx context.Context, s snapshot, clusters, born []string) e
 			return b.recordBirth(s, reply.ClusterId, int(reply.Shards))
 		}
 	}
-	b.logWaiting("an answer of most founders of cluster %s, or of one that joined it", clusters[0])
+	b.logWaiting("an answer from a majority of the nodes that created cluster %s, or from a node that joined it later", clusters[0])
 	return nil
 }
 
@@ -106,12 +106,12 @@ func (b *Birth) propose(ctx context.Context, s snapshot, unborn []string) error 
 	nodes := append(unborn, b.node)
 	slices.Sort(nodes)
 	if len(nodes) < b.c.Expect {
-		b.logWaiting("%d nodes, sees %s", b.c.Expect, strings.Join(nodes, ", "))
+		b.logWaiting("%d nodes; found so far: %s", b.c.Expect, strings.Join(nodes, ", "))
 		return nil
 	}
 	nodes = nodes[:b.c.Expect]
 	if nodes[0] != b.node {
-		b.logWaiting("node %s to found a cluster of %s", nodes[0], strings.Join(nodes, ", "))
+		b.logWaiting("node %s to create a cluster of %s", nodes[0], strings.Join(nodes, ", "))
 		return nil
 	}
 	members := []string{b.c.Self}
@@ -120,13 +120,13 @@ func (b *Birth) propose(ctx context.Context, s snapshot, unborn []string) error 
 		reply, err := sendHello(ctx, b.c.Peers, node, nil)
 		switch {
 		case err != nil:
-			b.logWaiting("an answer of node %s: %v", node, err)
+			b.logWaiting("an answer from node %s: %v", node, err)
 			return nil
 		case reply.ClusterId != "":
-			b.logWaiting("gossip to see that node %s is of cluster %s", node, reply.ClusterId)
+			b.logWaiting("gossip to report that node %s belongs to cluster %s", node, reply.ClusterId)
 			return nil
 		case int(reply.Expect) != b.c.Expect || int(reply.Shards) != b.c.Shards:
-			b.logProblem("node %s has expect %d, shards %d; this node has expect %d, shards %d: they must be equal",
+			b.logProblem("node %s has bootstrap-expect %d, shards %d; this node has bootstrap-expect %d, shards %d: they must be equal",
 				node, reply.Expect, reply.Shards, b.c.Expect, b.c.Shards)
 			return nil
 		}
@@ -138,7 +138,7 @@ func (b *Birth) propose(ctx context.Context, s snapshot, unborn []string) error 
 	slices.Sort(members)
 	for _, p := range bound {
 		if p.void || !p.isFor(members) {
-			b.logWaiting("nodes that are bound to %q (void: %v)", p.members, p.void)
+			b.logWaiting("nodes that have agreed to create a cluster of %q (cancelled: %v)", p.members, p.void)
 			return nil
 		}
 	}

@@ -45,7 +45,7 @@ func (b *Birth) promisedRound(ctx context.Context, s snapshot) error {
 		b.logProblem("the key replicas has another value on %s than on this node: they must be equal", strings.Join(otherReplicas, ", "))
 		return nil
 	case len(missing) > 0:
-		b.logWaiting("promised members: %s", strings.Join(missing, "; "))
+		b.logWaiting("the nodes that agreed to create the cluster: %s", strings.Join(missing, "; "))
 		return nil
 	}
 	return b.recordBirth(s, clusterID(set, nonce), b.c.Shards)
@@ -64,11 +64,11 @@ func (b *Birth) voidRound(ctx context.Context, s snapshot) error {
 		case unreachable:
 			missing = append(missing, m.why)
 		case promisedTo:
-			missing = append(missing, m.name+": has not made it void yet")
+			missing = append(missing, m.name+": has not cancelled it yet")
 		}
 	}
 	if len(missing) > 0 {
-		b.logWaiting("members of a void set: %s", strings.Join(missing, "; "))
+		b.logWaiting("the nodes of a cancelled agreement to create a cluster: %s", strings.Join(missing, "; "))
 		return nil
 	}
 	_, err := b.changePromise(s, promise{})

@@ -54,7 +54,7 @@ func (s *state) Answer(req *shoalpb.HelloRequest) *shoalpb.HelloReply {
 	reply := &shoalpb.HelloReply{Node: s.node, Disk: s.disk, Nonce: s.c.Nonce, Expect: uint32(s.c.Expect), Replicas: uint32(s.c.Replicas)}
 	cluster := s.c.Disk.ClusterID()
 	if req.ClusterId != "" && cluster != "" && req.ClusterId != cluster {
-		reply.Error = fmt.Sprintf("%s is of another cluster, %s", s.c.Self, cluster)
+		reply.Error = fmt.Sprintf("%s belongs to another cluster, %s", s.c.Self, cluster)
 	} else if p := req.Promise; p != nil && !p.Void && cluster == "" {
 		if err := s.promise(p.Members); err != nil {
 			reply.Error = err.Error()
@@ -79,9 +79,9 @@ func (s *state) promise(members []string) error {
 	case p.isFor(members) && !p.void:
 		return nil
 	case p.members != nil:
-		return fmt.Errorf("%s is bound to another set, %q (void: %v)", s.c.Self, p.members, p.void)
+		return fmt.Errorf("%s has agreed to create a cluster with other nodes, %q (cancelled: %v)", s.c.Self, p.members, p.void)
 	case s.c.Expect == 1:
-		return errors.New(s.c.Self + " does not take part in a birth: it expects 1 node")
+		return errors.New(s.c.Self + " does not create a cluster with others: its bootstrap-expect is 1")
 	}
 	if err := checkSet(members, s.c.Expect, s.c.Self); err != nil {
 		return err
@@ -128,7 +128,7 @@ func (s *state) recordBirth(was snapshot, cluster string, shards int) error {
 	}
 	s.version++
 	if err := s.c.Disk.SetBirth(cluster, shards); err != nil {
-		s.failed = fmt.Errorf("store birth: %w", err)
+		s.failed = fmt.Errorf("store the cluster id: %w", err)
 		return s.failed
 	}
 	s.shards = shards
@@ -147,10 +147,10 @@ func (s *state) Settle() error {
 	}
 	s.version++
 	if err := s.c.Disk.SetPromise(nil); err != nil {
-		s.failed = fmt.Errorf("forget promise: %w", err)
+		s.failed = fmt.Errorf("remove the agreement to create a cluster: %w", err)
 		return s.failed
 	}
-	s.c.Log.Info("all nodes that created the cluster are known to it")
+	s.c.Log.Info("all nodes that created the cluster have registered as members")
 	return nil
 }
 
@@ -162,14 +162,14 @@ func (s *state) store(p promise) error {
 	}
 	s.version++
 	if err := s.c.Disk.SetPromise(p.stored()); err != nil {
-		s.failed = fmt.Errorf("store promise: %w", err)
+		s.failed = fmt.Errorf("store the agreement to create a cluster: %w", err)
 		return s.failed
 	}
 	switch {
 	case p.members == nil:
 		s.c.Log.Info("this node is free again to create a cluster with other nodes")
 	case p.void:
-		s.c.Log.Warn("the agreement to create a cluster with these nodes is void", "members", p.members)
+		s.c.Log.Warn("the agreement to create a cluster with these nodes is cancelled", "members", p.members)
 	default:
 		s.c.Log.Info("agreed to create a cluster with these nodes", "members", p.members)
 	}

@@ -45,7 +45,7 @@ func (a *Agent) Run(ctx context.Context) {
 			a.Log.Debug("the node does not run", "socket", a.Socket, "err", err)
 			task.Pause(ctx, retryDelay)
 		case p.Stopped:
-			a.Log.Info("the node has stopped in order", "peer", p.Node, "boot", p.Boot)
+			a.Log.Info("the node has shut down cleanly", "peer", p.Node, "boot", p.Boot)
 		default:
 			a.Log.Warn("the node's process was killed: telling the cluster", "peer", p.Node, "boot", p.Boot)
 			a.report(context.WithoutCancel(ctx), p)
@@ -73,7 +73,7 @@ func (a *Agent) awaitExit(ctx context.Context) (last Process, err error) {
 	// Only the end of the connection proves the end of the process.
 	ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 	if !ended || last.Node == "" {
-		return last, fmt.Errorf("read what the node says: %w", err)
+		return last, fmt.Errorf("read from the node's socket: %w", err)
 	}
 	return last, nil
 }
@@ -101,7 +101,7 @@ func (a *Agent) report(ctx context.Context, p Process) {
 					a.Log.Info("the cluster knows that the process has ended", "peer", p.Node, "boot", p.Boot, "after", time.Since(began))
 					cancel()
 				} else {
-					a.Log.Debug("tell that the process has ended", "peer", node, "err", err)
+					a.Log.Debug("could not report the end of the process to a peer", "peer", node, "err", err)
 				}
 				task.Pause(ctx, retryDelay)
 			}

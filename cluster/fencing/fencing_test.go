@@ -213,7 +213,7 @@ func TestNoSocket(t *testing.T) {
 	if err := os.WriteFile(path, []byte("text"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := fencing.Listen(path, nil); err == nil || !strings.Contains(err.Error(), "is no socket") {
+	if _, err := fencing.Listen(path, nil); err == nil || !strings.Contains(err.Error(), "is not a socket") {
 		t.Errorf("Listen returned %v", err)
 	}
 	if text, err := os.ReadFile(path); err != nil || string(text) != "text" {

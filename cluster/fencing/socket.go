@@ -67,7 +67,7 @@ func removeStale(path string) error {
 	case err != nil:
 		return err
 	case st.Mode().Type() != fs.ModeSocket:
-		return fmt.Errorf("%s is there and is no socket; remove it or choose another path", path)
+		return fmt.Errorf("%s exists and is not a socket; remove it or choose another path", path)
 	}
 	if c, err := net.Dial("unix", path); err == nil {
 		c.Close()

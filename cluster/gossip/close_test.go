@@ -127,7 +127,7 @@ func TestNoChangeAfterClose(t *testing.T) {
 func TestUnspecified(t *testing.T) {
 	g, err := Start(Config{BindAddr: "[::]:0", Meta: Meta{Node: "a"}})
 	if err != nil {
-		if strings.Contains(err.Error(), "advertised host") || strings.Contains(err.Error(), "listen") {
+		if strings.Contains(err.Error(), "advertise-host") || strings.Contains(err.Error(), "listen") {
 			t.Skip("this machine has no address to advertise, or no IPv6: ", err)
 		}
 		t.Fatal(err)

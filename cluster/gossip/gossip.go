@@ -149,7 +149,7 @@ func (g *Gossip) Addr() string { return g.addr }
 func (g *Gossip) SetMeta(m Meta) {
 	encoded, err := m.encode()
 	if err != nil {
-		g.log.Error("announce this node", "err", err)
+		g.log.Error("could not announce this node through gossip", "err", err)
 		return
 	}
 	g.setMeta(m, encoded)
@@ -187,7 +187,7 @@ func (g *Gossip) announce() {
 			// The metadata is queued when UpdateNode returns, even if the error says that
 			// it has not been sent yet.
 			if err := g.list.UpdateNode(updateTimeout); err != nil {
-				g.log.Debug("announce this node", "err", err)
+				g.log.Debug("could not announce this node through gossip", "err", err)
 			}
 		case <-g.stop.Done():
 			return

@@ -169,7 +169,7 @@ func TestJoinLater(t *testing.T) {
 	}
 	addr := fmt.Sprintf("127.0.0.1:%d", port)
 	b := begin(t, Meta{Node: "b", Disk: "2", Boot: 1}, nil, addr)
-	await(t, "b has tried in vain", func() bool { return len(b.log.With("trying on")) > 0 })
+	await(t, "b has tried in vain", func() bool { return len(b.log.With("retrying")) > 0 })
 	at := func(c *Config) { c.BindAddr = addr }
 	a := begin(t, Meta{Node: "a", Disk: "1", Boot: 1}, at)
 	await(t, "b found a", func() bool { return b.names() == "a b" && a.names() == "a b" })
@@ -188,7 +188,7 @@ func TestKeys(t *testing.T) {
 	y := begin(t, Meta{Node: "y"}, nil, a.Addr())
 	await(t, "equal keys", func() bool { return a.names() == "a b" && b.names() == "a b" })
 	await(t, "wrong keys are refused", func() bool {
-		return len(x.log.With("trying on")) > 0 && len(y.log.With("trying on")) > 0 && len(a.log.With("level=WARN")) > 0
+		return len(x.log.With("retrying")) > 0 && len(y.log.With("retrying")) > 0 && len(a.log.With("level=WARN")) > 0
 	})
 	if a.names() != "a b" || x.names() != "x" || y.names() != "y" {
 		t.Errorf("a sees %s, x sees %s, y sees %s", a.names(), x.names(), y.names())

@@ -65,7 +65,7 @@ func (in *inbound) remove(s *stream) {
 	}
 }
 
-var errInboundLimit = errors.New("too much is being received from all who connect")
+var errInboundLimit = errors.New("incoming gossip connections exceed their shared memory limit")
 
 // stream is an incoming connection. Only one goroutine reads it.
 type stream struct {

@@ -39,7 +39,7 @@ func (j *joiner) run(stop context.Context) {
 		if now := strings.Join(failed, " "); now != last {
 			last = now
 			if err != nil {
-				j.log.Info("join targets are not all reachable, trying on", "err", strings.ReplaceAll(err.Error(), "\n", "; "))
+				j.log.Info("some join addresses are not reachable, retrying", "err", strings.ReplaceAll(err.Error(), "\n", "; "))
 			}
 		}
 		select {

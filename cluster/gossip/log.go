@@ -42,7 +42,7 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	}
 	var more []any
 	if strings.Contains(text, "crypt") {
-		more = []any{"hint", "nodes of one cluster have a key of gossip-key-file in common"}
+		more = []any{"hint", "all nodes of a cluster must share a key in gossip-key-file"}
 	}
 	w.log.Log(context.Background(), level, text, more...)
 	return len(line), nil

@@ -150,7 +150,7 @@ func (t *table) set(n *memberlist.Node) {
 	e.addr = net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 	t.mu.Unlock()
 	if err != nil {
-		t.log.Warn("cannot read what a gossip member says about itself", "member", n.Name, "addr", n.Address(), "err", err)
+		t.log.Warn("cannot decode the metadata of a gossip member", "member", n.Name, "addr", n.Address(), "err", err)
 	}
 	t.logForeign()
 }

@@ -96,7 +96,7 @@ func TestForeignNodes(t *testing.T) {
 	}
 	g.remove(&memberlist.Node{Name: "b1"})
 	g.set(&memberlist.Node{Name: "d1", Addr: net.IPv4(10, 0, 0, 1), Meta: []byte("?")})
-	if got := nodes(); got != "a" || strings.Count(log.String(), "cannot read") != 1 {
+	if got := nodes(); got != "a" || strings.Count(log.String(), "cannot decode") != 1 {
 		t.Errorf("b has gone, d cannot be read: %s, logged %q", got, log)
 	}
 	if live := g.liveAddrs(); !live["10.0.0.1:7946"] || live["10.0.0.2:7946"] {

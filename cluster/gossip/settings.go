@@ -35,7 +35,7 @@ func listConfig(c Config, name string) (*memberlist.Config, error) {
 	if c.AdvertiseHost != "" {
 		// memberlist can only spread IPs. RPC connections use the name in any case.
 		if mc.AdvertiseAddr, err = lookupOne(c.AdvertiseHost); err != nil {
-			c.Log.Info("advertised host has no address yet, gossip uses one of this machine", "host", c.AdvertiseHost, "err", err)
+			c.Log.Info("advertise-host does not resolve yet, so gossip uses an address of this machine", "host", c.AdvertiseHost, "err", err)
 		}
 		mc.AdvertiseAddr = advertisedAddr(c.AdvertiseHost, mc.AdvertiseAddr, mc.BindAddr)
 	}
@@ -146,7 +146,7 @@ func ownIP() (string, error) {
 		}
 	}
 	if best == "" {
-		return "", errors.New("the machine has no address for others: set the advertised host")
+		return "", errors.New("this machine has no address that other nodes can reach: set advertise-host")
 	}
 	return best, nil
 }

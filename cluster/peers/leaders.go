@@ -105,17 +105,17 @@ func (e *notLeaderError) Error() string {
 	if e.leader == "" {
 		return raftgroup.ErrNotLeader.Error()
 	}
-	return raftgroup.ErrNotLeader.Error() + ", it names " + e.leader
+	return raftgroup.ErrNotLeader.Error() + "; the leader is " + e.leader
 }
 
 func (e *notLeaderError) Unwrap() error { return raftgroup.ErrNotLeader }
 
 // ErrNotTaken is returned for a stream whose target has not confirmed a batch.
-var ErrNotTaken = errors.New("the batch may have been applied or not")
+var ErrNotTaken = errors.New("the leader has not confirmed the batch, which may have been applied")
 
 // ErrAgain is returned for a stream whose target leads, but wants the batches to be sent
 // again.
-var ErrAgain = errors.New("not taken now")
+var ErrAgain = errors.New("the leader did not accept the batch and asks for a retry")
 
 // Search finds the leader of a group for a stream, each time that the stream has to be
 // dialled. It is owned by the goroutine of the stream.

@@ -106,7 +106,7 @@ func (i *instance) lookForLeader() {
 	r := i.ReloadableConfig()
 	r.HeartbeatTimeout = i.cfg.Election
 	if err := i.ReloadConfig(r); err != nil {
-		i.cfg.Log.Error("set the election timeout", "err", err)
+		i.cfg.Log.Error("could not set the election timeout", "err", err)
 	}
 }
 
@@ -237,7 +237,7 @@ func (i *instance) chooseSuccessor(asked raft.ServerID) (to raft.ServerID, err e
 	}
 	term, last := i.CurrentTerm(), i.LastIndex()
 	var furthest uint64
-	why := "no answer of"
+	why := "no answer from"
 	for _, v := range voters {
 		id := raft.ServerID(v)
 		if id == i.cfg.Self || asked != "" && id != asked {
@@ -315,6 +315,6 @@ func (i *instance) requestTakeover() {
 		err = i.transport.TimeoutNow(to, raft.ServerAddress(to), &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
 	}
 	if err != nil { // the others elect a leader anyway, after their timeout
-		i.cfg.Log.Debug("ask another to lead", "to", to, "err", err)
+		i.cfg.Log.Debug("could not ask another replica to take over the leadership", "to", to, "err", err)
 	}
 }

@@ -201,7 +201,7 @@ func (g *Replica) AnnounceCommits(ctx context.Context) {
 			told[s.Address] = commit
 			calls.Run(func(context.Context) {
 				if err := i.transport.TellCommit(s.Address, term, commit); err != nil {
-					g.cfg.Log.Debug("tell a replica the commit index", "replica", s.ID, "err", err)
+					g.cfg.Log.Debug("could not send the commit index to a replica", "replica", s.ID, "err", err)
 				}
 			})
 		}
@@ -238,7 +238,7 @@ func (g *Replica) TransferTo(fit func(node string) bool) {
 		if err == nil {
 			return
 		}
-		g.cfg.Log.Debug("give leadership away", "to", v, "err", err)
+		g.cfg.Log.Debug("could not transfer the leadership", "to", v, "err", err)
 	}
 }
 

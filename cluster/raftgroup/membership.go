@@ -166,7 +166,7 @@ func (m *Membership) checkQuorumAfter(s *GroupStatus, server string, voter bool)
 	ctx, cancel := context.WithTimeout(g.tasks.Context(), aliveTimeout)
 	defer cancel()
 	if err := i.transport.Confirm(ctx, raftnet.Now(), term, voters, raft.ServerAddress(g.cfg.Self), func() { i.VerifyLeader() }); err != nil {
-		return fmt.Errorf("of the %d voters there would be, too few answer: %w", len(voters), err)
+		return fmt.Errorf("after the change the group would have %d voters, and too few of them answer: %w", len(voters), err)
 	}
 	return nil
 }

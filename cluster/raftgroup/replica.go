@@ -106,7 +106,7 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 	}
 	g.Checkpoints, g.Membership = &Checkpoints{replica: g}, &Membership{replica: g}
 	if err := foundGroup(&c); err != nil {
-		return nil, fmt.Errorf("found %s: %w", g.Name(), err)
+		return nil, fmt.Errorf("create %s: %w", g.Name(), err)
 	}
 	marker, has := c.State.Marker()
 	if err := storage.CheckStart(c.Logs, marker, has); err != nil {

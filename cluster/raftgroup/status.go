@@ -120,7 +120,7 @@ func (s *GroupStatus) checkQuorumAfter(server string, voter bool) error {
 		}
 	}
 	if healthy < len(voters)/2+1 {
-		return fmt.Errorf("of the %d voters there would be, %d are alive and caught up", len(voters), healthy)
+		return fmt.Errorf("after the change the group would have %d voters, and only %d of them are alive and caught up", len(voters), healthy)
 	}
 	return nil
 }

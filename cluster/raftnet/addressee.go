@@ -30,13 +30,13 @@ const (
 func refuseMisaddressed(ctx context.Context, method, node string, cluster func() string) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	if len(md[targetNodeKey]) > 0 && md[targetNodeKey][0] != node {
-		return status.Errorf(codes.NotFound, "node %s is here, not %s", node, md[targetNodeKey][0])
+		return status.Errorf(codes.NotFound, "this address belongs to node %s, not %s", node, md[targetNodeKey][0])
 	}
 	if cluster == nil || len(md[targetClusterKey]) == 0 || method == peerpb.Peer_Hello_FullMethodName {
 		return nil
 	}
 	if own, theirs := cluster(), md[targetClusterKey][0]; own != "" && theirs != own {
-		return status.Errorf(codes.NotFound, "node %s of ANOTHER CLUSTER is here, %s, not of %s", node, own, theirs)
+		return status.Errorf(codes.NotFound, "this address belongs to node %s of ANOTHER CLUSTER, %s, not of %s", node, own, theirs)
 	}
 	return nil
 }

@@ -47,11 +47,11 @@ func (i *identity) checkBoots(h hello) error {
 	if h.known > i.boots.Told() {
 		i.boots.RolledBack(h.known)
 		return i.refusals.refuse(slog.LevelError, codes.FailedPrecondition, h.from,
-			fmt.Sprintf("the disk of %s is ROLLED BACK: %s knows its boot %d, this is %d", i.self, h.from, h.known, i.boots.Own()))
+			fmt.Sprintf("the disk of %s is ROLLED BACK: %s has seen its start number %d, but the disk is at %d", i.self, h.from, h.known, i.boots.Own()))
 	}
 	if known := i.boots.Known(h.from); h.boot != 0 && h.boot < known {
 		return i.refusals.refuse(slog.LevelError, codes.FailedPrecondition, h.from,
-			fmt.Sprintf("the disk of %s is ROLLED BACK: its boot %d is known, this is %d", h.from, known, h.boot))
+			fmt.Sprintf("the disk of %s is ROLLED BACK: this node has seen its start number %d, but the disk is at %d", h.from, known, h.boot))
 	}
 	return nil
 }

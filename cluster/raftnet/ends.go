@@ -228,13 +228,13 @@ func (e *ends) check(ctx context.Context, h hello) error {
 		e.mu.Unlock()
 		e.local.Short(h.group, h.from, known)
 		return e.refusals.refuse(slog.LevelWarn, codes.FailedPrecondition, h.from,
-			fmt.Sprintf("%s knows %d committed entries of group %d that this disk had, and it ends earlier: the disk may be ROLLED BACK", h.from, known, h.group))
+			fmt.Sprintf("%s knows that this disk had %d committed entries of group %d, but its log ends earlier: the disk may be ROLLED BACK", h.from, known, h.group))
 	}
 	// The known index may have risen since the peer read its own end. Then the peer is
 	// refused although nothing is wrong, and it tries again.
 	if end, ok := indexFromMetadata(ctx, endKey); ok && end < e.Known(h.group, h.from) {
 		return e.refusals.refuse(slog.LevelInfo, codes.Unavailable, h.from,
-			fmt.Sprintf("the disk of %s ends at %d in group %d, but had more a moment ago: it will try again", h.from, end, h.group))
+			fmt.Sprintf("the log of %s ends at %d in group %d, but it has confirmed more since: it will try again", h.from, end, h.group))
 	}
 	return nil
 }

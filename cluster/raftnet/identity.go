@@ -34,7 +34,7 @@ func newIdentity(self string, clusterID func() string, log *slog.Logger) *identi
 }
 
 // ErrMuted is the error of requests while the Mux is muted.
-var ErrMuted = errors.New("this node is silent")
+var ErrMuted = errors.New("raft traffic is muted on this node")
 
 // Mute stops all requests of this node, in every group, and refuses those of other nodes;
 // with on false it ends that. Use it when the node cannot work as a replica and its raft instances
@@ -79,10 +79,10 @@ func (i *identity) acceptHello(s grpc.ServerStream) (hello, error) {
 	cluster := i.clusterID()
 	switch {
 	case h.cluster == "" || cluster == "":
-		return hello{}, status.Errorf(codes.Unavailable, "%s is of cluster %q, %s of cluster %q: wait", i.self, cluster, h.from, h.cluster)
+		return hello{}, status.Errorf(codes.Unavailable, "%s belongs to cluster %q and %s to cluster %q: wait until both have joined", i.self, cluster, h.from, h.cluster)
 	case h.cluster != cluster:
 		return hello{}, i.refusals.refuse(slog.LevelError, codes.FailedPrecondition, h.from,
-			fmt.Sprintf("%s is of cluster %s, %s of ANOTHER CLUSTER, %s", i.self, cluster, h.from, h.cluster))
+			fmt.Sprintf("%s belongs to cluster %s, and %s to ANOTHER CLUSTER, %s", i.self, cluster, h.from, h.cluster))
 	case h.to != i.self:
 		return hello{}, i.refusals.refuse(slog.LevelWarn, codes.FailedPrecondition, h.from,
 			fmt.Sprintf("this is %s, not %s", i.self, h.to))

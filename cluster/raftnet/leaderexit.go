@@ -200,7 +200,7 @@ func (m *Mux) handleBrokenStream(server string) {
 	for rank := range maxCandidates {
 		groups := m.transportsOf(m.elections.groupsInTurn(server, m.identity.self, rank))
 		if len(groups) > 0 {
-			m.log.Info("the process of a leader has ended: this node stands for election", "peer", server, "groups", len(groups))
+			m.log.Info("the leader's process has ended: starting an election", "peer", server, "groups", len(groups))
 		}
 		for _, t := range groups {
 			go m.replaceLeader(server, t)

@@ -85,7 +85,7 @@ func replaceSilentLeader(parent context.Context, m *Mux, t *Transport) {
 	if leader == "" || m.elections.abstains.Load() || !isLeaderless(ctx, t, leader, voters) {
 		return
 	}
-	m.log.Info("a leader does not answer: this node stands for election", "peer", leader, "group", t.group)
+	m.log.Info("the leader does not answer: starting an election", "peer", leader, "group", t.group)
 	t.startElection(ctx)
 }
 

@@ -48,7 +48,7 @@ func TestSilentLeader(t *testing.T) {
 	await(t, "a candidate", func() bool {
 		silent(b) // each time: it may still be at a last message of the leader
 		replaceSilentLeader(t.Context(), a.mux, a.mux.Group(1))
-		return len(a.log.With("this node stands for election")) > 0
+		return len(a.log.With("starting an election")) > 0
 	})
 	commit(t, rest, "two")
 }

@@ -66,7 +66,7 @@ func (t *Transport) passTurn(to string, term uint64) {
 		Term:      term, LastLogIndex: passTurnIndex,
 	}
 	if err := t.streams.callElection(raft.ServerAddress(to), KindPreVote, candidacyInterval, encodePreVote(q), &raft.RequestPreVoteResponse{}); err != nil {
-		t.log.Debug("pass the turn to stand for election", "group", t.group, "to", to, "err", err)
+		t.log.Debug("could not ask the next replica to start an election", "group", t.group, "to", to, "err", err)
 	}
 }
 
@@ -86,7 +86,7 @@ func (e *elections) followedBefore(group uint32, term uint64) (leader string) {
 func (m *Mux) takeTurn(candidate string, term uint64, t *Transport) {
 	time.Sleep(votePollInterval)
 	if leader := m.elections.followedBefore(t.group, term); leader != "" && !m.elections.abstains.Load() {
-		m.log.Info("a candidate lacks entries: this node stands for election", "peer", candidate, "group", t.group)
+		m.log.Info("a candidate lacks log entries: starting an election", "peer", candidate, "group", t.group)
 		m.replaceLeader(leader, t)
 	}
 }

@@ -115,6 +115,6 @@ func (r *receiver) startElection(ctx context.Context) {
 	self := []byte(r.identity.self)
 	now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}}
 	if _, err := r.serve(ctx, KindTimeoutNow, now, nil); err != nil {
-		r.log.Debug("stand for election", "group", r.group, "err", err)
+		r.log.Debug("could not start an election", "group", r.group, "err", err)
 	}
 }

@@ -58,7 +58,7 @@ func (s *stream) send(f *frame) error {
 		if err := s.RecvMsg(&answer); err != nil {
 			return err
 		}
-		return errors.New("the peer answered before it was asked")
+		return errors.New("the peer sent an answer without a request")
 	}
 	return err
 }

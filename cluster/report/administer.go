@@ -63,7 +63,7 @@ func (n *Inventory) DeleteSession(parent context.Context, client string) (found 
 	}
 	if s.Node != "" {
 		if _, err := n.kick(ctx, s); err != nil { // a session on a silent node is deleted too
-			n.log.Debug("end the connection of a session to delete", "client", client, "err", err)
+			n.log.Debug("could not disconnect the client of a session that is being deleted", "client", client, "err", err)
 		}
 	}
 	conn, err := n.links.EndSession(ctx, client)

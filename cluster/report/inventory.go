@@ -101,7 +101,7 @@ type SessionQuery struct {
 }
 
 // ErrCursor is returned for a cursor that did not come from a former page.
-var ErrCursor = errors.New("this cursor is not one that a list has given")
+var ErrCursor = errors.New("invalid cursor: use one that the previous page returned")
 
 // ErrTooOld follows the name of a node that runs an older version of the program.
 var ErrTooOld = errors.New("runs an older version that cannot answer this: upgrade it first")

@@ -42,14 +42,14 @@ func NewMetrics() *Metrics {
 	}
 	return &Metrics{
 		Dropped:       counters("shoal_cluster_messages_dropped_total", "QoS 0 messages dropped between nodes, by reason.", "reason"),
-		Fenced:        counter("shoal_cluster_fenced_total", "How often the cluster took this node for dead."),
-		DiskHangs:     counter("shoal_disk_hangs_total", "How often the disk did not answer and this node fell silent."),
-		OpensRefused:  counter("shoal_opens_refused_total", "CONNECTs refused because too many were under way to their shard."),
+		Fenced:        counter("shoal_cluster_fenced_total", "How often the cluster declared this node dead."),
+		DiskHangs:     counter("shoal_disk_hangs_total", "How often this node stopped its raft traffic because its disk hung."),
+		OpensRefused:  counter("shoal_opens_refused_total", "CONNECTs refused because too many were in progress at their shard."),
 		TakeoverAsked: counter("shoal_takeover_calls_total", "Calls to other nodes about connections that are taken over."),
-		Commits:       prometheus.NewHistogramVec(delay("shoal_commit_seconds", "From the proposal of a raft entry until it was applied, on leaders."), []string{"kind"}),
+		Commits:       prometheus.NewHistogramVec(delay("shoal_commit_seconds", "Time from the proposal of a raft entry until it was applied, on leaders."), []string{"kind"}),
 		Disk:          prometheus.NewHistogram(delay("shoal_disk_commit_seconds", "How long commits of the raft log took, fsync included.")),
-		Visible:       prometheus.NewHistogram(delay("shoal_visible_seconds", "How long committed changes of routes took to be known everywhere.")),
-		Late:          counters("shoal_lease_renewals_late_total", "Requests for a lease that came late, as the directory's leader saw it.", "node"),
+		Visible:       prometheus.NewHistogram(delay("shoal_visible_seconds", "How long committed route changes took to reach all nodes.")),
+		Late:          counters("shoal_lease_renewals_late_total", "Lease renewals that reached the directory's leader late.", "node"),
 		Sent:          counters("shoal_cluster_sent_messages_total", "Messages sent to other nodes, by kind. One may carry many commands or many messages of clients.", "kind"),
 		SentBytes:     counters("shoal_cluster_sent_bytes_total", "Bytes of the messages sent to other nodes, by kind, without those that gRPC and TLS add.", "kind"),
 	}

@@ -42,16 +42,16 @@ func (n *Reporter) slowReasons() (list []string) {
 		g.Followers(func(node string, lag uint64, silent time.Duration) {
 			switch {
 			case silent == math.MaxInt64:
-				list = append(list, fmt.Sprintf("%s: nothing has been heard of %s", g.Name(), node))
+				list = append(list, fmt.Sprintf("%s: replica %s has not answered this leader yet", g.Name(), node))
 			default:
-				say(silent, "%s: nothing has been heard of %s for %v", g.Name(), node)
+				say(silent, "%s: replica %s has not answered for %v", g.Name(), node)
 			}
 		})
 	}
 	if p := n.links.Process(); p != nil {
 		for _, s := range p.Backlog() {
 			if g := n.replicas.Get(s.Group); g != nil {
-				say(s.Oldest, "%s: its leader %s has owed an answer for %v", g.Name(), cmp.Or(g.Leader(), "(none)"))
+				say(s.Oldest, "%s: leader %s has not answered for %v", g.Name(), cmp.Or(g.Leader(), "(none)"))
 			}
 		}
 	}

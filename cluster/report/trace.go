@@ -187,7 +187,7 @@ func (n *Traces) watch(ctx context.Context, node string, up bool, f event.Filter
 	if errors.Is(err, io.EOF) { // the time limit has passed
 		return nil
 	}
-	return askError(node, "what happens there", err)
+	return askError(node, "for its events", err)
 }
 
 // ServeWatch streams the events of this node to another one.

@@ -68,7 +68,7 @@ type Options struct {
 
 // ErrSilent is the reason for leaving a target that was silent for longer than
 // Options.Silence.
-var ErrSilent = errors.New("the target owes an answer and keeps silent")
+var ErrSilent = errors.New("the target did not answer in time")
 
 // Run serves s until Wait returns false, which it does when ctx ends.
 func Run[Req, Rep any](ctx context.Context, s Stream[Req, Rep], o Options) {

@@ -27,7 +27,7 @@ func (t *Trust) admit(host string) error {
 	if t.c.matches(host) || t.c.Members != nil && slices.Contains(t.c.Members(), host) {
 		return nil
 	}
-	return fmt.Errorf("%s is not let in: it is no member, and does not match cluster-names (%s)", host, strings.Join(t.c.Names, ","))
+	return fmt.Errorf("%s is refused: it is not a member and does not match cluster-names (%s)", host, strings.Join(t.c.Names, ","))
 }
 
 // matches reports whether Names allows a host.

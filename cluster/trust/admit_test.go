@@ -29,7 +29,7 @@ func TestNamesKeepDevicesOut(t *testing.T) {
 		t.Error("a node calls the device")
 	}
 	for _, p := range []party{a, b} {
-		if !strings.Contains(p.log.String(), "device is not let in") {
+		if !strings.Contains(p.log.String(), "device is refused") {
 			t.Errorf("the log does not say why:\n%s", p.log)
 		}
 	}

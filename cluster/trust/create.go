@@ -67,7 +67,7 @@ func Certify(dir string, wanted []Wanted, valid time.Duration) (written []string
 	for _, w := range wanted {
 		for _, host := range w.Hosts {
 			if host == "" || strings.ContainsAny(host, "/*: \t\n") && net.ParseIP(host) == nil {
-				return nil, fmt.Errorf("%q: want a host name or an address, without a port; for a node, that under which the others dial it (advertise-host)", host)
+				return nil, fmt.Errorf("%q: want a host name or an address, without a port; for a node, use its advertise-host", host)
 			}
 		}
 	}
@@ -151,7 +151,7 @@ func openAuthority(dir string, write func(name string, data []byte) error) (*aut
 	case errors.Is(certErr, fs.ErrNotExist) && errors.Is(keyErr, fs.ErrNotExist):
 		return newAuthority(write)
 	}
-	return nil, fmt.Errorf("%s has one of ca.crt and ca.key: both are needed to sign, or neither to begin anew: %w", dir, errors.Join(certErr, keyErr))
+	return nil, fmt.Errorf("%s has one of ca.crt and ca.key: provide both, or remove it to create a new authority: %w", dir, errors.Join(certErr, keyErr))
 }
 
 func parseAuthority(cert, key []byte) (*authority, error) {

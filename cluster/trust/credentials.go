@@ -43,7 +43,7 @@ func (s nodeCredentials) ClientHandshake(ctx context.Context, host string, raw n
 	if err != nil {
 		err = explainTLSError(err)
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) { // else this node gave the connection up itself
-			s.t.logRefusal("this node does not trust another", host, err)
+			s.t.logRefusal("the TLS handshake with another node failed", host, err)
 		}
 	}
 	return conn, info, err
@@ -170,7 +170,7 @@ func explainTLSError(err error) error {
 	case errors.As(err, &header):
 		return fmt.Errorf("it speaks without TLS: %w", err)
 	case errors.As(err, &stranger):
-		return fmt.Errorf("cluster-ca does not have the authority of its certificate: %w", err)
+		return fmt.Errorf("its certificate is not signed by an authority in cluster-ca: %w", err)
 	case errors.As(err, &alert) && alert.Op == "remote error":
 		return fmt.Errorf("it does not trust this node's certificate, and its log says why: %w", err)
 	}

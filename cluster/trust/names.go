@@ -45,7 +45,7 @@ func namesOf(c *x509.Certificate) string {
 
 func (t *Trust) wildcardHint(c *x509.Certificate) string {
 	if !t.c.Wildcards && strings.Contains(namesOf(c), "*") {
-		return "; patterns count with --cluster-wildcards only"
+		return "; wildcard names are accepted only with --cluster-wildcards"
 	}
 	return ""
 }

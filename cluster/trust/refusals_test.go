@@ -62,9 +62,9 @@ func TestRefusalsDoNotFloodTheLog(t *testing.T) {
 func TestExplained(t *testing.T) {
 	other := errors.New("timeout")
 	for want, err := range map[string]error{
-		"it speaks without TLS: ":                                     tls.RecordHeaderError{Msg: "first record does not look like TLS"},
-		"cluster-ca does not have the authority of its certificate: ": x509.UnknownAuthorityError{},
-		"it does not trust this node's certificate, and its log":      &net.OpError{Op: "remote error", Err: errors.New("bad certificate")},
+		"it speaks without TLS: ": tls.RecordHeaderError{Msg: "first record does not look like TLS"},
+		"its certificate is not signed by an authority in cluster-ca: ": x509.UnknownAuthorityError{},
+		"it does not trust this node's certificate, and its log":        &net.OpError{Op: "remote error", Err: errors.New("bad certificate")},
 		"dial": &net.OpError{Op: "dial", Err: errors.New("refused")},
 	} {
 		got := explainTLSError(fmt.Errorf("handshake: %w", err))
@@ -134,7 +134,7 @@ func TestGivenUpIsNoRefusal(t *testing.T) {
 		if _, _, err := p.Client().ClientHandshake(ctx, "b.example", hosted{here, "b.example"}); err == nil {
 			t.Fatal("the handshake succeeded")
 		}
-		if text := p.log.String(); strings.Contains(text, "does not trust") {
+		if text := p.log.String(); strings.Contains(text, "TLS handshake with another node failed") {
 			t.Errorf("after %v the log has %s", ctx.Err(), text)
 		}
 	}

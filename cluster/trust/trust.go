@@ -158,7 +158,7 @@ func (t *Trust) checkOwnCert(s *secrets) error {
 		return fmt.Errorf("advertise-host %s does not match cluster-names (%s)", t.c.Host, strings.Join(t.c.Names, ","))
 	}
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: s.pool, Intermediates: others, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
-		return fmt.Errorf("it is not valid by cluster-ca %s: %w", t.c.CAFile, err)
+		return fmt.Errorf("it cannot be verified with cluster-ca %s: %w", t.c.CAFile, err)
 	}
 	const soon = 30 * 24 * time.Hour
 	if left := time.Until(leaf.NotAfter); left < soon {

@@ -182,7 +182,7 @@ func TestWhoIsNode(t *testing.T) {
 		{"a device's, for anything", stranger(t, dir, "plain"), a, "a.example", "not made for a node"},
 		{"without a name", stranger(t, dir, "nameless"), a, "a.example", "no Subject Alternative Name"},
 		{"of nobody who is known", stranger(t, dir, "device-17"), a, "a.example", "no node is known by that name"},
-		{"a pattern", stranger(t, dir, "pattern"), a, "a.example", "patterns count with --cluster-wildcards only"},
+		{"a pattern", stranger(t, dir, "pattern"), a, "a.example", "wildcard names are accepted only with --cluster-wildcards"},
 		{"a pattern where that is meant", stranger(t, dir, "pattern"), tolerant, "a.example", ""},
 		{"without TLS", bare, a, "a.example", "it speaks without TLS, which this node requires"},
 		{"TLS where there is none", a, bare, "a.example", "it speaks TLS, and this node has no cluster-ca"},

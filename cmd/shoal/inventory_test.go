@@ -161,7 +161,7 @@ func TestOperatorsWayIn(t *testing.T) {
 		"client kick away":          `client "away" is not connected`,
 		"session delete away":       `client "away" has no session`,
 		"retained delete a#":        `FILTER "a#": topic filter has '#' elsewhere than alone in the last level`,
-		"retained list --cursor=no": "this cursor is not one that a list has given",
+		"retained list --cursor=no": "invalid cursor: use one that the previous page returned",
 	} {
 		if _, err := shoal(testContext(t), nil, append(strings.Fields(command), "--http-addr="+c.http.addr().String())...); err == nil || err.Error() != want {
 			t.Errorf("%s: %v; want %s", command, err, want)

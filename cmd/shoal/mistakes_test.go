@@ -136,7 +136,7 @@ var mistakes = []mistake{
 	{"retained delete a# --http-addr 127.0.0.1:{http}", 2, `FILTER "a#": topic filter has '#'`},
 	{"client list --backlog-gt x --http-addr 127.0.0.1:{http}", 2, `--backlog-gt "x": want a number of messages`},
 	{"session list --connected maybe --http-addr 127.0.0.1:{http}", 2, `--connected "maybe": want true or false`},
-	{"session list --cursor x --http-addr 127.0.0.1:{http}", 2, "this cursor is not one that a list has given"},
+	{"session list --cursor x --http-addr 127.0.0.1:{http}", 2, "invalid cursor: use one that the previous page returned"},
 	{"subscription list a --prefix b --http-addr 127.0.0.1:{http}", 2, `--prefix "b": cannot be combined with client`},
 	{"explain --client a --topic b/# --http-addr 127.0.0.1:{http}", 2, `--topic "b/#": topic name`},
 	{"trace --topic a# --http-addr 127.0.0.1:{http}", 2, `--topic "a#": topic filter has '#'`},

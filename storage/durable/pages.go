@@ -101,7 +101,7 @@ func (p *pageReader) metas() (meta, error) {
 	// Transactions use the two pages in turn. The first transaction in a copied file may skip
 	// a number.
 	if newer.tx-older.tx != 1 && newer.tx-older.tx != 2 {
-		return meta{}, fmt.Errorf("meta pages are of transactions %d and %d", older.tx, newer.tx)
+		return meta{}, fmt.Errorf("the meta pages belong to transactions %d and %d, which are not consecutive", older.tx, newer.tx)
 	}
 	return newer, nil
 }
@@ -117,7 +117,7 @@ func parseMeta(b []byte, id uint64) (meta, error) {
 	sum := fnv.New64a()
 	_, _ = sum.Write(b[:metaSum])
 	if sum.Sum64() != order.Uint64(b[metaSum:]) {
-		return meta{}, errors.New("Checksum of the meta page does not match")
+		return meta{}, errors.New("the checksum of the meta page does not match")
 	}
 	if size := order.Uint32(b[8:]); size != PageBytes {
 		return meta{}, fmt.Errorf("pages of %d bytes", size)
@@ -161,17 +161,17 @@ func (p *pageReader) load(id uint64) []byte {
 		return nil
 	}
 	if order.Uint64(b) != id {
-		p.problem(id, "says it is page %d", order.Uint64(b))
+		p.problem(id, "its header has the page number %d", order.Uint64(b))
 		return nil
 	}
 	more := uint64(order.Uint32(b[12:]))
 	if more >= overflowLimit || id+more >= p.pageCount {
-		p.problem(id, "goes on for %d pages", more)
+		p.problem(id, "has an impossible number of overflow pages, %d", more)
 		return nil
 	}
 	for i := id; i <= id+more; i++ {
 		if p.seen[i/64]&(1<<(i%64)) != 0 {
-			p.problem(id, "page %d is in two places", i)
+			p.problem(id, "page %d is referenced twice", i)
 			return nil
 		}
 		p.seen[i/64] |= 1 << (i % 64)
@@ -193,19 +193,19 @@ func (p *pageReader) load(id uint64) []byte {
 func (p *pageReader) contents(id uint64, b []byte, path []string, keys keyRange, depth int) (used int) {
 	flags, count := order.Uint16(b[8:]), int(order.Uint16(b[10:]))
 	if flags != branchPage && flags != leafPage {
-		p.problem(id, "is of kind %#x", flags)
+		p.problem(id, "has the unknown type %#x", flags)
 		return 0
 	}
 	used = pageHeader + count*pageElement
 	if used > len(b) || flags == branchPage && count == 0 {
-		p.problem(id, "says it has %d elements", count)
+		p.problem(id, "has an impossible number of elements, %d", count)
 		return 0
 	}
 	var last []byte
 	for i := range count {
 		e, err := parseElement(b, i, flags == leafPage)
 		if err == nil && e.start != used {
-			err = errors.New("is not beside the one before it")
+			err = errors.New("does not follow the previous element")
 		}
 		if err == nil {
 			err = checkKey(e.key, last, keys)
@@ -290,7 +290,7 @@ func parseElement(b []byte, i int, leaf bool) (element, error) {
 	if leaf {
 		flags := order.Uint32(h)
 		if flags&^bucketFlag != 0 {
-			return e, fmt.Errorf("is of kind %#x", flags)
+			return e, fmt.Errorf("has the unknown type %#x", flags)
 		}
 		e.bucket = flags == bucketFlag
 		pos, ksize, vsize = uint64(order.Uint32(h[4:])), uint64(order.Uint32(h[8:])), uint64(order.Uint32(h[12:]))

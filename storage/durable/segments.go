@@ -143,13 +143,13 @@ func (s *Segments) load(disk string, visit func(at int64, body []byte) error) er
 		return fmt.Errorf("the first commit, at %d, is damaged", s.from)
 	}
 	if at := s.findCommitAfter(s.next); at > 0 {
-		return fmt.Errorf("the commit at %d is damaged: the later one at %d is whole", s.next, at)
+		return fmt.Errorf("the commit at %d is damaged, although a later one at %d is intact", s.next, at)
 	}
 	if s.readErr != nil { // there may be commits
 		return s.readErr
 	}
 	if s.next < s.end {
-		return fmt.Errorf("the end is lost: commits up to position %d were on the disk, and can be read only up to %d", s.end, s.next)
+		return fmt.Errorf("the end of the log is lost: commits up to position %d were written, but it can be read only up to %d", s.end, s.next)
 	}
 	return nil
 }
@@ -504,7 +504,7 @@ func (s *Segments) readHead(disk string) error {
 	s.disk = string(b[fixed:end])
 	s.salt = Checksum([]byte(s.disk))
 	if disk != "" && disk != s.disk {
-		return fmt.Errorf("is of disk %s, not %s", s.disk, disk)
+		return fmt.Errorf("belongs to disk %s, not %s", s.disk, disk)
 	}
 	if s.segmentBytes < PageBytes || s.segmentBytes%PageBytes != 0 || s.from < 0 {
 		return fmt.Errorf("segments of %d bytes, from %d", s.segmentBytes, s.from)
@@ -528,19 +528,19 @@ func (s *Segments) readNumbers() error {
 	b := make([]byte, numberBytes)
 	for place := int64(0); s.offset(place)+s.segmentBytes <= info.Size(); place++ {
 		if _, err := s.f.ReadAt(b, s.offset(place)-PageBytes); err != nil {
-			return fmt.Errorf("segment at place %d: %w", place, err)
+			return fmt.Errorf("segment at position %d of the file: %w", place, err)
 		}
 		number := int64(binary.LittleEndian.Uint64(b[8:]))
 		switch {
 		case string(b) == string(zeros[:numberBytes]): // never used
 			s.free = append(s.free, place)
 		case binary.LittleEndian.Uint32(b) != segmentMagic || binary.LittleEndian.Uint32(b[4:]) != s.checksum(place, b[8:]):
-			return fmt.Errorf("the number of the segment at place %d is damaged", place)
+			return fmt.Errorf("the number of the segment at position %d of the file is damaged", place)
 		case number < s.oldest:
 			s.free = append(s.free, place)
 		default:
 			if other, taken := s.slots[number]; taken {
-				return fmt.Errorf("places %d and %d are both segment %d", other, place, number)
+				return fmt.Errorf("positions %d and %d of the file both hold segment %d", other, place, number)
 			}
 			s.slots[number] = place
 		}

@@ -143,7 +143,7 @@ func (r *Router) sendProbe(ctx context.Context, next, to string, passed []string
 	return nil, errNoWay // it cannot relay, which the next caller must not take for an answer
 }
 
-var errNoWay = status.Error(codes.Unavailable, "no way to that node")
+var errNoWay = status.Error(codes.Unavailable, "no route to that node")
 
 // server implements the calls of other nodes.
 type server struct {

@@ -100,7 +100,7 @@ func (r *Router) update(ctx context.Context, p *peer, a probeResult, via string)
 	case was.cut && !now.cut:
 		r.c.Log.Info("the link to a node works again", "link", link, "peer", p.node)
 	case now.via != was.via:
-		r.c.Log.Info("the way to a node has changed", "link", link, "peer", p.node, "via", cmp.Or(now.via, "direct"))
+		r.c.Log.Info("the route to a node has changed", "link", link, "peer", p.node, "via", cmp.Or(now.via, "direct"))
 	}
 	if now.via != was.via {
 		r.c.Pool.Reconnect(p.node)

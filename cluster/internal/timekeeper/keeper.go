@@ -92,7 +92,7 @@ func (k *Keeper) downtime(parent context.Context, anchor *shoalpb.Tick) (now sur
 		if passed, known = byUptime(anchor, now.readings); !known {
 			passed, known = byWall(anchor, now.readings, now.voters)
 			if known && passed > uint64(time.Hour.Milliseconds()) {
-				k.Replica.Log().Info("all nodes were down: the time counts for what expires, as their wall clocks tell it",
+				k.Replica.Log().Info("all nodes were down: the downtime, measured by their wall clocks, counts towards the expiry of sessions and messages",
 					"downtime", time.Duration(passed/1000)*time.Second)
 			}
 		}
@@ -107,7 +107,7 @@ func (k *Keeper) downtime(parent context.Context, anchor *shoalpb.Tick) (now sur
 		}
 	}
 	if parent.Err() == nil {
-		k.Replica.Log().Warn("the nodes' clocks do not tell how long all nodes were down, so that time does not count for what expires: check the time (NTP) on all nodes")
+		k.Replica.Log().Warn("could not determine from the nodes' clocks how long all nodes were down, so the downtime does not count towards expiry: check the time (NTP) on all nodes")
 	}
 	return now, 0, false
 }

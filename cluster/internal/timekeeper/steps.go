@@ -40,7 +40,7 @@ func OpenSteps(store Store) (*Steps, error) {
 		err = s.last.UnmarshalVT(data)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read how the clock was set: %w", err)
+		return nil, fmt.Errorf("read the recorded steps of the wall clock: %w", err)
 	}
 	return s, nil
 }

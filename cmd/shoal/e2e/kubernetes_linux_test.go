@@ -283,7 +283,7 @@ func (k *kube) strangers() {
 		told  string
 	}{
 		"stranger": {[]string{"--insecure-cluster"}, "gossip-key-file"},
-		"device":   {device, "is not let in"},
+		"device":   {device, "is not a member and does not match cluster-names"},
 	} {
 		begin := time.Now()
 		k.apply(fmt.Sprintf(strangerManifest, name, strings.Join(test.flags, ", "), releaseNamespace))

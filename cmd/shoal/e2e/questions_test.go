@@ -54,7 +54,7 @@ func TestTenQuestions(t *testing.T) {
 		{"what fills the memory?", "top", []string{"MEMORY"}, "load", `"memory_bytes"`},
 		{"which node leads what?", "cluster shards", []string{"shard-1  "}, "shards", `"leader": "`},
 		{"may I take node b away?", "cluster can-lose b", []string{"no, do not stop b now", "c"}, "can-lose?node=b", `"can": false`},
-		{"who waits for whom?", "cluster status", []string{"SLOW: ", "nothing has been heard of c"}, "status", "nothing has been heard of c"},
+		{"who waits for whom?", "cluster status", []string{"SLOW: ", "replica c has not answered"}, "status", "replica c has not answered"},
 		{"which retained message is old?", "retained list --older-than 1s", []string{"door/7"}, "retained?older_than=1s", "door/7"},
 		{"who has published it?", "retained show door/7", []string{"by client office", "open"}, "retained/message?topic=door/7", `"publisher": "office"`},
 		{"what was lost in the last hour?", "cluster drops", []string{"10 ", "The queue was full, and the oldest message made room"}, "drops", `"reason": "dropped_oldest"`},

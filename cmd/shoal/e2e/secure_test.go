@@ -76,8 +76,8 @@ func TestBecomesSecure(t *testing.T) {
 	c.awaitEqual()
 
 	for why, flags := range map[string][]string{
-		"encryption is configured but remote state is not encrypted": plain,
-		"cluster-ca does not have the authority of its certificate":  slices.Concat(plain, secretFlags(stolenKey(t, dir), "require")),
+		"encryption is configured but remote state is not encrypted":  plain,
+		"its certificate is not signed by an authority in cluster-ca": slices.Concat(plain, secretFlags(stolenKey(t, dir), "require")),
 	} {
 		members := c.nodes
 		c.nodes[0].flags = flags // which grow takes
@@ -148,7 +148,7 @@ func TestStrangersAreNotAnswered(t *testing.T) {
 	for why, creds := range map[string]credentials.TransportCredentials{
 		"it speaks without TLS, which this node requires":                    insecure.NewCredentials(),
 		"client didn't provide a certificate":                                show(),
-		"cluster-ca does not have the authority of its certificate":          show(pair(other, "127.0.0.1")),
+		"its certificate is not signed by an authority in cluster-ca":        show(pair(other, "127.0.0.1")),
 		"it is not made for a node: its extended key usage must have":        show(tls.Certificate{Certificate: [][]byte{sensor}, PrivateKey: ca.PrivateKey}),
 		"its certificate names device-17, and no node is known by that name": show(pair(dir, "device-17")),
 	} {
