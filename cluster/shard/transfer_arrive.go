@@ -103,18 +103,18 @@ func (a *arrival) addSession(row *shoalpb.SessionRow) {
 	s.queue.OpenSentHi = row.OpenSentHi
 	s.expiry, s.window, s.announced = row.ExpiryS, uint16(row.Window), row.Announced
 	away := a.sourceClock - min(row.DetachedMs, a.sourceClock)
-	s.detachedAt = a.m.clock - min(away, a.m.clock)
+	s.detachedAt = m.clock - min(away, m.clock)
 	if s.conn = row.Conn; s.conn != 0 {
 		s.owner = a.restorer.noteConn(s, row.Node, row.Boot, row.Conn)
-		a.m.processes.countOwned(s.owner, 1)
+		m.processes.countOwned(s.owner, 1)
 	} else {
 		s.conn = row.LastConn
 	}
 	for _, sub := range row.Subscriptions {
-		a.m.setSubscription(s, sub)
+		m.setSubscription(s, sub)
 	}
 	for _, r := range row.Replays {
-		a.m.nextReplay = max(a.m.nextReplay, r.Id)
+		m.nextReplay = max(m.nextReplay, r.Id)
 	}
 	_ = a.restorer.extra(s, row) // Check has found nothing that could be an error here
 	if s.hasReplays() {
@@ -123,5 +123,5 @@ func (a *arrival) addSession(row *shoalpb.SessionRow) {
 		}
 	}
 	m.scheduleDeadline(s)
-	a.m.noteShareBacklog(s, "")
+	m.noteShareBacklog(s, "")
 }
