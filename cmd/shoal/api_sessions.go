@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/questions"
@@ -51,7 +52,15 @@ func (a apiSessions) Kick(ctx context.Context, q admin.Query) (admin.Deleted, er
 }
 
 func (a apiSessions) DeleteSessions(ctx context.Context, q admin.Query) (admin.Deleted, error) {
-	return a.endAll(ctx, q, a.node.DeleteSession, "has no session")
+	if session.IsConnector(q.Client) {
+		return admin.Deleted{}, &admin.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector remove", q.Client)}
+	}
+	return a.endAll(ctx, q, func(ctx context.Context, client string) (bool, error) {
+		if session.IsConnector(client) {
+			return false, nil
+		}
+		return a.node.DeleteSession(ctx, client)
+	}, "has no session")
 }
 
 // endAll calls end for each client of a page. end returns found = false if the client has

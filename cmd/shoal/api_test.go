@@ -183,6 +183,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 	api.askLists()
 	api.askOwn(b)
 	api.askBans(a)
+	api.askConnectors(a, b, c)
 	var loss cluster.Loss
 	eventually(t, "node a may stop", new(buffer), func() bool {
 		api.ask(200, "GET", "/api/v1/can-lose?node=a", "", &loss)

@@ -27,13 +27,15 @@ and environment: certificates, keys, CRLs, passwords, tokens and access rules.
 FILE is the same as --config. Run it as the user of the node, because it also
 checks that the data directory can be written.
 
-It opens no port, contacts nobody and changes nothing, so the node may be running.
+It opens no port and changes nothing, so the node may be running. It contacts only
+the targets of connectors, to find a wrong password or a missing table.
 The exit code is 2 for errors. Warnings name what is valid but suspicious, such as
 a rule that matches nothing; serve logs the same ones when it starts.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	config.AddFlags(cmd.Flags())
 	strict := cmd.Flags().Bool("strict", false, "exit with code 2 for warnings too")
+	offline := cmd.Flags().Bool("offline", false, "do not contact the targets of connectors")
 	output := cli.OutputFlag(cmd, "text")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 && cmd.Flags().Changed(config.FileFlag) {
@@ -42,7 +44,11 @@ a rule that matches nothing; serve logs the same ones when it starts.`,
 			_ = cmd.Flags().Set(config.FileFlag, args[0]) // cannot fail: the flag takes any text
 		}
 		c, err := config.LoadPartly(cmd.Flags(), os.Environ())
-		found := runChecks(c, err, slices.Concat(fileChecks, diskChecks))
+		checks := slices.Concat(fileChecks, diskChecks)
+		if !*offline {
+			checks = append(checks, checkTargets)
+		}
+		found := runChecks(c, err, checks)
 		err = output.Write(cmd.OutOrStdout(), found, func(out io.Writer) error { return found.print(out, cmd.ErrOrStderr(), c) })
 		if err == nil && (len(found.Errors) > 0 || *strict && len(found.Warnings) > 0) {
 			return cli.Silent(cli.ExitUsage)

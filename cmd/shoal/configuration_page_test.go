@@ -135,7 +135,7 @@ func configurationPage(t *testing.T) string {
 	for key := range headings {
 		t.Errorf("keyGroups: there is no key %s", key)
 	}
-	page.WriteString("\n## Sections\n\nThe file can also have these keys, which are lists or mappings. Changed `limits` apply to new\nconnections after SIGHUP. Other changes need a restart. A limit of 0 counts as missing: the less specific\nlimit or the default applies.\n")
+	page.WriteString("\n## Sections\n\nThe file can also have these keys, which are lists or mappings. Changed `limits` apply to new\nconnections after SIGHUP, which also applies changed [`connectors`](connectors.md). Other changes need a restart.\nA limit of 0 counts as missing: the less specific limit or the default applies.\n")
 	for _, s := range configSections(t) {
 		s.write(t, &page, "")
 	}
@@ -229,6 +229,7 @@ func configSections(t *testing.T) (all []section) {
 		"limits":         reflect.TypeFor[config.Limits](),
 		"listeners":      reflect.TypeFor[config.Listener](),
 		"authentication": reflect.TypeFor[config.Authentication](),
+		"connectors":     reflect.TypeFor[config.Connector](),
 	}
 	seen, flags := map[reflect.Type]string{}, keyFlags()
 	for i := 0; i < len(root.Content[0].Content); i += 2 {

@@ -39,6 +39,7 @@ func startInside(t *testing.T, name string, used *atomic.Uint64, flags ...string
 	var watching sync.WaitGroup
 	watching.Go(func() { d.watchReady(ctx) })
 	watching.Go(func() { d.questions.Mover.Run(ctx) })
+	watching.Go(func() { d.connectors.Run(ctx) })
 	stop = sync.OnceFunc(func() {
 		cancel()
 		watching.Wait()

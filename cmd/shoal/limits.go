@@ -77,14 +77,18 @@ func queueLimits(c *config.Config) *shoalpb.QueueLimits {
 	if c.Origin("max-queued-messages") == "default" && c.Origin("max-queued-bytes") == "default" && c.Origin("queue-overflow") == "default" {
 		return nil
 	}
-	l := &shoalpb.QueueLimits{Messages: uint64(c.MaxQueuedMessages), Bytes: uint64(c.MaxQueuedBytes)}
-	switch c.QueueOverflow {
+	return &shoalpb.QueueLimits{Messages: uint64(c.MaxQueuedMessages), Bytes: uint64(c.MaxQueuedBytes), Policy: queuePolicy(c.QueueOverflow)}
+}
+
+// queuePolicy converts a value of queue-overflow.
+func queuePolicy(overflow string) shoalpb.QueuePolicy {
+	switch overflow {
 	case "drop-new":
-		l.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
+		return shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
 	case "reject":
-		l.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
+		return shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
 	case "block":
-		l.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
+		return shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 	}
-	return l
+	return shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
 }

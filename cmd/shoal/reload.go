@@ -72,5 +72,5 @@ func (d *daemon) SetLimits(c *config.Config) error {
 	limits.ConnectRate = d.config.ConnectRate // it cannot be reloaded
 	d.broker.SetLimits(limits)
 	d.log.Info("limits changed: they apply to new connections")
-	return nil
+	return d.SetConnectors(c) // they inherit queue-overflow
 }

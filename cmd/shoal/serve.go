@@ -25,6 +25,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/otlp"
 	"github.com/shoalmq/shoal/cmd/shoal/questions"
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
@@ -85,6 +86,7 @@ func serve(ctx context.Context, c *config.Config, stderr io.Writer) error {
 	watching.Go(func() { d.watchResources(background) })
 	watching.Go(func() { d.api.RememberLosses(background) })
 	watching.Go(func() { d.questions.Mover.Run(background) })
+	watching.Go(func() { d.connectors.Run(background) })
 	stop := func() {
 		cancel()
 		watching.Wait() // after this, watchReady cannot open a listener
@@ -147,6 +149,9 @@ type daemon struct {
 	reloader   *config.Reloader
 	questions  *questions.Node
 	resources  resources
+	connectors *connector.Manager
+	// connectorMemory is the memory limit at the start. A later change would restart all connectors.
+	connectorMemory int64
 
 	isOpen atomic.Bool // all parts above are set
 	tasks  tasks
@@ -195,13 +200,16 @@ func (d *daemon) open() (err error) {
 	d.node.Attach(d.broker)
 	d.updateFileBudget()
 	d.readiness = &readiness{node: d.node, broker: d.broker, log: d.log.Logger, drainDelay: d.config.DrainDelay}
+	if err := d.openConnectors(memory); err != nil {
+		return err
+	}
 	d.reloader = config.NewReloader(d.config, d)
 	d.questions = d.newQuestions()
 	d.isOpen.Store(true)
 	d.api.Attach(admin.Backend{
 		Health: d.readiness, Reports: d.node, Placement: d.node, Backups: d.node.Backups,
 		Sessions: apiSessions{d.node}, Messages: apiMessages{d.node},
-		Nodes: d.questions, Bans: d.questions, Diagnostics: d.questions,
+		Nodes: d.questions, Bans: d.questions, Diagnostics: d.questions, Connectors: d.connectors,
 	})
 	return nil
 }
@@ -223,6 +231,9 @@ func (d *daemon) newQuestions() *questions.Node {
 func (d *daemon) answer(question string, query []byte) ([]byte, error) {
 	if !d.isOpen.Load() {
 		return nil, errors.New("the node is starting")
+	}
+	if question == connector.Question {
+		return d.connectors.Answer()
 	}
 	return d.questions.Answer(question, query)
 }
@@ -314,7 +325,7 @@ func (d *daemon) watchReady(ctx context.Context) {
 		err := d.node.Ready()
 		bans.sync()
 		if err == nil && !d.readiness.listening.Load() {
-			err = d.node.Stray()
+			err = cmp.Or(d.node.Stray(), d.connectors.Starting())
 		}
 		if d.node.IsGone() {
 			stopAccepting()

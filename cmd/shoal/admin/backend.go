@@ -22,6 +22,7 @@ type Backend struct {
 	Bans        Bans
 	Diagnostics Diagnostics
 	Backups     Backups
+	Connectors  Connectors // nil for none
 }
 
 // Health answers the probes. Its methods return nil if all is well, else the reason.

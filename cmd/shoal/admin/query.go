@@ -40,6 +40,8 @@ type Query struct {
 	For time.Duration
 	// Node is the name of a node: for sessions, the one to which the client is connected.
 	Node string
+	// Name is the name of a connector.
+	Name string
 	// Cursor is the one that the previous page returned, "" for the first page.
 	Cursor string
 	Limit  int
@@ -63,6 +65,7 @@ var parameters = map[string]func(q *Query, v string) error{
 	"prefix":        stringParam(func(q *Query) *string { return &q.Prefix }),
 	"filter_prefix": stringParam(func(q *Query) *string { return &q.FilterPrefix }),
 	"node":          stringParam(func(q *Query) *string { return &q.Node }),
+	"name":          stringParam(func(q *Query) *string { return &q.Name }),
 	"user":          stringParam(func(q *Query) *string { return &q.User }),
 	"cursor":        stringParam(func(q *Query) *string { return &q.Cursor }),
 	"connected": func(q *Query, v string) error {

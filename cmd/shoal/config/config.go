@@ -53,6 +53,8 @@ type Config struct {
 	Authentication []Authentication
 	// Limits has the limits for clients and users.
 	Limits Limits
+	// Connectors write messages to other systems.
+	Connectors []Connector
 	// HTTPAddr is the listener for health, metrics and status; empty means none.
 	HTTPAddr string
 	// GossipAddr is the gossip listener of memberlist (TCP and UDP).

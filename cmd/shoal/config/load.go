@@ -205,6 +205,7 @@ func (c *draft) check() []error {
 		c.deriveAdvertiseHost(),
 		c.checkAuthentication(),
 		c.Limits.check(c.section("limits")),
+		c.checkConnectors(),
 		c.deriveListeners(),
 		c.checkAnonymous(),
 		c.checkSecrets(),

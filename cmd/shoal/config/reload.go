@@ -14,6 +14,8 @@ type Running interface {
 	SetLogLevel(slog.Level)
 	// SetLimits applies the limits of clients and their queues to new connections.
 	SetLimits(*Config) error
+	// SetConnectors starts, changes and stops connectors.
+	SetConnectors(*Config) error
 }
 
 // applier puts a changed value in force. Only a key or section that has one can be reloaded. Rows
@@ -21,8 +23,9 @@ type Running interface {
 type applier struct{ apply func(Running, *Config) error }
 
 var (
-	applyLimits   = &applier{Running.SetLimits}
-	applyLogLevel = &applier{func(n Running, c *Config) error {
+	applyConnectors = &applier{Running.SetConnectors}
+	applyLimits     = &applier{Running.SetLimits}
+	applyLogLevel   = &applier{func(n Running, c *Config) error {
 		n.SetLogLevel(c.LogLevel)
 		return nil
 	}}

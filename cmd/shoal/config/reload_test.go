@@ -18,6 +18,8 @@ type fakeNode struct {
 
 func (n *fakeNode) SetLogLevel(level slog.Level) { n.calls = append(n.calls, level.String()) }
 
+func (n *fakeNode) SetConnectors(*Config) error { return nil }
+
 func (n *fakeNode) SetLimits(c *Config) error {
 	n.calls = append(n.calls, fmt.Sprint("limits ", c.MaxQueuedMessages))
 	return n.fails

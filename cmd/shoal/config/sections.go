@@ -27,6 +27,7 @@ var sections = []section{
 	{"listeners", nil, func(c *Config) any { return &c.Listeners }},
 	{"authentication", nil, func(c *Config) any { return &c.Authentication }},
 	{"limits", applyLimits, func(c *Config) any { return &c.Limits }},
+	{"connectors", applyConnectors, func(c *Config) any { return &c.Connectors }},
 }
 
 // format returns the section as YAML. The result is the same for a missing and an empty list.

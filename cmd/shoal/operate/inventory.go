@@ -83,6 +83,7 @@ func commandGroup(name, short string, sub ...*cobra.Command) *cobra.Command {
 // listCommand describes a command that prints a list of the API, or a part of it.
 type listCommand[T any] struct {
 	kind, short string
+	use         string // the command's name and its required argument; "" for a command "list"
 	long        string // "" if there is no more to say than short
 	write       func(io.Writer, []T)
 	arg         selector // the argument of the command, "" for none
@@ -107,7 +108,9 @@ var selectorReaders = map[string]cli.Reader{"connected": cli.Bool, "backlog-gt":
 
 func (l listCommand[T]) command() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: l.short, Long: l.long, Args: cobra.NoArgs}
-	if l.arg.name != "" {
+	if l.use != "" {
+		cmd.Use, cmd.Args = l.use, cobra.ExactArgs(1)
+	} else if l.arg.name != "" {
 		cmd.Use, cmd.Args = "list ["+l.arg.name+"]", cobra.MaximumNArgs(1)
 	}
 	a := apiFlags(cmd)

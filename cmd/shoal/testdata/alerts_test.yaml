@@ -213,3 +213,30 @@ tests:
     promql_expr_test:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalClockWrong"}', value: 1}]}
+
+  # A connector moves. Later its database is away.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_connector_up{instance="a", connector="history"}', values: '1x100 0x2 1x196 0x120'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalConnectorDown"}', value: 1}]}
+
+  # A database rejects a message.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_connector_set_aside_messages{instance="a", connector="history"}', values: '0x300 1x120'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalConnectorRejects"}', value: 1}]}
+
+  # A database is restored from a backup.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_connector_alarm{instance="a", connector="history"}', values: '0x300 1x120'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalConnectorTargetLostData"}', value: 1}]}

@@ -114,6 +114,29 @@ groups:
           summary: "{{ $value | humanize }} messages for connected clients were dropped in 10 minutes: {{ $labels.reason }}"
           description: docs/monitoring.md explains the reason. output_full, dropped_oldest and queue_full mean that clients read more slowly than they are written to.
 
+      - alert: ShoalConnectorDown
+        expr: max by (namespace, job, connector) (shoal_connector_up) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Connector {{ $labels.connector }} writes nothing"
+          description: Its messages are queued. `shoal connector list` says why, and when the queue will be full.
+
+      - alert: ShoalConnectorRejects
+        expr: max by (namespace, job, connector) (shoal_connector_set_aside_messages) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The target of connector {{ $labels.connector }} has rejected {{ $value | humanize }} messages"
+          description: They are kept. `shoal connector set-aside` lists them with the reasons. Correct the cause and use `shoal connector retry`, or `shoal connector discard` them.
+
+      - alert: ShoalConnectorTargetLostData
+        expr: max by (namespace, job, connector) (shoal_connector_alarm) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The target of connector {{ $labels.connector }} has lost messages that it had committed"
+          description: It was restored, or has failed over to a copy that lagged. Shoal cannot write these messages again. `shoal connector show` says how many, and `shoal connector resume` ends the alarm.
+
       - alert: ShoalDiskFull
         expr: shoal_disk_low == 1
         for: 1m

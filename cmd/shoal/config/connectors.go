@@ -1,0 +1,110 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"math"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kafka"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/webhook"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+)
+
+// Connector writes the messages of some topics to another system. It has exactly one target.
+type Connector struct {
+	Name              string           `yaml:"name" doc:"its name in commands, metrics and the log; another name is another connector, with an empty queue"`
+	Topics            []string         `yaml:"topics" doc:"the Topic Filters whose messages it writes"`
+	MaxQueuedMessages int              `yaml:"max-queued-messages,omitempty" doc:"maximum messages that wait for the target; 2,000,000 if missing"`
+	MaxQueuedBytes    Size             `yaml:"max-queued-bytes,omitempty" doc:"maximum size of these messages; 2GiB, which is the most, if missing"`
+	QueueOverflow     string           `yaml:"queue-overflow,omitempty" doc:"what happens when the queue is full: drop-oldest, drop-new, reject or block; the node's queue-overflow if missing"`
+	Postgres          *postgres.Config `yaml:"postgres,omitempty" doc:"writes each message as a row of PostgreSQL"`
+	Kafka             *kafka.Config    `yaml:"kafka,omitempty" doc:"writes each message as a record of Kafka"`
+	HTTP              *webhook.Config  `yaml:"http,omitempty" doc:"posts the messages to an HTTP server or to InfluxDB"`
+}
+
+// Target returns the connector's target, and the key that configures it. It reads no file and does not connect.
+func (c *Connector) Target() (key string, t target.Target, err error) {
+	var keys []string
+	if c.Postgres != nil {
+		keys = append(keys, "postgres")
+		t, err = postgres.New(*c.Postgres)
+	}
+	if c.Kafka != nil {
+		keys = append(keys, "kafka")
+		t, err = kafka.New(*c.Kafka)
+	}
+	if c.HTTP != nil {
+		keys = append(keys, "http")
+		t, err = webhook.New(*c.HTTP)
+	}
+	if len(keys) != 1 {
+		return "", nil, errors.New("want exactly one target: postgres, kafka or http")
+	}
+	return keys[0], t, err
+}
+
+// Hash returns a number that is the same on nodes whose files say the same about the connector.
+func (c *Connector) Hash() uint64 {
+	h := fnv.New64a()
+	if err := yaml.NewEncoder(h).Encode(c); err != nil { // as in section.format
+		panic(err)
+	}
+	return h.Sum64()
+}
+
+func (c *draft) checkConnectors() error {
+	var errs []error
+	seen := map[string]bool{}
+	for i := range c.Connectors {
+		x := &c.Connectors[i]
+		at := c.section("connectors").item(i, fmt.Sprintf("part %d", i+1))
+		if err := target.CheckConnectorName(x.Name); err != nil {
+			errs = append(errs, at.key("name").errorf("%s: %w", value.Quoted(x.Name), err))
+		} else if at = c.section("connectors").item(i, x.Name); seen[x.Name] {
+			errs = append(errs, at.errorf("another connector has this name"))
+		}
+		seen[x.Name] = true
+		errs = append(errs, x.check(at))
+	}
+	return errors.Join(errs...)
+}
+
+func (c *Connector) check(at position) error {
+	var errs []error
+	if len(c.Topics) == 0 {
+		errs = append(errs, at.key("topics").errorf(`want a list of Topic Filters, such as ["plant/#"]`))
+	}
+	for _, filter := range c.Topics {
+		err := topic.ValidateFilter(filter)
+		if strings.HasPrefix(filter, "$share/") {
+			err = errors.New("want no Shared Subscription: a connector runs on one node, and keeps the order of its messages")
+		}
+		if err != nil {
+			errs = append(errs, at.key("topics").errorf("%s: %w", value.Quoted(filter), err))
+		}
+	}
+	if c.MaxQueuedMessages < 0 || c.MaxQueuedMessages > math.MaxInt32 {
+		errs = append(errs, at.key("max-queued-messages").errorf("want a whole number from 1 to %d", math.MaxInt32))
+	}
+	if c.MaxQueuedBytes < 0 || c.MaxQueuedBytes > 2<<30 {
+		errs = append(errs, at.key("max-queued-bytes").errorf("want a size of at most 2GiB"))
+	}
+	if c.QueueOverflow != "" {
+		if err := normalizeChoice(&c.QueueOverflow, dropOldest, "drop-new", "reject", "block"); err != nil {
+			errs = append(errs, at.key("queue-overflow").errorf("%s: %w", value.Quoted(c.QueueOverflow), err))
+		}
+	}
+	if key, _, err := c.Target(); key == "" {
+		errs = append(errs, at.errorf("%w", err))
+	} else if err != nil {
+		errs = append(errs, at.key(key).errorf("%w", err))
+	}
+	return errors.Join(errs...)
+}

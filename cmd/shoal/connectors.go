@@ -1,0 +1,85 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+const (
+	// memoryPerReservedMessage divides the process's memory into the queue entries that the connectors may have
+	// whatever other queues have. An entry takes less than a third of it.
+	memoryPerReservedMessage = 256
+	// targetCheckTimeout is how long config check waits for the target of a connector.
+	targetCheckTimeout = 15 * time.Second
+)
+
+// connectorDefinitions converts the configured connectors. memory is that of the process, 0 if it is unknown.
+func connectorDefinitions(c *config.Config, memory int64) (list []connector.Definition, err error) {
+	for i := range c.Connectors {
+		x := &c.Connectors[i]
+		kind, to, err := x.Target()
+		if err != nil {
+			return nil, fmt.Errorf("connector %s: %w", x.Name, err)
+		}
+		queue := &shoalpb.QueueLimits{
+			Messages: uint64(cmp.Or(x.MaxQueuedMessages, connector.DefaultQueuedMessages)), Bytes: uint64(cmp.Or(x.MaxQueuedBytes, connector.DefaultQueuedBytes)),
+			Policy: queuePolicy(cmp.Or(x.QueueOverflow, c.QueueOverflow)),
+		}
+		if queue.Reserved = queue.Messages; memory > 0 {
+			queue.Reserved = min(queue.Messages, uint64(memory)/memoryPerReservedMessage/uint64(len(c.Connectors)))
+		}
+		list = append(list, connector.Definition{Name: x.Name, Topics: x.Topics, Queue: queue, Hash: x.Hash(), KindName: kind, Kind: connector.Writing{Target: to}})
+	}
+	return list, nil
+}
+
+// openConnectors creates the connectors of the node. They start with their Run.
+func (d *daemon) openConnectors(memory int64) error {
+	list, err := connectorDefinitions(d.config, memory)
+	if err != nil {
+		return err
+	}
+	d.connectorMemory = memory
+	d.connectors = connector.New(d.node, d.log.With("component", "connector", "node", d.config.NodeID), list)
+	return d.api.Registry().Register(d.connectors)
+}
+
+// SetConnectors implements config.Running.
+func (d *daemon) SetConnectors(c *config.Config) error {
+	list, err := connectorDefinitions(c, d.connectorMemory)
+	if err == nil {
+		d.connectors.Define(list)
+	}
+	return err
+}
+
+// checkTargets connects to the targets of all connectors at once. Unlike other checks, it contacts other hosts.
+func checkTargets(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
+	ctx, cancel := context.WithTimeout(context.Background(), targetCheckTimeout)
+	defer cancel()
+	errs := make([]error, len(c.Connectors))
+	var checks sync.WaitGroup
+	for i := range c.Connectors {
+		kind, to, err := c.Connectors[i].Target()
+		if err != nil { // config has reported it
+			continue
+		}
+		checks.Go(func() {
+			if err := to.Check(ctx); err != nil {
+				errs[i] = fmt.Errorf("connector %s: %s: %w", c.Connectors[i].Name, kind, err)
+			}
+		})
+	}
+	checks.Wait()
+	return errors.Join(errs...)
+}

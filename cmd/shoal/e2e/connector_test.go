@@ -1,0 +1,308 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
+)
+
+// database is PostgreSQL for the connectors of a test.
+type database struct {
+	*pgtest.Server
+	t            *testing.T
+	url, urlFile string
+}
+
+func startDatabase(t *testing.T) *database {
+	d := &database{Server: pgtest.Start(t), t: t, urlFile: filepath.Join(t.TempDir(), "postgres.url")}
+	d.url = d.NewDatabase(t)
+	must(t, os.WriteFile(d.urlFile, []byte(d.url+"\n"), 0o600))
+	return d
+}
+
+// config returns a configuration with a connector for each table, which has the table's name.
+func (d *database) config(filter string, tables ...string) string {
+	text := "connectors:\n"
+	for _, table := range tables {
+		text += fmt.Sprintf("- name: %s\n  topics: [%q]\n  postgres: {url-file: %s, table: %[1]s}\n", table, filter, d.urlFile)
+	}
+	return text
+}
+
+// payloads returns those in a table, in the order of writing; none if it cannot be read.
+func (d *database) payloads(table string) []string {
+	rows, _ := pgtest.TryQuery(d.url, "SELECT payload_text FROM "+table+" ORDER BY id")
+	return rows
+}
+
+func (d *database) awaitPayloads(table string, want ...string) {
+	d.t.Helper()
+	eventually(d.t, "the rows of "+table, func() error {
+		if got := d.payloads(table); !slices.Equal(got, want) {
+			return fmt.Errorf("%q, not %q", got, want)
+		}
+		return nil
+	})
+}
+
+// configure writes the node's configuration file, and has it read again if the node runs.
+func (n *node) configure(text string) {
+	n.t.Helper()
+	path := n.dir + ".yaml"
+	must(n.t, os.WriteFile(path, []byte(text), 0o600))
+	if !slices.Contains(n.flags, "--config="+path) {
+		n.flags = append(slices.Clone(n.flags), "--config="+path)
+	}
+	if n.running() {
+		n.signal(syscall.SIGHUP)
+	}
+}
+
+// shoal runs a command that uses the node's API.
+func (n *node) shoal(args ...string) string {
+	n.t.Helper()
+	return command(n.t, "", program, append(args, "--http-addr="+n.http)...)
+}
+
+func (n *node) awaitConnector(name, what string, is func(connector.Status) bool) (s connector.Status) {
+	n.t.Helper()
+	eventually(n.t, "connector "+name+": "+what, func() error {
+		s = connector.Status{}
+		err := n.read("/api/v1/connector?name="+name, &s)
+		if err == nil && !is(s) {
+			err = fmt.Errorf("%+v", s)
+		}
+		return err
+	})
+	return s
+}
+
+func isRunning(s connector.Status) bool { return s.State == connector.Running }
+
+// TestConnectorExactlyOnce: each message of QoS 2 becomes one row or is set aside once, in order, although the
+// connector's node is killed and frozen, the database crashes, and the connector's slot moves.
+func TestConnectorExactlyOnce(t *testing.T) {
+	skipIfShort(t)
+	const picky = "picky_93" // its slot is 1022, and the highest slots move first
+	db := startDatabase(t)
+	pgtest.Query(t, db.url, `CREATE TABLE `+picky+` (id bigserial, payload bytea, payload_text text CHECK (payload_text NOT LIKE '%37'))`)
+	c := newCluster(t, 3, 2)
+	for _, n := range c.nodes {
+		n.configure(db.config("chaos/#", "history", picky))
+	}
+	c.serve()
+	l := startLoad(t, c, loadConfig{seed: 1, window: 16, pace: 3 * time.Millisecond})
+	// progress waits for rows of messages that are published from now on.
+	progress := func(after string) {
+		t.Helper()
+		began, least := time.Now(), l.ackedNow()+200
+		eventually(t, "rows after "+after, func() error {
+			if rows, _ := pgtest.TryQuery(db.url, fmt.Sprint("SELECT count(*) >= ", least, " FROM history")); !slices.Equal(rows, []string{"t"}) {
+				return fmt.Errorf("fewer than %d", least)
+			}
+			return nil
+		})
+		t.Logf("200 new rows %v after %s", time.Since(began).Round(time.Millisecond), after)
+	}
+	owner := func(name string) *node { return c.byName(c.nodes[0].awaitConnector(name, "it runs", isRunning).Node) }
+	progress("the start")
+
+	owner("history").kill()
+	progress("a kill")
+	c.serve()
+
+	frozen := owner("history")
+	frozen.freeze()
+	progress("a freeze")
+	frozen.thaw()
+	c.awaitReady()
+
+	db.Crash()
+	c.nodes[0].awaitConnector("history", "it names the cause", func(s connector.Status) bool { return s.State == connector.Retrying && s.Queued > 0 })
+	db.Resume(t)
+	progress("a crash of the database")
+
+	owner(picky).kill()
+	progress("another kill")
+	c.serve()
+
+	eventually(t, "more shards", func() error {
+		_, err := c.nodes[0].operate("shards", "--count=3", "--force")
+		return err
+	})
+	eventually(t, "the connector moves with its slot", func() error {
+		var s struct{ Shard string }
+		if err := c.nodes[0].read("/api/v1/session?client=$connector/"+picky, &s); err != nil || s.Shard != "shard-3" {
+			return fmt.Errorf("it is in %q: %v", s.Shard, err)
+		}
+		return nil
+	})
+	progress("a move of slots")
+
+	// The load waits for empty queues, and the messages that are set aside have one.
+	l.stop()
+	l.publishing.Wait()
+	for _, p := range l.publishers {
+		eventually(t, "answers to the publisher", p.settled)
+	}
+	for _, name := range []string{"history", picky} {
+		eventually(t, "all messages of "+name, func() error {
+			c.nodes[0].awaitConnector(name, "an empty queue", func(s connector.Status) bool { return s.Queued == 0 })
+			return checkWritten(l.h, db.payloads(name), c.nodes[1].setAside(name))
+		})
+	}
+	t.Logf("%d messages acknowledged; %d rows; %d rows and %d set aside", l.ackedNow(), len(db.payloads("history")), len(db.payloads(picky)), len(c.nodes[1].setAside(picky)))
+	c.nodes[2].shoal("connector", "discard", picky, "--all")
+	l.finish()
+	c.awaitEqual()
+}
+
+// setAside returns the payloads of the messages that a connector has set aside.
+func (n *node) setAside(name string) (payloads []string) {
+	n.t.Helper()
+	for cursor := ""; ; {
+		var page struct {
+			Items []connector.SetAsideMessage
+			Next  string
+		}
+		must(n.t, n.read("/api/v1/connector/set-aside?name="+name+"&cursor="+cursor, &page))
+		for _, m := range page.Items {
+			payloads = append(payloads, m.Payload)
+		}
+		if cursor = page.Next; cursor == "" {
+			return payloads
+		}
+	}
+}
+
+// checkWritten returns an error unless each acknowledged message is in one of the lists: with QoS 2 exactly once. The
+// first copies in a list must be in order.
+func checkWritten(h *history, lists ...[]string) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	copies := map[message]int{}
+	for _, list := range lists {
+		next := map[int32]int32{}
+		for _, payload := range list {
+			m, err := h.parse(payload)
+			switch copies[m]++; {
+			case err != nil:
+				return fmt.Errorf("%q: %w", payload, err)
+			case copies[m] > 1 && h.streams[m.stream].qos == packet.QoS2:
+				return fmt.Errorf("%q is there twice", payload)
+			case copies[m] == 1 && m.number < next[m.stream]:
+				return fmt.Errorf("%q comes after a later message", payload)
+			}
+			next[m.stream] = max(next[m.stream], m.number)
+		}
+	}
+	for stream, published := range h.published {
+		for number, p := range published {
+			if p.acked > 0 && copies[message{int32(stream), int32(number)}] == 0 {
+				return fmt.Errorf("message %d of %v is lost", number, h.streams[stream])
+			}
+		}
+	}
+	return nil
+}
+
+func publishAll(t *testing.T, c *cluster, qos packet.QoS, payloads ...string) {
+	t.Helper()
+	p := newPerson(c.addrs(), 0, packet.Connect{ClientID: "sensor", CleanStart: true})
+	defer p.leave()
+	for _, payload := range payloads {
+		must(t, p.publish(packet.Publish{Topic: []byte("plant/1"), QoS: qos, Payload: []byte(payload)}, nil))
+	}
+}
+
+// TestConnectorIsRestored: a backup has the queue and the messages that are set aside, and can be restored into a cluster
+// whose connector has started. The target's position hides no message after that.
+func TestConnectorIsRestored(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	db := startDatabase(t)
+	pgtest.Query(t, db.url, `CREATE TABLE readings (id bigserial, payload bytea, payload_text text CONSTRAINT picky CHECK (payload_text <> 'bad'))`)
+	start := func(shards int) (*cluster, *node) {
+		c := newCluster(t, 1, shards)
+		c.nodes[0].configure(db.config("plant/#", "readings"))
+		return c.serve(), c.nodes[0]
+	}
+	c, n := start(2)
+	publishAll(t, c, 1, "first", "bad")
+	n.awaitConnector("readings", "one is set aside", func(s connector.Status) bool { return s.SetAside == 1 && s.Queued == 0 })
+	n.shoal("connector", "pause", "readings")
+	publishAll(t, c, 2, "queued")
+	file := filepath.Join(t.TempDir(), "backup")
+	n.shoal("backup", file)
+	n.shoal("connector", "resume", "readings")
+	db.awaitPayloads("readings", "first", "queued")
+	pgtest.Query(t, db.url, "UPDATE shoal_positions SET seq = 1000000") // the cluster has gone on for long
+	n.stop()
+
+	c, n = start(3)
+	n.shoal("restore", file)
+	n.awaitConnector("readings", "it is as in the backup", func(s connector.Status) bool {
+		return s.State == connector.Paused && s.Queued == 1 && s.SetAside == 1
+	})
+	pgtest.Query(t, db.url, "ALTER TABLE readings DROP CONSTRAINT picky")
+	n.shoal("connector", "retry", "readings", "--all")
+	publishAll(t, c, 1, "new")
+	n.shoal("connector", "resume", "readings")
+	db.awaitPayloads("readings", "first", "queued", "queued", "bad", "new")
+	if log := n.tail(1 << 20); strings.Contains(log, "ahead of its queue") {
+		t.Errorf("the incarnation of the backup was used:\n%s", log)
+	}
+}
+
+// TestConnectorWithDifferentFiles: a connector that only some nodes know queues its messages, and says why it does not
+// write them. It is added and taken out without a restart.
+func TestConnectorWithDifferentFiles(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	db := startDatabase(t)
+	c := newCluster(t, 3, 1)
+	for _, n := range c.nodes {
+		n.configure("{}")
+	}
+	c.serve()
+	c.awaitPreferredLeaders()
+	leader := c.leader("shard-1")
+	other := c.nodes[(slices.Index(c.nodes, leader)+1)%3]
+	other.configure(db.config("plant/#", "readings"))
+	other.awaitConnector("readings", "it is stalled", func(s connector.Status) bool { return s.State == connector.Stalled && len(s.MissingOn) == 2 })
+	eventually(t, "a warning", func() error {
+		if !strings.Contains(leader.tail(1<<20), "a connector writes nothing") {
+			return fmt.Errorf("node %s has logged none", leader.name)
+		}
+		return nil
+	})
+	publishAll(t, c, 1, "1")
+	sensor := mqtttest.DialTest(t, other.mqtt, packet.V5)
+	sensor.Connect(mqtttest.ID("sensor"))
+	sensor.Write(&packet.Publish{Topic: []byte("plant/1"), Payload: []byte("2")})
+	other.awaitConnector("readings", "QoS 0 is queued, too", func(s connector.Status) bool { return s.Queued == 2 })
+
+	leader.configure(db.config("plant/+", "readings"))
+	db.awaitPayloads("readings", "1", "2")
+	if out := other.shoal("connector", "list"); !strings.Contains(out, "its definition differs on "+other.name) {
+		t.Errorf("the list shows no difference:\n%s", out)
+	}
+
+	leader.configure("{}")
+	other.configure("{}")
+	other.awaitConnector("readings", "it is orphaned", func(s connector.Status) bool { return s.State == connector.Orphaned })
+	other.shoal("connector", "remove", "readings", "--force")
+	if out := leader.shoal("session", "list"); strings.Contains(out, "readings") {
+		t.Errorf("a session is left:\n%s", out)
+	}
+}

@@ -1,0 +1,39 @@
+package connector
+
+import (
+	"context"
+
+	"github.com/shoalmq/shoal/broker/session"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// payer is the user to whom the sessions of all connectors are charged. Those of clients are hashes.
+const payer = 1
+
+// Definition is a connector in the configuration of this node. It is immutable.
+type Definition struct {
+	// Name has no slash.
+	Name   string
+	Topics []string
+	Queue  *shoalpb.QueueLimits
+	// Hash is the same on nodes whose files say the same about the connector.
+	Hash uint64
+	// KindName is the key of the kind in the configuration, such as "postgres".
+	KindName string
+	Kind     Kind
+}
+
+// Kind is the part of a connector that knows the other system.
+type Kind interface {
+	// Check connects and reports what would keep Run from working. It changes nothing.
+	Check(ctx context.Context) error
+	// Run works until ctx ends, which it does when s is lost. It handles the failures of the other
+	// system itself. After an error the session is opened again, and the unfinished entries come again.
+	Run(ctx context.Context, s *Session) error
+}
+
+// clientOf returns the Client Identifier of a connector's session.
+func clientOf(name string) string { return session.ConnectorPrefix + name }
+
+// nameOf returns the name of a connector.
+func nameOf(i *shoalpb.ConnectorInfo) string { return i.Session.Client[len(session.ConnectorPrefix):] }

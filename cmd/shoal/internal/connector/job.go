@@ -1,0 +1,236 @@
+package connector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// job runs one Definition whenever this node leads the shard of its session.
+type job struct {
+	Definition
+	node  *cluster.Node
+	log   *slog.Logger
+	tasks *task.Set
+	// started is set when the first attempt to create the session is over.
+	started atomic.Bool
+	// written, rejected and failures count what has happened on this node.
+	written, rejected, failures atomic.Uint64
+
+	mu       sync.Mutex
+	progress progress
+	session  *Session // nil unless this node owns it
+}
+
+// progress is what a job is doing.
+type progress struct {
+	// State is Running, Retrying, Paused or Waiting. Reason is set for Retrying and Waiting.
+	State  string `json:"state"`
+	Reason string `json:"reason,omitempty"`
+	// LastError is the last failure of the other system on this node, also if that is over.
+	LastError   string    `json:"last_error,omitempty"`
+	LastErrorAt time.Time `json:"last_error_at,omitzero"`
+}
+
+const notStarted = "it is starting, or moving to another node"
+
+func startJob(ctx context.Context, node *cluster.Node, log *slog.Logger, d Definition) *job {
+	j := &job{Definition: d, node: node, log: log, tasks: task.NewSet(ctx), progress: progress{State: Waiting, Reason: notStarted}}
+	j.tasks.Run(j.createSession)
+	j.tasks.Run(func(ctx context.Context) { node.RunJob(ctx, clientOf(d.Name), j.run) })
+	return j
+}
+
+// createSession makes sure that the connector has a session, so that its messages are queued even if the shard's leader
+// lacks the definition.
+func (j *job) createSession(ctx context.Context) {
+	logged := false
+	for ; ctx.Err() == nil; task.Pause(ctx, pollInterval) {
+		if j.node.Ready() != nil {
+			continue
+		}
+		attempt, cancel := context.WithTimeout(ctx, createTimeout)
+		j.awaitTopics(attempt)
+		err := j.node.ChangeConnector(attempt, j.defineCommand(shoalpb.ConnectorCommand_ACTION_CREATE))
+		cancel()
+		if j.started.Store(true); err == nil || ctx.Err() != nil {
+			return
+		}
+		if !logged {
+			logged = true
+			j.log.Warn("a connector waits, and gets no messages unless it has run before", "reason", err)
+		}
+		task.Pause(ctx, reopenDelay)
+	}
+}
+
+// awaitTopics waits briefly if the session exists and lacks some of this node's topics. The shard's leader may
+// have started with the same file just now.
+func (j *job) awaitTopics(ctx context.Context) {
+	for end := time.Now().Add(topicsTimeout); time.Now().Before(end); task.Pause(ctx, 2*pollInterval) {
+		i, _ := j.node.Inventory.Connector(ctx, clientOf(j.Name), 0, 0)
+		if i == nil || !slices.ContainsFunc(j.Topics, func(filter string) bool { return !slices.Contains(topicsOf(i), filter) }) {
+			return
+		}
+	}
+}
+
+func topicsOf(i *shoalpb.ConnectorInfo) (filters []string) {
+	for _, sub := range i.Session.List {
+		filters = append(filters, sub.Filter)
+	}
+	return filters
+}
+
+func (j *job) defineCommand(action shoalpb.ConnectorCommand_Action) *shoalpb.ConnectorCommand {
+	return &shoalpb.ConnectorCommand{
+		Client: clientOf(j.Name), Action: action, Incarnation: newIncarnation(), Definition: j.Hash, Filters: j.Topics, Limits: j.Queue, Payer: payer,
+	}
+}
+
+// newIncarnation returns a random number that is not 0.
+func newIncarnation() uint64 { return 1 + rand.Uint64N(math.MaxUint64) }
+
+// run owns the session until ctx ends, and opens it again whenever it is lost.
+func (j *job) run(ctx context.Context) {
+	defer j.setState(Waiting, notStarted)
+	for logged := ""; ; task.Pause(ctx, reopenDelay) {
+		err := j.own(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if j.setState(Waiting, err.Error()); err.Error() != logged {
+			logged = err.Error()
+			j.log.Info("a connector waits for its session", "reason", err)
+		}
+	}
+}
+
+// own opens the session and runs the Kind. It returns why that has ended.
+func (j *job) own(parent context.Context) error {
+	ctx, lose := context.WithCancelCause(parent)
+	defer lose(nil)
+	s, err := j.open(ctx, lose)
+	if err != nil {
+		return err
+	}
+	// Without SentHi, so that the queue never renumbers an entry that the other system may have.
+	defer s.Link.Close(session.CloseRequest{})
+	if err := j.define(ctx, s); err != nil {
+		return err
+	}
+	for !j.started.Load() && ctx.Err() == nil { // "running" promises that the subscriptions are visible
+		task.Pause(ctx, pollInterval)
+	}
+	j.setSession(s)
+	defer j.setSession(nil)
+	j.log.Info("a connector runs on this node", "kind", j.KindName, "topics", j.Topics)
+	s.Link.Fetch()
+	if err = j.Kind.Run(ctx, s); ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// open takes the session over. lose is called when the session is lost.
+func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
+	if err := j.node.SupportsConnectors(); err != nil {
+		return nil, err
+	}
+	s := &Session{job: j, inbox: newInbox(lose), stateChanged: task.NewSignal()}
+	request := session.OpenRequest{
+		Client: clientOf(j.Name), Connector: true, ExpirySeconds: math.MaxUint32, Window: window, Queue: j.Queue, Payer: payer,
+	}
+	open := func() error {
+		done := make(chan error, 1)
+		j.node.Open(request, s.inbox, func(l session.Link, opened session.Opened, err error) {
+			s.Link, s.Opened, s.inbox.link = l, opened, l
+			done <- err
+		})
+		select {
+		case err := <-done:
+			return err
+		case <-ctx.Done(): // without a quorum the answer takes seconds
+			go func() {
+				if <-done == nil {
+					s.Link.Close(session.CloseRequest{})
+				}
+			}()
+			return context.Cause(ctx)
+		}
+	}
+	err := open()
+	if errors.Is(err, session.ErrOtherPayer) { // there is no such connector yet
+		if err = j.node.ChangeConnector(ctx, j.defineCommand(shoalpb.ConnectorCommand_ACTION_CREATE)); err == nil {
+			err = open()
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open its session: %w", err)
+	}
+	s.conn = s.Link.(interface{ Conn() uint64 }).Conn()
+	return s, nil
+}
+
+// define puts this node's definition in force, and reads the state that belongs to s.
+func (j *job) define(ctx context.Context, s *Session) error {
+	for {
+		i, err := j.node.Inventory.Connector(ctx, clientOf(j.Name), 0, 0)
+		switch {
+		case err != nil:
+			return fmt.Errorf("read its state: %w", err)
+		case i == nil || !s.isOwner(i): // the state may be that of another incarnation than the entries of s
+			return session.ErrNotOwner
+		case i.State.Definition == j.Hash && i.State.Incarnation != 0:
+			s.begin(j.node.Status().ClusterID, i)
+			return nil
+		case i.State.Definition != j.Hash:
+			j.log.Info("this node's definition of a connector replaces another one", "former_topics", topicsOf(i), "topics", j.Topics)
+		}
+		if err := s.change(ctx, j.defineCommand(shoalpb.ConnectorCommand_ACTION_DEFINE)); err != nil {
+			return fmt.Errorf("subscribe: %w", err)
+		}
+	}
+}
+
+// follow passes the replicated state on to the session, if this node owns it.
+func (j *job) follow(i *shoalpb.ConnectorInfo) {
+	j.mu.Lock()
+	s := j.session
+	j.mu.Unlock()
+	if s != nil && s.isOwner(i) {
+		s.follow(i)
+	}
+}
+
+func (j *job) setSession(s *Session) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.session = s
+}
+
+func (j *job) setState(state, reason string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.progress.State, j.progress.Reason = state, reason; state == Retrying {
+		j.progress.LastError, j.progress.LastErrorAt = reason, time.Now()
+	}
+}
+
+func (j *job) currentProgress() progress {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.progress
+}

@@ -1,0 +1,241 @@
+package connector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+type (
+	// NotFound is the error for a connector or a message that does not exist.
+	NotFound struct{ error }
+	// Conflict is the error for a request that does not fit the connector's state.
+	Conflict struct{ error }
+)
+
+func notFound(name string) error {
+	return NotFound{fmt.Errorf("the cluster has no connector %q, or it has not started yet: see shoal connector list", name)}
+}
+
+// change commits a command that any node may send.
+func (m *Manager) change(ctx context.Context, name string, c *shoalpb.ConnectorCommand) error {
+	if target.CheckConnectorName(name) != nil {
+		return notFound(name)
+	}
+	c.Client = clientOf(name)
+	err := m.node.ChangeConnector(ctx, c)
+	if errors.Is(err, session.ErrNotOwner) {
+		return notFound(name)
+	}
+	return err
+}
+
+// Pause stops the writing of a connector, on whichever node it runs now or later. Its queue goes on growing. Pause
+// waits some seconds for a batch that is being written.
+func (m *Manager) Pause(ctx context.Context, name string) (Status, error) {
+	if err := m.change(ctx, name, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_PAUSE}); err != nil {
+		return Status{}, err
+	}
+	m.awaitNone(ctx, name, func(state string) bool { return state == Running || state == Retrying })
+	return m.Status(ctx, name)
+}
+
+// Resume lets a connector write again, and ends its alarm.
+func (m *Manager) Resume(ctx context.Context, name string) (Status, error) {
+	if err := m.change(ctx, name, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_RESUME}); err != nil {
+		return Status{}, err
+	}
+	m.awaitNone(ctx, name, func(state string) bool { return state == Paused })
+	return m.Status(ctx, name)
+}
+
+// awaitNone waits until no node reports a state of the connector that is selects, or for pauseTimeout.
+func (m *Manager) awaitNone(parent context.Context, name string, is func(state string) bool) {
+	ctx, cancel := context.WithTimeout(parent, pauseTimeout)
+	defer cancel()
+	for ; ctx.Err() == nil; task.Pause(ctx, pollInterval) {
+		some := false
+		for _, r := range m.askNodes(ctx) {
+			some = some || is(r.Defined[name].State)
+		}
+		if !some {
+			return
+		}
+	}
+}
+
+// Remove deletes an orphaned connector with its messages, and returns what it had. If it has any, force must be set.
+func (m *Manager) Remove(ctx context.Context, name string, force bool) (Status, error) {
+	s, err := m.Status(ctx, name)
+	switch {
+	case err != nil:
+		return s, err
+	case s.State != Orphaned:
+		return s, Conflict{fmt.Errorf("connector %s is %s, not orphaned: first take it out of the configuration of all nodes, and send them SIGHUP", name, s.State)}
+	case s.Queued+s.SetAside > 0 && !force:
+		return s, Conflict{fmt.Errorf("connector %s has %d queued messages and %d that are set aside: add it to the configuration again to write them, or delete them with --force",
+			name, s.Queued, s.SetAside)}
+	}
+	return s, m.change(ctx, name, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_REMOVE})
+}
+
+// SetAsideMessage is a message that a target has rejected.
+type SetAsideMessage struct {
+	// ID counts the messages that a connector has set aside.
+	ID         uint64    `json:"id"`
+	Reason     string    `json:"reason"`
+	RejectedAt time.Time `json:"rejected_at"`
+	ReceivedAt time.Time `json:"received_at"`
+	Topic      string    `json:"topic"`
+	Client     string    `json:"client,omitempty"`
+	// Payload is set if the payload is UTF-8, and otherwise PayloadBase64.
+	Payload       string `json:"payload,omitempty"`
+	PayloadBase64 []byte `json:"payload_base64,omitempty"`
+}
+
+// cursor is a place among the messages that are set aside. last is the highest ID at the first page. Without it,
+// messages that are sent again and rejected again would keep the pages coming for ever.
+type cursor struct{ after, last uint64 }
+
+func parseCursor(text string) (cursor, error) {
+	if text == "" {
+		return cursor{last: math.MaxUint64}, nil
+	}
+	first, second, _ := strings.Cut(text, ":")
+	after, err1 := strconv.ParseUint(first, 10, 63)
+	last, err2 := strconv.ParseUint(second, 10, 63)
+	if err1 != nil || err2 != nil {
+		return cursor{}, cluster.ErrCursor
+	}
+	return cursor{after, last}, nil
+}
+
+// setAsidePage is a page of the messages that are set aside.
+type setAsidePage struct {
+	incarnation uint64
+	ids         []uint64
+	messages    []*shoalpb.RejectedMessage
+	next        string // the cursor of the next page, "" after the last
+}
+
+func (m *Manager) readSetAside(ctx context.Context, name string, from cursor, limit int) (page setAsidePage, err error) {
+	if target.CheckConnectorName(name) != nil {
+		return page, notFound(name)
+	}
+	i, err := m.node.Inventory.Connector(ctx, clientOf(name), from.after, limit)
+	if err != nil {
+		return page, err
+	}
+	if i == nil {
+		return page, notFound(name)
+	}
+	page.incarnation = i.State.Incarnation
+	last := min(from.last, i.LastSetAside)
+	for _, e := range i.Entries {
+		if e.Seq > last {
+			page.next = ""
+			break
+		}
+		r := &shoalpb.RejectedMessage{}
+		if err := r.UnmarshalVT(e.Message.Payload); err != nil || r.Message == nil {
+			return page, fmt.Errorf("message %d of connector %s is damaged", e.Seq, name)
+		}
+		page.ids, page.messages, page.next = append(page.ids, e.Seq), append(page.messages, r), ""
+		if e.Seq < last {
+			page.next = fmt.Sprintf("%d:%d", e.Seq, last)
+		}
+	}
+	return page, nil
+}
+
+// SetAside returns up to limit of the messages that a connector has set aside, the oldest first.
+func (m *Manager) SetAside(ctx context.Context, name, cursor string, limit int) (cluster.Page[SetAsideMessage], error) {
+	out := cluster.Page[SetAsideMessage]{Items: []SetAsideMessage{}}
+	from, err := parseCursor(cursor)
+	if err != nil {
+		return out, err
+	}
+	page, err := m.readSetAside(ctx, name, from, limit)
+	for n, r := range page.messages {
+		x := SetAsideMessage{
+			ID: page.ids[n], Reason: r.Reason, Topic: r.Message.Topic, Client: r.Message.Publisher,
+			RejectedAt: time.UnixMicro(int64(r.AtUs)).UTC(), ReceivedAt: time.UnixMicro(int64(r.Message.ReceivedUs)).UTC(),
+		}
+		if utf8.Valid(r.Message.Payload) {
+			x.Payload = string(r.Message.Payload)
+		} else {
+			x.PayloadBase64 = r.Message.Payload
+		}
+		out.Items = append(out.Items, x)
+	}
+	out.Next = page.next
+	return out, err
+}
+
+// Selection selects messages that a connector has set aside: the one with ID, or with All the page at Cursor.
+type Selection struct {
+	Name   string `json:"name"`
+	ID     uint64 `json:"id,omitempty"`
+	All    bool   `json:"all,omitempty"`
+	Cursor string `json:"cursor,omitempty"`
+}
+
+// Handled is the result of Retry and Discard.
+type Handled struct {
+	Messages int `json:"messages"`
+	// Next is the Cursor for the next request, "" if nothing is left.
+	Next string `json:"next,omitempty"`
+}
+
+// Retry moves messages that are set aside to the end of the connector's queue.
+func (m *Manager) Retry(ctx context.Context, s Selection) (Handled, error) {
+	return m.takeBack(ctx, s, shoalpb.ConnectorCommand_ACTION_RETRY)
+}
+
+// Discard deletes messages that are set aside.
+func (m *Manager) Discard(ctx context.Context, s Selection) (Handled, error) {
+	return m.takeBack(ctx, s, shoalpb.ConnectorCommand_ACTION_DISCARD)
+}
+
+func (m *Manager) takeBack(ctx context.Context, s Selection, action shoalpb.ConnectorCommand_Action) (Handled, error) {
+	from, err := parseCursor(s.Cursor)
+	if err != nil {
+		return Handled{}, err
+	}
+	limit := batchMessages
+	if !s.All {
+		from, limit = cursor{after: s.ID - 1, last: s.ID}, 1
+	}
+	page, err := m.readSetAside(ctx, s.Name, from, limit)
+	switch {
+	case err != nil:
+		return Handled{}, err
+	case !s.All && (s.ID == 0 || len(page.ids) == 0):
+		return Handled{}, NotFound{fmt.Errorf("connector %s has no message %d set aside", s.Name, s.ID)}
+	case len(page.ids) == 0:
+		return Handled{}, nil
+	}
+	c := &shoalpb.ConnectorCommand{Action: action, Incarnation: page.incarnation}
+	for n, id := range page.ids {
+		e := &shoalpb.ConnectorEntry{Seq: id}
+		if action == shoalpb.ConnectorCommand_ACTION_RETRY {
+			e.Message = page.messages[n].Message
+		}
+		c.Entries = append(c.Entries, e)
+	}
+	if err := m.change(ctx, s.Name, c); err != nil {
+		return Handled{}, err
+	}
+	return Handled{Messages: len(page.ids), Next: page.next}, nil
+}

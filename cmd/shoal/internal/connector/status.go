@@ -1,0 +1,197 @@
+package connector
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// The values of Status.State.
+const (
+	// Running: it writes what comes.
+	Running = "running"
+	// Retrying: its target is away or refuses.
+	Retrying = "retrying"
+	// Paused: an operator has stopped the writing.
+	Paused = "paused"
+	// Waiting: the cluster cannot run it at the moment.
+	Waiting = "waiting"
+	// Stalled: some nodes have its definition, but not the one that leads its shard.
+	Stalled = "stalled"
+	// Orphaned: no node has its definition.
+	Orphaned = "orphaned"
+)
+
+// Status describes a connector for operators. Its texts may quote messages and targets.
+type Status struct {
+	Name string `json:"name"`
+	// Kind is empty if no node has the definition.
+	Kind string `json:"kind,omitempty"`
+	// Reason says why State is not Running or Paused.
+	State  string `json:"state"`
+	Reason string `json:"reason,omitempty"`
+	// Node leads the connector's shard, and so runs it.
+	Node string `json:"node,omitempty"`
+	// Topics are the Topic Filters in force.
+	Topics []string `json:"topics,omitempty"`
+	// Queued counts the messages that are not written yet, and OldestSeconds is the age of the first.
+	Queued         uint64 `json:"queued"`
+	QueuedBytes    uint64 `json:"queued_bytes"`
+	MaxQueued      uint64 `json:"max_queued"`
+	MaxQueuedBytes uint64 `json:"max_queued_bytes"`
+	OldestSeconds  uint64 `json:"oldest_seconds"`
+	// FullInSeconds is nil unless the queue grows.
+	FullInSeconds *uint64 `json:"full_in_seconds,omitempty"`
+	// Dropped counts the messages that were lost because the queue was full.
+	Dropped  uint64 `json:"dropped"`
+	SetAside uint64 `json:"set_aside"`
+	// LastError is the last failure of the target that Node has seen, also if that is over.
+	LastError   string    `json:"last_error,omitempty"`
+	LastErrorAt time.Time `json:"last_error_at,omitzero"`
+	// Alarm says that the target has lost commits. It stays until the connector is resumed.
+	Alarm string `json:"alarm,omitempty"`
+	// DiffersOn are the nodes with another definition than the one in force, and MissingOn those without any.
+	DiffersOn []string `json:"differs_on,omitempty"`
+	MissingOn []string `json:"missing_on,omitempty"`
+}
+
+// Question is what nodes ask each other about their connectors: see Manager.Answer.
+const Question = "connectors"
+
+// report is what one node knows about one of its definitions.
+type report struct {
+	progress
+	Hash uint64 `json:"hash"`
+	Kind string `json:"kind"`
+}
+
+// nodeReport is the answer of one node. FullInSeconds also has the connectors that the node has no definition of.
+type nodeReport struct {
+	Defined       map[string]report  `json:"defined"`
+	FullInSeconds map[string]*uint64 `json:"full_in_seconds"`
+}
+
+// Answer answers Question. It first reads the replicated state, so that an operator's change takes effect at once.
+func (m *Manager) Answer() ([]byte, error) {
+	m.look()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := nodeReport{Defined: map[string]report{}, FullInSeconds: map[string]*uint64{}}
+	for _, d := range m.wanted {
+		p := progress{State: Waiting, Reason: notStarted}
+		if j := m.jobs[d.Name]; j != nil {
+			p = j.currentProgress()
+		}
+		r.Defined[d.Name] = report{progress: p, Hash: d.Hash, Kind: d.KindName}
+	}
+	for name, q := range m.queues {
+		r.FullInSeconds[name] = q.secondsUntilFull()
+	}
+	return json.Marshal(r)
+}
+
+// askNodes returns the reports of the nodes that answer, by node.
+func (m *Manager) askNodes(ctx context.Context) map[string]nodeReport {
+	answers, _ := m.node.AskAll(ctx, Question, nil) // nodes that are too old have no connectors
+	reports := make(map[string]nodeReport, len(answers))
+	for node, text := range answers {
+		var r nodeReport
+		if json.Unmarshal(text, &r) == nil {
+			reports[node] = r
+		}
+	}
+	return reports
+}
+
+// List returns all connectors of the cluster in one page, by name.
+func (m *Manager) List(ctx context.Context) (cluster.Page[Status], error) {
+	stored, err := m.node.Inventory.Connectors(ctx)
+	page := cluster.Page[Status]{Items: []Status{}, Missing: stored.Missing}
+	if err != nil {
+		return page, err
+	}
+	reports := m.askNodes(ctx)
+	byName := map[string]*shoalpb.ConnectorInfo{}
+	for _, r := range reports {
+		for name := range r.Defined {
+			byName[name] = nil
+		}
+	}
+	for _, i := range stored.Items {
+		byName[nameOf(i)] = i
+	}
+	noSession := "its session is not created yet"
+	if err := m.node.SupportsConnectors(); err != nil {
+		noSession = err.Error()
+	} else if len(stored.Missing) > 0 {
+		noSession = "its shard has no leader"
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		page.Items = append(page.Items, statusOf(name, byName[name], reports, noSession))
+	}
+	return page, nil
+}
+
+// Status returns one connector. The error is a NotFound if there is none.
+func (m *Manager) Status(ctx context.Context, name string) (Status, error) {
+	page, err := m.List(ctx)
+	if err != nil {
+		return Status{}, err
+	}
+	if i := slices.IndexFunc(page.Items, func(s Status) bool { return s.Name == name }); i >= 0 {
+		return page.Items[i], nil
+	}
+	if len(page.Missing) > 0 {
+		return Status{}, fmt.Errorf("connector %q is not found, but %s has no leader", name, strings.Join(page.Missing, ", "))
+	}
+	return Status{}, notFound(name)
+}
+
+// statusOf combines the replicated state of a connector with the reports of the nodes. i is nil if the state is
+// not known, and noSession then says why.
+func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeReport, noSession string) Status {
+	s := Status{Name: name, State: Waiting, Reason: noSession}
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		r, defined := reports[node].Defined[name]
+		s.Kind = cmp.Or(s.Kind, r.Kind)
+		switch {
+		case !defined:
+			s.MissingOn = append(s.MissingOn, node)
+		case i != nil && r.Hash != i.State.Definition:
+			s.DiffersOn = append(s.DiffersOn, node)
+		}
+	}
+	if i == nil {
+		return s
+	}
+	x := i.Session
+	s.Node, s.Topics, s.Alarm, s.SetAside, s.OldestSeconds = i.Leader, topicsOf(i), i.State.Alarm, i.SetAside, i.OldestMs/1000
+	s.Queued, s.QueuedBytes, s.MaxQueued, s.MaxQueuedBytes, s.Dropped = x.Queued, x.QueuedBytes, x.Limits.GetMessages(), x.Limits.GetBytes(), x.Dropped
+	leader, answered := reports[i.Leader]
+	r, defined := leader.Defined[name]
+	s.Kind, s.FullInSeconds, s.LastError, s.LastErrorAt = cmp.Or(r.Kind, s.Kind), leader.FullInSeconds[name], r.LastError, r.LastErrorAt
+	switch {
+	case !answered:
+		s.Reason = fmt.Sprintf("node %s, which leads its shard, does not answer", i.Leader)
+	case len(s.MissingOn) == len(reports):
+		s.State, s.MissingOn = Orphaned, nil
+		s.Reason = "no node's configuration has it, but it still queues messages; add it again, or end it with: shoal connector remove " + name
+	case !defined:
+		s.State, s.Reason = Stalled, fmt.Sprintf("node %s leads its shard, and that node's configuration lacks it; add it there", i.Leader)
+	case i.State.Paused:
+		s.State, s.Reason = Paused, ""
+	case r.State == Paused: // it was resumed just now
+		s.Reason = notStarted
+	default:
+		s.State, s.Reason = r.State, r.Reason
+	}
+	return s
+}

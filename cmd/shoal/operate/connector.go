@@ -1,0 +1,220 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+)
+
+// shownPayloadBytes is how much of a payload a table shows.
+const shownPayloadBytes = 40
+
+func connectorCommand() *cobra.Command {
+	return commandGroup("connector", "Show and steer the connectors that write messages to other systems",
+		apiCommand("list", "List the connectors, with their states and queues", (*api).connectors, writeConnectors),
+		connectorShowCommand(),
+		connectorStateCommand("pause", "Stop the writing of a connector",
+			"Stop the writing of a connector. Its messages are queued until it is resumed, also\nafter a restart."),
+		connectorStateCommand("resume", "Let a connector write again",
+			"Let a connector write again. This also ends its alarm."),
+		connectorRemoveCommand(),
+		listCommand[connector.SetAsideMessage]{
+			use: "set-aside NAME", kind: "connector/set-aside", short: "List the messages that the target of a connector has rejected", write: writeSetAside,
+			long: "List the messages that the target of a connector has rejected, the oldest first.\n\nThe table shows the beginning of each payload, and --output json all of it.",
+			arg:  selector{"NAME", "name", ""},
+		}.command(),
+		setAsideCommand("retry", "Send messages again that were set aside",
+			"Send messages again that were set aside. They go to the end of the connector's\nqueue. If the target still rejects one, it is set aside with a new ID.", "queued again"),
+		setAsideCommand("discard", "Delete messages that were set aside", "", "deleted"))
+}
+
+func (a *api) connectors(ctx context.Context) (page cluster.Page[connector.Status], err error) {
+	err = a.call(ctx, "list connectors", http.MethodGet, "/api/v1/connectors", nil, &page)
+	return page, err
+}
+
+func writeConnectors(out io.Writer, page cluster.Page[connector.Status]) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "NAME\tKIND\tSTATE\tNODE\tQUEUED\tOLDEST\tFULL IN\tDROPPED\tSET ASIDE")
+	var notes []string
+	for _, s := range page.Items {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\n", s.Name, orDash(s.Kind), s.State, orDash(s.Node), s.Queued, oldestText(&s), fullInText(&s), s.Dropped, s.SetAside)
+		for _, note := range []string{s.Reason, s.Alarm, differenceText(&s)} {
+			if note != "" {
+				notes = append(notes, s.Name+": "+oneLine(note))
+			}
+		}
+	}
+	if len(notes) > 0 {
+		fmt.Fprintf(w, "\n%s\n", strings.Join(notes, "\n"))
+	}
+	return errors.Join(w.Flush(), missingShardsError(page.Missing))
+}
+
+// oneLine makes the text of a target safe for a line of the terminal.
+func oneLine(text string) string { return cli.Visible(strings.Join(strings.Fields(text), " ")) }
+
+func oldestText(s *connector.Status) string {
+	if s.Queued == 0 {
+		return "-"
+	}
+	return secondsText(s.OldestSeconds)
+}
+
+func fullInText(s *connector.Status) string {
+	if s.FullInSeconds == nil {
+		return "-"
+	}
+	return secondsText(*s.FullInSeconds)
+}
+
+// differenceText names the nodes whose configurations do not have the definition that is in force.
+func differenceText(s *connector.Status) string {
+	var parts []string
+	if len(s.DiffersOn) > 0 {
+		parts = append(parts, "its definition differs on "+strings.Join(s.DiffersOn, ", "))
+	}
+	if len(s.MissingOn) > 0 {
+		parts = append(parts, "its definition is missing on "+strings.Join(s.MissingOn, ", "))
+	}
+	return strings.Join(parts, "; ")
+}
+
+func connectorShowCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "show NAME", Short: "Show one connector: its state, queue and last error", Args: cobra.ExactArgs(1)}
+	a := apiFlags(cmd)
+	output := cli.OutputFlag(cmd, "table")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		s := new(connector.Status)
+		if err := a.call(cmd.Context(), "show a connector", http.MethodGet, "/api/v1/connector?"+url.Values{"name": args}.Encode(), nil, s); err != nil {
+			return err
+		}
+		return output.Write(cmd.OutOrStdout(), s, func(w io.Writer) error { return writeConnector(w, s) })
+	}
+	return cmd
+}
+
+func writeConnector(out io.Writer, s *connector.Status) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	row := func(name, text string) {
+		if text != "" {
+			fmt.Fprintf(w, "%s\t%s\n", name, oneLine(text))
+		}
+	}
+	row("connector", s.Name)
+	row("kind", s.Kind)
+	row("state", s.State)
+	row("reason", s.Reason)
+	row("node", s.Node)
+	row("topics", strings.Join(s.Topics, ", "))
+	if s.Node != "" {
+		row("queue", fmt.Sprintf("%d of at most %d messages, %d of %d bytes", s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
+		row("oldest", oldestText(s))
+		row("full in", fullInText(s))
+		row("dropped", fmt.Sprintf("%d, because the queue was full", s.Dropped))
+		row("set aside", fmt.Sprint(s.SetAside))
+	}
+	if s.LastError != "" {
+		row("last error", s.LastErrorAt.Format(time.RFC3339)+": "+s.LastError)
+	}
+	row("alarm", s.Alarm)
+	row("configuration", differenceText(s))
+	return w.Flush()
+}
+
+// connectorStateCommand makes the command pause or resume.
+func connectorStateCommand(verb, short, long string) *cobra.Command {
+	cmd := &cobra.Command{Use: verb + " NAME", Short: short, Long: long, Args: cobra.ExactArgs(1)}
+	a := apiFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var s connector.Status
+		if err := a.call(cmd.Context(), verb+" a connector", http.MethodPost, "/api/v1/connector/"+verb, admin.ConnectorName{Name: args[0]}, &s); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "connector %s is %sd, with %s queued\n", s.Name, verb, countText(int(s.Queued), "message"))
+		return err
+	}
+	return cmd
+}
+
+func connectorRemoveCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "remove NAME", Short: "Remove a connector that no node's configuration has any more", Args: cobra.ExactArgs(1),
+		Long: `Remove a connector that no node's configuration has any more.
+
+Such a connector is orphaned: it writes nothing, and queues messages until it is
+added again or removed. The command changes nothing in the target.`,
+	}
+	a := apiFlags(cmd)
+	force := cmd.Flags().Bool("force", false, "delete its queued messages and those that are set aside")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var s connector.Status
+		if err := a.call(cmd.Context(), "remove a connector", http.MethodPost, "/api/v1/connector/remove", admin.ConnectorRemoval{Name: args[0], Force: *force}, &s); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "connector %s is removed, with %s\n", s.Name, countText(int(s.Queued+s.SetAside), "message"))
+		return err
+	}
+	return cmd
+}
+
+func writeSetAside(w io.Writer, list []connector.SetAsideMessage) {
+	fmt.Fprintln(w, "ID\tRECEIVED\tTOPIC\tPAYLOAD\tREASON")
+	for _, m := range list {
+		payload, more := m.Payload+string(m.PayloadBase64), ""
+		if len(payload) > shownPayloadBytes {
+			payload, more = payload[:shownPayloadBytes], "..."
+		}
+		fmt.Fprintf(w, "%d\t%s\t%s\t%q%s\t%s\n", m.ID, m.ReceivedAt.Format(time.RFC3339), quoteName(m.Topic), payload, more, oneLine(m.Reason))
+	}
+}
+
+// setAsideCommand makes the command retry or discard.
+func setAsideCommand(verb, short, long, done string) *cobra.Command {
+	cmd := &cobra.Command{Use: verb + " NAME [ID...]", Short: short, Long: long, Args: cobra.MinimumNArgs(1)}
+	a := apiFlags(cmd)
+	all := cmd.Flags().Bool("all", false, "instead of IDs: all messages that the connector has set aside")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if *all == (len(args) > 1) {
+			return cli.Usage(errors.New(`want either --all or the IDs that "shoal connector set-aside" lists`))
+		}
+		var left []connector.Selection
+		for _, arg := range args[1:] {
+			id, err := strconv.ParseUint(arg, 10, 63)
+			if err != nil || id == 0 {
+				return cli.Usage(fmt.Errorf(`ID %q: want a number that "shoal connector set-aside" lists`, arg))
+			}
+			left = append(left, connector.Selection{Name: args[0], ID: id})
+		}
+		if *all {
+			left = append(left, connector.Selection{Name: args[0], All: true})
+		}
+		count := 0
+		for len(left) > 0 && err == nil {
+			var h connector.Handled
+			err = a.call(cmd.Context(), verb+" messages", http.MethodPost, "/api/v1/connector/"+verb, left[0], &h)
+			if count, left[0].Cursor = count+h.Messages, h.Next; h.Next == "" {
+				left = left[1:]
+			}
+		}
+		if err == nil || count > 0 {
+			fmt.Fprintf(cmd.OutOrStdout(), "%d %s\n", count, done)
+		}
+		return err
+	}
+	return cmd
+}
