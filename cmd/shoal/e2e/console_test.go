@@ -3,6 +3,8 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,8 +33,13 @@ func TestConsole(t *testing.T) {
 	const token = "a token of the operator"
 	file := filepath.Join(c.dir, "token")
 	must(t, os.WriteFile(file, []byte(token), 0o600))
+	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "no <b>such</b> order", http.StatusBadRequest)
+	}))
+	defer hook.Close()
 	for _, n := range c.nodes {
 		n.flags = append(n.flags, "--http-token-file="+file, "--ws-addr="+unusedAddr(t))
+		n.configure(`connectors: [{name: erp, topics: [orders/+], http: {url: "` + hook.URL + `"}}]`)
 	}
 	c.serve()
 
@@ -134,6 +141,19 @@ func TestConsole(t *testing.T) {
 	sensor.Publish("hall/climate", `{"temperature": 22.5, "humidity": 41}`, 1)
 	p.shows(".live", "22.5")
 	p.look("live")
+
+	p.click("Connectors")
+	p.shows("tbody", "running")
+	p.look("connectors")
+	p.click("erp")
+	p.shows("tbody", "no <b>such</b> order")
+	p.look("connector")
+	p.click("Pause…")
+	p.click("Pause")
+	p.shows(".tiles", "paused")
+	p.click("Send all again…")
+	p.click("Send again")
+	p.lacks("main", "12 pieces")
 
 	p.click("Subscriptions")
 	p.shows("main", "commands/#")

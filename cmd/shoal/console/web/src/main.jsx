@@ -6,6 +6,7 @@ import { Ended } from "./ended.jsx";
 import { Client } from "./client.jsx";
 import { Clients } from "./clients.jsx";
 import { Cluster } from "./cluster.jsx";
+import { Connector, Connectors } from "./connectors.jsx";
 import { Explain } from "./explain.jsx";
 import { plural } from "./format.js";
 import { href, usePoll, useRoute } from "./hooks.js";
@@ -26,6 +27,7 @@ const views = {
   clients: ["Clients", Clients, Client],
   subscriptions: ["Subscriptions", Subscriptions],
   retained: ["Retained", Retained, Message],
+  connectors: ["Connectors", Connectors, Connector],
   live: ["Live", Live],
   explain: ["Explain", Explain],
 };

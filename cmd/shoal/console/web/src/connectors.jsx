@@ -1,0 +1,142 @@
+import { useState } from "preact/hooks";
+import { get, post } from "./api.js";
+import { bytes, clock, count, leaderless, list, plural, seconds, visible } from "./format.js";
+import { href, useList, usePoll } from "./hooks.js";
+import { Badge, Confirm, More, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
+
+const tones = { running: "good", paused: "", waiting: "warn", orphaned: "warn", retrying: "bad", stalled: "bad" };
+
+const State = ({ of }) => <Badge tone={tones[of.state]}>{of.state}</Badge>;
+
+const oldest = (c) => (c.queued ? seconds(c.oldest_seconds) : "–");
+const fullIn = (c) => (c.full_in_seconds === undefined ? "–" : seconds(c.full_in_seconds));
+
+// Problems says why a connector does not write, what it has lost, and where its definition differs.
+const Problems = ({ of: c }) => (
+  <>
+    {c.reason && <Notice tone={tones[c.state]}>{c.name} is {c.state}: {visible(c.reason)}.</Notice>}
+    {c.alarm && <Notice tone="bad">{c.name}: {c.alarm}. Resuming the connector ends this alarm.</Notice>}
+    {c.dropped > 0 && <Notice tone="bad">{c.name} has lost {plural(c.dropped, "message")}, because its queue was full.</Notice>}
+    {c.differs_on && <Notice>The definition of {c.name} on {list(c.differs_on)} differs from the one in force.</Notice>}
+    {c.missing_on && <Notice>The definition of {c.name} is missing on {list(c.missing_on)}.</Notice>}
+  </>
+);
+
+export function Connectors() {
+  const poll = usePoll((signal) => get("connectors", {}, signal), 3000, []);
+  const { items, missing } = poll.data ?? {};
+  return (
+    <Page title="Connectors" intro="A connector writes the messages of some topics to another system, and queues them while that is away.">
+      <Stale {...poll} />
+      {missing && <Notice>The list is not complete: {leaderless(missing)}.</Notice>}
+      {items?.map((c) => <Problems key={c.name} of={c} />)}
+      {items?.length === 0 && !missing && <p class="more muted" role="status">There are no connectors. Add them under <code>connectors</code> in the configuration of each node.</p>}
+      {items?.length > 0 && <Scroll label="Connectors">
+        <table>
+          <thead>
+            <tr>
+              <th scope="col">Name</th><th scope="col" class="optional">Kind</th><th scope="col">State</th><th scope="col" class="optional">Node</th>
+              <th scope="col" class="number">Queued</th><th scope="col" class="number optional">Oldest</th>
+              <th scope="col" class="number optional">Full in</th><th scope="col" class="number">Set aside</th>
+            </tr>
+          </thead>
+          <tbody>{items.map((c) => (
+            <tr key={c.name}>
+              <th scope="row" class="id"><a href={href("connectors", c.name)}>{c.name}</a></th>
+              <td class="optional">{c.kind}</td>
+              <td><State of={c} /></td>
+              <td class="optional">{c.node}</td>
+              <td class="number">{count(c.queued)}</td>
+              <td class="number optional">{oldest(c)}</td>
+              <td class="number optional">{fullIn(c)}</td>
+              <td class="number">{count(c.set_aside)}</td>
+            </tr>
+          ))}</tbody>
+        </table>
+      </Scroll>}
+    </Page>
+  );
+}
+
+export function Connector({ route: { item: name } }) {
+  const poll = usePoll((signal) => get("connector", { name }, signal), 3000, [name]);
+  const [asked, setAsked] = useState();
+  const c = poll.data;
+  const close = () => (setAsked(), poll.reload());
+  const actions = c && (
+    <>
+      {c.state !== "paused" && <button onClick={() => setAsked("pause")}>Pause…</button>}
+      {(c.state === "paused" || c.alarm) && <button onClick={() => setAsked("resume")}>Resume…</button>}
+    </>
+  );
+  const steer = async () => void (await post(`connector/${asked}`, { name }));
+  return (
+    <Page title={visible(name)} intro={<><a href={href("connectors")}>All connectors</a>{c?.topics && <>. It gets the messages of {visible(list(c.topics))}.</>}</>} actions={actions}>
+      <Stale {...poll} />
+      {c && (
+        <>
+          <Problems of={c} />
+          <dl class="tiles">
+            <Tile label="State" value={c.state} tone={tones[c.state]} note={c.node && `on node ${c.node}`} />
+            <Tile label="Queued" value={count(c.queued)} note={`of ${count(c.max_queued)}; ${bytes(c.queued_bytes)}`} />
+            <Tile label="Oldest" value={oldest(c)} />
+            <Tile label="Full in" value={fullIn(c)} />
+            <Tile label="Set aside" value={count(c.set_aside)} />
+          </dl>
+          {c.last_error && !c.reason && <p class="muted">The last error was at {clock(c.last_error_at)}: {visible(c.last_error)}.</p>}
+          {c.set_aside > 0 && <SetAside name={name} changed={poll.reload} />}
+        </>
+      )}
+      {asked && (
+        <Confirm title={`${asked === "pause" ? "Pause" : "Resume"} ${name}?`} action={asked === "pause" ? "Pause" : "Resume"} run={steer} close={close}>
+          <p>{asked === "pause" ? "It queues its messages until it is resumed." : "It writes its queued messages."}</p>
+        </Confirm>
+      )}
+    </Page>
+  );
+}
+
+// shownCharacters is how much of a payload the table shows.
+const shownCharacters = 60;
+
+function payload(m) {
+  if (m.payload_base64) return "(not text)";
+  const text = m.payload ?? "";
+  return visible(text.slice(0, shownCharacters)) + (text.length > shownCharacters ? "…" : "");
+}
+
+// SetAside lists the messages that the target has rejected.
+function SetAside({ name, changed }) {
+  const messages = useList("connector/set-aside", { name });
+  const [asked, setAsked] = useState(false);
+  const retry = async () => {
+    let cursor;
+    do cursor = (await post("connector/retry", { name, all: true, cursor })).next;
+    while (cursor);
+  };
+  return (
+    <section>
+      <h2>Messages that are set aside</h2>
+      <p><button onClick={() => setAsked(true)}>Send all again…</button></p>
+      {messages.items.length > 0 && <Scroll label="Messages that are set aside">
+        <table>
+          <thead><tr><th scope="col" class="number">ID</th><th scope="col">Topic</th><th scope="col" class="optional">Payload</th><th scope="col">Reason</th></tr></thead>
+          <tbody>{messages.items.map((m) => (
+            <tr key={m.id}>
+              <th scope="row" class="number">{m.id}</th>
+              <td class="id">{visible(m.topic)}</td>
+              <td class="id optional">{payload(m)}</td>
+              <td>{visible(m.reason)}</td>
+            </tr>
+          ))}</tbody>
+        </table>
+      </Scroll>}
+      <More list={messages} none="No message is set aside any more." />
+      {asked && (
+        <Confirm title="Send all messages again?" action="Send again" run={retry} close={() => (setAsked(false), messages.reload(), changed())}>
+          <p>They go to the end of the queue. Those that the target still rejects are set aside again.</p>
+        </Confirm>
+      )}
+    </section>
+  );
+}
