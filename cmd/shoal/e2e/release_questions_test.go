@@ -24,11 +24,14 @@ func TestReleaseQuestions(t *testing.T) {
 	for _, r := range releasetest.All[1:] { // the first release has no questions
 		c := newCluster(t, 2, 1)
 		old, now := c.nodes[0], c.nodes[1]
-		old.program = r.Program(t)
 		for _, n := range c.nodes {
+			n.program = r.Program(t)
 			n.flags = append(n.flags, "--failure-detection=slow", "--config="+writeLimits(t))
 		}
-		c.serve().awaitVersion(r.LogEntries)
+		c.serve()
+		now.restart(program)
+		c.awaitReady()
+		c.awaitVersion(r.LogEntries)
 		askAllQuestions(t, now, old, "1")
 		askAllQuestions(t, old, now, "2")
 		old.restart(program)
