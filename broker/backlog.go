@@ -25,8 +25,8 @@ type backlogTracker struct {
 // lock guards it.
 type shardBacklog struct {
 	report  *shoalpb.Backlog
-	at      time.Duration // by metrics.clock
-	filters []string      // from flowcontrol.Cover
+	at      time.Duration // time on metrics.clock
+	filters []string      // the result of flowcontrol.Cover
 	// initial is the backlog that the session had when the client connected. sampleBacklog clears
 	// it.
 	initial int

@@ -44,7 +44,7 @@ type Broker struct {
 	wheel       *wheel.Wheel[*conn]
 	admission   *admission.Control
 	halfOpen    *admission.HalfOpen[*conn]
-	subs        *subscriptions.Index[*conn] // of transient sessions
+	subs        *subscriptions.Index[*conn] // subscriptions of transient sessions
 	sys         *sys.Tree
 	slowdowns   *slowdowns
 	lagging     laggingMembers

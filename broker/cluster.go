@@ -49,8 +49,8 @@ type Cluster interface {
 	// While it is short, durable sessions get no new subscriptions, because these outlive
 	// their connections.
 	Scarce(memory bool)
-	// Memory calls add with the bytes that the replicated side holds in memory, for each
-	// kind.
+	// Memory calls add for each kind of data that the replicated side holds in memory, such as
+	// "routes", with its size.
 	Memory(add func(kind string, bytes int))
 	// Redispatch gives a message of QoS ≥ 1 to another member of a Shared Subscription,
 	// because a transient member has not finished it. It is called after the member's own

@@ -34,7 +34,7 @@ type conn struct {
 	io            transport.Conn
 	timer         wheel.Entry[*conn]
 	account       memory.Account
-	subscriptions subscriptions.Set[*conn] // of a transient session; guarded by Broker.subs
+	subscriptions subscriptions.Set[*conn] // used only by a transient session; guarded by Broker.subs
 	index         int32                    // position in Broker.conns, from 1; guarded by Broker.mu
 
 	// These change only under the lock, and may be read without it.
@@ -155,7 +155,7 @@ type connectResult struct {
 	bridge bool
 	// behindWill is session.Opened.BehindWill. Only the packet handler clears it.
 	behindWill  bool
-	connectedAt time.Duration // when CONNACK was sent, by metrics.clock
+	connectedAt time.Duration // when CONNACK was sent, on metrics.clock
 	sentHi      uint64        // see session.Opened
 	restoredSeq uint64        // session.Opened.RestoredSeq
 	// lastProgress is when the client of a durable session last acknowledged something, or got a

@@ -23,7 +23,7 @@ import (
 // CONNECT, these are limited in number (admission.HalfOpen) and in time. During a
 // re-authentication the client is served as usual.
 type enhancedAuth struct {
-	method   string        // of CONNECT; immutable
+	method   string        // the Authentication Method of CONNECT; immutable
 	exchange *authExchange // nil if none is in progress. Locked.
 }
 
@@ -147,6 +147,7 @@ func (c *conn) runAuthStep(ctx context.Context, a *enhancedAuth, x *authExchange
 	return c.finishReauth(a, reply, identity)
 }
 
+// step passes the client's data to the authenticator. The first call begins the exchange.
 func (x *authExchange) step(ctx context.Context, by access.EnhancedAuthenticator, data []byte) (reply []byte, identity *access.Identity, err error) {
 	if x.run == nil {
 		if x.run, err = by.Begin(ctx, x.credentials); err != nil {

@@ -20,7 +20,7 @@ type outgoing struct {
 	session *session.Outbound
 	window  flowcontrol.Window
 	// lastProgress is when the client of a transient session last acknowledged something, or had
-	// nothing queued, by metrics.clock.
+	// nothing queued, on metrics.clock.
 	lastProgress time.Duration
 	shardBacklog *shardBacklog // nil unless a durable session has had a backlog
 	isLagging    bool          // it is in Broker.lagging
@@ -46,7 +46,7 @@ type outgoing struct {
 // its Shared Subscription will get the message.
 type finishedDelivery struct {
 	seq         uint64
-	expired     bool              // before it was sent
+	expired     bool              // the message expired before it was sent
 	needsPubrel bool              // it is not finished: PUBREL comes next, see refuseDelivery
 	passOn      *session.Delivery // the delivery for another member, or nil
 }

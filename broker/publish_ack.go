@@ -59,7 +59,7 @@ type pendingAck struct {
 	// recorded: the session recorded the message and must be told when it is answered.
 	recorded   bool
 	size       int           // bytes of the message
-	receivedAt time.Duration // when the PUBLISH arrived, by metrics.clock
+	receivedAt time.Duration // when the PUBLISH arrived, on metrics.clock
 	span       tracing.Span  // nil if the message is not traced
 }
 

@@ -40,7 +40,7 @@ type replayProgress struct {
 // retainedPage is a page of retained messages for one subscription.
 type retainedPage struct {
 	messages  []*shoalpb.Message // never empty
-	bytes     int                // of the whole page
+	bytes     int                // size of the whole page
 	arrivedAt time.Time          // when it arrived
 	liveCount uint64             // liveTopics.count when it was requested
 	sub       subscriptions.Subscription

@@ -40,7 +40,7 @@ type slowdowns struct {
 	newlyPaused []pausedPublisher
 	// bySource has the last Slowdown of each source. This node has the name "".
 	bySource map[slowdownSource]receivedSlowdown
-	changed  bool            // since the matcher was made
+	changed  bool            // bySource has changed since the matcher was made
 	waits    map[string]Wait // by subscriber
 }
 
@@ -51,7 +51,7 @@ type slowdownSource struct {
 
 type receivedSlowdown struct {
 	slowdown *shoalpb.Slowdown
-	until    time.Duration // by metrics.clock
+	until    time.Duration // time on metrics.clock
 }
 
 type pausedPublisher struct {

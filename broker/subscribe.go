@@ -59,7 +59,7 @@ func (c *conn) handleSubscribe(p *packet.Subscribe) error {
 		granted := make([]*shoalpb.Subscription, len(s.granted))
 		for i := range granted {
 			granted[i] = &shoalpb.Subscription{}
-			s.fill(granted[i], i)
+			s.fillSubscription(granted[i], i)
 		}
 		c.accepted.link.Subscribe(granted, func(existed []bool, err error) {
 			for i := range existed {
@@ -74,8 +74,8 @@ func (c *conn) handleSubscribe(p *packet.Subscribe) error {
 }
 
 // subscribeRequest is a SUBSCRIBE that is not answered yet. The packet handler (see order.go) owns
-// it until it calls the Link or requests routes. Then it belongs to the callback of the last
-// answer.
+// the request until the handler calls the Link or requests routes. From then on, the callback that
+// gets the last answer owns the request.
 type subscribeRequest struct {
 	id         uint16
 	identifier uint32 // Subscription Identifier, 0 for none
@@ -105,8 +105,8 @@ type sysFilter struct {
 	onlyNew bool   // Retain Handling 1: not if the subscription has replaced another
 }
 
-// fill sets all fields of p to those of a granted subscription.
-func (s *subscribeRequest) fill(p *shoalpb.Subscription, granted int) {
+// fillSubscription sets all fields of p to those of a granted subscription.
+func (s *subscribeRequest) fillSubscription(p *shoalpb.Subscription, granted int) {
 	sub := &s.requested[s.granted[granted]]
 	p.Filter, p.Qos, p.Identifier = sub.Filter, uint32(sub.QoS), s.identifier
 	p.NoLocal, p.RetainAsPublished, p.RetainHandling = sub.NoLocal, sub.RetainAsPublished, uint32(sub.RetainHandling)
@@ -126,7 +126,7 @@ func (c *conn) subscribeTransient(s *subscribeRequest) {
 	r := routeBatch{routes: make([]topic.Route, 0, len(s.granted))}
 	var p shoalpb.Subscription // reused for each subscription
 	for i, at := range s.granted {
-		s.fill(&p, i)
+		s.fillSubscription(&p, i)
 		s.noteReplaced(i, c.addSubscription(s, &p, &s.codes[at], &r))
 	}
 	c.requestRoutes(s, &r)
@@ -291,12 +291,13 @@ func withBridgeOptions(s packet.Subscription) packet.Subscription {
 	return s
 }
 
-// checkFilterSyntax returns an error for an invalid Topic Filter if the client speaks MQTT 3. Such a
-// violation of the protocol ends the connection ([MQTT-4.8.0-1], [MQTT-4.7.1-2],
-// [MQTT-4.7.1-3]), because 3.1.1 has no Reason Code for it, and 3.1 has none for any failure.
-// MQTT 5 has a code for each filter (0x8F in SUBACK and UNSUBACK). In MQTT 3 a Shared
-// Subscription without a Share Name is an ordinary filter, and a filter with more levels than
-// Shoal supports breaks no rule.
+// checkFilterSyntax returns an error if an MQTT 3 client sends an invalid Topic Filter. The error
+// ends the connection ([MQTT-4.8.0-1], [MQTT-4.7.1-2], [MQTT-4.7.1-3]), because 3.1.1 has no Reason
+// Code for an invalid filter, and 3.1 has none for any failure. An MQTT 5 client gets a code for
+// each filter instead (0x8F in SUBACK and UNSUBACK).
+//
+// Two kinds of filter cause no error here. A Shared Subscription without a Share Name is an ordinary
+// filter in MQTT 3. A filter with more levels than Shoal supports breaks no rule of the protocol.
 func (c *conn) checkFilterSyntax(t packet.Type, filter string) error {
 	if c.format.version == packet.V5 {
 		return nil

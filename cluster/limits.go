@@ -59,7 +59,7 @@ const (
 	copySparePart = 4
 
 	// compactInterval is how often state files are checked for free pages. A shard writes a
-	// checkpoint after checkpointIdle, which frees the pages of messages that clients have
+	// checkpoint after maxCheckpointDelay, which frees the pages of messages that clients have
 	// received, so the space is back within 15 seconds. After a failed compaction, the next
 	// one waits compactBackoffFactor times as long as the failed one took.
 	compactInterval      = 5 * time.Second

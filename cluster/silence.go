@@ -30,7 +30,7 @@ import (
 
 var errDiskHangs = errors.New("the disk of this node does not answer")
 
-// hangState is what checkHang remembers between its calls.
+// hangState is what checkHang, which watches this node's disk, remembers between its calls.
 type hangState struct {
 	checked     time.Time // the last call
 	yields      bool      // this node is silent because its disk hangs

@@ -41,7 +41,7 @@ func (c *commitTimes) usual(now time.Duration) time.Duration {
 
 // diskRank decides whether this node's disk counts as slower than the others. It is owned by one goroutine.
 type diskRank struct {
-	since time.Duration // from when the disk has looked slower, 0 if it does not now
+	since time.Duration // when the disk began to look slower; 0 if it does not look slower now
 	until time.Duration // it counts as slower until then
 }
 

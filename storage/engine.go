@@ -73,7 +73,7 @@ func (h *head) holds(index uint64) bool {
 // change is what one commit does to one group.
 type change struct {
 	group uint32
-	head  head // after all steps
+	head  head // the group's head after all steps
 	steps []step
 }
 

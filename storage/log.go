@@ -47,7 +47,7 @@ type Log struct {
 	mu     sync.Mutex
 	queue  []*op
 	groups map[uint32]*GroupLog
-	heads  map[uint32]head // of groups for which Group was not called yet
+	heads  map[uint32]head // heads of the groups for which Group was not called yet
 	closed bool
 }
 

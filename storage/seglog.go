@@ -55,7 +55,7 @@ const (
 // segGroup is what the log holds of one group.
 type segGroup struct {
 	head head
-	refs []entryRef // of all entries from head.first to head.last
+	refs []entryRef // one for each entry from head.first to head.last
 }
 
 // entryRef says where an entry is.
@@ -75,7 +75,7 @@ type span struct {
 type segBatch struct {
 	logs  []*raft.Log
 	sums  []uint32
-	bytes int // of all contents
+	bytes int // total size of the contents
 }
 
 // newSegFile makes an empty log file at path.

@@ -157,7 +157,7 @@ type snapshotReader struct {
 	meta     *raft.SnapshotMeta
 	transfer *transfer
 	copy     *os.File // nil before the first Read
-	err      error    // of making the copy
+	err      error    // error from making the copy
 }
 
 func (c *snapshotReader) Read(b []byte) (int, error) {

@@ -39,7 +39,7 @@ type StateFile struct {
 	dir *Dir
 
 	writeMu    sync.Mutex // held during a checkpoint or an install
-	sum        uint64     // of the CRCs of all rows; guarded by writeMu
+	sum        uint64     // sum of the CRCs of all rows; guarded by writeMu
 	onInstall  func(Marker) error
 	maxTxBytes int // the constant maxTxBytes, or less in tests
 

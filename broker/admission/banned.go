@@ -11,7 +11,7 @@ import (
 // Ban is a ban that has not ended. Address is set for a ban of an address, and Client, User and
 // Address for one of a client.
 type Ban struct {
-	Limit                 Limit // that was exceeded
+	Limit                 Limit // the limit that was exceeded
 	Address, Client, User string
 	Until                 time.Time
 }

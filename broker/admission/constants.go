@@ -17,20 +17,20 @@ const (
 	// probeIdleTimeout after the last one. A measurement costs some microseconds.
 	probeInterval    = 10 * time.Millisecond
 	probeIdleTimeout = time.Second
-	// A probe that wakes up probeLate too late lowers the rate: probeLate is a tenth of
+	// A probe that is delayed by more than probeDelayLimit lowers the rate. The limit is a tenth of
 	// the time within which followers must hear their leader. The rate is then multiplied
 	// by probeBackoff. After a probe in time it rises by probeStep of the highest rate.
-	probeLate    = 25 * time.Millisecond
-	probeBackoff = .7
-	probeStep    = .005
-	// A probe that is yieldLate too late lowers the rate too, if a publisher has waited longer than slowAckThreshold for
+	probeDelayLimit = 25 * time.Millisecond
+	probeBackoff    = .7
+	probeStep       = .005
+	// A delay above yieldDelayLimit lowers the rate too, if a publisher has waited longer than slowAckThreshold for
 	// an acknowledgement within the last slowAckWindow. A durable message wakes about ten goroutines, one after the
 	// other, and each is as late as the probe. Timers of an idle process are up to 2 ms late.
 	//
 	// The rate stays above yieldMinFraction of the highest rate. Connections then take about 4 % of the processors, so
 	// they do not cause the delay. That fraction doubles every yieldDoublingTime while connections wait: on two
 	// processors, a full backlog of 4,096 is accepted within 12 s.
-	yieldLate         = 3 * time.Millisecond
+	yieldDelayLimit   = 3 * time.Millisecond
 	slowAckThreshold  = 25 * time.Millisecond
 	slowAckWindow     = 250 * time.Millisecond
 	yieldMinFraction  = 1.0 / 16

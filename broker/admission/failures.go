@@ -26,7 +26,7 @@ const (
 type FailureThrottle struct {
 	mu            sync.Mutex
 	windowStart   time.Time
-	lines         int                  // since windowStart
+	lines         int                  // lines logged since windowStart
 	linesByPrefix map[netip.Prefix]int // lines since windowStart, by address and by network
 	skipped       uint64
 }

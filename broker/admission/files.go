@@ -24,7 +24,7 @@ type FileBudget struct {
 // fileCounter counts the clients against a FileBudget. It is safe for concurrent use.
 type fileCounter struct {
 	budget  atomic.Pointer[FileBudget] // nil for none
-	clients atomic.Int64               // from AdmitClient to Leave
+	clients atomic.Int64               // counts each client from AdmitClient until Leave
 	logged  atomic.Pointer[time.Time]
 }
 

@@ -134,9 +134,9 @@ func (p *Pace) adapt(late time.Duration, acksSlow bool, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch least := p.minYieldRate(now); {
-	case late > probeLate:
+	case late > probeDelayLimit:
 		p.slowDown(minAcceptRate)
-	case late > yieldLate && acksSlow && p.rate > least:
+	case late > yieldDelayLimit && acksSlow && p.rate > least:
 		p.slowDown(least)
 	default:
 		p.rate = min(p.rate+p.maxRate*probeStep, p.maxRate)

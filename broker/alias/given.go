@@ -26,7 +26,7 @@ type Given struct {
 
 type aliased struct {
 	topic string
-	used  bool // since clockHand last passed it
+	used  bool // the alias was used since clockHand last passed it
 }
 
 // Give returns a Given for a client with this Topic Alias Maximum, nil if the client accepts

@@ -71,7 +71,7 @@ type answerCache struct {
 
 	mu      sync.Mutex
 	answers map[[sha256.Size]byte]cachedAnswer
-	bytes   int // of the identities in answers
+	bytes   int // total size of the identities in answers
 }
 
 type cachedAnswer struct {

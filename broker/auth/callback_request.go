@@ -64,7 +64,7 @@ func (c *CallbackConfig) checkRequest() error {
 type callbackRequest struct {
 	url         string
 	body        []byte // nil for GET
-	contentType string // of body
+	contentType string // media type of body
 }
 
 // key is equal for equal questions.

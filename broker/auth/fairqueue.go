@@ -19,7 +19,7 @@ type fairQueue struct {
 	queues map[string]*addressQueue
 	// order has the same queues. The first one is served next.
 	order   []*addressQueue
-	waiting int // in all queues
+	waiting int // total number waiting in all queues
 }
 
 // addressQueue has the waiting logins of one address. An empty queue is removed when its turn

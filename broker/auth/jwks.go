@@ -42,7 +42,7 @@ type remoteKeys struct {
 	keys        []key
 	fetched     time.Time     // zero: never
 	lastAttempt time.Time     // end of the last attempt
-	lastErr     error         // of the last attempt
+	lastErr     error         // error of the last attempt
 	fetchDone   chan struct{} // closed when the present attempt ends; nil for none
 }
 

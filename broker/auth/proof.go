@@ -105,7 +105,7 @@ func (p *Passwords) replaceFile(next *passwordFile) {
 // scramProof is the access.Proof of a SCRAM exchange.
 type scramProof struct {
 	scram     *SCRAM
-	name      string // after SASLprep
+	name      string // user name after SASLprep
 	storedKey []byte
 }
 

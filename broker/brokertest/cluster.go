@@ -441,7 +441,7 @@ func (c *Cluster) Expired() []uint64 {
 	return slices.Clone(c.expired)
 }
 
-// Queued returns how many entries the queue of a durable session has, sent or not.
+// Queued returns the number of sent and unsent entries in a durable session's queue.
 func (c *Cluster) Queued(client string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -41,7 +41,7 @@ type partition struct {
 // slot is a kept event. The strings of the event are in text, one after the other, so that a
 // later event can use the same memory.
 type slot struct {
-	event Event // without strings
+	event Event // the event without its strings, which are in text
 	text  []byte
 	ends  [len(stringFields{})]uint32
 	// repeated: the event happened again since nextSlot has last looked at the slot.

@@ -25,7 +25,7 @@ type revocationList struct {
 type scope struct {
 	raw                string
 	onlyUsers, onlyCAs bool
-	names              [][]byte // of the distribution point, in DER
+	names              [][]byte // names of the distribution point, in DER
 }
 
 var (

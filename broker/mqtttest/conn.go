@@ -90,6 +90,7 @@ func (c *Conn) Receive(timeout time.Duration) (packet.Packet, error) {
 	}
 }
 
+// fill reads once from the network into buf, which it grows if it is full.
 func (c *Conn) fill() error {
 	if c.n == len(c.buf) {
 		c.buf = append(c.buf, make([]byte, len(c.buf))...)

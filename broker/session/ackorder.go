@@ -6,7 +6,7 @@ package session
 // AckOrder for each. The zero AckOrder is empty and ready to use.
 type AckOrder[R any] struct {
 	slots ring[slot[R]]
-	first Token // of the first slot
+	first Token // token of the first slot
 }
 
 // Token identifies a place in an AckOrder.

@@ -184,7 +184,7 @@ const (
 	PassedNot Passed = iota
 	// PassedOn: all subscribers have got the message, or their nodes have it.
 	PassedOn
-	// PassedLater: later.Answered will be called with the token.
+	// PassedLater: the Link will answer by calling later.Answered with the token given to Pass.
 	PassedLater
 )
 

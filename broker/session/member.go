@@ -25,11 +25,12 @@ func (l MemberLoad) IsCrowded() bool {
 // count, because every node has to learn of each change. The zero value is a member that is not behind.
 type MemberLag struct {
 	Behind bool
-	last   uint64 // MemberLoad.Last at the previous beat
+	last   uint64 // MemberLoad.Last at the previous periodic sample
 }
 
-// Sample looks at the member. beat must be true at regular intervals. A member falls behind when it is crowded, or when a
-// message has waited from one beat to the next. It has caught up at a beat at which half of its window is free.
+// Sample updates Behind from the member's load. beat marks a periodic sample, and must be true at regular intervals.
+// A member falls behind when it is crowded, or when a message has waited from one periodic sample to the next.
+// It has caught up when a periodic sample finds half of its window free.
 func (m *MemberLag) Sample(l MemberLoad, beat bool) {
 	switch {
 	case l.IsCrowded():

@@ -50,7 +50,7 @@ type Index[S Subscriber[S]] struct {
 	SingleCopy bool
 
 	mu       lockorder.RWMutex[Index[S]]
-	maxBytes int // for one session
+	maxBytes int // the limit for one session
 	trie     topic.Trie[*subscribers[S]]
 	patterns topic.Patterns[S]
 	// shares are the members of Shared Subscriptions, by the whole filter with $share.
@@ -93,12 +93,12 @@ type subscription[S any] struct {
 	session S
 	group   *subscribers[S]
 	index   int32  // index in group.list; unused for a Shared Subscription
-	hash    uint32 // of the filter, for Set
+	hash    uint32 // hash of the filter, used by Set
 }
 
 // subscribers are the subscriptions of one Topic Filter.
 type subscribers[S any] struct {
-	filter string // of a Shared Subscription with $share
+	filter string // includes $share for a Shared Subscription
 	list   []*subscription[S]
 	// targets has the target of each subscription in list, in the same order; nil until it is
 	// needed. All Topic Names that match only this filter share it.

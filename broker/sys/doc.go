@@ -20,7 +20,7 @@
 //
 // The two ways are not ordered: a value from the first may be older than one from the second that
 // arrived before it. Messages of QoS 0 may also be lost. So once in republishInterval all values are
-// published again, changed or not.
+// published again, even those that have not changed.
 //
 // # How nodes know each other's figures
 //

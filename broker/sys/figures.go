@@ -102,7 +102,7 @@ var names = func() (list []string) {
 // exponentially, as Mosquitto's do. Safe for concurrent use.
 type history struct {
 	mu       sync.Mutex
-	at       time.Time // of the latest sample
+	at       time.Time // time of the latest sample
 	last     Figures   // in the latest sample
 	averages Figures
 	peaks    Figures

@@ -24,7 +24,7 @@ type Trie[V any] struct {
 	root    node[V]
 	len     int
 	bytes   int
-	deleted uint64 // for Generation
+	deleted uint64 // counts deletions, for Generation
 }
 
 // node is one level of the hierarchy. A leaf also stands for the levels below it: so the last
@@ -37,7 +37,7 @@ type node[V any] struct {
 	// children is nil if the node is a leaf. Then it has a value.
 	children *children[V]
 	value    V
-	hash     uint32 // of the level, if the node is in a childTable
+	hash     uint32 // hash of the level, if the node is in a childTable
 	// from is where the node's level begins in the text, or noValue.
 	size, from uint16
 }

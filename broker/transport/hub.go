@@ -23,7 +23,7 @@ type Hub struct {
 	pollers []*poller
 	opened  int
 
-	goroutines sync.WaitGroup // of the flusher, the pollers and the task queue
+	goroutines sync.WaitGroup // counts the goroutines of the flusher, the pollers and the task queue
 	done       chan struct{}
 }
 

@@ -23,6 +23,7 @@ type input struct {
 	mustInterrupt bool // Unlock must interrupt the wire, so that no Read goes on
 }
 
+// keep saves bytes that were read but not handled, until take returns them.
 func (in *input) keep(rest []byte) {
 	if len(rest) > 0 {
 		in.unhandled = &rest

@@ -26,7 +26,7 @@ type socket struct {
 	// socket.
 	ip         [16]byte
 	port       uint16
-	registered bool // in the epoll set
+	registered bool // the socket is in the epoll set
 	fd         int32
 	epoll      int32 // the epoll set of its poller
 	// armed has the events that the epoll set reports, guarded by the connection's lock.

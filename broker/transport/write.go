@@ -10,12 +10,12 @@ import (
 
 // output is the state of a Conn for writing, guarded by its lock.
 type output struct {
-	next    *buffer // to be written, nil for none
+	next    *buffer // the buffer to write next; nil for none
 	unsent  *buffer // the rest of an incomplete write, goes before next; nil for none
 	pending int32   // bytes in next, in unsent and in a write in progress
 	writing bool    // a goroutine is in write
-	blocked bool    // unsent waits until the wire accepts more
-	dirty   bool    // on the flusher's list
+	blocked bool    // the bytes in unsent wait until the wire accepts more
+	dirty   bool    // the Conn is on the flusher's list
 	failed  bool    // the wire accepts no more output
 }
 

@@ -6,7 +6,7 @@ const maxUnsettledChecks = 5
 // settling tells when files that were loaded have stopped changing. Watcher.checkMu guards it.
 type settling struct {
 	onSettled func() // nil for none
-	checks    int    // since the first load that is not settled, including its own; 0 for none
+	checks    int    // number of checks since the first unsettled load, including that load's check; 0 for none
 }
 
 // OnSettled sets a function that is called after files were loaded again: by Look at once, and by Run

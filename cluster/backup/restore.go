@@ -46,9 +46,9 @@ type Restore struct {
 	// Before is set by Run if an earlier Run has loaded all of this backup. Then Run only lets clients in.
 	Before bool
 
-	shards    []uint32 // of the new cluster, ascending
+	shards    []uint32 // shards of the new cluster, ascending
 	batches   map[uint32]*batch
-	began     time.Time     // of Run
+	began     time.Time     // when Run began
 	backupAge time.Duration // age, at began, of the copy of the shard whose records are being read
 	due       uint64        // number of the last due message
 }

@@ -193,7 +193,7 @@ func forEachGroup(groups []uint32, f func(i int, group uint32) error) error {
 
 // hold is a shard whose outboxes are held.
 type hold struct {
-	term  uint64     // of the shard's leader
+	term  uint64     // term of the shard's leader
 	ended chan error // receives when the outboxes are released
 }
 

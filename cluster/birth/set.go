@@ -31,7 +31,7 @@ func (p promise) stored() []string {
 	return p.members
 }
 
-// isFor reports whether p is a promise to members, void or not.
+// isFor reports whether p is a promise to members. A void promise counts too.
 func (p promise) isFor(members []string) bool {
 	return len(p.members) > 0 && slices.Equal(p.members, members)
 }

@@ -16,11 +16,11 @@ import (
 // matches the snapshot.
 type state struct {
 	c          *Config // immutable
-	node, disk string  // of c.Self
+	node, disk string  // the two parts of c.Self
 	changed    chan struct{}
 
 	mu     sync.Mutex
-	shards int // of the cluster, once this disk belongs to one
+	shards int // the cluster's number of shards, once this disk belongs to a cluster
 	// version counts changes of the state, voidAnswers the answers that said that this disk is
 	// void.
 	version, voidAnswers int

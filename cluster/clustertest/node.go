@@ -59,7 +59,7 @@ type Node struct {
 	mux  *raftnet.Mux
 
 	mu    sync.Mutex
-	addrs map[string]string // of the nodes for which the test answers
+	addrs map[string]string // addresses of the nodes for which the test answers
 }
 
 // New opens the data directory of a node. The node has no replicas yet.

@@ -132,7 +132,7 @@ func (n *Controller) ServeLease(stream grpc.BidiStreamingServer[shoalpb.LeaseReq
 		defer s.removeStream(asker)
 		defer cancel()
 		for {
-			r, err := stream.Recv() // ends with the stream, when this call returns
+			r, err := stream.Recv() // fails when the stream ends, at the latest when ServeLease returns
 			if err != nil {
 				return
 			}

@@ -68,7 +68,7 @@ func (x *slotMover) transferNext(ctx context.Context) (done bool, err error) {
 	x.g.Read(func(d *routing.Machine) {
 		if _, t = d.Transfers(); t == nil {
 			t = d.PlanTransfer(x.maxSlots, x.oversizedSlots...)
-		} else { // another leader has begun it
+		} else { // another leader has begun a transfer: give that transfer up
 			t = &shoalpb.Transfer{Number: t.Number, Step: shoalpb.Transfer_STEP_GIVEN_UP}
 		}
 	})

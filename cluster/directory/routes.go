@@ -14,7 +14,7 @@ import (
 // a filter calls markDirty first, and calls record if Match may return something else.
 type routes struct {
 	filters filterList
-	trie    topic.Trie[filterPos] // of the plain filters
+	trie    topic.Trie[filterPos] // index of the plain filters
 	shared  shares
 	sources sources
 	recent  recentChanges

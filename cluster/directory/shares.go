@@ -20,7 +20,7 @@ type shareSet struct{ shares []*share }
 type share struct {
 	name    string // the whole filter, "$share/{ShareName}/{filter}"
 	targets []shareTarget
-	turns   *Turns
+	turns   *Turns    // counts this node's turns among the candidates
 	pos     filterPos // in the filterList
 }
 

@@ -14,7 +14,7 @@ type inbound struct {
 	streams         chan net.Conn
 	closed          chan struct{}
 	close           func()       // closes closed; may be called again
-	sharedBytesLeft atomic.Int64 // of sharedStreamBytes
+	sharedBytesLeft atomic.Int64 // the unused part of sharedStreamBytes
 
 	mu   sync.Mutex
 	open []*stream // the oldest first

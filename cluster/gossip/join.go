@@ -16,7 +16,7 @@ import (
 // it.
 type joiner struct {
 	targets []string // Config.Join
-	port    int      // of targets without one
+	port    int      // default port for targets that name none
 	list    *memberlist.Memberlist
 	table   *table
 	log     *slog.Logger

@@ -27,13 +27,13 @@ type entry struct {
 // guards it. memberlist holds its own locks when it changes the table, so nobody calls
 // memberlist, or waits, while holding mu.
 type table struct {
-	name    string // of this process in memberlist
+	name    string // this process's name in memberlist
 	process func(node string) (disk string, boot uint64)
 	log     *slog.Logger
 
 	mu            sync.Mutex
 	meta          Meta
-	encoded       []byte            // of meta
+	encoded       []byte            // the encoding of meta
 	members       map[string]*entry // by memberlist name, including this node's
 	joined        uint64            // number of members that have ever joined
 	loggedForeign map[string]bool   // nodes of other clusters already logged

@@ -219,7 +219,7 @@ func (f *fetchedSession) backlog(m *shard.Machine, now uint64) *shoalpb.Backlog 
 // partWindow limits the messages of a session that have reached its node, but not its client. The entries go to the
 // node in parts. The node reports when it has sent the client the last entry of a part, and all before it.
 type partWindow struct {
-	bytes int      // of the entries after the last part
+	bytes int      // size of the entries after the last part
 	ends  []uint64 // the last entries of the parts that the node has not reported, ascending
 }
 

@@ -29,7 +29,7 @@ type feeds struct {
 
 	replaceMu     sync.Mutex                             // guards this group; taken before any other lock
 	endStream     map[string]func()                      // by node, ends its latest stream
-	streamNumbers map[routing.Process]peers.StreamNumber // of the latest stream of each process
+	streamNumbers map[routing.Process]peers.StreamNumber // number of the latest stream of each process
 }
 
 func newFeeds(s *ledShard) *feeds {

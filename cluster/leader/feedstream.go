@@ -72,13 +72,13 @@ func (l *Leads) ServeFeed(stream grpc.BidiStreamingServer[shoalpb.FeedRequest, s
 			fs.handleRequest(feed, r)
 		}
 	}()
-	beat := time.NewTicker(feedHeartbeat)
+	beat := time.NewTicker(feedHeartbeatInterval)
 	defer beat.Stop()
 	for fs.awaitPending(ctx, feed, beat.C) {
 		if err := stream.Send(fs.nextPage(feed).encode(fs.shard.term)); err != nil {
 			return err
 		}
-		beat.Reset(feedHeartbeat)
+		beat.Reset(feedHeartbeatInterval)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -23,7 +23,7 @@ func (l *Lead) runForecast(ctx context.Context) {
 		now := time.Now()
 		f := t.next(l.measureQueues(ctx), now)
 		l.forecast.Store(f)
-		if f != nil && f.left < fullWarning && now.Sub(warned) >= warnInterval {
+		if f != nil && f.left < fullWarningLeadTime && now.Sub(warned) >= warnInterval {
 			warned = now
 			l.shard.replica.Log().Warn("a queue will be full soon", "client", f.client, "limit", string(f.limit), "left", f.left.Round(time.Second), "remedy", remedy(f.limit))
 		}

@@ -15,8 +15,8 @@ const (
 	// leader says which QoS 0 messages it has received, and sends those that it has.
 	FeedLinger = 300 * time.Millisecond
 
-	// feedHeartbeat is the longest time for which a feed to another node is silent.
-	feedHeartbeat = time.Second
+	// feedHeartbeatInterval is the longest time for which a feed to another node is silent.
+	feedHeartbeatInterval = time.Second
 
 	// feedSessionEntries is how many entries of one session go into one reply.
 	feedSessionEntries = 1024
@@ -53,11 +53,12 @@ const (
 	// maxReclaim bounds the entries that one Budget drops, because apply waits meanwhile.
 	maxReclaim = 16_384
 
-	// forecastInterval is how often a leader measures how fast queues grow. It warns fullWarning before one is full.
-	// It writes that warning, and the one about lost messages, at most once in warnInterval.
-	forecastInterval = 32 * task.Grid
-	fullWarning      = 15 * time.Minute
-	warnInterval     = time.Minute
+	// forecastInterval is how often a leader measures how fast queues grow. It warns when a queue will be full
+	// within fullWarningLeadTime. It writes that warning, and the one about lost messages, at most once
+	// in warnInterval.
+	forecastInterval    = 32 * task.Grid
+	fullWarningLeadTime = 15 * time.Minute
+	warnInterval        = time.Minute
 
 	// outboxBatchBytes bounds one batch from an outbox.
 	outboxBatchBytes = 256 << 10

@@ -15,7 +15,7 @@ import (
 // FeedPipe carries requests to a shard's leader, and its replies back.
 type FeedPipe = sender.Pipe[*shoalpb.FeedRequest, FeedWord]
 
-// FeedWord is one reply on a feed: entries and notices. Every feedHeartbeat it may be empty, to
+// FeedWord is one reply on a feed: entries and notices. Every feedHeartbeatInterval it may be empty, to
 // show that the leader is alive.
 type FeedWord struct {
 	feedPage

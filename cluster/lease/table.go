@@ -25,7 +25,7 @@ type Process struct {
 type Table struct {
 	firstIndex    uint64
 	nodes         map[string]*process
-	removed       map[Member]*process // of nodes that left the cluster with a lease: see Keep
+	removed       map[Member]*process // processes of nodes that left the cluster with a lease: see Keep
 	visible       uint64
 	leaderApplied uint64 // the index that the leader's own copy has applied
 	uptime        uptime

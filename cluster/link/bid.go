@@ -13,7 +13,7 @@ import (
 // bid is what the shard has given to an opening: the session, or a bid for it, which becomes the session when
 // Confirm is committed. Guarded by the lock of the opening.
 type bid struct {
-	answer         *shoalpb.OpenAnswer // to the Open that the shard has accepted
+	answer         *shoalpb.OpenAnswer // the shard's answer to the Open that it has accepted
 	confirmSent    bool
 	committed      bool // Confirm is committed
 	acceptOnCommit bool // the client gets CONNACK as soon as it is

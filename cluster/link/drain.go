@@ -29,7 +29,7 @@ func (l *Link) Close(r session.CloseRequest) {
 		l.durable.receipts.detach()
 		l.startPollingReceipts()
 	}
-	time.AfterFunc(settleTimeout, l.settleTimedOut)
+	time.AfterFunc(settleTimeout, l.onSettleTimeout)
 }
 
 // markClosed reports whether the link was open. Publishes that were submitted before continue.
@@ -48,9 +48,9 @@ func (l *Link) markClosed(r session.CloseRequest) (wasOpen bool) {
 	return true
 }
 
-// settleTimedOut sends Close although publishes may be unsettled, and fails those that may wait for very
+// onSettleTimeout sends Close although publishes may be unsettled, and fails those that may wait for very
 // long. A shard may stay unavailable, and the session must not count as connected all that time.
-func (l *Link) settleTimedOut() {
+func (l *Link) onSettleTimeout() {
 	if l.durable != nil {
 		l.durable.receipts.close()
 	}

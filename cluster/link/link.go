@@ -21,7 +21,7 @@ type Link struct {
 	onHeld func(held bool) // session.OpenRequest.Held; nil if the client can be told that there is no space
 	// durable is nil for a transient session. Its parts have their own locks.
 	durable *durableState
-	slot    uint16 // of client
+	slot    uint16 // the slot to which client hashes
 	// ackWindow is how many unfinished entries the session's shard sends at least. It is 0 if acks must
 	// not wait.
 	ackWindow uint16

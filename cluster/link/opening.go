@@ -32,7 +32,7 @@ type opening struct {
 	done        func(session.Link, session.Opened, error)
 	began       time.Time
 	timer       *time.Timer // calls checkTimeout
-	admission   *admission  // of the shard that had the session at first
+	admission   *admission  // belongs to the shard that had the session at first
 
 	// open is the content of every attempt. While an attempt is queued, the source's goroutine owns Seen and
 	// Force.
@@ -41,7 +41,7 @@ type opening struct {
 	// mu guards the rest.
 	mu            lockorder.Mutex[opening]
 	finished      bool // done has been called, or is about to be
-	accepted      bool // with the link, so the client gets CONNACK
+	accepted      bool // done gets the link, so the client gets CONNACK
 	firstAnswered bool // the first Open has been answered, and has left admission
 	unregistered  bool // see unregister
 	// command is the Open that has no answer yet, nil if there is none.

@@ -19,8 +19,8 @@ type resumer struct {
 
 	// Guarded by mu.
 	mu       sync.Mutex
-	ready    []*Link // to be resumed now
-	parked   []*Link // to be resumed while the lease is valid
+	ready    []*Link // links to resume now
+	parked   []*Link // links to resume while the lease is valid
 	retrying bool    // a timer will wake run for the parked links
 	// needSpace has the links that have just begun to wait for disk space; run keeps the earlier ones.
 	needSpace []*Link

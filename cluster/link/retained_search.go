@@ -44,6 +44,7 @@ func (s *retainedSearches) start(bool) {
 	}
 }
 
+// ask searches for the filters of all searches in list together, and answers each search.
 func (s *retainedSearches) ask(ctx context.Context, list []*retainedSearch) {
 	var filters []string
 	for _, x := range list {

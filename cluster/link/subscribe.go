@@ -21,8 +21,8 @@ type subscribeRequest struct {
 	replays bool // some subscription gets retained messages
 	noSpace bool // there is no disk space or memory for new subscriptions
 	done    func(existed []bool, err error)
-	existed []bool    // from the shard's answer
-	once    sync.Once // of acknowledge
+	existed []bool    // taken from the shard's answer
+	once    sync.Once // makes acknowledge act only once
 }
 
 // replayState has the SUBACKs that wait for the end of a replay. The lock of the subscriber guards it.

@@ -33,7 +33,7 @@ type endConnectionsFunc func(ctx context.Context, of routing.Process, list []*sh
 // takeoverTarget has the connections that one process is asked to end.
 type takeoverTarget struct {
 	list     []*shoalpb.Connection
-	queued   map[connID]bool // in list
+	queued   map[connID]bool // the connections that are in list
 	calling  bool            // run is running
 	answered time.Time       // when a call has last succeeded
 }

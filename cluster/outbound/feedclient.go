@@ -33,7 +33,7 @@ type feedClient struct {
 	// Guarded by mu.
 	mu         lockorder.Mutex[feedClient]
 	sessions   map[string]*fetchedSession // by client
-	fetches    []*shoalpb.Fetch           // to send on the current stream
+	fetches    []*shoalpb.Fetch           // fetches to send on the current stream
 	volatiles  volatileQueue
 	downgraded downgraded
 	term       uint64 // the highest of a leader that has answered

@@ -44,7 +44,7 @@ type ForwardReader struct {
 	Request shoalpb.ForwardRequest
 	data    []byte // what the payloads and properties in Request alias
 	strings stringCache
-	spare   []*shoalpb.Message // to be used again
+	spare   []*shoalpb.Message // messages kept for reuse
 	rest    []byte             // the fields that are not messages
 }
 

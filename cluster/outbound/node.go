@@ -31,7 +31,7 @@ type Node struct {
 
 	Local  atomic.Pointer[Local]
 	Scarce atomic.Bool   // memory is scarce, see Links.Scarce
-	Boot   atomic.Uint64 // of the present process, 0 if there is none
+	Boot   atomic.Uint64 // boot of the present process, 0 if there is none
 
 	// ToMember gives a message to another member of a Shared Subscription, because the first one may not
 	// receive it.

@@ -38,7 +38,7 @@ type redispatcher struct {
 // redispatchItem is one message for the redispatcher. done is called when another target has
 // accepted it, or when there is no other member.
 type redispatchItem struct {
-	pick *shoalpb.Pick // with Only set, so that other subscribers get no second copy
+	pick *shoalpb.Pick // has Only set, so that other subscribers get no second copy
 	m    *shoalpb.Message
 	done func(error)
 }

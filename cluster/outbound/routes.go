@@ -16,7 +16,7 @@ import (
 type ownRoutes struct {
 	// Immutable.
 	boot    uint64
-	source  *source // to the directory
+	source  *source // the stream of commands to the directory
 	visible *routing.Visibility
 	seats   func(share string) []byte // returns the topic.Seats of a Shared Subscription
 
@@ -30,7 +30,7 @@ type ownRoutes struct {
 type ownRoute struct {
 	count  uint32        // subscribers
 	qos    uint8         // requested from the directory
-	result *changeResult // of the latest change
+	result *changeResult // result of the latest change
 }
 
 // changeResult is the outcome of route changes that were sent together: all become visible, or all fail.
@@ -45,9 +45,9 @@ type changeResult struct {
 // That call owns it until send, and the source's goroutine afterwards.
 type routeChanges struct {
 	owner    *ownRoutes
-	routes   []topic.Route       // that may change; only to size the buffers
+	routes   []topic.Route       // routes that may change; used only to size the buffers
 	change   shoalpb.RouteChange // buffer of add
-	commands []Command           // with up to routesPerCommand changes or about batchBytes each; nil after the last answer
+	commands []Command           // each has up to routesPerCommand changes or about batchBytes; nil after the last answer
 	result   *changeResult
 	ticket   round.Ticket
 	answered int    // how many commands are answered

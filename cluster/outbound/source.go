@@ -23,7 +23,7 @@ import (
 type source struct {
 	// Immutable.
 	view       *routing.View
-	name       string // of the group, for the log
+	name       string // the group's name, for the log
 	log        *slog.Logger
 	onIndex    func(group uint32, index uint64) // receives committed indexes of the group's log
 	onFenced   func()                           // called when the group says that the process is fenced
@@ -42,7 +42,7 @@ type source struct {
 	leader      peers.Search
 	isFenced    bool
 	lastWarning string        // the reason that warn has logged last
-	retryDelay  time.Duration // before the next attempt; set by warn
+	retryDelay  time.Duration // pause before the next attempt; set by warn
 }
 
 func newSource(from origin, group uint32, slots *slotTable, onIndex func(group uint32, index uint64), onFenced func()) *source {

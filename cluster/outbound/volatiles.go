@@ -14,7 +14,7 @@ import (
 type volatileQueue struct {
 	list         []volatileMessage
 	bytes        int
-	reachability reachability // of the leader
+	reachability reachability // whether the leader can be reached
 }
 
 // volatileMessage is a message with the Shared Subscriptions for which this target was picked. done,

@@ -29,7 +29,7 @@ type Peers struct {
 	view     *routing.View
 	guesses  *leaderGuesses
 	streams  atomic.Uint64          // the last number of Numbered
-	Members  func() []gossip.Member // those that gossip knows
+	Members  func() []gossip.Member // returns the members that gossip knows
 	Cluster  func() string          // the cluster's id, "" if the node has none yet
 	// Cycle says when the clients of this node take their steps.
 	Cycle round.Cycle

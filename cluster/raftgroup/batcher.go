@@ -62,7 +62,7 @@ type batcher struct {
 	known func() (bool, <-chan struct{})
 
 	// Owned by run:
-	lastEntryAt time.Time // of the last entry
+	lastEntryAt time.Time // time of the last entry
 	regulars    round.Regulars
 }
 

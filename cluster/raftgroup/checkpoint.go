@@ -43,7 +43,7 @@ func (c *Checkpoints) IsDue(now time.Time) bool {
 	c.dirtySince.CompareAndSwap(0, now.UnixNano())
 	since := now.UnixNano() - c.dirtySince.Load() // negative if somebody has set the clock back
 	return c.logged.Load() >= CheckpointLog || refs >= checkpointRefs || bytes >= c.replica.cfg.DirtyLimit || behind >= checkpointEntries ||
-		since >= int64(checkpointIdle) || since < 0
+		since >= int64(maxCheckpointDelay) || since < 0
 }
 
 // Write writes the changes to the state file and truncates the log.

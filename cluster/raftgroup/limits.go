@@ -73,12 +73,12 @@ const (
 )
 
 // A checkpoint of a group is due when this much has changed since the last one, or
-// checkpointIdle after the first change. A checkpoint for every 64 k references cost 2.5 µs a
+// maxCheckpointDelay after the first change. A checkpoint for every 64 k references cost 2.5 µs a
 // message, for every 4 k 17 µs.
 const (
-	checkpointRefs    = 64 << 10
-	checkpointEntries = 16 << 10
-	checkpointIdle    = 10 * time.Second
+	checkpointRefs     = 64 << 10
+	checkpointEntries  = 16 << 10
+	maxCheckpointDelay = 10 * time.Second
 	// CheckpointBytes of new messages make a checkpoint due, unless memory is scarce.
 	CheckpointBytes = 32 << 20
 	// CheckpointLog bytes of the log make a checkpoint due, even if nobody receives the

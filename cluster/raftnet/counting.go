@@ -11,6 +11,7 @@ import (
 // kinds are the values of the label "kind" of what a node sends to others.
 var kinds = [...]string{"other", "heartbeat", "entries", "lease", "commands", "queues", "forward", "retained", "probe", "relayed"}
 
+// Kinds of traffic between nodes, as indexes into kinds.
 const (
 	kindOther = iota
 	kindHeartbeat

@@ -64,7 +64,7 @@ type ends struct {
 type knownEnd struct {
 	// committed is the highest committed entry that the disk has had.
 	committed uint64
-	// last is the highest entry that the disk has had, committed or not. It is valid only
+	// last is the highest entry that the disk has had, even if uncommitted. It is valid only
 	// as long as this server's log has the same entry: see Settle.
 	last struct{ lead, index, term uint64 }
 	// since is when Unmatch was called, on the clock of Now.

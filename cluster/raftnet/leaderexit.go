@@ -36,7 +36,7 @@ type elections struct {
 type leaderRecord struct {
 	leader string   // the last server whose AppendEntries raft accepted; "" after a vote
 	term   uint64   // the term of that request or vote
-	voters []string // of the committed configuration, sorted
+	voters []string // voters of the committed configuration, sorted
 	// lastHeard is when the leader's last message arrived, or when this server last voted.
 	lastHeard atomicTime
 	// lastTurn is when it was last this server's turn to replace the silent leader.

@@ -32,7 +32,7 @@ var (
 
 // Questions sends questions to nodes. It is safe for concurrent use.
 type Questions struct {
-	answer Answer // of this node
+	answer Answer // gives this node's own answers
 	peers  *peers.Peers
 	view   *routing.View
 }

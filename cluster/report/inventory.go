@@ -60,7 +60,7 @@ type Session struct {
 	InFlight      uint64 `json:"in_flight"`
 	Dropped       uint64 `json:"dropped"`
 
-	boot, conn uint64 // of its present connection; without one, conn is that of the last
+	boot, conn uint64 // identify the present connection; without one, conn identifies the last connection
 }
 
 // Register describes a retained message, without its payload.

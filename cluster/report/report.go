@@ -29,15 +29,15 @@ type Reporter struct {
 // Config has what a reporter needs from its node. It does not change.
 type Config struct {
 	DiskID string
-	Boot   uint64 // of the first process of this run
+	Boot   uint64 // boot of the first process of this run
 	Build  string
 	Log    *slog.Logger
 	// Ready returns nil if clients can be served, and the reason if not.
 	Ready     func() error
 	Disk      disk
 	Clocks    *peers.Clocks
-	Members   func() []gossip.Member // those that gossip knows
-	Listeners []Listener             // those for clients
+	Members   func() []gossip.Member // returns the members that gossip knows
+	Listeners []Listener             // the listeners for clients
 	CutLinks  func() []CutLink       // the links from this node that do not work; nil for none
 }
 

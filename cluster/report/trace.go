@@ -31,7 +31,7 @@ const (
 
 // Traces shows what happens to clients and messages on all nodes. It is safe for concurrent use.
 type Traces struct {
-	events *event.Recorder // of this node
+	events *event.Recorder // records the events of this node
 	peers  *peers.Peers
 	view   *routing.View
 }

@@ -32,7 +32,7 @@ const (
 type Cycle struct {
 	mu         sync.Mutex
 	waiting    [stepCount]*round       // nil if nobody waits for this step
-	underway   list.List               // of *round: those that have begun and not ended, the oldest first
+	underway   list.List               // holds each *round that has begun and not ended, the oldest first
 	last       *round                  // the round that began last, nil if none has
 	unfinished int                     // tickets that have not left
 	opens      [minCrowdSize]time.Time // when the latest tickets for Open came, the oldest first
@@ -48,7 +48,7 @@ type round struct {
 	step                      Step
 	starts                    []func(crowded bool) // nil when it has begun
 	size, remaining           int                  // all tickets, and those that have not left
-	firstJoinAt, began, ended time.Time            // of its first Join, its start and its end
+	firstJoinAt, began, ended time.Time            // times of the round's first Join, its start and its end
 	element                   *list.Element        // in underway, once it has begun
 }
 
@@ -123,7 +123,7 @@ func (c *Cycle) Began(t *Ticket) (at time.Time) {
 func (c *Cycle) IsCrowded() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Since(c.crowdAt) < crowdMemory
+	return time.Since(c.crowdAt) < crowdExpiry
 }
 
 // advance begins the rounds that are due, and sets the timer for the next one. It is called with mu
@@ -195,7 +195,7 @@ func (c *Cycle) nextTurnAt(now time.Time) time.Time {
 // hasCrowd reports whether a crowd has connected lately, or one is forming: several clients have just
 // connected, and as many steps are unfinished.
 func (c *Cycle) hasCrowd(now time.Time) bool {
-	return now.Sub(c.crowdAt) < crowdMemory || c.unfinished >= minCrowdSize && now.Sub(c.opens[0]) < maxTurnWait
+	return now.Sub(c.crowdAt) < crowdExpiry || c.unfinished >= minCrowdSize && now.Sub(c.opens[0]) < maxTurnWait
 }
 
 // isStalled reports whether a round has not ended for long. Then a shard or a node does not answer, and most

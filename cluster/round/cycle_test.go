@@ -97,7 +97,7 @@ func TestSingleClientsNeverWait(t *testing.T) {
 		if !x.IsCrowded() {
 			t.Error("the crowd is forgotten at once")
 		}
-		if time.Sleep(crowdMemory); x.IsCrowded() {
+		if time.Sleep(crowdExpiry); x.IsCrowded() {
 			t.Error("the crowd is never forgotten")
 		}
 	})

@@ -25,6 +25,6 @@ const (
 	// clients have joined.
 	stragglerWait = 2 * time.Millisecond
 
-	// crowdMemory is how long another crowd is expected after the last one: several cycles.
-	crowdMemory = 500 * time.Millisecond
+	// crowdExpiry is how long another crowd is expected after the last one: several cycles.
+	crowdExpiry = 500 * time.Millisecond
 )

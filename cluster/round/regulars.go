@@ -29,7 +29,7 @@ type Sender struct {
 // Came adds a request to the group.
 func (r *Regulars) Came(from Sender, now time.Time) {
 	if r.opened.IsZero() {
-		if now.Sub(r.closed) > crowdMemory {
+		if now.Sub(r.closed) > crowdExpiry {
 			clear(r.bySender)
 		}
 		r.opened, r.openerLate = now, r.bySender[from.Name].late

@@ -28,7 +28,7 @@ func TestRegulars(t *testing.T) {
 			case "|":
 				r.Close(now)
 			case "z":
-				now = now.Add(crowdMemory + time.Millisecond)
+				now = now.Add(crowdExpiry + time.Millisecond)
 			default:
 				letter, waits := strings.CutSuffix(word, "…")
 				r.Came(Sender{Name: strings.ToUpper(letter), Again: letter < "a"}, now)

@@ -27,7 +27,7 @@ type Lease struct {
 	visibleRose *task.Broadcast // wakes when the visible index has risen
 
 	mu     lockorder.Mutex[Lease]
-	boot   uint64 // of the process that has the lease; 0 for none
+	boot   uint64 // boot of the process that has the lease; 0 for none
 	holder *lease.Holder
 	last   struct{ index, term uint64 } // the last entry applied
 	reason string                       // why the last renewal failed

@@ -166,10 +166,11 @@ func (v *View) localMembers(c *directory.ShareCandidate) (count uint32) {
 	return count
 }
 
-// MayRelieve reports whether the backlog of a member, connected or not, may move to the other members
-// in s. That needs a member that is ready. With a keyed strategy, a connected member keeps its
-// backlog, and the backlog of a disconnected one moves only while no member is behind, because keyed
-// messages cannot avoid a member that is behind.
+// MayRelieve reports whether a member's backlog may move to the other members in s. connected says
+// whether that member is connected. At least one member in s must be ready.
+//
+// With a keyed strategy, a connected member keeps its backlog. A disconnected member's backlog moves
+// only while no member is behind, because keyed messages cannot avoid a member that is behind.
 func (v *View) MayRelieve(s directory.ShareTargets, connected bool) bool {
 	ready, behind := false, false
 	for i := range s.Candidates {

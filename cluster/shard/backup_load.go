@@ -110,7 +110,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 	}
 }
 
-// isLoadStart reports whether c is the first part of a backup, which has only its name.
+// isLoadStart reports whether c is the first part of a backup. That part carries only the backup's name.
 func isLoadStart(c *shoalpb.Load) bool {
 	return c.Source == 0 && !c.End && len(c.Retained)+len(c.Wakes)+len(c.Due) == 0
 }

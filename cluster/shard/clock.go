@@ -33,7 +33,7 @@ func (m *machine) applyTick(t *shoalpb.Tick) {
 // Timed reports whether anything in the state depends on the time.
 func (m *machine) Timed() bool { return m.deadlines.Len() > 0 || m.bodies.Count() > 0 }
 
-// NextDeadline returns the next time, by the shard's clock, at which the state changes only
+// NextDeadline returns the next time, on the shard's clock, at which the state changes only
 // because time passes; ok is false if there is none. The time may be in the past: each
 // entry handles only a limited number of deadlines, and of the sessions that a fence has
 // left to sweep.

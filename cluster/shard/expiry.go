@@ -8,7 +8,7 @@ import (
 
 // deadline is the time at which a detached session's Will becomes due, or the session ends.
 type deadline struct {
-	at      uint64 // by the shard's clock
+	at      uint64 // time on the shard's clock
 	session *session
 }
 

@@ -192,8 +192,8 @@ const (
 	// is compacted.
 	maxGaps = 64
 
-	// retainedScan limits how many topic levels one read of retained messages visits
-	// without a result. Apply waits meanwhile, for about a millisecond.
+	// retainedScan limits how many topic levels one read of retained messages visits,
+	// even if none of them matches. Apply waits during the read, for about a millisecond.
 	retainedScan = 4096
 
 	// mayRetainScan is the same limit for MayRetain. It must be above topic.MaxLevels, or a long filter

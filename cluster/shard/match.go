@@ -19,7 +19,7 @@ type match struct {
 	filter  *filter // orders copies with the same identifier
 	qos     uint8   // min(published, granted)
 	retain  bool
-	merged  bool // from belongs to this match alone
+	merged  bool // the Origin in from belongs to this match alone
 	queued  bool // it goes through the queue even with QoS 0
 	// separate: the session gets several copies, and this one is only for the subscriptions with this from.
 	// extra: it is not the first of them.

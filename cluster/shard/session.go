@@ -24,7 +24,7 @@ type session struct {
 	subs  subscriptions
 	extra *extra // nil if it would be empty
 
-	detachedAt uint64 // by the shard's clock
+	detachedAt uint64 // time on the shard's clock
 	expiry     uint32 // Session Expiry Interval in seconds
 	window     uint16
 	// durable says that the session outlives its connection. A detached session that is not

@@ -34,7 +34,7 @@ type options struct {
 	shoal          string
 	only, products *regexp.Regexp
 	rounds         int
-	duration       time.Duration // of one measurement
+	duration       time.Duration // length of one measurement
 	within         time.Duration // all together, roughly
 	resume         bool          // keep what has been measured with the same versions
 }

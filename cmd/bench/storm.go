@@ -16,8 +16,8 @@ import (
 
 const (
 	stormNodes, stormClients = 5, 50_000
-	// stormCalm is the time before the kill. The checkpoints with the new sessions are written 10 s after these were made.
-	stormCalm = 12 * time.Second
+	// stormKillDelay is the time before the kill. The checkpoints with the new sessions are written 10 s after these were made.
+	stormKillDelay = 12 * time.Second
 )
 
 // measureStorms prints what happens when a node dies and its clients connect to the others. Each round has a new cluster.
@@ -51,7 +51,7 @@ func storm(ctx context.Context, program, dir string, durable bool) (load.Figures
 	}
 	f, err := load.Storm{
 		Clients: stormClients, Durable: durable, Within: time.Second,
-		Others: load.Flow{Publishers: 20, Subscribers: 20, QoS: 1, Payload: 64, Durable: true, Rate: 200, For: stormCalm},
+		Others: load.Flow{Publishers: 20, Subscribers: 20, QoS: 1, Payload: 64, Durable: true, Rate: 200, For: stormKillDelay},
 		Kill:   func() { _ = b.nodes[0].process.Process.Kill() }, // if it lives on, its clients take over their sessions
 	}.Run(b.target())
 	return f, errors.Join(err, b.stop())

@@ -76,8 +76,8 @@ type drainState int
 
 const (
 	notDrained drainState = iota
-	drained               // clients may come back later
-	removed               // clients may not come back
+	drained               // the operator drains the node: clients may come back later
+	removed               // the operator removes the node: clients may not come back
 )
 
 // followDrain disconnects the clients of a node that an operator drains or removes. It waits for

@@ -46,7 +46,7 @@ func withUpgradeCheck(version *cobra.Command) *cobra.Command {
 // upgrade describes the StatefulSet as the chart is about to change it.
 type upgrade struct {
 	set      string // the StatefulSet's name
-	checksum string // of the pods' template
+	checksum string // checksum of the pods' template
 	image    string
 }
 

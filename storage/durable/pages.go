@@ -279,7 +279,7 @@ type element struct {
 	key, value []byte
 	child      uint64
 	bucket     bool
-	start, end int // of key and value in the page
+	start, end int // where key and value lie in the page
 }
 
 func parseElement(b []byte, i int, leaf bool) (element, error) {

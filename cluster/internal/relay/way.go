@@ -29,7 +29,7 @@ type way struct {
 	freshUntil time.Duration // until when the link counts as having worked lately
 	lastMiss   time.Duration // the last round without a prompt direct answer
 	switchedAt time.Duration // the last change between direct and relayed
-	holdDown   time.Duration // see minHoldDown; 0 if the link was never relayed
+	holdDown   time.Duration // how long the direct link must work before it is used again (see minHoldDown); 0 if never relayed
 }
 
 func newWay(now time.Duration) way { return way{lastAnswer: now} }

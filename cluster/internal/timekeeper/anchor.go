@@ -18,9 +18,9 @@ const (
 	// agreement is by how much wall clocks, or the times by which they have advanced, may differ and still agree.
 	agreement = 5000
 
-	// setBackMemory is how long an anchor remembers that a wall clock was set back. Without a limit, a clock that
+	// setBackExpiryMs is how long an anchor remembers that a wall clock was set back. Without a limit, a clock that
 	// has once shown the next century would keep all downtime from counting.
-	setBackMemory = int64(24 * time.Hour / time.Millisecond)
+	setBackExpiryMs = int64(24 * time.Hour / time.Millisecond)
 
 	// never is the wall time of an anchor whose nodes did not agree. No clock has advanced since then, also
 	// for a node of a release that knows no readings.
@@ -124,7 +124,7 @@ func carrySetBack(then *reading, passed int64, r *reading) {
 		earlier = 0
 	}
 	if step > agreement {
-		left = setBackMemory
+		left = setBackExpiryMs
 	}
 	if total := step + earlier; total > max(agreement, int64(r.SetBackMs)) && left > 0 {
 		r.SetBackMs, r.SetBackForMs = uint64(total), uint64(left)

@@ -23,7 +23,7 @@ const (
 type resident struct {
 	list  []*Body
 	dead  int
-	bytes int // of the living bodies
+	bytes int // total size of the living bodies
 }
 
 func (r *resident) add(b *Body) {

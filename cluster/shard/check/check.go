@@ -28,7 +28,7 @@ var (
 	ErrValue = errors.New("value out of range")
 )
 
-// Fence checks a Fence.
+// Fence returns an error if a shoalpb.Fence is invalid.
 func Fence(f *shoalpb.Fence) error {
 	if err := Known(f); err != nil {
 		return err
@@ -52,12 +52,12 @@ func Fence(f *shoalpb.Fence) error {
 	return nil
 }
 
-// Budget checks a Budget.
+// Budget returns an error if a shoalpb.Budget is invalid.
 func Budget(b *shoalpb.Budget) error {
 	return errors.Join(checkNumber(b.Queued), checkNumber(b.Reclaim), Known(b))
 }
 
-// Load checks a Load.
+// Load returns an error if a shoalpb.Load is invalid.
 func Load(l *shoalpb.Load) error {
 	if err := stream.CheckKnown(l); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnknownField, err)
@@ -206,7 +206,7 @@ func checkClient(name string) error {
 	return nil
 }
 
-// Recover checks a Recover.
+// Recover returns an error if a shoalpb.Recover is invalid.
 func Recover(r *shoalpb.Recover) error {
 	if r.Server == nil {
 		return errIncomplete
@@ -217,7 +217,7 @@ func Recover(r *shoalpb.Recover) error {
 	return Known(r.Server)
 }
 
-// OutboxAnswered checks an OutboxAnswered.
+// OutboxAnswered returns an error if a shoalpb.OutboxAnswered is invalid.
 func OutboxAnswered(o *shoalpb.OutboxAnswered) error {
 	if err := Known(o); err != nil {
 		return err
@@ -237,7 +237,7 @@ func OutboxAnswered(o *shoalpb.OutboxAnswered) error {
 	return Known(o.Target)
 }
 
-// Append checks an Append.
+// Append returns an error if a shoalpb.Append is invalid.
 func Append(a *shoalpb.Append) error {
 	if err := Known(a); err != nil {
 		return err
@@ -259,7 +259,7 @@ func checkPick(p *shoalpb.Pick) error {
 	return Known(p)
 }
 
-// Retain checks a Retain.
+// Retain returns an error if a shoalpb.Retain is invalid.
 func Retain(r *shoalpb.Retain) error {
 	if err := Known(r); err != nil {
 		return err
@@ -315,7 +315,7 @@ func checkWill(w *shoalpb.Will) error {
 	return checkMessage(w.Message)
 }
 
-// Subscribe checks a Subscribe.
+// Subscribe returns an error if a shoalpb.Subscribe is invalid.
 func Subscribe(s *shoalpb.Subscribe) error {
 	for _, sub := range s.Subscriptions {
 		if sub.Qos > 2 || sub.RetainHandling > 2 {
@@ -328,7 +328,7 @@ func Subscribe(s *shoalpb.Subscribe) error {
 	return Known(s)
 }
 
-// Page checks a Page.
+// Page returns an error if a shoalpb.Page is invalid.
 func Page(p *shoalpb.Page) error {
 	for _, m := range p.Messages {
 		if err := checkMessage(m); err != nil {
@@ -338,7 +338,7 @@ func Page(p *shoalpb.Page) error {
 	return Known(p)
 }
 
-// Live checks a Live.
+// Live returns an error if a shoalpb.Live is invalid.
 func Live(l *shoalpb.Live) error {
 	if l.Client == "" || l.Conn == 0 && !session.IsConnector(l.Client) {
 		return errIncomplete
@@ -349,7 +349,7 @@ func Live(l *shoalpb.Live) error {
 	return Known(l)
 }
 
-// Received checks a Received.
+// Received returns an error if a shoalpb.Received is invalid.
 func Received(r *shoalpb.Received) error {
 	if r.Id == 0 || r.Id > 65535 {
 		return fmt.Errorf("packet identifier %d: %w", r.Id, ErrValue)
@@ -363,7 +363,7 @@ func Received(r *shoalpb.Received) error {
 	return Known(r)
 }
 
-// Dispatch checks a Dispatch.
+// Dispatch returns an error if a shoalpb.Dispatch is invalid.
 func Dispatch(d *shoalpb.Dispatch) error {
 	if d.Due == 0 {
 		return errIncomplete
@@ -374,7 +374,7 @@ func Dispatch(d *shoalpb.Dispatch) error {
 	return Known(d)
 }
 
-// Announce checks an Announce.
+// Announce returns an error if a shoalpb.Announce is invalid.
 func Announce(a *shoalpb.Announce) error {
 	for _, r := range a.Runs {
 		if err := checkTargets(r.Targets, r.Picks); err != nil {

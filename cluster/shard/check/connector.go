@@ -11,7 +11,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Connector checks a ConnectorCommand.
+// Connector returns an error if a shoalpb.ConnectorCommand is invalid.
 func Connector(c *shoalpb.ConnectorCommand) error {
 	if err := stream.CheckKnown(c); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnknownField, err)

@@ -11,8 +11,8 @@ import (
 
 // Ref is one entry of a queue. It takes 24 bytes.
 type Ref struct {
-	Body *body.Body // nil if finished
-	From *Origin    // nil if it has no identifiers and is not shared
+	Body *body.Body // the message; nil once the entry is finished
+	From *Origin    // nil if the entry has no Subscription Identifiers and is not for a Shared Subscription
 	Flag Flag
 }
 

@@ -18,7 +18,7 @@ type File struct {
 	// generation in which it last changed.
 	generation uint32
 	dirty      []dirtyRow
-	changes    int // without those of bodies
+	changes    int // number of changes, not counting changes of bodies
 	// writing is the checkpoint between Freeze and Done, or nil.
 	writing *Checkpoint
 }

@@ -17,7 +17,7 @@ const settling = 3 * time.Second
 type Crowd struct {
 	Clients int
 	Pings   float64       // a second, each from the next client; 0 for none
-	For     time.Duration // that long
+	For     time.Duration // how long the pings are sent
 }
 
 // Run returns CPU and Rate of connecting, the Memory of a connection, and what a PINGREQ costs.
@@ -74,7 +74,7 @@ func (c Crowd) ping(l *loop, conns []*conn) (int, error) {
 type Fleet struct {
 	Clients int
 	AtOnce  int // how many are between their CONNECT and their SUBACK
-	Filters int // of each
+	Filters int // filters per client
 }
 
 // Run returns CPU and Rate of a client, until it has SUBACK.

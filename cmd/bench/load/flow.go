@@ -27,7 +27,7 @@ type Flow struct {
 	QoS     packet.QoS
 	Payload int           // bytes, at least 8: the numbers of the publisher and of the message
 	Durable bool          // the sessions of subscribers outlive their connections
-	Filters int           // that the subscribers have together, each message matches any one of them; 0: each has one
+	Filters int           // total filters of all subscribers; each message matches one of them; 0 means one per subscriber
 	Rate    float64       // messages a second, all publishers together; 0: as many as the broker takes
 	For     time.Duration // measured, after a quarter of it to warm up
 }

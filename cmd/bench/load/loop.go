@@ -24,7 +24,7 @@ type loop struct {
 	epoll  int
 	conns  map[int32]*conn // by descriptor
 	ready  []*conn         // have output for flush
-	buffer []byte          // of read
+	buffer []byte          // the buffer that read uses
 	from   [4]byte         // the address of new connections; zero leaves it to the kernel
 	events [256]unix.EpollEvent
 }

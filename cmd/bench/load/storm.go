@@ -21,7 +21,7 @@ import (
 // Storm is a fleet that loses its first node. Each client has one subscription. Those of the dead node
 // connect to any other one after a random time, and again if they are refused.
 type Storm struct {
-	Clients int           // of all nodes together
+	Clients int           // total clients on all nodes
 	Durable bool          // their sessions outlive their connections. Otherwise they subscribe again
 	Within  time.Duration // the longest time that a client waits before it connects
 	Others  Flow          // goes on meanwhile at the other nodes. It needs a Rate

@@ -14,8 +14,8 @@ import (
 
 // Target is a broker, or a cluster of them, on this machine.
 type Target struct {
-	Addrs []string // of each node: IPv4 address and port
-	PIDs  []int    // of each node
+	Addrs []string // IPv4 address and port of each node
+	PIDs  []int    // process ID of each node
 	// Clusters, if above 1, says that the nodes form so many separate clusters of equal size, one after the other.
 	Clusters int
 }

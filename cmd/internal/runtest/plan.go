@@ -14,7 +14,7 @@ type stage struct {
 
 // A job is one call of go test.
 type job struct {
-	path     string // of the package
+	path     string // the package's path
 	filter   string // -run or -skip; empty for all tests
 	race     bool
 	parallel int  // how many tests of a package run at a time

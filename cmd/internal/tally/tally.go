@@ -52,7 +52,7 @@ const maxLatency = time.Hour
 // It is safe for concurrent use.
 type Latencies struct {
 	mu     sync.Mutex
-	values *hdrhistogram.Histogram // of microseconds; nil if there are none
+	values *hdrhistogram.Histogram // times in microseconds; nil if there are none
 }
 
 // Add records one latency.

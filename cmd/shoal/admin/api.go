@@ -30,7 +30,7 @@ type endpoint struct {
 	serve    func(*request) (any, error)
 	// download is set instead of answer and serve if the answer is a file.
 	download func(*request, io.Writer) error
-	fileName string // of the download
+	fileName string // file name of the download
 	// hasLargeBody means that the body may be large and take partTimeout.
 	hasLargeBody bool
 }

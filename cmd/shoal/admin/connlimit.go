@@ -19,10 +19,10 @@ const maxUnauthenticatedConns = 256
 // further ones count as unauthenticated. It is safe for concurrent use.
 type connLimiter struct {
 	mu              sync.Mutex
-	unauthenticated list.List // of net.Conn, the oldest first
+	unauthenticated list.List // holds net.Conn values, the oldest first
 	elements        map[net.Conn]*list.Element
 	authenticated   map[net.Conn]bool
-	limit           int // of all connections together; 0 for none
+	limit           int // maximum number of connections of both kinds together; 0 for no limit
 }
 
 // LimitConnections limits the open connections of the server, and so its file descriptors; 0 means

@@ -22,7 +22,7 @@ type guard struct {
 	audit       *slog.Logger
 	tokens      func() []Token // nil for none
 	refusals    refusalThrottle
-	wrongTokens admission.FailureThrottle // of wrong tokens
+	wrongTokens admission.FailureThrottle // limits the log lines about wrong tokens
 	denials     denialThrottle
 	conns       connLimiter
 }
@@ -156,7 +156,7 @@ const (
 // Safe for concurrent use.
 type refusalThrottle struct {
 	mu         sync.Mutex
-	last       time.Time // of the last line
+	last       time.Time // when the last line was logged
 	suppressed int       // refused since then
 }
 
@@ -179,7 +179,7 @@ func (r *refusalThrottle) mayLog(now time.Time) (others int, ok bool) {
 type denialThrottle struct {
 	mu            sync.Mutex
 	intervalStart time.Time
-	logged        int // since intervalStart
+	logged        int // lines logged since intervalStart
 	suppressed    int // not logged
 }
 

@@ -64,7 +64,7 @@ type Node struct {
 // Ban is a ban that has not ended.
 type Ban struct {
 	Address, User string    // both "" for the ban of a client
-	Limit         string    // that was exceeded; "" if an operator has set the ban
+	Limit         string    // the limit that was exceeded; "" if an operator has set the ban
 	Reason        string    // what the operator gave
 	Until         time.Time // zero for a ban without an end
 }

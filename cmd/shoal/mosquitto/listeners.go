@@ -20,7 +20,7 @@ type listener struct {
 	host      string
 	port      int // 0 for a Unix socket
 	socket    string
-	ipVersion int    // of socket_domain; 0 for both
+	ipVersion int    // the version that socket_domain names; 0 for both
 	protocol  string // mqtt, websockets, http_api, or "" for mqtt
 	origins   []string
 	proxied   bool

@@ -33,7 +33,7 @@ type conversion struct {
 	output
 	errs []error
 
-	listeners []*listener // of the listener lines
+	listeners []*listener // one for each listener line
 	// implied is Mosquitto's default listener. It has the settings of port and bind_address, and
 	// those above the first listener line of a file.
 	implied listener

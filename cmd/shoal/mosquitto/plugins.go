@@ -10,8 +10,8 @@ import (
 // plugin is a plugin of Mosquitto. Those that come with Mosquitto are known by their file names.
 type plugin struct {
 	from             *setting
-	name             string // of plugin_load, for plugin_use
-	isUsed           bool   // by plugin_use
+	name             string // the name that plugin_load gives and plugin_use refers to
+	isUsed           bool   // a plugin_use line names this plugin
 	file             string // without directory and extension
 	passwords, rules string
 }

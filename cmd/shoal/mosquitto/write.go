@@ -16,7 +16,7 @@ import (
 
 // output is the new file.
 type output struct {
-	path    string // of the old one
+	path    string // path of the old file
 	entries []entry
 	// open and closed are the items of the section listeners. The closed ones are written as comments.
 	open, closed []config.Listener

@@ -52,7 +52,7 @@ func writeConnectors(out io.Writer, page cluster.Page[connector.Status]) error {
 	fmt.Fprintln(w, "NAME\tKIND\tSTATE\tNODE\tQUEUED\tOLDEST\tFULL IN\tDROPPED\tSET ASIDE")
 	var notes []string
 	for _, s := range page.Items {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\n", s.Name, orDash(s.Kind), s.State, orDash(s.Node), s.Queued, oldestText(&s), fullInText(&s), s.Dropped, s.SetAside)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\n", s.Name, orDash(s.Kind), s.State, orDash(s.Node), s.Queued, oldestText(&s), timeUntilFullText(&s), s.Dropped, s.SetAside)
 		for _, note := range []string{s.Reason, s.Alarm, differenceText(&s)} {
 			if note != "" {
 				notes = append(notes, s.Name+": "+oneLine(note))
@@ -75,7 +75,7 @@ func oldestText(s *connector.Status) string {
 	return secondsText(s.OldestSeconds)
 }
 
-func fullInText(s *connector.Status) string {
+func timeUntilFullText(s *connector.Status) string {
 	if s.FullInSeconds == nil {
 		return "-"
 	}
@@ -124,7 +124,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 	if s.Node != "" {
 		row("queue", fmt.Sprintf("%d of at most %d messages, %d of %d bytes", s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
 		row("oldest", oldestText(s))
-		row("full in", fullInText(s))
+		row("full in", timeUntilFullText(s))
 		row("dropped", fmt.Sprintf("%d, because the queue was full", s.Dropped))
 		row("set aside", fmt.Sprint(s.SetAside))
 	}

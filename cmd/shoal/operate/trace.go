@@ -108,9 +108,9 @@ type tracer struct {
 	maxEvents int // 0 for no limit
 	events    int
 	missed    uint64
-	nodes     map[string]bool   // that are watched
+	nodes     map[string]bool   // the nodes that are watched
 	silent    map[string]string // nodes that are not watched, with the reason
-	widths    [4]int            // of the columns; they only grow
+	widths    [4]int            // column widths; they only grow
 }
 
 // show prints a line of the API. It returns false after the last one that the user wants.

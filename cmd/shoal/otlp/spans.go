@@ -73,7 +73,7 @@ func (t *Tracer) Publish(m tracing.Message) tracing.Span {
 // publishSpan is the span of a PUBLISH. Only one goroutine at a time uses it.
 type publishSpan struct {
 	tracer trace.Tracer
-	ctx    context.Context // with span
+	ctx    context.Context // carries span
 	span   trace.Span
 	commit trace.Span // nil before Route
 }

@@ -26,10 +26,10 @@ type benchFlags struct {
 // A scenario is one kind of bench.
 type scenario struct {
 	name, short, clientsUsage string
-	defaultClients            int     // of clients, by default
+	defaultClients            int     // default number of clients
 	rate                      float64 // per second, by default
-	unit                      string  // of the rate
-	qos                       uint8   // by default
+	unit                      string  // unit of the rate
+	qos                       uint8   // default QoS
 	duration                  time.Duration
 	plan                      func(clients int) plan
 }

@@ -23,7 +23,7 @@ import (
 type benchRun struct {
 	plan     plan
 	flags    *benchFlags
-	options  mqtt.Options // of every client
+	options  mqtt.Options // options that every client uses
 	id       uint64       // in each message, so that other messages are ignored
 	hub      *transport.Hub
 	progress io.Writer // nil for none

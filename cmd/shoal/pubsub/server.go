@@ -22,7 +22,7 @@ type serverFlags struct {
 	flagSet *pflag.FlagSet // tells which flags were given
 
 	hosts, unix, url string
-	topic            string // of the URL
+	topic            string // the topic in the URL
 	port             uint16
 	webSocket        bool
 	tls              clientTLS

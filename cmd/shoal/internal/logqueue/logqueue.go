@@ -41,7 +41,7 @@ type Writer struct {
 	draining bool
 	isJSON   bool   // the log is in JSON, so the warning must be too
 	dropped  uint64 // lines, since the start
-	untold   uint64 // of these, the ones that no warning has reported
+	untold   uint64 // dropped lines that no warning has reported
 }
 
 // New returns a Writer to out. It has a goroutine only while lines wait.

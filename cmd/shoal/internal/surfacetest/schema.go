@@ -59,8 +59,8 @@ func list(v any) []any {
 type direction int
 
 const (
-	input  direction = iota // a field may become optional, and accept more values
-	output                  // a field may become mandatory
+	input  direction = iota // Shoal reads the value: a field may become optional, and accept more values
+	output                  // Shoal writes the value: a field may become mandatory
 )
 
 // addSchema adds an item for the value that a schema describes, and one for each value inside it.
