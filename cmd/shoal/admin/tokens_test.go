@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -96,6 +97,28 @@ func (noBackups) Load(context.Context, uint32, []byte) (*shoalpb.LoadReply, erro
 	return &shoalpb.LoadReply{}, nil
 }
 
+// willingConnectors carries out every request.
+type willingConnectors struct{}
+
+func (willingConnectors) List(context.Context) (page cluster.Page[connector.Status], err error) {
+	return
+}
+func (willingConnectors) Status(context.Context, string) (s connector.Status, err error) { return }
+func (willingConnectors) Pause(context.Context, string) (s connector.Status, err error)  { return }
+func (willingConnectors) Resume(context.Context, string) (s connector.Status, err error) { return }
+func (willingConnectors) Remove(context.Context, string, bool) (s connector.Status, err error) {
+	return
+}
+func (willingConnectors) SetAside(context.Context, string, string, int) (page cluster.Page[connector.SetAsideMessage], err error) {
+	return
+}
+func (willingConnectors) Retry(context.Context, connector.Selection) (h connector.Handled, err error) {
+	return
+}
+func (willingConnectors) Discard(context.Context, connector.Selection) (h connector.Handled, err error) {
+	return
+}
+
 // TestRoles: each operation is open to those who have its role or a higher one, and to nobody
 // else. The log and the audit log name them, whatever the result.
 func TestRoles(t *testing.T) {
@@ -115,6 +138,7 @@ func TestRoles(t *testing.T) {
 	n.Configuration = func(context.Context, string) (Configuration, error) { return Configuration{}, nil }
 	n.Backups = noBackups{}
 	s.Opened(n)
+	s.backend.Connectors = willingConnectors{}
 	url := start(t, s)
 	ask := func(by Token, method, path, body string) int {
 		code, _ := do(t, method, url+path, body, "Authorization", "Bearer "+by.secret)
@@ -133,6 +157,10 @@ func TestRoles(t *testing.T) {
 			path += "?client=a&topic=a"
 		case e.path == "/api/v1/log-level":
 			body = `{"level": "info"}`
+		case strings.HasSuffix(e.path, "/retry") || strings.HasSuffix(e.path, "/discard"):
+			body = `{"name": "a", "all": true}`
+		case strings.HasPrefix(e.path, "/api/v1/connector/") && e.body != nil:
+			body = `{"name": "a"}`
 		case e.path == "/api/v1/restore":
 			body = `{"shard": 1}`
 		case e.path == "/api/v1/profile/cpu":

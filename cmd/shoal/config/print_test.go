@@ -97,6 +97,7 @@ limits:
         within: 1m0s
         exempt:
             - 10.0.0.0/8
+connectors: []
 `
 
 // TestPrinted: the effective configuration is a file, in the order of the documentation, and

@@ -157,7 +157,7 @@ func asList(n *yaml.Node) *yaml.Node {
 // itemName returns the name of a list item for errors: its own name if it has one, else its
 // number.
 func itemName(n *yaml.Node, i int) string {
-	if name := mappingValue(n, "name"); name != nil {
+	if name := mappingValue(n, "name"); name != nil && name.Value != "" {
 		return name.Value
 	}
 	return fmt.Sprintf("part %d", i+1)

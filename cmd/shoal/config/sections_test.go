@@ -70,7 +70,7 @@ var httpClientCases = []sectionCase{
 }
 
 // sectionCases has every key of every section, by what leads to it. "x" is the name of the
-// listener, "ann" that of the user, "part 1" the only one of the chain.
+// listener, "ann" that of the user, "history" that of the connector, "part 1" the only one of the chain.
 var sectionCases = map[string][]sectionCase{
 	"limits": {
 		{key: "max-connect-bytes", value: "8KiB", bad: "1000", want: "want 1KiB to 268435460"},
@@ -146,6 +146,81 @@ var sectionCases = map[string][]sectionCase{
 		{key: "groups-claim", value: "groups", bad: "[]", want: "want a plain value"},
 		{key: "acl-claim", value: "acl", bad: "[]", want: "want a plain value"},
 	}, httpClientCases...),
+	"connectors: history": {
+		{key: "name", value: "history", bad: "[]", want: "want a plain value"},
+		{key: "topics", value: "[plant/a]", bad: "[[a]]", want: `part 1: want a plain value`},
+		{key: "max-queued-messages", value: "1000", bad: "-1", want: `want a whole number from 1 to 2147483647`},
+		{key: "max-queued-bytes", value: "1MiB", bad: "3GiB", want: `want a size of at most 2GiB`},
+		{key: "queue-overflow", value: "block", bad: "[]", want: "want a plain value"},
+	},
+	"connectors: history: postgres": {
+		{key: "url-file", value: "url", bad: "[]", want: "want a plain value", with: postgresKeys},
+		{key: "url", value: "postgres://shoal@db/plant", bad: "[]", want: "want a plain value", with: "table: readings"},
+		{key: "password-file", value: "password", bad: "[]", want: "want a plain value", with: postgresKeys},
+		{key: "table", value: "history", bad: "[]", want: "want a plain value", with: postgresKeys},
+		{key: "columns", value: "{source: topic}", bad: "topic", want: `want lines of the form "key: value"`, with: postgresKeys},
+		{key: "position-table", value: "positions", bad: "[]", want: "want a plain value", with: postgresKeys},
+		{key: "ca", value: "ca.pem", bad: "[]", want: "want a plain value", with: postgresKeys},
+		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: postgresKeys + "key: client.key"},
+		{key: "key", value: "client.key", bad: "[]", want: "want a plain value", with: postgresKeys + "cert: client.pem"},
+	},
+	"connectors: history: kafka": {
+		{key: "brokers", value: "[kafka:9092]", bad: "[[a]]", want: `part 1: want a plain value`, with: kafkaKeys},
+		{key: "topic", value: "history", bad: "[]", want: "want a plain value", with: kafkaKeys},
+		{key: "record-key", value: "topic", bad: "[]", want: "want a plain value", with: kafkaKeys},
+		{key: "compression", value: "zstd", bad: "[]", want: "want a plain value", with: kafkaKeys},
+		{key: "at-least-once", value: "true", bad: "maybe", want: `"maybe": want true or false`, with: kafkaKeys},
+		{key: "position-topic", value: "positions", bad: "[]", want: "want a plain value", with: kafkaKeys},
+		{key: "sasl", value: "scram-sha-256", bad: "[]", want: "want a plain value", with: kafkaKeys + saslKeys},
+		{key: "username", value: "ann", bad: "[]", want: "want a plain value", with: kafkaKeys + saslKeys},
+		{key: "password-file", value: "secret", bad: "[]", want: "want a plain value", with: kafkaKeys + saslKeys},
+		{key: "tls", value: "true", bad: "maybe", want: `"maybe": want true or false`, with: kafkaKeys},
+		{key: "ca", value: "ca.pem", bad: "[]", want: "want a plain value", with: kafkaKeys},
+		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: kafkaKeys + "key: client.key"},
+		{key: "key", value: "client.key", bad: "[]", want: "want a plain value", with: kafkaKeys + "cert: client.pem"},
+	},
+	"connectors: history: http": {
+		{key: "url", value: "https://example.com/in", bad: "[]", want: "want a plain value"},
+		{key: "url-file", value: "url", bad: "[]", want: "want a plain value"},
+		{key: "secret-file", value: "secret", bad: "[]", want: "want a plain value", with: httpKeys},
+		{key: "headers-file", value: "headers", bad: "[]", want: "want a plain value", with: httpKeys},
+		{key: "format", value: "raw", bad: "[]", want: "want a plain value", with: httpKeys},
+		{key: "batch", value: "100", bad: "many", want: `"many": want a whole number`, with: httpKeys},
+		{key: "ca", value: "ca.pem", bad: "[]", want: "want a plain value", with: httpKeys},
+		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: httpKeys + "key: client.key"},
+		{key: "key", value: "client.key", bad: "[]", want: "want a plain value", with: httpKeys + "cert: client.pem"},
+	},
+	"connectors: history: http: line": {
+		{key: "measurement", value: "readings", bad: "[]", want: "want a plain value", with: "fields: {value: json.value}"},
+		{key: "tags", value: "{source: topic}", bad: "topic", want: `want lines of the form "key: value"`, with: "fields: {value: json.value}"},
+		{key: "fields", value: "{value: json.value}", bad: "topic", want: `want lines of the form "key: value"`},
+		{key: "integer-fields", value: "{count: json.count}", bad: "topic", want: `want lines of the form "key: value"`},
+		{key: "time", value: "json.time", bad: "[]", want: "want a plain value", with: "fields: {value: json.value}"},
+	},
+}
+
+// These are the keys that the targets of connectors require.
+const (
+	postgresKeys = "url-file: url\ntable: readings\n"
+	kafkaKeys    = "brokers: ['kafka:9092']\ntopic: readings\n"
+	saslKeys     = "sasl: plain\nusername: shoal\npassword-file: password\n"
+	httpKeys     = "url: https://example.com/in\n"
+)
+
+// completeConnector adds the required keys that a connector lacks.
+func completeConnector(m map[string]any) {
+	if m["name"] == nil {
+		m["name"] = "history"
+	}
+	if m["topics"] == nil {
+		m["topics"] = []any{"plant/#"}
+	}
+	if m["postgres"] == nil && m["kafka"] == nil && m["http"] == nil {
+		m["http"] = map[string]any{}
+	}
+	if h, ok := m["http"].(map[string]any); ok && h["url"] == nil && h["url-file"] == nil {
+		h["url-file"] = "url"
+	}
 }
 
 // TestEverySectionKeyHasACase compares sectionCases with the types of the sections.
@@ -169,6 +244,8 @@ func eachKey(prefix string, t reflect.Type, f func(prefix, key string)) {
 	switch {
 	case t.Kind() == reflect.Slice && prefix == "listeners":
 		prefix += ": x"
+	case t.Kind() == reflect.Slice && prefix == "connectors":
+		prefix += ": history"
 	case t.Kind() == reflect.Slice:
 		prefix += ": part 1"
 	case t.Kind() == reflect.Map:
@@ -203,6 +280,9 @@ func (c *sectionCase) document(t *testing.T, prefix, value string) string {
 		switch m, _ := all.(map[string]any); names[i] {
 		case "part 1":
 			all = []any{all}
+		case "history":
+			completeConnector(m)
+			all = []any{m}
 		case "x":
 			for k, v := range map[string]any{"name": "x", "addr": "127.0.0.1:1"} {
 				if m[k] == nil {
@@ -305,7 +385,7 @@ func TestEverySectionKeyRefusesWhatCannotBe(t *testing.T) {
 			fmt.Sscanf(err.Error(), "c.yaml:%d: ", &line)
 			names := prefix + ": " + c.key
 			if c.key == "name" { // by which the error calls it
-				names = strings.Replace(names, ": x:", ": a b:", 1)
+				names = strings.NewReplacer(": x:", ": a b:", ": history:", ": part 1:").Replace(names)
 			}
 			if want := fmt.Sprintf("c.yaml:%d: %s: %s", line, names, c.want); err.Error() != want {
 				t.Errorf("got\n%v\nwant\n%s", err, want)

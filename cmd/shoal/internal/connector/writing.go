@@ -152,9 +152,11 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 // time must not get thousands: nothing is acknowledged meanwhile, a pause has to wait, and a failover repeats them all.
 func nextBatchLimit(limit, n int, took time.Duration) int {
 	switch {
+	case n == limit && limit < firstBatchMessages:
+		return min(2*limit, firstBatchMessages)
 	case took > slowBatch:
 		return min(limit, max(int(time.Duration(n)*slowBatch/took), firstBatchMessages))
-	case n == limit && (took < slowBatch/2 || limit < firstBatchMessages):
+	case n == limit && took < slowBatch/2:
 		return min(2*limit, batchMessages)
 	}
 	return limit
