@@ -9,6 +9,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -70,6 +72,14 @@ func (x *traveller) contents(clients []string) (lines []string) {
 		fields := strings.Fields(line)
 		if fields[0] == "session" && slices.Contains(clients, fields[1]) || fields[0] == "retained" && slices.Contains(clients, topic.KeyOf(fields[1])) {
 			lines = append(lines, line)
+		}
+	}
+	for _, client := range clients {
+		if s := x.m.sessions.byClient[client]; s != nil {
+			// The whole row, so that no new field is forgotten. Times and numbers of messages are each shard's own.
+			row := s.record(statefile.Encoder{Use: func(*body.Body) {}, UserOf: x.m.quotas.UserOf}, true)
+			row.DetachedMs, row.Queue, row.Replays = 0, nil, nil
+			lines = append(lines, fmt.Sprint("row of ", client, " ", row))
 		}
 	}
 	x.m.retained.topics.All(func(name string, r *register) bool {
