@@ -102,7 +102,9 @@ func NumberOf(k []byte) (n uint64, ok bool) {
 }
 
 // MissingBody returns the error for a row that refers to a missing body.
-func MissingBody(seq uint64) error { return fmt.Errorf("message body %d is missing: %w", seq, ErrCorrupt) }
+func MissingBody(seq uint64) error {
+	return fmt.Errorf("message body %d is missing: %w", seq, ErrCorrupt)
+}
 
 // Encode marshals a row. It panics on an error: rows are made from valid state, so that
 // would be a bug.
