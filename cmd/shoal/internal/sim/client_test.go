@@ -264,7 +264,7 @@ func (c *client) isServed(x *conn) bool {
 	if len(c.flights) > 0 {
 		asked, what = c.flights[0].sent, fmt.Sprint("the acknowledgement of ", c.flights[0].m)
 	}
-	if asked.IsZero() || !c.w.isOverdue(x.to, asked) {
+	if asked.IsZero() || !c.w.isOverdue(x.to, asked, 1) {
 		return true
 	}
 	c.w.violate(readyIsAble, c.name, "%s is ready, but %s has waited for %s since %s", x.to, c.name, what, c.w.clock(asked))

@@ -135,13 +135,17 @@ func await[P packet.Packet](ctx context.Context, c *conn, what string, wanted fu
 
 // awaitAs is await for a packet whose absence breaks another promise.
 func awaitAs[P packet.Packet](ctx context.Context, c *conn, promise, what string, wanted func(P) bool) (found P, ok bool) {
+	answers := 1
+	if promise == register {
+		answers = replayAnswers
+	}
 	for began := time.Now(); ctx.Err() == nil && !c.ended; {
 		p := c.next(time.Now().Add(500 * time.Millisecond))
 		c.answer(p)
 		if p, is := p.(P); is && (wanted == nil || wanted(p)) {
 			return p, true
 		}
-		if c.w.isOverdue(c.to, began) {
+		if c.w.isOverdue(c.to, began, answers) {
 			c.w.violate(promise, c.client, "%s is ready, but %s has waited for %s since %s", c.to, c.client, what, c.w.clock(began))
 			break
 		}

@@ -22,6 +22,8 @@ const (
 	repairTime = 15 * time.Second
 	// A slow disk or link adds its delay to an answer so many times at most.
 	roundTrips = 30
+	// A replay takes as long as so many answers: it waits for all nodes and shards before and after each page.
+	replayAnswers = 5
 )
 
 // progress is what the cluster has to do, given its faults. The world's mu guards it.
@@ -65,12 +67,13 @@ func (w *world) servingSince(p *process) (since time.Time, ok bool) {
 	return since, !p.readySince.IsZero() && !w.ableSince.IsZero() && !since.After(time.Now())
 }
 
-// isOverdue reports whether a process should have answered by now what it was asked at a time.
-func (w *world) isOverdue(p *process, asked time.Time) bool {
+// isOverdue reports whether a process should have answered by now what it was asked at a time. Behind a slow
+// disk or link, the request may take as long as that many answers in a row.
+func (w *world) isOverdue(p *process, asked time.Time, answers int) bool {
 	since, ok := w.servingSince(p)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return ok && time.Since(latest(since, asked)) > patience+roundTrips*w.slowest
+	return ok && time.Since(latest(since, asked)) > patience+time.Duration(answers)*roundTrips*w.slowest
 }
 
 // refused notes that a process has refused a request of a time, or closed a connection. That is a violation
