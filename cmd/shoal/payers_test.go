@@ -33,7 +33,7 @@ func TestNobodyFillsUp(t *testing.T) {
 	}
 	p := startNode(t, filepath.Join(dir, "data"), "--shards=1", "--config="+config, "--password-file="+users, "--allow-anonymous",
 		"--max-sessions=20", "--max-retained-messages=20")
-	eventually(t, "limits", &p.said, func() bool { return strings.Contains(p.said.String(), "the shard has its leader's limits") })
+	eventually(t, "limits", &p.said, func() bool { return strings.Contains(p.said.String(), "updated the shard's limits") })
 	connect := func(from string, v packet.Version, id string, options ...mqtttest.Option) (*mqtttest.Client, packet.Code) {
 		t.Helper()
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}

@@ -17,7 +17,7 @@ func TestRetainedBounds(t *testing.T) {
 	dir := t.TempDir()
 	start := func(messages string) (*process, *mqtttest.Client) {
 		p := startNode(t, dir, "--shards=1", "--max-retained-messages="+messages, "--max-retained-bytes=1KiB")
-		eventually(t, "limits", &p.said, func() bool { return strings.Contains(p.said.String(), "the shard has its leader's limits") })
+		eventually(t, "limits", &p.said, func() bool { return strings.Contains(p.said.String(), "updated the shard's limits") })
 		c := mqtttest.DialTest(t, "127.0.0.1:"+p.mqtt, packet.V5)
 		c.Connect(mqtttest.ID("publisher"))
 		return p, c

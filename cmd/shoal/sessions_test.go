@@ -15,7 +15,7 @@ import (
 func TestSessionBounds(t *testing.T) {
 	t.Parallel()
 	p := startNode(t, t.TempDir(), "--shards=1", "--max-sessions=2", "--max-will-bytes=1KiB", "--max-subscription-bytes=1KiB")
-	eventually(t, "limits", &p.said, func() bool { return strings.Contains(p.said.String(), "the shard has its leader's limits") })
+	eventually(t, "limits", &p.said, func() bool { return strings.Contains(p.said.String(), "updated the shard's limits") })
 	connect := func(v packet.Version, id string, options ...mqtttest.Option) (*mqtttest.Client, packet.Code) {
 		for {
 			c := mqtttest.DialTest(t, "127.0.0.1:"+p.mqtt, v)

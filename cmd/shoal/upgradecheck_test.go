@@ -210,5 +210,5 @@ func TestUpgradeJobRunsTheCheck(t *testing.T) {
 		}
 	}
 	_, err = shoal(t.Context(), nil, args...)
-	expectRefusal(t, "outside of a pod", err, "runs in a pod only")
+	expectRefusal(t, "outside of a pod", err, "works only in a pod")
 }
