@@ -5,20 +5,17 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/routing"
 )
 
 // newRelaying is a cluster whose nodes notice cut links. n1 leads the directory, and each shard is led by its
 // preferred replica, as in a cluster that has run for a while.
-func newRelaying(t *testing.T, size int) *testCluster {
+func newRelaying(t *testing.T, size int, change ...func(*Config)) *testCluster {
 	net := newNetwork()
 	net.relays = true
-	c := startCluster(t, size, size, net)
+	c := startCluster(t, size, size, net, change...)
 	c.lead(0, "n1")
 	leaders := map[string]bool{}
 	for id := uint32(1); id <= uint32(size); id++ {
@@ -53,12 +50,12 @@ func (c *testCluster) servesAll(round string, nodes ...string) {
 	retained := map[string]string{}
 	wanderer := newDevice(c, round+"-wanderer")
 	for _, node := range nodes {
-		wanderer.remain(node) // takes its session over from the node before
+		c.must(wanderer.stay(node)) // takes its session over from the node before
 		for qos := uint32(1); qos <= 2; qos++ {
 			sent = append(sent, fmt.Sprint(node, " QoS ", qos))
 			wait(c.t, "an acknowledgement at "+node, wanderer.publish(round+"/live", qos, sent[len(sent)-1]).acked)
-			for i := range subscribers {
-				subscribers[i] = subscribers[i].expectAcrossClose(sent)
+			for _, s := range subscribers {
+				s.expect(sent...)
 			}
 		}
 		own := map[string]string{}
@@ -73,27 +70,6 @@ func (c *testCluster) servesAll(round string, nodes ...string) {
 			c.t.Errorf("retained messages at %s: %v, %v; want %v", node, got, err, retained)
 		}
 	}
-}
-
-// expectAcrossClose is expect for a machine that may stall for longer than a lease, so that nodes close their
-// clients. A durable client then connects again, and must still get everything; its new connection is returned.
-// A transient one has lost its session. The publisher may have sent a message of QoS 1 again.
-func (c *client) expectAcrossClose(payloads []string) *client {
-	c.t.Helper()
-	eventually(c.t, "deliveries", func() error {
-		if c.lapse.Load() != 0 {
-			if !c.opened.Durable {
-				return nil
-			}
-			c = c.again(session.OpenRequest{Client: c.link.(*link.Link).Client(), ExpirySeconds: 100})
-		}
-		got := slices.CompactFunc(c.in.payloads(), func(a, b string) bool { return a == b && strings.HasSuffix(a, "QoS 1") })
-		if !slices.Equal(got, payloads) {
-			return fmt.Errorf("got %q, want %q; at %s, persistent: %t", got, payloads, c.n.config.NodeID, c.opened.Durable)
-		}
-		return nil
-	})
-	return c
 }
 
 // namesLinks waits until the nodes report these links as relayed, and no others.
@@ -137,7 +113,9 @@ func TestScenarioOneLink(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			c := newRelaying(t, test.size)
+			// A machine that stalls for some seconds must not end leases, and close the test's clients. The
+			// simulator checks that relays come in time for real leases.
+			c := newRelaying(t, test.size, func(c *Config) { c.Detection.Lease = patience })
 			for _, l := range test.links {
 				test.cut(c.net, l[0], l[1])
 			}
