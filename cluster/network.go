@@ -32,7 +32,10 @@ func (n *Node) openPool(codec compat.Codec) {
 		return n.router.Dial(ctx, node, class, hostport)
 	}
 	n.pool = raftnet.NewPool(c)
-	n.router = relay.New(relay.Config{Node: n.config.NodeID, Pool: n.pool, Nodes: n.knownNodes, IsUrgent: n.carriesLease, Log: n.log})
+	n.router = relay.New(relay.Config{
+		Node: n.config.NodeID, Pool: n.pool, Nodes: n.knownNodes, IsUrgent: n.carriesLease,
+		MaxRoundTrip: n.view.Detection.RoundTrip(), Log: n.log,
+	})
 }
 
 // servePeers starts gossip, and answers the calls of other nodes from now on.
