@@ -158,7 +158,7 @@ func TestDeposedLeaderIsIgnored(t *testing.T) {
 	}
 	last := word(1, "c", 4, 0)
 	last.NotLeader, last.Leader = true, "b"
-	if err := f.Take(last); !errors.Is(err, raftgroup.ErrNotLeader) || !strings.Contains(err.Error(), "names b") || c.take() != "0" {
+	if err := f.Take(last); !errors.Is(err, raftgroup.ErrNotLeader) || !strings.Contains(err.Error(), "the leader is b") || c.take() != "0" {
 		t.Errorf("the last words of a leader: %v", err)
 	}
 	if err := f.Take(word(2, "c", 3, 0, 5)); err != nil || c.take() != "" || p.dropped(t, "session_detached") != 1 {

@@ -123,7 +123,8 @@ func (l *ledger) received(r *reader, to *conn, p *packet.Publish) {
 	if !r.matches(m) || p.QoS != min(m.qos, r.qos) {
 		violate(protocol, "with QoS %d, for %s with QoS %d", p.QoS, r.filter, r.qos)
 	}
-	if r.got[m] == nil {
+	isRepeat := r.got[m] != nil
+	if !isRepeat {
 		r.got[m] = &receipt{first: time.Now()}
 	}
 	if p.Retain {
@@ -134,6 +135,9 @@ func (l *ledger) received(r *reader, to *conn, p *packet.Publish) {
 		if p.QoS != packet.QoS1 && m.qos != packet.QoS1 {
 			violate(exactlyOnce, "again, first at %s", l.clock(r.got[m].first))
 		}
+		return
+	}
+	if isRepeat && m.qos == packet.QoS1 { // it came with RETAIN, and its publisher has sent it again
 		return
 	}
 	s := stream{topic: m.topic}
