@@ -348,3 +348,39 @@ func TestTimeOfReceiptIsOnlyForConnectors(t *testing.T) {
 		t.Errorf("stored %v, which is not the message itself", stored)
 	}
 }
+
+// limitedConnector returns a shard with a connector for the topic "t", whose queue holds two messages.
+func limitedConnector(t *testing.T, policy shoalpb.QueuePolicy) *fixture {
+	f := newFixture(t, New(testConfig()))
+	f.do(&shoalpb.Command{Connector: &shoalpb.ConnectorCommand{
+		Client: testConnector, Action: shoalpb.ConnectorCommand_ACTION_CREATE, Filters: []string{"t"}, Limits: &shoalpb.QueueLimits{Messages: 2, Policy: policy},
+	}})
+	return f
+}
+
+// connectorContents returns the payloads in the connector's queue, and how many messages it has dropped.
+func (f *fixture) connectorContents() string {
+	var payloads []string
+	f.m.Queued(testConnector, 0, 100, 0, func(d mqtt.Delivery, _ Stored) { payloads = append(payloads, string(d.Message.Payload)) })
+	return fmt.Sprint(payloads, " dropped=", f.m.Connectors(0)[0].Session.Dropped)
+}
+
+// TestMessagesDoNotExpireForConnectors: neither on their way, nor in a full queue. For a client they still do.
+func TestMessagesDoNotExpireForConnectors(t *testing.T) {
+	for policy, want := range map[shoalpb.QueuePolicy]string{
+		shoalpb.QueuePolicy_QUEUE_POLICY_REJECT:      "[a b] dropped=1",
+		shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST: "[b c] dropped=1",
+	} {
+		f := limitedConnector(t, policy)
+		f.subscribe("client", f.open("client"), "t", 1)
+		for _, payload := range []string{"a", "b", "c"} {
+			f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "t", Payload: []byte(payload), Qos: 1, ExpiryMs: new(uint64)}}})
+		}
+		if got := f.connectorContents(); got != want {
+			t.Errorf("%v: the connector has %s, not %s", policy, got, want)
+		}
+		if n := f.m.sessions.byClient["client"].queue.Len(); n != 0 {
+			t.Errorf("%v: the client has %d expired messages", policy, n)
+		}
+	}
+}

@@ -174,7 +174,7 @@ func (m *machine) handleDeadTarget(b **body.Body, message *shoalpb.Message, pick
 func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match) (rejected bool) {
 	expired := *b != nil && (*b).IsExpired(m.clock) || *b == nil && message.ExpiryMs != nil && *message.ExpiryMs == 0
 	switch {
-	case expired:
+	case expired && f.session.connector() == nil: // see hasExpired
 		m.counters.Enqueued += uint64(min(f.qos, 1))
 		m.counters.Expired += uint64(min(f.qos, 1))
 		return false

@@ -165,10 +165,10 @@ func (m *machine) makeRoom(s *session, size, heavy int, credit bool) bool {
 	mayDropUnsent := l.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && sent+values < l.messages && sentBytes+valueBytes+size <= l.bytes
 	for s.queue.Len() > 0 && (s.queue.Len() >= l.messages || s.queue.Bytes()+size > l.bytes || toFree > 0) {
 		seq, r := s.queue.OldestUnsent()
-		if r != nil && mayDropUnsent && !r.Body.IsExpired(m.clock) {
+		if r != nil && mayDropUnsent && !m.hasExpired(s, r) {
 			seq, r = s.queue.OldestDroppable()
 		}
-		if r == nil || !mayDropUnsent && !r.Body.IsExpired(m.clock) {
+		if r == nil || !mayDropUnsent && !m.hasExpired(s, r) {
 			return false
 		}
 		toFree -= 1 + r.Heavy()
@@ -178,9 +178,14 @@ func (m *machine) makeRoom(s *session, size, heavy int, credit bool) bool {
 	return true
 }
 
+// hasExpired reports whether an entry of s has expired. Those of a connector never do: a history needs old messages, too.
+func (m *machine) hasExpired(s *session, r *queue.Ref) bool {
+	return r.Body.IsExpired(m.clock) && s.connector() == nil
+}
+
 // dropOldest removes the oldest unsent entry because of a limit, and counts it. The caller has touched s.
 func (m *machine) dropOldest(s *session, seq uint64, r *queue.Ref, limit QueueLimit) {
-	if r.Body.IsExpired(m.clock) {
+	if m.hasExpired(s, r) {
 		m.counters.Expired++
 	} else {
 		m.counters.DroppedOldest++
