@@ -77,6 +77,20 @@ func (m *machine) forConnectors(b **body.Body, message *shoalpb.Message, copies 
 	}
 }
 
+// dropAtBlockingConnector drops and counts a QoS 0 message if s is a connector whose queue blocks and is full. Such a queue
+// takes messages beyond its limits because their publishers then wait, and those of QoS 0 do not.
+func (m *machine) dropAtBlockingConnector(s *session, message *shoalpb.Message) (dropped bool) {
+	size := body.ContentBytes(message)
+	if s.connector() == nil || !s.blocks() || message.Qos > 0 || m.queueFits(s, 1, size) {
+		return false
+	}
+	m.file.Touch(s)
+	m.counters.QueueFull++
+	s.extra.dropped++
+	m.notifyLost(s, message, lostNew, m.ownLimitReached(s, size))
+	return true
+}
+
 // applyConnector applies a ConnectorCommand. The answer is "not the owner" if there is no such connector, or if it has
 // another owner or incarnation than the command needs. It is "stale" while a backup is loaded.
 func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {

@@ -384,3 +384,15 @@ func TestMessagesDoNotExpireForConnectors(t *testing.T) {
 		}
 	}
 }
+
+// TestBlockingConnectorBoundsQoS0: publishers of QoS 0 do not wait, so their messages must not exceed the limits.
+func TestBlockingConnectorBoundsQoS0(t *testing.T) {
+	f := limitedConnector(t, shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK)
+	for _, payload := range []string{"a", "b", "c"} {
+		f.propose(&shoalpb.Proposal{Live: &shoalpb.Live{Client: testConnector, Message: &shoalpb.Message{Topic: "t", Payload: []byte(payload)}}})
+	}
+	f.append("t", 1)
+	if got, want := f.connectorContents(), "[a b 1] dropped=1"; got != want {
+		t.Errorf("the connector has %s, not %s", got, want)
+	}
+}

@@ -265,7 +265,7 @@ func (m *machine) deliverLive(s *session, message *shoalpb.Message) {
 	copies := m.matcher.match(&m.filters.plain, message, m.limits.SeparateCopies)
 	_, message = m.forConnectors(&b, message, copies)
 	for _, f := range copies {
-		if f.session == s {
+		if f.session == s && !m.dropAtBlockingConnector(s, message) {
 			m.deliverCopy(&b, message, &f)
 		}
 	}

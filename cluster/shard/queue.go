@@ -198,8 +198,15 @@ func (m *machine) dropOldest(s *session, seq uint64, r *queue.Ref, limit QueueLi
 
 // limitReached returns the limit that leaves s no room for a message of size bytes.
 func (m *machine) limitReached(s *session, size int) QueueLimit {
+	if s.blocks() { // it may exceed its own limits
+		return LimitTotal
+	}
+	return m.ownLimitReached(s, size)
+}
+
+// ownLimitReached is limitReached for a message that must keep to the session's own limits under any policy.
+func (m *machine) ownLimitReached(s *session, size int) QueueLimit {
 	switch l := m.limitsOf(s); {
-	case s.blocks(): // it may exceed its own limits
 	case s.queue.Len() >= l.messages:
 		return LimitMessages
 	case s.queue.Bytes()+size > l.bytes:
