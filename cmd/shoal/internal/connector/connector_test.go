@@ -168,11 +168,7 @@ func TestTargetIsAway(t *testing.T) {
 	if !strings.Contains(s.Reason, "wrong password") || s.Node != "a" || strings.Count(r.log.String(), "wrong password") != 1 {
 		t.Errorf("the status is %+v", s)
 	}
-	j := r.m.currentJobs()[0]
-	j.mu.Lock()
-	inbox := j.session.inbox
-	j.mu.Unlock()
-	if held := inbox.highest(); held > count/3 {
+	if held := r.highestReceived(); held > count/3 {
 		t.Errorf("the connector holds %d of %d messages", held, count)
 	}
 	r.target.set(func() { r.target.away = nil })
@@ -293,6 +289,21 @@ func TestTargetAheadOfTheQueue(t *testing.T) {
 	r.awaitLog("ahead of its queue")
 	r.publish("t/x", 1, "2")
 	r.awaitRows("1", "2")
+}
+
+// TestTargetAheadOfABacklog: nor does it hide those that have come before the target answers.
+func TestTargetAheadOfABacklog(t *testing.T) {
+	r := startRig(t, func(r *rig, _ *Definition) { r.target.away = errors.New("away") })
+	r.awaitStatus("a failure", func(s Status) bool { return s.State == Retrying })
+	r.publish("t/x", 1, "1", "2", "3")
+	r.awaitStatus("they have reached the connector", func(Status) bool { return r.highestReceived() == 3 })
+	i, err := r.node.Inventory.Connector(t.Context(), clientOf("c"), 0, 0)
+	r.must(err)
+	r.target.set(func() { r.target.positions[i.State.Incarnation], r.target.away = 2, nil })
+	r.awaitStatus("an empty queue", func(s Status) bool { return s.Queued == 0 })
+	if got := r.target.payloads(); !slices.Equal(got, []string{"1", "2", "3"}) {
+		t.Errorf("written: %q", got)
+	}
 }
 
 func TestClientsCannotOpenTheSession(t *testing.T) {

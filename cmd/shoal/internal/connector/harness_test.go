@@ -229,3 +229,17 @@ func (r *rig) awaitLog(text string) {
 
 // takeSessionAway ends the connector's link, as the loss of the node's lease does.
 func (r *rig) takeSessionAway() { _, _ = r.node.Kick(context.Background(), clientOf("c")) }
+
+// highestReceived returns the highest entry that the connector has got from its queue, 0 if it has no session.
+func (r *rig) highestReceived() uint64 {
+	j := r.m.currentJobs()[0]
+	j.mu.Lock()
+	s := j.session
+	j.mu.Unlock()
+	if s == nil {
+		return 0
+	}
+	s.inbox.mu.Lock()
+	defer s.inbox.mu.Unlock()
+	return s.inbox.last
+}

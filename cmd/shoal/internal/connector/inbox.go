@@ -68,13 +68,6 @@ func (x *inbox) unlockAndReport() {
 	}
 }
 
-// highest returns the highest entry that has come.
-func (x *inbox) highest() uint64 {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.last
-}
-
 // Superseded implements session.Sink.
 func (x *inbox) Superseded() { x.lose(session.ErrNotOwner) }
 

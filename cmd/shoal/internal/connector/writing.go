@@ -45,6 +45,8 @@ type pump struct {
 	// pending are the entries that are neither written nor set aside, ascending.
 	pending []session.Delivery
 	batch   []target.Message // reused
+	// tried is the highest entry that this owner has given to the target.
+	tried uint64
 	// batchLimit falls when a batch fails or is slow, so that such a target still completes some.
 	batchLimit int
 	lastBatch  time.Time     // when it began
@@ -124,6 +126,7 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 	for i := range entries {
 		p.batch = append(p.batch, messageOf(&entries[i]))
 	}
+	p.tried = max(p.tried, entries[len(entries)-1].Seq)
 	err := w.Write(ctx, p.batch)
 	clear(p.batch)
 	var rejections target.Rejections
@@ -189,13 +192,13 @@ func (p *pump) setAside(ctx context.Context, entries []session.Delivery, rejecti
 	return nil
 }
 
-// checkAhead starts a new incarnation if the target has entries that the queue has never sent. Then the
+// checkAhead starts a new incarnation if the target has entries that no owner can have written. Then the
 // nodes' disks are older than the target, and its position would hide new messages. If another node has
 // written these entries, this one is not the owner any more, and the shard refuses.
 func (p *pump) checkAhead(ctx context.Context, w target.Writer) error {
 	s := p.session
 	position, known := w.Position()
-	sent := max(s.Opened.SentHi, s.inbox.highest())
+	sent := max(s.Opened.SentHi, p.tried)
 	if !known || position <= sent {
 		return nil
 	}
