@@ -120,7 +120,10 @@ func TestMessagesSetAsideAreBounded(t *testing.T) {
 	r.publish("t/x", 1, "bad1", "bad2")
 	r.awaitRows()
 	r.publish("t/x", 1, "bad3", "1")
-	r.awaitStatus("a stop", func(s Status) bool { return strings.Contains(s.Reason, "2 are set aside already") })
+	s := r.awaitStatus("a stop", func(s Status) bool { return strings.Contains(s.Reason, "2 are set aside already") })
+	if strings.Contains(s.Reason+s.LastError, "bad") {
+		t.Errorf("the status, which the role view may read, quotes a payload: %s", s.Reason)
+	}
 	_, err := r.m.Discard(t.Context(), Selection{Name: "c", All: true})
 	r.must(err)
 	r.awaitRows("1")

@@ -116,7 +116,8 @@ type rejection struct {
 func (s *Session) setAside(ctx context.Context, list []rejection) error {
 	// Each message takes memory on all replicas, and a wrong mapping may reject them all.
 	if count := s.setAsideCount.Load(); count >= s.job.Queue.Messages {
-		return fmt.Errorf("the target rejects a message (%s), and %d are set aside already, as many as max-queued-messages allows; retry or discard them", list[0].reason, count)
+		// Without the reason: it may quote the payload, and the role view reads this error in the status.
+		return fmt.Errorf("the target rejects a message, and %d are set aside already, as many as max-queued-messages allows; retry or discard them", count)
 	}
 	now := time.Now()
 	for rest := list; len(rest) > 0; {
