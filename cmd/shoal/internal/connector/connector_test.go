@@ -114,6 +114,33 @@ func TestRetryAndDiscard(t *testing.T) {
 	r.awaitStatus("nothing is set aside", func(s Status) bool { return s.SetAside == 0 })
 }
 
+// TestRetryPushesNothingOut: messages that are sent again leave room for new ones. The others stay set aside.
+func TestRetryPushesNothingOut(t *testing.T) {
+	r := startRig(t, func(r *rig, d *Definition) { r.target.rejects, d.Queue.Messages = "bad", 4 })
+	ctx := t.Context()
+	r.publish("t/x", 1, "bad1", "bad2", "bad3", "bad4")
+	r.awaitRows()
+	_, err := r.m.Pause(ctx, "c")
+	r.must(err)
+	r.target.set(func() { r.target.rejects = "" })
+	r.publish("t/x", 1, "1")
+	done, err := r.m.Retry(ctx, Selection{Name: "c", All: true})
+	if err != nil || done.Messages != 1 {
+		t.Fatalf("sent again: %+v, %v", done, err)
+	}
+	rest := Selection{Name: "c", All: true, Cursor: done.Next}
+	if _, err := r.m.Retry(ctx, rest); !errors.As(err, new(Conflict)) {
+		t.Errorf("retry into a queue that is half full: %v", err)
+	}
+	r.publish("t/x", 1, "2")
+	_, err = r.m.Resume(ctx, "c")
+	r.must(err)
+	r.awaitRows("1", "bad1", "2")
+	_, err = r.m.Retry(ctx, rest)
+	r.must(err)
+	r.awaitRows("1", "bad1", "2", "bad2", "bad3")
+}
+
 // TestMessagesSetAsideAreBounded: at their limit the connector stops, says why, and loses nothing.
 func TestMessagesSetAsideAreBounded(t *testing.T) {
 	r := startRig(t, func(r *rig, d *Definition) { r.target.rejects, d.Queue.Messages = "bad", 2 })

@@ -108,6 +108,8 @@ type SetAsideMessage struct {
 // messages that are sent again and rejected again would keep the pages coming for ever.
 type cursor struct{ after, last uint64 }
 
+func (c cursor) String() string { return fmt.Sprintf("%d:%d", c.after, c.last) }
+
 func parseCursor(text string) (cursor, error) {
 	if text == "" {
 		return cursor{last: math.MaxUint64}, nil
@@ -124,6 +126,8 @@ func parseCursor(text string) (cursor, error) {
 // setAsidePage is a page of the messages that are set aside.
 type setAsidePage struct {
 	incarnation uint64
+	queue       *shoalpb.SessionInfo // of the connector
+	last        uint64               // as in cursor
 	ids         []uint64
 	messages    []*shoalpb.RejectedMessage
 	next        string // the cursor of the next page, "" after the last
@@ -140,8 +144,8 @@ func (m *Manager) readSetAside(ctx context.Context, name string, from cursor, li
 	if i == nil {
 		return page, notFound(name)
 	}
-	page.incarnation = i.State.Incarnation
 	last := min(from.last, i.LastSetAside)
+	page.incarnation, page.queue, page.last = i.State.Incarnation, i.Session, last
 	for _, e := range i.Entries {
 		if e.Seq > last {
 			page.next = ""
@@ -153,10 +157,23 @@ func (m *Manager) readSetAside(ctx context.Context, name string, from cursor, li
 		}
 		page.ids, page.messages, page.next = append(page.ids, e.Seq), append(page.messages, r), ""
 		if e.Seq < last {
-			page.next = fmt.Sprintf("%d:%d", e.Seq, last)
+			page.next = cursor{e.Seq, last}.String()
 		}
 	}
 	return page, nil
+}
+
+// keepWhatFits shortens the page to the messages that the first half of the connector's queue has room for. In a fuller
+// queue they would make it drop others.
+func (p *setAsidePage) keepWhatFits() {
+	messages, bytes, limits := p.queue.Queued, p.queue.QueuedBytes, p.queue.Limits
+	for n, r := range p.messages {
+		if 2*messages >= limits.GetMessages() || 2*bytes >= limits.GetBytes() {
+			p.ids, p.messages, p.next = p.ids[:n], p.messages[:n], cursor{p.ids[n] - 1, p.last}.String()
+			return
+		}
+		messages, bytes = messages+1, bytes+uint64(r.Message.SizeVT())
+	}
 }
 
 // SetAside returns up to limit of the messages that a connector has set aside, the oldest first.
@@ -198,7 +215,7 @@ type Handled struct {
 	Next string `json:"next,omitempty"`
 }
 
-// Retry moves messages that are set aside to the end of the connector's queue.
+// Retry moves messages that are set aside to the end of the connector's queue, until that is half full.
 func (m *Manager) Retry(ctx context.Context, s Selection) (Handled, error) {
 	return m.takeBack(ctx, s, shoalpb.ConnectorCommand_ACTION_RETRY)
 }
@@ -225,6 +242,11 @@ func (m *Manager) takeBack(ctx context.Context, s Selection, action shoalpb.Conn
 		return Handled{}, NotFound{fmt.Errorf("connector %s has no message %d set aside", s.Name, s.ID)}
 	case len(page.ids) == 0:
 		return Handled{}, nil
+	}
+	if action == shoalpb.ConnectorCommand_ACTION_RETRY {
+		if page.keepWhatFits(); len(page.ids) == 0 {
+			return Handled{}, Conflict{fmt.Errorf("the queue of connector %s is half full, and more messages could push others out: repeat this when it has written some", s.Name)}
+		}
 	}
 	c := &shoalpb.ConnectorCommand{Action: action, Incarnation: page.incarnation}
 	for n, id := range page.ids {
