@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -22,6 +23,8 @@ import (
 const routesWait = 250 * time.Millisecond
 
 var errTooOld = errors.New("a node runs a version of shoal that does not support backups: upgrade it first")
+
+var errNoConnectors = errors.New("the backup has connectors, and a node runs a version of shoal without them: upgrade all nodes, and run the same command again")
 
 // AcceptLoad loads a part of a backup into a shard that this node leads.
 func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoalpb.LoadReply {
@@ -111,6 +114,10 @@ func (t *Taker) Load(ctx context.Context, group uint32, load []byte) (*shoalpb.L
 	if t.isFirstFormat() {
 		return nil, errTooOld
 	}
+	// An older format would leave out the connector's state, and the node that creates it later would delete its queue.
+	if t.Peers.View().Format() < stream.FormatFlow && hasConnector(load) {
+		return nil, errNoConnectors
+	}
 	req := &shoalpb.LoadRequest{Group: group, Load: load}
 	for {
 		var r *shoalpb.LoadReply
@@ -128,6 +135,12 @@ func (t *Taker) Load(ctx context.Context, group uint32, load []byte) (*shoalpb.L
 			return nil, fmt.Errorf("load a part of a backup into %s: %w", raftgroup.Name(group), errors.Join(err, ctx.Err()))
 		}
 	}
+}
+
+// hasConnector reports whether an encoded part of a backup has the session of a connector.
+func hasConnector(part []byte) bool {
+	load := &shoalpb.Load{}
+	return load.UnmarshalVT(part) == nil && slices.ContainsFunc(load.Sessions, func(s *shoalpb.LoadSession) bool { return s.Connector != nil })
 }
 
 // Slots returns the shard of each slot (see directory.Slot), for sessions and for retained messages. Both are
