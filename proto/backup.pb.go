@@ -31,6 +31,7 @@ type BackupBlock struct {
 	Rows          *Load                  `protobuf:"bytes,3,opt,name=rows,proto3" json:"rows,omitempty"`
 	ShardEnd      *BackupShardEnd        `protobuf:"bytes,4,opt,name=shard_end,json=shardEnd,proto3" json:"shard_end,omitempty"`
 	End           *BackupEnd             `protobuf:"bytes,5,opt,name=end,proto3" json:"end,omitempty"`
+	Users         *BackupUsers           `protobuf:"bytes,6,opt,name=users,proto3" json:"users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -96,6 +97,13 @@ func (x *BackupBlock) GetShardEnd() *BackupShardEnd {
 func (x *BackupBlock) GetEnd() *BackupEnd {
 	if x != nil {
 		return x.End
+	}
+	return nil
+}
+
+func (x *BackupBlock) GetUsers() *BackupUsers {
+	if x != nil {
+		return x.Users
 	}
 	return nil
 }
@@ -375,6 +383,9 @@ type BackupCounts struct {
 	Retained      uint64                 `protobuf:"varint,5,opt,name=retained,proto3" json:"retained,omitempty"`
 	Wills         uint64                 `protobuf:"varint,6,opt,name=wills,proto3" json:"wills,omitempty"`
 	Exchanges     uint64                 `protobuf:"varint,7,opt,name=exchanges,proto3" json:"exchanges,omitempty"`
+	// users and rules are only in BackupEnd.
+	Users         uint64 `protobuf:"varint,8,opt,name=users,proto3" json:"users,omitempty"`
+	Rules         uint64 `protobuf:"varint,9,opt,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -458,17 +469,32 @@ func (x *BackupCounts) GetExchanges() uint64 {
 	return 0
 }
 
+func (x *BackupCounts) GetUsers() uint64 {
+	if x != nil {
+		return x.Users
+	}
+	return 0
+}
+
+func (x *BackupCounts) GetRules() uint64 {
+	if x != nil {
+		return x.Rules
+	}
+	return 0
+}
+
 var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\bshoal.v1\x1a\fstream.proto\"\xe6\x01\n" +
+	"\fbackup.proto\x12\bshoal.v1\x1a\fstream.proto\x1a\vusers.proto\"\x93\x02\n" +
 	"\vBackupBlock\x12(\n" +
 	"\x04head\x18\x01 \x01(\v2\x14.shoal.v1.BackupHeadR\x04head\x12+\n" +
 	"\x05shard\x18\x02 \x01(\v2\x15.shoal.v1.BackupShardR\x05shard\x12\"\n" +
 	"\x04rows\x18\x03 \x01(\v2\x0e.shoal.v1.LoadR\x04rows\x125\n" +
 	"\tshard_end\x18\x04 \x01(\v2\x18.shoal.v1.BackupShardEndR\bshardEnd\x12%\n" +
-	"\x03end\x18\x05 \x01(\v2\x13.shoal.v1.BackupEndR\x03end\"\x96\x01\n" +
+	"\x03end\x18\x05 \x01(\v2\x13.shoal.v1.BackupEndR\x03end\x12+\n" +
+	"\x05users\x18\x06 \x01(\v2\x15.shoal.v1.BackupUsersR\x05users\"\x96\x01\n" +
 	"\n" +
 	"BackupHead\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
@@ -488,7 +514,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x06counts\x18\x02 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\x12(\n" +
 	"\x05heard\x18\x03 \x03(\v2\x12.shoal.v1.LoadSentR\x05heard\";\n" +
 	"\tBackupEnd\x12.\n" +
-	"\x06counts\x18\x01 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\"\xd4\x01\n" +
+	"\x06counts\x18\x01 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\"\x80\x02\n" +
 	"\fBackupCounts\x12\x1a\n" +
 	"\bsessions\x18\x01 \x01(\x04R\bsessions\x12$\n" +
 	"\rsubscriptions\x18\x02 \x01(\x04R\rsubscriptions\x12\x1a\n" +
@@ -496,7 +522,9 @@ const file_backup_proto_rawDesc = "" +
 	"\x06queued\x18\x04 \x01(\x04R\x06queued\x12\x1a\n" +
 	"\bretained\x18\x05 \x01(\x04R\bretained\x12\x14\n" +
 	"\x05wills\x18\x06 \x01(\x04R\x05wills\x12\x1c\n" +
-	"\texchanges\x18\a \x01(\x04R\texchangesB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\texchanges\x18\a \x01(\x04R\texchanges\x12\x14\n" +
+	"\x05users\x18\b \x01(\x04R\x05users\x12\x14\n" +
+	"\x05rules\x18\t \x01(\x04R\x05rulesB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_backup_proto_rawDescOnce sync.Once
@@ -519,7 +547,8 @@ var file_backup_proto_goTypes = []any{
 	(*BackupEnd)(nil),      // 4: shoal.v1.BackupEnd
 	(*BackupCounts)(nil),   // 5: shoal.v1.BackupCounts
 	(*Load)(nil),           // 6: shoal.v1.Load
-	(*LoadSent)(nil),       // 7: shoal.v1.LoadSent
+	(*BackupUsers)(nil),    // 7: shoal.v1.BackupUsers
+	(*LoadSent)(nil),       // 8: shoal.v1.LoadSent
 }
 var file_backup_proto_depIdxs = []int32{
 	1, // 0: shoal.v1.BackupBlock.head:type_name -> shoal.v1.BackupHead
@@ -527,14 +556,15 @@ var file_backup_proto_depIdxs = []int32{
 	6, // 2: shoal.v1.BackupBlock.rows:type_name -> shoal.v1.Load
 	3, // 3: shoal.v1.BackupBlock.shard_end:type_name -> shoal.v1.BackupShardEnd
 	4, // 4: shoal.v1.BackupBlock.end:type_name -> shoal.v1.BackupEnd
-	5, // 5: shoal.v1.BackupShardEnd.counts:type_name -> shoal.v1.BackupCounts
-	7, // 6: shoal.v1.BackupShardEnd.heard:type_name -> shoal.v1.LoadSent
-	5, // 7: shoal.v1.BackupEnd.counts:type_name -> shoal.v1.BackupCounts
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	7, // 5: shoal.v1.BackupBlock.users:type_name -> shoal.v1.BackupUsers
+	5, // 6: shoal.v1.BackupShardEnd.counts:type_name -> shoal.v1.BackupCounts
+	8, // 7: shoal.v1.BackupShardEnd.heard:type_name -> shoal.v1.LoadSent
+	5, // 8: shoal.v1.BackupEnd.counts:type_name -> shoal.v1.BackupCounts
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_backup_proto_init() }
@@ -543,6 +573,7 @@ func file_backup_proto_init() {
 		return
 	}
 	file_stream_proto_init()
+	file_users_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -205,6 +205,136 @@ func (m *Will) findUnknown() string {
 	return ""
 }
 
+func (m *User) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "User"
+	}
+	for _, x := range m.Secrets {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Rules != nil {
+		if name := m.Rules.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *UserSecret) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "UserSecret"
+	}
+	return ""
+}
+
+func (m *RuleList) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "RuleList"
+	}
+	return ""
+}
+
+func (m *UserChange) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "UserChange"
+	}
+	if m.User != nil {
+		if name := m.User.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Rules != nil {
+		if name := m.Rules.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ChangeUsers) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ChangeUsers"
+	}
+	for _, x := range m.Changes {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *UsersRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "UsersRow"
+	}
+	return ""
+}
+
+func (m *UserRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "UserRow"
+	}
+	if m.User != nil {
+		if name := m.User.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *RulesRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "RulesRow"
+	}
+	if m.Rules != nil {
+		if name := m.Rules.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *BackupUsers) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "BackupUsers"
+	}
+	for _, x := range m.Changes {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *Entry) findUnknown() string {
 	if m == nil {
 		return ""
@@ -347,6 +477,11 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.ChangeUsers != nil {
+		if name := m.ChangeUsers.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Recover != nil {
 		if name := m.Recover.findUnknown(); name != "" {
 			return name
@@ -429,8 +564,11 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.SetReplicas != nil {
 		bits |= 1 << 23
 	}
-	if m.Recover != nil {
+	if m.ChangeUsers != nil {
 		bits |= 1 << 24
+	}
+	if m.Recover != nil {
+		bits |= 1 << 25
 	}
 	return bits
 }
@@ -1468,6 +1606,11 @@ func (m *BackupBlock) findUnknown() string {
 			return name
 		}
 	}
+	if m.Users != nil {
+		if name := m.Users.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -1487,6 +1630,9 @@ func (m *BackupBlock) PresentFields() (bits uint64) {
 	}
 	if m.End != nil {
 		bits |= 1 << 4
+	}
+	if m.Users != nil {
+		bits |= 1 << 5
 	}
 	return bits
 }

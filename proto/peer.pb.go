@@ -2589,7 +2589,10 @@ type OperateRequest struct {
 	// shards is how many the cluster is to have.
 	Shards uint32 `protobuf:"varint,5,opt,name=shards,proto3" json:"shards,omitempty"`
 	// replicas is how many each shard is to have.
-	Replicas      uint32 `protobuf:"varint,6,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	Replicas uint32 `protobuf:"varint,6,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	// users, of format 13, belongs to the command users. The reply's text is the
+	// reason of a refusal.
+	Users         *ChangeUsers `protobuf:"bytes,7,opt,name=users,proto3" json:"users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2666,13 +2669,23 @@ func (x *OperateRequest) GetReplicas() uint32 {
 	return 0
 }
 
+func (x *OperateRequest) GetUsers() *ChangeUsers {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
 type OperateReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NotLeader bool                   `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
 	Leader    string                 `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
 	Error     string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// text tells the operator what was done.
-	Text          string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	// index, of format 13, is an entry of the directory that is not before the
+	// command's.
+	Index         uint64 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2733,6 +2746,13 @@ func (x *OperateReply) GetText() string {
 		return x.Text
 	}
 	return ""
+}
+
+func (x *OperateReply) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
 }
 
 // SessionsRequest asks for sessions in the order of their Client Identifiers.
@@ -5136,7 +5156,7 @@ var File_peer_proto protoreflect.FileDescriptor
 const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"peer.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\x1a\fstream.proto\"\x97\x01\n" +
+	"peer.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\x1a\fstream.proto\x1a\vusers.proto\"\x97\x01\n" +
 	"\rAppendRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\fR\x05batch\x12\x16\n" +
@@ -5361,20 +5381,22 @@ const file_peer_proto_rawDesc = "" +
 	"\x04last\x18\x06 \x01(\x04R\x04last\x12\x18\n" +
 	"\amatched\x18\a \x03(\x04R\amatched\x12\x19\n" +
 	"\bheard_ms\x18\b \x03(\x04R\aheardMs\x12\x14\n" +
-	"\x05known\x18\t \x03(\x04R\x05known\"\xb3\x01\n" +
+	"\x05known\x18\t \x03(\x04R\x05known\"\xe0\x01\n" +
 	"\x0eOperateRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12)\n" +
 	"\aset_ban\x18\x04 \x01(\v2\x10.shoal.v1.SetBanR\x06setBan\x12\x16\n" +
 	"\x06shards\x18\x05 \x01(\rR\x06shards\x12\x1a\n" +
-	"\breplicas\x18\x06 \x01(\rR\breplicas\"o\n" +
+	"\breplicas\x18\x06 \x01(\rR\breplicas\x12+\n" +
+	"\x05users\x18\a \x01(\v2\x15.shoal.v1.ChangeUsersR\x05users\"\x85\x01\n" +
 	"\fOperateReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\x9f\x03\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x14\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"\x9f\x03\n" +
 	"\x0fSessionsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
@@ -5660,11 +5682,12 @@ var file_peer_proto_goTypes = []any{
 	(Refusal)(0),                   // 65: shoal.v1.Refusal
 	(*Transfer)(nil),               // 66: shoal.v1.Transfer
 	(*SetBan)(nil),                 // 67: shoal.v1.SetBan
-	(*ConnectorState)(nil),         // 68: shoal.v1.ConnectorState
-	(*ConnectorEntry)(nil),         // 69: shoal.v1.ConnectorEntry
-	(*QueueLimits)(nil),            // 70: shoal.v1.QueueLimits
-	(*Subscription)(nil),           // 71: shoal.v1.Subscription
-	(*Owner)(nil),                  // 72: shoal.v1.Owner
+	(*ChangeUsers)(nil),            // 68: shoal.v1.ChangeUsers
+	(*ConnectorState)(nil),         // 69: shoal.v1.ConnectorState
+	(*ConnectorEntry)(nil),         // 70: shoal.v1.ConnectorEntry
+	(*QueueLimits)(nil),            // 71: shoal.v1.QueueLimits
+	(*Subscription)(nil),           // 72: shoal.v1.Subscription
+	(*Owner)(nil),                  // 73: shoal.v1.Owner
 }
 var file_peer_proto_depIdxs = []int32{
 	62, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
@@ -5688,29 +5711,30 @@ var file_peer_proto_depIdxs = []int32{
 	66, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
 	0,  // 19: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
 	67, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	34, // 21: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
-	33, // 22: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
-	34, // 23: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
-	68, // 24: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
-	69, // 25: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
-	70, // 26: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	71, // 27: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	46, // 28: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	37, // 29: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	71, // 30: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	42, // 31: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	46, // 32: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	49, // 33: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	72, // 34: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	51, // 35: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	72, // 36: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	54, // 37: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	54, // 38: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	68, // 21: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
+	34, // 22: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
+	33, // 23: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
+	34, // 24: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
+	69, // 25: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
+	70, // 26: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
+	71, // 27: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	72, // 28: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	46, // 29: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	37, // 30: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	72, // 31: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	42, // 32: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	46, // 33: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	49, // 34: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	73, // 35: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	51, // 36: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	73, // 37: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	54, // 38: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	54, // 39: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -5721,6 +5745,7 @@ func file_peer_proto_init() {
 	file_directory_proto_init()
 	file_message_proto_init()
 	file_stream_proto_init()
+	file_users_proto_init()
 	file_peer_proto_msgTypes[31].OneofWrappers = []any{}
 	file_peer_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}

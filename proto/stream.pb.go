@@ -249,10 +249,19 @@ const (
 	// From the connection conn, if it owns the session. DEFINE sets definition and filters,
 	// and the incarnation if there is none. RENEW replaces the incarnation. ALARM sets alarm
 	// and written. SET_ASIDE finishes entries, and keeps the message of each in their place.
+	// It also keeps a message whose seq is 0, which was never in the queue.
 	ConnectorCommand_ACTION_DEFINE    ConnectorCommand_Action = 7
 	ConnectorCommand_ACTION_RENEW     ConnectorCommand_Action = 8
 	ConnectorCommand_ACTION_ALARM     ConnectorCommand_Action = 9
 	ConnectorCommand_ACTION_SET_ASIDE ConnectorCommand_Action = 10
+	// From the owner of a bridge. START_OVER says that the other broker has begun a new session.
+	// It ends the exchanges of all QoS 2 messages that were received, forgets the PUBRECs of
+	// those that were sent, and queues the retained messages of filters. NOTE_REMOTE sets
+	// remote_filters to filters, and remote_incarnation to incarnation.
+	ConnectorCommand_ACTION_START_OVER  ConnectorCommand_Action = 11
+	ConnectorCommand_ACTION_NOTE_REMOTE ConnectorCommand_Action = 13
+	// From the owner too. It raises claimed.
+	ConnectorCommand_ACTION_CLAIM ConnectorCommand_Action = 12
 )
 
 // Enum value maps for ConnectorCommand_Action.
@@ -269,19 +278,25 @@ var (
 		8:  "ACTION_RENEW",
 		9:  "ACTION_ALARM",
 		10: "ACTION_SET_ASIDE",
+		11: "ACTION_START_OVER",
+		13: "ACTION_NOTE_REMOTE",
+		12: "ACTION_CLAIM",
 	}
 	ConnectorCommand_Action_value = map[string]int32{
-		"ACTION_NONE":      0,
-		"ACTION_CREATE":    1,
-		"ACTION_PAUSE":     2,
-		"ACTION_RESUME":    3,
-		"ACTION_REMOVE":    4,
-		"ACTION_RETRY":     5,
-		"ACTION_DISCARD":   6,
-		"ACTION_DEFINE":    7,
-		"ACTION_RENEW":     8,
-		"ACTION_ALARM":     9,
-		"ACTION_SET_ASIDE": 10,
+		"ACTION_NONE":        0,
+		"ACTION_CREATE":      1,
+		"ACTION_PAUSE":       2,
+		"ACTION_RESUME":      3,
+		"ACTION_REMOVE":      4,
+		"ACTION_RETRY":       5,
+		"ACTION_DISCARD":     6,
+		"ACTION_DEFINE":      7,
+		"ACTION_RENEW":       8,
+		"ACTION_ALARM":       9,
+		"ACTION_SET_ASIDE":   10,
+		"ACTION_START_OVER":  11,
+		"ACTION_NOTE_REMOTE": 13,
+		"ACTION_CLAIM":       12,
 	}
 )
 
@@ -424,6 +439,7 @@ type Proposal struct {
 	Transfer  *Transfer  `protobuf:"bytes,22,opt,name=transfer,proto3" json:"transfer,omitempty"`
 	// From format 13 on.
 	SetReplicas *SetReplicas `protobuf:"bytes,40,opt,name=set_replicas,json=setReplicas,proto3" json:"set_replicas,omitempty"`
+	ChangeUsers *ChangeUsers `protobuf:"bytes,41,opt,name=change_users,json=changeUsers,proto3" json:"change_users,omitempty"`
 	// Of every group, from an offline recovery:
 	Recover       *Recover `protobuf:"bytes,14,opt,name=recover,proto3" json:"recover,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -624,6 +640,13 @@ func (x *Proposal) GetTransfer() *Transfer {
 func (x *Proposal) GetSetReplicas() *SetReplicas {
 	if x != nil {
 		return x.SetReplicas
+	}
+	return nil
+}
+
+func (x *Proposal) GetChangeUsers() *ChangeUsers {
+	if x != nil {
+		return x.ChangeUsers
 	}
 	return nil
 }
@@ -2208,9 +2231,17 @@ type ConnectorState struct {
 	Alarm string `protobuf:"bytes,5,opt,name=alarm,proto3" json:"alarm,omitempty"`
 	// set_aside is the session, of the same slot, whose queue has the messages that the
 	// target has rejected; empty until there is one.
-	SetAside      string `protobuf:"bytes,6,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SetAside string `protobuf:"bytes,6,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	// claimed is the highest entry that an owner may have given to a target with a position.
+	Claimed uint64 `protobuf:"varint,7,opt,name=claimed,proto3" json:"claimed,omitempty"`
+	// remote_filters are the Topic Filters to which a bridge may have subscribed at the other
+	// broker.
+	RemoteFilters []string `protobuf:"bytes,8,rep,name=remote_filters,json=remoteFilters,proto3" json:"remote_filters,omitempty"`
+	// remote_incarnation equals incarnation if that broker knows no Packet Identifier of
+	// another incarnation.
+	RemoteIncarnation uint64 `protobuf:"fixed64,9,opt,name=remote_incarnation,json=remoteIncarnation,proto3" json:"remote_incarnation,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ConnectorState) Reset() {
@@ -2285,6 +2316,27 @@ func (x *ConnectorState) GetSetAside() string {
 	return ""
 }
 
+func (x *ConnectorState) GetClaimed() uint64 {
+	if x != nil {
+		return x.Claimed
+	}
+	return 0
+}
+
+func (x *ConnectorState) GetRemoteFilters() []string {
+	if x != nil {
+		return x.RemoteFilters
+	}
+	return nil
+}
+
+func (x *ConnectorState) GetRemoteIncarnation() uint64 {
+	if x != nil {
+		return x.RemoteIncarnation
+	}
+	return 0
+}
+
 // ConnectorCommand, of format 13, changes the session of a connector.
 type ConnectorCommand struct {
 	state       protoimpl.MessageState  `protogen:"open.v1"`
@@ -2295,11 +2347,14 @@ type ConnectorCommand struct {
 	Definition  uint64                  `protobuf:"fixed64,5,opt,name=definition,proto3" json:"definition,omitempty"`
 	Filters     []string                `protobuf:"bytes,6,rep,name=filters,proto3" json:"filters,omitempty"`
 	// limits and payer are as in Open, for ACTION_CREATE.
-	Limits        *QueueLimits      `protobuf:"bytes,7,opt,name=limits,proto3" json:"limits,omitempty"`
-	Payer         uint64            `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
-	Written       uint64            `protobuf:"varint,9,opt,name=written,proto3" json:"written,omitempty"`
-	Alarm         string            `protobuf:"bytes,10,opt,name=alarm,proto3" json:"alarm,omitempty"`
-	Entries       []*ConnectorEntry `protobuf:"bytes,11,rep,name=entries,proto3" json:"entries,omitempty"`
+	Limits  *QueueLimits      `protobuf:"bytes,7,opt,name=limits,proto3" json:"limits,omitempty"`
+	Payer   uint64            `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
+	Written uint64            `protobuf:"varint,9,opt,name=written,proto3" json:"written,omitempty"`
+	Alarm   string            `protobuf:"bytes,10,opt,name=alarm,proto3" json:"alarm,omitempty"`
+	Entries []*ConnectorEntry `protobuf:"bytes,11,rep,name=entries,proto3" json:"entries,omitempty"`
+	// bridge gives the subscriptions of filters QoS 2 and No Local.
+	Bridge        bool   `protobuf:"varint,12,opt,name=bridge,proto3" json:"bridge,omitempty"`
+	Claimed       uint64 `protobuf:"varint,13,opt,name=claimed,proto3" json:"claimed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2409,6 +2464,20 @@ func (x *ConnectorCommand) GetEntries() []*ConnectorEntry {
 		return x.Entries
 	}
 	return nil
+}
+
+func (x *ConnectorCommand) GetBridge() bool {
+	if x != nil {
+		return x.Bridge
+	}
+	return false
+}
+
+func (x *ConnectorCommand) GetClaimed() uint64 {
+	if x != nil {
+		return x.Claimed
+	}
+	return 0
 }
 
 // ConnectorEntry is an entry of one of a connector's two queues.
@@ -5224,12 +5293,12 @@ var File_stream_proto protoreflect.FileDescriptor
 
 const file_stream_proto_rawDesc = "" +
 	"\n" +
-	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\"\x85\x01\n" +
+	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\x1a\vusers.proto\"\x85\x01\n" +
 	"\x05Entry\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xed\b\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xa7\t\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -5257,7 +5326,8 @@ const file_stream_proto_rawDesc = "" +
 	"\n" +
 	"add_shards\x18\x15 \x01(\v2\x13.shoal.v1.AddShardsR\taddShards\x12.\n" +
 	"\btransfer\x18\x16 \x01(\v2\x12.shoal.v1.TransferR\btransfer\x128\n" +
-	"\fset_replicas\x18( \x01(\v2\x15.shoal.v1.SetReplicasR\vsetReplicas\x12+\n" +
+	"\fset_replicas\x18( \x01(\v2\x15.shoal.v1.SetReplicasR\vsetReplicas\x128\n" +
+	"\fchange_users\x18) \x01(\v2\x15.shoal.v1.ChangeUsersR\vchangeUsers\x12+\n" +
 	"\arecover\x18\x0e \x01(\v2\x11.shoal.v1.RecoverR\arecover\"\x96\x02\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -5391,7 +5461,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x04seqs\x18\x03 \x03(\x04R\x04seqs\x12\x18\n" +
 	"\aexpired\x18\x04 \x03(\x04R\aexpired\x12\x16\n" +
 	"\x06passed\x18\x05 \x03(\x04R\x06passed\x12\x16\n" +
-	"\x06window\x18\x06 \x01(\rR\x06window\"\xb7\x01\n" +
+	"\x06window\x18\x06 \x01(\rR\x06window\"\xa7\x02\n" +
 	"\x0eConnectorState\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x1e\n" +
 	"\n" +
@@ -5400,7 +5470,10 @@ const file_stream_proto_rawDesc = "" +
 	"\x06paused\x18\x03 \x01(\bR\x06paused\x12\x18\n" +
 	"\awritten\x18\x04 \x01(\x04R\awritten\x12\x14\n" +
 	"\x05alarm\x18\x05 \x01(\tR\x05alarm\x12\x1b\n" +
-	"\tset_aside\x18\x06 \x01(\tR\bsetAside\"\xd8\x04\n" +
+	"\tset_aside\x18\x06 \x01(\tR\bsetAside\x12\x18\n" +
+	"\aclaimed\x18\a \x01(\x04R\aclaimed\x12%\n" +
+	"\x0eremote_filters\x18\b \x03(\tR\rremoteFilters\x12-\n" +
+	"\x12remote_incarnation\x18\t \x01(\x06R\x11remoteIncarnation\"\xcb\x05\n" +
 	"\x10ConnectorCommand\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x129\n" +
 	"\x06action\x18\x02 \x01(\x0e2!.shoal.v1.ConnectorCommand.ActionR\x06action\x12\x12\n" +
@@ -5415,7 +5488,9 @@ const file_stream_proto_rawDesc = "" +
 	"\awritten\x18\t \x01(\x04R\awritten\x12\x14\n" +
 	"\x05alarm\x18\n" +
 	" \x01(\tR\x05alarm\x122\n" +
-	"\aentries\x18\v \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\"\xd7\x01\n" +
+	"\aentries\x18\v \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\x12\x16\n" +
+	"\x06bridge\x18\f \x01(\bR\x06bridge\x12\x18\n" +
+	"\aclaimed\x18\r \x01(\x04R\aclaimed\"\x98\x02\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vACTION_NONE\x10\x00\x12\x11\n" +
 	"\rACTION_CREATE\x10\x01\x12\x10\n" +
@@ -5428,7 +5503,10 @@ const file_stream_proto_rawDesc = "" +
 	"\fACTION_RENEW\x10\b\x12\x10\n" +
 	"\fACTION_ALARM\x10\t\x12\x14\n" +
 	"\x10ACTION_SET_ASIDE\x10\n" +
-	"\"O\n" +
+	"\x12\x15\n" +
+	"\x11ACTION_START_OVER\x10\v\x12\x16\n" +
+	"\x12ACTION_NOTE_REMOTE\x10\r\x12\x10\n" +
+	"\fACTION_CLAIM\x10\f\"O\n" +
 	"\x0eConnectorEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"k\n" +
@@ -5760,10 +5838,11 @@ var file_stream_proto_goTypes = []any{
 	(*AddShards)(nil),            // 70: shoal.v1.AddShards
 	(*Transfer)(nil),             // 71: shoal.v1.Transfer
 	(*SetReplicas)(nil),          // 72: shoal.v1.SetReplicas
-	(*Recover)(nil),              // 73: shoal.v1.Recover
-	(*Message)(nil),              // 74: shoal.v1.Message
-	(*Will)(nil),                 // 75: shoal.v1.Will
-	(*Subscription)(nil),         // 76: shoal.v1.Subscription
+	(*ChangeUsers)(nil),          // 73: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 74: shoal.v1.Recover
+	(*Message)(nil),              // 75: shoal.v1.Message
+	(*Will)(nil),                 // 76: shoal.v1.Will
+	(*Subscription)(nil),         // 77: shoal.v1.Subscription
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -5791,89 +5870,90 @@ var file_stream_proto_depIdxs = []int32{
 	70,  // 22: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
 	71,  // 23: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
 	72,  // 24: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	73,  // 25: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 26: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 27: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	11,  // 28: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	14,  // 29: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	15,  // 30: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	16,  // 31: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	17,  // 32: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	18,  // 33: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	21,  // 34: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	22,  // 35: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	23,  // 36: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	28,  // 37: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	10,  // 38: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	12,  // 39: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	25,  // 40: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	74,  // 41: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 42: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	20,  // 43: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	74,  // 44: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	75,  // 45: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	13,  // 46: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,   // 47: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	76,  // 48: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	74,  // 49: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	20,  // 50: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	19,  // 51: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	20,  // 52: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 53: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	3,   // 54: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	13,  // 55: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	26,  // 56: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	74,  // 57: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	74,  // 58: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	30,  // 59: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	74,  // 60: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	74,  // 61: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	37,  // 62: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	20,  // 63: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	19,  // 64: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	39,  // 65: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	40,  // 66: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	41,  // 67: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	44,  // 68: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	45,  // 69: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	46,  // 70: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	74,  // 71: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	75,  // 72: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	76,  // 73: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	13,  // 74: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	42,  // 75: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	24,  // 76: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	43,  // 77: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	74,  // 78: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	75,  // 79: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	74,  // 80: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 81: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	43,  // 82: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	39,  // 83: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	40,  // 84: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	49,  // 85: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	48,  // 86: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	35,  // 87: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	20,  // 88: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	19,  // 89: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	55,  // 90: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	54,  // 91: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	20,  // 92: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	20,  // 93: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	58,  // 94: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 95: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	58,  // 96: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	20,  // 97: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 98: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	59,  // 99: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	61,  // 100: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	62,  // 101: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	60,  // 102: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	103, // [103:103] is the sub-list for method output_type
-	103, // [103:103] is the sub-list for method input_type
-	103, // [103:103] is the sub-list for extension type_name
-	103, // [103:103] is the sub-list for extension extendee
-	0,   // [0:103] is the sub-list for field type_name
+	73,  // 25: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	74,  // 26: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 27: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 28: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	11,  // 29: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	14,  // 30: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	15,  // 31: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	16,  // 32: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	17,  // 33: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	18,  // 34: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	21,  // 35: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	22,  // 36: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	23,  // 37: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	28,  // 38: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	10,  // 39: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	12,  // 40: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	25,  // 41: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	75,  // 42: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 43: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	20,  // 44: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	75,  // 45: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	76,  // 46: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	13,  // 47: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,   // 48: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	77,  // 49: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	75,  // 50: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	20,  // 51: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	19,  // 52: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	20,  // 53: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 54: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	3,   // 55: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	13,  // 56: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	26,  // 57: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	75,  // 58: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	75,  // 59: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	30,  // 60: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	75,  // 61: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	75,  // 62: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	37,  // 63: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	20,  // 64: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	19,  // 65: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	39,  // 66: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	40,  // 67: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	41,  // 68: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	44,  // 69: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	45,  // 70: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	46,  // 71: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	75,  // 72: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	76,  // 73: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	77,  // 74: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	13,  // 75: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	42,  // 76: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	24,  // 77: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	43,  // 78: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	75,  // 79: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	76,  // 80: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	75,  // 81: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 82: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	43,  // 83: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	39,  // 84: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	40,  // 85: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	49,  // 86: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	48,  // 87: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	35,  // 88: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	20,  // 89: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	19,  // 90: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	55,  // 91: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	54,  // 92: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	20,  // 93: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	20,  // 94: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	58,  // 95: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 96: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	58,  // 97: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	20,  // 98: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 99: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	59,  // 100: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	61,  // 101: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	62,  // 102: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	60,  // 103: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	104, // [104:104] is the sub-list for method output_type
+	104, // [104:104] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -5883,6 +5963,7 @@ func file_stream_proto_init() {
 	}
 	file_directory_proto_init()
 	file_message_proto_init()
+	file_users_proto_init()
 	file_stream_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
