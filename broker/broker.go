@@ -50,6 +50,7 @@ type Broker struct {
 	lagging     laggingMembers
 	throttles   logThrottles
 	lossLogGate logGate
+	gateRetries gateRetries
 
 	attached          atomic.Bool    // Attach has set cluster
 	burstLimit        atomic.Int64   // see burstBytes
@@ -78,6 +79,7 @@ func New(config Config) *Broker {
 		done:      make(chan struct{}),
 	}
 	b.log = b.config.Log
+	b.gateRetries.some = make(chan struct{}, 1)
 	b.slowdowns, b.outputGrows = newSlowdowns(b.log, &b.metrics), config.MaxOutputBytes == 0
 	b.burstLimit.Store(int64(b.config.burstBytes()))
 	b.burstStallTimeout.Store(int64(burstStallTimeout))

@@ -22,6 +22,8 @@ type closeReason struct {
 	serverReference string
 	// request is for Link.Close; nil for an empty one.
 	request *session.CloseRequest
+	// revoked says that the client has lost its access, which its event shows as 0x87.
+	revoked bool
 }
 
 // close ends the connection if it has not ended already.
@@ -69,7 +71,11 @@ func (c *conn) closeLocked(e closeReason) {
 		if e.code == packet.CodeSessionTakenOver {
 			kind = event.Takeover
 		}
-		c.broker.recordClientEvent(kind, client, c.identity, c.remotePeer(), e.text)
+		end := event.Event{Kind: kind, Client: client, Reason: e.text}
+		if e.revoked || e.notify && e.code == packet.CodeNotAuthorized {
+			end.Code = uint8(packet.CodeNotAuthorized)
+		}
+		c.broker.recordClientEvent(end, c.identity, c.remotePeer())
 	}
 	if phase == phaseServing && e.notify {
 		c.logClosed(e)
@@ -111,7 +117,11 @@ func (c *conn) closeOnDisconnect(e closeReason) {
 	c.io.Lock()
 	defer c.unlock()
 	if c.phase.Load() >= phaseClosing {
-		c.ensureCold().closeRequest = e.request
+		cold := c.ensureCold()
+		if was := cold.closeRequest; was != nil && was.DiscardWill { // a revoked client cannot ask for its Will
+			e.request.DiscardWill = true
+		}
+		cold.closeRequest = e.request
 		return
 	}
 	c.closeLocked(e)

@@ -30,6 +30,8 @@ type Config struct {
 	Events *event.Recorder
 	// NodeID is the node's name. Client Identifiers that the broker assigns begin with it.
 	NodeID string
+	// ClusterID returns the cluster's identifier, for session.ClusterProperty; nil tells none. It must not block.
+	ClusterID func() string
 	// NewClientID returns a Client Identifier for a client that sent none. It must never
 	// return one twice in the cluster. The default is random.
 	NewClientID func() string

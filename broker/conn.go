@@ -46,6 +46,9 @@ type conn struct {
 
 	// These are set while the client connects, and are immutable afterwards.
 	format wireFormat // set by CONNECT, before anything is sent
+	// subscribedBy is an exception, which fills a gap: the lock guards it. It is the second of
+	// metrics.clock before which the client made its latest new subscription, 0 for none.
+	subscribedBy uint32
 	// peer is set by the handshake. It stays nil for a plain socket without TLS, WebSocket or
 	// proxy: see remotePeer.
 	peer *access.Peer
@@ -53,6 +56,7 @@ type conn struct {
 	// owner of the connectRequest uses acceptedStorage.
 	accepted        *connectResult
 	acceptedStorage connectResult
+	gate            *gate // nil before CONNACK, and for a client without an access.Gate
 
 	// Only the packet handler (see order.go) uses this.
 	topicNames *topicNames // nil until the first PUBLISH

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
@@ -11,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 )
 
@@ -25,6 +27,7 @@ var (
 type connectRequest struct {
 	packet      *packet.Connect
 	assigned    bool // the server assigned the Client Identifier
+	asksCluster bool // the packet had session.ClusterProperty
 	identity    *access.Identity
 	permissions *access.Permissions
 	bounds      *admission.Bounds // nil until the client counts towards its user's limits
@@ -56,9 +59,10 @@ func (c *conn) handleConnect(p *packet.Connect) error {
 	if phase == phaseOpening {
 		c.broker.halfOpen.Leave()
 	}
-	p.UserProperties = nil // nobody needs them, and they take many times their size in the packet
+	asksCluster := slices.ContainsFunc(p.UserProperties, func(u packet.UserProperty) bool { return u.Key == session.ClusterProperty })
+	p.UserProperties = nil // nobody else needs them, and they take many times their size in the packet
 	c.setMemory(memory.Connect, connectBytes(p))
-	q := &connectRequest{packet: p}
+	q := &connectRequest{packet: p, asksCluster: asksCluster}
 	err := c.beginConnect(q)
 	if err != nil {
 		c.recordRefusal(q, err)
@@ -137,7 +141,8 @@ func (c *conn) startAuthentication(q *connectRequest) {
 
 // recordRefusal records that the client was refused.
 func (c *conn) recordRefusal(q *connectRequest, err error) {
-	c.broker.recordClientEvent(event.Refuse, q.packet.ClientID, q.identity, c.remotePeer(), err.Error())
+	e := event.Event{Kind: event.Refuse, Client: q.packet.ClientID, Code: uint8(refusalCode(err)), Reason: err.Error()}
+	c.broker.recordClientEvent(e, q.identity, c.remotePeer())
 }
 
 // cloneBuffers copies the parts of the packet that are needed later: the packet's body is valid only
@@ -194,6 +199,7 @@ func (c *conn) logRefusal(q *connectRequest, reason error) {
 // session.
 func (c *conn) authorizeConnect(q *connectRequest, identity *access.Identity) error {
 	p := q.packet
+	q.identity = identity
 	if identity != nil {
 		c.broker.admission.LoginSucceeded()
 		if identity.ClientID != "" {
@@ -213,7 +219,7 @@ func (c *conn) authorizeConnect(q *connectRequest, identity *access.Identity) er
 	if w := p.Will; w != nil && permissions != nil && !(*permissions).Publish(w.Topic, w.QoS, w.Retain) {
 		return c.authError(fmt.Errorf("%w to publish the will", access.ErrNotAuthorized))
 	}
-	q.identity, q.permissions = identity, permissions
+	q.permissions = permissions
 	return c.admit(q)
 }
 

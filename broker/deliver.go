@@ -129,6 +129,9 @@ func (c *conn) appendQoS0(f *message.Fanout, retain bool, ids []uint32) dropReas
 	if c.phase.Load() != phaseServing {
 		return dropClosed
 	}
+	if c.isGated() {
+		return dropUnconfirmed
+	}
 	if !c.mayReceive(f.Message) {
 		return dropNotAuthorized
 	}

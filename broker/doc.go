@@ -14,7 +14,7 @@
 //	subscribing subscribe.go, replay*.go (retained messages), share*.go (Shared Subscriptions)
 //	delivering  deliver.go, outgoing.go, window.go
 //	overload    backlog.go, slowdown.go, block.go, waits.go, memory.go
-//	closing     close.go, deadlines.go, revoke.go, move.go
+//	closing     close.go, deadlines.go, revoke.go, gate.go, move.go
 //	observing   metrics.go, events.go, explain.go
 //
 // A conn is not split into a publishing and a subscribing half, because they share the output, the
@@ -61,6 +61,6 @@
 // # Goroutines
 //
 // Broker owns all goroutines. While it is open it runs sweep (deadlines), memory.Watch.Run,
-// slowdowns.run (flow control), sys.Tree.Run (the topics below $SYS) and those of transport.Hub.
+// slowdowns.run (flow control), gateRetries.run, sys.Tree.Run (the topics below $SYS) and those of transport.Hub.
 // transport.Conn counts the goroutines of each connection. Close returns when all have ended.
 package broker

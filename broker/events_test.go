@@ -2,13 +2,16 @@ package broker_test
 
 import (
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
@@ -80,4 +83,59 @@ func TestAddressOfIPv4Client(t *testing.T) {
 	if len(got) != 1 || !strings.HasPrefix(got[0].Address.String(), "127.0.0.1:") {
 		t.Errorf("%+v", got)
 	}
+}
+
+// TestEventsHaveTrueFields: an event about a refused packet has the packet's QoS and identifier, and the
+// client's address, so that a trace of that address shows it. An acknowledgement has the QoS of the copy.
+func TestEventsHaveTrueFields(t *testing.T) {
+	events := event.New("n1")
+	n := start(t, func(c *broker.Config) {
+		c.Events, c.Authorizer = events, &rules{publish: "no", subscribe: "no", receive: "no"}
+	})
+	seen, watching := make(chan event.Event, 100), make(chan struct{})
+	go events.Watch(t.Context(), event.Filter{Address: netip.MustParsePrefix("127.0.0.0/8")}, time.Hour, func(list []event.Event, _ uint64) error {
+		if list == nil {
+			close(watching)
+		}
+		for _, e := range list {
+			seen <- e
+		}
+		return nil
+	})
+	<-watching
+	expect := func(want event.Event) {
+		t.Helper()
+		for {
+			select {
+			case e := <-seen:
+				if e.Kind != want.Kind {
+					continue
+				}
+				if e.Time, e.Node, e.Client, e.Publisher, e.Address, e.Reason = (time.Time{}), "", "", "", (netip.AddrPort{}), ""; e != want {
+					t.Errorf("got %+v, want %+v", e, want)
+				}
+			case <-time.After(mqtttest.Timeout):
+				t.Fatalf("no event %+v", want)
+			}
+			return
+		}
+	}
+	c := n.connect(packet.V5, "c")
+	c.Write(&packet.Publish{Topic: []byte("no"), QoS: 2, PacketID: 7, Retain: true})
+	c.ExpectAck(packet.TypePubrec, 7, packet.CodeNotAuthorized)
+	expect(event.Event{Kind: event.Deny, Topic: "no", QoS: 2, PacketID: 7, Retain: true, Code: 0x87})
+	c.Write(&packet.Publish{Topic: []byte("$SYS/a"), QoS: 1, PacketID: 8})
+	c.ExpectAck(packet.TypePuback, 8, packet.CodeTopicNameInvalid)
+	expect(event.Event{Kind: event.Deny, Topic: "$SYS/a", QoS: 1, PacketID: 8, Code: 0x90})
+	c.SubscribeAll(packet.Subscription{Filter: "no", QoS: 2}, packet.Subscription{Filter: "a#", QoS: 1}, packet.Subscription{Filter: "a", QoS: 1})
+	expect(event.Event{Kind: event.Deny, Topic: "no", QoS: 2, Code: 0x87})
+	expect(event.Event{Kind: event.Deny, Topic: "a#", QoS: 1, Code: 0x8F})
+	n.connect(packet.V5, "p").Publish("a", "on", 2)
+	id := c.ExpectPublish("a", "on").PacketID
+	c.Write(&packet.Ack{Type: packet.TypePuback, PacketID: id})
+	expect(event.Event{Kind: event.Ack, Topic: "a", QoS: 1, PacketID: id})
+	c.Unsubscribe("a")
+	expect(event.Event{Kind: event.Unsubscribe, Topic: "a"})
+	c.Write(&packet.Publish{Topic: []byte("b"), QoS: 1, PacketID: 9, Retain: true})
+	expect(event.Event{Kind: event.Clear, Topic: "b", QoS: 1, PacketID: 9, Retain: true})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/transport"
 )
 
 // Subscriber describes a connected client for operators, with regard to the messages of one topic.
@@ -12,6 +13,9 @@ type Subscriber struct {
 	User, Address, Listener string
 	// Since is when the client connected.
 	Since time.Time
+	// SubscribedBy is a time after which it has made no new subscription. LastAck is when it last
+	// acknowledged a message of any topic, zero if it has not on this connection.
+	SubscribedBy, LastAck time.Time
 	// Receive says whether the client may receive the topic, nil if there are no rules.
 	Receive *access.Decision
 	// Window is how many messages of QoS 1 and 2 may be in flight, InFlight how many are.
@@ -43,6 +47,7 @@ func (b *Broker) Explain(of session.Sink, topic string) *Subscriber {
 		Address: from.Remote.String(), Listener: from.Listener, Since: c.broker.metrics.started.Add(c.accepted.connectedAt), Window: int(c.accepted.initialWindow),
 		OutputBytes: c.io.Pending(), MaxOutputBytes: c.broker.config.MaxOutputBytes, MaxPacketBytes: c.format.maxPacket,
 	}
+	s.SubscribedBy = c.broker.metrics.started.Add(max(c.accepted.connectedAt, time.Duration(c.subscribedBy)*time.Second))
 	if c.identity != nil {
 		s.User = c.identity.Username
 	}
@@ -55,6 +60,9 @@ func (b *Broker) Explain(of session.Sink, topic string) *Subscriber {
 	}
 	if c.outgoing != nil {
 		now := c.broker.metrics.clock()
+		if at := c.outgoing.lastAck; at != 0 {
+			s.LastAck = time.Now().Add(-time.Since(transport.At(at)))
+		}
 		s.Window, s.InFlight = int(c.outgoing.window.Size()), c.outgoing.session.InFlight()
 		c.outgoing.session.Unfinished(func(d session.Delivery, sent bool) bool {
 			s.Waiting.Add(topic, d.Message, d.Age+now)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/histogram"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -51,21 +52,24 @@ const (
 	dropPassedOn
 	// dropNotAuthorized: the client may not receive it (Permissions.Receive).
 	dropNotAuthorized
+	// dropUnconfirmed: QoS 0, and the client's gate was closed.
+	dropUnconfirmed
 	numDropReasons
 )
 
-var dropNames = [numDropReasons]string{"output_full", "queue_full", "packet_too_large", "connection_closed", "expired", "memory", "dropped_oldest", "no_member", "passed_on", "not_authorized"}
+var dropNames = [numDropReasons]string{"output_full", "queue_full", "packet_too_large", "connection_closed", "expired", "memory", "dropped_oldest", "no_member", "passed_on", "not_authorized", "user_unconfirmed"}
 
 // lossTexts tell operators why a copy was lost. The other reasons are not losses, or follow from
 // the access rules.
 var lossTexts = [numDropReasons]string{
-	dropOutputFull: "the client did not read fast enough",
-	dropQueueFull:  "the queue was full, so the new message was dropped",
-	dropTooLarge:   "it was too large for the client",
-	dropClosed:     "the connection ended before the client had it",
-	dropExpired:    "its Message Expiry Interval had passed",
-	dropMemory:     "the node was short of memory, and the client did not read fast enough",
-	dropOldest:     "the queue was full, so the oldest message was dropped",
+	dropOutputFull:  event.LostSlow,
+	dropQueueFull:   event.LostNew,
+	dropTooLarge:    event.LostTooLarge,
+	dropClosed:      event.LostClosed,
+	dropExpired:     event.LostExpired,
+	dropMemory:      event.LostMemory,
+	dropOldest:      event.LostOldest,
+	dropUnconfirmed: "the client's user had lost its access, or the node had no contact with the majority to confirm it",
 }
 
 // remedies say what an operator can do about the losses that a limit causes.

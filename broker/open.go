@@ -155,6 +155,7 @@ func (c *conn) openDone(q *connectRequest, a *connectResult, l session.Link, o s
 		c.recordRefusal(q, err)
 		c.logRefusal(q, err)
 		c.refuseConnect(connackCode(err), err.Error())
+	case gateOf(q.identity) != nil && c.delaysConnack(q, func() { c.openDone(q, a, l, o, nil) }):
 	case !c.startServing(q, a, l, o):
 		c.undoAdmit(q)
 		// The client got no CONNACK. But resuming the session has cancelled the delayed Will of its
@@ -164,7 +165,10 @@ func (c *conn) openDone(q *connectRequest, a *connectResult, l session.Link, o s
 		c.broker.metrics.connects.Add(1)
 		c.listener.counts.connects.Add(1)
 		if c.broker.hasEventWatchers() {
-			c.broker.recordClientEvent(event.Connect, a.clientID, q.identity, c.remotePeer(), "listener "+c.listener.name)
+			c.broker.recordClientEvent(event.Event{Kind: event.Connect, Client: a.clientID, Reason: "listener " + c.listener.name}, q.identity, c.remotePeer())
+		}
+		if w := q.packet.Will; w != nil {
+			c.broker.config.Events.Note(event.Event{Kind: event.Will, Client: a.clientID, Topic: w.Topic, QoS: uint8(w.QoS), Retain: w.Retain})
 		}
 		c.broker.log.Debug("client connected", "client", a.clientID, "version", c.format.version, "durable", o.Durable, "present", o.Present)
 		c.closeIfBanned() // the ban may have come after admit
@@ -190,6 +194,9 @@ func (c *conn) startServing(q *connectRequest, a *connectResult, l session.Link,
 		return false
 	}
 	c.accepted, c.identity = a, q.identity
+	if proof := gateOf(q.identity); proof != nil {
+		c.gate = &gate{proof: proof}
+	}
 	c.outAliases = alias.Give(q.packet.TopicAliasMaximum)
 	c.permissions.Store(q.permissions)
 	if o.Durable || q.packet.Will == nil { // a durable session's Will outlives the connection
@@ -241,6 +248,9 @@ func (c *conn) newConnack(q *connectRequest, a *connectResult, o session.Opened)
 	}
 	if keepAlive := limits.KeepAlive(requestedKeepAlive(connect), connect.Version); keepAlive != requestedKeepAlive(connect) {
 		p.HasServerKeepAlive, p.ServerKeepAlive = true, uint16(keepAlive/time.Second)
+	}
+	if id := c.broker.config.ClusterID; id != nil && q.asksCluster {
+		p.UserProperties = []packet.UserProperty{{Key: session.ClusterProperty, Value: id()}}
 	}
 	return p
 }

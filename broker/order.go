@@ -16,6 +16,7 @@ import "github.com/shoalmq/shoal/broker/packet"
 //     Several packets of one kind are handled at the same time.
 //   - DISCONNECT waits for SUBSCRIBE and UNSUBSCRIBE. It need not wait for earlier messages:
 //     the Link finishes them after the connection has ended.
+//   - PUBLISH, SUBSCRIBE and UNSUBSCRIBE wait while the client's gate is closed (gate.go).
 //
 // A packet that has to wait becomes pending (pending.go), and so does every later packet that
 // must not overtake it. Acknowledgements, PINGREQ and AUTH do not wait, and PUBREL waits only if
@@ -42,11 +43,11 @@ func (c *conn) unansweredBytes() int {
 func (c *conn) mayHandle(p *pendingPacket) bool {
 	switch p.header.Type {
 	case packet.TypePublish:
-		return c.subscribing+c.unsubscribing == 0 && !c.awaitsPubrel(p) && !c.isBlocked(p)
+		return c.subscribing+c.unsubscribing == 0 && !c.awaitsPubrel(p) && !c.isBlocked(p) && !c.isGated()
 	case packet.TypeSubscribe:
-		return c.unsubscribing == 0 && c.unsettledMessages() == 0
+		return c.unsubscribing == 0 && c.unsettledMessages() == 0 && !c.isGated()
 	case packet.TypeUnsubscribe:
-		return c.subscribing == 0 && c.unsettledMessages() == 0
+		return c.subscribing == 0 && c.unsettledMessages() == 0 && !c.isGated()
 	case packet.TypeDisconnect:
 		return c.subscribing+c.unsubscribing == 0 || c.pending != nil && c.pending.overdue
 	}

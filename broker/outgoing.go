@@ -22,6 +22,7 @@ type outgoing struct {
 	// lastProgress is when the client of a transient session last acknowledged something, or had
 	// nothing queued, on metrics.clock.
 	lastProgress time.Duration
+	lastAck      int64         // when the client last acknowledged something, in the form of transport.Times
 	shardBacklog *shardBacklog // nil unless a durable session has had a backlog
 	isLagging    bool          // it is in Broker.lagging
 	// deadlines says when messages with a Message Expiry Interval expire.
@@ -166,7 +167,7 @@ func (c *conn) enqueueUnlimited(d session.Delivery, now time.Duration) {
 // trySendNow sends a message to a transient session without queueing it. It returns false, and does
 // nothing, if the message has to wait, can expire, or is needed for events. Locked.
 func (c *conn) trySendNow(d *session.Delivery) bool {
-	if d.Message.ExpiryMs != nil || c.io.Pending() >= c.broker.config.MaxOutputBytes || c.broker.hasEventWatchers() {
+	if d.Message.ExpiryMs != nil || c.io.Pending() >= c.broker.config.MaxOutputBytes || c.broker.hasEventWatchers() || c.isGated() {
 		return false
 	}
 	s, ok := c.ensureOutgoing().session.Start(d)
@@ -209,7 +210,7 @@ func (c *conn) makeRoom(d *session.Delivery) bool {
 // retained messages. Replayed ones are finished as soon as they are sent. Locked.
 func (c *conn) sendWaiting() {
 	c.sendQueued(0)
-	for c.outgoing != nil && len(c.outgoing.replayed) > 0 && c.phase.Load() == phaseServing && c.io.Pending() < c.broker.config.MaxOutputBytes {
+	for c.outgoing != nil && len(c.outgoing.replayed) > 0 && c.phase.Load() == phaseServing && c.io.Pending() < c.broker.config.MaxOutputBytes && !c.isGated() {
 		c.sendReplayed()
 	}
 	c.continueReplays()
@@ -271,7 +272,7 @@ func (out *outgoing) takeSentReport() (seq uint64) {
 // sendQueued sends the queued messages for which there is room. now is the time by metrics.clock,
 // or 0 if the caller has not read it. Locked.
 func (c *conn) sendQueued(now time.Duration) {
-	if c.outgoing == nil || c.phase.Load() != phaseServing {
+	if c.outgoing == nil || c.phase.Load() != phaseServing || c.isGated() {
 		return
 	}
 	for c.io.Pending() < c.broker.config.MaxOutputBytes {
@@ -458,10 +459,11 @@ func (c *conn) handleAcks(acks []packet.Ack) (release []uint64) {
 	}
 	c.accepted.lastProgress = c.io.Heard.Load()
 	out := c.ensureOutgoing().session
+	c.outgoing.lastAck = c.accepted.lastProgress
 	inFlight := out.InFlight()
 	for i := range acks {
 		p := &acks[i]
-		if c.broker.hasEventWatchers() {
+		if c.broker.hasEventWatchers() || p.Code.Failed() {
 			c.recordAck(p)
 		}
 		switch p.Type {

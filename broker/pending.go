@@ -44,7 +44,7 @@ func isOrdered(t packet.Type) bool {
 // queueIfMustWait makes a packet pending if it must wait, and reports whether it did. Only the
 // reader calls it.
 func (c *conn) queueIfMustWait(h packet.Header, body []byte) bool {
-	if c.barriers.Load() == 0 && (h.Type == packet.TypePubrel || h.Type == packet.TypePublish && !c.countsExchanges(h) && !c.mayBeBlocked(h)) {
+	if c.barriers.Load() == 0 && (h.Type == packet.TypePubrel || h.Type == packet.TypePublish && !c.countsExchanges(h) && !c.mayBeBlocked(h) && !c.isGated()) {
 		return false
 	}
 	c.io.Lock()
@@ -249,7 +249,7 @@ func (c *conn) awaitPending() {
 
 // handlePending handles pending packets until none is left, or the first one has to wait.
 func (c *conn) handlePending() {
-	s := &scratch{}
+	s := &scratch{isPending: true}
 	c.broker.hub.Enter()
 	defer c.broker.hub.Leave()
 	for {

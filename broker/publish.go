@@ -31,17 +31,17 @@ type topicNames struct {
 func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 	p := &s.publish
 	if err := p.Decode(h, body, c.format.version); err != nil {
-		return err
+		return c.recordBadPublish(h, body, err)
 	}
 	if err := p.CheckClient(); err != nil {
-		return err
+		return c.recordBadPublish(h, body, err)
 	}
 	name, err := c.topicName(p)
 	if err != nil {
-		return err
+		return c.recordBadPublish(h, body, err)
 	}
 	if err := c.limitPublishRate(len(name) + len(p.Payload)); err != nil {
-		return err
+		return c.recordBadPublish(h, body, err)
 	}
 	c.broker.slowdowns.pauseIfSlowed(c, name)
 	c.broker.metrics.received[p.QoS].Observe(len(p.Payload))
@@ -50,10 +50,15 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 		span = t.Publish(tracing.Message{Topic: name, Properties: p.Forward, Bytes: len(p.Payload), QoS: uint8(p.QoS), Client: c.accepted.clientID})
 	}
 	code := c.checkPublish(p, name)
-	if !code.Failed() && c.broker.hasEventWatchers() {
-		e := c.newEvent(event.Publish, "", name, uint8(p.QoS))
-		e.PacketID = p.PacketID
-		c.broker.config.Events.Note(e)
+	if !code.Failed() {
+		c.rememberPublish(s, name)
+		if c.broker.hasEventWatchers() {
+			c.recordPublish(event.Publish, p, name, code, "")
+		}
+	}
+	if events := c.broker.config.Events; events.IsObserved() && !code.Failed() {
+		message.Fill(&s.message, p, name, c.accepted.clientID)
+		events.Observe(&s.message)
 	}
 	if p.QoS == packet.QoS0 {
 		err := c.publishQoS0(s, name, code)
@@ -152,23 +157,24 @@ func IsReserved(name string) bool {
 }
 
 // reasonReservedTopic is the reason that a client gets for 0x90.
-const reasonReservedTopic = "only the server publishes to topics below $SYS and $share"
+const reasonReservedTopic = event.DeniedReserved
 
 // checkPublish returns the Reason Code with which a PUBLISH is refused, or CodeSuccess.
 func (c *conn) checkPublish(p *packet.Publish, name string) packet.Code {
 	if IsReserved(name) {
+		c.recordPublish(event.Deny, p, name, packet.CodeTopicNameInvalid, event.DeniedReserved)
 		return packet.CodeTopicNameInvalid
 	}
 	if c.accepted.bounds.IsTooLarge(p.Payload) {
-		c.broker.recordTopicEvent(event.Deny, c.accepted.clientID, name, "the payload is larger than max-payload-bytes")
+		c.recordPublish(event.Deny, p, name, packet.CodeQuotaExceeded, event.DeniedPayload)
 		return packet.CodeQuotaExceeded // a PUBACK cannot have 0x95
 	}
 	if permissions := c.permissions.Load(); permissions != nil && !(*permissions).Publish(name, p.QoS, p.Retain) {
-		c.broker.recordTopicEvent(event.Deny, c.accepted.clientID, name, "not authorized to publish to it")
+		c.recordPublish(event.Deny, p, name, packet.CodeNotAuthorized, event.DeniedPublish)
 		return packet.CodeNotAuthorized
 	}
 	if p.Retain && len(p.Payload) == 0 {
-		c.broker.recordTopicEvent(event.Clear, c.accepted.clientID, name, "")
+		c.recordPublish(event.Clear, p, name, packet.CodeSuccess, "")
 	}
 	return packet.CodeSuccess
 }

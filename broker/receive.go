@@ -3,6 +3,7 @@ package broker
 import (
 	"time"
 
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -22,6 +23,10 @@ type scratch struct {
 	acksOut batchedAcks
 	// hasTimestamp: takeTimestamp has returned a time since the last finishBatch.
 	hasTimestamp bool
+	// remembered is the topic that rememberPublish has got last since the last finishBatch.
+	remembered string
+	// isPending: the packets were read earlier, and have waited for others.
+	isPending bool
 }
 
 // takeTimestamp returns the present time for the first message of a read that is not retained, and
@@ -56,6 +61,9 @@ func (c *conn) Receive(r *transport.Reader, b []byte) (size int) {
 	switch {
 	case err != nil:
 		c.countTooLarge(err, b)
+		if h.Type == packet.TypePublish && c.phase.Load() == phaseServing {
+			err = c.recordBadPublish(h, skipFixedHeader(b), err)
+		}
 		c.refuse(err)
 		return len(b)
 	case n > 0:
@@ -68,6 +76,16 @@ func (c *conn) Receive(r *transport.Reader, b []byte) (size int) {
 		c.accountHalfOpen(b, n)
 	}
 	return n
+}
+
+// skipFixedHeader returns what has arrived of the body of a packet.
+func skipFixedHeader(b []byte) []byte {
+	for i := 1; i < len(b); i++ {
+		if b[i] < 0x80 { // the last byte of the Remaining Length
+			return b[i+1:]
+		}
+	}
+	return nil
 }
 
 // handlePacket handles a Control Packet, or makes it pending behind earlier ones. The body is valid
@@ -103,7 +121,7 @@ func (c *conn) Handled(r *transport.Reader) {
 // finishBatch handles the acknowledgements that the client has sent in one read, and sends those
 // for its messages. It takes the lock once for all of them.
 func (c *conn) finishBatch(s *scratch) {
-	if s.hasTimestamp = false; len(s.acksIn) == 0 && s.acksOut.isEmpty() {
+	if s.hasTimestamp, s.remembered = false, ""; len(s.acksIn) == 0 && s.acksOut.isEmpty() {
 		return
 	}
 	c.io.Lock()
@@ -217,7 +235,7 @@ func (c *conn) decodePacket(h packet.Header, body []byte) (packet.Packet, error)
 
 // reasonClientDisconnected is the reason for the end of a connection whose client has sent
 // DISCONNECT.
-const reasonClientDisconnected = "client disconnected"
+const reasonClientDisconnected = event.ClientDisconnected
 
 // handleDisconnect handles DISCONNECT from the client ([MQTT-3.14.4-3]).
 func (c *conn) handleDisconnect(p *packet.Disconnect) error {

@@ -255,7 +255,7 @@ func (rs *replayState) end(r *replay) {
 // unlockAndReport.
 func (c *conn) continueReplays() {
 	rs := c.replays
-	if rs == nil || c.phase.Load() != phaseServing {
+	if rs == nil || c.phase.Load() != phaseServing || c.isGated() {
 		return
 	}
 	for c.hasRoomForReplay(rs) {

@@ -28,7 +28,7 @@ func (c *conn) closeIfRevoked() {
 		return
 	}
 	if err := access.CheckProofs(identity, peer); err != nil {
-		c.close(closeReason{code: packet.CodeAdministrativeAction, notify: true, text: err.Error(), request: &session.CloseRequest{DiscardWill: true}})
+		c.close(closeReason{code: packet.CodeAdministrativeAction, notify: true, revoked: true, text: err.Error(), request: &session.CloseRequest{DiscardWill: true}})
 	}
 }
 

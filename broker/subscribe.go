@@ -82,6 +82,7 @@ type subscribeRequest struct {
 	requested  []packet.Subscription
 	codes      []packet.Code
 	granted    []int // positions in requested and codes of the subscriptions that are granted
+	replaced   []int // positions in granted of those that have replaced another, ascending
 	bytes      int   // its part of conn.requestBytes
 	sysFilters []sysFilter
 
@@ -115,6 +116,7 @@ func (s *subscribeRequest) fillSubscription(p *shoalpb.Subscription, granted int
 // noteReplaced records whether a granted subscription has replaced another.
 func (s *subscribeRequest) noteReplaced(granted int, existed bool) {
 	if existed {
+		s.replaced = append(s.replaced, granted)
 		s.sysFilters = slices.DeleteFunc(s.sysFilters, func(f sysFilter) bool { return f.onlyNew && f.granted == granted })
 	}
 }
@@ -273,10 +275,9 @@ func (c *conn) appendSuback(s *subscribeRequest, err error) {
 			}
 		}
 	}
-	for _, i := range s.granted {
-		if code := s.codes[i]; !code.Failed() && c.broker.hasEventWatchers() {
-			c.broker.config.Events.Note(c.newEvent(event.Subscribe, "", s.requested[i].Filter, uint8(code)))
-		}
+	for n, i := range s.granted {
+		_, replaces := slices.BinarySearch(s.replaced, n)
+		c.recordSubscription(&s.requested[i], s.codes[i], replaces)
 	}
 	p := packet.Suback{PacketID: s.id, Codes: s.codes}
 	c.appendPacket(packet.TypeSuback, func(dst []byte) []byte { return p.AppendLimit(dst, c.format.version, c.format.maxPacket) })
@@ -312,20 +313,19 @@ func (c *conn) checkFilterSyntax(t packet.Type, filter string) error {
 // checkSubscription returns the QoS to grant, or the Reason Code of the refusal.
 func (c *conn) checkSubscription(s packet.Subscription) (packet.Code, error) {
 	if err := c.checkFilterSyntax(packet.TypeSubscribe, s.Filter); err != nil {
-		return 0, err
+		return c.denySubscription(&s, packet.CodeTopicFilterInvalid, event.DeniedFilter), err
 	}
 	_, filter, shared, err := topic.ParseShare(s.Filter)
 	switch {
 	case err != nil:
-		return packet.CodeTopicFilterInvalid, nil
+		return c.denySubscription(&s, packet.CodeTopicFilterInvalid, event.DeniedFilter), nil
 	case shared && s.NoLocal: // [MQTT-3.8.3-4]
 		return 0, &packet.Error{Code: packet.CodeProtocolError, Packet: packet.TypeSubscribe, Reason: "no local on a shared subscription"}
 	case c.accepted.bounds.IsTooLong(filter), shared && len(s.Filter) > maxSharedBytes:
 		c.broker.admission.Count(admission.LimitTopic)
-		return packet.CodeTopicFilterInvalid, nil
+		return c.denySubscription(&s, packet.CodeTopicFilterInvalid, event.DeniedFilterLength), nil
 	case !maySubscribe(c.permissions.Load(), filter, s.QoS, shared || s.QoS > 0 && c.accepted.mayStallPublishers()):
-		c.broker.recordTopicEvent(event.Deny, c.accepted.clientID, s.Filter, "the client may not subscribe to it")
-		return packet.CodeNotAuthorized, nil
+		return c.denySubscription(&s, packet.CodeNotAuthorized, event.DeniedSubscribe), nil
 	}
 	return packet.Code(s.QoS), nil
 }
@@ -371,7 +371,7 @@ func (c *conn) handleUnsubscribe(p *packet.Unsubscribe) error {
 		c.accepted.link.Unsubscribe(valid, func(existed []bool, err error) {
 			for i := range existed {
 				if existed[i] {
-					c.broker.recordTopicEvent(event.Unsubscribe, c.accepted.clientID, valid[i], "")
+					c.recordOwnEvent(event.Event{Kind: event.Unsubscribe, Topic: valid[i]})
 				}
 			}
 			c.sendUnsuback(p.PacketID, codes, existed, err)
@@ -394,7 +394,7 @@ func (c *conn) unsubscribeTransient(filters []string) (existed []bool) {
 		c.cancelReplay(filter)
 		c.unlockAndReport()
 		if qos >= 0 {
-			c.broker.recordTopicEvent(event.Unsubscribe, c.accepted.clientID, filter, "")
+			c.recordOwnEvent(event.Event{Kind: event.Unsubscribe, Topic: filter})
 			c.addMemory(memory.Subscriptions, -subscriptions.Bytes(filter))
 			routes = append(routes, topic.Route{Filter: filter, QoS: uint8(qos)})
 		}

@@ -15,21 +15,26 @@ import (
 type clauses struct {
 	common *list
 	own    list
-	allow  bool
+	// next, if not nil, decides if none of these clauses applies; otherwise allow does.
+	next  *clauses
+	allow bool
+	// connectBy is the rule that decides about connecting, nil for none.
+	connectBy *rule
 }
+
+func (s *clauses) mayConnect() bool { return s.connectBy == nil || !s.connectBy.deny }
 
 // clausesFor returns the rules for a client, and whether it may connect.
 func (r *Rules) clausesFor(c *access.Client) (*clauses, bool) {
 	out := &clauses{allow: r.allow}
-	connect, decided := true, false
 	var common []int32
 	for i := range r.rules {
 		rule := &r.rules[i]
 		if !rule.appliesToClient(c) {
 			continue
 		}
-		if rule.connect && !decided {
-			connect, decided = !rule.deny, true
+		if rule.connect && out.connectBy == nil {
+			out.connectBy = rule
 		}
 		if rule.pattern && strings.ContainsAny(c.ID+c.Identity.Username, "+#") {
 			out.own.add(clause{rule: &unsafeName, ruleIndex: int32(i)})
@@ -41,11 +46,11 @@ func (r *Rules) clausesFor(c *access.Client) (*clauses, bool) {
 		out.own.addClientFilters(rule, int32(i), c)
 	}
 	if c.Identity.Superuser {
-		return &clauses{common: &list{}, allow: true}, connect
+		return &clauses{common: &list{}, allow: true, connectBy: out.connectBy}, out.mayConnect()
 	}
 	out.own.makeIndex()
 	out.common = r.commonList(common)
-	return out, connect
+	return out, out.mayConnect()
 }
 
 // isCommon reports whether a filter of the rule has no placeholders for client names.
@@ -102,7 +107,10 @@ func (s *clauses) decide(name string, applies func(*rule) bool) (allow bool, by 
 	if own := s.own.first(name, applies); own != nil && (c == nil || own.ruleIndex <= c.ruleIndex) {
 		c = own
 	}
-	if c == nil {
+	switch {
+	case c == nil && s.next != nil:
+		return s.next.decide(name, applies)
+	case c == nil:
 		return s.allow, nil
 	}
 	return !c.deny, c.rule
@@ -128,5 +136,8 @@ func (s *clauses) subscribe(filter string, shared bool) (allow bool, by *rule) {
 		}
 		return by == nil
 	})
+	if by == nil && s.next != nil {
+		return s.next.subscribe(filter, shared)
+	}
 	return allow, by
 }

@@ -9,6 +9,9 @@
 // compiled once for all clients to which they apply (list.go). The matcher is that of the
 // subscriptions (package topic).
 //
+// A Set may also have a Source, whose lists of rules come before the file's (source.go). The users of
+// the cluster get their rules that way. Spec is a rule of the YAML format as data.
+//
 // A subscription is refused only if the client may receive nothing from it, and each delivery is
 // checked. People subscribe to "#" and expect to get what they may read, as with Mosquitto, and
 // rules change while subscriptions exist. Only a Shared Subscription must be covered completely,

@@ -48,7 +48,7 @@ func decision(allow bool, by *rule) access.Decision {
 // AsksMore reports whether the rules depend on more than a client's names and address, such as its
 // groups. If they do, names and address are not enough to explain a decision.
 func (s *Set) AsksMore() bool {
-	return slices.ContainsFunc(s.rules.Load().rules, func(r rule) bool {
+	return s.source != nil || slices.ContainsFunc(s.rules.Load().rules, func(r rule) bool {
 		return r.groups != nil || r.certificates != nil || r.listeners != nil || len(r.claims) > 0 ||
 			!r.literal && !r.pattern && slices.ContainsFunc(r.filters, func(f string) bool { return strings.Contains(f, "%{") })
 	})
@@ -58,6 +58,9 @@ func (s *Set) AsksMore() bool {
 // decides. It assumes that clients with all names exist, so it may allow too much, but it
 // denies only what nobody may do.
 func (s *Set) Publishers(name string) access.Decision {
+	if s.source != nil { // the rules of any user may allow it
+		return access.Decision{Allowed: true}
+	}
 	rules := s.rules.Load()
 	for i := range rules.rules {
 		r := &rules.rules[i]

@@ -17,7 +17,8 @@ type permissions struct {
 	granted *clauses // nil for no grants; does not change
 
 	mu      sync.Mutex
-	rules   *Rules // the version of the rules from which clauses was built
+	rules   *Rules   // the version of the rules from which clauses was built
+	sourced *sourced // likewise; nil without a Source
 	clauses *clauses
 	answers [maxCachedAnswers]answer
 	next    uint8
@@ -49,10 +50,6 @@ func publishing(qos packet.QoS, retain bool) action {
 		return action(qos) | 4
 	}
 	return action(qos)
-}
-
-func newPermissions(s *Set, c *access.Client, rules *Rules, chosen *clauses) *permissions {
-	return &permissions{set: s, client: c, granted: grantClauses(c.Identity.Grants), rules: rules, clauses: chosen}
 }
 
 // Publish is part of access.Permissions.
@@ -117,12 +114,17 @@ func (p *permissions) Subscribe(filter string, qos packet.QoS, shared bool) bool
 // permissions. mu is held.
 func (p *permissions) refreshRules() {
 	rules := p.set.rules.Load()
-	if rules == p.rules {
+	same := rules == p.rules
+	if was := p.sourced; was != nil && was.version != p.set.source.Version() {
+		p.sourced = p.set.askSource(p.client)
+		same = same && was.layers.equal(&p.sourced.layers)
+	}
+	if same {
 		return
 	}
 	connect := false
 	p.rules = rules
-	p.clauses, connect = rules.clausesFor(p.client)
+	p.clauses, connect = p.set.clausesFor(p.client, rules, p.sourced)
 	if !connect {
 		p.clauses = &clauses{common: &list{}}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -14,6 +15,7 @@ import (
 // rule is one rule of a list. The first rule that applies decides.
 type rule struct {
 	where string // for the log: "acl:12"
+	spec  *Spec  // nil for Mosquitto's format
 	deny  bool
 	// The actions to which the rule applies.
 	publish, receive, connect bool
@@ -48,6 +50,8 @@ type Rules struct {
 	// allow is the decision if no rule applies.
 	allow  bool
 	shared listCache
+	// fingerprint is set when it is first needed.
+	fingerprint atomic.Pointer[access.Fingerprint]
 }
 
 // appliesToClient reports whether the rule applies to the client.

@@ -13,16 +13,17 @@ import (
 // the grants of their identity allow, or everything if there are none. It is safe for
 // concurrent use.
 type Set struct {
-	path  string
-	parse func(name string, data []byte) (*Rules, error)
-	log   *slog.Logger
-	rules atomic.Pointer[Rules]
+	path   string
+	parse  func(name string, data []byte) (*Rules, error)
+	log    *slog.Logger
+	rules  *atomic.Pointer[Rules]
+	source Source // nil for none
 }
 
 // NewSet returns a Set that allows nothing until Load. If path is empty, the Set has no file.
 // parse is ParseMosquitto or ParseYAML.
 func NewSet(path string, parse func(string, []byte) (*Rules, error), log *slog.Logger) *Set {
-	s := &Set{path: path, parse: parse, log: log}
+	s := &Set{path: path, parse: parse, log: log, rules: new(atomic.Pointer[Rules])}
 	s.rules.Store(&Rules{allow: path == ""})
 	return s
 }
@@ -44,14 +45,14 @@ func (s *Set) Load() error {
 
 // Permissions is part of access.Authorizer.
 func (s *Set) Permissions(c *access.Client) (access.Permissions, error) {
-	rules := s.rules.Load()
-	chosen, connect := rules.clausesFor(c)
+	rules, from := s.rules.Load(), s.askSource(c)
+	chosen, connect := s.clausesFor(c, rules, from)
 	if !connect {
 		s.log.Debug("client may not connect", "client", c.ID, "user", c.Identity.Username)
 		return nil, fmt.Errorf("%w: the access rules forbid this client to connect", access.ErrNotAuthorized)
 	}
-	if s.path == "" && c.Identity.Grants == nil {
+	if s.path == "" && s.source == nil && c.Identity.Grants == nil {
 		return nil, nil
 	}
-	return newPermissions(s, c, rules, chosen), nil
+	return &permissions{set: s, client: c, granted: grantClauses(c.Identity.Grants), rules: rules, sourced: from, clauses: chosen}, nil
 }

@@ -55,17 +55,23 @@ type fileRule struct {
 // ParseYAML reads rules in YAML; name is used in errors and the log. An unknown key is an
 // error, because it may be meant to restrict a rule.
 func ParseYAML(name string, data []byte) (*Rules, error) {
+	rules, _, err := parseYAML(name, data)
+	return rules, err
+}
+
+// parseYAML also returns the default in lower case, "" if there is none.
+func parseYAML(name string, data []byte) (*Rules, string, error) {
 	f, err := decodeFile(data)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	out := &Rules{}
-	switch strings.ToLower(f.Default) {
+	out, byDefault := &Rules{}, strings.ToLower(f.Default)
+	switch byDefault {
 	case "", "deny":
 	case "allow":
 		out.allow = true
 	default:
-		return nil, fmt.Errorf("default: %q: want allow or deny", f.Default)
+		return nil, "", fmt.Errorf("default: %q: want allow or deny", f.Default)
 	}
 	var errs []error
 	for i := range f.Rules {
@@ -80,7 +86,7 @@ func ParseYAML(name string, data []byte) (*Rules, error) {
 		r.where = fmt.Sprintf("%s:%d", name, node.Line)
 		out.rules = append(out.rules, *r)
 	}
-	return out, errors.Join(errs...)
+	return out, byDefault, errors.Join(errs...)
 }
 
 func decodeFile(data []byte) (f file, err error) {
@@ -114,6 +120,10 @@ func parseRule(node *yaml.Node) (*rule, error) {
 	if err := decodeStrict(node, &f); err != nil {
 		return nil, err
 	}
+	return f.compile()
+}
+
+func (f *fileRule) compile() (*rule, error) {
 	r := &rule{
 		filters: f.Topics, users: f.Users, clients: f.Clients, groups: f.Groups, certificates: f.Certificates,
 		listeners: f.Listeners, claims: f.Claims, anonymous: (*bool)(f.Anonymous), retain: (*bool)(f.Retain), deny: f.Deny != nil,
@@ -121,7 +131,7 @@ func parseRule(node *yaml.Node) (*rule, error) {
 	if (f.Allow == nil) == (f.Deny == nil) {
 		return nil, errors.New("want either allow or deny, with a list of publish, subscribe and connect")
 	}
-	for _, action := range append(f.Allow, f.Deny...) {
+	for _, action := range slices.Concat(f.Allow, f.Deny) {
 		switch strings.ToLower(action) {
 		case "publish":
 			r.publish = true
@@ -133,7 +143,9 @@ func parseRule(node *yaml.Node) (*rule, error) {
 			return nil, fmt.Errorf("%s: want publish, subscribe or connect", quoted(action))
 		}
 	}
-	return r, errors.Join(r.parseTopics(), r.parseAddresses(f.Addresses), r.parseConditions(f.QoS), checkLists(&f))
+	err := errors.Join(r.parseTopics(), r.parseAddresses(f.Addresses), r.parseConditions(f.QoS), checkLists(f))
+	r.spec = f.specOf(r)
+	return r, err
 }
 
 // decodeStrict is node.Decode, but refuses unknown keys: a node has no option KnownFields.

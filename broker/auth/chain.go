@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -30,9 +31,11 @@ func (c Chain) Authenticate(ctx context.Context, who *access.Credentials) (*acce
 // answer of a later part, which is told the Client Identifier as if the client had sent it.
 func (c Chain) ask(ctx context.Context, who *access.Credentials) (*access.Identity, error) {
 	var named *access.Identity
+	var passed []error
 	for _, part := range c {
-		identity, err := part.Authenticate(ctx, who)
+		identity, err := askPart(ctx, part, who)
 		if errors.Is(err, ErrNotMine) {
+			passed = append(passed, err)
 			if named == nil && identity != nil {
 				told := *who
 				told.ClientID, told.Assigned = identity.ClientID, false
@@ -43,7 +46,13 @@ func (c Chain) ask(ctx context.Context, who *access.Credentials) (*access.Identi
 		if err == nil && identity == nil {
 			return nil, errors.New("an authenticator returned neither an identity nor an error")
 		}
+		if err != nil {
+			err = cmp.Or(runDecoys(ctx, passed...), err)
+		}
 		return withClientID(identity, named), err
+	}
+	if err := runDecoys(ctx, passed...); err != nil {
+		return nil, err
 	}
 	return named, ErrNotMine
 }

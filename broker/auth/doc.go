@@ -7,6 +7,9 @@
 // asked. So a back end that fails never admits a client, and never leaves its decision to a
 // weaker part.
 //
+// The cluster's users are no part of this package. Their part of the chain checks passwords with a
+// Verifier, which also reads generated secrets and the hashes of other brokers (stored.go).
+//
 // Secrets are compared in constant time. They are not logged, and not kept in clear text longer than
 // the CONNECT with which they came. Caches store only a digest with a key of this process. A right
 // password of a password file is kept encrypted while it is the user's (proof.go).

@@ -9,6 +9,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	stdhash "hash"
 	"strconv"
 	"strings"
 
@@ -68,40 +69,49 @@ func NewHash(kind string, password []byte) (string, error) {
 }
 
 // HashKind returns the name of a hash's kind, empty if it is unknown.
-func HashKind(text string) string {
-	for _, k := range hashKinds {
+func HashKind(text string) string { return kindOf(hashKinds, text).name }
+
+// kindOf returns the kind of a hash, or a kind without a name.
+func kindOf(kinds []hashKind, text string) hashKind {
+	for _, k := range kinds {
 		if strings.HasPrefix(text, k.prefix) {
-			return k.name
+			return k
 		}
 	}
-	return ""
+	return hashKind{}
+}
+
+// read parses a hash of this kind.
+func (k *hashKind) read(text string) (hash, error) {
+	h, err := k.parse(text[len(k.prefix):])
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", k.name, err)
+	}
+	return h, nil
 }
 
 func parseHash(text string) (hash, error) {
-	for _, k := range hashKinds {
-		if rest, ok := strings.CutPrefix(text, k.prefix); ok {
-			h, err := k.parse(rest)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", k.name, err)
-			}
-			return h, nil
-		}
+	if k := kindOf(hashKinds, text); k.name != "" {
+		return k.read(text)
 	}
 	return nil, errors.New("unknown password hash format; create the line with shoal user or mosquitto_passwd (-U hashes a plain file)")
 }
 
-// pbkdf2Hash is PBKDF2 with HMAC-SHA-512 (RFC 8018 §5.2).
+// pbkdf2Hash is PBKDF2 (RFC 8018 §5.2). In password files it has HMAC-SHA-512.
 type pbkdf2Hash struct {
+	digest     func() stdhash.Hash
 	iterations int
 	salt, sum  []byte
 }
 
 func (h *pbkdf2Hash) verify(password []byte) bool {
-	sum, err := pbkdf2.Key(sha512.New, string(password), h.salt, h.iterations, len(h.sum))
+	sum, err := pbkdf2.Key(h.digest, string(password), h.salt, h.iterations, len(h.sum))
 	return err == nil && subtle.ConstantTimeCompare(sum, h.sum) == 1
 }
 
-func parsePBKDF2(text string) (hash, error) {
+func parsePBKDF2(text string) (hash, error) { return parsePBKDF2With(sha512.New, text) }
+
+func parsePBKDF2With(digest func() stdhash.Hash, text string) (hash, error) {
 	iterations, rest, _ := strings.Cut(text, "$")
 	n, err := strconv.Atoi(iterations)
 	if err != nil || n < 1 || n > maxIterations {
@@ -111,7 +121,7 @@ func parsePBKDF2(text string) (hash, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &pbkdf2Hash{n, salt, sum}, nil
+	return &pbkdf2Hash{digest, n, salt, sum}, nil
 }
 
 func makePBKDF2(password []byte) (string, error) {

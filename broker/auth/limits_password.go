@@ -21,6 +21,8 @@ const (
 	// size of the largest digest.
 	minSumBytes = 16
 	maxSumBytes = 64
+	// maxHashBytes is more than the text of any hash with such a salt and sum.
+	maxHashBytes = 512
 	// maxKnownPasswords is how many verified passwords are remembered (≈ 40 bytes each).
 	maxKnownPasswords = 1 << 20
 	// rehashTimeout is how long Load may compute hashes to find passwords that only have a new salt.

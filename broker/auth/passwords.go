@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/cipher"
 	"crypto/hmac"
@@ -43,6 +44,8 @@ type passwordFile struct {
 	users map[string]entry
 	// hashes are the hashes of all users, in the order of the file.
 	hashes []hash
+	// fingerprint is set when it is first needed.
+	fingerprint atomic.Pointer[access.Fingerprint]
 }
 
 type entry struct {
@@ -129,14 +132,36 @@ func parseLine(text string) (string, entry, error) {
 
 // Authenticate is part of access.Authenticator.
 func (p *Passwords) Authenticate(ctx context.Context, c *access.Credentials) (*access.Identity, error) {
-	if !c.HasUsername || c.Method != "" && !c.HasPassword { // the method proves who the user is
+	who, err := p.authenticateKnown(ctx, c)
+	if errors.Is(err, ErrNotMine) {
+		return nil, cmp.Or(runDecoys(ctx, err), ErrNotMine)
+	}
+	return who, err
+}
+
+// HasPasswordLogin reports whether a part that checks passwords has to judge the client.
+func HasPasswordLogin(c *access.Credentials) bool {
+	return c.HasUsername && (c.Method == "" || c.HasPassword) // otherwise the method proves who the user is
+}
+
+// checkPassword refuses passwords that are never right.
+func checkPassword(password []byte) error {
+	if len(password) > maxPasswordBytes {
+		return fmt.Errorf("the password is longer than %d bytes", maxPasswordBytes)
+	}
+	if bytes.IndexByte(password, 0) >= 0 { // some hashes do not distinguish "x" and "x\0"
+		return errors.New("the password has a zero byte")
+	}
+	return nil
+}
+
+// authenticateKnown is Authenticate, but may return an UnknownUser.
+func (p *Passwords) authenticateKnown(ctx context.Context, c *access.Credentials) (*access.Identity, error) {
+	if !HasPasswordLogin(c) {
 		return nil, ErrNotMine
 	}
-	if len(c.Password) > maxPasswordBytes {
-		return nil, fmt.Errorf("%w: the password is longer than %d bytes", access.ErrBadCredentials, maxPasswordBytes)
-	}
-	if bytes.IndexByte(c.Password, 0) >= 0 { // some hashes do not distinguish "x" and "x\0"
-		return nil, fmt.Errorf("%w: the password has a zero byte", access.ErrBadCredentials)
+	if err := checkPassword(c.Password); err != nil {
+		return nil, fmt.Errorf("%w: %w", access.ErrBadCredentials, err)
 	}
 	for { // again if the user's line has changed during the check
 		line, err := p.verify(ctx, c)
@@ -153,16 +178,17 @@ func (p *Passwords) Authenticate(ctx context.Context, c *access.Credentials) (*a
 func (p *Passwords) verify(ctx context.Context, c *access.Credentials) (line string, err error) {
 	f := p.users.Load()
 	e, known := f.users[c.Username]
-	sum := p.digest(c, e.text)
-	if known && p.isRemembered(sum) {
-		return e.text, nil
-	}
-	h := e.hash
-	if !known {
-		h = p.decoyHash(f, c.Username)
-	}
-	if h == nil { // the file has no users
+	switch {
+	case !known && len(f.hashes) == 0:
 		return "", ErrNotMine
+	case !known:
+		return "", &UnknownUser{func(ctx context.Context) error {
+			return spendOn(ctx, p.queue, c, entry{hash: p.decoyHash(f, c.Username)})
+		}}
+	}
+	sum := loginDigest(&p.secret, c, e.text)
+	if p.isRemembered(sum) {
+		return e.text, nil
 	}
 	if err := p.queue.acquire(ctx, c.Peer.Host()); err != nil {
 		return "", fmt.Errorf("check password: %w", err)
@@ -170,14 +196,10 @@ func (p *Passwords) verify(ctx context.Context, c *access.Credentials) (line str
 	defer p.queue.release()
 	// When a node has started, many clients with the same password come at once. One hash is
 	// enough for all of them.
-	if known && p.isRemembered(sum) {
+	if p.isRemembered(sum) {
 		return e.text, nil
 	}
-	ok := h.verify(c.Password)
-	switch {
-	case !known:
-		return "", ErrNotMine
-	case !ok || !c.HasPassword:
+	if !e.hash.verify(c.Password) || !c.HasPassword {
 		return "", access.ErrBadCredentials
 	}
 	p.remember(f, sum)
@@ -188,15 +210,13 @@ func (p *Passwords) verify(ctx context.Context, c *access.Credentials) (line str
 // users exist. It is the hash of a user in the file. Kinds of hashes take different times, so
 // it is always the same one for the same name.
 func (p *Passwords) decoyHash(f *passwordFile, name string) hash {
-	if len(f.hashes) == 0 {
-		return nil
-	}
-	sum := p.digest(&access.Credentials{Username: name}, "")
+	sum := loginDigest(&p.secret, &access.Credentials{Username: name}, "")
 	return f.hashes[binary.BigEndian.Uint64(sum[:])%uint64(len(f.hashes))]
 }
 
-func (p *Passwords) digest(c *access.Credentials, line string) (sum [32]byte) {
-	h := hmac.New(sha256.New, p.secret[:])
+// loginDigest stands for a user, the hash of its password, and the password that a client has sent.
+func loginDigest(key *[32]byte, c *access.Credentials, line string) (sum [32]byte) {
+	h := hmac.New(sha256.New, key[:])
 	for _, part := range [][]byte{[]byte(c.Username), []byte(line), c.Password} {
 		fmt.Fprintf(h, "%d:", len(part))
 		h.Write(part)

@@ -45,6 +45,8 @@ type scramFile struct {
 	// form, and are derived from secret.
 	model  *scramHash
 	secret []byte
+	// fingerprint is set when it is first needed.
+	fingerprint atomic.Pointer[access.Fingerprint]
 }
 
 // scramUser is a line of the file.

@@ -26,8 +26,14 @@ type Event struct {
 	Address netip.AddrPort `json:"address,omitzero"`
 	// Topic is the Topic Name of the message, or the Topic Filter of a subscription.
 	Topic string `json:"topic,omitempty"`
-	// QoS is that of the message or the copy; for a subscription the one that was granted.
+	// QoS is that of the message or the copy; for a subscription the one that was granted, or
+	// the one that was requested if it is refused.
 	QoS uint8 `json:"qos,omitempty"`
+	// Retain and Expires say that a client's message has RETAIN, or a Message Expiry Interval.
+	Retain  bool `json:"retain,omitempty"`
+	Expires bool `json:"expires,omitempty"`
+	// Code is the Reason Code of MQTT 5 for a refusal, whichever version the client speaks.
+	Code uint8 `json:"code,omitempty"`
 	// PacketID is the Packet Identifier, 0 for none.
 	PacketID uint16 `json:"packet_id,omitempty"`
 	// Shard is the shard that did it, such as "shard-1".
@@ -35,8 +41,8 @@ type Event struct {
 	// Target is the node to which a message was forwarded.
 	Target string `json:"target,omitempty"`
 	// Reason says in words why or how it happened. Events that are kept have a fixed text for
-	// each reason: a number in the text would keep repeats from being merged (see Count). The command shoal
-	// explain finds causes by words in it: see causes.go of package explain.
+	// each reason: a number in the text would keep repeats from being merged (see Count). Programs may
+	// compare it with the constants of reasons.go.
 	Reason string `json:"reason,omitempty"`
 	// Count is how often it happened since First. In events of a watch it is the number of
 	// messages or subscribers that the event stands for. 0 means 1.
@@ -53,6 +59,7 @@ const (
 	Refuse      Kind = "refuse"      // CONNECT or the connection was refused
 	Disconnect  Kind = "disconnect"  // the connection ended; Reason says who ended it and why
 	Takeover    Kind = "takeover"    // another connection with the same Client Identifier took the session
+	Will        Kind = "will"        // the accepted CONNECT had a Will for Topic
 	Subscribe   Kind = "subscribe"   // a subscription was made
 	Unsubscribe Kind = "unsubscribe" // a subscription ended
 	Publish     Kind = "publish"     // a client published a message that it may publish

@@ -16,7 +16,7 @@ const (
 	// kept.
 	maxPartitionEvents = 64
 	maxPartitionBytes  = 16 << 10
-	// maxHistoryBytes is the most memory that all partitions take: 2.4 MiB.
+	// maxHistoryBytes is the most memory that all partitions take: 2.5 MiB.
 	maxHistoryBytes = numPartitions * (maxPartitionBytes + maxPartitionEvents*slotBytes)
 	slotBytes       = int(unsafe.Sizeof(slot{})) + 8
 )

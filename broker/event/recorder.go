@@ -24,14 +24,20 @@ var ErrTooMany = errors.New("too many traces are running on this node: wait unti
 type Recorder struct {
 	node    string // immutable
 	history history
+	// declared has the events that Declared returns. They are many, and would displace those of history.
+	declared  history
+	published *publications // immutable
 	// watches is nil while there is no watch. A list is immutable; mu guards its replacement.
 	watches atomic.Pointer[[]*watch]
 	mu      sync.Mutex
+
+	observer atomic.Pointer[Observer] // nil for none
 }
 
 // New returns the Recorder of a node.
 func New(node string) *Recorder {
-	return &Recorder{node: node, history: history{seed: maphash.MakeSeed()}}
+	seed := maphash.MakeSeed()
+	return &Recorder{node: node, history: history{seed: seed}, declared: history{seed: seed}, published: &publications{seed: seed, began: time.Now()}}
 }
 
 // Watched reports whether there is a watch. Callers check it before they build an Event of a kind
@@ -44,7 +50,8 @@ func (r *Recorder) Note(e Event) {
 		return
 	}
 	watches, keep := r.watches.Load(), e.Kind.IsKept()
-	if watches == nil && !keep {
+	declares := e.Kind == Will || e.Kind == Subscribe && e.Reason != Resubscribed
+	if watches == nil && !keep && !declares {
 		return
 	}
 	if e.Time.IsZero() {
@@ -61,6 +68,8 @@ func (r *Recorder) Note(e Event) {
 	}
 	if keep {
 		r.history.add(&e)
+	} else if declares {
+		r.declared.add(&e)
 	}
 }
 
@@ -75,12 +84,20 @@ func (r *Recorder) Recent(f Filter) []Event {
 	return events
 }
 
+// Declared returns the latest new subscriptions and Wills that a valid filter selects, in no order.
+func (r *Recorder) Declared(f Filter) []Event {
+	if r == nil {
+		return nil
+	}
+	return r.declared.matching(&f)
+}
+
 // Bytes returns the memory that events use now.
 func (r *Recorder) Bytes() int {
 	if r == nil {
 		return 0
 	}
-	n := r.history.size()
+	n := r.history.size() + r.declared.size() + r.published.size()
 	if watches := r.watches.Load(); watches != nil {
 		for _, w := range *watches {
 			n += w.size()

@@ -90,6 +90,15 @@ func (c *Conn) Receive(timeout time.Duration) (packet.Packet, error) {
 	}
 }
 
+// Unread makes Receive return the packets before all others.
+func (c *Conn) Unread(packets ...packet.Packet) {
+	var b []byte
+	for _, p := range packets {
+		b = p.Append(b, c.Version)
+	}
+	c.buf, c.n = append(b, c.buf...), len(b)+c.n
+}
+
 // fill reads once from the network into buf, which it grows if it is full.
 func (c *Conn) fill() error {
 	if c.n == len(c.buf) {

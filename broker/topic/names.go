@@ -16,9 +16,17 @@ import "strings"
 // is no progress. If yield ends the visit, more is false.
 func (t *Trie[V]) MatchNamesAfter(filter, after string, work int, yield func(name string, v V) bool) (place string, more bool) {
 	w := &walk[V]{yield: yield, left: work}
-	t.root.matchNames(filter, cursor{below, after}, true, w)
+	if filter == Everything {
+		t.root.matchNames("#", cursor{below, after}, false, w)
+	} else {
+		t.root.matchNames(filter, cursor{below, after}, true, w)
+	}
 	return w.place, w.stopped
 }
+
+// Everything makes MatchNamesAfter visit all names, also those that begin with $. It is not a valid
+// Topic Filter, so no client can use it.
+const Everything = "$#"
 
 // walk is the state of one call of MatchNamesAfter.
 type walk[V any] struct {

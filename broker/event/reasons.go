@@ -1,0 +1,46 @@
+package event
+
+// These are the values of Event.Reason from which shoal explain finds causes. Nodes of other releases
+// send them too, so their texts must not change. Package cluster/shard is pure and cannot import this
+// one; it has its own copies of the texts about queues and sessions.
+const (
+	// Reasons of Drop and Expire.
+
+	LostOldest   = "the queue was full, so the oldest message was dropped"
+	LostNew      = "the queue was full, so the new message was dropped"
+	LostRejected = "the queue was full, so the new message was dropped, and its publisher was told"
+	LostTooLarge = "it was too large for the client"
+	LostSlow     = "the client did not read fast enough"
+	LostMemory   = "the node was short of memory, and the client did not read fast enough"
+	LostClosed   = "the connection ended before the client had it"
+	LostExpired  = "its Message Expiry Interval had passed"
+	LostRefused  = "the client answered it with an error"
+	LostDetached = LostQoS0 + "the subscriber was not connected any more"
+	// LostQoS0 begins the reasons for which a message of QoS 0 is lost in the cluster.
+	LostQoS0 = "QoS 0, and "
+
+	// Reasons of End.
+
+	EndedByExpiry = "the client was away for longer than its Session Expiry Interval"
+	EndedByStart  = "the client connected with Clean Start"
+	EndedByClient = "the client disconnected with a Session Expiry Interval of 0"
+
+	// Reasons of Deny for a message. A PUBLISH that ends the connection has the text of its error.
+
+	DeniedPublish  = "not authorized to publish to it"
+	DeniedPayload  = "the payload is larger than max-payload-bytes"
+	DeniedPacket   = "the packet is larger than max-packet-bytes, so the connection was closed"
+	DeniedReserved = "only the server publishes to topics below $SYS and $share"
+
+	// Reasons of Deny for a subscription. Older releases look for "subscri" in them.
+
+	DeniedSubscribe    = "the client may not subscribe to it"
+	DeniedFilter       = "the filter of the subscription is not valid"
+	DeniedFilterLength = "the filter of the subscription exceeds the limit for length or levels"
+	DeniedNoRoom       = "there is no room for another subscription"
+
+	// Resubscribed is the reason of a Subscribe that has changed no filter.
+	Resubscribed = "replaces an earlier subscription"
+	// ClientDisconnected is the reason of a Disconnect after the client has sent DISCONNECT.
+	ClientDisconnected = "client disconnected"
+)

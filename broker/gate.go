@@ -1,0 +1,117 @@
+package broker
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/access"
+)
+
+// This file makes clients wait while their access.Gate is closed. That happens for a moment between
+// the removal of a user and the end of its connections, and while this node has no lease. Refusing
+// the packets and deliveries instead would lose messages of users who were not removed.
+
+// gateRetryInterval is how often closed gates are tried again.
+const gateRetryInterval = 100 * time.Millisecond
+
+// gate is the access.Gate of a connection.
+type gate struct {
+	proof   access.Gate
+	waiting atomic.Bool // retryGate is due
+}
+
+// gateOf returns the Gate of an identity, nil if it has none. who may be nil.
+func gateOf(who *access.Identity) access.Gate {
+	if who == nil {
+		return nil
+	}
+	g, _ := who.Proof.(access.Gate)
+	return g
+}
+
+// isGated reports whether the client must not be served now. If so, retryGate is called later.
+func (c *conn) isGated() bool { return c.gate != nil && c.waitsAtGate() }
+
+func (c *conn) waitsAtGate() bool {
+	if c.gate.proof.IsOpen() {
+		return false
+	}
+	if !c.gate.waiting.Swap(true) {
+		c.broker.gateRetries.add(c.retryGate)
+	}
+	return true
+}
+
+// retryGate disconnects the client if its proof was withdrawn, and otherwise goes on with what has waited.
+func (c *conn) retryGate() {
+	c.gate.waiting.Store(false)
+	if c.gate.proof.Check() != nil {
+		c.closeIfRevoked()
+		c.abandonPending()
+	}
+	c.io.Lock()
+	if c.io.Freed() {
+		c.io.Unlock()
+		return
+	}
+	c.resumePending()
+	c.sendWaiting()
+	c.unlockAndReport()
+}
+
+// delaysConnack reports whether CONNACK has to wait for the client's gate. If so, it calls retry later.
+// If the proof was withdrawn while the session was being opened, it ends the connection. It is too late
+// for a CONNACK with an error, because the session has changed.
+func (c *conn) delaysConnack(q *connectRequest, retry func()) bool {
+	g := gateOf(q.identity)
+	if g.IsOpen() || c.phase.Load() != phaseOpening {
+		return false
+	}
+	if err := g.Check(); err != nil {
+		c.recordRefusal(q, err)
+		c.closeWithoutConnack(err.Error())
+		return false
+	}
+	c.io.Lock()
+	c.io.Hold()
+	c.io.Unlock()
+	c.broker.gateRetries.add(func() { c.broker.hub.Later(&c.io, retry) })
+	return true
+}
+
+// gateRetries calls functions after gateRetryInterval at most. Safe for concurrent use.
+type gateRetries struct {
+	mu   sync.Mutex
+	due  []func()
+	some chan struct{} // has room for one signal
+}
+
+func (r *gateRetries) add(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.due = append(r.due, f)
+	select {
+	case r.some <- struct{}{}:
+	default:
+	}
+}
+
+// run calls the functions until done is closed.
+func (r *gateRetries) run(done <-chan struct{}) {
+	for {
+		select {
+		case <-r.some:
+		case <-done:
+			return
+		}
+		time.Sleep(gateRetryInterval)
+		r.mu.Lock()
+		due := r.due
+		r.due = nil
+		r.mu.Unlock()
+		for _, f := range due {
+			f()
+		}
+	}
+}
