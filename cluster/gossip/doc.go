@@ -30,8 +30,9 @@
 //
 // # Goroutines and locks
 //
-// There are two goroutines: one joins other nodes, and one announces new metadata. They end
-// with Close, which closes the connections that they wait on. memberlist has its own
+// There are three goroutines: one joins other nodes, one broadcasts new metadata, and one
+// delivers it to each member. They end with Close, which closes the connections that they
+// wait on. memberlist has its own
 // goroutines; its timers may still fire after Close. memberlist calls the event handlers
 // while it holds its locks. So they only change the table under table.mu, log, and call
 // OnChange.

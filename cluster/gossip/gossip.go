@@ -58,17 +58,18 @@ type Config struct {
 // one. What is known of the members belongs to table.
 type Gossip struct {
 	*table
-	log      *slog.Logger
-	list     *memberlist.Memberlist
-	addr     string
-	keyring  *memberlist.Keyring // nil without keys
-	events   *events
-	updated  chan struct{}   // receives when the metadata has changed
-	stop     context.Context // done once Close was called
-	cancel   context.CancelFunc
-	wg       sync.WaitGroup
-	once     sync.Once
-	closeErr error // the result of Close
+	log       *slog.Logger
+	list      *memberlist.Memberlist
+	addr      string
+	keyring   *memberlist.Keyring // nil without keys
+	events    *events
+	updated   chan struct{}   // receives when the metadata has changed
+	broadcast chan struct{}   // receives when memberlist has the changed metadata
+	stop      context.Context // done once Close was called
+	cancel    context.CancelFunc
+	wg        sync.WaitGroup
+	once      sync.Once
+	closeErr  error // the result of Close
 }
 
 // Start listens and begins to join other nodes. It does not wait for them.
@@ -100,11 +101,12 @@ func Start(c Config) (*Gossip, error) {
 	}
 	g := &Gossip{
 		table: t, log: c.Log, list: list, addr: net.JoinHostPort(mc.BindAddr, strconv.Itoa(mc.BindPort)), keyring: mc.Keyring,
-		events: e, updated: make(chan struct{}, 1), stop: stop, cancel: cancel,
+		events: e, updated: make(chan struct{}, 1), broadcast: make(chan struct{}, 1), stop: stop, cancel: cancel,
 	}
 	j := &joiner{targets: c.Join, port: mc.BindPort, list: list, table: t, log: c.Log}
 	g.wg.Go(func() { j.run(stop) })
 	g.wg.Go(g.announce)
+	g.wg.Go(g.deliver)
 	return g, nil
 }
 
@@ -153,10 +155,7 @@ func (g *Gossip) SetMeta(m Meta) {
 		return
 	}
 	g.setMeta(m, encoded)
-	select {
-	case g.updated <- struct{}{}:
-	default:
-	}
+	signal(g.updated)
 }
 
 // SetKeys replaces the keys. The Gossip must have been started with keys.
@@ -177,22 +176,6 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 		}
 	}
 	return nil
-}
-
-// announce sends changed metadata to the other nodes.
-func (g *Gossip) announce() {
-	for {
-		select {
-		case <-g.updated:
-			// The metadata is queued when UpdateNode returns, even if the error says that
-			// it has not been sent yet.
-			if err := g.list.UpdateNode(updateTimeout); err != nil {
-				g.log.Debug("could not announce this node through gossip", "err", err)
-			}
-		case <-g.stop.Done():
-			return
-		}
-	}
 }
 
 // Close tells the other nodes that this node leaves, and stops. It waits until one of them

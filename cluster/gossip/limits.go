@@ -25,6 +25,8 @@ const (
 	// updateTimeout limits how long UpdateNode waits until new metadata has been sent. It
 	// is short because nothing depends on that; 0 would mean no limit to memberlist.
 	updateTimeout = time.Millisecond
+	// deliverDelay is the time between changed metadata and its exchange with each member, and between two attempts.
+	deliverDelay = time.Second
 	// leaveTimeout limits how long Close waits until the others have been told that this
 	// node leaves. memberlist stops after 4 datagrams (8 from 10 nodes on), of which it
 	// sends up to 3 every 0.15 s. With a single peer that takes 0.6 s.

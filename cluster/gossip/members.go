@@ -206,6 +206,16 @@ func (t *table) heardAt(node, rpcAddr string) (addrs []string) {
 	return addrs
 }
 
+// ownAddr returns the gossip address that this node advertises.
+func (t *table) ownAddr() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.members[t.name]; e != nil {
+		return e.addr
+	}
+	return ""
+}
+
 // liveAddrs returns the gossip addresses of living members, including this node's.
 func (t *table) liveAddrs() map[string]bool {
 	t.mu.Lock()
