@@ -78,6 +78,7 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	if i.Raft, err = raft.NewRaft(c.raft(notify), &fsm{replica: g, installs: c.State.Installs()}, c.Logs, c.Logs, c.State.SnapshotStore(), i.transport); err != nil {
 		return nil, nil, err
 	}
+	i.transport.SetSponsor(i.sponsor)
 	i.transport.SetLog(i.LastIndex, maxAppendEntries)
 	i.transport.OnBeat(func() { i.VerifyLeader() })
 	i.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {

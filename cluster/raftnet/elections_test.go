@@ -145,8 +145,11 @@ func TestTurnIsTaken(t *testing.T) {
 		e.setVoters(1, servers("abcde"))
 		e.setLeader(1, 2, "a")
 		e.setLeader(1, tc.term, tc.leader)
-		if got := e.followedBefore(1, 3); got != tc.want {
+		if got := e.followedBefore(1, 3, "b"); got != tc.want {
 			t.Errorf("%s: it replaces %q, want %q", tc.name, got, tc.want)
+		}
+		if got := e.followedBefore(1, 3, "f"); got != "" {
+			t.Errorf("%s: a server without a vote replaces %q", tc.name, got)
 		}
 	}
 }

@@ -71,11 +71,12 @@ func (t *Transport) passTurn(to string, term uint64) {
 }
 
 // followedBefore returns the leader that this server still follows from a term before this one; "" if it has
-// voted since, stands itself, or knows a newer leader.
-func (e *elections) followedBefore(group uint32, term uint64) (leader string) {
+// voted since, stands itself, or knows a newer leader. It is also "" if self, this server, is no voter: the
+// candidate may have missed that, and raft would let self lead.
+func (e *elections) followedBefore(group uint32, term uint64, self string) (leader string) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	if l := e.leaders[group]; l != nil && l.term < term {
+	if l := e.leaders[group]; l != nil && l.term < term && slices.Contains(l.voters, self) {
 		return l.leader
 	}
 	return ""
@@ -85,7 +86,7 @@ func (e *elections) followedBefore(group uint32, term uint64) (leader string) {
 // vote because of another request, whose answer is not recorded yet. So takeTurn waits a moment first.
 func (m *Mux) takeTurn(candidate string, term uint64, t *Transport) {
 	time.Sleep(votePollInterval)
-	if leader := m.elections.followedBefore(t.group, term); leader != "" && !m.elections.abstains.Load() {
+	if leader := m.elections.followedBefore(t.group, term, m.identity.self); leader != "" && !m.elections.abstains.Load() {
 		m.log.Info("a candidate lacks log entries: starting an election", "peer", candidate, "group", t.group)
 		m.replaceLeader(leader, t)
 	}

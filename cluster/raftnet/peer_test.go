@@ -290,6 +290,30 @@ func TestFastPathOnlyWhenSettled(t *testing.T) {
 	beat(2, fast)
 }
 
+// TestCloseWaitsForFastPath: the storage is closed after the Transport, and raft's handler may still write to it.
+func TestCloseWaitsForFastPath(t *testing.T) {
+	a, b := pair(t, nil)
+	tr := b.mux.Group(1)
+	answerAll(b, agree)
+	await(t, "the first heartbeat", func() bool { return heartbeat(a, "b/d2", 1) == nil })
+	entered, release, closed := make(chan struct{}, 1), make(chan struct{}), make(chan error, 1)
+	defer close(release)
+	tr.SetHeartbeatHandler(func(raft.RPC) {
+		select {
+		case entered <- struct{}{}:
+		default:
+		}
+		<-release
+	})
+	await(t, "the fast path", func() bool { return heartbeat(a, "b/d2", 1) != nil && len(entered) > 0 })
+	go func() { closed <- tr.Close() }()
+	select {
+	case <-closed:
+		t.Error("Close has returned while the handler runs")
+	case <-time.After(100 * time.Millisecond):
+	}
+}
+
 func TestPipelineBreak(t *testing.T) {
 	for name, breakIt := range map[string]func(a, b *member){
 		"peer dies":        func(a, b *member) { b.srv.Stop() },

@@ -22,14 +22,40 @@ type receiver struct {
 	installs atomic.Int32 // how many snapshots of leaders are being served
 	// heartbeat is raft's handler for the fast path.
 	heartbeat atomic.Pointer[func(raft.RPC)]
+	// inFastPath is read-locked while that handler runs.
+	inFastPath sync.RWMutex
 	// withholdsVotes is the argument of WithholdVotes.
 	withholdsVotes atomic.Pointer[func() bool]
+	// sponsor is the argument of SetSponsor.
+	sponsor atomic.Pointer[Sponsor]
 }
 
 var errNoVote = errors.New("this server has deleted its replica of the group, and does not vote until it has caught up")
 
 // WithholdVotes refuses the requests for votes and pre-votes as long as while returns true.
 func (r *receiver) WithholdVotes(while func() bool) { r.withholdsVotes.Store(&while) }
+
+// Sponsor returns the ID by which raft is to judge whether a candidate is a voter. The other
+// arguments describe the candidate's last entry.
+type Sponsor func(candidate raft.ServerID, lastTerm, lastIndex uint64) raft.ServerID
+
+// SetSponsor replaces the ID in requests for votes and pre-votes. Raft uses it only to look the candidate up
+// in its configuration: the vote itself goes to the request's address.
+func (r *receiver) SetSponsor(s Sponsor) { r.sponsor.Store(&s) }
+
+// askSponsor applies the Sponsor to a request, if it is one for a vote or a pre-vote.
+func (r *receiver) askSponsor(cmd any) {
+	sponsor := r.sponsor.Load()
+	if sponsor == nil {
+		return
+	}
+	switch req := cmd.(type) {
+	case *raft.RequestVoteRequest:
+		req.ID = []byte((*sponsor)(raft.ServerID(req.ID), req.LastLogTerm, req.LastLogIndex))
+	case *raft.RequestPreVoteRequest:
+		req.ID = []byte((*sponsor)(raft.ServerID(req.ID), req.LastLogTerm, req.LastLogIndex))
+	}
+}
 
 // Consumer implements raft.Transport.
 func (r *receiver) Consumer() <-chan raft.RPC { return r.consumer }
@@ -56,6 +82,7 @@ func (r *receiver) serve(ctx context.Context, kind Kind, cmd any, data io.Reader
 	if while := r.withholdsVotes.Load(); while != nil && (kind == KindVote || kind == KindPreVote) && (*while)() {
 		return raft.RPCResponse{}, errNoVote
 	}
+	r.askSponsor(cmd)
 	if kind == KindSnapshot {
 		r.installs.Add(1)
 		defer r.installs.Add(-1)
@@ -64,7 +91,9 @@ func (r *receiver) serve(ctx context.Context, kind Kind, cmd any, data io.Reader
 	rpc := raft.RPC{Command: cmd, Reader: data, RespChan: answer}
 	fast, candidacies := r.fastPath(kind, cmd)
 	if fast != nil {
-		fast(rpc)
+		if !r.runFast(fast, rpc) {
+			return raft.RPCResponse{}, errNotOpen
+		}
 	} else {
 		select {
 		case <-r.retired:
@@ -107,6 +136,17 @@ func (r *receiver) fastPath(kind Kind, cmd any) (func(raft.RPC), uint64) {
 		}
 	}
 	return nil, candidacies
+}
+
+// runFast calls raft's heartbeat handler, unless the Transport is closed.
+func (r *receiver) runFast(handle func(raft.RPC), rpc raft.RPC) bool {
+	r.inFastPath.RLock()
+	defer r.inFastPath.RUnlock()
+	if r.ctx.Err() != nil {
+		return false
+	}
+	handle(rpc)
+	return true
 }
 
 // startElection makes raft start an election. It sends raft a TimeoutNow, as a leader does when it

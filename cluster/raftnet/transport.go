@@ -61,7 +61,11 @@ func newTransport(m *Mux, group uint32) *Transport {
 // Mux.Group opens the group anew.
 func (t *Transport) Close() error {
 	t.mux.remove(t)
+	// raft's Shutdown does not wait for the heartbeat handler. One that sees the state Shutdown stores its term, and
+	// panics if the storage is closed by then.
+	t.inFastPath.Lock()
 	t.cancel() // also ends idle streams, whose contexts are derived from it
+	t.inFastPath.Unlock()
 	t.streams.forget()
 	return nil
 }
