@@ -18,6 +18,7 @@ type Checkpoint struct {
 	routes    *routes
 	pageRows  int // how many rows of routes are encoded in one hold of the lock
 	smallRows []row
+	users     usersCheckpoint
 	// todo are the filters to write. The list is not changed any more.
 	todo nameList
 	// lastEncoded is the highest filter already encoded; Write goes in ascending order.
@@ -55,9 +56,7 @@ func (c *Checkpoint) Write(rows Rows, lock func(func())) error {
 		}
 	}
 	// Ascending keys suit the B+tree. todo may be read without the lock.
-	todo := slices.Concat(c.todo...)
-	slices.Sort(todo)
-	for page := range slices.Chunk(slices.Compact(todo), c.pageRows) {
+	for page := range slices.Chunk(c.todo.sorted(), c.pageRows) {
 		var encoded []row
 		lock(func() { encoded = c.encode(page) })
 		for _, r := range encoded {
@@ -66,7 +65,14 @@ func (c *Checkpoint) Write(rows Rows, lock func(func())) error {
 			}
 		}
 	}
-	return nil
+	return c.users.write(rows)
+}
+
+// sorted returns the names in order, each once.
+func (l nameList) sorted() []string {
+	names := slices.Concat(l...)
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func put(rows Rows, r row) error {
@@ -112,6 +118,7 @@ func (c *Checkpoint) Done(err error) {
 	c.routes.frozen = nil
 	if err != nil {
 		c.routes.dirty = slices.Concat(c.todo, c.routes.dirty)
+		c.users.retry()
 	}
 }
 

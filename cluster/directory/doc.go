@@ -1,7 +1,8 @@
 // Package directory is the replicated directory: what every node has to know about the
 // cluster. It owns the cluster's id and version, the nodes and which of their processes are
 // alive, where the replicas of each shard are, which shard a Client Identifier or a Topic
-// Name belongs to, the bans that operators have set, and the routes: for each Topic Filter,
+// Name belongs to, the bans that operators have set, the users with their groups and access
+// rules (Users), and the routes: for each Topic Filter,
 // the shards with durable subscribers and the processes with transient ones.
 //
 // Machine is that state. It is pure: a function of the entries applied, without a clock of its own,

@@ -38,6 +38,7 @@ var proposalKinds = stream.NewKinds(
 	// Since format 13.
 	newProposalKind("tick", (*shoalpb.Proposal).GetTick, noCheck, (*machine).applyTick),
 	newProposalKind("set_replicas", (*shoalpb.Proposal).GetSetReplicas, noCheck, (*machine).applySetReplicas),
+	newProposalKind("change_users", (*shoalpb.Proposal).GetChangeUsers, noCheck, (*machine).applyChangeUsers),
 )
 
 var commandKinds = stream.NewKinds(

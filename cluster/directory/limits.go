@@ -34,6 +34,22 @@ const (
 	// sentence.
 	maxBanBytes = 4096
 
+	// maxUsers limits the users. Every node has all of them in memory, and reads them when it starts.
+	maxUsers = 5_000_000
+
+	// maxRecentUserChanges is how many changes of users are remembered, so that a repeated one is
+	// recognized. It takes about a second to make as many.
+	maxRecentUserChanges = 1024
+
+	// userTreeDegree gives the nodes of the trees of users up to 63 items: a change copies four nodes of
+	// 1 KiB among a million users.
+	userTreeDegree = 32
+
+	// userOverheadBytes and groupOverheadBytes are the memory of an item's place in its tree, whose nodes
+	// are half full after an import in order, and of the rounding of its allocation.
+	userOverheadBytes  = 48
+	groupOverheadBytes = 96
+
 	// maxKeyBytes is the longest Topic Filter that serves as the key of its row; longer ones
 	// are stored under a hash. A key of a state file may have 16 KiB, but short keys keep
 	// its tree flat.

@@ -19,7 +19,7 @@ const life = 1
 type Machine struct{ *machine }
 
 // machine is the state behind a Machine. Nodes, fences, placements and transfers change together,
-// so they are one type, with one file of methods each. routes and bans stand alone and do not refer
+// so they are one type, with one file of methods each. routes, bans and users stand alone and do not refer
 // back to it. The owner's lock guards all fields.
 type machine struct {
 	applied uint64
@@ -54,6 +54,7 @@ type machine struct {
 	streams *stream.In
 	routes  *routes
 	bans    bans
+	users   *userTable
 
 	// sweepPage and checkpointPage are the constants of limits.go, or less in tests.
 	sweepPage      int
@@ -63,7 +64,7 @@ type machine struct {
 // New returns the directory of a cluster that has not been created yet.
 func New() *Machine {
 	return &Machine{&machine{
-		nodes: nodeTable{}, streams: stream.NewIn(Group, life), routes: newRoutes(),
+		nodes: nodeTable{}, streams: stream.NewIn(Group, life), routes: newRoutes(), users: newUserTable(),
 		sweepPage: sweepPage, checkpointPage: checkpointPage,
 	}}
 }

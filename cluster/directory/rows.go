@@ -27,6 +27,10 @@ const (
 	bucketRoutes    = "routes"    // Topic Filter (routeKey): RouteRow
 	bucketStreams   = "streams"   // one row: StreamsRow
 	bucketBans      = "bans"      // one row: BansRow; none before the first ban
+	// These are empty before the first user or rule.
+	bucketUsers     = "users"      // name: UserRow
+	bucketRules     = "rules"      // rulesKeyPrefix and the group: RulesRow
+	bucketUserState = "user-state" // one row: UsersRow
 )
 
 // rowFormat is the version of all rows.

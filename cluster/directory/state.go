@@ -17,10 +17,12 @@ import (
 // The caller then calls Write and Done. Freeze abandons the former checkpoint if that is
 // not done.
 func (m *machine) Freeze() *Checkpoint {
-	return newCheckpoint(m.routes, m.smallRows(m.applied), m.checkpointPage)
+	c := newCheckpoint(m.routes, m.smallRows(m.applied), m.checkpointPage)
+	c.users = m.users.freeze()
+	return c
 }
 
-// smallRows returns all rows except those of routes. There are only a few.
+// smallRows returns all rows except those of routes, users and rules. There are only a few.
 func (m *machine) smallRows(applied uint64) []row {
 	return slices.Concat(
 		[]row{
@@ -30,6 +32,7 @@ func (m *machine) smallRows(applied uint64) []row {
 		m.nodeRows(),
 		m.placementRows(),
 		m.bans.rows(),
+		m.users.rows(),
 	)
 }
 
@@ -46,7 +49,7 @@ func (m *machine) clusterRow(applied uint64) *shoalpb.DirectoryRow {
 
 // Digest returns a hash of the replicated state. It is the same on all replicas that
 // applied the same entries. It does not contain Applied, because not every replica applies
-// raft's own entries. It reads all routes.
+// raft's own entries. It reads all routes and users.
 func (m *machine) Digest() [32]byte {
 	h := sha256.New()
 	var buf []byte
@@ -61,6 +64,7 @@ func (m *machine) Digest() [32]byte {
 		add(r)
 	}
 	m.routes.eachRow(add)
+	m.users.eachRow(add)
 	return [32]byte(h.Sum(nil))
 }
 
@@ -94,6 +98,9 @@ func (m *machine) Restore(scan func(bucket string, fn func(k, v []byte) error) e
 		{bucketNodes, m.loadNode},
 		{bucketPlacement, m.loadPlacement},
 		{bucketBans, m.bans.load},
+		{bucketUsers, m.users.loadUser},
+		{bucketRules, m.users.loadRules},
+		{bucketUserState, m.users.loadState},
 		{bucketRoutes, func(k, v []byte) error { return m.routes.load(k, v, known, m.isFenced) }},
 	} {
 		err := scan(b.bucket, func(k, v []byte) error {

@@ -55,6 +55,7 @@ const FormatTaken = 12
 //     complete even if its queue overflows.
 //   - Subscriptions with a Subscription Identifier may get their own copies of a message.
 //   - Shards keep the sessions of connectors, and entries have their leader's wall time.
+//   - The directory keeps users, their groups and access rules.
 const FormatFlow = 13
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

@@ -1,0 +1,163 @@
+package directory
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/google/btree"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Users has the users, groups and access rules at one revision. It does not change, so it can be
+// read without a lock for any length of time. It shares its memory with the other revisions: a
+// change copies only one path of a tree.
+type Users struct {
+	revision, lastEdit, rulesRevision uint64
+
+	// users has for each user the name, a zero byte and the UserRow. One string takes a third of the
+	// memory of a decoded user, and the garbage collector need not look into it.
+	users *btree.BTreeG[string]
+	// groups has those with members or rules. The rules for everybody are the group without a name.
+	groups *btree.BTreeG[UserGroup]
+
+	allowing int // how many lists of rules allow a topic
+	bytes    int
+}
+
+// UserGroup is a group of users.
+type UserGroup struct {
+	Name    string
+	Members int
+	// Rules is read-only, and nil if there are none.
+	Rules *shoalpb.RuleList
+}
+
+// StoredUser is an encoded user, "" for none. It is another value after each change of the user.
+type StoredUser string
+
+// Decode returns a copy of the user, nil for none.
+func (s StoredUser) Decode() *shoalpb.User { return s.row().GetUser() }
+
+// MayBeIn returns false if the user is not in a group. It is much faster than Decode.
+func (s StoredUser) MayBeIn(group string) bool { return strings.Contains(string(s), group) }
+
+func (s StoredUser) row() *shoalpb.UserRow {
+	if s == "" {
+		return nil
+	}
+	r := &shoalpb.UserRow{}
+	if err := r.UnmarshalVT([]byte(s)); err != nil { // this process has encoded or decoded it before
+		panic(fmt.Sprintf("decode a user: %v", err))
+	}
+	return r
+}
+
+// Revision counts the changes. It is 0 if there has never been a user or a rule.
+func (u *Users) Revision() uint64 { return u.revision }
+
+// LastEdit rises with each change that may concern a connected client. Most new users do not.
+func (u *Users) LastEdit() uint64 { return u.lastEdit }
+
+// RulesRevision rises when the rules of a group or those for everybody change.
+func (u *Users) RulesRevision() uint64 { return u.rulesRevision }
+
+// Count returns the number of users.
+func (u *Users) Count() int { return u.users.Len() }
+
+// Bytes estimates the memory of all users and rules.
+func (u *Users) Bytes() int {
+	return u.bytes + u.users.Len()*userOverheadBytes + u.groups.Len()*groupOverheadBytes
+}
+
+// AllowsTopics reports whether any rule allows a topic.
+func (u *Users) AllowsTopics() bool { return u.allowing > 0 }
+
+// Find returns a user, "" if there is none of this name.
+func (u *Users) Find(name string) (found StoredUser) {
+	u.Each(name, func(first string, s StoredUser) bool {
+		if first == name {
+			found = s
+		}
+		return false
+	})
+	return found
+}
+
+// Each calls f with the users whose names are from or higher, in order, until f returns false.
+func (u *Users) Each(from string, f func(name string, s StoredUser) bool) {
+	u.users.AscendGreaterOrEqual(from, func(item string) bool {
+		name, row, _ := strings.Cut(item, "\x00")
+		return f(name, StoredUser(row))
+	})
+}
+
+// Group returns a group, which is empty if it does not exist. "" names everybody.
+func (u *Users) Group(name string) UserGroup {
+	g, found := u.groups.Get(UserGroup{Name: name})
+	if !found {
+		g.Name = name
+	}
+	return g
+}
+
+// EachGroup is Each for groups.
+func (u *Users) EachGroup(from string, f func(UserGroup) bool) {
+	u.groups.AscendGreaterOrEqual(UserGroup{Name: from}, f)
+}
+
+// The functions below change the Users that belongs to a userTable. Nobody else sees that one.
+
+func newUsers() Users {
+	return Users{
+		users:  btree.NewOrderedG[string](userTreeDegree),
+		groups: btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
+	}
+}
+
+// snapshot returns a copy that later changes of u do not affect. It takes constant time.
+func (u *Users) snapshot() *Users {
+	c := *u
+	c.users, c.groups = u.users.Clone(), u.groups.Clone()
+	return &c
+}
+
+// add adds a user that does not exist. row is its encoded UserRow.
+func (u *Users) add(name string, row []byte, user *shoalpb.User) {
+	item := name + "\x00" + string(row)
+	u.users.ReplaceOrInsert(item)
+	u.count(len(item), user, 1)
+}
+
+func (u *Users) remove(name string, s StoredUser) {
+	item := name + "\x00" + string(s)
+	u.users.Delete(item)
+	u.count(len(item), s.Decode(), -1)
+}
+
+// count adds a user to the sums, or subtracts it if sign is -1.
+func (u *Users) count(bytes int, user *shoalpb.User, sign int) {
+	u.bytes += sign * bytes
+	u.allowing += sign * boolToInt(user.GetRules().GetAllows())
+	for _, name := range user.GetGroups() {
+		g := u.Group(name)
+		g.Members += sign
+		u.putGroup(g)
+	}
+}
+
+func (u *Users) setRules(group string, rules *shoalpb.RuleList) {
+	g := u.Group(group)
+	u.bytes += len(rules.GetRules()) - len(g.Rules.GetRules())
+	u.allowing += boolToInt(rules.GetAllows()) - boolToInt(g.Rules.GetAllows())
+	g.Rules = rules
+	u.putGroup(g)
+}
+
+func (u *Users) putGroup(g UserGroup) {
+	if g.Members == 0 && g.Rules == nil {
+		u.groups.Delete(g)
+	} else {
+		u.groups.ReplaceOrInsert(g)
+	}
+}

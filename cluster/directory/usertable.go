@@ -1,0 +1,217 @@
+package directory
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// UsersChanged is the reason to refuse a ChangeUsers whose base is out of date. Its sender has to
+// read the users again, and decide anew.
+const UsersChanged = "the users have changed meanwhile"
+
+// userTable owns the users and their rules. It knows nothing of hashes or of the language of rules:
+// whoever proposes a change has checked them.
+type userTable struct {
+	working Users
+	current *Users   // a snapshot of working after the last change
+	recent  []uint64 // see shoalpb.UsersRow
+	// dirtyUsers and dirtyRules name the rows that have changed since the last checkpoint.
+	dirtyUsers, dirtyRules nameList
+}
+
+func newUserTable() *userTable {
+	t := &userTable{working: newUsers()}
+	t.current = t.working.snapshot()
+	return t
+}
+
+// NoUsers returns the Users of a cluster that has never had any.
+func NoUsers() *Users { return newUserTable().current }
+
+// Users returns the present users, groups and rules.
+func (m *machine) Users() *Users { return m.users.current }
+
+// UnsavedUsers returns about how many users the next checkpoint will write.
+func (m *machine) UnsavedUsers() int { return len(m.users.dirtyUsers) * filterPage }
+
+// applyChangeUsers returns the reason of a refusal, or "".
+func (m *machine) applyChangeUsers(c *shoalpb.ChangeUsers, _ *Effects) string {
+	t, u := m.users, &m.users.working
+	if slices.Contains(t.recent, c.Id) {
+		return ""
+	}
+	if reason := t.refuse(c); reason != "" {
+		return reason
+	}
+	u.revision++
+	t.recent = append(t.recent[max(0, len(t.recent)+1-maxRecentUserChanges):], c.Id)
+	allowed := u.AllowsTopics()
+	for _, change := range c.Changes {
+		t.change(change)
+	}
+	if allowed != u.AllowsTopics() {
+		u.lastEdit = u.revision
+	}
+	t.current = u.snapshot()
+	return ""
+}
+
+// refuse returns why c cannot be applied, or "".
+func (t *userTable) refuse(c *shoalpb.ChangeUsers) string {
+	u := &t.working
+	// With an older base, c may have been applied already, and its id forgotten.
+	if c.Base > u.revision || u.revision-c.Base > maxRecentUserChanges {
+		return UsersChanged
+	}
+	created, names := 0, make(map[string]bool, len(c.Changes))
+	for _, change := range c.Changes {
+		if len(change.Name)+len(change.Group) > maxKeyBytes || strings.Contains(change.Name, "\x00") || names[change.Name] || change.Create && change.User == nil {
+			return fmt.Sprintf("invalid change of user %.100q", change.Name)
+		}
+		if change.Name == "" {
+			if u.rulesRevision > c.Base {
+				return UsersChanged
+			}
+			continue
+		}
+		if old := u.Find(change.Name).row(); change.Create != (old == nil) || old.GetRevision() > c.Base {
+			return UsersChanged
+		}
+		names[change.Name] = true
+		created += boolToInt(change.Create)
+	}
+	if created > 0 && u.Count()+created > maxUsers {
+		return fmt.Sprintf("the limit of %d users is reached: remove some first", maxUsers)
+	}
+	return ""
+}
+
+func (t *userTable) change(c *shoalpb.UserChange) {
+	u := &t.working
+	if c.Name == "" {
+		u.setRules(c.Group, c.Rules)
+		u.lastEdit, u.rulesRevision = u.revision, u.revision
+		t.dirtyRules.add(c.Group)
+		return
+	}
+	if !c.Create {
+		u.remove(c.Name, u.Find(c.Name))
+		u.lastEdit = u.revision
+	}
+	if c.User != nil {
+		u.add(c.Name, encode(&shoalpb.UserRow{Format: rowFormat, Revision: u.revision, User: c.User}), c.User)
+	}
+	t.dirtyUsers.add(c.Name)
+}
+
+// rows returns the row with the state as a whole. There is none before the first change, because
+// older builds must be able to read the file until then.
+func (t *userTable) rows() []row {
+	u := t.current
+	if u.revision == 0 {
+		return nil
+	}
+	return []row{{bucketUserState, onlyKey, encode(&shoalpb.UsersRow{Format: rowFormat, Revision: u.revision, RulesRevision: u.rulesRevision, Recent: t.recent})}}
+}
+
+func userRow(name string, s StoredUser) row {
+	r := row{bucket: bucketUsers, key: []byte(name)}
+	if s != "" {
+		r.value = []byte(s)
+	}
+	return r
+}
+
+// rulesKeyPrefix begins the keys of bucketRules, because a key must not be empty.
+const rulesKeyPrefix = "/"
+
+func rulesRow(g UserGroup) row {
+	r := row{bucket: bucketRules, key: []byte(rulesKeyPrefix + g.Name)}
+	if g.Rules != nil {
+		r.value = encode(&shoalpb.RulesRow{Format: rowFormat, Rules: g.Rules})
+	}
+	return r
+}
+
+// eachRow calls add with the rows of all users and rules.
+func (t *userTable) eachRow(add func(row)) {
+	t.current.Each("", func(name string, s StoredUser) bool {
+		add(userRow(name, s))
+		return true
+	})
+	t.current.EachGroup("", func(g UserGroup) bool {
+		add(rulesRow(g))
+		return true
+	})
+}
+
+func (t *userTable) loadUser(k, v []byte) error {
+	var r shoalpb.UserRow
+	if err := decode(v, &r); err != nil {
+		return err
+	}
+	if r.User == nil {
+		return errors.New("the row has no user")
+	}
+	t.working.add(string(k), v, r.User)
+	return nil
+}
+
+func (t *userTable) loadRules(k, v []byte) error {
+	var r shoalpb.RulesRow
+	if err := decode(v, &r); err != nil {
+		return err
+	}
+	t.working.setRules(strings.TrimPrefix(string(k), rulesKeyPrefix), r.Rules)
+	return nil
+}
+
+// loadState is called after loadUser and loadRules.
+func (t *userTable) loadState(_, v []byte) error {
+	var r shoalpb.UsersRow
+	if err := decode(v, &r); err != nil {
+		return err
+	}
+	u := &t.working
+	u.revision, u.lastEdit, u.rulesRevision = r.Revision, r.Revision, r.RulesRevision
+	t.recent, t.current = r.Recent, u.snapshot()
+	return nil
+}
+
+// usersCheckpoint is the part of a Checkpoint that has the changed users and rules.
+type usersCheckpoint struct {
+	table        *userTable
+	frozen       *Users
+	users, rules nameList
+}
+
+func (t *userTable) freeze() usersCheckpoint {
+	c := usersCheckpoint{t, t.current, t.dirtyUsers, t.dirtyRules}
+	t.dirtyUsers, t.dirtyRules = nil, nil
+	return c
+}
+
+// write needs no lock.
+func (c *usersCheckpoint) write(rows Rows) error {
+	for _, name := range c.users.sorted() {
+		if err := put(rows, userRow(name, c.frozen.Find(name))); err != nil {
+			return err
+		}
+	}
+	for _, name := range c.rules.sorted() {
+		if err := put(rows, rulesRow(c.frozen.Group(name))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retry leaves the rows to the next checkpoint.
+func (c *usersCheckpoint) retry() {
+	c.table.dirtyUsers = slices.Concat(c.users, c.table.dirtyUsers)
+	c.table.dirtyRules = slices.Concat(c.rules, c.table.dirtyRules)
+}
