@@ -23,6 +23,9 @@ func (l *lifecycle) clusterID() string {
 	return l.cluster
 }
 
+// ClusterID returns the identifier of the node's cluster, "" if it belongs to none yet.
+func (n *Node) ClusterID() string { return n.lifecycle.clusterID() }
+
 // setClusterID notes which cluster the node belongs to.
 func (l *lifecycle) setClusterID(cluster string) {
 	l.mu.Lock()

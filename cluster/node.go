@@ -210,6 +210,7 @@ func (n *Node) openServices() (err error) {
 	})
 	n.control = control.New(control.Config{
 		Settle: n.Links.AcceptSettle, Transfer: n.Links.Leads.AcceptTransfer, RepairAfter: n.config.RepairAfter,
+		DisksStall: n.disksStall,
 		Survey: func(ctx context.Context) control.Survey { // a node stays low until it has 1.5 times the reserve
 			return report.Survey(ctx, n.Reporter, n.config.MinFreeBytes*3/2)
 		},

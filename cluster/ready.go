@@ -19,7 +19,7 @@ func (n *Node) Ready() error {
 	switch {
 	case draining:
 		return errors.New("draining: about to stop")
-	case phase != "":
+	case phase != "" && !n.health.hangs.Load(): // a disk that hangs is why the phase does not end
 		return n.explainNoMajority(errors.New(phase))
 	case n.healthError() != nil:
 		return n.healthError()

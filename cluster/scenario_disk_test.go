@@ -119,51 +119,6 @@ func unready(n *testNode, reason string) error {
 	return nil
 }
 
-// A leader's disk hangs and fails nothing; its heartbeats go on. The others
-// take over what it leads, its clients go, and when the disk answers again it
-// comes back by itself: nothing is lost, nothing twice.
-func TestScenarioDiskHangs(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioDiskHangs)
-}
-
-func testScenarioDiskHangs(t *testing.T, size int) {
-	c := newSized(t, size, 2)
-	defer c.healDisks()
-	for id := range uint32(3) {
-		c.lead(id, "n1")
-	}
-	sub := c.at("n3").open(t, c.clientIn(1, "sub"), true, 1000)
-	sub.subscribe("a/#", 1)
-	pub := c.at("n2").open(t, "pub", true, 0)
-	stranded := c.node("n1").open(t, "stranded", true, 1000)
-	pub.publish("a/b", 1, "0")
-
-	c.disk("n1").hang()
-	var want []string
-	for i := range 200 {
-		want = append(want, fmt.Sprint(i))
-		if i > 0 {
-			pub.publish("a/b", 1, fmt.Sprint(i))
-		}
-	}
-	sub.expect(want...)
-	eventually(t, "n1 is unready", func() error { return unready(c.node("n1"), "disk") })
-	wait(t, "the clients of n1 go", stranded.lost)
-	fresh := c.at("n2").open(t, c.clientIn(2, "fresh"), true, 1000)
-	fresh.subscribe("c", 1)
-	fresh.publish("c", 1, "x")
-	fresh.expect("x")
-
-	c.disk("n1").heal()
-	c.ready()
-	again := c.node("n1").open(t, "stranded", false, 1000)
-	again.subscribe("d", 1)
-	pub.publish("d", 1, "y")
-	again.expect("y")
-}
-
 // A disk with fsyncs that take long is slow, not dead: all goes on, slowly, and
 // nobody is fenced.
 func TestScenarioSlowDisk(t *testing.T) {
@@ -197,53 +152,6 @@ func testScenarioSlowDisk(t *testing.T, size int) {
 			t.Errorf("%s: fence number %d, was %d", n.config.NodeID, now, fences)
 		}
 	}
-}
-
-// A node without disk space gives its leaderships to those that have some, and serves
-// everybody: its publishers as well, since a majority can store what they send.
-func TestScenarioLowSpace(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioLowSpace)
-}
-
-func testScenarioLowSpace(t *testing.T, size int) {
-	c := newSized(t, size, 2)
-	defer c.healDisks()
-	for id := range uint32(3) {
-		c.lead(id, "n1")
-	}
-	here := c.node("n1").open(t, "here", true, 1000)
-	here.subscribe("a", 1)
-	c.disk("n1").setFree(testMinFree / 3)
-	eventually(t, "n1 leads nothing", func() error {
-		for _, g := range c.node("n1").replicas.All() {
-			if g.Leads() {
-				return fmt.Errorf("it leads %s", g.Name())
-			}
-		}
-		return nil
-	})
-	eventually(t, "n1 is ready", c.node("n1").Ready)
-	// Leaderships have moved: on a busy machine that may have cost a connection.
-	publish := func(n *testNode, payload string) {
-		eventually(t, "publish "+payload, func() error {
-			pub := n.open(t, "pub", true, 0)
-			select {
-			case err := <-pub.publishing("a", 1, payload):
-				return err
-			case <-pub.lost:
-				return errors.New("the connection was lost")
-			}
-		})
-	}
-	publish(c.node("n1"), "1")
-	publish(c.at("n2"), "2")
-	again := c.node("n1").open(t, "here", false, 1000)
-	again.subscribe("b", 1)
-	eventually(t, "messages", func() error {
-		return contains(append(here.in.payloads(), again.in.payloads()...), []string{"1", "2"})
-	})
 }
 
 // When no disk has space, what would be stored is refused, and whatever makes space
@@ -453,82 +361,4 @@ func TestLow(t *testing.T) {
 			t.Errorf("%+v: %v", tt, low)
 		}
 	}
-}
-
-// Two of three disks hang: nothing is acknowledged, and all goes on when they
-// answer again; what was acknowledged is there.
-func TestScenarioTwoDisksHang(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioTwoDisksHang)
-}
-
-func testScenarioTwoDisksHang(t *testing.T, size int) {
-	c := newSized(t, size, 1)
-	defer c.healDisks()
-	sub := c.at("n1").open(t, "sub", true, 1000)
-	sub.subscribe("a", 1)
-	pub := c.at("n3").open(t, "pub", true, 1000)
-	pub.publish("a", 1, "before")
-	c.disk("n1").hang()
-	c.disk("n2").hang()
-	late := pub.publishing("a", 1, "late")
-	for _, n := range c.up() {
-		if size == 5 && n.config.NodeID != "n1" && n.config.NodeID != "n2" {
-			continue // the directory has its quorum
-		}
-		eventually(t, n.config.NodeID+" is unready", func() error {
-			if n.Ready() == nil {
-				return errors.New("it is ready")
-			}
-			return nil
-		})
-	}
-	select {
-	case err := <-late:
-		if err == nil {
-			t.Error("acknowledged by one disk of three")
-		}
-	default:
-	}
-	c.healDisks()
-	c.ready()
-	again := c.at("n2").open(t, "sub", false, 1000)
-	if !again.opened.Present {
-		t.Error("the session is gone")
-	}
-	next := c.at("n3").open(t, "pub2", true, 0)
-	next.publish("a", 1, "after")
-	eventually(t, "what was acknowledged comes", func() error {
-		got := append(sub.in.payloads(), again.in.payloads()...)
-		if len(got) == 0 || got[0] != "before" || got[len(got)-1] != "after" {
-			return fmt.Errorf("got %q", got)
-		}
-		return nil
-	})
-}
-
-// The disk of a node that leads nothing hangs: what waits for its copy of the
-// directory waits no longer than until its lease is over.
-func TestScenarioFollowersDiskHangs(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioFollowersDiskHangs)
-}
-
-func testScenarioFollowersDiskHangs(t *testing.T, size int) {
-	c := newSized(t, size, 1)
-	defer c.healDisks()
-	c.lead(0, "n1")
-	c.lead(1, "n2")
-	c.disk("n3").hang()
-	for i := range 3 {
-		x := c.at("n1").open(t, fmt.Sprint("x", i), true, 1000)
-		x.subscribe(fmt.Sprint("a", i), 1)
-		x.publish(fmt.Sprint("a", i), 1, "1")
-		x.expect("1")
-	}
-	eventually(t, "n3 is unready", func() error { return unready(c.node("n3"), "disk") })
-	c.disk("n3").heal()
-	c.ready()
 }

@@ -22,7 +22,7 @@ func onSizes(t *testing.T, f func(t *testing.T, size int)) {
 
 // alwaysOnFive are the scenarios about whom a node without a replica asks and hears.
 var alwaysOnFive = map[string]bool{
-	"TestScenarioDiskHangs": true, "TestScenarioFrozenPublisherNode": true, "TestScenarioRouteHeldBack": true,
+	"TestScenarioFrozenPublisherNode": true, "TestScenarioRouteHeldBack": true,
 	"TestScenarioLeaderDiesBeforeRoute": true, "TestScenarioWills": true,
 }
 

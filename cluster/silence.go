@@ -25,8 +25,8 @@ import (
 //
 // Silence helps only if the others can go on without this node. If they cannot, because there are none,
 // or too many are down, or their disks pause too, it would only end all leases. So the node goes on
-// with its heartbeats, which need no disk. Everybody keeps their leases and clients, and
-// acknowledgements wait for as long as the disk takes.
+// with its heartbeats, which need no disk. Everybody keeps their leases and clients, also with a copy of the
+// directory that is behind, and acknowledgements wait for as long as the disk takes.
 
 var errDiskHangs = errors.New("the disk of this node does not answer")
 
@@ -137,10 +137,10 @@ type voterDisk struct {
 
 type voterDisks []voterDisk
 
-// voterDisks returns the voters of the directory, or none if no disk hangs.
+// voterDisks returns the voters of the directory, or none if no disk stalls.
 func (n *Node) voterDisks() (voters voterDisks) {
 	members := n.gossip.Members()
-	if !n.health.hangs.Load() && !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Hangs }) {
+	if !n.health.stalls.Load() && !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.Stalls || m.Hangs }) {
 		return nil
 	}
 	for _, node := range n.directoryVoters() {
@@ -153,6 +153,13 @@ func (n *Node) voterDisks() (voters voterDisks) {
 		voters = append(voters, v)
 	}
 	return voters
+}
+
+// disksStall reports whether disks keep the majority from writing. It goes by stallTime, because
+// hangTime is longer than lease.LagLimit.
+func (n *Node) disksStall() bool {
+	voters := n.voterDisks()
+	return slices.ContainsFunc(voters, func(v voterDisk) bool { return v.stalls && !v.away }) && !voters.canGoOnWithout("")
 }
 
 // canGoOnWithout reports whether a majority can write without a node. Disks that share a cause begin to hang at

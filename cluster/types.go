@@ -26,7 +26,7 @@ type (
 	BanList           = directory.BanList
 	CutLink           = report.CutLink
 	Loss              = report.Loss
-	// Refused is returned by SetBan, with the reason.
+	// Refused is returned by SetBan and ChangeUsers, with the reason.
 	Refused = control.Refused
 	Paths   = report.Paths
 	// Page is one page of a list.

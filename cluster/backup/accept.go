@@ -140,8 +140,10 @@ func (t *Taker) Load(ctx context.Context, group uint32, load []byte) (*shoalpb.L
 // hasConnector reports whether an encoded part of a backup has the session of a connector.
 func hasConnector(part []byte) bool {
 	load := &shoalpb.Load{}
-	return load.UnmarshalVT(part) == nil && slices.ContainsFunc(load.Sessions, func(s *shoalpb.LoadSession) bool { return s.Connector != nil })
+	return load.UnmarshalVT(part) == nil && slices.ContainsFunc(load.Sessions, isConnector)
 }
+
+func isConnector(s *shoalpb.LoadSession) bool { return s.Connector != nil }
 
 // Slots returns the shard of each slot (see directory.Slot), for sessions and for retained messages. Both are
 // nil if this node does not know its cluster yet. While slots are moving, Slots waits.

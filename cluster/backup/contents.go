@@ -2,10 +2,13 @@ package backup
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -16,6 +19,8 @@ type Contents struct {
 	Counts *shoalpb.BackupCounts
 	Shards []Shard // in the order of their numbers
 	Bytes  int64   // size of the file
+
+	users position // where the users and rules begin; zero if there are none
 }
 
 // Shard is the part of one shard.
@@ -25,7 +30,25 @@ type Shard struct {
 	// Again is how often the shard's part was restarted, because a node was lost while it was sending.
 	Again int
 
-	rows position // where the records begin
+	rows       position // where the records begin
+	connectors bool     // some session is that of a connector
+}
+
+// CheckVersion returns an error if a cluster of this version cannot hold the backup. A restore would notice that
+// only after it has begun, and the cluster would then refuse clients and other backups.
+func (c *Contents) CheckVersion(version uint32) error {
+	var has string
+	switch {
+	case version >= stream.FormatFlow:
+		return nil
+	case c.users != position{}:
+		has = "users or rules"
+	case slices.ContainsFunc(c.Shards, func(s Shard) bool { return s.connectors }):
+		has = "connectors"
+	default:
+		return nil
+	}
+	return fmt.Errorf("the backup has %s, and a node runs a version of shoal without them. Nothing was restored: upgrade all nodes, or use a backup from before the upgrade", has)
 }
 
 // Read reads a whole backup and checks it.
@@ -44,11 +67,16 @@ func Read(file io.Reader) (*Contents, error) {
 	c := &Contents{Head: b.Head}
 	parts := make(map[uint32]*Shard)
 	for {
+		at := r.position()
 		b, err := r.Next()
 		if err != nil {
 			return nil, err
 		}
 		switch {
+		case b.Users != nil:
+			c.users = cmp.Or(c.users, at)
+		case b.Shard != nil && c.users != position{}:
+			return nil, inconsistent("a shard comes after the users")
 		case b.Shard != nil:
 			s := &Shard{Begin: b.Shard, rows: r.position()}
 			if former := parts[b.Shard.Shard]; former != nil {
@@ -79,6 +107,7 @@ func (r *Reader) skipRecords(s *Shard) error {
 		case err != nil:
 			return err
 		case b.Rows != nil:
+			s.connectors = s.connectors || slices.ContainsFunc(b.Rows.Sessions, isConnector)
 		case b.ShardEnd != nil && b.ShardEnd.Shard == s.Begin.Shard:
 			s.End = b.ShardEnd
 			return nil

@@ -15,8 +15,8 @@
 // So it is noticed if blocks are damaged, missing, repeated or exchanged.
 // The first block is a BackupHead, which has the version of the format.
 // For each shard come a BackupShard, any number of Load, and a BackupShardEnd. A shard may begin
-// again; then what came of it before does not count. The last block is a BackupEnd. A file
-// without it is incomplete.
+// again; then what came of it before does not count. After the shards come any number of
+// BackupUsers. The last block is a BackupEnd. A file without it is incomplete.
 //
 // A shard's records come in an order in which they can be loaded one by one: retained messages,
 // due messages, the messages in queues, the queues, and the sessions.

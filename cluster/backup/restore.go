@@ -38,6 +38,8 @@ type Restore struct {
 	// Load sends a part to a shard, or asks the shard for its state if load is nil. See
 	// Taker.Load.
 	Load func(ctx context.Context, shard uint32, load *shoalpb.Load) (*shoalpb.LoadReply, error)
+	// LoadUsers stores users and rules in the new cluster, in place of those with the same names.
+	LoadUsers func(context.Context, *shoalpb.BackupUsers) error
 	// Progress is called with a description of the current step.
 	Progress func(text string)
 	// Now, if not zero, is the new cluster's wall time just before Run. Messages age by that time or by
@@ -77,6 +79,9 @@ func (r *Restore) Run(ctx context.Context) error {
 	}
 	if r.Before { // the earlier run may have been interrupted while it let clients in
 		return r.end(ctx)
+	}
+	if err := r.loadUsers(ctx); err != nil {
+		return err
 	}
 	for i := range r.Contents.Shards {
 		r.Progress(fmt.Sprintf("shard %d of %d", i+1, len(r.Contents.Shards)))

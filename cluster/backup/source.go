@@ -36,6 +36,22 @@ type Source struct {
 	// copyMu is held while a state file is copied, so that copies do not compete for the disk,
 	// and none of them takes the space that another one needs.
 	copyMu sync.Mutex
+	// turnMu is held while a backup holds turnShard.
+	turnMu sync.Mutex
+}
+
+// turnShard is held by one backup at a time, and before all other shards. Two backups that began at different
+// shards would wait for each other, because a hold begins only when the former entries have left the outboxes.
+const turnShard = 1
+
+// lock locks mu, unless ctx ends first.
+func lock(ctx context.Context, mu *sync.Mutex) error {
+	for !mu.TryLock() {
+		if task.Pause(ctx, peers.RetryDelay); ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // Hold holds the outboxes of a shard until ctx ends: see leader.Leads.Hold. It writes a checkpoint
@@ -47,6 +63,12 @@ func (s *Source) Hold(ctx context.Context, req *shoalpb.HoldRequest, send func(*
 	}
 	if isLoading(g) { // a backup of it could replace the one that is being restored
 		return status.Error(codes.FailedPrecondition, ErrRestoring.Error())
+	}
+	if req.Group == turnShard {
+		if err := lock(ctx, &s.turnMu); err != nil {
+			return err
+		}
+		defer s.turnMu.Unlock()
 	}
 	if err := checkpoint(ctx, g); err != nil {
 		return err
@@ -101,10 +123,8 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 		if err := send(&shoalpb.BackupBlock{Shard: &shoalpb.BackupShard{Shard: req.Group, Node: s.Node, Index: index}}); err != nil {
 			return err
 		}
-		for !s.copyMu.TryLock() {
-			if task.Pause(ctx, peers.RetryDelay); ctx.Err() != nil {
-				return ctx.Err()
-			}
+		if err := lock(ctx, &s.copyMu); err != nil {
+			return err
 		}
 		copying = true
 		return s.checkDiskSpace(g, bytes)

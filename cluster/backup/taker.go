@@ -106,6 +106,9 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 		case err != nil:
 			return nil, err
 		case broken == nil:
+			if err := t.writeUsers(ctx, out, total); err != nil {
+				return nil, err
+			}
 			return total, out.Write(&shoalpb.BackupBlock{End: &shoalpb.BackupEnd{Counts: total}})
 		case ctx.Err() != nil || try == maxAttempts:
 			return nil, broken
@@ -142,10 +145,13 @@ func (t *Taker) tryBegin(ctx context.Context) (copies []*shardCopy, err error) {
 	holding, release := context.WithTimeout(ctx, holdTimeout)
 	defer release()
 	holds := make([]*hold, len(groups))
-	err = forEachGroup(groups, func(i int, group uint32) (err error) {
-		holds[i], err = t.hold(holding, group)
+	hold := func(_ int, group uint32) (err error) {
+		holds[group-1], err = t.hold(holding, group)
 		return err
-	})
+	}
+	if err = forEachGroup(groups[:turnShard], hold); err == nil {
+		err = forEachGroup(groups[turnShard:], hold)
+	}
 	if err != nil {
 		return nil, err
 	}

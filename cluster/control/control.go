@@ -47,6 +47,9 @@ type Config struct {
 	Birth func(ctx context.Context, g routing.Replica)
 	Late  *prometheus.CounterVec // late lease renewals, by node
 	Step  func(ctx context.Context, what string)
+	// DisksStall reports whether no majority of the directory's voters can write, because disks do not
+	// answer. It may be nil.
+	DisksStall func() bool
 	// RepairAfter is how long a node may be down before its replicas are rebuilt on other nodes. 0 means
 	// 10 minutes, and a negative value never.
 	RepairAfter time.Duration

@@ -209,11 +209,21 @@ func (s *leaseServer) run(ctx context.Context) {
 			slow = 0
 		}
 		s.tooLate.Store(slow > maxLateGrantTime)
+		s.excuseLag()
 		for _, a := range asked {
 			s.answer(a, err)
 		}
 		s.broadcast()
 		s.changed.Set()
+	}
+}
+
+// excuseLag lets processes keep their leases if their copies lag while the whole cluster waits for disks.
+func (s *leaseServer) excuseLag() {
+	if stall := s.n.c.DisksStall; stall != nil && stall() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.table.ExcuseLag(task.BootTime())
 	}
 }
 

@@ -136,7 +136,7 @@ func failureDomainsOf(n *shoalpb.NodeInfo) []string {
 // nextChange returns the next change of the directory's configuration, if one is due. Missing servers
 // are first added as non-voters. Servers that should vote get their vote when they have caught up.
 // Only then do others lose their vote or get removed, those that are down first: the quorum may need
-// the others until then.
+// the others until then. But a voter that is down makes way just before, as in the move of a shard.
 func (c *memberState) nextChange(s *raftgroup.GroupStatus) (what shoalpb.ReconfigureRequest_Change, server string) {
 	for _, server := range c.discovered {
 		if _, member := s.Find(server); !member {
@@ -144,24 +144,34 @@ func (c *memberState) nextChange(s *raftgroup.GroupStatus) (what shoalpb.Reconfi
 		}
 	}
 	wanted := c.wantedVoters(s)
+	down := slices.DeleteFunc(slices.Clone(s.Members), func(x raftgroup.Member) bool { return c.isUp(x.Server) })
 	for _, server := range wanted {
 		if x, _ := s.Find(server); !x.Voter {
+			for _, x := range down {
+				if x.Voter && !slices.Contains(wanted, x.Server) && canLeaveFirst(s, x.Server, server) {
+					return c.takeVote(x.Server)
+				}
+			}
 			return shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, server
 		}
 	}
-	down := slices.DeleteFunc(slices.Clone(s.Members), func(x raftgroup.Member) bool { return c.isUp(x.Server) })
 	for _, x := range append(down, s.Members...) {
 		switch {
 		case x.Voter && !slices.Contains(wanted, x.Server) && len(wanted) > 0:
-			if c.isCurrentDisk(x.Server) {
-				return shoalpb.ReconfigureRequest_CHANGE_DEMOTE, x.Server
-			}
-			return shoalpb.ReconfigureRequest_CHANGE_REMOVE, x.Server
+			return c.takeVote(x.Server)
 		case !x.Voter && !c.isCurrentDisk(x.Server) && !slices.Contains(c.discovered, x.Server):
 			return shoalpb.ReconfigureRequest_CHANGE_REMOVE, x.Server
 		}
 	}
 	return shoalpb.ReconfigureRequest_CHANGE_NONE, ""
+}
+
+// takeVote returns the change that takes a server's vote. A disk that has been replaced leaves altogether.
+func (c *memberState) takeVote(server string) (shoalpb.ReconfigureRequest_Change, string) {
+	if c.isCurrentDisk(server) {
+		return shoalpb.ReconfigureRequest_CHANGE_DEMOTE, server
+	}
+	return shoalpb.ReconfigureRequest_CHANGE_REMOVE, server
 }
 
 // dropUnverified removes new servers from c that do not confirm their disk and cluster, because gossip

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -42,12 +43,17 @@ func memberStateOf(nodes, here string) memberState {
 	return c
 }
 
-// groupOf returns a group from a text such as "a/1* b/1", in which * marks voters.
+// groupOf returns a group from a text such as "a/1* b/1", in which * marks voters, and ! those that do not answer.
 func groupOf(text string) *raftgroup.GroupStatus {
 	s := &raftgroup.GroupStatus{}
 	for _, word := range strings.Fields(text) {
-		server, voter := strings.CutSuffix(word, "*")
-		s.Members = append(s.Members, raftgroup.Member{Server: server, Voter: voter})
+		rest, silent := strings.CutSuffix(word, "!")
+		server, voter := strings.CutSuffix(rest, "*")
+		m := raftgroup.Member{Server: server, Voter: voter}
+		if silent {
+			m.Silent = time.Hour
+		}
+		s.Members = append(s.Members, m)
 	}
 	return s
 }
@@ -97,6 +103,8 @@ func TestDirectoryMembers(t *testing.T) {
 		{"a node that is down gets none", "a/1 b/1 c/1:down", "", "a/1* b/1* c/1", ""},
 		{"an empty disk gets a copy first", "a/1 b/1:down c/1", "b/2", "a/1* b/1* c/1*", "add b/2"},
 		{"then its vote, and only then the old disk loses its own", "a/1 b/2 c/1", "b/2", "a/1* b/1* c/1* b/2", "vote b/2, remove b/1"},
+		{"an old disk that is silent makes way first", "a/1 b/2 c/1", "b/2", "a/1* b/1*! c/1* b/2", "remove b/1, vote b/2"},
+		{"but not for a new one that is silent too", "a/1 b/2 c/1", "b/2", "a/1* b/1*! c/1* b/2!", "vote b/2, remove b/1"},
 		{"a node that leaves hands its vote on", "a/1 b/1:leaving c/1 d/1", "", "a/1* b/1* c/1* d/1", "vote d/1, demote b/1"},
 		{"so does one that is drained", "a/1 b/1:drained c/1 d/1", "", "a/1* b/1* c/1* d/1", "vote d/1, demote b/1"},
 		{"of two votes too many, that of the node that is down goes first", "a/1:down b/1 c/1 d/1 e/1:leaving", "", "a/1* b/1* c/1* d/1* e/1*", "demote a/1, demote e/1"},

@@ -116,7 +116,7 @@ func (n *Controller) AcceptOperate(ctx context.Context, req *shoalpb.OperateRequ
 	case err != nil:
 		return &shoalpb.OperateReply{Error: err.Error()}
 	}
-	return &shoalpb.OperateReply{Text: text}
+	return &shoalpb.OperateReply{Text: text, Index: n.view.Index()}
 }
 
 func (n *Controller) runCommand(ctx context.Context, g routing.Replica, req *shoalpb.OperateRequest) (text string, err error) {
@@ -151,6 +151,8 @@ func (n *Controller) runCommand(ctx context.Context, g routing.Replica, req *sho
 		return n.setReplicas(ctx, g, req.Replicas)
 	case "ban":
 		return "", n.commitBan(ctx, g, req.SetBan)
+	case usersCommand:
+		return n.commitUsers(ctx, g, req.Users)
 	default:
 		return "", fmt.Errorf("unknown command %q", req.Command)
 	}

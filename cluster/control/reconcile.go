@@ -28,6 +28,9 @@ import (
 //	REMOVE leaving
 //	Place{replicas}            the leaving node deletes its replica
 //
+// If the leaving replica is down, it is removed just before ADD_VOTER. Otherwise the group would have four voters
+// for a moment, and need all three that are up: also the joining one, which it did not need before.
+//
 // Each step needs a quorum of healthy voters before and after it; other replicas may be down. The
 // joining replica is healthy when it gets its vote, and when a healthy one leaves. So a move never reduces
 // the number of failures that the group can survive. If the joining process dies, the move is given up. If the
@@ -309,7 +312,8 @@ func (r *reconciler) advanceMove(ctx context.Context, id uint32, p directory.Pla
 		if joined {
 			return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Joining)
 		}
-		return r.endMove(ctx, id, p, p.Replicas, "gave up moving a replica: the target node is down, is leaving, or has no disk space")
+		rest := slices.DeleteFunc(slices.Clone(p.Replicas), func(server string) bool { return server == p.Leaving && !remains })
+		return r.endMove(ctx, id, p, rest, "gave up moving a replica: the target node is down, is leaving, or has no disk space")
 	case p.Joining != "" && !joining.Voter:
 		if err := s.Quorum(); err != nil {
 			return &stalledError{err}
@@ -320,11 +324,20 @@ func (r *reconciler) advanceMove(ctx context.Context, id uint32, p directory.Pla
 		if err := r.checkCaughtUp(id, s, joining); err != nil {
 			return err
 		}
+		if r.countUp(p.Leaving) == 0 && canLeaveFirst(s, p.Leaving, p.Joining) {
+			return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Leaving)
+		}
 		return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, p.Joining)
 	case remains:
 		return r.removeLeaving(ctx, id, p, s)
 	}
 	return r.endMove(ctx, id, p, p.Finished(), "moved a replica")
+}
+
+// canLeaveFirst reports whether a voter is of no use to the quorum, and its successor is ready for its vote.
+func canLeaveFirst(s *raftgroup.GroupStatus, leaving, joining string) bool {
+	ill := s.Ill()
+	return slices.Contains(ill, leaving) && !slices.Contains(ill, joining) && s.QuorumWithout(leaving) == nil
 }
 
 // removeLeaving takes the last step of a move in the group. The joining replica, if there is one, is a

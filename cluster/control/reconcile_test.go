@@ -60,11 +60,11 @@ func TestMoves(t *testing.T) {
 		{name: "a node is down, and an operator removes it", change: func(x *rig) {
 			x.die("b")
 			x.set("b", true, true)
-		}, steps: replaced, homes: "c/d a/d d/d"},
+		}, steps: "place, add a/d, remove b/d, vote a/d, place", homes: "c/d a/d d/d"},
 		{name: "a node comes back with an empty disk", change: func(x *rig) {
 			x.die("b")
 			x.Up("b", "new", 2)
-		}, steps: "place, add b/new, vote b/new, remove b/d, place", homes: "c/d b/new d/d"},
+		}, steps: "place, add b/new, remove b/d, vote b/new, place", homes: "c/d b/new d/d"},
 		{name: "nobody can take the replica of a drained node", change: func(x *rig) {
 			x.set("a", true, false)
 			x.set("b", true, false)
@@ -153,8 +153,25 @@ func TestInterruptedMoves(t *testing.T) {
 	}
 }
 
+// TestJoiningNodeDiesInRepair: the dead replica has left, and its successor dies before it votes. The other two
+// remain a quorum, and the shard gets its third replica when there is a node for it.
+func TestJoiningNodeDiesInRepair(t *testing.T) {
+	t.Parallel()
+	x := newRig(t, false, "a", "b", "c", "d")
+	x.place("c b d")
+	x.die("b")
+	x.set("b", true, true)
+	for range 3 {
+		x.next()
+	}
+	x.die("a")
+	x.settle("place, add a/d, remove b/d, remove a/d, place", "c/d d/d")
+	x.revive("a")
+	x.settle("place, add a/d, vote a/d, place", "c/d d/d a/d")
+}
+
 // TestRandomMoves: nodes fall ill, die, come back and are drained at any moment. Whatever the
-// reconciler does then, the shard always has three voters, only a healthy replica gets a vote, and
+// reconciler does then, only an ill replica leaves fewer than three voters, only a healthy replica gets a vote, and
 // a healthy one loses its own only to a healthy one, and if a quorum is left.
 func TestRandomMoves(t *testing.T) {
 	seed := rand.Uint64()
@@ -178,11 +195,11 @@ func TestRandomMoves(t *testing.T) {
 				voters++
 			}
 		}
-		if voters < 3 && r.Change == shoalpb.ReconfigureRequest_CHANGE_REMOVE {
-			t.Errorf("%v leaves %d voters", r, voters)
-		}
 		s := x.status(1)
 		voter, _ := s.Find(r.Server)
+		if voters < 3 && voter.Voter && r.Change == shoalpb.ReconfigureRequest_CHANGE_REMOVE {
+			t.Errorf("%v leaves %d voters", r, voters)
+		}
 		switch r.Change {
 		case shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER:
 			if x.ill[r.Server] || s.Quorum() != nil {

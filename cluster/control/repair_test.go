@@ -48,14 +48,14 @@ func TestRepair(t *testing.T) {
 	x.control.c.RepairAfter = -1
 	x.settle("", "c/d b/d d/d")
 	x.control.c.RepairAfter = 0
-	x.settle("place, add a/d, vote a/d, remove b/d, place", "c/d a/d d/d")
+	x.settle("place, add a/d, remove b/d, vote a/d, place", "c/d a/d d/d")
 	if x.wish("b") != "" {
 		t.Errorf("b is %q, and should stay a member", x.wish("b"))
 	}
 	x.revive("b")
 	x.die("c")
 	x.pass(time.Hour)
-	x.settle("place, add b/d, vote b/d, remove c/d, place", "b/d a/d d/d")
+	x.settle("place, add b/d, remove c/d, vote b/d, place", "b/d a/d d/d")
 }
 
 // TestRepairNeedsRoom: a node without disk space gets no replica, and the operator is told.
@@ -77,7 +77,7 @@ func TestRepairNeedsRoom(t *testing.T) {
 	x.next()
 	room["a"], room["e"] = 0, 1<<30
 	x.heard = []gossip.Member{{Meta: gossip.Meta{Node: "a", Low: true}}}
-	x.settle("place, add a/d, remove a/d, place, place, add e/d, vote e/d, remove b/d, place", "c/d e/d d/d")
+	x.settle("place, add a/d, remove a/d, place, place, add e/d, remove b/d, vote e/d, place", "c/d e/d d/d")
 }
 
 // TestSetReplicas: a shard grows to five replicas and shrinks to three, also while two of them are down.

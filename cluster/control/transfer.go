@@ -59,7 +59,8 @@ func (x *slotMover) nextDelay(took time.Duration, done bool, err error) time.Dur
 		return ReconcileEvery
 	}
 	x.failures = 0
-	return max(minPauseGap, pauseGapFactor*took)
+	// Beyond pauseLimit the time went to a stalled disk or an election, which the next transfer need not make up for.
+	return max(minPauseGap, pauseGapFactor*min(took, pauseLimit))
 }
 
 // transferNext makes one transfer. It returns false if there was none to make.

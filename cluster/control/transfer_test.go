@@ -139,6 +139,9 @@ func TestPausesInVain(t *testing.T) {
 		}
 		last = rest
 	}
+	if rest := d.nextDelay(time.Minute, true, nil); rest > pauseGapFactor*pauseLimit {
+		t.Errorf("a disk has stalled during a transfer, and the next one waits for %v", rest)
+	}
 }
 
 // TestTransferOfAFormerLeaderIsGivenUp: a leader of the last release begins a transfer and dies. Its successor ends the pause.

@@ -70,6 +70,8 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 		p := dp.matchDue(d)
 		if p == nil || !dp.shard.replica.Propose(ctx, &shoalpb.Proposal{Dispatch: p}, func(_ raftgroup.Result, err error) { results <- err }) {
 			results <- raftgroup.ErrNotLeader
+		} else if d.Pick == nil { // a Will
+			dp.shard.config.Events.Observe(d.Message)
 		}
 	}
 	all := true

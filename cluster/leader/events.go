@@ -10,17 +10,17 @@ import (
 
 // dropReasons explain to operators why a message was lost between nodes. The keys are the reasons of the metric.
 var dropReasons = map[string]string{
-	"feed_full":        "QoS 0, and the send queue to the subscriber's node was full",
-	"forward_full":     "QoS 0, and the send queue to the subscriber's node was full",
-	"forward_lost":     "QoS 0, and the connection to the subscriber's node broke",
-	"leader_moved":     "QoS 0, and the subscriber was moving to another node, or its shard was changing leaders",
-	"no_lease":         "QoS 0, and this node had no contact with the cluster",
+	"feed_full":        event.LostQoS0 + "the send queue to the subscriber's node was full",
+	"forward_full":     event.LostQoS0 + "the send queue to the subscriber's node was full",
+	"forward_lost":     event.LostQoS0 + "the connection to the subscriber's node broke",
+	"leader_moved":     event.LostQoS0 + "the subscriber was moving to another node, or its shard was changing leaders",
+	"no_lease":         event.LostQoS0 + "this node had no contact with the cluster",
 	"no_member":        "the Shared Subscription has no member who may receive it",
-	"no_space":         "QoS 0, and the connector's shard had no disk space",
-	"not_in_memory":    "QoS 0, and the message had been evicted from memory",
+	"no_space":         event.LostQoS0 + "the connector's shard had no disk space",
+	"not_in_memory":    event.LostQoS0 + "the message had been evicted from memory",
 	"redispatch":       "no other member of the Shared Subscription could get it in time",
-	"session_detached": "QoS 0, and the subscriber was not connected any more",
-	"volatile_full":    "QoS 0, and the send queue to the leader of the subscriber's shard was full",
+	"session_detached": event.LostDetached,
+	"volatile_full":    event.LostQoS0 + "the send queue to the leader of the subscriber's shard was full",
 }
 
 // Lose counts a message that was lost between nodes, and records it. reason is that of the metric.

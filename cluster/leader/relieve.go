@@ -123,7 +123,7 @@ func (rl *reliever) relieve(ctx context.Context) (some bool) {
 		}
 		busy = m.HasDue() || m.HasFullOutbox()
 	})
-	list := rl.choose(backlogs, seen < relieveScan)
+	list := rl.choose(backlogs, seen < relieveScan && !busy) // messages that are on their way may come back
 	if busy {
 		return len(list) > 0 && ctx.Err() == nil
 	}

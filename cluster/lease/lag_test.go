@@ -99,3 +99,27 @@ func TestSetBackIsNoLag(t *testing.T) {
 		t.Fatal(why)
 	}
 }
+
+// While its lag is excused a process keeps its lease, and holds the visible index back. Then it has LagLimit to catch up.
+func TestExcusedLag(t *testing.T) {
+	x := newTable(0, 0, []Member{{"a", 1}})
+	x.Led(0, 20)
+	at := time.Duration(0)
+	renew := func() bool {
+		at += Slow.Renew
+		ok, _ := x.Renew(at, Report{"a", 1, 1, 10, 0}, true)
+		return ok
+	}
+	for at < 3*LagLimit {
+		if !renew() || x.Visible(at) != 10 {
+			t.Fatalf("after %v the process is refused, or passed over: visible is %d", at, x.Visible(at))
+		}
+		x.ExcuseLag(at)
+	}
+	excused := at
+	for renew() && at-excused <= 2*LagLimit {
+	}
+	if lag := at - excused; lag <= LagLimit || lag > LagLimit+Slow.Renew {
+		t.Errorf("refused %v after the last excuse", lag)
+	}
+}

@@ -173,6 +173,15 @@ func (t *Table) Led(now time.Duration, index uint64) {
 	}
 }
 
+// ExcuseLag gives all processes LagLimit anew. It is for times in which no majority can write: all
+// SUBACKs wait then anyway, and a process without a lease would close its clients for nothing.
+func (t *Table) ExcuseLag(now time.Duration) {
+	t.tick(now)
+	for _, p := range t.nodes {
+		p.missingFor = 0
+	}
+}
+
 // report records what the process has applied. Reports about an earlier copy, which an
 // install has replaced, are ignored.
 func (p *process) report(r Report, led uint64) {

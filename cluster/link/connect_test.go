@@ -63,7 +63,7 @@ func TestConnectAnswers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				x := newRig(t)
 				c, _ := x.connect("c")
-				c.gone = tc.gone
+				c.gone.Store(tc.gone)
 				x.expect("CONNECT", "open")
 				x.answer(tc.answer)
 				x.got(c, tc.name, tc.client)

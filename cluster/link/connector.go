@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -44,6 +45,9 @@ func (n *Links) ChangeConnector(ctx context.Context, c *shoalpb.ConnectorCommand
 		case a.GetCode() == shoalpb.Code_CODE_STALE:
 			done <- errors.New("a backup is being restored")
 		case a.GetSubscribe() != nil:
+			for _, filter := range c.Filters {
+				n.Events.Note(event.Event{Kind: event.Subscribe, Client: c.Client, Topic: filter, QoS: 1})
+			}
 			n.View.Visible.Await(routing.Source{Group: p.ShardOf(slot)}, a.Subscribe.Route, func(err error) { done <- err })
 		default:
 			done <- outbound.AnswerError(a)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -207,7 +208,7 @@ func describe(c *shoalpb.Command) string {
 type client struct {
 	mu     sync.Mutex // guards log: timers write it, too
 	log    []string
-	gone   bool           // it does not wait for its CONNACK any more
+	gone   atomic.Bool    // it does not wait for its CONNACK any more
 	about  session.Client // what it tells operators
 	link   session.Link
 	opened session.Opened
@@ -266,7 +267,7 @@ func (x *rig) begun(name string) (*client, *opening) {
 		}
 		c.note("connack")
 	}
-	o := &opening{proc: x.Process, link: l, admission: x.groups.Of(x.group).admission, clientWaits: func() bool { return !c.gone }, done: done, began: time.Now(), open: &shoalpb.Open{Client: name, Ask: true}}
+	o := &opening{proc: x.Process, link: l, admission: x.groups.Of(x.group).admission, clientWaits: func() bool { return !c.gone.Load() }, done: done, began: time.Now(), open: &shoalpb.Open{Client: name, Ask: true}}
 	o.register()
 	return c, o
 }

@@ -275,19 +275,20 @@ func (o *opening) unregister(conn uint64) (askedToEnd bool) {
 // resendStale sends another Open, because the last one got its number before another connection was
 // accepted.
 func (o *opening) resendStale() {
-	if !o.stillWaits() {
+	if o.clientLeft() {
 		o.failAndUnregister(session.ErrUndecided)
 		return
 	}
 	o.sendOpen(stepOpen, false)
 }
 
-// stillWaits reports whether the client still waits for its CONNACK.
-func (o *opening) stillWaits() bool {
+// clientLeft reports whether the client no longer waits for its CONNACK. It may have connected again elsewhere, so
+// the opening must neither send another Open nor ask another connection to end.
+func (o *opening) clientLeft() bool {
 	o.mu.Lock()
 	finished := o.finished
 	o.mu.Unlock()
-	return !finished && (o.clientWaits == nil || o.clientWaits())
+	return finished || o.clientWaits != nil && !o.clientWaits()
 }
 
 // user returns a key that is equal for those openings of a client that supersede each other. It is 0 for

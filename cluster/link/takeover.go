@@ -11,10 +11,9 @@ import (
 // when they have. Both requests are sent in lists: to the processes of the connections by takeoverRequests,
 // and to the shards' leaders by awaitQueue.
 
-// requestTakeover asks the connections that have the session to end. If this client has gone away
-// meanwhile, perhaps to one of them, they are left alone.
+// requestTakeover asks the connections that have the session to end.
 func (o *opening) requestTakeover(others []*shoalpb.Owner) {
-	if !o.stillWaits() {
+	if o.clientLeft() {
 		o.failAndUnregister(session.ErrUndecided)
 		return
 	}
@@ -63,6 +62,9 @@ func (o *opening) handleAwait(generation int, conn uint64, a *shoalpb.AwaitAnswe
 		return true
 	case !a.Owner:
 		return o.supersede() || o.link.handleAwait(a, fence)
+	case step == stepTakeover && o.clientLeft():
+		o.fail(session.ErrUndecided)
+		return true
 	case !a.Done:
 		o.proc.takeovers.request(o.link.client, a.Former)
 		return false
@@ -96,10 +98,13 @@ func (o *opening) othersTimedOut(generation int) {
 	}
 	step := s.step
 	o.mu.Unlock()
-	if step == stepTakeover {
-		o.sendOpen(stepTakeover, true)
-	} else {
+	switch {
+	case step == stepDrain:
 		o.accept()
+	case o.clientLeft():
+		o.fail(session.ErrUndecided)
+	default:
+		o.sendOpen(stepTakeover, true)
 	}
 }
 

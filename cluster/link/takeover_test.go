@@ -146,6 +146,31 @@ func TestOneOpenAtATime(t *testing.T) {
 	})
 }
 
+// TestClientLeavesDuringTakeover: the client gives up its CONNECT and connects elsewhere. The attempt that it has
+// given up must not end that newer connection, which would also publish its Will.
+func TestClientLeavesDuringTakeover(t *testing.T) {
+	for name, next := range map[string]func(*rig){
+		"the former connection ends":       func(x *rig) { x.told(0, &shoalpb.AwaitAnswer{Owner: true, Done: true}) },
+		"a new connection has the session": func(x *rig) { x.told(0, &shoalpb.AwaitAnswer{Owner: true, Former: former(4)}) },
+		"the time is up":                   func(*rig) { time.Sleep(maxTakeoverWait) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			x := newRig(t)
+			c, _ := x.connect("c")
+			x.expect("CONNECT", "open")
+			x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_ATTACHED, Open: &shoalpb.OpenAnswer{Former: former(2)}})
+			c.gone.Store(true)
+			next(x)
+			synctest.Wait()
+			x.expect(name, "")
+			x.got(c, name, session.ErrUndecided.Error())
+			if _, opening := x.Clients(); opening != 0 {
+				t.Errorf("%s: the process still has the opening", name)
+			}
+		})
+	}
+}
+
 // TestEndedAtConnack: a connection that shall end gets its CONNACK at the same moment. The opening does not end it any
 // more, so whoever wanted its end has to tell the client.
 func TestEndedAtConnack(t *testing.T) {

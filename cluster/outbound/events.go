@@ -3,16 +3,25 @@ package outbound
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// NoteTargets records the targets of a message as events, if a trace is running.
+// NoteTargets records the targets of a message as events, if a trace is running. It always remembers a
+// message that comes from no MQTT client, because the broker has not seen it.
 func (n *Node) NoteTargets(m *shoalpb.Message, t *directory.Targets) {
+	if m.Publisher == "" || session.IsConnector(m.Publisher) {
+		n.Events.NotePublished(event.Publication{Topic: m.Topic, Client: m.Publisher, QoS: uint8(m.Qos), Retain: m.Retain, Expires: m.ExpiryMs != nil}, time.Now())
+		if m.Retain && len(m.Payload) == 0 {
+			n.Events.Note(event.Event{Kind: event.Clear, Client: m.Publisher, Topic: m.Topic, QoS: uint8(m.Qos), Retain: true})
+		}
+	}
 	if !n.Events.Watched() {
 		return
 	}

@@ -46,6 +46,9 @@ type Session struct {
 	Client string `json:"client"`
 	// Node is the node to which the client is connected, "" if it is not.
 	Node string `json:"node,omitempty"`
+	// User and Address are those of the connection: see Inventory.AddConnections.
+	User    string `json:"user,omitempty"`
+	Address string `json:"address,omitempty"`
 	// Durable sessions outlive their connection, by ExpirySeconds.
 	Durable       bool   `json:"durable"`
 	ExpirySeconds uint32 `json:"expiry_seconds"`

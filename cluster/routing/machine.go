@@ -15,6 +15,8 @@ type Machine struct {
 	// onRouteChange is called, with the replica's lock held, when Match may give other results for
 	// the Topic Names that filter matches, or for all if it is empty.
 	onRouteChange func(filter string)
+	// onUsers is called before onEntry, with the users as of that entry.
+	onUsers func(*directory.Users)
 	// onEntry is called for every entry, with the replica's lock held.
 	onEntry            func(index, term uint64)
 	notifiedGeneration uint64 // generation up to which onRouteChange has been called
@@ -24,6 +26,7 @@ type Machine struct {
 
 func (d *Machine) Apply(index, term uint64, e *shoalpb.Entry) ([]raftgroup.Result, error) {
 	rs, err := d.Machine.Apply(index, e, &d.eff)
+	d.onUsers(d.Users())
 	d.onEntry(index, term)
 	if d.clock != nil {
 		d.clock.Follow(term, e.ClockMs)
@@ -50,9 +53,12 @@ func (d *Machine) Applied() uint64 { return d.Machine.Applied() }
 
 func (d *Machine) Digest() [32]byte { return d.Machine.Digest() }
 
-func (d *Machine) Dirty() (refs, bytes int) { return 0, 0 }
+func (d *Machine) Dirty() (refs, bytes int) { return d.UnsavedUsers(), 0 }
 
-func (d *Machine) Held(add func(string, int)) { add("routes", d.Machine.Held()) }
+func (d *Machine) Held(add func(string, int)) {
+	add("routes", d.Machine.Held())
+	add("users", d.Users().Bytes())
+}
 
 func (d *Machine) Freeze() raftgroup.Checkpoint {
 	c := d.Machine.Freeze()
@@ -63,11 +69,12 @@ func (d *Machine) Freeze() raftgroup.Checkpoint {
 }
 
 func (d *Machine) Fresh(scan raftgroup.Scan) (raftgroup.Machine, error) {
-	m := &Machine{Machine: directory.New(), onEffects: d.onEffects, onRouteChange: d.onRouteChange, onEntry: d.onEntry, clock: d.clock}
+	m := &Machine{Machine: directory.New(), onEffects: d.onEffects, onRouteChange: d.onRouteChange, onUsers: d.onUsers, onEntry: d.onEntry, clock: d.clock}
 	return m, m.Restore(scan)
 }
 
 func (d *Machine) Adopted(index, term uint64) {
+	d.onUsers(d.Users())
 	d.onEntry(index, term)
 	if clockMs, _, _ := d.Time(); d.clock != nil {
 		d.clock.Follow(term, clockMs)

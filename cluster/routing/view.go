@@ -34,6 +34,9 @@ type View struct {
 	// Changed wakes when the copy has applied entries, Fences when one of them has fenced a
 	// process.
 	Fences, Changed *task.Broadcast
+	// UsersChanged wakes when Users has a new result.
+	UsersChanged *task.Broadcast
+	users        atomic.Pointer[directory.Users]
 	// Passing is held for reading while a run of messages from another process is checked
 	// against the fences and delivered.
 	Passing lockorder.RWMutex[View]
@@ -210,7 +213,7 @@ func (v *View) Fresh(tell func(*directory.Effects, uint64)) func(raftgroup.Scan)
 
 // FreshWithClock is like Fresh. The machines set clock to the time in their entries.
 func (v *View) FreshWithClock(tell func(*directory.Effects, uint64), clock *raftgroup.Clock) func(raftgroup.Scan) (raftgroup.Machine, error) {
-	return (&Machine{onEffects: tell, onRouteChange: v.Routes.invalidate, onEntry: v.Lease.recordApplied, clock: clock}).Fresh
+	return (&Machine{onEffects: tell, onRouteChange: v.Routes.invalidate, onUsers: v.setUsers, onEntry: v.Lease.recordApplied, clock: clock}).Fresh
 }
 
 // Moved handles the effects of applied directory entries, and reports whether a process was
@@ -241,8 +244,9 @@ func New(node string, replicas *raftgroup.Replicas, c Config) *View {
 	d := cmp.Or(c.Detection, lease.Slow)
 	v := &View{
 		node: node, replicas: replicas, Detection: d, Lease: newLease(d), strategy: c.Strategy, noMember: c.NoMember,
-		Fences: task.NewBroadcast(), Changed: task.NewBroadcast(),
+		Fences: task.NewBroadcast(), Changed: task.NewBroadcast(), UsersChanged: task.NewBroadcast(),
 	}
+	v.users.Store(directory.NoUsers())
 	v.Routes, v.Visible = newRouteCache(v, c.CacheBytes), newVisibility(v, c.Visible)
 	return v
 }

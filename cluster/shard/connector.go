@@ -3,6 +3,7 @@ package shard
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -34,7 +35,7 @@ func (s *session) noteWritten(seq uint64) {
 // the backup, whose numbers will be used again, so the incarnation ends.
 func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
 	if c != nil {
-		s.ensureExtra().connector = &shoalpb.ConnectorState{Definition: c.Definition, Paused: c.Paused, SetAside: c.SetAside}
+		s.ensureExtra().connector = &shoalpb.ConnectorState{Definition: c.Definition, Paused: c.Paused, SetAside: c.SetAside, RemoteFilters: c.RemoteFilters}
 	}
 }
 
@@ -62,7 +63,7 @@ func (m *machine) forConnectors(b **body.Body, message *shoalpb.Message, copies 
 	some := false
 	for i := range copies {
 		if f := &copies[i]; f.session.connector() != nil {
-			f.qos, some = 1, true // a new owner would lose entries with QoS 0: see finishSentQoS0
+			f.qos, some = max(f.qos, 1), true // a new owner would lose entries with QoS 0: see finishSentQoS0
 		}
 	}
 	if !some || message.ReceivedUs != 0 {
@@ -133,6 +134,12 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 		state.Alarm, state.Written = c.Alarm, c.Written
 	case shoalpb.ConnectorCommand_ACTION_SET_ASIDE:
 		m.setAside(s, c.Entries)
+	case shoalpb.ConnectorCommand_ACTION_CLAIM:
+		state.Claimed = max(state.Claimed, c.Claimed)
+	case shoalpb.ConnectorCommand_ACTION_START_OVER:
+		m.startOver(s, c.Filters)
+	case shoalpb.ConnectorCommand_ACTION_NOTE_REMOTE:
+		state.RemoteFilters, state.RemoteIncarnation = c.Filters, c.Incarnation
 	}
 	return nil
 }
@@ -197,16 +204,34 @@ func (m *machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
 		}
 	}
 	for _, filter := range c.Filters { // first, so that a topic that both match always has a route
-		m.setSubscription(s, &shoalpb.Subscription{Filter: filter, Qos: 1, RetainHandling: 2})
+		m.setSubscription(s, &shoalpb.Subscription{Filter: filter, Qos: 1 + uint32(boolToInt(c.Bridge)), NoLocal: c.Bridge, RetainHandling: 2})
 	}
 	m.applyUnsubscribe(s, gone)
+}
+
+// startOver adapts the session of a bridge to a new session at the other broker, and queues the retained messages of
+// filters. The caller has touched s.
+func (m *machine) startOver(s *session, filters []string) {
+	state := s.connector()
+	state.RemoteFilters, state.RemoteIncarnation = nil, state.Incarnation
+	for _, r := range slices.Clone(s.extra.exchanges) {
+		m.endExchange(r)
+	}
+	s.queue.ForgetReleases(m.pool)
+	for _, filter := range filters {
+		if i, ok := s.subs.find(filter); ok {
+			m.beginReplay(s, s.subs[i], 0, false, AllRegisters)
+		}
+	}
 }
 
 // setAside moves entries that were sent from the queue of s to that of its rejected messages. The command brings the
 // messages, because those of the entries may have been evicted from memory. The caller has touched s.
 func (m *machine) setAside(s *session, entries []*shoalpb.ConnectorEntry) {
 	for _, e := range entries {
-		if e.Seq <= s.queue.SentHi && s.queue.Find(e.Seq) != nil {
+		if e.Seq == 0 { // it has come to a bridge from the other broker
+			m.addBeyondLimits(m.rejectsOf(s), e.Message)
+		} else if e.Seq <= s.queue.SentHi && s.queue.Find(e.Seq) != nil {
 			m.finishEntry(s, e.Seq)
 			m.counters.Acked++
 			m.addBeyondLimits(m.rejectsOf(s), e.Message)
@@ -222,13 +247,14 @@ func (m *machine) setAside(s *session, entries []*shoalpb.ConnectorEntry) {
 // number that gives it the slot of s, so that the two always move together. The caller has touched s.
 func (m *machine) rejectsOf(s *session) *session {
 	state := s.connector()
+	// Before the name is chosen, because a client of an older version may have a session with that name.
+	if rejects := m.sessions.byClient[state.SetAside]; state.SetAside != "" && rejects != nil && rejects.durable {
+		return rejects
+	}
 	for n, slot := 1, m.cfg.SlotOf(s.client); state.SetAside == ""; n++ {
 		if name := s.client + "/set-aside-" + strconv.Itoa(n); m.cfg.SlotOf(name) == slot {
 			state.SetAside = name
 		}
-	}
-	if rejects := m.sessions.byClient[state.SetAside]; rejects != nil && rejects.durable {
-		return rejects
 	}
 	// With this policy the queue never pays for others: see budget_debt.go.
 	limits := &shoalpb.QueueLimits{Messages: maxLimit, Bytes: maxLimit, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW}
@@ -308,6 +334,12 @@ func (m *machine) replaceConnector(client string) {
 		m.endReserved(rejects)
 	}
 	m.endReserved(s)
+	// The backup's session may be that of an older version's client, which a connector that stays must not take for its own.
+	owner := m.sessions.byClient[client[:strings.LastIndexByte(client, '/')]]
+	if m.isFromBeforeLoad(owner) && owner.connector().GetSetAside() == client {
+		m.file.Touch(owner)
+		owner.connector().SetAside = ""
+	}
 }
 
 // Connectors returns the connectors of this shard, in the order of their names. now is the shard's clock as its leader

@@ -29,6 +29,10 @@ func (s *script) connectorCommand(a *args) *shoalpb.Command {
 		c.Filters = strings.Split(list, ",")
 	}
 	for _, entry := range a.plain[2:] {
+		if entry == "bridge" {
+			c.Bridge = true
+			continue
+		}
 		seq, text, _ := strings.Cut(entry, ":")
 		c.Entries = append(c.Entries, &shoalpb.ConnectorEntry{Seq: parseNumber(seq), Message: a.message(1, "t", text)})
 	}
@@ -96,7 +100,7 @@ func (c *connectorModel) change(x *shoalpb.ConnectorCommand) bool {
 		}
 		return true
 	case c.state == nil,
-		slices.Contains([]string{"DEFINE", "RENEW", "ALARM", "SET_ASIDE"}, action) && (c.conn == 0 || x.Conn != c.conn),
+		slices.Contains([]string{"DEFINE", "RENEW", "ALARM", "SET_ASIDE", "CLAIM", "NOTE_REMOTE"}, action) && (c.conn == 0 || x.Conn != c.conn),
 		slices.Contains([]string{"RETRY", "DISCARD"}, action) && x.Incarnation != c.state.Incarnation:
 		return false
 	}
@@ -119,10 +123,14 @@ func (c *connectorModel) change(x *shoalpb.ConnectorCommand) bool {
 		c.state.Incarnation, c.state.Written = x.Incarnation, 0
 	case "ALARM":
 		c.state.Alarm, c.state.Written = x.Alarm, x.Written
+	case "CLAIM":
+		c.state.Claimed = max(c.state.Claimed, x.Claimed)
+	case "NOTE_REMOTE":
+		c.state.RemoteFilters, c.state.RemoteIncarnation = x.Filters, x.Incarnation
 	}
 	for _, e := range x.Entries {
 		switch {
-		case action == "SET_ASIDE" && e.Seq <= c.sent && takeEntry(&c.queue, e.Seq):
+		case action == "SET_ASIDE" && (e.Seq == 0 || e.Seq <= c.sent && takeEntry(&c.queue, e.Seq)):
 			c.lastAside++
 			c.aside = append(c.aside, &shoalpb.ConnectorEntry{Seq: c.lastAside, Message: e.Message})
 		case action == "RETRY" && takeEntry(&c.aside, e.Seq):
@@ -193,9 +201,10 @@ func (w *connectorWorld) seq(list []*shoalpb.ConnectorEntry) uint64 {
 
 func (w *connectorWorld) command() *shoalpb.ConnectorCommand {
 	c := &shoalpb.ConnectorCommand{
-		Client: testConnector, Action: []shoalpb.ConnectorCommand_Action{10, 5, 1, 2, 3, 4, 6, 7, 8, 9, 10}[w.choose(11, "action")], Conn: w.conn(),
+		Client: testConnector, Action: []shoalpb.ConnectorCommand_Action{10, 5, 1, 2, 3, 4, 6, 7, 8, 9, 10, 12, 13}[w.choose(13, "action")], Conn: w.conn(),
 		Incarnation: 1 + uint64(w.choose(2, "incarnation")), Definition: uint64(w.choose(2, "definition")), Written: uint64(w.choose(3, "written")), Alarm: "fell",
 		Filters: [][]string{{"#"}, {"a/#", "+/b"}, {"b"}}[w.choose(3, "filters")], Payer: 7, Limits: w.limits(),
+		Claimed: uint64(w.choose(5, "claimed")),
 	}
 	if w.model.state == nil && w.choose(4, "late") < 3 {
 		c.Action = shoalpb.ConnectorCommand_ACTION_CREATE
@@ -346,6 +355,57 @@ func TestTimeOfReceiptIsOnlyForConnectors(t *testing.T) {
 	f.m.Queued("client", 0, 1, 0, func(d mqtt.Delivery, _ Stored) { stored = d.Message })
 	if stored != m {
 		t.Errorf("stored %v, which is not the message itself", stored)
+	}
+}
+
+// TestOlderClientIsNotAdopted: the session of an older version's client does not become that of the messages that are set
+// aside, although it has that name. It may come from the log or from a backup.
+func TestOlderClientIsNotAdopted(t *testing.T) {
+	const name = testConnector + "/set-aside-1"
+	config := testConfig()
+	config.SlotOf = func(string) int { return 0 }
+	change := func(f *fixture, c *shoalpb.ConnectorCommand) {
+		c.Client = testConnector
+		if a := f.do(&shoalpb.Command{Connector: c}); a.GetCode() != shoalpb.Code_CODE_DONE {
+			t.Fatalf("%v is answered %v", c, a)
+		}
+	}
+	reject := func(f *fixture, seq uint64) {
+		change(f, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_CREATE, Filters: []string{"t"}})
+		conn := f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: testConnector, ExpiryS: neverExpires, Window: 10}}).Open.Conn
+		f.append("t", 0)
+		entries := []*shoalpb.ConnectorEntry{{Seq: seq, Message: &shoalpb.Message{Topic: "t", Qos: 1}}}
+		change(f, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_SET_ASIDE, Conn: conn, Entries: entries})
+	}
+	for origin, prepare := range map[string]func(*fixture) (nextSeq uint64){
+		"log": func(f *fixture) uint64 {
+			f.format = stream.FormatFlow - 1
+			f.subscribe(name, f.open(name), "old", 1)
+			f.append("old", 0)
+			f.format = 0
+			return 1
+		},
+		"backup": func(f *fixture) uint64 {
+			reject(f, 1)
+			change(f, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_DISCARD, Entries: []*shoalpb.ConnectorEntry{{Seq: 1}}})
+			old := &shoalpb.LoadSession{Client: name, ExpiryS: 60, NextSeq: 1, Subscriptions: []*shoalpb.Subscription{{Filter: "old", Qos: 1}}}
+			for _, part := range []*shoalpb.Load{{}, {Source: 1, Sessions: []*shoalpb.LoadSession{old}}, {Done: true, End: true}} {
+				part.Backup = "b"
+				f.propose(&shoalpb.Proposal{Load: part})
+			}
+			return 2
+		},
+	} {
+		f := newFixture(t, New(config))
+		seq := prepare(f)
+		if len(f.m.sessions.byClient[name].subs) != 1 {
+			t.Fatalf("from the %s: the client has no subscription", origin)
+		}
+		reject(f, seq)
+		f.append("old", 0)
+		if i, s := f.m.Connectors(0)[0], f.m.sessions.byClient[name]; i.State.SetAside != name || i.SetAside != 1 || s.expiry != neverExpires {
+			t.Errorf("from the %s: %d messages are set aside in %s, which expires after %d s", origin, i.SetAside, i.State.SetAside, s.expiry)
+		}
 	}
 }
 

@@ -186,6 +186,9 @@ func (m *machine) enqueuePage(s *session, r *replay, taken []pageMessage, force 
 	for _, x := range taken {
 		var b *body.Body
 		flag := queue.Flag(min(uint8(x.message.Qos), r.sub.options.qos()))
+		if s.connector() != nil { // as in forConnectors
+			flag = max(flag, 1)
+		}
 		if x.retain {
 			flag |= queue.Retain
 		}

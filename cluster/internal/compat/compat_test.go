@@ -137,7 +137,7 @@ func TestNewFieldsNeedANewFormat(t *testing.T) {
 // TestBytesAreKnown: Downgrade has to look into each field of bytes that holds a message.
 func TestBytesAreKnown(t *testing.T) {
 	opaque := strings.Fields(`Message.payload Message.properties Fence.slots ShardMeta.slots
-		LoadQueue.queue QueueRow.queue SessionRow.queue RouteChange.seats RouteTarget.seats
+		LoadQueue.queue QueueRow.queue SessionRow.queue RouteChange.seats RouteTarget.seats RuleList.rules
 		AskRequest.query AskReply.answer HelloReply.status WatchReply.events TunnelFrame.data`)
 	found := map[string]bool{}
 	eachMessage(func(m protoreflect.MessageDescriptor) {

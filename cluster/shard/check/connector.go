@@ -19,7 +19,7 @@ func Connector(c *shoalpb.ConnectorCommand) error {
 	if name, ok := strings.CutPrefix(c.Client, session.ConnectorPrefix); !ok || name == "" || strings.ContainsAny(name, "/\x00") {
 		return fmt.Errorf("connector %q: %w", c.Client, ErrValue)
 	}
-	if c.Action <= shoalpb.ConnectorCommand_ACTION_NONE || c.Action > shoalpb.ConnectorCommand_ACTION_SET_ASIDE {
+	if c.Action <= shoalpb.ConnectorCommand_ACTION_NONE || c.Action > shoalpb.ConnectorCommand_ACTION_NOTE_REMOTE {
 		return fmt.Errorf("action %d: %w", c.Action, ErrValue)
 	}
 	for _, filter := range c.Filters {
@@ -32,5 +32,5 @@ func Connector(c *shoalpb.ConnectorCommand) error {
 			return err
 		}
 	}
-	return errors.Join(checkLimits(c.Limits), checkNumber(c.Written))
+	return errors.Join(checkLimits(c.Limits), checkNumber(c.Written), checkNumber(c.Claimed))
 }

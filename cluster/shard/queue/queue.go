@@ -296,14 +296,26 @@ func (q *Queue) Finish(p *Pool, seq uint64) {
 }
 
 // Release records that PUBREC came for the entry seq.
-func (q *Queue) Release(p *Pool, seq uint64) {
+func (q *Queue) Release(p *Pool, seq uint64) { q.touch(p, seq).Flag |= Released }
+
+// ForgetReleases undoes Release for all entries, so that their messages are sent again.
+func (q *Queue) ForgetReleases(p *Pool) {
+	for seq, r := q.Next(0, false); r != nil && seq <= q.SentHi; seq, r = q.Next(seq+1, false) {
+		if r.Flag&Released != 0 {
+			q.touch(p, seq).Flag &^= Released
+		}
+	}
+}
+
+// touch marks the row that has the entry seq as changed, and returns the entry.
+func (q *Queue) touch(p *Pool, seq uint64) *Ref {
 	g := q.entries.at(seq)
 	if int(seq-g.first) < g.ownRowRefs {
 		p.file.Touch(g)
 	} else {
 		p.file.Touch(q.entries.session)
 	}
-	g.refs[seq-g.first].Flag |= Released
+	return &g.refs[seq-g.first]
 }
 
 // Discard removes all entries when their session ends. It calls end for each, before it

@@ -1,0 +1,93 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/directory"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+const (
+	// usersTimeout is how long a backup waits until this node is sure to know the latest users. It is
+	// longer than an election. A backup is wanted most when the directory has lost its quorum.
+	usersTimeout = 10 * time.Second
+
+	// usersPerBlock, like loadBytes, keeps the log entry of a block small.
+	usersPerBlock = 1000
+)
+
+// writeUsers writes all rules and users, and adds them to total. The rules come first, so that no
+// restored user is without them.
+func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.BackupCounts) error {
+	ctx, cancel := context.WithTimeout(ctx, usersTimeout)
+	defer cancel()
+	users, err := t.Peers.View().CurrentUsers(ctx)
+	if err != nil {
+		if users = t.Peers.View().Users(); users.Revision() > 0 {
+			t.Log.Warn("the backup may lack the last changes of users and rules", "err", err)
+		}
+	}
+	w := &usersWriter{out: out}
+	users.EachGroup("", func(g directory.UserGroup) bool {
+		if g.Rules != nil {
+			total.Rules += uint64(g.Rules.Count)
+			w.add(&shoalpb.UserChange{Group: g.Name, Rules: g.Rules})
+		}
+		return w.err == nil
+	})
+	users.Each("", func(name string, s directory.StoredUser) bool {
+		user := s.Decode()
+		total.Users++
+		total.Rules += uint64(user.Rules.GetCount())
+		w.add(&shoalpb.UserChange{Name: name, User: user})
+		return w.err == nil
+	})
+	w.flush()
+	return w.err
+}
+
+// usersWriter collects users and rules into blocks.
+type usersWriter struct {
+	out     *Writer
+	changes []*shoalpb.UserChange
+	bytes   int
+	err     error // the first error
+}
+
+func (w *usersWriter) add(c *shoalpb.UserChange) {
+	w.changes, w.bytes = append(w.changes, c), w.bytes+c.SizeVT()
+	if len(w.changes) == usersPerBlock || w.bytes >= loadBytes {
+		w.flush()
+	}
+}
+
+func (w *usersWriter) flush() {
+	if w.err == nil && len(w.changes) > 0 {
+		w.err = w.out.Write(&shoalpb.BackupBlock{Users: &shoalpb.BackupUsers{Changes: w.changes}})
+	}
+	w.changes, w.bytes = nil, 0
+}
+
+// loadUsers loads the users and rules of the backup, if it has any.
+func (r *Restore) loadUsers(ctx context.Context) error {
+	if r.Contents.users == (position{}) {
+		return nil
+	}
+	if r.LoadUsers == nil {
+		return errors.New("the backup has users, and this program cannot restore them")
+	}
+	r.Progress("users and rules")
+	from, err := continueAt(r.File, r.Contents.users, func(f io.Reader) io.Reader { return bufio.NewReaderSize(f, readBuffer) })
+	for err == nil {
+		var b *shoalpb.BackupBlock
+		if b, err = from.Next(); err != nil || b.Users == nil {
+			break
+		}
+		err = r.LoadUsers(ctx, b.Users)
+	}
+	return err
+}
