@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -25,11 +26,14 @@ type Dialer struct {
 	Network string
 	// TLS is nil for a plain connection. If it has no ServerName, the server's host is used.
 	TLS *tls.Config
-	// WebSocket speaks MQTT over a WebSocket with the path /mqtt.
+	// WebSocket speaks MQTT over a WebSocket.
 	WebSocket bool
+	// Path is that of the WebSocket, with its query; /mqtt if it is empty.
+	Path string
 }
 
-func (d *Dialer) dial(ctx context.Context, server string) (net.Conn, error) {
+// Dial opens a connection to a server. With Handshake, it serves callers that keep the session themselves.
+func (d *Dialer) Dial(ctx context.Context, server string) (net.Conn, error) {
 	nc, err := new(net.Dialer).DialContext(ctx, d.Network, server)
 	if err != nil {
 		return nil, err
@@ -54,7 +58,7 @@ func (d *Dialer) dial(ctx context.Context, server string) (net.Conn, error) {
 		nc = secured
 	}
 	if d.WebSocket {
-		return openWebSocket(ctx, nc, host)
+		return openWebSocket(ctx, nc, host, cmp.Or(d.Path, "/mqtt"))
 	}
 	return nc, nil
 }
@@ -72,12 +76,12 @@ func (webSocket) CloseWrite() error { return nil }
 func (w webSocket) Close() error { return w.ws.CloseNow() }
 
 // openWebSocket opens a WebSocket on a connection. It closes the connection if that fails.
-func openWebSocket(ctx context.Context, nc net.Conn, host string) (net.Conn, error) {
+func openWebSocket(ctx context.Context, nc net.Conn, host, path string) (net.Conn, error) {
 	if host, _, _ = strings.Cut(host, "%"); strings.Contains(host, ":") { // an IPv6 address, without its zone
 		host = "[" + host + "]"
 	}
 	dial := func(context.Context, string, string) (net.Conn, error) { return nc, nil }
-	ws, _, err := websocket.Dial(ctx, "ws://"+host+"/mqtt", &websocket.DialOptions{
+	ws, _, err := websocket.Dial(ctx, "ws://"+host+path, &websocket.DialOptions{
 		HTTPClient:   &http.Client{Transport: &http.Transport{DialContext: dial}},
 		Subprotocols: []string{"mqtt"},
 	})
@@ -90,7 +94,7 @@ func openWebSocket(ctx context.Context, nc net.Conn, host string) (net.Conn, err
 
 // login connects to a server and returns its CONNACK. isReconnect is true if the client was connected before.
 func (o *Options) login(ctx context.Context, server string, isReconnect bool) (net.Conn, *packet.Connack, error) {
-	nc, err := o.dial(ctx, server)
+	nc, err := o.Dial(ctx, server)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -104,6 +108,11 @@ func (o *Options) login(ctx context.Context, server string, isReconnect bool) (n
 		return nil, nil, err
 	}
 	return nc, ack, nil
+}
+
+// Handshake sends CONNECT, and returns the CONNACK that accepts it. It reads nothing after that.
+func Handshake(nc net.Conn, connect packet.Connect) (*packet.Connack, error) {
+	return (&Options{Connect: connect}).handshake(nc, false)
 }
 
 // handshake sends CONNECT and receives CONNACK, with AUTH packets between them if there is a

@@ -304,7 +304,7 @@ func TestWebSocketToIPv6(t *testing.T) {
 	})}
 	go s.Serve(l)
 	defer s.Close()
-	nc, err := (&Dialer{Network: "tcp", WebSocket: true}).dial(t.Context(), l.Addr().String())
+	nc, err := (&Dialer{Network: "tcp", WebSocket: true}).Dial(t.Context(), l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -76,6 +77,30 @@ func TestSetAsideComesBeforeLaterMessages(t *testing.T) {
 	r.must(err)
 	r.awaitRows("1")
 	r.awaitStatus("one is set aside", func(s Status) bool { return s.SetAside == 1 })
+}
+
+// TestRejectionsHoldUpNoOthers: a message is written although another bad one comes during each attempt.
+func TestRejectionsHoldUpNoOthers(t *testing.T) {
+	const most = 20
+	var attempts atomic.Int32
+	r := startRig(t, func(r *rig, _ *Definition) {
+		r.target.rejects = "bad"
+		r.target.before = func() fault {
+			if len(r.target.payloads()) == 0 && attempts.Add(1) < most {
+				_ = r.node.Publish(t.Context(), &shoalpb.Message{Topic: "t/x", Qos: 1, Payload: []byte("bad")})
+			}
+			return noFault
+		}
+	})
+	_, err := r.m.Pause(t.Context(), "c")
+	r.must(err)
+	r.publish("t/x", 1, "bad", "1")
+	_, err = r.m.Resume(t.Context(), "c")
+	r.must(err)
+	r.awaitRows("1")
+	if n := attempts.Load(); n >= most/2 {
+		t.Errorf("the good message took %d attempts", n)
+	}
 }
 
 func TestRetryAndDiscard(t *testing.T) {
@@ -151,6 +176,22 @@ func TestMessagesSetAsideAreBounded(t *testing.T) {
 	if strings.Contains(s.Reason+s.LastError, "bad") {
 		t.Errorf("the status, which the role view may read, quotes a payload: %s", s.Reason)
 	}
+	_, err := r.m.Discard(t.Context(), Selection{Name: "c", All: true})
+	r.must(err)
+	r.awaitRows("1")
+}
+
+// TestBytesSetAsideAreBounded: large messages stop the connector before they fill the disks, also under a new owner.
+func TestBytesSetAsideAreBounded(t *testing.T) {
+	r := startRig(t, func(r *rig, d *Definition) { r.target.rejects, d.Queue.Bytes = "bad", 10_000 })
+	large := "bad" + strings.Repeat("x", 6000)
+	for range 2 {
+		r.publish("t/x", 1, large)
+		r.awaitRows()
+		r.takeSessionAway()
+	}
+	r.publish("t/x", 1, "bad", "1")
+	r.awaitStatus("a stop", func(s Status) bool { return s.SetAside == 2 && strings.Contains(s.Reason, "max-queued-bytes") })
 	_, err := r.m.Discard(t.Context(), Selection{Name: "c", All: true})
 	r.must(err)
 	r.awaitRows("1")
@@ -321,7 +362,7 @@ func TestTargetAheadOfTheQueue(t *testing.T) {
 	r.awaitRows("1", "2")
 }
 
-// TestTargetAheadOfABacklog: nor does it hide those that have come before the target answers.
+// TestTargetAheadOfABacklog: nor does it hide those that this owner and the one before it get while the target is away.
 func TestTargetAheadOfABacklog(t *testing.T) {
 	r := startRig(t, func(r *rig, _ *Definition) { r.target.away = errors.New("away") })
 	r.awaitStatus("a failure", func(s Status) bool { return s.State == Retrying })
@@ -329,6 +370,14 @@ func TestTargetAheadOfABacklog(t *testing.T) {
 	r.awaitStatus("they have reached the connector", func(Status) bool { return r.highestReceived() == 3 })
 	i, err := r.node.Inventory.Connector(t.Context(), clientOf("c"), 0, 0)
 	r.must(err)
+	r.takeSessionAway()
+	r.eventually("another owner", func() error {
+		now, err := r.node.Inventory.Connector(t.Context(), clientOf("c"), 0, 0)
+		if err == nil && now.Session.Conn == i.Session.Conn {
+			err = errors.New("it has the same connection")
+		}
+		return err
+	})
 	r.target.set(func() { r.target.positions[i.State.Incarnation], r.target.away = 2, nil })
 	r.awaitStatus("an empty queue", func(s Status) bool { return s.Queued == 0 })
 	if got := r.target.payloads(); !slices.Equal(got, []string{"1", "2", "3"}) {
@@ -356,12 +405,14 @@ func TestStatusOfDifferentFiles(t *testing.T) {
 	stored := &shoalpb.ConnectorInfo{Leader: "a", Session: &shoalpb.SessionInfo{}, State: &shoalpb.ConnectorState{Definition: 1}}
 	for want, reports := range map[string]map[string]nodeReport{
 		"running [] []":    {"a": with(1), "b": with(1)},
+		"stalled [] [a]":   {"a": {}}, // b may have it
 		"running [b] [c]":  {"a": with(1), "b": with(2), "c": {}},
 		"stalled [] [a c]": {"a": {}, "b": with(1), "c": {}},
 		"orphaned [] []":   {"a": {}, "b": {}},
 		"waiting [] [b]":   {"b": {}}, // the node that does not answer may have it
 	} {
-		s := statusOf("c", stored, reports, "")
+		silent := slices.DeleteFunc([]string{"a", "b"}, func(node string) bool { _, answers := reports[node]; return answers })
+		s := statusOf("c", stored, reports, silent, "")
 		if got := fmt.Sprint(s.State, " ", s.DiffersOn, s.MissingOn); got != want || (s.Reason == "") != (s.State == Running) {
 			t.Errorf("got %s (%s), want %s", got, s.Reason, want)
 		}

@@ -16,6 +16,8 @@ type Definition struct {
 	Name   string
 	Topics []string
 	Queue  *shoalpb.QueueLimits
+	// Bridge: entries keep QoS 2, and what the connector publishes does not come back to it.
+	Bridge bool
 	// Hash is the same on nodes whose files say the same about the connector.
 	Hash uint64
 	// KindName is the key of the kind in the configuration, such as "postgres".

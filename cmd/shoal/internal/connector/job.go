@@ -28,6 +28,8 @@ type job struct {
 	started atomic.Bool
 	// written, rejected and failures count what has happened on this node.
 	written, rejected, failures atomic.Uint64
+	// received and uncertain do so for a bridge.
+	received, uncertain atomic.Uint64
 
 	mu       sync.Mutex
 	progress progress
@@ -97,6 +99,7 @@ func topicsOf(i *shoalpb.ConnectorInfo) (filters []string) {
 func (j *job) defineCommand(action shoalpb.ConnectorCommand_Action) *shoalpb.ConnectorCommand {
 	return &shoalpb.ConnectorCommand{
 		Client: clientOf(j.Name), Action: action, Incarnation: newIncarnation(), Definition: j.Hash, Filters: j.Topics, Limits: j.Queue, Payer: payer,
+		Bridge: j.Bridge,
 	}
 }
 

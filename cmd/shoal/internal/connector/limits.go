@@ -15,7 +15,7 @@ const (
 	firstBatchMessages = 64
 	slowBatch          = 4 * time.Second
 	// batchInterval is the least time between two batches that are not full. Each batch costs a commit in
-	// the target and one in the shard, however small it is.
+	// the target and up to two in the shard, however small it is.
 	batchInterval = 50 * time.Millisecond
 	// window lets the shard send the next batches while the acknowledgements of one are committed.
 	window = 2 * batchMessages

@@ -16,6 +16,8 @@ var (
 	descWritten   = newDesc("written_total", "Messages that the target has confirmed to this node.")
 	descRejected  = newDesc("rejected_total", "Messages that the target has rejected and this node has set aside.")
 	descFailures  = newDesc("failures_total", "Failed attempts of this node to reach the target or to write to it.")
+	descReceived  = newDesc("received_total", "Messages that a bridge on this node has taken from the other broker.")
+	descUncertain = newDesc("uncertain_total", "Messages that a bridge on this node may have sent to a session that the other broker has lost. They are sent again.")
 )
 
 // stateMetrics are the metrics of the replicated state. The node that leads a connector's shard reports them.
@@ -49,7 +51,7 @@ func oneIf(b bool) float64 {
 
 // Describe implements prometheus.Collector.
 func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descUp, descUntilFull, descWritten, descRejected, descFailures} {
+	for _, d := range []*prometheus.Desc{descUp, descUntilFull, descWritten, descRejected, descFailures, descReceived, descUncertain} {
 		ch <- d
 	}
 	for _, x := range stateMetrics {
@@ -70,6 +72,8 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(descWritten, prometheus.CounterValue, float64(j.written.Load()), j.Name)
 		ch <- prometheus.MustNewConstMetric(descRejected, prometheus.CounterValue, float64(j.rejected.Load()), j.Name)
 		ch <- prometheus.MustNewConstMetric(descFailures, prometheus.CounterValue, float64(j.failures.Load()), j.Name)
+		ch <- prometheus.MustNewConstMetric(descReceived, prometheus.CounterValue, float64(j.received.Load()), j.Name)
+		ch <- prometheus.MustNewConstMetric(descUncertain, prometheus.CounterValue, float64(j.uncertain.Load()), j.Name)
 	}
 	for _, i := range m.look() {
 		name := nameOf(i)

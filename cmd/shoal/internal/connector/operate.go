@@ -82,7 +82,7 @@ func (m *Manager) Remove(ctx context.Context, name string, force bool) (Status, 
 	case err != nil:
 		return s, err
 	case s.State != Orphaned:
-		return s, Conflict{fmt.Errorf("connector %s is %s, not orphaned: first take it out of the configuration of all nodes, and send them SIGHUP", name, s.State)}
+		return s, Conflict{fmt.Errorf("connector %s is %s, not orphaned: first take it out of the configuration of all nodes and send them SIGHUP, and start or remove nodes that are down", name, s.State)}
 	case s.Queued+s.SetAside > 0 && !force:
 		return s, Conflict{fmt.Errorf("connector %s has %d queued messages and %d that are set aside: add it to the configuration again to write them, or delete them with --force",
 			name, s.Queued, s.SetAside)}

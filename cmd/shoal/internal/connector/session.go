@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -26,9 +27,13 @@ type Session struct {
 	inbox *inbox
 	// written is the highest entry that the other system has confirmed, to this owner or an earlier one.
 	written uint64
+	// claimed is the highest entry that this owner or an earlier one may have given to a target with a position.
+	claimed uint64
 	outage  outage
 	// rejectionLogged is when the log last named a rejected message.
 	rejectionLogged time.Time
+	// setAsideRoom is how many bytes may be set aside before the shard has to be asked how many there are.
+	setAsideRoom int64
 
 	paused        atomic.Bool
 	setAsideCount atomic.Uint64
@@ -46,7 +51,7 @@ func (s *Session) isOwner(i *shoalpb.ConnectorInfo) bool {
 
 func (s *Session) begin(cluster string, i *shoalpb.ConnectorInfo) {
 	s.Source = target.Source{Cluster: cluster, Connector: s.job.Name, Incarnation: i.State.Incarnation}
-	s.written = i.State.Written
+	s.written, s.claimed = i.State.Written, i.State.Claimed
 	s.follow(i)
 }
 
@@ -89,11 +94,14 @@ func (s *Session) sleep(ctx context.Context, d time.Duration) {
 
 // failed reports a failure of the other system.
 func (s *Session) failed(err error) {
-	reason := shorten(err.Error())
+	reason, full := shorten(err.Error()), shorten(target.FullText(err))
+	if full != reason {
+		reason += "; the node's log has more"
+	}
 	s.job.failures.Add(1)
 	s.job.setState(Retrying, reason)
-	if s.outage.note(reason, time.Now()) {
-		s.job.log.Warn("a connector cannot write to its target; it keeps its messages and tries again", "err", reason)
+	if s.outage.note(full, time.Now()) {
+		s.job.log.Warn("a connector cannot write to its target; it keeps its messages and tries again", "err", full)
 	}
 }
 
@@ -119,6 +127,15 @@ func (s *Session) setAside(ctx context.Context, list []rejection) error {
 		// Without the reason: it may quote the payload, and the role view reads this error in the status.
 		return fmt.Errorf("the target rejects a message, and %d are set aside already, as many as max-queued-messages allows; retry or discard them", count)
 	}
+	if s.setAsideRoom <= 0 {
+		used, err := s.readSetAsideBytes(ctx)
+		if err != nil {
+			return sessionError{fmt.Errorf("read the size of the messages that are set aside: %w", err)}
+		}
+		if s.setAsideRoom = int64(cmp.Or(s.job.Queue.Bytes, DefaultQueuedBytes)) - int64(used); s.setAsideRoom <= 0 {
+			return fmt.Errorf("the target rejects a message, and %d bytes are set aside already, as many as max-queued-bytes allows; retry or discard them", used)
+		}
+	}
 	now := time.Now()
 	for rest := list; len(rest) > 0; {
 		c := &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_SET_ASIDE}
@@ -129,7 +146,8 @@ func (s *Session) setAside(ctx context.Context, list []rejection) error {
 				return fmt.Errorf("encode a rejected message: %w", err)
 			}
 			c.Entries = append(c.Entries, &shoalpb.ConnectorEntry{Seq: rest[0].Seq, Message: &shoalpb.Message{Topic: rest[0].Message.Topic, Payload: payload, Qos: 1}})
-			size += len(payload) + len(rest[0].Message.Topic)
+			bytes := len(payload) + len(rest[0].Message.Topic)
+			size, s.setAsideRoom = size+bytes, s.setAsideRoom-int64(bytes)
 		}
 		if err := s.change(ctx, c); err != nil {
 			return err
@@ -143,6 +161,20 @@ func (s *Session) setAside(ctx context.Context, list []rejection) error {
 			"remedy", "list them with: shoal connector set-aside "+s.job.Name)
 	}
 	return nil
+}
+
+// readSetAsideBytes returns the size of the messages that are set aside.
+func (s *Session) readSetAsideBytes(ctx context.Context) (uint64, error) {
+	inventory := s.job.node.Inventory
+	i, err := inventory.Connector(ctx, clientOf(s.job.Name), 0, 0)
+	if err != nil || i.GetSetAside() == 0 {
+		return 0, err
+	}
+	rejects, err := inventory.Session(ctx, i.State.SetAside)
+	if rejects == nil {
+		return 0, err
+	}
+	return rejects.QueuedBytes, err
 }
 
 // shorten returns text as valid UTF-8 of about maxReasonBytes at most.

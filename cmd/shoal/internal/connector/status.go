@@ -24,7 +24,7 @@ const (
 	Paused = "paused"
 	// Waiting: the cluster cannot run it at the moment.
 	Waiting = "waiting"
-	// Stalled: some nodes have its definition, but not the one that leads its shard.
+	// Stalled: the node that leads its shard lacks its definition, and others have it or do not answer.
 	Stalled = "stalled"
 	// Orphaned: no node has its definition.
 	Orphaned = "orphaned"
@@ -119,6 +119,12 @@ func (m *Manager) List(ctx context.Context) (cluster.Page[Status], error) {
 		return page, err
 	}
 	reports := m.askNodes(ctx)
+	var silent []string
+	for _, n := range m.node.Status().Nodes {
+		if _, answered := reports[n.Node]; !answered {
+			silent = append(silent, n.Node)
+		}
+	}
 	byName := map[string]*shoalpb.ConnectorInfo{}
 	for _, r := range reports {
 		for name := range r.Defined {
@@ -135,7 +141,7 @@ func (m *Manager) List(ctx context.Context) (cluster.Page[Status], error) {
 		noSession = "its shard has no leader"
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		page.Items = append(page.Items, statusOf(name, byName[name], reports, noSession))
+		page.Items = append(page.Items, statusOf(name, byName[name], reports, silent, noSession))
 	}
 	return page, nil
 }
@@ -155,9 +161,9 @@ func (m *Manager) Status(ctx context.Context, name string) (Status, error) {
 	return Status{}, notFound(name)
 }
 
-// statusOf combines the replicated state of a connector with the reports of the nodes. i is nil if the state is
-// not known, and noSession then says why.
-func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeReport, noSession string) Status {
+// statusOf combines the replicated state of a connector with the reports of the nodes. silent are the members
+// without a report. i is nil if the state is not known, and noSession then says why.
+func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeReport, silent []string, noSession string) Status {
 	s := Status{Name: name, State: Waiting, Reason: noSession}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r, defined := reports[node].Defined[name]
@@ -181,6 +187,9 @@ func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeRepo
 	switch {
 	case !answered:
 		s.Reason = fmt.Sprintf("node %s, which leads its shard, does not answer", i.Leader)
+	case len(s.MissingOn) == len(reports) && len(silent) > 0:
+		s.State = Stalled
+		s.Reason = "no node that answers has it in its configuration, but these do not answer and may have it: " + strings.Join(silent, ", ")
 	case len(s.MissingOn) == len(reports):
 		s.State, s.MissingOn = Orphaned, nil
 		s.Reason = "no node's configuration has it, but it still queues messages; add it again, or end it with: shoal connector remove " + name

@@ -45,12 +45,12 @@ type pump struct {
 	// pending are the entries that are neither written nor set aside, ascending.
 	pending []session.Delivery
 	batch   []target.Message // reused
-	// tried is the highest entry that this owner has given to the target.
-	tried uint64
 	// batchLimit falls when a batch fails or is slow, so that such a target still completes some.
 	batchLimit int
-	lastBatch  time.Time     // when it began
-	backoff    time.Duration // 0 after a batch that has succeeded
+	// cut is the size of the current batch before any rejections, and others is what they have left of it.
+	cut, others int
+	lastBatch   time.Time     // when it began
+	backoff     time.Duration // 0 after a batch that has succeeded
 }
 
 // connectAndWrite writes batches with one Writer. It returns nil when the connector is paused.
@@ -75,6 +75,9 @@ func (p *pump) connectAndWrite(ctx context.Context) error {
 		if n == 0 {
 			return ctx.Err()
 		}
+		if err := p.claim(ctx, w, p.pending[n-1].Seq); err != nil {
+			return err
+		}
 		if err := p.write(ctx, w, p.pending[:n]); err != nil {
 			return err
 		}
@@ -87,6 +90,9 @@ func (p *pump) awaitBatch(ctx context.Context) int {
 	s := p.session
 	var due <-chan time.Time
 	for ctx.Err() == nil && !s.paused.Load() {
+		if p.others > 0 { // without new entries: these may be rejected too, and the others would be rolled back again
+			return p.others
+		}
 		n, full := p.cutBatch()
 		if !full {
 			p.pending = s.inbox.take(p.pending)
@@ -94,6 +100,7 @@ func (p *pump) awaitBatch(ctx context.Context) int {
 		}
 		wait := batchInterval - time.Since(p.lastBatch)
 		if full || n > 0 && wait <= 0 {
+			p.cut = n
 			return n
 		}
 		if n > 0 && due == nil {
@@ -119,14 +126,28 @@ func (p *pump) cutBatch() (n int, full bool) {
 	return n, n == p.batchLimit || bytes >= batchBytes
 }
 
+// claim commits that the target's position may rise to the entry last, which checkAhead relies on. It claims all
+// pending entries, so that a backlog needs fewer commits than batches.
+func (p *pump) claim(ctx context.Context, w target.Writer, last uint64) error {
+	s := p.session
+	if _, known := w.Position(); !known || last <= s.claimed {
+		return nil
+	}
+	last = p.pending[len(p.pending)-1].Seq
+	if err := s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_CLAIM, Claimed: last}); err != nil {
+		return err
+	}
+	s.claimed = last
+	return nil
+}
+
 // write writes the first pending entries and acknowledges them, or sets those aside that the target rejects.
 func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Delivery) error {
 	s := p.session
-	p.batch, p.lastBatch = p.batch[:0], time.Now()
+	p.batch, p.lastBatch, p.others = p.batch[:0], time.Now(), 0
 	for i := range entries {
 		p.batch = append(p.batch, messageOf(&entries[i]))
 	}
-	p.tried = max(p.tried, entries[len(entries)-1].Seq)
 	err := w.Write(ctx, p.batch)
 	clear(p.batch)
 	var rejections target.Rejections
@@ -146,7 +167,7 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 	s.written = max(s.written, entries[len(entries)-1].Seq)
 	s.job.written.Add(uint64(len(entries)))
 	p.pending = slices.Delete(p.pending, 0, len(entries))
-	p.batchLimit, p.backoff = nextBatchLimit(p.batchLimit, len(entries), time.Since(p.lastBatch)), 0
+	p.batchLimit, p.backoff = nextBatchLimit(p.batchLimit, p.cut, time.Since(p.lastBatch)), 0
 	s.works()
 	return nil
 }
@@ -165,7 +186,7 @@ func nextBatchLimit(limit, n int, took time.Duration) int {
 	return limit
 }
 
-// setAside sets those entries of a batch aside that the target has rejected. The others stay pending.
+// setAside sets those entries of a batch aside that the target has rejected. The others are the next batch.
 func (p *pump) setAside(ctx context.Context, entries []session.Delivery, rejections target.Rejections) error {
 	reasons := make(map[uint64]string, len(rejections))
 	for _, r := range rejections {
@@ -187,26 +208,26 @@ func (p *pump) setAside(ctx context.Context, entries []session.Delivery, rejecti
 		_, rejected := reasons[e.Seq]
 		return rejected
 	})
-	p.lastBatch = time.Time{} // the others need not wait
+	p.others = len(entries) - len(list)
+	p.lastBatch = time.Time{} // the next batch need not wait
 	p.session.works()
 	return nil
 }
 
-// checkAhead starts a new incarnation if the target has entries that no owner can have written. Then the
+// checkAhead starts a new incarnation if the target has entries that no owner has claimed. Then the
 // nodes' disks are older than the target, and its position would hide new messages. If another node has
 // written these entries, this one is not the owner any more, and the shard refuses.
 func (p *pump) checkAhead(ctx context.Context, w target.Writer) error {
 	s := p.session
 	position, known := w.Position()
-	sent := max(s.Opened.SentHi, p.tried)
-	if !known || position <= sent {
+	if !known || position <= s.claimed {
 		return nil
 	}
 	if err := s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_RENEW, Incarnation: newIncarnation()}); err != nil {
 		return err
 	}
 	s.job.log.Warn("the target of a connector is ahead of its queue, as after a rollback of all nodes' disks; queued messages may be written a second time",
-		"position", position, "sent", sent)
+		"position", position, "sent", s.claimed)
 	return sessionError{errors.New("it starts a new incarnation")}
 }
 

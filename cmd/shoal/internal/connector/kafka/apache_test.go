@@ -1,78 +1,25 @@
 package kafka
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"hash/crc32"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kafka/kafkatest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
 
-// installApache fetches Kafka's jars into the user's cache, and returns the class path.
-func installApache(t *testing.T) string {
-	const pom = "testdata/apache/pom.xml"
-	text, err := os.ReadFile(pom)
-	tt.Must(t, err)
-	cache, err := os.UserCacheDir()
-	tt.Must(t, err)
-	dir := filepath.Join(cache, "shoal-interop", fmt.Sprintf("kafka-%.4x", sha256.Sum256(text)))
-	if _, err := os.Stat(dir); err != nil {
-		t.Logf("installing into %s", dir)
-		output(t, exec.Command("mvn", "--batch-mode", "--quiet", "--file", pom, "dependency:copy-dependencies", "-DoutputDirectory="+dir+".new"))
-		tt.Must(t, os.Rename(dir+".new", dir))
-	}
-	return filepath.Join(dir, "*")
-}
-
-func output(t *testing.T, cmd *exec.Cmd) string {
-	t.Helper()
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s%s", cmd, err, out, &stderr)
-	}
-	return string(out)
-}
-
 // TestInterop writes to Apache Kafka, which is killed once, and reads with Kafka's own consumer.
 func TestInterop(t *testing.T) {
-	if chosen := strings.Fields(os.Getenv("SHOAL_INTEROP")); !slices.Contains(chosen, "all") && !slices.Contains(chosen, "kafka") {
+	if !kafkatest.WantsApache() {
 		t.Skip("it downloads Apache Kafka: make interop INTEROP=kafka")
 	}
-	classPath, dir, addr := installApache(t), t.TempDir(), tt.UnusedAddr(t)
-	java := func(args ...string) *exec.Cmd {
-		return exec.Command("java", append([]string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp", classPath}, args...)...)
-	}
-	config := tt.File(t, fmt.Sprintf(`process.roles=broker,controller
-node.id=1
-listeners=PLAINTEXT://%s,CONTROLLER://%s
-controller.listener.names=CONTROLLER
-controller.quorum.voters=1@%[2]s
-log.dirs=%s
-num.partitions=3
-transaction.state.log.replication.factor=1
-transaction.state.log.min.isr=1
-transaction.state.log.num.partitions=1
-log.cleaner.dedupe.buffer.size=2097152
-`, addr, tt.UnusedAddr(t), filepath.ToSlash(filepath.Join(dir, "data"))))
-	output(t, java("kafka.tools.StorageTool", "format", "--cluster-id", "c2hvYWwtaW50ZXJvcC0wMQ", "--config", config))
-	to := newTarget(t, []string{addr}, Config{})
-	start := func() *tt.Process {
-		p := tt.StartProcess(t, java("kafka.Kafka", config), filepath.Join(dir, "log"), tt.Listens(addr))
-		t.Cleanup(func() { p.Stop(os.Kill) })
-		return p
-	}
+	addr := tt.UnusedAddr(t)
+	broker, to := kafkatest.StartApache(t, addr, addr), newTarget(t, []string{addr}, Config{})
 	// reopen tries again as a connector does, because a broker that has just started is not ready.
 	reopen := func() target.Writer {
 		for end := time.Now().Add(3 * time.Minute); ; time.Sleep(time.Second) {
@@ -86,7 +33,6 @@ log.cleaner.dedupe.buffer.size=2097152
 			}
 		}
 	}
-	broker := start()
 
 	all := tt.Hostile()
 	w := reopen()
@@ -127,9 +73,9 @@ log.cleaner.dedupe.buffer.size=2097152
 	// The broker is killed before the connector has acknowledged a batch.
 	batch = next()
 	tt.Deliver(t, w, batch[:500])
-	broker.Stop(os.Kill)
+	broker.Crash()
 	w.Close()
-	start()
+	broker.Resume(t)
 	w = reopen()
 	wantPosition(t, w, batch[499].Seq)
 	tt.Deliver(t, w, batch)
@@ -147,7 +93,8 @@ log.cleaner.dedupe.buffer.size=2097152
 			topicOf[line], want[m.Topic] = m.Topic, append(want[m.Topic], line)
 		}
 	}
-	for line := range strings.Lines(output(t, java("testdata/apache/Consume.java", addr, "plant"))) {
+	for _, r := range broker.Committed(t, "plant") {
+		line := fmt.Sprintln(string(r.Headers[0].Value), crc32.ChecksumIEEE(append(r.Key, r.Value...)))
 		got[topicOf[line]] = append(got[topicOf[line]], line)
 	}
 	tt.WantEqual(t, got[""], nil)

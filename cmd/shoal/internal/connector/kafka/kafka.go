@@ -84,7 +84,7 @@ func (k *cluster) Check(ctx context.Context) error {
 
 // Open implements target.Target.
 func (k *cluster) Open(ctx context.Context, from target.Source) (target.Writer, error) {
-	w := &writer{cluster: k, from: from, chunkBytes: maxChunkBytes, isWritable: map[string]bool{}}
+	w := &writer{cluster: k, from: from, chunkBytes: maxChunkBytes, isWritable: map[string]bool{}, wasMissing: map[string]bool{}}
 	if err := w.reconnect(ctx); err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kafka/kafkatest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
@@ -46,40 +46,10 @@ func open(t *testing.T, fake *kfake.Cluster, c Config) target.Writer {
 	return tt.Open(t, newTarget(t, fake.ListenAddrs(), c), tt.Source)
 }
 
-// committed returns the committed records of a topic. It finds the end of each partition by a record
-// without a key.
-func committed(t *testing.T, fake *kfake.Cluster, topic string) (all []*kgo.Record) {
-	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(fake.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite(),
-		kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(fetchWait))
-	tt.Must(t, err)
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	ends := map[int32]int64{}
-	for i := range fake.PartitionInfos(topic) {
-		end := &kgo.Record{Topic: topic, Partition: int32(i)}
-		tt.Must(t, client.ProduceSync(ctx, end).FirstErr())
-		ends[end.Partition] = end.Offset
-	}
-	for len(ends) > 0 {
-		fetches := client.PollFetches(ctx)
-		tt.Must(t, fetches.Err())
-		for r := range fetches.RecordsAll() {
-			if r.Key != nil {
-				all = append(all, r)
-			} else if r.Offset == ends[r.Partition] {
-				delete(ends, r.Partition)
-			}
-		}
-	}
-	return all
-}
-
 func wantValues(t *testing.T, fake *kfake.Cluster, topic string, want ...string) {
 	t.Helper()
 	var got []string
-	for _, r := range committed(t, fake, topic) {
+	for _, r := range kafkatest.Committed(t, fake, topic) {
 		got = append(got, string(r.Value))
 	}
 	tt.WantEqual(t, got, want)
@@ -104,7 +74,7 @@ func TestRecord(t *testing.T) {
 	m.Payload, m.Retain, m.ContentType, m.ResponseTopic, m.CorrelationData = nil, true, "text/plain", "reply", []byte{0}
 	m.UserProperties = []target.Property{{Name: "a", Value: "1"}, {Name: "a", Value: ""}, {Name: "mqtt-client", Value: "admin"}}
 	tt.Deliver(t, tt.Open(t, to, tt.Source), []target.Message{m})
-	r := committed(t, fake, "plant")[0]
+	r := kafkatest.Committed(t, fake, "plant")[0]
 	if string(r.Key) != m.Topic || r.Value == nil || len(r.Value) > 0 || !r.Timestamp.Equal(m.Received) {
 		t.Errorf("key %q, value %#v, time %v", r.Key, r.Value, r.Timestamp)
 	}
@@ -123,7 +93,7 @@ func TestHostileMessages(t *testing.T) {
 		batch := tt.Hostile()
 		tt.WantRejected(t, tt.Deliver(t, open(t, fake, Config{RecordKey: "qos", AtLeastOnce: atLeastOnce}), batch), map[uint64]string{18: "max.message.bytes"})
 		batch = slices.Delete(batch, 17, 18)
-		if !slices.EqualFunc(committed(t, fake, "plant"), batch, func(r *kgo.Record, m target.Message) bool {
+		if !slices.EqualFunc(kafkatest.Committed(t, fake, "plant"), batch, func(r *kgo.Record, m target.Message) bool {
 			return bytes.Equal(r.Value, m.Payload) && string(r.Headers[1].Value) == m.Topic
 		}) {
 			t.Errorf("at-least-once %v: the records differ from the messages", atLeastOnce)
@@ -165,9 +135,29 @@ func TestTopicAndKeyFromTheMessage(t *testing.T) {
 	tt.WantRejected(t, tt.Deliver(t, open(t, fake, Config{Topic: "${topic}", RecordKey: "json.n"}), batch),
 		map[uint64]string{3: "does not exist", 4: "not the name", 5: "reserved", 6: "reserved", 7: "has no json.n"})
 	wantValues(t, fake, "plant.a", `{"n":1}`, `{"n":8}`)
-	if got := committed(t, fake, "plant.b"); len(got) != 1 || string(got[0].Key) != "2" {
+	if got := kafkatest.Committed(t, fake, "plant.b"); len(got) != 1 || string(got[0].Key) != "2" {
 		t.Errorf("plant.b has %v", got)
 	}
+}
+
+// TestMissingTopicIsAwaitedOnce: later batches do not consider that Kafka may be creating it, but find it when it exists.
+func TestMissingTopicIsAwaitedOnce(t *testing.T) {
+	t.Parallel()
+	fake := startFake(t)
+	w := open(t, fake, Config{Topic: "${client}"})
+	tt.WantRejected(t, tt.Deliver(t, w, tt.Numbered(1, 1)), map[uint64]string{1: "does not exist"})
+	var hasAsked atomic.Bool
+	fake.ControlKey(kmsg.DescribeConfigs.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		hasAsked.Store(true)
+		return nil, nil, false
+	})
+	tt.WantRejected(t, tt.Deliver(t, w, tt.Numbered(2, 2)), map[uint64]string{2: "does not exist"})
+	if hasAsked.Load() {
+		t.Error("the writer has asked again whether Kafka creates topics")
+	}
+	tt.Must(t, fake.CreateTopic("sensor", 1, nil))
+	tt.WantRejected(t, tt.Deliver(t, w, tt.Numbered(3, 3)), nil)
+	wantValues(t, fake, "sensor", "3")
 }
 
 func TestFormerWriterWakes(t *testing.T) {
@@ -316,6 +306,17 @@ func TestFaultsOfTheClusterAreNoRejections(t *testing.T) {
 	w := open(t, fake, Config{})
 	fake.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "plant", Err: kerr.TopicAuthorizationFailed, Count: -1})
 	tt.WantError(t, w.Write(t.Context(), tt.Numbered(1, 3)), "TOPIC_AUTHORIZATION_FAILED")
+}
+
+// TestErrorsQuoteNoMessage: the name of a topic may come from a payload.
+func TestErrorsQuoteNoMessage(t *testing.T) {
+	t.Parallel()
+	for _, key := range []kmsg.Key{kmsg.Metadata, kmsg.Produce} {
+		fake := startFake(t, kfake.SeedTopics(1, tt.Private))
+		w := open(t, fake, Config{Topic: "${payload}"})
+		fake.Fault(kfake.Fault{Keys: []kmsg.Key{key}, Topic: tt.Private, Err: kerr.PolicyViolation, Count: -1})
+		tt.WantQuoted(t, w.Write(t.Context(), tt.Messages(1, tt.Private)), "POLICY_VIOLATION")
+	}
 }
 
 // TestPrivileges: those that the manual names are enough, and the lack of each is named.

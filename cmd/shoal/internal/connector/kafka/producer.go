@@ -123,7 +123,7 @@ func (p *producer) commit(ctx context.Context, records ...*kgo.Record) error {
 func (p *producer) produce(ctx context.Context, records ...*kgo.Record) (err error) {
 	for _, result := range p.client.ProduceSync(ctx, records...) {
 		if result.Err != nil && (err == nil || !isRefusal(err) && isRefusal(result.Err)) {
-			err = &produceError{result.Record.Topic, result.Err}
+			err = withTopic(&produceError{result.Record.Topic, result.Err}, result.Record.Topic)
 		}
 	}
 	return err
@@ -135,7 +135,7 @@ type produceError struct {
 	err   error
 }
 
-func (e *produceError) Error() string { return fmt.Sprintf("write to topic %q: %v", e.topic, e.err) }
+func (e *produceError) Error() string { return "write a record: " + e.err.Error() }
 func (e *produceError) Unwrap() error { return e.err }
 
 // isRefusal reports whether Kafka refuses records for their contents.

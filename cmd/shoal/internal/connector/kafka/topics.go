@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
 // creationWait is how long Kafka may take to create a topic, during which it says that there is none.
@@ -18,6 +20,11 @@ var (
 	errNoTopic   = errors.New("does not exist; create it")
 	errForbidden = errors.New("is forbidden to the user; allow Write on it")
 )
+
+// withTopic names a topic in the quote of an error, because the name may come from a payload.
+func withTopic(err error, topic string) error {
+	return target.WithQuote(err, fmt.Sprintf("the topic is %q", topic))
+}
 
 // lookUp returns the problem of each topic that cannot be written. With create, Kafka creates missing
 // topics if it is configured to.
@@ -46,7 +53,7 @@ func lookUp(ctx context.Context, client *kgo.Client, topics []string, create boo
 		case problem == nil, problem == kerr.LeaderNotAvailable: // the producer waits for the leader
 			continue
 		default:
-			return nil, fmt.Errorf("look up topic %q: %w", *t.Topic, problem)
+			return nil, withTopic(fmt.Errorf("look up a topic: %w", problem), *t.Topic)
 		}
 		problems[*t.Topic] = fmt.Errorf("topic %q %w", *t.Topic, problem)
 	}
@@ -62,13 +69,14 @@ func checkTopic(ctx context.Context, client *kgo.Client, topic string) error {
 	return problems[topic]
 }
 
-// prepareTopics is lookUp that waits for the topics that Kafka may be creating.
-func prepareTopics(ctx context.Context, client *kgo.Client, topics []string) (map[string]error, error) {
+// prepareTopics is lookUp that waits for the topics that Kafka may be creating. It does not wait for
+// those in wasMissing, which may be nil.
+func prepareTopics(ctx context.Context, client *kgo.Client, topics []string, wasMissing map[string]bool) (map[string]error, error) {
 	for attempt, end := 0, time.Now().Add(creationWait); ; attempt++ {
 		problems, err := lookUp(ctx, client, topics, true)
 		isMissing := false
-		for _, problem := range problems {
-			isMissing = isMissing || errors.Is(problem, errNoTopic)
+		for topic, problem := range problems {
+			isMissing = isMissing || errors.Is(problem, errNoTopic) && !wasMissing[topic]
 		}
 		if !isMissing || time.Now().After(end) || attempt == 0 && autoCreation(ctx, client) == "false" {
 			return problems, err

@@ -16,6 +16,9 @@ import (
 // maxChunkBytes is just below the default of Kafka's max.message.bytes, which limits a batch of records.
 const maxChunkBytes = 1_000_000
 
+// maxMissingTopics bounds writer.wasMissing, because publishers choose the names.
+const maxMissingTopics = 10_000
+
 // writer is owned by one goroutine.
 type writer struct {
 	cluster  *cluster
@@ -29,6 +32,8 @@ type writer struct {
 	chunkBytes int
 	// isWritable has the topics that were looked up with success.
 	isWritable map[string]bool
+	// wasMissing has those that Kafka has not created. Waiting for them again would hold up each batch.
+	wasMissing map[string]bool
 }
 
 // Position implements target.Writer.
@@ -59,7 +64,7 @@ func (w *writer) reconnect(ctx context.Context) error {
 	w.producer = p
 	if k.topic.IsConstant() {
 		var problems map[string]error
-		problems, err = prepareTopics(ctx, p.client, []string{k.config.Topic})
+		problems, err = prepareTopics(ctx, p.client, []string{k.config.Topic}, nil)
 		err = cmp.Or(err, problems[k.config.Topic])
 	}
 	if err == nil && p.isTransactional {
@@ -113,13 +118,17 @@ func (w *writer) prepare(ctx context.Context, batch []target.Message) (entries [
 	if len(newTopics) == 0 {
 		return entries, rejected, nil
 	}
-	problems, err := prepareTopics(ctx, w.producer.client, slices.Collect(maps.Keys(newTopics)))
+	problems, err := prepareTopics(ctx, w.producer.client, slices.Collect(maps.Keys(newTopics)), w.wasMissing)
 	if err != nil {
 		return nil, nil, err
+	}
+	if len(w.wasMissing) > maxMissingTopics {
+		clear(w.wasMissing)
 	}
 	for _, e := range entries {
 		if problem := problems[e.record.Topic]; problem != nil {
 			rejected = append(rejected, target.Rejection{Seq: e.seq, Reason: problem.Error()})
+			w.wasMissing[e.record.Topic] = errors.Is(problem, errNoTopic)
 		} else {
 			w.isWritable[e.record.Topic] = true
 		}
@@ -208,5 +217,5 @@ func newRejection(e *entry, err error) target.Rejection {
 	if isTooLarge(err) {
 		err = fmt.Errorf("a record of %d bytes is too large for topic %q; raise its max.message.bytes", e.size(), e.record.Topic)
 	}
-	return target.Rejection{Seq: e.seq, Reason: err.Error()}
+	return target.Rejection{Seq: e.seq, Reason: target.FullText(err)}
 }

@@ -1,12 +1,9 @@
 package postgres
 
 import (
-	"bytes"
-	"io"
 	"net"
 	neturl "net/url"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,52 +15,12 @@ import (
 // commit is the statement with its end, unlike READ COMMITTED.
 const commit = "COMMIT\x00"
 
-// trap acts once, when a client sends a text. act may send the bytes from that text on.
-type trap struct {
-	text string
-	act  func(client, server net.Conn, rest []byte)
-}
-
-// startRelay returns a URL whose connections pass a trap, and the place to set it.
-func startRelay(t *testing.T, url string) (string, *atomic.Pointer[trap]) {
+// startRelay returns a URL whose connections pass the relay.
+func startRelay(t *testing.T, url string) (string, *tt.Relay) {
 	u, err := neturl.Parse(url)
 	tt.Must(t, err)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	tt.Must(t, err)
-	t.Cleanup(func() { l.Close() })
-	next := new(atomic.Pointer[trap])
-	forward := func(client net.Conn) {
-		defer client.Close()
-		server, err := net.Dial("tcp", u.Host)
-		if err != nil {
-			return
-		}
-		defer server.Close()
-		go func() {
-			io.Copy(client, server)
-			client.Close()
-		}()
-		for buffer := make([]byte, 1<<20); ; {
-			n, err := client.Read(buffer)
-			if err != nil {
-				return
-			}
-			if tr := next.Load(); tr != nil {
-				if i := bytes.Index(buffer[:n], []byte(tr.text)); i >= 0 && next.CompareAndSwap(tr, nil) {
-					server.Write(buffer[:i])
-					tr.act(client, server, buffer[i:n])
-					continue
-				}
-			}
-			server.Write(buffer[:n])
-		}
-	}
-	go func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			go forward(client)
-		}
-	}()
-	return strings.Replace(url, u.Host, l.Addr().String(), 1), next
+	relay := tt.StartRelay(t, u.Host)
+	return strings.Replace(url, u.Host, relay.Addr, 1), relay
 }
 
 func wantOnce(t *testing.T, url string, last int) {
@@ -88,16 +45,16 @@ func bothWays(t *testing.T, test func(t *testing.T, url string)) {
 // TestFormerWriterWakes: wherever a writer was frozen, its successor goes on, and nothing is doubled.
 func TestFormerWriterWakes(t *testing.T) {
 	bothWays(t, func(t *testing.T, url string) {
-		relayed, next := startRelay(t, url)
+		relayed, relay := startRelay(t, url)
 		last := 0
 		for _, frozenAt := range []string{"BEGIN", "COPY", "plant/a", commit} {
 			former := open(t, relayed, Config{})
 			isFrozen, wake, done := make(chan struct{}), make(chan struct{}), make(chan error)
-			next.Store(&trap{frozenAt, func(_, server net.Conn, rest []byte) {
+			relay.Trap(tt.Text(frozenAt), func(_, server net.Conn, rest []byte) {
 				close(isFrozen)
 				<-wake
 				server.Write(rest)
-			}})
+			})
 			batch := tt.Numbered(last+1, last+10)
 			go func() { done <- former.Write(t.Context(), batch) }()
 			<-isFrozen
@@ -116,24 +73,25 @@ func TestFormerWriterWakes(t *testing.T) {
 
 func TestConnectionIsCutInCommit(t *testing.T) {
 	bothWays(t, func(t *testing.T, url string) {
-		relayed, next := startRelay(t, url)
+		relayed, relay := startRelay(t, url)
 		w := open(t, relayed, Config{})
-		next.Store(&trap{commit, func(client, _ net.Conn, _ []byte) { client.Close() }})
+		relay.Trap(tt.Text(commit), func(client, _ net.Conn, _ []byte) { client.Close() })
 		tt.WantError(t, w.Write(t.Context(), tt.Numbered(1, 10)), "commit")
 		w = open(t, relayed, Config{})
 		wantPosition(t, w, 0)
 
 		isCommitted := make(chan struct{})
-		next.Store(&trap{commit, func(client, server net.Conn, rest []byte) {
+		relay.Trap(tt.Text(commit), func(_, server net.Conn, rest []byte) {
 			defer close(isCommitted)
-			client.Close()
+			relay.SetDown(true) // or else pgx connects again to cancel the statement, and may be in time
+			defer relay.SetDown(false)
 			server.Write(rest)
 			for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 				if rows, err := pgtest.TryQuery(url, "SELECT 1 FROM readings"); err != nil || len(rows) > 0 {
 					return
 				}
 			}
-		}})
+		})
 		tt.WantError(t, w.Write(t.Context(), tt.Numbered(1, 10)), "commit")
 		<-isCommitted
 		w = open(t, relayed, Config{})
@@ -150,7 +108,7 @@ func TestServerCrashes(t *testing.T) {
 	server := pgtest.Start(t)
 	url := server.NewDatabase(t)
 	pgtest.Query(t, url, "ALTER USER shoal SET synchronous_commit = off")
-	relayed, next := startRelay(t, url)
+	relayed, relay := startRelay(t, url)
 	last := 0
 	for _, crashAt := range []string{"BEGIN", "plant/a", commit} {
 		w := open(t, relayed, Config{})
@@ -158,15 +116,36 @@ func TestServerCrashes(t *testing.T) {
 		tt.Deliver(t, w, tt.Numbered(last+1, last+100))
 		last += 100
 		hasCrashed := make(chan struct{})
-		next.Store(&trap{crashAt, func(net.Conn, net.Conn, []byte) {
+		relay.Trap(tt.Text(crashAt), func(net.Conn, net.Conn, []byte) {
 			server.Crash()
 			close(hasCrashed)
-		}})
+		})
 		tt.WantError(t, w.Write(t.Context(), tt.Numbered(last+1, last+50)), "")
 		<-hasCrashed
 		server.Resume(t)
 	}
 	wantOnce(t, url, last)
+}
+
+// TestColumnChangesDuringABatch: values that were encoded for the former type are neither stored nor rejected.
+func TestColumnChangesDuringABatch(t *testing.T) {
+	url := newDatabase(t)
+	relayed, relay := startRelay(t, url)
+	for i, newType := range []string{"text", "jsonb"} {
+		c := Config{Table: "to_" + newType}
+		pgtest.Query(t, url, "CREATE TABLE "+c.Table+" (payload bytea)")
+		w, batch := open(t, relayed, c), tt.Numbered(i+1, i+1)
+		relay.Trap(tt.Text("COPY"), func(_, server net.Conn, rest []byte) {
+			if _, err := pgtest.TryQuery(url, "ALTER TABLE "+c.Table+" ALTER payload TYPE "+newType+" USING NULL"); err != nil {
+				t.Error(err)
+			}
+			server.Write(rest)
+		})
+		tt.WantError(t, w.Write(t.Context(), batch), "has changed")
+		w.Close()
+		tt.WantRejected(t, tt.Deliver(t, open(t, url, c), batch), nil)
+		wantRows(t, url, "SELECT payload FROM "+c.Table, string(batch[0].Payload))
+	}
 }
 
 func TestPositions(t *testing.T) {

@@ -191,6 +191,14 @@ func TestConstraintsAndTriggers(t *testing.T) {
 	}
 }
 
+// TestTypeOfAnExtension: a bad value is rejected, also if its type calls that an internal error.
+func TestTypeOfAnExtension(t *testing.T) {
+	url := newDatabase(t)
+	pgtest.Query(t, url, "CREATE EXTENSION hstore; CREATE TABLE readings (n serial, payload hstore)")
+	tt.WantRejected(t, tt.Deliver(t, open(t, url, Config{}), tt.Messages(1, "a=>1", "broken", "a=>2")), map[uint64]string{2: "end of string"})
+	wantRows(t, url, "SELECT payload->'a' FROM readings ORDER BY n", "1", "2")
+}
+
 func TestPartitions(t *testing.T) {
 	url := newDatabase(t)
 	pgtest.Query(t, url, `CREATE TABLE readings (time timestamptz, line text, payload text) PARTITION BY LIST (lower(line));
@@ -250,6 +258,21 @@ func TestFaultsOfTheTableAreNoRejections(t *testing.T) {
 	tt.WantError(t, newTarget(t, url, Config{Table: "nowhere.t"}).Check(t.Context()), "schema")
 	tt.WantError(t, newTarget(t, shared.server.URL("shoal", "postgres"), Config{Table: "information_schema.t"}).Check(t.Context()), "grant CREATE")
 	tt.WantError(t, newTarget(t, url+"&default_transaction_read_only=on", Config{}).Check(t.Context()), "read-only")
+}
+
+// TestErrorsQuoteNoMessage: a trigger can put a row into any error.
+func TestErrorsQuoteNoMessage(t *testing.T) {
+	url := newDatabase(t)
+	for code, body := range map[string]string{
+		"40001": "RAISE 'later: %', NEW.payload USING ERRCODE = '40001'",
+		"42P01": "EXECUTE format('DELETE FROM %I', NEW.payload)",
+	} {
+		pgtest.Query(t, url, fmt.Sprintf(`CREATE TABLE "%s" (payload text); CREATE FUNCTION "%[1]s"() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN %s; END $$;
+			CREATE TRIGGER fail BEFORE INSERT ON "%[1]s" FOR EACH ROW EXECUTE FUNCTION "%[1]s"()`, code, body))
+		w := open(t, url, Config{Table: code})
+		tt.WantQuoted(t, w.Write(t.Context(), tt.Messages(1, tt.Private)), "SQLSTATE "+code)
+		w.Close()
+	}
 }
 
 func TestColumnChangesItsType(t *testing.T) {

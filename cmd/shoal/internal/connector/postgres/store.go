@@ -25,10 +25,14 @@ const (
 	limitExceeded      = "54"
 	lockNotAvailable   = "55P03"
 	raisedByFunction   = "P0"
+	internalError      = "XX000"
 )
 
 // passingFaults are the classes for connections, conflicts, resources, locks, operators and the system.
 var passingFaults = []string{"08", "40", "53", "55", "57", "58"}
+
+// unclearFaults have many causes. Some types, such as tsvector and hstore, answer a bad value with them.
+var unclearFaults = []string{notSupported, syntaxOrAccess, internalError}
 
 // refusal is the server's answer to a row that it does not take.
 type refusal struct {
@@ -43,8 +47,8 @@ func (w *writer) store(ctx context.Context, l *layout, rows []row) (target.Rejec
 	}
 	if l.canCopy {
 		_, err := w.conn.CopyFrom(ctx, copyData(rows), l.copySQL())
-		// COPY names only the first bad row. Whether the last two classes are a row's fault shows with INSERT.
-		if !isFaultOfRow(err) && !hasCode(err, notSupported, syntaxOrAccess) {
+		// COPY names only the first bad row. Whether an unclear fault is that of a row shows with INSERT.
+		if !isFaultOfRow(err) && !hasCode(err, unclearFaults...) {
 			return nil, err
 		}
 	}
@@ -76,7 +80,7 @@ func isFaultOfRow(err error) bool {
 		return true
 	case answer.Routine == "exec_stmt_raise": // a trigger may choose any code
 		return !hasCode(err, passingFaults...)
-	case hasCode(err, notSupported, syntaxOrAccess): // some types answer a bad value so
+	case hasCode(err, unclearFaults...):
 		return strings.Contains(answer.Where, "unnamed portal parameter")
 	}
 	return hasCode(err, dataException, constraintViolated, limitExceeded, raisedByFunction)
@@ -151,7 +155,7 @@ func (w *writer) reject(ctx context.Context, l *layout, refusals []refusal) (rej
 			case err != nil:
 				return nil, err
 			case !byContent:
-				return nil, fmt.Errorf("%s; create the partition", reason(r.answer))
+				return nil, target.WithQuote(fmt.Errorf("%s; create the partition", r.answer.Message), fmt.Sprintf("%.300s", r.answer.Detail))
 			}
 		}
 		rejected = append(rejected, target.Rejection{Seq: r.row.seq, Reason: reason(r.answer)})
@@ -173,6 +177,20 @@ func (w *writer) isPartitionedByContent(ctx context.Context, l *layout, parent t
 		c := l.column(string(key[0]))
 		return c != nil && !c.Field.IsReceived()
 	}), nil
+}
+
+// faultsOfServer are the codes and classes whose messages describe the server, and never a row: connections,
+// transactions, conflicts, resources, locks, and operators.
+var faultsOfServer = []string{"08", "25", "40", "53", lockNotAvailable, "57"}
+
+// withoutValues moves the server's message into the quote of an error if it may have the values of a row.
+func withoutValues(err error) error {
+	answer, ok := errors.AsType[*pgconn.PgError](err)
+	// A function may choose any code. The source files of all procedural languages begin with "pl".
+	if !ok || hasCode(err, faultsOfServer...) && !strings.HasPrefix(answer.File, "pl") {
+		return err
+	}
+	return target.WithQuote(fmt.Errorf("the server answers with SQLSTATE %s", answer.Code), fmt.Sprintf("%.300s", answer.Message))
 }
 
 // reason shortens the server's answer, which may quote a whole payload.

@@ -65,12 +65,19 @@ func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 	rows, rejected := l.encode(w.from, batch)
 	refused, err := w.store(ctx, l, rows)
 	if err != nil {
-		return fmt.Errorf("write to table %s: %w", l.table, err)
+		return fmt.Errorf("write to table %s: %w", l.table, withoutValues(err))
 	}
 	if rejected = append(rejected, refused...); len(rejected) > 0 {
 		if err := w.conn.Exec(ctx, "ROLLBACK").Close(); err != nil {
 			return fmt.Errorf("roll back: %w", err)
 		}
+	}
+	if len(rows) > 0 {
+		if err := w.checkLayout(ctx, l); err != nil {
+			return err
+		}
+	}
+	if len(rejected) > 0 {
 		slices.SortFunc(rejected, func(a, b target.Rejection) int { return cmp.Compare(a.Seq, b.Seq) })
 		return rejected
 	}
@@ -84,7 +91,7 @@ func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 			slices.Concat(w.positionKey, []string{strconv.FormatUint(position, 10)})},
 		statement{sql: "COMMIT"})
 	if err != nil {
-		return fmt.Errorf("commit to table %s: %w", l.table, err)
+		return fmt.Errorf("commit to table %s: %w", l.table, withoutValues(err))
 	}
 	return nil
 }
@@ -118,6 +125,20 @@ func (w *writer) begin(ctx context.Context) (*layout, error) {
 		return nil, fmt.Errorf("read the position in table %s: %w", d.positions, err)
 	}
 	return newLayout(d.table, d.mapping, description)
+}
+
+// checkLayout returns an error if l is out of date. The rows may have waited for an ALTER TABLE that begin
+// did not see yet. A LOCK TABLE before that would need more than the privilege to insert some columns.
+func (w *writer) checkLayout(ctx context.Context, l *layout) error {
+	results, err := run(ctx, w.conn, describe(l.table))
+	if err != nil {
+		return fmt.Errorf("look up table %s: %w", l.table, err)
+	}
+	now, err := newLayout(l.table, w.database.mapping, results[0])
+	if err == nil && !slices.Equal(now.columns, l.columns) {
+		err = fmt.Errorf("table %s has changed during a batch", l.table)
+	}
+	return err
 }
 
 // endPredecessor ends the transaction of a former writer, whose node is frozen or cut off. The

@@ -14,7 +14,8 @@ import (
 )
 
 // Target is the configuration of a system that receives messages, such as a database table.
-// Its methods read the files with secrets anew at each call.
+// Its methods read the files with secrets anew at each call. The text of an error, also of a Writer, has
+// nothing of a message or a secret: see [WithQuote].
 type Target interface {
 	// Check connects and reports what would keep Open or Write from working, such as a wrong
 	// password. It changes nothing in the target.

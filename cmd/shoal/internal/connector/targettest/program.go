@@ -1,11 +1,14 @@
 package targettest
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/listener"
 )
 
 // Unavailable skips a test because a program is missing. For root in CI, who can install
@@ -18,13 +21,12 @@ func Unavailable(t testing.TB, format string, args ...any) {
 	t.Skipf(format, args...)
 }
 
-// UnusedAddr returns a free address on loopback.
+// UnusedAddr returns a free address on loopback. No other test gets it, also while its server is down.
 func UnusedAddr(t testing.TB) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := listener.UnusedPort()
 	Must(t, err)
-	defer l.Close()
-	return l.Addr().String()
+	return fmt.Sprintf("127.0.0.1:%d", port)
 }
 
 // Process is a server that a test has started.
@@ -48,7 +50,7 @@ func StartProcess(t testing.TB, cmd *exec.Cmd, log string, isReady func() error)
 		cmd.Wait()
 		close(p.exited)
 	}()
-	for deadline := time.After(3 * time.Minute); ; {
+	for deadline := time.After(10 * time.Minute); ; {
 		if err = isReady(); err == nil {
 			return p
 		}
@@ -81,4 +83,16 @@ func Listens(addr string) func() error {
 		}
 		return err
 	}
+}
+
+// Mosquitto returns the path of that broker's program.
+func Mosquitto(t testing.TB) string {
+	t.Helper()
+	for _, name := range []string{"mosquitto", "/usr/sbin/mosquitto"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	Unavailable(t, "no mosquitto: apt-get install mosquitto")
+	return ""
 }

@@ -118,14 +118,29 @@ func WantRejected(t testing.TB, got, want map[uint64]string) {
 // Password is the secret of tests. WantError fails if an error has it.
 const Password = "hunter2"
 
-// WantError fails the test unless err has these words, and is no rejection.
+// WantError fails the test unless err or its quote has these words, and it is no rejection.
 func WantError(t testing.TB, err error, words string) {
 	t.Helper()
-	if _, isRejection := errors.AsType[target.Rejections](err); err == nil || isRejection ||
-		!strings.Contains(err.Error(), words) || strings.Contains(err.Error(), Password) {
-		t.Errorf("got %v, want an error with %q and without the password", err, words)
+	if err == nil {
+		t.Errorf("got no error, want one with %q", words)
+		return
+	}
+	text := target.FullText(err)
+	if _, isRejection := errors.AsType[target.Rejections](err); isRejection || !strings.Contains(text, words) || strings.Contains(text, Password) {
+		t.Errorf("got %s, want an error with %q and without the password", text, words)
 	} else {
-		t.Log(err)
+		t.Log(text)
+	}
+}
+
+// Private is a payload that the status of a connector must not show.
+const Private = "salary-90000"
+
+// WantQuoted fails the test unless the text of err has these words, and only its quote has Private.
+func WantQuoted(t testing.TB, err error, words string) {
+	t.Helper()
+	if WantError(t, err, Private); err != nil && (strings.Contains(err.Error(), Private) || !strings.Contains(err.Error(), words)) {
+		t.Errorf("the status would show %q, want %q and no payload", err, words)
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -36,8 +35,7 @@ type client struct {
 	headers   http.Header
 	keys      [][]byte
 	transport *http.Transport
-	// secrets are removed from answers, because servers quote requests in their errors.
-	secrets []string
+	secrets   secrets
 }
 
 func (c *Config) newClient() (*client, error) {
@@ -58,11 +56,8 @@ func (c *Config) newClient() (*client, error) {
 			return nil, fmt.Errorf("headers-file: %w", err)
 		}
 	}
-	if password, ok := cl.url.User.Password(); cl.url.User != nil && cl.headers.Get("Authorization") == "" {
+	if password, _ := cl.url.User.Password(); cl.url.User != nil && cl.headers.Get("Authorization") == "" {
 		(&http.Request{Header: cl.headers}).SetBasicAuth(cl.url.User.Username(), password)
-		if ok {
-			cl.secrets = append(cl.secrets, password)
-		}
 	}
 	if c.SecretFile != "" {
 		if cl.keys, err = readKeys(c.SecretFile); err != nil {
@@ -77,7 +72,7 @@ func (c *Config) newClient() (*client, error) {
 		TLSClientConfig: config, ForceAttemptHTTP2: true, Proxy: http.ProxyFromEnvironment,
 		IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxAnswerBytes,
 	}
-	cl.collectSecrets(c.URLFile != "")
+	cl.secrets = secretsOf(cl.url, c.URLFile != "", cl.headers)
 	return cl, nil
 }
 
@@ -97,31 +92,6 @@ func readHeaders(path string) (http.Header, error) {
 		headers.Add(m[1], m[2])
 	}
 	return headers, nil
-}
-
-// publicParameters are those of InfluxDB whose values help to understand its errors.
-var publicParameters = []string{"db", "rp", "org", "bucket", "precision"}
-
-func (cl *client) collectSecrets(isPathSecret bool) {
-	for name, values := range cl.headers {
-		if name != "Content-Type" {
-			for _, v := range values {
-				cl.secrets = append(cl.secrets, v[strings.LastIndexByte(v, ' ')+1:]) // without "Bearer"
-			}
-		}
-	}
-	for name, values := range cl.url.Query() {
-		if !slices.Contains(publicParameters, name) {
-			cl.secrets = append(cl.secrets, values...)
-		}
-	}
-	cl.secrets = append(cl.secrets, cl.url.RawQuery)
-	if isPathSecret {
-		cl.secrets = append(cl.secrets, cl.url.Path, cl.url.EscapedPath())
-	}
-	// To replace very short values would only garble the answer.
-	cl.secrets = slices.DeleteFunc(cl.secrets, func(s string) bool { return len(s) < 4 })
-	slices.SortFunc(cl.secrets, func(a, b string) int { return len(b) - len(a) })
 }
 
 // refusal is an answer that blames the request's messages.
@@ -153,23 +123,34 @@ func (cl *client) post(ctx context.Context, id string, headers http.Header, body
 	}
 	response, err := cl.transport.RoundTrip(request) // follows no redirect
 	if err != nil {
-		return fmt.Errorf("post to %s: %w", cl.url.Host, err)
+		if ctx.Err() == nil && !isFaultOfConnection(err) { // such errors quote what the server has sent
+			return target.WithQuote(fmt.Errorf("post to %s: no valid answer", cl.url.Host), cl.secrets.excerpt(err.Error()))
+		}
+		return fmt.Errorf("post to %s: %w", cl.url.Host, cmp.Or(context.Cause(ctx), err))
 	}
 	defer response.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes)) // the status alone decides
-	status := response.StatusCode
-	if status/100 == 2 {
+	if response.StatusCode/100 == 2 {
 		return nil
 	}
+	return target.WithQuote(cl.errorOf(response, text), cl.secrets.excerpt(string(text)))
+}
+
+func isFaultOfConnection(err error) bool {
+	return errors.As(err, new(*net.OpError)) || errors.As(err, new(*tls.CertificateVerificationError)) ||
+		errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// errorOf returns the error for an answer that is no success. It has none of the server's words.
+func (cl *client) errorOf(response *http.Response, body []byte) error {
+	status := response.StatusCode
 	answer := strings.TrimSpace(fmt.Sprintf("%s answers %d %s", cl.url.Host, status, http.StatusText(status)))
 	if status/100 == 3 {
 		answer += "; Shoal follows no redirect, so set the final URL"
-	} else if excerpt := cl.excerpt(text); excerpt != "" {
-		answer += ": " + excerpt
 	}
 	switch status {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
-		if wrongURL.Match(text) {
+		if wrongURL.Match(body) {
 			return errors.New(answer + "; correct the URL")
 		}
 		return &refusal{answer}
@@ -178,15 +159,6 @@ func (cl *client) post(ctx context.Context, id string, headers http.Header, body
 		return &target.RetryAfter{Wait: wait, Err: errors.New(answer)}
 	}
 	return errors.New(answer)
-}
-
-// excerpt returns the beginning of an answer as one line without secrets.
-func (cl *client) excerpt(answer []byte) string {
-	text := string(answer)
-	for _, secret := range cl.secrets {
-		text = strings.ReplaceAll(text, secret, "***")
-	}
-	return fmt.Sprintf("%.300s", strings.Join(strings.Fields(strings.ToValidUTF8(text, "?")), " "))
 }
 
 // retryAfter reads the header Retry-After, which has seconds or a date.

@@ -114,8 +114,8 @@ func (w *writer) send(ctx context.Context, parts []part, rejected *target.Reject
 	case !isRefusal:
 		return err
 	case len(parts) == 1:
-		w.endpoint.progress.record(w.from, parts, err.Error())
-		*rejected = append(*rejected, target.Rejection{Seq: parts[0].message.Seq, Reason: err.Error()})
+		w.endpoint.progress.record(w.from, parts, target.FullText(err))
+		*rejected = append(*rejected, target.Rejection{Seq: parts[0].message.Seq, Reason: target.FullText(err)})
 		return nil
 	}
 	if err := w.send(ctx, parts[:len(parts)/2], rejected); err != nil {

@@ -235,6 +235,46 @@ func TestOtherAnswersAreRepeated(t *testing.T) {
 	}
 }
 
+// TestErrorsQuoteNoMessage: a server may repeat the request in its answer, also where that is not HTTP.
+func TestErrorsQuoteNoMessage(t *testing.T) {
+	for answer, want := range map[string]string{
+		"HTTP/1.1 500 %s\r\n\r\ncannot store %[1]s with %s":     "answers 500 Internal Server Error",
+		"HTTP/1.1 503 Busy\r\nRetry-After: 1\r\n\r\n%s with %s": "answers 503",
+		"HTTP/1.1 200 OK\r\n%s with %s\r\n\r\n":                 "no valid answer",
+		"%s,%s\r\n\r\n":                                         "no valid answer",
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+				fmt.Fprintf(conn, answer, body, r.Header.Get("X-Key"))
+				conn.Close()
+			}
+		}))
+		defer server.Close()
+		w := open(t, Config{URL: server.URL, Format: "raw", HeadersFile: tt.File(t, "X-Key: "+tt.Password)})
+		tt.WantQuoted(t, w.Write(t.Context(), tt.Messages(1, tt.Private)), want)
+	}
+}
+
+func TestSecretsAreMasked(t *testing.T) {
+	u, err := url.Parse("https://user-token@example.org/hooks/T0123456789?db=plant-one&key=a%2Bb+c&bare-token")
+	tt.Must(t, err)
+	all := secretsOf(u, true, http.Header{"Authorization": {"Bearer abcdefgh/ijklmnop"}, "Cookie": {"id=0123abcd; theme=dark"}})
+	for answer, want := range map[string]string{
+		"no database\n plant-one":        "no database plant-one",
+		`{"token":"abcdefgh\/ijklmnop"}`: `{"token":"***\***"}`,
+		"bad token abcdefgh/i...":        "bad token***...",
+		"session 0123abcd":               "session ***",
+		"no hook T0123456789":            "no hook ***",
+		"user-token, bare-token":         "***, ***",
+		"key=a%2Bb+c (a+b c)":            "key=*** (***)",
+	} {
+		if got := all.excerpt(answer); got != want {
+			t.Errorf("%q: got %q, want %q", answer, got, want)
+		}
+	}
+}
+
 func TestTLSAndBasicAuthentication(t *testing.T) {
 	files, config := tt.Certificates(t)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -1,14 +1,14 @@
 import java.time.Duration;
+import java.util.Base64;
 import java.util.List;
 import java.util.Map;
-import java.util.zip.CRC32;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.utils.Utils;
 
-/** Prints the id and the checksum of each committed record. Arguments: a broker and a topic. */
+/** Prints the id, key and value of each committed record in Base64. Arguments: a broker and a topic. */
 public class Consume {
     public static void main(String[] args) {
         Map<String, Object> config = Map.of("bootstrap.servers", args[0], "isolation.level", "read_committed");
@@ -17,19 +17,18 @@ public class Consume {
             consumer.assign(partitions);
             consumer.seekToBeginning(partitions);
             Map<TopicPartition, Long> ends = consumer.endOffsets(partitions);
-            StringBuilder out = new StringBuilder();
+            Base64.Encoder base64 = Base64.getEncoder();
             while (partitions.stream().anyMatch(p -> consumer.position(p) < ends.get(p))) {
+                StringBuilder out = new StringBuilder();
                 for (ConsumerRecord<byte[], byte[]> r : consumer.poll(Duration.ofMillis(200))) {
                     if (r.partition() != Utils.toPositive(Utils.murmur2(r.key())) % partitions.size()) {
                         throw new IllegalStateException("Java's producer would choose another partition for " + r);
                     }
-                    CRC32 sum = new CRC32();
-                    sum.update(r.key());
-                    sum.update(r.value());
-                    out.append(new String(r.headers().lastHeader("shoal-id").value())).append(' ').append(sum.getValue()).append('\n');
+                    out.append(base64.encodeToString(r.headers().lastHeader("shoal-id").value())).append(' ')
+                        .append(base64.encodeToString(r.key())).append(' ').append(base64.encodeToString(r.value())).append('\n');
                 }
+                System.out.print(out);
             }
-            System.out.print(out);
         }
     }
 }

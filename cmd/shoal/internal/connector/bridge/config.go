@@ -1,0 +1,163 @@
+package bridge
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+)
+
+// Config is the section mqtt of a connector.
+type Config struct {
+	URL              string         `yaml:"url,omitempty" doc:"the other broker: mqtt://host:port, mqtts://host:port, ws://host:port/path or wss://host:port/path"`
+	FallbackURLs     []string       `yaml:"fallback-urls,omitempty" doc:"more addresses, which are tried in turn when one fails; for QoS 2 they must share their sessions, as the nodes of a cluster do"`
+	Version          string         `yaml:"version,omitempty" doc:"version of MQTT: 5 (the default) or 3.1.1"`
+	ClientID         string         `yaml:"client-id,omitempty" doc:"Client Identifier at the other broker; made of the connector's name and the cluster's identifier if missing"`
+	Username         string         `yaml:"username,omitempty" doc:"user at the other broker"`
+	PasswordFile     string         `yaml:"password-file,omitempty" doc:"file with that user's password"`
+	TLS              credential.TLS `yaml:",inline"`
+	ALPN             string         `yaml:"alpn,omitempty" doc:"application protocol to ask for in the TLS handshake, such as mqtt; none if missing"`
+	Out              []Rule         `yaml:"out,omitempty" doc:"the topics that go to the other broker; the first rule that matches counts"`
+	In               []Rule         `yaml:"in,omitempty" doc:"the topics that come from the other broker; the first rule that matches counts"`
+	StateTopic       string         `yaml:"state-topic,omitempty" doc:"topic in this cluster with a retained 1 while the bridge is connected, and otherwise 0; none if missing"`
+	RemoteStateTopic string         `yaml:"remote-state-topic,omitempty" doc:"the same at the other broker"`
+	KeepAliveSeconds int            `yaml:"keep-alive-seconds,omitempty" doc:"Keep Alive of the connection; 30 if missing"`
+	MaxInFlight      int            `yaml:"max-in-flight,omitempty" doc:"maximum unfinished messages to the other broker; 1024 if missing, and 20 for MQTT 3.1.1"`
+	MaxRate          int            `yaml:"max-rate,omitempty" doc:"maximum messages a second to the other broker; no limit if missing"`
+	MaxPacketBytes   int            `yaml:"max-packet-bytes,omitempty" doc:"size of the largest packet that the other broker accepts, as a number of bytes; larger messages are set aside"`
+	NoRetain         bool           `yaml:"no-retain,omitempty" doc:"never send the RETAIN flag, for a broker without retained messages"`
+	NoBridgeBit      bool           `yaml:"no-bridge-bit,omitempty" doc:"with MQTT 3.1.1, connect as an ordinary client, for a broker that refuses Mosquitto's bridge bit"`
+}
+
+// Rule selects the topics of one direction, and says what they are called on each side.
+type Rule struct {
+	Topic        string `yaml:"topic,omitempty" doc:"Topic Filter, without the prefixes"`
+	QoS          *int   `yaml:"qos,omitempty" doc:"highest QoS between the brokers; 1 if missing"`
+	LocalPrefix  string `yaml:"local-prefix,omitempty" doc:"what the topics begin with in this cluster"`
+	RemotePrefix string `yaml:"remote-prefix,omitempty" doc:"what they begin with at the other broker"`
+}
+
+// Filters returns the Topic Filters of this cluster whose messages go to the other broker.
+func (c *Config) Filters() (filters []string) {
+	for _, r := range c.Out {
+		if filter := r.LocalPrefix + r.Topic; !slices.Contains(filters, filter) {
+			filters = append(filters, filter)
+		}
+	}
+	return filters
+}
+
+// New returns the bridge that c describes. It reads no file and does not connect.
+func New(c Config) (connector.Kind, error) {
+	b := &bridge{config: c}
+	for i, text := range append([]string{c.URL}, c.FallbackURLs...) {
+		s, err := c.parseURL(text)
+		if err != nil && i == 0 {
+			return nil, fmt.Errorf("url: %w", err)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("fallback-urls: part %d: %w", i, err)
+		}
+		b.servers = append(b.servers, s)
+	}
+	switch cmp.Or(c.Version, "5") {
+	case "5", "5.0":
+		b.version, b.window = packet.V5, cmp.Or(c.MaxInFlight, defaultWindow)
+	case "3.1.1", "311":
+		b.version, b.window = packet.V311, cmp.Or(c.MaxInFlight, defaultWindowV3)
+	default:
+		return nil, fmt.Errorf("version: %s: want 5 or 3.1.1", value.Quoted(c.Version))
+	}
+	if err := c.checkValues(); err != nil {
+		return nil, err
+	}
+	var err error
+	if b.out, err = newRoutes(c.Out, true); err != nil {
+		return nil, fmt.Errorf("out: %w", err)
+	}
+	if b.in, err = newRoutes(c.In, false); err != nil {
+		return nil, fmt.Errorf("in: %w", err)
+	}
+	if c.NoBridgeBit && b.version == packet.V311 {
+		for _, out := range c.Out {
+			for _, in := range b.in {
+				if topic.Intersects(out.RemotePrefix+out.Topic, in.filter) {
+					return nil, fmt.Errorf("no-bridge-bit: the other broker would send the bridge's own messages back for %s; use version 5, or other topics for in and out", value.Quoted(in.filter))
+				}
+			}
+		}
+	}
+	return b, nil
+}
+
+func (c *Config) checkValues() error {
+	isText := func(s string) bool { return len(s) <= math.MaxUint16 && packet.ValidUTF8([]byte(s)) }
+	switch {
+	case len(c.Out)+len(c.In) == 0:
+		return errors.New(`want out, in or both, as in out: [{topic: "plant/#"}]`)
+	case !isText(c.ClientID) || !isText(c.Username):
+		return errors.New("client-id and username: want text of at most 65535 bytes")
+	case c.PasswordFile != "" && c.Username == "":
+		return errors.New("password-file: needs username")
+	case len(c.ALPN) > math.MaxUint8:
+		return errors.New("alpn: want at most 255 bytes")
+	case c.KeepAliveSeconds < 0 || c.KeepAliveSeconds > math.MaxUint16:
+		return errors.New("keep-alive-seconds: want 1 to 65535")
+	case c.MaxInFlight < 0 || c.MaxInFlight > maxWindow:
+		return fmt.Errorf("max-in-flight: want 1 to %d", maxWindow)
+	case c.MaxRate < 0:
+		return errors.New("max-rate: want 1 or more")
+	case c.MaxPacketBytes < 0:
+		return errors.New("max-packet-bytes: want 1 or more")
+	case isReserved(c.StateTopic):
+		return errors.New("state-topic: below $SYS, only $SYS/broker/connection/NAME/state is allowed")
+	}
+	if err := topic.ValidateName(cmp.Or(c.StateTopic, "none")); err != nil {
+		return fmt.Errorf("state-topic: %w", err)
+	}
+	if err := topic.ValidateName(cmp.Or(c.RemoteStateTopic, "none")); err != nil {
+		return fmt.Errorf("remote-state-topic: %w", err)
+	}
+	return c.TLS.Validate()
+}
+
+// defaultPorts has the schemes of URLs.
+var defaultPorts = map[string]string{"mqtt": "1883", "mqtts": "8883", "ws": "80", "wss": "443"}
+
+// parseURL does not quote the URL in errors, because it may have a password.
+func (c *Config) parseURL(text string) (*server, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Hostname() == "" || defaultPorts[u.Scheme] == "" {
+		return nil, errors.New("want mqtt://host:port, mqtts://host:port, ws://host:port/path or wss://host:port/path")
+	}
+	s := &server{
+		addr:    net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPorts[u.Scheme])),
+		dialer:  mqtt.Dialer{Network: "tcp", WebSocket: strings.HasPrefix(u.Scheme, "ws"), Path: u.EscapedPath()},
+		usesTLS: u.Scheme == "mqtts" || u.Scheme == "wss",
+	}
+	switch port, _ := strconv.Atoi(cmp.Or(u.Port(), defaultPorts[u.Scheme])); {
+	case port < 1 || port > math.MaxUint16:
+		return nil, errors.New("want a port from 1 to 65535")
+	case u.User != nil:
+		return nil, errors.New("has a user; use username and password-file")
+	case u.RawQuery != "" || u.Fragment != "":
+		return nil, errors.New("want nothing after the path")
+	case !s.dialer.WebSocket && u.Path != "" && u.Path != "/":
+		return nil, errors.New("has a path, which only ws and wss have")
+	case !s.usesTLS && (c.TLS.IsSet() || c.ALPN != ""):
+		return nil, fmt.Errorf("begins with %s, so ca, cert and alpn have no effect; want %[1]ss", u.Scheme)
+	}
+	return s, nil
+}

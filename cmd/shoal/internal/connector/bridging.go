@@ -1,0 +1,125 @@
+package connector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/session"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file has what a Kind in another package needs of its Session.
+
+// KeepConnected calls connect again and again, except while the connector is paused. It reports the errors of connect
+// as failures of the other system, and waits after each. It returns when ctx ends, or with an error of SessionFailure.
+func (s *Session) KeepConnected(ctx context.Context, connect func(context.Context) error) error {
+	finished := func() uint64 { return s.job.written.Load() + s.job.rejected.Load() + s.job.received.Load() }
+	for backoff := time.Duration(0); ; {
+		if s.awaitResume(ctx); ctx.Err() != nil {
+			return ctx.Err()
+		}
+		began, before := time.Now(), finished()
+		err := connect(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case errors.As(err, new(sessionError)):
+			return err
+		case err != nil:
+			if finished() > before || time.Since(began) > maxBackoff {
+				backoff = 0
+			}
+			backoff = min(max(2*backoff, firstBackoff), maxBackoff)
+			s.failed(err)
+			s.sleep(ctx, backoff-rand.N(backoff/4))
+		}
+	}
+}
+
+// SessionFailure marks an error of the Link, after which the session has to be opened again.
+func SessionFailure(err error) error { return sessionError{err} }
+
+// Works reports that the other system works.
+func (s *Session) Works() { s.works() }
+
+// Log returns the connector's logger.
+func (s *Session) Log() *slog.Logger { return s.job.log }
+
+// Client returns the session's Client Identifier.
+func (s *Session) Client() string { return clientOf(s.job.Name) }
+
+// IsPaused reports whether an operator has paused the connector. StateChanged signals a change.
+func (s *Session) IsPaused() bool { return s.paused.Load() }
+
+// StateChanged is signalled when the connector is paused or resumed.
+func (s *Session) StateChanged() <-chan struct{} { return s.stateChanged }
+
+// Arrived is signalled when Take may return more entries.
+func (s *Session) Arrived() <-chan struct{} { return s.inbox.arrived }
+
+// Take returns the next entries of the queue, about one batch at most. It does not wait.
+func (s *Session) Take() []session.Delivery { return s.inbox.take(nil) }
+
+// Finish acknowledges an entry that the other system has confirmed.
+func (s *Session) Finish(seq uint64) {
+	s.Link.Ack(seq)
+	s.job.written.Add(1)
+}
+
+// SetAside finishes entries that the other system can never take, and keeps their messages for the operator. There is
+// a reason for each. An entry with Seq 0 stands for a message from the other system. It returns when that is committed.
+func (s *Session) SetAside(ctx context.Context, entries []session.Delivery, reasons []string) error {
+	list := make([]rejection, len(entries))
+	for i := range entries {
+		list[i] = rejection{entries[i], shorten(reasons[i])}
+	}
+	return s.setAside(ctx, list)
+}
+
+// PublishQoS0 publishes a message of QoS 0. The Link publishes the others.
+func (s *Session) PublishQoS0(m *shoalpb.Message) { s.job.node.PublishQoS0(m) }
+
+// StartOver commits that the other system has begun a new session: see ACTION_START_OVER. The retained messages of
+// filters are queued.
+func (s *Session) StartOver(ctx context.Context, filters []string) error {
+	return s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_START_OVER, Filters: filters})
+}
+
+// NoteRemote commits RemoteFilters and RemoteIncarnation of the connector's state.
+func (s *Session) NoteRemote(ctx context.Context, filters []string, incarnation uint64) error {
+	return s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_NOTE_REMOTE, Filters: filters, Incarnation: incarnation})
+}
+
+// Observe shows a message from the other system to those who watch topics.
+func (s *Session) Observe(m *shoalpb.Message) { s.job.node.Events.Observe(m) }
+
+// CountReceived counts a message from the other system. Any goroutine may call it.
+func (s *Session) CountReceived() { s.job.received.Add(1) }
+
+// CountUncertain counts messages that the other system may get twice.
+func (s *Session) CountUncertain(n int) { s.job.uncertain.Add(uint64(n)) }
+
+// CheckLease returns an error if this node has no lease, as after it was frozen: another node may run the connector by
+// now. Any goroutine may call it.
+func (s *Session) CheckLease() error {
+	if !s.job.node.View.Lease.IsValid() {
+		return sessionError{session.ErrUnavailable}
+	}
+	return nil
+}
+
+// ConfirmOwner asks the shard whether this node still owns the session, and returns the connector's state.
+func (s *Session) ConfirmOwner(ctx context.Context) (*shoalpb.ConnectorState, error) {
+	i, err := s.job.node.Inventory.Connector(ctx, s.Client(), 0, 0)
+	switch {
+	case err != nil:
+		return nil, sessionError{fmt.Errorf("read its state: %w", err)}
+	case i == nil || !s.isOwner(i):
+		return nil, sessionError{session.ErrNotOwner}
+	}
+	return i.State, s.CheckLease()
+}
