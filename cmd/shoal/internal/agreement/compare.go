@@ -1,0 +1,123 @@
+// Package agreement finds the settings that should be the same on all nodes, and are not: users, access
+// rules, tokens and limits.
+//
+// Each node describes what is in force in a Report. Compare turns the reports into a Comparison, which
+// is all that operators see. A report has fingerprints, with which one could check guesses of secrets,
+// so it travels only between nodes. A Monitor compares regularly, for the metric and the log.
+package agreement
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Comparison is the result of comparing the nodes that are up.
+type Comparison struct {
+	Differences []Difference `json:"differences"`
+	// NotCompared has the nodes that are up, and have sent no report.
+	NotCompared []Skipped `json:"not_compared"`
+}
+
+// Skipped is a node without a report.
+type Skipped struct {
+	Node   string `json:"node"`
+	Reason string `json:"reason"`
+}
+
+// Difference is a setting on which nodes disagree.
+type Difference struct {
+	Setting string `json:"setting"`
+	// Certain is false if only the hashes of passwords differ. That may be due to their salts.
+	Certain bool `json:"certain"`
+	// Groups has the nodes that agree with each other, the largest group first.
+	Groups []Group `json:"groups"`
+	// Text says the same in words.
+	Text string `json:"text"`
+}
+
+// Group is some nodes with the same value of a setting.
+type Group struct {
+	Nodes []string `json:"nodes"`
+	// Value is the value of a key, or the size of a file, such as "12 users".
+	Value string `json:"value"`
+}
+
+// Compare returns the differences between the reports of nodes, ordered by setting.
+func Compare(reports map[string]Report) []Difference {
+	type place struct{ area, setting string }
+	places := map[place]bool{}
+	for _, r := range reports {
+		for area, settings := range r {
+			for setting := range settings {
+				places[place{area, setting}] = true
+			}
+		}
+	}
+	all := []Difference{}
+	for p := range places {
+		values := map[string]Value{}
+		for node, r := range reports {
+			if settings, has := r[p.area]; has {
+				values[node] = settings[p.setting]
+			}
+		}
+		d := Difference{Setting: p.setting, Certain: true, Groups: group(values, func(v Value) Value { v.Salted = ""; return v })}
+		if len(d.Groups) == 1 {
+			d.Certain, d.Groups = false, group(values, func(v Value) Value { return v })
+		}
+		if len(d.Groups) > 1 {
+			d.Text = d.describe()
+			all = append(all, d)
+		}
+	}
+	slices.SortFunc(all, func(a, b Difference) int { return cmp.Compare(a.Setting, b.Setting) })
+	return all
+}
+
+// group groups the nodes whose values have the same key.
+func group(values map[string]Value, key func(Value) Value) (groups []Group) {
+	index := map[Value]int{}
+	for _, node := range slices.Sorted(maps.Keys(values)) {
+		v := key(values[node])
+		if _, known := index[v]; !known {
+			index[v] = len(groups)
+			groups = append(groups, Group{Value: cmp.Or(v.Text, "not set")})
+		}
+		groups[index[v]].Nodes = append(groups[index[v]].Nodes, node)
+	}
+	slices.SortStableFunc(groups, func(a, b Group) int { return cmp.Compare(len(b.Nodes), len(a.Nodes)) })
+	return groups
+}
+
+func (d *Difference) describe() string {
+	var parts []string
+	for i, g := range d.Groups {
+		value := g.Value
+		switch {
+		case !d.Certain && i > 0:
+			value = "other hashes"
+		case slices.ContainsFunc(d.Groups[:i], func(earlier Group) bool { return earlier.Value == g.Value }):
+			value += ", but different,"
+		}
+		parts = append(parts, value+" on "+strings.Join(g.Nodes, ", "))
+	}
+	text := d.Setting + ": " + strings.Join(parts, "; ")
+	if !d.Certain {
+		text += ". Either passwords differ, or the nodes' files were hashed separately"
+	}
+	return text
+}
+
+// outliers returns the nodes outside the largest group, or all nodes if no group is the largest.
+func (d *Difference) outliers() (nodes []string) {
+	groups := d.Groups
+	if len(groups[0].Nodes) > len(groups[1].Nodes) {
+		groups = groups[1:]
+	}
+	for _, g := range groups {
+		nodes = append(nodes, g.Nodes...)
+	}
+	return nodes
+}

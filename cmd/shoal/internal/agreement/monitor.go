@@ -1,0 +1,89 @@
+package agreement
+
+import (
+	"context"
+	"log/slog"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/shoalmq/shoal/cluster/task"
+)
+
+const (
+	compareEvery = 10 * time.Second
+	// logAfter gives an operator time to change the files of all nodes.
+	logAfter = 5 * time.Minute
+)
+
+var differsDesc = prometheus.NewDesc("shoal_setting_differs",
+	"1 for each node whose users, rules, tokens or limits differ from those of most nodes. certain is false if only password hashes differ, which may be due to their salts.",
+	[]string{"setting", "node", "certain"}, nil)
+
+// Monitor compares the nodes regularly. It is a prometheus.Collector, and logs the differences that last.
+type Monitor struct {
+	Compare func(context.Context) Comparison
+	Log     *slog.Logger
+
+	latest atomic.Pointer[[]Difference]
+}
+
+// lasting is what Run remembers of a difference.
+type lasting struct {
+	since    time.Time
+	isLogged bool
+}
+
+// Run compares until ctx ends.
+func (m *Monitor) Run(ctx context.Context) {
+	known := map[string]lasting{} // by Difference.Text
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(task.Beat(compareEvery)):
+		}
+		differences := m.Compare(ctx).Differences
+		m.latest.Store(&differences)
+		known = m.logLasting(known, differences)
+	}
+}
+
+// logLasting logs each difference once, when it has not changed for logAfter. It returns the next value of known.
+func (m *Monitor) logLasting(known map[string]lasting, differences []Difference) map[string]lasting {
+	next := map[string]lasting{}
+	for _, d := range differences {
+		l, isKnown := known[d.Text]
+		if !isKnown {
+			l.since = time.Now()
+		}
+		if !l.isLogged && time.Since(l.since) >= logAfter {
+			l.isLogged = true
+			if d.Certain {
+				m.Log.Warn("nodes disagree, so a client is treated differently at each; give all nodes the same files and values", "difference", d.Text)
+			} else {
+				m.Log.Info("nodes may disagree; copy one password file to all nodes to be sure", "difference", d.Text)
+			}
+		}
+		next[d.Text] = l
+	}
+	return next
+}
+
+// Describe implements prometheus.Collector.
+func (m *Monitor) Describe(ch chan<- *prometheus.Desc) { ch <- differsDesc }
+
+// Collect implements prometheus.Collector.
+func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
+	latest := m.latest.Load()
+	if latest == nil {
+		return
+	}
+	for _, d := range *latest {
+		for _, node := range d.outliers() {
+			ch <- prometheus.MustNewConstMetric(differsDesc, prometheus.GaugeValue, 1, d.Setting, node, strconv.FormatBool(d.Certain))
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package users
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// each calls f with the users that a Query selects, until f returns false. A cursor is the first name of a page.
+// Only a search or a group makes it read users that it does not pass on.
+func each(all *directory.Users, q admin.Query, f func(name string, u *shoalpb.User) bool) {
+	search := strings.ToLower(q.Search)
+	has := func(text string) bool { return strings.Contains(strings.ToLower(text), search) }
+	all.Each(max(q.Prefix, q.Cursor), func(name string, stored directory.StoredUser) bool {
+		if !strings.HasPrefix(name, q.Prefix) {
+			return false
+		}
+		if !stored.MayBeIn(q.Group) {
+			return true
+		}
+		u := stored.Decode()
+		if q.Group != "" && !slices.Contains(u.Groups, q.Group) || search != "" && !has(name) && !has(u.Description) && !has(u.ClientId) {
+			return true
+		}
+		return f(name, u)
+	})
+}
+
+// page calls f with the users of a page, and returns the cursor of the next one.
+func page(all *directory.Users, q admin.Query, f func(name string, u *shoalpb.User)) (next string) {
+	left := q.Limit
+	each(all, q, func(name string, u *shoalpb.User) bool {
+		if left == 0 {
+			next = name
+			return false
+		}
+		left--
+		f(name, u)
+		return true
+	})
+	return next
+}
+
+// List is part of admin.Users.
+func (s *Service) List(ctx context.Context, q admin.Query) (admin.UserPage, error) {
+	all, err := s.read(ctx)
+	if err != nil {
+		return admin.UserPage{}, err
+	}
+	p := admin.UserPage{Items: []admin.User{}, Total: all.Count(), Note: s.note(nil)}
+	p.Next = page(all, q, func(name string, u *shoalpb.User) { p.Items = append(p.Items, s.describe(name, u)) })
+	return p, nil
+}
+
+// Show is part of admin.Users.
+func (s *Service) Show(ctx context.Context, q admin.Query) (admin.User, error) {
+	all, err := s.read(ctx)
+	if err != nil {
+		return admin.User{}, err
+	}
+	u, err := find(all, "name", q.Name)
+	if err != nil {
+		return admin.User{}, err
+	}
+	return s.describe(q.Name, u), nil
+}
+
+// Groups is part of admin.Users.
+func (s *Service) Groups(ctx context.Context, q admin.Query) (p cluster.Page[admin.Group], err error) {
+	all, err := s.read(ctx)
+	if err != nil {
+		return p, err
+	}
+	p.Items = []admin.Group{}
+	all.EachGroup(max(q.Prefix, q.Cursor), func(g directory.UserGroup) bool {
+		switch {
+		case !strings.HasPrefix(g.Name, q.Prefix):
+			return false
+		case len(p.Items) == q.Limit:
+			p.Next = g.Name
+			return false
+		case g.Name != "":
+			p.Items = append(p.Items, admin.Group{Name: g.Name, Members: g.Members, RuleCount: int(g.Rules.GetCount())})
+		}
+		return true
+	})
+	return p, nil
+}
+
+// exportBufferBytes is how much of an export is written at a time.
+const exportBufferBytes = 64 << 10
+
+// Export is part of admin.Users.
+func (s *Service) Export(ctx context.Context, q admin.Query, w io.Writer) (count int, err error) {
+	all, err := s.read(ctx)
+	if err != nil {
+		return 0, err
+	}
+	out := bufio.NewWriterSize(w, exportBufferBytes)
+	lines := json.NewEncoder(out)
+	each(all, q, func(name string, u *shoalpb.User) bool {
+		var r admin.UserRecord
+		if r, err = toRecord(name, u); err == nil {
+			err = lines.Encode(&r)
+			count++
+		}
+		return err == nil
+	})
+	if err != nil {
+		return count, err
+	}
+	return count, out.Flush()
+}

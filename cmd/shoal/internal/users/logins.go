@@ -1,0 +1,238 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Cluster stores the users: a *cluster.Node, which describes the methods.
+type Cluster interface {
+	Users() *directory.Users
+	CertainUsers() (*directory.Users, bool)
+	CurrentUsers(context.Context) (*directory.Users, error)
+	UsersChanged() <-chan struct{}
+	ChangeUsers(context.Context, func(*directory.Users) ([]*shoalpb.UserChange, error)) error
+}
+
+// Logins is the part "cluster" of the chain of authentication, and the acl.Source of the cluster's rules.
+// Safe for concurrent use.
+type Logins struct {
+	// Cluster must be set before the first client connects.
+	Cluster Cluster
+
+	now      func() time.Time
+	verifier *auth.Verifier
+	groups   atomic.Pointer[groupRules]
+	// nextEndMs is the earliest end date of a connected user.
+	nextEndMs atomic.Int64
+}
+
+// NewLogins returns Logins that compare end dates with the wall clock now.
+func NewLogins(now func() time.Time) *Logins {
+	l := &Logins{now: now, verifier: auth.NewVerifier()}
+	l.groups.Store(&groupRules{})
+	l.nextEndMs.Store(math.MaxInt64)
+	return l
+}
+
+// The reasons why a user who has given the right secret has no access.
+var (
+	errRemoved  = errors.New("the user was removed")
+	errDisabled = errors.New("the user is disabled")
+	errExpired  = errors.New("the user's end date has passed")
+	errRevoked  = errors.New("the user's access was revoked")
+	errSecret   = errors.New("the user's secret was replaced or removed")
+	errClientID = errors.New("the user must use another Client Identifier")
+)
+
+var errUncertain = errors.New("this node may not know the latest users, because it has no contact with the cluster's majority")
+
+// Authenticate is part of access.Authenticator.
+func (l *Logins) Authenticate(ctx context.Context, c *access.Credentials) (*access.Identity, error) {
+	if !auth.HasPasswordLogin(c) {
+		return nil, auth.ErrNotMine
+	}
+	all, certain := l.Cluster.CertainUsers()
+	if !certain {
+		return nil, errUncertain
+	}
+	stored := all.Find(c.Username)
+	if stored == "" {
+		return nil, &auth.UnknownUser{Decoy: func(ctx context.Context) error { return l.verifier.Decoy(ctx, c, decoyHashes(all, c.Username)) }}
+	}
+	user := stored.Decode()
+	hash, err := l.verifier.Match(ctx, c, hashesOf(user))
+	if err != nil {
+		return nil, err
+	}
+	p := &proof{logins: l, name: c.Username, hash: hash, client: c.ClientID, epoch: user.Epoch}
+	if c.Assigned && user.ClientId != "" {
+		p.client = user.ClientId
+	}
+	first := p.judge(all, stored, user)
+	p.last.Store(first)
+	if err := p.Check(); err != nil { // also finds changes during a slow hash
+		return nil, fmt.Errorf("%w: %w", access.ErrNotAuthorized, err)
+	}
+	return &access.Identity{Username: c.Username, ClientID: user.ClientId, Groups: user.Groups, By: "cluster", Proof: p}, nil
+}
+
+// decoyHashes returns the hashes to compute for an unknown user, so that the time does not reveal which users
+// exist. They are those of the user with the next name, who is likely to have the same kind.
+func decoyHashes(all *directory.Users, name string) (hashes []string) {
+	found := false
+	for _, from := range []string{name, ""} {
+		all.Each(from, func(_ string, s directory.StoredUser) bool {
+			if !found {
+				hashes, found = hashesOf(s.Decode()), true
+			}
+			return false
+		})
+	}
+	return hashes
+}
+
+func hashesOf(u *shoalpb.User) []string {
+	hashes := make([]string, len(u.GetSecrets()))
+	for i, s := range u.GetSecrets() {
+		hashes[i] = s.Hash
+	}
+	return hashes
+}
+
+// whyLocked returns why a user cannot log in as a client, whatever its secret is. It ignores an end date that
+// has passed since the user was stored.
+func whyLocked(u *shoalpb.User, client string) error {
+	switch {
+	case u == nil:
+		return errRemoved
+	case u.Disabled:
+		return errDisabled
+	case u.Ended:
+		return errExpired
+	case u.ClientId != "" && u.ClientId != client:
+		return errClientID
+	}
+	return nil
+}
+
+// hasPassed reports whether an end date has passed. 0 means none.
+func (l *Logins) hasPassed(endMs int64) bool { return endMs != 0 && l.now().UnixMilli() >= endMs }
+
+// proof is the access.Gate of one connection.
+type proof struct {
+	logins             *Logins
+	name, hash, client string
+	epoch              uint64
+	last               atomic.Pointer[verdict]
+}
+
+// verdict says what a proof is worth at one state of the users. It is immutable.
+type verdict struct {
+	lastEdit uint64 // of that state
+	stored   directory.StoredUser
+	err      error // nil if the proof holds until endMs
+	endMs    int64
+	rights   rights
+}
+
+func (p *proof) judge(all *directory.Users, stored directory.StoredUser, user *shoalpb.User) *verdict {
+	v := &verdict{lastEdit: all.LastEdit(), stored: stored, err: whyLocked(user, p.client), endMs: user.GetExpiresMs()}
+	switch {
+	case v.err != nil:
+	case user.Epoch != p.epoch:
+		v.err = errRevoked
+	case !slices.Contains(hashesOf(user), p.hash):
+		v.err = errSecret
+	default:
+		v.rights = rightsOf(p.name, user)
+	}
+	return v
+}
+
+// verdictAt returns the verdict for a state of the users, or for a later one. A proof that has failed stays
+// so. It keeps its rights, because the Broker discards a message that the rules forbid, and the session
+// may be resumed with another secret.
+func (p *proof) verdictAt(all *directory.Users) *verdict {
+	for {
+		was := p.last.Load()
+		if was.lastEdit >= all.LastEdit() || was.err != nil {
+			return was
+		}
+		var v *verdict
+		if stored := all.Find(p.name); stored == was.stored {
+			same := *was
+			v, same.lastEdit = &same, all.LastEdit()
+		} else if v = p.judge(all, stored, stored.Decode()); v.err != nil {
+			v.rights = was.rights
+		}
+		if p.last.CompareAndSwap(was, v) {
+			return v
+		}
+	}
+}
+
+// Check is part of access.Proof.
+func (p *proof) Check() error {
+	v := p.verdictAt(p.logins.Cluster.Users())
+	switch {
+	case v.err != nil || v.endMs == 0:
+		return v.err
+	case p.logins.hasPassed(v.endMs):
+		return errExpired
+	}
+	p.logins.noteEnd(v.endMs)
+	return nil
+}
+
+// IsOpen is part of access.Gate.
+func (p *proof) IsOpen() bool {
+	all, certain := p.logins.Cluster.CertainUsers()
+	v := p.verdictAt(all)
+	return certain && v.err == nil && !p.logins.hasPassed(v.endMs)
+}
+
+// noteEnd makes Watch check the connections at an end date.
+func (l *Logins) noteEnd(endMs int64) {
+	for next := l.nextEndMs.Load(); endMs < next && !l.nextEndMs.CompareAndSwap(next, endMs); {
+		next = l.nextEndMs.Load()
+	}
+}
+
+const (
+	// endCheckInterval is how often Watch compares the next end date with the clock.
+	endCheckInterval = 600 * time.Millisecond
+	// checkPause is the least time between two checks of all connections.
+	checkPause = 100 * time.Millisecond
+)
+
+// Watch calls checkProofs whenever a connected user may have lost its access, until ctx ends. checkProofs
+// has to call Check for all connections, which also notes their end dates.
+func (l *Logins) Watch(ctx context.Context, checkProofs func()) {
+	for checked := uint64(0); ctx.Err() == nil; {
+		changed := l.Cluster.UsersChanged()
+		if edit := l.Cluster.Users().LastEdit(); edit != checked || l.hasPassed(l.nextEndMs.Load()) {
+			checked = edit
+			l.nextEndMs.Store(math.MaxInt64)
+			checkProofs()
+			task.Pause(ctx, checkPause)
+			continue
+		}
+		select {
+		case <-changed:
+		case <-task.NextBeat(endCheckInterval):
+		case <-ctx.Done():
+		}
+	}
+}

@@ -1,0 +1,268 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Service implements admin.Users, which describes its methods. Safe for concurrent use.
+type Service struct {
+	Logins *Logins
+	// Listeners are those of this node.
+	Listeners []Listener
+	// MaxBytes is how much memory users and rules may take before new users are refused, 0 for any.
+	MaxBytes int64
+
+	hashing sync.Mutex // one Argon2id at a time, which takes 19 MiB
+}
+
+var _ admin.Users = (*Service)(nil)
+
+// readTimeout is how long a read waits for a lease. It is longer than an election.
+const readTimeout = 5 * time.Second
+
+func refusal(status int, format string, args ...any) error {
+	return &admin.Refusal{Status: status, Reason: fmt.Sprintf(format, args...)}
+}
+
+func badRequest(err error) error { return refusal(http.StatusBadRequest, "%v", err) }
+
+// read returns the users with every change that has returned.
+func (s *Service) read(ctx context.Context) (*directory.Users, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	return s.Logins.Cluster.CurrentUsers(ctx)
+}
+
+// change makes the changes that edit returns. It may call edit several times.
+func (s *Service) change(ctx context.Context, edit func(*directory.Users) ([]*shoalpb.UserChange, error)) error {
+	err := s.Logins.Cluster.ChangeUsers(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
+		changes, err := edit(all)
+		if s.MaxBytes > 0 && int64(all.Bytes()) >= s.MaxBytes && slices.ContainsFunc(changes, (*shoalpb.UserChange).GetCreate) {
+			return nil, refusal(http.StatusConflict, "the %d users take %d MiB, which is all that this node can spare: raise memory-limit on all nodes and restart them, or remove users",
+				all.Count(), all.Bytes()>>20)
+		}
+		return changes, err
+	})
+	if r := (*cluster.Refused)(nil); errors.As(err, &r) {
+		return refusal(http.StatusConflict, "%s", r.Reason)
+	}
+	return err
+}
+
+// store returns the change that stores u in place of old, which is nil for a new user. It sets the fields of u
+// that end connections.
+func (s *Service) store(all *directory.Users, name string, old, u *shoalpb.User) *shoalpb.UserChange {
+	u.Ended = old.GetEnded() && old.ExpiresMs == u.ExpiresMs || s.Logins.hasPassed(u.ExpiresMs)
+	if u.Epoch = old.GetEpoch(); old == nil || u.Disabled && !old.Disabled || u.Ended && !old.Ended {
+		u.Epoch = all.Revision() + 1
+	}
+	return &shoalpb.UserChange{Name: name, User: u, Create: old == nil}
+}
+
+// find returns a copy of a user, or the refusal of a request whose field names an unknown one.
+func find(all *directory.Users, field, name string) (*shoalpb.User, error) {
+	if name == "" {
+		return nil, refusal(http.StatusBadRequest, "%s: is missing; want that of a user", field)
+	}
+	u := all.Find(name).Decode()
+	if u == nil {
+		return nil, refusal(http.StatusNotFound, "there is no user %q in the cluster", access.Logged(name))
+	}
+	return u, nil
+}
+
+// edit changes one user, and returns the result.
+func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) error) (admin.UserResult, error) {
+	var u *shoalpb.User
+	err := s.change(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
+		old, err := find(all, "name", name)
+		if err != nil {
+			return nil, err
+		}
+		u = proto.CloneOf(old)
+		if err := f(u); err != nil {
+			return nil, err
+		}
+		if err := checkUser(name, u); err != nil {
+			return nil, badRequest(err)
+		}
+		if change := s.store(all, name, old, u); !proto.Equal(old, u) {
+			return []*shoalpb.UserChange{change}, nil
+		}
+		return nil, nil
+	})
+	if err != nil {
+		return admin.UserResult{}, err
+	}
+	return admin.UserResult{User: s.describe(name, u), Note: s.note(nil)}, nil
+}
+
+// note returns what the operator should know after a change. before are the users before a change of rules,
+// or nil.
+func (s *Service) note(before *directory.Users) string {
+	if !slices.ContainsFunc(s.Listeners, func(l Listener) bool { return l.UsesCluster }) {
+		return `no listener of this node uses the cluster's users and rules yet: add "- cluster: {}" to the section authentication of all nodes`
+	}
+	now := s.Logins.Cluster.Users()
+	switch {
+	case before == nil || before.AllowsTopics() == now.AllowsTopics() || now.Group("").Rules.GetByDefault() != "":
+	case !slices.ContainsFunc(s.Listeners, func(l Listener) bool { return l.UsesCluster && !l.HasFile }):
+	case now.AllowsTopics():
+		return "this is the first rule that allows a topic: from now on, all clients are denied what no rule allows. To avoid that, set the default to allow"
+	default:
+		return "no rule allows a topic any more: from now on, all clients may do what no rule denies. To avoid that, set the default to deny"
+	}
+	return ""
+}
+
+// newSecret returns the hash for a request that has a password, a hash, or neither. In the last case it
+// generates a secret.
+func (s *Service) newSecret(password, hash string) (generated, stored string, err error) {
+	switch {
+	case password != "" && hash != "":
+		return "", "", errors.New("password: cannot be combined with a hash")
+	case hash != "":
+		return "", hash, nil
+	case password == "":
+		generated, stored = auth.NewSecret()
+		return generated, stored, nil
+	}
+	s.hashing.Lock()
+	defer s.hashing.Unlock()
+	if stored, err = auth.HashPassword([]byte(password)); err != nil {
+		err = fmt.Errorf("password: %w", err)
+	}
+	return "", stored, err
+}
+
+func (s *Service) nowMs() int64 { return s.Logins.now().UnixMilli() }
+
+// Add is part of admin.Users.
+func (s *Service) Add(ctx context.Context, n admin.NewUser) (admin.UserResult, error) {
+	secret, hash, err := s.newSecret(n.Password, n.Hash)
+	if err != nil {
+		return admin.UserResult{}, badRequest(err)
+	}
+	u, err := fromRecord(&admin.UserRecord{
+		Name: n.Name, Description: n.Description, Groups: n.Groups, ClientID: n.ClientID, Expires: n.Expires, Disabled: n.Disabled, Hashes: []string{hash}, Rules: n.Rules,
+	}, s.nowMs())
+	if err != nil {
+		return admin.UserResult{}, badRequest(err)
+	}
+	var before *directory.Users
+	err = s.change(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
+		if before = all; all.Find(n.Name) != "" {
+			return nil, refusal(http.StatusConflict, "user %q exists already", n.Name)
+		}
+		return []*shoalpb.UserChange{s.store(all, n.Name, nil, u)}, nil
+	})
+	if err != nil {
+		return admin.UserResult{}, err
+	}
+	return admin.UserResult{User: s.describe(n.Name, u), Secret: secret, Note: s.note(before)}, nil
+}
+
+// Change is part of admin.Users.
+func (s *Service) Change(ctx context.Context, c admin.UserChange) (admin.UserResult, error) {
+	var expires time.Time
+	if c.Expires != nil && *c.Expires != "" {
+		var err error
+		if expires, err = time.Parse(time.RFC3339, *c.Expires); err != nil || expires.IsZero() {
+			return admin.UserResult{}, refusal(http.StatusBadRequest, "expires: want a time in the form 2026-12-21T13:05:00Z, or an empty text for none")
+		}
+	}
+	return s.edit(ctx, c.Name, func(u *shoalpb.User) error {
+		if c.Description != nil {
+			u.Description = *c.Description
+		}
+		if c.Groups != nil {
+			u.Groups = distinct(*c.Groups)
+		}
+		if c.ClientID != nil {
+			u.ClientId = *c.ClientID
+		}
+		if c.Expires != nil {
+			u.ExpiresMs = toMs(expires)
+		}
+		if c.Disabled != nil {
+			u.Disabled = *c.Disabled
+		}
+		return nil
+	})
+}
+
+// AddSecret is part of admin.Users.
+func (s *Service) AddSecret(ctx context.Context, n admin.NewSecret) (admin.UserResult, error) {
+	secret, hash, err := s.newSecret(n.Password, n.Hash)
+	if err != nil {
+		return admin.UserResult{}, badRequest(err)
+	}
+	r, err := s.edit(ctx, n.Name, func(u *shoalpb.User) error {
+		u.Secrets = slices.DeleteFunc(u.Secrets, func(old *shoalpb.UserSecret) bool { return !n.Keep || old.Hash == hash })
+		if len(u.Secrets) >= maxSecrets {
+			return refusal(http.StatusConflict, "user %q has %d secrets already: remove one first", n.Name, len(u.Secrets))
+		}
+		addSecret(u, hash, s.nowMs())
+		return nil
+	})
+	if err == nil {
+		r.Secret = secret
+	}
+	return r, err
+}
+
+// RemoveSecret is part of admin.Users.
+func (s *Service) RemoveSecret(ctx context.Context, r admin.SecretRemoval) (admin.UserResult, error) {
+	return s.edit(ctx, r.Name, func(u *shoalpb.User) error {
+		i := slices.IndexFunc(u.Secrets, func(x *shoalpb.UserSecret) bool { return r.ID == 0 || x.Id == r.ID })
+		switch {
+		case i < 0:
+			return refusal(http.StatusNotFound, "user %q has no such secret", r.Name)
+		case r.ID == 0 && len(u.Secrets) == 1:
+			return refusal(http.StatusConflict, "user %q has only one secret, and could not log in without it: to remove it anyway, give its id, %d", r.Name, u.Secrets[0].Id)
+		}
+		u.Secrets = slices.Delete(u.Secrets, i, i+1)
+		return nil
+	})
+}
+
+// Remove is part of admin.Users.
+func (s *Service) Remove(ctx context.Context, q admin.Query) (admin.Deleted, error) {
+	if (q.Name == "") == (q.Prefix == "") {
+		return admin.Deleted{}, refusal(http.StatusBadRequest, "nothing selected to delete: want either name or prefix")
+	}
+	var d admin.Deleted
+	var before *directory.Users
+	err := s.change(ctx, func(all *directory.Users) (changes []*shoalpb.UserChange, err error) {
+		before, d = all, admin.Deleted{Items: []string{}}
+		remove := func(name string, _ *shoalpb.User) {
+			d.Items, changes = append(d.Items, name), append(changes, &shoalpb.UserChange{Name: name})
+		}
+		if q.Name == "" {
+			d.Next = page(all, q, remove)
+		} else if _, err = find(all, "name", q.Name); err == nil {
+			remove(q.Name, nil)
+		}
+		return changes, err
+	})
+	if err != nil {
+		return admin.Deleted{}, err
+	}
+	d.Note = s.note(before) // the last rule that allows a topic may have gone with its user
+	return d, nil
+}
