@@ -8,6 +8,7 @@ GO          ?= go
 STATICCHECK  = honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK  = golang.org/x/vuln/cmd/govulncheck@v1.11.0
 HELM         = helm.sh/helm/v3/cmd/helm@v3.22.1 helm.sh/helm/v4/cmd/helm@v4.3.2
+WEB          = cmd/shoal/console/web
 FUZZTIME    ?= 20s
 SIM         ?= -time=5m
 INTEROP     ?= all
@@ -18,7 +19,7 @@ RUNTEST = $(GO) run ./cmd/internal/runtest
 # The race detector needs a C compiler; .ci/setup installs one where it can.
 RACE = $(if $(shell command -v $$($(GO) env CC)),-race)
 
-.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console bench microbench chaos sim interop e2e-k8s race fuzz vuln openapi release install-check portable helm-check clean
+.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console console-check bench microbench chaos sim interop e2e-k8s race fuzz vuln openapi release install-check portable helm-check clean
 
 run: build
 	bin/shoal serve --data-dir ./data
@@ -39,7 +40,7 @@ test-run:
 	$(RUNTEST) test
 
 test-analyses:
-	nice -n 19 $(MAKE) --no-print-directory vet lint
+	nice -n 19 $(MAKE) --no-print-directory vet lint console-check
 
 # A part that fails does not keep the others from running.
 test-long: setup
@@ -61,9 +62,9 @@ sim:
 setup:
 	.ci/setup
 
-# check starts no node: format, vet, linter, tidy module, generated code, the surface.
+# check starts no node: format, vet, linters, tidy module, generated code, the surface.
 # The import floors are a test: cmd/shoal/floors_test.go.
-check: format vet lint tidy generated licences surface
+check: format vet lint console-check tidy generated licences surface
 
 # surface fails if a flag, key, metric or other name of the last release is gone.
 surface:
@@ -90,8 +91,17 @@ proto:
 	proto/generate.sh
 
 # console builds what browsers load from the sources in web. It needs npm; go build does not.
-console:
-	cd cmd/shoal/console/web && npm ci --silent && npm run --silent build
+console: $(WEB)/node_modules/.installed
+	cd $(WEB) && npm run --silent build
+
+# console-check runs the TypeScript compiler and ESLint. eslint.config.js lists the files that they leave out.
+console-check: $(WEB)/node_modules/.installed
+	cd $(WEB) && npm run --silent check
+
+$(WEB)/node_modules/.installed: $(WEB)/package-lock.json
+	@command -v npm >/dev/null || .ci/setup
+	cd $(WEB) && npm ci --silent
+	@touch $@
 
 licences:
 	@.ci/notice | cmp -s - NOTICE || { echo "NOTICE lacks licences of what is linked in: run make notice"; exit 1; }
@@ -114,6 +124,7 @@ microbench:
 # writes to Apache Kafka.
 interop:
 	SHOAL_INTEROP='$(filter all kafka,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 1h -v -run '^TestInterop$$' ./cmd/shoal/internal/connector/kafka
+	$(if $(filter all kafka,$(or $(INTEROP),all)),SHOAL_INTEROP=kafka $(GO) test -count=1 -timeout 1h -v -run '^TestConnectorExactlyOnce$$' ./cmd/shoal/e2e)
 	SHOAL_INTEROP='$(filter-out kafka,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 3h -v -run '^TestInterop$$' ./cmd/shoal/e2e
 
 # e2e-k8s tries the chart on the Kubernetes of KUBECONFIG, see docs/contributing.md#testing. The

@@ -6,10 +6,8 @@ import (
 	"embed"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
 	"path"
-	"regexp"
 	"time"
 )
 
@@ -45,7 +43,7 @@ func Handler() http.Handler {
 		}
 		h := w.Header()
 		h.Set("Content-Type", file.contentType)
-		h.Set("Content-Security-Policy", policy(r.Host))
+		h.Set("Content-Security-Policy", policy)
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
@@ -77,21 +75,6 @@ func load() map[string]asset {
 	return files
 }
 
-// hostName matches what a source in a Content-Security-Policy may name. IPv6 addresses cannot
-// be sources.
-var hostName = regexp.MustCompile(`^[A-Za-z0-9.-]+$`)
-
-// policy returns the Content-Security-Policy for a request with this Host header. WebSocket
-// listeners have ports of their own, so it allows all ports of the host.
-func policy(host string) string {
-	name, _, err := net.SplitHostPort(host)
-	if err != nil {
-		name = host
-	}
-	connect := "'self'"
-	if hostName.MatchString(name) {
-		connect += fmt.Sprintf(" ws://%s:* wss://%[1]s:*", name)
-	}
-	return "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src " + connect +
-		"; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-}
+// policy is the Content-Security-Policy.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"

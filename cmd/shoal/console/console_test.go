@@ -66,18 +66,20 @@ func TestHandler(t *testing.T) {
 	}
 }
 
+// TestPolicy: the pages may load and ask only the node itself, whatever host the request names.
 func TestPolicy(t *testing.T) {
 	t.Parallel()
-	for host, want := range map[string]string{
-		"127.0.0.1:18083":           "connect-src 'self' ws://127.0.0.1:* wss://127.0.0.1:*;",
-		"node-a.example":            "connect-src 'self' ws://node-a.example:* wss://node-a.example:*;",
-		"[::1]:18083":               "connect-src 'self';",
-		"x; script-src *":           "connect-src 'self';",
-		"x https://evil.example:80": "connect-src 'self';",
-		"":                          "connect-src 'self';",
-	} {
-		if got := policy(host); !strings.Contains(got, want) || strings.Count(got, "script-src") != 1 {
-			t.Errorf("policy for host %q: %s; want %s", host, got, want)
+	r := httptest.NewRequest(http.MethodGet, Path, nil)
+	r.Host = "x; script-src *"
+	w := httptest.NewRecorder()
+	Handler().ServeHTTP(w, r)
+	got := w.Header().Get("Content-Security-Policy")
+	if !strings.HasPrefix(got, "default-src 'none';") {
+		t.Errorf("the policy %q allows something by default", got)
+	}
+	for directive := range strings.SplitSeq(got, "; ") {
+		if _, sources, _ := strings.Cut(directive, " "); sources != "'self'" && sources != "'none'" {
+			t.Errorf("the policy has %q", directive)
 		}
 	}
 }

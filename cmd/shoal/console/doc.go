@@ -1,8 +1,7 @@
 // Package console serves web pages with which operators watch and operate the cluster.
 //
 // The pages are one program in the browser. It uses only the HTTP API of the node
-// that served it, like any other client of the API, and, to show live messages, a WebSocket
-// listener of that node. The node keeps no state for it: there are no sessions and no cookies.
+// that served it, like any other client of the API. There are no sessions and no cookies.
 //
 // # Assets
 //
@@ -10,6 +9,9 @@
 // go build needs nothing but Go. "make console" builds the assets from the sources, with the
 // versions in web/package-lock.json. It also writes the hash of the sources and the licences of
 // the packages that the assets contain. A test fails if the sources have changed since then.
+//
+// New sources are TypeScript, which "make console-check" gives to the compiler and to ESLint. The .d.ts files
+// declare what they use of the JavaScript sources, which are not checked.
 //
 // # Security
 //
@@ -20,7 +22,7 @@
 // browser send that header, so they cannot use the login.
 //
 // The Content-Security-Policy allows only scripts and styles from the node itself, none inline,
-// and connections only to the host from which the pages came. So no request leaves that host,
+// and connections only to the node from which the pages came. So no request goes elsewhere,
 // and a Client Identifier or payload that looks like HTML can do nothing, even if the pages
 // failed to escape it.
 package console

@@ -29,11 +29,12 @@ const patience = 20_000;
 // latin has a character for each byte of the text in UTF-8: headers can have no others.
 const latin = (text) => String.fromCharCode(...new TextEncoder().encode(text));
 
+export const authorization = () => (token ? { Authorization: `Bearer ${latin(token)}` } : {});
+
 // send returns the answer. It throws a Problem, or what signal was aborted with.
 async function send(method, path, params, { body, signal } = {}) {
   const query = new URLSearchParams(Object.entries(params ?? {}).filter(([, v]) => v !== undefined && v !== ""));
-  const headers = {};
-  if (token) headers.Authorization = `Bearer ${latin(token)}`;
+  const headers = authorization();
   if (body) headers["Content-Type"] = "application/json";
   const late = AbortSignal.timeout(patience);
   let answer, text;
@@ -51,7 +52,7 @@ async function send(method, path, params, { body, signal } = {}) {
 }
 
 // detail returns what is wrong, if the API says so: something else may have answered.
-function detail(text) {
+export function detail(text) {
   try {
     return JSON.parse(text).detail;
   } catch {
@@ -62,14 +63,17 @@ function detail(text) {
 export const get = (path, params, signal) => send("GET", `/api/v1/${path}`, params, { signal });
 export const post = (path, body) => send("POST", `/api/v1/${path}`, {}, { body });
 
-// remove deletes all that the parameters select. A request deletes one page.
+// remove deletes all that the parameters select. A request deletes one page. It returns the last note.
 export async function remove(path, params) {
   const missing = [];
+  let note;
   for (let cursor; ; ) {
     const page = await send("DELETE", `/api/v1/${path}`, { ...params, cursor });
     missing.push(...(page.missing ?? []));
+    note = page.note ?? note;
     cursor = page.next;
     if (!cursor) break;
   }
   if (missing.length) throw new Problem(503, `${leaderless(missing)}, the others are done`);
+  return note;
 }

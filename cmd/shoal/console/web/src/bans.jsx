@@ -1,22 +1,28 @@
 import { useState } from "preact/hooks";
 import { remove } from "./api.js";
+import { Ban } from "./ban.tsx";
 import { seconds, visible } from "./format.js";
-import { href, useList } from "./hooks.js";
+import { href } from "./hooks.js";
 import { Confirm, More, Page, Scroll } from "./parts.jsx";
+import { Count, Th, useTable } from "./table.tsx";
+
+const columns = { banned: (b) => b.client ?? b.address ?? b.user, node: (b) => b.node, ends: (b) => b.ends_seconds };
 
 const reasons = { address_rate: "connected too often", failed_logins: "too many failed logins", flapping: "connected and disconnected too often" };
 
 // Bans lists whom operators have banned, and whom the nodes have banned by themselves.
 export function Bans() {
-  const list = useList("bans", {});
+  const list = useTable("bans", {}, columns);
+  const [banning, setBanning] = useState(false);
   const [asked, setAsked] = useState();
   const what = (b) => visible(b.client ?? b.address ?? b.user);
-  const reason = (b) => (b.limit === "operator" ? `${b.by} has banned ${b.user ? "this user" : "it"}${b.reason ? `: ${b.reason}` : ""}` : reasons[b.limit] ?? b.limit);
+  const reason = (b) => (b.limit === "operator" ? `${b.by} has banned ${b.user ? "this user" : "it"}${b.reason ? `: ${visible(b.reason)}` : ""}` : reasons[b.limit] ?? b.limit);
   return (
-    <Page title="Bans" intro={<><a href={href("clients")}>All clients</a>. A node bans clients and addresses for a while if they exceed a limit. Operators ban them on all nodes.</>} actions={<button onClick={list.reload}>Refresh</button>}>
+    <Page title="Bans" intro={<><a href={href("clients")}>All clients</a>. A node bans clients and addresses for a while if they exceed a limit. Operators ban them on all nodes.</>} actions={<><button onClick={list.reload}>Refresh</button><button onClick={() => setBanning(true)}>Ban…</button></>}>
+      <Count table={list} one="ban" />
       {list.items.length > 0 && <Scroll label="Bans">
         <table>
-          <thead><tr><th scope="col">Banned</th><th scope="col">Reason</th><th scope="col" class="optional">Node</th><th scope="col" class="number">Ends in</th><th scope="col"><span class="hidden">Actions</span></th></tr></thead>
+          <thead><tr><Th table={list} by="banned">Banned</Th><th scope="col">Reason</th><Th table={list} by="node" class="optional">Node</Th><Th table={list} by="ends" class="number">Ends in</Th><th scope="col"><span class="hidden">Actions</span></th></tr></thead>
           <tbody>{list.items.map((b) => (
             <tr key={[b.node, b.limit, b.address, b.client, b.user].join("\n")}>
               <th scope="row" class="id">{what(b)}{b.client && b.address && <small> at {b.address}</small>}</th>
@@ -29,6 +35,7 @@ export function Bans() {
         </table>
       </Scroll>}
       <More list={list} none="Nobody is banned." />
+      {banning && <Ban close={() => (setBanning(false), list.reload())} />}
       {asked && (
         <Confirm title="End this ban?" action="End the ban" close={() => (setAsked(), list.reload())} run={() => remove("bans", asked.client ? { client: asked.client } : asked.address ? { address: asked.address } : { user: asked.user })}>
           <p><span class="id">{what(asked)}</span> may connect to all nodes again.</p>

@@ -1,5 +1,6 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { get, remove } from "./api.js";
+import { Ban } from "./ban.tsx";
 import { Chart } from "./chart.jsx";
 import { ends } from "./clients.jsx";
 import { brief, bytes, count, plural, seconds, visible } from "./format.js";
@@ -22,6 +23,8 @@ export function Client({ route }) {
   const gone = error?.status === 404;
   const actions = s && !gone && <>
     <a class="button" href={href("explain", undefined, { client })}>Explain…</a>
+    <a class="button" href={href("trace", undefined, { client })}>Trace…</a>
+    <button onClick={() => setAsked("ban")}>Ban…</button>
     {s.node && <button onClick={() => setAsked("disconnect")}>Disconnect…</button>}
     <button class="danger" onClick={() => setAsked("delete")}>Delete session…</button>
   </>;
@@ -29,6 +32,7 @@ export function Client({ route }) {
     <Page title={visible(client)} actions={actions} intro={<a href={href("clients")}>All clients</a>}>
       {gone ? <Notice>This client has no session{s && " any more"}.</Notice> : <Stale error={error} at={at} />}
       {s && !gone && <Session session={s} at={at} />}
+      {asked === "ban" && <Ban client={client} close={close} />}
       {asked === "disconnect" && (
         <Confirm title="Disconnect this client?" action="Disconnect" close={close} run={() => remove("clients", { client })}>
           <p>{s.durable ? "Its session, subscriptions and queued messages stay." : "Its session ends with the connection."} The client may connect again at once.</p>

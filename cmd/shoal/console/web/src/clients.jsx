@@ -1,12 +1,23 @@
 import { brief, bytes, count, seconds, visible } from "./format.js";
-import { href, useFilters, useList } from "./hooks.js";
+import { href, useFilters } from "./hooks.js";
 import { Field, More, Page, Scroll, Search, Text } from "./parts.jsx";
+import { Count, Th, useTable } from "./table.tsx";
+
+const ofDurable = (figure) => (s) => (s.durable ? s[figure] : undefined);
+const columns = {
+  client: (s) => s.client, user: (s) => s.user, address: (s) => s.address, node: (s) => s.node,
+  queued: ofDurable("queued"), dropped: ofDurable("dropped"), subscriptions: ofDurable("subscriptions"),
+};
+
+// A connector has a session, but the nodes do not count it as a connected client.
+const isConnector = (s) => s.client.startsWith("$connector/");
 
 export function Clients({ route, cluster }) {
   const { filters, set, type } = useFilters(route);
-  const list = useList("sessions", {
+  const connectedOnly = filters.connected === "true" || Boolean(filters.node);
+  const list = useTable("sessions", {
     prefix: filters.prefix, user: filters.user, node: filters.node, connected: filters.connected, backlog_gt: filters.queued,
-  });
+  }, columns, (s) => !connectedOnly || !isConnector(s));
   const nodes = cluster.data?.members.map((m) => m.node) ?? [];
   return (
     <Page title="Clients" intro="Connected clients, and clients that are away but have a session." actions={<><a class="button" href={href("ended")}>Ended</a><a class="button" href={href("bans")}>Bans</a><button onClick={list.reload}>Refresh</button></>}>
@@ -37,16 +48,18 @@ export function Clients({ route, cluster }) {
           </select>
         </Field>
       </form>
+      <Count table={list} one={connectedOnly ? "connected client" : "session"} />
       {list.items.length > 0 && <Scroll label="Clients">
         <table>
           <thead>
             <tr>
-              <th scope="col">Client Identifier</th>
-              <th scope="col">Connection</th>
-              <th scope="col" class="number">Queued</th>
-              <th scope="col" class="number">Dropped</th>
-              <th scope="col" class="number optional">In flight</th>
-              <th scope="col" class="number optional">Subscriptions</th>
+              <Th table={list} by="client">Client</Th>
+              <Th table={list} by="user">User</Th>
+              <Th table={list} by="address" class="optional">Address</Th>
+              <Th table={list} by="node">Node</Th>
+              <Th table={list} by="queued" class="number">Queued</Th>
+              <Th table={list} by="dropped" class="number optional">Dropped</Th>
+              <Th table={list} by="subscriptions" class="number optional">Subscriptions</Th>
               <th scope="col" class="optional">Session ends</th>
             </tr>
           </thead>
@@ -63,11 +76,12 @@ function Row({ session: s }) {
   const figure = (n, text = count(n)) => (s.durable ? text : <span class="muted" title="Open the client to see what its node knows">–</span>);
   return (
     <tr>
-      <th scope="row" class="id"><a href={href("clients", s.client)}>{visible(s.client)}</a></th>
+      <th scope="row" class="id"><a href={href("clients", s.client)}>{visible(s.client)}</a><small class="narrow muted">{s.address}</small></th>
+      <td>{s.user ? <span class="id">{visible(s.user)}</span> : <span class="muted">{isConnector(s) ? "connector" : s.address ? "none" : "–"}</span>}</td>
+      <td class="id address optional">{s.address ?? <span class="muted">–</span>}</td>
       <td>{s.node ? <><i class="dot leader small" /> {s.node}</> : <span class="muted">away{s.away_seconds > 0 && ` ${seconds(s.away_seconds)}`}</span>}</td>
       <td class="number">{figure(s.queued, <>{brief(s.queued)}{s.queued > 0 && <small class="optional">{bytes(s.queued_bytes)}</small>}</>)}</td>
-      <td class={`number ${s.dropped ? "bad" : ""}`}>{figure(s.dropped, brief(s.dropped))}</td>
-      <td class="number optional">{figure(s.in_flight)}</td>
+      <td class={`number optional ${s.dropped ? "bad" : ""}`}>{figure(s.dropped, brief(s.dropped))}</td>
       <td class="number optional">{figure(s.subscriptions)}</td>
       <td class="optional muted">{ends(s)}</td>
     </tr>

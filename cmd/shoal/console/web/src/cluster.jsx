@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 import { get, post } from "./api.js";
+import { Differences } from "./differences.tsx";
 import { consequences } from "./drain.js";
 import { brief, bytes, count, plural } from "./format.js";
 import { href, usePoll } from "./hooks.js";
@@ -17,6 +18,7 @@ export function Cluster({ cluster, status }) {
         {status.slow?.map((delay) => <Notice key={delay}>Slow, as node {status.node} sees it: {delay}</Notice>)}
         {data.repairs?.map((r) => <Notice key={r.node}>{repairText(r)}</Notice>)}
         {data.waiting && <Notice>Replicas are not yet where they should be: {data.waiting}</Notice>}
+        <Differences />
         <Totals {...data} />
         <h2>Nodes</h2>
         <ul class="nodes">
@@ -42,13 +44,15 @@ function repairText(r) {
 }
 
 function Totals({ members, shards, can_lose: canLose }) {
-  const sum = (figure) => brief(shards.reduce((n, s) => n + s[figure], 0));
+  const sum = (figure) => shards.reduce((n, s) => n + s[figure], 0);
+  const note = shards.some((s) => !s.leader) && "or more";
+  const link = (n, view, params) => <a href={href(view, undefined, params)}>{count(n)}</a>;
   return (
     <dl class="tiles">
-      <Tile label="Connected clients" value={brief(present(members, "clients/connected"))} />
-      <Tile label="Sessions" value={sum("sessions")} />
-      <Tile label="Queued messages" value={sum("queued")} />
-      <Tile label="Retained messages" value={sum("retained")} />
+      <Tile label="Connected clients" value={link(present(members, "clients/connected"), "clients", { connected: "true" })} />
+      <Tile label="Sessions" value={link(sum("sessions"), "clients")} note={note} />
+      <Tile label="Queued messages" value={link(sum("queued"), "clients", { queued: "0" })} note={note} />
+      <Tile label="Retained messages" value={link(sum("retained"), "retained")} note={note} />
       <Tile label="Nodes that may fail" value={canLose < 0 ? "Majority lost" : count(canLose)} />
     </dl>
   );

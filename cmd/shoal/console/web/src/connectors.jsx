@@ -3,6 +3,9 @@ import { get, post } from "./api.js";
 import { bytes, clock, count, leaderless, list, plural, seconds, visible } from "./format.js";
 import { href, useList, usePoll } from "./hooks.js";
 import { Badge, Confirm, More, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
+import { Th, useSort } from "./table.tsx";
+
+const columns = { name: (c) => c.name, kind: (c) => c.kind, state: (c) => c.state, node: (c) => c.node, queued: (c) => c.queued, setAside: (c) => c.set_aside };
 
 const tones = { running: "good", paused: "", waiting: "warn", orphaned: "warn", retrying: "bad", stalled: "bad" };
 
@@ -25,6 +28,7 @@ const Problems = ({ of: c }) => (
 export function Connectors() {
   const poll = usePoll((signal) => get("connectors", {}, signal), 3000, []);
   const { items, missing } = poll.data ?? {};
+  const table = useSort(items, columns);
   return (
     <Page title="Connectors" intro="A connector writes the messages of some topics to another system, and queues them while that is away.">
       <Stale {...poll} />
@@ -35,12 +39,12 @@ export function Connectors() {
         <table>
           <thead>
             <tr>
-              <th scope="col">Name</th><th scope="col" class="optional">Kind</th><th scope="col">State</th><th scope="col" class="optional">Node</th>
-              <th scope="col" class="number">Queued</th><th scope="col" class="number optional">Oldest</th>
-              <th scope="col" class="number optional">Full in</th><th scope="col" class="number">Set aside</th>
+              <Th table={table} by="name">Name</Th><Th table={table} by="kind" class="optional">Kind</Th><Th table={table} by="state">State</Th><Th table={table} by="node" class="optional">Node</Th>
+              <Th table={table} by="queued" class="number">Queued</Th><th scope="col" class="number optional">Oldest</th>
+              <th scope="col" class="number optional">Full in</th><Th table={table} by="setAside" class="number">Set aside</Th>
             </tr>
           </thead>
-          <tbody>{items.map((c) => (
+          <tbody>{table.items.map((c) => (
             <tr key={c.name}>
               <th scope="row" class="id"><a href={href("connectors", c.name)}>{c.name}</a></th>
               <td class="optional">{c.kind}</td>
@@ -117,7 +121,7 @@ function SetAside({ name, changed }) {
   return (
     <section>
       <h2>Messages that are set aside</h2>
-      <p><button onClick={() => setAsked(true)}>Send all again…</button></p>
+      <p class="toolbar"><button onClick={() => setAsked(true)}>Send all again…</button></p>
       {messages.items.length > 0 && <Scroll label="Messages that are set aside">
         <table>
           <thead><tr><th scope="col" class="number">ID</th><th scope="col">Topic</th><th scope="col" class="optional">Payload</th><th scope="col">Reason</th></tr></thead>

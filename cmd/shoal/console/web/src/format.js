@@ -4,9 +4,6 @@ const whole = new Intl.NumberFormat("en");
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 const few = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
-const exact = new Intl.NumberFormat("en", { maximumSignificantDigits: 6 });
-
-export const measured = (n) => exact.format(n);
 export const count = (n) => whole.format(n);
 export const brief = (n) => (n < 10_000 ? few.format(n) : short.format(n));
 

@@ -1,5 +1,5 @@
 import { render } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { get, hasToken, setToken } from "./api.js";
 import { Bans } from "./bans.jsx";
 import { Ended } from "./ended.jsx";
@@ -10,29 +10,36 @@ import { Connector, Connectors } from "./connectors.jsx";
 import { Explain } from "./explain.jsx";
 import { plural } from "./format.js";
 import { href, usePoll, useRoute } from "./hooks.js";
-import { Live } from "./live.jsx";
 import { Message } from "./message.jsx";
 import { Notice, Page } from "./parts.jsx";
-import { Rates } from "./rates.js";
 import { Retained } from "./retained.jsx";
+import { GroupRules, Rules } from "./rules.tsx";
 import { Subscriptions } from "./subscriptions.jsx";
-import { Traffic, useDelays } from "./traffic.jsx";
+import { Topics } from "./topics.tsx";
+import { Trace } from "./trace.tsx";
+import { Traffic } from "./traffic.jsx";
+import { User } from "./user.tsx";
+import { Users } from "./users.tsx";
 import "uplot/dist/uPlot.min.css";
 import "./style.css";
+import "./data.css";
 
 // views are the links of the navigation. A view may have another one for a single item.
 const views = {
   cluster: ["Cluster", Cluster],
+  topics: ["Topics", Topics],
   traffic: ["Traffic", Traffic],
   clients: ["Clients", Clients, Client],
   subscriptions: ["Subscriptions", Subscriptions],
   retained: ["Retained", Retained, Message],
+  users: ["Users", Users, User],
+  rules: ["Rules", Rules, GroupRules],
   connectors: ["Connectors", Connectors, Connector],
-  live: ["Live", Live],
+  trace: ["Trace", Trace],
   explain: ["Explain", Explain],
 };
-// more has the views that other views link to.
-const more = { bans: ["", Bans], ended: ["", Ended] };
+// more has the views that other views link to. Links to #/live open the topics.
+const more = { bans: ["", Bans], ended: ["", Ended], live: ["", Topics] };
 
 // App begins anew with each login: an answer to the former token says nothing about this one.
 function App() {
@@ -83,13 +90,7 @@ function Login({ again, failed }) {
 
 function Console({ status, logout }) {
   const route = useRoute();
-  const rates = useRef(new Rates());
-  const cluster = usePoll(async (signal) => {
-    const c = await get("cluster", {}, signal);
-    rates.current.add(c.members, Date.now());
-    return c;
-  }, 3000, []);
-  const delays = useDelays();
+  const cluster = usePoll((signal) => get("cluster", {}, signal), 3000, []);
   const [, List, Item] = views[route.view] ?? more[route.view] ?? [];
   const View = (route.item === undefined ? List : Item) ?? Missing;
   return (
@@ -109,7 +110,7 @@ function Console({ status, logout }) {
           {logout && <button onClick={logout}>Log out</button>}
         </div>
       </header>
-      <View key={`${route.view}/${route.item}`} route={route} status={status} cluster={cluster} rates={rates.current} delays={delays} />
+      <View key={`${route.view}/${route.item}`} route={route} status={status} cluster={cluster} />
     </>
   );
 }

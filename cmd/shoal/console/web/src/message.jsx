@@ -3,6 +3,7 @@ import { get, remove } from "./api.js";
 import { bytes, seconds, visible } from "./format.js";
 import { href, usePoll } from "./hooks.js";
 import { Confirm, Notice, Page, Stale } from "./parts.jsx";
+import { PropertyFacts, RetainedPayload } from "./payload.tsx";
 
 // Message shows the retained message of one topic.
 export function Message({ route }) {
@@ -11,20 +12,21 @@ export function Message({ route }) {
   const [asked, setAsked] = useState(false);
   const gone = error?.status === 404;
   const actions = <>
-    <a class="button" href={href("live", undefined, { filter: topic })}>Watch live</a>
+    <a class="button" href={href("topics", undefined, { topic })}>Watch live</a>
     {m && !gone && <button class="danger" onClick={() => setAsked(true)}>Delete…</button>}
   </>;
   return (
     <Page title={visible(topic)} actions={actions} intro={<a href={href("retained")}>All retained messages</a>}>
       {gone ? <Notice>This topic has no retained message{m && " any more"}.</Notice> : <Stale error={error} at={at} />}
       {m && !gone && <>
-        <pre class="card payload" tabIndex={0} aria-label="Payload">{m.payload ?? (m.payload_base64 ? `${m.payload_base64}\n(base64: the payload is not text)` : "")}</pre>
+        <RetainedPayload message={m} />
         <dl class="facts">
           <dt>Published by</dt><dd class="id">{m.publisher ? <a href={href("clients", m.publisher)}>{visible(m.publisher)}</a> : "the HTTP API"}</dd>
           <dt>Age</dt><dd>{seconds(m.age_seconds)}</dd>
           <dt>Expires</dt><dd>{expires(m)}</dd>
           <dt>Size</dt><dd>{bytes(m.bytes)}, with topic and properties</dd>
           <dt>QoS</dt><dd>{m.qos}</dd>
+          <PropertyFacts properties={m.properties} />
         </dl>
       </>}
       {asked && (

@@ -1,25 +1,29 @@
 import { bytes, seconds, visible } from "./format.js";
-import { href, useFilters, useList } from "./hooks.js";
+import { href, useFilters } from "./hooks.js";
 import { expires } from "./message.jsx";
 import { Field, More, Page, Scroll, Search } from "./parts.jsx";
+import { Count, Th, useTable } from "./table.tsx";
+
+const columns = { topic: (m) => m.topic, age: (m) => m.age_seconds, size: (m) => m.bytes, qos: (m) => m.qos, expires: (m) => m.expires_seconds };
 
 export function Retained({ route }) {
   const { filters, type } = useFilters(route);
-  const list = useList("retained", { filter: filters.filter });
+  const list = useTable("retained", { filter: filters.filter, all: true }, columns);
   return (
     <Page title="Retained" intro="The cluster keeps the last retained message of each topic for new subscribers." actions={<button onClick={list.reload}>Refresh</button>}>
       <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
         <Field label="Topic Filter" class="wide">
-          <Search placeholder="#" value={filters.filter} onInput={(e) => type({ filter: e.target.value })} />
+          <Search placeholder="all topics" value={filters.filter} onInput={(e) => type({ filter: e.target.value })} />
         </Field>
         <p class="hint"><code>+</code> stands for one level of a topic, and <code>#</code> at the end for all that follow.</p>
       </form>
+      <Count table={list} one="retained message" />
       {list.items.length > 0 && <Scroll label="Retained messages">
         <table>
           <thead>
             <tr>
-              <th scope="col">Topic</th><th scope="col" class="number">Age</th><th scope="col" class="number">Size</th>
-              <th scope="col" class="number optional">QoS</th><th scope="col" class="optional">Expires</th>
+              <Th table={list} by="topic">Topic</Th><Th table={list} by="age" class="number">Age</Th><Th table={list} by="size" class="number">Size</Th>
+              <Th table={list} by="qos" class="number optional">QoS</Th><Th table={list} by="expires" class="optional">Expires</Th>
             </tr>
           </thead>
           <tbody>{list.items.map((m) => (

@@ -1,11 +1,14 @@
 import { Options } from "./client.jsx";
 import { visible } from "./format.js";
-import { href, useFilters, useList } from "./hooks.js";
+import { href, useFilters } from "./hooks.js";
 import { Field, More, Page, Scroll, Search, Text } from "./parts.jsx";
+import { Count, Th, useTable } from "./table.tsx";
+
+const columns = { filter: (s) => s.filter, client: (s) => s.client, qos: (s) => s.qos };
 
 export function Subscriptions({ route }) {
   const { filters, type } = useFilters(route);
-  const list = useList("subscriptions", { filter_prefix: filters.filter, prefix: filters.client });
+  const list = useTable("subscriptions", { filter_prefix: filters.filter, prefix: filters.client }, columns);
   return (
     <Page title="Subscriptions" intro="Who gets which messages." actions={<button onClick={list.reload}>Refresh</button>}>
       <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
@@ -16,9 +19,10 @@ export function Subscriptions({ route }) {
           <Text value={filters.client} onInput={(e) => type({ client: e.target.value })} />
         </Field>
       </form>
+      <Count table={list} one="subscription" />
       {list.items.length > 0 && <Scroll label="Subscriptions">
         <table>
-          <thead><tr><th scope="col">Topic Filter</th><th scope="col">Client</th><th scope="col" class="number">QoS</th><th scope="col" class="optional">Options</th></tr></thead>
+          <thead><tr><Th table={list} by="filter">Topic Filter</Th><Th table={list} by="client">Client</Th><Th table={list} by="qos" class="number">QoS</Th><th scope="col" class="optional">Options</th></tr></thead>
           <tbody>{list.items.map((s) => (
             <tr key={`${s.client}\n${s.filter}`}>
               <th scope="row" class="id">{visible(s.filter)}</th>

@@ -1,43 +1,39 @@
-import { useRef, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { get } from "./api.js";
 import { Chart } from "./chart.jsx";
-import { Delays } from "./delays.js";
 import { brief, bytes, bytesPerSecond, count, delay } from "./format.js";
 import { usePoll } from "./hooks.js";
 import { losses } from "./losses.js";
 import { Field, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { present } from "./rates.js";
 
-// useDelays collects them as long as the console is open, so that the charts have a past.
-export function useDelays() {
-  const delays = useRef(new Delays());
-  return usePoll(async (signal) => delays.current.add((await get("latencies", {}, signal)).items, Date.now()), 3000, []);
-}
-
 const perSecond = (n) => `${brief(n)}/s`;
 
-export function Traffic({ cluster, rates, delays }) {
+export function Traffic({ cluster }) {
   const [node, setNode] = useState(""); // "" for all
   const members = cluster.data?.members ?? [];
   const chosen = members.filter((m) => !node || m.node === node);
-  const column = (name) => rates.column(node, name);
+  const traffic = usePoll((signal) => get("traffic", { node }, signal), 5000, [node]);
+  const samples = traffic.data?.items ?? [];
+  const times = samples.map((s) => Date.parse(s.time) / 1000);
+  const column = (name) => samples.map((s) => s[name]);
   const now = (name) => column(name).at(-1) ?? 0;
-  const chart = (title, format, times, ...series) => (
-    <Chart title={title} format={format} data={[times, ...series.map(([, values]) => values)]}
+  const chart = (title, format, ...series) => (
+    <Chart title={title} format={format} whole={format === count} data={[times, ...series.map(([, values]) => values)]}
       series={series.map(([label, , colour], i) => ({ label, colour: colour ?? `--series-${i + 1}` }))} />
   );
   const took = (title, kind) => {
-    const values = (percent) => delays.data.column(node, kind, percent);
-    return chart(title, delay, delays.data.times, ["Median", values(50)], ["99th percentile", values(99)]);
+    const values = (percent) => samples.map((s) => s.latencies?.[kind]?.[`p${percent}`] ?? null);
+    return chart(title, delay, ["Median", values(50)], ["99th percentile", values(99)]);
   };
   return (
-    <Page title="Traffic" intro="What clients send and receive." actions={members.length > 1 && (
+    <Page title="Traffic" intro="What clients send and receive, in the last hour." actions={members.length > 1 && (
       <Field label="Node"><select value={node} onChange={(e) => setNode(e.target.value)}>
         <option value="">All</option>
         {members.map((m) => <option key={m.node}>{m.node}</option>)}
       </select></Field>
     )}>
-      <Stale error={cluster.error} at={cluster.at} />
+      <Stale error={traffic.error} at={traffic.at} />
       <dl class="tiles">
         <Tile label="Connected clients" value={count(present(chosen, "clients/connected"))} />
         <Tile label="Messages received" value={perSecond(now("received"))} />
@@ -45,13 +41,12 @@ export function Traffic({ cluster, rates, delays }) {
         <Tile label="Memory" value={bytes(present(chosen, "heap/current"))} />
       </dl>
       <div class="charts">
-        {chart("Messages", perSecond, rates.times, ["Received", column("received")], ["Delivered", column("delivered")], ["Lost", column("lost"), "--bad"])}
-        {chart("Network", bytesPerSecond, rates.times, ["Received", column("bytesIn")], ["Sent", column("bytesOut")])}
-        {delays.data && <>
-          {took("Time until a message is acknowledged", "acknowledge")}
-          {took("Time that a message waits for its subscriber", "deliver")}
-          {took("Time to write to the disk", "disk")}
-        </>}
+        {chart("Messages", perSecond, ["Received", column("received")], ["Delivered", column("delivered")], ["Lost", column("lost"), "--bad"])}
+        {chart("Network", bytesPerSecond, ["Received", column("bytes_received")], ["Sent", column("bytes_sent")])}
+        {chart("Clients", count, ["Connected", column("clients")])}
+        {took("Time until a message is acknowledged", "acknowledge")}
+        {took("Time that a message waits for its subscriber", "deliver")}
+        {took("Time to write to the disk", "disk")}
       </div>
       <Lost />
     </Page>

@@ -1,0 +1,20 @@
+import type { VNode } from "preact";
+import { post } from "./api.js";
+import { Choice, FormDialog, Input, type Values } from "./form.tsx";
+
+async function ban(v: Values): Promise<undefined> {
+  const kind = v.text("kind");
+  await post("bans", { [kind]: kind === "address" ? v.text("who").trim() : v.text("who"), seconds: Number(v.text("seconds")), reason: v.text("reason") });
+  return undefined;
+}
+
+// Ban is the form for a new ban, which may begin with a client.
+export const Ban = ({ client, close }: { client?: string; close: () => void }): VNode => (
+  <FormDialog title="Ban clients" action="Ban" danger submit={ban} close={close}>
+    <Choice label="Ban by" name="kind" options={[["client", "Client Identifier"], ["user", "User"], ["address", "Address or range"]]} />
+    <Choice label="For" name="seconds" initial="3600" options={[["600", "10 minutes"], ["3600", "1 hour"], ["86400", "1 day"], ["604800", "1 week"], ["0", "No end"]]} />
+    <Input label="Identifier, user or address" name="who" defaultValue={client} required wide />
+    <Input label="Reason" name="reason" wide />
+    <p class="hint">All nodes disconnect these clients, and refuse them until the ban ends. Their sessions stay.</p>
+  </FormDialog>
+);

@@ -1,0 +1,87 @@
+// The messages of one topic, as long as it is shown.
+import { useRef } from "preact/hooks";
+import { get, Problem } from "./api.js";
+import { bytesOf, commonEnds, decode, type Decoded, fromBase64 } from "./decode.ts";
+import { type Poll, usePoll } from "./hooks.js";
+import type { Properties, RetainedMessage, SilentNode, TopicMessage, TopicMessages } from "./model.ts";
+
+export interface Message {
+  time: number;
+  // node is missing for a retained message that was read from the store.
+  node?: string;
+  publisher?: string;
+  qos: number;
+  retain?: boolean;
+  size: number;
+  truncated?: boolean;
+  properties?: Properties;
+  payload: Decoded;
+}
+
+export interface History {
+  messages: Message[]; // the oldest first
+  skipped?: boolean;
+  // interrupted means that the page did not ask for so long that the nodes stopped keeping the messages.
+  interrupted?: boolean;
+  silent?: SilentNode[];
+}
+
+const maxMessages = 1000;
+const maxBytes = 4 * 1024 * 1024;
+const retainedEvery = 5000; // milliseconds
+const followTime = 10_000; // as in package topics
+
+// useMessages collects the messages of a topic. A component must not change the topic.
+export function useMessages(topic: string): Poll<History> {
+  const state = useRef<{ history: History; cursor?: string; askedAt?: number; refusal?: Problem; retainedAt: number }>({ history: { messages: [] }, retainedAt: 0 }).current;
+  return usePoll(async (signal) => {
+    if (state.refusal) throw state.refusal; // each refusal is a line in the audit log
+    let page;
+    try {
+      page = await get<TopicMessages>("topic/messages", { topic, cursor: state.cursor }, signal);
+    } catch (error) {
+      if (error instanceof Problem && (error.status === 400 || error.status === 403)) state.refusal = error;
+      throw error;
+    }
+    let messages = page.items.length ? [...state.history.messages, ...page.items.map(fromLive)] : state.history.messages;
+    if (messages.length === 0 && Date.now() - state.retainedAt > retainedEvery || state.cursor === undefined) {
+      state.retainedAt = Date.now();
+      const stored = await get<RetainedMessage>("retained/message", { topic }, signal).then(fromRetained, () => undefined);
+      if (stored) messages = withRetained(messages, stored);
+    }
+    const interrupted = state.history.interrupted === true || (page.items.length > 0 && Date.now() - (state.askedAt ?? Infinity) > followTime);
+    state.cursor = page.next;
+    state.askedAt = Date.now();
+    state.history = { messages: latest(messages), skipped: state.history.skipped ?? page.skipped, interrupted, silent: page.silent };
+    return state.history;
+  }, 1000, []);
+}
+
+function fromLive(m: TopicMessage): Message {
+  const bytes = fromBase64(m.payload_base64);
+  const { node, publisher, qos, retain, truncated, properties } = m;
+  return { time: Date.parse(m.time), node, publisher, qos, retain, truncated, properties, size: m.bytes, payload: decode(bytes, bytes.length < m.bytes) };
+}
+
+function fromRetained(m: RetainedMessage): Message {
+  const bytes = bytesOf(m);
+  const properties = { ...m.properties, expiry_seconds: m.expires_seconds };
+  return { time: Date.now() - 1000 * m.age_seconds, publisher: m.publisher, qos: m.qos, retain: true, size: bytes.length, properties, payload: decode(bytes) };
+}
+
+// withRetained adds the retained message, unless it is among the others. It completes one that is cut.
+function withRetained(messages: Message[], stored: Message): Message[] {
+  const same = messages.findLast((m) => m.retain && m.size === stored.size && commonEnds(m.payload.bytes, stored.payload.bytes)[0] === m.payload.bytes.length);
+  if (!same) return messages.some((m) => m.retain) ? messages : [stored, ...messages];
+  return messages.map((m) => (m === same && m.truncated ? { ...stored, time: m.time, node: m.node } : m));
+}
+
+// latest drops the oldest messages if there are too many. It keeps two, however large they are.
+function latest(messages: Message[]): Message[] {
+  let size = 0;
+  const tooOld = messages.findLastIndex((m, i) => {
+    size += m.payload.bytes.length + JSON.stringify(m.properties ?? {}).length;
+    return messages.length - i > (size > maxBytes ? 2 : maxMessages);
+  });
+  return tooOld < 0 ? messages : messages.slice(tooOld + 1);
+}

@@ -1,0 +1,142 @@
+// Answers of the API, as far as the typed views read them. admin/openapi.json describes the fields.
+
+export interface Page<T> {
+  items: T[];
+  next?: string;
+  missing?: string[];
+  note?: string;
+}
+
+export interface Counts {
+  topics: number;
+  retained: number;
+  messages: number;
+  rate: number;
+}
+
+export interface TopicRow extends Counts {
+  name: string;
+  branch?: boolean;
+  preview?: string;
+}
+
+export interface SilentNode {
+  node: string;
+  reason: string;
+}
+
+export interface TopicList {
+  items: TopicRow[];
+  more: number;
+  total: Counts;
+  since: string;
+  sampling: number;
+  full?: boolean;
+  silent?: SilentNode[];
+}
+
+export interface Properties {
+  payload_format?: number;
+  expiry_seconds?: number;
+  content_type?: string;
+  response_topic?: string;
+  correlation_data_base64?: string;
+  user?: { name: string; value: string }[];
+}
+
+export interface TopicMessage {
+  time: string;
+  node: string;
+  publisher?: string;
+  qos: number;
+  retain?: boolean;
+  bytes: number;
+  payload_base64?: string;
+  truncated?: boolean;
+  properties?: Properties;
+}
+
+export interface TopicMessages {
+  items: TopicMessage[];
+  next: string;
+  skipped?: boolean;
+  silent?: SilentNode[];
+}
+
+export interface RetainedMessage {
+  publisher?: string;
+  qos: number;
+  age_seconds: number;
+  expires_seconds?: number;
+  payload?: string;
+  payload_base64?: string;
+  properties?: Properties;
+}
+
+export interface TraceEvent {
+  time: string;
+  node: string;
+  kind: string;
+  client?: string;
+  publisher?: string;
+  user?: string;
+  address?: string;
+  topic?: string;
+  qos?: number;
+  packet_id?: number;
+  shard?: string;
+  target?: string;
+  reason?: string;
+  count?: number;
+}
+
+export interface Session {
+  client: string;
+  node?: string;
+  address?: string;
+}
+
+export interface User {
+  name: string;
+  description?: string;
+  groups?: string[];
+  client_id?: string;
+  expires?: string;
+  expired?: boolean;
+  disabled?: boolean;
+  created: string;
+  secrets: { id: number; kind: string; created: string }[];
+  rule_count: number;
+}
+
+export interface UserResult {
+  user: User;
+  secret?: string;
+  note?: string;
+}
+
+export interface Group {
+  name: string;
+  members: number;
+  rule_count: number;
+}
+
+// A Rule's other keys are its conditions.
+export interface Rule {
+  allow?: string[];
+  deny?: string[];
+  topics?: string[];
+  [condition: string]: unknown;
+}
+
+export interface RuleList {
+  rules: Rule[];
+  default?: string;
+  revision: string;
+  note?: string;
+}
+
+export interface AccessAnswer {
+  allowed: boolean;
+  reason: string;
+}

@@ -1,0 +1,140 @@
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { bytesOf, changes, commonEnds, decode, type Decoded, fromBase64, hex, hexDump, type Line, maxDepth, maxLines, numberOf, shown, visibleLines } from "./decode.ts";
+import { bytes, count, plural, seconds } from "./format.js";
+import type { Properties, RetainedMessage } from "./model.ts";
+import { Scroll } from "./parts.jsx";
+
+const forms = ["JSON", "Text", "Hex"] as const;
+type Form = (typeof forms)[number];
+
+// A page shows at most so much of a payload. The file has all of it.
+const maxTextBytes = 64 * 1024;
+const maxHexBytes = 16 * 1024;
+
+function bestForm(d: Decoded): Form {
+  if (d.lines) return "JSON";
+  const start = d.bytes.subarray(0, 256);
+  const controls = start.filter((b) => b < 9 || (b > 13 && b < 32)).length;
+  return d.text === undefined || controls > start.length / 4 ? "Hex" : "Text";
+}
+
+// Payload shows a payload in the form that fits it, or that the user chooses. It marks the fields that differ from before.
+export function Payload({ payload, before }: { payload: Decoded; before?: Decoded }): VNode {
+  const [chosen, setChosen] = useState<Form>();
+  const form = chosen && (chosen !== "JSON" || payload.lines) ? chosen : bestForm(payload);
+  const limit = { JSON: Infinity, Text: maxTextBytes, Hex: maxHexBytes }[form];
+  const body = useMemo(() => {
+    const part = payload.bytes.subarray(0, limit);
+    if (form === "Hex") return hexDump(part, innerWidth < 1500 ? 8 : 16);
+    if (form === "Text") return visibleLines(new TextDecoder("utf-8", { ignoreBOM: true }).decode(part));
+    const isChanged = (l: Line): boolean => l.path !== undefined && before?.lines !== undefined && before.fields.get(l.path) !== payload.fields.get(l.path);
+    return payload.lines?.map((l, i) => <JSONLine key={i} line={l} changed={isChanged(l)} />);
+  }, [payload, before, form]);
+  return (
+    <>
+      <div class="toolbar">
+        <div class="segments" role="group" aria-label="Show the payload as">
+          {forms.map((f) => <button key={f} aria-pressed={f === form} disabled={f === "JSON" && !payload.lines} onClick={() => setChosen(f)}>{f}</button>)}
+        </div>
+        <button class="quiet" onClick={() => save(payload.bytes)}>Save as a file</button>
+      </div>
+      {payload.bytes.length === 0 ? <p class="card payload muted">The payload is empty.</p>
+        : <pre class={`card payload ${form.toLowerCase()}`} tabIndex={0} role="region" aria-label="Payload">{body}</pre>}
+      {payload.tooDeep && <p class="hint">This JSON has more than {maxDepth} levels, so it is not indented.</p>}
+      {form === "JSON" && payload.tooLong && <p class="hint">These are the first {count(maxLines)} lines. Only they are compared and charted.</p>}
+      {payload.bytes.length > limit && <p class="hint">These are the first {bytes(limit)} of {bytes(payload.bytes.length)}.</p>}
+    </>
+  );
+}
+
+function JSONLine({ line: l, changed }: { line: Line; changed: boolean }): VNode {
+  const kind = l.path === undefined ? "" : l.token.startsWith('"') ? "string" : "literal";
+  const value = <bdi class={kind}>{shown(l.token, 2000)}</bdi>;
+  return <>{"  ".repeat(l.depth)}{l.key && <><bdi>{shown(l.key)}</bdi>: </>}{changed ? <mark>{value}</mark> : value}{l.comma && ","}{"\n"}</>;
+}
+
+function save(data: Uint8Array): void {
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(new Blob([data.slice()], { type: "application/octet-stream" }));
+  link.download = "payload.bin";
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
+}
+
+export function RetainedPayload({ message }: { message: RetainedMessage }): VNode {
+  return <Payload payload={useMemo(() => decode(bytesOf(message)), [message.payload, message.payload_base64])} />;
+}
+
+export const fieldName = (path: string): string => (path === "" ? "value" : shown(path));
+
+const maxChanges = 50;
+
+// Changes says how a payload differs from the one before.
+export function Changes({ before, now }: { before: Decoded; now: Decoded }): VNode {
+  const [start] = commonEnds(before.bytes, now.bytes);
+  if (start === before.bytes.length && start === now.bytes.length) return <p class="muted">The payload is the same.</p>;
+  const list = before.fields.size && now.fields.size ? changes(before, now) : [];
+  if (list.length === 0) return <Difference before={before} now={now} />;
+  const value = (token?: string): VNode => (token === undefined ? <td class="muted">missing</td> : <td class="id">{shown(token, 100)}</td>);
+  return (
+    <>
+      <Scroll label="Changed fields">
+        <table>
+          <thead><tr><th scope="col">Field</th><th scope="col">Before</th><th scope="col">Now</th><th scope="col" class="number optional">Change</th></tr></thead>
+          <tbody>{list.slice(0, maxChanges).map((c) => (
+            <tr key={c.path}><th scope="row" class="id">{fieldName(c.path)}</th>{value(c.before)}{value(c.now)}<td class="number optional">{delta(c.before, c.now)}</td></tr>
+          ))}</tbody>
+        </table>
+      </Scroll>
+      {list.length > maxChanges && <p class="hint">And {plural(list.length - maxChanges, "more field")}.</p>}
+    </>
+  );
+}
+
+const signed = new Intl.NumberFormat("en", { signDisplay: "always", maximumSignificantDigits: 6 });
+
+function delta(before?: string, now?: string): string {
+  const [a, b] = [numberOf(before), numberOf(now)];
+  return a === undefined || b === undefined || !Number.isSafeInteger(Math.round(Math.abs(a) + Math.abs(b))) ? "" : signed.format(b - a);
+}
+
+// Difference marks the part of two payloads between their common start and their common end.
+function Difference({ before, now }: { before: Decoded; now: Decoded }): VNode {
+  const isText = bestForm(before) !== "Hex" && bestForm(now) !== "Hex";
+  const pieces = (d: Decoded): string[] => (isText ? Array.from(d.text ?? "") : Array.from(d.bytes, (b) => `${hex(Uint8Array.of(b))} `));
+  const [a, b] = [pieces(before), pieces(now)];
+  const [start, end] = commonEnds(a, b);
+  const context = 24;
+  const side = (all: string[]): VNode => (
+    <dd class="id">
+      {start > context && "…"}{shown(all.slice(Math.max(0, start - context), start).join(""))}
+      <mark>{shown(all.slice(start, all.length - end).join(""), 300)}</mark>
+      {shown(all.slice(all.length - end).join(""), context)}
+    </dd>
+  );
+  return <dl class="facts card"><dt>Before</dt>{side(a)}<dt>Now</dt>{side(b)}</dl>;
+}
+
+const maxUserProperties = 50;
+
+// PropertyFacts are the entries of a list of facts for the MQTT 5 properties.
+export function PropertyFacts({ properties: p = {} }: { properties?: Properties }): VNode {
+  const user = p.user ?? [];
+  return (
+    <>
+      {p.content_type && <><dt>Content Type</dt><dd class="id">{shown(p.content_type)}</dd></>}
+      {p.payload_format !== undefined && <><dt>Payload Format</dt><dd>{p.payload_format ? "UTF-8" : "bytes"}</dd></>}
+      {p.expiry_seconds !== undefined && <><dt>Message Expiry</dt><dd>{seconds(p.expiry_seconds)}</dd></>}
+      {p.response_topic && <><dt>Response Topic</dt><dd class="id">{shown(p.response_topic)}</dd></>}
+      {p.correlation_data_base64 && <><dt>Correlation Data</dt><dd class="id">{shown(hex(fromBase64(p.correlation_data_base64)))}</dd></>}
+      {user.length > 0 && <>
+        <dt>User Properties</dt>
+        <dd>
+          {user.slice(0, maxUserProperties).map((u, i) => <div key={i} class="id"><bdi>{shown(u.name)}</bdi>: <bdi>{shown(u.value, 1000)}</bdi></div>)}
+          {user.length > maxUserProperties && `and ${count(user.length - maxUserProperties)} more`}
+        </dd>
+      </>}
+    </>
+  );
+}

@@ -1,0 +1,198 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { get, post } from "./api.js";
+import { shown } from "./decode.ts";
+import { Check, Choice, FormDialog, Input, messageOf, Values } from "./form.tsx";
+import { count } from "./format.js";
+import { href, type Route, usePoll } from "./hooks.js";
+import type { AccessAnswer, Group, Rule, RuleList } from "./model.ts";
+import { Badge, Confirm, Field, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
+import { type Columns, Th, useTable } from "./table.tsx";
+
+// Owner selects a list of rules. Without a user and a group it is everybody's.
+interface Owner {
+  user?: string;
+  group?: string;
+}
+
+const groupColumns: Columns<Group> = { name: (g) => g.name, members: (g) => g.members, rules: (g) => g.rule_count };
+
+export function Rules(): VNode {
+  const groups = useTable("groups", {}, groupColumns);
+  const [adding, setAdding] = useState(false);
+  const open = (v: Values): Promise<undefined> => {
+    location.hash = href("rules", v.text("name").trim());
+    return Promise.resolve(undefined);
+  };
+  return (
+    <Page title="Rules" intro="What clients may do. The first rule that applies decides: the user's rules come first, then those of its groups, those for everybody, and the node's rule file.">
+      <RuleTable title="Rules for everybody" owner={{}} />
+      <header class="section"><h2>Groups</h2><button onClick={() => setAdding(true)}>New group…</button></header>
+      {groups.items.length > 0 && <Scroll label="Groups">
+        <table>
+          <thead><tr><Th table={groups} by="name">Group</Th><Th table={groups} by="members" class="number">Members</Th><Th table={groups} by="rules" class="number">Own rules</Th></tr></thead>
+          <tbody>{groups.items.map((g) => (
+            <tr key={g.name}>
+              <th scope="row" class="id"><a href={href("rules", g.name)}>{shown(g.name, 256)}</a></th>
+              <td class="number">{count(g.members)}</td><td class="number">{count(g.rule_count)}</td>
+            </tr>
+          ))}</tbody>
+        </table>
+      </Scroll>}
+      <More list={groups} none="There are no groups." />
+      <AccessCheck />
+      {adding && (
+        <FormDialog title="New group" action="Continue" submit={open} close={() => setAdding(false)}>
+          <Input label="Name" name="name" required wide />
+          <p class="hint">A group exists as long as it has rules or members.</p>
+        </FormDialog>
+      )}
+    </Page>
+  );
+}
+
+export const GroupRules = ({ route: { item: group = "" } }: { route: Route }): VNode => (
+  <Page title={`Group ${shown(group, 256)}`} intro={<a href={href("rules")}>All rules</a>} actions={<a class="button" href={href("users", undefined, { group })}>Members</a>}>
+    <RuleTable title="Rules of this group" owner={{ group }} />
+    <AccessCheck />
+  </Page>
+);
+
+// A question keeps the list that the user saw, so a change by somebody else meanwhile is refused and not overwritten.
+type Question = { list: RuleList } & ({ kind: "add" | "text" | "default" } | { kind: "remove"; position: number });
+
+// RuleTable shows and changes one list of rules.
+export function RuleTable({ title, owner }: { title: string; owner: Owner }): VNode {
+  const { data: list, error, at, reload } = usePoll((signal) => get<RuleList>("rules", { ...owner }, signal), 5000, [owner.user, owner.group]);
+  const [asked, setAsked] = useState<Question>();
+  const [failure, setFailure] = useState<string>();
+  const moveUp = ({ rules, revision }: RuleList, i: number): void => {
+    const moved = rules.toSpliced(i - 1, 2, ...rules.slice(i - 1, i + 1).reverse());
+    void post("rules", { ...owner, rules: moved, revision }).then(() => setFailure(undefined), (e) => setFailure(messageOf(e))).then(reload);
+  };
+  return (
+    <section class="rules">
+      <header class="section">
+        <h2>{title}</h2>
+        {list && <div class="actions">
+          <button onClick={() => setAsked({ kind: "text", list })}>Edit as YAML…</button>
+          <button onClick={() => setAsked({ kind: "add", list })}>Add rule…</button>
+        </div>}
+      </header>
+      <Stale error={error} at={at} />
+      {failure && <Notice tone="bad">{failure}.</Notice>}
+      {list?.note && <Notice>{list.note}</Notice>}
+      {list?.rules.length === 0 && <p class="muted">None.</p>}
+      {list && list.rules.length > 0 && <Scroll label={`${title}, in order`}>
+        <table>
+          <thead><tr><th scope="col">No.</th><th scope="col">Rule</th><th scope="col">Applies to</th><th scope="col"><span class="hidden">Actions</span></th></tr></thead>
+          <tbody>{list.rules.map((rule, i) => (
+            <tr key={i}>
+              <th scope="row">{i + 1}</th>
+              <RuleCells rule={rule} />
+              <td class="controls">
+                {i > 0 && <button class="quiet" aria-label={`Move rule ${i + 1} up`} onClick={() => moveUp(list, i)}>Up</button>}
+                <button class="quiet" aria-label={`Remove rule ${i + 1}`} onClick={() => setAsked({ kind: "remove", position: i + 1, list })}>Remove…</button>
+              </td>
+            </tr>
+          ))}</tbody>
+        </table>
+      </Scroll>}
+      {list && !owner.user && !owner.group && (
+        <p class="hint">If no rule applies: {list.default ?? automatic}. <button class="quiet" onClick={() => setAsked({ kind: "default", list })}>Change…</button></p>
+      )}
+      {asked && <RuleDialog question={asked} owner={owner} close={() => { setAsked(undefined); reload(); }} />}
+    </section>
+  );
+}
+
+const automatic = "the rule file's default; without a file, deny as soon as any rule allows a topic";
+
+function RuleCells({ rule: { allow, deny, topics, ...conditions } }: { rule: Rule }): VNode {
+  return (
+    <>
+      <td><Badge tone={allow ? "good" : "bad"}>{allow ? "allow" : "deny"}</Badge> {(allow ?? deny)?.join(", ")}</td>
+      <td>
+        {topics?.map((t, i) => <div key={i} class="id">{shown(t)}</div>)}
+        {Object.entries(conditions).map(([name, value]) => <div key={name} class="muted description">{name}: {shown(Array.isArray(value) ? value.join(", ") : JSON.stringify(value), 500)}</div>)}
+      </td>
+    </>
+  );
+}
+
+// toYAML writes values as JSON, which YAML reads as the same.
+function toYAML({ rules, default: byDefault }: RuleList): string {
+  const lines = rules.flatMap((rule) => Object.entries(rule).map(([key, value], i) => `${i ? " " : "-"} ${key}: ${JSON.stringify(value)}`));
+  return [...(byDefault ? [`default: ${byDefault}`] : []), rules.length ? "rules:" : "rules: []", ...lines, ""].join("\n");
+}
+
+function ruleOf(v: Values): Rule {
+  if (v.all("action").length === 0) throw new Error("Choose at least one of publish, subscribe and connect");
+  const some = (list: string[]): string[] | undefined => (list.length ? list : undefined);
+  return { [v.text("effect")]: v.all("action"), topics: some(v.list("topics", "\n")), clients: some(v.list("clients", ",")), addresses: some(v.list("addresses", ",")) };
+}
+
+function RuleDialog({ question: q, owner, close }: { question: Question; owner: Owner; close: () => void }): VNode {
+  const change = async (path: string, fields: object): Promise<undefined> => void (await post(path, { ...owner, revision: q.list.revision, ...fields }));
+  switch (q.kind) {
+    case "add":
+      return (
+        <FormDialog title="Add a rule" action="Add" close={close} submit={(v) => change("rules/add", { rule: ruleOf(v), position: v.text("place") === "first" ? 1 : undefined })}>
+          <Choice label="Effect" name="effect" options={[["allow", "Allow"], ["deny", "Deny"]]} />
+          <Choice label="Place" name="place" options={[["last", "After the others"], ["first", "Before the others"]]} />
+          <fieldset class="choices">
+            <legend>Actions</legend>
+            {["publish", "subscribe", "connect"].map((a) => <Check key={a} label={a} name="action" value={a} defaultChecked={a !== "connect"} />)}
+          </fieldset>
+          <Field label="Topic Filters, one on each line" class="wide"><textarea name="topics" rows={3} spellcheck={false} placeholder="devices/%u/#" /></Field>
+          <Input label="Only these clients" name="clients" placeholder="all" />
+          <Input label="Only these addresses" name="addresses" placeholder="all" />
+          <p class="hint"><code>%u</code> stands for the user, <code>%c</code> for the Client Identifier. Unless a default is set, the cluster's first rule that allows a topic makes it deny all that no rule allows.</p>
+        </FormDialog>
+      );
+    case "text":
+      return (
+        <FormDialog title="Edit the rules" action="Save" close={close} submit={(v) => change("rules", v.text("yaml").trim() ? { yaml: v.text("yaml") } : { rules: [] })}>
+          <Field label="Rules, as in a rule file" class="wide"><textarea name="yaml" rows={14} spellcheck={false} defaultValue={toYAML(q.list)} /></Field>
+        </FormDialog>
+      );
+    case "default":
+      return (
+        <FormDialog title="If no rule applies" action="Save" close={close} submit={(v) => change("rules", { default: v.text("default") })}>
+          <Choice label="Default" name="default" initial={q.list.default} options={[["auto", "Automatic"], ["allow", "Allow"], ["deny", "Deny"]]} />
+          <p class="hint">Automatic means: {automatic}.</p>
+        </FormDialog>
+      );
+    case "remove":
+      return (
+        <Confirm title={`Remove rule ${q.position}?`} action="Remove" danger close={close} run={() => change("rules/remove", { position: q.position })}>
+          <p>This also applies to clients that are connected now.</p>
+        </Confirm>
+      );
+  }
+}
+
+// AccessCheck asks whether a user may do something, and by which rule. It changes nothing.
+export function AccessCheck({ user }: { user?: string }): VNode {
+  const [result, setResult] = useState<{ answer?: AccessAnswer; error?: string }>({});
+  const ask = (v: Values): void => {
+    const action = v.text("action");
+    post<AccessAnswer>("rules/check", { user: user ?? v.text("user"), action, topic: action === "connect" ? undefined : v.optional("topic"), client: v.optional("client") })
+      .then((answer) => setResult({ answer }), (e) => setResult({ error: messageOf(e) }));
+  };
+  const { answer, error } = result;
+  return (
+    <section class="check-access">
+      <h2>Try the rules</h2>
+      <form class="filters" onInput={() => setResult({})} onSubmit={(e) => { e.preventDefault(); ask(new Values(e.currentTarget)); }}>
+        {user === undefined && <Input label="User" name="user" required />}
+        <Choice label="Wants to" name="action" options={[["publish", "publish"], ["subscribe", "subscribe"], ["connect", "connect"]]} />
+        <Input label="Topic" name="topic" wide />
+        <Input label="As client" name="client" placeholder="optional" />
+        <button>Check</button>
+      </form>
+      {error && <Notice tone="bad">{error}.</Notice>}
+      {answer && <Notice tone={answer.allowed ? "good" : "warn"}><b>{answer.allowed ? "Yes" : "No"}.</b> {shown(answer.reason, 1000)}</Notice>}
+    </section>
+  );
+}

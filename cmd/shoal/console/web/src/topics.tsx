@@ -1,0 +1,151 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { get, type Params } from "./api.js";
+import { shown } from "./decode.ts";
+import { brief, clock, count, plural } from "./format.js";
+import { href, type Poll, type Route, type RouteParams, useFilters, usePoll } from "./hooks.js";
+import type { TopicList, TopicRow } from "./model.ts";
+import { Badge, Field, Notice, Page, Search, Stale } from "./parts.jsx";
+import { Publish } from "./publish.tsx";
+import { Silent, Topic } from "./topic.tsx";
+
+const firstRows = 100;
+const maxRows = 1000; // the API's limit
+
+// Level is one list of the tree. The node counts and sorts, so the browser has only the rows that it shows.
+interface Level extends Poll<TopicList> {
+  // more is missing if the list cannot get longer.
+  more?: () => void;
+}
+
+function useLevel(params: Params, every: number): Level {
+  const [limit, setLimit] = useState(firstRows);
+  const key = JSON.stringify(params);
+  const poll = usePoll((signal) => get<TopicList>("topics", { ...params, limit }, signal), every, [key, limit]);
+  const [kept, setKept] = useState<{ key: string; data?: TopicList }>(); // shown until the longer list is there
+  const more = (): void => {
+    setKept({ key, data: poll.data });
+    setLimit(Math.min(maxRows, limit + 3 * firstRows));
+  };
+  return { ...poll, data: poll.data ?? (kept?.key === key ? kept.data : undefined), more: limit < maxRows ? more : undefined };
+}
+
+// fieldsOf reads the charted fields from the URL, where they are a list in JSON.
+function fieldsOf(params: RouteParams): string[] {
+  try {
+    const list: unknown = JSON.parse(params.fields ?? "[]");
+    return Array.isArray(list) ? list.filter((f) => typeof f === "string") : [];
+  } catch {
+    return [];
+  }
+}
+
+// Topics is the tree of all topics, and beside it the chosen one.
+export function Topics({ route }: { route: Route }): VNode {
+  const { filters, set, type } = useFilters(route);
+  const { filter = "", sort, topic } = filters;
+  const isFilter = /(^|\/)(\+(\/|$)|#$)/.test(filter);
+  const top = useLevel({ sort, [isFilter ? "filter" : "search"]: filter }, 1000);
+  const [publishTo, setPublishTo] = useState<string>();
+  const list = top.data;
+  return (
+    <Page title="Topics" intro="What is published in the whole cluster. The nodes count while this page is open." actions={<button onClick={() => setPublishTo("")}>Publish…</button>}>
+      <div class={`explorer ${topic ? "chosen" : ""}`}>
+        <section class="browser" aria-label="Topic tree">
+          <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
+            <Field label="Search, or Topic Filter" class="wide"><Search value={filter} onInput={(e) => type({ filter: e.currentTarget.value })} /></Field>
+            <Field label="Sort by">
+              <select value={sort ?? ""} onChange={(e) => set({ sort: e.currentTarget.value })}>
+                <option value="">Name</option><option value="rate">Rate</option><option value="messages">Messages</option><option value="topics">Topics</option>
+              </select>
+            </Field>
+          </form>
+          {top.error?.status === 400 ? <Notice tone="bad">{shown(top.error.message, 500)}.</Notice> : <Stale error={top.error} at={top.at} />}
+          {list && <>
+            <Limits list={list} />
+            {!topic && <Silent nodes={list.silent} />}
+            <p class="hint summary">{plural(list.total.topics, "topic")}, {count(list.total.retained)} retained · {plural(list.total.messages, "message")} since {clock(Date.parse(list.since))} · {brief(list.total.rate)}/s</p>
+            {list.items.length > 0 ? <div class="tree card">
+              <div class="row head" aria-hidden="true"><span>Topic</span><span>Messages</span><span>Rate</span></div>
+              <Rows level={top} branch="" params={filters} />
+            </div> : <p class="muted" role="status">{filter ? "No topic matches so far." : "Nothing was published since then, and nothing is retained."}</p>}
+            {filter && !isFilter && (list.items.length === 0 || list.full) && <p class="more"><a href={href(route.view, undefined, { ...filters, topic: filter, fields: "" })}>Wait for messages of exactly this topic</a></p>}
+          </>}
+        </section>
+        {topic ? <div>
+          <p class="back"><a href={href(route.view, undefined, { filter, sort })}>All topics</a></p>
+          <Topic key={topic} topic={topic} fields={fieldsOf(filters)} setFields={(f) => set({ fields: f.length ? JSON.stringify(f) : "" })} publish={() => setPublishTo(topic)} />
+        </div> : <p class="placeholder muted">Choose a topic to see its messages.</p>}
+      </div>
+      {publishTo !== undefined && <Publish topic={publishTo} close={() => setPublishTo(undefined)} />}
+    </Page>
+  );
+}
+
+const Limits = ({ list }: { list: TopicList }): VNode => (
+  <>
+    {list.sampling > 1 && <Notice>The counts are estimates, and quiet topics may be missing: at times a busy node counted only 1 of {count(list.sampling)} messages.</Notice>}
+    {list.full && <Notice>There are more topics than the tree has memory for, so some are missing. To see one of those, search for its whole name.</Notice>}
+  </>
+);
+
+interface Place {
+  // branch is the beginning of all names in the list.
+  branch: string;
+  params: RouteParams;
+}
+
+function Rows({ level, ...place }: { level: Level } & Place): VNode {
+  const { items = [], more = 0 } = level.data ?? {};
+  return (
+    <ul>
+      {items.map((row) => (row.branch ? <Branch key={`b${row.name}`} row={row} {...place} /> : <Leaf key={`t${row.name}`} row={row} {...place} />))}
+      {more > 0 && <li class="rest hint">{count(more)} more. {level.more ? <button class="quiet" onClick={level.more}>Show more</button> : "Search to find them."}</li>}
+    </ul>
+  );
+}
+
+// label is the part of a name below its branch. A level may be empty.
+const label = (name: string, branch: string): VNode => (name === branch ? <i class="muted">(empty)</i> : <bdi>{shown(name.slice(branch.length))}</bdi>);
+
+const Figures = ({ row }: { row: TopicRow }): VNode => (
+  <>
+    <span class="number">{brief(row.messages)}<span class="hidden"> messages</span></span>
+    <span class={`number ${row.rate ? "" : "muted"}`}>{brief(row.rate)}/s</span>
+  </>
+);
+
+function Branch({ row, branch, params }: { row: TopicRow } & Place): VNode {
+  const [toggled, setToggled] = useState<boolean>();
+  const [hadTopic] = useState(params.topic?.startsWith(row.name) ?? false); // a link to a topic opens the way to it
+  const open = toggled ?? hadTopic;
+  return (
+    <li>
+      <div class="row">
+        <span class="name">
+          <button class="twist" aria-expanded={open} onClick={() => setToggled(!open)}>{label(row.name, branch)}</button>
+          <small>{plural(row.topics, "topic")}</small>
+        </span>
+        <Figures row={row} />
+      </div>
+      {open && <Below branch={row.name} params={params} />}
+    </li>
+  );
+}
+
+function Below(place: Place): VNode {
+  return <Rows level={useLevel({ branch: place.branch, sort: place.params.sort }, 1500)} {...place} />;
+}
+
+const Leaf = ({ row, branch, params }: { row: TopicRow } & Place): VNode => (
+  <li>
+    <div class={`row ${row.name === params.topic ? "current" : ""}`}>
+      <span class="name leaf">
+        <a href={href("topics", undefined, { ...params, topic: row.name, fields: "" })} aria-current={row.name === params.topic ? "true" : undefined}>{label(row.name, branch)}</a>
+        {row.retained > 0 && <Badge>retained</Badge>}
+        {row.preview && <small class="preview">{shown(row.preview)}</small>}
+      </span>
+      <Figures row={row} />
+    </div>
+  </li>
+);

@@ -1,0 +1,120 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { post } from "./api.js";
+import { shown } from "./decode.ts";
+import { FormDialog, Input, type Values } from "./form.tsx";
+import { count } from "./format.js";
+import { href, type Route, useFilters } from "./hooks.js";
+import type { User, UserResult } from "./model.ts";
+import { Badge, Field, More, Notice, Page, Scroll, Search, Text } from "./parts.jsx";
+import { type Columns, Count, Th, useTable } from "./table.tsx";
+
+const stateOf = (u: User): string => (u.disabled ? "disabled" : u.expired ? "expired" : u.secrets.length ? "active" : "no secret");
+
+export const State = ({ user }: { user: User }): VNode => <Badge tone={stateOf(user) === "active" ? "good" : "warn"}>{stateOf(user)}</Badge>;
+
+export const date = (time: string): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
+
+export const Groups = ({ user }: { user: User }): VNode => (
+  <>{user.groups?.map((g, i) => <>{i > 0 && ", "}<a class="id" href={href("rules", g)}>{shown(g)}</a></>)}</>
+);
+
+const columns: Columns<User> = {
+  name: (u) => u.name, state: stateOf, groups: (u) => u.groups?.join(), client: (u) => u.client_id, rules: (u) => u.rule_count, created: (u) => Date.parse(u.created),
+};
+
+export function Users({ route }: { route: Route }): VNode {
+  const { filters, type } = useFilters(route);
+  const table = useTable("users", { search: filters.search, group: filters.group }, columns);
+  const [adding, setAdding] = useState(false);
+  return (
+    <Page title="Users" intro="Who may log in. Give each device a user of its own, so that you can revoke it alone."
+      actions={<><button onClick={table.reload}>Refresh</button><button class="primary" onClick={() => setAdding(true)}>Add user…</button></>}>
+      {table.note && <Notice>{table.note}</Notice>}
+      <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
+        <Field label="Name, description or Client Identifier" class="wide"><Search value={filters.search} onInput={(e) => type({ search: e.currentTarget.value })} /></Field>
+        <Field label="Group"><Text value={filters.group} onInput={(e) => type({ group: e.currentTarget.value })} /></Field>
+      </form>
+      <Count table={table} one="user" />
+      {table.items.length > 0 && <Scroll label="Users">
+        <table>
+          <thead>
+            <tr>
+              <Th table={table} by="name">Name</Th><Th table={table} by="state">State</Th><Th table={table} by="groups">Groups</Th>
+              <Th table={table} by="client" class="optional">Client Identifier</Th><Th table={table} by="rules" class="number optional">Own rules</Th>
+              <Th table={table} by="created" class="optional">Created</Th>
+            </tr>
+          </thead>
+          <tbody>{table.items.map((u) => (
+            <tr key={u.name}>
+              <th scope="row"><a class="id" href={href("users", u.name)}>{shown(u.name, 256)}</a>{u.description && <div class="muted description">{shown(u.description, 80)}</div>}</th>
+              <td><State user={u} /></td>
+              <td><Groups user={u} /></td>
+              <td class="optional">{u.client_id ? <span class="id">{shown(u.client_id)}</span> : <span class="muted">any</span>}</td>
+              <td class="number optional">{count(u.rule_count)}</td>
+              <td class="optional muted">{date(u.created)}</td>
+            </tr>
+          ))}</tbody>
+        </table>
+      </Scroll>}
+      <More list={table} none={filters.search || filters.group ? "No user matches." : "The cluster has no users. Those of password files are not listed here."} />
+      {adding && (
+        <FormDialog title="Add a user" action="Add" submit={addUser} close={() => { setAdding(false); table.reload(); }}>
+          <Input label="Name" name="name" required wide />
+          <Password />
+          <UserFields />
+        </FormDialog>
+      )}
+    </Page>
+  );
+}
+
+async function addUser(v: Values): Promise<VNode> {
+  const result = await post<UserResult>("users", {
+    name: v.text("name").trim(), password: v.optional("password"), ...userFields(v), expires: expiresOf(v) || undefined,
+  });
+  return <><Credentials result={result} /><p><a href={href("users", result.user.name)}>Show this user</a>, or <a href={href("topics")}>wait for its first message</a>.</p></>;
+}
+
+export const Password = (): VNode => <Input label="Password" name="password" type="password" autocomplete="new-password" placeholder="Empty for a generated secret" wide />;
+
+// localTime returns a time as a field of the type datetime-local wants it.
+export function localTime(time?: string): string {
+  const t = new Date(time ?? NaN);
+  return Number.isNaN(t.getTime()) ? "" : new Date(t.getTime() - t.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+}
+
+export const expiresOf = (v: Values): string => v.text("expires") && new Date(v.text("expires")).toISOString();
+
+export const UserFields = ({ user }: { user?: User }): VNode => (
+  <>
+    <Input label="Description" name="description" defaultValue={user?.description} wide />
+    <Input label="Groups, with commas between them" name="groups" defaultValue={user?.groups?.join(", ")} wide />
+    <Input label="Fixed Client Identifier" name="client" defaultValue={user?.client_id} placeholder="any" />
+    <Input label="Valid until" name="expires" type="datetime-local" defaultValue={localTime(user?.expires)} />
+  </>
+);
+
+export const userFields = (v: Values): Required<Pick<User, "description" | "groups" | "client_id">> => (
+  { description: v.text("description").trim(), groups: v.list("groups", ","), client_id: v.text("client").trim() }
+);
+
+// Credentials shows what a device logs in with. A generated secret is never shown again.
+export function Credentials({ result: { user, secret, note } }: { result: UserResult }): VNode {
+  const [copied, setCopied] = useState<boolean>();
+  const copy = (): void => void navigator.clipboard.writeText(secret ?? "").then(() => setCopied(true), () => setCopied(false));
+  return (
+    <>
+      <dl class="facts card">
+        <dt>User Name</dt><dd class="id">{shown(user.name, 256)}</dd>
+        <dt>Password</dt><dd>{secret ? <code class="secret">{secret}</code> : "the one that you typed"}</dd>
+        {user.client_id && <><dt>Client Identifier</dt><dd class="id">{shown(user.client_id, 256)}</dd></>}
+      </dl>
+      {secret && <Notice>
+        Copy the password now: it is shown only once. {isSecureContext && <button type="button" onClick={copy}>{copied ? "Copied" : "Copy"}</button>}
+        {copied === false && " The browser did not allow that: select the password, and copy it."}
+      </Notice>}
+      {note && <Notice>{note}</Notice>}
+    </>
+  );
+}
