@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
 // accessControl is the configured authentication and authorization. The watcher reloads their files
@@ -23,23 +24,36 @@ type accessControl struct {
 	chain   auth.Chain
 	rules   *acl.Set // nil if there are none
 	closers []func()
+	// logins has the cluster's users. All listeners share it, and it is unused without the part cluster.
+	logins *users.Logins
 	// byListener has the listeners that have their own authentication or rules, by name.
 	byListener map[string]listenerAccess
+	// listeners describes the rules of all listeners, for questions of operators.
+	listeners []users.Listener
 }
 
 // openAccessControl opens the configured authentication and rules, and sets them in b. It reports all
 // errors, not only the first.
 func openAccessControl(c *config.Config, log *slog.Logger, w *watch.Watcher, b *broker.Config) (*accessControl, error) {
-	ac := &accessControl{log: log, watcher: w}
+	ac := &accessControl{log: log, watcher: w, logins: users.NewLogins(time.Now)}
+	if err := errors.Join(ac.open(c, b), ac.openListenerAccess(c)); err != nil {
+		ac.close()
+		return nil, err
+	}
+	if config.UsesClusterUsers(c.Authentication) {
+		ac.rules = ac.rules.With(ac.logins)
+		b.Authorizer = ac.rules
+	}
+	return ac, nil
+}
+
+// open opens the authentication and the rule file of the node, or of one listener.
+func (ac *accessControl) open(c *config.Config, b *broker.Config) error {
 	err := ac.openAuthentication(c)
 	if c.Authenticates() {
 		b.Authenticator, b.Enhanced = ac.chain, ac.chain
 	}
-	if err := errors.Join(err, ac.openAuthorization(c, b), ac.openListenerAccess(c, b)); err != nil {
-		ac.close()
-		return nil, err
-	}
-	return ac, nil
+	return errors.Join(err, ac.openAuthorization(c, b))
 }
 
 func (ac *accessControl) close() {
@@ -101,6 +115,8 @@ func (ac *accessControl) openMethod(a *config.Authentication) (access.Authentica
 	case a.SCRAM != nil:
 		s := auth.NewSCRAM(a.SCRAM.File)
 		return s, ac.watcher.Add("passwords", []string{a.SCRAM.File}, s.Load)
+	case a.Cluster != nil:
+		return ac.logins, nil
 	case a.JWT != nil:
 		return ac.openJWT(a.JWT)
 	}

@@ -10,18 +10,27 @@ import (
 	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/questions"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // apiMessages implements admin.Messages.
-type apiMessages struct{ node *cluster.Node }
+type apiMessages struct {
+	node   *cluster.Node
+	events *event.Recorder
+}
 
 func (a apiMessages) Retained(ctx context.Context, q admin.Query) (cluster.Page[cluster.Register], error) {
-	page, err := a.node.Registers(ctx, cmp.Or(q.Filter, "#"), q.Cursor, q.Limit)
+	unfiltered := "#"
+	if q.All {
+		unfiltered = questions.AllTopics(a.node)
+	}
+	page, err := a.node.Registers(ctx, cmp.Or(q.Filter, unfiltered), q.Cursor, q.Limit)
 	page.Items = slices.DeleteFunc(page.Items, func(r cluster.Register) bool { return r.AgeSeconds < uint64(q.MinAge.Seconds()) })
 	return page, questions.Refusal(err)
 }
@@ -51,7 +60,7 @@ func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*admin.
 			return nil, p.err
 		}
 		if len(p.messages) > 0 {
-			m := &admin.RetainedMessage{Register: registers.Items[0], Publisher: p.messages[0].Publisher}
+			m := &admin.RetainedMessage{Register: registers.Items[0], Publisher: p.messages[0].Publisher, Properties: topics.ParseProperties(p.messages[0].Properties)}
 			if payload := p.messages[0].Payload; utf8.Valid(payload) {
 				m.Payload = string(payload)
 			} else {
@@ -67,7 +76,9 @@ func (a apiMessages) Publish(ctx context.Context, m admin.Message) error {
 	if broker.IsReserved(m.Topic) {
 		return &admin.Refusal{Status: http.StatusBadRequest, Reason: fmt.Sprintf("topic %q: is reserved for the server", m.Topic)}
 	}
-	err := a.node.Publish(ctx, &shoalpb.Message{Topic: m.Topic, Payload: m.Payload, Qos: uint32(m.QoS), Retain: m.Retain})
+	message := &shoalpb.Message{Topic: m.Topic, Payload: m.Payload, Qos: uint32(m.QoS), Retain: m.Retain}
+	a.events.Observe(message)
+	err := a.node.Publish(ctx, message)
 	for full, advice := range map[error]string{
 		session.ErrNoSpace:    "nobody has received the message; enlarge the volumes, or empty queues",
 		session.ErrQueueFull:  "all other subscribers have received the message; shoal session list --backlog-gt 0 shows whose queue it is",

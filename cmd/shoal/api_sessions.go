@@ -21,6 +21,13 @@ func (a apiSessions) Session(ctx context.Context, client string) (*cluster.Sessi
 }
 
 func (a apiSessions) Sessions(ctx context.Context, q admin.Query) (cluster.Page[cluster.Session], error) {
+	page, err := a.selected(ctx, q)
+	a.node.Inventory.AddConnections(ctx, page.Items)
+	return page, err
+}
+
+// selected returns the page that q selects, with only what the shards know.
+func (a apiSessions) selected(ctx context.Context, q admin.Query) (cluster.Page[cluster.Session], error) {
 	s := cluster.SessionQuery{
 		Client: q.Client, Prefix: q.Prefix, Connected: q.Connected, Away: q.Away, Node: q.Node, MinQueued: q.MinQueued,
 		Cursor: q.Cursor, Limit: q.Limit,
@@ -68,7 +75,7 @@ func (a apiSessions) DeleteSessions(ctx context.Context, q admin.Query) (admin.D
 // text missing.
 func (a apiSessions) endAll(ctx context.Context, q admin.Query, end func(context.Context, string) (found bool, err error), missing string) (admin.Deleted, error) {
 	q.Limit = min(q.Limit, maxDeletesPerRequest)
-	page, err := a.Sessions(ctx, q)
+	page, err := a.selected(ctx, q)
 	d := admin.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
 	if err != nil {
 		return d, err

@@ -181,8 +181,10 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 	}
 	api.ask(404, "GET", "/api/v1/retained/message?topic=site/2", "", nil)
 	api.askLists()
+	api.askTopics(a, b)
 	api.askOwn(b)
 	api.askBans(a)
+	api.askUsers(a)
 	api.askConnectors(a, b, c)
 	var loss cluster.Loss
 	eventually(t, "node a may stop", new(buffer), func() bool {
@@ -191,7 +193,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 	})
 	for _, request := range []string{
 		"GET openapi.json", "GET status", "GET digest", "GET cluster", "GET nodes", "GET shards", "GET listeners", "GET clients", "GET sessions",
-		"GET load", "GET latencies", "GET session?client=away", "GET session?client=here", "GET explain?client=away&topic=site/1&at=2026-12-21T13:05:00Z", "GET retained", "POST cluster/rebalance",
+		"GET load", "GET differences", "GET latencies", "GET session?client=away", "GET session?client=here", "GET explain?client=away&topic=site/1&at=2026-12-21T13:05:00Z", "GET retained", "POST cluster/rebalance",
 		"DELETE clients?client=here", "DELETE sessions?prefix=a", "DELETE retained?filter=%23",
 	} {
 		method, path, _ := strings.Cut(request, " ")

@@ -271,6 +271,8 @@ func (s section) write(t *testing.T, page *strings.Builder, about string) {
 		switch {
 		case of == nil:
 			value = valueOf(t, f.Type)
+		case of.NumField() == 0:
+			value = "`{}`"
 		case s.seen[of] != "":
 			value = fmt.Sprintf("as in `%s`", s.seen[of])
 		default:

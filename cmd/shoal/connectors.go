@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -27,7 +28,7 @@ const (
 func connectorDefinitions(c *config.Config, memory int64) (list []connector.Definition, err error) {
 	for i := range c.Connectors {
 		x := &c.Connectors[i]
-		kind, to, err := x.Target()
+		kind, to, err := x.Kind()
 		if err != nil {
 			return nil, fmt.Errorf("connector %s: %w", x.Name, err)
 		}
@@ -38,7 +39,7 @@ func connectorDefinitions(c *config.Config, memory int64) (list []connector.Defi
 		if queue.Reserved = queue.Messages; memory > 0 {
 			queue.Reserved = min(queue.Messages, uint64(memory)/memoryPerReservedMessage/uint64(len(c.Connectors)))
 		}
-		list = append(list, connector.Definition{Name: x.Name, Topics: x.Topics, Queue: queue, Hash: x.Hash(), KindName: kind, Kind: connector.Writing{Target: to}})
+		list = append(list, connector.Definition{Name: x.Name, Topics: x.Filters(), Queue: queue, Bridge: x.MQTT != nil, Hash: x.Hash(), KindName: kind, Kind: to})
 	}
 	return list, nil
 }
@@ -70,13 +71,13 @@ func checkTargets(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
 	errs := make([]error, len(c.Connectors))
 	var checks sync.WaitGroup
 	for i := range c.Connectors {
-		kind, to, err := c.Connectors[i].Target()
+		kind, to, err := c.Connectors[i].Kind()
 		if err != nil { // config has reported it
 			continue
 		}
 		checks.Go(func() {
 			if err := to.Check(ctx); err != nil {
-				errs[i] = fmt.Errorf("connector %s: %s: %w", c.Connectors[i].Name, kind, err)
+				errs[i] = fmt.Errorf("connector %s: %s: %s", c.Connectors[i].Name, kind, target.FullText(err))
 			}
 		})
 	}

@@ -107,6 +107,8 @@ func TestMistakesInConnectors(t *testing.T) {
 		`{name: a, topics: a, kafka: {}, ` + to + `}`:                        "want exactly one target",
 		`{name: a, topics: a, kafka: {topic: t}}`:                            "connectors: a: kafka: brokers",
 		`{name: a, topics: a, http: {}}`:                                     "connectors: a: http: url",
+		`{name: a, topics: a, mqtt: {url: "mqtt://h", out: [{topic: a}]}}`:   "connectors: a: topics: is not for a bridge",
+		`{name: a, mqtt: {url: "mqtt://h", in: [{topic: a, qos: 3}]}}`:       "connectors: a: mqtt: in: part 1: qos",
 		`{name: a, topics: a}`:                                               "want exactly one target",
 		`{name: a, topics: a, postgres: {url-file: u}}`:                      "connectors: a: postgres: table: is missing",
 		`{name: a, topics: a, postgres: {url-file: u, tabel: t}}`:            "table",

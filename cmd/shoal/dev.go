@@ -41,13 +41,17 @@ func devCommand() *cobra.Command {
 		Long: `Run a cluster of three nodes on loopback, for a first look.
 
 Each node is a process of its own. Kill one (kill -9 PID) and watch the other
-two go on; it is started again after a while. Ctrl-C stops all three.`,
+two go on; it is started again after a while. Ctrl-C stops all three.
+
+With --demo, the sensors of "shoal demo" publish to the cluster, so that the
+console has something to show.`,
 	}
 	cmd.Flags().Uint16Var(&o.basePort, "base-port", 1883, "MQTT port of the first node; the others use the next two ports (0: any free ports)")
 	cmd.Flags().StringVar(&o.dataDir, "data-dir", "", "directory for the nodes' data (default: a temporary directory, removed at the end)")
 	cmd.Flags().StringVar(&o.shards, "shards", "6", "number of shards (raft groups) that the sessions are divided into")
 	cmd.Flags().StringVar(&o.logLevel, "log-level", "warn", "lowest log level of the nodes: debug, info, warn or error")
 	cmd.Flags().DurationVar(&o.restartAfter, "restart-after", 5*time.Second, "start a killed node again after this time")
+	cmd.Flags().BoolVar(&o.demo, "demo", false, "also run the simulated sensors of a small factory")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.basePort > maxBasePort {
 			return cli.Usage(fmt.Errorf("--base-port %d: want at most %d, because the other ports are derived from it", o.basePort, maxBasePort))
@@ -69,6 +73,7 @@ type devOptions struct {
 	shards       string
 	logLevel     string
 	restartAfter time.Duration
+	demo         bool
 }
 
 // dev runs the nodes until ctx ends or one of them ends by itself.
@@ -99,6 +104,11 @@ func dev(ctx context.Context, o devOptions, out io.Writer) error {
 		}()
 	}
 	output.printf("%s", introduction(nodes))
+	var demo sync.WaitGroup
+	if o.demo {
+		demo.Go(func() { runDemo(ctx, nodes, output) })
+	}
+	defer demo.Wait()
 	var errs []error
 	for range nodes {
 		errs = append(errs, <-results)
@@ -214,17 +224,23 @@ func (n *devNode) keepRunning(ctx context.Context, o devOptions, output *lineWri
 
 // announceReady waits until the node is ready, and prints its addresses.
 func (n *devNode) announceReady(ctx context.Context, pid int, output *lineWriter) {
+	if n.waitUntilReady(ctx) {
+		output.printf("node %s  mqtt %s  http http://%s  pid %d\n", n.name, n.mqtt, n.http, pid)
+	}
+}
+
+// waitUntilReady returns false if ctx ends first.
+func (n *devNode) waitUntilReady(ctx context.Context) bool {
 	tick := time.NewTicker(devPollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return false
 		case <-tick.C:
 		}
 		if isReady(ctx, n.http) {
-			output.printf("node %s  mqtt %s  http http://%s  pid %d\n", n.name, n.mqtt, n.http, pid)
-			return
+			return true
 		}
 	}
 }

@@ -2,7 +2,9 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -47,12 +49,79 @@ type explainCase struct {
 	published int
 }
 
+// tryConnect connects until the answer does not depend on the node's speed. If the shard is silent for
+// two seconds, the node closes the connection without CONNACK.
+func (x *explainCase) tryConnect(node int, v packet.Version, id string, options ...mqtttest.Option) (*mqtttest.Client, packet.Code) {
+	x.Helper()
+	p := packet.Connect{ClientID: id, CleanStart: true, RequestProblemInfo: true}
+	for _, o := range options {
+		o(&p)
+	}
+	for end := time.Now().Add(deadline); ; time.Sleep(time.Second / 2) { // clients that connect too often are banned
+		c := mqtttest.DialTest(x.T, x.nodes[node].mqtt(), v)
+		ack, err := c.Conn.Connect(p, mqtttest.Timeout)
+		if err == nil && ack.Code != packet.CodeServerUnavailable && ack.Code != packet.CodeServerBusy {
+			return c, ack.Code
+		}
+		if err != nil && !errors.Is(err, io.EOF) || time.Now().After(end) {
+			x.Fatalf("connect %s: %+v, %v", id, ack, err)
+		}
+		c.Close()
+	}
+}
+
+// connect connects a client that the node must accept.
+func (x *explainCase) connect(node int, v packet.Version, id string, options ...mqtttest.Option) *mqtttest.Client {
+	x.Helper()
+	c, code := x.tryConnect(node, v, id, options...)
+	if code.Failed() {
+		x.Fatalf("connect %s: %v", id, code)
+	}
+	return c
+}
+
 // client connects a client with the Client Identifier of the case.
 func (x *explainCase) client(node int, options ...mqtttest.Option) *mqtttest.Client {
 	x.Helper()
-	c := mqtttest.DialTest(x.T, x.nodes[node].mqtt(), packet.V5)
-	c.Connect(append([]mqtttest.Option{mqtttest.ID(x.id)}, options...)...)
-	return c
+	return x.connect(node, packet.V5, x.id, options...)
+}
+
+// flap subscribes and leaves until the client is banned. Attempts without an answer count too.
+func (x *explainCase) flap(options ...mqtttest.Option) {
+	x.Helper()
+	for range 2 * explainOften { // the count falls with time
+		c, code := x.tryConnect(0, packet.V5, x.id, options...)
+		if code.Failed() {
+			return
+		}
+		c.Subscribe(x.id+"/#", 1)
+		c.Disconnect()
+	}
+	x.Fatalf("%s is not banned", x.id)
+}
+
+// retry repeats an operator's request until it succeeds: it fails while a shard is slow or has no leader.
+func (x *explainCase) retry(what string, request func() error) {
+	x.Helper()
+	var last error
+	defer func() {
+		if last != nil {
+			x.Log(last)
+		}
+	}()
+	eventually(x.T, what, new(buffer), func() bool {
+		last = request()
+		return last == nil
+	})
+}
+
+// ban bans a client as an operator.
+func (x *explainCase) ban(flags ...string) {
+	x.Helper()
+	x.retry("the ban", func() error {
+		_, err := shoal(testContext(x.T), nil, append([]string{"ban", "add", "--http-addr=" + x.nodes[2].http.addr().String()}, flags...)...)
+		return err
+	})
 }
 
 // away makes a session that has a subscription and no connection.
@@ -66,21 +135,16 @@ func (x *explainCase) away(node int, filter string, qos packet.QoS) {
 // refused tries to connect, which must fail, and not because the node is busy.
 func (x *explainCase) refused(id string, options ...mqtttest.Option) {
 	x.Helper()
-	for busy := true; busy; {
-		ack := mqtttest.DialTest(x.T, x.nodes[0].mqtt(), packet.V5).TryConnect(append(options, mqtttest.ID(id))...)
-		if !ack.Code.Failed() {
-			x.Fatalf("%s may connect", id)
-		}
-		busy = ack.Code == packet.CodeServerUnavailable
+	if _, code := x.tryConnect(0, packet.V5, id, options...); !code.Failed() {
+		x.Fatalf("%s may connect", id)
 	}
 }
 
 // publish publishes messages as another client, and returns the last Reason Code.
 func (x *explainCase) publish(node int, id string, messages ...packet.Publish) (code packet.Code) {
 	x.Helper()
-	c := mqtttest.DialTest(x.T, x.nodes[node].mqtt(), packet.V5)
 	x.published++ // with one identifier it would be banned
-	c.Connect(mqtttest.ID(fmt.Sprintf("%s%s.%d", id, x.id, x.published)))
+	c := x.connect(node, packet.V5, fmt.Sprintf("%s%s.%d", id, x.id, x.published))
 	for _, m := range messages {
 		if m.Payload == nil {
 			m.Payload = []byte("on")
@@ -241,42 +305,32 @@ var explainCases = []struct {
 		return "a"
 	}},
 	{"too many connections of the user", explain.OverQuota, "as many connections", func(x *explainCase) string {
-		first := mqtttest.DialTest(x.T, x.nodes[0].mqtt(), packet.V5)
-		first.Connect(mqtttest.ID("first"+x.id), asUser("ann", "pencil"))
+		x.other(0, "first", asUser("ann", "pencil"))
 		x.refused(x.id, asUser("ann", "pencil"))
 		return "a"
 	}},
 	{"too many sessions of the user", explain.OverQuota, "quota", func(x *explainCase) string {
-		first := mqtttest.DialTest(x.T, x.nodes[0].mqtt(), packet.V5)
-		first.Connect(mqtttest.ID("first"+x.id), mqtttest.Expiry(60), asUser("bob", "pencil"))
+		x.other(0, "first", mqtttest.Expiry(60), asUser("bob", "pencil"))
 		for i := 0; ; i++ { // each shard has room for one
 			id := fmt.Sprint(x.id, i)
-			if ack := mqtttest.DialTest(x.T, x.nodes[0].mqtt(), packet.V5).TryConnect(mqtttest.ID(id), mqtttest.Expiry(60), asUser("bob", "pencil")); ack.Code.Failed() {
+			if _, code := x.tryConnect(0, packet.V5, id, mqtttest.Expiry(60), asUser("bob", "pencil")); code.Failed() {
 				x.id = id
 				return "a"
 			}
 		}
 	}},
 	{"banned", explain.Banned, "flapping", func(x *explainCase) string {
-		for range explainOften {
-			x.client(0).Disconnect()
-		}
-		x.refused(x.id)
+		x.flap()
 		return "a"
 	}},
 	{"banned while messages wait", explain.Banned, "flapping", func(x *explainCase) string {
-		for range explainOften {
-			x.away(0, x.id+"/#", 1)
-		}
-		x.refused(x.id)
+		x.flap(mqtttest.Expiry(3600))
 		x.publish(1, "p", message(x.id+"/a", 1))
 		return "a"
 	}},
 	{"banned by an operator", explain.Banned, `by an operator: "too loud"`, func(x *explainCase) string {
 		x.away(0, x.id+"/#", 1)
-		if _, err := shoal(testContext(x.T), nil, "ban", "add", "--client="+x.id, "--reason=too loud", "--http-addr="+x.nodes[2].http.addr().String()); err != nil {
-			x.Fatal(err)
-		}
+		x.ban("--client="+x.id, "--reason=too loud")
 		return "a"
 	}},
 	{"a transient session ended", explain.SessionEnded, "client disconnected", func(x *explainCase) string {
@@ -425,8 +479,7 @@ var explainCases = []struct {
 		filter := "$share/g/" + x.id + "/#"
 		first := x.client(0)
 		first.Subscribe(filter, 1)
-		c := mqtttest.DialTest(x.T, x.nodes[2].mqtt(), packet.V5)
-		c.Connect(mqtttest.ID("partner" + x.id))
+		c := x.other(2, "partner")
 		c.Subscribe(filter, 1)
 		x.share(first, c)
 		return "a"
@@ -435,8 +488,7 @@ var explainCases = []struct {
 		filter := "$share/g/" + x.id + "/#"
 		first := x.client(0, mqtttest.Expiry(60))
 		first.Subscribe(filter, 1)
-		c := mqtttest.DialTest(x.T, x.nodes[2].mqtt(), packet.V5)
-		c.Connect(mqtttest.ID("partner"+x.id), mqtttest.Expiry(60))
+		c := x.other(2, "partner", mqtttest.Expiry(60))
 		c.Subscribe(filter, 1)
 		x.share(first, c)
 		return "a"

@@ -53,7 +53,7 @@ var floors = []floor{
 	{prefix: "broker/sys", ours: []string{"proto"}, not: append([]string{"net", "log"}, replicated...)},
 	{prefix: "broker/internal/textfile", not: []string{"log", "google.golang.org"}},
 	{prefix: "broker/watch", ours: []string{"broker/internal/textfile"}},
-	{prefix: "broker/event", ours: []string{"broker/topic"}, not: append([]string{"net/http", "log"}, replicated...)},
+	{prefix: "broker/event", ours: []string{"broker/topic", "proto"}, not: append([]string{"net/http", "log"}, replicated...)},
 	// access has the contracts between broker and those who decide for it.
 	{prefix: "broker/access", ours: []string{"broker/packet"}, not: []string{"net/http", "log", "sync"}},
 	{prefix: "broker/admission", ours: []string{"broker/access", "broker/packet", "proto"}, not: append([]string{"net/http"}, replicated...)},
@@ -275,7 +275,7 @@ func isPure(name string) bool {
 var pureLibraries = []string{
 	"bytes", "cmp", "container", "crypto/sha256", "encoding", "errors", "fmt", "hash", "maps", "math", "reflect",
 	"slices", "sort", "strconv", "strings", "sync", "time", "unicode", "unique", "unsafe",
-	"google.golang.org/protobuf", "github.com/planetscale/vtprotobuf",
+	"google.golang.org/protobuf", "github.com/planetscale/vtprotobuf", "github.com/google/btree",
 }
 
 // mayImportPure reports whether the pure package name may import a package.

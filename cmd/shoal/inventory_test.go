@@ -40,6 +40,7 @@ func startInside(t *testing.T, name string, used *atomic.Uint64, flags ...string
 	watching.Go(func() { d.watchReady(ctx) })
 	watching.Go(func() { d.questions.Mover.Run(ctx) })
 	watching.Go(func() { d.connectors.Run(ctx) })
+	watching.Go(func() { d.access.logins.Watch(ctx, d.broker.CheckProofs) })
 	stop = sync.OnceFunc(func() {
 		cancel()
 		watching.Wait()

@@ -145,6 +145,15 @@ func queueMemory(configured, memory int64) int {
 	return defaultBytes
 }
 
+// topicMemory returns the size of each of the three parts of the topic tree: see package topics.
+func topicMemory(memory int64) int64 {
+	const most = 32 << 20
+	if memory > 0 {
+		return min(memory/32, most)
+	}
+	return most
+}
+
 // countLimit returns how many items of a kind the cluster may keep: the configured number, else one
 // for each bytesPerItem of the process's memory. On every replica an item really takes a tenth to a
 // seventh of bytesPerItem. The defaults are chosen to fit together: with a memory limit of 384 MiB

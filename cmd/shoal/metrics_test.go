@@ -15,6 +15,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 )
 
@@ -67,7 +68,7 @@ func (d *descriptions) MustRegister(all ...prometheus.Collector) {
 // help says.
 func TestMetricsPage(t *testing.T) {
 	d := &descriptions{}
-	d.MustRegister(certificateCollector{}, buildInfo(), droppedLines(nil), new(connector.Manager))
+	d.MustRegister(certificateCollector{}, buildInfo(), droppedLines(nil), new(connector.Manager), new(agreement.Monitor))
 	broker.New(broker.Config{Metrics: d, AllowAnonymous: true})
 	n, err := cluster.Open(cluster.Config{
 		NodeID: "a", DataDir: t.TempDir(), GossipAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", BootstrapExpect: 1, Shards: 1, Metrics: d,

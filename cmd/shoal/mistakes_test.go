@@ -71,7 +71,7 @@ var mistakes = []mistake{
 	{"retained delete ''", 2, "FILTER is empty"},
 	{"cluster drain a b", 2, `unexpected argument "b"`},
 	{"top --interval 1ms", 2, "--interval 1ms: want at least 100ms"},
-	{"user list", 2, "--file is missing"},
+	{"user list --file=", 2, "--file is missing"},
 	{"user list --file {dir}/none", 1, "{dir}/none: no such file"},
 	{"cluster recover --force", 2, "--data-dir is missing"},
 	{"dev --base-port 60000", 2, "--base-port 60000: want at most"},

@@ -38,15 +38,38 @@ func (d *daemon) reloadOnHangup(ctx context.Context, hangups <-chan os.Signal) {
 	}
 }
 
-// reload loads the files that have changed, reads the configuration again, and applies the keys
-// that can be reloaded. It logs what became of each changed key.
+// reload loads the files that have changed, and the configuration.
 func (d *daemon) reload() {
 	d.log.Info("SIGHUP: reloading the configuration and its files")
 	d.watcher.Look()
+	if err := d.reloadConfig(); err != nil {
+		d.log.Error("cannot load the configuration; the former one stays in use", "error", err)
+	}
+}
+
+// watchConfig reloads the configuration whenever its file changes, if watch-config is set.
+func (d *daemon) watchConfig() error {
+	if !d.config.WatchConfig || d.config.File() == "" {
+		return nil
+	}
+	return d.watcher.Add("configuration", []string{d.config.File()}, d.reloadConfig)
+}
+
+func watchWarnings(c *config.Config) []string {
+	if c.WatchConfig && c.File() == "" {
+		return []string{"watch-config has no effect, because there is no configuration file; name one with --config"}
+	}
+	return nil
+}
+
+// reloadConfig reads the configuration again, and applies the keys that can be reloaded. It logs what
+// became of each changed key.
+func (d *daemon) reloadConfig() error {
+	d.reloadMu.Lock()
+	defer d.reloadMu.Unlock()
 	c, err := d.config.Again()
 	if err != nil {
-		d.log.Error("cannot load the configuration; the former one stays in use", "error", err)
-		return
+		return err
 	}
 	result := d.reloader.Reload(c)
 	if len(result.Applied) > 0 {
@@ -61,6 +84,7 @@ func (d *daemon) reload() {
 	if len(result.Fixed) > 0 {
 		d.log.Warn("these changed keys have no effect once the node is in a cluster, and with another node-id it would not start again", "keys", result.Fixed)
 	}
+	return nil
 }
 
 // SetLogLevel implements config.Running.

@@ -25,7 +25,10 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	"github.com/shoalmq/shoal/cmd/shoal/otlp"
 	"github.com/shoalmq/shoal/cmd/shoal/questions"
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
@@ -40,6 +43,8 @@ const (
 	// that clients need not wait, and readyCheckInterval later.
 	readyCheckInterval   = 300 * time.Millisecond
 	startupCheckInterval = 10 * time.Millisecond
+	// The cluster's users may take a third of the memory limit. The garbage collector needs as much again.
+	usersMemoryDivisor = 3
 )
 
 func serveCommand() *cobra.Command {
@@ -84,9 +89,14 @@ func serve(ctx context.Context, c *config.Config, stderr io.Writer) error {
 	watching.Go(func() { d.watcher.Run(background) })
 	watching.Go(func() { d.reloadOnHangup(background, hangups()) })
 	watching.Go(func() { d.watchResources(background) })
+	watching.Go(func() { d.agreement.Run(background) })
 	watching.Go(func() { d.api.RememberLosses(background) })
+	watching.Go(func() { d.api.RememberTraffic(background) })
 	watching.Go(func() { d.questions.Mover.Run(background) })
 	watching.Go(func() { d.connectors.Run(background) })
+	if d.access.usesClusterUsers() {
+		watching.Go(func() { d.access.logins.Watch(background, d.broker.CheckProofs) })
+	}
 	stop := func() {
 		cancel()
 		watching.Wait() // after this, watchReady cannot open a listener
@@ -148,6 +158,8 @@ type daemon struct {
 	readiness  *readiness // set once node and broker are open
 	reloader   *config.Reloader
 	questions  *questions.Node
+	agreement  *agreement.Monitor
+	topics     *topics.Tree
 	resources  resources
 	connectors *connector.Manager
 	// connectorMemory is the memory limit at the start. A later change would restart all connectors.
@@ -155,6 +167,8 @@ type daemon struct {
 
 	isOpen atomic.Bool // all parts above are set
 	tasks  tasks
+	// reloadMu keeps SIGHUP and the watcher from applying an older file after a newer one.
+	reloadMu sync.Mutex
 }
 
 // open first reserves the addresses for clients, so that an address in use is reported before
@@ -190,6 +204,7 @@ func (d *daemon) open() (err error) {
 	if d.node, err = cluster.Open(c); err != nil {
 		return err
 	}
+	d.access.logins.Cluster = d.node
 	if d.config.AdvertiseMQTT != "" {
 		b.Elsewhere = d.node.Elsewhere
 	}
@@ -204,21 +219,31 @@ func (d *daemon) open() (err error) {
 		return err
 	}
 	d.reloader = config.NewReloader(d.config, d)
+	if err := d.watchConfig(); err != nil {
+		return err
+	}
+	userService := &users.Service{Logins: d.access.logins, Listeners: d.access.listeners, MaxBytes: memory / usersMemoryDivisor}
 	d.questions = d.newQuestions()
+	d.questions.Users = userService
+	d.agreement = &agreement.Monitor{Compare: d.questions.Compare, Log: d.log.With("component", "config", "node", d.config.NodeID)}
+	d.api.Registry().MustRegister(d.agreement)
+	d.questions.Tap = topics.NewTap(d.config.NodeID, b.Events, topicMemory(memory))
+	d.topics = topics.NewTree(questions.Taps{Node: d.questions}, topicMemory(memory))
 	d.isOpen.Store(true)
 	d.api.Attach(admin.Backend{
-		Health: d.readiness, Reports: d.node, Placement: d.node, Backups: d.node.Backups,
-		Sessions: apiSessions{d.node}, Messages: apiMessages{d.node},
+		Health: d.readiness, Agreement: d.questions, Reports: d.node, Placement: d.node, Backups: d.node.Backups,
+		Sessions: apiSessions{d.node}, Messages: apiMessages{d.node, b.Events}, Topics: d.topics, Traffic: d.questions,
 		Nodes: d.questions, Bans: d.questions, Diagnostics: d.questions, Connectors: d.connectors,
+		Users: userService,
 	})
 	return nil
 }
 
 func (d *daemon) newQuestions() *questions.Node {
 	q := &questions.Node{
-		ID: d.config.NodeID, Cluster: d.node, Broker: d.broker, Metrics: d.api.Registry(),
+		ID: d.config.NodeID, Cluster: d.node, Broker: d.broker, Metrics: d.api.Registry(), CommonSettings: d.commonSettings,
 		Settings: d.reloader.Values, SetLogLevel: d.reloader.OverrideLogLevel, Ready: d.readiness.Ready,
-		Rules: d.access.rules, ListenersHaveRules: d.config.ListenersHaveRules(),
+		Rules: d.access.rules, ListenersHaveRules: d.config.ListenersHaveRules() || d.access.usesClusterUsers(), Connectors: d.connectors,
 	}
 	q.Mover = rebalance.New(rebalance.Config{
 		Cluster: questions.Clients{Node: q}, Node: d.config.NodeID, Rate: d.config.RebalanceRate,
@@ -247,6 +272,7 @@ func (d *daemon) brokerConfig(memory int64) broker.Config {
 		SingleCopy:  d.config.OverlappingSubscriptions == "single",
 		MemoryLimit: memory, MemoryUsed: d.memoryUsed, CacheBytes: cacheMemory(memory),
 		SysInterval: d.config.SysInterval, Events: event.New(d.config.NodeID),
+		ClusterID: func() string { return d.node.ClusterID() }, // the node opens later, but before clients come
 	}
 }
 
@@ -371,6 +397,9 @@ func (d *daemon) close() error {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		errs = append(errs, close(ctx))
+	}
+	if d.topics != nil {
+		d.topics.Close()
 	}
 	if d.broker != nil {
 		step(d.broker.Close)

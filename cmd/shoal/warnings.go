@@ -20,7 +20,7 @@ import (
 
 // warningChecks find what is valid in a configuration and its files, but probably a mistake. They skip
 // unreadable files, because the code that opens those reports the error.
-var warningChecks = []func(*config.Config) []string{(*config.Config).Warnings, encodingWarnings, userAndRuleWarnings, certificateWarnings, crlWarnings}
+var warningChecks = []func(*config.Config) []string{(*config.Config).Warnings, encodingWarnings, userAndRuleWarnings, certificateWarnings, crlWarnings, watchWarnings}
 
 // maxWarnings keeps a generated file with one mistake in each line from filling the log.
 const maxWarnings = 50

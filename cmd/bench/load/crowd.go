@@ -27,23 +27,23 @@ func (c Crowd) Run(t Target) (Figures, error) {
 		return nil, err
 	}
 	defer l.close()
-	memory, used, begin := sum(t.resident()), t.cpu(), time.Now()
+	memory, used, begin := sum(t.resident()), t.ProcessorTime(), time.Now()
 	conns, err := l.connect(c.Clients, t, 0, fmt.Sprintf("bench-%08x-", rand.Uint32()), true)
 	if err != nil {
 		return nil, err
 	}
-	f := Figures{Rate: float64(c.Clients) / time.Since(begin).Seconds(), CPU: perUnit(t.cpu()-used, c.Clients)}
+	f := Figures{Rate: float64(c.Clients) / time.Since(begin).Seconds(), CPU: perUnit(t.ProcessorTime()-used, c.Clients)}
 	if err := l.pause(settling); err != nil {
 		return nil, err
 	}
 	f[Memory] = (sum(t.resident()) - memory) / float64(c.Clients)
 	if c.Pings > 0 {
-		used := t.cpu()
+		used := t.ProcessorTime()
 		n, err := c.ping(l, conns)
 		if err != nil {
 			return nil, err
 		}
-		f[Ping] = perUnit(t.cpu()-used, n)
+		f[Ping] = perUnit(t.ProcessorTime()-used, n)
 	}
 	return f, l.disconnect(conns)
 }
@@ -85,7 +85,7 @@ func (f Fleet) Run(t Target) (Figures, error) {
 	}
 	defer l.close()
 	prefix, conns := fmt.Sprintf("bench/%08x/", rand.Uint32()), make([]*conn, f.Clients)
-	used, begin := t.cpu(), time.Now()
+	used, begin := t.ProcessorTime(), time.Now()
 	err = l.converse(f.Clients, f.AtOnce, packet.TypeSuback, func(i int, answered taker) (err error) {
 		if conns[i], err = l.sendConnect(t.addr(i, 0), fmt.Sprint(prefix, i), true); err != nil {
 			return err
@@ -104,7 +104,7 @@ func (f Fleet) Run(t Target) (Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	figures := Figures{Rate: float64(f.Clients) / time.Since(begin).Seconds(), CPU: perUnit(t.cpu()-used, f.Clients)}
+	figures := Figures{Rate: float64(f.Clients) / time.Since(begin).Seconds(), CPU: perUnit(t.ProcessorTime()-used, f.Clients)}
 	if err := l.disconnect(conns); err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (i Interest) Run(t Target) (Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	before, used, begin := t.resident(), t.cpu(), time.Now()
+	before, used, begin := t.resident(), t.ProcessorTime(), time.Now()
 	if err := l.subscribe(conns, packet.QoS0, r.filters); err != nil {
 		return nil, err
 	}
@@ -135,7 +135,7 @@ func (i Interest) Run(t Target) (Figures, error) {
 	if err := l.pause(settling); err != nil {
 		return nil, err
 	}
-	f[CPU] = perUnit(t.cpu()-used, i.Filters)
+	f[CPU] = perUnit(t.ProcessorTime()-used, i.Filters)
 	after := t.resident()
 	f[Memory] = (after[0] - before[0]) / float64(i.Filters)
 	if others := len(after) - 1; others > 0 {
@@ -149,7 +149,7 @@ type Idle struct{ For time.Duration }
 
 // Run returns the Share of a processor that a node takes.
 func (i Idle) Run(t Target) (Figures, error) {
-	used, begin := t.cpu(), time.Now()
+	used, begin := t.ProcessorTime(), time.Now()
 	time.Sleep(i.For)
-	return Figures{Share: 100 * float64(t.cpu()-used) / float64(time.Since(begin)) / float64(len(t.PIDs))}, nil
+	return Figures{Share: 100 * float64(t.ProcessorTime()-used) / float64(time.Since(begin)) / float64(len(t.PIDs))}, nil
 }

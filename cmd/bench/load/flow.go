@@ -251,7 +251,7 @@ func (r *flow) measure(t Target) (Figures, error) {
 	if err := r.run(r.start.Add(r.For / 4)); err != nil {
 		return nil, err
 	}
-	used, begin := t.cpu(), time.Now()
+	used, begin := t.ProcessorTime(), time.Now()
 	r.measuring = true
 	for r.delivered == 0 && time.Since(begin) < patience { // on a busy machine nothing may arrive in a short time
 		if err := r.run(time.Now().Add(r.For)); err != nil {
@@ -259,7 +259,7 @@ func (r *flow) measure(t Target) (Figures, error) {
 		}
 	}
 	r.measuring = false
-	used = t.cpu() - used
+	used = t.ProcessorTime() - used
 	f := Figures{CPU: perUnit(used, r.delivered), Rate: float64(r.delivered) / time.Since(begin).Seconds()}
 	if p := r.latencies.Percentiles(); p != nil {
 		f[P50], f[P99] = p.P50, p.P99

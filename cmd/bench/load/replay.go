@@ -45,7 +45,7 @@ func (r Replay) Run(t Target) (Figures, error) {
 		}
 		return fmt.Errorf("the subscriber got %s", h.Type)
 	}
-	used, begin := t.cpu(), time.Now()
+	used, begin := t.ProcessorTime(), time.Now()
 	subscribe := packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: topics + "#", QoS: packet.QoS1}}}
 	subscriber.send(subscribe.Append(nil, packet.V311)...)
 	for arrived < r.Messages {
@@ -56,7 +56,7 @@ func (r Replay) Run(t Target) (Figures, error) {
 			return nil, err
 		}
 	}
-	f := Figures{Seconds: last.Sub(begin).Seconds(), CPU: perUnit(t.cpu()-used, r.Messages)}
+	f := Figures{Seconds: last.Sub(begin).Seconds(), CPU: perUnit(t.ProcessorTime()-used, r.Messages)}
 	if err := l.disconnect(conns); err != nil {
 		return nil, err
 	}
@@ -76,11 +76,11 @@ func (s Store) Run(t Target) (Figures, error) {
 		return nil, err
 	}
 	defer l.close()
-	used, begin := t.cpu(), time.Now()
+	used, begin := t.ProcessorTime(), time.Now()
 	if err := Replay(s).store(l, t, fmt.Sprintf("bench/%08x/", rand.Uint32())); err != nil {
 		return nil, err
 	}
-	return Figures{CPU: perUnit(t.cpu()-used, s.Messages), Rate: float64(s.Messages) / time.Since(begin).Seconds()}, nil
+	return Figures{CPU: perUnit(t.ProcessorTime()-used, s.Messages), Rate: float64(s.Messages) / time.Since(begin).Seconds()}, nil
 }
 
 // store publishes the messages at QoS 1, and waits for their PUBACKs.

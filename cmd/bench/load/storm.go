@@ -62,11 +62,11 @@ func (s Storm) Run(t Target) (Figures, error) {
 	rest := Target{Addrs: t.Addrs[1:], PIDs: t.PIDs[1:]}
 	figures := Figures{}
 	late, err := s.Others.during(rest, func(before float64) error {
-		used, begin := rest.cpu(), time.Now()
+		used, begin := rest.ProcessorTime(), time.Now()
 		s.Kill()
 		back, err := r.comeBack(rest, len(t.Addrs))
 		took := time.Since(begin)
-		used = rest.cpu() - used - time.Duration(before*float64(took))
+		used = rest.ProcessorTime() - used - time.Duration(before*float64(took))
 		figures[Seconds], figures[CPU], figures[Refused] = took.Seconds(), perUnit(used, back), float64(r.refused)
 		return err
 	})
@@ -194,12 +194,12 @@ func (f Flow) during(t Target, event func(processors float64) error) (*tally.Per
 		return nil, err
 	}
 	defer r.loop.close()
-	used := t.cpu()
+	used := t.ProcessorTime()
 	r.start = time.Now()
 	if err := errors.Join(r.run(r.start.Add(f.For)), r.settle(patience)); err != nil {
 		return nil, err
 	}
-	processors, over := float64(t.cpu()-used)/float64(time.Since(r.start)), make(chan error, 1)
+	processors, over := float64(t.ProcessorTime()-used)/float64(time.Since(r.start)), make(chan error, 1)
 	r.measuring, r.start = true, time.Now().Add(r.start.Sub(r.dueAt(r.due))) // the next message is due now
 	r.release(time.Now())
 	go func() { over <- event(processors) }()

@@ -70,8 +70,8 @@ func descendants(pid int) []int {
 	return all
 }
 
-// cpu returns the processor time that all nodes have taken, in user and system mode.
-func (t Target) cpu() (sum time.Duration) {
+// ProcessorTime returns the processor time that all nodes have taken, in user and system mode.
+func (t Target) ProcessorTime() (sum time.Duration) {
 	for _, node := range t.processes() {
 		for _, pid := range node {
 			// The same as in /proc/PID/stat, but exact to a nanosecond instead of 10 ms: each

@@ -30,7 +30,7 @@
 // at most once a second.
 //
 // A Server is safe for concurrent use. Its lock is held only to read or replace the current
-// phase; the history of lost messages has one of its own.
+// phase; the histories of lost messages and of traffic have their own.
 package admin
 
 import (
@@ -71,6 +71,7 @@ type Server struct {
 	guard    *guard
 	closing  context.Context // ends when Close is called
 	losses   lossHistory
+	traffic  trafficHistory
 
 	mu      sync.Mutex
 	backend *Backend // nil until Attach

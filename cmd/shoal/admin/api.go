@@ -43,7 +43,8 @@ type request struct {
 	query   Query
 	guard   *guard
 	// losses counts the messages that were lost in the last hour.
-	losses *lossHistory
+	losses  *lossHistory
+	traffic *trafficHistory
 }
 
 // logChange logs a request that was to change something, and its result.
@@ -52,7 +53,7 @@ func (r *request) logChange(err error, args ...any) {
 }
 
 // endpoints is the whole API.
-var endpoints = []endpoint{
+var endpoints = slices.Concat(userEndpoints, []endpoint{
 	get("/api/v1/openapi.json", openAPIDocument),
 	get("/api/v1/status", func(r *request) (cluster.Status, error) { return r.backend.Reports.Status(), nil }),
 	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.backend.Reports.Digests(), nil }).withRole(Operate),
@@ -63,6 +64,7 @@ var endpoints = []endpoint{
 	get("/api/v1/listeners", listeners),
 	get("/api/v1/can-lose", canLose, "node"),
 	get("/api/v1/load", load),
+	get("/api/v1/differences", differences),
 	get("/api/v1/config", configuration, "node"),
 	get("/api/v1/clients", clients, paged("client", "prefix", "user", "node", "backlog_gt")...),
 	deleteEndpoint("/api/v1/clients", func(b *Backend) deleter { return b.Sessions.Kick }, paged("client", "prefix")...).withRole(Operate),
@@ -74,6 +76,9 @@ var endpoints = []endpoint{
 	get("/api/v1/subscriptions", subscriptions, paged("client", "prefix", "filter_prefix")...),
 	get("/api/v1/drops", drops),
 	get("/api/v1/latencies", latencies),
+	get("/api/v1/traffic", traffic, "node"),
+	get("/api/v1/topics", listTopics, "branch", "filter", "search", "sort", "limit"),
+	get("/api/v1/topic/messages", topicMessages, "topic", "cursor").withRole(Operate),
 	post("/api/v1/log-level", setLogLevel).withRole(Operate),
 	stream("/api/v1/trace", trace, "client", "topic", "address", "for").withRole(Operate),
 	get("/api/v1/bans", bans, paged("address", "client", "user")...),
@@ -94,10 +99,10 @@ var endpoints = []endpoint{
 	download("/api/v1/backup", "shoal.backup", takeBackup),
 	get("/api/v1/restore", slots).withRole(Admin),
 	postLarge("/api/v1/restore", restore),
-	get("/api/v1/retained", retained, paged("filter", "older_than")...),
+	get("/api/v1/retained", retained, paged("filter", "all", "older_than")...),
 	get("/api/v1/retained/message", retainedMessage, "topic").withRole(Operate),
 	deleteEndpoint("/api/v1/retained", func(b *Backend) deleter { return b.Messages.ClearRetained }, paged("filter")...).withRole(Operate),
-}
+})
 
 // withRole returns the endpoint with another role.
 func (e endpoint) withRole(r Role) endpoint {
@@ -123,7 +128,11 @@ func post[B, T any](path string, answer func(*request, B) (T, error)) endpoint {
 
 // postLarge makes an endpoint like post, for bodies of up to maxPartBytes.
 func postLarge[B, T any](path string, answer func(*request, B) (T, error)) endpoint {
-	e := postWithLimit(path, maxPartBytes, answer)
+	return postWithLimit(path, maxPartBytes, answer).withLargeBody()
+}
+
+// withLargeBody returns the endpoint with more time for its body.
+func (e endpoint) withLargeBody() endpoint {
 	e.hasLargeBody = true
 	return e
 }
@@ -153,6 +162,8 @@ type Deleted struct {
 	Missing []string `json:"missing,omitempty"`
 	// Next is the cursor for the next request, "" if nothing is left.
 	Next string `json:"next,omitempty"`
+	// Note is something that the operator should know.
+	Note string `json:"note,omitempty"`
 }
 
 // deleter deletes the entries of the page that a Query selects.
@@ -208,7 +219,7 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 		defer cancel()
 		defer context.AfterFunc(s.closing, cancel)() // the node closes before the server, and then cannot answer
 		r = r.WithContext(ctx)
-		req := &request{r, by, backend, q, s.guard, &s.losses}
+		req := &request{r, by, backend, q, s.guard, &s.losses, &s.traffic}
 		if e.download != nil {
 			sendFile(w, req, e.fileName, e.download)
 			return

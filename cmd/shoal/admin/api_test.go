@@ -144,7 +144,7 @@ func TestProblems(t *testing.T) {
 		detail       string
 	}{
 		{"GET", "clients?clint=a", nil, 400, `unknown parameter "clint": want client, prefix, user, node, backlog_gt, cursor, limit`},
-		{"GET", "retained?prefix=a", nil, 400, `unknown parameter "prefix": want filter, older_than, cursor, limit`},
+		{"GET", "retained?prefix=a", nil, 400, `unknown parameter "prefix": want filter, all, older_than, cursor, limit`},
 		{"GET", "nodes?limit=1", nil, 400, `unknown parameter "limit": want none`},
 		{"GET", "clients?client=a&client=b", nil, 400, `parameter "client" is given 2 times`},
 		{"GET", "clients?client=a&prefix=b", nil, 400, `prefix "b": cannot be combined with client`},

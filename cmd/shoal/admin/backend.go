@@ -21,8 +21,12 @@ type Backend struct {
 	Messages    Messages
 	Bans        Bans
 	Diagnostics Diagnostics
+	Agreement   Agreement // nil for none
+	Topics      Topics    // nil for none
+	Traffic     Traffic   // nil for none
 	Backups     Backups
 	Connectors  Connectors // nil for none
+	Users       Users      // nil for none
 }
 
 // Health answers the probes. Its methods return nil if all is well, else the reason.

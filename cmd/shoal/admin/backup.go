@@ -29,6 +29,8 @@ type Backups interface {
 type Restore struct {
 	Shard uint32 `json:"shard"`
 	Part  []byte `json:"part,omitempty"`
+	// Users is an encoded shoalpb.BackupUsers. With it, Shard and Part are ignored.
+	Users []byte `json:"users,omitempty"`
 }
 
 // Restored is the answer to a Restore.
@@ -63,6 +65,9 @@ const (
 
 // restore loads a part of a backup. The audit log has the first and the last part of each shard.
 func restore(r *request, p Restore) (done Restored, err error) {
+	if len(p.Users) > 0 {
+		return done, restoreUsers(r, p.Users)
+	}
 	list, err := readSlots(r)
 	if err != nil {
 		return done, err

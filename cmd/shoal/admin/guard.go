@@ -25,6 +25,7 @@ type guard struct {
 	wrongTokens admission.FailureThrottle // limits the log lines about wrong tokens
 	denials     denialThrottle
 	conns       connLimiter
+	readers     topicReaders
 }
 
 // requireRole returns a handler that calls next if the request's token has at least the role needs.

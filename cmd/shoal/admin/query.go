@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
 
 // Query has the parameters of a request. An empty field does not restrict the answer.
@@ -34,14 +35,20 @@ type Query struct {
 	Address string
 	// Topic is a Topic Name.
 	Topic string
+	// All also selects the retained messages whose topics begin with $, if there is no Filter.
+	All bool
+	// Branch and Sort are those of topics.Query.
+	Branch, Sort string
 	// At is the time that a question is about, zero for now.
 	At time.Time
 	// For is how long a trace lasts.
 	For time.Duration
 	// Node is the name of a node: for sessions, the one to which the client is connected.
 	Node string
-	// Name is the name of a connector.
+	// Name is the name of a connector or of a user.
 	Name string
+	// Group is a group of users. Search is a part of a user's name, description or Client Identifier, or of a topic.
+	Group, Search string
 	// Cursor is the one that the previous page returned, "" for the first page.
 	Cursor string
 	Limit  int
@@ -67,6 +74,8 @@ var parameters = map[string]func(q *Query, v string) error{
 	"node":          stringParam(func(q *Query) *string { return &q.Node }),
 	"name":          stringParam(func(q *Query) *string { return &q.Name }),
 	"user":          stringParam(func(q *Query) *string { return &q.User }),
+	"group":         stringParam(func(q *Query) *string { return &q.Group }),
+	"search":        stringParam(func(q *Query) *string { return &q.Search }),
 	"cursor":        stringParam(func(q *Query) *string { return &q.Cursor }),
 	"connected": func(q *Query, v string) error {
 		q.Connected, q.Away = v == "true", v == "false"
@@ -90,6 +99,24 @@ var parameters = map[string]func(q *Query, v string) error{
 	"topic": func(q *Query, v string) error {
 		q.Topic = v
 		return topic.ValidateName(v)
+	},
+	"branch": func(q *Query, v string) error {
+		if q.Branch = v; !strings.HasSuffix(v, "/") {
+			return errors.New("want levels of a topic with a slash at the end, such as plant/line-4/")
+		}
+		return nil
+	},
+	"sort": func(q *Query, v string) error {
+		if q.Sort = v; topics.Orders[v] == nil {
+			return fmt.Errorf("want one of %s", strings.Join(slices.Sorted(maps.Keys(topics.Orders)), ", "))
+		}
+		return nil
+	},
+	"all": func(q *Query, v string) error {
+		if q.All = v == "true"; !q.All && v != "false" {
+			return errors.New("want true or false")
+		}
+		return nil
 	},
 	"at": func(q *Query, v string) (err error) {
 		if q.At, err = time.Parse(time.RFC3339, v); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
 
 // NodeListener is a listener of one node.
@@ -86,6 +87,8 @@ type RetainedMessage struct {
 	// Payload is set if the payload is text, otherwise PayloadBase64.
 	Payload       string `json:"payload,omitempty"`
 	PayloadBase64 []byte `json:"payload_base64,omitempty"`
+	// Properties has no Message Expiry Interval: see Register.
+	Properties topics.Properties `json:"properties,omitzero"`
 }
 
 func retainedMessage(r *request) (*RetainedMessage, error) {

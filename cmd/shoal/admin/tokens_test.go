@@ -138,7 +138,9 @@ func TestRoles(t *testing.T) {
 	n.Configuration = func(context.Context, string) (Configuration, error) { return Configuration{}, nil }
 	n.Backups = noBackups{}
 	s.Opened(n)
+	s.backend.Topics = noTopics{}
 	s.backend.Connectors = willingConnectors{}
+	s.backend.Users = willingUsers{}
 	url := start(t, s)
 	ask := func(by Token, method, path, body string) int {
 		code, _ := do(t, method, url+path, body, "Authorization", "Bearer "+by.secret)
@@ -155,12 +157,16 @@ func TestRoles(t *testing.T) {
 			path += "?address=10.0.0.1"
 		case e.path == "/api/v1/explain":
 			path += "?client=a&topic=a"
+		case e.path == "/api/v1/topics":
+			path += "?branch=a/"
 		case e.path == "/api/v1/log-level":
 			body = `{"level": "info"}`
 		case strings.HasSuffix(e.path, "/retry") || strings.HasSuffix(e.path, "/discard"):
 			body = `{"name": "a", "all": true}`
 		case strings.HasPrefix(e.path, "/api/v1/connector/") && e.body != nil:
 			body = `{"name": "a"}`
+		case (strings.HasPrefix(e.path, "/api/v1/user") || strings.HasPrefix(e.path, "/api/v1/rules")) && e.body != nil:
+			body = `{}`
 		case e.path == "/api/v1/restore":
 			body = `{"shard": 1}`
 		case e.path == "/api/v1/profile/cpu":
@@ -189,6 +195,7 @@ func TestRoles(t *testing.T) {
 	for _, want := range []string{
 		`"msg":"operator's request carried out","request":"POST /api/v1/publish","remote":"127.0.0.1:`, `"by":"ann","role":"operate","topic":"a"`,
 		`"request":"POST /api/v1/cluster/replicas"`, `"replicas":5`,
+		`carried out","request":"POST /api/v1/user/secret"`, `carried out","request":"DELETE /api/v1/users"`, `carried out","request":"GET /api/v1/users/export"`,
 		`"by":"grafana","role":"view","error":"grafana has the role view, and this needs operate"`,
 	} {
 		if !strings.Contains(audit.String(), want) {

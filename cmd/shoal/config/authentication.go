@@ -2,16 +2,26 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
 // Authentication is one method of the chain. Exactly one of its fields is set.
 type Authentication struct {
-	PasswordFile string       `yaml:"password-file,omitempty" doc:"file with users and hashed passwords"`
-	Certificate  *Certificate `yaml:"certificate,omitempty" doc:"names from the client certificate"`
-	JWT          *JWT         `yaml:"jwt,omitempty" doc:"JSON Web Tokens"`
-	HTTP         *HTTP        `yaml:"http,omitempty" doc:"authentication by an HTTP server"`
-	SCRAM        *SCRAM       `yaml:"scram,omitempty" doc:"SCRAM-SHA-256, for MQTT 5 clients"`
+	PasswordFile string        `yaml:"password-file,omitempty" doc:"file with users and hashed passwords"`
+	Certificate  *Certificate  `yaml:"certificate,omitempty" doc:"names from the client certificate"`
+	JWT          *JWT          `yaml:"jwt,omitempty" doc:"JSON Web Tokens"`
+	HTTP         *HTTP         `yaml:"http,omitempty" doc:"authentication by an HTTP server"`
+	SCRAM        *SCRAM        `yaml:"scram,omitempty" doc:"SCRAM-SHA-256, for MQTT 5 clients"`
+	Cluster      *ClusterUsers `yaml:"cluster,omitempty" doc:"the users, groups and rules that the cluster stores; write cluster: {}"`
+}
+
+// ClusterUsers switches on the users, groups and rules that the cluster stores. It has no keys.
+type ClusterUsers struct{}
+
+// UsesClusterUsers reports whether a chain of authentication has the part cluster.
+func UsesClusterUsers(chain []Authentication) bool {
+	return slices.ContainsFunc(chain, func(a Authentication) bool { return a.Cluster != nil })
 }
 
 // SCRAM configures enhanced authentication with SCRAM-SHA-256. It uses only those lines of

@@ -23,13 +23,13 @@ func checkAuthChain(at position, passwordFile string, parts []Authentication) er
 	for i, a := range parts {
 		part := at.item(i, fmt.Sprintf("part %d", i+1))
 		n := 0
-		for _, set := range []bool{a.PasswordFile != "", a.Certificate != nil, a.JWT != nil, a.HTTP != nil, a.SCRAM != nil} {
+		for _, set := range []bool{a.PasswordFile != "", a.Certificate != nil, a.JWT != nil, a.HTTP != nil, a.SCRAM != nil, a.Cluster != nil} {
 			if set {
 				n++
 			}
 		}
 		if n != 1 {
-			errs = append(errs, part.errorf("want exactly one of password-file, certificate, jwt, http and scram"))
+			errs = append(errs, part.errorf("want exactly one of password-file, certificate, jwt, http, scram and cluster"))
 		}
 		if a.SCRAM != nil {
 			if methods++; methods > 1 {

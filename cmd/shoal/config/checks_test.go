@@ -58,7 +58,7 @@ func TestChainOfAuthentication(t *testing.T) {
 	}{
 		{name: "one of each", file: "authentication:\n- certificate: {username: cn}\n- jwt: {algorithms: [HS256], secret-file: plain}\n- scram: {file: plain}\n- http: {url: 'http://a'}\n- password-file: plain\n"},
 		{name: "two files", file: "authentication:\n- password-file: plain\n- password-file: plain\n"},
-		{name: "an empty part", file: "authentication:\n- {}\n", want: "c.yaml:2: authentication: part 1: want exactly one of password-file, certificate, jwt, http and scram"},
+		{name: "an empty part", file: "authentication:\n- {}\n", want: "c.yaml:2: authentication: part 1: want exactly one of password-file, certificate, jwt, http, scram and cluster"},
 		{name: "a kind that is none", file: "authentication:\n- ldap: {}\n", want: `c.yaml:2: unknown key "ldap"`},
 		{name: "two methods", file: "authentication:\n- scram: {file: plain}\n- http: {url: 'http://a'}\n- scram: {file: plain}\n", want: "c.yaml:4: authentication: part 3: want one scram at most"},
 		{name: "a certificate that only checks, and who the user is", file: "authentication:\n- certificate: {client-id: cn}\n- password-file: plain\n"},

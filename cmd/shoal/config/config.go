@@ -156,6 +156,8 @@ type Config struct {
 	SysInterval time.Duration
 	// ClientStatus publishes which clients are connected, below $SYS/clients.
 	ClientStatus bool
+	// WatchConfig reloads the configuration when File changes.
+	WatchConfig bool
 	// LogLevel is the lowest level that is logged.
 	LogLevel slog.Level
 	// LogFormat is "text" or "json".

@@ -226,7 +226,7 @@ func TestBadInput(t *testing.T) {
 		{name: "two of SCRAM", file: "authentication:\n- scram: {file: a}\n- scram: {file: b}\n", want: `bad.yaml:3: authentication: part 2: want one scram at most`},
 		{name: "SCRAM without file", file: "authentication:\n- scram: {}\n", want: `bad.yaml:2: authentication: part 1: scram: file: want a password file`},
 		{name: "certificate without user", file: "authentication:\n- certificate: {client-id: cn}\n", want: `bad.yaml:2: authentication: part 1: certificate: without username it checks only the Client Identifier: set username, or add an entry that identifies the user`},
-		{name: "two in one part", file: "authentication:\n- password-file: a\n  http: {url: b}\n", want: `bad.yaml:2: authentication: part 1: want exactly one of password-file, certificate, jwt, http and scram`},
+		{name: "two in one part", file: "authentication:\n- password-file: a\n  http: {url: b}\n", want: `bad.yaml:2: authentication: part 1: want exactly one of password-file, certificate, jwt, http, scram and cluster`},
 		{name: "data dir is a file", args: []string{"--data-dir=plain"}, want: `--data-dir: "plain": is a file; want a directory`},
 		{name: "key file absent", args: []string{"--gossip-key-file=absent"}, want: `--gossip-key-file: "absent": stat absent: no such file or directory`},
 		{name: "key file is a directory", args: []string{"--gossip-key-file=."}, want: `--gossip-key-file: ".": want a regular file`},

@@ -10,6 +10,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/bridge"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kafka"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -20,18 +22,21 @@ import (
 // Connector writes the messages of some topics to another system. It has exactly one target.
 type Connector struct {
 	Name              string           `yaml:"name" doc:"its name in commands, metrics and the log; another name is another connector, with an empty queue"`
-	Topics            []string         `yaml:"topics" doc:"the Topic Filters whose messages it writes"`
+	Topics            []string         `yaml:"topics,omitempty" doc:"the Topic Filters whose messages it writes; not for mqtt"`
 	MaxQueuedMessages int              `yaml:"max-queued-messages,omitempty" doc:"maximum messages that wait for the target; 2,000,000 if missing"`
 	MaxQueuedBytes    Size             `yaml:"max-queued-bytes,omitempty" doc:"maximum size of these messages; 2GiB, which is the most, if missing"`
 	QueueOverflow     string           `yaml:"queue-overflow,omitempty" doc:"what happens when the queue is full: drop-oldest, drop-new, reject or block; the node's queue-overflow if missing"`
 	Postgres          *postgres.Config `yaml:"postgres,omitempty" doc:"writes each message as a row of PostgreSQL"`
 	Kafka             *kafka.Config    `yaml:"kafka,omitempty" doc:"writes each message as a record of Kafka"`
 	HTTP              *webhook.Config  `yaml:"http,omitempty" doc:"posts the messages to an HTTP server or to InfluxDB"`
+	MQTT              *bridge.Config   `yaml:"mqtt,omitempty" doc:"exchanges messages with another MQTT broker"`
 }
 
-// Target returns the connector's target, and the key that configures it. It reads no file and does not connect.
-func (c *Connector) Target() (key string, t target.Target, err error) {
+// Kind returns the part of the connector that knows its target, and the key that configures it. It reads no file and
+// does not connect.
+func (c *Connector) Kind() (key string, kind connector.Kind, err error) {
 	var keys []string
+	var t target.Target
 	if c.Postgres != nil {
 		keys = append(keys, "postgres")
 		t, err = postgres.New(*c.Postgres)
@@ -44,10 +49,23 @@ func (c *Connector) Target() (key string, t target.Target, err error) {
 		keys = append(keys, "http")
 		t, err = webhook.New(*c.HTTP)
 	}
-	if len(keys) != 1 {
-		return "", nil, errors.New("want exactly one target: postgres, kafka or http")
+	kind = connector.Writing{Target: t}
+	if c.MQTT != nil {
+		keys = append(keys, "mqtt")
+		kind, err = bridge.New(*c.MQTT)
 	}
-	return keys[0], t, err
+	if len(keys) != 1 {
+		return "", nil, errors.New("want exactly one target: postgres, kafka, http or mqtt")
+	}
+	return keys[0], kind, err
+}
+
+// Filters returns the Topic Filters whose messages the connector queues.
+func (c *Connector) Filters() []string {
+	if c.MQTT != nil {
+		return c.MQTT.Filters()
+	}
+	return c.Topics
 }
 
 // Hash returns a number that is the same on nodes whose files say the same about the connector.
@@ -78,7 +96,10 @@ func (c *draft) checkConnectors() error {
 
 func (c *Connector) check(at position) error {
 	var errs []error
-	if len(c.Topics) == 0 {
+	if c.MQTT != nil && len(c.Topics) > 0 {
+		errs = append(errs, at.key("topics").errorf("is not for a bridge: name its topics below mqtt, in out and in"))
+	}
+	if c.MQTT == nil && len(c.Topics) == 0 {
 		errs = append(errs, at.key("topics").errorf(`want a list of Topic Filters, such as ["plant/#"]`))
 	}
 	for _, filter := range c.Topics {
@@ -101,7 +122,7 @@ func (c *Connector) check(at position) error {
 			errs = append(errs, at.key("queue-overflow").errorf("%s: %w", value.Quoted(c.QueueOverflow), err))
 		}
 	}
-	if key, _, err := c.Target(); key == "" {
+	if key, _, err := c.Kind(); key == "" {
 		errs = append(errs, at.errorf("%w", err))
 	} else if err != nil {
 		errs = append(errs, at.key(key).errorf("%w", err))

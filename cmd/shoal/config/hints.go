@@ -166,11 +166,21 @@ func flatKeys(name string, node *yaml.Node) (flat []string) {
 		inner := normalizeKey(node.Content[i].Value)
 		if meant := intendedKey(name + "-" + inner); isTopKey(meant) {
 			flat = append(flat, meant)
-		} else if isTopKey(inner) && parentsByKey()[name] == nil {
+		} else if isTopKey(inner) && !hasKeysBelow(name) {
 			flat = append(flat, inner)
 		}
 	}
 	return flat
+}
+
+// hasKeysBelow reports whether a key in some section takes a mapping with keys.
+func hasKeysBelow(name string) bool {
+	for _, levels := range parentsByKey() {
+		if slices.ContainsFunc(levels, func(level string) bool { return strings.HasSuffix(level, ": "+name) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // unknownSectionKeyError is the error for a key in a mapping of a section that has the known keys.

@@ -190,6 +190,8 @@ func (p position) readMapping(t reflect.Type) (*yaml.Node, error) {
 			errs = append(errs, fmt.Errorf("%s:%d: %s: YAML reads this name as null; write it in quotes", p.file, key.Line, at.name))
 		case seen[key.Value]:
 			errs = append(errs, fmt.Errorf("%s:%d: %s: given twice", p.file, key.Line, at.name))
+		case of == reflect.TypeFor[*ClusterUsers]() && (at.node.Kind != yaml.MappingNode || len(at.node.Content) > 0):
+			errs = append(errs, at.errorf("has no settings: write cluster: {}"))
 		case slices.Contains(accessControlTypes, t) && isEmpty(at.node, of):
 			errs = append(errs, at.errorf("is empty; leave the line out if it is not wanted"))
 		default:

@@ -190,6 +190,28 @@ var sectionCases = map[string][]sectionCase{
 		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: httpKeys + "key: client.key"},
 		{key: "key", value: "client.key", bad: "[]", want: "want a plain value", with: httpKeys + "cert: client.pem"},
 	},
+	"connectors: history: mqtt": {
+		{key: "url", value: "mqtts://example.com", bad: "[]", want: "want a plain value", with: bridgeKeys},
+		{key: "fallback-urls", value: "['mqtts://example.org']", bad: "[[a]]", want: "part 1: want a plain value", with: bridgeKeys},
+		{key: "version", value: "3.1.1", bad: "[]", want: "want a plain value", with: bridgeKeys},
+		{key: "client-id", value: "edge", bad: "[]", want: "want a plain value", with: bridgeKeys},
+		{key: "username", value: "edge", bad: "[]", want: "want a plain value", with: bridgeKeys},
+		{key: "password-file", value: "password", bad: "[]", want: "want a plain value", with: bridgeKeys + "username: edge"},
+		{key: "ca", value: "ca.pem", bad: "[]", want: "want a plain value", with: bridgeKeys},
+		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: bridgeKeys + "key: client.key"},
+		{key: "key", value: "client.key", bad: "[]", want: "want a plain value", with: bridgeKeys + "cert: client.pem"},
+		{key: "alpn", value: "mqtt", bad: "[]", want: "want a plain value", with: bridgeKeys},
+		{key: "out", value: "[{topic: a, qos: 0, local-prefix: b/, remote-prefix: c/}]", bad: "[a]", want: `want lines of the form "key: value"`, with: bridgeKeys},
+		{key: "in", value: "[{topic: a, qos: 2}]", bad: "[a]", want: `want lines of the form "key: value"`, with: bridgeKeys},
+		{key: "state-topic", value: "state", bad: "[]", want: "want a plain value", with: bridgeKeys},
+		{key: "remote-state-topic", value: "state", bad: "[]", want: "want a plain value", with: bridgeKeys},
+		{key: "keep-alive-seconds", value: "10", bad: "[]", want: "want a whole number", with: bridgeKeys},
+		{key: "max-in-flight", value: "10", bad: "[]", want: "want a whole number", with: bridgeKeys},
+		{key: "max-rate", value: "100", bad: "[]", want: "want a whole number", with: bridgeKeys},
+		{key: "max-packet-bytes", value: "131072", bad: "[]", want: "want a whole number", with: bridgeKeys},
+		{key: "no-retain", value: "true", bad: "[]", want: "want true or false", with: bridgeKeys},
+		{key: "no-bridge-bit", value: "true", bad: "[]", want: "want true or false", with: bridgeKeys},
+	},
 	"connectors: history: http: line": {
 		{key: "measurement", value: "readings", bad: "[]", want: "want a plain value", with: "fields: {value: json.value}"},
 		{key: "tags", value: "{source: topic}", bad: "topic", want: `want lines of the form "key: value"`, with: "fields: {value: json.value}"},
@@ -204,6 +226,7 @@ const (
 	postgresKeys = "url-file: url\ntable: readings\n"
 	kafkaKeys    = "brokers: ['kafka:9092']\ntopic: readings\n"
 	saslKeys     = "sasl: plain\nusername: shoal\npassword-file: password\n"
+	bridgeKeys   = "url: mqtts://example.com\nout: [{topic: a}]\n"
 	httpKeys     = "url: https://example.com/in\n"
 )
 
@@ -211,6 +234,9 @@ const (
 func completeConnector(m map[string]any) {
 	if m["name"] == nil {
 		m["name"] = "history"
+	}
+	if m["mqtt"] != nil {
+		return
 	}
 	if m["topics"] == nil {
 		m["topics"] = []any{"plant/#"}

@@ -18,8 +18,19 @@ func (s *scene) shared(topic string) string { return "$share/" + s.name + "/" + 
 func (s *scene) member(n *node, name, topic string, qos packet.QoS, options ...mqtttest.Option) *mqtttest.Client {
 	s.Helper()
 	c := s.connect(n, name, options...)
-	c.Subscribe(s.shared(topic), qos)
-	return c
+	c.Write(&packet.Subscribe{PacketID: c.NextID(), Subscriptions: []packet.Subscription{{Filter: s.shared(topic), QoS: qos}}})
+	var early []packet.Packet // the group's backlog may come before SUBACK (§3.8.4)
+	for {
+		p := c.Next()
+		if ack, ok := p.(*packet.Suback); ok {
+			if ack.Codes[0] != packet.Code(qos) {
+				s.Fatalf("subscribe: %s", ack.Codes[0])
+			}
+			c.Unread(early...)
+			return c
+		}
+		early = append(early, p)
+	}
 }
 
 // expectTurns publishes 80 messages about 80 topics to members on these nodes, and

@@ -1,11 +1,14 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster"
 )
 
@@ -29,23 +32,36 @@ var causes = []func(*facts) *verdict{
 	checkDiskFull,
 	checkPublishDenied,
 	checkRoutes,
-	checkOffline,
 	checkRepeatedTakeovers,
 	checkRetained,
+	checkPublisherRefused,
+	checkOtherTopic,
+	checkWill,
+	checkNotPublished,
+	checkSubscribedLater,
+	checkMissedWhileAway,
+	checkDroppedUnnamed,
+	checkOffline,
 	checkSharedSubscription,
 	checkNoLocal,
 	checkLostBetweenNodes,
+	checkReconnected,
+	checkPublisherGone,
 	checkQoS0,
-	defaultVerdict,
+	checkAcknowledged,
+	unknownVerdict,
 }
 
 func checkShardReadable(f *facts) *verdict {
 	if f.Unreadable == "" {
 		return nil
 	}
-	return &verdict{NoLeader, fmt.Sprintf("The shard that keeps the session of %q cannot be asked: %s.", f.Client, f.Unreadable),
-		"A shard needs a majority of its replicas. `shoal cluster members` shows which nodes are down."}
+	return &verdict{NoLeader, fmt.Sprintf("The shard that keeps the session of %q cannot be asked: %s.", f.Client, f.Unreadable), checkMembers}
 }
+
+const checkMembers = "A shard needs a majority of its replicas. `shoal cluster members` shows which nodes are down."
+
+const keepSession = "To get messages that are published while it is away, the client has to connect with Clean Start 0 and a Session Expiry Interval above 0 (MQTT 3: Clean Session 0), and to subscribe with QoS 1."
 
 // checkNoSession explains why there is no session.
 func checkNoSession(f *facts) *verdict {
@@ -61,21 +77,31 @@ func checkNoSession(f *facts) *verdict {
 	if v := checkReceiveDenied(f); v != nil { // many clients end when a subscription is refused
 		return v
 	}
+	if e := f.lastEvent(f.topicEvents, event.Deny); e != nil && isSubscription(e) {
+		return subscriptionDeniedVerdict(f, e)
+	}
+	if v := checkDeniedFilter(f); v != nil { // in MQTT 3 an invalid filter ends the connection
+		return v
+	}
 	if e := f.lastEvent(f.clientEvents, event.Disconnect, event.Takeover); e != nil {
 		return &verdict{SessionEnded, fmt.Sprintf("The session of %q ended with its connection %s: %s.", f.Client, f.ago(e.Time), e.Reason),
-			"To get messages that are published while it is away, the client has to connect with a Session Expiry Interval above 0 (MQTT 3: Clean Session 0)."}
+			keepSession}
 	}
-	return &verdict{NeverConnected, fmt.Sprintf("No client %q has a session, and no node remembers one.", f.Client),
+	text := fmt.Sprintf("No client %q has a session, and no node remembers one.", f.Client)
+	if i := slices.IndexFunc(f.Nodes, func(n Node) bool { return n.SimilarClient != "" }); i >= 0 {
+		text += fmt.Sprintf(" Probably you mean %q, which has subscribed to the topic.", f.Nodes[i].SimilarClient)
+	}
+	return &verdict{NeverConnected, text,
 		"Check the Client Identifier, in which upper and lower case differ: `shoal session list --prefix` shows those that exist."}
 }
 
 // sessionEndedVerdict says why a durable session ended.
 func sessionEndedVerdict(f *facts, e *event.Event) *verdict {
 	v := &verdict{SessionDeleted, fmt.Sprintf("The session of %q, with its subscriptions and waiting messages, ended %s: %s.", f.Client, f.ago(e.Time), e.Reason), ""}
-	switch {
-	case strings.Contains(e.Reason, "Clean Start"):
+	switch e.Reason {
+	case event.EndedByStart:
 		v.reason, v.todo = CleanStart, "To keep its session, the client has to connect with Clean Start 0 (MQTT 3: Clean Session 0)."
-	case strings.Contains(e.Reason, "Expiry"):
+	case event.EndedByExpiry, event.EndedByClient:
 		v.reason, v.todo = SessionExpired, "The client has to reconnect sooner, or to connect with a longer Session Expiry Interval."
 	}
 	return v
@@ -100,12 +126,7 @@ func checkNoMatch(f *facts) *verdict {
 		return &verdict{Unsubscribed, fmt.Sprintf("%q has unsubscribed from %q %s.", f.Client, e.Topic, f.ago(e.Time)), "The client has to subscribe again."}
 	}
 	if refused != nil && isSubscription(refused) {
-		rule := ""
-		if r := f.Rules.Receive; r != nil && !r.Allowed {
-			rule = " (" + ruleText(r.By) + ")"
-		}
-		return &verdict{SubscriptionDenied, fmt.Sprintf("The subscription of %q to %q was refused %s: %s%s.", f.Client, refused.Topic, f.ago(refused.Time), refused.Reason, rule),
-			"Let the client receive the topic in the access rules, or correct its subscription."}
+		return subscriptionDeniedVerdict(f, refused)
 	}
 	if v := checkReceiveDenied(f); v != nil {
 		return v
@@ -116,11 +137,68 @@ func checkNoMatch(f *facts) *verdict {
 	if e := f.lastEvent(f.clientEvents, event.Takeover); e != nil && len(f.Session.Filters) == 0 {
 		return takeoverVerdict(f, e)
 	}
+	if v := checkNotResubscribed(f); v != nil {
+		return v
+	}
+	if v := checkDeniedFilter(f); v != nil {
+		return v
+	}
 	if m := findNearMiss(f.Session.Filters, f.Topic); m != nil {
 		return &verdict{m.reason, fmt.Sprintf("No subscription of %q matches %q. The nearest is %q: %s.", f.Client, f.Topic, m.filter, m.why),
 			"Correct the subscription, or the topic of the publisher."}
 	}
 	return &verdict{NoSubscription, fmt.Sprintf("%q has no subscription that matches %q.", f.Client, f.Topic), "The client has to subscribe to the topic."}
+}
+
+// subscriptionDenials has the reasons for which a subscription is refused, and what to do about each.
+var subscriptionDenials = map[string]string{
+	event.DeniedSubscribe:    "Let the client receive the topic in the access rules, or correct its subscription.",
+	event.DeniedFilter:       "Correct the filter: + and # must each be a whole level, and # the last one.",
+	event.DeniedFilterLength: "Use a shorter filter, or raise the limits for topics.",
+	event.DeniedNoRoom:       "Let the client make fewer subscriptions, or raise its limit. A node without memory or disk space also refuses them.",
+}
+
+// isSubscription reports whether an event is a Deny about a subscription, and not about a message.
+func isSubscription(e *event.Event) bool {
+	return e.Kind == event.Deny && subscriptionDenials[e.Reason] != ""
+}
+
+// IsDeniedMessage reports whether an event is a Deny about a message with a topic.
+func IsDeniedMessage(e *event.Event) bool {
+	return e.Kind == event.Deny && e.Topic != "" && !isSubscription(e)
+}
+
+// denialText names the rule behind a Deny in parentheses, if it is known.
+func (f *facts) denialText(e *event.Event) string {
+	for _, d := range f.Denials {
+		if d.Client == e.Client && d.Topic == e.Topic {
+			return " (" + ruleText(d.By) + ")"
+		}
+	}
+	return ""
+}
+
+func subscriptionDeniedVerdict(f *facts, e *event.Event) *verdict {
+	rule := f.denialText(e)
+	if r := f.Rules.Receive; r != nil && !r.Allowed {
+		rule = " (" + ruleText(r.By) + ")"
+	}
+	return &verdict{SubscriptionDenied, fmt.Sprintf("The subscription of %q to %q was refused %s: %s%s.", f.Client, e.Topic, f.ago(e.Time), e.Reason, rule), subscriptionDenials[e.Reason]}
+}
+
+// checkDeniedFilter applies if a refused subscription was probably meant for the topic: it nearly
+// matches, or is invalid and begins like the topic.
+func checkDeniedFilter(f *facts) *verdict {
+	for _, e := range slices.Backward(f.deniedFilters) {
+		begin := e.Topic
+		if i := strings.IndexAny(begin, "+#"); i >= 0 {
+			begin = begin[:i]
+		}
+		if e.Reason == event.DeniedFilter && strings.HasPrefix(f.Topic, begin) || findNearMiss([]cluster.Subscription{{Filter: e.Topic}}, f.Topic) != nil {
+			return subscriptionDeniedVerdict(f, &e)
+		}
+	}
+	return nil
 }
 
 // checkRepeatedTakeovers applies if several connections take the session from each other again and again, so
@@ -185,21 +263,12 @@ func checkRefused(f *facts) *verdict {
 		return &verdict{Banned, fmt.Sprintf("%s is banned for another %s, because it exceeded the limit %s.", who, durationText(b.Until.Sub(f.Now)), b.Limit),
 			"Correct what the client does. The ban ends by itself, or on the page Bans of the console."}
 	}
-	e := f.lastEvent(f.clientEvents, event.Refuse)
-	if e == nil {
+	e := f.lastEvent(f.clientEvents, event.Refuse, event.Disconnect, event.Takeover)
+	if e == nil || !isRefusal(e) {
 		return nil
 	}
-	if last := f.lastEvent(f.clientEvents, event.Disconnect, event.Takeover); last != nil && last.Time.After(e.Time) {
-		return nil
-	}
-	v := &verdict{Refused, fmt.Sprintf("Node %s refused the connection of %q %s: %s.", e.Node, f.Client, f.ago(e.Time), e.Reason), ""}
-	for _, r := range refusalCauses {
-		if strings.Contains(e.Reason, r.text) {
-			v.reason, v.todo = r.reason, r.todo
-			break
-		}
-	}
-	return v
+	c := refusalCause(e)
+	return &verdict{c.reason, fmt.Sprintf("Node %s.", f.refusalText(e)), c.todo}
 }
 
 // operatorBanVerdict tells how to end the ban, because the client cannot.
@@ -221,20 +290,33 @@ func operatorBanVerdict(f *facts, b *Ban) *verdict {
 	return &verdict{Banned, text + ".", fmt.Sprintf("`shoal ban remove %s %s` ends the ban.", flag, InShell(name))}
 }
 
-// refusalCauses map a part of the reason of an event.Refuse to a verdict. The first match counts.
-var refusalCauses = []struct {
-	text   string
+// cause is the part of a verdict that follows from the reason or code of an event.
+type cause struct {
 	reason Reason
 	todo   string
-}{
-	{"banned by an operator", Banned, "`shoal ban list` shows whether the ban still holds, and `shoal ban remove` ends it."},
-	{"banned", Banned, "Correct what the client does. The ban ends by itself."},
-	{"bad user name or password", BadCredentials, "Check the client's user name and password."},
-	{"not authorized", ConnectDenied, "Check the access rules about connecting."},
-	{"connects too often", Banned, "Correct what the client does. The ban ends by itself."},
-	{"as many connections as it may", OverQuota, "Close other connections, or raise the limit."},
-	{"quota", OverQuota, "Delete what is not needed, or raise the limit."},
-	{"authentication is not available", Refused, "The server that checks logins fails, or does not answer. The log of the node says why: look for \"clients are refused\"."},
+}
+
+// refusalCauses has the causes of an event.Refuse by its code.
+var refusalCauses = map[packet.Code]cause{
+	packet.CodeBanned:                {Banned, "`shoal ban list` shows whether the ban still holds, and `shoal ban remove` ends it."},
+	packet.CodeBadUserNameOrPassword: {BadCredentials, "Check the client's user name and password."},
+	packet.CodeNotAuthorized:         {ConnectDenied, "Check the client's credentials, its user (`shoal user show`), and the access rules about connecting."},
+	packet.CodeQuotaExceeded:         {OverQuota, "Close other connections or delete sessions that are not needed, or raise the limit."},
+	packet.CodeServerUnavailable:     {Refused, "The log of the node says why it cannot serve clients: look for \"refused\"."},
+}
+
+// isRefusal reports whether a client was refused, or was disconnected because it has lost its access.
+func isRefusal(e *event.Event) bool {
+	return e.Kind == event.Refuse || e.Code == uint8(packet.CodeNotAuthorized)
+}
+
+func refusalCause(e *event.Event) cause {
+	code := packet.Code(e.Code)
+	if i := strings.LastIndex(e.Reason, "(0x"); code == 0 && i >= 0 { // older releases have the code only in the text
+		n, _ := strconv.ParseUint(strings.TrimSuffix(e.Reason[i+3:], ")"), 16, 8) // 0 if it is none
+		code = packet.Code(n)
+	}
+	return cmp.Or(refusalCauses[code], cause{Refused, "Correct what the reason names."})
 }
 
 // checkDropped applies if a message of the topic was dropped, and none was queued after it.
@@ -246,19 +328,20 @@ func checkDropped(f *facts) *verdict {
 	if w := f.waiting; f.At.IsZero() && w != nil && w.Messages > w.Expired && w.Oldest > 0 && f.Now.Add(-w.Oldest).After(e.Time) {
 		return nil
 	}
-	v := &verdict{Dropped, "", ""}
-	for _, l := range dropCauses {
-		if strings.Contains(e.Reason, l.text) {
-			v.reason, v.todo = l.reason, l.todo
-			break
-		}
+	c := dropCause(e)
+	return &verdict{c.reason, fmt.Sprintf("%s of %q for %q %s lost, the last %s: %s%s.", messagesText(max(e.Count, 1)), f.Topic, f.Client,
+		map[bool]string{true: "was", false: "were"}[e.Count <= 1], f.ago(e.Time), e.Reason, limitText(f, c.reason)), c.todo}
+}
+
+// checkDroppedUnnamed applies if the client has lost a message whose topic was not in memory any more.
+func checkDroppedUnnamed(f *facts) *verdict {
+	e := f.lastEvent(f.clientEvents, event.Drop, event.Expire)
+	if p := f.published.latest; e == nil || p != nil && e.Time.Before(p.Time) {
+		return nil
 	}
-	if e.Kind == event.Expire {
-		v.reason, v.todo = Expired, "Publish with a longer Message Expiry Interval, or let the client reconnect sooner."
-	}
-	v.text = fmt.Sprintf("%s of %q for %q %s lost, the last %s: %s%s.", messagesText(max(e.Count, 1)), f.Topic, f.Client,
-		map[bool]string{true: "was", false: "were"}[e.Count <= 1], f.ago(e.Time), e.Reason, limitText(f, v.reason))
-	return v
+	c := dropCause(e)
+	return &verdict{c.reason, fmt.Sprintf("Probably a message of %q was lost. %q has lost %s whose topic is not known, the last %s: %s%s.",
+		f.Topic, f.Client, messagesText(max(e.Count, 1)), f.ago(e.Time), e.Reason, limitText(f, c.reason)), c.todo}
 }
 
 // limitText names the limit behind a loss.
@@ -273,23 +356,30 @@ func limitText(f *facts, r Reason) string {
 	return ""
 }
 
-const useQoS1 = "Publish and subscribe with QoS 1 if no message may be lost."
+const (
+	useQoS1      = "Publish and subscribe with QoS 1 if no message may be lost."
+	keepWithQoS1 = "Publish and subscribe with QoS 1 if messages have to wait for the client."
+	enlargeQueue = "Let the client read faster or reconnect sooner, or raise max-queued-messages."
+	readFaster   = "Subscribe with QoS 1 if no message may be lost, or let the client read faster."
+	expireLater  = "Publish with a longer Message Expiry Interval, or let the client reconnect sooner."
+)
 
-// dropCauses map a part of the reason of an event.Drop to a verdict. The first match counts.
-var dropCauses = []struct {
-	text   string
-	reason Reason
-	todo   string
-}{
-	{"oldest", DroppedOldest, "Let the client read faster or reconnect sooner, or raise max-queued-messages."},
-	{"publisher was told", Rejected, "Let the client read faster or reconnect sooner, or raise max-queued-messages."},
-	{"queue", DroppedNew, "Let the client read faster or reconnect sooner, or raise max-queued-messages."},
-	{"large", TooLarge, "Publish smaller messages, or let the client accept larger packets."},
-	{"not connected", OfflineQoS0, "Publish and subscribe with QoS 1 if messages have to wait for the client."},
-	{"read", SlowClient, "Subscribe with QoS 1 if no message may be lost, or let the client read faster."},
-	{"QoS 0", Dropped, useQoS1},
-	{"not authorized", ReceiveDenied, "Change the access rules if the client should get it."},
+// dropCauses has the causes of an event.Drop or event.Expire by its reason.
+var dropCauses = map[string]cause{
+	event.LostOldest:   {DroppedOldest, enlargeQueue},
+	event.LostNew:      {DroppedNew, enlargeQueue},
+	event.LostRejected: {Rejected, enlargeQueue},
+	event.LostTooLarge: {TooLarge, "Publish smaller messages, or let the client accept larger packets."},
+	event.LostSlow:     {SlowClient, readFaster},
+	event.LostMemory:   {SlowClient, readFaster},
+	event.LostDetached: {OfflineQoS0, keepWithQoS1},
+	event.LostClosed:   {Dropped, keepSession},
+	event.LostExpired:  {Expired, expireLater},
+	event.LostRefused:  {Dropped, "Look for the cause in the client. A message that it refuses is not sent again."},
 }
+
+// dropCause returns the cause of a loss. Those that dropCauses lacks happen to QoS 0 between nodes.
+func dropCause(e *event.Event) cause { return cmp.Or(dropCauses[e.Reason], cause{Dropped, useQoS1}) }
 
 // checkQueued applies if messages of the topic are in the queue.
 func checkQueued(f *facts) *verdict {
@@ -299,20 +389,27 @@ func checkQueued(f *facts) *verdict {
 	}
 	n := messagesText(w.Messages)
 	if w.Expired == w.Messages {
-		return &verdict{Expired, fmt.Sprintf("%s of %q expired while waiting for %q, and will not be sent.", n, f.Topic, f.Client),
-			"Publish with a longer Message Expiry Interval, or let the client reconnect sooner."}
+		return &verdict{Expired, fmt.Sprintf("%s of %q expired while waiting for %q, and will not be sent.", n, f.Topic, f.Client), expireLater}
 	}
 	c := f.subscriber
 	switch {
 	case f.isOffline():
 		return &verdict{WaitsForClient, fmt.Sprintf("%s of %q %s until %q connects again.", n, f.Topic, map[bool]string{true: "waits", false: "wait"}[w.Messages == 1], f.Client),
-			"Nothing is lost. Find out why the client is away."}
+			f.lossText() + "Find out why the client is away."}
 	case c != nil && c.InFlight >= c.Window && (c.Unsent > 0 || w.Messages > c.Waiting.Messages):
 		return &verdict{WaitsForWindow, fmt.Sprintf("%q has not acknowledged %s, and takes %d at a time. Until it answers, %s of %q cannot be sent.", f.Client, messagesText(c.InFlight), c.Window, n, f.Topic),
-			"Nothing is lost. Find out why the client does not acknowledge: it may hang, or take long for each message."}
+			f.lossText() + "Find out why the client does not acknowledge: it may hang, or take long for each message."}
 	}
 	return &verdict{Unacknowledged, fmt.Sprintf("%s of %q %s on the way to %q, and it has not acknowledged them.", n, f.Topic, isOrAre(w.Messages), f.Client),
 		"The client has probably received it, but does not answer. After a new connection it gets the message again."}
+}
+
+// lossText says whether a queue in which messages wait has lost any.
+func (f *facts) lossText() string {
+	if n := f.Session.Dropped; n > 0 {
+		return fmt.Sprintf("The queue has lost %s because it was full. ", messagesText(n))
+	}
+	return "Nothing is lost. "
 }
 
 // checkDiskFull applies if the shard of the session cannot store new messages.
@@ -325,22 +422,32 @@ func checkDiskFull(f *facts) *verdict {
 		"Add disk space, or let clients take their queued messages: `shoal session list` shows the longest queues."}
 }
 
-// checkPublishDenied applies if publishers may not publish to the topic.
+// publishDenials says what to do about a refused message, by the reason of its event.
+var publishDenials = map[string]string{
+	event.DeniedPublish:  "Let the publisher publish to the topic in the access rules, or correct its topic.",
+	event.DeniedPayload:  "Publish smaller messages, or raise max-payload-bytes.",
+	event.DeniedPacket:   "Publish smaller messages, or raise max-packet-bytes.",
+	event.DeniedReserved: "Use another topic.",
+}
+
+// checkPublishDenied applies if messages of the topic were refused. An attempt to publish to a filter
+// that matches the topic counts only if the topic has no messages.
 func checkPublishDenied(f *facts) *verdict {
-	for i := len(f.topicEvents) - 1; i >= 0; i-- {
-		if e := &f.topicEvents[i]; e.Kind == event.Deny && !isSubscription(e) {
-			return &verdict{PublisherDenied, fmt.Sprintf("Client %q tried to publish to %q %s and was refused: %s.", e.Client, e.Topic, f.ago(e.Time), e.Reason),
-				"Let the publisher publish to the topic in the access rules, or correct its topic. For a payload that is too large, raise max-payload-bytes."}
+	for _, e := range slices.Backward(f.topicEvents) {
+		if !IsDeniedMessage(&e) {
+			continue
 		}
+		if p := f.published.latest; p != nil && (e.Topic != f.Topic || f.At.IsZero() && p.Client == e.Client && p.Time.After(e.Time) && e.Reason == event.DeniedPublish) {
+			continue // or the rules have been corrected
+		}
+		return &verdict{PublisherDenied, fmt.Sprintf("Client %q tried to publish to %q %s and was refused: %s%s.", e.Client, e.Topic, f.ago(e.Time), e.Reason, f.denialText(&e)),
+			cmp.Or(publishDenials[e.Reason], "Correct what the publisher sends. The server has closed its connection.")}
 	}
 	if p := f.Rules.Publish; p != nil && !p.Allowed {
 		return &verdict{NobodyPublishes, fmt.Sprintf("No client may publish to %q: %s.", f.Topic, ruleText(p.By)), "Allow the publisher in the access rules."}
 	}
 	return nil
 }
-
-// isSubscription reports whether a Deny is about a subscription, and not about a message.
-func isSubscription(e *event.Event) bool { return strings.Contains(e.Reason, "subscri") }
 
 func checkRoutes(f *facts) *verdict {
 	unrouted := f.nodesWithoutRoute()
@@ -351,33 +458,45 @@ func checkRoutes(f *facts) *verdict {
 		"This lasts a moment after a subscription. If it lasts longer, look at that node with `shoal cluster members`."}
 }
 
-// checkOffline applies if the client is offline. checkQueued has found nothing, so the likely cause
-// is that messages with QoS 0 are not kept.
+// checkOffline applies if the client is offline, and it is unknown what was published meanwhile.
+// checkQueued has found nothing, so the likely cause is that messages with QoS 0 are not kept.
 func checkOffline(f *facts) *verdict {
-	if !f.isOffline() {
+	if !f.isOffline() || f.published.latest != nil {
 		return nil
 	}
 	if f.maxQoS() == 0 {
-		return &verdict{OfflineQoS0, fmt.Sprintf("%q is not connected, and its subscription %q has QoS 0: such messages are not kept.", f.Client, f.matching[0].Filter),
-			"Subscribe with QoS 1 if messages have to wait for the client."}
+		return &verdict{OfflineQoS0, fmt.Sprintf("%q is not connected, and its subscription %q has QoS 0: such messages are not kept.", f.Client, f.matching[0].Filter), keepWithQoS1}
 	}
-	return &verdict{OfflineQoS0, fmt.Sprintf("%q is not connected, and no message of %q waits. It has received those that were kept for it, or there were none: messages with QoS 0 are not kept.", f.Client, f.Topic),
-		"Publish with QoS 1 if messages have to wait for the client."}
+	return &verdict{OfflineQoS0, fmt.Sprintf("%q is not connected, and no message of %q waits. If any was published meanwhile, it probably had QoS 0: such messages are not kept.", f.Client, f.Topic), keepWithQoS1}
 }
 
-// checkRetained applies if the client may have expected a retained message.
+// checkRetained applies if the client may have expected a retained message, and no message has come since.
 func checkRetained(f *facts) *verdict {
-	none := func(s *cluster.Subscription) bool { return s.RetainHandling == 2 }
-	if r := f.Retained; r != nil {
-		if f.allMatching(none) {
-			return &verdict{RetainHandling, fmt.Sprintf("%q has a retained message, but %q subscribed to %q with Retain Handling 2, which asks for none.", f.Topic, f.Client, f.matching[0].Filter),
-				"Subscribe with Retain Handling 0 to get it."}
+	p := f.published.latest
+	if f.Retained == nil {
+		if e := lastTopicEvent(f, event.Clear); e != nil && (p == nil || p.Retain && p.Time.Before(e.Time.Add(clockError))) {
+			return &verdict{RetainedCleared, fmt.Sprintf("The retained message of %q was deleted %s by %s.", f.Topic, f.ago(e.Time), publisherText(e.Client)),
+				"Publish it again with RETAIN 1. An empty retained message deletes the former one."}
+		}
+		if p != nil && p.Retain && p.Expires && p.Time.Before(f.subscribed.after) {
+			return &verdict{Expired, fmt.Sprintf("Probably the retained message of %q has expired. It was published %s with a Message Expiry Interval, and %q subscribed later.", f.Topic, f.ago(p.Time), f.Client),
+				"Publish it with a longer Message Expiry Interval, or with none."}
 		}
 		return nil
 	}
-	if e := lastTopicEvent(f, event.Clear); e != nil {
-		return &verdict{RetainedCleared, fmt.Sprintf("The retained message of %q was deleted %s by %q.", f.Topic, f.ago(e.Time), e.Client),
-			"Publish it again with RETAIN 1. An empty retained message deletes the former one."}
+	if c := f.subscriber; c != nil && f.Session.Durable && f.subscribed.by.Before(c.Since) && (p == nil || p.Time.Before(c.Since)) &&
+		f.allMatching(func(s *cluster.Subscription) bool { return s.RetainHandling == 1 }) {
+		return &verdict{RetainHandling, fmt.Sprintf("%q has a retained message, but the subscription %q has Retain Handling 1, and is older than the connection of %q. So the message is not sent again.", f.Topic, f.matching[0].Filter, f.Client),
+			"Subscribe with Retain Handling 0 to get it each time."}
+	}
+	switch {
+	case p != nil && p.Time.After(f.subscribed.by):
+	case f.allMatching(func(s *cluster.Subscription) bool { return s.RetainHandling == 2 }):
+		return &verdict{RetainHandling, fmt.Sprintf("%q has a retained message, but %q subscribed to %q with Retain Handling 2, which asks for none.", f.Topic, f.Client, f.matching[0].Filter),
+			"Subscribe with Retain Handling 0 to get it."}
+	case f.allMatching(func(s *cluster.Subscription) bool { return isShared(s.Filter) }):
+		return &verdict{RetainHandling, fmt.Sprintf("%q has a retained message, but %q is a Shared Subscription, and those get no retained messages.", f.Topic, f.matching[0].Filter),
+			"Subscribe without $share to get it."}
 	}
 	return nil
 }
@@ -409,7 +528,7 @@ func checkSharedSubscription(f *facts) *verdict {
 }
 
 func checkNoLocal(f *facts) *verdict {
-	if !f.allMatching(func(s *cluster.Subscription) bool { return s.NoLocal }) {
+	if p := f.published.latest; p != nil && p.Client != f.Client || !f.allMatching(func(s *cluster.Subscription) bool { return s.NoLocal }) {
 		return nil
 	}
 	return &verdict{NoLocal, fmt.Sprintf("%q subscribed to %q with No Local, so it does not get messages that it has published itself.", f.Client, f.matching[0].Filter),
@@ -420,26 +539,62 @@ func checkNoLocal(f *facts) *verdict {
 // subscribers were known.
 func checkLostBetweenNodes(f *facts) *verdict {
 	for _, e := range slices.Backward(f.topicEvents) {
-		if e.Kind == event.Drop && e.Client == "" && strings.HasPrefix(e.Reason, "QoS 0") {
+		if e.Kind == event.Drop && e.Client == "" && strings.HasPrefix(e.Reason, event.LostQoS0) {
 			return &verdict{Dropped, fmt.Sprintf("%q may have missed %s of %q, the last %s: %s.", f.Client, messagesText(max(e.Count, 1)), f.Topic, f.ago(e.Time), e.Reason), useQoS1}
 		}
 	}
 	return nil
 }
 
+// checkQoS0 applies if the client does not acknowledge the topic's messages.
 func checkQoS0(f *facts) *verdict {
-	if f.maxQoS() > 0 {
-		return nil
+	why := fmt.Sprintf("the subscription %q has QoS 0, so nobody notices if a message does not arrive, whatever QoS it was published with", f.matching[0].Filter)
+	if p := f.published.latest; f.maxQoS() > 0 {
+		if p == nil || p.QoS > 0 {
+			return nil
+		}
+		why = "with QoS 0 nobody notices if a message does not arrive"
 	}
-	return &verdict{LowerQoS, fmt.Sprintf("The cluster remembers no loss. But the subscription %q has QoS 0, so nobody notices if a message does not arrive, whatever QoS it was published with.", f.matching[0].Filter),
-		"Subscribe with QoS 1 if no message may be lost."}
+	return &verdict{LowerQoS, fmt.Sprintf("%s The cluster remembers no loss. But %s.%s", f.publishedText(), why, f.silenceText()), useQoS1}
 }
 
-func defaultVerdict(f *facts) *verdict {
-	if e := f.lastEvent(f.topicEvents, event.Ack); e != nil {
-		return &verdict{NothingMissing, fmt.Sprintf("Nothing keeps messages of %q from %q: it acknowledged the last one %s.", f.Topic, f.Client, f.ago(e.Time)),
-			"If the application has not seen the message, look for the cause in the client."}
+// checkAcknowledged applies if there is evidence that the client got the latest message.
+func checkAcknowledged(f *facts) *verdict {
+	const todo = "If the application has not seen that message, look for the cause in the client. If you expect a later one, look at the publisher."
+	p := f.published.latest
+	if e := f.lastEvent(f.topicEvents, event.Ack); e != nil && (p == nil || e.Time.After(p.Time)) {
+		return &verdict{NothingMissing, fmt.Sprintf("Nothing keeps messages of %q from %q: it acknowledged the last one %s.%s", f.Topic, f.Client, f.ago(e.Time), f.silenceText()), todo}
 	}
-	return &verdict{NothingMissing, fmt.Sprintf("Nothing keeps messages of %q from %q. None waits, and no node remembers a loss: the client has acknowledged what was published, or nothing was.", f.Topic, f.Client),
-		fmt.Sprintf("Publish a message and watch it: `shoal trace --topic %s`.", InShell(f.Topic))}
+	if !f.hasLeftQueue() {
+		return nil
+	}
+	var evidence string
+	switch c, subscribed := f.subscriber, f.subscribed.by.Before(p.Time); {
+	case subscribed && c != nil && c.LastAck.After(p.Time.Add(-clockError)):
+		evidence = "It was subscribed then, and has acknowledged messages since"
+	case subscribed && f.Session.Durable && (c == nil || c.Since.After(p.Time)):
+		evidence = "Its persistent session was subscribed then, and keeps a message until it is acknowledged"
+	case !subscribed && f.subscribed.known && f.isRetained(p) && c != nil && c.LastAck.After(f.subscribed.after):
+		evidence = "It subscribed later, but the message is retained, and the client has acknowledged messages since"
+	default:
+		return nil
+	}
+	return &verdict{NothingMissing, fmt.Sprintf("%s %q has probably got it. %s. No message of the topic waits, and no node remembers a loss.%s",
+		f.publishedText(), f.Client, evidence, f.silenceText()), todo}
+}
+
+// hasLeftQueue reports whether the latest message is known, is not in the queue, and all nodes have said
+// what they remember.
+func (f *facts) hasLeftQueue() bool {
+	w := f.waiting
+	return f.published.latest != nil && w != nil && w.Messages == 0 && !w.Partly && len(f.published.unasked) == 0
+}
+
+// unknownVerdict is the last cause of each table.
+func unknownVerdict(f *facts) *verdict {
+	return &verdict{Unknown, fmt.Sprintf("No cause was found, but nothing shows that %q got a message of %q. %s%s", f.Client, f.Topic, f.publishedText(), f.silenceText()), watchTopic(f)}
+}
+
+func watchTopic(f *facts) string {
+	return fmt.Sprintf("`shoal trace --topic %s` shows what happens to the next message.", InShell(f.Topic))
 }

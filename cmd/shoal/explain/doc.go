@@ -9,7 +9,11 @@
 //
 // The table causes in causes.go has one function for each thing that can go wrong, in the order in
 // which they count. Certain causes come first, such as a missing subscription. Then come events
-// that the nodes remember of this topic and client, such as a dropped message. Causes that apply
-// only to some messages come last, such as No Local. The first function that finds its cause gives
-// the verdict.
+// that the nodes remember of this topic and client, such as a dropped message. Then come the causes
+// for which a message reaches no queue: those at the publisher (publishers.go), and those of its time
+// (timing.go). Causes that apply only to some messages come last, such as No Local. The first
+// function that finds its cause gives the verdict. Connectors have their own table.
+//
+// A verdict that is a guess says "probably", and gives its facts. That no cause is found does not
+// show that a message was delivered: without evidence for that, the Reason is Unknown.
 package explain

@@ -20,7 +20,7 @@ type Explanation struct {
 
 // Step describes one stage of a message's way to the client.
 type Step struct {
-	// About is the name of the stage: session, subscriptions, rules, route, queue, publishers, retained.
+	// About is the name of the stage: session or connector, subscriptions, rules, route, queue, publishers, retained.
 	About string `json:"about"`
 	Text  string `json:"text"`
 }
@@ -52,7 +52,11 @@ func Explain(in *Facts) *Explanation {
 			x.Steps = append(x.Steps, Step{s.about, text})
 		}
 	}
-	for _, c := range causes {
+	checks := causes
+	if f.Connector != nil {
+		checks = connectorCauses
+	}
+	for _, c := range checks {
 		if v := c(f); v != nil {
 			x.Reason, x.Verdict, x.Todo = v.reason, v.text, v.todo
 			break

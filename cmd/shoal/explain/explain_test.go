@@ -10,7 +10,9 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 )
 
 var now = time.Date(2026, 12, 21, 14, 0, 0, 0, time.UTC)
@@ -21,12 +23,16 @@ func connected(filter string, qos uint32) *Facts {
 	s.Client, s.Node, s.Durable, s.ExpirySeconds = "c", "a", true, 3600
 	s.Filters = []cluster.Subscription{{Client: "c", Filter: filter, QoS: qos}}
 	paths := cluster.Paths{Shard: "shard-1", Places: []string{"shard-1"}}
+	started := event.Published{Since: now.Add(-24 * time.Hour)}
+	published := started
+	published.Latest = []event.Event{{Kind: event.Publish, Client: "p", Topic: "x/y", QoS: 1, Time: now.Add(-2 * time.Minute), First: now.Add(-2 * time.Minute)}}
+	subscriber := &broker.Subscriber{Since: now.Add(-time.Hour), SubscribedBy: now.Add(-time.Hour), LastAck: now.Add(-time.Minute), Window: 32}
 	return &Facts{
 		Client: "c", Topic: "x/y", Now: now, Session: s, Rules: Rules{Known: true},
 		Shard: cluster.Shard{Shard: "shard-1", Leader: "b", Replicas: []cluster.Replica{{Node: "a", State: "follower"}, {Node: "b", State: "leader"}}},
 		Nodes: []Node{
-			{Node: "a", Paths: paths, Subscriber: &broker.Subscriber{Since: now.Add(-time.Hour), Window: 32}},
-			{Node: "b", Paths: cluster.Paths{Shard: "shard-1", Places: []string{"shard-1"}, Waiting: &session.Waiting{}}},
+			{Node: "a", Paths: paths, Subscriber: subscriber, Published: published},
+			{Node: "b", Paths: cluster.Paths{Shard: "shard-1", Places: []string{"shard-1"}, Waiting: &session.Waiting{}}, Published: started},
 		},
 	}
 }
@@ -35,6 +41,9 @@ func connected(filter string, qos uint32) *Facts {
 func (f *Facts) leave() {
 	f.Session.Node, f.Nodes[0].Subscriber = "", nil
 }
+
+// latest is the message that the client has got.
+func (f *Facts) latest() *event.Event { return &f.Nodes[0].Published.Latest[0] }
 
 func (f *Facts) note(e event.Event) {
 	e.Node, e.First = "a", e.Time
@@ -75,7 +84,7 @@ func TestVerdict(t *testing.T) {
 		{"a loss at another time", func(f *Facts) {
 			f.note(at(drop, now.Add(-time.Minute)))
 			f.At = now.Add(-time.Hour)
-		}, NothingMissing, ""},
+		}, NotPublished, "around that time"},
 		{"a loss of another topic", func(f *Facts) {
 			e := at(drop, now)
 			e.Topic = "x/z"
@@ -96,6 +105,7 @@ func TestVerdict(t *testing.T) {
 			f.leave()
 			f.note(event.Event{Kind: event.Refuse, Client: "c", Time: now.Add(-time.Hour), Reason: "bad user name or password"})
 			f.note(event.Event{Kind: event.Disconnect, Client: "c", Time: now.Add(-time.Minute), Reason: "client disconnected"})
+			f.Session.AwaySeconds, f.latest().Time, f.latest().QoS = 60, now, 0
 		}, OfflineQoS0, ""},
 		{"banned address", func(f *Facts) {
 			f.leave()
@@ -136,6 +146,41 @@ func TestVerdict(t *testing.T) {
 			f.Rules.Receive = &access.Decision{By: "rules:7"}
 			f.Nodes[1].Paths.Waiting = &session.Waiting{Messages: 1}
 		}, ReceiveDenied, "rules:7"},
+		{"no acknowledgement since the message", func(f *Facts) { f.Nodes[0].Subscriber.LastAck = now.Add(-time.Hour) }, Unknown, "nothing shows"},
+		{"it may have subscribed after the message", func(f *Facts) { f.Nodes[0].Subscriber.SubscribedBy = now }, Unknown, "nothing shows"},
+		{"a part of the queue was not read", func(f *Facts) { f.Nodes[1].Paths.Waiting.Partly = true }, Unknown, "nothing shows"},
+		{"a silent node may remember a loss", func(f *Facts) { f.Silent = []string{"d"} }, Unknown, "at node d"},
+		{"a silent node may have had the message", func(f *Facts) { f.Silent, f.Nodes[0].Published.Latest = []string{"d"}, nil }, Unknown, "at node d"},
+		{"a node of an older release may have had it", func(f *Facts) { f.Nodes[0].Published = event.Published{} }, Unknown, "at node a"},
+		{"the topic was displaced by others", func(f *Facts) {
+			f.Nodes[0].Published = event.Published{Since: now.Add(-time.Second), Crowded: true}
+		}, Unknown, "have forgotten"},
+		{"no message for hours", func(f *Facts) {
+			f.Nodes[0].Published = event.Published{Since: now.Add(-3 * time.Hour), Crowded: true}
+		}, NotPublished, "3 h 0 min ago"},
+		{"the time in question is before the start of a node", func(f *Facts) { f.At = now.Add(-48 * time.Hour) }, Unknown, "nothing shows"},
+		{"a loss whose topic is not known", func(f *Facts) {
+			f.note(event.Event{Kind: event.Drop, Client: "c", Time: now, Reason: event.LostOldest})
+		}, DroppedOldest, "Probably"},
+		{"a full queue between nodes is not the client's", func(f *Facts) {
+			f.note(event.Event{Kind: event.Drop, Client: "c", Topic: "x/y", Time: now, Reason: "QoS 0, and the send queue to the subscriber's node was full"})
+		}, Dropped, "send queue"},
+		{"an older release has refused the password", func(f *Facts) {
+			f.leave()
+			f.note(event.Event{Kind: event.Refuse, Client: "c", Time: now, Reason: "CONNECT: bad user name or password (0x86)"})
+		}, BadCredentials, "password"},
+		{"a similar topic beside one that has messages", func(f *Facts) {
+			f.Nodes[1].Published.Latest = []event.Event{{Kind: event.Publish, Topic: "x/y/unit", Time: now, First: now}}
+		}, NothingMissing, ""},
+		{"a refused client has connected since", func(f *Facts) {
+			f.Nodes[0].Published.Latest = nil
+			f.Nodes[0].Refused = []event.Event{{Kind: event.Refuse, Client: "p", Time: now}}
+			f.Publishers = []event.Event{{Kind: event.Connect, Client: "p", Time: now}}
+		}, NotPublished, ""},
+		{"the refused client is named in the topic", func(f *Facts) {
+			f.Nodes[0].Published.Latest = nil
+			f.Nodes[0].Refused = []event.Event{{Kind: event.Refuse, Client: "scanner", Time: now}, {Kind: event.Refuse, Client: "y", Time: now.Add(-5 * time.Hour)}}
+		}, PublisherRefused, `connection of "y"`},
 		{"shared without other members", func(f *Facts) { f.Session.Filters[0].Filter = "$share/g/x/#" }, NothingMissing, ""},
 	} {
 		f := connected("x/#", 1)
@@ -170,6 +215,12 @@ func TestNearest(t *testing.T) {
 		{"/a", "a", "/a", OtherSlash, "filter begins"},
 		{"a", "a/", "a", OtherSlash, "topic ends"},
 		{"a/1/x", "a/2/x", "a/1/x", NoSubscription, "level 2"},
+		{"site/a/b", "a/b", "site/a/b", OtherDepth, `topic lacks "site"`},
+		{"a/c", "a/b/c", "a/c", OtherDepth, `filter lacks "b"`},
+		// Clients choose these texts, and a terminal shows them.
+		{"\x1b[2J", "\x1b[2J/b", "\x1b[2J", OtherDepth, `"\x1b[2J/#"`},
+		{"+/x", "$\x1b[2J/x", "+/x", DollarTopic, `"$\x1b[2J/#"`},
+		{"$share/\x1b[2J/x", "\x1b[2J/x", "$share/\x1b[2J/x", OtherSpelling, `"$share/NAME/\x1b[2J/x"`},
 		{"a/1/x a/2/X", "a/2/x", "a/2/X", OtherCase, `"X"`},
 	} {
 		var list []cluster.Subscription
@@ -184,6 +235,85 @@ func TestNearest(t *testing.T) {
 			t.Errorf("%s for %s: %+v; want %s because of %s, with %s", tc.filters, tc.topic, m, tc.filter, tc.reason, tc.fact)
 		}
 	}
+}
+
+// TestDifference: which topics a publisher may have written by mistake, and which are topics of their own.
+func TestDifference(t *testing.T) {
+	t.Parallel()
+	for other, want := range map[string]Reason{
+		"line1/pumpA/temp": "", "line2/pumpA/temp": "", "line1/pumpB/temp": "", "line11/pumpA/temp": "", "line1/pumpA/rpm": "", "line1": "", "/": "",
+		"LINE1/pumpa/temp": OtherCase, "line1//pumpA/temp": OtherSlash, "'line1/pumpA/temp'": OtherSpelling, "line1/pumpA/temp\r": OtherSpelling,
+		"\ufeffline1/pumpA/temp": OtherSpelling, `line1\pumpA\temp`: OtherSpelling, "/Line1/pump A/temp": OtherSpelling, "line1/pumpA/tmp": OtherSpelling,
+		"line1/pumpA/tamp": OtherSpelling, "site/line1/pumpA/temp": OtherDepth, "line1/temp": OtherDepth, "line1/a/b/pumpA/temp": OtherDepth,
+	} {
+		var got Reason
+		if d := newMeant("line1/pumpA/temp").findDifference(other); d != nil {
+			got = d.reason
+		}
+		if got != want {
+			t.Errorf("%q: %q, want %q", other, got, want)
+		}
+	}
+}
+
+// TestLongTopicIsPreparedOnce: a comparison with a long topic allocates no more than one with a short topic.
+func TestLongTopicIsPreparedOnce(t *testing.T) {
+	allocations := func(name string) float64 {
+		like := Resemblance(name)
+		return testing.AllocsPerRun(100, func() { like("fleet/7/state") })
+	}
+	if long, short := allocations("fleet/7/"+strings.Repeat("A b", 20_000)), allocations("fleet/7/voltage"); long > short {
+		t.Errorf("%v allocations for a long topic, %v for a short one", long, short)
+	}
+}
+
+// TestConnectorVerdict has the states of a connector that are hard to bring about in a cluster.
+func TestConnectorVerdict(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		want   Reason
+		fact   string
+		change func(*Facts, *connector.Status)
+	}{
+		{NothingMissing, "probably written", func(*Facts, *connector.Status) {}},
+		{ConnectorWaiting, "upgrade all nodes", func(f *Facts, s *connector.Status) {
+			f.Session, s.State, s.Reason = nil, connector.Waiting, "upgrade all nodes"
+		}},
+		{NoLeader, "shard-1", func(f *Facts, _ *connector.Status) {
+			f.Connector.Status, f.Connector.Unreadable = nil, "shard-1 has no leader"
+		}},
+		{ConnectorUndefined, "Node b", func(_ *Facts, s *connector.Status) { s.State = connector.Stalled }},
+		{NoSubscription, "Node a has another definition", func(f *Facts, s *connector.Status) { f.Topic, s.DiffersOn = "other", []string{"a"} }},
+		{Backlog, "probably among the 90000", func(f *Facts, s *connector.Status) {
+			f.Nodes[1].Paths.Waiting.Partly, s.Queued = true, 90_000
+		}},
+		{SetAside, "None of the first 8000", func(f *Facts, s *connector.Status) { f.Connector.Examined, s.SetAside = 8000, 9000 }},
+		{TargetLost, "position", func(_ *Facts, s *connector.Status) { s.Alarm = "its position has fallen" }},
+		{Unknown, "at node d", func(f *Facts, _ *connector.Status) { f.Silent = []string{"d"} }},
+	} {
+		f := connected("x/#", 1)
+		f.Nodes[0].Subscriber, f.Connector = nil, &Connector{Name: "db", Status: &connector.Status{Name: "db", State: connector.Running, Node: "b"}}
+		tc.change(f, f.Connector.Status)
+		if x := Explain(f); x.Reason != tc.want || !strings.Contains(x.Verdict, tc.fact) || x.Todo == "" {
+			t.Errorf("%s: %s %s; want %s with %q", x.Reason, x.Verdict, x.Todo, tc.want, tc.fact)
+		}
+	}
+}
+
+// FuzzSimilarTopics: clients choose topics and filters, also invalid ones.
+func FuzzSimilarTopics(f *testing.F) {
+	for _, other := range []string{"a/B", "/", " ", "*", "a/b#", "$share/g/ ", "\xff"} {
+		f.Add("a/b", other)
+	}
+	f.Fuzz(func(t *testing.T, name, other string) {
+		if topic.ValidateName(name) != nil {
+			return
+		}
+		if _, ok := Resemblance(name)(other); ok && name == other {
+			t.Error("a topic differs from itself")
+		}
+		findNearMiss([]cluster.Subscription{{Filter: other}}, name)
+	})
 }
 
 // TestSteps: each part of the way says its facts, and events of several nodes are in order.

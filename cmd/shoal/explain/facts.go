@@ -29,11 +29,18 @@ type Facts struct {
 	// Rules are the client's access rules. If it is not connected, they are the rules of its last
 	// user.
 	Rules Rules
+	// Denials are the rules behind events of the kind Deny, as far as they are known.
+	Denials []Denial
 	// Bans are the operators' bans that apply to the client.
 	Bans []Ban
 	// Nodes are the answers of the nodes, and Silent the names of those that did not answer.
 	Nodes  []Node
 	Silent []string
+	// Publishers are the latest events of the connections of clients that may publish to the topic. A
+	// client that is connected has one of the kind Connect. It is nil if the nodes could not be asked.
+	Publishers []event.Event
+	// Connector is nil unless Client is the name of a connector's session.
+	Connector *Connector
 }
 
 // Rules are the access rules for a client and a topic.
@@ -47,6 +54,9 @@ type Rules struct {
 	Receive, Publish *access.Decision
 }
 
+// Denial names the rule that forbids a client to publish or subscribe to a topic.
+type Denial struct{ Client, Topic, By string }
+
 // Node is what only one node knows.
 type Node struct {
 	Node string
@@ -59,6 +69,15 @@ type Node struct {
 	Bans []Ban
 	// Waits say when the node's publishers waited for the client, or for a subscriber that delays the topic now.
 	Waits []broker.Wait
+	// Published has the latest messages of the topic and of those that resemble it. It also has refused
+	// messages of the latter. It is empty for a node of an older release.
+	Published event.Published
+	// Declared are the client's subscriptions that match the topic, and the Wills that have the topic.
+	Declared []event.Event
+	// Refused are the latest connections of other clients that the node has refused.
+	Refused []event.Event
+	// SimilarClient is a client that has subscribed to the topic, and whose name resembles the one in question.
+	SimilarClient string
 }
 
 // Ban is a ban that has not ended.
@@ -82,6 +101,10 @@ type facts struct {
 	// filter matches the topic in question. Both are in order, the latest last.
 	clientEvents, topicEvents []event.Event
 	bans                      []Ban
+	// deniedFilters are the client's refused subscriptions that do not match the topic.
+	deniedFilters []event.Event
+	published     published
+	subscribed    subscribed
 }
 
 // eventWindow is how far from Facts.At an event may be to explain what happened then.
@@ -116,13 +139,27 @@ func newFacts(in *Facts) *facts {
 				f.clientEvents = append(f.clientEvents, e)
 			} else if matches(e.Topic, f.Topic) {
 				f.topicEvents = append(f.topicEvents, e)
+			} else if e.Client == f.Client && isSubscription(&e) {
+				f.deniedFilters = append(f.deniedFilters, e)
 			}
 		}
 	}
-	for _, events := range [][]event.Event{f.clientEvents, f.topicEvents} {
-		slices.SortStableFunc(events, func(a, b event.Event) int { return a.Time.Compare(b.Time) })
+	for _, events := range [][]event.Event{f.clientEvents, f.topicEvents, f.deniedFilters} {
+		slices.SortStableFunc(events, byTime)
 	}
+	f.published = newPublished(in)
+	f.subscribed = newSubscribed(f)
 	return f
+}
+
+func byTime(a, b event.Event) int { return a.Time.Compare(b.Time) }
+
+// isRecent reports whether something happened within d before the time in question, or later.
+func (f *facts) isRecent(t time.Time, d time.Duration) bool {
+	if f.At.IsZero() {
+		return f.Now.Sub(t) < d
+	}
+	return f.At.Sub(t) < d
 }
 
 // matches reports whether the filter of a subscription, or a Topic Name, matches a topic.

@@ -24,13 +24,24 @@ var mistakes = []struct {
 	{OtherCase, explainCase},
 	{OtherSlash, explainSlash},
 	{DollarTopic, explainDollarTopic},
+	{OtherSpelling, explainSpelling},
+	{OtherSpelling, explainForeignWildcard},
+	{OtherSpelling, explainPlaceholder},
+	{OtherSpelling, explainList},
+	{OtherSpelling, explainForeignPrefix},
 	{OtherDepth, explainDeeperTopic},
 	{OtherDepth, explainShallowerTopic},
 	{NoSubscription, explainDifferentLevel},
+	{OtherDepth, explainInnerLevel},
 }
 
 // findNearMiss returns the subscription that comes nearest to matching a topic, nil if none is near.
 func findNearMiss(subscriptions []cluster.Subscription, name string) *nearMiss {
+	for _, s := range subscriptions {
+		if share, filter, shared, err := topic.ParseShare(s.Filter); shared && err == nil && topic.MatchOne(share+"/"+filter, name) {
+			return &nearMiss{s.Filter, OtherSpelling, fmt.Sprintf("the level after $share is the Share Name, and no part of the filter; %q matches", "$share/NAME/"+share+"/"+filter)}
+		}
+	}
 	for _, m := range mistakes {
 		for _, s := range subscriptions {
 			_, filter, _, err := topic.ParseShare(s.Filter)
@@ -79,7 +90,68 @@ func explainDollarTopic(filter, name string) string {
 		return ""
 	}
 	first, _, _ := strings.Cut(name, "/")
-	return fmt.Sprintf("a filter that begins with a wildcard matches no topics that begin with $; subscribe to \"%s/#\"", first)
+	return fmt.Sprintf("a filter that begins with a wildcard matches no topics that begin with $; subscribe to %q", first+"/#")
+}
+
+// explainForeignWildcard finds the wildcards of shells and other brokers.
+func explainForeignWildcard(filter, name string) string {
+	i := strings.IndexAny(filter, "*>?%")
+	if i < 0 || !topic.MatchOne(filter[:strings.LastIndexByte(filter[:i], '/')+1]+"#", name) {
+		return ""
+	}
+	return fmt.Sprintf("%c is no wildcard in MQTT: + stands for one whole level, and # for all further levels", filter[i])
+}
+
+// explainPlaceholder finds levels such as {id} and ${id}, which a program was meant to replace.
+func explainPlaceholder(filter, name string) string {
+	levels, found := strings.Split(filter, "/"), ""
+	for i, level := range levels {
+		if strings.ContainsAny(level, "{<") || i > 0 && strings.HasPrefix(level, "$") {
+			levels[i], found = "+", level
+		}
+	}
+	if found == "" || !topic.MatchOne(strings.Join(levels, "/"), name) {
+		return ""
+	}
+	return fmt.Sprintf("%q looks like a placeholder that was not replaced; + stands for any level", found)
+}
+
+func explainList(filter, name string) string {
+	for part := range strings.FieldsFuncSeq(filter, func(r rune) bool { return strings.ContainsRune(",;| []'\"", r) }) {
+		if part != filter && topic.MatchOne(part, name) {
+			return "the filter looks like a list, but each filter needs a subscription of its own"
+		}
+	}
+	return ""
+}
+
+// explainForeignPrefix finds prefixes such as $queue, which have a meaning in other brokers.
+func explainForeignPrefix(filter, name string) string {
+	prefix, rest, _ := strings.Cut(filter, "/")
+	if filter[0] != '$' || rest == "" || !topic.MatchOne(rest, name) {
+		return ""
+	}
+	return fmt.Sprintf("%q has no special meaning in a filter; only $share/NAME/ has", prefix)
+}
+
+// explainInnerLevel finds levels that only the filter or only the topic has, at its beginning or in its middle.
+func explainInnerLevel(filter, name string) string {
+	switch want, have := trimCommon(strings.Split(filter, "/"), strings.Split(name, "/")); {
+	case len(want) == 0 && len(have) > 0:
+		return fmt.Sprintf("the filter lacks %q", strings.Join(have, "/"))
+	case len(have) == 0 && len(want) > 0:
+		return fmt.Sprintf("the topic lacks %q", strings.Join(want, "/"))
+	}
+	return ""
+}
+
+func explainSpelling(filter, name string) string {
+	for _, s := range spellings {
+		if f, n := s.plain(filter), s.plain(name); f != "" && n != "" && topic.MatchOne(f, n) {
+			return s.why
+		}
+	}
+	return ""
 }
 
 func explainDeeperTopic(filter, name string) string {
@@ -89,7 +161,7 @@ func explainDeeperTopic(filter, name string) string {
 	if last := filter[strings.LastIndexByte(filter, '/')+1:]; last == "+" {
 		return fmt.Sprintf("+ stands for exactly one level, and the topic has more levels there; %q matches all of them", strings.TrimSuffix(filter, "+")+"#")
 	}
-	return fmt.Sprintf("the topic has more levels than the filter; \"%s/#\" matches all of them", filter)
+	return fmt.Sprintf("the topic has more levels than the filter; %q matches all of them", filter+"/#")
 }
 
 func explainShallowerTopic(filter, name string) string {

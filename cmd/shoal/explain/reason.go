@@ -18,7 +18,7 @@ const (
 	ConnectDenied  Reason = "connect_denied" // the rules do not let the client connect
 	OverQuota      Reason = "over_quota"     // a limit of the client's user or listener
 	Refused        Reason = "refused"        // the connection, for another reason
-	NotThere       Reason = "not_there"      // it connected later than the time in question
+	NotThere       Reason = "not_there"      // its transient session began after the message
 
 	// It has no subscription that matches.
 
@@ -29,6 +29,16 @@ const (
 	DollarTopic        Reason = "dollar_topic" // # and + do not match $
 	Unsubscribed       Reason = "unsubscribed" // it had one
 	SubscriptionDenied Reason = "subscription_denied"
+	OtherSpelling      Reason = "other_spelling"   // a space, another separator or wildcard, or a typing mistake
+	NotResubscribed    Reason = "not_resubscribed" // its subscription ended with an earlier session
+	SubscribedLater    Reason = "subscribed_later" // than the message was published
+
+	// No message of the topic came. The publisher's topic may also differ as a subscription does.
+
+	NotPublished     Reason = "not_published"
+	PublisherRefused Reason = "publisher_refused" // it cannot connect
+	PublisherGone    Reason = "publisher_gone"    // its connection has failed
+	WillNotDue       Reason = "will_not_due"      // the topic is that of a Will which was not to be published
 
 	// Rules and routes.
 
@@ -63,4 +73,18 @@ const (
 	NoLocal         Reason = "no_local"         // the client does not get its own messages
 	LowerQoS        Reason = "lower_qos"        // the subscription has QoS 0
 	NothingMissing  Reason = "nothing_missing"
+
+	// Unknown: no cause was found, but nothing shows that a message was delivered.
+	Unknown Reason = "unknown"
+
+	// Only for connectors.
+
+	NoConnector        Reason = "no_connector"
+	ConnectorPaused    Reason = "connector_paused"
+	ConnectorWaiting   Reason = "connector_waiting"   // for an upgrade or a leader
+	ConnectorUndefined Reason = "connector_undefined" // no node has its definition, or not the one that must run it
+	TargetAway         Reason = "target_away"         // or it refuses
+	TargetLost         Reason = "target_lost"         // it has lost what it had committed
+	Backlog            Reason = "backlog"
+	SetAside           Reason = "set_aside" // the target has rejected the message
 )

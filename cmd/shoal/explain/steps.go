@@ -16,6 +16,7 @@ var steps = []struct {
 	text  func(*facts) string
 }{
 	{"session", (*facts).sessionText},
+	{"connector", (*facts).connectorText},
 	{"subscriptions", (*facts).subscriptionsText},
 	{"rules", (*facts).rulesText},
 	{"route", (*facts).routeText},
@@ -30,6 +31,8 @@ const neverExpires = 0xFFFFFFFF
 func (f *facts) sessionText() string {
 	var b strings.Builder
 	switch s := f.Session; {
+	case f.Connector != nil:
+		return ""
 	case f.Unreadable != "":
 		return fmt.Sprintf("It is unknown whether client %q has a session: %s.", f.Client, f.Unreadable)
 	case s == nil:
@@ -92,6 +95,10 @@ func (f *facts) subscriptionsText() string {
 	}
 	all := len(f.Session.Filters)
 	if len(f.matching) > 0 {
+		since := ""
+		if f.subscribed.known && f.Connector == nil {
+			since = fmt.Sprintf(" It subscribed %s.", f.ago(f.subscribed.after))
+		}
 		list := make([]string, len(f.matching))
 		for i := range f.matching {
 			list[i] = subscriptionText(&f.matching[i])
@@ -103,7 +110,7 @@ func (f *facts) subscriptionsText() string {
 		case len(list) == 1:
 			which += "es"
 		}
-		return fmt.Sprintf("%s: %s.", which, strings.Join(list, "; "))
+		return fmt.Sprintf("%s: %s.%s", which, strings.Join(list, "; "), since)
 	}
 	if all == 0 {
 		return "It has no subscriptions."
@@ -141,6 +148,8 @@ func subscriptionText(s *cluster.Subscription) string {
 func (f *facts) rulesText() string {
 	r := f.Rules.Receive
 	switch {
+	case f.Connector != nil:
+		return ""
 	case !f.Rules.Known:
 		return "The client is not connected, and no node remembers enough of it to say which access rules apply."
 	case r == nil:
@@ -264,9 +273,9 @@ var overflowTexts = map[string]string{
 	"block":       "publishers wait",
 }
 
-// publishersText says when publishers had to wait, and for whom.
+// publishersText says what was published, and when publishers had to wait, and for whom.
 func (f *facts) publishersText() string {
-	var sentences []string
+	sentences := []string{f.publishedText() + f.silenceText()}
 	for i := range f.Nodes {
 		for _, w := range f.Nodes[i].Waits {
 			why := "the cluster could not deliver to it as fast as they published"
@@ -282,6 +291,9 @@ func (f *facts) publishersText() string {
 
 func (f *facts) retainedText() string {
 	r := f.Retained
+	if f.Connector != nil {
+		return ""
+	}
 	if r == nil {
 		return "The topic has no retained message."
 	}
@@ -312,7 +324,7 @@ func (f *facts) messages() []Message {
 	}
 	for _, e := range slices.Backward(f.topicEvents) {
 		fate, known := fates[e.Kind]
-		if !known || e.Client != f.Client && (e.Kind != event.Deny || isSubscription(&e)) || len(list) >= maxMessages {
+		if !known || e.Client != f.Client && !IsDeniedMessage(&e) || e.Kind == event.Ack && e.Code != 0 || len(list) >= maxMessages {
 			continue
 		}
 		at := e.Time.Truncate(time.Millisecond)

@@ -69,6 +69,9 @@ func ruleText(rule string) string {
 	if rule == "" {
 		return "no rule allows it"
 	}
+	if strings.Contains(rule, ", rule ") { // one of the cluster's rules
+		return rule
+	}
 	return "rule " + rule
 }
 

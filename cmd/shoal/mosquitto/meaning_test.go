@@ -126,7 +126,7 @@ func TestBlockers(t *testing.T) {
 		{"listener 1", "nobody can connect", ""},
 		{"allow_anonymous false", "nobody can connect", ""},
 		// These let nobody do more.
-		{two + "connection a\naddress b\ntopic # both", ":4: connection: ", "1 2"},
+		{two + "connection a\naddress b\ntopic # both\nbridge_psk 00", ":4: connection: ", "1 2"},
 		{two + "queue_qos0_messages true", ":4: queue_qos0_messages: ", "1 2"},
 		{two + "acl_file /absent", "trusts every user name", "1 2"},
 	} {

@@ -43,6 +43,7 @@ type conversion struct {
 	security    security
 	secured     *setting // the first security setting
 	loaded      []*plugin
+	bridges     []*connection
 	limits      limits
 	logRank     int     // 1 for the first of logLevels and so on; 0 if there is no log_type
 	remarks     remarks // about settings that hold for all listeners
@@ -55,8 +56,8 @@ type scope struct {
 	current *listener
 	// afterPort means that a port or bind_address line stands below the line of current.
 	afterPort bool
-	inBridge  bool
-	plugin    *plugin // nil for none
+	bridge    *connection // nil for none
+	plugin    *plugin     // nil for none
 }
 
 func newConversion(path string) *conversion {
@@ -83,6 +84,7 @@ func (c *conversion) finish() (*Result, error) {
 	c.convertListeners(all)
 	c.reportUnusedPlugins()
 	c.convertLimits()
+	c.convertBridges()
 	if c.logRank > 0 {
 		c.set("log-level", logLevels[c.logRank-1].level)
 	}

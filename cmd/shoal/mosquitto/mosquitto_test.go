@@ -24,11 +24,11 @@ var files = map[string]struct {
 	blockers int
 	problem  string
 }{
-	"bridge":      {blockers: 3},
+	"bridge":      {blockers: 2},
 	"debian":      {},
 	"devices":     {blockers: 1},
 	"docker":      {},
-	"dynamic":     {1, noListener},
+	"dynamic":     {},
 	"letsencrypt": {},
 	"local":       {},
 	"old":         {2, noListener},

@@ -14,11 +14,13 @@ type plugin struct {
 	isUsed           bool   // a plugin_use line names this plugin
 	file             string // without directory and extension
 	passwords, rules string
+	users            string // the file of dynamic security
 }
 
 const (
 	passwordPlugin = "mosquitto_password_file"
 	rulesPlugin    = "mosquitto_acl_file"
+	dynamicPlugin  = "mosquitto_dynamic_security"
 )
 
 // difference returns what its listeners lose without the plugin, "" for nothing. A plugin that is
@@ -26,7 +28,7 @@ const (
 func (p *plugin) difference() (severity, string) {
 	const instead = "Give them password-file, or authentication with certificates, tokens or an HTTP back end, and access rules (docs/security.md)"
 	switch {
-	case p.passwords != "" || p.rules != "":
+	case p.passwords != "" || p.rules != "" || p.users != "":
 		return note, ""
 	case p.file == passwordPlugin || p.file == rulesPlugin:
 		return closing, fmt.Sprintf("its listeners are closed, because plugin_opt_%s is missing", strings.TrimPrefix(p.file, "mosquitto_"))
@@ -34,8 +36,8 @@ func (p *plugin) difference() (severity, string) {
 		return note, "not needed: what Shoal has acknowledged is on disk. " + insteadOfDatabase
 	case p.file == "mosquitto_sparkplug_aware":
 		return blocker, "Shoal carries Sparkplug messages, but does not publish births again below $sparkplug/certificates"
-	case p.file == "mosquitto_dynamic_security":
-		return closing, "its listeners are closed, because the users and roles of dynamic security are not converted. " + instead
+	case p.file == dynamicPlugin:
+		return closing, "its listeners are closed, because plugin_opt_config_file is missing"
 	}
 	return closing, fmt.Sprintf("its listeners are closed, because Shoal loads no plugins, and %s may decide who connects and does what. %s", p.file, instead)
 }
@@ -104,6 +106,8 @@ func pluginOption(c *conversion, s *setting, option string) error {
 		return c.replaceFile(&p.passwords, s)
 	case p.file == rulesPlugin && option == "acl_file":
 		return c.replaceFile(&p.rules, s)
+	case p.file == dynamicPlugin && option == "config_file":
+		return c.replaceFile(&p.users, s)
 	}
 	return err
 }

@@ -239,10 +239,10 @@ func (c *conversion) apply(s *setting) error {
 		}
 	}
 	if slices.Contains(bridgeKeys, s.key) {
-		if !c.inBridge {
+		if c.bridge == nil {
 			return s.errorf("belongs to a bridge, but there is no connection line above it")
 		}
-		return nil
+		return c.applyToBridge(c.bridge, s)
 	}
 	f, ok := settings[s.key]
 	if !ok {

@@ -90,6 +90,7 @@ func (c *conversion) convertSecurity(l *listener, item *config.Listener) {
 	} else {
 		item.PasswordFile = l.firstFile(passwords)
 	}
+	c.convertDynamicSecurity(l, item)
 
 	switch {
 	case l.usernameAsID:

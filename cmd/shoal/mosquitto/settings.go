@@ -225,13 +225,3 @@ func logType(c *conversion, s *setting) error {
 func logDestination(c *conversion, s *setting) error {
 	return remarkUnless(&c.remarks, s, "stderr stdout", note, insteadOfLogs)
 }
-
-// addBridge begins a bridge. The lines below it are skipped.
-func addBridge(c *conversion, s *setting) error {
-	c.inBridge = true
-	words, err := s.words()
-	if err == nil {
-		c.report(blocker, s, "the bridge %s is not converted. Let a Mosquitto connect both brokers (docs/migration.md#bridges)", words[0])
-	}
-	return err
-}

@@ -176,6 +176,9 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 		if resp.StatusCode == http.StatusBadRequest {
 			return nil, cli.Usage(errors.New(a.inFlagTerms(problemDetail(text))))
 		}
+		if detail := problemDetail(text); strings.HasPrefix(detail, "the API has no ") || detail == "404 page not found" {
+			return nil, fmt.Errorf("%s: the node at %s is older than this command: upgrade it (%s)", what, addr, detail)
+		}
 		return nil, errors.New(problemDetail(text))
 	default:
 		err := fmt.Errorf("%s: %s answers %s: %s", what, addr, resp.Status, problemDetail(text))
@@ -273,7 +276,7 @@ func apiCommand[T any](use, short string, ask func(*api, context.Context) (T, er
 
 // Commands returns the commands of this package.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{clusterCommand(), clientCommand(), sessionCommand(), subscriptionCommand(), retainedCommand(), banCommand(), connectorCommand(), explainCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), fencingAgentCommand()}
+	return []*cobra.Command{clusterCommand(), clientCommand(), sessionCommand(), subscriptionCommand(), retainedCommand(), banCommand(), ruleCommand(), connectorCommand(), explainCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), fencingAgentCommand()}
 }
 
 // downNodes returns the nodes that are not up. The answers of the other nodes lack what only these

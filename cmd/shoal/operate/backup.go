@@ -27,8 +27,9 @@ func backupCommand() *cobra.Command {
 The cluster serves its clients meanwhile. The backup has the durable sessions with
 their subscriptions and queues, retained messages, Wills, and the state of QoS 2
 exchanges. It has every message that was acknowledged before the command began.
-Messages that are published later may be missing. It has no bans, and no
-configuration, users or keys: keep copies of those files yourself.
+Messages that are published later may be missing. It has the cluster's users with
+their hashes, and its rules. It has no bans, and no configuration, password files
+or keys: keep copies of those files yourself.
 
 FILE appears when the backup is complete. If it is the backup of another cluster, that
 one is kept as FILE.ID, with the id of its cluster. With - the backup goes to the
@@ -81,10 +82,12 @@ The cluster may have another number of nodes and shards than the one of the back
 It must have no sessions: start the nodes with empty data directories, and keep
 clients away. While the backup is being loaded, the cluster refuses clients by
 itself. The command first reads the whole file and changes nothing if it is damaged.
-If it is interrupted, run it again with the same file.
+If it is interrupted, run it again with the same file. The backup's users and rules
+replace those of the same names.
 
 What clients notice:
 - What happened after the backup is forgotten: messages, subscriptions, sessions.
+  Users that were removed or disabled since then can log in again.
 - Messages that subscribers have acknowledged since the backup come again, also with
   QoS 2. A QoS 2 message comes once if its PUBREC was stored before the backup.
 - A publisher that repeats a QoS 2 message which got its PUBREC before the backup
@@ -114,7 +117,14 @@ What clients notice:
 		if _, _, err := look(cmd.Context()); err != nil {
 			return err
 		}
-		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.loadPart, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
+		status, err := a.status(cmd.Context())
+		if err != nil {
+			return err
+		}
+		if err := c.CheckVersion(status.Version); err != nil {
+			return err
+		}
+		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.loadPart, LoadUsers: a.loadUsers, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
 		if slots.WallMs != 0 {
 			r.Now = time.UnixMilli(slots.WallMs)
 		}
@@ -162,7 +172,16 @@ const (
 	minLoadBytesPerSecond = 1 << 20
 )
 
-// loadPart loads a part of a backup. It tries again if the node does not answer.
+// loadUsers loads some of the users and rules of a backup.
+func (a *api) loadUsers(ctx context.Context, part *shoalpb.BackupUsers) error {
+	data, err := part.MarshalVT()
+	if err == nil {
+		_, err = a.load(ctx, admin.Restore{Users: data})
+	}
+	return err
+}
+
+// loadPart loads a part of a backup into a shard.
 func (a *api) loadPart(ctx context.Context, shard uint32, part *shoalpb.Load) (*shoalpb.LoadReply, error) {
 	body := admin.Restore{Shard: shard}
 	if part != nil {
@@ -171,6 +190,11 @@ func (a *api) loadPart(ctx context.Context, shard uint32, part *shoalpb.Load) (*
 			return nil, err
 		}
 	}
+	return a.load(ctx, body)
+}
+
+// load sends a part of a backup. It tries again if the node does not answer.
+func (a *api) load(ctx context.Context, body admin.Restore) (*shoalpb.LoadReply, error) {
 	for try := 1; ; try++ {
 		var r admin.Restored
 		limited, cancel := context.WithTimeout(ctx, requestTimeout+time.Duration(len(body.Part)/minLoadBytesPerSecond)*time.Second)
@@ -204,6 +228,8 @@ type backupSummary struct {
 	Retained      uint64    `json:"retained"`
 	Wills         uint64    `json:"wills"`
 	Exchanges     uint64    `json:"qos2_exchanges"`
+	Users         uint64    `json:"users,omitempty"`
+	Rules         uint64    `json:"rules,omitempty"`
 	// Again lists the shards that are in the file more than once, because a node was lost while it sent.
 	Again []uint32 `json:"again,omitempty"`
 }
@@ -212,7 +238,7 @@ func summarizeBackup(c *backup.Contents) backupSummary {
 	x := backupSummary{
 		ID: c.Head.Id, ClusterID: c.Head.ClusterId, Build: c.Head.Build, Taken: time.UnixMilli(c.Head.AtMs).UTC(), Bytes: c.Bytes, Shards: len(c.Shards),
 		Sessions: c.Counts.Sessions, Subscriptions: c.Counts.Subscriptions, Queued: c.Counts.Queued, Retained: c.Counts.Retained,
-		Wills: c.Counts.Wills, Exchanges: c.Counts.Exchanges,
+		Wills: c.Counts.Wills, Exchanges: c.Counts.Exchanges, Users: c.Counts.Users, Rules: c.Counts.Rules,
 	}
 	for _, s := range c.Shards {
 		if s.Again > 0 {
@@ -229,6 +255,9 @@ func writeBackupSummary(out io.Writer, c *backup.Contents) error {
 		x.ID, x.Taken.Format(time.RFC3339), orDash(x.Build), orDash(x.ClusterID), x.Shards, x.Bytes)
 	fmt.Fprintf(w, "sessions\t%d\nsubscriptions\t%d\nqueued messages\t%d\nretained messages\t%d\nWills\t%d\nQoS 2 exchanges\t%d\n",
 		x.Sessions, x.Subscriptions, x.Queued, x.Retained, x.Wills, x.Exchanges)
+	if x.Users+x.Rules > 0 {
+		fmt.Fprintf(w, "users\t%d\nrules\t%d\n", x.Users, x.Rules)
+	}
 	if len(x.Again) > 0 {
 		fmt.Fprintf(w, "begun again\tshards %v: a node failed during the transfer\n", x.Again)
 	}

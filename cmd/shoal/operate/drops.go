@@ -53,6 +53,7 @@ var dropReasonTexts = map[string]map[string]string{
 		"no_member":         "The shared subscription had no clients left",
 		"memory":            "The node was short of memory, and the client read slowly",
 		"not_authorized":    "The access rules forbid the message to the client",
+		"user_unconfirmed":  "The client's user had lost its access, or the node could not confirm it (QoS 0)",
 	},
 	"shard": {
 		"dropped_oldest":       "The queue was full, and the oldest message made room",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -23,21 +24,29 @@ func explainCommand() *cobra.Command {
 		Long: `Explain why a client got no messages of a topic, and what to do about it.
 
 The command asks all nodes of the cluster. It looks at the client's session, its
-subscriptions, the access rules, the way between the nodes, the queue, and the
-messages that were lost lately. Each node remembers only the latest events, and
-forgets them when it restarts.`,
+subscriptions, the access rules, the way between the nodes, the queue, what was
+published and by whom, and the messages that were lost lately. Each node remembers
+only the latest events, and forgets them when it restarts.
+
+With --connector instead of --client, it explains why the messages of a topic are
+not in a connector's target.`,
 		Example: `  shoal explain --client plc-7 --topic line/4/state
-  shoal explain --client plc-7 --topic line/4/state --at 02:15`,
+  shoal explain --client plc-7 --topic line/4/state --at 02:15
+  shoal explain --connector history --topic line/4/state`,
 	}
 	a := apiFlags(cmd)
 	output := cli.OutputFlag(cmd, "text")
-	var client, topic, at string
+	var client, connector, topic, at string
 	cmd.Flags().StringVar(&client, "client", "", "Client Identifier of the client that misses messages")
+	cmd.Flags().StringVar(&connector, "connector", "", "name of the connector whose target misses messages")
 	cmd.Flags().StringVar(&topic, "topic", "", "topic of these messages, without wildcards")
 	cmd.Flags().StringVar(&at, "at", "", "look only 10 minutes around this time: 02:15, 2026-12-21T02:15:00Z, or 3h for three hours ago")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if client == "" || topic == "" {
-			return cli.Usage(errors.New("want both --client and --topic"))
+		if (client == "") == (connector == "") || topic == "" {
+			return cli.Usage(errors.New("want both --client and --topic, or both --connector and --topic"))
+		}
+		if connector != "" {
+			client = session.ConnectorPrefix + strings.TrimPrefix(connector, session.ConnectorPrefix)
 		}
 		q := url.Values{"client": {client}, "topic": {topic}}
 		if at != "" {

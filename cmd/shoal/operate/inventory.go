@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -23,7 +24,7 @@ import (
 
 func clientCommand() *cobra.Command {
 	return commandGroup("client", "List connected clients, end connections and ban clients",
-		listCommand[cluster.Session]{kind: "clients", short: "List the clients that are connected, on any node", write: writeClients, flags: sessionSelectors}.command(),
+		listCommand[cluster.Session]{kind: "clients", short: "List the clients that are connected, on any node", write: writeClients, orders: sessionOrders, flags: sessionSelectors}.command(),
 		clientEndedCommand(),
 		deleteCommand("kick [CLIENT]", "clients", "End the connection of a client",
 			`End the connection of a client, on whichever node it is.
@@ -36,7 +37,7 @@ connect again at once.`, "kicked"),
 func sessionCommand() *cobra.Command {
 	return commandGroup("session", "List, show and delete sessions",
 		listCommand[cluster.Session]{
-			kind: "sessions", short: "List sessions, with the size of their queues", write: writeSessions,
+			kind: "sessions", short: "List sessions, with the size of their queues", write: writeSessions, orders: sessionOrders,
 			long:  "List sessions, with the size of their queues.\n\nBYTES is what the queued messages take, with their topics and properties.",
 			flags: append(sessionSelectors, selector{"connected", "connected", "true: list only sessions of connected clients; false: only the others"}),
 		}.command(),
@@ -51,7 +52,7 @@ new session.`, "deleted"))
 func subscriptionCommand() *cobra.Command {
 	return commandGroup("subscription", "List subscriptions",
 		listCommand[cluster.Subscription]{
-			kind: "subscriptions", short: "List the subscriptions of one client, or of all", write: writeSubscriptions,
+			kind: "subscriptions", short: "List the subscriptions of one client, or of all", write: writeSubscriptions, orders: subscriptionOrders,
 			arg: selector{"CLIENT", "client", ""}, flags: []selector{byPrefix, {"filter-prefix", "filter_prefix", "list only Topic Filters that begin with this"}},
 		}.command())
 }
@@ -59,9 +60,12 @@ func subscriptionCommand() *cobra.Command {
 func retainedCommand() *cobra.Command {
 	return commandGroup("retained", "List, show and delete retained messages",
 		listCommand[cluster.Register]{
-			kind: "retained", short: "List retained messages, without their content", write: writeRetained, arg: selector{"FILTER", "filter", ""},
-			long:  "List retained messages, without their content.\n\nBYTES IN ALL is what a message takes: its topic, its properties and its content.",
-			flags: []selector{{"older-than", "older_than", "list only messages that are older than this, such as 24h"}},
+			kind: "retained", short: "List retained messages, without their content", write: writeRetained, orders: retainedOrders, arg: selector{"FILTER", "filter", ""},
+			long: "List retained messages, without their content.\n\nBYTES IN ALL is what a message takes: its topic, its properties and its content.",
+			flags: []selector{
+				{"older-than", "older_than", "list only messages that are older than this, such as 24h"},
+				{"all", "all", "without FILTER, also list topics that begin with $"},
+			},
 		}.command(),
 		retainedShowCommand(),
 		deleteCommand("delete FILTER", "retained", "Delete the retained messages whose topics match a filter",
@@ -88,6 +92,7 @@ type listCommand[T any] struct {
 	write       func(io.Writer, []T)
 	arg         selector // the argument of the command, "" for none
 	flags       []selector
+	orders      orders[T] // the zero value for a list that keeps the order of the API
 }
 
 // selector is an argument or flag that restricts a list. It sets a parameter of the API.
@@ -117,30 +122,51 @@ func (l listCommand[T]) command() *cobra.Command {
 	output, watch := cli.OutputFlag(cmd, "table"), cli.WatchFlag(cmd)
 	given := make([]string, len(l.flags))
 	for i, f := range l.flags {
+		if f.name == "all" {
+			cmd.Flags().Bool(f.name, false, f.usage)
+			continue
+		}
 		cmd.Flags().StringVar(&given[i], f.name, "", f.usage)
 		if read := selectorReaders[f.name]; read != nil {
 			cli.ReadWith(cmd.Flags(), read, f.name)
 		}
 	}
-	var cursor string
+	var cursor, order string
 	var limit int
+	if l.orders.compare != nil {
+		cmd.Flags().StringVar(&order, "sort", "", "read the whole list, and sort it by one of "+l.orders.names())
+	}
 	cmd.Flags().IntVar(&limit, "limit", 1000, "maximum number of entries to list")
 	cmd.Flags().StringVar(&cursor, "cursor", "", "continue a list: the cursor that the previous list printed")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if limit < 1 {
 			return cli.Usage(fmt.Errorf("--limit %d: want 1 or more", limit))
 		}
+		if err := l.orders.check(order); err != nil {
+			return cli.Usage(err)
+		}
+		toRead := limit
+		if order != "" { // the first entries in that order may be on any page
+			toRead = math.MaxInt
+		}
 		q := url.Values{}
 		for i, f := range l.flags {
 			setParam(q, f.param, given[i])
+		}
+		if isAll, _ := cmd.Flags().GetBool("all"); isAll {
+			q.Set("all", "true")
 		}
 		for _, arg := range args {
 			setParam(q, l.arg.param, arg)
 		}
 		return watch.Run(cmd, func(ctx context.Context, out io.Writer) error {
-			all, err := fetchList[T](ctx, a, l.kind, q, cursor, limit)
+			all, err := fetchList[T](ctx, a, l.kind, q, cursor, toRead)
 			if err != nil {
 				return err
+			}
+			if l.orders.sort(all.Items, order); order != "" && len(all.Items) > limit {
+				fmt.Fprintf(cmd.ErrOrStderr(), "These are the first %d of %d: --limit lists more.\n", limit, len(all.Items))
+				all.Items = all.Items[:limit]
 			}
 			if err := output.Write(out, all, func(out io.Writer) error { return l.print(out, all) }); err != nil || watch.String() == "" {
 				return cmp.Or(err, missingShardsError(all.Missing))
@@ -161,9 +187,15 @@ func fetchList[T any](ctx context.Context, a *api, kind string, q url.Values, cu
 	for first := true; len(all.Items) < limit && (first || all.Next != ""); first = false {
 		setParam(q, "cursor", all.Next)
 		q.Set("limit", strconv.Itoa(min(limit-len(all.Items), admin.MaxLimit)))
-		var page cluster.Page[T]
+		var page struct {
+			cluster.Page[T]
+			Note string `json:"note"`
+		}
 		if err := a.call(ctx, "list "+kind, http.MethodGet, "/api/v1/"+kind+"?"+q.Encode(), nil, &page); err != nil {
 			return all, err
+		}
+		if first {
+			printNote(a.cmd, page.Note)
 		}
 		all.Items, all.Missing, all.Next = append(all.Items, page.Items...), append(all.Missing, page.Missing...), page.Next
 	}
@@ -234,6 +266,7 @@ func (a *api) deleteAll(ctx context.Context, what, kind string, q url.Values) (c
 		if err := a.call(ctx, what, http.MethodDelete, "/api/v1/"+kind+"?"+q.Encode(), nil, &d); err != nil {
 			return count, err
 		}
+		printNote(a.cmd, d.Note)
 		missing = append(missing, d.Missing...)
 		if count += len(d.Items); d.Next == "" {
 			return count, missingShardsError(missing)
@@ -243,9 +276,10 @@ func (a *api) deleteAll(ctx context.Context, what, kind string, q url.Values) (c
 }
 
 func writeClients(w io.Writer, list []cluster.Session) {
-	fmt.Fprintln(w, "CLIENT\tNODE\tSESSION\tQUEUED")
+	fmt.Fprintln(w, "CLIENT\tNODE\tSESSION\tQUEUED\tUSER\tADDRESS")
 	for _, s := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", quoteName(s.Client), s.Node, expiryText(&s), durableFigure(&s, s.Queued))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", quoteName(s.Client), s.Node, expiryText(&s), durableFigure(&s, s.Queued),
+			orDash(quoteName(s.User)), orDash(quoteName(s.Address)))
 	}
 }
 

@@ -67,6 +67,9 @@ func (s *scripted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			panic(http.ErrAbortHandler)
 		}
 		answer = o
+	case r.URL.Path == "/api/v1/differences": // as in older versions
+		http.NotFound(w, r)
+		return
 	default:
 		s.t.Errorf("asked for %s %s", r.Method, r.URL)
 	}

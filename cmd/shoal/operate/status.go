@@ -19,7 +19,7 @@ func clusterCommand() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	cmd.AddCommand(
 		apiCommand("status", "Show the cluster as one node sees it", (*api).status, writeStatus),
-		apiCommand("members", "List the nodes of the cluster and their state", (*api).overview, writeMembers),
+		apiCommand("members", "List the nodes of the cluster and their state", (*api).comparedMembers, writeComparedMembers),
 		shardsCommand(), replicasCommand(),
 		canLoseCommand(), dropsCommand(), drainCommand(), undrainCommand(), removeCommand(), rebalanceCommand(), clusterSecretsCommand(), clusterRecoverCommand(),
 	)

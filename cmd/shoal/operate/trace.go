@@ -155,8 +155,11 @@ func detailsOf(e *event.Event) (list []string) {
 			list = append(list, fmt.Sprintf(format, value))
 		}
 	}
-	if e.Topic != "" {
+	if e.Topic != "" && e.Kind != event.Unsubscribe {
 		add("QoS %s", strconv.Itoa(int(e.QoS)))
+	}
+	if e.Retain {
+		add("%s", "retain")
 	}
 	if e.PacketID != 0 {
 		add("id %s", strconv.Itoa(int(e.PacketID)))

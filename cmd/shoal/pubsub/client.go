@@ -1,5 +1,5 @@
 // Package pubsub contains the commands that speak MQTT: pub and sub, for people, scripts and
-// probes, and bench. Flags and output of pub and sub are those of mosquitto_pub and
+// probes, bench and demo. Flags and output of pub and sub are those of mosquitto_pub and
 // mosquitto_sub; TestLikeMosquitto compares them.
 package pubsub
 
@@ -183,4 +183,6 @@ var adviceFor = map[packet.Code]string{
 }
 
 // Commands returns the commands of this package.
-func Commands() []*cobra.Command { return []*cobra.Command{pubCommand(), subCommand(), benchCommand()} }
+func Commands() []*cobra.Command {
+	return []*cobra.Command{pubCommand(), subCommand(), benchCommand(), demoCommand()}
+}

@@ -17,11 +17,16 @@ type endedQuery struct{ Client string }
 
 var askEnded = newQuestion("ended-connections", (*Node).localEnded)
 
+// isEnd reports whether an event says that a connection has ended or was refused.
+func isEnd(k event.Kind) bool {
+	return k == event.Refuse || k == event.Disconnect || k == event.Takeover
+}
+
 // localEnded returns the latest connections of this node that ended or were refused.
 func (n *Node) localEnded(q endedQuery) []admin.Ended {
 	list := []admin.Ended{}
 	for _, e := range n.Broker.Recent(event.Filter{Client: q.Client}) {
-		if e.Kind != event.Refuse && e.Kind != event.Disconnect && e.Kind != event.Takeover {
+		if !isEnd(e.Kind) {
 			continue
 		}
 		x := admin.Ended{Time: e.Time, Node: e.Node, Client: e.Client, User: e.User, Times: max(e.Count, 1), Why: cmp.Or(e.Reason, string(e.Kind))}

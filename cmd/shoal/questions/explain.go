@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
@@ -48,6 +49,7 @@ func (n *Node) localFacts(q explainQuery) explain.Node {
 			a.Events = append(a.Events, e)
 		}
 	}
+	n.addPublishers(&a, q)
 	ofTopic := n.Broker.WaitsFor(q.Topic)
 	a.Waits = slices.DeleteFunc(n.Broker.Waits(), func(w broker.Wait) bool { return w.Subscriber != q.Client && w.Subscriber != ofTopic })
 	a.Bans = n.localBansOf(q.Client, a.Events)
@@ -79,6 +81,18 @@ func (n *Node) localBansOf(client string, events []event.Event) (bans []explain.
 func (n *Node) Explain(parent context.Context, q admin.Query) (*explain.Explanation, error) {
 	ctx, cancel := context.WithTimeout(parent, explainTimeout)
 	defer cancel()
+	f, err := n.collectFacts(ctx, q)
+	if err == nil && n.isNameOfConnector(ctx, f) {
+		q.Client = session.ConnectorPrefix + q.Client
+		f, err = n.collectFacts(ctx, q)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return explain.Explain(f), nil
+}
+
+func (n *Node) collectFacts(ctx context.Context, q admin.Query) (*explain.Facts, error) {
 	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now(), At: q.At}
 	var o cluster.Overview
 	var err error
@@ -99,15 +113,22 @@ func (n *Node) Explain(parent context.Context, q admin.Query) (*explain.Explanat
 		var facts byNode[explain.Node]
 		facts, err = askDeliveryFacts.all(ctx, n, explainQuery{q.Client, q.Topic})
 		f.Nodes = facts.list()
+		f.Publishers = n.askAboutPublishers(ctx, f)
 	})
+	if session.IsConnector(q.Client) {
+		wg.Go(func() { f.Connector = n.connectorFacts(ctx, q) })
+	}
 	wg.Wait()
 	if err != nil {
 		return nil, err
 	}
 	addShardAndSilentNodes(f, &o)
-	f.Rules = n.rulesOf(f)
-	f.Bans = n.operatorBansOf(f)
-	return explain.Explain(f), nil
+	if f.Connector == nil { // rules and bans do not apply to connectors
+		f.Rules = n.rulesOf(f)
+		f.Bans = n.operatorBansOf(f)
+	}
+	f.Denials = n.denialsOf(ctx, f)
+	return f, nil
 }
 
 // addShardAndSilentNodes adds the shard of the session, and the nodes that did not answer.

@@ -22,10 +22,12 @@ import (
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
 )
 
-// Node is this node: it answers about itself, and asks the others. Its fields do not change.
+// Node is this node: it answers about itself, and asks the others. Its exported fields do not change.
 type Node struct {
 	ID      string
 	Cluster *cluster.Node
@@ -33,15 +35,24 @@ type Node struct {
 	Metrics prometheus.Gatherer
 	// Settings returns the effective configuration.
 	Settings func() map[string]string
+	// CommonSettings returns what should be the same on all nodes.
+	CommonSettings func() agreement.Report
 	// SetLogLevel changes what this node logs.
 	SetLogLevel func(slog.Level)
 	// Rules say what clients may do; nil allows everything.
 	Rules *acl.Set
 	// ListenersHaveRules means that Rules do not hold for all clients.
 	ListenersHaveRules bool
+	// Connectors and Users may be nil.
+	Connectors admin.Connectors
+	Users      admin.Users
 	// Ready returns nil if this node takes clients. Mover moves them to other nodes.
 	Ready func() error
 	Mover *rebalance.Mover
+	// Tap watches the messages that are published at this node.
+	Tap *topics.Tap
+
+	latencies latencyCache
 }
 
 // Refusal converts an error that the request has caused into an admin.Refusal.

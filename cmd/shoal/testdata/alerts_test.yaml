@@ -214,6 +214,24 @@ tests:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalClockWrong"}', value: 1}]}
 
+  # A new password file takes a quarter of an hour to reach all nodes. Later node c misses one, and is sometimes slow to answer.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_setting_differs{instance="a", setting="password-file", node="c", certain="true"}', values: '_x100 1x14 stale _x184 1x109 stale 1x10'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalNodesDisagree"}', value: 1}]}
+
+  # A password is set on node c.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_setting_differs{instance="a", setting="password-file", node="c", certain="false"}', values: '_x300 1x120'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalPasswordHashesDiffer"}', value: 1}]}
+
   # A connector moves. Later its database is away.
   - interval: 1m
     input_series:
