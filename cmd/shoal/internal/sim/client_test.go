@@ -217,11 +217,12 @@ func (c *client) serve(x *conn) {
 // resume repeats what was not answered on the last connection.
 func (c *client) resume(x *conn) {
 	for _, f := range c.flights {
+		mayBeRefused := c.version == packet.V5 && c.w.wasFullSince(f.sent.Add(-grace))
 		if f.sent = time.Now(); f.released {
 			x.send(&packet.Ack{Type: packet.TypePubrel, PacketID: f.p.PacketID})
 			continue
 		}
-		c.w.ledger.with(func() { f.m.via = nil })
+		c.w.ledger.with(func() { f.m.via, f.m.mayBeLate = nil, f.m.mayBeLate || mayBeRefused })
 		again := f.p
 		again.Dup = true
 		x.send(&again)

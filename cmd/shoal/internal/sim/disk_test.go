@@ -33,6 +33,7 @@ type disk struct {
 	paused time.Time     // no flush ends before
 	slow   time.Duration // added to each flush
 	full   int           // how many faults have filled it
+	freed  time.Time     // when the last of them has ended
 
 	flushing bool   // of the log
 	tracking bool   // flushed is kept up to date, which is too expensive to do always

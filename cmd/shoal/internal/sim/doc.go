@@ -11,6 +11,8 @@
 //	machine_test.go   a node's machine and its processes; network_test.go and disk_test.go are its hardware
 //	faults_test.go    what goes wrong; operator_test.go and restore_test.go have what operators do
 //	client_test.go    publishers and subscribers; probes_test.go has clients that test one promise each
+//	connector_test.go a connector, its operator and its checks; target_test.go has the model of its target
+//	users_test.go     users of the cluster that are added, log in at all nodes, and are revoked
 //	ledger_test.go    what was published and who got it: losses, duplicates, order
 //	progress_test.go  when a node has to serve, and when it must not
 //	settled_test.go   what has to hold in the end: replicas and accounts

@@ -201,16 +201,30 @@ func (w *world) pauseDisk(m *machine, span time.Duration) {
 // fullDisk leaves one disk, or all, with less than min-free-bytes.
 func fullDisk(w *world, r *rand.Rand, span time.Duration) bool {
 	some, _ := w.sides(r, pick(r, 1, 1, 2, mostNodes))
-	for _, m := range some {
+	defer w.fill(some)()
+	time.Sleep(span)
+	return true
+}
+
+func (w *world) fill(machines []*machine) (free func()) {
+	for _, m := range machines {
 		m.disk.with(func() { m.disk.full++ })
 	}
-	w.changed("the disks of %v are full", some)
-	time.Sleep(span)
-	for _, m := range some {
-		m.disk.with(func() { m.disk.full-- })
+	w.changed("the disks of %v are full", machines)
+	return func() {
+		for _, m := range machines {
+			m.disk.with(func() { m.disk.full, m.disk.freed = m.disk.full-1, time.Now() })
+		}
+		w.changed("the disks of %v have space again", machines)
 	}
-	w.changed("the disks of %v have space again", some)
-	return true
+}
+
+// wasFullSince reports whether a disk has been full at any time since t.
+func (w *world) wasFullSince(t time.Time) (full bool) {
+	for _, m := range w.machines() {
+		m.disk.with(func() { full = full || m.disk.full > 0 || m.disk.freed.After(t) })
+	}
+	return full
 }
 
 // skewClock makes one wall clock wrong for a while.

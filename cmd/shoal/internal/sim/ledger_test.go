@@ -34,6 +34,9 @@ type message struct {
 	via     *conn     // the connection over which it was sent, nil if there were several
 	owed    time.Time // when it was acknowledged, or the Will became certain; zero if not
 	refused bool
+	// mayBeLate: its publisher has sent it again, and may have missed a refusal for lack of disk space. Later
+	// messages may then have overtaken it (docs/guarantees.md#order).
+	mayBeLate bool
 
 	forbidden string // why it must not arrive, if so
 }
@@ -144,7 +147,7 @@ func (l *ledger) received(r *reader, to *conn, p *packet.Publish) {
 	if p.QoS == packet.QoS0 {
 		s.from, s.to = m.via, to
 	}
-	if r.shared || m.isWill || !r.covers(m) || p.QoS == packet.QoS0 && m.via == nil {
+	if r.shared || m.isWill || m.mayBeLate || !r.covers(m) || p.QoS == packet.QoS0 && m.via == nil {
 		return
 	}
 	if last := r.last[s]; last != nil && last.number > m.number {
@@ -169,7 +172,7 @@ func (r *reader) missing(all []*message) (list []*message) {
 	}
 	for _, m := range all {
 		last := r.last[stream{topic: m.topic}]
-		if !m.owed.IsZero() && r.got[m] == nil && r.covers(m) && (!r.ended || last != nil && last.number > m.number) {
+		if !m.owed.IsZero() && r.got[m] == nil && r.covers(m) && (!r.ended || !m.mayBeLate && last != nil && last.number > m.number) {
 			list = append(list, m)
 		}
 	}

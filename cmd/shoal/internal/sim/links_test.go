@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -134,6 +135,27 @@ func TestRestartBehindCutLink(t *testing.T) {
 		s.start(others[0])
 		s.awaitRelayed(2)
 		s.expectService()
+	})
+}
+
+// TestSpaceReturnsInPartition: gossip loses the news that disks have space again, and the nodes have to learn it anyway.
+func TestSpaceReturnsInPartition(t *testing.T) {
+	scenario(t, usual(3, 1), func(s scene) {
+		all := s.machines()
+		for range 3 { // gossip's own exchange of states may come soon by chance
+			free := s.fill(all)
+			time.Sleep(3 * time.Second)
+			heal := s.cut(all[:1], all[1:], true)
+			free()
+			time.Sleep(2 * time.Second)
+			heal()
+			time.Sleep(4 * time.Second)
+			for _, p := range s.processes() {
+				if slow := strings.Join(p.node.Status().Slow, "; "); strings.Contains(slow, "no space") {
+					s.violate(healing, "", "%s still believes: %s", p, slow)
+				}
+			}
+		}
 	})
 }
 

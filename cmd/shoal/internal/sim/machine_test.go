@@ -21,6 +21,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -54,10 +55,13 @@ type process struct {
 	dir     string
 	node    *cluster.Node
 	broker  *broker.Broker
+	users   *users.Service
 	metrics *prometheus.Registry
 	began   time.Time
 	alive   context.Context
 	die     context.CancelFunc
+
+	connectors nodeConnectors
 
 	// The world's mu guards these.
 	readySince    time.Time // zero while it is not ready
@@ -85,6 +89,8 @@ func (w *world) start(m *machine) {
 	p.broker = broker.New(broker.Config{NodeID: m.name, AllowAnonymous: true, Log: c.Log.With("node", m.name), Metrics: p.metrics})
 	p.broker.Attach(p.node)
 	p.node.Attach(p.broker)
+	w.startConnectors(p, c.Log)
+	w.openUsers(p)
 	m.process.Store(p)
 	w.changed("%s starts", m)
 	w.tasks.Go(func() { w.watchReady(p) })
@@ -96,7 +102,8 @@ func (w *world) clusterConfig(p *process) cluster.Config {
 		NodeID: p.name, DataDir: p.dir, GossipAddr: p.host.at(gossipPort).String(), RPCAddr: p.host.at(rpcPort).String(),
 		BootstrapExpect: 1, Shards: w.shards, Detection: lease.Detections[w.detection], QueueMemory: w.queueMemory, LogEngine: w.logEngine,
 		Replicas: w.replicas, RepairAfter: w.repairAfter, SharedStrategy: w.strategy, MinFreeBytes: minFreeBytes, Metrics: p.metrics,
-		Log: w.logger(logLevel, func() bool { return p.alive.Err() == nil }),
+		Log:    w.logger(logLevel, func() bool { return p.alive.Err() == nil }),
+		Answer: p.connectors.answer,
 		Net: &cluster.NetHooks{
 			Step: w.step,
 			Dial: func(ctx context.Context, _ string, _ raftnet.Class, hostport string) (net.Conn, error) {
@@ -113,7 +120,7 @@ func (w *world) clusterConfig(p *process) cluster.Config {
 		Clocks: &peers.ClockHooks{
 			Machine: uint64(p.host)<<32 | p.boots,
 			Boot:    func() time.Duration { return task.BootTime() - booted },
-			Wall:    func() time.Time { return time.Now().Add(time.Duration(p.skew.Load())) },
+			Wall:    p.wall,
 		},
 	}
 	if p.founder {
@@ -138,7 +145,11 @@ func (w *world) watchReady(p *process) {
 		}
 		err := p.node.Ready()
 		if err == nil && !listening {
+			err = p.connectors.manager.Load().Starting()
+		}
+		if err == nil && !listening {
 			listening = true
+			w.tasks.Go(func() { w.serveUsers(p) })
 			small := admission.ListenerLimits{Each: admission.Limits{Queue: &shoalpb.QueueLimits{Messages: limitedQueue, Policy: w.overflow}}}
 			w.tasks.Go(func() { _ = p.broker.Serve(p.alive, &broker.Listener{Listener: p.stack.listen(p.host.at(mqttPort))}) })
 			w.tasks.Go(func() {
@@ -181,6 +192,7 @@ func (w *world) stop(m *machine) {
 		return f(ctx)
 	}
 	_ = within(15*time.Second, func(ctx context.Context) error { p.node.StepDown(ctx); return nil })
+	p.connectors.running.Wait()
 	p.node.Drain()
 	// The process exits after these times, whatever is left. A disk that hangs may keep both from ending.
 	closed := make(chan struct{})
@@ -232,6 +244,7 @@ func (w *world) end(how string, tear *rand.Rand, machines ...*machine) {
 			cancel()
 			var closing sync.WaitGroup
 			closing.Go(func() { _ = p.broker.Close(over) })
+			p.connectors.running.Wait()
 			_ = p.node.Close(context.Background())
 			closing.Wait()
 			_ = os.RemoveAll(p.dir)

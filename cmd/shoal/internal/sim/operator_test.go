@@ -150,14 +150,24 @@ func remove(w *world, r *rand.Rand, span time.Duration) bool {
 		if oneIn(r, 2) {
 			w.kill(m)
 		}
+		isJoining := m.isJoining()
 		if w.operate(r, "remove", m, true) != nil && w.undrain(r, m) {
 			if m.process.Load() == nil {
 				w.start(m)
 			}
 			return false
 		}
-		if err := until(5*time.Minute, func() error { return w.isForgotten(m) }); err != nil {
+		hasJoined := false // the removal may be over before an empty disk is admitted, which is then a new node
+		err := until(5*time.Minute, func() error {
+			if hasJoined = isJoining && m.isStaying(); hasJoined {
+				return nil
+			}
+			return w.isForgotten(m)
+		})
+		if err != nil {
 			w.violate(healing, "", "5 minutes after the removal of %s, %v", m, err)
+		}
+		if err != nil || hasJoined {
 			return false
 		}
 		w.stop(m)
@@ -166,6 +176,30 @@ func remove(w *world, r *rand.Rand, span time.Duration) bool {
 		w.start(m)
 		return true
 	})
+}
+
+// ownEntry returns what the process of a machine knows about itself as a member, with its present disk.
+func (m *machine) ownEntry() (n report.NodeStatus, isMember bool) {
+	if p := m.process.Load(); p != nil {
+		s := p.node.Status()
+		if i := slices.IndexFunc(s.Nodes, func(n report.NodeStatus) bool { return n.Node == s.Node && n.Disk == s.Disk }); i >= 0 {
+			return s.Nodes[i], true
+		}
+	}
+	return n, false
+}
+
+// isJoining reports whether a machine runs with a disk that has not been admitted yet.
+func (m *machine) isJoining() bool {
+	_, isMember := m.ownEntry()
+	return m.process.Load() != nil && !isMember
+}
+
+// isStaying reports whether a machine is a member that serves clients, and is not being removed.
+func (m *machine) isStaying() bool {
+	n, isMember := m.ownEntry()
+	p := m.process.Load()
+	return isMember && !n.Leaving && p != nil && p.node.Ready() == nil
 }
 
 // isForgotten returns nil once the removal of a node is over.

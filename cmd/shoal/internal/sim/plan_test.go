@@ -24,6 +24,8 @@ type plan struct {
 	overlap int           // how many acts may go on at a time
 	gap     time.Duration // the longest time between two acts of a series
 	lasts   time.Duration // for so long acts begin
+
+	hasConnector bool
 }
 
 // newPlan makes the choices of a seed. A seed uses only some kinds of acts, so that each of them comes often.
@@ -34,6 +36,7 @@ func newPlan(seed uint64) plan {
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	p.acts = names[:pick(r, 3, 5, 8, len(names))]
 	slices.Sort(p.acts)
+	p.hasConnector = oneIn(connectorStream(seed, 0), 3)
 	return p
 }
 
@@ -62,11 +65,16 @@ func (p plan) String() string {
 func (p plan) run(t *testing.T, h *history) {
 	r := rand.New(rand.NewPCG(p.seed, 1))
 	h.note("%v", p)
+	if p.hasConnector {
+		p.connector = newConnectorRun(connectorStream(p.seed, 1))
+	}
 	w := newWorld(t, h, r, p.settings)
 	l := w.newLoad()
 	if w.awaitHealed() {
+		w.beginConnector()
 		l.addClients(r)
 		l.addProbes(r)
+		l.addUsers(rand.New(rand.NewPCG(p.seed, 3)))
 		time.Sleep(3 * time.Second)
 		if after := between(r, 0, 20*time.Second); p.clockBehind > 0 {
 			time.AfterFunc(after, func() { w.setClocks(p.clockBehind, w.machines()...) })
@@ -86,7 +94,7 @@ func (p plan) run(t *testing.T, h *history) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, l.drain, w.checkSettled} {
+	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, l.settleConnector, l.drain, w.checkSettled} {
 		if !w.hasFailed() {
 			check()
 		}
@@ -97,12 +105,14 @@ func (w *world) finish(l *load) {
 func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*client, file *backupFile) {
 	s := newSettings(r)
 	s.nodes, s.clockBehind = min(s.nodes, 4), 0
+	s.connector = old.connectorAfterRestore()
 	old.note("a new cluster for the backup: %v", s)
 	w := newWorld(t, old.history, r, s)
 	defer w.close()
 	if !w.awaitHealed() {
 		return
 	}
+	w.beginConnector()
 	p.acts, p.gap = slices.DeleteFunc(slices.Clone(p.acts), func(name string) bool { return name == "backup" }), 300*time.Millisecond
 	ctx, cancel := context.WithTimeout(w.running, time.Second)
 	defer cancel()
@@ -115,6 +125,7 @@ func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*clie
 		return
 	}
 	time.Sleep(grace)
+	w.checkRestoredConnector(old, file)
 	if w.checkRestored(r, old.ledger, clients, file); !w.hasFailed() {
 		w.checkRestoredAgain(r, old.ledger, clients, file)
 	}

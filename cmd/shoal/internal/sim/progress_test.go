@@ -200,7 +200,7 @@ func (w *world) watchProgress() {
 			}
 		}
 		since := w.ableSince
-		due := team != 0 && time.Since(since) >= grace && !w.shortOf.Equal(since)
+		due := team != 0 && time.Since(since) >= w.readyWithin() && !w.shortOf.Equal(since)
 		w.mu.Unlock()
 
 		for _, p := range list {
@@ -222,6 +222,15 @@ func (w *world) watchProgress() {
 			w.mu.Unlock()
 		}
 	}
+}
+
+// readyWithin returns how long nodes may take to get ready. With slow detection of failures, an election and
+// the end of a dead node's lease together can take longer than grace.
+func (s settings) readyWithin() time.Duration {
+	if s.detection == "slow" {
+		return grace * 3 / 2
+	}
+	return grace
 }
 
 // hardware returns with whom each process can talk, and the processes whose disks and links are in order.

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -19,7 +20,7 @@ func (w *world) restore(r *rand.Rand, file *backupFile) bool {
 	contents, err := backup.Read(bytes.NewReader(file.data))
 	if err == nil {
 		err = w.insist(func() error {
-			return w.command(r, "restore", func(ctx context.Context, p *process) error { return restoreAt(ctx, p.node.Backups, file, contents) })
+			return w.command(r, "restore", func(ctx context.Context, p *process) error { return restoreAt(ctx, p, file, contents) })
 		})
 	}
 	if err != nil {
@@ -29,8 +30,9 @@ func (w *world) restore(r *rand.Rand, file *backupFile) bool {
 }
 
 // restoreAt does what shoal restore does.
-func restoreAt(ctx context.Context, at *backup.Taker, file *backupFile, contents *backup.Contents) (err error) {
-	r := &backup.Restore{File: bytes.NewReader(file.data), Contents: contents, Progress: func(string) {}}
+func restoreAt(ctx context.Context, p *process, file *backupFile, contents *backup.Contents) (err error) {
+	at := p.node.Backups
+	r := &backup.Restore{File: bytes.NewReader(file.data), Contents: contents, LoadUsers: p.users.Restore, Progress: func(string) {}}
 	r.Look = func(ctx context.Context) (slots, retained []uint32, err error) {
 		if slots, retained = at.Slots(ctx); slots == nil {
 			err = fmt.Errorf("the node does not know the shards")
@@ -49,7 +51,14 @@ func restoreAt(ctx context.Context, at *backup.Taker, file *backupFile, contents
 	if r.Slots, r.Retained, err = r.Look(ctx); err != nil {
 		return err
 	}
-	return r.Run(ctx)
+	if err := r.Run(ctx); err != nil {
+		return err
+	}
+	all, err := p.node.CurrentUsers(ctx)
+	if err == nil && uint64(all.Count()) != contents.Counts.Users {
+		err = fmt.Errorf("the cluster has %d of the backup's %d users", all.Count(), contents.Counts.Users)
+	}
+	return err
 }
 
 // checkRestored connects the persistent subscribers of the former cluster, whose ledger is old. Each message that was
@@ -165,4 +174,41 @@ func (w *world) checkRestoredAgain(r *rand.Rand, old *ledger, clients []*client,
 		}
 	}
 	visits.Wait()
+}
+
+// TestBackupsAtOnce: backups that begin together do not wait for outboxes that the other one holds. Meanwhile
+// no QoS 2 exchange would end.
+func TestBackupsAtOnce(t *testing.T) {
+	scenario(t, usual(5, 6), func(s scene) {
+		for i := range 4 { // their messages pass through the outboxes
+			name := fmt.Sprint("busy", i)
+			s.load.add(s.r, role{name: name, version: packet.V5, topic: "t/plain/" + name, qos: packet.QoS2, pace: 50 * time.Millisecond})
+		}
+		var moves sync.WaitGroup
+		defer moves.Wait()
+		end, forMoves := time.Now().Add(15*time.Second), fork(s.r)
+		moves.Go(func() { // so attempts fail, and begin again in another order
+			for time.Now().Before(end) {
+				drain(s.world, forMoves, 2*time.Second)
+				time.Sleep(time.Second)
+			}
+		})
+		for time.Now().Before(end) {
+			began := time.Now()
+			var backups sync.WaitGroup
+			for range 3 {
+				r := fork(s.r)
+				backups.Go(func() {
+					if time.Sleep(between(r, 0, 20*time.Millisecond)); !takeBackup(s.world, r, 0) {
+						s.violate(available, "", "a backup fails")
+					}
+				})
+			}
+			if backups.Wait(); time.Since(began) > grace/2 {
+				s.violate(available, "", "three backups take %v", time.Since(began))
+				return
+			}
+			time.Sleep(between(s.r, 0, 100*time.Millisecond))
+		}
+	})
 }

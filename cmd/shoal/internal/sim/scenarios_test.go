@@ -29,6 +29,7 @@ func scenario(t *testing.T, s settings, f func(scene)) {
 		l := w.newLoad()
 		defer l.stop()
 		if w.awaitHealed() {
+			w.beginConnector()
 			l.addClients(r)
 			l.addProbes(r)
 			time.Sleep(3 * time.Second)

@@ -27,6 +27,8 @@ var (
 	nodesFlag   = flag.Int("nodes", 0, "the number of nodes, instead of the one that a seed chooses")
 	historyFlag = flag.String("history", "", "a directory for the full history of each run; by default only those that fail are kept")
 	logLevel    slog.Level
+
+	connectorFlag = flag.Bool("connector", false, "run a connector, also with a seed that chooses none")
 )
 
 func init() { flag.TextVar(&logLevel, "log-level", slog.LevelInfo, "of the nodes") }
@@ -73,6 +75,9 @@ func (p plan) flags() []string {
 	if !slices.Equal(p.acts, chosen.acts) {
 		args = append(args, "-acts="+strings.Join(p.acts, ","))
 	}
+	if p.hasConnector && !chosen.hasConnector {
+		args = append(args, "-connector")
+	}
 	return args
 }
 
@@ -82,6 +87,7 @@ func planOf(t *testing.T, seed uint64) plan {
 	if *nodesFlag > 0 {
 		p.nodes = min(*nodesFlag, mostNodes)
 	}
+	p.hasConnector = p.hasConnector || *connectorFlag
 	if *actsFlag != "" {
 		p.acts = strings.Split(*actsFlag, ",")
 	}

@@ -24,6 +24,7 @@ type settings struct {
 	strategy      string
 	overflow      shoalpb.QueuePolicy // of the clients of limitedPort
 	clockBehind   time.Duration       // by so much all clocks are wrong at first
+	connector     *connectorRun       // nil for none
 }
 
 // world is one cluster with its network, and what is known of it.

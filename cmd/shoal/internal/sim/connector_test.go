@@ -1,0 +1,353 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+const (
+	// inTarget is the promise of connectors. The ledger reports losses, duplicates and order as for any subscriber.
+	inTarget = "each queued message reaches the target once"
+	// connectorClient is the connector's name in the history.
+	connectorClient = "connector"
+	// restoredTopics are what clients publish to in a cluster that is restored from a backup.
+	restoredTopics = "restored/"
+	// longestBackoff is how long a connector may wait before it tries again.
+	longestBackoff = 5 * time.Second
+)
+
+// connectorStream returns the random numbers for the connector of a seed. Its other choices do not depend on them.
+func connectorStream(seed, part uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 1<<32+part)) }
+
+// connectorRun is the connector of one cluster: the real one, with a model as its target.
+type connectorRun struct {
+	name     string
+	database *database
+	// former is the ledger of the cluster whose backup this one gets, or nil.
+	former *ledger
+	// rand belongs to faults while they run.
+	rand   *rand.Rand
+	faults *task.Set
+	// pauses counts the operator's pauses that may be in force.
+	pauses atomic.Int32
+
+	// The ledger's mu guards these. reader has what is written, and retried is the same reader without order.
+	reader, retried *reader
+	rejected        map[*message]bool
+	restored        map[*message]int // how often messages of former were written
+}
+
+func newConnectorRun(r *rand.Rand) *connectorRun {
+	c := &connectorRun{database: newDatabase(r), rand: r}
+	// A new shard takes the highest slots, so the connector moves with most seeds.
+	for lowest := pick(r, 0, directory.Slots*15/16, directory.Slots*15/16); c.name == "" || directory.Slot(session.ConnectorPrefix+c.name) < lowest; {
+		c.name = fmt.Sprint("c", r.IntN(1e6))
+	}
+	return c
+}
+
+// connectorAfterRestore returns the connector for the cluster that gets a backup of this one, nil if this one has none.
+func (w *world) connectorAfterRestore() *connectorRun {
+	c := w.connector
+	if c == nil {
+		return nil
+	}
+	c.database.with(func() {
+		for incarnation := range c.database.positions {
+			c.database.positions[incarnation] += 1e6 // the cluster has gone on for long after the backup
+		}
+	})
+	return &connectorRun{name: c.name, database: c.database, former: w.ledger, rand: c.rand, restored: map[*message]int{}}
+}
+
+// nodeConnectors are the connectors of a process.
+type nodeConnectors struct {
+	manager atomic.Pointer[connector.Manager] // nil while the node opens
+	running *task.Set
+}
+
+func (n *nodeConnectors) answer(question string, _ []byte) ([]byte, error) {
+	if m := n.manager.Load(); m != nil && question == connector.Question {
+		return m.Answer()
+	}
+	return nil, errors.New("the node is starting")
+}
+
+// startConnectors does what shoal serve does, also if the seed has no connector.
+func (w *world) startConnectors(p *process, log *slog.Logger) {
+	m := connector.New(p.node, log.With("node", p.name), w.definitions(p, 1))
+	p.connectors.manager.Store(m)
+	p.connectors.running = task.NewSet(p.alive)
+	p.connectors.running.Run(m.Run)
+}
+
+// definitions returns a version of a node's configuration. All versions have the topics of the load.
+func (w *world) definitions(p *process, version uint64) []connector.Definition {
+	if w.connector == nil {
+		return nil
+	}
+	return []connector.Definition{{
+		Name: w.connector.name, Topics: []string{"t/#", "t/+/+", restoredTopics + "#", fmt.Sprint("unused/", version)}, Hash: version,
+		Queue:    &shoalpb.QueueLimits{Messages: connector.DefaultQueuedMessages, Bytes: connector.DefaultQueuedBytes},
+		KindName: "model", Kind: connector.Writing{Target: databaseClient{w, p}},
+	}}
+}
+
+// expectWrites makes the ledger expect in the target what is published from now on. All nodes are ready.
+func (w *world) expectWrites() {
+	c := w.connector
+	r := w.ledger.newReader(reader{name: "the connector", clients: []string{connectorClient}, filter: "t/#", qos: 2, since: time.Now()})
+	w.ledger.with(func() {
+		if c.former != nil {
+			r.filter = restoredTopics + "#"
+		}
+		retried := *r
+		retried.shared = true
+		c.reader, c.retried, c.rejected = r, &retried, map[*message]bool{}
+	})
+}
+
+// beginConnector begins the checks and the faults of the connector, if there is one. All nodes are ready.
+func (w *world) beginConnector() {
+	c := w.connector
+	if c == nil {
+		return
+	}
+	w.expectWrites()
+	w.note("connector %s has a target with a latency of up to %v; it fences: %v", c.name, c.database.latency, c.database.fences)
+	c.database.with(func() { c.database.picky = true })
+	c.faults = task.NewSet(w.running)
+	c.faults.Run(w.disturbConnector)
+	w.tasks.Go(func() {
+		w.watchConnector()
+		c.faults.Wait()
+	})
+}
+
+// packetOf returns a message of the target as the ledger knows it.
+func packetOf(m target.Message) *packet.Publish {
+	return &packet.Publish{Topic: []byte(m.Topic), QoS: packet.QoS(m.QoS), Payload: m.Payload}
+}
+
+// isRestored reports whether a message was published in the former cluster, or is the empty one that deletes its retained message.
+func (c *connectorRun) isRestored(m target.Message) bool {
+	return c.former != nil && !strings.HasPrefix(m.Topic, restoredTopics)
+}
+
+// noteRejected records that a message will be set aside. It loses its place in the order.
+func (w *world) noteRejected(x target.Message) {
+	if c := w.connector; !c.isRestored(x) {
+		m := w.ledger.find(connectorClient, packetOf(x))
+		w.ledger.with(func() { c.rejected[m] = true })
+	}
+	w.count("rejections")
+}
+
+// noteWritten records a committed row.
+func (w *world) noteWritten(x target.Message) {
+	c, p := w.connector, packetOf(x)
+	w.add(connectorClient, "entry %d is %v", x.Seq, shown{p})
+	w.count("rows")
+	if !c.isRestored(x) {
+		m := w.ledger.find(connectorClient, p)
+		var r *reader
+		w.ledger.with(func() {
+			if r = c.reader; c.rejected[m] {
+				r = c.retried
+			}
+		})
+		w.ledger.received(r, inDatabase, p)
+	} else if len(x.Payload) > 0 {
+		m := c.former.find(connectorClient, p)
+		w.ledger.with(func() {
+			if c.restored[m]++; c.restored[m] > 1 && p.QoS == packet.QoS2 {
+				w.violate(backups, connectorClient, "the connector writes %s twice after the restore", m)
+			}
+		})
+	}
+}
+
+// inDatabase stands for the connection of all rows, because their order has to hold across owners, also with QoS 0.
+var inDatabase = &conn{client: connectorClient}
+
+// disturbConnector lets the target fail and the operator act, one after the other, until ctx ends.
+func (w *world) disturbConnector(ctx context.Context) {
+	c := w.connector
+	d, r := c.database, c.rand
+	// Short gaps let these faults meet those of the nodes. Long ones show whether the connector goes on.
+	for gap := pick(r, 2*time.Second, 25*time.Second); pause(ctx, between(r, 0, pick(r, 2*time.Second, gap))); {
+		span := between(r, 0, pick(r, time.Second, 15*time.Second))
+		fault := func(what string, is *bool) {
+			w.note("the target %s for %v", what, span.Round(time.Millisecond))
+			d.with(func() { *is, d.excused = true, latest(d.excused, time.Now().Add(span+targetTimeout)) })
+			pause(ctx, span)
+			d.with(func() { *is = false })
+		}
+		switch r.IntN(7) {
+		case 0:
+			fault("is away", &d.away)
+		case 1, 2, 3:
+			fault("is flaky", &d.flaky)
+		case 4:
+			w.pauseConnector(ctx, span)
+		case 5:
+			_ = w.retrySetAside() // the history has the error
+		case 6:
+			version := 1 + r.Uint64N(3)
+			for _, p := range w.processes() {
+				w.note("%s reads version %d of the connector", p, version)
+				p.connectors.manager.Load().Define(w.definitions(p, version))
+				pause(ctx, span/8)
+			}
+		}
+	}
+}
+
+// operateConnector runs a command of shoal connector.
+func (w *world) operateConnector(what string, f func(context.Context, *connector.Manager) error) error {
+	return w.command(w.connector.rand, "connector "+what, func(ctx context.Context, p *process) error { return f(ctx, p.connectors.manager.Load()) })
+}
+
+func (w *world) pauseConnector(ctx context.Context, span time.Duration) {
+	c := w.connector
+	c.pauses.Add(1)
+	err := w.operateConnector("pause", func(ctx context.Context, m *connector.Manager) error {
+		_, err := m.Pause(ctx, c.name)
+		return err
+	})
+	pause(ctx, span)
+	for w.resumeConnector() != nil {
+		if !pause(ctx, time.Second) {
+			return
+		}
+	}
+	if err == nil { // a pause that has failed may take effect at any time
+		c.database.with(func() { c.database.excused = latest(c.database.excused, time.Now()) })
+		c.pauses.Add(-1)
+	}
+}
+
+func (w *world) resumeConnector() error {
+	return w.operateConnector("resume", func(ctx context.Context, m *connector.Manager) error {
+		_, err := m.Resume(ctx, w.connector.name)
+		return err
+	})
+}
+
+func (w *world) retrySetAside() error {
+	return w.operateConnector("retry", func(ctx context.Context, m *connector.Manager) error {
+		_, err := m.Retry(ctx, connector.Selection{Name: w.connector.name, All: true})
+		return err
+	})
+}
+
+// watchConnector checks that the connector goes on whenever it has acknowledged messages, the target works, and the cluster
+// has to serve.
+func (w *world) watchConnector() {
+	c := w.connector
+	for pause(w.running, time.Second) && !w.hasFailed() {
+		var first *message
+		var asked time.Time
+		w.ledger.with(func() {
+			for _, m := range c.reader.missing(w.ledger.messages) {
+				if !m.isWill && !c.rejected[m] && (first == nil || m.owed.Before(asked)) { // a Will is owed before it is published
+					first, asked = m, m.owed
+				}
+			}
+		})
+		c.database.with(func() { asked = latest(latest(asked, c.database.advanced), c.database.excused.Add(longestBackoff)) })
+		if first != nil && c.pauses.Load() == 0 && slices.ContainsFunc(w.ready(), func(p *process) bool { return w.isOverdue(p, asked, replayAnswers) }) {
+			w.violate(inTarget, connectorClient, "the connector lacks %s, and has written nothing since %s", first, w.clock(asked))
+		}
+	}
+}
+
+// settleConnector ends the load and the faults of the connector, if there is one, and waits until it has no messages.
+func (l *load) settleConnector() {
+	w, c := l.w, l.w.connector
+	if c == nil {
+		return
+	}
+	c.faults.Wait()
+	l.ending.Store(true)
+	c.database.with(func() { c.database.picky = false })
+	w.awaitConnector()
+	// The target has lost nothing, and no cluster has been rolled back.
+	for _, text := range []string{"has lost committed messages", "ahead of its queue", "a connector loses messages"} {
+		if (scene{world: w}).hasLogged(text) {
+			w.violate(inTarget, connectorClient, "a node logs %q", text)
+		}
+	}
+}
+
+// awaitConnector resumes the connector and sends again what is set aside, until it runs and has no messages.
+func (w *world) awaitConnector() {
+	err := until(2*time.Minute, func() error {
+		var s connector.Status
+		err := w.operateConnector("show", func(ctx context.Context, m *connector.Manager) (err error) {
+			s, err = m.Status(ctx, w.connector.name)
+			return err
+		})
+		switch {
+		case err != nil:
+			return err
+		case s.State == connector.Paused:
+			err = w.resumeConnector()
+		case s.SetAside > 0:
+			err = w.retrySetAside()
+		case s.State == connector.Running && s.Queued == 0:
+			return nil
+		}
+		return errors.Join(err, fmt.Errorf("the connector is %s (%s), with %d queued messages and %d set aside", s.State, s.Reason, s.Queued, s.SetAside))
+	})
+	if err != nil {
+		w.violate(inTarget, connectorClient, "after two minutes without faults, %v", err)
+	}
+}
+
+// checkRestoredConnector publishes new messages in a restored cluster, if it has a connector. These have to be written,
+// and so do those that were acknowledged before the backup began, unless they were written when it ended.
+func (w *world) checkRestoredConnector(old *world, file *backupFile) {
+	c := w.connector
+	if c == nil {
+		return
+	}
+	c.faults.Wait()
+	c.pauses.Add(1) // the backup may have a pause
+	l := w.newLoad()
+	defer l.stop()
+	for _, qos := range []packet.QoS{packet.QoS1, packet.QoS2} {
+		name := fmt.Sprint("newcomer", qos)
+		l.add(c.rand, role{name: name, version: packet.V5, topic: restoredTopics + name, qos: qos})
+	}
+	time.Sleep(5 * time.Second)
+	if l.settleConnector(); !w.hasFailed() {
+		l.drain()
+		w.awaitConnector()
+	}
+	before := old.connector.reader
+	w.ledger.with(func() {
+		for _, m := range old.ledger.messages {
+			written := before.got[m] != nil && before.got[m].first.Before(file.ended)
+			if before.covers(m) && !m.isWill && !m.owed.IsZero() && m.owed.Before(file.began) && !written && c.restored[m] == 0 {
+				w.violateAt(backups, m.owed, []string{connectorClient, m.publisher}, "the backup lacks %s for the connector", m)
+				return
+			}
+		}
+	})
+}

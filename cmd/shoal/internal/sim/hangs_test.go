@@ -1,0 +1,164 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+)
+
+// hang pauses disks for a time. wait returns when that is over.
+func (s scene) hang(span time.Duration, machines ...*machine) (wait func()) {
+	var pauses sync.WaitGroup
+	for _, m := range machines {
+		pauses.Go(func() { s.pauseDisk(m, span) })
+	}
+	return pauses.Wait
+}
+
+// resident connects a client with a persistent session, which subscribes to its own name. The test
+// judges whether its node may close it.
+func (s scene) resident(at *process) *conn {
+	hello := &packet.Connect{Version: packet.V5, ClientID: "resident-" + at.name, HasSessionExpiry: true, SessionExpiry: 3600}
+	c := s.connect(s.running, at, mqttPort, hello, time.Minute)
+	if c == nil || !c.subscribe(s.running, hello.ClientID, packet.QoS1, nil) {
+		s.t.Fatalf("%s does not serve", at)
+	}
+	c.doomed = true
+	return c
+}
+
+func (s scene) expectUnready(p *process, reason string) {
+	if err := p.node.Ready(); !strings.Contains(fmt.Sprint(err), reason) {
+		s.violate(readyIsAble, "", "%s should be unready because of %q, but reports %v", p, reason, err)
+	}
+}
+
+// TestOneDiskHangs: a disk hangs and fails nothing, so the node's heartbeats would go on. The others take over
+// what it leads, and its clients are closed. It comes back by itself.
+func TestOneDiskHangs(t *testing.T) {
+	for name, test := range map[string]struct {
+		nodes  int
+		leader bool
+	}{"the leader of three": {3, true}, "a follower of three": {3, false}, "the leader of five": {5, true}} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, usual(test.nodes, 2), func(s scene) {
+				m, others := s.leaderOf("directory")
+				if !test.leader {
+					m = others[0]
+				}
+				stranded := s.resident(m.process.Load())
+				defer stranded.Close()
+				defer s.hang(2*grace, m)()
+				s.expectService()
+				s.expectUnready(stranded.to, "disk")
+				for stranded.next(time.Now().Add(time.Second)) != nil { // DISCONNECT
+				}
+				if !stranded.ended {
+					s.violate(available, stranded.client, "%s keeps its clients, although others could serve them", m)
+				}
+			})
+		})
+	}
+}
+
+// TestDiskHangsWithoutSuccessor: where nobody can take over, a disk that hangs only delays acknowledgements. Nobody
+// is closed, also if that takes longer than a request may wait otherwise.
+func TestDiskHangsWithoutSuccessor(t *testing.T) {
+	for name, test := range map[string]struct{ nodes, dead, hanging int }{
+		"a single node": {1, 0, 1}, "one of two": {2, 0, 1}, "one of three, and one is dead": {3, 1, 1}, "two of three": {3, 0, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, usual(test.nodes, 1), func(s scene) {
+				leader, others := s.leaderOf("directory")
+				all := append(others, leader)
+				if test.dead == 0 { // otherwise a follower hangs
+					slices.Reverse(all)
+				}
+				for _, m := range all[:test.dead] {
+					s.kill(m)
+					defer s.start(m)
+					time.Sleep(grace)
+				}
+				var clients []*conn
+				for _, p := range s.processes() {
+					clients = append(clients, s.resident(p))
+				}
+				wait := s.hang(4*grace, all[test.dead:][:test.hanging]...)
+				time.Sleep(time.Millisecond)
+				for _, c := range clients {
+					c.send(&packet.Publish{Topic: []byte(c.client), QoS: packet.QoS1, PacketID: 1})
+					c.send(&packet.Subscribe{PacketID: 2, Subscriptions: []packet.Subscription{{Filter: c.client + "/more", QoS: packet.QoS1}}})
+				}
+				time.Sleep(4*grace - time.Second)
+				for _, c := range clients {
+					s.expectUnready(c.to, "disk")
+					if p := c.next(time.Now().Add(time.Millisecond)); p != nil {
+						s.violate(noLoss, c.client, "%s gets %v while the disk hangs", c.client, shown{p})
+					}
+				}
+				wait()
+				for _, c := range clients {
+					var got []string
+					for p := c.next(time.Now().Add(grace)); p != nil; p = c.next(time.Now().Add(time.Second)) {
+						c.answer(p)
+						got = append(got, shown{p}.String())
+					}
+					want := []string{"PUBACK id 1", "PUBLISH " + c.client + " #0, QoS 1, id 1", "SUBACK"}
+					if slices.Sort(got); c.ended || !slices.Equal(got, want) {
+						s.violate(available, c.client, "after the pause %s gets %q, and is closed: %t", c.client, got, c.ended)
+					}
+					c.disconnect()
+				}
+			})
+		})
+	}
+}
+
+// TestDisksHangInTurn: the first node misses an entry of the directory, which the others commit before the second disk
+// hangs. Its copy stays behind, but it keeps its clients, because nobody could serve them any better.
+func TestDisksHangInTurn(t *testing.T) {
+	scenario(t, usual(3, 1), func(s scene) {
+		leader, others := s.leaderOf("directory")
+		if shardLeader, _ := s.leaderOf("shard-1"); shardLeader == others[0] {
+			slices.Reverse(others)
+		}
+		behind, subscriber := s.resident(others[0].process.Load()), s.resident(leader.process.Load())
+		defer subscriber.Close()
+		defer behind.Close()
+		waitForFirst := s.hang(2*grace, others[0])
+		time.Sleep(time.Millisecond)
+		subscriber.send(&packet.Subscribe{PacketID: 2, Subscriptions: []packet.Subscription{{Filter: "new/+/route", QoS: packet.QoS1}}})
+		time.Sleep(300 * time.Millisecond)
+		s.hang(2*grace, others[1])()
+		waitForFirst()
+		if p := subscriber.next(time.Now().Add(grace)); p == nil || (shown{p}).String() != "SUBACK" {
+			s.violate(available, subscriber.client, "%s gets no SUBACK after the pause", subscriber.client)
+		}
+		if behind.next(time.Now().Add(grace)) != nil || behind.ended {
+			s.violate(available, behind.client, "%s closes its clients, although nobody can take over", others[0])
+		}
+	})
+}
+
+// TestOneDiskIsFull: a node without space gives its leaderships to those that have some. It serves everybody,
+// because a majority can store what its publishers send.
+func TestOneDiskIsFull(t *testing.T) {
+	scenario(t, usual(3, 2), func(s scene) {
+		full, _ := s.leaderOf("shard-1")
+		defer s.fill([]*machine{full})()
+		s.expectService()
+		if err := full.process.Load().node.Ready(); err != nil {
+			s.violate(available, "", "%s is not ready: %v", full, err)
+		}
+		for group, node := range s.leaders() {
+			if node == full.name {
+				s.violate(available, "", "%s still leads %s", full, group)
+			}
+		}
+	})
+}

@@ -1,0 +1,298 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/acl"
+	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
+)
+
+const (
+	usersPort = 1885 // its clients are users of the cluster
+
+	userLogsIn  = "a new user logs in at every node"
+	userRevoked = "a revoked user is not served"
+
+	// revokedWithin is how soon the connections of a revoked user end.
+	revokedWithin = 2 * time.Second
+)
+
+// openUsers gives a process what shoal serve has for the cluster's users.
+func (w *world) openUsers(p *process) {
+	logins := users.NewLogins(p.wall)
+	logins.Cluster = p.node
+	p.users = &users.Service{Logins: logins}
+	w.tasks.Go(func() { logins.Watch(p.alive, p.broker.CheckProofs) })
+}
+
+func (w *world) serveUsers(p *process) {
+	rules := acl.NewSet("", nil, w.logger(logLevel, func() bool { return p.alive.Err() == nil })).With(p.users.Logins)
+	_ = p.broker.Serve(p.alive, &broker.Listener{Listener: p.stack.listen(p.host.at(usersPort)), Authenticator: auth.Chain{p.users.Logins}, Authorizer: rules})
+}
+
+func (p *process) wall() time.Time { return time.Now().Add(time.Duration(p.skew.Load())) }
+
+// revocation is a way to take a user's access away. It may be repeated.
+type revocation struct {
+	name string
+	// disconnects is false for a rule, which leaves the connections open.
+	disconnects bool
+	do          func(ctx context.Context, at *process, user string) error
+}
+
+var revocations = []revocation{
+	{"remove", true, func(ctx context.Context, at *process, user string) error {
+		_, err := at.users.Remove(ctx, admin.Query{Name: user})
+		if r := (*admin.Refusal)(nil); errors.As(err, &r) && r.Status == http.StatusNotFound { // an earlier try has worked
+			return nil
+		}
+		return err
+	}},
+	{"disable", true, func(ctx context.Context, at *process, user string) error {
+		yes := true
+		_, err := at.users.Change(ctx, admin.UserChange{Name: user, Disabled: &yes})
+		return err
+	}},
+	{"end", true, func(ctx context.Context, at *process, user string) error {
+		end := at.wall().Add(-time.Minute).Format(time.RFC3339) // other clocks may be before it
+		_, err := at.users.Change(ctx, admin.UserChange{Name: user, Expires: &end})
+		return err
+	}},
+	{"replace the secret of", true, func(ctx context.Context, at *process, user string) error {
+		_, err := at.users.AddSecret(ctx, admin.NewSecret{Name: user})
+		return err
+	}},
+	{"deny the group of", false, func(ctx context.Context, at *process, user string) error {
+		_, err := at.users.AddRule(ctx, admin.NewRule{Group: user, Rule: admin.Rule{Deny: []string{"publish", "subscribe"}, Topics: []string{"#"}}})
+		return err
+	}},
+}
+
+// addUsers adds and revokes one user after the other until the load ends. r must not be the source of a
+// seed's plan.
+func (l *load) addUsers(r *rand.Rand) {
+	l.running.Go(func() {
+		for count := 1; pause(l.ctx, between(r, 0, 2*time.Second)) && !l.ending.Load(); count++ {
+			u := &userProbe{probe: probe{l.w, l.ctx, r, fmt.Sprint("user", count)}, how: pick(r, revocations...)}
+			if u.add() {
+				u.visitAll(between(r, 0, pick(r, 10*time.Millisecond, 5*time.Second)))
+				u.revoke()
+				u.checkAll(&l.running)
+			}
+		}
+	})
+}
+
+// userProbe is the life of one user, who has a device at each node.
+type userProbe struct {
+	probe
+	how     revocation
+	secret  string
+	devices []*device
+	revoked time.Time // when the revocation returned; zero if it has failed
+}
+
+// device is a connection of the user. witness is an anonymous client of the same node, and may be nil. Both
+// have subscribed to topic.
+type device struct {
+	*conn
+	witness *conn
+	topic   string
+	// idle: nothing is published after the revocation, so no packet makes the node notice it.
+	idle bool
+}
+
+func (u *userProbe) add() bool {
+	return nil == u.command(u.rand, "add "+u.name, func(ctx context.Context, at *process) error {
+		added, err := at.users.Add(ctx, admin.NewUser{Name: u.name, Groups: []string{u.name}})
+		u.secret = added.Secret
+		return err
+	})
+}
+
+// login returns the connection if CONNACK has come, whatever it says.
+func (u *userProbe) login(ctx context.Context, at *process, client string, expiry uint32) *conn {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	nc, err := u.clients.dial(ctx, at.host.at(usersPort).String())
+	if err != nil {
+		return nil
+	}
+	c := &conn{Conn: nc, w: u.world, client: client, to: at, version: packet.V5, opened: time.Now(), doomed: true}
+	if nc.(*socket).peer.stack == at.stack { // otherwise the node has restarted meanwhile
+		c.send(&packet.Connect{
+			Version: packet.V5, ClientID: client, CleanStart: true, HasSessionExpiry: true, SessionExpiry: expiry,
+			HasUsername: true, Username: u.name, HasPassword: true, Password: []byte(u.secret),
+		})
+		c.connack, _ = await[*packet.Connack](ctx, c, "CONNACK", nil)
+	}
+	if c.connack == nil {
+		c.Close()
+		return nil
+	}
+	return c
+}
+
+// visitAll connects a device to each node at once, and keeps them connected for a time.
+func (u *userProbe) visitAll(stay time.Duration) {
+	var visits sync.WaitGroup
+	var mu sync.Mutex
+	for _, at := range u.processes() {
+		p := &probe{u.world, u.ctx, fork(u.rand), u.name + "-" + at.name}
+		visits.Go(func() {
+			if d := u.connectDevice(p, at, stay); d != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				u.devices = append(u.devices, d)
+			}
+		})
+	}
+	visits.Wait()
+}
+
+func (u *userProbe) connectDevice(p *probe, at *process, stay time.Duration) *device {
+	ctx, cancel := context.WithTimeout(u.ctx, 3*time.Second)
+	defer cancel()
+	c := u.login(ctx, at, p.name, pick[uint32](p.rand, 0, 5))
+	if c == nil {
+		return nil
+	}
+	if code := c.connack.Code; code.Failed() {
+		if c.Close(); code == packet.CodeBadUserNameOrPassword || code == packet.CodeNotAuthorized {
+			u.violate(userLogsIn, p.name, "%s refuses %s, who has been added: %v", at, u.name, code)
+		} else {
+			u.refused(at, p.name, c.opened, fmt.Sprintf("refuses the CONNECT of %s: %v", p.name, code))
+		}
+		return nil
+	}
+	u.count("logins")
+	d := &device{conn: c, topic: "probe/" + p.name, idle: oneIn(p.rand, 4)}
+	c.doomed = false
+	c.subscribe(ctx, d.topic, packet.QoS1, nil)
+	if d.witness = u.connect(ctx, at, mqttPort, &packet.Connect{Version: packet.V5, ClientID: p.name + "-witness", CleanStart: true}, time.Minute); d.witness != nil {
+		d.witness.subscribe(ctx, d.topic, packet.QoS1, nil)
+		d.witness.doomed = true
+	}
+	for end := time.Now().Add(stay); !c.ended && time.Now().Before(end); {
+		c.next(end)
+	}
+	c.doomed = true
+	return d
+}
+
+func (u *userProbe) revoke() {
+	for try := 0; try < 3 && u.revoked.IsZero() && u.ctx.Err() == nil; try++ {
+		if u.command(u.rand, u.how.name+" "+u.name, func(ctx context.Context, at *process) error { return u.how.do(ctx, at, u.name) }) == nil {
+			u.revoked = time.Now()
+			u.count("revocations")
+		}
+	}
+}
+
+// checkAll tries the old connections and new ones at all nodes, in goroutines of tasks.
+func (u *userProbe) checkAll(tasks *sync.WaitGroup) {
+	for _, d := range u.devices {
+		tasks.Go(func() { u.checkDevice(d) })
+	}
+	if u.revoked.IsZero() || !u.how.disconnects {
+		return
+	}
+	for _, at := range u.processes() {
+		tasks.Go(func() {
+			client := u.name + "-late-" + at.name
+			if c := u.login(u.ctx, at, client, 0); c != nil {
+				if c.Close(); !c.connack.Code.Failed() {
+					u.violate(userRevoked, client, "%s accepts %s after \"%s\" has returned", at, u.name, u.how.name)
+				}
+			}
+		})
+	}
+}
+
+// checkDevice lets a device and its witness publish after the revocation. No message may pass in either direction,
+// however long the node needs to hear of it, and the connection has to end.
+func (u *userProbe) checkDevice(d *device) {
+	defer d.Close()
+	if d.witness != nil {
+		defer d.witness.Close()
+	}
+	if u.revoked.IsZero() {
+		return
+	}
+	violate := func(what string) {
+		u.violate(userRevoked, d.client, "%s %s after \"%s %s\" has returned at %s", d.to, what, u.how.name, u.name, u.clock(u.revoked))
+	}
+	for _, qos := range []packet.QoS{packet.QoS0, packet.QoS1} {
+		for _, c := range []*conn{d.conn, d.witness} {
+			if c != nil && !c.ended && !d.idle {
+				c.send(&packet.Publish{Topic: []byte(d.topic), QoS: qos, PacketID: uint16(qos), Payload: []byte(c.client)})
+			}
+		}
+	}
+	for over := false; !over && u.ctx.Err() == nil && !u.hasFailed(); {
+		switch p := d.next(time.Now().Add(500 * time.Millisecond)).(type) {
+		case *packet.Publish:
+			violate("delivers a message to " + d.client)
+		case *packet.Ack:
+			if !p.Code.Failed() {
+				violate("acknowledges a message of " + d.client)
+			}
+		case nil:
+			due := time.Since(u.revoked) > revokedWithin && u.isUndisturbed(d.to, time.Now().Add(-revokedWithin)) && !u.isSlow()
+			if due && !d.ended && u.how.disconnects {
+				violate("keeps the connection of " + d.client + " for 2 s")
+			}
+			over = due || d.ended
+		}
+	}
+	for end := time.Now().Add(revokedWithin); d.witness != nil && !d.witness.ended && time.Now().Before(end); {
+		if p, is := d.witness.next(end).(*packet.Publish); is && string(p.Payload) == d.client {
+			violate("passes on a message of " + d.client)
+		}
+	}
+}
+
+// TestRevokedWhileAway: a node that could not hear of a revocation, and is back before it closes its clients,
+// serves nothing that the user has sent meanwhile.
+func TestRevokedWhileAway(t *testing.T) {
+	simulate(t, t.Name(), func(t *testing.T, h *history) {
+		r := rand.New(rand.NewPCG(1, 2))
+		w := newWorld(t, h, r, usual(3, 1))
+		defer w.close()
+		for i, how := range revocations {
+			u := &userProbe{probe: probe{w, w.running, r, fmt.Sprint("user", i)}, how: how}
+			if !w.awaitHealed() || !u.add() {
+				t.Fatal("the user cannot be added")
+			}
+			u.visitAll(time.Second)
+			leader, others := scene{world: w}.leaderOf("directory")
+			for _, d := range u.devices {
+				d.idle = d.to.machine == leader
+			}
+			heal := w.cut(others[:1], []*machine{leader, others[1]}, true)
+			if err := how.do(w.running, leader.process.Load(), u.name); err != nil {
+				t.Fatal(err)
+			}
+			u.revoked = time.Now()
+			var checks sync.WaitGroup
+			u.checkAll(&checks)
+			time.Sleep(10 * time.Millisecond)
+			heal()
+			checks.Wait()
+		}
+		if logins := h.counts["logins"]; logins != 3*len(revocations) {
+			t.Errorf("%d logins", logins)
+		}
+	})
+}
