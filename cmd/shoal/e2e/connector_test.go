@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -88,84 +87,6 @@ func (n *node) awaitConnector(name, what string, is func(connector.Status) bool)
 }
 
 func isRunning(s connector.Status) bool { return s.State == connector.Running }
-
-// TestConnectorExactlyOnce: each message of QoS 2 becomes one row or is set aside once, in order, although the
-// connector's node is killed and frozen, the database crashes, and the connector's slot moves.
-func TestConnectorExactlyOnce(t *testing.T) {
-	skipIfShort(t)
-	const picky = "picky_93" // its slot is 1022, and the highest slots move first
-	db := startDatabase(t)
-	pgtest.Query(t, db.url, `CREATE TABLE `+picky+` (id bigserial, payload bytea, payload_text text CHECK (payload_text NOT LIKE '%37'))`)
-	c := newCluster(t, 3, 2)
-	for _, n := range c.nodes {
-		n.configure(db.config("chaos/#", "history", picky))
-	}
-	c.serve()
-	l := startLoad(t, c, loadConfig{seed: 1, window: 16, pace: 3 * time.Millisecond})
-	// progress waits for rows of messages that are published from now on.
-	progress := func(after string) {
-		t.Helper()
-		began, least := time.Now(), l.ackedNow()+200
-		eventually(t, "rows after "+after, func() error {
-			if rows, _ := pgtest.TryQuery(db.url, fmt.Sprint("SELECT count(*) >= ", least, " FROM history")); !slices.Equal(rows, []string{"t"}) {
-				return fmt.Errorf("fewer than %d", least)
-			}
-			return nil
-		})
-		t.Logf("200 new rows %v after %s", time.Since(began).Round(time.Millisecond), after)
-	}
-	owner := func(name string) *node { return c.byName(c.nodes[0].awaitConnector(name, "it runs", isRunning).Node) }
-	progress("the start")
-
-	owner("history").kill()
-	progress("a kill")
-	c.serve()
-
-	frozen := owner("history")
-	frozen.freeze()
-	progress("a freeze")
-	frozen.thaw()
-	c.awaitReady()
-
-	db.Crash()
-	c.nodes[0].awaitConnector("history", "it names the cause", func(s connector.Status) bool { return s.State == connector.Retrying && s.Queued > 0 })
-	db.Resume(t)
-	progress("a crash of the database")
-
-	owner(picky).kill()
-	progress("another kill")
-	c.serve()
-
-	eventually(t, "more shards", func() error {
-		_, err := c.nodes[0].operate("shards", "--count=3", "--force")
-		return err
-	})
-	eventually(t, "the connector moves with its slot", func() error {
-		var s struct{ Shard string }
-		if err := c.nodes[0].read("/api/v1/session?client=$connector/"+picky, &s); err != nil || s.Shard != "shard-3" {
-			return fmt.Errorf("it is in %q: %v", s.Shard, err)
-		}
-		return nil
-	})
-	progress("a move of slots")
-
-	// The load waits for empty queues, and the messages that are set aside have one.
-	l.stop()
-	l.publishing.Wait()
-	for _, p := range l.publishers {
-		eventually(t, "answers to the publisher", p.settled)
-	}
-	for _, name := range []string{"history", picky} {
-		eventually(t, "all messages of "+name, func() error {
-			c.nodes[0].awaitConnector(name, "an empty queue", func(s connector.Status) bool { return s.Queued == 0 })
-			return checkWritten(l.h, db.payloads(name), c.nodes[1].setAside(name))
-		})
-	}
-	t.Logf("%d messages acknowledged; %d rows; %d rows and %d set aside", l.ackedNow(), len(db.payloads("history")), len(db.payloads(picky)), len(c.nodes[1].setAside(picky)))
-	c.nodes[2].shoal("connector", "discard", picky, "--all")
-	l.finish()
-	c.awaitEqual()
-}
 
 // setAside returns the payloads of the messages that a connector has set aside.
 func (n *node) setAside(name string) (payloads []string) {

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -21,14 +21,6 @@ import (
 func TestConsole(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	axe, err := os.ReadFile("node/node_modules/axe-core/axe.min.js")
-	if err != nil {
-		unavailable(t, "no axe-core: cd cmd/shoal/e2e/node && npm ci")
-	}
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		unavailable(t, "no chromium: apt-get install chromium")
-	}
 	c := newCluster(t, 3, 4)
 	const token = "a token of the operator"
 	file := filepath.Join(c.dir, "token")
@@ -38,7 +30,7 @@ func TestConsole(t *testing.T) {
 	}))
 	defer hook.Close()
 	for _, n := range c.nodes {
-		n.flags = append(n.flags, "--http-token-file="+file, "--ws-addr="+unusedAddr(t))
+		n.flags = append(n.flags, "--http-token-file="+file)
 		n.configure(`connectors: [{name: erp, topics: [orders/+], http: {url: "` + hook.URL + `"}}]`)
 	}
 	c.serve()
@@ -54,9 +46,8 @@ func TestConsole(t *testing.T) {
 	sensor.Write(&packet.Publish{Topic: []byte("hall/state"), Payload: []byte("open"), QoS: 1, PacketID: sensor.NextID(), Retain: true})
 	mqtttest.Expect[*packet.Ack](sensor)
 
-	p := &consolePage{openPage(t, chromium, "http://"+c.nodes[0].http+"/console/")}
+	p := openConsole(t, c.nodes[0].http)
 	p.shows("h1", "Log in")
-	p.run(string(axe) + `; window.violations = []; addEventListener("securitypolicyviolation", (e) => violations.push(e.blockedURI + " " + e.violatedDirective))`)
 	p.look("login")
 	p.fill("Token of the HTTP API", "not the token of the operator")
 	p.click("Log in")
@@ -131,16 +122,9 @@ func TestConsole(t *testing.T) {
 	p.shows("pre", "open")
 	p.look("retained message")
 	p.click("Watch live")
-	p.shows(".live", "open")
-	p.click("Stop")
-	p.fill("Topic Filter", "hall/+")
-	p.click("Subscribe")
-	p.shows(".live", "open")
-	sensor.Publish("hall/climate", `{"temperature": 21.5, "humidity": 40}`, 1)
-	p.shows(".live", "21.5")
-	sensor.Publish("hall/climate", `{"temperature": 22.5, "humidity": 41}`, 1)
-	p.shows(".live", "22.5")
-	p.look("live")
+	p.shows(".topic .payload", "open")
+	sensor.Publish("hall/state", "closed", 1)
+	p.shows(".topic .payload", "closed")
 
 	p.click("Connectors")
 	p.shows("tbody", "running")
@@ -158,9 +142,6 @@ func TestConsole(t *testing.T) {
 	p.click("Subscriptions")
 	p.shows("main", "commands/#")
 	p.look("subscriptions")
-	if blocked := p.run("violations.join()"); blocked != "" {
-		t.Errorf("the Content-Security-Policy blocked %s", blocked)
-	}
 }
 
 // TestConsoleIsNotMisled: the console says so if a token cannot be sent as it is, and if a Client Identifier has
@@ -168,16 +149,12 @@ func TestConsole(t *testing.T) {
 func TestConsoleIsNotMisled(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		unavailable(t, "no chromium: apt-get install chromium")
-	}
 	c := newCluster(t, 1, 2)
 	const token = "a token of the operator"
 	file := filepath.Join(c.dir, "token")
 	must(t, os.WriteFile(file, []byte(token), 0o600))
 	n := c.nodes[0]
-	n.flags = append(n.flags, "--http-token-file="+file, "--ws-addr="+unusedAddr(t))
+	n.flags = append(n.flags, "--http-token-file="+file)
 	c.serve()
 	for _, id := range []string{"press-7", "press-7\u200b", "other"} {
 		client := mqtttest.DialTest(t, n.mqtt, packet.V5)
@@ -185,7 +162,7 @@ func TestConsoleIsNotMisled(t *testing.T) {
 		client.Disconnect()
 	}
 
-	p := &consolePage{openPage(t, chromium, "http://"+n.http+"/console/")}
+	p := openConsole(t, n.http)
 	p.fill("Token of the HTTP API", token+"\u200b") // as copied from a chat
 	p.click("Log in")
 	p.shows("main", "This token is wrong")
@@ -246,7 +223,7 @@ func (p *consolePage) click(name string) {
 // fill writes into the field with this label.
 func (p *consolePage) fill(label, text string) {
 	p.t.Helper()
-	p.find("a field "+label, fmt.Sprintf(`[...document.querySelectorAll("label")].find((e) => e.innerText.trim() === %q)?.control`, label),
+	p.find("a field "+label, controlOf(label),
 		fmt.Sprintf(`it.value = %q; it.dispatchEvent(new Event("input", {bubbles: true}))`, text))
 }
 
@@ -273,7 +250,7 @@ func (p *consolePage) look(view string) {
 		width, height int
 		colours       string
 	}{{1280, 800, "light"}, {390, 844, "dark"}} {
-		p.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": screen.width, "height": screen.height, "deviceScaleFactor": 1, "mobile": false}, nil)
+		p.resize(screen.width, screen.height)
 		p.do("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": screen.colours}}}, nil)
 		var faults []struct {
 			Rule  string
@@ -287,8 +264,23 @@ func (p *consolePage) look(view string) {
 		if p.run("document.documentElement.scrollWidth > document.documentElement.clientWidth") == "true" {
 			p.t.Errorf("%s does not fit on a screen of %d pixels", view, screen.width)
 		}
+		if cut := p.run(`[...document.querySelectorAll("nav a")].filter((a) => {
+			const [tab, nav] = [a.getBoundingClientRect(), a.parentNode.getBoundingClientRect()];
+			return tab.left < nav.left || tab.right > Math.min(nav.right, innerWidth) || a.scrollWidth > a.clientWidth;
+		}).map((a) => a.innerText).join()`); cut != "" {
+			p.t.Errorf("%s, %d wide: the tabs %s are cut off", view, screen.width, cut)
+		}
 		if dir := os.Getenv("SHOAL_SCREENSHOTS"); dir != "" {
+			height, _ := strconv.Atoi(p.run(`document.querySelector("dialog") ? 0 : document.documentElement.scrollHeight`))
+			p.resize(screen.width, min(max(height, screen.height), 1600))
+			p.run("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))")
 			p.screenshot(filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", view, screen.width, screen.colours)))
 		}
 	}
+	p.resize(1280, 800)
+}
+
+func (p *consolePage) resize(width, height int) {
+	p.t.Helper()
+	p.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
 }

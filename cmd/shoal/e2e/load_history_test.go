@@ -52,6 +52,7 @@ type subscriber struct {
 // goroutines; its plain fields are for when they have ended.
 type history struct {
 	mu          sync.Mutex
+	padding     string // before each payload
 	instant     int64
 	streams     []stream
 	byPublisher map[string]int32 // publisher and QoS to stream
@@ -87,7 +88,7 @@ func (h *history) payload(m message) []byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.streams[m.stream]
-	return fmt.Appendf(nil, "%s %d", publisherKey(s.publisher, s.qos), m.number)
+	return fmt.Appendf(nil, "%s%s %d", h.padding, publisherKey(s.publisher, s.qos), m.number)
 }
 
 // next takes the next number of a stream.
@@ -178,6 +179,7 @@ func (h *history) lag() (most int) {
 
 // parse is called with mu held.
 func (h *history) parse(payload string) (message, error) {
+	payload = strings.TrimPrefix(payload, h.padding)
 	i := strings.LastIndexByte(payload, ' ')
 	if i < 0 {
 		return message{}, fmt.Errorf("not one of this test's messages")

@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -35,6 +37,12 @@ type loadConfig struct {
 	// patient leaves a client of each kind waiting on a silent connection for
 	// ever, as clients without keep alive do.
 	patient bool
+	// publishers, if not 0, replaces the usual clients for tests in which connectors read: there are so
+	// many publishers of one QoS, and no subscribers. They change their node only when they must.
+	publishers int
+	qos        packet.QoS
+	// padding is the number of blanks before each payload.
+	padding int
 }
 
 // startLoad returns when all subscribers have their SUBACK and publishing has
@@ -42,13 +50,14 @@ type loadConfig struct {
 func startLoad(t testing.TB, c *cluster, lc loadConfig) *load {
 	t.Helper()
 	l := &load{t: t, c: c, h: newHistory()}
+	l.h.padding = strings.Repeat(" ", lc.padding)
 	rng := rand.New(rand.NewPCG(lc.seed, 1))
 	ctx, end := context.WithCancel(context.Background())
 	t.Cleanup(l.tasks.Wait)
 	t.Cleanup(end)
 	nodes := c.addrs()
-	for i := range nodes {
-		at := append(append([]string{}, nodes[i:]...), nodes[:i]...)
+	for i := range cmp.Or(lc.publishers, len(nodes)) {
+		at := slices.Concat(nodes[i%len(nodes):], nodes[:i%len(nodes)])
 		plan := func(name string) clientConfig {
 			cc := clientConfig{name: fmt.Sprintf("%s-%d", name, i), version: packet.V5, nodes: at, access: c.access, seed: rng.Uint64(),
 				window: lc.window, lowest: i == 1, silence: time.Duration(1500+rng.IntN(2500)) * time.Millisecond}
@@ -66,6 +75,11 @@ func startLoad(t testing.TB, c *cluster, lc loadConfig) *load {
 		l.streams = append(l.streams, [2]int32{
 			l.h.open(stream{p.config.name, topic, packet.QoS1}), l.h.open(stream{p.config.name, topic, packet.QoS2}),
 		})
+		if lc.publishers > 0 {
+			only := l.streams[i][lc.qos-packet.QoS1]
+			l.streams[i] = [2]int32{only, only}
+			continue
+		}
 		for qos := packet.QoS1; qos <= packet.QoS2; qos++ {
 			cc := plan(fmt.Sprintf("subscriber-qos%d", qos))
 			cc.filter, cc.qos = []string{"chaos/#", "chaos/+", "+/+"}[i%3], qos
@@ -83,7 +97,9 @@ func startLoad(t testing.TB, c *cluster, lc loadConfig) *load {
 	}
 	publish, stop := context.WithCancel(ctx)
 	l.stop = stop
-	l.publishing.Go(func() { l.restless(publish, rng) })
+	if lc.publishers == 0 {
+		l.publishing.Go(func() { l.restless(publish, rng) })
+	}
 	for i, p := range l.publishers {
 		l.publishing.Go(func() { l.publish(publish, p, l.streams[i], lc.pace) })
 	}
@@ -128,15 +144,21 @@ func (l *load) restless(ctx context.Context, rng *rand.Rand) {
 	}
 }
 
-// finish ends publishing, waits until everything that was sent is answered and
-// everything owed is delivered, and judges. The cluster must be whole.
-func (l *load) finish() verdict {
+// stopPublishing returns when everything that was sent is answered.
+func (l *load) stopPublishing() {
 	l.t.Helper()
 	l.stop()
 	l.publishing.Wait()
 	for _, p := range l.publishers {
 		eventually(l.t, "answers to the publisher", p.settled)
 	}
+}
+
+// finish ends publishing, waits until everything that was sent is answered and
+// everything owed is delivered, and judges. The cluster must be whole.
+func (l *load) finish() verdict {
+	l.t.Helper()
+	l.stopPublishing()
 	l.drain()
 	// What a broker repeats, it repeats on a new connection.
 	for _, s := range l.subscribers {

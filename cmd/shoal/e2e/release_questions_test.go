@@ -32,6 +32,8 @@ func TestReleaseQuestions(t *testing.T) {
 		now.restart(program)
 		c.awaitReady()
 		c.awaitVersion(r.LogEntries)
+		now.awaitOutput("members", "the settings of "+old.name+" are not compared: it runs an older version")
+		old.awaitOutput("members", now.name+" ")
 		askAllQuestions(t, now, old, "1")
 		askAllQuestions(t, old, now, "2")
 		old.restart(program)
