@@ -35,15 +35,15 @@ services:
   a:
     <<: *node
     command: [serve, --node-id=a, --cluster-cert=/secrets/a.crt, --cluster-key=/secrets/a.key]
-    volumes: ["a:/data", "secrets:/secrets:ro"]
+    volumes: ["data-a:/data", "secrets:/secrets:ro"]
   b:
     <<: *node
     command: [serve, --node-id=b, --cluster-cert=/secrets/b.crt, --cluster-key=/secrets/b.key]
-    volumes: ["b:/data", "secrets:/secrets:ro"]
+    volumes: ["data-b:/data", "secrets:/secrets:ro"]
   c:
     <<: *node
     command: [serve, --node-id=c, --cluster-cert=/secrets/c.crt, --cluster-key=/secrets/c.key]
-    volumes: ["c:/data", "secrets:/secrets:ro"]
+    volumes: ["data-c:/data", "secrets:/secrets:ro"]
 
   haproxy:
     image: haproxy:3.0
@@ -71,4 +71,4 @@ services:
       - ./grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/shoal.yaml:ro
       - ../helm/shoal/files/dashboard.json:/dashboards/shoal.json:ro
 
-volumes: {secrets: , a: , b: , c: }
+volumes: {secrets: , data-a: , data-b: , data-c: }

@@ -105,6 +105,17 @@ config: {}
 # in /etc/shoal/clients (tls.crt, tls.key) and /etc/shoal/users (passwords, acl).
 configFile: {}
 
+# Connectors, as docs/connectors.md writes them. A change reaches the nodes within about a
+# minute and restarts none, except when you add the first connector or remove the last.
+connectors: []
+#  - name: history
+#    topics: ["plant/#"]
+#    postgres: {url-file: /etc/shoal/connectors/postgres-app/uri, table: readings}
+
+# Secrets of yours for the connectors. Each key is the file /etc/shoal/connectors/SECRET/KEY.
+# A change of this list restarts the nodes; a change inside a secret does not.
+connectorSecrets: []
+
 # Further flags of shoal serve, such as ["--name=value"].
 extraArgs: []
 
@@ -244,6 +255,9 @@ metrics:
 # Lets only the nodes themselves reach the ports between nodes.
 networkPolicy:
   enabled: true
+  # Egress rules of a NetworkPolicy, such as those for the targets of connectors. With any, the
+  # nodes reach only these places, DNS and each other. Without, the policy does not limit them.
+  egress: []
 
 initContainers: []
 sidecars: []

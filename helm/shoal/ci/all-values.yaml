@@ -36,7 +36,9 @@ priorityClassName: high
 lifecycle: {preStop: {sleep: {seconds: 5}}}
 upgradeCheck: {admissionPolicy: true}
 metrics: {serviceMonitor: {enabled: true, labels: {e: f}}, prometheusRule: {enabled: true}, dashboard: {enabled: true}}
-networkPolicy: {enabled: true}
+networkPolicy: {enabled: true, egress: [{to: [{podSelector: {matchLabels: {app: postgres}}}], ports: [{port: 5432}]}]}
+connectors: [{name: history, topics: ["plant/#"], max-queued-messages: 5000000, postgres: {url-file: /etc/shoal/connectors/postgres-app/uri, table: readings}}]
+connectorSecrets: [postgres-app]
 initContainers: [{name: first, image: busybox}]
 sidecars: [{name: second, image: busybox}]
 extraEnvFrom: [{secretRef: {name: more}}]

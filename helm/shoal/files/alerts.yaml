@@ -137,6 +137,22 @@ groups:
           summary: "The target of connector {{ $labels.connector }} has lost messages that it had committed"
           description: It was restored, or has failed over to a copy that lagged. Shoal cannot write these messages again. `shoal connector show` says how many, and `shoal connector resume` ends the alarm.
 
+      - alert: ShoalNodesDisagree
+        expr: max by (namespace, job, setting, node) (max_over_time(shoal_setting_differs{certain="true"}[2m]))
+        for: 20m # longer than a rollout
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.setting }} of {{ $labels.node }} differs from that of other nodes"
+          description: A client is treated differently at each node. `shoal cluster members` shows the values. Give all nodes the same files and values. If they have them, a node needs SIGHUP or a restart, or its log says why it cannot load a file.
+
+      - alert: ShoalPasswordHashesDiffer
+        expr: max by (namespace, job, setting, node) (max_over_time(shoal_setting_differs{certain="false"}[2m]))
+        for: 20m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.setting }} of {{ $labels.node }} has the same users as on other nodes, with other hashes"
+          description: Either a password was changed on some nodes only, or the same passwords were hashed on each node with different salts. Copy one file to all nodes.
+
       - alert: ShoalDiskFull
         expr: shoal_disk_low == 1
         for: 1m

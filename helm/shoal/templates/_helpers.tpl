@@ -166,7 +166,11 @@ ports:
 {{- if and .Values.backup.schedule (not (and .Values.httpAPI.existingSecret .Values.backup.existingClaim)) }}
 {{- fail "backup.schedule wants httpAPI.existingSecret, a secret with a token, and backup.existingClaim, the volume for backups" }}
 {{- end }}
+{{- if and .Values.networkPolicy.egress (not .Values.networkPolicy.enabled) }}
+{{- fail "networkPolicy.egress wants networkPolicy.enabled" }}
+{{- end }}
 {{- include "shoal.checkClients" . }}
+{{- include "shoal.checkConnectors" . }}
 {{- include "shoal.checkNodes" . }}
 {{- include "shoal.checkService" . }}
 {{- include "shoal.checkFormerSecrets" . }}

@@ -33,6 +33,8 @@ nodes: {existingSecret: "", gossipSecret: "", security: require, insecure: false
 listeners: {mqtt: {port: 1883}}
 tls: {hosts: []}
 configFile: {}
+connectors: []
+connectorSecrets: []
 service: {nodePorts: {}, spec: {}}
 ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: [], anyPath: false}
 gateway: {parentRefs: [], hostnames: [], anyPath: false}

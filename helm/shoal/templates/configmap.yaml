@@ -1,10 +1,12 @@
 {{- include "shoal.values" . -}}
-{{- with .Values.configFile }}
+{{- if include "shoal.hasConfigFile" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "shoal.metadata" (dict "top" $ "name" (include "shoal.fullname" $)) | nindent 2 }}
+  {{- include "shoal.metadata" (dict "top" . "name" (include "shoal.fullname" .)) | nindent 2 }}
 data:
   shoal.yaml: |
-    {{- toYaml . | nindent 4 }}
+    {{- $file := deepCopy .Values.configFile }}
+    {{- with .Values.connectors }}{{ $_ := set $file "connectors" . }}{{ end }}
+    {{- toYaml $file | nindent 4 }}
 {{- end }}

@@ -8,7 +8,7 @@ spec:
   podSelector:
     matchLabels:
       {{- include "shoal.selector" . | nindent 6 }}
-  policyTypes: [Ingress]
+  policyTypes: [Ingress{{ if .Values.networkPolicy.egress }}, Egress{{ end }}]
   ingress:
     - ports:
         {{- range (include "shoal.ports" . | fromYaml).ports }}
@@ -23,4 +23,26 @@ spec:
         - {port: gossip}
         - {port: gossip-udp, protocol: UDP}
         - {port: rpc}
+  {{- with .Values.networkPolicy.egress }}
+  egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              {{- include "shoal.selector" $ | nindent 14 }}
+      ports:
+        - {port: 7946}
+        - {port: 7946, protocol: UDP}
+        - {port: 7947}
+    # DNS may be a pod, or a cache on the machine.
+    - ports:
+        - {port: 53}
+        - {port: 53, protocol: UDP}
+    - to:
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: openshift-dns}
+      ports:
+        - {port: 5353}
+        - {port: 5353, protocol: UDP}
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 {{- end }}

@@ -137,8 +137,11 @@ spec:
             {{- if include "shoal.fencing" . }}
             - --fencing-socket=/run/shoal/fencing
             {{- end }}
-            {{- if .Values.configFile }}
+            {{- if include "shoal.hasConfigFile" . }}
             - --config=/etc/shoal/config/shoal.yaml
+            {{- end }}
+            {{- if include "shoal.hasConnectors" . }}
+            - --watch-config=true
             {{- end }}
             {{- range $key, $value := .Values.config }}
             {{- if kindIs "slice" $value }}{{ $value = join "," $value }}{{ end }}
@@ -223,8 +226,11 @@ spec:
             {{- if include "shoal.usersSecret" . }}
             - {name: users, mountPath: /etc/shoal/users, readOnly: true}
             {{- end }}
-            {{- if .Values.configFile }}
+            {{- if include "shoal.hasConfigFile" . }}
             - {name: config, mountPath: /etc/shoal/config, readOnly: true}
+            {{- end }}
+            {{- range sortAlpha .Values.connectorSecrets }}
+            - {name: {{ include "shoal.connectorVolume" . }}, mountPath: /etc/shoal/connectors/{{ . }}, readOnly: true}
             {{- end }}
             {{- if .Values.httpAPI.existingSecret }}
             - {name: http-token, mountPath: /etc/shoal/http, readOnly: true}
@@ -325,9 +331,14 @@ spec:
               - {key: acl, path: acl}
               {{- end }}
         {{- end }}
-        {{- if .Values.configFile }}
+        {{- if include "shoal.hasConfigFile" . }}
         - name: config
           configMap: {name: {{ include "shoal.fullname" . }}}
+        {{- end }}
+        {{- /* Optional: a missing secret stops its connectors, and must not keep a node from starting. */}}
+        {{- range sortAlpha .Values.connectorSecrets }}
+        - name: {{ include "shoal.connectorVolume" . }}
+          secret: {secretName: {{ . | quote }}, defaultMode: 0440, optional: true}
         {{- end }}
         {{- with .Values.httpAPI.existingSecret }}
         - name: http-token

@@ -10,6 +10,10 @@ metadata:
     sidecar.istio.io/inject: "false"
   annotations:
     linkerd.io/inject: disabled
+    {{- with .Values.connectors }}
+    # The ConfigMap still has the former connectors while the job runs.
+    connectors.yaml: {{ dict "connectors" . | toYaml | quote }}
+    {{- end }}
 spec:
   restartPolicy: Never
   enableServiceLinks: false
@@ -44,6 +48,31 @@ spec:
       resources:
         requests: {cpu: 50m, memory: 64Mi}
         limits: {cpu: 200m, memory: 128Mi}
+    {{- if .Values.connectors }}
+    # A running node ignores a file with a mistake, but it would not start again with it.
+    - name: connectors
+      image: {{ include "shoal.image" . | quote }}
+      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      securityContext:
+        {{- toYaml .Values.securityContext | nindent 8 }}
+      args: [config, check, --offline, --node-id=check, --data-dir=/data, /etc/shoal/check/connectors.yaml]
+      terminationMessagePolicy: FallbackToLogsOnError
+      resources:
+        requests: {cpu: 50m, memory: 64Mi}
+        limits: {cpu: 200m, memory: 128Mi}
+      volumeMounts:
+        - {name: data, mountPath: /data}
+        - {name: connectors, mountPath: /etc/shoal/check, readOnly: true}
+  volumes:
+    - name: data
+      emptyDir: {}
+    - name: connectors
+      downwardAPI:
+        items:
+          - path: connectors.yaml
+            fieldRef:
+              fieldPath: metadata.annotations['connectors.yaml']
+    {{- end }}
 {{- end }}
 {{- if include "shoal.checksRollout" . }}
 {{- $name := include "shoal.cronJob" (dict "top" . "suffix" "upgrade-check") }}

@@ -1,0 +1,84 @@
+# Sensors, three nodes of Shoal, PostgreSQL and Grafana, for this machine alone. README.md explains it.
+#
+#     docker compose -f deploy/factory/compose.yaml up --build
+#
+# The passwords in this folder are examples: replace them before you open a port to others.
+name: factory
+
+x-shoal: &shoal
+  image: shoal
+  pull_policy: never  # the service secrets builds it
+
+x-node: &node
+  <<: *shoal
+  restart: unless-stopped
+  stop_grace_period: 60s  # a node needs 45 s at most to hand over
+  depends_on:
+    secrets: {condition: service_completed_successfully}
+    postgres: {condition: service_healthy}
+
+services:
+  # The certificates with which the nodes recognise each other.
+  secrets:
+    image: shoal
+    build: {context: ../.., dockerfile: deploy/Dockerfile}
+    command: [cluster, secrets, /data, a, b, c]
+    volumes: ["secrets:/data"]
+
+  a:
+    <<: *node
+    command: [serve, --node-id=a, --cluster-cert=/secrets/a.crt, --cluster-key=/secrets/a.key]
+    volumes: ["data-a:/data", "secrets:/secrets:ro", "./shoal:/etc/shoal:ro"]
+    ports: ["127.0.0.1:1883:1883"]
+  b:
+    <<: *node
+    command: [serve, --node-id=b, --cluster-cert=/secrets/b.crt, --cluster-key=/secrets/b.key]
+    volumes: ["data-b:/data", "secrets:/secrets:ro", "./shoal:/etc/shoal:ro"]
+  c:
+    <<: *node
+    command: [serve, --node-id=c, --cluster-cert=/secrets/c.crt, --cluster-key=/secrets/c.key]
+    volumes: ["data-c:/data", "secrets:/secrets:ro", "./shoal:/etc/shoal:ro"]
+
+  sensors:
+    <<: *shoal
+    restart: unless-stopped  # it ends with an error until a node is ready
+    depends_on: [a, b, c]
+    command: [demo, "--host=a,b,c"]
+
+  postgres:
+    image: postgres:17
+    restart: unless-stopped
+    environment: {POSTGRES_DB: factory, POSTGRES_PASSWORD: example-postgres}
+    volumes:
+      - postgres:/var/lib/postgresql/data
+      - ./schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro
+    healthcheck:
+      # Over TCP, because the server that runs schema.sql listens only on a socket.
+      test: [CMD, pg_isready, -h, 127.0.0.1]
+      interval: 2s
+      retries: 60
+
+  grafana:
+    image: grafana/grafana:12.0.0
+    restart: unless-stopped
+    ports: ["127.0.0.1:3000:3000"]
+    depends_on:
+      postgres: {condition: service_healthy}
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /dashboards/factory.json
+      # Grafana contacts nobody but PostgreSQL.
+      GF_ANALYTICS_REPORTING_ENABLED: "false"
+      GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
+      GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"
+      GF_PLUGINS_PREINSTALL_DISABLED: "true"
+      GF_PLUGINS_PLUGIN_ADMIN_ENABLED: "false"
+      GF_PLUGINS_PUBLIC_KEY_RETRIEVAL_DISABLED: "true"
+      GF_NEWS_NEWS_FEED_ENABLED: "false"
+      GF_SECURITY_DISABLE_GRAVATAR: "true"
+    volumes:
+      - ./grafana/datasources.yaml:/etc/grafana/provisioning/datasources/factory.yaml:ro
+      - ../grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/factory.yaml:ro
+      - ./grafana/dashboard.json:/dashboards/factory.json:ro
+
+volumes: {secrets: , data-a: , data-b: , data-c: , postgres: }
