@@ -213,6 +213,7 @@ func TestClockOfRestarted(t *testing.T) {
 	c := newTimed(t, 3, 1)
 	x := c.node("n1").open(t, "sleeper", false, 24*3600)
 	x.link.Close(session.CloseRequest{})
+	c.awaitAnchor()
 	wall := c.anchored(0)
 
 	before := c.clock(1)

@@ -131,6 +131,33 @@ func carrySetBack(then *reading, passed int64, r *reading) {
 	}
 }
 
+// predictMissing returns what the clocks of an anchor's nodes should show now, for those that are missing in now.
+// When nodes stop one after the other, the last leader reads only its own clocks, and one is too few to measure the
+// downtime. It predicts nothing unless the first reading shows that the group's clock has missed no time.
+func predictMissing(anchor *shoalpb.Tick, clockMs uint64, now []*reading) (predicted []*reading) {
+	own := readingOf(anchor, now[0].Node)
+	if own == nil {
+		return nil
+	}
+	byGroup, byOwn := between(anchor.ClockMs, clockMs), between(own.WallMs, now[0].WallMs)
+	if max(byGroup-byOwn, byOwn-byGroup) > agreement {
+		return nil
+	}
+	passed := max(byGroup, byOwn, 0) // later readings make a shorter downtime
+	for _, then := range anchor.Readings {
+		if slices.ContainsFunc(now, func(r *reading) bool { return r.Node == then.Node }) {
+			continue
+		}
+		r := &reading{
+			Node: then.Node, Machine: then.Machine, SetForwardMs: then.SetForwardMs,
+			UptimeMs: then.UptimeMs + uint64(passed), WallMs: then.WallMs + uint64(passed),
+		}
+		carrySetBack(then, passed, r)
+		predicted = append(predicted, r)
+	}
+	return predicted
+}
+
 // agreedWall returns the wall time of the first reading if a majority of the voters agrees with it, and never otherwise.
 // slack is how much later the other readings may have been taken.
 func agreedWall(now []*reading, voters int, slack int64) uint64 {

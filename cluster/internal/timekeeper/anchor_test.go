@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -109,5 +110,31 @@ func TestClockIsSetBack(t *testing.T) {
 			t.Errorf("after %d h the clock was set back by %d ms, want %d", step.clock/hour, now[0].SetBackMs, step.want)
 		}
 		anchor = &shoalpb.Tick{ClockMs: uint64(step.clock), Readings: now}
+	}
+}
+
+// TestLastLeaderReadsOnlyItself: nodes stop one after the other, and the last leader replaces the anchor a minute after
+// the one before. All machines restart an hour later.
+func TestLastLeaderReadsOnlyItself(t *testing.T) {
+	const minute, unknown = 60_000, -1
+	k := &Keeper{Format: func() uint32 { return stream.FormatFlow }}
+	for _, tc := range []struct {
+		name    string
+		clockMs uint64 // the group's
+		own     int64  // the leader's wall clock
+		want    int64
+	}{
+		{"nothing else has happened", minute, minute, hour},
+		{"the group's clock has lost 3 s", minute - 3000, minute, hour},
+		{"the minute was a downtime that did not count", 0, minute, unknown},
+		{"its wall clock was set back", minute, -day, unknown},
+	} {
+		last := &shoalpb.Tick{WallMs: noon, Readings: readings(0, 4000, -day)}
+		anchor := k.anchor(last, survey{clockMs: tc.clockMs, readings: readings(tc.own), voters: 3}).Tick
+		others := readings(0, minute+hour+4000, minute+hour-day)[1:]
+		passed, ok := byWall(anchor, others, 3)
+		if ok != (tc.want != unknown) || ok && int64(passed) != tc.want {
+			t.Errorf("%s: %d ms, known %t; want %d", tc.name, passed, ok, tc.want)
+		}
 	}
 }

@@ -189,5 +189,9 @@ func (k *Keeper) anchor(last *shoalpb.Tick, now survey) *shoalpb.Proposal {
 	if wall != never && k.Format() < stream.FormatFlow { // it belongs to the entry's clock, which is read from now on
 		wall += uint64(now.took.Milliseconds())
 	}
-	return &shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: wall, ClockMs: now.clockMs, Readings: now.readings}}
+	readings := now.readings
+	if len(readings) <= now.voters/2 {
+		readings = slices.Concat(readings, predictMissing(last, now.clockMs, readings))
+	}
+	return &shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: wall, ClockMs: now.clockMs, Readings: readings}}
 }
