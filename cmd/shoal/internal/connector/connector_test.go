@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -264,6 +265,22 @@ func TestFullQueueIsNotSilent(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// TestPauseWhileStarting: a pause counts that comes after a session has read its state, and before it runs.
+func TestPauseWhileStarting(t *testing.T) {
+	state := func(conn uint64, paused bool) *shoalpb.ConnectorInfo {
+		return &shoalpb.ConnectorInfo{Session: &shoalpb.SessionInfo{Node: "a", Conn: conn}, State: &shoalpb.ConnectorState{Paused: paused}}
+	}
+	for conn, want := range map[uint64]bool{7: true, 6: false} { // 6 is a former owner, whose pause has ended
+		j := &job{}
+		s := &Session{job: j, conn: 7, stateChanged: task.NewSignal()}
+		s.begin("cluster", state(7, false))
+		j.follow(state(conn, true))
+		if j.setSession(s); s.paused.Load() != want {
+			t.Errorf("after a pause of owner %d, paused is %t", conn, !want)
+		}
+	}
 }
 
 // TestPause: a pause outlives the connector's owner and its definition.

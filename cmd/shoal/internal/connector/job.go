@@ -34,6 +34,8 @@ type job struct {
 	mu       sync.Mutex
 	progress progress
 	session  *Session // nil unless this node owns it
+	// followed is the last state that follow has got; nil for none.
+	followed *shoalpb.ConnectorInfo
 }
 
 // progress is what a job is doing.
@@ -211,17 +213,20 @@ func (j *job) define(ctx context.Context, s *Session) error {
 // follow passes the replicated state on to the session, if this node owns it.
 func (j *job) follow(i *shoalpb.ConnectorInfo) {
 	j.mu.Lock()
-	s := j.session
-	j.mu.Unlock()
-	if s != nil && s.isOwner(i) {
+	defer j.mu.Unlock()
+	j.followed = i
+	if s := j.session; s != nil && s.isOwner(i) {
 		s.follow(i)
 	}
 }
 
+// setSession also passes on what has changed while s was starting: Pause may have returned already.
 func (j *job) setSession(s *Session) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.session = s
+	if j.session = s; s != nil && j.followed != nil && s.isOwner(j.followed) {
+		s.follow(j.followed)
+	}
 }
 
 func (j *job) setState(state, reason string) {
