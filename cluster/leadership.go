@@ -64,7 +64,8 @@ func (n *Node) checkLeaderships(ctx context.Context, s *leadershipState) {
 	case n.control.GrantsTooLate() && time.Since(s.leftDirectory) > leadershipCooldown:
 		n.transferDirectory(s)
 	case s.behind == 0 && n.isDrainedOrLeaving():
-		n.transferAllTo(n.undrainedNodes())
+		n.transferAllTo(n.steadyNodes())
+		n.transferAllTo(n.undrainedNodes()) // a slow disk gets only what nobody else has taken
 	case n.health.slower.Load():
 		// The directory stays: leases need no disk, but this node would get none until its disk has recorded the change.
 		n.transferGroupsTo(slices.DeleteFunc(slices.Clone(n.replicas.All()), func(g *raftgroup.Replica) bool { return g.ID() == 0 }), n.steadyNodes())
