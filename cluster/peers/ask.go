@@ -28,18 +28,19 @@ func AskLeader[R LeaderReply](ctx context.Context, p *Peers, group uint32, call 
 			continue
 		}
 		asked = append(asked, next[0])
+		before := p.hint(group)
 		reply, err = askOne(ctx, p, group, next[0], call)
 		switch {
 		case ctx.Err() != nil:
 			return reply, ctx.Err()
 		case err != nil:
-			p.rejectGuess(group, next[0], err)
+			p.rejectGuess(group, next[0], before, err)
 		case !reply.GetNotLeader():
 			p.guess(group, next[0])
 			return reply, nil
 		default:
 			err = ErrNoLeader
-			p.rejectGuess(group, next[0], NotLeading(reply.GetLeader()))
+			p.rejectGuess(group, next[0], before, NotLeading(reply.GetLeader()))
 			next = append([]string{"", reply.GetLeader()}, next[1:]...)
 		}
 	}

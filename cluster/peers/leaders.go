@@ -19,11 +19,23 @@ import (
 // This file finds out which node leads a group. The raft instance of a replica knows best, as
 // long as it hears from a leader. Without it the node guesses. It keeps a guess until a stream
 // finds that node silent, gone or not leading. Then all streams of this node leave that node.
+//
+// A replica on a slow disk needs seconds to learn of a new leader. So the node also guesses once
+// the leader that its replica knows has named another.
+
+// hint is the leader that this node's replica knows. moved is closed when it learns of another,
+// so hints of different leaderships are not equal.
+type hint struct {
+	node  string
+	moved <-chan struct{}
+}
 
 // leaderGuesses has for each group the node that this node believes to be the leader.
 type leaderGuesses struct {
 	mu    sync.Mutex
 	nodes map[uint32]leaderGuess
+	// outdated has for each group the last hint that its own node has denied.
+	outdated map[uint32]hint
 	// silentUntil has the nodes that did not answer, and until when (BootTime) they are skipped.
 	silentUntil map[string]time.Duration
 	moved       *task.Broadcast
@@ -36,7 +48,22 @@ type leaderGuess struct {
 }
 
 func newLeaderGuesses() *leaderGuesses {
-	return &leaderGuesses{nodes: make(map[uint32]leaderGuess), silentUntil: make(map[string]time.Duration), moved: task.NewBroadcast()}
+	return &leaderGuesses{
+		nodes: make(map[uint32]leaderGuess), outdated: make(map[uint32]hint), silentUntil: make(map[string]time.Duration),
+		moved: task.NewBroadcast(),
+	}
+}
+
+func (g *leaderGuesses) outdate(group uint32, h hint) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.outdated[group] = h
+}
+
+func (g *leaderGuesses) isOutdated(group uint32, h hint) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.outdated[group] == h
 }
 
 func (g *leaderGuesses) set(group uint32, guess leaderGuess) {
@@ -123,6 +150,7 @@ type Search struct {
 	p     *Peers
 	group uint32
 	node  string // the last node dialled, "" for this one
+	hint  hint   // from before that
 }
 
 func NewSearch(p *Peers, group uint32) Search { return Search{p: p, group: group} }
@@ -136,12 +164,13 @@ func (o *Search) Here() { o.node = "" }
 // Left notes why the stream has left the node that was dialled.
 func (o *Search) Left(err error) {
 	if o.node != "" && !errors.Is(err, ErrAgain) {
-		o.p.rejectGuess(o.group, o.node, err)
+		o.p.rejectGuess(o.group, o.node, o.hint, err)
 	}
 }
 
 // DialLeader opens a stream at the node that leads o's group.
 func DialLeader[Req, Rep any](parent context.Context, o *Search, linger time.Duration, open func(context.Context, peerpb.PeerClient) (grpc.BidiStreamingClient[Req, Rep], error)) (*RemotePipe[Req, Rep], error) {
+	o.hint = o.p.hint(o.group)
 	node, peer, ctx, cancel, err := o.p.leaderClient(parent, o.group, linger)
 	o.node = node
 	if err != nil {

@@ -59,8 +59,8 @@ func (p *Peers) Client(node string) (peerpb.PeerClient, error) {
 // Leader is the node that probably leads group, "" if unknown. It may be this node, before it
 // is ready to lead.
 func (p *Peers) Leader(group uint32) string {
-	if now := p.Hint(group); now != "" {
-		return now
+	if h := p.hint(group); h.node != "" && !p.guesses.isOutdated(group, h) {
+		return h.node
 	}
 	nodes := p.candidates(group)
 	if now := p.guesses.get(group); slices.Contains(nodes, now.node) && (now.wasDown || !p.isDown(group, now.node)) {
@@ -89,11 +89,15 @@ func (p *Peers) isDown(group uint32, node string) (down bool) {
 
 // Hint is the leader that this node's own replica of group knows, "" for none. This node
 // returns it to callers that expected it to lead.
-func (p *Peers) Hint(group uint32) string {
-	if g := p.replicas.Get(group); g != nil {
-		return g.Leader()
+func (p *Peers) Hint(group uint32) string { return p.hint(group).node }
+
+func (p *Peers) hint(group uint32) hint {
+	g := p.replicas.Get(group)
+	if g == nil {
+		return hint{}
 	}
-	return ""
+	moved := g.LeaderMoved()
+	return hint{g.Leader(), moved}
 }
 
 // candidates are the other nodes that may lead a group.
@@ -131,17 +135,22 @@ func (p *Peers) worthAsking(group uint32, nodes []string) []string {
 }
 
 // rejectGuess records why node is not the leader of group. If node was the present guess, the new
-// guess is the leader that node has named, or the next candidate.
-func (p *Peers) rejectGuess(group uint32, node string, why error) {
+// guess is the leader that node has named, or the next candidate. before is the hint from before node was asked:
+// only then is the answer newer than the hint.
+func (p *Peers) rejectGuess(group uint32, node string, before hint, why error) {
 	var other *notLeaderError
 	answered := errors.As(why, &other)
 	if answered || status.Code(why) != codes.Canceled { // otherwise this node cancelled the call
 		p.guesses.recordAnswer(node, answered)
 	}
 	nodes := p.candidates(group)
+	namesAnother := answered && other.leader != node && slices.Contains(nodes, other.leader)
+	if namesAnother && before.node == node {
+		p.guesses.outdate(group, before)
+	}
 	switch {
 	case len(nodes) == 0 || node != p.guesses.pick(group, nodes):
-	case answered && other.leader != node && slices.Contains(nodes, other.leader):
+	case namesAnother:
 		p.guess(group, other.leader)
 	default:
 		at := slices.Index(nodes, node) + 1
