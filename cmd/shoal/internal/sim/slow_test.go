@@ -49,6 +49,49 @@ func TestOneDiskIsSlow(t *testing.T) {
 	})
 }
 
+// TestSlowDiskIsNotDead: with slow detection, a second for each flush of the directory's leader fences nobody.
+func TestSlowDiskIsNotDead(t *testing.T) {
+	set := usual(3, 1)
+	set.detection = "slow"
+	scenario(t, set, func(s scene) {
+		boots := s.boots()
+		slow, _ := s.leaderOf("directory")
+		mend := s.slowDown(slow, time.Second)
+		time.Sleep(30 * time.Second)
+		mend()
+		s.expectService()
+		if now := s.boots(); !slices.Equal(now, boots) {
+			t.Errorf("a node was fenced: boots %v, then %v", boots, now)
+		}
+	})
+}
+
+// TestLeaderMovesBesideSlowDisk: a replica needs several flushes to learn of a new leader. Its node serves meanwhile.
+func TestLeaderMovesBesideSlowDisk(t *testing.T) {
+	set := usual(3, 6)
+	set.detection = "slow"
+	scenario(t, set, func(s scene) {
+		_, others := s.leaderOf("directory")
+		slow, drained := others[0], others[1]
+		time.Sleep(30 * time.Second) // leaders are spread
+		defer s.slowDown(slow, 400*time.Millisecond)()
+		time.Sleep(2 * grace)
+		if err := s.operate(s.r, "drain", drained, false); err != nil {
+			t.Fatal(err)
+		}
+		defer s.undrain(s.r, drained)
+		for range 5 {
+			time.Sleep(time.Second)
+			s.survey(s.r)
+		}
+		for group, node := range s.leaders() {
+			if node == drained.name {
+				t.Errorf("%s still leads %s", drained, group)
+			}
+		}
+	})
+}
+
 // TestAllDisksAreSlow: no other leader would be faster, so leaderships stay. Clients connect all the same.
 func TestAllDisksAreSlow(t *testing.T) {
 	for name, set := range map[string]settings{"one node": usual(1, 2), "three nodes": usual(3, 2)} {
