@@ -39,7 +39,7 @@ func TestLimitsDiffer(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	most := map[string]uint64{"n1": 2, "n2": 4, "n3": 3}
-	c := startCluster(t, 3, 1, newNetwork(), func(c *Config) { c.MaxRetainedMessages = most[c.NodeID] })
+	c := startCluster(t, 3, 1, newNetwork(), longLeases, func(c *Config) { c.MaxRetainedMessages = most[c.NodeID] })
 	pub := c.at("n1").open(t, "pub", true, 0)
 	said := make(chan error, 1)
 	kept := 0
@@ -69,7 +69,7 @@ func TestLimitsDiffer(t *testing.T) {
 func TestLimitsOfAddedShards(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := startCluster(t, 1, 2, newNetwork(), func(c *Config) { c.MaxSessions, c.MaxRetainedMessages = 100, 10 })
+	c := startCluster(t, 1, 2, newNetwork(), longLeases, func(c *Config) { c.MaxSessions, c.MaxRetainedMessages = 100, 10 })
 	c.limited(1, shard.Limits{Sessions: 50, RetainedMessages: 5})
 	c.addShards(4)()
 	for id := range uint32(4) {

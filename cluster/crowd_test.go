@@ -14,7 +14,7 @@ func TestCrowdSearchesTogether(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const clients = 40
-	c := newScenario(t, 3, 2)
+	c := newScenario(t, 3, 2, longLeases)
 	pub := c.at("n1").open(t, "pub", true, 0)
 	for i := 0; i < clients; i += 3 {
 		done := make(chan error, 1)

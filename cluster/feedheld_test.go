@@ -37,7 +37,7 @@ func dropped(t *testing.T, nodes []*testNode) (sum int) {
 func TestQoS0WhileLeadersMove(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := newScenario(t, 3, 1)
+	c := newScenario(t, 3, 1, longLeases)
 	c.lead(1, "n1")
 	sub := c.node("n3").open(t, "sub", true, 1000)
 	sub.subscribe("a", 0)

@@ -52,6 +52,10 @@ var testDetection = func() lease.Detection {
 	return d
 }()
 
+// longLeases is for tests in which no node has to be declared dead. A busy machine would end leases of some seconds, and
+// the nodes would close the test's clients. The simulator checks that real leases last.
+func longLeases(c *Config) { c.Detection.Lease = patience }
+
 // TestMain lets more tests run side by side than there are cores: they mostly
 // wait, for elections and for leases to end.
 func TestMain(m *testing.M) {
@@ -249,8 +253,8 @@ func (c *client) leave(filter string) {
 func newCluster(t *testing.T, size, parts int) *testCluster { return startCluster(t, size, parts, nil) }
 
 // newScenario is a cluster whose network can be cut and held.
-func newScenario(t *testing.T, size, parts int) *testCluster {
-	return startCluster(t, size, parts, newNetwork())
+func newScenario(t *testing.T, size, parts int, changes ...func(*Config)) *testCluster {
+	return startCluster(t, size, parts, newNetwork(), changes...)
 }
 
 func startCluster(t *testing.T, size, parts int, net *network, changes ...func(*Config)) *testCluster {
@@ -318,6 +322,8 @@ func (c *testCluster) open(name string) (*testNode, error) {
 	}
 	if c.net != nil {
 		config.Net = c.net.hooks(name)
+	} else { // no node can be cut off or killed
+		longLeases(&config)
 	}
 	if c.time != nil {
 		config.Clocks = c.time.hooks(name)

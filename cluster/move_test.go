@@ -159,7 +159,7 @@ func TestDeadNodeIsReplaced(t *testing.T) {
 func TestLateStepIsMended(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := newScenario(t, 3, 1)
+	c := newScenario(t, 3, 1, longLeases)
 	c.ready()
 	c.placed(3, 3, "n1", "n2", "n3")
 	l := c.load("n1", "n2")

@@ -93,7 +93,7 @@ func TestPublishDuringRestore(t *testing.T) {
 	d.subscribes("t", 1, "n1")
 	d.hangUp()
 	from.backup("n1", file)
-	to := newScenario(t, 3, 2)
+	to := newScenario(t, 3, 2, longLeases)
 	to.lead(1, "n1")
 	to.lead(2, "n1") // so the others have to ask
 	r, refused := to.restoring(file.Bytes()), 0

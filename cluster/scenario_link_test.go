@@ -113,9 +113,7 @@ func TestScenarioOneLink(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			// A machine that stalls for some seconds must not end leases, and close the test's clients. The
-			// simulator checks that relays come in time for real leases.
-			c := newRelaying(t, test.size, func(c *Config) { c.Detection.Lease = patience })
+			c := newRelaying(t, test.size, longLeases)
 			for _, l := range test.links {
 				test.cut(c.net, l[0], l[1])
 			}

@@ -15,7 +15,7 @@ import (
 func TestScenarioReplayComesBack(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := newScenario(t, 3, 2)
+	c := newScenario(t, 3, 2, longLeases)
 	pub := c.node("n1").open(t, "w", true, 0)
 	pub.retain(map[string]string{"t/a": "a1", "t/c": "c1"})
 	gate, in := c.gateAt(1), newInbox()

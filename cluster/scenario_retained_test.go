@@ -94,7 +94,7 @@ func (c *client) subscribeRetained(filter string, qos uint32) {
 // subscribe, once, and its publisher is told, also when it repeats the message.
 func TestRetainFull(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, 2, newNetwork(), func(c *Config) { c.MaxRetainedMessages = 2 })
+	c := startCluster(t, 3, 2, newNetwork(), longLeases, func(c *Config) { c.MaxRetainedMessages = 2 })
 	c.limited(1, shard.Limits{RetainedMessages: 1})
 	c.limited(2, shard.Limits{RetainedMessages: 1})
 	pub := c.at("n1").open(t, c.clientIn(1, "pub"), true, 3600)

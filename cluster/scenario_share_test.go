@@ -412,7 +412,7 @@ func testScenarioSharedCutOff(t *testing.T, size int) {
 func TestSharedNodeStops(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := newScenario(t, 3, 3)
+	c := newScenario(t, 3, 3, longLeases)
 	for i, expiry := range []uint32{0, 100} {
 		m := c.node("n1").open(t, fmt.Sprint("member-", i), true, expiry)
 		m.subscribe(shareFilter, 1)

@@ -34,8 +34,8 @@ func sizes(test string) []int {
 }
 
 // newSized is newScenario with the size given by onSizes.
-func newSized(t *testing.T, size, parts int) *testCluster {
-	return newScenario(t, 3, parts).widened(size)
+func newSized(t *testing.T, size, parts int, changes ...func(*Config)) *testCluster {
+	return newScenario(t, 3, parts, changes...).widened(size)
 }
 
 // widened makes of three nodes five, of which n4 and n5 are drained: they vote in

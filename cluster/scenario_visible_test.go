@@ -23,7 +23,7 @@ const rounds = 300
 func TestSubackThenPublish(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := newScenario(t, 3, 6)
+	c := newScenario(t, 3, 6, longLeases)
 	for _, class := range []struct {
 		name   string
 		expiry uint32
@@ -76,7 +76,7 @@ func TestScenarioRouteHeldBack(t *testing.T) {
 }
 
 func testScenarioRouteHeldBack(t *testing.T, size int) {
-	c := newSized(t, size, 2)
+	c := newSized(t, size, 2, longLeases)
 	c.lead(0, "n1")
 	c.lead(1, "n2")
 	first := c.at("n3").open(t, c.clientIn(1, "first"), true, 3600)

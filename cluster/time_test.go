@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/stream"
@@ -69,24 +70,29 @@ func newTimed(t *testing.T, size, parts int) *testCluster {
 	return startTimed(t, size, parts, newNetwork(), &testTime{})
 }
 
-// pass lets time pass when all replicas know what time it is: followers hear of
-// an entry with the next one, or half a second later, which is nothing beside
-// the time between a test's jumps in real life.
+// pass lets time pass when all replicas have an entry of their leader. They set their clocks by its first one, and
+// would miss a jump between its writing and its arrival.
 func (c *testCluster) pass(d time.Duration) {
 	c.t.Helper()
-	for id := range uint32(c.parts) {
-		leader := c.node(c.leader(id + 1)).replicas.Get(id + 1).Clock()
+	for id := uint32(1); id <= uint32(c.parts); id++ {
+		c.tick(id)
+		var ticked uint64
+		c.shard(id, func(m *shard.Machine) { ticked = m.Applied() })
+		leader := c.node(c.leader(id)).replicas.Get(id).Clock()
 		for _, n := range c.up() {
-			if n.replicas.Get(id+1) == nil {
+			g := n.replicas.Get(id)
+			if g == nil {
 				continue
 			}
 			eventually(c.t, n.config.NodeID+" knows the time", func() error {
-				at, now := n.replicas.Get(id+1).Clock().Now(), leader.Now()
-				if at+1000 >= now {
+				var applied uint64
+				g.Read(func(m raftgroup.Machine) { applied = m.Applied() })
+				at, now := g.Clock().Now(), leader.Now()
+				if applied >= ticked && at+1000 >= now {
 					return nil
 				}
-				c.tick(id + 1)
-				return fmt.Errorf("%d, not %d", at, now)
+				c.tick(id) // followers hear of a commit with the next entry
+				return fmt.Errorf("%d at index %d, not %d at %d", at, applied, now, ticked)
 			})
 		}
 	}

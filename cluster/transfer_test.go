@@ -41,7 +41,7 @@ func (c *testCluster) addShards(parts int) (divided func()) {
 func TestShardsAreAdded(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := newScenario(t, 3, 2)
+	c := newScenario(t, 3, 2, longLeases)
 	l := c.load("n1", "n2")
 	divided := c.addShards(4)
 	divided()
