@@ -90,9 +90,7 @@ func (c *Checkpoints) limitTrailingLogs(i *instance) error {
 	if err != nil {
 		return fmt.Errorf("measure the log of %s: %w", c.replica.Name(), err)
 	}
-	r := i.ReloadableConfig()
-	r.TrailingLogs = entries
-	return i.ReloadConfig(r)
+	return i.reload(func(r *raft.ReloadableConfig) { r.TrailingLogs = entries })
 }
 
 // Trim shortens the log before the last checkpoint to lowDiskTrailingBytes. It is called while the disk

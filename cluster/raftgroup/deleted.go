@@ -15,6 +15,9 @@ import (
 // may have a configuration that still names this server. With this server's vote, that node could
 // lead although it lacks committed entries. So a later replica on this disk votes only when its log
 // is as up to date as the deleted one was.
+//
+// Nor does it stand for election until then. While it catches up it passes through the group's old
+// configurations, which name it as a voter, and perhaps as the only one.
 
 // keyDeletedEnd is the key in raft's stable store for the logEnd of the deleted replica.
 var keyDeletedEnd = []byte("DeletedEnd")
@@ -24,11 +27,11 @@ func logEnd(term, index uint64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, term), index)
 }
 
-// endOfLog returns the logEnd of a log, nil if it is empty.
+// endOfLog returns the logEnd of a log, or of the state that an empty log continues. It is nil if there is neither.
 func endOfLog(logs *storage.GroupLog) ([]byte, error) {
-	last, err := logs.LastIndex()
-	if err != nil || last == 0 {
-		return nil, err
+	last := logs.End()
+	if last == 0 {
+		return nil, nil
 	}
 	var entry raft.Log
 	if err := logs.GetLog(last, &entry); err != nil {
@@ -52,16 +55,17 @@ func DeleteLog(logs *storage.GroupLog) error {
 }
 
 // deletedEnd returns the logEnd that the replica needs before it votes, nil for none. Earlier releases leave only
-// the term of a replica that they delete; then any entry is enough.
+// the term of a replica that they delete. So an empty replica also needs an entry of its term, which every leader has.
 func (c *Config) deletedEnd() ([]byte, error) {
-	if end, err := c.Logs.Get(keyDeletedEnd); err != nil || len(end) > 0 {
-		return end, err
-	}
-	term, err := c.Logs.GetUint64(KeyCurrentTerm)
-	if err != nil || term == 0 {
+	end, errEnd := c.Logs.Get(keyDeletedEnd)
+	term, errTerm := c.Logs.GetUint64(KeyCurrentTerm)
+	if err := errors.Join(errEnd, errTerm); err != nil {
 		return nil, err
 	}
-	return logEnd(0, 1), nil
+	if least := logEnd(term, 1); term > 0 && c.endsBefore(logEnd(0, 1)) && bytes.Compare(end, least) < 0 {
+		return least, c.Logs.Set(keyDeletedEnd, least)
+	}
+	return end, nil
 }
 
 // endsBefore reports whether the replica's log and its checkpoint both end before a logEnd.

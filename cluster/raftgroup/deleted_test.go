@@ -1,6 +1,8 @@
 package raftgroup
 
 import (
+	"bytes"
+	"math"
 	"path/filepath"
 	"testing"
 	"time"
@@ -34,16 +36,18 @@ func TestDeletedReplicasElectNobody(t *testing.T) {
 // Node c stays away while its group goes on, and b deletes its replica after a move. Both start, and b opens an
 // empty replica: the shard is to come back, or its copy of the directory is old. With the vote of b, c would
 // lead by a configuration that is long gone, and overwrite what the others have committed.
-// The same holds if b has got its first entries again.
+// The same holds if b has got its first entries again. With as many as c, it would get the vote of c.
 func TestDeletedReplicaElectsNoStaleOne(t *testing.T) {
 	t.Run("empty", func(t *testing.T) { electNoStaleOne(t, 0) })
 	t.Run("partly caught up", func(t *testing.T) { electNoStaleOne(t, 2) })
+	t.Run("as far as the stale one", func(t *testing.T) { electNoStaleOne(t, math.MaxInt) })
 }
 
 func electNoStaleOne(t *testing.T, regained int) {
 	g := newGroup(t, "a", "b", "c")
 	g.commit(1)
 	g.expect(1)
+	regained = min(regained, int(g.servers["c"].instance.Load().LastIndex()))
 	g.stop("c")
 	g.commit(2)
 	g.stop("a")
@@ -51,6 +55,10 @@ func electNoStaleOne(t *testing.T, regained int) {
 	g.deleteReplica("b", regained)
 	g.election = 2 * time.Second // the last election has to begin by itself
 	b, c := g.start("b"), g.start("c")
+	now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	if err := c.mux.Group(1).TimeoutNow("", "b/d", now, &raft.TimeoutNowResponse{}); err == nil {
+		t.Error("b starts an election when it is asked to")
+	}
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if b.Leads() || c.Leads() {
 			t.Fatal("the group has a leader that lacks a committed entry")
@@ -58,40 +66,85 @@ func electNoStaleOne(t *testing.T, regained int) {
 	}
 	g.start("a")
 	g.expect(1, 2)
-	g.stop("a") // b has entries again, and votes
-	g.leader()
-	g.expect(1, 2)
+	g.stop("c")
+	g.commit(3) // b has entries again, and votes
+	g.expect(1, 2, 3)
+	g.stop("a")
+	g.start("c")
+	if g.leader() != b {
+		t.Error("c leads, although it lacks a committed entry")
+	}
+	g.expect(1, 2, 3)
+}
+
+// A group has begun with one server. When its shard comes back to that server, the new replica first gets the
+// configuration in which it was the only voter. It must not lead a second, older group.
+func TestDeletedReplicaDoesNotElectItself(t *testing.T) {
+	for name, isRecorded := range map[string]bool{"deleted by this release": true, "by an earlier one": false} {
+		t.Run(name, func(t *testing.T) {
+			g := newGroup(t, "a")
+			g.commit(1)
+			var first raft.Log
+			g.must(g.servers["a"].logs.Group(1).GetLog(1, &first))
+			g.stop("a")
+			g.deleteReplica("a", 0)
+			if !isRecorded {
+				g.changeLog("a", func(log *storage.GroupLog) { g.must(log.Set(keyDeletedEnd, nil)) })
+			}
+			g.start("a")
+			g.stop("a")
+			g.changeLog("a", func(log *storage.GroupLog) { g.must(log.StoreLog(&first)) })
+			a := g.start("a")
+			for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+				if a.Leads() {
+					t.Fatal("it leads without the committed entry")
+				}
+			}
+		})
+	}
+}
+
+// After an install the log is empty, and the state has all that the replica has acknowledged.
+func TestDeletedEndAfterInstall(t *testing.T) {
+	g := newGroup(t, "a")
+	g.stop("a")
+	g.changeLog("a", func(log *storage.GroupLog) {
+		g.must(storage.CheckStart(log, storage.Marker{Index: 100, Term: 7}, true))
+		g.must(DeleteLog(log))
+		if end, err := log.Get(keyDeletedEnd); err != nil || !bytes.Equal(end, logEnd(7, 100)) {
+			t.Errorf("recorded is %x, %v", end, err)
+		}
+	})
+}
+
+func (g *group) must(err error) {
+	g.t.Helper()
+	if err != nil {
+		g.t.Fatal(err)
+	}
 }
 
 // deleteReplica deletes the replica of a stopped server, as shards.dropShard does it. Then it stores
 // so many of its first entries again.
 func (g *group) deleteReplica(name string, regained int) {
-	t := g.t
-	dir, err := storage.Open(filepath.Join(g.dir, name), storage.Options{NodeID: name})
-	if err != nil {
-		t.Fatal(err)
-	}
-	logs, err := dir.OpenLog(storage.LogOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := make([]*raft.Log, regained)
-	for i := range first {
-		first[i] = new(raft.Log)
-		if err := logs.Group(1).GetLog(uint64(i+1), first[i]); err != nil {
-			t.Fatal(err)
+	g.changeLog(name, func(log *storage.GroupLog) {
+		first := make([]*raft.Log, regained)
+		for i := range first {
+			first[i] = new(raft.Log)
+			g.must(log.GetLog(uint64(i+1), first[i]))
 		}
-	}
-	if err := DeleteLog(logs.Group(1)); err != nil {
-		t.Fatal(err)
-	}
-	if err := logs.Group(1).StoreLogs(first); err != nil {
-		t.Fatal(err)
-	}
-	if err := dir.RemoveState(1); err != nil {
-		t.Fatal(err)
-	}
-	if err := dir.Close(); err != nil {
-		t.Fatal(err)
-	}
+		g.must(DeleteLog(log))
+		g.must(log.StoreLogs(first))
+	})
+}
+
+// changeLog changes the log of a stopped server, and removes its state.
+func (g *group) changeLog(name string, change func(*storage.GroupLog)) {
+	dir, err := storage.Open(filepath.Join(g.dir, name), storage.Options{NodeID: name})
+	g.must(err)
+	logs, err := dir.OpenLog(storage.LogOptions{})
+	g.must(err)
+	change(logs.Group(1))
+	g.must(dir.RemoveState(1))
+	g.must(dir.Close())
 }

@@ -24,5 +24,6 @@
 // # Goroutines
 //
 // All belong to the replica's task.Set, and Close waits for them: two of the batcher, one that
-// watches the leadership of the present raft instance, and those of a lead.
+// watches the leadership of the present raft instance, one that waits for its first election,
+// and those of a lead.
 package raftgroup

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -20,14 +21,16 @@ import (
 // installed.
 type instance struct {
 	*raft.Raft
-	cfg        *Config
-	transport  *raftnet.Transport
-	stopped    chan struct{} // closed when the instance has ended
-	firstTimer *time.Timer   // calls lookForLeader
-	// unwatch ends watchLeadership and waits for it.
+	cfg       *Config
+	transport *raftnet.Transport
+	stopped   chan struct{} // closed when the instance has ended
+	// isBehind reports whether the replica lacks entries that a deleted one had. It is nil if it lacked none at the start.
+	isBehind func() bool
+	// unwatch ends watchLeadership and awaitFirstElection, and waits for them.
 	unwatch func()
 	// failedTransfers maps a voter's raft.ServerID to its last failedTransfer.
 	failedTransfers sync.Map
+	reloading       sync.Mutex // held during reload
 }
 
 // failedTransfer is the term of a leadership transfer that has failed, and the leader's last index then.
@@ -72,10 +75,13 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	if err != nil {
 		return nil, nil, err
 	}
+	config := c.raft(notify)
 	if c.endsBefore(deleted) {
-		i.transport.WithholdVotes(func() bool { return c.endsBefore(deleted) })
+		i.isBehind = func() bool { return c.endsBefore(deleted) }
+		i.transport.WithholdVotes(i.isBehind)
+		config.HeartbeatTimeout, config.ElectionTimeout = noElection, noElection // raft asks nobody before it votes for itself
 	}
-	if i.Raft, err = raft.NewRaft(c.raft(notify), &fsm{replica: g, installs: c.State.Installs()}, c.Logs, c.Logs, c.State.SnapshotStore(), i.transport); err != nil {
+	if i.Raft, err = raft.NewRaft(config, &fsm{replica: g, installs: c.State.Installs()}, c.Logs, c.Logs, c.State.SnapshotStore(), i.transport); err != nil {
 		return nil, nil, err
 	}
 	i.transport.SetSponsor(i.sponsor)
@@ -88,8 +94,20 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 		}
 		return false
 	}))
-	i.firstTimer = time.AfterFunc(i.firstWait(), i.lookForLeader)
 	return i, notify, nil
+}
+
+// awaitFirstElection calls lookForLeader when the replica may stand for election.
+func (i *instance) awaitFirstElection(ctx context.Context) {
+	if i.isBehind == nil {
+		task.Pause(ctx, i.firstWait())
+	}
+	for i.isBehind != nil && ctx.Err() == nil && i.isBehind() {
+		task.Pause(ctx, catchUpPollInterval)
+	}
+	if ctx.Err() == nil {
+		i.lookForLeader()
+	}
 }
 
 // firstWait is how long a replica that has just started waits for a leader. A leader finds it
@@ -104,11 +122,21 @@ func (i *instance) firstWait() time.Duration {
 // lookForLeader makes a follower ask for votes if it has not heard from a leader for an election
 // timeout, or since it started. Raft checks this at once when the timeout is reduced.
 func (i *instance) lookForLeader() {
-	r := i.ReloadableConfig()
-	r.HeartbeatTimeout = i.cfg.Election
-	if err := i.ReloadConfig(r); err != nil {
+	err := i.reload(func(r *raft.ReloadableConfig) {
+		r.HeartbeatTimeout, r.ElectionTimeout = i.cfg.Election, i.cfg.Election+time.Millisecond
+	})
+	if err != nil {
 		i.cfg.Log.Error("could not set the election timeout", "err", err)
 	}
+}
+
+// reload changes some of raft's settings. Raft replaces all of them, so two changes must not overlap.
+func (i *instance) reload(change func(*raft.ReloadableConfig)) error {
+	i.reloading.Lock()
+	defer i.reloading.Unlock()
+	r := i.ReloadableConfig()
+	change(&r)
+	return i.ReloadConfig(r)
 }
 
 // KeyCurrentTerm is the key of the term in raft's stable store.
@@ -168,7 +196,6 @@ func foundGroup(c *Config) error {
 
 // stop ends the instance and everything that waits for it.
 func (i *instance) stop() error {
-	i.firstTimer.Stop()
 	f := i.Shutdown()
 	// raft closes the transport only after its goroutines have ended, and one of them may be
 	// waiting for a peer. So close the transport here.

@@ -46,6 +46,11 @@ const (
 	// twice that the longest. Leaders reach a restarted node sooner.
 	firstElectionDelay = 500 * time.Millisecond
 
+	// noElection is the election timeout of a replica that may not stand: see deleted.go. catchUpPollInterval is
+	// how often it checks whether it may now. That is a fraction of the shortest real timeout.
+	noElection          = 10 * 365 * 24 * time.Hour
+	catchUpPollInterval = 50 * time.Millisecond
+
 	// transferElections bounds the wait for a leadership transfer, in election timeouts. Raft
 	// gives up after one.
 	transferElections = 4

@@ -190,6 +190,7 @@ func (g *Replica) start(founders []raft.Server) error {
 	watch := task.NewSet(g.tasks.Context())
 	i.unwatch = watch.Wait
 	watch.Run(func(ctx context.Context) { g.watchLeadership(ctx, i, notify) })
+	watch.Run(i.awaitFirstElection)
 	return nil
 }
 

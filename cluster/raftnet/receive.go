@@ -32,7 +32,8 @@ type receiver struct {
 
 var errNoVote = errors.New("this server has deleted its replica of the group, and does not vote until it has caught up")
 
-// WithholdVotes refuses the requests for votes and pre-votes as long as while returns true.
+// WithholdVotes refuses the requests for votes and pre-votes, and those to start an election, as long as while
+// returns true.
 func (r *receiver) WithholdVotes(while func() bool) { r.withholdsVotes.Store(&while) }
 
 // Sponsor returns the ID by which raft is to judge whether a candidate is a voter. The other
@@ -79,7 +80,7 @@ func (r *receiver) serve(ctx context.Context, kind Kind, cmd any, data io.Reader
 	if err := r.identity.checkActive(r.group); err != nil {
 		return raft.RPCResponse{}, err
 	}
-	if while := r.withholdsVotes.Load(); while != nil && (kind == KindVote || kind == KindPreVote) && (*while)() {
+	if while := r.withholdsVotes.Load(); while != nil && (kind == KindVote || kind == KindPreVote || kind == KindTimeoutNow) && (*while)() {
 		return raft.RPCResponse{}, errNoVote
 	}
 	r.askSponsor(cmd)

@@ -151,6 +151,28 @@ func TestClockIsCorrected(t *testing.T) {
 	}
 }
 
+// TestShardsReturnToTheirFounder: the founder's new replicas get checkpoints from the time when it was the only voter.
+func TestShardsReturnToTheirFounder(t *testing.T) {
+	scenario(t, usual(1, 1), func(s scene) {
+		founder := s.machines()[0]
+		if !addShards(s.world, s.r, 0) { // the log of an added shard begins with a checkpoint
+			t.Fatal("no shard was added")
+		}
+		time.Sleep(grace)
+		join(s.world, s.r, 0)
+		// As soon as it is allowed, so that shards move instead of getting a second replica.
+		for began := time.Now(); s.operate(s.r, "drain", founder, true) != nil && time.Since(began) < grace; {
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(2 * grace)
+		if !s.hasLogged("deleted a replica") {
+			t.Fatal("the founder keeps its replicas")
+		}
+		s.undrain(s.r, founder)
+		s.expectService()
+	})
+}
+
 // TestNodesDieInATransfer kills a node, or all, at each step in which sessions and retained messages move to a new shard.
 func TestNodesDieInATransfer(t *testing.T) {
 	scenario(t, usual(3, 1), func(s scene) {
