@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -65,7 +66,17 @@ func (c *Config) deletedEnd() ([]byte, error) {
 	if least := logEnd(term, 1); term > 0 && c.endsBefore(logEnd(0, 1)) && bytes.Compare(end, least) < 0 {
 		return least, c.Logs.Set(keyDeletedEnd, least)
 	}
+	// A checkpoint of that very term may be from the time when the deleted replica was the only voter. Another
+	// server has led since.
+	if m, has := c.State.Marker(); has && len(end) > 0 && bytes.Compare(logEnd(m.Term, 0), end) <= 0 && isOnlyVoter(m.Configuration, c.Self) {
+		return slices.MaxFunc([][]byte{end, logEnd(m.Term+1, 1)}, bytes.Compare), nil
+	}
 	return end, nil
+}
+
+func isOnlyVoter(c raft.Configuration, server raft.ServerID) bool {
+	voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+	return len(voters) == 1 && voters[0].ID == server
 }
 
 // endsBefore reports whether the replica's log and its checkpoint both end before a logEnd.

@@ -94,13 +94,29 @@ func TestDeletedReplicaDoesNotElectItself(t *testing.T) {
 			g.start("a")
 			g.stop("a")
 			g.changeLog("a", func(log *storage.GroupLog) { g.must(log.StoreLog(&first)) })
-			a := g.start("a")
-			for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-				if a.Leads() {
-					t.Fatal("it leads without the committed entry")
-				}
-			}
+			staysFollower(t, g.start("a"))
 		})
+	}
+}
+
+// An earlier release has left only the term in which the deleted replica led alone. The new one gets a checkpoint of
+// that term.
+func TestCheckpointOfDeletedReplicaElectsNobody(t *testing.T) {
+	g := newGroup(t, "a")
+	g.commit(1)
+	a := g.leader()
+	g.must(a.Checkpoints.Write())
+	g.must(a.logs.Group(1).Set(keyDeletedEnd, logEnd(a.instance.Load().CurrentTerm(), 1)))
+	g.stop("a")
+	staysFollower(t, g.start("a"))
+}
+
+func staysFollower(t *testing.T, s *server) {
+	t.Helper()
+	for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if s.Leads() {
+			t.Fatal("it leads, although it may lack committed entries")
+		}
 	}
 }
 

@@ -66,8 +66,7 @@ func (c *Config) raft(notify chan bool) *raft.Config {
 func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan bool, err error) {
 	c := &g.cfg
 	notify = make(chan bool, 16)
-	i = &instance{cfg: c, transport: c.Mux.Group(c.ID), stopped: make(chan struct{})}
-	i.transport.SetElection(c.Election)
+	i = &instance{cfg: c, stopped: make(chan struct{})}
 	if err := bootstrap(c.Logs, c.State, founders); err != nil {
 		return nil, nil, fmt.Errorf("bootstrap: %w", err)
 	}
@@ -78,9 +77,10 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	config := c.raft(notify)
 	if c.endsBefore(deleted) {
 		i.isBehind = func() bool { return c.endsBefore(deleted) }
-		i.transport.WithholdVotes(i.isBehind)
 		config.HeartbeatTimeout, config.ElectionTimeout = noElection, noElection // raft asks nobody before it votes for itself
 	}
+	i.transport = c.Mux.GroupWithoutVote(c.ID, i.isBehind)
+	i.transport.SetElection(c.Election)
 	if i.Raft, err = raft.NewRaft(config, &fsm{replica: g, installs: c.State.Installs()}, c.Logs, c.Logs, c.State.SnapshotStore(), i.transport); err != nil {
 		return nil, nil, err
 	}

@@ -93,6 +93,9 @@ func (g *Replica) Leader() string {
 	if i == nil || g.cfg.Mux.Muted() {
 		return ""
 	}
+	if i.isBehind != nil && time.Since(i.LastContact()) > g.cfg.Election && i.isBehind() { // raft has no timeout then
+		return ""
+	}
 	_, id := i.LeaderWithID()
 	return NodeOf(string(id))
 }

@@ -105,7 +105,8 @@ func (m *Membership) Change(s *GroupStatus, what shoalpb.ReconfigureRequest_Chan
 			return nil
 		case !member:
 			return fmt.Errorf("%s is not a member of the group", server)
-		case !s.isHealthy(now) || now.Matched == 0: // an empty replica may not vote: see deleted.go
+		case !s.isHealthy(now) || now.Matched < s.Index || m.replica.termOf(now.Matched) != m.replica.term.Load():
+			// Without the entry that has added it, and one of this leader, it might withhold its vote: see deleted.go.
 			return fmt.Errorf("%s is not caught up yet", server)
 		}
 		if err := m.checkQuorumAfter(s, server, true); err != nil {

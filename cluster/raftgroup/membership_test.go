@@ -72,6 +72,15 @@ func TestChangeMembers(t *testing.T) {
 			t.Errorf("after %v %s: %s, want %s", step.what, step.server, got, step.want)
 		}
 	}
+	_, behind := g.look()
+	for i := range behind.Members {
+		if m := &behind.Members[i]; m.Server == one {
+			m.Matched, m.Silent = behind.Index-1, 0
+		}
+	}
+	if err := l.Membership.Change(behind, vote, one); err == nil {
+		t.Error("a server gets a vote before it has the entry that has added it")
+	}
 	if err := l.Membership.Change(old, remove, two); err == nil {
 		t.Error("a change that was decided on an older configuration is made")
 	}

@@ -61,13 +61,20 @@ func NewMux(self string, clusterID func() string, pool *Pool, srv grpc.ServiceRe
 
 // Group returns the Transport of a group; it opens one if there is none. After Close of the
 // Mux it returns a closed one.
-func (m *Mux) Group(id uint32) *Transport {
+func (m *Mux) Group(id uint32) *Transport { return m.GroupWithoutVote(id, nil) }
+
+// GroupWithoutVote is Group for a replica that takes no part in elections as long as while returns true; nil
+// changes nothing. The Transport refuses requests for votes and pre-votes then, and those to start an election.
+func (m *Mux) GroupWithoutVote(id uint32, while func() bool) *Transport {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if t := m.groups[id]; t != nil {
-		return t
+	t := m.groups[id]
+	if t == nil {
+		t = newTransport(m, id)
 	}
-	t := newTransport(m, id)
+	if while != nil { // before a request can find t
+		t.withholdsVotes.Store(&while)
+	}
 	if m.closed {
 		t.cancel()
 		return t

@@ -24,17 +24,13 @@ type receiver struct {
 	heartbeat atomic.Pointer[func(raft.RPC)]
 	// inFastPath is read-locked while that handler runs.
 	inFastPath sync.RWMutex
-	// withholdsVotes is the argument of WithholdVotes.
+	// withholdsVotes is the argument of Mux.GroupWithoutVote.
 	withholdsVotes atomic.Pointer[func() bool]
 	// sponsor is the argument of SetSponsor.
 	sponsor atomic.Pointer[Sponsor]
 }
 
 var errNoVote = errors.New("this server has deleted its replica of the group, and does not vote until it has caught up")
-
-// WithholdVotes refuses the requests for votes and pre-votes, and those to start an election, as long as while
-// returns true.
-func (r *receiver) WithholdVotes(while func() bool) { r.withholdsVotes.Store(&while) }
 
 // Sponsor returns the ID by which raft is to judge whether a candidate is a voter. The other
 // arguments describe the candidate's last entry.
