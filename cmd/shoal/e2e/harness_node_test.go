@@ -266,26 +266,36 @@ func (n *node) digests() (list []replica, err error) {
 // metric returns the sum of a metric over all its labels, or over those that contain a text.
 func (n *node) metric(name string, text ...string) (sum float64) {
 	n.t.Helper()
+	for series, value := range n.series(name) {
+		if len(text) == 0 || strings.Contains(series, text[0]) {
+			sum += value
+		}
+	}
+	return sum
+}
+
+// series returns the values of a metric by their labels, such as {group="shard-1"}.
+func (n *node) series(name string) map[string]float64 {
+	n.t.Helper()
+	values := map[string]float64{}
 	var body string
 	eventually(n.t, "metrics of node "+n.name, func() (err error) {
 		_, body, err = n.ask("/metrics")
 		return err
 	})
 	for line := range strings.Lines(body) {
-		labels := strings.TrimPrefix(line, name)
-		if labels == line || (labels[0] != '{' && labels[0] != ' ') {
+		rest, ok := strings.CutPrefix(strings.TrimSpace(line), name)
+		if !ok || (rest[0] != '{' && rest[0] != ' ') {
 			continue
 		}
-		if len(text) > 0 && !strings.Contains(labels, text[0]) {
-			continue
-		}
-		value, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(strings.TrimSpace(line), ' '):]), 64)
+		blank := strings.LastIndexByte(rest, ' ')
+		value, err := strconv.ParseFloat(rest[blank+1:], 64)
 		if err != nil {
 			n.t.Fatalf("metric %q: %v", line, err)
 		}
-		sum += value
+		values[rest[:blank]] = value
 	}
-	return sum
+	return values
 }
 
 // tail returns the last lines of the node's log.

@@ -168,10 +168,7 @@ func (l *load) finish() verdict {
 	v := l.h.check()
 	l.t.Logf("%s; %s", v, l.h.noted())
 	for _, n := range l.c.nodes {
-		const name = "shoal_shard_messages_dropped_total"
-		if dropped := n.metric(name) - n.metric(name, `reason="session_ended"`); dropped > 0 {
-			l.t.Errorf("node %s counts %v messages dropped by a limit", n.name, dropped)
-		}
+		l.checkNothingDropped(n)
 	}
 	if err := v.err(); err != nil {
 		l.t.Error(err)
@@ -182,6 +179,18 @@ func (l *load) finish() verdict {
 		l.t.Errorf("%d violations:\n  %s", n, strings.Join(l.h.violations[:min(n, maxFindings)], "\n  "))
 	}
 	return v
+}
+
+// checkNothingDropped fails for each counter of dropped messages that is not 0. Two reasons are left out,
+// because other clients of the test cause them when they end a session before their last acknowledgement is
+// stored. The clients of the load end no session and share no subscription.
+func (l *load) checkNothingDropped(n *node) {
+	l.t.Helper()
+	for series, count := range n.series("shoal_shard_messages_dropped_total") {
+		if count > 0 && !strings.Contains(series, `reason="session_ended"`) && !strings.Contains(series, `reason="no_member"`) {
+			l.t.Errorf("node %s counts %v dropped messages for %s", n.name, count, series)
+		}
+	}
 }
 
 // drain waits as long as deliveries come.
