@@ -59,7 +59,7 @@ func (r *report) handle(e event, output map[string][]string) {
 			r.printAll(output) // after a panic or a timeout, tests have not ended
 		case e.Action == "fail":
 			r.print(lines...)
-			r.fail(e.Package + " " + e.Test)
+			r.fail(e.Package + " " + e.Test + lastMessages(lines))
 		case e.Test == "":
 			r.print(lines[max(0, len(lines)-1):]...) // the line "ok"
 		case e.Action == "skip":
@@ -85,6 +85,21 @@ func (r *report) print(lines ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	fmt.Fprint(r.out, strings.Join(lines, ""))
+}
+
+// The list of failed tests repeats so many messages of each, cut to so many characters.
+const repeatedMessages, repeatedCharacters = 8, 300
+
+// lastMessages returns the first line of the last messages in the output of a test. The end of a long output is
+// often all that CI shows, and go test does not tell errors from other messages.
+func lastMessages(lines []string) string {
+	var messages []string
+	for _, line := range lines {
+		if strings.HasPrefix(line, "    ") && !strings.HasPrefix(line, "     ") && !strings.HasPrefix(line, "    --- ") {
+			messages = append(messages, fmt.Sprintf("\n    %.*s", repeatedCharacters, strings.TrimSpace(line)))
+		}
+	}
+	return strings.Join(messages[max(0, len(messages)-repeatedMessages):], "")
 }
 
 func (r *report) fail(what string) {

@@ -107,13 +107,13 @@ func TestOutput(t *testing.T) {
 		"good/a_test.go": file(`func TestQuiet(t *testing.T) { t.Log("chatter") }
 			func TestTool(t *testing.T) { t.Log("chatter"); t.Skip("no hammer:\nbuy one") }
 			func TestFigures(t *testing.T) { t.Skip("SHOAL_FIGURES=1") }`),
-		"fails/a_test.go":  file(`func TestWrong(t *testing.T) { t.Run("part", func(t *testing.T) { t.Error("2 is not 3") }) }`),
+		"fails/a_test.go":  file(`func TestWrong(t *testing.T) { t.Run("part", func(t *testing.T) { t.Error("2 is not 3\ndetails") }) }`),
 		"panics/a_test.go": file(`func TestCrash(t *testing.T) { go func() { panic("boom") }(); select {} }`),
 		"broken/a_test.go": file(`func TestBroken(t *testing.T) { missing() }`),
 	})
 	for dir, want := range map[string][]string{
 		"good":   {"ok  \tm/good\t", "Skipped:\n", "  m/good TestTool: a_test.go:7: no hammer: buy one\n"},
-		"fails":  {"2 is not 3", "FAIL\tm/fails\t", "Failed:\n", "  m/fails TestWrong/part\n"},
+		"fails":  {"2 is not 3", "FAIL\tm/fails\t", "Failed:\n", "  m/fails TestWrong/part\n    a_test.go:6: 2 is not 3\n"},
 		"panics": {"panic: boom", "FAIL\tm/panics\t", "Failed:\n"},
 		"broken": {"undefined: missing", "FAIL\tm/broken", "Failed:\n"},
 	} {
