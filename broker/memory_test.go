@@ -27,9 +27,7 @@ func liveHeap() (bytes, cycles uint64) {
 // bounded gives a node limit bytes more than this process uses now; used is how much
 // more it does.
 func bounded(limit int64) (change func(*broker.Config), used func() int) {
-	runtime.GC() // what earlier tests left in pools goes with the second
-	runtime.GC()
-	base, _ := liveHeap()
+	base := settledHeap()
 	change = func(c *broker.Config) {
 		c.MemoryLimit = limit
 		c.CacheBytes = int(limit / 32)
@@ -38,11 +36,16 @@ func bounded(limit int64) (change func(*broker.Config), used func() int) {
 			return live - min(live, base), live, cycles
 		}
 	}
-	return change, func() int {
-		runtime.GC()
-		live, _ := liveHeap()
-		return int(live) - int(base)
-	}
+	return change, func() int { return int(settledHeap()) - int(base) }
+}
+
+// settledHeap returns the live heap without what lies in pools, which depends on how goroutines overlapped.
+// A pool gives its items up with the second collection.
+func settledHeap() uint64 {
+	runtime.GC()
+	runtime.GC()
+	live, _ := liveHeap()
+	return live
 }
 
 // atMost waits until no more is used: what is on its way to clients, or has ended, goes soon.
@@ -360,8 +363,9 @@ func TestLongTopicsAreForgotten(t *testing.T) {
 		n.cluster.Forget()
 		return (used() - before - (n.held() - held)) / clients
 	}
-	short, long := grown(10), grown(65_000)
-	if long-short > 4<<10 {
+	const size = 65_000
+	short, long := grown(10), grown(size)
+	if long-short > size/4 { // a name that is kept takes its whole size
 		t.Errorf("%d bytes for each client are not counted, and %d after a short topic", long, short)
 	}
 }
