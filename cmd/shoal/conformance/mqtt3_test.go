@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -260,12 +261,11 @@ func TestMQTT31(t *testing.T) {
 // eventually tries until something holds.
 func (s *scene) eventually(holds func() bool) {
 	s.Helper()
-	for range 1000 {
-		if holds() {
-			return
+	for end := time.Now().Add(mqtttest.Timeout); !holds(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			s.Fatal("not in time")
 		}
 	}
-	s.Fatal("not in time")
 }
 
 // resume3 is resume for MQTT 3.1 too, which is not told that the session is there.

@@ -179,7 +179,11 @@ func TestOrder(t *testing.T) {
 				} else {
 					s.goes(c, packets[0])
 				}
-				// The session is back when what it sent has taken effect.
+				// Without a SUBACK, a new connection may take the session before the first node has read anything.
+				s.eventually(func() bool {
+					session, err := s.here.Session(s.Context(), s.id(id))
+					return err == nil && session != nil && len(session.Filters) == 1
+				})
 				c = s.resume(s.other, id)
 				s.eventually(func() bool {
 					pub.Publish(a, "x", packet.QoS1)
