@@ -21,7 +21,8 @@ func persistent(client string) packet.Connect {
 func fleet(t *testing.T, c *cluster, publishers, count int) (wait func()) {
 	var all sync.WaitGroup
 	for i := range publishers {
-		p := newPerson(c.addrs(), i, packet.Connect{ClientID: fmt.Sprint("device-", i), CleanStart: true})
+		home := c.addrs()[i%len(c.nodes)] // only this one: tests count the publishers of each node
+		p := newPerson([]string{home}, 0, packet.Connect{ClientID: fmt.Sprint("device-", i), CleanStart: true})
 		must(t, p.online())
 		all.Go(func() {
 			defer p.leave()
@@ -63,7 +64,7 @@ func TestOneReaderTakesAFleet(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve()
 	for _, connect := range []packet.Connect{persistent("application"), {ClientID: "application", CleanStart: true}} {
-		reader := newPerson(c.addrs(), 1, connect)
+		reader := newPerson(c.addrs()[1:2], 0, connect)
 		must(t, reader.online())
 		must(t, reader.subscribe(nil, packet.Subscription{Filter: "fleet/#", QoS: 1}))
 		timed := c.nodes[1].metric("shoal_end_to_end_seconds_count")

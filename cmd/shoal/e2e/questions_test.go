@@ -17,7 +17,7 @@ func TestTenQuestions(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, 3)
 	for _, n := range c.nodes {
-		n.flags = append(n.flags, "--max-queued-messages=100")
+		n.flags = append(n.flags, "--max-queued-messages=100", "--failure-detection=slow") // b keeps its client while c is replaced
 	}
 	c.serve()
 	a, dead := c.nodes[0], c.nodes[2]
@@ -31,7 +31,7 @@ func TestTenQuestions(t *testing.T) {
 	must(t, away.online())
 	must(t, away.subscribe(nil, packet.Subscription{Filter: "orders/+", QoS: 1}))
 	away.leave()
-	sender := newPerson(c.addrs(), 1, packet.Connect{ClientID: "office", CleanStart: true})
+	sender := newPerson([]string{c.nodes[1].mqtt}, 0, packet.Connect{ClientID: "office", CleanStart: true})
 	must(t, sender.online())
 	must(t, sender.publishMany(110, 10, func(int) packet.Publish {
 		return packet.Publish{Topic: []byte("orders/7"), Payload: []byte("12 pieces")}

@@ -204,7 +204,7 @@ func (s *storedState) check() {
 	if m, err := slow.nextPublish(); err != nil || string(m.Payload) != "not acknowledged" || !m.Dup {
 		t.Errorf("the message in flight comes as %s, %v", mqtttest.Describe(m), err)
 	}
-	slow.leave()
+	s.finish(slow)
 
 	// A Will that waits is published when its session ends.
 	delayed := s.person("delayed")
