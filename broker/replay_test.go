@@ -2,7 +2,6 @@ package broker_test
 
 import (
 	"fmt"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -227,9 +226,7 @@ func TestReplaySlowReader(t *testing.T) {
 	}
 	sub, pub := n.connect(packet.V5, "s"), n.connect(packet.V5, "p")
 	sub.Subscribe("live", 0)
-	var before, after runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&before)
+	before := settledHeap()
 	sub.Write(&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: "r/#"}}})
 	last := -1.0
 	await(t, "the output to fill", func() bool {
@@ -239,10 +236,8 @@ func TestReplaySlowReader(t *testing.T) {
 		last = now
 		return stands
 	})
-	runtime.GC()
-	runtime.ReadMemStats(&after)
 	// What is in the sockets' buffers, some MB, counts as delivered.
-	if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); last >= topics || grown > 4<<20 {
+	if grown := int64(settledHeap()) - int64(before); last >= topics || grown > 4<<20 {
 		t.Fatalf("%v of %d delivered, %d bytes", last, topics, grown)
 	}
 	sub.Write(&packet.Pingreq{})

@@ -72,6 +72,20 @@ func inUse() (heap, stacks int) {
 	return int(s.HeapAlloc), int(s.StackInuse)
 }
 
+// atRest is inUse once the heap has stopped shrinking. What a start or closed connections free after a
+// first sample would be missing from every difference to it.
+func atRest() (heap, stacks int) {
+	heap, stacks = inUse()
+	for still := 0; still < 5; still++ {
+		time.Sleep(100 * time.Millisecond)
+		last := heap
+		if heap, stacks = inUse(); heap < last-16<<10 {
+			still = 0
+		}
+	}
+	return heap, stacks
+}
+
 // TestIdleConnections measures what a node has in memory for a connection that does
 // nothing, for the table in docs/performance.md, and compares it with what the node
 // says.
@@ -89,7 +103,7 @@ func TestIdleConnections(t *testing.T) {
 	for _, each := range d.listeners.all {
 		t.Run(each.config.Name, func(t *testing.T) {
 			eventually(t, "the connections of before are gone", new(buffer), func() bool { return d.held(t)["connections"] == 0 })
-			heap, stacks := inUse()
+			heap, stacks := atRest()
 			held := sum(d.held(t))
 			clients := exec.Command(program(t), idleClients, each.config.Name+"://"+each.Addr().String(), fmt.Sprint(count))
 			clients.Stderr = os.Stderr
@@ -281,7 +295,7 @@ func TestLedger(t *testing.T) {
 	const tables = enough / 8 // maps keep their size when they have become empty
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+t.TempDir(), "--gossip-addr=127.0.0.1:0", "--shards=2")
 	awaitReady(t, d)
-	heap, _ := inUse()
+	heap, _ := atRest()
 	held := sum(d.held(t))
 	h := &holding{t, d}
 	kinds := slices.Sorted(maps.Keys(holders))

@@ -311,7 +311,6 @@ func TestCollectorDown(t *testing.T) {
 // TestLongTopic: spans wait by the thousand while the collector is slow. So they must not have topics of 64 KiB each, which
 // any client can publish to, and with traceparent it also decides that they are traced.
 func TestLongTopic(t *testing.T) {
-	t.Parallel()
 	answer := make(chan struct{})
 	slow := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-answer }))
 	defer slow.Close()
