@@ -89,9 +89,7 @@ func TestCrossing(t *testing.T) {
 			topic := s.topic("r", "a")
 			pub := s.connect(s.here, "p")
 			w := s.count(pub, topic, qos)
-			for w.acked.Load() == 0 {
-				time.Sleep(time.Millisecond)
-			}
+			s.eventually(func() bool { return w.acked.Load() > 0 })
 			var all []*counted
 			for i, n := range []*node{s.here, s.there, s.other, s.here, s.there, s.other, s.here, s.there, s.other} {
 				c := &counted{Client: s.connect(n, fmt.Sprint("s", i))}

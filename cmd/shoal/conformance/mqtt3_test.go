@@ -84,6 +84,7 @@ func TestMQTT3(t *testing.T) {
 			for before := packet.QoS1; before <= packet.QoS2; before++ {
 				s.retain(pub, "a", "before", before)
 				s.retain(pub, "a", "now", 0)
+				pub.ExpectNothing()        // the node has read it, so it does not reach a new subscription live
 				s.eventually(func() bool { // QoS 0 is not acknowledged
 					got := s.replay(1)["a"]
 					return got == nil || string(got.Payload) == "now"

@@ -37,6 +37,7 @@ func TestProperties(t *testing.T) {
 			will := packet.Will{Topic: s.topic("r", "will"), Payload: []byte("will"), QoS: 1, Retain: true, Forward: forward}
 			s.connect(s.there, "c", func(p *packet.Connect) { p.Will = &will }).Close()
 			watcher.ExpectPublish(s.topic("r", "will"), "will")
+			s.eventually(func() bool { return s.register(s.there, will.Topic) == "will" }) // it is retained by another way
 			s.keep(pub)
 			for qos := packet.QoS0; qos <= packet.QoS1; qos++ {
 				got := s.replay(qos)

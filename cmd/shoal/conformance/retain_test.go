@@ -134,6 +134,7 @@ func TestRetained(t *testing.T) {
 			pub := s.connect(s.here, "p")
 			s.keep(pub)
 			s.retain(pub, "a", "x", 0)
+			pub.ExpectNothing()                              // the node has read it, so it does not reach a new subscription live
 			for end := time.Now().Add(mqtttest.Timeout); ; { // it is not acknowledged
 				if got := s.replay(1); got["a"] != nil {
 					s.expectRetained(got, map[string]string{"a": "x"})
