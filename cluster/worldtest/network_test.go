@@ -1,0 +1,76 @@
+package worldtest
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestMain(m *testing.M) { Main(m) }
+
+// connect returns both ends of a connection from host 1 to host 2.
+func connect(t *testing.T, n *Network) (near, far net.Conn) {
+	l, err := n.Stack(2).Listen(":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if near, err = n.Stack(1).Dial(t.Context(), l.Addr().String()); err != nil {
+		t.Fatal(err)
+	}
+	far, _ = l.Accept()
+	return near, far
+}
+
+func TestFaultsOfALink(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault func(*Network) (mend func())
+		lasts time.Duration
+		err   error
+		after time.Duration
+	}{
+		"a short cut delays": {func(n *Network) func() { return n.Cut(2, 1) }, time.Second, nil, time.Second},
+		"a long cut breaks":  {func(n *Network) func() { return n.Cut(2, 1) }, time.Minute, syscall.ETIMEDOUT, DeadAfter},
+		"a hold delays":      {func(n *Network) func() { return n.Hold(2, 1) }, time.Minute, nil, time.Minute},
+		"a slow host delays": {func(n *Network) func() { return n.Slow(2, time.Second) }, time.Minute, nil, time.Second},
+		"a firewall resets":  {func(n *Network) func() { return n.Reject(1, 2) }, time.Minute, syscall.ECONNRESET, 0},
+		"only one way":       {func(n *Network) func() { return n.Reject(2, 1) }, time.Minute, nil, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, func(t *testing.T) {
+				n := NewNetwork(1)
+				near, far := connect(t, n)
+				began := time.Now()
+				time.AfterFunc(c.lasts, c.fault(n))
+				far.Write([]byte("x"))
+				_, err := near.Read(make([]byte, 1))
+				if took := time.Since(began).Round(time.Second); !errors.Is(err, c.err) || took != c.after {
+					t.Errorf("read: %v after %v, want %v after %v", err, took, c.err, c.after)
+				}
+			})
+		})
+	}
+}
+
+func TestWriterWaitsForReader(t *testing.T) {
+	Run(t, func(t *testing.T) {
+		near, far := connect(t, NewNetwork(1))
+		data := make([]byte, 3*socketBufferBytes)
+		near.SetWriteDeadline(time.Now().Add(time.Second))
+		n, err := near.Write(data)
+		if n != socketBufferBytes || !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("wrote %d bytes that nobody reads: %v", n, err)
+		}
+		near.SetWriteDeadline(time.Time{})
+		go func() {
+			defer near.Close()
+			near.Write(data[n:])
+		}()
+		if got, err := io.ReadAll(far); len(got) != len(data) || err != nil {
+			t.Errorf("read %d of %d bytes: %v", len(got), len(data), err)
+		}
+	})
+}
