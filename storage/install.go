@@ -11,6 +11,7 @@ import (
 
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage/durable"
+	"github.com/shoalmq/shoal/storage/internal/fsync"
 )
 
 // sink receives one checkpoint or one install. Raft uses it from one goroutine.
@@ -95,7 +96,7 @@ func (s *StateFile) install(spill *os.File, m Marker) error {
 		}
 		return s.notifyInstall(m)
 	}
-	if err := spill.Sync(); err != nil {
+	if err := fsync.File(spill); err != nil {
 		return s.dir.health.CopyFailed(err) // some file systems find out only now that there is no space
 	}
 	s.dir.opt.step("install received")

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	bolt "go.etcd.io/bbolt"
+
+	"github.com/shoalmq/shoal/storage/internal/fsync"
 )
 
 // File is a bbolt file with stricter rules: every transaction is synchronous, a failed
@@ -72,9 +74,12 @@ func OpenCopy(path string, h *Health, open OpenFunc) (*File, error) {
 // Sync makes the existing contents durable. After a process has ended, or the directory was copied,
 // they may be only in the page cache, and the next transaction overwrites the pages of the previous
 // one.
-func (f *File) Sync() error {
+func (f *File) Sync() error { return f.flush(func() error { return retryEINTR(f.db.Sync) }) }
+
+// flush runs a call of bbolt that leaves the file durable.
+func (f *File) flush(call func() error) error {
 	f.health.notifySync(filepath.Base(f.Path))
-	if err := f.Guard(func() error { return retryEINTR(f.db.Sync) }); err != nil {
+	if err := fsync.With(f.Path, nil, func() error { return f.Guard(call) }); err != nil {
 		return f.fail(fmt.Errorf("write %s: %w", f.Path, err))
 	}
 	return nil
@@ -111,13 +116,7 @@ func (f *File) Begin() (tx *bolt.Tx, err error) {
 }
 
 // Commit makes a transaction durable. Any error ends the use of the disk.
-func (f *File) Commit(tx *bolt.Tx) error {
-	f.health.notifySync(filepath.Base(f.Path))
-	if err := f.Guard(tx.Commit); err != nil {
-		return f.fail(fmt.Errorf("write %s: %w", f.Path, err))
-	}
-	return nil
-}
+func (f *File) Commit(tx *bolt.Tx) error { return f.flush(tx.Commit) }
 
 // View runs fn in a read transaction. If it finds damage, the disk is no longer used.
 func (f *File) View(fn func(*bolt.Tx) error) error {

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
+
+	"github.com/shoalmq/shoal/storage/internal/fsync"
 )
 
 // OpenFunc opens a file like os.OpenFile.
@@ -83,7 +85,7 @@ func ReplaceFile(open OpenFunc, path string, contents []byte) error {
 	}
 	_, err = f.Write(contents)
 	if err == nil {
-		err = f.Sync()
+		err = fsync.File(f)
 	}
 	if cerr := f.Close(); err == nil {
 		err = cerr
@@ -121,7 +123,7 @@ func ReserveFile(path string, size int64) error {
 	if err := reserve(f, size); err != nil {
 		return err
 	}
-	return f.Sync()
+	return fsync.File(f)
 }
 
 // openToRead opens a file to check it. The error is a *BadDiskError unless the disk cannot be the

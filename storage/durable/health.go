@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"github.com/shoalmq/shoal/storage/internal/fsync"
 )
 
 const TaintName = "tainted"
@@ -108,7 +110,7 @@ func WriteTaint(dir, reason string) {
 		return
 	}
 	_, _ = f.WriteString(reason + "\n")
-	_ = f.Sync()
+	_ = fsync.File(f)
 	_ = f.Close()
 	_ = SyncDir(dir)
 }

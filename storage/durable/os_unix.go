@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalmq/shoal/storage/internal/fsync"
 )
 
 const lockName = "lock"
@@ -50,7 +52,7 @@ func SyncDir(path string) error {
 		return err
 	}
 	defer d.Close()
-	return d.Sync()
+	return fsync.File(d)
 }
 
 // FreeBytes returns how many bytes an unprivileged process may still write to the file system

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+
+	"github.com/shoalmq/shoal/storage/internal/fsync"
 )
 
 // Segments is an endless log of commits in one file. The file begins with a head, which says where
@@ -73,7 +75,7 @@ const (
 	headMagic   = 0x676f6c73
 	headVersion = 1
 	// headEnd is where the head has the end of the log: checksum 4, position 8. It is in the same
-	// sector as the rest, so it cannot be lost alone. Release b64e7cde ignores it, and writes zeros.
+	// sector as the rest, so it cannot be lost alone. Release 0.2.0 ignores it, and writes zeros.
 	headEnd      = 500
 	segmentMagic = 0x676d6573
 	numberBytes  = 16
@@ -188,7 +190,7 @@ func (s *Segments) Start(h *Health, open OpenFunc, size int64) error {
 // flush makes all writes durable.
 func (s *Segments) flush() error {
 	s.health.notifySync(filepath.Base(s.path))
-	return syncData(s.f)
+	return fsync.With(s.path, s.f, func() error { return syncData(s.f) })
 }
 
 // Next returns where the body of the next commit will be. first reports that it will be the first

@@ -1,0 +1,28 @@
+// Package fsync is the one way in which storage flushes files and directories, so that the disk of a
+// test sees every flush. At a power cut that disk loses what was flushed in any other way.
+package fsync
+
+import (
+	"os"
+	"sync/atomic"
+)
+
+// Watcher is nil outside of tests: see storagetest.WatchFlushes.
+var Watcher atomic.Pointer[func(path string, f *os.File) (done func())]
+
+// File flushes an open file or directory.
+func File(f *os.File) error { return With(f.Name(), f, f.Sync) }
+
+// With calls flush, which makes the file at path durable. f is that file, or nil if a library holds it.
+func With(path string, f *os.File, flush func() error) error {
+	watch := Watcher.Load()
+	if watch == nil {
+		return flush()
+	}
+	done := (*watch)(path, f)
+	err := flush()
+	if err == nil {
+		done()
+	}
+	return err
+}
