@@ -2,11 +2,10 @@ package worldtest
 
 import (
 	"context"
-	"io/fs"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,163 +13,214 @@ import (
 )
 
 const (
-	// logFile is the only file that has been written when its flush begins. The transactions of
-	// the others are written after DiskHooks.BeforeSync, so a kill loses them completely.
-	logFile = "log.seg"
-
-	FlushTime    = time.Millisecond
+	// FlushTime is how long a healthy disk takes to flush a file or a directory.
+	FlushTime = time.Millisecond
+	// MinFreeBytes is more than a full disk has left.
 	MinFreeBytes = 256 << 20
 )
 
-// Disk is a data directory whose flushes take virtual time. mu guards its fields.
+// Disk is a data directory whose flushes take virtual time, and which forgets at a power cut what was not
+// flushed. What a test does to the files while the disk is not mounted counts as flushed.
 type Disk struct {
-	root   string
-	mu     sync.Mutex
-	dir    string
-	paused time.Time     // no flush ends before
-	slow   time.Duration // added to each flush
-	full   int           // how many faults have filled it
-	freed  time.Time     // when the last of them has ended
+	root string
 
-	flushing bool   // of the log
-	tracking bool   // flushed is kept up to date, which is too expensive to do always
-	flushed  []byte // the log after its last flush, nil if that is unknown
+	mu       sync.Mutex // guards the fields below
+	dir      string
+	state    DiskState
+	fills    int // how many faults keep it full
+	tracking bool
+	mount    *Mount   // nil while no process uses it
+	flushed  *flushed // nil if everything is
+	killed   string   // the listing of dir that Kill has left
 }
 
-// flush waits as long as a flush takes. alive ends with the process.
-func (d *Disk) flush(alive context.Context, file string) {
-	if alive.Err() != nil {
-		return
-	}
-	d.mu.Lock()
-	wait := max(FlushTime+d.slow, time.Until(d.paused))
-	d.flushing = d.flushing || file == logFile
-	d.mu.Unlock()
-	select {
-	case <-alive.Done():
-	case <-time.After(wait):
-	}
-	if alive.Err() != nil || file != logFile {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.flushing = false
-	d.noteFlushed()
+// DiskState describes the faults of a disk.
+type DiskState struct {
+	PausedUntil time.Time     // no flush ends before
+	Slow        time.Duration // added to each transaction
+	Full        bool
+	Freed       time.Time // when a Fill was last mended
 }
 
-func (d *Disk) noteFlushed() {
-	if d.tracking && !d.flushing {
-		d.flushed, _ = os.ReadFile(filepath.Join(d.dir, logFile)) // there may be none
+// NewDisk returns an empty disk. It makes its directories below root, which disks may share, and panics if it cannot.
+func NewDisk(root string) *Disk { return &Disk{root: root, dir: newDataDir(root)} }
+
+func newDataDir(root string) string {
+	made := os.MkdirAll(root, 0o700)
+	dir, err := os.MkdirTemp(root, "disk")
+	if err != nil {
+		panic(errors.Join(made, err))
 	}
+	return dir
 }
 
-// Track prepares for a loss of power: from the next flush on, it is known what that would lose.
-func (d *Disk) Track(on bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.tracking != on {
-		d.tracking, d.flushed = on, nil
-		d.noteFlushed()
-	}
-}
-
-// with calls f with mu held.
-func (d *Disk) with(f func()) {
+func (d *Disk) locked(f func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f()
 }
 
-func (d *Disk) free() (uint64, error) {
+// Dir returns the data directory. Kill, PowerOff and Wipe change it.
+func (d *Disk) Dir() (dir string) {
+	d.locked(func() { dir = d.dir })
+	return dir
+}
+
+// State returns the present faults.
+func (d *Disk) State() (s DiskState) {
+	d.locked(func() { s, s.Full = d.state, d.fills > 0 })
+	return s
+}
+
+// Pause holds the flushes that begin within span until its end.
+func (d *Disk) Pause(span time.Duration) {
+	d.locked(func() {
+		if end := time.Now().Add(span); end.After(d.state.PausedUntil) {
+			d.state.PausedUntil = end
+		}
+	})
+}
+
+// Slow makes each transaction take longer.
+func (d *Disk) Slow(by time.Duration) (mend func()) {
+	d.locked(func() { d.state.Slow += by })
+	return func() { d.locked(func() { d.state.Slow -= by }) }
+}
+
+// Fill makes the disk report less than MinFreeBytes. Writes still succeed.
+func (d *Disk) Fill() (mend func()) {
+	d.locked(func() { d.fills++ })
+	return func() { d.locked(func() { d.fills, d.state.Freed = d.fills-1, time.Now() }) }
+}
+
+// Track lets a power cut also undo writes over flushed bytes, from now until the process ends. That costs a
+// copy of the file at each flush. New files, appended bytes and directory entries are lost without it.
+func (d *Disk) Track(on bool) {
+	d.locked(func() {
+		if d.tracking = on; on && d.flushed != nil {
+			d.flushed.keepBytes()
+		}
+	})
+}
+
+// Kill moves Dir to a copy, because the goroutines of a killed process go on writing. The caller removes the
+// old directory when they have ended. What was not flushed is there, but a later power cut can still lose it.
+// All goroutines of the process must be waiting.
+func (d *Disk) Kill() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.full > 0 {
+	files := d.detach()
+	err := files.moveTo(d.dir)
+	d.killed = listing(d.dir)
+	return err
+}
+
+// PowerOff is Kill, but what was not flushed is lost: in half of the cuts all of it, and otherwise some
+// sectors and directory entries. It returns the names of the files that differ.
+func (d *Disk) PowerOff(r *rand.Rand) (lost []string, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	defer d.flushAll()
+	files := d.detach()
+	return files.cutTo(d.dir, r)
+}
+
+// Wipe replaces the disk by an empty one.
+func (d *Disk) Wipe() {
+	d.locked(func() {
+		d.unmount()
+		d.flushAll()
+		_ = os.RemoveAll(d.dir) // what is left goes with root
+		d.dir = newDataDir(d.root)
+	})
+}
+
+// detach takes the disk from its process, and gives it an empty directory.
+func (d *Disk) detach() *flushed {
+	d.adoptFiles()
+	d.unmount()
+	d.dir, d.tracking = newDataDir(d.root), false
+	return d.flushed
+}
+
+// adoptFiles counts all files as flushed, unless only processes have touched them.
+func (d *Disk) adoptFiles() {
+	if d.flushed == nil || d.mount == nil && d.killed != listing(d.dir) {
+		d.flushAll()
+		d.flushed = allFlushed(d.dir)
+	}
+}
+
+func (d *Disk) flushAll() {
+	if d.flushed != nil {
+		d.flushed.closeExcept(nil)
+		d.flushed = nil
+	}
+}
+
+func (d *Disk) unmount() {
+	if d.mount != nil {
+		d.mount.unwatch()
+		d.mount = nil
+	}
+}
+
+// Mount is a disk as one process sees it. Its methods are the fields of cluster.DiskHooks.
+type Mount struct {
+	disk    *Disk
+	alive   context.Context
+	unwatch func()
+	waited  map[string]bool // the files whose next flush has taken its time already; guarded by disk.mu
+}
+
+// Mount gives the disk to a process, and from then on sees each flush of package storage in Dir. When alive
+// ends, flushes stop waiting. If it ends before Kill or PowerOff, everything counts as flushed.
+func (d *Disk) Mount(alive context.Context) *Mount {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.unmount()
+	d.adoptFiles()
+	if d.tracking {
+		d.flushed.keepBytes()
+	}
+	m := &Mount{disk: d, alive: alive, waited: map[string]bool{}}
+	d.mount, m.unwatch = m, storagetest.WatchFlushes(d.dir, m.beginFlush)
+	context.AfterFunc(alive, func() { m.ifMounted(func() { d.unmount(); d.flushAll() }) })
+	return m
+}
+
+func (m *Mount) ifMounted(f func()) {
+	m.disk.locked(func() {
+		if m.disk.mount == m {
+			f()
+		}
+	})
+}
+
+// BeforeSync waits as long as a transaction of a file takes.
+func (m *Mount) BeforeSync(file string) {
+	m.wait(FlushTime + m.disk.State().Slow)
+	m.disk.locked(func() { m.waited[file] = true })
+}
+
+// beginFlush makes sure that every flush takes time, so that the power can fail before each.
+func (m *Mount) beginFlush(path string, f *os.File) (done func()) {
+	name, waited := filepath.Base(path), false
+	m.disk.locked(func() { waited = m.waited[name]; delete(m.waited, name) })
+	if !waited {
+		m.wait(FlushTime)
+	}
+	return func() { m.ifMounted(func() { m.disk.flushed.note(path, f, m.disk.tracking) }) }
+}
+
+func (m *Mount) wait(least time.Duration) {
+	Pause(m.alive, max(least, time.Until(m.disk.State().PausedUntil)))
+}
+
+// Free returns how many bytes are left.
+func (m *Mount) Free() (uint64, error) {
+	if m.disk.State().Full {
 		return MinFreeBytes / 3, nil
 	}
 	return 100 << 30, nil
 }
-
-// moveTo gives the disk a copy of its files as they are now, because the goroutines of a killed process go on
-// writing to the old ones. If tear is not nil, the log loses some of the sectors that were not flushed.
-func (d *Disk) moveTo(dir string, tear *rand.Rand) (torn bool, err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	from, flushed := d.dir, d.flushed
-	d.dir, d.flushing, d.tracking, d.flushed = dir, false, false, nil
-	err = filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
-		to := dir + strings.TrimPrefix(path, from)
-		switch {
-		case err != nil:
-			return err
-		case e.IsDir():
-			return os.MkdirAll(to, 0o700)
-		case e.Name() != logFile || tear == nil || flushed == nil:
-			return copySparse(path, to)
-		}
-		written, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		left, whole := storagetest.Tear(tear, flushed, written)
-		torn = !whole
-		return os.WriteFile(to, left, 0o600)
-	})
-	return torn, err
-}
-
-func NewDisk(root string) *Disk { d := &Disk{root: root}; d.dir = d.newDir(); return d }
-func (d *Disk) newDir() string {
-	_ = os.MkdirAll(d.root, 0o700)
-	dir, err := os.MkdirTemp(d.root, "disk")
-	if err != nil {
-		panic(err)
-	}
-	return dir
-}
-func (d *Disk) Dir() (dir string) { d.with(func() { dir = d.dir }); return dir }
-
-type Mount struct {
-	disk  *Disk
-	alive context.Context
-}
-
-func (d *Disk) Mount(alive context.Context) *Mount { return &Mount{d, alive} }
-func (m *Mount) BeforeSync(file string)            { m.disk.flush(m.alive, file) }
-func (m *Mount) Free() (uint64, error)             { return m.disk.free() }
-func (d *Disk) Pause(span time.Duration) {
-	d.with(func() {
-		if end := time.Now().Add(span); end.After(d.paused) {
-			d.paused = end
-		}
-	})
-}
-func (d *Disk) Slow(by time.Duration) (mend func()) {
-	d.with(func() { d.slow += by })
-	return func() { d.with(func() { d.slow -= by }) }
-}
-func (d *Disk) Fill() (mend func()) {
-	d.with(func() { d.full++ })
-	return func() { d.with(func() { d.full, d.freed = d.full-1, time.Now() }) }
-}
-
-type DiskState struct {
-	PausedUntil time.Time
-	Slow        time.Duration
-	Full        bool
-	Freed       time.Time
-}
-
-func (d *Disk) State() (s DiskState) {
-	d.with(func() { s = DiskState{d.paused, d.slow, d.full > 0, d.freed} })
-	return s
-}
-func (d *Disk) Kill() error { _, err := d.moveTo(d.newDir(), nil); return err }
-func (d *Disk) PowerOff(r *rand.Rand) (lost []string, err error) {
-	torn, err := d.moveTo(d.newDir(), r)
-	if torn {
-		lost = []string{logFile}
-	}
-	return lost, err
-}
-func (d *Disk) Wipe() { d.with(func() { _ = os.RemoveAll(d.dir); d.dir = d.newDir() }) }
