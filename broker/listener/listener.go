@@ -28,6 +28,8 @@ type Config struct {
 	WebSocket *WebSocket
 	// Watch makes the listener read the files of TLS again when they change; nil: never.
 	Watch *watch.Watcher
+	// Listen, if not nil, lets tests replace the system's TCP. The address is not reserved then.
+	Listen func(hostport string) (net.Listener, error)
 }
 
 // Listener is a net.Listener. Its connections implement access.Handshaker if a handshake must
@@ -70,6 +72,8 @@ func Reserve(c Config) (*Reserved, error) {
 	if c.Network == "unix" {
 		r.addr = &net.UnixAddr{Name: c.Addr, Net: "unix"}
 		err = removeStale(c.Addr)
+	} else if c.Listen != nil {
+		r.addr, err = net.ResolveTCPAddr("tcp", c.Addr)
 	} else if r.tcp, err = reserveTCP(cmp.Or(c.Network, "tcp"), c.Addr); err == nil {
 		r.addr = r.tcp.addr
 	}
@@ -88,6 +92,8 @@ func (r *Reserved) Listen() (*Listener, error) {
 	var err error
 	if r.config.Network == "unix" {
 		l.Listener, err = listenUnix(r.config.Addr, r.config.Mode)
+	} else if r.config.Listen != nil {
+		l.Listener, err = r.config.Listen(r.config.Addr)
 	} else {
 		l.Listener, err = r.tcp.listen()
 		r.tcp = nil

@@ -34,7 +34,7 @@ func TestAdvertisedListener(t *testing.T) {
 		nodes, stops = append(nodes, d), append(stops, stop)
 	}
 	awaitReady(t, nodes...)
-	plain, secure := mqtttest.DialTest(t, nodes[0].mqtt(), packet.V5), mqtttest.TLS(t, nodes[0].listeners.all[1].Addr().String(), nil, packet.V5)
+	plain, secure := mqtttest.DialTest(t, nodes[0].mqtt(), packet.V5), mqtttest.TLS(t, nodes[0].listener("mqtts"), nil, packet.V5)
 	plain.Connect(mqtttest.ID("plain"))
 	secure.Connect(mqtttest.ID("secure"))
 	done := make(chan struct{})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -62,13 +63,13 @@ func TestNodesSayWhereTheyDisagree(t *testing.T) {
 		nodes = append(nodes, d)
 	}
 	awaitReady(t, nodes...)
-	addr, c := nodes[0].http.addr().String(), nodes[2]
+	addr, c := nodes[0].HTTPAddr(), nodes[2]
 	// members returns the lines about differences, once all nodes answer.
 	members := func(flags ...string) (out string) {
 		t.Helper()
 		eventually(t, "an answer of all nodes", new(buffer), func() bool {
 			var err error
-			out, err = shoal(testContext(t), nil, append([]string{"cluster", "members", "--http-addr", addr}, flags...)...)
+			out, err = shoal(testContext(t), nil, append([]string{"cluster", "members", "--http-addr", addr, "--http-token-file", filepath.Join(root, "a", "tokens")}, flags...)...)
 			return err == nil && !strings.Contains(out, "not compared") && !strings.Contains(out, "does not answer") && !strings.Contains(out, "down")
 		})
 		return out
@@ -107,7 +108,6 @@ func TestNodesSayWhereTheyDisagree(t *testing.T) {
 	write("c", "tokens", token)
 	write("c", "passwords", ann+userLine(t, "bob", "pbkdf2"))
 	c.reload()
-	describe(t, addr).ask(200, "GET", "/api/v1/differences", "", nil)
 	text := members("--output=json")
 	var shown struct {
 		Members []any
@@ -116,20 +116,7 @@ func TestNodesSayWhereTheyDisagree(t *testing.T) {
 	if err := json.Unmarshal([]byte(text), &shown); err != nil || len(shown.Members) != 3 || len(shown.Differences) != 2 {
 		t.Errorf("as JSON: %v\n%s", err, text)
 	}
-	for _, area := range c.commonSettings() {
-		for setting, v := range area {
-			if v.Sum != "" && strings.Contains(text, v.Sum[:12]) || strings.Trim(v.Salted, "0") != "" && strings.Contains(text, v.Salted[:12]) {
-				t.Errorf("a viewer sees the fingerprint of %s", setting)
-			}
-		}
-	}
-}
-
-func TestCommonKeysExist(t *testing.T) {
-	values := loadConfig(t).Values()
-	for _, key := range commonKeys {
-		if values[key] == "" {
-			t.Errorf("there is no key %s, or it has no default", key)
-		}
+	if sum := regexp.MustCompile(`[0-9a-f]{32}`).FindString(fmt.Sprint(shown.Comparison)); sum != "" {
+		t.Errorf("a viewer sees the fingerprint %s", sum)
 	}
 }

@@ -171,7 +171,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		t.Fatalf("the third connection gets %v", ack.Code)
 	}
 
-	api := describe(t, c.http.addr().String())
+	api := describe(t, c.HTTPAddr())
 	for range 3 { // the queue has room for one
 		api.ask(200, "POST", "/api/v1/publish", `{"topic": "site/1", "payload": "on", "retain": true}`, nil)
 	}
@@ -292,7 +292,7 @@ func (d *described) askOwn(b *daemon) {
 // askBans bans a client through one node, and expects that another one refuses it.
 func (d *described) askBans(other *daemon) {
 	d.t.Helper()
-	eventually(d.t, "all nodes know such bans", new(buffer), func() bool { return other.node.Status().Version >= stream.FormatTaken })
+	eventually(d.t, "all nodes know such bans", new(buffer), func() bool { return other.Node().Status().Version >= stream.FormatTaken })
 	banned := mqtttest.DialTest(d.t, other.mqtt(), packet.V5)
 	banned.Connect(mqtttest.ID("banned"))
 	d.ask(200, "POST", "/api/v1/bans", `{"client": "banned", "seconds": 3600, "reason": "stolen"}`, nil)

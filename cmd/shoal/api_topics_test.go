@@ -67,7 +67,7 @@ func TestListsSortAndAgree(t *testing.T) {
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--gossip-addr="+unusedAddr(t), "--shards=3", "--client-status", "--data-dir="+filepath.Join(t.TempDir(), "a"))
 	awaitReady(t, d)
 	run := func(args ...string) string {
-		out, _ := shoal(testContext(t), nil, append(args, "--http-addr="+d.http.addr().String())...)
+		out, _ := shoal(testContext(t), nil, append(args, "--http-addr="+d.HTTPAddr())...)
 		return out
 	}
 	addresses := map[string]string{}
@@ -94,7 +94,7 @@ func TestListsSortAndAgree(t *testing.T) {
 	}
 	eventually(t, "the count and the list agree", new(buffer), func() bool {
 		counted := 0
-		for _, s := range d.node.Overview(testContext(t)).Shards {
+		for _, s := range d.Node().Overview(testContext(t)).Shards {
 			counted += s.Retained
 		}
 		return counted == 15 && len(retained("--all")) == counted && len(retained()) == 5

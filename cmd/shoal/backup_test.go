@@ -31,7 +31,7 @@ func TestBackupCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	command := func(d *daemon, args ...string) (string, error) {
-		return shoal(ctx, nil, append(args, "--http-addr="+d.http.addr().String())...)
+		return shoal(ctx, nil, append(args, "--http-addr="+d.HTTPAddr())...)
 	}
 	file := filepath.Join(dir, "backup")
 	out, err := command(from, "backup", file)
@@ -91,7 +91,7 @@ func TestInterruptedRestoreIsNamed(t *testing.T) {
 	awaitReady(t, d)
 	part, err := (&shoalpb.Load{Backup: "B"}).MarshalVT()
 	must(err)
-	if r, err := d.node.Backups.Load(ctx, 1, part); err != nil || r.Refused != "" {
+	if r, err := d.Node().Backups.Load(ctx, 1, part); err != nil || r.Refused != "" {
 		t.Fatalf("begin to restore: %v, %v", r, err)
 	}
 	const want = "a backup is being restored"

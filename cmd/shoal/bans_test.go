@@ -22,7 +22,7 @@ func TestBanOutlivesRestart(t *testing.T) {
 	}
 	run := func(want string, args ...string) {
 		t.Helper()
-		out, err := shoal(testContext(t), nil, append(args, "--http-addr", d.http.addr().String())...)
+		out, err := shoal(testContext(t), nil, append(args, "--http-addr", d.HTTPAddr())...)
 		if err != nil || !strings.Contains(out, want) {
 			t.Errorf("%q: %v\n%s\nwant %s", args, err, out, want)
 		}
@@ -44,7 +44,7 @@ func TestBanOutlivesRestart(t *testing.T) {
 	eventually(t, "the client may connect", new(buffer), func() bool {
 		return mqtttest.DialTest(t, d.mqtt(), packet.V5).TryConnect(mqtttest.ID("plc-7")).Code == packet.CodeSuccess
 	})
-	out, err := shoal(testContext(t), nil, "cluster", "can-lose", "a", "--http-addr", d.http.addr().String())
+	out, err := shoal(testContext(t), nil, "cluster", "can-lose", "a", "--http-addr", d.HTTPAddr())
 	if !hasCode(err, 3) || !strings.Contains(out, "it is the only node") {
 		t.Errorf("can-lose: %v\n%s", err, out)
 	}

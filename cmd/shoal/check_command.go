@@ -16,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 )
 
 func configCheckCommand() *cobra.Command {
@@ -44,9 +45,9 @@ a rule that matches nothing; serve logs the same ones when it starts.`,
 			_ = cmd.Flags().Set(config.FileFlag, args[0]) // cannot fail: the flag takes any text
 		}
 		c, err := config.LoadPartly(cmd.Flags(), os.Environ())
-		checks := slices.Concat(fileChecks, diskChecks)
+		checks := slices.Concat(server.FileChecks, server.DiskChecks)
 		if !*offline {
-			checks = append(checks, checkTargets)
+			checks = append(checks, server.CheckTargets)
 		}
 		found := runChecks(c, err, checks)
 		err = output.Write(cmd.OutOrStdout(), found, func(out io.Writer) error { return found.print(out, cmd.ErrOrStderr(), c) })
@@ -65,7 +66,7 @@ type findings struct {
 }
 
 // runChecks runs checks on the results of config.LoadPartly.
-func runChecks(c *config.Config, loadErr error, checks []check) *findings {
+func runChecks(c *config.Config, loadErr error, checks []server.Check) *findings {
 	f := &findings{Errors: []string{}, Warnings: []string{}}
 	f.addError(loadErr)
 	if c == nil {
@@ -76,7 +77,7 @@ func runChecks(c *config.Config, loadErr error, checks []check) *findings {
 	for _, check := range checks {
 		f.addError(check(c, log, w))
 	}
-	warn(c, log)
+	server.Warn(c, log)
 	return f
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/x509"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -162,12 +162,10 @@ func TestServeLogsTheWarningsOfCheck(t *testing.T) {
 	dir, _ := checkScene(t)
 	c := loadConfig(t, "--mqtt-addr=127.0.0.1:0", "--http-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0", "--gossip-addr=127.0.0.1:0", "--memory-limit=64GiB",
 		"--shards=1", "--data-dir="+dir+"/data", "--acl-file="+dir+"/doubtful", "--config="+dir+"/jwt")
-	stopped, stop := context.WithCancel(t.Context())
-	stop()
 	log := new(buffer)
-	if err := serve(stopped, c, log); err != nil {
-		t.Fatal(err)
-	}
+	s, err := server.Open(c, server.ProcessEnv(log))
+	must(err)
+	must(s.Close())
 	for _, want := range []string{"no wildcard in MQTT", "which is no placeholder", "set audience and issuer"} {
 		if strings.Count(log.String(), want) != 1 {
 			t.Errorf("want %q once in\n%s", want, log)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,7 +29,7 @@ func (d *described) askUsers(other *daemon) {
 	if len(added.Secret) < 26 || !strings.Contains(added.Note, "cluster: {}") {
 		d.t.Errorf("a new user: %+v", added)
 	}
-	there := describe(d.t, other.http.addr().String())
+	there := describe(d.t, other.HTTPAddr())
 	there.ask(200, "GET", "/api/v1/user?name=ann", "", nil)
 	const rule = `{"allow": ["publish"], "topics": ["a/#"], "qos": [1]}`
 	for _, request := range []string{
@@ -97,7 +98,7 @@ func startUsersNode(t *testing.T, dir, more string) *usersNode {
 	writeFilesInto(t, dir, map[string]string{"shoal.yaml": "authentication: [{cluster: {}}]\n" + more})
 	d, stop := startInside(t, "a", new(atomic.Uint64), "--gossip-addr=127.0.0.1:0", "--shards=1", "--data-dir="+filepath.Join(dir, "data"), "--config="+filepath.Join(dir, "shoal.yaml"))
 	awaitReady(t, d)
-	return &usersNode{t, d, describe(t, d.http.addr().String()), stop}
+	return &usersNode{t, d, describe(t, d.HTTPAddr()), stop}
 }
 
 // post sends a request that has to succeed, and returns the secret of the answer, if any.
@@ -337,7 +338,7 @@ func TestClusterUsersAreKept(t *testing.T) {
 	}
 	command := func(want string, args ...string) {
 		t.Helper()
-		if out, err := shoal(testContext(t), nil, append(args, "--http-addr="+n.d.http.addr().String())...); err != nil || !strings.Contains(out, want) {
+		if out, err := shoal(testContext(t), nil, append(args, "--http-addr="+n.d.HTTPAddr())...); err != nil || !strings.Contains(out, want) {
 			t.Fatalf("%q: %v\n%s", args, err, out)
 		}
 	}
@@ -352,7 +353,7 @@ func TestClusterUsersAreKept(t *testing.T) {
 	n = startUsersNode(t, dir, "")
 	check()
 	n.stop()
-	if _, err := cluster.Recover(filepath.Join(dir, "data"), n.d.log.Logger); err != nil {
+	if _, err := cluster.Recover(filepath.Join(dir, "data"), slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	n = startUsersNode(t, dir, "")

@@ -4,16 +4,17 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/spf13/pflag"
+
 	"github.com/shoalmq/shoal/broker/logtest"
 	"github.com/shoalmq/shoal/cmd/shoal/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
 )
 
 type buffer = logtest.Buffer
@@ -51,11 +52,7 @@ func TestPubOverTransports(t *testing.T) {
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+filepath.Join(dir, "data"), "--gossip-addr=127.0.0.1:0",
 		"--mqtts-addr=127.0.0.1:0", "--ws-addr=127.0.0.1:0", "--wss-addr=127.0.0.1:0", "--unix-socket="+socket, "--tls-cert="+cert, "--tls-key="+key)
 	awaitReady(t, d)
-	port := func(name string) string {
-		i := slices.IndexFunc(d.listeners.all, func(d clientListener) bool { return d.config.Name == name })
-		_, port, _ := net.SplitHostPort(d.listeners.all[i].Addr().String())
-		return port
-	}
+	port := func(name string) string { return portOf(d.listener(name)) }
 	authorities := filepath.Join(dir, "authorities")
 	if err := errors.Join(os.Mkdir(authorities, 0o700), os.Link(cert, filepath.Join(authorities, "one.crt"))); err != nil {
 		t.Fatal(err)
@@ -82,4 +79,18 @@ func TestPubOverTransports(t *testing.T) {
 			t.Errorf("%s: %v, want %q", tc.args, err, tc.want)
 		}
 	}
+}
+
+func loadConfig(t *testing.T, args ...string) *config.Config {
+	t.Helper()
+	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
+	config.AddFlags(flags)
+	if err := flags.Parse(append(args, "--node-id=a")); err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.Load(flags, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
 }

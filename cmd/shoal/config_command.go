@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 )
 
 func configCommand() *cobra.Command {
@@ -28,7 +29,7 @@ and where each value comes from.`,
 		if err := output.Write(cmd.OutOrStdout(), c.Values(), c.WriteYAML); err != nil {
 			return err
 		}
-		if found := runChecks(c, nil, fileChecks).Errors; len(found) > 0 {
+		if found := runChecks(c, nil, server.FileChecks).Errors; len(found) > 0 {
 			return cli.Usage(errors.New(strings.Join(found, "\n")))
 		}
 		return nil

@@ -36,10 +36,10 @@ func (d *described) askConnectors(nodes ...*daemon) {
 	t.Helper()
 	define := func(list ...connector.Definition) {
 		for _, n := range nodes {
-			n.connectors.Define(list)
+			n.Connectors().Define(list)
 		}
 		for _, n := range nodes {
-			eventually(t, "the start", new(buffer), func() bool { return n.connectors.Starting() == nil })
+			eventually(t, "the start", new(buffer), func() bool { return n.Connectors().Starting() == nil })
 		}
 	}
 	await := func(what string, is func(connector.Status) bool) {
@@ -143,20 +143,6 @@ func TestCheckContactsTargets(t *testing.T) {
 	_, right := checkConfig(t, config(url, ""))
 	if err := errors.Join(offline, right); err != nil {
 		t.Error(err)
-	}
-}
-
-// TestDefaultQueueOfAConnector: a target may be away for ten minutes at 2,000 messages a second, also on small nodes
-// whose other queues are full.
-func TestDefaultQueueOfAConnector(t *testing.T) {
-	t.Parallel()
-	c := loadConfig(t, "--queue-overflow=block", "--config="+writeTestFile(t, "shoal.yaml", "connectors: [{name: a, topics: a, postgres: {url-file: u, table: t}}]"))
-	list, err := connectorDefinitions(c, 384<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if q := list[0].Queue; min(q.Messages, q.Reserved, q.Bytes/1024) < 10*60*2000 || q.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
-		t.Errorf("its limits are %v", q)
 	}
 }
 

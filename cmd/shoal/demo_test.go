@@ -77,7 +77,7 @@ func TestDemoBehavesLikeDevices(t *testing.T) {
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+t.TempDir(), "--gossip-addr=127.0.0.1:0", "--shards=1")
 	awaitReady(t, d)
 	stop := startDemo(t, d)
-	api := describe(t, d.http.addr().String())
+	api := describe(t, d.HTTPAddr())
 	await := func(client string, is func(cluster.Session) bool) {
 		t.Helper()
 		eventually(t, client, new(buffer), func() bool {

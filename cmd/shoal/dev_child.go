@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"syscall"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 )
 
 // childStopTimeout is how long a node may take to drain and close. Then it is killed.
@@ -27,7 +29,7 @@ type child struct {
 func startChild(program string, args []string, log io.Writer) (*child, error) {
 	c := &child{cmd: exec.Command(program, args...), done: make(chan error, 1)}
 	c.cmd.Stdout, c.cmd.Stderr = log, log
-	c.cmd.SysProcAttr = childAttr()
+	c.cmd.SysProcAttr = system.ChildAttr()
 	c.cmd.Env = append(os.Environ(), childEnv+"=1")
 	if _, err := c.cmd.StdinPipe(); err != nil { // Wait closes it, or the end of this process
 		return nil, err
@@ -76,7 +78,7 @@ func (c *child) stop() error {
 		return <-c.done // the process has ended already
 	}
 	// A suspended process handles SIGTERM only after SIGCONT.
-	resume(c.cmd.Process)
+	system.Resume(c.cmd.Process)
 	select {
 	case err := <-c.done:
 		return err

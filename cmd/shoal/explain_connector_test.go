@@ -62,10 +62,10 @@ func TestExplainConnector(t *testing.T) {
 			})
 		}
 		for _, n := range nodes {
-			n.connectors.Define(list)
+			n.Connectors().Define(list)
 		}
 		for _, n := range nodes {
-			eventually(t, "the start", new(buffer), func() bool { return n.connectors.Starting() == nil })
+			eventually(t, "the start", new(buffer), func() bool { return n.Connectors().Starting() == nil })
 		}
 	}
 	// of returns the case of a connector, which it asks for by its name.
@@ -86,7 +86,7 @@ func TestExplainConnector(t *testing.T) {
 	}
 	define("good", "away", "picky", "slow", "paused")
 	of("paused").retry("the pause", func() error {
-		_, err := nodes[0].connectors.Pause(t.Context(), "paused")
+		_, err := nodes[0].Connectors().Pause(t.Context(), "paused")
 		return err
 	})
 	for _, name := range []string{"good", "away", "picky", "slow", "paused", "orphan"} {
@@ -109,7 +109,7 @@ func TestExplainConnector(t *testing.T) {
 	of("paused").expect("temp", explain.DroppedNew, "at most 3 messages|is paused")
 
 	of("paused").retry("the text", func() error {
-		out, err := shoal(testContext(t), nil, "explain", "--connector=paused", "--topic=paused/temp", "--http-addr="+nodes[0].http.addr().String())
+		out, err := shoal(testContext(t), nil, "explain", "--connector=paused", "--topic=paused/temp", "--http-addr="+nodes[0].HTTPAddr())
 		if err == nil && !strings.Contains(out, `connector      Connector "paused" is paused`) {
 			return errors.New(out)
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
 )
 
@@ -269,9 +268,7 @@ var situations = []situation{
 		x.other(1, "p", func(p *packet.Connect) { p.Will = &packet.Will{Topic: x.id + "/temp", Payload: []byte("off")} }).Disconnect()
 	})},
 	{"published over HTTP before the subscription", "subscribed_later", "HTTP API", does(func(x *explainCase) {
-		x.retry("the message", func() error {
-			return (apiMessages{node: x.nodes[1].node}).Publish(x.Context(), admin.Message{Topic: x.id + "/temp", Payload: []byte("on"), QoS: 1})
-		})
+		describe(x.T, x.nodes[1].HTTPAddr()).ask(200, "POST", "/api/v1/publish", `{"topic": "`+x.id+`/temp", "payload": "on"}`, nil)
 		x.reader(0)
 	})},
 	{"delivered", "nothing_missing", "has acknowledged messages since", does(func(x *explainCase) {
@@ -400,7 +397,7 @@ func TestExplainClusterUsers(t *testing.T) {
 	of("reader").expect("guarded", explain.PublisherDenied, `"writer"|(user writer, rule 1)`)
 	writer.Publish("reader/temp", "on", 1)
 	n.post("user/change", `{"name": "writer", "disabled": true}`)
-	n.d.broker.CheckProofs()
+	n.d.Broker().CheckProofs()
 	of("reader").expect("temp", explain.PublisherRefused, `user "writer"|is disabled`)
 
 	for name, c := range map[string]struct{ change, fact string }{
@@ -409,7 +406,7 @@ func TestExplainClusterUsers(t *testing.T) {
 	} {
 		login(name, mqtttest.Expiry(3600)).Subscribe(name+"/temp", 1)
 		n.post("user/change", `{"name": "`+name+`", `+c.change+`}`)
-		n.d.broker.CheckProofs()
+		n.d.Broker().CheckProofs()
 		of(name).expect("temp", explain.ConnectDenied, "ended the connection|"+c.fact)
 		n.login(packet.CodeNotAuthorized, name, secrets[name], name)
 		of(name).expect("temp", explain.ConnectDenied, "refused the connection|"+c.fact)

@@ -119,7 +119,7 @@ func (x *explainCase) retry(what string, request func() error) {
 func (x *explainCase) ban(flags ...string) {
 	x.Helper()
 	x.retry("the ban", func() error {
-		_, err := shoal(testContext(x.T), nil, append([]string{"ban", "add", "--http-addr=" + x.nodes[2].http.addr().String()}, flags...)...)
+		_, err := shoal(testContext(x.T), nil, append([]string{"ban", "add", "--http-addr=" + x.nodes[2].HTTPAddr()}, flags...)...)
 		return err
 	})
 }
@@ -342,7 +342,7 @@ var explainCases = []struct {
 	{"an operator ended the connection", explain.SessionEnded, "operator", func(x *explainCase) string {
 		c := x.client(1)
 		c.Subscribe(x.id+"/a", 1)
-		if _, err := x.nodes[0].node.Kick(x.Context(), x.id); err != nil {
+		if _, err := x.nodes[0].Node().Kick(x.Context(), x.id); err != nil {
 			x.Fatal(err)
 		}
 		c.ExpectDisconnect(packet.CodeAdministrativeAction)
@@ -356,7 +356,7 @@ var explainCases = []struct {
 	}},
 	{"the session was deleted", explain.SessionDeleted, "operator", func(x *explainCase) string {
 		x.away(0, x.id+"/a", 1)
-		if _, err := x.nodes[0].node.DeleteSession(x.Context(), x.id); err != nil {
+		if _, err := x.nodes[0].Node().DeleteSession(x.Context(), x.id); err != nil {
 			x.Fatal(err)
 		}
 		return "a"
@@ -536,7 +536,7 @@ func (x *explainCase) ask(topic string, more ...string) *explain.Explanation {
 	} else {
 		topic = x.id + "/" + topic
 	}
-	out, err := shoal(testContext(x.T), nil, append(more, "explain", "--client="+x.id, "--topic="+topic, "-o=json", "--http-addr="+x.nodes[2].http.addr().String())...)
+	out, err := shoal(testContext(x.T), nil, append(more, "explain", "--client="+x.id, "--topic="+topic, "-o=json", "--http-addr="+x.nodes[2].HTTPAddr())...)
 	a := new(explain.Explanation)
 	if err == nil {
 		err = json.Unmarshal([]byte(out), a)

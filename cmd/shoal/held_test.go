@@ -100,12 +100,12 @@ func TestIdleConnections(t *testing.T) {
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+filepath.Join(dir, "data"), "--gossip-addr=127.0.0.1:0", "--shards=2",
 		"--mqtts-addr=127.0.0.1:0", "--ws-addr=127.0.0.1:0", "--wss-addr=127.0.0.1:0", "--tls-cert="+cert, "--tls-key="+key)
 	awaitReady(t, d)
-	for _, each := range d.listeners.all {
-		t.Run(each.config.Name, func(t *testing.T) {
+	for name := range most {
+		t.Run(name, func(t *testing.T) {
 			eventually(t, "the connections of before are gone", new(buffer), func() bool { return d.held(t)["connections"] == 0 })
 			heap, stacks := atRest()
 			held := sum(d.held(t))
-			clients := exec.Command(program(t), idleClients, each.config.Name+"://"+each.Addr().String(), fmt.Sprint(count))
+			clients := exec.Command(program(t), idleClients, name+"://"+d.listener(name), fmt.Sprint(count))
 			clients.Stderr = os.Stderr
 			stdin, err := clients.StdinPipe()
 			if err != nil {
@@ -127,11 +127,11 @@ func TestIdleConnections(t *testing.T) {
 			right := func() bool {
 				nowHeap, nowStacks := inUse()
 				grown, says, stack = (nowHeap-heap)/count, (sum(d.held(t))-held)/count, (nowStacks-stacks)/count
-				return grown <= most[each.config.Name] && max(grown-says, says-grown) <= grown/5
+				return grown <= most[name] && max(grown-says, says-grown) <= grown/5
 			}
 			for end := time.Now().Add(deadline); !right(); { // some may not be idle yet
 				if time.Now().After(end) {
-					t.Errorf("%d bytes of heap for each, at most %d are right, and the node says %d", grown, most[each.config.Name], says)
+					t.Errorf("%d bytes of heap for each, at most %d are right, and the node says %d", grown, most[name], says)
 					break
 				}
 			}
@@ -144,7 +144,7 @@ func TestIdleConnections(t *testing.T) {
 func (d *daemon) held(t *testing.T) map[string]int {
 	t.Helper()
 	kinds := map[string]int{}
-	families, err := d.api.Registry().Gather()
+	families, err := d.Metrics().Gather()
 	if err != nil {
 		t.Fatal(err)
 	}

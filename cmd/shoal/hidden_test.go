@@ -20,7 +20,7 @@ func TestHostileClient(t *testing.T) {
 	const evil = "evil\x1b]0;x\a\x1b[31m\u009b31m\u202e\x7f'\n\t"
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--gossip-addr=127.0.0.1:0", "--data-dir="+filepath.Join(t.TempDir(), "data"))
 	awaitReady(t, d)
-	addr := "--http-addr=" + d.http.addr().String()
+	addr := "--http-addr=" + d.HTTPAddr()
 	harmless := func(args []string, out string) {
 		t.Helper()
 		if strings.ContainsFunc(out, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) || !strings.Contains(out, "evil") {

@@ -1,21 +1,23 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 )
 
 // insideLimit is what nodes of startInside may use: more than any test does, as the
@@ -29,22 +31,16 @@ func startInside(t *testing.T, name string, used *atomic.Uint64, flags ...string
 	flags = append([]string{"--failure-detection=slow"}, flags...) // the nodes of several tests share the processors
 	c := loadConfig(t, append(flags, "--memory-limit=64GiB", "--mqtt-addr=127.0.0.1:0", "--http-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0")...)
 	c.NodeID = name
-	d = &daemon{config: c, log: newLogger(c, io.Discard), tasks: tasks{failed: make(chan error, 8)}}
-	d.memoryUsed = func() (bytes, held, cycles uint64) { return used.Load(), used.Load(), 0 }
-	d.api = admin.New(admin.Config{Log: d.log.Logger})
-	if err := d.open(); err != nil {
+	d = &daemon{config: c, hangups: make(chan os.Signal)}
+	env := server.ProcessEnv(&d.said)
+	env.Hangups = d.hangups
+	env.Memory.Used = func() (bytes, held, cycles uint64) { return used.Load(), used.Load(), 0 }
+	var err error
+	if d.Server, err = server.Open(c, env); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var watching sync.WaitGroup
-	watching.Go(func() { d.watchReady(ctx) })
-	watching.Go(func() { d.questions.Mover.Run(ctx) })
-	watching.Go(func() { d.connectors.Run(ctx) })
-	watching.Go(func() { d.access.logins.Watch(ctx, d.broker.CheckProofs) })
 	stop = sync.OnceFunc(func() {
-		cancel()
-		watching.Wait()
-		if err := d.close(); err != nil {
+		if err := d.Close(); err != nil {
 			t.Error(err)
 		}
 	})
@@ -55,11 +51,28 @@ func startInside(t *testing.T, name string, used *atomic.Uint64, flags ...string
 func awaitReady(t *testing.T, nodes ...*daemon) {
 	t.Helper()
 	for _, d := range nodes {
-		eventually(t, "ready", new(buffer), func() bool { return d.readiness.Ready() == nil })
+		eventually(t, "ready", new(buffer), func() bool { return d.Ready() == nil })
 	}
 }
 
-func (d *daemon) mqtt() string { return d.listeners.announced().String() }
+func (d *daemon) mqtt() string { return d.MQTTAddr() }
+
+type daemon struct {
+	*server.Server
+	config  *config.Config
+	hangups chan os.Signal
+	said    buffer
+}
+
+// reload sends a second signal, which the node takes when it has acted on the first.
+func (d *daemon) reload() {
+	d.hangups <- syscall.SIGHUP
+	d.hangups <- syscall.SIGHUP
+}
+
+func (d *daemon) listener(name string) string {
+	return listeningLine.FindStringSubmatch(d.said.With("msg=listening listener=" + name + " ")[0])[2]
+}
 
 // fill turns the nodes' memory full, as far as they know, and waits until they refuse
 // all clients.
@@ -67,7 +80,7 @@ func fill(t *testing.T, used *atomic.Uint64, nodes ...*daemon) {
 	t.Helper()
 	used.Store(insideLimit)
 	for _, d := range nodes {
-		eventually(t, "short of memory", new(buffer), func() bool { return d.broker.Refusing() != nil })
+		eventually(t, "short of memory", new(buffer), func() bool { return d.Broker().Refusing() != nil })
 		if ack := mqtttest.DialTest(t, d.mqtt(), packet.V5).TryConnect(mqtttest.ID("late")); ack.Code != packet.CodeServerBusy {
 			t.Fatalf("CONNECT is answered with %v", ack.Code)
 		}
@@ -109,9 +122,9 @@ func TestOperatorsWayIn(t *testing.T) {
 	run := func(args ...string) string {
 		t.Helper()
 		ctx := testContext(t)
-		out, err := shoal(ctx, nil, append(args, "--http-addr="+c.http.addr().String())...)
+		out, err := shoal(ctx, nil, append(args, "--http-addr="+c.HTTPAddr())...)
 		for err != nil && strings.Contains(err.Error(), "503 Service Unavailable") && ctx.Err() == nil { // a shard has no leader now
-			out, err = shoal(ctx, nil, append(args, "--http-addr="+c.http.addr().String())...)
+			out, err = shoal(ctx, nil, append(args, "--http-addr="+c.HTTPAddr())...)
 		}
 		if err != nil {
 			t.Errorf("%q: %v", args, err)
@@ -165,7 +178,7 @@ func TestOperatorsWayIn(t *testing.T) {
 		"retained delete a#":        `FILTER "a#": topic filter has '#' elsewhere than alone in the last level`,
 		"retained list --cursor=no": "invalid cursor: use one that the previous page returned",
 	} {
-		if _, err := shoal(testContext(t), nil, append(strings.Fields(command), "--http-addr="+c.http.addr().String())...); err == nil || err.Error() != want {
+		if _, err := shoal(testContext(t), nil, append(strings.Fields(command), "--http-addr="+c.HTTPAddr())...); err == nil || err.Error() != want {
 			t.Errorf("%s: %v; want %s", command, err, want)
 		}
 	}
@@ -243,7 +256,7 @@ func TestWayInAfterRestart(t *testing.T) {
 	used.Store(insideLimit)
 	d, _ = startInside(t, "a", &used, flags...)
 	run := func(args ...string) (string, error) {
-		return shoal(testContext(t), nil, append(args, "--http-addr="+d.http.addr().String())...)
+		return shoal(testContext(t), nil, append(args, "--http-addr="+d.HTTPAddr())...)
 	}
 	eventually(t, "the API answers", new(buffer), func() bool {
 		_, err := run("session", "list")
@@ -256,7 +269,7 @@ func TestWayInAfterRestart(t *testing.T) {
 	}
 	const short = "short of memory: new clients are refused (memory-limit is 65536 MiB)\n"
 	probe := func(code int, text string) func() bool {
-		p := &process{http: d.http.addr().String()}
+		p := &process{http: d.HTTPAddr()}
 		return func() bool {
 			got, body := p.get(t, "/readyz")
 			return got == code && body == text
@@ -279,7 +292,7 @@ func TestPublishOverHTTP(t *testing.T) {
 	client.Disconnect()
 	publish := func(body string) (int, string) {
 		t.Helper()
-		resp, err := http.Post("http://"+d.http.addr().String()+"/api/v1/publish", "application/json", strings.NewReader(body))
+		resp, err := http.Post("http://"+d.HTTPAddr()+"/api/v1/publish", "application/json", strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -294,7 +307,7 @@ func TestPublishOverHTTP(t *testing.T) {
 		if code, answer := publish(body); code != http.StatusOK {
 			t.Fatalf("%s: %d %s", body, code, answer)
 		}
-		if s, err := d.node.Session(t.Context(), "away"); err != nil || s.Queued != uint64(n+1) {
+		if s, err := d.Node().Session(t.Context(), "away"); err != nil || s.Queued != uint64(n+1) {
 			t.Errorf("after %s: %+v, %v", body, s, err)
 		}
 	}

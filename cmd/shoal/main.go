@@ -1,9 +1,8 @@
 // Command shoal is a clustered MQTT broker. It also has small MQTT clients and commands for
 // operators.
 //
-// This package connects the parts. It reads the configuration, opens package cluster (the
-// replicated side) and package broker (the MQTT side), gives each a reference to the other,
-// and closes them in order. cli.ExitCodes has the exit codes.
+// This package has the signals and the command tree. internal/server is the node.
+// cli.ExitCodes has the exit codes.
 package main
 
 import (
@@ -19,14 +18,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 	"github.com/shoalmq/shoal/cmd/shoal/operate"
 	"github.com/shoalmq/shoal/cmd/shoal/pubsub"
 )
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
-		ignoreReloadSignals()
-		raiseTimerSlack()
+		system.IgnoreReloadSignals()
+		system.RaiseTimerSlack()
 	}
 	os.Exit(run(os.Args[1:]))
 }
@@ -50,10 +50,10 @@ func run(args []string) int {
 	stopWithParent(stop)
 	switch {
 	case service:
-		ignoreReloadSignals()
-		abortOnCrash()
+		system.IgnoreReloadSignals()
+		system.AbortOnCrash()
 	case dev:
-		stopWithTerminal(stop)
+		system.StopWithTerminal(stop)
 	}
 	return execute(ctx, root, args)
 }
@@ -107,4 +107,9 @@ func rootCommand() *cobra.Command {
 		serveCommand(), devCommand(), configCommand(), userCommand(), kubernetesSecretsCommand(), withUpgradeCheck(versionCommand()),
 		completionCommand(), manPagesCommand(),
 	})
+}
+
+// isService reports whether a command runs under a service manager, which starts it again if it fails.
+func isService(cmd *cobra.Command) bool {
+	return cmd.Name() == "serve" || cmd.Name() == "fencing-agent"
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
 )
 
 // manPagesCommand is used to build packages.
@@ -46,7 +47,7 @@ func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandP
 func manPage(cmd *cobra.Command) string {
 	cmd.InitDefaultHelpFlag()
 	var page strings.Builder
-	fmt.Fprintf(&page, ".TH %s 1 \"\" \"Shoal %s\" \"Shoal Manual\"\n.ad l\n.nh\n", roff(strings.ToUpper(manName(cmd))), roff(build()))
+	fmt.Fprintf(&page, ".TH %s 1 \"\" \"Shoal %s\" \"Shoal Manual\"\n.ad l\n.nh\n", roff(strings.ToUpper(manName(cmd))), roff(buildinfo.Version()))
 	fmt.Fprintf(&page, ".SH NAME\n%s \\- %s\n", roff(manName(cmd)), roff(cmd.Short))
 	fmt.Fprintf(&page, ".SH SYNOPSIS\n%s\n", roff(cmd.UseLine()))
 	if cmd.HasAvailableSubCommands() {

@@ -1,88 +1,60 @@
 package main
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 )
 
 var update = flag.Bool("update", false, "write the pages in docs that tests generate")
 
 const metricsPage = "../../docs/metrics.md"
 
-// descriptions is a Registerer that notes what is registered.
-type descriptions struct {
-	mu   sync.Mutex
-	rows []string
-}
-
-func (d *descriptions) Register(c prometheus.Collector) error {
-	d.MustRegister(c)
-	return nil
-}
-
-func (d *descriptions) Unregister(prometheus.Collector) bool { return false }
-
 var descForm = regexp.MustCompile(`fqName: "([^"]*)", help: "((?:[^"\\]|\\.)*)".*constLabels: \{([^}]*)\}, variableLabels: \{([^}]*)\}`)
 
 // labelName finds the names of labels, with or without a value.
 var labelName = regexp.MustCompile(`(\w+)(?:="[^"]*")?(?:,|$)`)
 
-func (d *descriptions) MustRegister(all ...prometheus.Collector) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, c := range all {
-		ch := make(chan *prometheus.Desc)
-		go func() {
-			c.Describe(ch)
-			close(ch)
-		}()
-		for desc := range ch {
-			m := descForm.FindStringSubmatch(desc.String())
-			if m == nil {
-				panic("metric in another form: " + desc.String())
-			}
-			var labels []string
-			for _, l := range append(labelName.FindAllStringSubmatch(m[3], -1), labelName.FindAllStringSubmatch(m[4], -1)...) {
-				labels = append(labels, "`"+l[1]+"`")
-			}
-			d.rows = append(d.rows, fmt.Sprintf("| `%s` | %s | %s |", m[1], strings.Join(labels, ", "), strings.ReplaceAll(m[2], "|", "\\|")))
+// metricRows returns a row of the page for each of Shoal's own metrics.
+func metricRows(c prometheus.Collector) (rows []string) {
+	ch := make(chan *prometheus.Desc)
+	go func() {
+		c.Describe(ch)
+		close(ch)
+	}()
+	for desc := range ch {
+		m := descForm.FindStringSubmatch(desc.String())
+		if m == nil {
+			panic("metric in another form: " + desc.String())
 		}
+		if strings.HasPrefix(m[1], "go_") || strings.HasPrefix(m[1], "process_") {
+			continue
+		}
+		var labels []string
+		for _, l := range append(labelName.FindAllStringSubmatch(m[3], -1), labelName.FindAllStringSubmatch(m[4], -1)...) {
+			labels = append(labels, "`"+l[1]+"`")
+		}
+		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s |", m[1], strings.Join(labels, ", "), strings.ReplaceAll(m[2], "|", "\\|")))
 	}
+	return rows
 }
 
 // TestMetricsPage: docs/metrics.md lists every metric of a node, with what its
 // help says.
 func TestMetricsPage(t *testing.T) {
-	d := &descriptions{}
-	d.MustRegister(certificateCollector{}, buildInfo(), droppedLines(nil), new(connector.Manager), new(agreement.Monitor))
-	broker.New(broker.Config{Metrics: d, AllowAnonymous: true})
-	n, err := cluster.Open(cluster.Config{
-		NodeID: "a", DataDir: t.TempDir(), GossipAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", BootstrapExpect: 1, Shards: 1, Metrics: d,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close(context.Background())
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	slices.Sort(d.rows)
+	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+t.TempDir(), "--gossip-addr=127.0.0.1:0", "--shards=1")
+	rows := metricRows(d.Metrics())
+	slices.Sort(rows)
 	page := "# Metrics\n\nWhat `/metrics` has besides those of the Go runtime and the process. Counters are of one process's life, unless they say that they are\n" +
 		"part of the replicated state. [Words](architecture.md#words) explains fence, lease and outbox.\n`go test ./cmd/shoal -run MetricsPage -update` writes this page.\n\n" +
-		"| metric | labels | |\n|---|---|---|\n" + strings.Join(slices.Compact(d.rows), "\n") + "\n"
+		"| metric | labels | |\n|---|---|---|\n" + strings.Join(slices.Compact(rows), "\n") + "\n"
 	if *update {
 		if err := os.WriteFile(metricsPage, []byte(page), 0o644); err != nil {
 			t.Fatal(err)
@@ -92,7 +64,7 @@ func TestMetricsPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, row := range d.rows {
+	for _, row := range rows {
 		if !strings.Contains(string(have), row) {
 			t.Errorf("docs/metrics.md lacks or tells otherwise:\n%s", row)
 		}

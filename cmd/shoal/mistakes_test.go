@@ -280,8 +280,8 @@ func newScene(t *testing.T) *strings.Replacer {
 	return strings.NewReplacer(
 		"{dir}", dir, "{data}", data, "{foreign}", foreign,
 		"{free ports}", "--node-id=a --mqtt-addr=127.0.0.1:0 --http-addr=127.0.0.1:0 --gossip-addr=127.0.0.1:0 --rpc-addr=127.0.0.1:0",
-		"{free}", port(&net.TCPAddr{Port: free}), "{mqtt}", port(d.listeners.announced()), "{mqtts}", port(d.listeners.all[1].Addr()),
-		"{http}", port(d.http.addr()), "{https}", port(secureAPI(t, cert, key, view)),
+		"{free}", port(&net.TCPAddr{Port: free}), "{mqtt}", portOf(d.mqtt()), "{mqtts}", portOf(d.listener("mqtts")),
+		"{http}", portOf(d.HTTPAddr()), "{https}", port(secureAPI(t, cert, key, view)),
 		"{cert}", cert, "{othercert}", otherCert, "{otherkey}", otherKey, "{expired}", expired, "{late}", port(secureAPI(t, expired, expiredKey, view)),
 		"{view}", view, "{wrong}", write("wrong", "view:watcher:a token of others\n"), "{short}", write("short", "short\n"),
 		"{broken}", write("broken.yaml", "node-id: a\nshards: 2\n  mqtt-addr: x\n"),

@@ -32,9 +32,6 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == aboutToExit {
 		os.Exit(beAboutToExit())
 	}
-	if len(os.Args) > 1 && os.Args[1] == showSlack {
-		os.Exit(beSlack())
-	}
 	if len(os.Args) > 3 && os.Args[1] == idleClients {
 		os.Exit(beIdleClients(os.Args[2], os.Args[3]))
 	}

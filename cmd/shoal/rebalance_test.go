@@ -82,14 +82,14 @@ func TestRebalanceClients(t *testing.T) {
 	eventually(t, "subscribed", new(buffer), func() bool { return int(subscribed.Load()) == len(got) })
 
 	ask := func(args ...string) (string, error) {
-		return shoal(testContext(t), nil, append(args, "--http-addr", nodes["b"].http.addr().String())...)
+		return shoal(testContext(t), nil, append(args, "--http-addr", nodes["b"].HTTPAddr())...)
 	}
 	if out, err := ask("cluster", "rebalance", "--clients"); err != nil || !strings.Contains(out, "until each node has about 4") {
 		t.Fatal(out, err)
 	}
 	eventually(t, "clients on the third node", new(buffer), func() bool {
 		publish()
-		n, _ := nodes["c"].broker.Population()
+		n, _ := nodes["c"].Broker().Population()
 		return n >= 4
 	})
 	if _, err := ask("cluster", "rebalance", "--stop"); err != nil && err.Error() != "no clients are being moved" { // it may be over

@@ -35,15 +35,15 @@ func TestUsedDataDirectory(t *testing.T) {
 	b, stop := start("b")
 	awaitReady(t, a, b)
 	stop()
-	b, _ = start("b", "--join="+a.node.GossipAddr())
+	b, _ = start("b", "--join="+a.Node().GossipAddr())
 	eventually(t, "the node says what is wrong", new(buffer), func() bool {
-		err := b.readiness.Ready()
+		err := b.Ready()
 		return err != nil && strings.Contains(err.Error(), "another cluster than a: to join it, start with an empty data directory")
 	})
 	if accepts(t, b) {
 		t.Error("clients can connect to the node in the wrong cluster")
 	}
-	if err := a.readiness.Ready(); err != nil || !accepts(t, a) {
+	if err := a.Ready(); err != nil || !accepts(t, a) {
 		t.Errorf("the other cluster is disturbed: %v", err)
 	}
 }
@@ -60,11 +60,11 @@ func TestRemovedNodeClosesItsPorts(t *testing.T) {
 		return d
 	}
 	a := start("a")
-	b := start("b", "--join="+a.node.GossipAddr())
+	b := start("b", "--join="+a.Node().GossipAddr())
 	if !accepts(t, b) {
 		t.Fatal("the new node accepts no clients")
 	}
-	if _, err := a.node.Operate(t.Context(), "remove", "b", true); err != nil {
+	if _, err := a.Node().Operate(t.Context(), "remove", "b", true); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the removed node closes its port", new(buffer), func() bool { return !accepts(t, b) })

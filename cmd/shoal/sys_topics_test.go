@@ -18,6 +18,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
 )
 
 // systemWatcher is a client that subscribes to $SYS/# and keeps the latest value of each topic. It
@@ -121,7 +122,7 @@ func TestSystemTopics(t *testing.T) {
 	var leader string // of the directory: it publishes, so it is the node to stop
 	eventually(t, "leader of the directory", new(buffer), func() bool {
 		for name, d := range nodes {
-			for _, g := range d.node.Status().Groups {
+			for _, g := range d.Node().Status().Groups {
 				if g.Group == "directory" && g.State == "Leader" {
 					leader = name
 				}
@@ -149,7 +150,7 @@ func TestSystemTopics(t *testing.T) {
 			"brokers/" + others[0] + "/clients/connected":   "1",
 			"brokers/" + others[0] + "/subscriptions/count": "1",
 			"brokers/" + others[1] + "/subscriptions/count": "0",
-			"broker/version":                                "shoal version " + build(),
+			"broker/version":                                "shoal version " + buildinfo.Version(),
 		})
 		// The present values come after SUBACK. Changes may come before it.
 		eventually(t, "present values", new(buffer), func() bool {

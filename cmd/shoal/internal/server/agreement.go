@@ -1,0 +1,115 @@
+package server
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+)
+
+// commonKeys should have the same value on all nodes. They are compared as configured, so "auto" agrees
+// with "auto" on machines of any size. Keys that describe a machine, such as memory-limit, are not here.
+var commonKeys = []string{
+	"allow-anonymous", "max-queued-messages", "max-queued-bytes", "queue-overflow", "max-retained-messages", "max-retained-bytes",
+	"max-sessions", "max-total-queued-messages", "max-sessions-bytes", "max-subscription-bytes", "max-will-bytes",
+	"denied-publish", "session-owner", "overlapping-subscriptions", "shared-strategy", "repair-after", "sys-interval", "client-status",
+}
+
+// commonSettings returns what is in force on this node, and should be the same on all.
+func (s *Server) commonSettings() agreement.Report {
+	c, values := s.config, s.reloader.Values()
+	r := agreement.Report{"access": {}, "limits": {}}
+	for _, key := range commonKeys {
+		r[key] = agreement.Area{key: {Text: values[key]}}
+	}
+	if r["limits"].SetSection("limits", values["limits"]) != nil {
+		delete(r, "limits")
+	}
+	reportAuthentication(r["access"], "", c.PasswordFile, c.Authentication, s.access.chain)
+	reportRules(r["access"], "", c.ACLFile, c.ACLRules, s.access.rules)
+	for i := range c.AllListeners {
+		r["listener "+c.AllListeners[i].Name] = s.listenerSettings(&c.AllListeners[i])
+	}
+	if c.HTTPAddr != "" {
+		r["http"] = agreement.Area{}
+		if tokens := s.http.tokens.Load(); tokens != nil {
+			r["http"].SetFile("http-token-file", "token", admin.FingerprintTokens(*tokens))
+		}
+	}
+	return r
+}
+
+// listenerSettings returns what a listener has in place of the node's settings. Its total limits are left out,
+// because they depend on the machine.
+func (s *Server) listenerSettings(l *config.Listener) agreement.Area {
+	area, prefix, own := agreement.Area{}, "listeners."+l.Name+".", s.access.byListener[l.Name]
+	chain, _ := own.authenticator.(auth.Chain)
+	reportAuthentication(area, prefix, l.PasswordFile, l.Authentication, chain)
+	reportRules(area, prefix, l.ACLFile, l.ACLRules, own.authorizer)
+	if *l.AllowAnonymous != s.config.AllowAnonymous {
+		area[prefix+"allow-anonymous"] = agreement.Value{Text: strconv.FormatBool(*l.AllowAnonymous)}
+	}
+	if limits, err := yaml.Marshal(l.Limits.Client); err == nil {
+		_ = area.SetSection(prefix+"limits.client", string(limits)) // Marshal writes valid YAML
+	}
+	return area
+}
+
+// fingerprinted is a method of authentication, or a set of rules, that reads files.
+type fingerprinted interface{ Fingerprint() access.Fingerprint }
+
+// reportAuthentication reports the kinds of the methods, and their files. chain has the opened methods.
+func reportAuthentication(area agreement.Area, prefix, passwordFile string, methods []config.Authentication, chain auth.Chain) {
+	if passwordFile != "" {
+		methods = append([]config.Authentication{{PasswordFile: passwordFile}}, methods...)
+	}
+	var kinds []string
+	seen := map[string]int{}
+	for i, opened := range chain {
+		kind := methodKind(methods[i])
+		kinds, seen[kind] = append(kinds, kind), seen[kind]+1
+		files, ok := opened.(fingerprinted)
+		if !ok {
+			continue
+		}
+		setting, unit := prefix+kind, "user"
+		if seen[kind] > 1 {
+			setting += fmt.Sprint(".", seen[kind])
+		}
+		if methods[i].JWT != nil {
+			unit = "key"
+		}
+		area.SetFile(setting, unit, files.Fingerprint())
+	}
+	if len(kinds) > 0 {
+		area[prefix+"authentication"] = agreement.Value{Text: strings.Join(kinds, ",")}
+	}
+}
+
+// methodKind returns the one key of a method, such as jwt.
+func methodKind(a config.Authentication) string {
+	var keys map[string]any
+	if text, err := yaml.Marshal(a); err != nil || yaml.Unmarshal(text, &keys) != nil {
+		return "unknown"
+	}
+	return strings.Join(slices.Sorted(maps.Keys(keys)), "+")
+}
+
+func reportRules(area agreement.Area, prefix, aclFile, aclRules string, rules access.Authorizer) {
+	set, ok := rules.(fingerprinted)
+	switch {
+	case ok && aclFile != "":
+		area.SetFile(prefix+"acl-file", "rule", set.Fingerprint())
+	case ok && aclRules != "":
+		area.SetFile(prefix+"acl-rules", "rule", set.Fingerprint())
+	}
+}

@@ -1,0 +1,104 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
+	"github.com/shoalmq/shoal/cmd/shoal/questions"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// apiMessages implements admin.Messages.
+type apiMessages struct {
+	node   *cluster.Node
+	events *event.Recorder
+}
+
+func (a apiMessages) Retained(ctx context.Context, q admin.Query) (cluster.Page[cluster.Register], error) {
+	unfiltered := "#"
+	if q.All {
+		unfiltered = questions.AllTopics(a.node)
+	}
+	page, err := a.node.Registers(ctx, cmp.Or(q.Filter, unfiltered), q.Cursor, q.Limit)
+	page.Items = slices.DeleteFunc(page.Items, func(r cluster.Register) bool { return r.AgeSeconds < uint64(q.MinAge.Seconds()) })
+	return page, questions.Refusal(err)
+}
+
+// RetainedMessage returns the retained message of a topic, nil if there is none.
+func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*admin.RetainedMessage, error) {
+	registers, err := a.node.Registers(ctx, topic, "", 1)
+	if err != nil || len(registers.Items) == 0 {
+		return nil, err
+	}
+	type page struct {
+		messages []*shoalpb.Message
+		next     session.RetainedCursor
+		err      error
+	}
+	pages := make(chan page, 1)
+	for p := (page{}); !p.next.Done; {
+		a.node.Retained(topic, p.next, func(messages []*shoalpb.Message, next session.RetainedCursor, err error) {
+			pages <- page{messages, next, err}
+		})
+		select {
+		case p = <-pages:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		if p.err != nil {
+			return nil, p.err
+		}
+		if len(p.messages) > 0 {
+			m := &admin.RetainedMessage{Register: registers.Items[0], Publisher: p.messages[0].Publisher, Properties: topics.ParseProperties(p.messages[0].Properties)}
+			if payload := p.messages[0].Payload; utf8.Valid(payload) {
+				m.Payload = string(payload)
+			} else {
+				m.PayloadBase64 = payload
+			}
+			return m, nil
+		}
+	}
+	return nil, nil // deleted meanwhile
+}
+
+func (a apiMessages) Publish(ctx context.Context, m admin.Message) error {
+	if broker.IsReserved(m.Topic) {
+		return &admin.Refusal{Status: http.StatusBadRequest, Reason: fmt.Sprintf("topic %q: is reserved for the server", m.Topic)}
+	}
+	message := &shoalpb.Message{Topic: m.Topic, Payload: m.Payload, Qos: uint32(m.QoS), Retain: m.Retain}
+	a.events.Observe(message)
+	err := a.node.Publish(ctx, message)
+	for full, advice := range map[error]string{
+		session.ErrNoSpace:    "nobody has received the message; enlarge the volumes, or empty queues",
+		session.ErrQueueFull:  "all other subscribers have received the message; shoal session list --backlog-gt 0 shows whose queue it is",
+		session.ErrRetainFull: "subscribers have received the message; delete retained messages, or raise max-retained-messages",
+	} {
+		if errors.Is(err, full) {
+			return &admin.Refusal{Status: http.StatusInsufficientStorage, Reason: full.Error() + ": " + advice}
+		}
+	}
+	return err
+}
+
+func (a apiMessages) ClearRetained(ctx context.Context, q admin.Query) (admin.Deleted, error) {
+	page, err := a.Retained(ctx, q)
+	d := admin.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
+	for _, r := range page.Items {
+		d.Items = append(d.Items, r.Topic)
+	}
+	if err == nil {
+		err = a.node.ClearRetained(ctx, d.Items)
+	}
+	return d, err
+}

@@ -1,0 +1,87 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kinds"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+const (
+	// memoryPerReservedMessage divides the process's memory into the queue entries that the connectors may have
+	// whatever other queues have. An entry takes less than a third of it.
+	memoryPerReservedMessage = 256
+	// targetCheckTimeout is how long config check waits for the target of a connector.
+	targetCheckTimeout = 15 * time.Second
+)
+
+// connectorDefinitions converts the configured connectors. memory is that of the process, 0 if it is unknown.
+func connectorDefinitions(c *config.Config, memory int64) (list []connector.Definition, err error) {
+	for i := range c.Connectors {
+		x := &c.Connectors[i]
+		kind, to, err := kinds.New(x)
+		if err != nil {
+			return nil, fmt.Errorf("connector %s: %w", x.Name, err)
+		}
+		queue := &shoalpb.QueueLimits{
+			Messages: uint64(cmp.Or(x.MaxQueuedMessages, connector.DefaultQueuedMessages)), Bytes: uint64(cmp.Or(x.MaxQueuedBytes, connector.DefaultQueuedBytes)),
+			Policy: queuePolicy(cmp.Or(x.QueueOverflow, c.QueueOverflow)),
+		}
+		if queue.Reserved = queue.Messages; memory > 0 {
+			queue.Reserved = min(queue.Messages, uint64(memory)/memoryPerReservedMessage/uint64(len(c.Connectors)))
+		}
+		list = append(list, connector.Definition{Name: x.Name, Topics: x.Filters(), Queue: queue, Bridge: x.MQTT != nil, Hash: x.Hash(), KindName: kind, Kind: to})
+	}
+	return list, nil
+}
+
+// openConnectors creates the connectors of the node. They start with their Run.
+func (s *Server) openConnectors(memory int64) error {
+	list, err := connectorDefinitions(s.config, memory)
+	if err != nil {
+		return err
+	}
+	s.connectorMemory = memory
+	s.connectors = connector.New(s.node, s.log.With("component", "connector", "node", s.config.NodeID), append(list, s.env.Connectors...))
+	return s.api.Registry().Register(s.connectors)
+}
+
+// SetConnectors implements config.Running.
+func (s *Server) SetConnectors(c *config.Config) error {
+	list, err := connectorDefinitions(c, s.connectorMemory)
+	if err == nil {
+		s.connectors.Define(append(list, s.env.Connectors...))
+	}
+	return err
+}
+
+// CheckTargets connects to the targets of all connectors at once. Unlike other checks, it contacts other hosts.
+func CheckTargets(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
+	ctx, cancel := context.WithTimeout(context.Background(), targetCheckTimeout)
+	defer cancel()
+	errs := make([]error, len(c.Connectors))
+	var checks sync.WaitGroup
+	for i := range c.Connectors {
+		kind, to, err := kinds.New(&c.Connectors[i])
+		if err != nil { // config has reported it
+			continue
+		}
+		checks.Go(func() {
+			if err := to.Check(ctx); err != nil {
+				errs[i] = fmt.Errorf("connector %s: %s: %s", c.Connectors[i].Name, kind, target.FullText(err))
+			}
+		})
+	}
+	checks.Wait()
+	return errors.Join(errs...)
+}

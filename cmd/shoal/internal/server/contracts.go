@@ -1,0 +1,15 @@
+package server
+
+import (
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/link"
+	"github.com/shoalmq/shoal/cluster/outbound"
+)
+
+// Broker and cluster do not import each other, and find each other's optional methods by type assertion.
+var (
+	_ broker.FullCluster = (*cluster.Node)(nil)
+	_ broker.FullLink    = (*link.Link)(nil)
+	_ outbound.FullLocal = (*broker.Broker)(nil)
+)

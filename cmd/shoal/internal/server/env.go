@@ -1,0 +1,74 @@
+package server
+
+import (
+	"cmp"
+	"io"
+	"math"
+	"net"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
+)
+
+// Env is what a server uses of its process and machine.
+type Env struct {
+	Log io.Writer
+	// Net, Disk and Clocks replace the real ones, unless they are nil. Net also carries MQTT and the HTTP API.
+	Net    *cluster.NetHooks
+	Disk   *cluster.DiskHooks
+	Clocks *peers.ClockHooks
+	Memory Memory
+	// FileLimit returns how many files may be open now, 0 if that is unknown. InheritedFiles are open already.
+	FileLimit      func() int
+	InheritedFiles int
+	// Hangups asks for a reload. It may be nil.
+	Hangups <-chan os.Signal
+	// NotifySocket is where a service manager listens, or "".
+	NotifySocket string
+	// Connectors run beside the configured ones. The simulator's have a model as their target.
+	Connectors []connector.Definition
+}
+
+// Memory is the memory of a process.
+type Memory struct {
+	// Available returns what the machine or container has, as system.Memory does.
+	Available func() (uint64, error)
+	// Preset is the limit that GOMEMLIMIT has set: 0 for none, and math.MaxInt64 for off.
+	Preset int64
+	// SetLimit gives a limit to the garbage collector.
+	SetLimit func(bytes int64)
+	// Used is broker.Config.MemoryUsed. nil asks the Go runtime.
+	Used func() (bytes, held, cycles uint64)
+}
+
+// ProcessEnv returns the Env of a server that has this process to itself.
+func ProcessEnv(log io.Writer) Env {
+	memory := Memory{
+		Available: func() (uint64, error) { return system.Memory("/") },
+		SetLimit:  func(bytes int64) { debug.SetMemoryLimit(bytes) },
+	}
+	if os.Getenv("GOMEMLIMIT") != "" {
+		memory.Preset = cmp.Or(debug.SetMemoryLimit(-1), math.MaxInt64) // -1 only reads the limit
+	}
+	return Env{Log: log, Memory: memory, FileLimit: system.FileLimit, InheritedFiles: system.OpenFiles(), NotifySocket: os.Getenv("NOTIFY_SOCKET")}
+}
+
+func (e *Env) listen(hostport string) (net.Listener, error) {
+	if e.Net != nil && e.Net.Listen != nil {
+		return e.Net.Listen(hostport)
+	}
+	return net.Listen("tcp", hostport)
+}
+
+// now reads the wall clock.
+func (e *Env) now() time.Time {
+	if e.Clocks != nil && e.Clocks.Wall != nil {
+		return e.Clocks.Wall()
+	}
+	return time.Now()
+}

@@ -1,0 +1,115 @@
+package server
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"sync/atomic"
+
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+)
+
+// httpListener is the HTTP listener of the node, with its current tokens and certificate.
+// Listener is nil if HTTP is off.
+type httpListener struct {
+	net.Listener
+	tokens atomic.Pointer[[]admin.Token]
+	cert   atomic.Pointer[tls.Certificate]
+}
+
+// apiConfig returns the access settings of the HTTP API. Its Tokens function works only after open
+// has returned.
+func (s *httpListener) apiConfig(c *config.Config, log *slog.Logger) admin.Config {
+	a := admin.Config{ProtectMetrics: c.HTTPProtectMetrics, Log: log}
+	if c.HTTPTokenFile != "" {
+		a.Tokens = func() []admin.Token { return *s.tokens.Load() }
+	}
+	if c.HTTPAuditFile != "" {
+		a.Audit = slog.New(slog.NewJSONHandler(cli.JSONWriter(auditFile{c.HTTPAuditFile, log}), nil)).With("node", c.NodeID)
+	}
+	return a
+}
+
+// auditFile appends lines to a file. It opens the file for each line, because lines are rare and
+// the file may have been moved away. A line that cannot be written is reported in log.
+type auditFile struct {
+	path string
+	log  *slog.Logger
+}
+
+func (f auditFile) Write(line []byte) (int, error) {
+	err := f.append(line)
+	if err != nil {
+		f.log.Error("cannot write this request to the audit log", "error", err, "line", string(line))
+		return 0, err
+	}
+	return len(line), nil
+}
+
+func (f auditFile) append(line []byte) error {
+	file, err := os.OpenFile(f.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(line)
+	return errors.Join(err, file.Close())
+}
+
+// open reads the tokens and the certificate, watches their files for changes, and opens the
+// listener.
+func (s *httpListener) open(c *config.Config, w *watch.Watcher, listen func(string) (net.Listener, error)) (err error) {
+	if c.HTTPAuditFile != "" {
+		if err := (auditFile{path: c.HTTPAuditFile}).append(nil); err != nil {
+			return fmt.Errorf("open the audit log (http-audit-file): %w", err)
+		}
+	}
+	if err := s.readFiles(c, w); err != nil {
+		return err
+	}
+	if s.Listener, err = listen(c.HTTPAddr); err != nil || c.HTTPTLSCert == "" {
+		return err
+	}
+	s.Listener = tls.NewListener(s.Listener, &tls.Config{
+		MinVersion:     tls.VersionTLS12,
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.cert.Load(), nil },
+	})
+	return nil
+}
+
+// readFiles reads the tokens and the certificate, and has w read them again when they change.
+func (s *httpListener) readFiles(c *config.Config, w *watch.Watcher) error {
+	var tokensErr, certErr error
+	if c.HTTPTokenFile != "" {
+		tokensErr = w.Add("tokens of the HTTP API", []string{c.HTTPTokenFile}, func() error {
+			tokens, err := admin.ReadTokens(c.HTTPTokenFile)
+			if err == nil {
+				s.tokens.Store(&tokens)
+			}
+			return err
+		})
+	}
+	if c.HTTPTLSCert != "" && c.HTTPTLSKey != "" {
+		certErr = w.Add("TLS of the HTTP listener", []string{c.HTTPTLSCert, c.HTTPTLSKey}, func() error {
+			cert, err := watch.ReadKeyPair(c.HTTPTLSCert, c.HTTPTLSKey)
+			if err == nil {
+				s.cert.Store(&cert)
+			}
+			return err
+		})
+	}
+	return errors.Join(tokensErr, certErr)
+}
+
+// addr returns the listener's address, or nil if there is no listener.
+func (s *httpListener) addr() net.Addr {
+	if s.Listener == nil {
+		return nil
+	}
+	return s.Addr()
+}

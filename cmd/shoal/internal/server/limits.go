@@ -1,0 +1,94 @@
+package server
+
+import (
+	"reflect"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// admissionConfig converts the configured limits for the broker.
+func admissionConfig(c *config.Config) (b admission.Config) {
+	l, queue := &c.Limits, queueLimits(c)
+	b.ConnectRate = c.ConnectRate
+	b.Client = clientLimits(&l.Client, queue)
+	if b.Client.Queue == nil {
+		b.Client.Queue = queue
+	}
+	b.Users = make(map[string]*admission.UserLimits, len(l.Users))
+	for name, u := range l.Users {
+		b.Users[name] = &admission.UserLimits{Quota: quota(&u.Quota), MaxSessions: u.MaxSessions, Each: clientLimits(&u.Client, nil)}
+	}
+	b.Addresses, b.FailedLogins, b.Flapping = addressBanRule(l.Addresses), addressBanRule(l.FailedLogins), banRule(l.Flapping)
+	b.MaxConnectBytes = int(l.MaxConnectBytes)
+	b.PacketTimeout, b.StallTimeout = time.Duration(l.PacketTimeout), time.Duration(l.StallTimeout)
+	return b
+}
+
+// clientLimits converts the limits of a client. Each goes to the field of admission.Limits
+// that has the same name; clientLimits panics if there is none. Queue limits that l does
+// not set come from queue. For a user or a listener queue is nil, because the broker falls back
+// to the limits of all clients.
+func clientLimits(l *config.ClientLimits, queue *shoalpb.QueueLimits) admission.Limits {
+	out := admission.Limits{Disconnect: l.OnExcess == "disconnect", Pause: l.OnExcess == "pause"}
+	from, to := reflect.ValueOf(l).Elem(), reflect.ValueOf(&out).Elem()
+	for i := range from.NumField() {
+		if name := from.Type().Field(i).Name; name != "OnExcess" {
+			limit := to.FieldByName(name)
+			if !limit.IsValid() {
+				panic("admission.Limits has no " + name)
+			}
+			limit.Set(from.Field(i).Convert(limit.Type()))
+		}
+	}
+	if l.MaxQueuedMessages > 0 || l.MaxQueuedBytes > 0 {
+		out.Queue = &shoalpb.QueueLimits{Messages: queue.GetMessages(), Bytes: queue.GetBytes(), Policy: queue.GetPolicy()}
+		if l.MaxQueuedMessages > 0 {
+			out.Queue.Messages = uint64(l.MaxQueuedMessages)
+		}
+		if l.MaxQueuedBytes > 0 {
+			out.Queue.Bytes = uint64(l.MaxQueuedBytes)
+		}
+	}
+	return out
+}
+
+func quota(q *config.Quota) admission.Quota {
+	return admission.Quota{MaxConnections: q.MaxConnections, PublishRate: q.PublishRate, PublishBytesRate: float64(q.PublishBytesRate)}
+}
+
+func addressBanRule(b config.AddressBan) admission.BanRule {
+	out := banRule(b.Ban)
+	for _, n := range b.Exempt {
+		out.Exempt = append(out.Exempt, n.Prefix)
+	}
+	return out
+}
+
+func banRule(b config.Ban) admission.BanRule {
+	return admission.BanRule{Events: b.Events, Window: time.Duration(b.Within), Time: time.Duration(b.For)}
+}
+
+// queueLimits returns the configured limits for persistent sessions. It returns nil if all
+// have their defaults, because sessions then need no memory for limits of their own.
+func queueLimits(c *config.Config) *shoalpb.QueueLimits {
+	if c.Origin("max-queued-messages") == "default" && c.Origin("max-queued-bytes") == "default" && c.Origin("queue-overflow") == "default" {
+		return nil
+	}
+	return &shoalpb.QueueLimits{Messages: uint64(c.MaxQueuedMessages), Bytes: uint64(c.MaxQueuedBytes), Policy: queuePolicy(c.QueueOverflow)}
+}
+
+// queuePolicy converts a value of queue-overflow.
+func queuePolicy(overflow string) shoalpb.QueuePolicy {
+	switch overflow {
+	case "drop-new":
+		return shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
+	case "reject":
+		return shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
+	case "block":
+		return shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
+	}
+	return shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+}

@@ -1,0 +1,152 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/listener"
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+)
+
+// listeners are the listeners for clients, in the order of the configuration. Their addresses
+// are reserved when the process starts. They open when the node is ready for the first time.
+// Until then connections are refused, also those of load balancers that only test the port.
+type listeners struct{ all []clientListener }
+
+type clientListener struct {
+	*listener.Reserved
+	config *config.Listener
+}
+
+// reserveListeners reserves the addresses of all listeners. If one fails, it releases the
+// others.
+func (s *Server) reserveListeners() error {
+	for i := range s.config.AllListeners {
+		c := &s.config.AllListeners[i]
+		lc := listenerConfig(c, s.watcher)
+		if s.env.Net != nil {
+			lc.Listen = s.env.Net.Listen
+		}
+		r, err := listener.Reserve(lc)
+		if err != nil {
+			s.listeners.close()
+			return fmt.Errorf("open listener: %w", err)
+		}
+		s.listeners.all = append(s.listeners.all, clientListener{r, c})
+	}
+	return nil
+}
+
+// clientIDs maps the values of a listener's key client-id. The default is the zero value.
+var clientIDs = map[string]broker.ClientIDs{"required": broker.RequiredClientID, "username": broker.UsernameAsClientID}
+
+// openListeners opens all listeners, so that clients can connect until ctx ends.
+func (s *Server) openListeners(ctx context.Context) error {
+	advertised := s.listeners.advertised(s.config.AdvertiseMQTT)
+	for _, each := range s.listeners.all {
+		c := each.config
+		open, err := each.Listen()
+		if err != nil {
+			return fmt.Errorf("open listener: %w", err)
+		}
+		s.log.Info("listening", "listener", c.Name, "protocol", c.Protocol, "tls", c.TLS != nil, "addr", open.Addr())
+		l := &broker.Listener{
+			Listener: open, Name: c.Name, AllowAnonymous: c.AllowAnonymous,
+			Unannounced: each.Addr() != advertised, ClientIDs: clientIDs[c.ClientID],
+			Limits: admission.ListenerLimits{
+				Quota: quota(&c.Limits.Quota), ConnectRate: c.Limits.ConnectRate, Each: clientLimits(&c.Limits.Client, nil),
+			},
+		}
+		s.access.applyTo(l)
+		s.tasks.Go(func() { s.tasks.fail(s.broker.Serve(ctx, l)) })
+	}
+	return nil
+}
+
+// announced returns the address that is announced to other nodes and clients. That is the first
+// listener with plain MQTT over TCP, else the first listener over TCP, else nil.
+func (ls *listeners) announced() net.Addr {
+	var firstTCP net.Addr
+	for _, each := range ls.all {
+		if network, _ := each.config.Endpoint(); network != "tcp" {
+			continue
+		}
+		if each.config.TLS == nil && each.config.Protocol == "mqtt" {
+			return each.Addr()
+		}
+		if firstTCP == nil {
+			firstTCP = each.Addr()
+		}
+	}
+	return firstTCP
+}
+
+// advertised returns the address of the listener that advertise-mqtt refers to: the one with the
+// same port, else the announced one. Only its clients can use the address of another node.
+func (ls *listeners) advertised(at string) net.Addr {
+	_, want, _ := net.SplitHostPort(at)
+	for _, each := range ls.all {
+		if network, _ := each.config.Endpoint(); network != "tcp" {
+			continue
+		}
+		if _, port, err := net.SplitHostPort(each.Addr().String()); err == nil && port == want {
+			return each.Addr()
+		}
+	}
+	return ls.announced()
+}
+
+// describe returns what operators see of the listeners. address returns an address in the form
+// that other hosts can use.
+func (ls *listeners) describe(address func(net.Addr) string) (list []cluster.Listener) {
+	for _, each := range ls.all {
+		c := each.config
+		addr := address(each.Addr())
+		if network, _ := c.Endpoint(); network == "unix" {
+			addr = c.Addr
+		}
+		list = append(list, cluster.Listener{Name: c.Name, Addr: addr, Protocol: c.Protocol, TLS: c.TLS != nil, AllowAnonymous: *c.AllowAnonymous})
+	}
+	return list
+}
+
+func (ls *listeners) close() {
+	for _, each := range ls.all {
+		each.Close()
+	}
+}
+
+func listenerConfig(c *config.Listener, w *watch.Watcher) listener.Config {
+	l := listener.Config{Name: c.Name, Mode: fs.FileMode(c.Mode), Watch: w}
+	l.Network, l.Addr = c.Endpoint()
+	if c.IPVersion != 0 {
+		l.Network = fmt.Sprintf("tcp%d", c.IPVersion)
+	}
+	for _, n := range c.ProxyFrom {
+		l.ProxyFrom = append(l.ProxyFrom, netip.Prefix(n.Prefix))
+	}
+	if c.Protocol == "ws" {
+		l.WebSocket = &listener.WebSocket{Path: c.Path, Origins: c.Origins}
+	}
+	if t := c.TLS; t != nil {
+		l.TLS = &listener.TLS{CertFile: t.Cert, KeyFile: t.Key, ClientCAFile: t.ClientCA, CRLFile: t.CRL, MinVersion: tls.VersionTLS12}
+		if t.MinVersion == "1.3" {
+			l.TLS.MinVersion = tls.VersionTLS13
+		}
+		switch t.ClientCert {
+		case "request":
+			l.TLS.ClientCert = listener.RequestClientCert
+		case "require":
+			l.TLS.ClientCert = listener.RequireClientCert
+		}
+	}
+	return l
+}

@@ -1,0 +1,170 @@
+// Package server is one node of Shoal. It opens package cluster (the replicated side) and package broker
+// (the MQTT side), gives each a reference to the other, adds the HTTP API, users and connectors, and closes
+// them in order. The program and all tests run this one server, and differ only in its Env.
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
+	"github.com/shoalmq/shoal/cmd/shoal/otlp"
+	"github.com/shoalmq/shoal/cmd/shoal/questions"
+	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
+)
+
+// The cluster's users may take a third of the memory limit. The garbage collector needs as much again.
+const usersMemoryDivisor = 3
+
+// Server contains the parts of a running node, in the order in which they open. open sets
+// them and close ends them; in between they do not change.
+type Server struct {
+	config     *config.Config // as read at the start; reloader knows what is in force
+	env        Env
+	log        logger
+	tracer     *otlp.Tracer // nil for none
+	listeners  listeners
+	http       httpListener
+	api        *admin.Server
+	node       *cluster.Node
+	access     *accessControl
+	broker     *broker.Broker
+	watcher    *watch.Watcher // reads all files again when they change
+	readiness  *readiness     // set once node and broker are open
+	reloader   *config.Reloader
+	users      *users.Service
+	questions  *questions.Node
+	agreement  *agreement.Monitor
+	topics     *topics.Tree
+	resources  resources
+	connectors *connector.Manager
+	// connectorMemory is the memory limit at the start. A later change would restart all connectors.
+	connectorMemory int64
+
+	isOpen    atomic.Bool // all parts above are set
+	tasks     tasks
+	loops     *task.Set // see startLoops
+	closing   chan struct{}
+	closeOnce func() error
+	// reloadMu keeps SIGHUP and the watcher from applying an older file after a newer one.
+	reloadMu sync.Mutex
+}
+
+// Open starts a node. It takes clients as soon as it is ready. The caller must call Run next.
+func Open(c *config.Config, env Env) (*Server, error) {
+	s := &Server{
+		config: c, env: env, log: newLogger(c, env.Log), loops: task.NewSet(context.Background()), closing: make(chan struct{}),
+		tasks: tasks{failed: make(chan error, 2+len(c.AllListeners))},
+	}
+	s.closeOnce = sync.OnceValue(s.close)
+	s.api = admin.New(s.http.apiConfig(c, s.log.With("component", "api", "node", c.NodeID)))
+	if err := s.open(); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	s.startLoops()
+	return s, nil
+}
+
+// open first reserves the addresses for clients, so that an address in use is reported before
+// anything on disk changes. The HTTP listener answers probes while the node opens. Clients
+// are refused until watchReady opens the listeners.
+func (s *Server) open() (err error) {
+	s.resources.needs = newFileNeeds(s.config, s.env.InheritedFiles)
+	s.updateFileBudget()
+	s.watcher = watch.New(s.log.With("component", "files", "node", s.config.NodeID))
+	s.api.Registry().MustRegister(certificateCollector{s.watcher}, buildInfo(), droppedLines(s.env.Log))
+	Warn(s.config, s.log.With("component", "config", "node", s.config.NodeID))
+	if err := s.reserveListeners(); err != nil {
+		return err
+	}
+	if s.config.HTTPAddr != "" {
+		if err := s.http.open(s.config, s.watcher, s.env.listen); err != nil {
+			return fmt.Errorf("open HTTP listener (http-addr): %w", err)
+		}
+		s.tasks.Go(func() { s.tasks.fail(s.api.Serve(s.http.Listener)) })
+	}
+	s.resources.memory.start(s.config.MemoryLimit, s.env.Memory)
+	s.warnAboutMemory()
+	memory := s.resources.memory.bytes
+	b := s.brokerConfig(memory)
+	if err := s.openTracer(&b); err != nil {
+		return err
+	}
+	if s.access, err = openAccessControl(s.config, b.Log, s.watcher, s.env.now, &b); err != nil {
+		return err
+	}
+	c := s.clusterConfig(memory)
+	c.Events = b.Events
+	if s.node, err = cluster.Open(c); err != nil {
+		return err
+	}
+	s.access.logins.Cluster = s.node
+	if s.config.AdvertiseMQTT != "" {
+		b.Elsewhere = s.node.Elsewhere
+	}
+	b.Sys = sysSource{s.node}
+	s.broker = broker.New(b)
+	s.broker.Attach(s.node)
+	s.watcher.OnSettled(s.broker.CheckProofs)
+	s.node.Attach(s.broker)
+	s.updateFileBudget()
+	s.readiness = &readiness{node: s.node, broker: s.broker, log: s.log.Logger, drainDelay: s.config.DrainDelay}
+	if err := s.openConnectors(memory); err != nil {
+		return err
+	}
+	s.reloader = config.NewReloader(s.config, s)
+	if err := s.watchConfig(); err != nil {
+		return err
+	}
+	s.users = &users.Service{Logins: s.access.logins, Listeners: s.access.listeners, MaxBytes: memory / usersMemoryDivisor}
+	s.questions = s.newQuestions()
+	s.questions.Users = apiUsers{s.users}
+	s.agreement = &agreement.Monitor{Compare: s.questions.Compare, Log: s.log.With("component", "config", "node", s.config.NodeID)}
+	s.api.Registry().MustRegister(s.agreement)
+	s.questions.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
+	s.topics = topics.NewTree(questions.Taps{Node: s.questions}, topicMemory(memory))
+	s.isOpen.Store(true)
+	s.api.Attach(admin.Backend{
+		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups,
+		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
+		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.connectors,
+		Users: apiUsers{s.users},
+	})
+	return nil
+}
+
+func (s *Server) newQuestions() *questions.Node {
+	q := &questions.Node{
+		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: s.api.Registry(), CommonSettings: s.commonSettings,
+		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready,
+		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors,
+	}
+	q.Mover = rebalance.New(rebalance.Config{
+		Cluster: questions.Clients{Node: q}, Node: s.config.NodeID, Rate: s.config.RebalanceRate,
+		Auto: s.config.RebalanceClients == "auto", Log: s.log.With("component", "rebalance", "node", s.config.NodeID),
+	})
+	return q
+}
+
+// answer answers the questions of all nodes about this one. They may come before open has returned.
+func (s *Server) answer(question string, query []byte) ([]byte, error) {
+	if !s.isOpen.Load() {
+		return nil, errors.New("the node is starting")
+	}
+	if question == connector.Question {
+		return s.connectors.Answer()
+	}
+	return s.questions.Answer(question, query)
+}

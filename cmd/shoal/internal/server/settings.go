@@ -1,0 +1,75 @@
+package server
+
+import (
+	"cmp"
+	"net"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/lease"
+	"github.com/shoalmq/shoal/cluster/trust"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
+)
+
+func (s *Server) brokerConfig(memory int64) broker.Config {
+	return broker.Config{
+		Config: admissionConfig(s.config),
+		Log:    s.log.With("component", "broker", "node", s.config.NodeID), Metrics: s.api.Registry(),
+		NodeID: s.config.NodeID, AllowAnonymous: s.config.AllowAnonymous,
+		DisconnectDenied: s.config.DeniedPublish == "disconnect", OwnSessions: s.config.SessionOwner == "user",
+		SingleCopy:  s.config.OverlappingSubscriptions == "single",
+		MemoryLimit: memory, MemoryUsed: s.env.Memory.Used, CacheBytes: cacheMemory(memory),
+		SysInterval: s.config.SysInterval, Events: event.New(s.config.NodeID),
+		ClusterID: func() string { return s.node.ClusterID() }, // the node opens later, but before clients come
+	}
+}
+
+func (s *Server) clusterConfig(memory int64) cluster.Config {
+	c, b := s.config, clusterBudgets(s.config, memory)
+	return cluster.Config{
+		NodeID: c.NodeID, DataDir: c.DataDir,
+		GossipAddr: c.GossipAddr, RPCAddr: c.RPCAddr, AdvertiseHost: c.AdvertiseHost,
+		HTTPAddr: s.HTTPAddr(), MQTTAddr: cmp.Or(c.AdvertiseMQTT, s.MQTTAddr()),
+		Listeners: s.listeners.describe(s.publicAddr), Answer: s.answer,
+		Host: c.Host, Zone: c.Zone, FencingSocket: c.FencingSocket,
+		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards, Replicas: c.Replicas, RepairAfter: c.RepairAfter,
+		Trust:          trustConfig(c, s.watcher),
+		Detection:      lease.Detections[c.FailureDetection],
+		SharedStrategy: c.SharedStrategy,
+		LogEngine:      c.LogEngine,
+		MinFreeBytes:   uint64(c.MinFreeBytes), QueueMemory: b.QueueMemory,
+		MaxRetainedMessages: b.MaxRetainedMessages, MaxRetainedBytes: uint64(c.MaxRetainedBytes),
+		MaxSessions: b.MaxSessions, MaxSubscriptionBytes: uint64(c.MaxSubscriptionBytes), MaxWillBytes: uint64(c.MaxWillBytes),
+		MaxHeldBytes: b.MaxHeldBytes, MaxQueued: b.MaxQueued,
+		Presence:        c.ClientStatus,
+		SingleCopy:      c.OverlappingSubscriptions == "single",
+		RouteCacheBytes: b.RouteCacheBytes,
+		Build:           buildinfo.Version(), Log: s.log.Logger, Metrics: s.api.Registry(),
+		Net: s.env.Net, Disk: s.env.Disk, Clocks: s.env.Clocks,
+	}
+}
+
+func trustConfig(c *config.Config, w *watch.Watcher) trust.Config {
+	return trust.Config{
+		CAFile: c.ClusterCA, CertFile: c.ClusterCert, KeyFile: c.ClusterKey, GossipKeyFile: c.GossipKeyFile,
+		Stage: trust.Stage(c.ClusterSecurity), Wildcards: c.ClusterWildcards, Names: c.ClusterNames, Watch: w,
+	}
+}
+
+// publicAddr returns an address in the form that other hosts can use.
+func (s *Server) publicAddr(a net.Addr) string {
+	if a == nil {
+		return ""
+	}
+	host, port, err := net.SplitHostPort(a.String())
+	if err != nil {
+		return a.String()
+	}
+	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
+		host = s.config.AdvertiseHost
+	}
+	return net.JoinHostPort(host, port)
+}

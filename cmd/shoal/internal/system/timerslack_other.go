@@ -1,0 +1,6 @@
+//go:build !linux || portable
+
+package system
+
+// RaiseTimerSlack does nothing: only Linux has a timer slack.
+func RaiseTimerSlack() {}

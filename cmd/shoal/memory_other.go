@@ -1,6 +1,0 @@
-//go:build !darwin
-
-package main
-
-// memoryWithoutProc returns the memory of a machine that has no /proc/meminfo, 0 if it is unknown.
-func memoryWithoutProc() uint64 { return 0 }
