@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // role is what a client does.
@@ -114,7 +115,7 @@ type flight struct {
 }
 
 func (c *client) run() {
-	for wait := between(c.rand, 0, time.Second); pause(c.ctx, wait); {
+	for wait := between(c.rand, 0, time.Second); worldtest.Pause(c.ctx, wait); {
 		wait = between(c.rand, 20*time.Millisecond, 500*time.Millisecond)
 		if c.absent && c.subscribed && !c.ending.Load() {
 			continue
@@ -127,7 +128,7 @@ func (c *client) run() {
 		c.isIdle.Store(false)
 		c.leave(x, will)
 		if c.filter != "" && !c.clean && oneIn(c.rand, 4) { // lets its queue grow
-			for end := time.Now().Add(between(c.rand, 0, 20*time.Second)); time.Now().Before(end) && !c.ending.Load() && pause(c.ctx, time.Second); {
+			for end := time.Now().Add(between(c.rand, 0, 20*time.Second)); time.Now().Before(end) && !c.ending.Load() && worldtest.Pause(c.ctx, time.Second); {
 			}
 		}
 	}
@@ -181,7 +182,7 @@ func (c *client) leave(x *conn, will *message) {
 	}
 	if how == 1 && !x.ended {
 		w.add(c.name, "abandons its connection to %s", x.to)
-		w.tasks.Go(func() { pause(c.ctx, 8*time.Second); x.Conn.Close() })
+		w.tasks.Go(func() { worldtest.Pause(c.ctx, 8*time.Second); x.Conn.Close() })
 		return
 	}
 	x.Close()
@@ -316,7 +317,7 @@ func (c *client) handle(x *conn, p packet.Packet) {
 		}
 	case *packet.Suback:
 		if !x.succeeded(c.asked, "SUBSCRIBE", p.Codes[0]) {
-			pause(c.ctx, time.Second)
+			worldtest.Pause(c.ctx, time.Second)
 			c.subscribe(x)
 			return
 		}

@@ -29,8 +29,7 @@ func TestClockIsSetWithoutMajority(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		s.setClocks(24*time.Hour, all...)
 		time.Sleep(2 * time.Second)
-		s.powerOff(s.r, all[0])
-		all[1].booted, all[2].booted = 0, 0
+		s.powerOff(all...)
 		for _, m := range all {
 			s.start(m)
 		}

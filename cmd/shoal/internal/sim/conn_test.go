@@ -35,12 +35,12 @@ func (w *world) connect(ctx context.Context, to *process, port uint16, hello *pa
 	defer cancel()
 	dialling, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	nc, err := w.clients.dial(dialling, to.host.at(port).String())
+	nc, err := w.cluster.Clients.Dial(dialling, to.Host.Addr(port))
 	if err != nil {
 		return nil
 	}
 	c := &conn{Conn: nc, w: w, client: hello.ClientID, to: to, version: hello.Version, opened: time.Now()}
-	if nc.(*socket).peer.stack != to.stack { // the node has restarted meanwhile
+	if !to.Stack.Serves(nc) { // the node has restarted meanwhile
 		c.Close()
 		return nil
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -30,7 +31,7 @@ func TestConnectorMovesWithBacklog(t *testing.T) {
 		}
 		for _, move := range []func(){
 			func() { addShards(s.world, s.r, 0) },
-			func() { m := owner(); s.powerOff(s.r, m); time.Sleep(5 * time.Second); s.start(m) },
+			func() { m := owner(); s.powerOff(m); time.Sleep(5 * time.Second); s.start(m) },
 			func() {
 				m := owner()
 				_ = s.operate(s.r, "drain", m, false)
@@ -49,7 +50,7 @@ func TestConnectorMovesWithBacklog(t *testing.T) {
 			c.database.with(func() { c.database.flaky = false })
 			time.Sleep(longestBackoff + patience + 2*time.Second)
 		}
-		if i, err := s.ready()[0].node.Session(s.running, session.ConnectorPrefix+c.name); err != nil || i.Shard != "shard-2" {
+		if i, err := s.ready()[0].Node().Session(s.running, session.ConnectorPrefix+c.name); err != nil || i.Shard != "shard-2" {
 			t.Errorf("the connector's session has not moved: %+v, %v", i, err)
 		}
 	})
@@ -87,10 +88,10 @@ func TestConnectorAfterRollback(t *testing.T) {
 		w.expectWrites()
 		publish(3)
 		w.awaitConnector()
-		copies := map[*machine]*disk{}
+		copies := map[*machine]string{}
 		restart(func(m *machine) {
-			copies[m] = &disk{dir: m.disk.dir}
-			if _, err := copies[m].moveTo(w.newDir(), nil); err != nil {
+			copies[m] = t.TempDir()
+			if err := os.CopyFS(copies[m], os.DirFS(m.Disk.Dir())); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -98,7 +99,12 @@ func TestConnectorAfterRollback(t *testing.T) {
 		w.awaitConnector()
 
 		d.with(func() { d.away = true })
-		restart(func(m *machine) { m.disk.with(func() { m.disk.dir = copies[m].dir }) })
+		restart(func(m *machine) {
+			m.Disk.Wipe()
+			if err := os.CopyFS(m.Disk.Dir(), os.DirFS(copies[m])); err != nil {
+				t.Fatal(err)
+			}
+		})
 		publish(10)
 		restart(func(*machine) {})
 		d.with(func() { d.away = false })

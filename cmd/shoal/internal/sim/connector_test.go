@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -15,8 +14,10 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -75,29 +76,8 @@ func (w *world) connectorAfterRestore() *connectorRun {
 	return &connectorRun{name: c.name, database: c.database, former: w.ledger, rand: c.rand, restored: map[*message]int{}}
 }
 
-// nodeConnectors are the connectors of a process.
-type nodeConnectors struct {
-	manager atomic.Pointer[connector.Manager] // nil while the node opens
-	running *task.Set
-}
-
-func (n *nodeConnectors) answer(question string, _ []byte) ([]byte, error) {
-	if m := n.manager.Load(); m != nil && question == connector.Question {
-		return m.Answer()
-	}
-	return nil, errors.New("the node is starting")
-}
-
-// startConnectors does what shoal serve does, also if the seed has no connector.
-func (w *world) startConnectors(p *process, log *slog.Logger) {
-	m := connector.New(p.node, log.With("node", p.name), w.definitions(p, 1))
-	p.connectors.manager.Store(m)
-	p.connectors.running = task.NewSet(p.alive)
-	p.connectors.running.Run(m.Run)
-}
-
 // definitions returns a version of a node's configuration. All versions have the topics of the load.
-func (w *world) definitions(p *process, version uint64) []connector.Definition {
+func (w *world) definitions(p *servertest.Process, version uint64) []connector.Definition {
 	if w.connector == nil {
 		return nil
 	}
@@ -190,12 +170,12 @@ func (w *world) disturbConnector(ctx context.Context) {
 	c := w.connector
 	d, r := c.database, c.rand
 	// Short gaps let these faults meet those of the nodes. Long ones show whether the connector goes on.
-	for gap := pick(r, 2*time.Second, 25*time.Second); pause(ctx, between(r, 0, pick(r, 2*time.Second, gap))); {
+	for gap := pick(r, 2*time.Second, 25*time.Second); worldtest.Pause(ctx, between(r, 0, pick(r, 2*time.Second, gap))); {
 		span := between(r, 0, pick(r, time.Second, 15*time.Second))
 		fault := func(what string, is *bool) {
 			w.note("the target %s for %v", what, span.Round(time.Millisecond))
 			d.with(func() { *is, d.excused = true, latest(d.excused, time.Now().Add(span+targetTimeout)) })
-			pause(ctx, span)
+			worldtest.Pause(ctx, span)
 			d.with(func() { *is = false })
 		}
 		switch r.IntN(7) {
@@ -211,8 +191,8 @@ func (w *world) disturbConnector(ctx context.Context) {
 			version := 1 + r.Uint64N(3)
 			for _, p := range w.processes() {
 				w.note("%s reads version %d of the connector", p, version)
-				p.connectors.manager.Load().Define(w.definitions(p, version))
-				pause(ctx, span/8)
+				p.Connectors().Define(w.definitions(p.Process, version))
+				worldtest.Pause(ctx, span/8)
 			}
 		}
 	}
@@ -220,7 +200,7 @@ func (w *world) disturbConnector(ctx context.Context) {
 
 // operateConnector runs a command of shoal connector.
 func (w *world) operateConnector(what string, f func(context.Context, *connector.Manager) error) error {
-	return w.command(w.connector.rand, "connector "+what, func(ctx context.Context, p *process) error { return f(ctx, p.connectors.manager.Load()) })
+	return w.command(w.connector.rand, "connector "+what, func(ctx context.Context, p *process) error { return f(ctx, p.Connectors()) })
 }
 
 func (w *world) pauseConnector(ctx context.Context, span time.Duration) {
@@ -230,9 +210,9 @@ func (w *world) pauseConnector(ctx context.Context, span time.Duration) {
 		_, err := m.Pause(ctx, c.name)
 		return err
 	})
-	pause(ctx, span)
+	worldtest.Pause(ctx, span)
 	for w.resumeConnector() != nil {
-		if !pause(ctx, time.Second) {
+		if !worldtest.Pause(ctx, time.Second) {
 			return
 		}
 	}
@@ -260,7 +240,7 @@ func (w *world) retrySetAside() error {
 // has to serve.
 func (w *world) watchConnector() {
 	c := w.connector
-	for pause(w.running, time.Second) && !w.hasFailed() {
+	for worldtest.Pause(w.running, time.Second) && !w.hasFailed() {
 		var first *message
 		var asked time.Time
 		w.ledger.with(func() {

@@ -55,12 +55,12 @@ func outage(end func(*world, *rand.Rand, *machine)) act {
 func (w *world) losePower(r *rand.Rand, machines ...*machine) {
 	wait := between(r, 0, pick(r, 5*time.Millisecond, 1200*time.Millisecond))
 	for _, m := range machines {
-		m.disk.track(true)
-		m.disk.with(func() { m.disk.paused = latest(m.disk.paused, time.Now().Add(wait+time.Millisecond)) })
+		m.Disk.Track(true)
+		m.Disk.Pause(wait + time.Millisecond)
 	}
 	w.changed("the disks of %v pause", machines)
 	time.Sleep(wait)
-	w.powerOff(r, machines...)
+	w.powerOff(machines...)
 }
 
 // blackout ends all nodes at once, and starts them in any order.
@@ -86,25 +86,23 @@ func blackout(w *world, r *rand.Rand, span time.Duration) bool {
 
 // cut drops all packets from some machines to others, until heal is called. With both, also those that go back.
 func (w *world) cut(from, to []*machine, both bool) (heal func()) {
-	count := func(n int) {
-		w.net.change(func() {
-			for _, a := range from {
-				for _, b := range to {
-					if w.net.cuts[[2]host{a.host, b.host}] += n; both {
-						w.net.cuts[[2]host{b.host, a.host}] += n
-					}
-				}
+	var mends []func()
+	for _, a := range from {
+		for _, b := range to {
+			if mends = append(mends, w.cluster.Net.Cut(a.Host, b.Host)); both {
+				mends = append(mends, w.cluster.Net.Cut(b.Host, a.Host))
 			}
-		})
+		}
 	}
 	way := "from %v to %v"
 	if both {
 		way = "between %v and %v"
 	}
-	count(1)
 	w.changed("no packets pass "+way, from, to)
 	return func() {
-		count(-1)
+		for _, mend := range mends {
+			mend()
+		}
 		w.changed("packets pass again "+way, from, to)
 	}
 }
@@ -161,10 +159,10 @@ func slowLink(w *world, r *rand.Rand, span time.Duration) bool {
 }
 
 func (w *world) delayPackets(m *machine, delay time.Duration) (mend func()) {
-	w.net.change(func() { w.net.delays[m.host] += delay })
+	speedUp := w.cluster.Net.Slow(m.Host, delay)
 	w.changed("the packets of %s take %v longer", m, delay)
 	return func() {
-		w.net.change(func() { w.net.delays[m.host] -= delay })
+		speedUp()
 		w.changed("the packets of %s are faster again", m)
 	}
 }
@@ -176,10 +174,10 @@ func slowDisk(w *world, r *rand.Rand, span time.Duration) bool {
 }
 
 func (w *world) slowDown(m *machine, delay time.Duration) (mend func()) {
-	m.disk.with(func() { m.disk.slow += delay })
+	speedUp := m.Disk.Slow(delay)
 	w.changed("each flush of %s takes %v longer", m, delay)
 	return func() {
-		m.disk.with(func() { m.disk.slow -= delay })
+		speedUp()
 		w.changed("the disk of %s is faster again", m)
 	}
 }
@@ -190,11 +188,11 @@ func pauseDisk(w *world, r *rand.Rand, span time.Duration) bool {
 }
 
 func (w *world) pauseDisk(m *machine, span time.Duration) {
-	m.disk.track(true) // the machine may lose power meanwhile
-	m.disk.with(func() { m.disk.paused = latest(m.disk.paused, time.Now().Add(span)) })
+	m.Disk.Track(true) // the machine may lose power meanwhile
+	m.Disk.Pause(span)
 	w.changed("the disk of %s pauses", m)
 	time.Sleep(span)
-	m.disk.track(false)
+	m.Disk.Track(false)
 	w.changed("a pause of the disk of %s ends", m)
 }
 
@@ -207,13 +205,14 @@ func fullDisk(w *world, r *rand.Rand, span time.Duration) bool {
 }
 
 func (w *world) fill(machines []*machine) (free func()) {
+	var mends []func()
 	for _, m := range machines {
-		m.disk.with(func() { m.disk.full++ })
+		mends = append(mends, m.Disk.Fill())
 	}
 	w.changed("the disks of %v are full", machines)
 	return func() {
-		for _, m := range machines {
-			m.disk.with(func() { m.disk.full, m.disk.freed = m.disk.full-1, time.Now() })
+		for _, mend := range mends {
+			mend()
 		}
 		w.changed("the disks of %v have space again", machines)
 	}
@@ -222,7 +221,8 @@ func (w *world) fill(machines []*machine) (free func()) {
 // wasFullSince reports whether a disk has been full at any time since t.
 func (w *world) wasFullSince(t time.Time) (full bool) {
 	for _, m := range w.machines() {
-		m.disk.with(func() { full = full || m.disk.full > 0 || m.disk.freed.After(t) })
+		disk := m.Disk.State()
+		full = full || disk.Full || disk.Freed.After(t)
 	}
 	return full
 }
@@ -245,7 +245,7 @@ func stepClocks(w *world, r *rand.Rand, _ time.Duration) bool {
 // setClocks is no change for the checks of progress: a node serves whatever its clock says.
 func (w *world) setClocks(by time.Duration, machines ...*machine) {
 	for _, m := range machines {
-		m.skew.Add(int64(by))
+		m.Skew.Add(int64(by))
 	}
 	w.note("the clocks of %v jump by %v", machines, by)
 	w.mu.Lock()

@@ -23,7 +23,7 @@ func (s scene) hang(span time.Duration, machines ...*machine) (wait func()) {
 // resident connects a client with a persistent session, which subscribes to its own name. The test
 // judges whether its node may close it.
 func (s scene) resident(at *process) *conn {
-	hello := &packet.Connect{Version: packet.V5, ClientID: "resident-" + at.name, HasSessionExpiry: true, SessionExpiry: 3600}
+	hello := &packet.Connect{Version: packet.V5, ClientID: "resident-" + at.Name, HasSessionExpiry: true, SessionExpiry: 3600}
 	c := s.connect(s.running, at, mqttPort, hello, time.Minute)
 	if c == nil || !c.subscribe(s.running, hello.ClientID, packet.QoS1, nil) {
 		s.t.Fatalf("%s does not serve", at)
@@ -33,7 +33,7 @@ func (s scene) resident(at *process) *conn {
 }
 
 func (s scene) expectUnready(p *process, reason string) {
-	if err := p.node.Ready(); !strings.Contains(fmt.Sprint(err), reason) {
+	if err := p.Node().Ready(); !strings.Contains(fmt.Sprint(err), reason) {
 		s.violate(readyIsAble, "", "%s should be unready because of %q, but reports %v", p, reason, err)
 	}
 }
@@ -152,11 +152,11 @@ func TestOneDiskIsFull(t *testing.T) {
 		full, _ := s.leaderOf("shard-1")
 		defer s.fill([]*machine{full})()
 		s.expectService()
-		if err := full.process.Load().node.Ready(); err != nil {
+		if err := full.process.Load().Node().Ready(); err != nil {
 			s.violate(available, "", "%s is not ready: %v", full, err)
 		}
 		for group, node := range s.leaders() {
-			if node == full.name {
+			if node == full.Name {
 				s.violate(available, "", "%s still leads %s", full, group)
 			}
 		}

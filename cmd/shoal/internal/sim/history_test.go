@@ -2,8 +2,8 @@ package sim
 
 import (
 	"bytes"
+	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -98,24 +98,15 @@ func (h *history) hasFailed() bool {
 // clock returns a time as the history shows it: in seconds since the run began.
 func (h *history) clock(t time.Time) string { return fmt.Sprintf("%.3f", t.Sub(h.began).Seconds()) }
 
-// logger returns a logger for a process, which is silent once alive reports false.
-func (h *history) logger(level slog.Level, alive func() bool) *slog.Logger {
-	withoutTime := func(_ []string, a slog.Attr) slog.Attr {
-		if a.Key == slog.TimeKey {
-			return slog.Attr{}
-		}
-		return a
-	}
-	return slog.New(slog.NewTextHandler(logWriter{h, alive}, &slog.HandlerOptions{Level: level, ReplaceAttr: withoutTime}))
-}
-
+// logWriter adds the log of a process to the history, while the process lives.
 type logWriter struct {
 	h     *history
-	alive func() bool
+	alive context.Context
 }
 
 func (w logWriter) Write(b []byte) (int, error) {
-	if w.alive() {
+	if w.alive.Err() == nil {
+		_, b, _ := bytes.Cut(b, []byte(" ")) // without the time
 		w.h.add(nodeLog, "%s", string(bytes.TrimSpace(b)))
 	}
 	return len(b), nil

@@ -13,7 +13,7 @@ import (
 // boots returns the boot of each node. A node that is fenced takes the next one.
 func (s scene) boots() (boots []uint64) {
 	for _, p := range s.processes() {
-		boots = append(boots, p.node.Status().Boot)
+		boots = append(boots, p.Node().Status().Boot)
 	}
 	return boots
 }
@@ -21,7 +21,7 @@ func (s scene) boots() (boots []uint64) {
 // relayed counts the links, each direction by itself, that nodes name as relayed.
 func (s scene) relayed() (n int) {
 	for _, p := range s.processes() {
-		for _, l := range p.node.Status().CutLinks {
+		for _, l := range p.Node().Status().CutLinks {
 			if l.Via != "" {
 				n++
 			}
@@ -34,7 +34,7 @@ func (s scene) relayed() (n int) {
 func (s scene) awaitRelayed(links int) {
 	s.t.Helper()
 	began := time.Now()
-	for s.relayed() != links || slices.ContainsFunc(s.processes(), func(p *process) bool { return p.node.Ready() != nil }) {
+	for s.relayed() != links || slices.ContainsFunc(s.processes(), func(p *process) bool { return p.Node().Ready() != nil }) {
 		if time.Sleep(100 * time.Millisecond); time.Since(began) > grace {
 			s.t.Errorf("%d links are named, want %d; %d nodes are ready", s.relayed(), links, len(s.ready()))
 			return
@@ -151,7 +151,7 @@ func TestSpaceReturnsInPartition(t *testing.T) {
 			heal()
 			time.Sleep(4 * time.Second)
 			for _, p := range s.processes() {
-				if slow := strings.Join(p.node.Status().Slow, "; "); strings.Contains(slow, "no space") {
+				if slow := strings.Join(p.Node().Status().Slow, "; "); strings.Contains(slow, "no space") {
 					s.violate(healing, "", "%s still believes: %s", p, slow)
 				}
 			}

@@ -21,19 +21,19 @@ func (w *world) command(r *rand.Rand, what string, f func(context.Context, *proc
 	if p == nil {
 		return errors.New("no node is ready")
 	}
-	ctx, cancel := context.WithTimeout(p.alive, time.Minute)
+	ctx, cancel := context.WithTimeout(p.Alive, time.Minute)
 	defer cancel()
 	w.note("operator at %s: %s", p, what)
 	err := f(ctx, p)
-	if err = errors.Join(err, p.alive.Err()); err != nil {
+	if err = errors.Join(err, p.Alive.Err()); err != nil {
 		w.note("operator at %s: %s has failed: %v", p, what, err)
 	}
 	return err
 }
 
 func (w *world) operate(r *rand.Rand, command string, m *machine, force bool) error {
-	return w.command(r, command+" "+m.name, func(ctx context.Context, p *process) error {
-		_, err := p.node.Operate(ctx, command, m.name, force)
+	return w.command(r, command+" "+m.Name, func(ctx context.Context, p *process) error {
+		_, err := p.Node().Operate(ctx, command, m.Name, force)
 		return err
 	})
 }
@@ -65,11 +65,11 @@ func (w *world) undrain(r *rand.Rand, m *machine) (isMember bool) {
 
 func addShards(w *world, r *rand.Rand, _ time.Duration) bool {
 	err := w.command(r, "add a shard", func(ctx context.Context, p *process) error {
-		shards := len(p.node.Status().Placement)
+		shards := len(p.Node().Status().Placement)
 		if shards >= mostShards {
 			return errors.New("there are enough")
 		}
-		_, err := p.node.AddShards(ctx, uint32(shards+1), false)
+		_, err := p.Node().AddShards(ctx, uint32(shards+1), false)
 		return err
 	})
 	return err == nil
@@ -78,7 +78,7 @@ func addShards(w *world, r *rand.Rand, _ time.Duration) bool {
 func setReplicas(w *world, r *rand.Rand, _ time.Duration) bool {
 	n := pick[uint32](r, 3, 5)
 	return nil == w.command(r, fmt.Sprint("replicas ", n), func(ctx context.Context, p *process) error {
-		_, err := p.node.SetReplicas(ctx, n)
+		_, err := p.Node().SetReplicas(ctx, n)
 		return err
 	})
 }
@@ -123,8 +123,8 @@ func (w *world) takeAway(r *rand.Rand, f func(m *machine) bool) bool {
 		return false
 	}
 	defer m.power.Unlock()
-	err := w.command(r, "can-lose "+m.name, func(ctx context.Context, p *process) error {
-		loss, err := p.node.CanLose(ctx, m.name)
+	err := w.command(r, "can-lose "+m.Name, func(ctx context.Context, p *process) error {
+		loss, err := p.Node().CanLose(ctx, m.Name)
 		if err == nil && !loss.Can {
 			err = errors.New(strings.Join(loss.Reasons, "; "))
 		}
@@ -181,7 +181,7 @@ func remove(w *world, r *rand.Rand, span time.Duration) bool {
 // ownEntry returns what the process of a machine knows about itself as a member, with its present disk.
 func (m *machine) ownEntry() (n report.NodeStatus, isMember bool) {
 	if p := m.process.Load(); p != nil {
-		s := p.node.Status()
+		s := p.Node().Status()
 		if i := slices.IndexFunc(s.Nodes, func(n report.NodeStatus) bool { return n.Node == s.Node && n.Disk == s.Disk }); i >= 0 {
 			return s.Nodes[i], true
 		}
@@ -199,17 +199,17 @@ func (m *machine) isJoining() bool {
 func (m *machine) isStaying() bool {
 	n, isMember := m.ownEntry()
 	p := m.process.Load()
-	return isMember && !n.Leaving && p != nil && p.node.Ready() == nil
+	return isMember && !n.Leaving && p != nil && p.Node().Ready() == nil
 }
 
 // isForgotten returns nil once the removal of a node is over.
 func (w *world) isForgotten(m *machine) error {
-	if p := m.process.Load(); p != nil && !p.node.IsGone() {
+	if p := m.process.Load(); p != nil && !p.Node().IsGone() {
 		return errors.New("it has not been told")
 	}
 	ready := w.ready()
 	for _, p := range ready {
-		if slices.ContainsFunc(p.node.Status().Nodes, func(n report.NodeStatus) bool { return n.Node == m.name }) {
+		if slices.ContainsFunc(p.Node().Status().Nodes, func(n report.NodeStatus) bool { return n.Node == m.Name }) {
 			return fmt.Errorf("%s still has it as a member", p)
 		}
 	}
@@ -229,7 +229,7 @@ func takeBackup(w *world, r *rand.Rand, _ time.Duration) bool {
 	var file bytes.Buffer
 	began := time.Now()
 	err := w.command(r, "backup", func(ctx context.Context, p *process) error {
-		_, err := p.node.Backups.Take(ctx, &file)
+		_, err := p.Node().Backups.Take(ctx, &file)
 		return err
 	})
 	if err == nil {

@@ -17,7 +17,7 @@ func TestOverlappingSubscriptions(t *testing.T) {
 		}
 		for _, m := range s.machines() {
 			time.Sleep(3 * time.Second)
-			s.powerOff(s.r, m)
+			s.powerOff(m)
 			time.Sleep(6 * time.Second)
 			s.start(m)
 		}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/routing"
-	shoalpb "github.com/shoalmq/shoal/proto"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // plan is what a seed has chosen.
@@ -46,9 +46,10 @@ func newSettings(r *rand.Rand) settings {
 		detection:   pick(r, "fast", "normal", "normal", "normal", "slow"),
 		queueMemory: pick(r, 4<<10, 0), logEngine: pick(r, "segments", "segments", "segments", "bbolt"),
 		strategy:    pick(r, routing.ShareStrategies...),
-		overflow:    pick(r, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW),
+		overflow:    pick(r, "drop-oldest", "drop-new"),
 		clockBehind: pick(r, 0, 0, 0, 24*time.Hour),
 		replicas:    pick(r, 3, 3, 5), repairAfter: pick(r, 3*time.Second, 10*time.Second, 10*time.Minute),
+		drainDelay: pick(r, 0, 0, 2*time.Second),
 	}
 }
 
@@ -164,7 +165,7 @@ func (w *world) awaitTurn(ctx context.Context, gap time.Duration, still *atomic.
 	case <-time.After(gap):
 	case <-ctx.Done():
 	}
-	for still.Load() > 0 && pause(ctx, time.Second) {
+	for still.Load() > 0 && worldtest.Pause(ctx, time.Second) {
 	}
 	return ctx.Err() == nil && !w.hasFailed()
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // A probe is a short visit of new clients that tests one promise. Probes run during all faults. One that
@@ -33,7 +34,7 @@ func (l *load) addProbes(r *rand.Rand) {
 			start("keep", (*probe).keep)
 		}
 		surveyed := map[*process]time.Time{}
-		for pause(l.ctx, between(r, 0, 2*time.Second)) && !l.ending.Load() {
+		for worldtest.Pause(l.ctx, between(r, 0, 2*time.Second)) && !l.ending.Load() {
 			for _, at := range w.ready() {
 				if since, ok := w.servingSince(at); ok && !surveyed[at].Equal(since) {
 					surveyed[at] = since
@@ -149,7 +150,7 @@ func (p *probe) takeover() {
 	}
 	defer old.Close()
 	old.doomed = true
-	pause(p.ctx, between(p.rand, 0, pick(p.rand, 10*time.Millisecond, 5*time.Second)))
+	worldtest.Pause(p.ctx, between(p.rand, 0, pick(p.rand, 10*time.Millisecond, 5*time.Second)))
 	c := p.visit(p.anyReady(), p.name)
 	if c == nil {
 		return
@@ -180,7 +181,7 @@ func (c *conn) discardWill(will *message) {
 	c.disconnect()
 	w, left := c.w, time.Now()
 	w.tasks.Go(func() {
-		if pause(w.running, time.Second) && w.isUndisturbed(c.to, left) && !w.isSlow() {
+		if worldtest.Pause(w.running, time.Second) && w.isUndisturbed(c.to, left) && !w.isSlow() {
 			w.ledger.with(func() { will.forbidden = "its client has sent DISCONNECT" })
 		}
 	})
@@ -201,7 +202,7 @@ func (p *probe) delayedWill() {
 	c.Close()
 	p.ledger.with(func() { m.owed = time.Now() })
 	// The shard's clock may be a little behind when it notes the end of the connection.
-	if early := c.opened.Add(delay - 2*time.Second); pause(p.ctx, time.Until(early)) && time.Since(early) < time.Millisecond && p.doubts() == doubts {
+	if early := c.opened.Add(delay - 2*time.Second); worldtest.Pause(p.ctx, time.Until(early)) && time.Since(early) < time.Millisecond && p.doubts() == doubts {
 		if p.ledger.hasArrived(m) {
 			p.violate(wills, p.name, "%s arrives before its delay of %v is over", m, delay)
 		}
@@ -218,7 +219,7 @@ func (p *probe) expiry() {
 		return
 	}
 	c.disconnect()
-	for c = nil; c == nil && pause(p.ctx, between(p.rand, time.Second, 30*time.Second)); {
+	for c = nil; c == nil && worldtest.Pause(p.ctx, between(p.rand, time.Second, 30*time.Second)); {
 		c = p.connect(p.ctx, p.anyReady(), mqttPort, hello, time.Minute)
 	}
 	if c == nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 const (
@@ -81,7 +82,7 @@ func (w *world) isOverdue(p *process, asked time.Time, answers int) bool {
 func (w *world) refused(p *process, client string, asked time.Time, what string) {
 	at := time.Now()
 	w.tasks.Go(func() {
-		if !pause(w.running, time.Second) {
+		if !worldtest.Pause(w.running, time.Second) {
 			return
 		}
 		if since, ok := w.servingSince(p); ok && since.Before(asked) {
@@ -127,7 +128,7 @@ func latest(a, b time.Time) time.Time {
 // hosts is a set of hosts, a bit for each.
 type hosts uint
 
-func (s hosts) has(h host) bool { return s&(1<<h) != 0 }
+func (s hosts) has(h worldtest.Host) bool { return s&(1<<h) != 0 }
 func (s hosts) count() int      { return bits.OnesCount(uint(s)) }
 
 // group has the voters of a raft group.
@@ -143,15 +144,15 @@ func (g group) hasMajority(among hosts) bool { return 2*(g.on&among).count() > g
 func groupsOf(list []*process) map[string]group {
 	newest, holders := map[string]report.GroupStatus{"directory": {}}, map[string]hosts{}
 	for _, p := range list {
-		s := p.node.Status()
+		s := p.Node().Status()
 		for _, placed := range s.Placement {
 			if _, known := newest[placed.Group]; !known { // no replica of it may run
 				newest[placed.Group] = report.GroupStatus{}
 			}
 		}
 		for _, g := range s.Groups {
-			if slices.Contains(g.Replicas, p.name+" (voter)") && !slices.Contains(g.Replicas, p.name+" (non-voter)") {
-				holders[g.Group] |= 1 << p.host
+			if slices.Contains(g.Replicas, p.Name+" (voter)") && !slices.Contains(g.Replicas, p.Name+" (non-voter)") {
+				holders[g.Group] |= 1 << p.Host
 			}
 			if old := newest[g.Group]; cmp.Or(cmp.Compare(g.Applied, old.Applied), cmp.Compare(g.Term, old.Term)) > 0 {
 				newest[g.Group] = g
@@ -162,7 +163,7 @@ func groupsOf(list []*process) map[string]group {
 	for name, s := range newest {
 		var g group
 		for _, replica := range s.Replicas {
-			var h host
+			var h worldtest.Host
 			if _, err := fmt.Sscanf(replica, "n%d", &h); err == nil && strings.HasSuffix(replica, "(voter)") {
 				g.voters++
 				g.named |= 1 << h
@@ -176,7 +177,7 @@ func groupsOf(list []*process) map[string]group {
 
 // watchProgress finds out every second what the cluster has to do, and checks that enough nodes are ready.
 func (w *world) watchProgress() {
-	for pause(w.running, time.Second) {
+	for worldtest.Pause(w.running, time.Second) {
 		began, list := time.Now(), w.processes()
 		groups := groupsOf(list)
 		talks, healthy, slowest := w.hardware(list)
@@ -193,7 +194,7 @@ func (w *world) watchProgress() {
 			w.ableSince = began
 		}
 		for _, p := range list {
-			if d := groups["directory"]; d.voters == 0 || 2*(d.named&reachable(talks, p.host)).count() > d.voters {
+			if d := groups["directory"]; d.voters == 0 || 2*(d.named&reachable(talks, p.Host)).count() > d.voters {
 				p.minoritySince = time.Time{}
 			} else if p.minoritySince.IsZero() {
 				p.minoritySince = began
@@ -204,7 +205,7 @@ func (w *world) watchProgress() {
 		w.mu.Unlock()
 
 		for _, p := range list {
-			if w.inMinority(p, began, longestLease) && p.node.Ready() == nil {
+			if w.inMinority(p, began, longestLease) && p.Node().Ready() == nil {
 				w.violate(minority, "", "%s is ready without a majority", p)
 			}
 		}
@@ -234,26 +235,21 @@ func (s settings) readyWithin() time.Duration {
 }
 
 // hardware returns with whom each process can talk, and the processes whose disks and links are in order.
-func (w *world) hardware(list []*process) (talks map[host]hosts, healthy hosts, slowest time.Duration) {
-	talks = map[host]hosts{}
+func (w *world) hardware(list []*process) (talks map[worldtest.Host]hosts, healthy hosts, slowest time.Duration) {
+	talks = map[worldtest.Host]hosts{}
 	for _, p := range list {
 		for _, other := range list {
-			if w.net.canTalk(p.host, other.host) {
-				talks[p.host] |= 1 << other.host
+			if w.cluster.Net.CanTalk(p.Host, other.Host) {
+				talks[p.Host] |= 1 << other.Host
 			}
 		}
-		w.net.mu.Lock()
-		slow := w.net.delays[p.host]
-		w.net.mu.Unlock()
+		disk := p.Disk.State()
+		slow := w.cluster.Net.Delay(p.Host) + disk.Slow
 		w.mu.Lock()
-		fit := !p.stopping
+		fit := !p.stopping && !disk.Full && disk.PausedUntil.Before(time.Now())
 		w.mu.Unlock()
-		p.disk.with(func() {
-			slow += p.disk.slow
-			fit = fit && p.disk.full == 0 && p.disk.paused.Before(time.Now())
-		})
 		if slowest = max(slowest, slow); fit && slow == 0 {
-			healthy |= 1 << p.host
+			healthy |= 1 << p.Host
 		}
 	}
 	return talks, healthy, slowest
@@ -261,7 +257,7 @@ func (w *world) hardware(list []*process) (talks map[host]hosts, healthy hosts, 
 
 // largestTeam returns the largest set of healthy hosts that can all talk to each other and have a
 // majority of each group, 0 if there is none.
-func largestTeam(talks map[host]hosts, healthy hosts, groups map[string]group) (best hosts) {
+func largestTeam(talks map[worldtest.Host]hosts, healthy hosts, groups map[string]group) (best hosts) {
 	for team := healthy; team != 0; team = (team - 1) & healthy {
 		ok := team.count() > best.count()
 		for h, peers := range talks {
@@ -278,7 +274,7 @@ func largestTeam(talks map[host]hosts, healthy hosts, groups map[string]group) (
 }
 
 // reachable returns the hosts that h reaches, also through others.
-func reachable(talks map[host]hosts, h host) hosts {
+func reachable(talks map[worldtest.Host]hosts, h worldtest.Host) hosts {
 	found := talks[h]
 	for range talks {
 		for other, peers := range talks {
@@ -292,15 +288,15 @@ func reachable(talks map[host]hosts, h host) hosts {
 
 // enoughReady returns an error unless all of the team are ready. If only some links are cut, the cluster may choose
 // another team: then as many nodes have to be ready as make a majority of the directory.
-func enoughReady(list []*process, talks map[host]hosts, team hosts, directory group) error {
+func enoughReady(list []*process, talks map[worldtest.Host]hosts, team hosts, directory group) error {
 	var reasons []string
 	ready, partial := 0, false
 	for _, p := range list {
-		partial = partial || talks[p.host] != reachable(talks, p.host)
-		_, leaving, _ := p.node.Wish()
-		if err := p.node.Ready(); err == nil || leaving || p.node.IsGone() {
+		partial = partial || talks[p.Host] != reachable(talks, p.Host)
+		_, leaving, _ := p.Node().Wish()
+		if err := p.Node().Ready(); err == nil || leaving || p.Node().IsGone() {
 			ready++
-		} else if team.has(p.host) {
+		} else if team.has(p.Host) {
 			reasons = append(reasons, fmt.Sprintf("%s is not ready (%v)", p, err))
 		}
 	}
@@ -312,9 +308,9 @@ func enoughReady(list []*process, talks map[host]hosts, team hosts, directory gr
 
 // isRepaired returns an error if a shard has fewer living replicas than it should, although there are enough nodes.
 func isRepaired(list []*process, team hosts, groups map[string]group) error {
-	want, takers := list[0].node.Status().ReplicaCount, 0
+	want, takers := list[0].Node().Status().ReplicaCount, 0
 	for _, p := range list {
-		if drained, leaving, _ := p.node.Wish(); !drained && !leaving && !p.node.IsGone() {
+		if drained, leaving, _ := p.Node().Wish(); !drained && !leaving && !p.Node().IsGone() {
 			takers++
 		}
 	}

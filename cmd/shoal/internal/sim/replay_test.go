@@ -24,8 +24,8 @@ func TestReplayWaitsForShard(t *testing.T) {
 		}
 		writer.disconnect()
 		var off []*machine
-		for _, replica := range s.ready()[0].node.Overview(s.running).Shards[0].Replicas[:2] {
-			off = append(off, s.machines()[slices.IndexFunc(s.machines(), func(m *machine) bool { return m.name == replica.Node })])
+		for _, replica := range s.ready()[0].Node().Overview(s.running).Shards[0].Replicas[:2] {
+			off = append(off, s.machines()[slices.IndexFunc(s.machines(), func(m *machine) bool { return m.Name == replica.Node })])
 		}
 		s.kill(off...)
 		time.Sleep(grace)

@@ -31,8 +31,8 @@ func (w *world) restore(r *rand.Rand, file *backupFile) bool {
 
 // restoreAt does what shoal restore does.
 func restoreAt(ctx context.Context, p *process, file *backupFile, contents *backup.Contents) (err error) {
-	at := p.node.Backups
-	r := &backup.Restore{File: bytes.NewReader(file.data), Contents: contents, LoadUsers: p.users.Restore, Progress: func(string) {}}
+	at := p.Node().Backups
+	r := &backup.Restore{File: bytes.NewReader(file.data), Contents: contents, LoadUsers: p.Users().Restore, Progress: func(string) {}}
 	r.Look = func(ctx context.Context) (slots, retained []uint32, err error) {
 		if slots, retained = at.Slots(ctx); slots == nil {
 			err = fmt.Errorf("the node does not know the shards")
@@ -54,7 +54,7 @@ func restoreAt(ctx context.Context, p *process, file *backupFile, contents *back
 	if err := r.Run(ctx); err != nil {
 		return err
 	}
-	all, err := p.node.CurrentUsers(ctx)
+	all, err := p.Node().CurrentUsers(ctx)
 	if err == nil && uint64(all.Count()) != contents.Counts.Users {
 		err = fmt.Errorf("the cluster has %d of the backup's %d users", all.Count(), contents.Counts.Users)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // scene is a cluster under the load and the checks of a seed, to which a test does what it wants.
@@ -48,7 +49,7 @@ func usual(nodes, shards int) settings {
 func (s scene) leaderOf(group string) (leader *machine, others []*machine) {
 	for _, p := range s.processes() {
 		leads := false
-		for _, g := range p.node.Status().Groups {
+		for _, g := range p.Node().Status().Groups {
 			leads = leads || g.Group == group && g.State == "Leader"
 		}
 		if leads && leader == nil {
@@ -107,9 +108,9 @@ func TestTwoOfFiveDie(t *testing.T) {
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
 			scenario(t, set, func(s scene) {
 				// With three replicas, the two have a shard in common.
-				for _, replica := range s.ready()[0].node.Overview(s.running).Shards[0].Replicas[:2] {
-					m := s.machines()[slices.IndexFunc(s.machines(), func(m *machine) bool { return m.name == replica.Node })]
-					s.powerOff(s.r, m)
+				for _, replica := range s.ready()[0].Node().Overview(s.running).Shards[0].Replicas[:2] {
+					m := s.machines()[slices.IndexFunc(s.machines(), func(m *machine) bool { return m.Name == replica.Node })]
+					s.powerOff(m)
 					defer s.start(m)
 					time.Sleep(between)
 				}
@@ -196,7 +197,7 @@ func TestNodesDieInATransfer(t *testing.T) {
 			shards := uint32(i + 2)
 			_ = s.insist(func() error { // otherwise no transfer begins
 				return s.command(s.r, "add a shard", func(ctx context.Context, p *process) error {
-					_, err := p.node.AddShards(ctx, shards, true)
+					_, err := p.Node().AddShards(ctx, shards, true)
 					return err
 				})
 			})
@@ -230,7 +231,7 @@ func TestNineNodes(t *testing.T) {
 	scenario(t, usual(9, 6), func(s scene) {
 		hasVoters := func(without *machine) func() error {
 			return func() error {
-				if g := groupsOf(s.processes())["directory"]; g.voters != 5 || without != nil && g.named.has(without.host) {
+				if g := groupsOf(s.processes())["directory"]; g.voters != 5 || without != nil && g.named.has(without.Host) {
 					return fmt.Errorf("the directory has %d voters, on the hosts %b", g.voters, g.named)
 				}
 				return nil
@@ -244,9 +245,9 @@ func TestNineNodes(t *testing.T) {
 		expect("at first", hasVoters(nil))
 		_, others := s.leaderOf("directory")
 		voters := groupsOf(s.processes())["directory"].named
-		lost := others[slices.IndexFunc(others, func(m *machine) bool { return voters.has(m.host) })]
+		lost := others[slices.IndexFunc(others, func(m *machine) bool { return voters.has(m.Host) })]
 		s.kill(lost)
-		expect("after the death of "+lost.name, hasVoters(lost))
+		expect("after the death of "+lost.Name, hasVoters(lost))
 		s.start(lost)
 		s.expectService()
 		if err := hasVoters(lost)(); err != nil {
@@ -264,8 +265,8 @@ func TestClockOffset(t *testing.T) {
 			time.Sleep(11 * time.Second)
 			for _, p := range s.processes() {
 				for _, other := range all {
-					want := time.Duration(other.skew.Load() - p.skew.Load()).Seconds()
-					if got := p.figures()("clock_offset_seconds", other.name); got < want-1 || got > want+1 {
+					want := time.Duration(other.Skew.Load() - p.Skew.Load()).Seconds()
+					if got := p.figures()("clock_offset_seconds", other.Name); got < want-1 || got > want+1 {
 						t.Errorf("%s sees %s ahead by %v s, want %v s", p, other, got, want)
 					}
 				}
@@ -286,7 +287,7 @@ func TestSharedQoS0InATransfer(t *testing.T) {
 			s.load.add(s.r, role{name: fmt.Sprint("fast", i), version: packet.V5, topic: "fast", clean: true})
 		}
 		time.Sleep(2 * time.Second)
-		slow := func(ctx context.Context, _ string) { pause(ctx, 50*time.Millisecond) }
+		slow := func(ctx context.Context, _ string) { worldtest.Pause(ctx, 50*time.Millisecond) }
 		s.atStep.Store(&slow)
 		if !addShards(s.world, s.r, 0) {
 			t.Error("no shard was added")

@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 var (
@@ -35,7 +37,7 @@ func init() { flag.TextVar(&logLevel, "log-level", slog.LevelInfo, "of the nodes
 
 // simulate runs f in virtual time, and fails with a report if it has found a violation.
 func simulate(t *testing.T, name string, f func(*testing.T, *history)) {
-	bubble(t, func(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
 		h := newHistory()
 		f(t, h)
 		summary := fmt.Sprintf("%.0f s", time.Since(h.began).Seconds())

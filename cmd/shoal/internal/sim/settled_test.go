@@ -22,14 +22,14 @@ func (w *world) isHealed() error {
 	for _, m := range all {
 		if p := m.process.Load(); p == nil {
 			return fmt.Errorf("%s does not run", m)
-		} else if err := p.node.Ready(); err != nil {
+		} else if err := p.Node().Ready(); err != nil {
 			return fmt.Errorf("%s is not ready: %w", m, err)
 		}
 	}
 	if len(w.ready()) < len(all) {
 		return errors.New("a node is drained")
 	}
-	o := all[0].process.Load().node.Overview(w.running)
+	o := all[0].process.Load().Node().Overview(w.running)
 	for _, s := range o.Shards {
 		ok := s.Leader != "" && s.Slots > 0 && len(s.Replicas) == min(o.ReplicaCount, len(all))
 		for _, r := range s.Replicas {
@@ -78,7 +78,7 @@ func (w *world) checkSettled() {
 func (w *world) replicasAgree() error {
 	seen := map[string]report.GroupDigest{}
 	for _, p := range w.processes() {
-		for _, d := range p.node.Digests() {
+		for _, d := range p.Node().Digests() {
 			other, ok := seen[d.Group]
 			if ok && other.Applied == d.Applied && other.Digest != d.Digest {
 				w.violate(healing, "", "replicas of %s differ at index %d", d.Group, d.Applied)
@@ -103,7 +103,7 @@ func (w *world) accountsBalance() error {
 		if lost := sum("messages_dropped_total", "output_full", "queue_full", "dropped_oldest", "memory"); lost > 0 {
 			return fmt.Errorf("%s has dropped %v messages for clients that keep up", p, lost)
 		}
-		for _, g := range p.node.Status().Groups {
+		for _, g := range p.Node().Status().Groups {
 			if g.Group == "directory" || g.State != "Leader" {
 				continue
 			}
@@ -146,7 +146,7 @@ func (l *ledger) overflowed() (least, most int) {
 // prefix, and is followed by /group for a metric of a shard.
 func (p *process) figures() func(name string, reasons ...string) float64 {
 	sums := map[[2]string]float64{}
-	families, _ := p.metrics.Gather() // what is missing does not balance
+	families, _ := p.Metrics().Gather() // what is missing does not balance
 	for _, f := range families {
 		for _, m := range f.Metric {
 			name, value := f.GetName(), m.GetCounter().GetValue()+m.GetGauge().GetValue()

@@ -11,9 +11,9 @@ import (
 func (s scene) leaders() map[string]string {
 	leaders := map[string]string{}
 	for _, p := range s.processes() {
-		for _, g := range p.node.Status().Groups {
+		for _, g := range p.Node().Status().Groups {
 			if g.State == "Leader" {
-				leaders[g.Group] = p.name
+				leaders[g.Group] = p.Name
 			}
 		}
 	}
@@ -28,7 +28,7 @@ func TestOneDiskIsSlow(t *testing.T) {
 		slow, _ := s.leaderOf("shard-1")
 		leads := func() (groups []string) {
 			for group, node := range s.leaders() {
-				if node == slow.name && group != "directory" {
+				if node == slow.Name && group != "directory" {
 					groups = append(groups, group)
 				}
 			}
@@ -85,7 +85,7 @@ func TestLeaderMovesBesideSlowDisk(t *testing.T) {
 			s.survey(s.r)
 		}
 		for group, node := range s.leaders() {
-			if node == drained.name {
+			if node == drained.Name {
 				t.Errorf("%s still leads %s", drained, group)
 			}
 		}
@@ -149,7 +149,7 @@ func TestFarNodeGetsNoLeadership(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		mend := s.delayPackets(far, 140*time.Millisecond)
 		s.start(far)
-		leads := func() bool { return slices.Contains(slices.Collect(maps.Values(s.leaders())), far.name) }
+		leads := func() bool { return slices.Contains(slices.Collect(maps.Values(s.leaders())), far.Name) }
 		if time.Sleep(35 * time.Second); leads() {
 			s.violate(available, "", "%s has got a leadership", far)
 		}

@@ -9,7 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // targetTimeout is when a writer gives a request up, which may still arrive.
@@ -62,13 +64,13 @@ func (d *database) with(f func()) {
 // databaseClient is the target.Target of one process.
 type databaseClient struct {
 	w *world
-	p *process
+	p *servertest.Process
 }
 
 // request runs a transaction with the database's lock held. That happens even if the process has died or given up by then,
 // like the commit of a frozen node that wakes up.
 func (c databaseClient) request(ctx context.Context, transaction func(*database) error) error {
-	if err := c.p.alive.Err(); err != nil {
+	if err := c.p.Alive.Err(); err != nil {
 		return err
 	}
 	d := c.w.connector.database
@@ -84,7 +86,7 @@ func (c databaseClient) request(ctx context.Context, transaction func(*database)
 	d.mu.Unlock()
 	answer := make(chan error, 1)
 	c.w.tasks.Go(func() {
-		if !pause(c.w.running, there) {
+		if !worldtest.Pause(c.w.running, there) {
 			return
 		}
 		err := errors.New("the connection is cut")
@@ -99,7 +101,7 @@ func (c databaseClient) request(ctx context.Context, transaction func(*database)
 				c.w.count(fault)
 			}
 		})
-		pause(c.w.running, back)
+		worldtest.Pause(c.w.running, back)
 		answer <- err
 	})
 	select {
@@ -119,7 +121,7 @@ func (c databaseClient) Open(ctx context.Context, from target.Source) (target.Wr
 	err := c.request(ctx, func(d *database) error {
 		d.writers++
 		x.number, x.position = d.writers, d.positions[x.incarnation]
-		c.w.add(connectorClient, "%s opens incarnation %x at position %d", c.p, x.incarnation, x.position)
+		c.w.add(connectorClient, "%s opens incarnation %x at position %d", c.p.Machine, x.incarnation, x.position)
 		return nil
 	})
 	if err != nil {

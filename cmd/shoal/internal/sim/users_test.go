@@ -5,43 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/acl"
-	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
 const (
-	usersPort = 1885 // its clients are users of the cluster
-
 	userLogsIn  = "a new user logs in at every node"
 	userRevoked = "a revoked user is not served"
 
 	// revokedWithin is how soon the connections of a revoked user end.
 	revokedWithin = 2 * time.Second
 )
-
-// openUsers gives a process what shoal serve has for the cluster's users.
-func (w *world) openUsers(p *process) {
-	logins := users.NewLogins(p.wall)
-	logins.Cluster = p.node
-	p.users = &users.Service{Logins: logins}
-	w.tasks.Go(func() { logins.Watch(p.alive, p.broker.CheckProofs) })
-}
-
-func (w *world) serveUsers(p *process) {
-	rules := acl.NewSet("", nil, w.logger(logLevel, func() bool { return p.alive.Err() == nil })).With(p.users.Logins)
-	_ = p.broker.Serve(p.alive, &broker.Listener{Listener: p.stack.listen(p.host.at(usersPort)), Authenticator: auth.Chain{p.users.Logins}, Authorizer: rules})
-}
-
-func (p *process) wall() time.Time { return time.Now().Add(time.Duration(p.skew.Load())) }
 
 // revocation is a way to take a user's access away. It may be repeated.
 type revocation struct {
@@ -53,28 +33,28 @@ type revocation struct {
 
 var revocations = []revocation{
 	{"remove", true, func(ctx context.Context, at *process, user string) error {
-		_, err := at.users.Remove(ctx, admin.Query{Name: user})
-		if r := (*admin.Refusal)(nil); errors.As(err, &r) && r.Status == http.StatusNotFound { // an earlier try has worked
+		_, err := at.Users().Remove(ctx, users.Query{Name: user})
+		if r := (*users.Refusal)(nil); errors.As(err, &r) && r.Cause == users.NotFound { // an earlier try has worked
 			return nil
 		}
 		return err
 	}},
 	{"disable", true, func(ctx context.Context, at *process, user string) error {
 		yes := true
-		_, err := at.users.Change(ctx, admin.UserChange{Name: user, Disabled: &yes})
+		_, err := at.Users().Change(ctx, admin.UserChange{Name: user, Disabled: &yes})
 		return err
 	}},
 	{"end", true, func(ctx context.Context, at *process, user string) error {
-		end := at.wall().Add(-time.Minute).Format(time.RFC3339) // other clocks may be before it
-		_, err := at.users.Change(ctx, admin.UserChange{Name: user, Expires: &end})
+		end := time.Now().Add(time.Duration(at.Skew.Load())).Add(-time.Minute).Format(time.RFC3339) // other clocks may be before it
+		_, err := at.Users().Change(ctx, admin.UserChange{Name: user, Expires: &end})
 		return err
 	}},
 	{"replace the secret of", true, func(ctx context.Context, at *process, user string) error {
-		_, err := at.users.AddSecret(ctx, admin.NewSecret{Name: user})
+		_, err := at.Users().AddSecret(ctx, admin.NewSecret{Name: user})
 		return err
 	}},
 	{"deny the group of", false, func(ctx context.Context, at *process, user string) error {
-		_, err := at.users.AddRule(ctx, admin.NewRule{Group: user, Rule: admin.Rule{Deny: []string{"publish", "subscribe"}, Topics: []string{"#"}}})
+		_, err := at.Users().AddRule(ctx, admin.NewRule{Group: user, Rule: admin.Rule{Deny: []string{"publish", "subscribe"}, Topics: []string{"#"}}})
 		return err
 	}},
 }
@@ -83,7 +63,7 @@ var revocations = []revocation{
 // seed's plan.
 func (l *load) addUsers(r *rand.Rand) {
 	l.running.Go(func() {
-		for count := 1; pause(l.ctx, between(r, 0, 2*time.Second)) && !l.ending.Load(); count++ {
+		for count := 1; worldtest.Pause(l.ctx, between(r, 0, 2*time.Second)) && !l.ending.Load(); count++ {
 			u := &userProbe{probe: probe{l.w, l.ctx, r, fmt.Sprint("user", count)}, how: pick(r, revocations...)}
 			if u.add() {
 				u.visitAll(between(r, 0, pick(r, 10*time.Millisecond, 5*time.Second)))
@@ -115,7 +95,7 @@ type device struct {
 
 func (u *userProbe) add() bool {
 	return nil == u.command(u.rand, "add "+u.name, func(ctx context.Context, at *process) error {
-		added, err := at.users.Add(ctx, admin.NewUser{Name: u.name, Groups: []string{u.name}})
+		added, err := at.Users().Add(ctx, admin.NewUser{Name: u.name, Groups: []string{u.name}})
 		u.secret = added.Secret
 		return err
 	})
@@ -125,12 +105,12 @@ func (u *userProbe) add() bool {
 func (u *userProbe) login(ctx context.Context, at *process, client string, expiry uint32) *conn {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	nc, err := u.clients.dial(ctx, at.host.at(usersPort).String())
+	nc, err := u.cluster.Clients.Dial(ctx, at.Host.Addr(usersPort))
 	if err != nil {
 		return nil
 	}
 	c := &conn{Conn: nc, w: u.world, client: client, to: at, version: packet.V5, opened: time.Now(), doomed: true}
-	if nc.(*socket).peer.stack == at.stack { // otherwise the node has restarted meanwhile
+	if at.Stack.Serves(nc) { // otherwise the node has restarted meanwhile
 		c.send(&packet.Connect{
 			Version: packet.V5, ClientID: client, CleanStart: true, HasSessionExpiry: true, SessionExpiry: expiry,
 			HasUsername: true, Username: u.name, HasPassword: true, Password: []byte(u.secret),
@@ -149,7 +129,7 @@ func (u *userProbe) visitAll(stay time.Duration) {
 	var visits sync.WaitGroup
 	var mu sync.Mutex
 	for _, at := range u.processes() {
-		p := &probe{u.world, u.ctx, fork(u.rand), u.name + "-" + at.name}
+		p := &probe{u.world, u.ctx, fork(u.rand), u.name + "-" + at.Name}
 		visits.Go(func() {
 			if d := u.connectDevice(p, at, stay); d != nil {
 				mu.Lock()
@@ -210,7 +190,7 @@ func (u *userProbe) checkAll(tasks *sync.WaitGroup) {
 	}
 	for _, at := range u.processes() {
 		tasks.Go(func() {
-			client := u.name + "-late-" + at.name
+			client := u.name + "-late-" + at.Name
 			if c := u.login(u.ctx, at, client, 0); c != nil {
 				if c.Close(); !c.connack.Code.Failed() {
 					u.violate(userRevoked, client, "%s accepts %s after \"%s\" has returned", at, u.name, u.how.name)

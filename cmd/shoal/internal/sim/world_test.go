@@ -1,16 +1,19 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	shoalpb "github.com/shoalmq/shoal/proto"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // settings are those of a new cluster.
@@ -18,13 +21,23 @@ type settings struct {
 	nodes, shards int
 	replicas      int
 	repairAfter   time.Duration
+	drainDelay    time.Duration
 	detection     string
 	queueMemory   int
 	logEngine     string
 	strategy      string
-	overflow      shoalpb.QueuePolicy // of the clients of limitedPort
-	clockBehind   time.Duration       // by so much all clocks are wrong at first
-	connector     *connectorRun       // nil for none
+	overflow      string        // of the clients of limitedPort
+	clockBehind   time.Duration // by so much all clocks are wrong at first
+	connector     *connectorRun // nil for none
+}
+
+func (s settings) serveFlags() []string {
+	return []string{
+		fmt.Sprint("--shards=", s.shards), fmt.Sprint("--replicas=", s.replicas), fmt.Sprint("--repair-after=", s.repairAfter),
+		fmt.Sprint("--drain-delay=", s.drainDelay), "--failure-detection=" + s.detection, "--log-engine=" + s.logEngine,
+		"--shared-strategy=" + cmp.Or(s.strategy, "round-robin"), "--queue-overflow=" + cmp.Or(s.overflow, "drop-oldest"),
+		"--log-level=" + strings.ToLower(logLevel.String()),
+	}
 }
 
 // world is one cluster with its network, and what is known of it.
@@ -32,14 +45,11 @@ type world struct {
 	settings
 	*history
 	t       *testing.T
-	dir     string
-	net     *network
-	clients *stack
+	cluster *servertest.Cluster
 	ledger  *ledger
-	tasks   sync.WaitGroup // all goroutines of the simulator, and those that close nodes
+	tasks   sync.WaitGroup // all goroutines of the simulator
 	running context.Context
 	cancel  context.CancelFunc
-	dirs    atomic.Int32
 	steps   chan struct{}                                          // see step
 	atStep  atomic.Pointer[func(ctx context.Context, what string)] // of a scenario
 
@@ -59,11 +69,11 @@ type world struct {
 
 // newWorld starts a cluster. It ends with close.
 func newWorld(t *testing.T, h *history, r *rand.Rand, s settings) *world {
-	w := &world{settings: s, history: h, t: t, dir: t.TempDir(), rand: fork(r), net: newNetwork(fork(r)), steps: make(chan struct{})}
-	w.clients, w.ledger = &stack{network: w.net}, newLedger(h)
+	w := &world{settings: s, history: h, t: t, rand: fork(r), ledger: newLedger(h), steps: make(chan struct{})}
+	w.cluster = servertest.NewCluster(t, servertest.Options{Founders: s.nodes, Seed: fork(r).Uint64(), Flags: s.serveFlags(), Config: listeners, Prepare: w.prepare})
 	w.running, w.cancel = context.WithCancel(context.Background())
 	for range s.nodes {
-		w.addMachine().founder = true
+		w.addMachine()
 	}
 	var starting sync.WaitGroup
 	for _, m := range w.machines() {
@@ -79,7 +89,10 @@ func newWorld(t *testing.T, h *history, r *rand.Rand, s settings) *world {
 
 func (w *world) close() {
 	w.cancel()
-	w.end("is turned off", nil, w.machines()...)
+	for _, m := range w.machines() {
+		w.ended(m, "is turned off")
+	}
+	w.cluster.Close()
 	w.tasks.Wait()
 }
 
@@ -87,17 +100,17 @@ func (w *world) close() {
 func (w *world) addMachine() *machine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	h := host(len(w.all) + 1)
-	m := &machine{host: h, name: fmt.Sprint("n", h), disk: &disk{dir: w.newDir()}}
-	if m.skew.Store(-int64(w.clockBehind)); h > 1 {
-		m.skew.Store(w.all[0].skew.Load())
+	if len(w.all) >= w.nodes {
+		w.cluster.AddMachine()
+	}
+	m := &machine{Machine: w.cluster.Machine(len(w.all)), rand: fork(w.rand)}
+	if m.Skew.Store(-int64(w.clockBehind)); len(w.all) > 0 {
+		m.Skew.Store(w.all[0].Skew.Load())
 	}
 	m.power.Lock()
 	w.all = append(w.all, m)
 	return m
 }
-
-func (w *world) newDir() string { return fmt.Sprint(w.dir, "/", w.dirs.Add(1)) }
 
 func (w *world) machines() []*machine {
 	w.mu.Lock()
@@ -125,12 +138,12 @@ func (w *world) ready() []*process {
 
 // step is called before each step of a move, a transfer, a replay or a backup. It makes some steps
 // slow, and lets faults begin in them.
-func (w *world) step(ctx context.Context, what string) {
+func (w *world) step(ctx context.Context, m *machine, what string) {
 	if f := w.atStep.Load(); f != nil {
 		(*f)(ctx, what)
 	}
 	w.mu.Lock()
-	chance, slow := w.rand.IntN(8), between(w.rand, 0, 150*time.Millisecond)
+	chance, slow := m.rand.IntN(8), between(m.rand, 0, 150*time.Millisecond)
 	w.mu.Unlock()
 	if chance == 0 {
 		select {
@@ -139,7 +152,7 @@ func (w *world) step(ctx context.Context, what string) {
 		}
 	}
 	if chance < 2 {
-		pause(ctx, slow)
+		worldtest.Pause(ctx, slow)
 	}
 }
 
@@ -150,17 +163,6 @@ func until(limit time.Duration, check func() error) error {
 			return err
 		}
 	}
-}
-
-// pause sleeps, and returns false if ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 // fork returns a source for another goroutine.
