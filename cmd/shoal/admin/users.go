@@ -2,13 +2,14 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"reflect"
-	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -38,165 +39,55 @@ type Users interface {
 	CheckAccess(context.Context, AccessQuestion) (AccessAnswer, error)
 }
 
-// User is a user of the cluster, without its hashes.
-type User struct {
-	Name        string   `json:"name"`
-	Description string   `json:"description,omitempty"`
-	Groups      []string `json:"groups,omitempty"`
-	// ClientID, if not empty, is the only Client Identifier that the user may have.
-	ClientID  string    `json:"client_id,omitempty"`
-	Expires   time.Time `json:"expires,omitzero"`
-	Expired   bool      `json:"expired,omitempty"`
-	Disabled  bool      `json:"disabled,omitempty"`
-	Created   time.Time `json:"created"`
-	Secrets   []Secret  `json:"secrets"`
-	RuleCount int       `json:"rule_count"`
-}
-
-// Secret describes a password or a generated secret of a user.
-type Secret struct {
-	ID uint32 `json:"id"`
-	// Kind is "generated", or the kind of the password's hash.
-	Kind    string    `json:"kind"`
-	Created time.Time `json:"created"`
-}
-
-// UserPage is a page of users, in the order of their names.
-type UserPage struct {
-	Items []User `json:"items"`
-	Next  string `json:"next,omitempty"`
-	// Total counts all users of the cluster.
-	Total int    `json:"total"`
-	Note  string `json:"note,omitempty"`
-}
-
-// Group is a group of users. It exists while it has members or rules.
-type Group struct {
-	Name      string `json:"name"`
-	Members   int    `json:"members"`
-	RuleCount int    `json:"rule_count"`
-}
-
-// UserResult is the answer to a change of a user.
-type UserResult struct {
-	User User `json:"user"`
-	// Secret is a secret that the request has generated. It cannot be read again.
-	Secret string `json:"secret,omitempty"`
-	// Note is something that the operator should know.
-	Note string `json:"note,omitempty"`
-}
-
-// NewUser is the body of a request to add a user. Without Password and Hash, a secret is generated.
-type NewUser struct {
-	Name        string    `json:"name"`
-	Password    string    `json:"password,omitempty"`
-	Hash        string    `json:"hash,omitempty"`
-	Description string    `json:"description,omitempty"`
-	Groups      []string  `json:"groups,omitempty"`
-	ClientID    string    `json:"client_id,omitempty"`
-	Expires     time.Time `json:"expires,omitzero"`
-	Disabled    bool      `json:"disabled,omitempty"`
-	Rules       []Rule    `json:"rules,omitempty"`
-}
-
-// UserChange is the body of a request to change a user. A nil field stays as it is, and an empty value
-// clears it.
-type UserChange struct {
-	Name        string    `json:"name"`
-	Description *string   `json:"description,omitempty"`
-	Groups      *[]string `json:"groups,omitempty"`
-	ClientID    *string   `json:"client_id,omitempty"`
-	// Expires is a time in the form of RFC 3339.
-	Expires  *string `json:"expires,omitempty"`
-	Disabled *bool   `json:"disabled,omitempty"`
-}
-
-// NewSecret is the body of a request to give a user a new secret. Without Password and Hash, one is
-// generated.
-type NewSecret struct {
-	Name     string `json:"name"`
-	Password string `json:"password,omitempty"`
-	Hash     string `json:"hash,omitempty"`
-	// Keep keeps the present secret beside the new one.
-	Keep bool `json:"keep,omitempty"`
-}
-
-// SecretRemoval is the body of a request to take a secret away.
-type SecretRemoval struct {
-	Name string `json:"name"`
-	// ID is 0 for the older of two secrets.
-	ID uint32 `json:"id,omitempty"`
-}
-
-// UserRecord is a user in an import or an export.
-type UserRecord struct {
-	Name        string    `json:"name"`
-	Description string    `json:"description,omitempty"`
-	Groups      []string  `json:"groups,omitempty"`
-	ClientID    string    `json:"client_id,omitempty"`
-	Expires     time.Time `json:"expires,omitzero"`
-	Disabled    bool      `json:"disabled,omitempty"`
-	Created     time.Time `json:"created,omitzero"`
-	// Hashes have a form that auth.CheckHash accepts. An import may have a Password instead.
-	Hashes   []string `json:"hashes,omitempty"`
-	Password string   `json:"password,omitempty"`
-	Rules    []Rule   `json:"rules,omitempty"`
-}
-
-// Import is the body of a request to add many users. It may be repeated.
-type Import struct {
-	Users []UserRecord `json:"users"`
-	// Replace replaces users that exist and differ.
-	Replace bool `json:"replace,omitempty"`
-	// DryRun only says what would happen.
-	DryRun bool `json:"dry_run,omitempty"`
-}
+// The requests and answers about users and groups. openapi.json describes their fields.
+type (
+	User          = users.User
+	Secret        = users.Secret
+	UserPage      = users.UserPage
+	Group         = users.Group
+	UserResult    = users.UserResult
+	NewUser       = users.NewUser
+	UserChange    = users.UserChange
+	NewSecret     = users.NewSecret
+	SecretRemoval = users.SecretRemoval
+	UserRecord    = users.UserRecord
+	Import        = users.Import
+	Imported      = users.Imported
+	ImportResult  = users.ImportResult
+)
 
 // The limits of an Import. Each password takes a slow hash.
 const (
-	MaxImportUsers     = 5000
+	MaxImportUsers     = users.MaxImportUsers
 	MaxImportBytes     = 8 << 20
-	MaxImportPasswords = 50
+	MaxImportPasswords = users.MaxImportPasswords
 )
-
-// Imported is the answer to an Import.
-type Imported struct {
-	// Results has one entry for each user, in order.
-	Results []ImportResult `json:"results"`
-	Note    string         `json:"note,omitempty"`
-}
-
-// ImportResult says what has happened to one user of an Import.
-type ImportResult struct {
-	Status string `json:"status"`
-	Reason string `json:"reason,omitempty"`
-}
 
 // The values of ImportResult.Status.
 const (
-	ImportCreated   = "created"
-	ImportUnchanged = "unchanged" // the user exists, and is equal
-	ImportReplaced  = "replaced"
-	ImportExists    = "exists" // the user exists and differs, and Replace is not set
-	ImportRefused   = "refused"
+	ImportCreated   = users.ImportCreated
+	ImportUnchanged = users.ImportUnchanged
+	ImportReplaced  = users.ImportReplaced
+	ImportExists    = users.ImportExists
+	ImportRefused   = users.ImportRefused
 )
 
 // userEndpoints are the endpoints for users, groups and rules.
 var userEndpoints = []endpoint{
 	get("/api/v1/users", readUsers(Users.List), paged("prefix", "search", "group")...),
-	post("/api/v1/users", changeUsers(Users.Add, NewUser.audited)),
+	post("/api/v1/users", changeUsers(Users.Add, auditedNewUser)),
 	{method: http.MethodDelete, path: "/api/v1/users", role: Admin, params: paged("name", "prefix"), answer: reflect.TypeFor[Deleted](), serve: removeUsers},
 	get("/api/v1/user", readUsers(Users.Show), "name"),
-	post("/api/v1/user/change", changeUsers(Users.Change, UserChange.audited)),
-	post("/api/v1/user/secret", changeUsers(Users.AddSecret, NewSecret.audited)),
-	post("/api/v1/user/secret/remove", changeUsers(Users.RemoveSecret, SecretRemoval.audited)),
-	postWithLimit("/api/v1/users/import", MaxImportBytes, changeUsers(Users.Import, Import.audited)).withLargeBody(),
+	post("/api/v1/user/change", changeUsers(Users.Change, auditedUserChange)),
+	post("/api/v1/user/secret", changeUsers(Users.AddSecret, auditedNewSecret)),
+	post("/api/v1/user/secret/remove", changeUsers(Users.RemoveSecret, auditedSecretRemoval)),
+	postWithLimit("/api/v1/users/import", MaxImportBytes, changeUsers(Users.Import, auditedImport)).withLargeBody(),
 	download("/api/v1/users/export", "users.jsonl", exportUsers, "prefix", "group"),
 	get("/api/v1/groups", readUsers(Users.Groups), paged("prefix")...),
 	get("/api/v1/rules", readUsers(Users.Rules), "user", "group"),
-	post("/api/v1/rules", changeUsers(Users.SetRules, RulesChange.audited)),
-	post("/api/v1/rules/add", changeUsers(Users.AddRule, NewRule.audited)),
-	post("/api/v1/rules/remove", changeUsers(Users.RemoveRule, RuleRemoval.audited)),
+	post("/api/v1/rules", changeUsers(Users.SetRules, auditedRulesChange)),
+	post("/api/v1/rules/add", changeUsers(Users.AddRule, auditedNewRule)),
+	post("/api/v1/rules/remove", changeUsers(Users.RemoveRule, auditedRuleRemoval)),
 	post("/api/v1/rules/check", checkAccess).withRole(View),
 }
 
@@ -205,7 +96,18 @@ func withUsers[B, T any](r *request, method func(Users, context.Context, B) (T, 
 	if r.backend.Users == nil {
 		return answer, &Refusal{http.StatusNotFound, "this node has no users and rules of the cluster"}
 	}
-	return method(r.backend.Users, r.Context(), argument)
+	answer, err = method(r.backend.Users, r.Context(), argument)
+	if refused, ok := errors.AsType[*users.Refusal](err); ok {
+		err = &Refusal{refusalStatus[refused.Cause], refused.Reason}
+	}
+	return answer, err
+}
+
+var refusalStatus = map[users.Cause]int{
+	users.Invalid:  http.StatusBadRequest,
+	users.NotFound: http.StatusNotFound,
+	users.Conflict: http.StatusConflict,
+	users.TooLarge: http.StatusRequestEntityTooLarge,
 }
 
 // readUsers returns the function of an endpoint that changes nothing.
@@ -254,8 +156,8 @@ func restoreUsers(r *request, data []byte) error {
 	return err
 }
 
-// audited returns the state of a user after a change. It is empty if the change has failed.
-func (u *User) audited(name string) []any {
+// auditedUser returns the state of a user after a change. It is empty if the change has failed.
+func auditedUser(u *User, name string) []any {
 	args := []any{"user", access.Logged(name)}
 	if u.Name == "" {
 		return args
@@ -271,22 +173,22 @@ func (u *User) audited(name string) []any {
 	return args
 }
 
-func (n NewUser) audited(r UserResult) []any {
-	return append(r.User.audited(n.Name), "rules", auditedRules(n.Rules...))
+func auditedNewUser(n NewUser, r UserResult) []any {
+	return append(auditedUser(&r.User, n.Name), "rules", auditedRules(n.Rules...))
 }
 
-func (c UserChange) audited(r UserResult) []any { return r.User.audited(c.Name) }
+func auditedUserChange(c UserChange, r UserResult) []any { return auditedUser(&r.User, c.Name) }
 
-func (s NewSecret) audited(r UserResult) []any { return r.User.audited(s.Name) }
+func auditedNewSecret(s NewSecret, r UserResult) []any { return auditedUser(&r.User, s.Name) }
 
-func (s SecretRemoval) audited(r UserResult) []any { return r.User.audited(s.Name) }
+func auditedSecretRemoval(s SecretRemoval, r UserResult) []any { return auditedUser(&r.User, s.Name) }
 
 // maxAuditedUsers is how many replaced users one line of the audit log names.
 const maxAuditedUsers = 100
 
-// audited names the first and the last user, and some that were replaced. The names of a million would
+// auditedImport names the first and the last user, and some that were replaced. The names of a million would
 // flood the log.
-func (i Import) audited(done Imported) []any {
+func auditedImport(i Import, done Imported) []any {
 	counts := map[string]int{}
 	var replaced []string
 	for at, r := range done.Results {

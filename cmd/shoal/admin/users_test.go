@@ -49,7 +49,7 @@ func TestUsersNeedAdmin(t *testing.T) {
 func TestAuditNamesReplacedUsers(t *testing.T) {
 	in := Import{Users: []UserRecord{{Name: "ann"}, {Name: "bob"}, {Name: "eve"}}}
 	done := Imported{Results: []ImportResult{{Status: ImportCreated}, {Status: ImportReplaced}, {Status: ImportUnchanged}}}
-	if line := fmt.Sprint(in.audited(done)); !strings.Contains(line, "replaced_users [bob]") {
+	if line := fmt.Sprint(auditedImport(in, done)); !strings.Contains(line, "replaced_users [bob]") {
 		t.Errorf("the log has %s", line)
 	}
 }

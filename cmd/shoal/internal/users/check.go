@@ -16,7 +16,6 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
 )
 
 // Listener says which rules apply at a listener.
@@ -29,19 +28,19 @@ type Listener struct {
 	UsesCluster bool
 }
 
-// CheckAccess is part of admin.Users. It asks the same code as a connection does.
-func (s *Service) CheckAccess(ctx context.Context, in admin.AccessQuestion) (admin.AccessAnswer, error) {
+// CheckAccess says whether a user may do something. It asks the same code as a connection does.
+func (s *Service) CheckAccess(ctx context.Context, in AccessQuestion) (AccessAnswer, error) {
 	q, err := parseQuestion(&in)
 	if err != nil {
-		return admin.AccessAnswer{}, badRequest(err)
+		return AccessAnswer{}, invalid(err)
 	}
 	at, peer, err := s.findPeer(&in)
 	if err != nil {
-		return admin.AccessAnswer{}, badRequest(err)
+		return AccessAnswer{}, invalid(err)
 	}
 	all, err := s.read(ctx)
 	if err != nil {
-		return admin.AccessAnswer{}, err
+		return AccessAnswer{}, err
 	}
 	user := all.Find(in.User).Decode()
 	c := &access.Client{ID: cmp.Or(in.Client, user.GetClientId(), in.User), Identity: &access.Identity{Username: in.User}, Peer: peer}
@@ -55,12 +54,12 @@ func (s *Service) CheckAccess(ctx context.Context, in admin.AccessQuestion) (adm
 			locked = errors.New("the user has no secret")
 		}
 		if locked != nil {
-			return admin.AccessAnswer{Reason: "The client cannot connect: " + locked.Error() + "."}, nil
+			return AccessAnswer{Reason: "The client cannot connect: " + locked.Error() + "."}, nil
 		}
 		c.Identity.Proof = assumedProof{rightsOf(in.User, user)}
 	}
 	if q.Publish != "" && broker.IsReserved(q.Publish) {
-		return admin.AccessAnswer{Reason: "Only the server publishes to topics below $SYS and $share."}, nil
+		return AccessAnswer{Reason: "Only the server publishes to topics below $SYS and $share."}, nil
 	}
 	a := at.Rules.Ask(c, q)
 	reason := explain(all, at, q, a)
@@ -70,10 +69,10 @@ func (s *Service) CheckAccess(ctx context.Context, in admin.AccessQuestion) (adm
 	if !at.UsesCluster {
 		reason += fmt.Sprintf(` This holds once the authentication of listener %s has "- cluster: {}".`, at.Name)
 	}
-	return admin.AccessAnswer{Allowed: a.Decision.Allowed, By: a.Decision.By, Rule: a.Rule, Reason: reason}, nil
+	return AccessAnswer{Allowed: a.Decision.Allowed, By: a.Decision.By, Rule: a.Rule, Reason: reason}, nil
 }
 
-func parseQuestion(in *admin.AccessQuestion) (q acl.Question, err error) {
+func parseQuestion(in *AccessQuestion) (q acl.Question, err error) {
 	if in.QoS < 0 || in.QoS > 2 {
 		return q, errors.New("qos: want 0, 1 or 2")
 	}
@@ -94,7 +93,7 @@ func parseQuestion(in *admin.AccessQuestion) (q acl.Question, err error) {
 
 // findPeer returns where the client of a question comes from. By default that is the first listener for the
 // cluster's users.
-func (s *Service) findPeer(in *admin.AccessQuestion) (*Listener, *access.Peer, error) {
+func (s *Service) findPeer(in *AccessQuestion) (*Listener, *access.Peer, error) {
 	i := max(0, slices.IndexFunc(s.Listeners, func(l Listener) bool { return l.UsesCluster }))
 	if in.Listener != "" {
 		i = slices.IndexFunc(s.Listeners, func(l Listener) bool { return l.Name == in.Listener })

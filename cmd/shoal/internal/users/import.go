@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -25,19 +23,19 @@ const (
 type imported struct {
 	name   string
 	user   *shoalpb.User
-	result *admin.ImportResult
+	result *ImportResult
 }
 
-// Import is part of admin.Users.
-func (s *Service) Import(ctx context.Context, in admin.Import) (admin.Imported, error) {
+// Import adds many users. Beside an error, it returns the results of those that it had finished.
+func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 	if err := checkImportSize(in.Users); err != nil {
-		return admin.Imported{}, err
+		return Imported{}, err
 	}
 	before, err := s.read(ctx)
 	if err != nil {
-		return admin.Imported{}, err
+		return Imported{}, err
 	}
-	results := make([]admin.ImportResult, len(in.Users))
+	results := make([]ImportResult, len(in.Users))
 	seen := make(map[string]bool, len(in.Users))
 	var part []imported
 	size, done := 0, 0
@@ -46,26 +44,26 @@ func (s *Service) Import(ctx context.Context, in admin.Import) (admin.Imported, 
 		u, err := s.readRecord(ctx, before, r)
 		switch {
 		case ctx.Err() != nil:
-			return admin.Imported{Results: results[:done]}, ctx.Err()
+			return Imported{Results: results[:done]}, ctx.Err()
 		case err != nil:
-			results[i] = admin.ImportResult{Status: admin.ImportRefused, Reason: err.Error()}
+			results[i] = ImportResult{Status: ImportRefused, Reason: err.Error()}
 		case seen[r.Name]:
-			results[i] = admin.ImportResult{Status: admin.ImportRefused, Reason: "name: an earlier entry has the same one"}
+			results[i] = ImportResult{Status: ImportRefused, Reason: "name: an earlier entry has the same one"}
 		default:
 			seen[r.Name] = true
 			part, size = append(part, imported{r.Name, u, &results[i]}), size+len(r.Name)+u.SizeVT()
 		}
 		if len(part) == entryUsers || size >= entryBytes || i == len(in.Users)-1 {
 			if err := s.importPart(ctx, &in, part); err != nil {
-				return admin.Imported{Results: results[:done]}, err
+				return Imported{Results: results[:done]}, err
 			}
 			part, size, done = nil, 0, i+1
 		}
 	}
-	return admin.Imported{Results: results, Note: s.note(before)}, nil
+	return Imported{Results: results, Note: s.note(before)}, nil
 }
 
-func checkImportSize(records []admin.UserRecord) error {
+func checkImportSize(records []UserRecord) error {
 	passwords := 0
 	for i := range records {
 		if records[i].Password != "" {
@@ -73,16 +71,16 @@ func checkImportSize(records []admin.UserRecord) error {
 		}
 	}
 	switch {
-	case len(records) > admin.MaxImportUsers:
-		return refusal(http.StatusRequestEntityTooLarge, "users: has %d entries; send at most %d at a time", len(records), admin.MaxImportUsers)
-	case passwords > admin.MaxImportPasswords:
-		return refusal(http.StatusRequestEntityTooLarge, "users: has %d passwords, which are slow to hash; send at most %d at a time", passwords, admin.MaxImportPasswords)
+	case len(records) > MaxImportUsers:
+		return refusal(TooLarge, "users: has %d entries; send at most %d at a time", len(records), MaxImportUsers)
+	case passwords > MaxImportPasswords:
+		return refusal(TooLarge, "users: has %d passwords, which are slow to hash; send at most %d at a time", passwords, MaxImportPasswords)
 	}
 	return nil
 }
 
 // readRecord checks a record and hashes its password. If the user has this password already, it keeps the hash.
-func (s *Service) readRecord(ctx context.Context, all *directory.Users, r *admin.UserRecord) (*shoalpb.User, error) {
+func (s *Service) readRecord(ctx context.Context, all *directory.Users, r *UserRecord) (*shoalpb.User, error) {
 	u, err := fromRecord(r, s.nowMs())
 	switch {
 	case err != nil || r.Password == "":
@@ -100,21 +98,21 @@ func (s *Service) readRecord(ctx context.Context, all *directory.Users, r *admin
 }
 
 // importPart stores users with one change, and sets their results.
-func (s *Service) importPart(ctx context.Context, in *admin.Import, part []imported) error {
+func (s *Service) importPart(ctx context.Context, in *Import, part []imported) error {
 	return s.change(ctx, func(all *directory.Users) (changes []*shoalpb.UserChange, _ error) {
 		for _, x := range part {
 			old, u := all.Find(x.name).Decode(), x.user
 			switch {
 			case old == nil:
-				x.result.Status = admin.ImportCreated
+				x.result.Status = ImportCreated
 			case isSameUser(old, u):
-				x.result.Status = admin.ImportUnchanged
+				x.result.Status = ImportUnchanged
 				continue
 			case !in.Replace:
-				x.result.Status = admin.ImportExists
+				x.result.Status = ImportExists
 				continue
 			default:
-				x.result.Status, u = admin.ImportReplaced, replacement(old, u)
+				x.result.Status, u = ImportReplaced, replacement(old, u)
 			}
 			if !in.DryRun {
 				changes = append(changes, s.store(all, x.name, old, u))
@@ -146,11 +144,11 @@ func replacement(old, u *shoalpb.User) *shoalpb.User {
 	return out
 }
 
-// Restore is part of admin.Users.
+// Restore stores a part of a backup.
 func (s *Service) Restore(ctx context.Context, part *shoalpb.BackupUsers) error {
 	for _, c := range part.Changes {
 		if err := checkRestored(c); err != nil {
-			return refusal(http.StatusBadRequest, "users: %s: %v", access.Logged(listName(c.Name, c.Group)), err)
+			return refusal(Invalid, "users: %s: %v", access.Logged(listName(c.Name, c.Group)), err)
 		}
 	}
 	return s.change(ctx, func(all *directory.Users) (changes []*shoalpb.UserChange, _ error) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -34,12 +33,12 @@ func (c *failingCluster) ChangeUsers(_ context.Context, edit func(*directory.Use
 func TestFailedImportReportsWhatItStored(t *testing.T) {
 	s := &Service{Logins: NewLogins(time.Now)}
 	s.Logins.Cluster = &failingCluster{}
-	var in admin.Import
+	var in Import
 	for i := range entryUsers + 1 {
-		in.Users = append(in.Users, admin.UserRecord{Name: fmt.Sprint("u", i)})
+		in.Users = append(in.Users, UserRecord{Name: fmt.Sprint("u", i)})
 	}
 	done, err := s.Import(t.Context(), in)
-	if err == nil || len(done.Results) != entryUsers || done.Results[entryUsers-1].Status != admin.ImportCreated {
+	if err == nil || len(done.Results) != entryUsers || done.Results[entryUsers-1].Status != ImportCreated {
 		t.Errorf("%d results, want %d and an error: %v", len(done.Results), entryUsers, err)
 	}
 }

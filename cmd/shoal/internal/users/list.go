@@ -10,13 +10,12 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // each calls f with the users that a Query selects, until f returns false. A cursor is the first name of a page.
 // Only a search or a group makes it read users that it does not pass on.
-func each(all *directory.Users, q admin.Query, f func(name string, u *shoalpb.User) bool) {
+func each(all *directory.Users, q Query, f func(name string, u *shoalpb.User) bool) {
 	search := strings.ToLower(q.Search)
 	has := func(text string) bool { return strings.Contains(strings.ToLower(text), search) }
 	all.Each(max(q.Prefix, q.Cursor), func(name string, stored directory.StoredUser) bool {
@@ -35,7 +34,7 @@ func each(all *directory.Users, q admin.Query, f func(name string, u *shoalpb.Us
 }
 
 // page calls f with the users of a page, and returns the cursor of the next one.
-func page(all *directory.Users, q admin.Query, f func(name string, u *shoalpb.User)) (next string) {
+func page(all *directory.Users, q Query, f func(name string, u *shoalpb.User)) (next string) {
 	left := q.Limit
 	each(all, q, func(name string, u *shoalpb.User) bool {
 		if left == 0 {
@@ -49,37 +48,37 @@ func page(all *directory.Users, q admin.Query, f func(name string, u *shoalpb.Us
 	return next
 }
 
-// List is part of admin.Users.
-func (s *Service) List(ctx context.Context, q admin.Query) (admin.UserPage, error) {
+// List returns a page of users.
+func (s *Service) List(ctx context.Context, q Query) (UserPage, error) {
 	all, err := s.read(ctx)
 	if err != nil {
-		return admin.UserPage{}, err
+		return UserPage{}, err
 	}
-	p := admin.UserPage{Items: []admin.User{}, Total: all.Count(), Note: s.note(nil)}
+	p := UserPage{Items: []User{}, Total: all.Count(), Note: s.note(nil)}
 	p.Next = page(all, q, func(name string, u *shoalpb.User) { p.Items = append(p.Items, s.describe(name, u)) })
 	return p, nil
 }
 
-// Show is part of admin.Users.
-func (s *Service) Show(ctx context.Context, q admin.Query) (admin.User, error) {
+// Show returns the user q.Name.
+func (s *Service) Show(ctx context.Context, q Query) (User, error) {
 	all, err := s.read(ctx)
 	if err != nil {
-		return admin.User{}, err
+		return User{}, err
 	}
 	u, err := find(all, "name", q.Name)
 	if err != nil {
-		return admin.User{}, err
+		return User{}, err
 	}
 	return s.describe(q.Name, u), nil
 }
 
-// Groups is part of admin.Users.
-func (s *Service) Groups(ctx context.Context, q admin.Query) (p cluster.Page[admin.Group], err error) {
+// Groups returns a page of groups.
+func (s *Service) Groups(ctx context.Context, q Query) (p cluster.Page[Group], err error) {
 	all, err := s.read(ctx)
 	if err != nil {
 		return p, err
 	}
-	p.Items = []admin.Group{}
+	p.Items = []Group{}
 	all.EachGroup(max(q.Prefix, q.Cursor), func(g directory.UserGroup) bool {
 		switch {
 		case !strings.HasPrefix(g.Name, q.Prefix):
@@ -88,7 +87,7 @@ func (s *Service) Groups(ctx context.Context, q admin.Query) (p cluster.Page[adm
 			p.Next = g.Name
 			return false
 		case g.Name != "":
-			p.Items = append(p.Items, admin.Group{Name: g.Name, Members: g.Members, RuleCount: int(g.Rules.GetCount())})
+			p.Items = append(p.Items, Group{Name: g.Name, Members: g.Members, RuleCount: int(g.Rules.GetCount())})
 		}
 		return true
 	})
@@ -98,8 +97,8 @@ func (s *Service) Groups(ctx context.Context, q admin.Query) (p cluster.Page[adm
 // exportBufferBytes is how much of an export is written at a time.
 const exportBufferBytes = 64 << 10
 
-// Export is part of admin.Users.
-func (s *Service) Export(ctx context.Context, q admin.Query, w io.Writer) (count int, err error) {
+// Export writes a UserRecord for each selected user, and returns their number.
+func (s *Service) Export(ctx context.Context, q Query, w io.Writer) (count int, err error) {
 	all, err := s.read(ctx)
 	if err != nil {
 		return 0, err
@@ -107,7 +106,7 @@ func (s *Service) Export(ctx context.Context, q admin.Query, w io.Writer) (count
 	out := bufio.NewWriterSize(w, exportBufferBytes)
 	lines := json.NewEncoder(out)
 	each(all, q, func(name string, u *shoalpb.User) bool {
-		var r admin.UserRecord
+		var r UserRecord
 		if r, err = toRecord(name, u); err == nil {
 			err = lines.Encode(&r)
 			count++

@@ -12,7 +12,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -137,7 +136,7 @@ func encodeRules(specs []acl.Spec, byDefault string) (*shoalpb.RuleList, error) 
 }
 
 // fromRecord checks a record, and returns its user. It ignores the password.
-func fromRecord(r *admin.UserRecord, nowMs int64) (u *shoalpb.User, err error) {
+func fromRecord(r *UserRecord, nowMs int64) (u *shoalpb.User, err error) {
 	u = &shoalpb.User{
 		Description: r.Description, Groups: distinct(r.Groups), ClientId: r.ClientID, ExpiresMs: toMs(r.Expires), Disabled: r.Disabled, CreatedMs: nowMs,
 	}
@@ -159,8 +158,8 @@ func addSecret(u *shoalpb.User, hash string, nowMs int64) {
 	u.Secrets = append(u.Secrets, &shoalpb.UserSecret{Id: u.LastSecret, Hash: hash, CreatedMs: nowMs})
 }
 
-func toRecord(name string, u *shoalpb.User) (r admin.UserRecord, err error) {
-	r = admin.UserRecord{
+func toRecord(name string, u *shoalpb.User) (r UserRecord, err error) {
+	r = UserRecord{
 		Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Disabled: u.Disabled,
 		Created: fromMs(u.CreatedMs), Hashes: hashesOf(u),
 	}
@@ -169,13 +168,13 @@ func toRecord(name string, u *shoalpb.User) (r admin.UserRecord, err error) {
 }
 
 // describe returns a user without its hashes.
-func (s *Service) describe(name string, u *shoalpb.User) admin.User {
-	out := admin.User{
+func (s *Service) describe(name string, u *shoalpb.User) User {
+	out := User{
 		Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Expired: u.Ended || s.Logins.hasPassed(u.ExpiresMs),
-		Disabled: u.Disabled, Created: fromMs(u.CreatedMs), Secrets: []admin.Secret{}, RuleCount: int(u.Rules.GetCount()),
+		Disabled: u.Disabled, Created: fromMs(u.CreatedMs), Secrets: []Secret{}, RuleCount: int(u.Rules.GetCount()),
 	}
 	for _, secret := range u.Secrets {
-		out.Secrets = append(out.Secrets, admin.Secret{ID: secret.Id, Kind: auth.StoredKind(secret.Hash), Created: fromMs(secret.CreatedMs)})
+		out.Secrets = append(out.Secrets, Secret{ID: secret.Id, Kind: auth.StoredKind(secret.Hash), Created: fromMs(secret.CreatedMs)})
 	}
 	return out
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -25,36 +23,36 @@ type owner struct{ user, group string }
 func (o owner) stored(all *directory.Users) (*shoalpb.RuleList, *shoalpb.User, error) {
 	switch {
 	case o.user != "" && o.group != "":
-		return nil, nil, refusal(http.StatusBadRequest, "group: cannot be combined with user")
+		return nil, nil, refusal(Invalid, "group: cannot be combined with user")
 	case o.user != "":
 		u, err := find(all, "user", o.user)
 		return u.GetRules(), u, err
 	case o.group != "":
 		if err := checkName("group", o.group); err != nil {
-			return nil, nil, badRequest(err)
+			return nil, nil, invalid(err)
 		}
 	}
 	return all.Group(o.group).Rules, nil, nil
 }
 
 // describe returns a list for the API. Its revision is a hash, so it depends on nothing but the list.
-func (o owner) describe(list *shoalpb.RuleList) (l admin.RuleList, err error) {
+func (o owner) describe(list *shoalpb.RuleList) (l RuleList, err error) {
 	sum := sha256.Sum256(append([]byte(list.GetByDefault()), list.GetRules()...))
-	l = admin.RuleList{User: o.user, Group: o.group, Default: list.GetByDefault(), Revision: hex.EncodeToString(sum[:8])}
+	l = RuleList{User: o.user, Group: o.group, Default: list.GetByDefault(), Revision: hex.EncodeToString(sum[:8])}
 	l.Rules, err = decodeRules(list)
 	return l, err
 }
 
-// Rules is part of admin.Users.
-func (s *Service) Rules(ctx context.Context, q admin.Query) (admin.RuleList, error) {
+// Rules returns the rules of q.User, of q.Group, or for everybody.
+func (s *Service) Rules(ctx context.Context, q Query) (RuleList, error) {
 	all, err := s.read(ctx)
 	if err != nil {
-		return admin.RuleList{}, err
+		return RuleList{}, err
 	}
 	o := owner{q.User, q.Group}
 	list, _, err := o.stored(all)
 	if err != nil {
-		return admin.RuleList{}, err
+		return RuleList{}, err
 	}
 	l, err := o.describe(list)
 	l.Note = s.note(nil)
@@ -62,7 +60,7 @@ func (s *Service) Rules(ctx context.Context, q admin.Query) (admin.RuleList, err
 }
 
 // editRules lets f change the rules and the default of a list, and returns the result. revision may be empty.
-func (s *Service) editRules(ctx context.Context, o owner, revision string, f func(*admin.RuleList) error) (admin.RuleList, error) {
+func (s *Service) editRules(ctx context.Context, o owner, revision string, f func(*RuleList) error) (RuleList, error) {
 	var before *directory.Users
 	var list *shoalpb.RuleList
 	err := s.change(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
@@ -73,7 +71,7 @@ func (s *Service) editRules(ctx context.Context, o owner, revision string, f fun
 		}
 		l, err := o.describe(old)
 		if err == nil && revision != "" && revision != l.Revision {
-			err = refusal(http.StatusConflict, "revision: the rules of %s have changed meanwhile: read them again", listName(o.user, o.group))
+			err = refusal(Conflict, "revision: the rules of %s have changed meanwhile: read them again", listName(o.user, o.group))
 		}
 		if err == nil {
 			err = f(&l)
@@ -83,7 +81,7 @@ func (s *Service) editRules(ctx context.Context, o owner, revision string, f fun
 		}
 		switch list, err = encodeRules(l.Rules, l.Default); {
 		case err != nil:
-			return nil, badRequest(err)
+			return nil, invalid(err)
 		case proto.Equal(list, old):
 			return nil, nil
 		case user != nil:
@@ -93,35 +91,35 @@ func (s *Service) editRules(ctx context.Context, o owner, revision string, f fun
 		return []*shoalpb.UserChange{{Group: o.group, Rules: list}}, nil
 	})
 	if err != nil {
-		return admin.RuleList{}, err
+		return RuleList{}, err
 	}
 	l, err := o.describe(list)
 	l.Note = s.note(before)
 	return l, err
 }
 
-// SetRules is part of admin.Users.
-func (s *Service) SetRules(ctx context.Context, c admin.RulesChange) (admin.RuleList, error) {
+// SetRules replaces a list of rules, or sets the default.
+func (s *Service) SetRules(ctx context.Context, c RulesChange) (RuleList, error) {
 	o, rules, byDefault := owner{c.User, c.Group}, c.Rules, strings.ToLower(c.Default)
 	if c.YAML != "" {
 		if rules != nil {
-			return admin.RuleList{}, refusal(http.StatusBadRequest, "yaml: cannot be combined with rules")
+			return RuleList{}, refusal(Invalid, "yaml: cannot be combined with rules")
 		}
 		parsed, inText, err := acl.ParseSpecs([]byte(c.YAML))
 		if err != nil {
-			return admin.RuleList{}, refusal(http.StatusBadRequest, "yaml: %v", oneLine(err))
+			return RuleList{}, refusal(Invalid, "yaml: %v", oneLine(err))
 		}
 		rules, byDefault = parsed, cmp.Or(byDefault, inText)
 	}
 	switch {
 	case rules == nil && byDefault == "":
-		return admin.RuleList{}, refusal(http.StatusBadRequest, "rules: nothing to change; want rules, yaml or default")
+		return RuleList{}, refusal(Invalid, "rules: nothing to change; want rules, yaml or default")
 	case !slices.Contains([]string{"", "allow", "deny", "auto"}, byDefault):
-		return admin.RuleList{}, refusal(http.StatusBadRequest, "default: want allow, deny or auto")
+		return RuleList{}, refusal(Invalid, "default: want allow, deny or auto")
 	case byDefault != "" && o != owner{}:
-		return admin.RuleList{}, refusal(http.StatusBadRequest, `default: only the rules for everybody have one; end this list with a rule for the topic "#" instead`)
+		return RuleList{}, refusal(Invalid, `default: only the rules for everybody have one; end this list with a rule for the topic "#" instead`)
 	}
-	return s.editRules(ctx, o, c.Revision, func(l *admin.RuleList) error {
+	return s.editRules(ctx, o, c.Revision, func(l *RuleList) error {
 		if rules != nil {
 			l.Rules = rules
 		}
@@ -132,28 +130,28 @@ func (s *Service) SetRules(ctx context.Context, c admin.RulesChange) (admin.Rule
 	})
 }
 
-// AddRule is part of admin.Users.
-func (s *Service) AddRule(ctx context.Context, n admin.NewRule) (admin.RuleList, error) {
+// AddRule adds a rule to a list.
+func (s *Service) AddRule(ctx context.Context, n NewRule) (RuleList, error) {
 	if err := n.Rule.Check(); err != nil {
-		return admin.RuleList{}, refusal(http.StatusBadRequest, "rule: %v", oneLine(err))
+		return RuleList{}, refusal(Invalid, "rule: %v", oneLine(err))
 	}
-	return s.editRules(ctx, owner{n.User, n.Group}, n.Revision, func(l *admin.RuleList) error {
+	return s.editRules(ctx, owner{n.User, n.Group}, n.Revision, func(l *RuleList) error {
 		end := len(l.Rules) + 1
 		if n.Position < 0 || n.Position > end {
-			return refusal(http.StatusBadRequest, "position: want a number from 1 to %d", end)
+			return refusal(Invalid, "position: want a number from 1 to %d", end)
 		}
-		if n.Position != 0 || !slices.ContainsFunc(l.Rules, func(r admin.Rule) bool { return reflect.DeepEqual(r, n.Rule) }) {
+		if n.Position != 0 || !slices.ContainsFunc(l.Rules, func(r Rule) bool { return reflect.DeepEqual(r, n.Rule) }) {
 			l.Rules = slices.Insert(l.Rules, cmp.Or(n.Position, end)-1, n.Rule)
 		}
 		return nil
 	})
 }
 
-// RemoveRule is part of admin.Users.
-func (s *Service) RemoveRule(ctx context.Context, r admin.RuleRemoval) (admin.RuleList, error) {
-	return s.editRules(ctx, owner{r.User, r.Group}, r.Revision, func(l *admin.RuleList) error {
+// RemoveRule removes a rule from a list.
+func (s *Service) RemoveRule(ctx context.Context, r RuleRemoval) (RuleList, error) {
+	return s.editRules(ctx, owner{r.User, r.Group}, r.Revision, func(l *RuleList) error {
 		if r.Position < 1 || r.Position > len(l.Rules) {
-			return refusal(http.StatusNotFound, "position: there is no rule %d in the list of %s, which has %d", r.Position, listName(r.User, r.Group), len(l.Rules))
+			return refusal(NotFound, "position: there is no rule %d in the list of %s, which has %d", r.Position, listName(r.User, r.Group), len(l.Rules))
 		}
 		l.Rules = slices.Delete(l.Rules, r.Position-1, r.Position)
 		return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -15,11 +14,11 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Service implements admin.Users, which describes its methods. Safe for concurrent use.
+// Service shows and changes users, groups and rules. A change returns when it is in force on all nodes.
+// Safe for concurrent use.
 type Service struct {
 	Logins *Logins
 	// Listeners are those of this node.
@@ -30,16 +29,8 @@ type Service struct {
 	hashing sync.Mutex // one Argon2id at a time, which takes 19 MiB
 }
 
-var _ admin.Users = (*Service)(nil)
-
 // readTimeout is how long a read waits for a lease. It is longer than an election.
 const readTimeout = 5 * time.Second
-
-func refusal(status int, format string, args ...any) error {
-	return &admin.Refusal{Status: status, Reason: fmt.Sprintf(format, args...)}
-}
-
-func badRequest(err error) error { return refusal(http.StatusBadRequest, "%v", err) }
 
 // read returns the users with every change that has returned.
 func (s *Service) read(ctx context.Context) (*directory.Users, error) {
@@ -53,13 +44,13 @@ func (s *Service) change(ctx context.Context, edit func(*directory.Users) ([]*sh
 	err := s.Logins.Cluster.ChangeUsers(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
 		changes, err := edit(all)
 		if s.MaxBytes > 0 && int64(all.Bytes()) >= s.MaxBytes && slices.ContainsFunc(changes, (*shoalpb.UserChange).GetCreate) {
-			return nil, refusal(http.StatusConflict, "the %d users take %d MiB, which is all that this node can spare: raise memory-limit on all nodes and restart them, or remove users",
+			return nil, refusal(Conflict, "the %d users take %d MiB, which is all that this node can spare: raise memory-limit on all nodes and restart them, or remove users",
 				all.Count(), all.Bytes()>>20)
 		}
 		return changes, err
 	})
 	if r := (*cluster.Refused)(nil); errors.As(err, &r) {
-		return refusal(http.StatusConflict, "%s", r.Reason)
+		return refusal(Conflict, "%s", r.Reason)
 	}
 	return err
 }
@@ -77,17 +68,17 @@ func (s *Service) store(all *directory.Users, name string, old, u *shoalpb.User)
 // find returns a copy of a user, or the refusal of a request whose field names an unknown one.
 func find(all *directory.Users, field, name string) (*shoalpb.User, error) {
 	if name == "" {
-		return nil, refusal(http.StatusBadRequest, "%s: is missing; want that of a user", field)
+		return nil, refusal(Invalid, "%s: is missing; want that of a user", field)
 	}
 	u := all.Find(name).Decode()
 	if u == nil {
-		return nil, refusal(http.StatusNotFound, "there is no user %q in the cluster", access.Logged(name))
+		return nil, refusal(NotFound, "there is no user %q in the cluster", access.Logged(name))
 	}
 	return u, nil
 }
 
 // edit changes one user, and returns the result.
-func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) error) (admin.UserResult, error) {
+func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) error) (UserResult, error) {
 	var u *shoalpb.User
 	err := s.change(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
 		old, err := find(all, "name", name)
@@ -99,7 +90,7 @@ func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) e
 			return nil, err
 		}
 		if err := checkUser(name, u); err != nil {
-			return nil, badRequest(err)
+			return nil, invalid(err)
 		}
 		if change := s.store(all, name, old, u); !proto.Equal(old, u) {
 			return []*shoalpb.UserChange{change}, nil
@@ -107,9 +98,9 @@ func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) e
 		return nil, nil
 	})
 	if err != nil {
-		return admin.UserResult{}, err
+		return UserResult{}, err
 	}
-	return admin.UserResult{User: s.describe(name, u), Note: s.note(nil)}, nil
+	return UserResult{User: s.describe(name, u), Note: s.note(nil)}, nil
 }
 
 // note returns what the operator should know after a change. before are the users before a change of rules,
@@ -152,38 +143,38 @@ func (s *Service) newSecret(password, hash string) (generated, stored string, er
 
 func (s *Service) nowMs() int64 { return s.Logins.now().UnixMilli() }
 
-// Add is part of admin.Users.
-func (s *Service) Add(ctx context.Context, n admin.NewUser) (admin.UserResult, error) {
+// Add adds a user.
+func (s *Service) Add(ctx context.Context, n NewUser) (UserResult, error) {
 	secret, hash, err := s.newSecret(n.Password, n.Hash)
 	if err != nil {
-		return admin.UserResult{}, badRequest(err)
+		return UserResult{}, invalid(err)
 	}
-	u, err := fromRecord(&admin.UserRecord{
+	u, err := fromRecord(&UserRecord{
 		Name: n.Name, Description: n.Description, Groups: n.Groups, ClientID: n.ClientID, Expires: n.Expires, Disabled: n.Disabled, Hashes: []string{hash}, Rules: n.Rules,
 	}, s.nowMs())
 	if err != nil {
-		return admin.UserResult{}, badRequest(err)
+		return UserResult{}, invalid(err)
 	}
 	var before *directory.Users
 	err = s.change(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
 		if before = all; all.Find(n.Name) != "" {
-			return nil, refusal(http.StatusConflict, "user %q exists already", n.Name)
+			return nil, refusal(Conflict, "user %q exists already", n.Name)
 		}
 		return []*shoalpb.UserChange{s.store(all, n.Name, nil, u)}, nil
 	})
 	if err != nil {
-		return admin.UserResult{}, err
+		return UserResult{}, err
 	}
-	return admin.UserResult{User: s.describe(n.Name, u), Secret: secret, Note: s.note(before)}, nil
+	return UserResult{User: s.describe(n.Name, u), Secret: secret, Note: s.note(before)}, nil
 }
 
-// Change is part of admin.Users.
-func (s *Service) Change(ctx context.Context, c admin.UserChange) (admin.UserResult, error) {
+// Change changes a user.
+func (s *Service) Change(ctx context.Context, c UserChange) (UserResult, error) {
 	var expires time.Time
 	if c.Expires != nil && *c.Expires != "" {
 		var err error
 		if expires, err = time.Parse(time.RFC3339, *c.Expires); err != nil || expires.IsZero() {
-			return admin.UserResult{}, refusal(http.StatusBadRequest, "expires: want a time in the form 2026-12-21T13:05:00Z, or an empty text for none")
+			return UserResult{}, refusal(Invalid, "expires: want a time in the form 2026-12-21T13:05:00Z, or an empty text for none")
 		}
 	}
 	return s.edit(ctx, c.Name, func(u *shoalpb.User) error {
@@ -206,16 +197,16 @@ func (s *Service) Change(ctx context.Context, c admin.UserChange) (admin.UserRes
 	})
 }
 
-// AddSecret is part of admin.Users.
-func (s *Service) AddSecret(ctx context.Context, n admin.NewSecret) (admin.UserResult, error) {
+// AddSecret gives a user a new secret.
+func (s *Service) AddSecret(ctx context.Context, n NewSecret) (UserResult, error) {
 	secret, hash, err := s.newSecret(n.Password, n.Hash)
 	if err != nil {
-		return admin.UserResult{}, badRequest(err)
+		return UserResult{}, invalid(err)
 	}
 	r, err := s.edit(ctx, n.Name, func(u *shoalpb.User) error {
 		u.Secrets = slices.DeleteFunc(u.Secrets, func(old *shoalpb.UserSecret) bool { return !n.Keep || old.Hash == hash })
 		if len(u.Secrets) >= maxSecrets {
-			return refusal(http.StatusConflict, "user %q has %d secrets already: remove one first", n.Name, len(u.Secrets))
+			return refusal(Conflict, "user %q has %d secrets already: remove one first", n.Name, len(u.Secrets))
 		}
 		addSecret(u, hash, s.nowMs())
 		return nil
@@ -226,30 +217,30 @@ func (s *Service) AddSecret(ctx context.Context, n admin.NewSecret) (admin.UserR
 	return r, err
 }
 
-// RemoveSecret is part of admin.Users.
-func (s *Service) RemoveSecret(ctx context.Context, r admin.SecretRemoval) (admin.UserResult, error) {
+// RemoveSecret takes a secret away.
+func (s *Service) RemoveSecret(ctx context.Context, r SecretRemoval) (UserResult, error) {
 	return s.edit(ctx, r.Name, func(u *shoalpb.User) error {
 		i := slices.IndexFunc(u.Secrets, func(x *shoalpb.UserSecret) bool { return r.ID == 0 || x.Id == r.ID })
 		switch {
 		case i < 0:
-			return refusal(http.StatusNotFound, "user %q has no such secret", r.Name)
+			return refusal(NotFound, "user %q has no such secret", r.Name)
 		case r.ID == 0 && len(u.Secrets) == 1:
-			return refusal(http.StatusConflict, "user %q has only one secret, and could not log in without it: to remove it anyway, give its id, %d", r.Name, u.Secrets[0].Id)
+			return refusal(Conflict, "user %q has only one secret, and could not log in without it: to remove it anyway, give its id, %d", r.Name, u.Secrets[0].Id)
 		}
 		u.Secrets = slices.Delete(u.Secrets, i, i+1)
 		return nil
 	})
 }
 
-// Remove is part of admin.Users.
-func (s *Service) Remove(ctx context.Context, q admin.Query) (admin.Deleted, error) {
+// Remove removes the user q.Name, or a page of those with q.Prefix.
+func (s *Service) Remove(ctx context.Context, q Query) (Deleted, error) {
 	if (q.Name == "") == (q.Prefix == "") {
-		return admin.Deleted{}, refusal(http.StatusBadRequest, "nothing selected to delete: want either name or prefix")
+		return Deleted{}, refusal(Invalid, "nothing selected to delete: want either name or prefix")
 	}
-	var d admin.Deleted
+	var d Deleted
 	var before *directory.Users
 	err := s.change(ctx, func(all *directory.Users) (changes []*shoalpb.UserChange, err error) {
-		before, d = all, admin.Deleted{Items: []string{}}
+		before, d = all, Deleted{Items: []string{}}
 		remove := func(name string, _ *shoalpb.User) {
 			d.Items, changes = append(d.Items, name), append(changes, &shoalpb.UserChange{Name: name})
 		}
@@ -261,7 +252,7 @@ func (s *Service) Remove(ctx context.Context, q admin.Query) (admin.Deleted, err
 		return changes, err
 	})
 	if err != nil {
-		return admin.Deleted{}, err
+		return Deleted{}, err
 	}
 	d.Note = s.note(before) // the last rule that allows a topic may have gone with its user
 	return d, nil

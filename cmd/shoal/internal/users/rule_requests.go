@@ -1,0 +1,77 @@
+package users
+
+import (
+	"github.com/shoalmq/shoal/broker/acl"
+)
+
+// Rule is one access rule. It has the keys of a rule in a file of acl-rules.
+type Rule = acl.Spec
+
+// RuleList has the rules of a user or of a group. With neither, it has those for everybody.
+type RuleList struct {
+	User  string `json:"user,omitempty"`
+	Group string `json:"group,omitempty"`
+	Rules []Rule `json:"rules"`
+	// Default is "allow", "deny" or "". Only the list for everybody has one.
+	Default string `json:"default,omitempty"`
+	// Revision is another text when the list has changed.
+	Revision string `json:"revision"`
+	// Note is something that the operator should know.
+	Note string `json:"note,omitempty"`
+}
+
+// RulesChange is a request to replace a list of rules, or to set the default.
+type RulesChange struct {
+	User  string `json:"user,omitempty"`
+	Group string `json:"group,omitempty"`
+	// Rules replace the list unless they are nil. So does YAML, the text of a file of acl-rules.
+	Rules []Rule `json:"rules,omitzero"`
+	YAML  string `json:"yaml,omitempty"`
+	// Default is "allow", "deny", "auto" to remove it, or "" to keep it.
+	Default string `json:"default,omitempty"`
+	// Revision, if not empty, must be that of the list.
+	Revision string `json:"revision,omitempty"`
+}
+
+// NewRule is a request to add a rule to a list.
+type NewRule struct {
+	User  string `json:"user,omitempty"`
+	Group string `json:"group,omitempty"`
+	Rule  Rule   `json:"rule"`
+	// Position counts from 1. With 0, the rule is appended, unless the list has it already.
+	Position int    `json:"position,omitempty"`
+	Revision string `json:"revision,omitempty"`
+}
+
+// RuleRemoval is a request to remove a rule from a list.
+type RuleRemoval struct {
+	User     string `json:"user,omitempty"`
+	Group    string `json:"group,omitempty"`
+	Position int    `json:"position"`
+	Revision string `json:"revision,omitempty"`
+}
+
+// AccessQuestion asks whether a user may do something.
+type AccessQuestion struct {
+	// User is empty for an anonymous client.
+	User string `json:"user,omitempty"`
+	// Action is publish, subscribe or connect.
+	Action string `json:"action"`
+	Topic  string `json:"topic,omitempty"`
+	// Client is the Client Identifier. It defaults to the user's fixed one, or else to its name.
+	Client   string `json:"client,omitempty"`
+	QoS      int    `json:"qos,omitempty"`
+	Retain   bool   `json:"retain,omitempty"`
+	Address  string `json:"address,omitempty"`
+	Listener string `json:"listener,omitempty"`
+}
+
+// AccessAnswer is the answer to an AccessQuestion.
+type AccessAnswer struct {
+	Allowed bool `json:"allowed"`
+	// By is the place of the rule that decides, such as "group plant, rule 1". It is empty if none does.
+	By   string `json:"by,omitempty"`
+	Rule *Rule  `json:"rule,omitempty"`
+	// Reason explains the answer in words.
+	Reason string `json:"reason"`
+}
