@@ -82,9 +82,7 @@ func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardReq
 // applySlowdown passes the Slowdown of a node to the MQTT side, if that side can slow publishers.
 func (n *Links) applySlowdown(node string, s *shoalpb.Slowdown) {
 	if local := n.Local.Load(); local != nil {
-		if b, ok := (*local).(interface {
-			SlowFor(string, *shoalpb.Slowdown)
-		}); ok {
+		if b, ok := (*local).(outbound.FlowControlLocal); ok {
 			b.SlowFor(node, s)
 		}
 	}

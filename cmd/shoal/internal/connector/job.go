@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -185,7 +186,7 @@ func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open its session: %w", err)
 	}
-	s.conn = s.Link.(interface{ Conn() uint64 }).Conn()
+	s.conn = s.Link.(*link.Link).Conn()
 	return s, nil
 }
 
