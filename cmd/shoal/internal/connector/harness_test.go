@@ -10,10 +10,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/nodetest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -103,6 +104,8 @@ func (m *model) payloads() (list []string) {
 	return list
 }
 
+func TestMain(m *testing.M) { worldtest.Main(m) }
+
 // rig is a real node with one connector, named "c", that writes to a model.
 type rig struct {
 	t      *testing.T
@@ -132,18 +135,9 @@ func (x *lockedText) String() string {
 // startRig returns when the connector has subscribed. prepare may change the model and the definition before.
 func startRig(t *testing.T, prepare func(*rig, *Definition)) *rig {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a node")
-	}
-	t.Parallel()
 	r := &rig{t: t, target: &model{positions: map[uint64]uint64{}}}
 	var manager atomic.Pointer[Manager]
-	var err error
-	r.node, err = cluster.Open(cluster.Config{
-		NodeID: "a", DataDir: t.TempDir(), GossipAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", BootstrapExpect: 1, Shards: 1,
-		Answer: func(string, []byte) ([]byte, error) { return manager.Load().Answer() },
-	})
-	r.must(err)
+	r.node = nodetest.Open(t, worldtest.NewNetwork(1).Stack(nodetest.Host), func() ([]byte, error) { return manager.Load().Answer() })
 	d := r.definition(1, "t/#")
 	if prepare != nil {
 		prepare(r, &d)
@@ -154,11 +148,11 @@ func startRig(t *testing.T, prepare func(*rig, *Definition)) *rig {
 	tasks.Run(r.m.Run)
 	t.Cleanup(func() {
 		tasks.Wait()
-		if err := r.node.Close(context.Background()); err != nil || t.Failed() {
-			t.Errorf("close: %v; the log has\n%s", err, &r.log)
+		if t.Failed() {
+			t.Logf("the log has\n%s", &r.log)
 		}
 	})
-	r.eventually("the start", r.m.Starting)
+	nodetest.Eventually(r.t, "the start", r.m.Starting)
 	return r
 }
 
@@ -176,19 +170,6 @@ func (r *rig) must(err error) {
 	}
 }
 
-func (r *rig) eventually(what string, ok func() error) {
-	r.t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		err := ok()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			r.t.Fatalf("%s: %v", what, err)
-		}
-	}
-}
-
 // publish publishes messages one after the other.
 func (r *rig) publish(topic string, qos uint32, payloads ...string) {
 	r.t.Helper()
@@ -199,7 +180,7 @@ func (r *rig) publish(topic string, qos uint32, payloads ...string) {
 
 func (r *rig) awaitStatus(what string, is func(Status) bool) (s Status) {
 	r.t.Helper()
-	r.eventually(what, func() (err error) {
+	nodetest.Eventually(r.t, what, func() (err error) {
 		if s, err = r.m.Status(r.t.Context(), "c"); err == nil && !is(s) {
 			err = fmt.Errorf("the status is %+v", s)
 		}
@@ -219,7 +200,7 @@ func (r *rig) awaitRows(want ...string) {
 
 func (r *rig) awaitLog(text string) {
 	r.t.Helper()
-	r.eventually("the log", func() error {
+	nodetest.Eventually(r.t, "the log", func() error {
 		if !strings.Contains(r.log.String(), text) {
 			return errors.New("it lacks " + text)
 		}
