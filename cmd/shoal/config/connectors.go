@@ -1,6 +1,7 @@
 package config
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -10,10 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/bridge"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kafka"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres"
+	targetkeys "github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/webhook"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -21,43 +19,56 @@ import (
 
 // Connector writes the messages of some topics to another system. It has exactly one target.
 type Connector struct {
-	Name              string           `yaml:"name" doc:"its name in commands, metrics and the log; another name is another connector, with an empty queue"`
-	Topics            []string         `yaml:"topics,omitempty" doc:"the Topic Filters whose messages it writes; not for mqtt"`
-	MaxQueuedMessages int              `yaml:"max-queued-messages,omitempty" doc:"maximum messages that wait for the target; 2,000,000 if missing"`
-	MaxQueuedBytes    Size             `yaml:"max-queued-bytes,omitempty" doc:"maximum size of these messages; 2GiB, which is the most, if missing"`
-	QueueOverflow     string           `yaml:"queue-overflow,omitempty" doc:"what happens when the queue is full: drop-oldest, drop-new, reject or block; the node's queue-overflow if missing"`
-	Postgres          *postgres.Config `yaml:"postgres,omitempty" doc:"writes each message as a row of PostgreSQL"`
-	Kafka             *kafka.Config    `yaml:"kafka,omitempty" doc:"writes each message as a record of Kafka"`
-	HTTP              *webhook.Config  `yaml:"http,omitempty" doc:"posts the messages to an HTTP server or to InfluxDB"`
-	MQTT              *bridge.Config   `yaml:"mqtt,omitempty" doc:"exchanges messages with another MQTT broker"`
+	Name              string               `yaml:"name" doc:"its name in commands, metrics and the log; another name is another connector, with an empty queue"`
+	Topics            []string             `yaml:"topics,omitempty" doc:"the Topic Filters whose messages it writes; not for mqtt"`
+	MaxQueuedMessages int                  `yaml:"max-queued-messages,omitempty" doc:"maximum messages that wait for the target; 2,000,000 if missing"`
+	MaxQueuedBytes    Size                 `yaml:"max-queued-bytes,omitempty" doc:"maximum size of these messages; 2GiB, which is the most, if missing"`
+	QueueOverflow     string               `yaml:"queue-overflow,omitempty" doc:"what happens when the queue is full: drop-oldest, drop-new, reject or block; the node's queue-overflow if missing"`
+	Postgres          *targetkeys.Postgres `yaml:"postgres,omitempty" doc:"writes each message as a row of PostgreSQL"`
+	Kafka             *targetkeys.Kafka    `yaml:"kafka,omitempty" doc:"writes each message as a record of Kafka"`
+	HTTP              *webhook.Config      `yaml:"http,omitempty" doc:"posts the messages to an HTTP server or to InfluxDB"`
+	MQTT              *targetkeys.MQTT     `yaml:"mqtt,omitempty" doc:"exchanges messages with another MQTT broker"`
 }
 
-// Kind returns the part of the connector that knows its target, and the key that configures it. It reads no file and
-// does not connect.
-func (c *Connector) Kind() (key string, kind connector.Kind, err error) {
+// Kind checks the keys of the connector's target, and returns the key of their section. It reads no file and does not
+// connect. kind.Check does: for postgres, kafka and mqtt the program must import package config/drivers.
+func (c *Connector) Kind() (key string, kind targetkeys.Checker, err error) {
 	var keys []string
-	var t target.Target
+	kind = byDriver{*c}
 	if c.Postgres != nil {
 		keys = append(keys, "postgres")
-		t, err = postgres.New(*c.Postgres)
+		err = c.Postgres.Validate()
 	}
 	if c.Kafka != nil {
 		keys = append(keys, "kafka")
-		t, err = kafka.New(*c.Kafka)
+		err = c.Kafka.Validate()
 	}
 	if c.HTTP != nil {
 		keys = append(keys, "http")
-		t, err = webhook.New(*c.HTTP)
+		kind, err = webhook.New(*c.HTTP)
 	}
-	kind = connector.Writing{Target: t}
 	if c.MQTT != nil {
 		keys = append(keys, "mqtt")
-		kind, err = bridge.New(*c.MQTT)
+		_, err = c.MQTT.Parse()
 	}
 	if len(keys) != 1 {
 		return "", nil, errors.New("want exactly one target: postgres, kafka, http or mqtt")
 	}
 	return keys[0], kind, err
+}
+
+// byDriver checks a target whose driver this package does not import.
+type byDriver struct{ connector Connector }
+
+func (d byDriver) Check(ctx context.Context) error {
+	if targetkeys.Drivers == nil {
+		return errors.New("this program has no driver for the target: import github.com/shoalmq/shoal/cmd/shoal/config/drivers")
+	}
+	kind, err := targetkeys.Drivers(&d.connector)
+	if err != nil {
+		return err
+	}
+	return kind.Check(ctx)
 }
 
 // Filters returns the Topic Filters whose messages the connector queues.

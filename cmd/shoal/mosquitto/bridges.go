@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/bridge"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -18,7 +18,7 @@ import (
 type connection struct {
 	*setting
 	name      string
-	config    bridge.Config
+	config    section.MQTT
 	addresses []string
 	usesTLS   bool
 	// obstacle says why it cannot be converted, if it is not empty.
@@ -30,7 +30,7 @@ type connection struct {
 
 // addBridge begins a bridge.
 func addBridge(c *conversion, s *setting) error {
-	c.bridge = &connection{setting: s, config: bridge.Config{Version: "3.1.1"}, notifies: true}
+	c.bridge = &connection{setting: s, config: section.MQTT{Version: "3.1.1"}, notifies: true}
 	words, err := s.words()
 	if err != nil {
 		return err
@@ -161,7 +161,7 @@ func (b *connection) addTopic(s *setting) error {
 	if qos < 0 || direction != "out" && direction != "in" && direction != "both" {
 		return s.errorf("want a pattern, then out, in or both, then the QoS 0, 1 or 2")
 	}
-	rule := bridge.Rule{Topic: pattern, QoS: &qos, LocalPrefix: words[2], RemotePrefix: words[3]}
+	rule := section.Rule{Topic: pattern, QoS: &qos, LocalPrefix: words[2], RemotePrefix: words[3]}
 	if direction != "in" {
 		b.config.Out = append(b.config.Out, rule)
 	}
@@ -192,7 +192,7 @@ func (c *conversion) convertBridges() {
 				to.RemoteStateTopic = to.StateTopic
 			}
 		}
-		if _, err := bridge.New(*to); err != nil {
+		if _, err := to.Parse(); err != nil {
 			b.obstacle = cmp.Or(b.obstacle, obstacleOf(*to, err))
 		}
 		if b.obstacle != "" {
@@ -206,11 +206,11 @@ func (c *conversion) convertBridges() {
 	}
 }
 
-// obstacleOf explains why bridge.New has refused a bridge. Many files have try_private false, so that gets a remedy in
+// obstacleOf explains why Parse has refused a bridge. Many files have try_private false, so that gets a remedy in
 // Mosquitto's keys: the new file lacks the bridge, and has nothing to change.
-func obstacleOf(refused bridge.Config, why error) string {
+func obstacleOf(refused section.MQTT, why error) string {
 	refused.NoBridgeBit = false
-	if _, err := bridge.New(refused); err != nil {
+	if _, err := refused.Parse(); err != nil {
 		return why.Error()
 	}
 	return "with try_private false, the other broker would send back the messages of topics that go both ways. " +

@@ -30,11 +30,25 @@ type Dialer struct {
 	WebSocket bool
 	// Path is that of the WebSocket, with its query; /mqtt if it is empty.
 	Path string
+	// Via, if not nil, replaces the system's network.
+	Via Network
+}
+
+// Network opens connections in place of the system, for example in virtual time.
+type Network interface {
+	Dial(ctx context.Context, hostport string) (net.Conn, error)
+}
+
+func (d *Dialer) connect(ctx context.Context, server string) (net.Conn, error) {
+	if d.Via != nil {
+		return d.Via.Dial(ctx, server)
+	}
+	return new(net.Dialer).DialContext(ctx, d.Network, server)
 }
 
 // Dial opens a connection to a server. With Handshake, it serves callers that keep the session themselves.
 func (d *Dialer) Dial(ctx context.Context, server string) (net.Conn, error) {
-	nc, err := new(net.Dialer).DialContext(ctx, d.Network, server)
+	nc, err := d.connect(ctx, server)
 	if err != nil {
 		return nil, err
 	}

@@ -21,17 +21,31 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+// Config is the section mqtt of a connector.
+type Config = section.MQTT
+
 // bridge is a checked Config. It is immutable.
 type bridge struct {
 	config  Config
-	servers []*server
+	servers []*section.Server
 	version packet.Version
 	window  int
-	out, in routes
+	out, in section.Routes
+	network mqtt.Network // nil outside of tests
+}
+
+// New returns the bridge that c describes. It reads no file and does not connect.
+func New(c Config) (connector.Kind, error) {
+	p, err := c.Parse()
+	if err != nil {
+		return nil, err
+	}
+	return &bridge{config: c, servers: p.Servers, version: p.Version, window: p.Window, out: p.Out, in: p.In}, nil
 }
 
 // Run implements connector.Kind.
@@ -61,7 +75,7 @@ type relay struct {
 	// hasNewSession: its session there has begun since, so it knows nothing of what earlier owners have sent.
 	hasNewSession bool
 	// subscribedAt is the server whose session is known to have all subscriptions, if any.
-	subscribedAt *server
+	subscribedAt *section.Server
 	// releasedIDs counts the Packet Identifiers that setup has released.
 	releasedIDs int
 	warned      map[string]time.Time
@@ -94,7 +108,7 @@ func (r *relay) connect(ctx context.Context) (failures error) {
 }
 
 // resumeSession logs in with the bridge's persistent session.
-func (r *relay) resumeSession(ctx context.Context, to *server) (net.Conn, *packet.Connack, error) {
+func (r *relay) resumeSession(ctx context.Context, to *section.Server) (net.Conn, *packet.Connack, error) {
 	connect := packet.Connect{
 		ClientID: r.clientID, HasSessionExpiry: true, SessionExpiry: math.MaxUint32, ReceiveMaximum: receiveMaximum,
 		UserProperties: []packet.UserProperty{{Key: session.ClusterProperty, Value: "?"}},

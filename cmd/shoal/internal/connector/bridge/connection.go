@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
@@ -18,7 +19,7 @@ import (
 // the two directions.
 type connection struct {
 	*relay
-	server    *server
+	server    *section.Server
 	socket    *socket
 	connack   *packet.Connack
 	keepAlive time.Duration
@@ -54,7 +55,7 @@ type connection struct {
 }
 
 // newConnection takes over nc, on which the other broker has sent ack.
-func (r *relay) newConnection(ctx context.Context, to *server, nc net.Conn, ack *packet.Connack) (*connection, error) {
+func (r *relay) newConnection(ctx context.Context, to *section.Server, nc net.Conn, ack *packet.Connack) (*connection, error) {
 	c := &connection{relay: r, server: to, connack: ack, intake: r.newIntake(ack), inFlight: map[uint16]*entry{}, awaited: map[replyID]bool{}}
 	if err := c.planSetup(ctx); err != nil {
 		// A new session is ended, so that the next connection gets Session Present 0 too. Only MQTT 5 can do that.
@@ -148,9 +149,9 @@ var errClosed = errors.New("the connection has ended")
 func (c *connection) lost(err error) error {
 	switch {
 	case errors.As(err, new(*packet.Error)):
-		return fmt.Errorf("%s has sent an invalid packet: %w", c.server.addr, err)
+		return fmt.Errorf("%s has sent an invalid packet: %w", c.server.Addr, err)
 	case errors.Is(err, io.EOF):
-		return fmt.Errorf("%w: %s has closed it", errClosed, c.server.addr)
+		return fmt.Errorf("%w: %s has closed it", errClosed, c.server.Addr)
 	}
 	return fmt.Errorf("%w: %w", errClosed, err)
 }
@@ -180,7 +181,7 @@ func (c *connection) handle(ctx context.Context, p packet.Packet) error {
 	switch p := p.(type) {
 	case *packet.Publish:
 		if p.HasAlias {
-			return fmt.Errorf("%s uses a Topic Alias, which the bridge has not allowed", c.server.addr)
+			return fmt.Errorf("%s uses a Topic Alias, which the bridge has not allowed", c.server.Addr)
 		}
 		c.receive(incoming{p, nil})
 	case *unreadable:
@@ -203,9 +204,9 @@ func (c *connection) handle(ctx context.Context, p packet.Packet) error {
 			return c.finishSetup(ctx)
 		}
 	case *packet.Disconnect:
-		return target.WithQuote(fmt.Errorf("%s has ended the connection with %w", c.server.addr, &mqtt.Refusal{Code: p.Code}), p.ReasonString)
+		return target.WithQuote(fmt.Errorf("%s has ended the connection with %w", c.server.Addr, &mqtt.Refusal{Code: p.Code}), p.ReasonString)
 	default:
-		return fmt.Errorf("%s has sent a packet that a broker must not send: %T", c.server.addr, p)
+		return fmt.Errorf("%s has sent a packet that a broker must not send: %T", c.server.Addr, p)
 	}
 	return nil
 }

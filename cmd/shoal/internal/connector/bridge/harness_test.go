@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
-	"runtime/pprof"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -16,39 +14,30 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/nodetest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-const patience = time.Minute
+const (
+	patience  = time.Minute
+	otherHost = nodetest.Host + 1
+)
 
-// TestMain fails if a goroutine of a bridge outlives its node.
-func TestMain(m *testing.M) {
-	code := m.Run()
-	for end := time.Now().Add(patience); code == 0; time.Sleep(10 * time.Millisecond) {
-		var stacks strings.Builder
-		pprof.Lookup("goroutine").WriteTo(&stacks, 1)
-		if !strings.Contains(stacks.String(), "bridge.(*") && !strings.Contains(stacks.String(), "websocket.") {
-			break
-		}
-		if time.Now().After(end) {
-			fmt.Println("goroutines are left:\n" + stacks.String())
-			code = 1
-		}
-	}
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
 // rig is a real node with the bridge "b". Another connector passes the messages below local/ to the test.
 type rig struct {
-	t        *testing.T
-	node     *cluster.Node
-	manager  *connector.Manager
-	listener *net.TCPListener // of the other broker, which the test plays
-	local    recorder
-	version  packet.Version
+	t         *testing.T
+	node      *cluster.Node
+	manager   *connector.Manager
+	near, far *worldtest.Stack
+	listener  net.Listener // of the other broker, which the test plays
+	local     recorder
+	version   packet.Version
 }
 
 // recorder is a target.
@@ -67,20 +56,13 @@ func (r recorder) Write(_ context.Context, batch []target.Message) error {
 
 func startRig(t *testing.T) *rig {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts a node")
-	}
-	t.Parallel()
-	r := &rig{t: t, local: make(recorder, 1000)}
+	network := worldtest.NewNetwork(1)
+	r := &rig{t: t, near: network.Stack(nodetest.Host), far: network.Stack(otherHost), local: make(recorder, 1000)}
 	var manager atomic.Pointer[connector.Manager]
 	var err error
-	r.listener, err = net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	r.listener, err = r.far.Listen(":0")
 	targettest.Must(t, err)
-	r.node, err = cluster.Open(cluster.Config{
-		NodeID: "a", DataDir: t.TempDir(), GossipAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", BootstrapExpect: 1, Shards: 1,
-		Answer: func(string, []byte) ([]byte, error) { return manager.Load().Answer() },
-	})
-	targettest.Must(t, err)
+	r.node = nodetest.Open(t, r.near, func() ([]byte, error) { return manager.Load().Answer() })
 	r.manager = connector.New(r.node, slog.New(slog.NewTextHandler(t.Output(), nil)), nil)
 	manager.Store(r.manager)
 	tasks := task.NewSet(context.Background())
@@ -88,10 +70,18 @@ func startRig(t *testing.T) *rig {
 	t.Cleanup(func() {
 		tasks.Wait()
 		r.listener.Close()
-		targettest.Must(t, r.node.Close(context.Background()))
 	})
-	r.eventually("the start", r.node.Ready)
+	nodetest.Eventually(r.t, "the start", r.node.Ready)
 	return r
+}
+
+func (r *rig) newBridge(c Config) *bridge {
+	r.t.Helper()
+	kind, err := New(c)
+	targettest.Must(r.t, err)
+	b := kind.(*bridge)
+	b.network = r.near
+	return b
 }
 
 // define starts the bridge, or starts it anew if hash differs. Without a URL it connects to the test.
@@ -100,31 +90,19 @@ func (r *rig) define(hash uint64, c Config) {
 	if c.URL == "" {
 		c.URL = "mqtt://" + r.listener.Addr().String()
 	}
-	kind, err := New(c)
-	targettest.Must(r.t, err)
-	r.version = kind.(*bridge).version
+	kind := r.newBridge(c)
+	r.version = kind.version
 	queue := &shoalpb.QueueLimits{Messages: 10000, Bytes: 1 << 30}
 	r.manager.Define([]connector.Definition{
 		{Name: "b", Topics: c.Filters(), Queue: queue, Bridge: true, Hash: hash, KindName: "mqtt", Kind: kind},
 		{Name: "recorder", Topics: []string{"local/#"}, Queue: queue, Hash: 1, KindName: "test", Kind: connector.Writing{Target: r.local}},
 	})
-	r.eventually("the subscriptions", r.manager.Starting)
-}
-
-func (r *rig) eventually(what string, ok func() error) {
-	r.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
-		if err := ok(); err == nil {
-			return
-		} else if time.Now().After(end) {
-			r.t.Fatalf("%s: %v", what, err)
-		}
-	}
+	nodetest.Eventually(r.t, "the subscriptions", r.manager.Starting)
 }
 
 func (r *rig) awaitStatus(what string, is func(connector.Status) bool) {
 	r.t.Helper()
-	r.eventually(what, func() error {
+	nodetest.Eventually(r.t, what, func() error {
 		s, err := r.manager.Status(r.t.Context(), "b")
 		if err == nil && !is(s) {
 			err = fmt.Errorf("the status is %+v", s)
@@ -136,7 +114,7 @@ func (r *rig) awaitStatus(what string, is func(connector.Status) bool) {
 // expectSetAside waits until the messages that are set aside are these, in the form "topic: part of the reason".
 func (r *rig) expectSetAside(want ...string) (list []connector.SetAsideMessage) {
 	r.t.Helper()
-	r.eventually("the messages that are set aside", func() error {
+	nodetest.Eventually(r.t, "the messages that are set aside", func() error {
 		page, err := r.manager.SetAside(r.t.Context(), "b", "", 100)
 		if list = page.Items; err != nil || len(list) != len(want) {
 			return fmt.Errorf("%.999s, %v", fmt.Sprint(list), err)
@@ -186,7 +164,7 @@ type peer struct {
 // listen accepts the bridge's next connection, and reads its CONNECT.
 func (r *rig) listen() *peer {
 	r.t.Helper()
-	r.listener.SetDeadline(time.Now().Add(patience))
+	defer time.AfterFunc(patience, func() { r.listener.Close() }).Stop()
 	nc, err := r.listener.Accept()
 	targettest.Must(r.t, err)
 	r.t.Cleanup(func() { nc.Close() })

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -93,11 +94,11 @@ func (c *connection) handlePublish(p *packet.Publish, whyUnreadable error) {
 // makeLocal changes a message of the other broker into one of this cluster, unless it returns an error. That broker may
 // send any topic, so the rules are checked here too.
 func (c *connection) makeLocal(m *shoalpb.Message) error {
-	name, _, err := c.in.translate(m.Topic)
+	name, _, err := c.in.Translate(m.Topic)
 	if err != nil {
 		return err
 	}
-	if isReserved(name) {
+	if section.IsReserved(name) {
 		return errors.New("only the server publishes below $SYS and $share")
 	}
 	properties, err := addHop(m, place{c.otherBroker, m.Topic}, place{c.session.Source.Cluster, name})

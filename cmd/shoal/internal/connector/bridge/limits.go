@@ -3,11 +3,6 @@ package bridge
 import "time"
 
 const (
-	// defaultWindowV3 is what Mosquitto accepts at once. In MQTT 3 a broker cannot announce its limit.
-	defaultWindowV3 = 20
-	defaultWindow   = 1024
-	// maxWindow is below the window of a connector's session.
-	maxWindow = 4096
 
 	// receiveMaximum and maxUncommittedBytes bound the received messages that the cluster does not have yet.
 	receiveMaximum      = 256

@@ -11,15 +11,9 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
-
-// server is one address of the other broker. It is immutable.
-type server struct {
-	addr    string // host:port
-	dialer  mqtt.Dialer
-	usesTLS bool
-}
 
 // Check implements connector.Kind. It tries each address.
 func (b *bridge) Check(ctx context.Context) (err error) {
@@ -30,7 +24,7 @@ func (b *bridge) Check(ctx context.Context) (err error) {
 }
 
 // checkServer uses another Client Identifier, or it would take over the running bridge's session.
-func (b *bridge) checkServer(ctx context.Context, s *server) error {
+func (b *bridge) checkServer(ctx context.Context, s *section.Server) error {
 	connect := packet.Connect{ClientID: "shoalcheck" + rand.Text()[:12], CleanStart: true}
 	nc, _, err := b.login(ctx, s, connect, func() error { return nil })
 	if refusal := (*mqtt.Refusal)(nil); errors.As(err, &refusal) && refusal.Code == packet.CodeClientIdentifierNotValid {
@@ -58,8 +52,8 @@ func (b *bridge) disconnect(nc net.Conn, p *packet.Disconnect) {
 }
 
 // login completes connect, and opens a connection with it. It calls mayConnect just before it sends CONNECT.
-func (b *bridge) login(parent context.Context, s *server, connect packet.Connect, mayConnect func() error) (net.Conn, *packet.Connack, error) {
-	c, dialer := &b.config, s.dialer
+func (b *bridge) login(parent context.Context, s *section.Server, connect packet.Connect, mayConnect func() error) (net.Conn, *packet.Connack, error) {
+	c, dialer := &b.config, mqtt.Dialer{Network: "tcp", WebSocket: s.WebSocket, Path: s.Path, Via: b.network}
 	connect.Version, connect.Bridge, connect.RequestProblemInfo = b.version, !c.NoBridgeBit, true
 	connect.KeepAlive = uint16(cmp.Or(c.KeepAliveSeconds, defaultKeepAliveSeconds))
 	connect.HasUsername, connect.Username = c.Username != "", c.Username
@@ -74,7 +68,7 @@ func (b *bridge) login(parent context.Context, s *server, connect packet.Connect
 		connect.HasPassword, connect.Password = true, []byte(password)
 	}
 	var err error
-	if s.usesTLS {
+	if s.UsesTLS {
 		if dialer.TLS, err = c.TLS.Load(); err != nil {
 			return nil, nil, err
 		}
@@ -84,9 +78,9 @@ func (b *bridge) login(parent context.Context, s *server, connect packet.Connect
 	}
 	ctx, cancel := context.WithTimeoutCause(parent, connectTimeout, fmt.Errorf("no answer within %v", connectTimeout))
 	defer cancel()
-	nc, err := dialer.Dial(ctx, s.addr)
+	nc, err := dialer.Dial(ctx, s.Addr)
 	if err != nil {
-		return nil, nil, fmt.Errorf("connect to %s: %w", s.addr, err)
+		return nil, nil, fmt.Errorf("connect to %s: %w", s.Addr, err)
 	}
 	undo := context.AfterFunc(ctx, func() { nc.Close() })
 	var ack *packet.Connack
@@ -98,7 +92,7 @@ func (b *bridge) login(parent context.Context, s *server, connect packet.Connect
 	}
 	if err != nil {
 		nc.Close()
-		return nil, nil, fmt.Errorf("connect to %s: %w%s", s.addr, err, b.hintFor(err))
+		return nil, nil, fmt.Errorf("connect to %s: %w%s", s.Addr, err, b.hintFor(err))
 	}
 	return nc, ack, nil
 }

@@ -120,7 +120,7 @@ func (c *connection) spendRate() time.Duration {
 // sendMessage sends the PUBLISH of an entry, unless it has expired, has been here before, or cannot be sent.
 func (c *connection) sendMessage(e *entry) {
 	m := e.Message
-	name, qos, err := c.out.translate(m.Topic)
+	name, qos, err := c.out.Translate(m.Topic)
 	if err != nil {
 		c.reject(e, err.Error())
 		return

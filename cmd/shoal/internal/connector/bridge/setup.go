@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
@@ -15,7 +16,7 @@ import (
 // limit the filters of a packet, and then sends PINGREQ. The connection is ready after the answer. So a message is not
 // blamed if the connection ends for another reason, and SUBSCRIBE never shares a Packet Identifier with one.
 type setup struct {
-	toSubscribe   routes
+	toSubscribe   section.Routes
 	toUnsubscribe []string // the filters of rules that are gone
 	// mustRelease: the other broker may wait for the PUBRELs of another incarnation. It would take new messages for
 	// repeats of these, or have no room for them. Nobody knows their Packet Identifiers, so all are released.
@@ -40,15 +41,15 @@ func (c *connection) planSetup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s, wanted := &c.setup, c.in.subscriptions()
+	s, wanted := &c.setup, c.in.Subscriptions()
 	s.notedFilters, s.notedIncarnation = state.RemoteFilters, state.RemoteIncarnation
-	s.toUnsubscribe = slices.DeleteFunc(slices.Clone(s.notedFilters), func(f string) bool { return slices.Contains(wanted.filters(), f) })
+	s.toUnsubscribe = slices.DeleteFunc(slices.Clone(s.notedFilters), func(f string) bool { return slices.Contains(wanted.Filters(), f) })
 	if c.subscribedAt != c.server { // a new owner cannot know how far the former one came
 		s.toSubscribe = wanted
 	}
 	s.mustRelease = s.notedIncarnation != state.Incarnation && !c.connack.HasMaximumQoS &&
-		slices.ContainsFunc(c.out, func(r route) bool { return r.qos == packet.QoS2 })
-	return c.noteRemote(ctx, append(wanted.filters(), s.toUnsubscribe...), s.notedIncarnation)
+		slices.ContainsFunc(c.out, func(r section.Route) bool { return r.QoS == packet.QoS2 })
+	return c.noteRemote(ctx, append(wanted.Filters(), s.toUnsubscribe...), s.notedIncarnation)
 }
 
 // noteRemote commits what the session at the other broker has, if that has changed.
@@ -77,7 +78,7 @@ func (c *connection) continueSetup() {
 	case len(s.toSubscribe) > 0: // first, so that a topic of an old and a new rule has no gap
 		r := s.toSubscribe[0]
 		c.send(&packet.Subscribe{PacketID: id, Subscriptions: []packet.Subscription{
-			{Filter: r.filter, QoS: r.qos, NoLocal: true, RetainAsPublished: true, RetainHandling: 1},
+			{Filter: r.Filter, QoS: r.QoS, NoLocal: true, RetainAsPublished: true, RetainHandling: 1},
 		}})
 	case len(s.toUnsubscribe) > 0:
 		c.send(&packet.Unsubscribe{PacketID: id, Filters: s.toUnsubscribe[:1]})
@@ -98,14 +99,14 @@ func (c *connection) handleSetupPubcomp() {
 func (c *connection) handleSuback(p *packet.Suback) error {
 	s := &c.setup
 	if len(s.toSubscribe) == 0 || len(p.Codes) != 1 {
-		return fmt.Errorf("%s has sent a SUBACK that answers nothing", c.server.addr)
+		return fmt.Errorf("%s has sent a SUBACK that answers nothing", c.server.Addr)
 	}
 	r, code := s.toSubscribe[0], p.Codes[0]
 	if code.Failed() {
-		return fmt.Errorf("subscribe to %q: refused with %w", r.filter, &mqtt.Refusal{Code: code, Reason: p.ReasonString})
+		return fmt.Errorf("subscribe to %q: refused with %w", r.Filter, &mqtt.Refusal{Code: code, Reason: p.ReasonString})
 	}
-	if packet.QoS(code) < r.qos {
-		c.warn("the other broker of a bridge grants a lower QoS than a rule asks for", "topic", r.filter, "qos", int(code))
+	if packet.QoS(code) < r.QoS {
+		c.warn("the other broker of a bridge grants a lower QoS than a rule asks for", "topic", r.Filter, "qos", int(code))
 	}
 	s.toSubscribe = s.toSubscribe[1:]
 	c.continueSetup()
@@ -115,7 +116,7 @@ func (c *connection) handleSuback(p *packet.Suback) error {
 func (c *connection) handleUnsuback(p *packet.Unsuback) error {
 	s := &c.setup
 	if len(s.toUnsubscribe) == 0 {
-		return fmt.Errorf("%s has sent an UNSUBACK that answers nothing", c.server.addr)
+		return fmt.Errorf("%s has sent an UNSUBACK that answers nothing", c.server.Addr)
 	}
 	if slices.ContainsFunc(p.Codes, packet.Code.Failed) {
 		c.warn("the other broker of a bridge refuses to end the subscription of a former rule", "topic", s.toUnsubscribe[0],
@@ -132,7 +133,7 @@ func (c *connection) finishSetup(ctx context.Context) error {
 	if c.setup.mustRelease {
 		incarnation = c.session.Source.Incarnation
 	}
-	if err := c.noteRemote(ctx, c.in.subscriptions().filters(), incarnation); err != nil {
+	if err := c.noteRemote(ctx, c.in.Subscriptions().Filters(), incarnation); err != nil {
 		return err
 	}
 	c.isReady, c.subscribedAt = true, c.server

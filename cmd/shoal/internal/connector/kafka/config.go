@@ -1,12 +1,7 @@
 package kafka
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"net"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,30 +10,20 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // Config is the section kafka of a connector.
-type Config struct {
-	Brokers       []string       `yaml:"brokers" doc:"host:port of one or more brokers"`
-	Topic         string         `yaml:"topic" doc:"Kafka topic; it may have fields of the message, as in plant-${topic.2}"`
-	RecordKey     string         `yaml:"record-key,omitempty" doc:"field of the message that becomes the key, such as client or topic.3; the MQTT topic if missing"`
-	Compression   string         `yaml:"compression,omitempty" doc:"snappy (the default), lz4, zstd, gzip or none"`
-	AtLeastOnce   bool           `yaml:"at-least-once,omitempty" doc:"write without transactions, for services that have none; messages may then be repeated"`
-	PositionTopic string         `yaml:"position-topic,omitempty" doc:"compacted topic that records how far the connector has written; shoal-positions if missing"`
-	SASL          string         `yaml:"sasl,omitempty" doc:"plain, scram-sha-256 or scram-sha-512; no login if missing"`
-	Username      string         `yaml:"username,omitempty" doc:"user name for sasl"`
-	PasswordFile  string         `yaml:"password-file,omitempty" doc:"file with the password for sasl"`
-	UseTLS        bool           `yaml:"tls,omitempty" doc:"connect with TLS; ca and cert also turn it on"`
-	TLS           credential.TLS `yaml:",inline"`
-}
+type Config = section.Kafka
 
-// Validate checks the keys. It reads no file and does not connect.
-func (c Config) Validate() error {
-	_, err := New(c)
-	return err
+// New returns the target that c describes. It reads no file and does not connect.
+func New(c Config) (target.Target, error) {
+	parsed, err := c.Parse()
+	if err != nil {
+		return nil, err
+	}
+	return &cluster{*parsed}, nil
 }
 
 var codecs = map[string]kgo.CompressionCodec{
@@ -46,85 +31,8 @@ var codecs = map[string]kgo.CompressionCodec{
 	"gzip": kgo.GzipCompression(), "none": kgo.NoCompression(),
 }
 
-// New returns the target that c describes. It reads no file and does not connect.
-func New(c Config) (target.Target, error) {
-	if err := checkBrokers(c.Brokers); err != nil {
-		return nil, fmt.Errorf("brokers: %w", err)
-	}
-	if c.TLS.Key != "" && c.TLS.Cert == "" {
-		return nil, errors.New("key: is the private key of cert; set cert too, or write record-key for the key of the records")
-	}
-	if err := c.TLS.Validate(); err != nil {
-		return nil, err
-	}
-	var err error
-	if c.Compression, err = value.Word(cmp.Or(c.Compression, "snappy"), "snappy", "lz4", "zstd", "gzip", "none"); err != nil {
-		return nil, fmt.Errorf("compression: %w", err)
-	}
-	if c.SASL != "" || c.Username != "" || c.PasswordFile != "" {
-		if c.SASL, err = value.Word(c.SASL, "plain", "scram-sha-256", "scram-sha-512"); err != nil {
-			return nil, fmt.Errorf("sasl: %w", err)
-		}
-		if c.Username == "" || c.PasswordFile == "" {
-			return nil, errors.New("sasl: set username and password-file too")
-		}
-	}
-	c.PositionTopic = cmp.Or(c.PositionTopic, "shoal-positions")
-	if err := checkTopicName(c.PositionTopic); err != nil {
-		return nil, fmt.Errorf("position-topic: %w", err)
-	}
-	k := &cluster{config: c}
-	if c.Topic == "" {
-		return nil, errors.New("topic: is missing; want the name of a Kafka topic")
-	}
-	if k.topic, err = field.ParseTemplate(c.Topic); err == nil {
-		err = k.checkDataTopic(k.topic.Sample())
-	}
-	if err != nil {
-		return nil, fmt.Errorf("topic: %w", err)
-	}
-	if k.key, err = field.Parse(cmp.Or(c.RecordKey, "topic")); err != nil {
-		return nil, fmt.Errorf("record-key: %w", err)
-	}
-	return k, nil
-}
-
-func checkBrokers(brokers []string) error {
-	if len(brokers) == 0 {
-		return errors.New("is missing; want addresses such as kafka:9092")
-	}
-	for _, broker := range brokers {
-		if strings.ContainsAny(broker, "/@") { // not quoted, because it may have a password
-			return errors.New("want host:port, without a scheme or a user; see the keys tls and sasl")
-		}
-		host, port, err := net.SplitHostPort(broker)
-		if n, _ := strconv.ParseUint(port, 10, 16); err != nil || host == "" || n == 0 {
-			return fmt.Errorf("%s: want host:port, such as kafka:9092", value.Quoted(broker))
-		}
-	}
-	return nil
-}
-
-func checkTopicName(name string) error {
-	isIllegal := func(r rune) bool {
-		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '.' || r == '_' || r == '-')
-	}
-	if name == "" || name == "." || name == ".." || len(name) > 249 || strings.ContainsFunc(name, isIllegal) {
-		return fmt.Errorf("%.300q is not the name of a Kafka topic; want up to 249 letters, digits, dots, hyphens and underscores", name)
-	}
-	return nil
-}
-
-// checkDataTopic also keeps publishers from writing positions, and into Kafka's own topics.
-func (k *cluster) checkDataTopic(name string) error {
-	if name == k.config.PositionTopic || strings.HasPrefix(name, "__") {
-		return fmt.Errorf("%.300q is reserved; want another name", name)
-	}
-	return checkTopicName(name)
-}
-
 // clientOptions reads the files with the password and the certificates.
-func (c *Config) clientOptions() ([]kgo.Opt, error) {
+func clientOptions(c *Config) ([]kgo.Opt, error) {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(c.Brokers...),
 		kgo.ClientID("shoal"),
@@ -146,12 +54,12 @@ func (c *Config) clientOptions() ([]kgo.Opt, error) {
 		if err != nil {
 			return nil, fmt.Errorf("password-file: %w", err)
 		}
-		options = append(options, kgo.SASL(c.mechanism(password)))
+		options = append(options, kgo.SASL(mechanism(c, password)))
 	}
 	return options, nil
 }
 
-func (c *Config) mechanism(password string) sasl.Mechanism {
+func mechanism(c *Config, password string) sasl.Mechanism {
 	switch c.SASL {
 	case "scram-sha-256":
 		return scram.Auth{User: c.Username, Pass: password}.AsSha256Mechanism()

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -32,15 +32,11 @@ const (
 )
 
 // cluster is the target. It is immutable.
-type cluster struct {
-	config Config // with the defaults filled in
-	topic  field.Template
-	key    field.Field
-}
+type cluster struct{ section.ParsedKafka }
 
 // connect returns a client that has reached a broker and logged in.
 func (k *cluster) connect(ctx context.Context, more ...kgo.Opt) (*kgo.Client, error) {
-	options, err := k.config.clientOptions()
+	options, err := clientOptions(&k.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +49,7 @@ func (k *cluster) connect(ctx context.Context, more ...kgo.Opt) (*kgo.Client, er
 		if errors.Is(err, io.EOF) && !errors.Is(err, kerr.SaslAuthenticationFailed) {
 			err = fmt.Errorf("the broker closed the connection; check tls, sasl, username and password-file: %w", err)
 		}
-		return nil, fmt.Errorf("connect to Kafka at %s: %w", strings.Join(k.config.Brokers, ", "), err)
+		return nil, fmt.Errorf("connect to Kafka at %s: %w", strings.Join(k.Config.Brokers, ", "), err)
 	}
 	return client, nil
 }
@@ -67,8 +63,8 @@ func (k *cluster) Check(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	if k.topic.IsConstant() {
-		err := checkTopic(ctx, client, k.config.Topic)
+	if k.Topic.IsConstant() {
+		err := checkTopic(ctx, client, k.Config.Topic)
 		if errors.Is(err, errNoTopic) && autoCreation(ctx, client) == "true" {
 			err = nil
 		}
@@ -76,10 +72,10 @@ func (k *cluster) Check(ctx context.Context) error {
 			return err
 		}
 	}
-	if k.config.AtLeastOnce {
+	if k.Config.AtLeastOnce {
 		return nil
 	}
-	return preparePositionTopic(ctx, client, k.config.PositionTopic, true)
+	return preparePositionTopic(ctx, client, k.Config.PositionTopic, true)
 }
 
 // Open implements target.Target.

@@ -24,7 +24,7 @@ func positionKey(from target.Source) string {
 }
 
 func (k *cluster) positionRecord(from target.Source, seq uint64) *kgo.Record {
-	return &kgo.Record{Topic: k.config.PositionTopic, Key: []byte(positionKey(from)), Value: strconv.AppendUint(nil, seq, 10)}
+	return &kgo.Record{Topic: k.Config.PositionTopic, Key: []byte(positionKey(from)), Value: strconv.AppendUint(nil, seq, 10)}
 }
 
 // takeOver fences the former writer, and returns the position that it has left.
@@ -33,13 +33,13 @@ func (k *cluster) positionRecord(from target.Source, seq uint64) *kgo.Record {
 // could miss the position: another connector's open transaction hides all that follows it, and a
 // deposed leader reports an old end.
 func (k *cluster) takeOver(ctx context.Context, p *producer, from target.Source) (uint64, error) {
-	if err := preparePositionTopic(ctx, p.client, k.config.PositionTopic, false); err != nil {
+	if err := preparePositionTopic(ctx, p.client, k.Config.PositionTopic, false); err != nil {
 		return 0, err
 	}
 	if err := p.fence(ctx, from); err != nil {
 		return 0, err
 	}
-	marker := &kgo.Record{Topic: k.config.PositionTopic, Key: []byte(from.Cluster + "/" + from.Connector), Value: []byte("opened")}
+	marker := &kgo.Record{Topic: k.Config.PositionTopic, Key: []byte(from.Cluster + "/" + from.Connector), Value: []byte("opened")}
 	if err := p.commit(ctx, marker); err != nil {
 		return 0, err
 	}
@@ -49,7 +49,7 @@ func (k *cluster) takeOver(ctx context.Context, p *producer, from target.Source)
 		position, err = k.readPosition(ctx, from, 0, marker.Offset)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("read the position in topic %q: %w", k.config.PositionTopic, err)
+		return 0, fmt.Errorf("read the position in topic %q: %w", k.Config.PositionTopic, err)
 	}
 	return position, nil
 }
@@ -57,7 +57,7 @@ func (k *cluster) takeOver(ctx context.Context, p *producer, from target.Source)
 // readPosition returns the last committed position between two offsets, or 0.
 func (k *cluster) readPosition(ctx context.Context, from target.Source, start, end int64) (position uint64, err error) {
 	client, err := k.connect(ctx,
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{k.config.PositionTopic: {0: kgo.NewOffset().At(start)}}),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{k.Config.PositionTopic: {0: kgo.NewOffset().At(start)}}),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.FetchMaxWait(fetchWait),

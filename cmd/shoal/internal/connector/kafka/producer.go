@@ -37,12 +37,12 @@ func transactionalID(from target.Source) string {
 
 func (k *cluster) newProducer(ctx context.Context, from target.Source) (*producer, error) {
 	options := []kgo.Opt{
-		kgo.RecordPartitioner(partitioner{k.config.PositionTopic}),
-		kgo.ProducerBatchCompression(codecs[k.config.Compression], kgo.NoCompression()),
+		kgo.RecordPartitioner(partitioner{k.Config.PositionTopic}),
+		kgo.ProducerBatchCompression(codecs[k.Config.Compression], kgo.NoCompression()),
 		kgo.ProducerBatchMaxBytes(maxRecordBytes),
 		kgo.RecordRetries(recordRetries),
 	}
-	if k.config.AtLeastOnce {
+	if k.Config.AtLeastOnce {
 		// Some services have no idempotence either. One request at a time keeps the order without it.
 		options = append(options, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(1))
 	} else {
@@ -52,7 +52,7 @@ func (k *cluster) newProducer(ctx context.Context, from target.Source) (*produce
 	if err != nil {
 		return nil, err
 	}
-	return &producer{client: client, close: sync.OnceFunc(client.Close), isTransactional: !k.config.AtLeastOnce}, nil
+	return &producer{client: client, close: sync.OnceFunc(client.Close), isTransactional: !k.Config.AtLeastOnce}, nil
 }
 
 // fence makes Kafka end the transaction of any former producer, and refuse all that it still sends.

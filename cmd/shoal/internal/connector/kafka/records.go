@@ -30,15 +30,15 @@ func (e *entry) size() int {
 // newEntry fails if the message lacks what its topic or key needs.
 func (k *cluster) newEntry(from target.Source, m *target.Message) (entry, error) {
 	reader := field.NewReader(from, m)
-	topic, err := k.topic.Expand(&reader)
-	if err == nil && !k.topic.IsConstant() {
+	topic, err := k.Topic.Expand(&reader)
+	if err == nil && !k.Topic.IsConstant() {
 		topic = strings.ReplaceAll(topic, "/", ".")
-		err = k.checkDataTopic(topic)
+		err = k.CheckDataTopic(topic)
 	}
 	if err != nil {
 		return entry{}, fmt.Errorf("topic: %w", err)
 	}
-	key, err := reader.Require(k.key)
+	key, err := reader.Require(k.Key)
 	if err != nil {
 		return entry{}, fmt.Errorf("record-key: %w", err)
 	}

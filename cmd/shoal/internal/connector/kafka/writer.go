@@ -38,7 +38,7 @@ type writer struct {
 
 // Position implements target.Writer.
 func (w *writer) Position() (uint64, bool) {
-	if w.cluster.config.AtLeastOnce {
+	if w.cluster.Config.AtLeastOnce {
 		return 0, false
 	}
 	return w.askedPosition, true
@@ -62,10 +62,10 @@ func (w *writer) reconnect(ctx context.Context) error {
 		return err
 	}
 	w.producer = p
-	if k.topic.IsConstant() {
+	if k.Topic.IsConstant() {
 		var problems map[string]error
-		problems, err = prepareTopics(ctx, p.client, []string{k.config.Topic}, nil)
-		err = cmp.Or(err, problems[k.config.Topic])
+		problems, err = prepareTopics(ctx, p.client, []string{k.Config.Topic}, nil)
+		err = cmp.Or(err, problems[k.Config.Topic])
 	}
 	if err == nil && p.isTransactional {
 		var position uint64
@@ -110,7 +110,7 @@ func (w *writer) prepare(ctx context.Context, batch []target.Message) (entries [
 			rejected = append(rejected, target.Rejection{Seq: batch[i].Seq, Reason: err.Error()})
 			continue
 		}
-		if !w.cluster.topic.IsConstant() && !w.isWritable[e.record.Topic] {
+		if !w.cluster.Topic.IsConstant() && !w.isWritable[e.record.Topic] {
 			newTopics[e.record.Topic] = true
 		}
 		entries = append(entries, e)
@@ -155,7 +155,7 @@ func (w *writer) send(ctx context.Context, entries []entry) (target.Rejections, 
 		if err == nil {
 			continue
 		}
-		if answer, ok := errors.AsType[*produceError](err); !ok || !isRefusal(err) || answer.topic == w.cluster.config.PositionTopic {
+		if answer, ok := errors.AsType[*produceError](err); !ok || !isRefusal(err) || answer.topic == w.cluster.Config.PositionTopic {
 			return nil, err
 		}
 		if n == 1 {

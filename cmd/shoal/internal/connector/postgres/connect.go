@@ -13,41 +13,14 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 )
 
-var (
-	errURLForm = errors.New("want postgres://user:password@host:5432/database; in the password, write @ / ? # % as %40 %2F %3F %23 %25, or use password-file")
-
-	// urlForm allows one @, and only before the host. Otherwise a part of a password could be taken for
-	// the host or the database, and appear in errors.
-	urlForm     = regexp.MustCompile(`^postgres(ql)?://([^@/?]*@)?[^@]*$`)
-	keywordForm = regexp.MustCompile(`^[a-z_]+\s*=`)
-	hasPassword = regexp.MustCompile(`://[^@/]*:[^@]*@|password\s*=`)
-
-	// attemptPrefix is where pgconn repeats the address in an error.
-	attemptPrefix = regexp.MustCompile(`(?m)^\S+ \(\S+\): (dial error: )?`)
-)
-
-// checkURL returns a URL or a list of libpq's keywords as pgconn wants it.
-func checkURL(url string) (string, error) {
-	url = strings.TrimPrefix(url, "jdbc:")
-	if !urlForm.MatchString(url) && !keywordForm.MatchString(url) {
-		return "", errURLForm
-	}
-	return url, nil
-}
-
-// checkPublicURL checks a URL that stands in the configuration, which the API shows.
-func checkPublicURL(url string) error {
-	if hasPassword.MatchString(url) {
-		return errors.New("has a password; put it into password-file, or the whole URL into url-file")
-	}
-	_, err := checkURL(url)
-	return err
-}
+// attemptPrefix is where pgconn repeats the address in an error.
+var attemptPrefix = regexp.MustCompile(`(?m)^\S+ \(\S+\): (dial error: )?`)
 
 func parseURL(url string) (*pgconn.Config, error) {
-	url, err := checkURL(url)
+	url, err := section.PostgresURL(url)
 	if err != nil {
 		return nil, err
 	}
@@ -58,11 +31,11 @@ func parseURL(url string) (*pgconn.Config, error) {
 	case strings.Contains(err.Error(), "`: failed to configure TLS"), strings.Contains(err.Error(), "`: failed to read service"):
 		return nil, errors.Unwrap(err)
 	}
-	return nil, errURLForm
+	return nil, section.ErrPostgresURL
 }
 
 // settings reads the files with the URL, the password and the certificates.
-func (c *Config) settings() (*pgconn.Config, error) {
+func settings(c *Config) (*pgconn.Config, error) {
 	url, origin := c.URL, "url"
 	if c.URLFile != "" {
 		var err error
@@ -115,8 +88,8 @@ func requireTLS(config *pgconn.Config, files credential.TLS) error {
 	return nil
 }
 
-func (c *Config) connect(ctx context.Context) (*pgconn.PgConn, error) {
-	config, err := c.settings()
+func connect(ctx context.Context, c *Config) (*pgconn.PgConn, error) {
+	config, err := settings(c)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 )
 
 // encoding says how a value is written for the type of a column.
@@ -55,14 +56,14 @@ func named(name, from string) field.Named {
 
 // layout is how messages become rows of the table as it is now.
 type layout struct {
-	table   tableName
+	table   section.TableName
 	columns []column
 	// canCopy is false for views, and for tables with rules or row-level security.
 	canCopy bool
 }
 
 // describe returns the query for newLayout. It returns no rows if the table does not exist.
-func describe(table tableName) statement {
+func describe(table section.TableName) statement {
 	return statement{`SELECT a.attname, format_type(a.atttypid, a.atttypmod), t.typoutput::text, t.typcategory IN ('D', 'S'),
 	a.attgenerated <> '' OR a.attidentity = 'a',
 	a.attnotnull AND NOT a.atthasdef AND a.attidentity = '' AND t.typdefault IS NULL AND NOT c.relhasrules AND NOT EXISTS (
@@ -87,7 +88,7 @@ type attribute struct {
 
 // newLayout matches the mapping with the table's description. It reports the mistakes that would
 // make the server refuse every row, so that they are not blamed on the messages.
-func newLayout(table tableName, mapping []field.Named, description resultRows) (*layout, error) {
+func newLayout(table section.TableName, mapping []field.Named, description resultRows) (*layout, error) {
 	if len(description) == 0 {
 		return nil, fmt.Errorf("table %s does not exist; create it, or leave out columns to get the default table", table)
 	}
@@ -114,20 +115,20 @@ func newLayout(table tableName, mapping []field.Named, description resultRows) (
 	for i, c := range l.columns {
 		switch a, exists := attributes[c.Name]; {
 		case !exists:
-			return nil, fmt.Errorf("table %s has no column %s; it has %s", table, quote(c.Name), strings.Join(names, ", "))
+			return nil, fmt.Errorf("table %s has no column %s; it has %s", table, section.QuoteSQL(c.Name), strings.Join(names, ", "))
 		case a.isGenerated:
-			return nil, fmt.Errorf("column %s of table %s is generated; leave it out of columns", quote(c.Name), table)
+			return nil, fmt.Errorf("column %s of table %s is generated; leave it out of columns", section.QuoteSQL(c.Name), table)
 		case !a.mayInsert:
-			return nil, fmt.Errorf("the user may not write column %s of table %s; grant INSERT on the table", quote(c.Name), table)
+			return nil, fmt.Errorf("the user may not write column %s of table %s; grant INSERT on the table", section.QuoteSQL(c.Name), table)
 		case c.Field.IsReceived() && !a.takesTime:
-			return nil, fmt.Errorf("column %s of table %s has the type %s; want timestamptz for the time of receipt", quote(c.Name), table, a.typeName)
+			return nil, fmt.Errorf("column %s of table %s has the type %s; want timestamptz for the time of receipt", section.QuoteSQL(c.Name), table, a.typeName)
 		default:
 			l.columns[i].encoding = a.encoding
 		}
 	}
 	for _, name := range names {
 		if attributes[name].needsValue && l.column(name) == nil {
-			return nil, fmt.Errorf("column %s of table %s is NOT NULL and gets no value; add it to columns, or give it a default", quote(name), table)
+			return nil, fmt.Errorf("column %s of table %s is NOT NULL and gets no value; add it to columns, or give it a default", section.QuoteSQL(name), table)
 		}
 	}
 	return l, nil
@@ -145,7 +146,7 @@ func (l *layout) column(name string) *column {
 func (l *layout) tableAndColumns() string {
 	names := make([]string, len(l.columns))
 	for i, c := range l.columns {
-		names[i] = quote(c.Name)
+		names[i] = section.QuoteSQL(c.Name)
 	}
 	return fmt.Sprintf("%s (%s)", l.table, strings.Join(names, ", "))
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -28,11 +28,19 @@ const (
 	callTimeout = 90 * time.Second
 )
 
+// Config is the section postgres of a connector.
+type Config = section.Postgres
+
 // database is the target. It is immutable.
-type database struct {
-	config           Config
-	table, positions tableName
-	mapping          []field.Named // empty for the default columns
+type database struct{ section.ParsedPostgres }
+
+// New returns the target that c describes. It reads no file and does not connect.
+func New(c Config) (target.Target, error) {
+	parsed, err := c.Parse()
+	if err != nil {
+		return nil, err
+	}
+	return &database{*parsed}, nil
 }
 
 // The index is not on the topic, because an entry of an index holds only 2,704 bytes.
@@ -63,44 +71,44 @@ CREATE INDEX ON %[1]s ("time")`
 
 // missingTable is a table that Open creates.
 type missingTable struct {
-	name   tableName
+	name   section.TableName
 	create string
 }
 
 // inspect checks the tables that exist, and returns those that Open has to create.
 func (d *database) inspect(ctx context.Context, conn *pgconn.PgConn) (missing []missingTable, err error) {
-	results, err := run(ctx, conn, describe(d.table),
+	results, err := run(ctx, conn, describe(d.Table),
 		statement{`SELECT current_setting('transaction_read_only')::boolean, has_table_privilege(t, 'SELECT')
-			AND has_table_privilege(t, 'INSERT') AND has_table_privilege(t, 'UPDATE') FROM to_regclass($1) t`, []string{d.positions.String()}})
+			AND has_table_privilege(t, 'INSERT') AND has_table_privilege(t, 'UPDATE') FROM to_regclass($1) t`, []string{d.Positions.String()}})
 	if err != nil {
-		return nil, fmt.Errorf("look up table %s: %w", d.table, err)
+		return nil, fmt.Errorf("look up table %s: %w", d.Table, err)
 	}
 	switch isReadOnly, mayUsePositions := results[1][0][0], results[1][0][1]; {
 	case isTrue(isReadOnly):
 		return nil, errors.New("the database is read-only; connect to the primary server")
 	case mayUsePositions == nil:
-		missing = append(missing, missingTable{d.positions, createPositions})
+		missing = append(missing, missingTable{d.Positions, createPositions})
 	case !isTrue(mayUsePositions):
-		return nil, fmt.Errorf("the user may not change table %s; grant SELECT, INSERT and UPDATE on it", d.positions)
+		return nil, fmt.Errorf("the user may not change table %s; grant SELECT, INSERT and UPDATE on it", d.Positions)
 	}
-	if len(results[0]) == 0 && len(d.mapping) == 0 {
-		return append(missing, missingTable{d.table, createTable}), nil
+	if len(results[0]) == 0 && len(d.Mapping) == 0 {
+		return append(missing, missingTable{d.Table, createTable}), nil
 	}
-	_, err = newLayout(d.table, d.mapping, results[0])
+	_, err = newLayout(d.Table, d.Mapping, results[0])
 	return missing, err
 }
 
 // mayCreate returns an error unless the user may create the table.
-func mayCreate(ctx context.Context, conn *pgconn.PgConn, table tableName) error {
+func mayCreate(ctx context.Context, conn *pgconn.PgConn, table section.TableName) error {
 	results, err := run(ctx, conn, statement{`SELECT nspname, has_schema_privilege(oid, 'CREATE') FROM pg_catalog.pg_namespace
-		WHERE nspname = coalesce(nullif($1, ''), current_schema())`, []string{table.schema}})
+		WHERE nspname = coalesce(nullif($1, ''), current_schema())`, []string{table.Schema}})
 	switch {
 	case err != nil:
 		return fmt.Errorf("look up the schema of table %s: %w", table, err)
 	case len(results[0]) == 0:
 		return fmt.Errorf("the schema of table %s does not exist; create it", table)
 	case !isTrue(results[0][0][1]):
-		return fmt.Errorf("table %s does not exist, and the user may not create it; create it, or grant CREATE on schema %s", table, quote(string(results[0][0][0])))
+		return fmt.Errorf("table %s does not exist, and the user may not create it; create it, or grant CREATE on schema %s", table, section.QuoteSQL(string(results[0][0][0])))
 	}
 	return nil
 }
@@ -117,7 +125,7 @@ func (d *database) Check(ctx context.Context) error {
 }
 
 func (d *database) connectAndCheck(ctx context.Context) (*pgconn.PgConn, []missingTable, error) {
-	conn, err := d.config.connect(ctx)
+	conn, err := connect(ctx, &d.Config)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -38,7 +39,7 @@ messages:
 			c := &l.columns[j]
 			text, err := c.appendValue(block, &reader)
 			if err != nil && !c.isOptional {
-				rejected = append(rejected, target.Rejection{Seq: r.seq, Reason: fmt.Sprintf("column %s: %v", quote(c.Name), err)})
+				rejected = append(rejected, target.Rejection{Seq: r.seq, Reason: fmt.Sprintf("column %s: %v", section.QuoteSQL(c.Name), err)})
 				continue messages
 			}
 			if r.values[j] = text; text != nil && len(text) <= cap(block) {

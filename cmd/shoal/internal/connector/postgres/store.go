@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -147,9 +148,9 @@ func readGroup(pipeline *pgconn.Pipeline) (groupErr error) {
 
 // reject turns refusals into rejections, unless a partition is missing that all new messages need.
 func (w *writer) reject(ctx context.Context, l *layout, refusals []refusal) (rejected target.Rejections, err error) {
-	isChecked := map[tableName]bool{}
+	isChecked := map[section.TableName]bool{}
 	for _, r := range refusals {
-		if parent := (tableName{r.answer.SchemaName, r.answer.TableName}); r.answer.Routine == "ExecFindPartition" && !isChecked[parent] {
+		if parent := (section.TableName{Schema: r.answer.SchemaName, Name: r.answer.TableName}); r.answer.Routine == "ExecFindPartition" && !isChecked[parent] {
 			isChecked[parent] = true
 			switch byContent, err := w.isPartitionedByContent(ctx, l, parent); {
 			case err != nil:
@@ -164,7 +165,7 @@ func (w *writer) reject(ctx context.Context, l *layout, refusals []refusal) (rej
 }
 
 // isPartitionedByContent reports whether the publisher chooses the partition, and not the clock.
-func (w *writer) isPartitionedByContent(ctx context.Context, l *layout, parent tableName) (bool, error) {
+func (w *writer) isPartitionedByContent(ctx context.Context, l *layout, parent section.TableName) (bool, error) {
 	// The columns of a partition key, also those in its expressions, depend internally on their table.
 	results, err := run(ctx, w.conn, statement{sql: "ROLLBACK TO one"}, statement{`SELECT attname FROM pg_catalog.pg_depend
 	JOIN pg_catalog.pg_attribute ON attrelid = objid AND attnum = objsubid

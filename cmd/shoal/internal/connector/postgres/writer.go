@@ -87,7 +87,7 @@ func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 	// This commits even if all messages were stored before. Their commit may have been cut off while it
 	// waited for a synchronous standby, and this one waits for it again.
 	_, err = run(ctx, w.conn,
-		statement{"UPDATE " + w.database.positions.String() + " SET seq = $4 WHERE cluster = $1 AND connector = $2 AND incarnation = $3",
+		statement{"UPDATE " + w.database.Positions.String() + " SET seq = $4 WHERE cluster = $1 AND connector = $2 AND incarnation = $3",
 			slices.Concat(w.positionKey, []string{strconv.FormatUint(position, 10)})},
 		statement{sql: "COMMIT"})
 	if err != nil {
@@ -110,21 +110,21 @@ func (w *writer) begin(ctx context.Context) (*layout, error) {
 		statement{sql: "SET LOCAL lock_timeout = '10s'"},
 		// A deferred constraint would fail at the commit, where no row can be blamed.
 		statement{sql: "SET CONSTRAINTS ALL IMMEDIATE"},
-		statement{"INSERT INTO " + d.positions.String() + ` (cluster, connector, incarnation, seq, updated) VALUES ($1, $2, $3, 0, now())
+		statement{"INSERT INTO " + d.Positions.String() + ` (cluster, connector, incarnation, seq, updated) VALUES ($1, $2, $3, 0, now())
 	ON CONFLICT (cluster, connector, incarnation) DO UPDATE SET updated = now() RETURNING seq`, w.positionKey},
-		describe(d.table),
+		describe(d.Table),
 		statement{sql: "SAVEPOINT batch"})
 	if err != nil {
-		return nil, fmt.Errorf("lock the position in table %s: %w", d.positions, err)
+		return nil, fmt.Errorf("lock the position in table %s: %w", d.Positions, err)
 	}
 	position, description := results[5], results[6]
 	if len(position) != 1 {
-		return nil, fmt.Errorf("table %s does not keep the position; remove its triggers", d.positions)
+		return nil, fmt.Errorf("table %s does not keep the position; remove its triggers", d.Positions)
 	}
 	if w.position, err = strconv.ParseUint(string(position[0][0]), 10, 64); err != nil {
-		return nil, fmt.Errorf("read the position in table %s: %w", d.positions, err)
+		return nil, fmt.Errorf("read the position in table %s: %w", d.Positions, err)
 	}
-	return newLayout(d.table, d.mapping, description)
+	return newLayout(d.Table, d.Mapping, description)
 }
 
 // checkLayout returns an error if l is out of date. The rows may have waited for an ALTER TABLE that begin
@@ -134,7 +134,7 @@ func (w *writer) checkLayout(ctx context.Context, l *layout) error {
 	if err != nil {
 		return fmt.Errorf("look up table %s: %w", l.table, err)
 	}
-	now, err := newLayout(l.table, w.database.mapping, results[0])
+	now, err := newLayout(l.table, w.database.Mapping, results[0])
 	if err == nil && !slices.Equal(now.columns, l.columns) {
 		err = fmt.Errorf("table %s has changed during a batch", l.table)
 	}

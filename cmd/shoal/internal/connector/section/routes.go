@@ -1,4 +1,4 @@
-package bridge
+package section
 
 import (
 	"errors"
@@ -11,29 +11,30 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
-// route is a Rule in the direction in which messages travel.
-type route struct {
-	filter   string // on the side that messages come from
+// Route is a Rule in the direction in which messages travel.
+type Route struct {
+	Filter   string // on the side that messages come from
 	from, to string // the prefixes
-	qos      packet.QoS
+	QoS      packet.QoS
 }
 
-type routes []route
+// Routes are the rules of one direction.
+type Routes []Route
 
-func newRoutes(rules []Rule, isOut bool) (list routes, err error) {
+func newRoutes(rules []Rule, isOut bool) (list Routes, err error) {
 	for i, rule := range rules {
-		r := route{from: rule.RemotePrefix, to: rule.LocalPrefix, qos: packet.QoS1}
+		r := Route{from: rule.RemotePrefix, to: rule.LocalPrefix, QoS: packet.QoS1}
 		if isOut {
 			r.from, r.to = r.to, r.from
 		}
-		r.filter = r.from + rule.Topic
+		r.Filter = r.from + rule.Topic
 		if err := rule.check(isOut); err != nil {
 			return nil, fmt.Errorf("part %d: %w", i+1, err)
 		}
 		if rule.QoS != nil {
-			r.qos = packet.QoS(*rule.QoS)
+			r.QoS = packet.QoS(*rule.QoS)
 		}
-		if !slices.ContainsFunc(list, func(earlier route) bool { return earlier.filter == r.filter }) {
+		if !slices.ContainsFunc(list, func(earlier Route) bool { return earlier.Filter == r.Filter }) {
 			list = append(list, r)
 		}
 	}
@@ -48,7 +49,7 @@ func (r *Rule) check(isOut bool) error {
 		return errors.New("qos: want 0, 1 or 2")
 	case strings.ContainsAny(r.LocalPrefix+r.RemotePrefix, "+#"):
 		return errors.New("a prefix cannot have wildcards")
-	case !isOut && isReserved(r.LocalPrefix+r.Topic):
+	case !isOut && IsReserved(r.LocalPrefix+r.Topic):
 		return errors.New("only the server publishes below $SYS and $share; add a local-prefix")
 	}
 	for _, filter := range []string{r.LocalPrefix + r.Topic, r.RemotePrefix + r.Topic} {
@@ -63,36 +64,36 @@ func (r *Rule) check(isOut bool) error {
 	return nil
 }
 
-// translate returns what a topic is called on the other side, and the highest QoS on the way.
-func (list routes) translate(name string) (string, packet.QoS, error) {
+// Translate returns what a topic is called on the other side, and the highest QoS on the way.
+func (list Routes) Translate(name string) (string, packet.QoS, error) {
 	for _, r := range list {
 		// The filter a/# also matches the topic a, which lacks the prefix a/.
-		if rest, ok := strings.CutPrefix(name, r.from); ok && topic.MatchOne(r.filter, name) {
+		if rest, ok := strings.CutPrefix(name, r.from); ok && topic.MatchOne(r.Filter, name) {
 			other := r.to + rest
 			if err := topic.ValidateName(other); err != nil {
 				return "", 0, fmt.Errorf("its topic is not valid on the other side: %w", err)
 			}
-			return other, r.qos, nil
+			return other, r.QoS, nil
 		}
 	}
 	return "", 0, errors.New("no rule of the bridge matches its topic")
 }
 
-// isReserved reports whether only the server may publish to a topic.
-func isReserved(name string) bool { return topic.IsSystem(name) || strings.HasPrefix(name, "$share/") }
+// IsReserved reports whether only the server may publish to a topic.
+func IsReserved(name string) bool { return topic.IsSystem(name) || strings.HasPrefix(name, "$share/") }
 
-// subscriptions returns the routes to subscribe to. A route that another one covers is left out, because brokers may send
+// Subscriptions returns the routes to subscribe to. A route that another one covers is left out, because brokers may send
 // a copy for each subscription. The other one then has the higher QoS of the two.
-func (list routes) subscriptions() (widest routes) {
+func (list Routes) Subscriptions() (widest Routes) {
 	for _, r := range list {
-		if i := slices.IndexFunc(widest, func(w route) bool { return topic.Covers(w.filter, r.filter) }); i >= 0 {
-			widest[i].qos = max(widest[i].qos, r.qos)
+		if i := slices.IndexFunc(widest, func(w Route) bool { return topic.Covers(w.Filter, r.Filter) }); i >= 0 {
+			widest[i].QoS = max(widest[i].QoS, r.QoS)
 			continue
 		}
-		widest = slices.DeleteFunc(widest, func(w route) bool {
-			isCovered := topic.Covers(r.filter, w.filter)
+		widest = slices.DeleteFunc(widest, func(w Route) bool {
+			isCovered := topic.Covers(r.Filter, w.Filter)
 			if isCovered {
-				r.qos = max(r.qos, w.qos)
+				r.QoS = max(r.QoS, w.QoS)
 			}
 			return isCovered
 		})
@@ -101,9 +102,10 @@ func (list routes) subscriptions() (widest routes) {
 	return widest
 }
 
-func (list routes) filters() (filters []string) {
+// Filters returns the Topic Filters on the side that messages come from.
+func (list Routes) Filters() (filters []string) {
 	for _, r := range list {
-		filters = append(filters, r.filter)
+		filters = append(filters, r.Filter)
 	}
 	return filters
 }

@@ -1,19 +1,19 @@
-package postgres
+package section
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
-// Config is the section postgres of a connector.
-type Config struct {
+// Postgres is the section postgres of a connector.
+type Postgres struct {
 	URLFile       string            `yaml:"url-file,omitempty" doc:"file with the URL of the database: postgres://user:password@host/database"`
 	URL           string            `yaml:"url,omitempty" doc:"the URL without a password, instead of url-file"`
 	PasswordFile  string            `yaml:"password-file,omitempty" doc:"file with the password, if the URL has none"`
@@ -24,13 +24,20 @@ type Config struct {
 }
 
 // Validate checks the keys. It reads no file and does not connect.
-func (c Config) Validate() error {
-	_, err := New(c)
+func (c Postgres) Validate() error {
+	_, err := c.Parse()
 	return err
 }
 
-// New returns the target that c describes. It reads no file and does not connect.
-func New(c Config) (target.Target, error) {
+// ParsedPostgres is a valid section postgres.
+type ParsedPostgres struct {
+	Config           Postgres
+	Table, Positions TableName
+	Mapping          []field.Named // empty for the default columns
+}
+
+// Parse checks the keys, and returns what they mean. It reads no file and does not connect.
+func (c Postgres) Parse() (*ParsedPostgres, error) {
 	switch {
 	case c.URL == "" && c.URLFile == "":
 		return nil, errors.New("url-file: is missing; want a file with postgres://user:password@host/database")
@@ -49,21 +56,21 @@ func New(c Config) (target.Target, error) {
 	if err := c.TLS.Validate(); err != nil {
 		return nil, err
 	}
-	d := &database{config: c}
+	d := &ParsedPostgres{Config: c}
 	var err error
-	if d.table, err = parseTableName(c.Table); err != nil {
+	if d.Table, err = parseTableName(c.Table); err != nil {
 		return nil, fmt.Errorf("table: %w", err)
 	}
-	if d.positions, err = parseTableName(cmp.Or(c.PositionTable, "shoal_positions")); err != nil {
+	if d.Positions, err = parseTableName(cmp.Or(c.PositionTable, "shoal_positions")); err != nil {
 		return nil, fmt.Errorf("position-table: %w", err)
 	}
-	if d.positions.schema = cmp.Or(d.positions.schema, d.table.schema); d.positions == d.table {
+	if d.Positions.Schema = cmp.Or(d.Positions.Schema, d.Table.Schema); d.Positions == d.Table {
 		return nil, errors.New("table and position-table: want different tables")
 	}
-	if d.mapping, err = field.ParseMap(c.Columns); err != nil {
+	if d.Mapping, err = field.ParseMap(c.Columns); err != nil {
 		return nil, fmt.Errorf("columns: %w", err)
 	}
-	for _, m := range d.mapping {
+	for _, m := range d.Mapping {
 		if err := checkIdentifier(m.Name); err != nil {
 			return nil, fmt.Errorf("columns: %w", err)
 		}
@@ -71,23 +78,23 @@ func New(c Config) (target.Target, error) {
 	return d, nil
 }
 
-// tableName is the exact name of a table. Without a schema, the user's search path applies.
-type tableName struct{ schema, name string }
+// TableName is the exact name of a table. Without a schema, the user's search path applies.
+type TableName struct{ Schema, Name string }
 
-func parseTableName(text string) (tableName, error) {
+func parseTableName(text string) (TableName, error) {
 	parts := strings.Split(text, ".")
 	if len(parts) > 2 || strings.Contains(text, `"`) {
-		return tableName{}, fmt.Errorf("%s: want table or schema.table, without quotes; capitals count", value.Quoted(text))
+		return TableName{}, fmt.Errorf("%s: want table or schema.table, without quotes; capitals count", value.Quoted(text))
 	}
 	for _, part := range parts {
 		if err := checkIdentifier(part); err != nil {
-			return tableName{}, err
+			return TableName{}, err
 		}
 	}
 	if len(parts) == 1 {
-		return tableName{name: text}, nil
+		return TableName{Name: text}, nil
 	}
-	return tableName{parts[0], parts[1]}, nil
+	return TableName{parts[0], parts[1]}, nil
 }
 
 // checkIdentifier refuses a name that PostgreSQL would shorten or cannot read.
@@ -99,11 +106,41 @@ func checkIdentifier(name string) error {
 }
 
 // String returns the name in quotes, for SQL and for errors.
-func (n tableName) String() string {
-	if n.schema == "" {
-		return quote(n.name)
+func (n TableName) String() string {
+	if n.Schema == "" {
+		return QuoteSQL(n.Name)
 	}
-	return quote(n.schema) + "." + quote(n.name)
+	return QuoteSQL(n.Schema) + "." + QuoteSQL(n.Name)
 }
 
-func quote(identifier string) string { return `"` + strings.ReplaceAll(identifier, `"`, `""`) + `"` }
+// QuoteSQL returns an identifier in quotes.
+func QuoteSQL(identifier string) string { return `"` + strings.ReplaceAll(identifier, `"`, `""`) + `"` }
+
+var (
+	// ErrPostgresURL says what a URL must look like.
+	ErrPostgresURL = errors.New("want postgres://user:password@host:5432/database; in the password, write @ / ? # % as %40 %2F %3F %23 %25, or use password-file")
+
+	// urlForm allows one @, and only before the host. Otherwise a part of a password could be taken for
+	// the host or the database, and appear in errors.
+	urlForm     = regexp.MustCompile(`^postgres(ql)?://([^@/?]*@)?[^@]*$`)
+	keywordForm = regexp.MustCompile(`^[a-z_]+\s*=`)
+	hasPassword = regexp.MustCompile(`://[^@/]*:[^@]*@|password\s*=`)
+)
+
+// PostgresURL returns a URL or a list of libpq's keywords as pgconn wants it.
+func PostgresURL(url string) (string, error) {
+	url = strings.TrimPrefix(url, "jdbc:")
+	if !urlForm.MatchString(url) && !keywordForm.MatchString(url) {
+		return "", ErrPostgresURL
+	}
+	return url, nil
+}
+
+// checkPublicURL checks a URL that stands in the configuration, which the API shows.
+func checkPublicURL(url string) error {
+	if hasPassword.MatchString(url) {
+		return errors.New("has a password; put it into password-file, or the whole URL into url-file")
+	}
+	_, err := PostgresURL(url)
+	return err
+}

@@ -1,4 +1,4 @@
-package bridge
+package section
 
 import (
 	"cmp"
@@ -13,14 +13,20 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
-// Config is the section mqtt of a connector.
-type Config struct {
+const (
+	// defaultWindowV3 is what Mosquitto accepts at once. In MQTT 3 a broker cannot announce its limit.
+	defaultWindowV3 = 20
+	defaultWindow   = 1024
+	// maxWindow is below the window of a connector's session.
+	maxWindow = 4096
+)
+
+// MQTT is the section mqtt of a connector.
+type MQTT struct {
 	URL              string         `yaml:"url,omitempty" doc:"the other broker: mqtt://host:port, mqtts://host:port, ws://host:port/path or wss://host:port/path"`
 	FallbackURLs     []string       `yaml:"fallback-urls,omitempty" doc:"more addresses, which are tried in turn when one fails; for QoS 2 they must share their sessions, as the nodes of a cluster do"`
 	Version          string         `yaml:"version,omitempty" doc:"version of MQTT: 5 (the default) or 3.1.1"`
@@ -50,7 +56,7 @@ type Rule struct {
 }
 
 // Filters returns the Topic Filters of this cluster whose messages go to the other broker.
-func (c *Config) Filters() (filters []string) {
+func (c *MQTT) Filters() (filters []string) {
 	for _, r := range c.Out {
 		if filter := r.LocalPrefix + r.Topic; !slices.Contains(filters, filter) {
 			filters = append(filters, filter)
@@ -59,9 +65,25 @@ func (c *Config) Filters() (filters []string) {
 	return filters
 }
 
-// New returns the bridge that c describes. It reads no file and does not connect.
-func New(c Config) (connector.Kind, error) {
-	b := &bridge{config: c}
+// ParsedMQTT is a valid section mqtt.
+type ParsedMQTT struct {
+	Servers []*Server
+	Version packet.Version
+	Window  int
+	Out, In Routes
+}
+
+// Server is one address of the other broker. It is immutable.
+type Server struct {
+	Addr      string // host:port
+	UsesTLS   bool
+	WebSocket bool
+	Path      string // of the WebSocket
+}
+
+// Parse checks the keys, and returns what they mean. It reads no file and does not connect.
+func (c MQTT) Parse() (*ParsedMQTT, error) {
+	b := &ParsedMQTT{}
 	for i, text := range append([]string{c.URL}, c.FallbackURLs...) {
 		s, err := c.parseURL(text)
 		if err != nil && i == 0 {
@@ -70,13 +92,13 @@ func New(c Config) (connector.Kind, error) {
 		if err != nil {
 			return nil, fmt.Errorf("fallback-urls: part %d: %w", i, err)
 		}
-		b.servers = append(b.servers, s)
+		b.Servers = append(b.Servers, s)
 	}
 	switch cmp.Or(c.Version, "5") {
 	case "5", "5.0":
-		b.version, b.window = packet.V5, cmp.Or(c.MaxInFlight, defaultWindow)
+		b.Version, b.Window = packet.V5, cmp.Or(c.MaxInFlight, defaultWindow)
 	case "3.1.1", "311":
-		b.version, b.window = packet.V311, cmp.Or(c.MaxInFlight, defaultWindowV3)
+		b.Version, b.Window = packet.V311, cmp.Or(c.MaxInFlight, defaultWindowV3)
 	default:
 		return nil, fmt.Errorf("version: %s: want 5 or 3.1.1", value.Quoted(c.Version))
 	}
@@ -84,17 +106,17 @@ func New(c Config) (connector.Kind, error) {
 		return nil, err
 	}
 	var err error
-	if b.out, err = newRoutes(c.Out, true); err != nil {
+	if b.Out, err = newRoutes(c.Out, true); err != nil {
 		return nil, fmt.Errorf("out: %w", err)
 	}
-	if b.in, err = newRoutes(c.In, false); err != nil {
+	if b.In, err = newRoutes(c.In, false); err != nil {
 		return nil, fmt.Errorf("in: %w", err)
 	}
-	if c.NoBridgeBit && b.version == packet.V311 {
+	if c.NoBridgeBit && b.Version == packet.V311 {
 		for _, out := range c.Out {
-			for _, in := range b.in {
-				if topic.Intersects(out.RemotePrefix+out.Topic, in.filter) {
-					return nil, fmt.Errorf("no-bridge-bit: the other broker would send the bridge's own messages back for %s; use version 5, or other topics for in and out", value.Quoted(in.filter))
+			for _, in := range b.In {
+				if topic.Intersects(out.RemotePrefix+out.Topic, in.Filter) {
+					return nil, fmt.Errorf("no-bridge-bit: the other broker would send the bridge's own messages back for %s; use version 5, or other topics for in and out", value.Quoted(in.Filter))
 				}
 			}
 		}
@@ -102,7 +124,7 @@ func New(c Config) (connector.Kind, error) {
 	return b, nil
 }
 
-func (c *Config) checkValues() error {
+func (c *MQTT) checkValues() error {
 	isText := func(s string) bool { return len(s) <= math.MaxUint16 && packet.ValidUTF8([]byte(s)) }
 	switch {
 	case len(c.Out)+len(c.In) == 0:
@@ -121,7 +143,7 @@ func (c *Config) checkValues() error {
 		return errors.New("max-rate: want 1 or more")
 	case c.MaxPacketBytes < 0:
 		return errors.New("max-packet-bytes: want 1 or more")
-	case isReserved(c.StateTopic):
+	case IsReserved(c.StateTopic):
 		return errors.New("state-topic: below $SYS, only $SYS/broker/connection/NAME/state is allowed")
 	}
 	if err := topic.ValidateName(cmp.Or(c.StateTopic, "none")); err != nil {
@@ -137,15 +159,16 @@ func (c *Config) checkValues() error {
 var defaultPorts = map[string]string{"mqtt": "1883", "mqtts": "8883", "ws": "80", "wss": "443"}
 
 // parseURL does not quote the URL in errors, because it may have a password.
-func (c *Config) parseURL(text string) (*server, error) {
+func (c *MQTT) parseURL(text string) (*Server, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" || defaultPorts[u.Scheme] == "" {
 		return nil, errors.New("want mqtt://host:port, mqtts://host:port, ws://host:port/path or wss://host:port/path")
 	}
-	s := &server{
-		addr:    net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPorts[u.Scheme])),
-		dialer:  mqtt.Dialer{Network: "tcp", WebSocket: strings.HasPrefix(u.Scheme, "ws"), Path: u.EscapedPath()},
-		usesTLS: u.Scheme == "mqtts" || u.Scheme == "wss",
+	s := &Server{
+		Addr:      net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPorts[u.Scheme])),
+		WebSocket: strings.HasPrefix(u.Scheme, "ws"),
+		Path:      u.EscapedPath(),
+		UsesTLS:   u.Scheme == "mqtts" || u.Scheme == "wss",
 	}
 	switch port, _ := strconv.Atoi(cmp.Or(u.Port(), defaultPorts[u.Scheme])); {
 	case port < 1 || port > math.MaxUint16:
@@ -154,9 +177,9 @@ func (c *Config) parseURL(text string) (*server, error) {
 		return nil, errors.New("has a user; use username and password-file")
 	case u.RawQuery != "" || u.Fragment != "":
 		return nil, errors.New("want nothing after the path")
-	case !s.dialer.WebSocket && u.Path != "" && u.Path != "/":
+	case !s.WebSocket && u.Path != "" && u.Path != "/":
 		return nil, errors.New("has a path, which only ws and wss have")
-	case !s.usesTLS && (c.TLS.IsSet() || c.ALPN != ""):
+	case !s.UsesTLS && (c.TLS.IsSet() || c.ALPN != ""):
 		return nil, fmt.Errorf("begins with %s, so ca, cert and alpn have no effect; want %[1]ss", u.Scheme)
 	}
 	return s, nil

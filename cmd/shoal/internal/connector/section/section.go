@@ -1,0 +1,14 @@
+// Package section has the keys of connectors' targets, and checks them. It imports no driver, so that reading a
+// configuration needs none. The keys of http are in package webhook, which needs only the standard library's client.
+package section
+
+import "context"
+
+// Checker is the part of connector.Kind that needs no node.
+type Checker interface {
+	// Check connects and reports what would keep the connector from working. It changes nothing.
+	Check(ctx context.Context) error
+}
+
+// Drivers returns the Checker of a *config.Connector, for its method Kind. It is nil in a program without package kinds.
+var Drivers func(connector any) (Checker, error)
