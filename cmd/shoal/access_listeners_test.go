@@ -1,46 +1,16 @@
 package main
 
 import (
-	"crypto/sha512"
-	"encoding/base64"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
-
-// loginAs logs in with the password that usersFile gives to everybody.
-func loginAs(name string) mqtttest.Option {
-	return func(p *packet.Connect) {
-		p.HasUsername, p.Username, p.HasPassword, p.Password = true, name, true, []byte("secret")
-	}
-}
-
-// usersFile returns the text of a password file that Mosquitto can read, too.
-func usersFile(users ...string) (text string) {
-	const salt = "twelve bytes"
-	sum, encode := sha512.Sum512([]byte("secret"+salt)), base64.StdEncoding.EncodeToString
-	hash := "$6$" + encode([]byte(salt)) + "$" + encode(sum[:]) // the kind that is quick to check
-	for _, user := range users {
-		text += user + ":" + hash + "\n"
-	}
-	return text
-}
-
-// writeFilesInto writes files by name. DIR in their texts becomes the directory.
-func writeFilesInto(t *testing.T, dir string, files map[string]string) {
-	t.Helper()
-	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.ReplaceAll(text, "DIR", dir)), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
 
 // TestListenersWithOwnSettings: the users and the rules of a listener replace those of the node,
 // each without the other.
@@ -48,8 +18,8 @@ func TestListenersWithOwnSettings(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	users, rules, names, strict := unusedAddr(t), unusedAddr(t), unusedAddr(t), unusedAddr(t)
-	writeFilesInto(t, dir, map[string]string{
-		"ann": usersFile("ann"), "bob": usersFile("bob"),
+	servertest.WriteFiles(t, dir, map[string]string{
+		"ann": servertest.UsersFile("ann"), "bob": servertest.UsersFile("bob"),
 		"node.acl": "pattern readwrite node/#\n", "own.acl": "pattern readwrite own/#\n",
 		"shoal.yaml": fmt.Sprintf(`password-file: DIR/ann
 acl-file: DIR/node.acl
@@ -75,13 +45,13 @@ listeners:
 		{users, "bob", "ann", "node/a", "own/a"},
 		{rules, "ann", "bob", "own/a", "node/a"},
 	} {
-		if _, code := try(l.addr, loginAs(l.other)); !code.Failed() {
+		if _, code := try(l.addr, servertest.LoginAs(l.other)); !code.Failed() {
 			t.Errorf("%+v: the other user got in", l)
 		}
 		if _, code := try(l.addr); !code.Failed() {
 			t.Errorf("%+v: an anonymous client got in", l)
 		}
-		c, code := try(l.addr, loginAs(l.user))
+		c, code := try(l.addr, servertest.LoginAs(l.user))
 		if code.Failed() {
 			t.Fatalf("%+v: %v", l, code)
 		}
@@ -90,27 +60,27 @@ listeners:
 		}
 	}
 
-	removed, _ := try(users, loginAs("bob"), mqtttest.ID("removed"))
-	writeFilesInto(t, dir, map[string]string{"bob": usersFile("carl")})
+	removed, _ := try(users, servertest.LoginAs("bob"), mqtttest.ID("removed"))
+	servertest.WriteFiles(t, dir, map[string]string{"bob": servertest.UsersFile("carl")})
 	removed.ExpectDisconnect(packet.CodeAdministrativeAction)
 
-	first, _ := try(names, loginAs("ann"), mqtttest.ID("one"))
-	try(names, loginAs("ann"), mqtttest.ID("another"))
+	first, _ := try(names, servertest.LoginAs("ann"), mqtttest.ID("one"))
+	try(names, servertest.LoginAs("ann"), mqtttest.ID("another"))
 	first.ExpectDisconnect(packet.CodeSessionTakenOver)
 	if _, code := try(names, mqtttest.ID("ann")); code != packet.CodeNotAuthorized {
 		t.Errorf("client-id: username, without a user: %v", code)
 	}
 
-	if _, code := try(strict, loginAs("ann"), mqtttest.ID("")); code != packet.CodeClientIdentifierNotValid {
+	if _, code := try(strict, servertest.LoginAs("ann"), mqtttest.ID("")); code != packet.CodeClientIdentifierNotValid {
 		t.Errorf("client-id: required, without one: %v", code)
 	}
 	will := func(p *packet.Connect) { p.Will = &packet.Will{Topic: "node/will", Payload: []byte("12345")} }
-	if _, code := try(strict, loginAs("ann"), mqtttest.ID("will"), will); code != packet.CodeQuotaExceeded {
+	if _, code := try(strict, servertest.LoginAs("ann"), mqtttest.ID("will"), will); code != packet.CodeQuotaExceeded {
 		t.Errorf("a large Will: %v", code)
 	}
-	reader, _ := try(node, loginAs("ann"), mqtttest.ID("reader"))
+	reader, _ := try(node, servertest.LoginAs("ann"), mqtttest.ID("reader"))
 	reader.Subscribe("node/#", packet.QoS0)
-	writer, _ := try(strict, loginAs("ann"), mqtttest.ID("writer"))
+	writer, _ := try(strict, servertest.LoginAs("ann"), mqtttest.ID("writer"))
 	writer.Publish("node/a", "12345", packet.QoS0)
 	if code := publish(writer, "node/a", "12345"); code != packet.CodeQuotaExceeded {
 		t.Errorf("a large payload: %v", code)
@@ -131,8 +101,8 @@ func TestListenerIPVersion(t *testing.T) {
 		l.Close()
 	}
 	dir, four, six := t.TempDir(), portOf(unusedAddr(t)), portOf(unusedAddr(t))
-	writeFilesInto(t, dir, map[string]string{
-		"users": usersFile("ann"),
+	servertest.WriteFiles(t, dir, map[string]string{
+		"users": servertest.UsersFile("ann"),
 		"shoal.yaml": fmt.Sprintf(`password-file: DIR/users
 listeners:
 - {name: four, addr: "0.0.0.0:%s", ip-version: 4}

@@ -10,6 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // TestAdvertisedListener: when a node stops, the clients of the listener that advertise-mqtt is
@@ -18,7 +19,7 @@ func TestAdvertisedListener(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
-	cert, key := keyPair(t, dir)
+	cert, key := servertest.KeyPair(t, dir)
 	gossip := []string{unusedAddr(t), unusedAddr(t)}
 	var used atomic.Uint64
 	var nodes []*daemon

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/cmd/internal/envtest"
 )
 
 var (
@@ -83,7 +85,7 @@ func TestAlertsFire(t *testing.T) {
 	}
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
-		if os.Getenv("CI") != "" && os.Getuid() == 0 || os.Getenv("SHOAL_E2E") == "all" {
+		if os.Getenv("CI") != "" && os.Getuid() == 0 || envtest.Switch("SHOAL_E2E") == "all" {
 			t.Fatal(err)
 		}
 		t.Skip("no promtool: .ci/setup installs it")

@@ -20,6 +20,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // askUsers tries all operations for users and rules. other is another node of the cluster.
@@ -95,7 +96,7 @@ type usersNode struct {
 // startUsersNode starts a node with the data in dir. more is appended to its configuration.
 func startUsersNode(t *testing.T, dir, more string) *usersNode {
 	t.Helper()
-	writeFilesInto(t, dir, map[string]string{"shoal.yaml": "authentication: [{cluster: {}}]\n" + more})
+	servertest.WriteFiles(t, dir, map[string]string{"shoal.yaml": "authentication: [{cluster: {}}]\n" + more})
 	d, stop := startInside(t, "a", new(atomic.Uint64), "--gossip-addr=127.0.0.1:0", "--shards=1", "--data-dir="+filepath.Join(dir, "data"), "--config="+filepath.Join(dir, "shoal.yaml"))
 	awaitReady(t, d)
 	return &usersNode{t, d, describe(t, d.HTTPAddr()), stop}
@@ -173,7 +174,7 @@ func TestClusterUserLosesAccess(t *testing.T) {
 func TestClusterRules(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	writeFilesInto(t, dir, map[string]string{"rules.yaml": "rules:\n- {allow: publish, topics: [t], groups: [plant]}\n"})
+	servertest.WriteFiles(t, dir, map[string]string{"rules.yaml": "rules:\n- {allow: publish, topics: [t], groups: [plant]}\n"})
 	for _, file := range []string{"", "acl-rules: " + filepath.Join(dir, "rules.yaml")} {
 		n := startUsersNode(t, t.TempDir(), file)
 		c := n.login(packet.CodeSuccess, "ann", n.post("users", `{"name": "ann"}`), "ann")
@@ -240,12 +241,12 @@ func TestRemovalThatOpensTopicsSaysSo(t *testing.T) {
 func TestClusterUsersPerListener(t *testing.T) {
 	t.Parallel()
 	dir, files, ruled := t.TempDir(), unusedAddr(t), unusedAddr(t)
-	writeFilesInto(t, dir, map[string]string{"bob": usersFile("bob"), "own.acl": "pattern readwrite own/#\n"})
+	servertest.WriteFiles(t, dir, map[string]string{"bob": servertest.UsersFile("bob"), "own.acl": "pattern readwrite own/#\n"})
 	n := startUsersNode(t, dir, fmt.Sprintf("listeners:\n- {name: files, addr: %q, password-file: DIR/bob}\n- {name: ruled, addr: %q, acl-file: DIR/own.acl}\n", files, ruled))
 	n.post("users", `{"name": "ann", "password": "secret", "rules": [{"allow": ["publish"], "topics": ["ann"]}]}`)
 	for _, l := range []struct{ addr, user, allowed string }{{n.d.mqtt(), "ann", "ann"}, {ruled, "ann", "ann own/a"}, {files, "bob", "ann own/a other"}} {
 		c := mqtttest.DialTest(t, l.addr, packet.V5)
-		c.Connect(loginAs(l.user))
+		c.Connect(servertest.LoginAs(l.user))
 		for _, topic := range []string{"ann", "own/a", "other"} {
 			c.Write(&packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, PacketID: c.NextID()})
 			if code := mqtttest.Expect[*packet.Ack](c).Code; code.Failed() == strings.Contains(l.allowed, topic) {

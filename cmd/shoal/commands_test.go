@@ -15,6 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/logtest"
 	"github.com/shoalmq/shoal/cmd/shoal/clitest"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 type buffer = logtest.Buffer
@@ -47,7 +48,7 @@ func TestMistypedCommand(t *testing.T) {
 func TestPubOverTransports(t *testing.T) {
 	t.Parallel()
 	ctx, dir := testContext(t), t.TempDir()
-	cert, key := keyPair(t, dir) // for 127.0.0.1, and its own authority
+	cert, key := servertest.KeyPair(t, dir) // for 127.0.0.1, and its own authority
 	socket := filepath.Join(dir, "socket")
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+filepath.Join(dir, "data"), "--gossip-addr=127.0.0.1:0",
 		"--mqtts-addr=127.0.0.1:0", "--ws-addr=127.0.0.1:0", "--wss-addr=127.0.0.1:0", "--unix-socket="+socket, "--tls-cert="+cert, "--tls-key="+key)

@@ -2,18 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -92,58 +88,6 @@ func writeTestFile(t *testing.T, name, text string) string {
 func checkConfig(t *testing.T, text string, flags ...string) (string, error) {
 	t.Helper()
 	return shoal(testContext(t), nil, append([]string{"config", "check", "--output=json", "--data-dir=" + t.TempDir(), writeTestFile(t, "shoal.yaml", text)}, flags...)...)
-}
-
-func TestMistakesInConnectors(t *testing.T) {
-	t.Parallel()
-	const to = "postgres: {url-file: u, table: t}"
-	for entries, want := range map[string]string{
-		`{topics: a, ` + to + `}`:                                            "shoal.yaml:1: connectors: part 1: name",
-		`{name: a/b, topics: a, ` + to + `}`:                                 "want 1 to 63 letters",
-		`{name: a, topics: a, ` + to + `}, {name: a, topics: b, ` + to + `}`: "connectors: a: another connector has this name",
-		`{name: a, ` + to + `}`:                                              "connectors: a: topics: want a list",
-		`{name: a, topics: ["a/#/b"], ` + to + `}`:                           "connectors: a: topics",
-		`{name: a, topics: [$share/g/a], ` + to + `}`:                        "want no Shared Subscription",
-		`{name: a, topics: a, kafka: {}, ` + to + `}`:                        "want exactly one target",
-		`{name: a, topics: a, kafka: {topic: t}}`:                            "connectors: a: kafka: brokers",
-		`{name: a, topics: a, http: {}}`:                                     "connectors: a: http: url",
-		`{name: a, topics: a, mqtt: {url: "mqtt://h", out: [{topic: a}]}}`:   "connectors: a: topics: is not for a bridge",
-		`{name: a, mqtt: {url: "mqtt://h", in: [{topic: a, qos: 3}]}}`:       "connectors: a: mqtt: in: part 1: qos",
-		`{name: a, topics: a}`:                                               "want exactly one target",
-		`{name: a, topics: a, postgres: {url-file: u}}`:                      "connectors: a: postgres: table: is missing",
-		`{name: a, topics: a, postgres: {url-file: u, tabel: t}}`:            "table",
-		`{name: a, topics: a, queue-overflow: wait, ` + to + `}`:             "connectors: a: queue-overflow",
-		`{name: a, topics: a, max-queued-bytes: 3GiB, ` + to + `}`:           "at most 2GiB",
-		`{name: a, topics: a, max-queued-messages: -1, ` + to + `}`:          "want a whole number from 1",
-	} {
-		if out, err := checkConfig(t, "connectors: ["+entries+"]", "--offline"); !hasCode(err, cli.ExitUsage) || !strings.Contains(out, want) {
-			t.Errorf("%s: %v\n%s", entries, err, out)
-		}
-	}
-}
-
-// TestCheckContactsTargets: config check names a wrong password and a missing table, and shows no password.
-func TestCheckContactsTargets(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts PostgreSQL")
-	}
-	t.Parallel()
-	url := pgtest.Start(t).NewDatabase(t)
-	config := func(url, more string) string {
-		return `connectors: [{name: history, topics: ["plant/#"], postgres: {url-file: ` + writeTestFile(t, "url", url) + `, table: readings` + more + `}}]`
-	}
-	wrong := config(strings.Replace(url, targettest.Password, "mistyped", 1), "")
-	for text, want := range map[string]string{wrong: "password", config(url, ", columns: {temp: json.temp}"): "readings"} {
-		out, err := checkConfig(t, text)
-		if !hasCode(err, cli.ExitUsage) || !strings.Contains(out, "connector history: postgres: ") || !strings.Contains(out, want) || strings.Contains(out, "mistyped") {
-			t.Errorf("%s: %v\n%s", text, err, out)
-		}
-	}
-	_, offline := checkConfig(t, wrong, "--offline")
-	_, right := checkConfig(t, config(url, ""))
-	if err := errors.Join(offline, right); err != nil {
-		t.Error(err)
-	}
 }
 
 // TestConnectorsOfTheManual: each example of docs/connectors.md is a valid configuration.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 	"sync"
@@ -35,38 +34,6 @@ func awaitStates(t *testing.T, addr string, offline int) {
 		out, err := shoal(testContext(t), nil, "sub", "-h", addr, "-t", "plant/+/+/state", "-v", "-C", "6")
 		return err == nil && strings.Count(out, `/state {"state":"`) == plant.Presses && strings.Count(out, "offline") == offline
 	})
-}
-
-// TestDevDemo: the sensors publish to all nodes, and stop with them.
-func TestDevDemo(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	var said buffer
-	result := make(chan error, 1)
-	go func() {
-		result <- dev(ctx, devOptions{program: program(t), dataDir: t.TempDir(), shards: "2", logLevel: "warn", demo: true}, &said)
-	}()
-	eventually(t, "the demo", &said, func() bool {
-		_, ready := devReady(&said)
-		return ready == devNodes && strings.Contains(said.String(), "6 presses publish")
-	})
-	nodes, _ := devReady(&said)
-	awaitStates(t, "127.0.0.1:"+nodes["b"][0], 0)
-	out, err := shoal(testContext(t), nil, "sub", "-p", nodes["c"][0], "-t", "plant/line-2/press-6/data", "-C", "1")
-	var r struct{ Temp float64 }
-	if err != nil || json.Unmarshal([]byte(out), &r) != nil || r.Temp < 20 {
-		t.Errorf("a reading: %q, %v", out, err)
-	}
-	eventually(t, "the historian's session", &said, func() bool {
-		out, _ := shoal(testContext(t), nil, "session", "list", "--http-addr", nodes["a"][1])
-		return strings.Contains(out, "demo-historian")
-	})
-	stop()
-	if err := <-result; err != nil {
-		t.Errorf("after Ctrl-C: %v\n%s", err, &said)
-	}
 }
 
 // TestDemoBehavesLikeDevices: the historian's queue fills while it is away, a banned press comes back after the

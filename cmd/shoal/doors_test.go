@@ -1,22 +1,15 @@
 package main
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"regexp"
 	"testing"
-	"time"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 var listeningLine = regexp.MustCompile(`msg=listening listener=(\w+) .* addr=(\S+)`)
@@ -26,7 +19,7 @@ var listeningLine = regexp.MustCompile(`msg=listening listener=(\w+) .* addr=(\S
 func TestServeOverEveryTransport(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	cert, key := keyPair(t, dir)
+	cert, key := servertest.KeyPair(t, dir)
 	file := filepath.Join(dir, "shoal.yaml")
 	if err := os.WriteFile(file, []byte("listeners:\n- {name: extra, addr: \"127.0.0.1:0\", protocol: ws, path: /extra}\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -62,39 +55,4 @@ func TestServeOverEveryTransport(t *testing.T) {
 			other.Write(&packet.Ack{Type: packet.TypePuback, PacketID: got.PacketID})
 		}
 	}
-}
-
-// keyPair writes a certificate for 127.0.0.1 with the common name device, and its key.
-func keyPair(t *testing.T, dir string) (certFile, keyFile string) {
-	t.Helper()
-	return keyPairUntil(t, dir, time.Now().Add(time.Hour))
-}
-
-// keyPairUntil is keyPair for a certificate that expires at end.
-func keyPairUntil(t *testing.T, dir string, end time.Time) (certFile, keyFile string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "device"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: end.Add(-2 * time.Hour), NotAfter: end,
-	}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	write := func(name, kind string, b []byte) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: b}), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	return write("cert.pem", "CERTIFICATE", cert), write("key.pem", "PRIVATE KEY", der)
 }

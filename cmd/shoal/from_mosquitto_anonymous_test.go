@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // TestFromMosquittoAnonymousDevices: a listener asks for certificates, but not for their names, and
@@ -21,7 +22,7 @@ func TestFromMosquittoAnonymousDevices(t *testing.T) {
 	if out, err := exec.Command(passwd, "-c", "-b", passwords, "ann", "secret").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	cert, key := keyPair(t, dir)
+	cert, key := servertest.KeyPair(t, dir)
 	secure := unusedAddr(t)
 	startMosquitto(t, server, dir, "password_file "+passwords, "allow_anonymous true",
 		"listener "+portOf(secure)+" 127.0.0.1", "certfile "+cert, "keyfile "+key, "cafile "+cert, "require_certificate true")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // startBoth gives a configuration to Mosquitto and, converted, to Shoal, and returns the addresses of
@@ -18,7 +19,7 @@ func startBoth(t *testing.T, text string, files map[string]string) (theirs, ours
 	t.Helper()
 	server, _ := mosquittoPrograms(t)
 	dir := t.TempDir()
-	writeFilesInto(t, dir, files)
+	servertest.WriteFiles(t, dir, files)
 	text = strings.ReplaceAll(text, "DIR", dir)
 	theirs = []string{""}
 	for strings.Contains(text, "LISTENER") {
@@ -54,7 +55,7 @@ password_file DIR/ann
 acl_file DIR/clients
 use_username_as_clientid true
 LISTENER`, map[string]string{
-		"ann": usersFile("ann"), "bob": usersFile("bob"),
+		"ann": servertest.UsersFile("ann"), "bob": servertest.UsersFile("bob"),
 		"a": "user ann\ntopic a\n", "b": "topic open\nuser bob\ntopic b\n", "clients": "pattern %c\n",
 	})
 	may := func(addr, user, id string) (topics []string) {
@@ -65,7 +66,7 @@ LISTENER`, map[string]string{
 		defer c.Close()
 		p := packet.Connect{ClientID: id, CleanStart: true}
 		if user != "" {
-			loginAs(user)(&p)
+			servertest.LoginAs(user)(&p)
 		}
 		if ack, err := c.Connect(p, deadline); err != nil || ack.Code.Failed() {
 			return nil

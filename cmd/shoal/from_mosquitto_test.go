@@ -2,7 +2,6 @@ package main
 
 import (
 	"crypto/tls"
-	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -12,8 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // TestFromMosquitto gives the same file to Debian's Mosquitto and, converted, to Shoal: both let
@@ -29,7 +27,7 @@ func TestFromMosquitto(t *testing.T) {
 	if err := os.WriteFile(rules, []byte("user ann\ntopic readwrite #\npattern write line/%u/state\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cert, key := keyPair(t, dir)
+	cert, key := servertest.KeyPair(t, dir)
 	web, secure := unusedAddr(t), unusedAddr(t)
 	plain := startMosquitto(t, server, dir, "password_file "+passwords, "acl_file "+rules,
 		"listener "+portOf(web)+" 127.0.0.1", "protocol websockets",
@@ -125,35 +123,4 @@ func enters(dial func([]string) (*mqtttest.Conn, error), addrs []string, login s
 	}
 	ack, err := c.Connect(p, deadline)
 	return err == nil && ack.Code == packet.CodeSuccess
-}
-
-// TestFromMosquittoRefuses: a wrong line leads to exit code 2, and to no output.
-func TestFromMosquittoRefuses(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "m.conf")
-	if err := os.WriteFile(file, []byte("listener 1883\nlisten 1\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out, err := shoal(testContext(t), nil, "config", "from-mosquitto", file)
-	if want := fmt.Sprintf(`%s:2: unknown key "listen"; the nearest known one is "listener"`, file); !hasCode(err, cli.ExitUsage) || err.Error() != want || out != "" {
-		t.Errorf("got %v, want %s\n%s", err, want, out)
-	}
-}
-
-// TestFromMosquittoStrict: blockers come first, and only --strict makes them an exit code.
-func TestFromMosquittoStrict(t *testing.T) {
-	dir := t.TempDir()
-	const text = "log_dest syslog\nlistener 1883\nallow_anonymous true\n"
-	writeFilesInto(t, dir, map[string]string{"notes": text, "blocked": text + "plugin /lib/go-auth.so\n"})
-	for _, c := range []struct {
-		file, strict, first string
-		code                int
-	}{{"notes", "true", "note: ", 0}, {"blocked", "false", "BLOCKER: ", 0}, {"blocked", "true", "BLOCKER: ", cli.ExitNo}} {
-		var said strings.Builder
-		root := rootCommand()
-		root.SetErr(&said)
-		out, err := clitest.Run(testContext(t), root, nil, "config", "from-mosquitto", "--strict="+c.strict, filepath.Join(dir, c.file))
-		if cli.ExitCode(err) != c.code || !strings.HasPrefix(said.String(), c.first) || !strings.Contains(out, "mqtt-addr:") {
-			t.Errorf("%+v: %v\n%s\n%s", c, err, &said, out)
-		}
-	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // idleClients is the argument of a process with many clients that do nothing. They
@@ -96,7 +97,7 @@ func TestIdleConnections(t *testing.T) {
 	const count = 400
 	most := map[string]int{"mqtt": 2000, "mqtts": 12500, "ws": 13500, "wss": 21000}
 	dir := t.TempDir()
-	cert, key := keyPair(t, dir)
+	cert, key := servertest.KeyPair(t, dir)
 	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+filepath.Join(dir, "data"), "--gossip-addr=127.0.0.1:0", "--shards=2",
 		"--mqtts-addr=127.0.0.1:0", "--ws-addr=127.0.0.1:0", "--wss-addr=127.0.0.1:0", "--tls-cert="+cert, "--tls-key="+key)
 	awaitReady(t, d)

@@ -1,8 +1,8 @@
 // Command shoal is a clustered MQTT broker. It also has small MQTT clients and commands for
 // operators.
 //
-// This package has the signals and the command tree. internal/server is the node.
-// cli.ExitCodes has the exit codes.
+// This package has the signals and the command tree. internal/server is the node. The commands are in
+// internal/command, operate and pubsub. cli.ExitCodes has the exit codes.
 package main
 
 import (
@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/command"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 	"github.com/shoalmq/shoal/cmd/shoal/operate"
 	"github.com/shoalmq/shoal/cmd/shoal/pubsub"
@@ -47,7 +48,7 @@ func run(args []string) int {
 		flush()
 	})
 	defer stop()
-	stopWithParent(stop)
+	command.StopWithParent(stop)
 	switch {
 	case service:
 		system.IgnoreReloadSignals()
@@ -104,8 +105,8 @@ func untilSignal(beforeExit func()) (context.Context, context.CancelFunc) {
 
 func rootCommand() *cobra.Command {
 	return cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(), []*cobra.Command{
-		serveCommand(), devCommand(), configCommand(), userCommand(), kubernetesSecretsCommand(), withUpgradeCheck(versionCommand()),
-		completionCommand(), manPagesCommand(),
+		command.Serve(), command.Dev(), command.Config(), command.User(), command.KubernetesSecrets(),
+		command.WithUpgradeCheck(versionCommand()), command.Completion(), command.ManPages(),
 	})
 }
 

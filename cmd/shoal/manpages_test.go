@@ -34,6 +34,7 @@ func TestManPages(t *testing.T) {
 	if code := execute(t.Context(), withHardText(), []string{"man-pages", dir}); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
+	manName := func(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	var check func(cmd *cobra.Command)
 	check = func(cmd *cobra.Command) {

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -247,7 +248,7 @@ func newScene(t *testing.T) *strings.Replacer {
 		if err := os.Mkdir(sub, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		return keyPairUntil(t, sub, time.Now().Add(lasts))
+		return servertest.KeyPairUntil(t, sub, time.Now().Add(lasts))
 	}
 	cert, key := pair("tls", time.Hour)
 	otherCert, otherKey := pair("other", time.Hour)

@@ -1,25 +1,21 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/listener"
+	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 )
 
@@ -38,6 +34,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == crashing {
 		beCrashing(os.Args[2])
 	}
+	envtest.Clear()
 	os.Exit(m.Run())
 }
 
@@ -301,135 +298,6 @@ func TestServeRefusesBadInputAndChangesNothing(t *testing.T) {
 		"--mqtt-addr=127.0.0.1:0", "--http-addr=127.0.0.1:0", "--gossip-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0").CombinedOutput()
 	if e, ok := err.(*exec.ExitError); !ok || e.ExitCode() != cli.ExitFailed {
 		t.Errorf("directory in use: %v\n%s", err, out)
-	}
-}
-
-var devLine = regexp.MustCompile(`(?m)^node (\w)  mqtt 127\.0\.0\.1:(\d+)  http http://(\S+)  pid (\d+)$`)
-
-// devReady returns the lines of ready nodes by name, the latest of each.
-func devReady(said *buffer) (nodes map[string][]string, count int) {
-	nodes = map[string][]string{}
-	all := devLine.FindAllStringSubmatch(said.String(), -1)
-	for _, m := range all {
-		nodes[m[1]] = m[2:]
-	}
-	return nodes, len(all)
-}
-
-// TestDevPortInUse: a node that runs already must not be taken for one of dev.
-func TestDevPortInUse(t *testing.T) {
-	t.Parallel()
-	base, err := listener.UnusedPort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	other := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) // says that it is ready
-	other.Listener.Close()
-	if other.Listener, err = net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+httpOffset)); err != nil {
-		t.Skip(err) // that port may have any user
-	}
-	other.Start()
-	defer other.Close()
-	var said buffer
-	o := devOptions{program: program(t), basePort: uint16(base), dataDir: t.TempDir(), shards: "2", logLevel: "warn", restartAfter: time.Millisecond}
-	err = dev(testContext(t), o, &said)
-	if _, ready := devReady(&said); err == nil || ready > 0 || !strings.Contains(cli.Plain(err), "in use by another process; end that process, or choose other ports with --base-port") {
-		t.Errorf("dev: %v\n%s", err, &said)
-	}
-}
-
-func TestDev(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	o := devOptions{program: program(t), dataDir: t.TempDir(), shards: "2", logLevel: "warn", restartAfter: time.Millisecond}
-	var said buffer
-	result := make(chan error, 1)
-	go func() { result <- dev(ctx, o, &said) }()
-	count := 0
-	eventually(t, "three nodes", &said, func() bool { _, count = devReady(&said); return count == devNodes })
-	nodes, _ := devReady(&said)
-
-	sub := []string{"sub", "-p", nodes["b"][0], "-i", "reader", "-c", "-q", "1", "-t", "#"}
-	if _, err := shoal(testContext(t), nil, append(sub, "-E")...); err != nil {
-		t.Fatalf("subscribe: %v\n%s", err, &said)
-	}
-	victim, err := strconv.Atoi(nodes["c"][2])
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Kill(victim, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "node c again", &said, func() bool { _, count = devReady(&said); return count == devNodes+1 })
-	if want := fmt.Sprintf("node c  pid %d  signal: killed; starting it again in 1ms\n", victim); !strings.Contains(said.String(), want) {
-		t.Errorf("no %q in\n%s", want, &said)
-	}
-	if _, err := shoal(testContext(t), nil, "pub", "-p", nodes["a"][0], "-q", "1", "-t", "t", "-m", "across"); err != nil {
-		t.Fatalf("publish: %v\n%s", err, &said)
-	}
-	if got, err := shoal(testContext(t), nil, append(sub, "-C", "1")...); err != nil || got != "across\n" {
-		t.Errorf("got %q, %v\n%s", got, err, &said)
-	}
-
-	stop()
-	if err := <-result; err != nil {
-		t.Errorf("after Ctrl-C: %v\n%s", err, &said)
-	}
-	nodes, _ = devReady(&said)
-	for name, n := range nodes {
-		if pid, _ := strconv.Atoi(n[2]); syscall.Kill(pid, 0) == nil {
-			t.Errorf("node %s still runs", name)
-		}
-	}
-}
-
-func TestDevGivesUpWithANodeThatEndsByItself(t *testing.T) {
-	t.Parallel()
-	var said buffer
-	o := devOptions{program: program(t), dataDir: t.TempDir(), shards: "none", logLevel: "warn", restartAfter: time.Hour}
-	err := dev(testContext(t), o, &said)
-	if err == nil || !strings.Contains(err.Error(), "exited unexpectedly: exit status 2") {
-		t.Error(err)
-	}
-	if !strings.Contains(said.String(), ` | shoal: --shards: "none": want a whole number`) {
-		t.Errorf("no reason in\n%s", &said)
-	}
-}
-
-func TestDevPlan(t *testing.T) {
-	nodes, err := planNodes(devOptions{basePort: 1883, dataDir: "d", shards: "6", logLevel: "warn"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := strings.Join(nodes[1].args(devOptions{shards: "6", logLevel: "warn"}), " ")
-	want := "serve --node-id=b --data-dir=d/b --mqtt-addr=127.0.0.1:1884 --ws-addr=127.0.0.1:8084 --http-addr=127.0.0.1:18084 " +
-		"--gossip-addr=127.0.0.1:7948 --rpc-addr=127.0.0.1:7949 --join=127.0.0.1:7946,127.0.0.1:7950 " +
-		"--bootstrap-expect=3 --shards=6 --log-level=warn --log-format=text"
-	if got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
-	if _, err := shoal(t.Context(), nil, "dev", "--base-port=60000"); !hasCode(err, cli.ExitUsage) {
-		t.Errorf("ports beyond 65535: %v", err)
-	}
-}
-
-func TestPrefixedLines(t *testing.T) {
-	var out buffer
-	w := (&lineWriter{w: &out}).prefixed("a | ")
-	for _, part := range []string{"one\ntw", "o\n", "\nthree", "\n"} {
-		if n, err := io.WriteString(w, part); n != len(part) || err != nil {
-			t.Fatal(n, err)
-		}
-	}
-	if got, want := out.String(), "a | one\na | two\na | \na | three\n"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	long := strings.Repeat("x", maxLineBytes+1)
-	io.WriteString(w, long+"\n")
-	if got := strings.Count(out.String(), "x"); got != len(long) {
-		t.Errorf("%d of %d bytes came through", got, len(long))
 	}
 }
 

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"errors"
@@ -15,8 +15,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/operate"
 )
 
-// userCommand manages the users of the cluster, or those of a password file.
-func userCommand() *cobra.Command {
+// User manages the users of the cluster, or those of a password file.
+func User() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "user",
 		Short: "Manage the users of the cluster, or of a password file",

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"fmt"
@@ -14,8 +14,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
 )
 
-// manPagesCommand is used to build packages.
-func manPagesCommand() *cobra.Command {
+// ManPages is used to build packages.
+func ManPages() *cobra.Command {
 	return &cobra.Command{
 		Use: "man-pages DIR", Short: "Write a man page for each command", Hidden: true, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"context"
@@ -21,10 +21,10 @@ import (
 // renews those that are past half of this time.
 const certificateLifetime = 3 * 365 * 24 * time.Hour
 
-// kubernetesSecretsCommand is run by the chart's job before an install and an upgrade. It
+// KubernetesSecrets is run by the chart's job before an install and an upgrade. It
 // creates what is missing, and renews old certificates. A chart template would create new
 // secrets each time it is rendered.
-func kubernetesSecretsCommand() *cobra.Command {
+func KubernetesSecrets() *cobra.Command {
 	var nodes, clients trust.Wanted
 	var nodesSecret, clientsSecret, usersSecret, user string
 	cmd := &cobra.Command{

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"context"
@@ -33,7 +33,8 @@ const (
 	devPollInterval = 100 * time.Millisecond
 )
 
-func devCommand() *cobra.Command {
+// Dev runs three nodes as child processes.
+func Dev() *cobra.Command {
 	var o devOptions
 	cmd := &cobra.Command{
 		Use:   "dev",

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"crypto/ed25519"
@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
+	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -42,16 +44,17 @@ func checkScene(t *testing.T) (dir string, run func(line string) (code int, outp
 		}
 		names = append(names, "{"+name+"}", path)
 	}
-	cert, key := keyPairUntil(t, t.TempDir(), time.Now().Add(time.Hour))
-	expired, expiredKey := keyPairUntil(t, t.TempDir(), time.Now().Add(-time.Minute))
+	cert, key := servertest.KeyPairUntil(t, t.TempDir(), time.Now().Add(time.Hour))
+	expired, expiredKey := servertest.KeyPairUntil(t, t.TempDir(), time.Now().Add(-time.Minute))
 	ca, crl := outdatedCRL(t)
 	scene := strings.NewReplacer(append(names, "{cert}", cert, "{key}", key, "{expired}", expired, "{ca}", ca, "{crl}", crl, "{expiredkey}", expiredKey)...)
 	return dir, func(line string) (int, string) {
-		var out buffer
+		var out logtest.Buffer
 		root := rootCommand()
 		root.SetOut(&out)
 		root.SetErr(&out)
-		code := execute(testContext(t), root, strings.Fields(scene.Replace(line)))
+		root.SetArgs(strings.Fields(scene.Replace(line)))
+		code := cli.ExitCode(root.ExecuteContext(t.Context()))
 		return code, strings.ReplaceAll(out.String(), dir+"/", "")
 	}
 }
@@ -153,22 +156,6 @@ func TestConfigExitCodes(t *testing.T) {
 	} {
 		if code, out := run(line + " --node-id=a --data-dir={dir}/data"); code != want {
 			t.Errorf("%s: exit code %d, want %d\n%s", line, code, want, out)
-		}
-	}
-}
-
-func TestServeLogsTheWarningsOfCheck(t *testing.T) {
-	t.Parallel()
-	dir, _ := checkScene(t)
-	c := loadConfig(t, "--mqtt-addr=127.0.0.1:0", "--http-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0", "--gossip-addr=127.0.0.1:0", "--memory-limit=64GiB",
-		"--shards=1", "--data-dir="+dir+"/data", "--acl-file="+dir+"/doubtful", "--config="+dir+"/jwt")
-	log := new(buffer)
-	s, err := server.Open(c, server.ProcessEnv(log))
-	must(err)
-	must(s.Close())
-	for _, want := range []string{"no wildcard in MQTT", "which is no placeholder", "set audience and issuer"} {
-		if strings.Count(log.String(), want) != 1 {
-			t.Errorf("want %q once in\n%s", want, log)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"cmp"
@@ -26,9 +26,9 @@ const (
 	skipCheckHint = "To go on anyway, set upgradeCheck.enabled=false, or give helm rollback --no-hooks"
 )
 
-// withUpgradeCheck makes the version command check an upgrade if the chart's job asks for it. The job
+// WithUpgradeCheck makes the version command check an upgrade if the chart's job asks for it. The job
 // has no command of its own, because it also has to pass with the image of a release that lacks one.
-func withUpgradeCheck(version *cobra.Command) *cobra.Command {
+func WithUpgradeCheck(version *cobra.Command) *cobra.Command {
 	version.PostRunE = func(cmd *cobra.Command, _ []string) error {
 		u := upgradeFromEnv(os.Getenv)
 		if u.set == "" {

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"errors"
@@ -12,7 +12,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 )
 
-func configCommand() *cobra.Command {
+// Config prints, checks and converts configurations.
+func Config() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Print the effective configuration, and where each value comes from",

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"bytes"
@@ -14,8 +14,6 @@ import (
 )
 
 // TestUser goes through the life of a password file.
-//
-//test:norace
 func TestUser(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -88,14 +86,12 @@ func TestUser(t *testing.T) {
 }
 
 // TestUsersTogether: what others do to a password file while a command waits for a password, or at the same time, stays done.
-//
-//test:norace
 func TestUsersTogether(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "passwords")
 	user := func(in io.Reader, args ...string) {
-		if out, err := shoal(testContext(t), in, append([]string{"user", "-f", path}, args...)...); err != nil {
+		if out, err := shoal(t.Context(), in, append([]string{"user", "-f", path}, args...)...); err != nil {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
 	}

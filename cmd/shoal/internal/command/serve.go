@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"os"
@@ -12,7 +12,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 )
 
-func serveCommand() *cobra.Command {
+// Serve runs a node.
+func Serve() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a node",

@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"context"
@@ -41,9 +41,9 @@ func startChild(program string, args []string, log io.Writer) (*child, error) {
 	return c, nil
 }
 
-// stopWithParent calls stop when the process that has called startChild is gone, however it ended.
+// StopWithParent calls stop when the process that has called startChild is gone, however it ended.
 // In other processes it does nothing.
-func stopWithParent(stop func()) {
+func StopWithParent(stop func()) {
 	if os.Getenv(childEnv) == "" {
 		return
 	}

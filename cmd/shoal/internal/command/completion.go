@@ -1,4 +1,4 @@
-package main
+package command
 
 import (
 	"fmt"
@@ -8,8 +8,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 )
 
-// completionCommand replaces Cobra's own, which answers an unknown shell with its help and exit code 0.
-func completionCommand() *cobra.Command {
+// Completion replaces Cobra's own, which answers an unknown shell with its help and exit code 0.
+func Completion() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "completion SHELL",
 		Short: "Print the script that completes commands and flags in a shell",

@@ -1,0 +1,67 @@
+package command
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/shoalmq/shoal/broker/listener"
+	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/clitest"
+)
+
+func TestDevPlan(t *testing.T) {
+	nodes, err := planNodes(devOptions{basePort: 1883, dataDir: "d", shards: "6", logLevel: "warn"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(nodes[1].args(devOptions{shards: "6", logLevel: "warn"}), " ")
+	want := "serve --node-id=b --data-dir=d/b --mqtt-addr=127.0.0.1:1884 --ws-addr=127.0.0.1:8084 --http-addr=127.0.0.1:18084 " +
+		"--gossip-addr=127.0.0.1:7948 --rpc-addr=127.0.0.1:7949 --join=127.0.0.1:7946,127.0.0.1:7950 " +
+		"--bootstrap-expect=3 --shards=6 --log-level=warn --log-format=text"
+	if got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	if _, err := shoal(t.Context(), nil, "dev", "--base-port=60000"); !clitest.HasCode(err, cli.ExitUsage) {
+		t.Errorf("ports beyond 65535: %v", err)
+	}
+}
+
+func TestPrefixedLines(t *testing.T) {
+	var out logtest.Buffer
+	w := (&lineWriter{w: &out}).prefixed("a | ")
+	for _, part := range []string{"one\ntw", "o\n", "\nthree", "\n"} {
+		if n, err := io.WriteString(w, part); n != len(part) || err != nil {
+			t.Fatal(n, err)
+		}
+	}
+	if got, want := out.String(), "a | one\na | two\na | \na | three\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	long := strings.Repeat("x", maxLineBytes+1)
+	io.WriteString(w, long+"\n")
+	if got := strings.Count(out.String(), "x"); got != len(long) {
+		t.Errorf("%d of %d bytes came through", got, len(long))
+	}
+}
+
+// TestDevPortInUse: a node that runs already must not be taken for one of dev.
+func TestDevPortInUse(t *testing.T) {
+	port, err := listener.UnusedPort()
+	must(err)
+	other, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+	must(err)
+	defer other.Close()
+	const free = "127.0.0.1:0"
+	for which, err := range map[string]error{
+		"MQTT": dev(t.Context(), devOptions{basePort: uint16(port), dataDir: t.TempDir()}, io.Discard),
+		"HTTP": checkPortsFree([]*devNode{{mqtt: free, ws: free, http: other.Addr().String(), gossip: free, rpc: free}}),
+	} {
+		if err == nil || !strings.Contains(cli.Plain(err), "in use by another process; end that process, or choose other ports with --base-port") {
+			t.Errorf("the port for %s: %v", which, err)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+//test:package norace
+
+package command
+
+import (
+	"context"
+	"io"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalmq/shoal/cmd/internal/envtest"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/clitest"
+)
+
+func TestMain(m *testing.M) {
+	envtest.Clear()
+	m.Run()
+}
+
+func rootCommand() *cobra.Command {
+	return cli.Root("", []*cobra.Command{Dev(), Config(), User()})
+}
+
+// shoal runs one command line to its end.
+func shoal(ctx context.Context, in io.Reader, args ...string) (string, error) {
+	return clitest.Run(ctx, rootCommand(), in, args...)
+}
+
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+}
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
