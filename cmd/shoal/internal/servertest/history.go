@@ -73,11 +73,8 @@ func (h *History) Record(client, format string, args ...any) {
 // Note adds an event of the cluster.
 func (h *History) Note(format string, args ...any) { h.Record("", format, args...) }
 
-// Write adds a line of a node's log.
-func (h *History) Write(line []byte) (int, error) {
-	h.Record(nodeLog, "%s", strings.TrimSpace(string(line)))
-	return len(line), nil
-}
+// Log adds a line of a node's log.
+func (h *History) Log(line []byte) { h.Record(nodeLog, "%s", strings.TrimSpace(string(line))) }
 
 // HasLogged reports whether a node has logged a text.
 func (h *History) HasLogged(text string) bool {

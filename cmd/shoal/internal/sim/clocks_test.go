@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // resumes connects a client whose session expires after an hour, and reports whether it had one.
@@ -14,8 +15,8 @@ func (s scene) resumes(client string) bool {
 	if c == nil {
 		s.t.Fatalf("%s cannot connect", client)
 	}
-	defer c.disconnect()
-	return c.connack.SessionPresent
+	defer c.Disconnect()
+	return c.Connack.SessionPresent
 }
 
 // TestClockIsSetWithoutMajority: all clocks are set a day ahead while no group has a leader that could note it. Then all
@@ -34,7 +35,7 @@ func TestClockIsSetWithoutMajority(t *testing.T) {
 			s.start(m)
 		}
 		if s.awaitHealed() && !s.resumes("device") {
-			s.violate(sessionKept, "device", "the session is gone after the restart")
+			s.Violate(servertest.SessionKept, "device", "the session is gone after the restart")
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // TestConnectorSeed runs a connector while nodes die and shards are added, and in the cluster that gets its backup.
@@ -59,7 +60,7 @@ func TestConnectorMovesWithBacklog(t *testing.T) {
 // TestConnectorAfterRollback: all disks go back to older copies, so new messages get numbers that the target has passed. They
 // are written although the connector has changed its node before it sees the target.
 func TestConnectorAfterRollback(t *testing.T) {
-	simulate(t, t.Name(), func(t *testing.T, h *history) {
+	simulate(t, t.Name(), func(t *testing.T, h *servertest.History) {
 		set, r := usual(3, 1), connectorStream(1, 1)
 		set.connector = newConnectorRun(r)
 		w, d := newWorld(t, h, fork(r), set), set.connector.database
@@ -76,13 +77,13 @@ func TestConnectorAfterRollback(t *testing.T) {
 		publish := func(count int) {
 			c := (&probe{w, w.running, r, "sensor"}).visit(w.ready()[0], "sensor")
 			for range count {
-				m := w.ledger.newMessage(message{topic: "t/x", qos: packet.QoS2, publisher: "sensor"})
-				if c == nil || !c.publish(w.running, &packet.Publish{Topic: []byte(m.topic), QoS: m.qos, Payload: m.payload(0)}) {
+				m := w.ledger.NewMessage(servertest.Source{Topic: "t/x", QoS: packet.QoS2, Publisher: "sensor"})
+				if c == nil || !c.Publish(w.running, m.Packet()) {
 					t.Fatalf("%s is not acknowledged", m)
 				}
-				w.ledger.with(func() { m.owed = time.Now() })
+				w.ledger.Owe(m)
 			}
-			c.disconnect()
+			c.Disconnect()
 		}
 		w.awaitHealed()
 		w.expectWrites()
@@ -109,8 +110,8 @@ func TestConnectorAfterRollback(t *testing.T) {
 		restart(func(*machine) {})
 		d.with(func() { d.away = false })
 		w.awaitConnector()
-		if w.ledger.check(); !(scene{world: w}).hasLogged("ahead of its queue") {
-			w.violate(inTarget, connectorClient, "no node logs that the target is ahead")
+		if w.ledger.Check(); !w.HasLogged("ahead of its queue") {
+			w.Violate(inTarget, connectorClient, "no node logs that the target is ahead")
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,17 +41,17 @@ type connectorRun struct {
 	name     string
 	database *database
 	// former is the ledger of the cluster whose backup this one gets, or nil.
-	former *ledger
+	former *servertest.Ledger
 	// rand belongs to faults while they run.
 	rand   *rand.Rand
 	faults *task.Set
 	// pauses counts the operator's pauses that may be in force.
 	pauses atomic.Int32
 
-	// The ledger's mu guards these. reader has what is written, and retried is the same reader without order.
-	reader, retried *reader
-	rejected        map[*message]bool
-	restored        map[*message]int // how often messages of former were written
+	// written is what the target has got.
+	written atomic.Pointer[servertest.Reader]
+	// restored has each *servertest.Message of former that was written.
+	restored sync.Map
 }
 
 func newConnectorRun(r *rand.Rand) *connectorRun {
@@ -73,7 +74,7 @@ func (w *world) connectorAfterRestore() *connectorRun {
 			c.database.positions[incarnation] += 1e6 // the cluster has gone on for long after the backup
 		}
 	})
-	return &connectorRun{name: c.name, database: c.database, former: w.ledger, rand: c.rand, restored: map[*message]int{}}
+	return &connectorRun{name: c.name, database: c.database, former: w.ledger, rand: c.rand}
 }
 
 // definitions returns a version of a node's configuration. All versions have the topics of the load.
@@ -90,16 +91,13 @@ func (w *world) definitions(p *servertest.Process, version uint64) []connector.D
 
 // expectWrites makes the ledger expect in the target what is published from now on. All nodes are ready.
 func (w *world) expectWrites() {
-	c := w.connector
-	r := w.ledger.newReader(reader{name: "the connector", clients: []string{connectorClient}, filter: "t/#", qos: 2, since: time.Now()})
-	w.ledger.with(func() {
-		if c.former != nil {
-			r.filter = restoredTopics + "#"
-		}
-		retried := *r
-		retried.shared = true
-		c.reader, c.retried, c.rejected = r, &retried, map[*message]bool{}
-	})
+	filter := "t/#"
+	if w.connector.former != nil {
+		filter = restoredTopics + "#"
+	}
+	r := w.ledger.NewReader(servertest.Reader{Name: connectorClient, Filter: filter, QoS: 2})
+	r.Subscribed()
+	w.connector.written.Store(r)
 }
 
 // beginConnector begins the checks and the faults of the connector, if there is one. All nodes are ready.
@@ -109,7 +107,7 @@ func (w *world) beginConnector() {
 		return
 	}
 	w.expectWrites()
-	w.note("connector %s has a target with a latency of up to %v; it fences: %v", c.name, c.database.latency, c.database.fences)
+	w.Note("connector %s has a target with a latency of up to %v; it fences: %v", c.name, c.database.latency, c.database.fences)
 	c.database.with(func() { c.database.picky = true })
 	c.faults = task.NewSet(w.running)
 	c.faults.Run(w.disturbConnector)
@@ -132,38 +130,27 @@ func (c *connectorRun) isRestored(m target.Message) bool {
 // noteRejected records that a message will be set aside. It loses its place in the order.
 func (w *world) noteRejected(x target.Message) {
 	if c := w.connector; !c.isRestored(x) {
-		m := w.ledger.find(connectorClient, packetOf(x))
-		w.ledger.with(func() { c.rejected[m] = true })
+		if m := w.ledger.Find(connectorClient, packetOf(x)); m != nil {
+			c.written.Load().SetAside(m)
+		}
 	}
-	w.count("rejections")
+	w.Count("rejections")
 }
 
 // noteWritten records a committed row.
 func (w *world) noteWritten(x target.Message) {
 	c, p := w.connector, packetOf(x)
-	w.add(connectorClient, "entry %d is %v", x.Seq, shown{p})
-	w.count("rows")
+	w.Record(connectorClient, "entry %d is %v", x.Seq, servertest.Show(p))
+	w.Count("rows")
 	if !c.isRestored(x) {
-		m := w.ledger.find(connectorClient, p)
-		var r *reader
-		w.ledger.with(func() {
-			if r = c.reader; c.rejected[m] {
-				r = c.retried
-			}
-		})
-		w.ledger.received(r, inDatabase, p)
+		c.written.Load().Received(nil, p)
 	} else if len(x.Payload) > 0 {
-		m := c.former.find(connectorClient, p)
-		w.ledger.with(func() {
-			if c.restored[m]++; c.restored[m] > 1 && p.QoS == packet.QoS2 {
-				w.violate(backups, connectorClient, "the connector writes %s twice after the restore", m)
-			}
-		})
+		m := c.former.Find(connectorClient, p)
+		if _, again := c.restored.Swap(m, true); again && p.QoS == packet.QoS2 {
+			w.Violate(backups, connectorClient, "the connector writes %s twice after the restore", m)
+		}
 	}
 }
-
-// inDatabase stands for the connection of all rows, because their order has to hold across owners, also with QoS 0.
-var inDatabase = &conn{client: connectorClient}
 
 // disturbConnector lets the target fail and the operator act, one after the other, until ctx ends.
 func (w *world) disturbConnector(ctx context.Context) {
@@ -173,7 +160,7 @@ func (w *world) disturbConnector(ctx context.Context) {
 	for gap := pick(r, 2*time.Second, 25*time.Second); worldtest.Pause(ctx, between(r, 0, pick(r, 2*time.Second, gap))); {
 		span := between(r, 0, pick(r, time.Second, 15*time.Second))
 		fault := func(what string, is *bool) {
-			w.note("the target %s for %v", what, span.Round(time.Millisecond))
+			w.Note("the target %s for %v", what, span.Round(time.Millisecond))
 			d.with(func() { *is, d.excused = true, latest(d.excused, time.Now().Add(span+targetTimeout)) })
 			worldtest.Pause(ctx, span)
 			d.with(func() { *is = false })
@@ -190,7 +177,7 @@ func (w *world) disturbConnector(ctx context.Context) {
 		case 6:
 			version := 1 + r.Uint64N(3)
 			for _, p := range w.processes() {
-				w.note("%s reads version %d of the connector", p, version)
+				w.Note("%s reads version %d of the connector", p, version)
 				p.Connectors().Define(w.definitions(p.Process, version))
 				worldtest.Pause(ctx, span/8)
 			}
@@ -240,19 +227,11 @@ func (w *world) retrySetAside() error {
 // has to serve.
 func (w *world) watchConnector() {
 	c := w.connector
-	for worldtest.Pause(w.running, time.Second) && !w.hasFailed() {
-		var first *message
-		var asked time.Time
-		w.ledger.with(func() {
-			for _, m := range c.reader.missing(w.ledger.messages) {
-				if !m.isWill && !c.rejected[m] && (first == nil || m.owed.Before(asked)) { // a Will is owed before it is published
-					first, asked = m, m.owed
-				}
-			}
-		})
+	for worldtest.Pause(w.running, time.Second) && !w.HasFailed() {
+		first, asked := c.written.Load().LongestAwaited()
 		c.database.with(func() { asked = latest(latest(asked, c.database.advanced), c.database.excused.Add(longestBackoff)) })
 		if first != nil && c.pauses.Load() == 0 && slices.ContainsFunc(w.ready(), func(p *process) bool { return w.isOverdue(p, asked, replayAnswers) }) {
-			w.violate(inTarget, connectorClient, "the connector lacks %s, and has written nothing since %s", first, w.clock(asked))
+			w.Violate(inTarget, connectorClient, "the connector lacks %s, and has written nothing since %s", first, w.Clock(asked))
 		}
 	}
 }
@@ -264,13 +243,13 @@ func (l *load) settleConnector() {
 		return
 	}
 	c.faults.Wait()
-	l.ending.Store(true)
+	l.End()
 	c.database.with(func() { c.database.picky = false })
 	w.awaitConnector()
 	// The target has lost nothing, and no cluster has been rolled back.
 	for _, text := range []string{"has lost committed messages", "ahead of its queue", "a connector loses messages"} {
-		if (scene{world: w}).hasLogged(text) {
-			w.violate(inTarget, connectorClient, "a node logs %q", text)
+		if w.HasLogged(text) {
+			w.Violate(inTarget, connectorClient, "a node logs %q", text)
 		}
 	}
 }
@@ -296,7 +275,7 @@ func (w *world) awaitConnector() {
 		return errors.Join(err, fmt.Errorf("the connector is %s (%s), with %d queued messages and %d set aside", s.State, s.Reason, s.Queued, s.SetAside))
 	})
 	if err != nil {
-		w.violate(inTarget, connectorClient, "after two minutes without faults, %v", err)
+		w.Violate(inTarget, connectorClient, "after two minutes without faults, %v", err)
 	}
 }
 
@@ -313,21 +292,17 @@ func (w *world) checkRestoredConnector(old *world, file *backupFile) {
 	defer l.stop()
 	for _, qos := range []packet.QoS{packet.QoS1, packet.QoS2} {
 		name := fmt.Sprint("newcomer", qos)
-		l.add(c.rand, role{name: name, version: packet.V5, topic: restoredTopics + name, qos: qos})
+		l.Add(c.rand, servertest.Role{Name: name, Version: packet.V5, Topic: restoredTopics + name, QoS: qos})
 	}
 	time.Sleep(5 * time.Second)
-	if l.settleConnector(); !w.hasFailed() {
+	if l.settleConnector(); !w.HasFailed() {
 		l.drain()
 		w.awaitConnector()
 	}
-	before := old.connector.reader
-	w.ledger.with(func() {
-		for _, m := range old.ledger.messages {
-			written := before.got[m] != nil && before.got[m].first.Before(file.ended)
-			if before.covers(m) && !m.isWill && !m.owed.IsZero() && m.owed.Before(file.began) && !written && c.restored[m] == 0 {
-				w.violateAt(backups, m.owed, []string{connectorClient, m.publisher}, "the backup lacks %s for the connector", m)
-				return
-			}
+	for _, m := range old.connector.written.Load().QueuedDuring(file.began, file.ended) {
+		if _, ok := c.restored.Load(m); !ok {
+			w.ViolateAt(backups, old.ledger.OwedSince(m), []string{connectorClient, m.Publisher}, "the backup lacks %s for the connector", m)
+			return
 		}
-	})
+	}
 }

@@ -2,22 +2,19 @@
 // virtual time, does to them what a seed chooses, and checks what Shoal promises. The package has
 // only tests. docs/contributing.md#testing says how to run them.
 //
-// The broker, the cluster, raft, gRPC, memberlist and the files are the real ones. They run in a
-// bubble of testing/synctest, whose clock advances when all goroutines wait. The simulator replaces
-// sockets, the wait for a flush, and wall clocks, through the hooks of cluster.Config.
+// The servers, the clients and the checker of messages are those of package servertest.
 //
 //	plan_test.go      what a seed chooses, and the course of a run
-//	world_test.go     the cluster; history_test.go has what happened in it
-//	machine_test.go   a node's machine and its processes; network_test.go and disk_test.go are its hardware
+//	world_test.go     the cluster; machine_test.go starts and ends its nodes
 //	faults_test.go    what goes wrong; operator_test.go and restore_test.go have what operators do
-//	client_test.go    publishers and subscribers; probes_test.go has clients that test one promise each
+//	load_test.go      publishers and subscribers; probes_test.go has clients that test one promise each
 //	connector_test.go a connector, its operator and its checks; target_test.go has the model of its target
 //	users_test.go     users of the cluster that are added, log in at all nodes, and are revoked
-//	ledger_test.go    what was published and who got it: losses, duplicates, order
-//	progress_test.go  when a node has to serve, and when it must not
+//	progress_test.go  when a node has to serve, and when it must not; judge_test.go applies that to a connection
 //	settled_test.go   what has to hold in the end: replicas and accounts
-//	seeds_test.go     runs seeds; scenarios_test.go shows how to write out one course of events
+//	seeds_test.go     runs a seed; search_test.go runs many, and history_test.go keeps what has failed
+//	scenarios_test.go shows how to write out one course of events
 //
 // A seed repeats the plan and the random choices, but not the order in which the runtime
-// runs goroutines. So a violation may need several runs of its seed.
+// runs goroutines. So a violation may need several runs of its seed: see -repeat.
 package sim

@@ -247,7 +247,7 @@ func (w *world) setClocks(by time.Duration, machines ...*machine) {
 	for _, m := range machines {
 		m.Skew.Add(int64(by))
 	}
-	w.note("the clocks of %v jump by %v", machines, by)
+	w.Note("the clocks of %v jump by %v", machines, by)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if 2*len(machines) >= len(w.all) {

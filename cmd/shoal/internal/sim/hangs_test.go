@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // hang pauses disks for a time. wait returns when that is over.
@@ -25,7 +26,7 @@ func (s scene) hang(span time.Duration, machines ...*machine) (wait func()) {
 func (s scene) resident(at *process) *conn {
 	hello := &packet.Connect{Version: packet.V5, ClientID: "resident-" + at.Name, HasSessionExpiry: true, SessionExpiry: 3600}
 	c := s.connect(s.running, at, mqttPort, hello, time.Minute)
-	if c == nil || !c.subscribe(s.running, hello.ClientID, packet.QoS1, nil) {
+	if c == nil || !c.Subscribe(s.running, hello.ClientID, packet.QoS1, nil) {
 		s.t.Fatalf("%s does not serve", at)
 	}
 	c.doomed = true
@@ -34,7 +35,7 @@ func (s scene) resident(at *process) *conn {
 
 func (s scene) expectUnready(p *process, reason string) {
 	if err := p.Node().Ready(); !strings.Contains(fmt.Sprint(err), reason) {
-		s.violate(readyIsAble, "", "%s should be unready because of %q, but reports %v", p, reason, err)
+		s.Violate(servertest.ReadyIsAble, "", "%s should be unready because of %q, but reports %v", p, reason, err)
 	}
 }
 
@@ -56,10 +57,10 @@ func TestOneDiskHangs(t *testing.T) {
 				defer s.hang(2*grace, m)()
 				s.expectService()
 				s.expectUnready(stranded.to, "disk")
-				for stranded.next(time.Now().Add(time.Second)) != nil { // DISCONNECT
+				for stranded.Next(time.Now().Add(time.Second)) != nil { // DISCONNECT
 				}
-				if !stranded.ended {
-					s.violate(available, stranded.client, "%s keeps its clients, although others could serve them", m)
+				if !stranded.Ended {
+					s.Violate(available, stranded.Client, "%s keeps its clients, although others could serve them", m)
 				}
 			})
 		})
@@ -91,28 +92,28 @@ func TestDiskHangsWithoutSuccessor(t *testing.T) {
 				wait := s.hang(4*grace, all[test.dead:][:test.hanging]...)
 				time.Sleep(time.Millisecond)
 				for _, c := range clients {
-					c.send(&packet.Publish{Topic: []byte(c.client), QoS: packet.QoS1, PacketID: 1})
-					c.send(&packet.Subscribe{PacketID: 2, Subscriptions: []packet.Subscription{{Filter: c.client + "/more", QoS: packet.QoS1}}})
+					c.Send(&packet.Publish{Topic: []byte(c.Client), QoS: packet.QoS1, PacketID: 1})
+					c.Send(&packet.Subscribe{PacketID: 2, Subscriptions: []packet.Subscription{{Filter: c.Client + "/more", QoS: packet.QoS1}}})
 				}
 				time.Sleep(4*grace - time.Second)
 				for _, c := range clients {
 					s.expectUnready(c.to, "disk")
-					if p := c.next(time.Now().Add(time.Millisecond)); p != nil {
-						s.violate(noLoss, c.client, "%s gets %v while the disk hangs", c.client, shown{p})
+					if p := c.Next(time.Now().Add(time.Millisecond)); p != nil {
+						s.Violate(servertest.NoLoss, c.Client, "%s gets %v while the disk hangs", c.Client, servertest.Show(p))
 					}
 				}
 				wait()
 				for _, c := range clients {
 					var got []string
-					for p := c.next(time.Now().Add(grace)); p != nil; p = c.next(time.Now().Add(time.Second)) {
-						c.answer(p)
-						got = append(got, shown{p}.String())
+					for p := c.Next(time.Now().Add(grace)); p != nil; p = c.Next(time.Now().Add(time.Second)) {
+						c.Answer(p)
+						got = append(got, servertest.Show(p))
 					}
-					want := []string{"PUBACK id 1", "PUBLISH " + c.client + " #0, QoS 1, id 1", "SUBACK"}
-					if slices.Sort(got); c.ended || !slices.Equal(got, want) {
-						s.violate(available, c.client, "after the pause %s gets %q, and is closed: %t", c.client, got, c.ended)
+					want := []string{"PUBACK id 1", "PUBLISH " + c.Client + " #0, QoS 1, id 1", "SUBACK"}
+					if slices.Sort(got); c.Ended || !slices.Equal(got, want) {
+						s.Violate(available, c.Client, "after the pause %s gets %q, and is closed: %t", c.Client, got, c.Ended)
 					}
-					c.disconnect()
+					c.Disconnect()
 				}
 			})
 		})
@@ -132,15 +133,15 @@ func TestDisksHangInTurn(t *testing.T) {
 		defer behind.Close()
 		waitForFirst := s.hang(2*grace, others[0])
 		time.Sleep(time.Millisecond)
-		subscriber.send(&packet.Subscribe{PacketID: 2, Subscriptions: []packet.Subscription{{Filter: "new/+/route", QoS: packet.QoS1}}})
+		subscriber.Send(&packet.Subscribe{PacketID: 2, Subscriptions: []packet.Subscription{{Filter: "new/+/route", QoS: packet.QoS1}}})
 		time.Sleep(300 * time.Millisecond)
 		s.hang(2*grace, others[1])()
 		waitForFirst()
-		if p := subscriber.next(time.Now().Add(grace)); p == nil || (shown{p}).String() != "SUBACK" {
-			s.violate(available, subscriber.client, "%s gets no SUBACK after the pause", subscriber.client)
+		if p := subscriber.Next(time.Now().Add(grace)); p == nil || servertest.Show(p) != "SUBACK" {
+			s.Violate(available, subscriber.Client, "%s gets no SUBACK after the pause", subscriber.Client)
 		}
-		if behind.next(time.Now().Add(grace)) != nil || behind.ended {
-			s.violate(available, behind.client, "%s closes its clients, although nobody can take over", others[0])
+		if behind.Next(time.Now().Add(grace)) != nil || behind.Ended {
+			s.Violate(available, behind.Client, "%s closes its clients, although nobody can take over", others[0])
 		}
 	})
 }
@@ -153,11 +154,11 @@ func TestOneDiskIsFull(t *testing.T) {
 		defer s.fill([]*machine{full})()
 		s.expectService()
 		if err := full.process.Load().Node().Ready(); err != nil {
-			s.violate(available, "", "%s is not ready: %v", full, err)
+			s.Violate(available, "", "%s is not ready: %v", full, err)
 		}
 		for group, node := range s.leaders() {
 			if node == full.Name {
-				s.violate(available, "", "%s still leads %s", full, group)
+				s.Violate(available, "", "%s still leads %s", full, group)
 			}
 		}
 	})

@@ -2,165 +2,87 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
-	"slices"
-	"strings"
-	"sync"
-	"time"
+	"path/filepath"
+	"testing"
+
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
-// history is what has happened in a run, and the promises that were broken. Safe for concurrent use.
-type history struct {
-	began time.Time
-
-	mu         sync.Mutex
-	events     []event
-	violations []violation
-	counts     map[string]int // what the run has done, for its summary
-}
-
-// event is one line of the history. Few are ever read, so it is formatted then.
-type event struct {
-	at     time.Time
-	who    string // a client, nodeLog, or "" for the cluster
-	format string
-	args   []any
-}
-
-const nodeLog = "log"
-
-// violation is a broken promise. at and clients say which part of the history explains it.
-type violation struct {
-	promise, text string
-	at            time.Time
-	clients       []string
-}
-
-// The promises, as violations name them.
+// The promises that the simulator checks beside those of servertest, as violations name them.
 const (
-	noLoss      = "nothing acknowledged is lost"
-	sessionKept = "a persistent session stays"
-	exactlyOnce = "exactly once"
-	visible     = "a subscription holds from its SUBACK"
-	inOrder     = "order"
-	register    = "retained messages"
-	oneOwner    = "one connection for each client"
-	wills       = "Wills"
-	minority    = "a minority serves nobody"
-	accounts    = "every loss is counted"
-	readyIsAble = "ready means able"
-	available   = "a majority serves"
-	healing     = "the cluster heals"
-	backups     = "backup and restore"
-	protocol    = "MQTT"
-	nodeRuns    = "a node does not fail"
+	visible   = "a subscription holds from its SUBACK"
+	oneOwner  = "one connection for each client"
+	minority  = "a minority serves nobody"
+	accounts  = "every loss is counted"
+	available = "a majority serves"
+	healing   = "the cluster heals"
+	backups   = "backup and restore"
+	nodeRuns  = "a node does not fail"
 )
 
-func newHistory() *history { return &history{began: time.Now(), counts: map[string]int{}} }
+const (
+	// failuresDir is bin/sim in the repository.
+	failuresDir = "../../../../bin/sim"
 
-func (h *history) add(who, format string, args ...any) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.events = append(h.events, event{time.Now(), who, format, args})
-}
+	// A search finds these in the output of its processes.
+	historyLabel = "all packets and logs: "
+	summaryLabel = "simulated: "
+)
 
-// note records what happens to the cluster.
-func (h *history) note(format string, args ...any) { h.add("", format, args...) }
-
-func (h *history) count(what string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.counts[what]++
-}
-
-// violate records that a promise is broken now.
-func (h *history) violate(promise, client, format string, args ...any) {
-	h.violateAt(promise, time.Now(), []string{client}, format, args...)
-}
-
-func (h *history) violateAt(promise string, at time.Time, clients []string, format string, args ...any) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	v := violation{promise, fmt.Sprintf(format, args...), at, clients}
-	if h.violations = append(h.violations, v); len(h.violations) <= shownViolations {
-		h.events = append(h.events, event{time.Now(), "", "VIOLATION (%s): %s", []any{promise, v.text}})
+// simulate runs f in virtual time, and fails with a report if it has found a violation. The file of the history is
+// written as the run goes and removed when it has passed, so it also stays after a panic, a hang or a kill.
+func simulate(t *testing.T, name string, f func(*testing.T, *servertest.History)) {
+	file, err := createHistory(cmp.Or(*historyFlag, failuresDir), name)
+	if err != nil && *historyFlag == "" { // the repository may be read-only
+		file, err = createHistory(os.TempDir(), name)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	t.Log(historyLabel + file.Name())
+	worldtest.Run(t, func(t *testing.T) {
+		h := servertest.NewHistory(file)
+		defer func() {
+			if t.Log(summaryLabel + h.Summary()); h.HasFailed() {
+				t.Errorf("%s\n%s", name, h.Report())
+			}
+		}()
+		f(t, h)
+	})
+	if file.Close(); !t.Failed() && *historyFlag == "" {
+		os.Remove(file.Name())
 	}
 }
 
-func (h *history) hasFailed() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return len(h.violations) > 0
+// createHistory creates a file that no other run has.
+func createHistory(dir, name string) (*os.File, error) {
+	dir, err := filepath.Abs(dir)
+	if err == nil {
+		err = os.MkdirAll(dir, 0o755)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return os.Create(filepath.Join(dir, fmt.Sprintf("%s-%08x.txt", name, rand.Uint32())))
 }
-
-// clock returns a time as the history shows it: in seconds since the run began.
-func (h *history) clock(t time.Time) string { return fmt.Sprintf("%.3f", t.Sub(h.began).Seconds()) }
 
 // logWriter adds the log of a process to the history, while the process lives.
 type logWriter struct {
-	h     *history
+	h     *servertest.History
 	alive context.Context
 }
 
 func (w logWriter) Write(b []byte) (int, error) {
 	if w.alive.Err() == nil {
 		_, b, _ := bytes.Cut(b, []byte(" ")) // without the time
-		w.h.add(nodeLog, "%s", string(bytes.TrimSpace(b)))
+		w.h.Log(b)
 	}
 	return len(b), nil
-}
-
-func (h *history) line(e event) string {
-	return fmt.Sprintf("%9s  %-14s %s\n", h.clock(e.at), e.who, fmt.Sprintf(e.format, e.args...))
-}
-
-// How much a report shows: violations, and events of clients before and after the first one.
-const shownViolations, shownBefore, shownAfter = 8, 15, 10
-
-// report returns the violations, what happened to the cluster, and what the clients of the first
-// violation did at its time. It is empty if there is no violation.
-func (h *history) report() string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.violations) == 0 {
-		return ""
-	}
-	var b strings.Builder
-	for _, v := range h.violations[:min(len(h.violations), shownViolations)] {
-		fmt.Fprintf(&b, "violation at %s (%s): %s\n", h.clock(v.at), v.promise, v.text)
-	}
-	if more := len(h.violations) - shownViolations; more > 0 {
-		fmt.Fprintf(&b, "and %d more\n", more)
-	}
-	first := h.violations[0]
-	var concerned []int
-	before := 0
-	for i, e := range h.events {
-		if e.who != "" && slices.Contains(first.clients, e.who) {
-			if concerned = append(concerned, i); !e.at.After(first.at) {
-				before++
-			}
-		}
-	}
-	concerned = concerned[max(0, before-shownBefore):min(len(concerned), before+shownAfter)]
-	b.WriteString("\n")
-	for i, e := range h.events {
-		if e.who == "" && e.at.Before(first.at.Add(15*time.Second)) || slices.Contains(concerned, i) {
-			b.WriteString(h.line(e))
-		}
-	}
-	return b.String()
-}
-
-// save writes all events to a file: also every packet of the clients, and the logs of the nodes.
-func (h *history) save(path string) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	var b bytes.Buffer
-	for _, e := range h.events {
-		b.WriteString(h.line(e))
-	}
-	return os.WriteFile(path, b.Bytes(), 0o644)
 }

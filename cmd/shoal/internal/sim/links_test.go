@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // boots returns the boot of each node. A node that is fenced takes the next one.
@@ -98,13 +99,13 @@ func TestShortCut(t *testing.T) {
 			return s.connect(s.running, p, mqttPort, &packet.Connect{Version: packet.V5, ClientID: name, CleanStart: true}, time.Minute)
 		}
 		sub, pub := visit(at[0], "reader"), visit(at[1], "writer")
-		if sub == nil || pub == nil || !sub.subscribe(s.running, "short", packet.QoS0, nil) {
+		if sub == nil || pub == nil || !sub.Subscribe(s.running, "short", packet.QoS0, nil) {
 			t.Fatal("the clients are not served")
 		}
-		defer sub.disconnect()
-		defer pub.disconnect()
+		defer sub.Disconnect()
+		defer pub.Disconnect()
 		publish := func(payload string, then time.Duration) {
-			pub.send(&packet.Publish{Topic: []byte("short"), Payload: []byte(payload)})
+			pub.Send(&packet.Publish{Topic: []byte("short"), Payload: []byte(payload)})
 			time.Sleep(then)
 		}
 		publish("a", time.Second)
@@ -115,7 +116,7 @@ func TestShortCut(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		publish("d", 0)
 		got := ""
-		await(s.running, sub, "the last message", func(m *packet.Publish) bool {
+		servertest.Await(s.running, sub.Conn, "the last message", func(m *packet.Publish) bool {
 			got += string(m.Payload)
 			return string(m.Payload) == "d"
 		})
@@ -152,7 +153,7 @@ func TestSpaceReturnsInPartition(t *testing.T) {
 			time.Sleep(4 * time.Second)
 			for _, p := range s.processes() {
 				if slow := strings.Join(p.Node().Status().Slow, "; "); strings.Contains(slow, "no space") {
-					s.violate(healing, "", "%s still believes: %s", p, slow)
+					s.Violate(healing, "", "%s still believes: %s", p, slow)
 				}
 			}
 		}

@@ -62,7 +62,7 @@ func (w *world) start(m *machine) {
 	p := &process{machine: m, began: time.Now()}
 	var err error
 	if p.Process, err = m.Start(); err != nil {
-		w.violate(nodeRuns, "", "%s does not start: %v", m, err)
+		w.Violate(nodeRuns, "", "%s does not start: %v", m, err)
 		return
 	}
 	m.process.Store(p)
@@ -74,7 +74,7 @@ func (w *world) start(m *machine) {
 func (w *world) prepare(p *servertest.Process, c *config.Config, env *server.Env) {
 	m := w.machines()[p.Machine.Host-1]
 	c.QueueMemory = int64(w.queueMemory)
-	env.Log = logWriter{w.history, p.Alive}
+	env.Log = logWriter{w.History, p.Alive}
 	env.Net.Step = func(ctx context.Context, what string) { w.step(ctx, m, what) }
 	env.Connectors = w.definitions(p, 1)
 }
@@ -83,15 +83,15 @@ func (w *world) prepare(p *servertest.Process, c *config.Config, env *server.Env
 func (w *world) watchReady(p *process) {
 	for wasReady := false; worldtest.Pause(p.Alive, task.Beat(task.Grid)); {
 		if err := cmp.Or(p.Err(), p.Node().Live()); err != nil {
-			w.violate(nodeRuns, "", "%s stops: %v", p, err)
+			w.Violate(nodeRuns, "", "%s stops: %v", p, err)
 			return
 		}
 		err := p.Ready()
 		w.setReady(p, err == nil)
 		if err == nil && !wasReady {
-			w.note("%s is ready", p)
+			w.Note("%s is ready", p)
 		} else if err != nil && wasReady {
-			w.note("%s is not ready: %v", p, err)
+			w.Note("%s is not ready: %v", p, err)
 		}
 		wasReady = err == nil
 	}
@@ -108,7 +108,7 @@ func (w *world) stop(m *machine) {
 	w.mu.Unlock()
 	w.changed("%s gets SIGTERM", m)
 	if err := m.Stop(); err != nil { // a disk that hangs is a reason
-		w.note("%s cannot stop in order: %v", m, err)
+		w.Note("%s cannot stop in order: %v", m, err)
 	}
 	w.ended(m, "exits")
 }
@@ -126,8 +126,8 @@ func (w *world) powerOff(machines ...*machine) {
 	for _, m := range machines {
 		w.ended(m, "loses power")
 		if lost := m.PowerOff(); len(lost) > 0 {
-			w.note("%s loses what was not flushed: %v", m, lost)
-			w.count("disks that forgot")
+			w.Note("%s loses what was not flushed: %v", m, lost)
+			w.Count("disks that forgot")
 		}
 	}
 }
@@ -143,5 +143,5 @@ func (w *world) ended(m *machine, how string) {
 // wipe gives a stopped machine an empty disk. The caller holds m.power.
 func (w *world) wipe(m *machine) {
 	m.Wipe()
-	w.note("%s gets an empty disk", m)
+	w.Note("%s gets an empty disk", m)
 }

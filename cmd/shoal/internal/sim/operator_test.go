@@ -23,10 +23,10 @@ func (w *world) command(r *rand.Rand, what string, f func(context.Context, *proc
 	}
 	ctx, cancel := context.WithTimeout(p.Alive, time.Minute)
 	defer cancel()
-	w.note("operator at %s: %s", p, what)
+	w.Note("operator at %s: %s", p, what)
 	err := f(ctx, p)
 	if err = errors.Join(err, p.Alive.Err()); err != nil {
-		w.note("operator at %s: %s has failed: %v", p, what, err)
+		w.Note("operator at %s: %s has failed: %v", p, what, err)
 	}
 	return err
 }
@@ -58,7 +58,7 @@ func (w *world) undrain(r *rand.Rand, m *machine) (isMember bool) {
 		return err
 	})
 	if err != nil {
-		w.violate(healing, "", "undrain %s fails for minutes: %v", m, err)
+		w.Violate(healing, "", "undrain %s fails for minutes: %v", m, err)
 	}
 	return isMember
 }
@@ -165,7 +165,7 @@ func remove(w *world, r *rand.Rand, span time.Duration) bool {
 			return w.isForgotten(m)
 		})
 		if err != nil {
-			w.violate(healing, "", "5 minutes after the removal of %s, %v", m, err)
+			w.Violate(healing, "", "5 minutes after the removal of %s, %v", m, err)
 		}
 		if err != nil || hasJoined {
 			return false
@@ -233,7 +233,7 @@ func takeBackup(w *world, r *rand.Rand, _ time.Duration) bool {
 		return err
 	})
 	if err == nil {
-		w.note("the backup is complete")
+		w.Note("the backup is complete")
 		w.backup.Store(&backupFile{file.Bytes(), began, time.Now()})
 	}
 	return err == nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // plan is what a seed has chosen.
@@ -63,9 +64,9 @@ func (p plan) String() string {
 }
 
 // run runs a cluster under load and faults, lets it heal, and checks it. If a backup was taken, it goes on with a new cluster.
-func (p plan) run(t *testing.T, h *history) {
+func (p plan) run(t *testing.T, h *servertest.History) {
 	r := rand.New(rand.NewPCG(p.seed, 1))
-	h.note("%v", p)
+	h.Note("%v", p)
 	if p.hasConnector {
 		p.connector = newConnectorRun(connectorStream(p.seed, 1))
 	}
@@ -87,28 +88,27 @@ func (p plan) run(t *testing.T, h *history) {
 	}
 	l.stop()
 	w.close()
-	h.counts["messages"] = len(w.ledger.messages)
-	if file := w.backup.Load(); file != nil && !h.hasFailed() {
-		p.runRestore(t, r, w, l.clients, file)
+	if file := w.backup.Load(); file != nil && !h.HasFailed() {
+		p.runRestore(t, r, w, l.Clients, file)
 	}
 }
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
 	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, l.settleConnector, l.drain, w.checkSettled} {
-		if !w.hasFailed() {
+		if !w.HasFailed() {
 			check()
 		}
 	}
 }
 
 // runRestore restores the backup of a cluster to another one, which has the same kinds of faults meanwhile.
-func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*client, file *backupFile) {
+func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*servertest.Client, file *backupFile) {
 	s := newSettings(r)
 	s.nodes, s.clockBehind = min(s.nodes, 4), 0
 	s.connector = old.connectorAfterRestore()
-	old.note("a new cluster for the backup: %v", s)
-	w := newWorld(t, old.history, r, s)
+	old.Note("a new cluster for the backup: %v", s)
+	w := newWorld(t, old.History, r, s)
 	defer w.close()
 	if !w.awaitHealed() {
 		return
@@ -127,10 +127,10 @@ func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*clie
 	}
 	time.Sleep(grace)
 	w.checkRestoredConnector(old, file)
-	if w.checkRestored(r, old.ledger, clients, file); !w.hasFailed() {
+	if w.checkRestored(r, old.ledger, clients, file); !w.HasFailed() {
 		w.checkRestoredAgain(r, old.ledger, clients, file)
 	}
-	w.count("restores")
+	w.Count("restores")
 }
 
 // disturb begins acts until ctx ends or a promise is broken, and returns when all are undone.
@@ -149,7 +149,7 @@ func (w *world) disturb(ctx context.Context, r *rand.Rand, p plan) {
 				name := pick(r, p.acts...)
 				still.Add(holds)
 				if acts[name](w, fork(r), span) {
-					w.count(name)
+					w.Count(name)
 				}
 				still.Add(-holds)
 			}
@@ -167,5 +167,5 @@ func (w *world) awaitTurn(ctx context.Context, gap time.Duration, still *atomic.
 	}
 	for still.Load() > 0 && worldtest.Pause(ctx, time.Second) {
 	}
-	return ctx.Err() == nil && !w.hasFailed()
+	return ctx.Err() == nil && !w.HasFailed()
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // A probe is a short visit of new clients that tests one promise. Probes run during all faults. One that
@@ -34,7 +35,7 @@ func (l *load) addProbes(r *rand.Rand) {
 			start("keep", (*probe).keep)
 		}
 		surveyed := map[*process]time.Time{}
-		for worldtest.Pause(l.ctx, between(r, 0, 2*time.Second)) && !l.ending.Load() {
+		for worldtest.Pause(l.ctx, between(r, 0, 2*time.Second)) && !l.IsEnding() {
 			for _, at := range w.ready() {
 				if since, ok := w.servingSince(at); ok && !surveyed[at].Equal(since) {
 					surveyed[at] = since
@@ -76,36 +77,36 @@ func (p *probe) exchange(at *process) {
 	if sub == nil {
 		return
 	}
-	defer sub.disconnect()
+	defer sub.Disconnect()
 	pub := p.visit(p.anyReady(), p.name+"-pub")
 	if pub == nil {
 		return
 	}
-	defer pub.disconnect()
+	defer pub.Disconnect()
 	topic := "probe/" + p.name
-	if !sub.subscribe(p.ctx, topic, packet.QoS2, nil) {
+	if !sub.Subscribe(p.ctx, topic, packet.QoS2, nil) {
 		return
 	}
 	for _, qos := range []packet.QoS{packet.QoS1, packet.QoS2} {
-		if !pub.publish(p.ctx, &packet.Publish{Topic: []byte(topic), QoS: qos, Retain: oneIn(p.rand, 2), Payload: fmt.Append(nil, int(qos))}) {
+		if !pub.Publish(p.ctx, &packet.Publish{Topic: []byte(topic), QoS: qos, Retain: oneIn(p.rand, 2), Payload: fmt.Append(nil, int(qos))}) {
 			return
 		}
-		if _, ok := awaitAs(p.ctx, sub, visible, "an acknowledged message", func(m *packet.Publish) bool { return m.QoS == qos }); !ok {
+		if _, ok := servertest.AwaitAs(p.ctx, sub.Conn, visible, "an acknowledged message", func(m *packet.Publish) bool { return m.QoS == qos }); !ok {
 			return
 		}
 	}
-	if pub.publish(p.ctx, &packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, Retain: true}) {
-		p.count("exchanges")
+	if pub.Publish(p.ctx, &packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, Retain: true}) {
+		p.Count("exchanges")
 	}
 }
 
 // keep leaves a retained message that nobody replaces, so only a replay can deliver it later.
 func (p *probe) keep() {
 	if c := p.visit(p.anyReady(), p.name); c != nil {
-		defer c.disconnect()
-		m := p.ledger.newMessage(message{topic: "t/kept/" + p.name, qos: pick(p.rand, packet.QoS1, packet.QoS2), retain: true, publisher: p.name, via: c})
-		if c.publish(p.ctx, &packet.Publish{Topic: []byte(m.topic), QoS: m.qos, Retain: true, Payload: m.payload(0)}) {
-			p.ledger.with(func() { m.owed = time.Now() })
+		defer c.Disconnect()
+		m := p.ledger.NewMessage(servertest.Source{Topic: "t/kept/" + p.name, QoS: pick(p.rand, packet.QoS1, packet.QoS2), Retain: true, Publisher: p.name})
+		if c.Publish(p.ctx, m.Packet()) {
+			p.ledger.Owe(m)
 		}
 	}
 }
@@ -113,30 +114,30 @@ func (p *probe) keep() {
 // replay subscribes to all retained topics. It has to get the last acknowledged value of each, or a later one.
 func (p *probe) replay(at *process) {
 	if c := p.visit(at, p.name); c != nil {
-		defer c.disconnect()
-		if c.expectRetained(p.ctx, p.ledger, register, p.ledger.lastRetained(time.Now())) {
-			p.count("replays")
+		defer c.Disconnect()
+		if c.expectRetained(p.ctx, p.ledger, servertest.Register, p.ledger.LastRetained(time.Now())) {
+			p.Count("replays")
 		}
 	}
 }
 
 // expectRetained subscribes, and waits for messages with at least these numbers.
-func (c *conn) expectRetained(ctx context.Context, l *ledger, promise string, least map[string]int) bool {
+func (c *conn) expectRetained(ctx context.Context, l *servertest.Ledger, promise string, least map[string]int) bool {
 	lacking := maps.Clone(least)
 	see := func(p *packet.Publish) {
-		switch m := l.find(c.client, p); {
+		switch m := l.Find(c.Client, p); {
 		case m == nil:
-		case m.number >= least[m.topic]:
-			delete(lacking, m.topic)
+		case m.Number >= least[m.Topic]:
+			delete(lacking, m.Topic)
 		case p.Retain:
-			l.violateAt(promise, time.Now(), []string{c.client, m.publisher}, "%s gets %s as the retained message, but #%d was acknowledged", c.client, m, least[m.topic])
+			c.w.ViolateAt(promise, time.Now(), []string{c.Client, m.Publisher}, "%s gets %s as the retained message, but #%d was acknowledged", c.Client, m, least[m.Topic])
 		}
 	}
-	if !c.subscribe(ctx, "t/kept/#", packet.QoS1, see) {
+	if !c.Subscribe(ctx, "t/kept/#", packet.QoS1, see) {
 		return false
 	}
 	if len(lacking) > 0 {
-		awaitAs(ctx, c, promise, fmt.Sprint("the retained messages ", lacking), func(p *packet.Publish) bool { see(p); return len(lacking) == 0 })
+		servertest.AwaitAs(ctx, c.Conn, promise, fmt.Sprint("the retained messages ", lacking), func(p *packet.Publish) bool { see(p); return len(lacking) == 0 })
 	}
 	return len(lacking) == 0
 }
@@ -155,58 +156,48 @@ func (p *probe) takeover() {
 	if c == nil {
 		return
 	}
-	defer c.disconnect()
+	defer c.Disconnect()
 	message := packet.Publish{Topic: []byte("probe/" + p.name), QoS: packet.QoS1, PacketID: 1}
-	if !c.publish(p.ctx, &message) {
+	if !c.Publish(p.ctx, &message) {
 		return
 	}
-	old.send(&message)
-	if _, accepted := awaitAs(p.ctx, old, oneOwner, "the end of its former connection", func(a *packet.Ack) bool { return !a.Code.Failed() }); accepted {
-		p.violate(oneOwner, p.name, "%s acknowledges a message of %s, whose session a connection to %s has taken over", old.to, p.name, c.to)
+	old.Send(&message)
+	if _, accepted := servertest.AwaitAs(p.ctx, old.Conn, oneOwner, "the end of its former connection", func(a *packet.Ack) bool { return !a.Code.Failed() }); accepted {
+		p.Violate(oneOwner, p.name, "%s acknowledges a message of %s, whose session a connection to %s has taken over", old.to, p.name, c.to)
 	}
-	p.count("takeovers")
+	p.Count("takeovers")
 }
 
 // goodbye leaves with DISCONNECT, so its Will is not published.
 func (p *probe) goodbye(at *process) {
-	m := p.ledger.newMessage(message{topic: "t/will/" + p.name, qos: packet.QoS2, publisher: p.name, isWill: true})
-	hello := &packet.Connect{Version: packet.V311, ClientID: p.name, CleanStart: true, Will: &packet.Will{Topic: m.topic, Payload: m.payload(0), QoS: m.qos}}
+	m := p.ledger.NewMessage(servertest.Source{Topic: "t/will/" + p.name, QoS: packet.QoS2, Publisher: p.name, IsWill: true})
+	hello := &packet.Connect{Version: packet.V311, ClientID: p.name, CleanStart: true, Will: &packet.Will{Topic: m.Topic, Payload: m.Payload(), QoS: m.QoS}}
 	if c := p.connect(p.ctx, at, mqttPort, hello, time.Minute); c != nil {
-		c.discardWill(m)
+		c.Disconnect()
+		c.Left(m)
 	}
-}
-
-// discardWill ends a connection with DISCONNECT. That holds only if the node lives on to tell the others.
-func (c *conn) discardWill(will *message) {
-	c.disconnect()
-	w, left := c.w, time.Now()
-	w.tasks.Go(func() {
-		if worldtest.Pause(w.running, time.Second) && w.isUndisturbed(c.to, left) && !w.isSlow() {
-			w.ledger.with(func() { will.forbidden = "its client has sent DISCONNECT" })
-		}
-	})
 }
 
 // delayedWill leaves a Will with a delay. It has to arrive, and not before its time.
 func (p *probe) delayedWill() {
 	const delay = 8 * time.Second
-	m := p.ledger.newMessage(message{topic: "t/will/" + p.name, qos: packet.QoS2, publisher: p.name, isWill: true})
+	m := p.ledger.NewMessage(servertest.Source{Topic: "t/will/" + p.name, QoS: packet.QoS2, Publisher: p.name, IsWill: true})
 	doubts := p.doubts()
 	c := p.connect(p.ctx, p.anyReady(), mqttPort, &packet.Connect{
 		Version: packet.V5, ClientID: p.name, HasSessionExpiry: true, SessionExpiry: 20,
-		Will: &packet.Will{Topic: m.topic, Payload: m.payload(0), QoS: m.qos, DelaySeconds: uint32(delay.Seconds())},
+		Will: &packet.Will{Topic: m.Topic, Payload: m.Payload(), QoS: m.QoS, DelaySeconds: uint32(delay.Seconds())},
 	}, time.Minute)
 	if c == nil {
 		return
 	}
 	c.Close()
-	p.ledger.with(func() { m.owed = time.Now() })
+	p.ledger.Owe(m)
 	// The shard's clock may be a little behind when it notes the end of the connection.
-	if early := c.opened.Add(delay - 2*time.Second); worldtest.Pause(p.ctx, time.Until(early)) && time.Since(early) < time.Millisecond && p.doubts() == doubts {
-		if p.ledger.hasArrived(m) {
-			p.violate(wills, p.name, "%s arrives before its delay of %v is over", m, delay)
+	if early := c.Opened.Add(delay - 2*time.Second); worldtest.Pause(p.ctx, time.Until(early)) && time.Since(early) < time.Millisecond && p.doubts() == doubts {
+		if p.ledger.HasArrived(m) {
+			p.Violate(servertest.Wills, p.name, "%s arrives before its delay of %v is over", m, delay)
 		}
-		p.count("delayed Wills")
+		p.Count("delayed Wills")
 	}
 }
 
@@ -218,16 +209,16 @@ func (p *probe) expiry() {
 	if c == nil {
 		return
 	}
-	c.disconnect()
+	c.Disconnect()
 	for c = nil; c == nil && worldtest.Pause(p.ctx, between(p.rand, time.Second, 30*time.Second)); {
 		c = p.connect(p.ctx, p.anyReady(), mqttPort, hello, time.Minute)
 	}
 	if c == nil {
 		return
 	}
-	defer c.disconnect()
-	if !c.connack.SessionPresent && p.doubts() == doubts {
-		p.violate(sessionKept, p.name, "the session of %s is gone, long before its expiry of an hour", p.name)
+	defer c.Disconnect()
+	if !c.Connack.SessionPresent && p.doubts() == doubts {
+		p.Violate(servertest.SessionKept, p.name, "the session of %s is gone, long before its expiry of an hour", p.name)
 	}
-	p.count("resumed sessions")
+	p.Count("resumed sessions")
 }

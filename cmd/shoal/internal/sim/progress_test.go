@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 const (
@@ -39,7 +40,7 @@ type progress struct {
 
 // changed notes that a fault begins or ends.
 func (w *world) changed(format string, args ...any) {
-	w.note(format, args...)
+	w.Note(format, args...)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lastChange, w.ableSince = time.Now(), time.Time{}
@@ -86,7 +87,7 @@ func (w *world) refused(p *process, client string, asked time.Time, what string)
 			return
 		}
 		if since, ok := w.servingSince(p); ok && since.Before(asked) {
-			w.violateAt(readyIsAble, at, []string{client}, "%s is ready, but %s", p, what)
+			w.ViolateAt(servertest.ReadyIsAble, at, []string{client}, "%s is ready, but %s", p, what)
 		}
 	})
 }
@@ -129,7 +130,7 @@ func latest(a, b time.Time) time.Time {
 type hosts uint
 
 func (s hosts) has(h worldtest.Host) bool { return s&(1<<h) != 0 }
-func (s hosts) count() int      { return bits.OnesCount(uint(s)) }
+func (s hosts) count() int                { return bits.OnesCount(uint(s)) }
 
 // group has the voters of a raft group.
 type group struct {
@@ -206,7 +207,7 @@ func (w *world) watchProgress() {
 
 		for _, p := range list {
 			if w.inMinority(p, began, longestLease) && p.Node().Ready() == nil {
-				w.violate(minority, "", "%s is ready without a majority", p)
+				w.Violate(minority, "", "%s is ready without a majority", p)
 			}
 		}
 		if !due {
@@ -217,7 +218,7 @@ func (w *world) watchProgress() {
 			promise, err = healing, isRepaired(list, team, groups)
 		}
 		if err != nil {
-			w.violate(promise, "", "a majority of each group has been able to talk since %s, but %v", w.clock(since), err)
+			w.Violate(promise, "", "a majority of each group has been able to talk since %s, but %v", w.Clock(since), err)
 			w.mu.Lock()
 			w.shortOf = since
 			w.mu.Unlock()

@@ -3,12 +3,12 @@ package sim
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // TestReplayWaitsForShard: a shard has lost its majority for longer than any time-out, and clients subscribe with a
@@ -18,11 +18,11 @@ func TestReplayWaitsForShard(t *testing.T) {
 		const topics = 30
 		writer := s.connect(s.running, s.ready()[0], mqttPort, &packet.Connect{Version: packet.V5, ClientID: "writer", CleanStart: true}, time.Minute)
 		for i := range topics {
-			if writer == nil || !writer.publish(s.running, &packet.Publish{Topic: fmt.Append(nil, "all/", i), QoS: packet.QoS1, Retain: true, Payload: []byte("v")}) {
+			if writer == nil || !writer.Publish(s.running, &packet.Publish{Topic: fmt.Append(nil, "all/", i), QoS: packet.QoS1, Retain: true, Payload: []byte("v")}) {
 				s.t.Fatal("a retained message is not acknowledged")
 			}
 		}
-		writer.disconnect()
+		writer.Disconnect()
 		var off []*machine
 		for _, replica := range s.ready()[0].Node().Overview(s.running).Shards[0].Replicas[:2] {
 			off = append(off, s.machines()[slices.IndexFunc(s.machines(), func(m *machine) bool { return m.Name == replica.Node })])
@@ -44,8 +44,8 @@ func TestReplayWaitsForShard(t *testing.T) {
 			readers.Go(func() { c.expectAll("all/#", topics) })
 		}
 		time.Sleep(40 * time.Second)
-		if !s.hasLogged("still waiting for their retained messages") {
-			s.violate(register, "", "no node warns that subscriptions wait")
+		if !s.HasLogged("still waiting for their retained messages") {
+			s.Violate(servertest.Register, "", "no node warns that subscriptions wait")
 		}
 		for _, m := range off {
 			s.start(m)
@@ -56,27 +56,20 @@ func TestReplayWaitsForShard(t *testing.T) {
 
 // expectAll subscribes, and expects this many different retained messages within two minutes.
 func (c *conn) expectAll(filter string, topics int) {
-	defer c.disconnect()
-	c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: filter, QoS: packet.QoS1}}})
+	defer c.Disconnect()
+	c.Send(&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: filter, QoS: packet.QoS1}}})
 	got := map[string]bool{}
-	for end := time.Now().Add(2 * time.Minute); len(got) < topics && !c.ended && time.Now().Before(end); {
-		p := c.next(end)
-		c.answer(p)
+	for end := time.Now().Add(2 * time.Minute); len(got) < topics && !c.Ended && time.Now().Before(end); {
+		p := c.Next(end)
+		c.Answer(p)
 		if m, is := p.(*packet.Publish); is {
 			if got[string(m.Topic)] || !m.Retain {
-				c.w.violate(register, c.client, "%s gets %s twice, or without RETAIN", c.client, m.Topic)
+				c.w.Violate(servertest.Register, c.Client, "%s gets %s twice, or without RETAIN", c.Client, m.Topic)
 			}
 			got[string(m.Topic)] = true
 		}
 	}
 	if len(got) < topics {
-		c.w.violate(register, c.client, "%s gets %d of %d retained messages", c.client, len(got), topics)
+		c.w.Violate(servertest.Register, c.Client, "%s gets %d of %d retained messages", c.Client, len(got), topics)
 	}
-}
-
-// hasLogged reports whether a node has logged a text.
-func (s scene) hasLogged(text string) bool {
-	s.history.mu.Lock()
-	defer s.history.mu.Unlock()
-	return slices.ContainsFunc(s.history.events, func(e event) bool { return e.who == nodeLog && strings.Contains(fmt.Sprint(e.args...), text) })
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/backup"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -24,7 +25,7 @@ func (w *world) restore(r *rand.Rand, file *backupFile) bool {
 		})
 	}
 	if err != nil {
-		w.violate(backups, "", "the backup cannot be restored: %v", err)
+		w.Violate(backups, "", "the backup cannot be restored: %v", err)
 	}
 	return err == nil
 }
@@ -63,25 +64,25 @@ func restoreAt(ctx context.Context, p *process, file *backupFile, contents *back
 
 // checkRestored connects the persistent subscribers of the former cluster, whose ledger is old. Each message that was
 // acknowledged before the backup began has to arrive now, unless it had arrived when the backup ended.
-func (w *world) checkRestored(r *rand.Rand, old *ledger, clients []*client, file *backupFile) {
+func (w *world) checkRestored(r *rand.Rand, old *servertest.Ledger, clients []*servertest.Client, file *backupFile) {
 	var visits sync.WaitGroup
 	var mu sync.Mutex
-	got := map[*reader]map[*message]int{}
+	got := map[*servertest.Reader]map[*servertest.Message]int{}
 	for _, c := range clients {
-		if c.clean || c.reader == nil || c.reader.since.IsZero() || c.reader.since.After(file.began) {
+		if c.Clean || c.Reader() == nil || !c.Reader().WasSubscribed(file.began) {
 			continue
 		}
-		if got[c.reader] == nil {
-			got[c.reader] = map[*message]int{}
+		if got[c.Reader()] == nil {
+			got[c.Reader()] = map[*servertest.Message]int{}
 		}
 		at := pick(r, w.ready()...)
 		visits.Go(func() {
 			w.collect(at, c, func(p *packet.Publish) {
-				if m := old.find(c.name, p); m != nil {
+				if m := old.Find(c.Name, p); m != nil {
 					mu.Lock()
 					defer mu.Unlock()
-					if got[c.reader][m]++; got[c.reader][m] > 1 && p.QoS == packet.QoS2 && !p.Retain {
-						w.violate(backups, c.name, "%s gets %s twice after the restore", c.reader.name, m)
+					if got[c.Reader()][m]++; got[c.Reader()][m] > 1 && p.QoS == packet.QoS2 && !p.Retain {
+						w.Violate(backups, c.Name, "%s gets %s twice after the restore", c.Reader().Name, m)
 					}
 				}
 			})
@@ -89,64 +90,50 @@ func (w *world) checkRestored(r *rand.Rand, old *ledger, clients []*client, file
 	}
 	visits.Wait()
 	for reader, now := range got {
-		for _, m := range old.messages {
-			before := reader.got[m] != nil && reader.got[m].first.Before(file.ended)
-			if reader.qos > 0 && !reader.lossy && reader.covers(m) && !m.isWill && !m.owed.IsZero() && m.owed.Before(file.began) && !before && now[m] == 0 {
-				w.violateAt(backups, m.owed, []string{m.publisher}, "the backup lacks %s for %s", m, reader.name)
+		for _, m := range reader.QueuedDuring(file.began, file.ended) {
+			if now[m] == 0 {
+				w.ViolateAt(backups, old.OwedSince(m), []string{m.Publisher}, "the backup lacks %s for %s", m, reader.Name)
 				break
 			}
 		}
 	}
 	p := &probe{w, w.running, r, "retained"}
 	if c := p.visit(p.anyReady(), p.name); c != nil {
-		defer c.disconnect()
-		c.expectRetained(w.running, old, backups, old.lastRetained(file.began))
+		defer c.Disconnect()
+		c.expectRetained(w.running, old, backups, old.LastRetained(file.began))
 	}
 }
 
 // collect resumes the session of a client, and passes on its messages until no more come.
-func (w *world) collect(at *process, c *client, see func(*packet.Publish)) {
-	hello := &packet.Connect{Version: c.version, ClientID: c.name, HasSessionExpiry: true, SessionExpiry: math.MaxUint32}
+func (w *world) collect(at *process, c *servertest.Client, see func(*packet.Publish)) {
+	hello := &packet.Connect{Version: c.Version, ClientID: c.Name, HasSessionExpiry: true, SessionExpiry: math.MaxUint32}
 	x := w.connect(w.running, at, mqttPort, hello, time.Minute)
 	if x == nil {
-		w.violate(backups, c.name, "%s cannot connect after the restore", c.name)
+		w.Violate(backups, c.Name, "%s cannot connect after the restore", c.Name)
 		return
 	}
-	defer x.disconnect()
-	if !x.connack.SessionPresent && c.group == nil {
-		w.violate(backups, c.name, "the backup lacks the session of %s", c.name)
+	defer x.Disconnect()
+	if !x.Connack.SessionPresent && c.Group == nil {
+		w.Violate(backups, c.Name, "the backup lacks the session of %s", c.Name)
 	}
-	for p := x.next(time.Now().Add(patience)); p != nil; p = x.next(time.Now().Add(patience)) {
-		x.answer(p)
+	for p := x.Next(time.Now().Add(patience)); p != nil; p = x.Next(time.Now().Add(patience)) {
+		x.Answer(p)
 		if m, is := p.(*packet.Publish); is {
 			see(m)
 		}
 	}
 }
 
-// retainedTopics returns the topics that may have a retained message: also one that was never acknowledged may be stored.
-func (l *ledger) retainedTopics() map[string]bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	topics := map[string]bool{}
-	for _, m := range l.messages {
-		if m.retain {
-			topics[m.topic] = true
-		}
-	}
-	return topics
-}
-
 // checkRestoredAgain deletes the retained messages, adds a shard, and restores the same file again. That changes nothing.
-func (w *world) checkRestoredAgain(r *rand.Rand, old *ledger, clients []*client, file *backupFile) {
+func (w *world) checkRestoredAgain(r *rand.Rand, old *servertest.Ledger, clients []*servertest.Client, file *backupFile) {
 	p := &probe{w, w.running, r, "cleaner"}
 	c := p.visit(p.anyReady(), p.name)
 	if c == nil {
 		return
 	}
-	defer c.disconnect()
-	for topic := range old.retainedTopics() {
-		if !c.publish(w.running, &packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, Retain: true}) {
+	defer c.Disconnect()
+	for topic := range old.RetainedTopics() {
+		if !c.Publish(w.running, &packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, Retain: true}) {
 			return
 		}
 	}
@@ -157,19 +144,19 @@ func (w *world) checkRestoredAgain(r *rand.Rand, old *ledger, clients []*client,
 	again := func(name string) func(*packet.Publish) {
 		return func(p *packet.Publish) {
 			if len(p.Payload) > 0 {
-				w.violate(backups, name, "%s gets %v after the second restore", name, shown{p})
+				w.Violate(backups, name, "%s gets %v after the second restore", name, servertest.Show(p))
 			}
 		}
 	}
 	var visits sync.WaitGroup
 	for _, c := range clients {
-		if !c.clean && c.group == nil && c.reader != nil && !c.reader.since.IsZero() && c.reader.since.Before(file.began) {
+		if !c.Clean && c.Group == nil && c.Reader() != nil && c.Reader().WasSubscribed(file.began) {
 			at := pick(r, w.ready()...)
-			visits.Go(func() { w.collect(at, c, again(c.name)) })
+			visits.Go(func() { w.collect(at, c, again(c.Name)) })
 		}
 	}
-	if c.subscribe(w.running, "t/kept/#", packet.QoS1, again(p.name)) {
-		if m, is := c.next(time.Now().Add(patience)).(*packet.Publish); is {
+	if c.Subscribe(w.running, "t/kept/#", packet.QoS1, again(p.name)) {
+		if m, is := c.Next(time.Now().Add(patience)).(*packet.Publish); is {
 			again(p.name)(m)
 		}
 	}
@@ -182,7 +169,7 @@ func TestBackupsAtOnce(t *testing.T) {
 	scenario(t, usual(5, 6), func(s scene) {
 		for i := range 4 { // their messages pass through the outboxes
 			name := fmt.Sprint("busy", i)
-			s.load.add(s.r, role{name: name, version: packet.V5, topic: "t/plain/" + name, qos: packet.QoS2, pace: 50 * time.Millisecond})
+			s.load.Add(s.r, servertest.Role{Name: name, Version: packet.V5, Topic: "t/plain/" + name, QoS: packet.QoS2})
 		}
 		var moves sync.WaitGroup
 		defer moves.Wait()
@@ -200,12 +187,12 @@ func TestBackupsAtOnce(t *testing.T) {
 				r := fork(s.r)
 				backups.Go(func() {
 					if time.Sleep(between(r, 0, 20*time.Millisecond)); !takeBackup(s.world, r, 0) {
-						s.violate(available, "", "a backup fails")
+						s.Violate(available, "", "a backup fails")
 					}
 				})
 			}
 			if backups.Wait(); time.Since(began) > grace/2 {
-				s.violate(available, "", "three backups take %v", time.Since(began))
+				s.Violate(available, "", "three backups take %v", time.Since(began))
 				return
 			}
 			time.Sleep(between(s.r, 0, 100*time.Millisecond))

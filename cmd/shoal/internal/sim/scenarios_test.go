@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // scene is a cluster under the load and the checks of a seed, to which a test does what it wants.
@@ -23,7 +24,7 @@ type scene struct {
 
 // scenario runs f once the cluster serves. Then the cluster has to heal, and nothing may be lost.
 func scenario(t *testing.T, s settings, f func(scene)) {
-	simulate(t, strings.ReplaceAll(t.Name(), "/", "-"), func(t *testing.T, h *history) {
+	simulate(t, strings.ReplaceAll(t.Name(), "/", "-"), func(t *testing.T, h *servertest.History) {
 		r := rand.New(rand.NewPCG(1, 1))
 		w := newWorld(t, h, r, s)
 		defer w.close()
@@ -73,7 +74,7 @@ func (s scene) expectService() {
 			return
 		}
 	}
-	s.violate(available, "", "no node serves")
+	s.Violate(available, "", "no node serves")
 }
 
 // survey probes each ready node several times, and returns when all probes have ended.
@@ -135,8 +136,8 @@ func TestClockIsCorrected(t *testing.T) {
 					if c == nil {
 						s.t.Fatal("the device cannot connect")
 					}
-					defer c.disconnect()
-					return c.connack.SessionPresent
+					defer c.Disconnect()
+					return c.Connack.SessionPresent
 				}
 				isPresent()
 				time.Sleep(30 * time.Second)
@@ -145,7 +146,7 @@ func TestClockIsCorrected(t *testing.T) {
 					s.start(m)
 				}
 				if s.awaitHealed() && !isPresent() {
-					s.violate(sessionKept, "device", "the session is gone after the restart")
+					s.Violate(servertest.SessionKept, "device", "the session is gone after the restart")
 				}
 			})
 		})
@@ -166,7 +167,7 @@ func TestShardsReturnToTheirFounder(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		time.Sleep(2 * grace)
-		if !s.hasLogged("deleted a replica") {
+		if !s.HasLogged("deleted a replica") {
 			t.Fatal("the founder keeps its replicas")
 		}
 		s.undrain(s.r, founder)
@@ -178,7 +179,7 @@ func TestShardsReturnToTheirFounder(t *testing.T) {
 func TestNodesDieInATransfer(t *testing.T) {
 	scenario(t, usual(3, 1), func(s scene) {
 		for i := range 30 { // so that each transfer has sessions with queues
-			s.load.add(s.r, role{name: fmt.Sprint("away", i), version: packet.V5, filter: "t/kept/#", qos: 2, absent: true})
+			s.load.Add(s.r, servertest.Role{Name: fmt.Sprint("away", i), Version: packet.V5, Filter: "t/kept/#", QoS: 2, Absent: true})
 		}
 		time.Sleep(2 * time.Second)
 		for i, step := range []string{"begin", "quiet", "copy", "arrival", "routes", "end"} {
@@ -204,14 +205,14 @@ func TestNodesDieInATransfer(t *testing.T) {
 			select {
 			case <-reached:
 			case <-time.After(time.Minute):
-				s.violate(healing, "", "no transfer gets to the step %q", step)
+				s.Violate(healing, "", "no transfer gets to the step %q", step)
 				return
 			}
 			victims := s.machines()
 			if oneIn(s.r, 2) {
 				victims = []*machine{pick(s.r, victims...)}
 			}
-			s.note("a transfer is at the step %q", step)
+			s.Note("a transfer is at the step %q", step)
 			s.kill(victims...)
 			close(dead)
 			for _, m := range victims {
@@ -239,7 +240,7 @@ func TestNineNodes(t *testing.T) {
 		}
 		expect := func(when string, check func() error) {
 			if err := until(time.Minute, check); err != nil {
-				s.violate(healing, "", "%s %v", when, err)
+				s.Violate(healing, "", "%s %v", when, err)
 			}
 		}
 		expect("at first", hasVoters(nil))
@@ -251,7 +252,7 @@ func TestNineNodes(t *testing.T) {
 		s.start(lost)
 		s.expectService()
 		if err := hasVoters(lost)(); err != nil {
-			s.violate(healing, "", "%s is back, and %v", lost, err)
+			s.Violate(healing, "", "%s is back, and %v", lost, err)
 		}
 	})
 }
@@ -278,19 +279,50 @@ func TestClockOffset(t *testing.T) {
 // TestSharedQoS0InATransfer: a message that waits while sessions move does not go to a second member of a Shared Subscription.
 func TestSharedQoS0InATransfer(t *testing.T) {
 	scenario(t, usual(1, 1), func(s scene) {
-		group := s.ledger.newReader(reader{name: "the group", filter: "fast", shared: true})
+		group := s.ledger.NewReader(servertest.Reader{Name: "the group", Filter: "fast", Shared: true})
 		for _, clean := range []bool{false, true} {
-			s.load.add(s.r, role{name: fmt.Sprint("member-clean-", clean), version: packet.V5, filter: "$share/fast/fast", group: group, clean: clean})
+			s.load.Add(s.r, servertest.Role{Name: fmt.Sprint("member-clean-", clean), Version: packet.V5, Filter: "$share/fast/fast", Group: group, Clean: clean})
 		}
-		s.load.add(s.r, role{name: "plain", version: packet.V5, filter: "fast"}) // so that every message goes to a shard
+		s.load.Add(s.r, servertest.Role{Name: "plain", Version: packet.V5, Filter: "fast"}) // so that every message goes to a shard
 		for i := range 20 {
-			s.load.add(s.r, role{name: fmt.Sprint("fast", i), version: packet.V5, topic: "fast", clean: true})
+			s.load.Add(s.r, servertest.Role{Name: fmt.Sprint("fast", i), Version: packet.V5, Topic: "fast", Clean: true})
 		}
 		time.Sleep(2 * time.Second)
 		slow := func(ctx context.Context, _ string) { worldtest.Pause(ctx, 50*time.Millisecond) }
 		s.atStep.Store(&slow)
 		if !addShards(s.world, s.r, 0) {
 			t.Error("no shard was added")
+		}
+	})
+}
+
+// TestAcknowledgedIsNotDropped: the only member of a Shared Subscription acknowledges a message, and at once ends its
+// session with a Clean Start at any node. The acknowledgement counts, also if it has the longer way to the shard.
+func TestAcknowledgedIsNotDropped(t *testing.T) {
+	simulate(t, t.Name(), func(t *testing.T, h *servertest.History) {
+		w := newWorld(t, h, rand.New(rand.NewPCG(1, 1)), usual(3, 1))
+		defer w.close()
+		if !w.awaitHealed() {
+			return
+		}
+		leader, others := scene{world: w}.leaderOf("shard-1")
+		defer w.delayPackets(others[0], 20*time.Millisecond)()
+		hello := &packet.Connect{Version: packet.V5, ClientID: "member", CleanStart: true, HasSessionExpiry: true, SessionExpiry: 3600}
+		for i, m := range []*machine{others[0], leader, leader, others[0], others[0], others[1], leader} {
+			c := w.connect(w.running, m.process.Load(), mqttPort, hello, time.Minute)
+			if c == nil || !c.Subscribe(w.running, "$share/g/work", packet.QoS1, nil) {
+				t.Fatalf("%s does not serve", m)
+			}
+			c.Send(&packet.Publish{Topic: []byte("work"), QoS: packet.QoS1, PacketID: 1, Payload: fmt.Append(nil, i)})
+			if p, ok := servertest.Await[*packet.Publish](w.running, c.Conn, "its message", nil); !ok || string(p.Payload) != fmt.Sprint(i) {
+				t.Fatalf("session %d gets %+v", i, p)
+			}
+			c.Disconnect()
+		}
+		time.Sleep(patience)
+		sum := leader.process.Load().figures()
+		if acked, dropped := sum("shard_messages_acked_total/shard-1"), sum("shard_messages_dropped_total/shard-1"); acked != 7 || dropped != 0 {
+			t.Errorf("of 7 messages %v count as acknowledged, and %v as dropped", acked, dropped)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 func (w *world) awaitHealed() bool {
 	err := until(2*time.Minute, w.isHealed)
 	if err != nil {
-		w.violate(healing, "", "after two minutes without faults, %v", err)
+		w.Violate(healing, "", "after two minutes without faults, %v", err)
 	}
 	return err == nil
 }
@@ -53,7 +53,7 @@ func (w *world) awaitServing() {
 		return nil
 	})
 	if err != nil {
-		w.violate(healing, "", "without faults, %v", err)
+		w.Violate(healing, "", "without faults, %v", err)
 	}
 }
 
@@ -70,7 +70,7 @@ func (w *world) checkSettled() {
 		return w.accountsBalance()
 	})
 	if err != nil {
-		w.violate(promise, "", "in the end %v", err)
+		w.Violate(promise, "", "in the end %v", err)
 	}
 }
 
@@ -81,7 +81,7 @@ func (w *world) replicasAgree() error {
 		for _, d := range p.Node().Digests() {
 			other, ok := seen[d.Group]
 			if ok && other.Applied == d.Applied && other.Digest != d.Digest {
-				w.violate(healing, "", "replicas of %s differ at index %d", d.Group, d.Applied)
+				w.Violate(healing, "", "replicas of %s differ at index %d", d.Group, d.Applied)
 				return nil
 			}
 			if seen[d.Group] = d; ok && other.Applied != d.Applied {
@@ -119,27 +119,10 @@ func (w *world) accountsBalance() error {
 			overflowed += of("messages_dropped_total", "dropped_oldest", "queue_full", "rejected")
 		}
 	}
-	if least, most := w.ledger.overflowed(); overflowed < float64(least) || overflowed > float64(most) {
+	if least, most := w.ledger.Overflowed(); overflowed < float64(least) || overflowed > float64(most) {
 		return fmt.Errorf("full queues have lost %d to %d messages, but the shards count %v", least, most, overflowed)
 	}
 	return nil
-}
-
-// overflowed returns how many messages the small queues have lost. Whether a message was meant for a queue is not
-// certain if it was sent before SUBACK, or refused.
-func (l *ledger) overflowed() (least, most int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, r := range l.readers {
-		for _, m := range l.topics[limitedTopic] {
-			if r.filter == limitedTopic && r.got[m] == nil {
-				if most++; r.covers(m) && !m.owed.IsZero() {
-					least++
-				}
-			}
-		}
-	}
-	return least, most
 }
 
 // figures returns a function that adds up the samples of a metric: all, or those with one of some reasons or nodes. The name has no

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // leaders returns the node that leads each group.
@@ -37,12 +39,12 @@ func TestOneDiskIsSlow(t *testing.T) {
 		mend := s.slowDown(slow, 300*time.Millisecond)
 		s.expectService()
 		if groups := leads(); len(groups) > 0 {
-			s.violate(available, "", "%s still leads %v", slow, groups)
+			s.Violate(available, "", "%s still leads %v", slow, groups)
 		}
 		mend()
 		for mended := time.Now(); len(leads()) == 0; time.Sleep(time.Second) {
 			if time.Since(mended) > time.Minute {
-				s.violate(healing, "", "%s gets no leadership back", slow)
+				s.Violate(healing, "", "%s gets no leadership back", slow)
 				break
 			}
 		}
@@ -107,14 +109,14 @@ func TestAllDisksAreSlow(t *testing.T) {
 				for i, at := range slices.Concat(s.processes(), s.processes()) {
 					p := &probe{s.world, s.running, fork(s.r), "patient" + string(rune('a'+i))}
 					if c := p.visit(at, p.name); c == nil {
-						s.violate(readyIsAble, p.name, "%s cannot connect to %s", p.name, at)
+						s.Violate(servertest.ReadyIsAble, p.name, "%s cannot connect to %s", p.name, at)
 					} else {
-						c.disconnect()
+						c.Disconnect()
 					}
 				}
 				for group, node := range s.leaders() {
 					if before[group] != node {
-						s.violate(available, "", "the leadership of %s has moved from %s to %s", group, before[group], node)
+						s.Violate(available, "", "the leadership of %s has moved from %s to %s", group, before[group], node)
 					}
 				}
 			})
@@ -133,7 +135,7 @@ func TestDirectoryLeaderHasSlowLink(t *testing.T) {
 				defer s.delayPackets(slow, delay)()
 				s.expectService()
 				if now, _ := s.leaderOf("directory"); now == slow {
-					s.violate(available, "", "%s still leads the directory", slow)
+					s.Violate(available, "", "%s still leads the directory", slow)
 				}
 			})
 		})
@@ -151,11 +153,11 @@ func TestFarNodeGetsNoLeadership(t *testing.T) {
 		s.start(far)
 		leads := func() bool { return slices.Contains(slices.Collect(maps.Values(s.leaders())), far.Name) }
 		if time.Sleep(35 * time.Second); leads() {
-			s.violate(available, "", "%s has got a leadership", far)
+			s.Violate(available, "", "%s has got a leadership", far)
 		}
 		mend()
 		if time.Sleep(grace); !leads() {
-			s.violate(healing, "", "%s gets no leadership although its link is fast again", far)
+			s.Violate(healing, "", "%s gets no leadership although its link is fast again", far)
 		}
 	})
 }

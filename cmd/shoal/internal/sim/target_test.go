@@ -98,7 +98,7 @@ func (c databaseClient) request(ctx context.Context, transaction func(*database)
 				err = result
 			}
 			if fault != "" {
-				c.w.count(fault)
+				c.w.Count(fault)
 			}
 		})
 		worldtest.Pause(c.w.running, back)
@@ -121,7 +121,7 @@ func (c databaseClient) Open(ctx context.Context, from target.Source) (target.Wr
 	err := c.request(ctx, func(d *database) error {
 		d.writers++
 		x.number, x.position = d.writers, d.positions[x.incarnation]
-		c.w.add(connectorClient, "%s opens incarnation %x at position %d", c.p.Machine, x.incarnation, x.position)
+		c.w.Record(connectorClient, "%s opens incarnation %x at position %d", c.p.Machine, x.incarnation, x.position)
 		return nil
 	})
 	if err != nil {
@@ -158,11 +158,11 @@ func (x *databaseWriter) Write(ctx context.Context, batch []target.Message) erro
 // commit stores the messages above the position, or none if it rejects some.
 func (x *databaseWriter) commit(d *database, batch []target.Message) error {
 	w, position := x.client.w, d.positions[x.incarnation]
-	w.add(connectorClient, "%s writes the entries %d to %d at position %d", x.client.p, batch[0].Seq, batch[len(batch)-1].Seq, position)
+	w.Record(connectorClient, "%s writes the entries %d to %d at position %d", x.client.p, batch[0].Seq, batch[len(batch)-1].Seq, position)
 	var rejected target.Rejections
 	for i, m := range batch {
 		if i > 0 && m.Seq <= batch[i-1].Seq {
-			w.violate(inTarget, connectorClient, "a batch has entry %d after %d", m.Seq, batch[i-1].Seq)
+			w.Violate(inTarget, connectorClient, "a batch has entry %d after %d", m.Seq, batch[i-1].Seq)
 		}
 		if x.see(d, m).rejected && m.Seq > position {
 			rejected = append(rejected, target.Rejection{Seq: m.Seq, Reason: "the model rejects it"})
@@ -190,7 +190,7 @@ func (x *databaseWriter) see(d *database, m target.Message) entry {
 		d.entries[id], d.advanced = e, time.Now()
 	}
 	if e.text != text {
-		x.client.w.violate(inTarget, connectorClient, "entry %d is %s, but it was %s", m.Seq, text, e.text)
+		x.client.w.Violate(inTarget, connectorClient, "entry %d is %s, but it was %s", m.Seq, text, e.text)
 	}
 	return e
 }

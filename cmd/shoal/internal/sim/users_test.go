@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -63,7 +64,7 @@ var revocations = []revocation{
 // seed's plan.
 func (l *load) addUsers(r *rand.Rand) {
 	l.running.Go(func() {
-		for count := 1; worldtest.Pause(l.ctx, between(r, 0, 2*time.Second)) && !l.ending.Load(); count++ {
+		for count := 1; worldtest.Pause(l.ctx, between(r, 0, 2*time.Second)) && !l.IsEnding(); count++ {
 			u := &userProbe{probe: probe{l.w, l.ctx, r, fmt.Sprint("user", count)}, how: pick(r, revocations...)}
 			if u.add() {
 				u.visitAll(between(r, 0, pick(r, 10*time.Millisecond, 5*time.Second)))
@@ -105,19 +106,15 @@ func (u *userProbe) add() bool {
 func (u *userProbe) login(ctx context.Context, at *process, client string, expiry uint32) *conn {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	nc, err := u.cluster.Clients.Dial(ctx, at.Host.Addr(usersPort))
-	if err != nil {
+	c := u.dial(ctx, at, usersPort)
+	if c == nil {
 		return nil
 	}
-	c := &conn{Conn: nc, w: u.world, client: client, to: at, version: packet.V5, opened: time.Now(), doomed: true}
-	if at.Stack.Serves(nc) { // otherwise the node has restarted meanwhile
-		c.send(&packet.Connect{
-			Version: packet.V5, ClientID: client, CleanStart: true, HasSessionExpiry: true, SessionExpiry: expiry,
-			HasUsername: true, Username: u.name, HasPassword: true, Password: []byte(u.secret),
-		})
-		c.connack, _ = await[*packet.Connack](ctx, c, "CONNACK", nil)
+	hello := &packet.Connect{
+		Version: packet.V5, ClientID: client, CleanStart: true, HasSessionExpiry: true, SessionExpiry: expiry,
+		HasUsername: true, Username: u.name, HasPassword: true, Password: []byte(u.secret),
 	}
-	if c.connack == nil {
+	if c.doomed = true; !c.Handshake(ctx, hello) {
 		c.Close()
 		return nil
 	}
@@ -148,24 +145,24 @@ func (u *userProbe) connectDevice(p *probe, at *process, stay time.Duration) *de
 	if c == nil {
 		return nil
 	}
-	if code := c.connack.Code; code.Failed() {
+	if code := c.Connack.Code; code.Failed() {
 		if c.Close(); code == packet.CodeBadUserNameOrPassword || code == packet.CodeNotAuthorized {
-			u.violate(userLogsIn, p.name, "%s refuses %s, who has been added: %v", at, u.name, code)
+			u.Violate(userLogsIn, p.name, "%s refuses %s, who has been added: %v", at, u.name, code)
 		} else {
-			u.refused(at, p.name, c.opened, fmt.Sprintf("refuses the CONNECT of %s: %v", p.name, code))
+			c.Refused(c.Opened, "CONNECT", code)
 		}
 		return nil
 	}
-	u.count("logins")
+	u.Count("logins")
 	d := &device{conn: c, topic: "probe/" + p.name, idle: oneIn(p.rand, 4)}
 	c.doomed = false
-	c.subscribe(ctx, d.topic, packet.QoS1, nil)
+	c.Subscribe(ctx, d.topic, packet.QoS1, nil)
 	if d.witness = u.connect(ctx, at, mqttPort, &packet.Connect{Version: packet.V5, ClientID: p.name + "-witness", CleanStart: true}, time.Minute); d.witness != nil {
-		d.witness.subscribe(ctx, d.topic, packet.QoS1, nil)
+		d.witness.Subscribe(ctx, d.topic, packet.QoS1, nil)
 		d.witness.doomed = true
 	}
-	for end := time.Now().Add(stay); !c.ended && time.Now().Before(end); {
-		c.next(end)
+	for end := time.Now().Add(stay); !c.Ended && time.Now().Before(end); {
+		c.Next(end)
 	}
 	c.doomed = true
 	return d
@@ -175,7 +172,7 @@ func (u *userProbe) revoke() {
 	for try := 0; try < 3 && u.revoked.IsZero() && u.ctx.Err() == nil; try++ {
 		if u.command(u.rand, u.how.name+" "+u.name, func(ctx context.Context, at *process) error { return u.how.do(ctx, at, u.name) }) == nil {
 			u.revoked = time.Now()
-			u.count("revocations")
+			u.Count("revocations")
 		}
 	}
 }
@@ -192,8 +189,8 @@ func (u *userProbe) checkAll(tasks *sync.WaitGroup) {
 		tasks.Go(func() {
 			client := u.name + "-late-" + at.Name
 			if c := u.login(u.ctx, at, client, 0); c != nil {
-				if c.Close(); !c.connack.Code.Failed() {
-					u.violate(userRevoked, client, "%s accepts %s after \"%s\" has returned", at, u.name, u.how.name)
+				if c.Close(); !c.Connack.Code.Failed() {
+					u.Violate(userRevoked, client, "%s accepts %s after \"%s\" has returned", at, u.name, u.how.name)
 				}
 			}
 		})
@@ -211,34 +208,34 @@ func (u *userProbe) checkDevice(d *device) {
 		return
 	}
 	violate := func(what string) {
-		u.violate(userRevoked, d.client, "%s %s after \"%s %s\" has returned at %s", d.to, what, u.how.name, u.name, u.clock(u.revoked))
+		u.Violate(userRevoked, d.Client, "%s %s after \"%s %s\" has returned at %s", d.to, what, u.how.name, u.name, u.Clock(u.revoked))
 	}
 	for _, qos := range []packet.QoS{packet.QoS0, packet.QoS1} {
 		for _, c := range []*conn{d.conn, d.witness} {
-			if c != nil && !c.ended && !d.idle {
-				c.send(&packet.Publish{Topic: []byte(d.topic), QoS: qos, PacketID: uint16(qos), Payload: []byte(c.client)})
+			if c != nil && !c.Ended && !d.idle {
+				c.Send(&packet.Publish{Topic: []byte(d.topic), QoS: qos, PacketID: uint16(qos), Payload: []byte(c.Client)})
 			}
 		}
 	}
-	for over := false; !over && u.ctx.Err() == nil && !u.hasFailed(); {
-		switch p := d.next(time.Now().Add(500 * time.Millisecond)).(type) {
+	for over := false; !over && u.ctx.Err() == nil && !u.HasFailed(); {
+		switch p := d.Next(time.Now().Add(500 * time.Millisecond)).(type) {
 		case *packet.Publish:
-			violate("delivers a message to " + d.client)
+			violate("delivers a message to " + d.Client)
 		case *packet.Ack:
 			if !p.Code.Failed() {
-				violate("acknowledges a message of " + d.client)
+				violate("acknowledges a message of " + d.Client)
 			}
 		case nil:
 			due := time.Since(u.revoked) > revokedWithin && u.isUndisturbed(d.to, time.Now().Add(-revokedWithin)) && !u.isSlow()
-			if due && !d.ended && u.how.disconnects {
-				violate("keeps the connection of " + d.client + " for 2 s")
+			if due && !d.Ended && u.how.disconnects {
+				violate("keeps the connection of " + d.Client + " for 2 s")
 			}
-			over = due || d.ended
+			over = due || d.Ended
 		}
 	}
-	for end := time.Now().Add(revokedWithin); d.witness != nil && !d.witness.ended && time.Now().Before(end); {
-		if p, is := d.witness.next(end).(*packet.Publish); is && string(p.Payload) == d.client {
-			violate("passes on a message of " + d.client)
+	for end := time.Now().Add(revokedWithin); d.witness != nil && !d.witness.Ended && time.Now().Before(end); {
+		if p, is := d.witness.Next(end).(*packet.Publish); is && string(p.Payload) == d.Client {
+			violate("passes on a message of " + d.Client)
 		}
 	}
 }
@@ -246,7 +243,7 @@ func (u *userProbe) checkDevice(d *device) {
 // TestRevokedWhileAway: a node that could not hear of a revocation, and is back before it closes its clients,
 // serves nothing that the user has sent meanwhile.
 func TestRevokedWhileAway(t *testing.T) {
-	simulate(t, t.Name(), func(t *testing.T, h *history) {
+	simulate(t, t.Name(), func(t *testing.T, h *servertest.History) {
 		r := rand.New(rand.NewPCG(1, 2))
 		w := newWorld(t, h, r, usual(3, 1))
 		defer w.close()
@@ -271,7 +268,7 @@ func TestRevokedWhileAway(t *testing.T) {
 			heal()
 			checks.Wait()
 		}
-		if logins := h.counts["logins"]; logins != 3*len(revocations) {
+		if logins := h.Counted("logins"); logins != 3*len(revocations) {
 			t.Errorf("%d logins", logins)
 		}
 	})

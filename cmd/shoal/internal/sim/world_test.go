@@ -43,10 +43,10 @@ func (s settings) serveFlags() []string {
 // world is one cluster with its network, and what is known of it.
 type world struct {
 	settings
-	*history
+	*servertest.History
 	t       *testing.T
 	cluster *servertest.Cluster
-	ledger  *ledger
+	ledger  *servertest.Ledger
 	tasks   sync.WaitGroup // all goroutines of the simulator
 	running context.Context
 	cancel  context.CancelFunc
@@ -68,8 +68,8 @@ type world struct {
 }
 
 // newWorld starts a cluster. It ends with close.
-func newWorld(t *testing.T, h *history, r *rand.Rand, s settings) *world {
-	w := &world{settings: s, history: h, t: t, rand: fork(r), ledger: newLedger(h), steps: make(chan struct{})}
+func newWorld(t *testing.T, h *servertest.History, r *rand.Rand, s settings) *world {
+	w := &world{settings: s, History: h, t: t, rand: fork(r), ledger: servertest.NewLedger(h), steps: make(chan struct{})}
 	w.cluster = servertest.NewCluster(t, servertest.Options{Founders: s.nodes, Seed: fork(r).Uint64(), Flags: s.serveFlags(), Config: listeners, Prepare: w.prepare})
 	w.running, w.cancel = context.WithCancel(context.Background())
 	for range s.nodes {
