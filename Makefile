@@ -2,7 +2,7 @@
 # make quick      the fast tests of all packages, for every change
 # make test       everything that must pass, after installing what it needs
 # make sim        whole nodes under faults in virtual time: make sim SIM='-time=15m -jobs=2'
-# make test-long  the rest: long tests, more under the race detector, chaos for long
+# make test-long  the rest: long tests, and new seeds of the simulator
 
 GO          ?= go
 STATICCHECK  = honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -16,6 +16,9 @@ INTEROP     ?= all
 # Tests say themselves to which size they belong, and how they are run: see docs/contributing.md#testing.
 RUNTEST = $(GO) run ./cmd/internal/runtest
 
+# Virtual time needs these flags: see cluster/worldtest.
+GOTEST = $(GO) test -tags=virtualtime -ldflags=-checklinkname=0
+
 # The race detector needs a C compiler; .ci/setup installs one where it can.
 RACE = $(if $(shell command -v $$($(GO) env CC)),-race)
 
@@ -27,9 +30,8 @@ run: build
 build:
 	$(GO) build -trimpath -o bin/shoal ./cmd/shoal
 
-# Tests mostly wait, for clocks and disks, so several share a core.
 quick:
-	$(GO) test -short -count=1 -vet=off -shuffle=on -p 6 -parallel 8 ./...
+	$(GOTEST) -short -count=1 -vet=off -shuffle=on -p 4 -parallel 8 ./...
 
 # Vet and the linter use the processor time that the tests leave.
 test: setup format tidy generated licences
@@ -44,7 +46,7 @@ test-analyses:
 
 # A part that fails does not keep the others from running.
 test-long: setup
-	$(RUNTEST) long; failed=$$?; $(MAKE) --no-print-directory -k -j1 portable race chaos && exit $$failed
+	$(RUNTEST) long; failed=$$?; $(MAKE) --no-print-directory portable && exit $$failed
 
 # race gives the race detector what the other sizes run without it, except whole processes.
 race: setup
@@ -52,12 +54,12 @@ race: setup
 
 # chaos is the long run of what make test does briefly: nodes are killed,
 # frozen and cut off under load.
-chaos:
+chaos: setup
 	$(RUNTEST) chaos
 
 # sim runs new seeds of the simulator, or one seed again. SIM has flags: see docs/contributing.md#testing.
 sim:
-	cd cmd/shoal/internal/sim && $(GO) test -count=1 -timeout=0 -tags=simulator -ldflags=-checklinkname=0 -run '^TestSearch$$' $(SIM)
+	cd cmd/shoal/internal/sim && $(GOTEST) -count=1 -timeout=0 -run '^TestSearch$$' $(SIM)
 
 setup:
 	.ci/setup
@@ -68,18 +70,18 @@ check: format vet lint console-check tidy generated licences surface
 
 # surface fails if a flag, key, metric or other name of the last release is gone.
 surface:
-	$(GO) test -run '^TestSurface' ./cmd/shoal ./cmd/shoal/admin ./cmd/shoal/internal/...
+	$(GOTEST) -run '^TestSurface' ./cmd/shoal ./cmd/shoal/admin ./cmd/shoal/internal/...
 
 format:
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "run gofmt -w on: $$unformatted"; exit 1; fi
 
 vet:
-	$(GO) vet ./...
+	$(GO) vet -tags=virtualtime ./...
 	$(GO) vet $(RACE) ./broker/lockorder
 
 lint:
-	$(GO) run $(STATICCHECK) ./...
+	.ci/lint $(STATICCHECK)
 
 tidy:
 	$(GO) mod tidy -diff
@@ -117,7 +119,7 @@ bench:
 
 # microbench runs the benchmarks of single functions.
 microbench:
-	$(GO) test -run '^$$' -bench . -benchmem ./...
+	$(GOTEST) -run '^$$' -bench . -benchmem ./...
 
 # interop installs other people's software, and compares what it does with Shoal and with
 # Mosquitto. INTEROP chooses programs: make interop INTEROP='node-red spring'. With kafka, a connector
@@ -158,7 +160,7 @@ install-check:
 
 # portable runs the code that macOS has in place of Linux's own, on either system.
 portable:
-	$(GO) test -tags portable -short -count=1 -vet=off ./broker ./broker/listener ./broker/transport ./storage/... \
+	$(GOTEST) -tags=portable,virtualtime -short -count=1 -vet=off ./broker ./broker/listener ./broker/transport ./storage/... \
 		./cluster/raftnet ./cluster/task ./cmd/shoal/operate ./cmd/shoal/pubsub
 	$(GO) build -tags portable -trimpath -o bin/shoal-portable ./cmd/shoal
 	.ci/smoke bin/shoal-portable

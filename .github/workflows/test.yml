@@ -20,7 +20,7 @@ jobs:
     # Root on Debian, where .ci/setup installs the tools. Tests mount disks and make networks.
     container:
       image: golang:1.26
-      options: --privileged --init
+      options: --privileged --init --shm-size=4g
     steps:
       - uses: actions/checkout@v5
         with:
@@ -28,6 +28,12 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make test
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: histories
+          path: bin/sim
+          if-no-files-found: ignore
 
   install:
     runs-on: ubuntu-latest
