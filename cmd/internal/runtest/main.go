@@ -16,6 +16,9 @@ import (
 	"sync"
 )
 
+// The flags that package worldtest needs. Without them, each package that uses it would be built twice.
+const virtualTimeTag, virtualTimeLinking = "-tags=virtualtime", "-ldflags=-checklinkname=0"
+
 func main() {
 	list := flag.Bool("list", false, "print the go test commands, and do not run them")
 	flag.Parse()
@@ -80,20 +83,22 @@ func compile(jobs []job, canRace bool) {
 	if len(jobs) < 2 {
 		return
 	}
-	args := []string{"list", "-export", fmt.Sprint("-race=", jobs[0].race && canRace)}
+	paths := map[bool][]string{}
 	for _, j := range jobs {
-		args = append(args, j.path)
+		paths[j.race && canRace] = append(paths[j.race && canRace], j.path)
 	}
-	_ = exec.Command("go", args...).Run()
+	for raced, list := range paths {
+		_ = exec.Command("go", append([]string{"list", "-export", virtualTimeTag, fmt.Sprint("-race=", raced)}, list...)...).Run()
+	}
 }
 
 func runJob(j job, r *report) error {
 	// A package that takes this long hangs: it is several times what the slowest needs.
-	timeout := "-timeout=1h"
+	timeout := "-timeout=30m"
 	if j.slow {
 		timeout = "-timeout=4h"
 	}
-	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-shuffle=on", timeout}, j.args()...)...)
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-shuffle=on", virtualTimeTag, virtualTimeLinking, timeout}, j.args()...)...)
 	cmd.Env = append(os.Environ(), j.env...)
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()

@@ -46,18 +46,15 @@ func (j job) String() string {
 type class int
 
 const (
-	plain      class = iota // without the race detector
-	raced                   // under the race detector
-	racedAlone              // under it, in a package that is too slow for it: needs the machine
-	process                 // starts whole processes: needs the machine
+	plain   class = iota // without the race detector
+	raced                // under the race detector
+	process              // starts whole processes: needs the machine
 )
 
 func classOf(p *pkg, t test) class {
 	switch {
 	case p.has(packageProcesses):
 		return process
-	case p.has(packageNoRace) && t.has(race):
-		return racedAlone
 	case t.has(race):
 		return raced
 	case p.has(packageNoRace), p.has(packageSerial), t.has(noRace):
@@ -66,8 +63,8 @@ func classOf(p *pkg, t test) class {
 	return raced
 }
 
-// plan returns the stages of a size. The widths are for two cores: most tests wait for
-// elections, leases or disks, so several share a core.
+// plan returns the stages of a size. The widths are for two cores: some tests wait for
+// sockets or disks, so two share a core.
 func plan(size string, packages []*pkg) ([]stage, error) {
 	// The packages with the most tests take longest, and begin first.
 	packages = slices.Clone(packages)
@@ -78,14 +75,12 @@ func plan(size string, packages []*pkg) ([]stage, error) {
 			return func(p *pkg, t test) bool { return classOf(p, t) == c && t.has(long) == (size == "long") }
 		}
 		return []stage{
-			{2, jobs(packages, of(plain), job{parallel: 8})},
-			{4, jobs(packages, of(raced), job{parallel: 4, race: true})},
-			{1, jobs(packages, of(racedAlone), job{parallel: 4, race: true})},
+			{4, slices.Concat(jobs(packages, of(plain), job{parallel: 8}), jobs(packages, of(raced), job{parallel: 4, race: true}))},
 			{1, jobs(packages, of(process), job{parallel: 6})},
 		}, nil
 	case "race":
 		isPlain := func(p *pkg, t test) bool { return classOf(p, t) == plain }
-		return []stage{{1, jobs(packages, isPlain, job{parallel: 4, race: true, slow: true})}}, nil
+		return []stage{{2, jobs(packages, isPlain, job{parallel: 4, race: true, slow: true})}}, nil
 	case "chaos":
 		isChaos := func(p *pkg, _ test) bool { return p.has(packageChaos) }
 		return []stage{{1, jobs(packages, isChaos, job{parallel: 2, slow: true, env: []string{"SHOAL_CHAOS=long"}})}}, nil

@@ -52,9 +52,9 @@ func TestSizes(t *testing.T) {
 			"go test -parallel=8 -skip '^(TestA|TestB)$' ./b",
 			"go test -parallel=8 -skip '^(TestBeside)$' ./d",
 			"go test -parallel=4 -race -skip '^(TestSlow|TestLong|TestBoth)$' ./a",
+			"go test -parallel=4 -race -run '^(TestA)$' ./b",
 			"go test -parallel=4 -race -run '^(TestBeside)$' ./d",
 			"go test -parallel=4 -race ./e",
-			"go test -parallel=4 -race -run '^(TestA)$' ./b",
 			"go test -parallel=6 -skip '^(TestLong)$' ./c",
 		},
 		"long": {
