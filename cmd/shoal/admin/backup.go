@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/backup"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -102,12 +103,17 @@ func restoreStep(l *shoalpb.Load) string {
 	return ""
 }
 
+// clusterClock is an optional interface of Backend.Backups.
+type clusterClock interface {
+	Now(context.Context) time.Time
+}
+
+var _ clusterClock = (*backup.Taker)(nil)
+
 // slots answers with what the command has to know before it loads a backup.
 func slots(r *request) (Slots, error) {
 	s, err := readSlots(r)
-	if clock, ok := r.backend.Backups.(interface {
-		Now(context.Context) time.Time
-	}); ok && err == nil {
+	if clock, ok := r.backend.Backups.(clusterClock); ok && err == nil {
 		s.WallMs = clock.Now(r.Context()).UnixMilli()
 	}
 	return s, err
