@@ -22,12 +22,14 @@ const module = "github.com/shoalmq/shoal/"
 // floor says what the packages whose path begins with prefix may import: of
 // this module only what begins with one of ours (and themselves), of others
 // nothing that begins with one of not. Their tests may also import tests: a test
-// may run a part inside the whole. The first floor that fits counts.
+// may run a part inside the whole. They reach nothing that begins with one of never,
+// not even through other packages. The first floor that fits counts.
 type floor struct {
 	prefix string
 	ours   []string
 	not    []string
 	tests  []string
+	never  []string
 }
 
 // The floors of docs/architecture.md. Imports point down only, and broker and
@@ -60,15 +62,95 @@ var floors = []floor{
 	{prefix: "broker/auth", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},
 	{prefix: "broker/acl", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},
 	{prefix: "broker/listener", ours: []string{"broker/access", "broker/internal/textfile", "broker/watch"}, not: replicated, tests: []string{"broker"}},
+	{prefix: "broker/heaptest", not: []string{"github.com", "google.golang.org"}},
 	{prefix: "broker", ours: []string{"broker", "proto"}, not: replicated},
+	// The tests of every package of cluster can use the world, because it knows none of them.
+	{prefix: "cluster/worldtest", tests: []string{"storage"}, never: []string{"broker", "cluster", "cmd"}},
 	{prefix: "cluster", ours: []string{"broker/event", "broker/lockorder", "broker/watch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
 	// The MQTT client also runs inside a node, for bridges: it knows no flags, terminal or configuration.
-	{prefix: "cmd/shoal/mqtt", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/neterr"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
+	{prefix: "cmd/shoal/mqtt", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/dialer", "cmd/shoal/internal/neterr"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
 	{prefix: "cmd/shoal/internal/neterr", not: commandLine},
-	{prefix: "cmd", ours: []string{"broker", "cluster", "storage", "proto", "cmd"}},
+
+	inShoal("internal/buildinfo", ""),
+	inShoal("internal/system", ""),
+	inShoal("internal/logqueue", ""),
+	inShoal("internal/dialer", ""),
+	inShoal("internal/value", "broker/watch"),
+	inShoal("internal/plant", "broker/packet broker/transport ./mqtt"),
+	inShoal("console", ""),
+	inShoal("otlp", "broker/packet broker/tracing broker/watch"),
+	inShoal("rebalance", "broker"),
+
+	// A target knows nothing of the cluster, and only that of webhook speaks HTTP.
+	inShoal("internal/connector/target", "").without(frontEnds...),
+	inShoal("internal/connector/field", "./internal/value ./internal/connector/target").without(frontEnds...),
+	inShoal("internal/connector/credential", "./internal/value broker/watch").without(frontEnds...),
+	inShoal("internal/connector/section", targetParts+" broker/packet broker/topic").without(frontEnds...).neverReaching(nodeAndDrivers...),
+	inShoal("internal/connector/postgres", targetParts).without(frontEnds...),
+	inShoal("internal/connector/kafka", targetParts).without(frontEnds...),
+	inShoal("internal/connector/webhook", targetParts).without(commandLine...),
+	inShoal("internal/connector/bridge", "broker cluster/task proto ./internal/connector ./internal/value ./mqtt").without(frontEnds...),
+	inShoal("internal/connector/kinds", "./config ./internal/connector").without(frontEnds...),
+
+	// Reading a configuration needs neither a node nor a driver.
+	inShoal("config/drivers", "./internal/connector/kinds"),
+	inShoal("config", targetParts+" ./internal/connector/webhook broker/topic broker/watch storage").neverReaching(nodeAndDrivers...),
+	inShoal("cli", "broker/watch ./config ./internal/value").neverReaching(nodeAndDrivers...),
+
+	// The services of a node do not know how they are asked.
+	inShoal("internal/connector", "broker/packet broker/session cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
+	inShoal("explain", "broker cluster ./internal/connector").without(frontEnds...).neverReaching(apiAndDrivers...),
+
+	inShoal("admin", services+" ./console").without(commandLine...).neverReaching(drivers...),
+	inShoal("questions", services+" ./admin ./rebalance").without(commandLine...),
+	inShoal("internal/server", services+processParts+" ./admin ./questions ./otlp ./rebalance").without(commandLine...),
+
+	// The commands. Only internal/command and main can start a server.
+	inShoal("internal/userlist", "broker ./admin"),
+	inShoal("operate", services+processParts+" ./admin ./internal/neterr ./internal/userlist").neverReaching(drivers...),
+	inShoal("pubsub", "broker cmd/internal/tally ./cli ./mqtt ./internal/neterr ./internal/plant ./internal/system").neverReaching(nodeAndDrivers...),
+	inShoal("mosquitto", targetParts+" broker/watch ./config ./explain").neverReaching(drivers...),
+	inShoal("internal/command", services+processParts+commands+" ./admin ./mqtt ./internal/plant"),
+
+	inShoal("internal/servertest", services+processParts+commands+" ./admin ./mqtt ./internal/command"),
+	// These consist of tests.
+	inShoal("internal/sim", ""),
+	inShoal("conformance", ""),
+	inShoal("e2e", ""),
+
+	inShoal(".", "./cli ./config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/command"+commands),
+	{prefix: "cmd", ours: everything},
 	// The examples are for people who copy them into programs of their own.
 	{prefix: "docs/examples"},
 }
+
+// inShoal returns the floor of a directory of cmd/shoal. ours is a list with spaces, in which "." stands for
+// cmd/shoal. Its tests may run the whole program.
+func inShoal(dir, ours string) floor {
+	return floor{prefix: path.Join(shoalDir, dir), ours: strings.Fields(strings.ReplaceAll(ours, "./", shoalDir+"/")), tests: everything}
+}
+
+func (f floor) without(libraries ...string) floor      { f.not = libraries; return f }
+func (f floor) neverReaching(packages ...string) floor { f.never = packages; return f }
+
+const (
+	shoalDir     = "cmd/shoal"
+	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/agreement ./explain"
+	processParts = " ./internal/dialer ./cli ./config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
+	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
+)
+
+var (
+	everything     = []string{"broker", "cluster", "storage", "proto", "cmd"}
+	frontEnds      = append([]string{"net/http"}, commandLine...)
+	drivers        = []string{"github.com/jackc", "github.com/twmb"}
+	nodeAndDrivers = append([]string{"cluster"}, drivers...)
+	apiAndDrivers  = append([]string{"cmd/shoal/admin"}, drivers...)
+)
 
 // replicated are the libraries of the replicated side, and that for traces.
 var replicated = []string{"github.com/hashicorp", "go.etcd.io", "google.golang.org/grpc", "go.opentelemetry.io"}
@@ -122,10 +204,11 @@ type listed struct {
 	ImportPath, Dir                    string
 	GoFiles, IgnoredGoFiles            []string
 	Imports, TestImports, XTestImports []string
+	Deps                               []string // also the indirect imports
 }
 
 var goList = sync.OnceValues(func() ([]byte, error) {
-	const fields = "-json=ImportPath,Dir,GoFiles,IgnoredGoFiles,Imports,TestImports,XTestImports"
+	const fields = "-json=ImportPath,Dir,GoFiles,IgnoredGoFiles,Imports,TestImports,XTestImports,Deps"
 	return exec.Command("go", "list", "-e", fields, module+"...").Output()
 })
 
@@ -175,23 +258,32 @@ func TestImportFloors(t *testing.T) {
 func (p *listed) check() (problems []string) {
 	name := strings.TrimPrefix(p.ImportPath, module)
 	i := slices.IndexFunc(floors, func(f floor) bool { return within(name, f.prefix) })
-	if i < 0 {
+	if i < 0 || floors[i].prefix == shoalDir && name != shoalDir && !forTests(name) {
 		return []string{name + " is on no floor: give it one in floors_test.go"}
 	}
 	f := floors[i]
+	if name != shoalDir { // main has not all that lies below it
+		f.ours = append(slices.Clone(f.ours), f.prefix)
+	}
+	isBound := !forTests(name) || name == f.prefix // a package for tests is free unless it has its own floor
+	for _, never := range f.never {
+		if isBound && slices.ContainsFunc(p.Deps, func(dep string) bool { return within(strings.TrimPrefix(dep, module), never) }) {
+			problems = append(problems, name+" must not depend on "+never+", not even indirectly")
+		}
+	}
 	for _, imported := range p.Imports {
 		short, ours := strings.CutPrefix(imported, module)
 		switch {
 		case ours && forTests(short) && !forTests(name):
 			problems = append(problems, name+" imports "+short+", which is for tests only")
-		case ours && !within(short, append(f.ours, f.prefix)...) && !forTests(name),
+		case ours && !within(short, f.ours...) && isBound && !forTests(short),
 			!ours && within(imported, f.not...):
 			problems = append(problems, name+" must not import "+short)
 		}
 	}
 	for _, imported := range append(p.TestImports, p.XTestImports...) {
 		short, ours := strings.CutPrefix(imported, module)
-		if ours && !forTests(short) && !within(short, slices.Concat(f.ours, f.tests, []string{f.prefix})...) {
+		if ours && !forTests(short) && !within(short, slices.Concat(f.ours, f.tests)...) {
 			problems = append(problems, name+"'s tests must not import "+short)
 		}
 	}
@@ -252,9 +344,15 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "cmd/shoal/mqtt", Imports: []string{module + "cmd/shoal/cli"}}, "cmd/shoal/mqtt must not import cmd/shoal/cli"},
 		{listed{ImportPath: module + "cmd/shoal/mqtt", Imports: []string{"github.com/spf13/pflag"}}, "cmd/shoal/mqtt must not import github.com/spf13/pflag"},
 		{listed{ImportPath: module + "cmd/shoal/mqtt", Imports: []string{"os"}}, "cmd/shoal/mqtt must not import os"},
-		{listed{ImportPath: module + "cmd/shoal/internal/connector", Imports: []string{module + "cmd/shoal/mqtt"}}, ""},
+		{listed{ImportPath: module + "cmd/shoal/internal/connector/bridge", Imports: []string{module + "cmd/shoal/mqtt"}}, ""},
 		{listed{ImportPath: module + "utils"}, "utils is on no floor: give it one in floors_test.go"},
-		{listed{ImportPath: module + "cmd/shoal", Imports: []string{module + "broker", module + "cluster", "net/http"}}, ""},
+		{listed{ImportPath: module + "cmd/shoal/internal/server", Imports: []string{module + "broker", module + "cluster", "net/http"}}, ""},
+		{listed{ImportPath: module + "cmd/shoal", Imports: []string{module + "cmd/shoal/admin"}}, "cmd/shoal must not import cmd/shoal/admin"},
+		{listed{ImportPath: module + "cmd/shoal/utils"}, "cmd/shoal/utils is on no floor: give it one in floors_test.go"},
+		{listed{ImportPath: module + "cmd/shoal/config", Deps: []string{"github.com/jackc/pgx/v5"}}, "cmd/shoal/config must not depend on github.com/jackc, not even indirectly"},
+		{listed{ImportPath: module + "cmd/shoal/config", Deps: []string{module + "cluster"}}, "cmd/shoal/config must not depend on cluster, not even indirectly"},
+		{listed{ImportPath: module + "cmd/shoal/internal/users", Imports: []string{"net/http"}}, "cmd/shoal/internal/users must not import net/http"},
+		{listed{ImportPath: module + "cluster/worldtest", Imports: []string{module + "cluster"}}, "cluster/worldtest must not import cluster"},
 	} {
 		if got := strings.Join(tc.p.check(), "\n"); got != tc.want {
 			t.Errorf("%+v: %q, want %q", tc.p, got, tc.want)
