@@ -60,13 +60,18 @@ func WebSocketTest(t testing.TB, url string, config *tls.Config, v packet.Versio
 
 // WebSocket returns a WebSocket with the subprotocol mqtt as a net.Conn.
 func WebSocket(url string, config *tls.Config, timeout time.Duration) (net.Conn, error) {
+	return WebSocketVia(nil, url, config, timeout)
+}
+
+// WebSocketVia is WebSocket in another network. A nil dial uses the system's.
+func WebSocketVia(dial func(ctx context.Context, network, addr string) (net.Conn, error), url string, config *tls.Config, timeout time.Duration) (net.Conn, error) {
 	if config == nil {
 		config = &tls.Config{InsecureSkipVerify: true}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	ws, _, err := websocket.Dial(ctx, url, &websocket.DialOptions{
-		HTTPClient:   &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}},
+		HTTPClient:   &http.Client{Transport: &http.Transport{DialContext: dial, TLSClientConfig: config, DisableKeepAlives: true}},
 		Subprotocols: []string{"mqtt"},
 	})
 	if err != nil {

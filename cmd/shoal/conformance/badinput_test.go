@@ -1,62 +1,42 @@
 package conformance
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/trust"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
-// program builds the program, once.
-var program = sync.OnceValues(func() (string, error) {
-	path := filepath.Join(scratch, "shoal")
-	out, err := exec.Command("go", "build", "-o", path, "github.com/shoalmq/shoal/cmd/shoal").CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("build shoal: %w\n%s", err, out)
-	}
-	return path, nil
-})
-
-// serve runs the program until it ends by itself, and returns what it said.
-func serve(t *testing.T, dir string, flags ...string) (said string, code int) {
+// expectRefusal starts a node that must end by itself, with exit code 1 and these words in its error.
+func expectRefusal(t *testing.T, m *servertest.Machine, words ...string) {
 	t.Helper()
-	path, err := program()
-	if err != nil {
-		t.Fatal(err)
+	p, err := m.Start()
+	for end := time.Now().Add(patience); err == nil && time.Now().Before(end); err = p.Err() {
+		time.Sleep(time.Millisecond)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, path, append([]string{"serve", "--node-id=solo", "--data-dir=" + dir, "--shards=2", "--log-level=error",
-		"--mqtt-addr=127.0.0.1:0", "--http-addr=off", "--gossip-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0"}, flags...)...)
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "SHOAL_") })
-	out, err := cmd.CombinedOutput()
-	if ctx.Err() != nil {
-		t.Fatalf("it did not end by itself; it said\n%s", out)
+	if err == nil || cli.ExitCode(err) != cli.ExitFailed {
+		t.Fatalf("the node has not failed with exit code 1: %v", err)
 	}
-	if e := (*exec.ExitError)(nil); err != nil && !errors.As(err, &e) {
-		t.Fatal(err)
+	for _, word := range words {
+		if said := cli.Plain(err); !strings.Contains(said, word) {
+			t.Errorf("%q is not in\n%s", word, said)
+		}
 	}
-	return string(out), cmd.ProcessState.ExitCode()
 }
 
 func TestBadDataDirectory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and starts the program")
-	}
 	for _, tc := range []struct {
 		name  string
 		spoil func(t *testing.T, dir string)
@@ -67,7 +47,7 @@ func TestBadDataDirectory(t *testing.T) {
 		// names the shards, may have voted.
 		except []string
 	}{
-		{"of another node", nil, []string{"--node-id=other"}, []string{`"solo"`, `"other"`}, nil},
+		{"of another node", nil, []string{"--node-id=other"}, []string{`"n1"`, `"other"`}, nil},
 		{"of a newer format", func(t *testing.T, dir string) { rewrite(t, dir, "format", 99) }, nil, []string{"identity", "format 99", "newer version"}, nil},
 		{"a flipped bit in the identity", func(t *testing.T, dir string) {
 			change(t, filepath.Join(dir, "identity"), func(b []byte) []byte { b[len(b)/2] ^= 1; return b })
@@ -79,164 +59,109 @@ func TestBadDataDirectory(t *testing.T) {
 		{"without the identity", func(t *testing.T, dir string) { os.Remove(filepath.Join(dir, "identity")) }, nil, []string{"identity", "missing"}, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			dir := lay(t)
-			if tc.spoil != nil {
-				tc.spoil(t, dir)
-			}
-			before := fingerprint(t, dir, tc.except...)
-			said, code := serve(t, dir, tc.flags...)
-			if code != 1 {
-				t.Errorf("exit code %d", code)
-			}
-			for _, word := range append(tc.says, "shoal: ", dir) {
-				if !strings.Contains(said, word) {
-					t.Errorf("%q is not in\n%s", word, said)
+			worldtest.Run(t, func(t *testing.T) {
+				_, m := usedMachine(t)
+				dir := m.Disk.Dir()
+				if m.Flags = tc.flags; tc.spoil != nil {
+					tc.spoil(t, dir)
 				}
-			}
-			if after := fingerprint(t, dir, tc.except...); after != before {
-				t.Errorf("the directory has changed:\n%s\nwas\n%s", after, before)
-			}
+				before := fingerprint(t, dir, tc.except...)
+				expectRefusal(t, m, append(tc.says, dir)...)
+				if after := fingerprint(t, dir, tc.except...); after != before {
+					t.Errorf("the directory has changed:\n%s\nwas\n%s", after, before)
+				}
+			})
 		})
 	}
 }
 
-func secretFlags(ca, cert, key, gossip string) []string {
-	return []string{"--cluster-ca=" + ca, "--cluster-cert=" + cert, "--cluster-key=" + key, "--gossip-key-file=" + gossip}
-}
-
-// What is wrong in the surroundings is told before a data directory is made, or
-// changed.
+// What is wrong in the surroundings is told before a data directory is made, or changed.
 func TestBadSurroundings(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and starts the program")
-	}
-	dir := t.TempDir()
-	garbage := filepath.Join(dir, "garbage")
-	if err := os.WriteFile(garbage, []byte("this is no key\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := trust.Create(dir, trust.EachOne([]string{"127.0.0.1"}), time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	at := func(name string) string { return filepath.Join(dir, name) }
-	busy, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer busy.Close()
-	for _, tc := range []struct {
-		name  string
-		flags []string
-		says  string
-	}{
-		{"gossip key", secretFlags(at("ca.crt"), at("127.0.0.1.crt"), at("127.0.0.1.key"), garbage), garbage},
-		{"certificate", secretFlags(at("ca.crt"), garbage, at("127.0.0.1.key"), at("gossip.key")), "cluster-cert"},
-		{"authority", secretFlags(garbage, at("127.0.0.1.crt"), at("127.0.0.1.key"), at("gossip.key")), garbage},
-		{"rpc-addr in use", []string{"--rpc-addr=" + busy.Addr().String()}, busy.Addr().String()},
-		{"gossip-addr in use", []string{"--gossip-addr=" + busy.Addr().String()}, busy.Addr().String()},
-		{"mqtt-addr of nobody", []string{"--mqtt-addr=host.invalid:1883", "--allow-anonymous"}, "host.invalid"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			fresh := filepath.Join(t.TempDir(), "data")
-			for _, data := range []string{fresh, lay(t)} {
-				before := ""
-				if data != fresh {
-					before = fingerprint(t, data)
+	worldtest.Run(t, func(t *testing.T) {
+		c, m := usedMachine(t)
+		dir := t.TempDir()
+		at := func(name string) string { return filepath.Join(dir, name) }
+		host, _, _ := net.SplitHostPort(m.Host.Addr(0))
+		_, created := trust.Create(dir, trust.EachOne([]string{host}), time.Hour)
+		busy := m.Host.Addr(999)
+		_, listening := c.Net.Stack(m.Host).Listen(busy)
+		if err := errors.Join(created, listening, os.WriteFile(at("garbage"), []byte("this is no key\n"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		before := fingerprint(t, m.Disk.Dir())
+		for flag, says := range map[string]string{
+			"--gossip-key-file=" + at("garbage"): at("garbage"),
+			"--cluster-cert=" + at("garbage"):    "cluster-cert",
+			"--cluster-ca=" + at("garbage"):      at("garbage"),
+			"--rpc-addr=" + busy:                 busy,
+			"--gossip-addr=" + busy:              busy,
+			"--http-addr=" + busy:                busy,
+			"--unix-socket=" + at("garbage"):     at("garbage"),
+		} {
+			for _, data := range []string{at("fresh"), m.Disk.Dir()} {
+				m.Flags = []string{
+					"--cluster-ca=" + at("ca.crt"), "--cluster-cert=" + at(host+".crt"), "--cluster-key=" + at(host+".key"),
+					"--gossip-key-file=" + at("gossip.key"), "--data-dir=" + data, flag,
 				}
-				said, code := serve(t, data, tc.flags...)
-				if code != 1 || !strings.HasPrefix(said, "shoal: ") || !strings.Contains(said, tc.says) {
-					t.Errorf("exit code %d, want 1 and %q; it said\n%s", code, tc.says, said)
-				}
-				if data == fresh {
-					if _, err := os.Stat(fresh); !errors.Is(err, fs.ErrNotExist) {
-						t.Error("the data directory was made")
-					}
-				} else if fingerprint(t, data) != before {
-					t.Error("the data directory has changed")
-				}
+				expectRefusal(t, m, says)
 			}
-		})
-	}
+			if _, err := os.Stat(at("fresh")); !errors.Is(err, fs.ErrNotExist) || fingerprint(t, m.Disk.Dir()) != before {
+				t.Fatalf("%s: a data directory was made or changed", flag)
+			}
+		}
+	})
 }
 
 // The second process says who has the directory, and the first goes on.
 func TestDataDirectoryInUse(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and starts the program")
-	}
-	dir := t.TempDir()
-	n, err := startNode(cluster.Config{NodeID: "solo", DataDir: dir, BootstrapExpect: 1, Shards: 2})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.close()
-	if err := n.awaitReady(); err != nil {
-		t.Fatal(err)
-	}
-	said, code := serve(t, dir)
-	if code != 1 || !strings.Contains(said, fmt.Sprintf("pid %d", os.Getpid())) || !strings.Contains(said, dir) {
-		t.Errorf("exit code %d; it said\n%s", code, said)
-	}
-	if err := n.fill(10); err != nil {
-		t.Errorf("the first process: %v", err)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		c := servertest.Start(t, 1, "--shards=2")
+		dir, second := c.Machine(0).Disk.Dir(), c.AddMachine()
+		second.Flags = []string{"--node-id=n1", "--data-dir=" + dir}
+		expectRefusal(t, second, fmt.Sprint("pid ", os.Getpid()), dir)
+		fill(c.Process(0), 10)
+	})
 }
 
 // A node of another cluster that finds ours, even with the name of one of our
-// nodes, changes nothing here, and serves its own cluster.
+// nodes, changes nothing here, and takes no clients.
 func TestDataDirectoryOfAnotherCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and starts the program")
-	}
-	dir := t.TempDir()
-	start := func(t testing.TB, join ...string) *node {
-		t.Helper()
-		n, err := startNode(cluster.Config{NodeID: "b", DataDir: dir, BootstrapExpect: 1, Shards: 2, Join: join})
+	onCluster(t, func(t *testing.T, at *site) {
+		s, before := at.newScene(t, packet.V5, true, overTCP), members(at.nodes[1])
+		_, used := usedMachine(t)
+		m := at.cluster.AddMachine()
+		m.Flags, m.Disk = []string{"--node-id=" + used.Name}, used.Disk
+		foreign, err := m.Start()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := n.awaitReady(); err != nil {
-			t.Fatal(err)
+		time.Sleep(patience)
+		if err := foreign.Ready(); err == nil || !strings.Contains(err.Error(), "belongs to another cluster") {
+			t.Errorf("its readiness: %v", err)
 		}
-		return n
-	}
-	if err := start(t).close(); err != nil {
-		t.Fatal(err)
-	}
-	r := rule{test: func(s *scene) {
-		before := members(nodes[0])
-		foreign := start(s, nodes[0].GossipAddr(), nodes[1].GossipAddr())
-		defer foreign.close()
-		if foreign.Status().ClusterID == nodes[0].Status().ClusterID {
-			s.Fatal("it changed its cluster")
+		if foreign.Node().ClusterID() == s.here.Node().ClusterID() {
+			t.Fatal("it changed its cluster")
 		}
-		theirs := s.connect(foreign, "theirs")
-		theirs.Subscribe(s.topic("#"), 1)
-		for _, from := range nodes {
-			for _, to := range nodes {
+		for _, from := range s.nodes {
+			for _, to := range s.nodes {
 				sub := s.connect(to, "s", clean)
 				sub.Subscribe(s.topic("a"), 1)
 				s.connect(from, "p").Publish(s.topic("a"), "ours", 1)
 				finish(sub, sub.ExpectPublish(s.topic("a"), "ours"))
 			}
 		}
-		s.connect(foreign, "p").Publish(s.topic("b"), "theirs", 1)
-		finish(theirs, theirs.ExpectPublish(s.topic("b"), "theirs"))
-		theirs.ExpectNothing()
-		if after := members(nodes[0]); after != before {
-			s.Errorf("the nodes were\n%s, now they are\n%s", before, after)
+		if after := members(s.nodes[1]); after != before {
+			t.Errorf("the nodes were\n%s, now they are\n%s", before, after)
 		}
-		if got := len(foreign.Status().Nodes); got != 1 {
-			s.Errorf("%d nodes in the cluster of one", got)
+		if got := len(foreign.Node().Status().Nodes); got != 1 {
+			t.Errorf("%d nodes in the cluster of one", got)
 		}
-	}}
-	r.try(t, packet.V5, true, overTCP)
+	})
 }
 
 func members(n *node) string {
 	var b strings.Builder
-	for _, x := range n.Status().Nodes {
+	for _, x := range n.Node().Status().Nodes {
 		fmt.Fprintf(&b, "%s/%s %t boot %d at %s\n", x.Node, x.Disk, x.Up, x.Boot, x.RPC)
 	}
 	return b.String()
@@ -244,50 +169,25 @@ func members(n *node) string {
 
 // Whoever sends garbage in place of a CONNECT costs no entry in any log.
 func TestGarbageReachesNoLog(t *testing.T) {
-	n, err := startNode(cluster.Config{NodeID: "solo", DataDir: t.TempDir(), BootstrapExpect: 1, Shards: 2})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.close()
-	if err := n.awaitReady(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.fill(1); err != nil {
-		t.Fatal(err)
-	}
-	// An election writes entries, and what fill did may write its last ones late:
-	// then it is tried again. Garbage that reaches a log does so each time.
-	written := 0
-	for range 5 {
-		before := n.quiet()
-		sendGarbage(t, n)
-		if written = int(n.quiet() - before); written == 0 {
-			return
+	onCluster(t, func(t *testing.T, at *site) {
+		s := at.newScene(t, packet.V5, false, overTCP)
+		applied := func() (entries uint64) {
+			time.Sleep(2 * time.Second)
+			for _, g := range s.here.Node().Status().Groups {
+				entries += g.Applied
+			}
+			return entries
 		}
-		t.Logf("%d entries were applied", written)
-	}
-	t.Errorf("%d entries were applied, each time", written)
-}
-
-// quiet waits until nothing is applied any more, and returns how many entries of
-// all groups were.
-func (n *node) quiet() (applied uint64) {
-	for quiet := 0; quiet < 20; quiet++ {
-		time.Sleep(10 * time.Millisecond)
-		now := uint64(0)
-		for _, g := range n.Status().Groups {
-			now += g.Applied
+		before := applied()
+		s.sendGarbage(s.here)
+		if written := applied() - before; written > 0 {
+			t.Errorf("%d entries were applied", written)
 		}
-		if now != applied {
-			applied, quiet = now, 0
-		}
-	}
-	return applied
+	})
 }
 
 // sendGarbage opens connections that send what is no CONNECT, and closes them.
-func sendGarbage(t *testing.T, n *node) {
-	s := &scene{TB: t, v: packet.V5, here: n, name: "g"}
+func (s *scene) sendGarbage(n *node) {
 	connect := raw(0x10, s.head(2), text("c"))
 	for i := range len(connect) - 1 { // cut anywhere, then closed from this side
 		c := s.dial(n)

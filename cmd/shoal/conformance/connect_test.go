@@ -48,7 +48,7 @@ func TestConnect(t *testing.T) {
 			sub.ExpectPublish(s.topic("a"), "x")
 		}},
 		{"024 Clean Start 1: session present 0 [MQTT-3.2.2-2]", every, func(s *scene) {
-			for i, n := range nodes {
+			for i, n := range s.nodes {
 				if _, ack := s.open(n, "c", clean); ack.SessionPresent {
 					s.Errorf("connection %d: session present", i)
 				}
@@ -121,7 +121,7 @@ func TestConnect(t *testing.T) {
 		}},
 		{"033 an empty Client Identifier: a unique one is assigned and returned [MQTT-3.1.3-6] [MQTT-3.1.3-7] [MQTT-3.2.2-16]", transient5, func(s *scene) {
 			seen := map[string]bool{}
-			for _, n := range append(nodes, nodes...) {
+			for _, n := range append(s.nodes, s.nodes...) {
 				c := s.dial(n)
 				id := c.Connect().AssignedClientID
 				if id == "" || seen[id] {
@@ -257,7 +257,7 @@ func sessionPresent(s *scene) {
 	for i, st := range steps {
 		n := s.here
 		if s.v == packet.V311 { // each takes over from the last one, elsewhere
-			n = nodes[i%len(nodes)]
+			n = s.nodes[i%len(s.nodes)]
 		} else if c != nil {
 			c.Disconnect()
 		}

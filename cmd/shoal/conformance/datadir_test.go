@@ -2,10 +2,8 @@ package conformance
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
@@ -14,69 +12,35 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 	"github.com/shoalmq/shoal/storage"
 )
 
-// sample makes the data directory of a node that has been in use, once.
-var sample = sync.OnceValues(func() (map[string][]byte, error) {
-	dir := filepath.Join(scratch, "sample")
-	n, err := startNode(cluster.Config{NodeID: "solo", DataDir: dir, BootstrapExpect: 1, Shards: 2})
-	if err != nil {
-		return nil, err
+// usedMachine returns the machine of a single node that has been in use, and has stopped.
+func usedMachine(t *testing.T) (*servertest.Cluster, *servertest.Machine) {
+	c := servertest.Start(t, 1, "--shards=2")
+	fill(c.Process(0), 100)
+	if err := c.Machine(0).Stop(); err != nil {
+		t.Fatal(err)
 	}
-	if err := n.awaitReady(); err != nil {
-		return nil, err
-	}
-	if err := n.fill(100); err != nil {
-		return nil, err
-	}
-	if err := n.close(); err != nil {
-		return nil, err
-	}
-	return image(dir)
-})
-
-// fill leaves a durable session with messages. What a busy machine refuses, as
-// while it elects a leader, is tried again.
-func (n *node) fill(count int) error {
-	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		if err := n.tryFill(count); err == nil || time.Now().After(end) {
-			return err
-		}
-	}
+	return c, c.Machine(0)
 }
 
-func (n *node) tryFill(count int) error {
-	c, err := n.dial(overTCP, packet.V5)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	ack, err := c.Connect(packet.Connect{ClientID: "s", CleanStart: true, HasSessionExpiry: true, SessionExpiry: 3600, ReceiveMaximum: 1}, mqtttest.Timeout)
-	if err != nil || ack.Code != packet.CodeSuccess {
-		return cmp.Or(err, fmt.Errorf("CONNACK %v", ack))
-	}
-	c.Send(&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: "a", QoS: 1}}})
+// fill leaves a durable session with messages.
+func fill(n *node, count int) {
+	sub, pub := n.Dial(packet.V5), n.Dial(packet.V5)
+	sub.Connect(mqtttest.ID("s"), mqtttest.Expiry(3600))
+	sub.Subscribe("a", 1)
+	sub.Disconnect()
+	pub.Connect(mqtttest.ID("p"))
 	for i := range count {
-		c.Send(publish("a", strings.Repeat(fmt.Sprint(i), 100), 1, uint16(i+1)))
+		pub.Publish("a", strings.Repeat(fmt.Sprint(i), 100), 1)
 	}
-	for acked := 0; acked < count; {
-		p, err := c.Receive(mqtttest.Timeout)
-		if err != nil {
-			return err
-		}
-		if a, ok := p.(*packet.Ack); ok && a.Type == packet.TypePuback {
-			acked++
-		}
-	}
-	return nil
+	pub.Disconnect()
 }
 
 // image is what the files of a directory hold.
@@ -112,23 +76,6 @@ func fingerprint(t *testing.T, dir string, except ...string) string {
 		fmt.Fprintf(&b, "%s %d %x\n", name, len(files[name]), sha256.Sum256(files[name]))
 	}
 	return b.String()
-}
-
-// lay makes a copy of the sample.
-func lay(t *testing.T) string {
-	t.Helper()
-	files, err := sample()
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	for name, b := range files {
-		path := filepath.Join(dir, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, b, 0o600)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
 }
 
 // change writes a file as edit makes it.

@@ -102,7 +102,7 @@ func TestFields(t *testing.T) {
 			for round := range 2 {
 				clients := make([]*mqtttest.Client, len(names))
 				for i, name := range names {
-					c, ack := s.open(nodes[(round+i)%3], name)
+					c, ack := s.open(s.nodes[(round+i)%3], name)
 					if clients[i] = c; ack.SessionPresent != (round == 1 && s.durable) {
 						s.Errorf("round %d, %q: session present %t", round, name, ack.SessionPresent)
 					}

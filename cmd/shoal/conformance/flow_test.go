@@ -78,7 +78,7 @@ func TestFlow(t *testing.T) {
 			for turn, quota := range []uint16{2, 1, 4, 6} {
 				if turn > 0 {
 					sub.Close()
-					sub = s.resume(nodes[turn%3], "s", mqtttest.ReceiveMaximum(quota))
+					sub = s.resume(s.nodes[turn%3], "s", mqtttest.ReceiveMaximum(quota))
 				}
 				for i := range int(quota) {
 					sub.ExpectPublish(s.topic("a"), fmt.Sprint(i))

@@ -20,7 +20,7 @@ func TestInterplay(t *testing.T) {
 			pub := s.connect(s.here, "p")
 			elsewhere := func() { // without a word: the old connection stays open
 				old := pub
-				pub = s.connect(nodes[scenes.Add(1)%3], "p")
+				pub = s.connect(s.nodes[s.nextNumber()%3], "p")
 				s.over(old)
 			}
 			p := publish(s.topic("a"), "x", 2, 9)
@@ -54,7 +54,7 @@ func TestInterplay(t *testing.T) {
 			pub.Publish(s.topic("a"), "x", 2)
 			elsewhere := func() {
 				old := sub
-				sub = s.connect(nodes[scenes.Add(1)%3], "s")
+				sub = s.connect(s.nodes[s.nextNumber()%3], "s")
 				old.ExpectDisconnect(packet.CodeSessionTakenOver)
 			}
 			first := sub.ExpectPublish(s.topic("a"), "x")
@@ -130,7 +130,7 @@ func TestInterplay(t *testing.T) {
 			var all sync.WaitGroup
 			for i := range conns {
 				all.Go(func() {
-					c, err := nodes[i%3].dial(s.via, s.v)
+					c, err := s.tryDial(s.nodes[i%3])
 					if err != nil {
 						return
 					}
@@ -217,7 +217,7 @@ func TestInterplay(t *testing.T) {
 		{"410 what a client publishes right before DISCONNECT counts, on whatever node", every, func(s *scene) {
 			sub := s.connect(s.there, "s")
 			sub.Subscribe(s.topic("a"), 1)
-			for i, n := range nodes {
+			for i, n := range s.nodes {
 				pub := s.connect(n, "p", s.withWill("discarded", 1, 0))
 				pub.Write(
 					publish(s.topic("a"), fmt.Sprint(i, "-1"), 1, 1), publish(s.topic("a"), fmt.Sprint(i, "-2"), 2, 2),

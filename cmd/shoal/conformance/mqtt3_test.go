@@ -64,7 +64,7 @@ func TestMQTT3(t *testing.T) {
 		}},
 		{"305 an empty Client Identifier with Clean Session: a session of its own [MQTT-3.1.3-6]", v311 | transient, func(s *scene) {
 			var all []*mqtttest.Client
-			for _, n := range append(nodes, nodes...) {
+			for _, n := range append(s.nodes, s.nodes...) {
 				c := s.dial(n)
 				if ack := c.Connect(); ack.SessionPresent {
 					s.Error("session present")

@@ -17,7 +17,7 @@ func (s *scene) register(n *node, topic string) string {
 	s.Helper()
 	s = s.as(packet.V5)
 	s.durable = false
-	c := s.connect(n, fmt.Sprintf("reader%d", scenes.Add(1)))
+	c := s.connect(n, fmt.Sprintf("reader%d", s.nextNumber()))
 	defer c.Close()
 	// The retained messages of the second filter follow those of the first.
 	end := s.topic("end of retained")
@@ -106,7 +106,7 @@ func TestOrder(t *testing.T) {
 		}},
 		{"503 SUBSCRIBE and PUBLISH: one's own message comes", every, func(s *scene) {
 			for i := range orderRounds {
-				c := s.connect(nodes[i%3], fmt.Sprint("c", i))
+				c := s.connect(s.nodes[i%3], fmt.Sprint("c", i))
 				a, b := s.topic("a", fmt.Sprint(i)), s.topic("b", fmt.Sprint(i))
 				c.Write(subscribe(1, a), publish(a, "0", 0, 0), publish(a, "1", 1, 1), subscribe(2, b), publish(b, "last", 1, 2))
 				if got := s.messages(c, "last"); len(got) != 2 {
@@ -181,7 +181,7 @@ func TestOrder(t *testing.T) {
 				}
 				// Without a SUBACK, a new connection may take the session before the first node has read anything.
 				s.eventually(func() bool {
-					session, err := s.here.Session(s.Context(), s.id(id))
+					session, err := s.here.Node().Session(s.Context(), s.id(id))
 					return err == nil && session != nil && len(session.Filters) == 1
 				})
 				c = s.resume(s.other, id)

@@ -232,7 +232,7 @@ func retainFlag(s *scene, asPublished bool) {
 func unaltered(s *scene, properties packet.MessageProperties) {
 	s.Helper()
 	forward := string(properties.AppendForward(nil))
-	name := fmt.Sprint("s", scenes.Add(1)) // a session of its own
+	name := fmt.Sprint("s", s.nextNumber()) // a session of its own
 	pub, sub := s.connect(s.here, "p"), s.connect(s.there, name)
 	sub.Subscribe(s.topic("a"), 2)
 	send := func(qos packet.QoS) {

@@ -251,20 +251,20 @@ func qos2OverNodes(s *scene) {
 	early.durable = false
 	witness := early.connect(s.other, "w") // and to a transient one
 	witness.Subscribe(s.topic("a"), 2)
-	pub := s.connect(nodes[0], "p")
+	pub := s.connect(s.nodes[0], "p")
 	p := publish(s.topic("a"), "x", 2, 9)
 	for i := range 5 {
 		pub.Write(p)
 		pub.ExpectAck(packet.TypePubrec, 9, 0)
 		pub.Close()
-		pub = s.resume(nodes[(i+1)%3], "p")
+		pub = s.resume(s.nodes[(i+1)%3], "p")
 		p.Dup = true
 	}
 	for i := range 2 { // a client repeats PUBREL that has not seen PUBCOMP
 		pub.Write(ack(packet.TypePubrel, 9))
 		pub.ExpectAck(packet.TypePubcomp, 9, 0)
 		pub.Close()
-		pub = s.resume(nodes[i], "p")
+		pub = s.resume(s.nodes[i], "p")
 	}
 	for _, c := range []*mqtttest.Client{sub, witness} {
 		finish(c, c.ExpectPublish(s.topic("a"), "x"))

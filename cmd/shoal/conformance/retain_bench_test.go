@@ -8,20 +8,21 @@ import (
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // BenchmarkManyRetainedFilters subscribes to 500 topics that have retained messages, as Home Assistant does, and waits for all of
 // them. Clean and persistent sessions take turns.
 func BenchmarkManyRetainedFilters(b *testing.B) {
 	const count = 500
-	single, err := startCluster(b.TempDir(), "single")
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer single[0].close()
-	for _, cluster := range [][]*node{single, nodes} {
+	onLoopback := func(_ *node, _ *config.Config, env *server.Env) { env.Net, env.Disk = nil, nil }
+	for _, size := range []int{1, 3} {
+		cluster := servertest.NewCluster(b, servertest.Options{Founders: size, Flags: []string{"--shards=6"}, Prepare: onLoopback}).Start()
+		cluster.AwaitLeaders()
 		connect := func(b *testing.B, options ...mqtttest.Option) *mqtttest.Client {
-			c := mqtttest.DialTest(b, cluster[0].addrs[0], packet.V5)
+			c := mqtttest.DialTest(b, cluster.Process(0).MQTTAddr(), packet.V5)
 			c.Connect(append(options, mqtttest.ID("home"))...)
 			c.AutoAck = true
 			return c
@@ -44,7 +45,7 @@ func BenchmarkManyRetainedFilters(b *testing.B) {
 			perPacket int
 			waits     bool // for each SUBACK
 		}{{"one packet", exact, count, false}, {"wildcards", wild, count, false}, {"many packets", exact, 1, false}, {"one by one", exact[:50], 1, true}} {
-			b.Run(fmt.Sprintf("nodes=%d/%s", len(cluster), way.name), func(b *testing.B) {
+			b.Run(fmt.Sprintf("nodes=%d/%s", size, way.name), func(b *testing.B) {
 				var took [2]time.Duration
 				for b.Loop() {
 					for persistent := range took {
@@ -60,6 +61,7 @@ func BenchmarkManyRetainedFilters(b *testing.B) {
 				b.ReportMetric(took[1].Seconds()*1000/float64(b.N), "persistent-ms")
 			})
 		}
+		cluster.Close()
 	}
 }
 

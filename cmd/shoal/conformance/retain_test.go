@@ -86,7 +86,7 @@ func (s *scene) replayed(c *mqtttest.Client) map[string]*packet.Publish {
 // SUBACK (MQTT 5, 3.8.4).
 func (s *scene) replay(qos packet.QoS) map[string]*packet.Publish {
 	s.Helper()
-	c := s.connect(s.there, fmt.Sprint("replay", scenes.Add(1)))
+	c := s.connect(s.there, fmt.Sprint("replay", s.nextNumber()))
 	defer c.Close()
 	c.AutoAck = true
 	c.Write(&packet.Subscribe{PacketID: c.NextID(), Subscriptions: []packet.Subscription{{Filter: s.topic("r", "#"), QoS: qos}}})

@@ -2,79 +2,19 @@ package conformance
 
 import (
 	"fmt"
-	"hash/fnv"
+	"hash/crc32"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// variant is what a rule is tested with: versions of the protocol and classes
-// of sessions.
-type variant uint8
-
-const (
-	v311 variant = 1 << iota
-	v5
-	transient
-	durable
-	v31 // beside everyVersion: what differs in MQTT 3.1
-
-	everyVersion = v311 | v5
-	every        = everyVersion | transient | durable
-	every5       = v5 | transient | durable
-	allDurable   = everyVersion | durable
-	allTransient = everyVersion | transient
-	durable5     = v5 | durable
-	transient5   = v5 | transient
-	both3        = v31 | v311 | transient | durable
-	transient3   = v31 | v311 | transient
-)
-
-// rule is a statement of the standard and its test.
-type rule struct {
-	name string
-	in   variant
-	test func(*scene)
-}
-
-// check runs rules, each in its variants, all side by side.
-func check(t *testing.T, rules []rule) {
-	for _, r := range rules {
-		r.checkTransports(t)
-		for _, v := range []packet.Version{packet.V31, packet.V311, packet.V5} {
-			for _, keep := range []bool{false, true} {
-				if !r.in.has(v, keep) {
-					continue
-				}
-				class := "transient"
-				if keep {
-					class = "durable"
-				}
-				t.Run(r.name+"/"+v.String()+" "+class, func(t *testing.T) {
-					t.Parallel()
-					r.try(t, v, keep, overTCP)
-				})
-			}
-		}
-	}
-}
-
-func (in variant) has(v packet.Version, keep bool) bool {
-	version := map[packet.Version]variant{packet.V31: v31, packet.V311: v311, packet.V5: v5}[v]
-	class := transient
-	if keep {
-		class = durable
-	}
-	return in&version != 0 && in&class != 0
-}
-
 // scene is one run of one rule: a protocol version, a class of sessions, two
 // nodes, and names that nobody else uses.
 type scene struct {
 	testing.TB
+	*site
 	v       packet.Version
 	durable bool
 	// here is where publishers and first connections are, there where
@@ -84,16 +24,12 @@ type scene struct {
 	via                transport
 }
 
-var scenes atomic.Uint64
-
 // newScene turns the roles of the nodes around from run to run.
-func newScene(t testing.TB, v packet.Version, keep bool, over transport) *scene {
-	h := fnv.New32a()
-	h.Write([]byte(t.Name()))
-	first := int(h.Sum32() % 3)
+func (at *site) newScene(t testing.TB, v packet.Version, keep bool, over transport) *scene {
+	first := crc32.ChecksumIEEE([]byte(t.Name())) % 3
 	return &scene{
-		TB: t, v: v, durable: keep, via: over, name: fmt.Sprintf("t%d", scenes.Add(1)),
-		here: nodes[first], there: nodes[(first+1)%3], other: nodes[(first+2)%3],
+		TB: t, site: at, v: v, durable: keep, via: over, name: fmt.Sprint("t", at.nextNumber()),
+		here: at.nodes[first], there: at.nodes[(first+1)%3], other: at.nodes[(first+2)%3],
 	}
 }
 
@@ -106,7 +42,7 @@ func (s *scene) id(name string) string { return s.name + "-" + name }
 
 func (s *scene) dial(n *node) *mqtttest.Client {
 	s.Helper()
-	c, err := n.dial(s.via, s.v)
+	c, err := s.tryDial(n)
 	if err != nil {
 		s.Fatal(err)
 	}

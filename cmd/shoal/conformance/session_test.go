@@ -64,7 +64,7 @@ func TestSession(t *testing.T) {
 			for i := range 9 {
 				name := fmt.Sprint("s", i)
 				names = append(names, name)
-				c := s.connect(nodes[i%3], name)
+				c := s.connect(s.nodes[i%3], name)
 				c.Subscribe(s.topic("+"), packet.QoS(1+i%2))
 				if i%2 == 0 {
 					c.Close()
@@ -74,7 +74,7 @@ func TestSession(t *testing.T) {
 			pub.Publish(s.topic("a"), "one", 1)
 			pub.Publish(s.topic("a"), "two", 2)
 			for i, name := range names {
-				c := s.resume(nodes[(i+1)%3], name)
+				c := s.resume(s.nodes[(i+1)%3], name)
 				c.ExpectPublish(s.topic("a"), "one")
 				c.ExpectPublish(s.topic("a"), "two")
 			}
@@ -86,7 +86,7 @@ func TestSession(t *testing.T) {
 			}
 			pub := s.connect(s.here, "p")
 			for i, v := range versions {
-				sub, ack := s.as(v).open(nodes[i%3], "s")
+				sub, ack := s.as(v).open(s.nodes[i%3], "s")
 				if ack.SessionPresent != (i > 0 && v != packet.V31) { // 3.1 has no such flag
 					s.Fatalf("%d: session present %t", i, ack.SessionPresent)
 				}
@@ -101,7 +101,7 @@ func TestSession(t *testing.T) {
 					finish(sub, p)
 				}
 				sub.ExpectNothing()
-				s.leave(sub, nodes[i%3], s.topic("a"))
+				s.leave(sub, s.nodes[i%3], s.topic("a"))
 				pub.Publish(s.topic("a"), fmt.Sprint(i), 2)
 			}
 		}},

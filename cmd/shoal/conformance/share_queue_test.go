@@ -9,7 +9,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster"
 )
 
 // A Shared Subscription is one queue with several readers, whatever their sessions are. MQTT leaves that open, and Shoal
@@ -72,18 +71,12 @@ func (s *scene) collect(count int, members ...*mqtttest.Client) (taker map[strin
 	return taker, each
 }
 
-// queueTest runs a part of a test in a scene of its own.
-func queueTest(t *testing.T, name string, test func(s *scene, class map[string]*scene)) {
-	t.Run(name, func(t *testing.T) {
-		t.Parallel()
-		s := newScene(t, packet.V5, false, 0)
-		test(s, s.classes())
-	})
-}
-
 func TestSharedQueue(t *testing.T) {
-	t.Parallel()
-	queueTest(t, "durable and transient members take turns", func(s *scene, class map[string]*scene) {
+	var rules []rule
+	add := func(name string, test func(s *scene, class map[string]*scene)) {
+		rules = append(rules, rule{name, transient5, func(s *scene) { test(s, s.classes()) }})
+	}
+	add("durable and transient members take turns", func(s *scene, class map[string]*scene) {
 		durable, transient := class["durable"].reader(s.here, "d", 1), class["transient"].reader(s.there, "t", 1)
 		pub := s.connect(s.other, "p")
 		s.publishMany(pub, 10, 1)
@@ -97,13 +90,13 @@ func TestSharedQueue(t *testing.T) {
 	})
 	for _, kind := range []string{"durable", "transient"} {
 		for qos := range packet.QoS(3) {
-			queueTest(t, fmt.Sprintf("a %s member with QoS %d gets the backlog of one who is away", kind, qos), func(s *scene, class map[string]*scene) {
+			add(fmt.Sprintf("a %s member with QoS %d gets the backlog of one who is away", kind, qos), func(s *scene, class map[string]*scene) {
 				class["durable"].reader(s.here, "away", 2).Disconnect()
 				s.publishMany(s.connect(s.other, "p"), 300, 2)
 				s.collect(300, class[kind].reader(s.there, "r", qos))
 			})
 		}
-		queueTest(t, "a "+kind+" member gets what others may not receive", func(s *scene, class map[string]*scene) {
+		add("a "+kind+" member gets what others may not receive", func(s *scene, class map[string]*scene) {
 			class["durable"].reader(s.here, "away", 1).Disconnect()
 			small := func(p *packet.Connect) { p.MaximumPacketSize = 100 }
 			first := class[kind].reader(s.there, "small", 1, small)
@@ -115,7 +108,7 @@ func TestSharedQueue(t *testing.T) {
 		})
 		for _, stuckKind := range []string{"durable", "transient"} {
 			for i, window := range []int{5, 128} {
-				queueTest(t, fmt.Sprintf("a %s member gets all but %d of a stuck %s one", kind, window, stuckKind), func(s *scene, class map[string]*scene) {
+				add(fmt.Sprintf("a %s member gets all but %d of a stuck %s one", kind, window, stuckKind), func(s *scene, class map[string]*scene) {
 					const count = 400
 					qos, wish := packet.QoS(2-i), []uint16{5, 65535}[i]
 					stuck := class[stuckKind].member(s.here, "stuck", "+", qos, mqtttest.ReceiveMaximum(wish))
@@ -128,6 +121,7 @@ func TestSharedQueue(t *testing.T) {
 			}
 		}
 	}
+	check(t, rules)
 }
 
 // TestSharedByKey: with the strategy hash, a member that joins or leaves changes nothing between the others.
@@ -135,25 +129,17 @@ func TestSharedByKey(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a cluster")
 	}
-	t.Parallel()
-	own, err := startClusterWith(cluster.Config{Shards: 2, SharedStrategy: "hash"}, t.TempDir(), "x", "y", "z")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		for _, n := range own {
-			if err := n.close(); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-	s := newScene(t, packet.V5, false, 0)
-	class, pub := s.classes(), s.connect(own[2], "p")
+	onCluster(t, sharedByKey, "--shards=2", "--shared-strategy=hash")
+}
+
+func sharedByKey(t *testing.T, at *site) {
+	s := at.newScene(t, packet.V5, false, overTCP)
+	class, pub := s.classes(), s.connect(s.nodes[2], "p")
 	const topics = 200
 	var members []*mqtttest.Client
 	var earlier []map[string]int
 	for i, kind := range []string{"durable", "transient", "transient", "durable", "durable", "transient"} {
-		members = append(members, class[kind].reader(own[i/4], fmt.Sprint("m", i), 1, mqtttest.ID(fmt.Sprint("member", i))))
+		members = append(members, class[kind].reader(s.nodes[i/4], fmt.Sprint("m", i), 1, mqtttest.ID(fmt.Sprint("member", i))))
 		s.publishMany(pub, topics, 1)
 		taker, each := s.collect(topics, members...)
 		if slices.Min(each) < topics/len(members)/2 {

@@ -78,7 +78,7 @@ func TestShared(t *testing.T) {
 			pub := s.connect(s.here, "p")
 			members := make([]*mqtttest.Client, 3)
 			for i := range members {
-				members[i] = s.member(nodes[i], fmt.Sprint("m", i), "a", packet.QoS(i))
+				members[i] = s.member(s.nodes[i], fmt.Sprint("m", i), "a", packet.QoS(i))
 				members[i].AutoAck = true
 			}
 			const messages = 30
@@ -210,6 +210,7 @@ func TestShared(t *testing.T) {
 					others = append(others, s.member(n, fmt.Sprint("small", i), "+", 2, func(p *packet.Connect) { p.MaximumPacketSize = 40 }))
 				}
 			}
+			s.addRule(s, fmt.Sprintf(`- {deny: [subscribe], topics: ["#"], clients: [%q]}`, s.id("barred*")))
 			m := s.member(s.there, "m", "+", 1)
 			m.AutoAck = true
 			got, want := map[string]int{}, map[string]int{}

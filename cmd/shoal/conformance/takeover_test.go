@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -100,24 +99,17 @@ func TestTakeoverAsksFirst(t *testing.T) {
 			watch := s.connect(s.other, "watch")
 			watch.AutoAck = true
 			watch.Subscribe(s.topic("lwt", "+"), 1)
-			// CONNACK does not wait for longer than half a second. Rounds in which a busy
-			// machine needs as much say nothing.
-			const bound = 400 * time.Millisecond
-			for i, within := 0, 0; within < takeoverRounds && i < 20*takeoverRounds; i++ {
+			for i := range takeoverRounds {
 				topic, id := s.topic("lwt", fmt.Sprint(i)), fmt.Sprint("c", i)
 				s.connect(s.here, id, lastWill(topic, "Offline"))
 				next := s.dial([]*node{s.here, s.there}[i%2])
-				began := time.Now()
 				next.Connect(mqtttest.ID(s.id(id)))
-				if time.Since(began) < bound {
-					within++
-					came := slices.ContainsFunc(watch.Ping(), func(p packet.Packet) bool {
-						m, ok := p.(*packet.Publish)
-						return ok && string(m.Topic) == topic
-					})
-					if kept := s.register(s.other, topic); !came || kept != "Offline" {
-						s.Errorf("round %d: at CONNACK the subscriber has it: %t; %q is retained", i, came, kept)
-					}
+				came := slices.ContainsFunc(watch.Ping(), func(p packet.Packet) bool {
+					m, ok := p.(*packet.Publish)
+					return ok && string(m.Topic) == topic
+				})
+				if kept := s.register(s.other, topic); !came || kept != "Offline" {
+					s.Errorf("round %d: at CONNACK the subscriber has it: %t; %q is retained", i, came, kept)
 				}
 				next.Disconnect()
 			}

@@ -2,29 +2,18 @@ package conformance
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/mqtttest"
-	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/trust"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // transport is what carries the connections of a scene.
@@ -53,103 +42,46 @@ var crossSection = []string{
 	"TestProperties/157", "TestProperties/159",
 }
 
-// checkTransports runs a rule of the cross-section over each transport but TCP,
-// in the first of its variants.
-func (r *rule) checkTransports(t *testing.T) {
-	number, _, _ := strings.Cut(r.name, " ")
-	if !slices.Contains(crossSection, t.Name()+"/"+number) {
-		return
-	}
-	v, keep := packet.V5, r.in&transient == 0
-	if r.in&v5 == 0 {
-		v = packet.V311
-	}
-	for over := overTLS; over < transports; over++ {
-		t.Run(fmt.Sprintf("%s/%s over %s", r.name, v, over), func(t *testing.T) {
-			t.Parallel()
-			r.try(t, v, keep, over)
-		})
-	}
-}
+var ports = [transports]uint16{servertest.MQTTPort, 8883, 8083, 8084}
 
-// keys are the files of a certificate for the loopback interface, and what
-// clients need to trust it.
+// keys are the directory with the nodes' certificate, and what clients need to trust it.
 type keys struct {
-	cert, key string
-	client    *tls.Config
+	dir    string
+	client *tls.Config
 }
 
-var certificate = sync.OnceValues(func() (*keys, error) {
-	k := &keys{cert: filepath.Join(scratch, "cert.pem"), key: filepath.Join(scratch, "key.pem"), client: &tls.Config{RootCAs: x509.NewCertPool()}}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
+func newKeys(t *testing.T) keys {
+	k := keys{t.TempDir(), &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "shoal"}}
+	if _, err := trust.Create(k.dir, trust.EachOne([]string{"shoal"}), 24*time.Hour); err != nil {
+		t.Fatal(err)
 	}
-	c := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "shoal"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour), IsCA: true, BasicConstraintsValid: true,
+	if ca, err := os.ReadFile(filepath.Join(k.dir, "ca.crt")); !k.client.RootCAs.AppendCertsFromPEM(ca) {
+		t.Fatal("read the CA: ", err)
 	}
-	der, err := x509.CreateCertificate(rand.Reader, c, c, &key.PublicKey, key)
-	if err != nil {
-		return nil, err
-	}
-	secret, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return nil, err
-	}
-	public := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	k.client.RootCAs.AppendCertsFromPEM(public)
-	return k, errors.Join(os.WriteFile(k.cert, public, 0o600),
-		os.WriteFile(k.key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), 0o600))
-})
-
-// listen opens a listener for each transport and serves on it.
-func (n *node) listen() error {
-	k, err := certificate()
-	if err != nil {
-		return err
-	}
-	for over := range transports {
-		c := listener.Config{Name: over.String(), Network: "tcp", Addr: "127.0.0.1:0"}
-		if over == overTLS || over == overWebSocketTLS {
-			c.TLS = &listener.TLS{CertFile: k.cert, KeyFile: k.key}
-		}
-		if over >= overWebSocket {
-			c.WebSocket = &listener.WebSocket{Path: "/mqtt"}
-		}
-		l, err := listener.Listen(c)
-		if err != nil {
-			return err
-		}
-		n.addrs[over] = l.Addr().String()
-		go func() {
-			n.served <- n.broker.Serve(context.Background(), &broker.Listener{Listener: l, Name: c.Name})
-		}()
-	}
-	return nil
+	return k
 }
 
-// dial connects to the node.
-func (n *node) dial(over transport, v packet.Version) (*mqtttest.Conn, error) {
-	k, err := certificate()
-	if err != nil {
-		return nil, err
+func (k keys) listenerFlags() []string {
+	return []string{
+		fmt.Sprint("--mqtts-addr=:", ports[overTLS]), fmt.Sprint("--ws-addr=:", ports[overWebSocket]), fmt.Sprint("--wss-addr=:", ports[overWebSocketTLS]),
+		"--tls-cert=" + filepath.Join(k.dir, "shoal.crt"), "--tls-key=" + filepath.Join(k.dir, "shoal.key"),
 	}
-	addr := n.addrs[over]
-	switch over {
-	case overTLS:
-		return mqtttest.DialTLS(addr, k.client.Clone(), v, mqtttest.Timeout)
-	case overWebSocket:
-		return dialCut("ws://"+addr+"/mqtt", nil, v)
-	case overWebSocketTLS:
-		return dialCut("wss://"+addr+"/mqtt", k.client.Clone(), v)
-	}
-	return mqtttest.Dial(addr, v, mqtttest.Timeout)
 }
 
-func dialCut(url string, config *tls.Config, v packet.Version) (*mqtttest.Conn, error) {
-	nc, err := mqtttest.WebSocket(url, config, mqtttest.Timeout)
-	return mqtttest.NewConn(cut{nc}, v), err
+// tryDial connects to a node over the scene's transport.
+func (s *scene) tryDial(n *node) (*mqtttest.Conn, error) {
+	addr := n.Machine.Host.Addr(ports[s.via])
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return s.cluster.Clients.Dial(ctx, addr) }
+	if scheme := map[transport]string{overWebSocket: "ws", overWebSocketTLS: "wss"}[s.via]; scheme != "" {
+		nc, err := mqtttest.WebSocketVia(dial, scheme+"://"+addr+"/mqtt", s.keys.client.Clone(), patience)
+		return mqtttest.NewConn(cut{nc}, s.v), err
+	}
+	nc, err := dial(s.Context(), "tcp", addr)
+	if err == nil && s.via == overTLS {
+		secure := tls.Client(nc, s.keys.client)
+		nc, err = secure, secure.Handshake()
+	}
+	return mqtttest.NewConn(nc, s.v), err
 }
 
 // cut is a WebSocket whose frames are not packets: they cut them, and hold several

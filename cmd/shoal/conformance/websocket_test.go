@@ -16,7 +16,8 @@ import (
 
 // socket opens a WebSocket, or says why not.
 func (s *scene) socket(ctx context.Context, protocols ...string) (*websocket.Conn, *http.Response, error) {
-	ws, answer, err := websocket.Dial(ctx, "ws://"+s.here.addrs[overWebSocket]+"/mqtt", &websocket.DialOptions{Subprotocols: protocols})
+	ws, answer, err := websocket.Dial(ctx, "ws://"+s.here.Machine.Host.Addr(ports[overWebSocket])+"/mqtt",
+		&websocket.DialOptions{HTTPClient: s.cluster.HTTPClient(), Subprotocols: protocols})
 	if err == nil {
 		s.Cleanup(func() { ws.CloseNow() })
 	}

@@ -142,7 +142,7 @@ func TestWill(t *testing.T) {
 		{"066 DISCONNECT 0x00 discards the Will, also if the client connects elsewhere at once [MQTT-3.14.4-3]", every, func(s *scene) {
 			watcher := s.watcher(1)
 			for i := range 20 {
-				s.connect(nodes[i%3], "c", s.withWill("discarded", 1, 0)).Disconnect()
+				s.connect(s.nodes[i%3], "c", s.withWill("discarded", 1, 0)).Disconnect()
 			}
 			s.connect(s.here, "c", s.withWill("last", 1, 0)).Close()
 			s.expectWill(watcher, "last")
@@ -226,7 +226,7 @@ func TestExpiry(t *testing.T) {
 			for turn, first := 0, last; last > first-2 && turn < 1000; turn++ {
 				time.Sleep(20 * time.Millisecond)
 				sub.Close()
-				sub = s.resume(nodes[turn%3], "s")
+				sub = s.resume(s.nodes[turn%3], "s")
 				got := sub.ExpectPublish(s.topic("a"), "x")
 				if !got.Dup || !got.HasExpiry || got.MessageExpiry > last {
 					s.Fatalf("expiry %d after %d: %s", got.MessageExpiry, last, mqtttest.Describe(got))
@@ -243,13 +243,13 @@ func TestExpiry(t *testing.T) {
 			ids := make([]uint16, 2)
 			for i := range ids {
 				p := publish(s.topic("a"), "x", 2, 1)
-				p.HasExpiry, p.MessageExpiry = true, 10 // seconds, in which a busy machine delivers it
+				p.HasExpiry, p.MessageExpiry = true, 1
 				exchange(pub, p)
 				ids[i] = sub.ExpectPublish(s.topic("a"), "x").PacketID
 			}
 			sub.Write(ack(packet.TypePubrec, ids[0]))
 			sub.ExpectAck(packet.TypePubrel, ids[0], 0)
-			time.Sleep(11500 * time.Millisecond)
+			time.Sleep(2500 * time.Millisecond)
 			sub.Close()
 			sub = s.resume(s.other, "s")
 			sub.ExpectAck(packet.TypePubrel, ids[0], 0)
