@@ -99,7 +99,7 @@ type Client struct {
 func Open(ctx context.Context, hub *transport.Hub, o Options) (*Client, error) {
 	o.Window = cmp.Or(o.Window, defaultWindow)
 	c := &Client{options: o, hub: hub, done: make(chan struct{}), wake: make(chan struct{}, 1), attempts: o.First}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	var err error
 	for range o.Servers {
 		if err = c.connect(ctx); err == nil {

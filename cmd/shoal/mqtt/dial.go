@@ -17,6 +17,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dialer"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 )
 
@@ -43,7 +44,7 @@ func (d *Dialer) connect(ctx context.Context, server string) (net.Conn, error) {
 	if d.Via != nil {
 		return d.Via.Dial(ctx, server)
 	}
-	return new(net.Dialer).DialContext(ctx, d.Network, server)
+	return dialer.Dial(ctx, d.Network, server)
 }
 
 // Dial opens a connection to a server. With Handshake, it serves callers that keep the session themselves.

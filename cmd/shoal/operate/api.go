@@ -25,6 +25,7 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dialer"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 )
 
@@ -150,7 +151,7 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	resp, err := client.Do(r)
+	resp, err := dialer.HTTP(ctx, client).Do(r)
 	if errors.Is(ctx.Err(), context.Canceled) && method != http.MethodGet {
 		return nil, fmt.Errorf("%s: interrupted before the answer; the request may still have been carried out", what)
 	}

@@ -21,6 +21,8 @@ type Options struct {
 	Seed     uint64
 	// Flags are those of shoal serve, for all nodes.
 	Flags []string
+	// Without names flags that nodes do not get by default, such as allow-anonymous.
+	Without []string
 	// Config, if not empty, is the text of their configuration file.
 	Config string
 	// Prepare, if not nil, may change what a process is about to open its server with.

@@ -50,9 +50,10 @@ func WriteFiles(t *testing.T, dir string, files map[string]string) {
 }
 
 // KeyPair writes a certificate for 127.0.0.1 with the common name device, and its key.
+// It is also valid in virtual time, which is years ahead.
 func KeyPair(t *testing.T, dir string) (certFile, keyFile string) {
 	t.Helper()
-	return KeyPairUntil(t, dir, time.Now().Add(time.Hour))
+	return KeyPairUntil(t, dir, time.Now().AddDate(10, 0, 0))
 }
 
 // KeyPairUntil is KeyPair for a certificate that expires at end.
@@ -64,7 +65,7 @@ func KeyPairUntil(t *testing.T, dir string, end time.Time) (certFile, keyFile st
 	}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "device"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: end.Add(-2 * time.Hour), NotAfter: end,
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: end,
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {

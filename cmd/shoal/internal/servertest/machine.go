@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -102,10 +103,17 @@ func (m *Machine) loadConfig() (*config.Config, error) {
 	if m.isFounder {
 		args = append(args, fmt.Sprint("--bootstrap-expect=", o.Founders))
 	}
+	var others []string
 	for _, other := range m.cluster.Machines() {
 		if other != m {
-			args = append(args, "--join="+other.Host.Addr(GossipPort))
+			others = append(others, other.Host.Addr(GossipPort))
 		}
+	}
+	if len(others) > 0 {
+		args = append(args, "--join="+strings.Join(others, ","))
+	}
+	for _, name := range o.Without {
+		args = slices.DeleteFunc(args, func(arg string) bool { return strings.HasPrefix(arg+"=", "--"+name+"=") })
 	}
 	if o.Config != "" {
 		file := filepath.Join(m.cluster.t.TempDir(), "shoal.yaml")

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dialer"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 )
 
@@ -101,6 +102,21 @@ func (p *Process) DialPort(port uint16, v packet.Version) *mqtttest.Client {
 		c.t.Fatal(err)
 	}
 	return mqtttest.New(c.t, mqtttest.NewConn(nc, v))
+}
+
+// Context returns a context in which commands dial the cluster's network. 127.0.0.1 and localhost lead to
+// this process's machine. It ends with the test, or after ten minutes.
+func (p *Process) Context() context.Context {
+	c := p.Machine.cluster
+	ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Minute)
+	c.t.Cleanup(cancel)
+	return dialer.With(ctx, func(ctx context.Context, _, addr string) (net.Conn, error) {
+		if host, port, _ := net.SplitHostPort(addr); host == "127.0.0.1" || host == "localhost" {
+			host, _, _ = net.SplitHostPort(p.Machine.Host.Addr(0))
+			addr = net.JoinHostPort(host, port)
+		}
+		return c.Clients.Dial(ctx, addr)
+	})
 }
 
 // Get asks the node's HTTP API.
