@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
@@ -22,7 +23,10 @@ const (
 	shards   = 4
 )
 
-func TestMain(m *testing.M) { worldtest.Main(m) }
+func TestMain(m *testing.M) {
+	envtest.ClearButSwitches()
+	worldtest.Main(m)
+}
 
 type node = servertest.Process
 

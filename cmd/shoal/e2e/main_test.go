@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/internal/envtest"
 )
 
 // patience bounds every wait for something that must happen: far longer than
@@ -31,6 +33,7 @@ func run(m *testing.M) int {
 	if len(os.Args) > 1 && commands[os.Args[1]] != nil {
 		return commands[os.Args[1]](os.Args[2:])
 	}
+	envtest.ClearButSwitches()
 	if program = os.Getenv("SHOAL_BINARY"); program != "" {
 		return m.Run()
 	}

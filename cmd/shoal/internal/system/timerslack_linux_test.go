@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/shoalmq/shoal/cmd/internal/envtest"
 )
 
 // showSlack is the first argument of a process that prints the timer slack of a new thread.
@@ -20,6 +22,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == showSlack {
 		os.Exit(beSlack())
 	}
+	envtest.Clear()
 	m.Run()
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -21,6 +22,7 @@ var shared struct {
 }
 
 func TestMain(m *testing.M) {
+	envtest.Clear()
 	defer shared.server.Close()
 	m.Run()
 }

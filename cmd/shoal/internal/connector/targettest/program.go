@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/listener"
+	"github.com/shoalmq/shoal/cmd/internal/envtest"
 )
 
 // Unavailable skips a test because a program is missing. For root in CI, who can install
 // everything, and with SHOAL_E2E=all, it fails the test instead.
 func Unavailable(t testing.TB, format string, args ...any) {
 	t.Helper()
-	if os.Getenv("CI") != "" && os.Getuid() == 0 || os.Getenv("SHOAL_E2E") == "all" {
+	if os.Getenv("CI") != "" && os.Getuid() == 0 || envtest.Switch("SHOAL_E2E") == "all" {
 		t.Fatalf(format, args...)
 	}
 	t.Skipf(format, args...)

@@ -1,0 +1,12 @@
+package operate
+
+import (
+	"testing"
+
+	"github.com/shoalmq/shoal/cmd/internal/envtest"
+)
+
+func TestMain(m *testing.M) {
+	envtest.Clear()
+	m.Run()
+}
