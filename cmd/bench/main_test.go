@@ -14,6 +14,8 @@ import (
 )
 
 // TestMeasure measures Shoal alone, very briefly, and looks at the page.
+//
+//test:long
 func TestMeasure(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and starts the program")
