@@ -19,6 +19,8 @@ func TestConnectorSeed(t *testing.T) {
 
 // TestConnectorMovesWithBacklog: the connector changes its shard and its node while the target is away or loses answers.
 // After each move it goes on in time.
+//
+//test:long
 func TestConnectorMovesWithBacklog(t *testing.T) {
 	set := usual(3, 1)
 	set.connector = newConnectorRun(connectorStream(1, 1))

@@ -56,6 +56,9 @@ func (w *world) losePower(r *rand.Rand, machines ...*machine) {
 	wait := between(r, 0, pick(r, 5*time.Millisecond, 1200*time.Millisecond))
 	for _, m := range machines {
 		m.Disk.Track(true)
+	}
+	time.Sleep(100 * time.Millisecond) // what was overwritten before Track counts as flushed
+	for _, m := range machines {
 		m.Disk.Pause(wait + time.Millisecond)
 	}
 	w.changed("the disks of %v pause", machines)

@@ -41,30 +41,31 @@ func (s scene) expectUnready(p *process, reason string) {
 
 // TestOneDiskHangs: a disk hangs and fails nothing, so the node's heartbeats would go on. The others take over
 // what it leads, and its clients are closed. It comes back by itself.
-func TestOneDiskHangs(t *testing.T) {
-	for name, test := range map[string]struct {
-		nodes  int
-		leader bool
-	}{"the leader of three": {3, true}, "a follower of three": {3, false}, "the leader of five": {5, true}} {
-		t.Run(name, func(t *testing.T) {
-			scenario(t, usual(test.nodes, 2), func(s scene) {
-				m, others := s.leaderOf("directory")
-				if !test.leader {
-					m = others[0]
-				}
-				stranded := s.resident(m.process.Load())
-				defer stranded.Close()
-				defer s.hang(2*grace, m)()
-				s.expectService()
-				s.expectUnready(stranded.to, "disk")
-				for stranded.Next(time.Now().Add(time.Second)) != nil { // DISCONNECT
-				}
-				if !stranded.Ended {
-					s.Violate(available, stranded.Client, "%s keeps its clients, although others could serve them", m)
-				}
-			})
-		})
-	}
+func TestOneDiskHangs(t *testing.T) { oneDiskHangs(t, 3, true) }
+
+//test:long
+func TestOneDiskHangsElsewhere(t *testing.T) {
+	t.Run("a follower of three", func(t *testing.T) { oneDiskHangs(t, 3, false) })
+	t.Run("the leader of five", func(t *testing.T) { oneDiskHangs(t, 5, true) })
+}
+
+func oneDiskHangs(t *testing.T, nodes int, leads bool) {
+	scenario(t, usual(nodes, 2), func(s scene) {
+		m, others := s.leaderOf("directory")
+		if !leads {
+			m = others[0]
+		}
+		stranded := s.resident(m.process.Load())
+		defer stranded.Close()
+		defer s.hang(2*grace, m)()
+		s.expectService()
+		s.expectUnready(stranded.to, "disk")
+		for stranded.Next(time.Now().Add(time.Second)) != nil { // DISCONNECT
+		}
+		if !stranded.Ended {
+			s.Violate(available, stranded.Client, "%s keeps its clients, although others could serve them", m)
+		}
+	})
 }
 
 // TestDiskHangsWithoutSuccessor: where nobody can take over, a disk that hangs only delays acknowledgements. Nobody
@@ -122,6 +123,8 @@ func TestDiskHangsWithoutSuccessor(t *testing.T) {
 
 // TestDisksHangInTurn: the first node misses an entry of the directory, which the others commit before the second disk
 // hangs. Its copy stays behind, but it keeps its clients, because nobody could serve them any better.
+//
+//test:long
 func TestDisksHangInTurn(t *testing.T) {
 	scenario(t, usual(3, 1), func(s scene) {
 		leader, others := s.leaderOf("directory")

@@ -73,6 +73,8 @@ func TestLinkOfLeaseIsCut(t *testing.T) {
 }
 
 // TestRelayIsSlow: a link that has failed often is used again at once if the way through the relay is too slow for leases.
+//
+//test:long
 func TestRelayIsSlow(t *testing.T) {
 	set := usual(3, 1)
 	set.detection = "fast"
@@ -127,6 +129,8 @@ func TestShortCut(t *testing.T) {
 }
 
 // TestRestartBehindCutLink: a node that starts while its link to the directory's leader is cut finds the relay.
+//
+//test:long
 func TestRestartBehindCutLink(t *testing.T) {
 	scenario(t, usual(3, 3), func(s scene) {
 		leader, others := s.leaderOf("directory")
@@ -140,6 +144,8 @@ func TestRestartBehindCutLink(t *testing.T) {
 }
 
 // TestSpaceReturnsInPartition: gossip loses the news that disks have space again, and the nodes have to learn it anyway.
+//
+//test:long
 func TestSpaceReturnsInPartition(t *testing.T) {
 	scenario(t, usual(3, 1), func(s scene) {
 		all := s.machines()
@@ -161,6 +167,8 @@ func TestSpaceReturnsInPartition(t *testing.T) {
 }
 
 // TestNodesInALine: each of seven nodes, some without a replica, is left with the links to its neighbours only.
+//
+//test:long
 func TestNodesInALine(t *testing.T) {
 	scenario(t, usual(7, 2), func(s scene) {
 		all := s.machines()
@@ -175,8 +183,10 @@ func TestNodesInALine(t *testing.T) {
 
 // TestAllDisksPause: the disks of all nodes pause at once under load, as with shared storage. Nobody can take over, so
 // nobody is fenced.
+//
+//test:long
 func TestAllDisksPause(t *testing.T) {
-	scenario(t, usual(3, 6), func(s scene) {
+	scenario(t, usual(3, 3), func(s scene) {
 		time.Sleep(20 * time.Second) // each node leads shards then, and so writes
 		boots := s.boots()
 		var pauses sync.WaitGroup

@@ -13,6 +13,8 @@ import (
 
 // TestReplayWaitsForShard: a shard has lost its majority for longer than any time-out, and clients subscribe with a
 // wildcard. The log says that they wait. When the shard is back they get every retained message, once.
+//
+//test:long
 func TestReplayWaitsForShard(t *testing.T) {
 	scenario(t, usual(5, 3), func(s scene) {
 		const topics = 30

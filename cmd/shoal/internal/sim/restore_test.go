@@ -165,6 +165,8 @@ func (w *world) checkRestoredAgain(r *rand.Rand, old *servertest.Ledger, clients
 
 // TestBackupsAtOnce: backups that begin together do not wait for outboxes that the other one holds. Meanwhile
 // no QoS 2 exchange would end.
+//
+//test:long
 func TestBackupsAtOnce(t *testing.T) {
 	scenario(t, usual(5, 6), func(s scene) {
 		for i := range 4 { // their messages pass through the outboxes

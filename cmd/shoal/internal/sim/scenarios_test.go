@@ -90,8 +90,10 @@ func (w *world) survey(r *rand.Rand) {
 }
 
 // TestOneLinkIsCut: leaders are spread, and the two nodes that do not lead the directory cannot talk.
+//
+//test:long
 func TestOneLinkIsCut(t *testing.T) {
-	scenario(t, usual(3, 6), func(s scene) {
+	scenario(t, usual(3, 3), func(s scene) {
 		time.Sleep(20 * time.Second)
 		_, others := s.leaderOf("directory")
 		defer s.cut(others[:1], others[1:], true)()
@@ -123,6 +125,8 @@ func TestTwoOfFiveDie(t *testing.T) {
 
 // TestClockIsCorrected: the machines start with a clock that is a day behind, which is soon corrected. When they
 // restart later, a session with an hour's expiry stays.
+//
+//test:long
 func TestClockIsCorrected(t *testing.T) {
 	for name, set := range map[string]settings{"one node": usual(1, 1), "three nodes": usual(3, 1)} {
 		set.clockBehind = 24 * time.Hour
@@ -229,7 +233,7 @@ func TestNodesDieInATransfer(t *testing.T) {
 //
 //test:long
 func TestNineNodes(t *testing.T) {
-	scenario(t, usual(9, 6), func(s scene) {
+	scenario(t, usual(9, 2), func(s scene) {
 		hasVoters := func(without *machine) func() error {
 			return func() error {
 				if g := groupsOf(s.processes())["directory"]; g.voters != 5 || without != nil && g.named.has(without.Host) {

@@ -39,9 +39,6 @@ func TestSearch(t *testing.T) {
 //
 //test:long
 func TestNewSeeds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes two minutes")
-	}
 	search(t, newSeeds(2*time.Minute))
 }
 

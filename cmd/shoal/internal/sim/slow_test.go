@@ -52,6 +52,8 @@ func TestOneDiskIsSlow(t *testing.T) {
 }
 
 // TestSlowDiskIsNotDead: with slow detection, a second for each flush of the directory's leader fences nobody.
+//
+//test:long
 func TestSlowDiskIsNotDead(t *testing.T) {
 	set := usual(3, 1)
 	set.detection = "slow"
@@ -69,6 +71,8 @@ func TestSlowDiskIsNotDead(t *testing.T) {
 }
 
 // TestLeaderMovesBesideSlowDisk: a replica needs several flushes to learn of a new leader. Its node serves meanwhile.
+//
+//test:long
 func TestLeaderMovesBesideSlowDisk(t *testing.T) {
 	set := usual(3, 6)
 	set.detection = "slow"
@@ -95,6 +99,8 @@ func TestLeaderMovesBesideSlowDisk(t *testing.T) {
 }
 
 // TestAllDisksAreSlow: no other leader would be faster, so leaderships stay. Clients connect all the same.
+//
+//test:long
 func TestAllDisksAreSlow(t *testing.T) {
 	for name, set := range map[string]settings{"one node": usual(1, 2), "three nodes": usual(3, 2)} {
 		set.logEngine = "bbolt"
@@ -125,6 +131,8 @@ func TestAllDisksAreSlow(t *testing.T) {
 }
 
 // TestDirectoryLeaderHasSlowLink: the leases that it grants end before they arrive, so another node has to lead.
+//
+//test:long
 func TestDirectoryLeaderHasSlowLink(t *testing.T) {
 	for _, delay := range []time.Duration{90 * time.Millisecond, 134 * time.Millisecond} {
 		set := usual(3, 1)
@@ -143,6 +151,8 @@ func TestDirectoryLeaderHasSlowLink(t *testing.T) {
 }
 
 // TestFarNodeGetsNoLeadership: leaders are spread only over nodes whose links are as fast as the others'.
+//
+//test:long
 func TestFarNodeGetsNoLeadership(t *testing.T) {
 	scenario(t, usual(3, 3), func(s scene) {
 		_, others := s.leaderOf("directory")
