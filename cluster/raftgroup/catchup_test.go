@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -72,28 +73,30 @@ func TestPausedFollowerCatchesUp(t *testing.T) {
 		"large entries": {40, 900 << 10}, // fewer than one request may have, but too many bytes
 	} {
 		t.Run(name, func(t *testing.T) {
-			var net pausedFollower
-			g := newGroupWith(t, 0, &net, "a", "b", "c")
-			for i := range uint64(3) { // raft turns to its pipeline
-				g.commit(i)
-			}
-			g.expect(0, 1, 2)
-			l := g.leader()
-			name, follower := g.follower()
-			net.pause(name + "/d")
-			batch := &shoalpb.Batch{Node: strings.Repeat("n", test.bytes)}
-			for range test.entries {
-				if _, err := l.Commit(t.Context(), &shoalpb.Proposal{Batch: batch}); err != nil {
-					t.Fatal(err)
+			worldtest.Run(t, func(t *testing.T) {
+				var net pausedFollower
+				g := newGroupWith(t, &net, "a", "b", "c")
+				for i := range uint64(3) { // raft turns to its pipeline
+					g.commit(i)
 				}
-			}
-			began, last := time.Now(), l.instance.Load().LastIndex()
-			net.resume()
-			eventually(t, "the follower has all entries", func() bool { return follower.instance.Load().LastIndex() >= last })
-			t.Logf("caught up after %v", time.Since(began).Round(time.Millisecond))
-			if gap := net.usualGap(); gap >= commitTimeout {
-				t.Errorf("a request every %v: they wait for raft's timer", gap)
-			}
+				g.expect(0, 1, 2)
+				l := g.leader()
+				name, follower := g.follower()
+				net.pause(name + "/d")
+				batch := &shoalpb.Batch{Node: strings.Repeat("n", test.bytes)}
+				for range test.entries {
+					if _, err := l.Commit(t.Context(), &shoalpb.Proposal{Batch: batch}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				began, last := time.Now(), l.instance.Load().LastIndex()
+				net.resume()
+				eventually(t, "the follower has all entries", func() bool { return follower.instance.Load().LastIndex() >= last })
+				t.Logf("caught up after %v", time.Since(began).Round(time.Millisecond))
+				if gap := net.usualGap(); gap >= commitTimeout {
+					t.Errorf("a request every %v: they wait for raft's timer", gap)
+				}
+			})
 		})
 	}
 }
@@ -101,34 +104,36 @@ func TestPausedFollowerCatchesUp(t *testing.T) {
 // A follower answers heartbeats, but takes no entries, as when its disk pauses. Attempts to hand the leadership
 // to it fail, and must not stop the group.
 func TestHandoversToPausedFollower(t *testing.T) {
-	var net pausedFollower
-	g := newGroupWith(t, time.Second, &net, "a", "b", "c")
-	for i := range uint64(3) {
-		g.commit(i)
-	}
-	g.expect(0, 1, 2)
-	l := g.leader()
-	term := l.term.Load()
-	name, _ := g.follower()
-	net.pause(name + "/d")
-	defer net.resume()
-	for i := range uint64(5) { // they fill the pipeline
-		g.commit(3 + i)
-	}
-	for range 3 {
-		if err := l.Transfer(raft.ServerID(name + "/d")); l.term.Load() != term {
-			t.Skip("the machine is too busy: another leads")
-		} else if err == nil {
-			t.Fatal("a follower that lacks entries has taken over")
+	worldtest.Run(t, func(t *testing.T) {
+		var net pausedFollower
+		g := newGroupWith(t, &net, "a", "b", "c")
+		for i := range uint64(3) {
+			g.commit(i)
 		}
-	}
-	// The pipeline waits for longer than these attempts take together.
-	for range 100 {
-		_, err := l.Commit(t.Context(), &shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: 8}})
-		if err == nil || l.term.Load() != term {
-			return
+		g.expect(0, 1, 2)
+		l := g.leader()
+		term := l.term.Load()
+		name, _ := g.follower()
+		net.pause(name + "/d")
+		defer net.resume()
+		for i := range uint64(5) { // they fill the pipeline
+			g.commit(3 + i)
 		}
-		time.Sleep(transferPollInterval) // raft ends a handover a moment after it has reported its failure
-	}
-	t.Error("the group accepts nothing any more")
+		for range 3 {
+			if err := l.Transfer(raft.ServerID(name + "/d")); l.term.Load() != term {
+				t.Fatal("the leader has lost its leadership")
+			} else if err == nil {
+				t.Fatal("a follower that lacks entries has taken over")
+			}
+		}
+		// The pipeline waits for longer than these attempts take together.
+		for range 100 {
+			_, err := l.Commit(t.Context(), &shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: 8}})
+			if err == nil {
+				return
+			}
+			time.Sleep(transferPollInterval) // raft ends a handover a moment after it has reported its failure
+		}
+		t.Error("the group accepts nothing any more")
+	})
 }

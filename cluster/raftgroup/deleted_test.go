@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"math"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalmq/shoal/cluster/lease"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -16,21 +19,17 @@ import (
 // directory's next checkpoint. When they start, their copy of the directory still names them as founders.
 // They must not elect a leader of an empty group: the real one is elsewhere.
 func TestDeletedReplicasElectNobody(t *testing.T) {
-	g := newGroup(t, "a", "b")
-	g.commit(1)
-	g.expect(1)
-	for _, name := range g.names {
-		g.stop(name)
-		g.deleteReplica(name, 0)
-	}
-	g.startAll()
-	for end := time.Now().Add(2 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		for name, s := range g.servers {
-			if s.Leads() {
-				t.Fatalf("%s leads an empty group", name)
-			}
+	worldtest.Run(t, func(t *testing.T) {
+		g := newGroup(t, "a", "b")
+		g.commit(1)
+		g.expect(1)
+		for _, name := range g.names {
+			g.stop(name)
+			g.deleteReplica(name, 0)
 		}
-	}
+		g.startAll()
+		staysFollower(t, g.servers["a"], g.servers["b"])
+	})
 }
 
 // Node c stays away while its group goes on, and b deletes its replica after a move. Both start, and b opens an
@@ -38,9 +37,9 @@ func TestDeletedReplicasElectNobody(t *testing.T) {
 // lead by a configuration that is long gone, and overwrite what the others have committed.
 // The same holds if b has got its first entries again. With as many as c, it would get the vote of c.
 func TestDeletedReplicaElectsNoStaleOne(t *testing.T) {
-	t.Run("empty", func(t *testing.T) { electNoStaleOne(t, 0) })
-	t.Run("partly caught up", func(t *testing.T) { electNoStaleOne(t, 2) })
-	t.Run("as far as the stale one", func(t *testing.T) { electNoStaleOne(t, math.MaxInt) })
+	for name, regained := range map[string]int{"empty": 0, "partly caught up": 2, "as far as the stale one": math.MaxInt} {
+		t.Run(name, func(t *testing.T) { worldtest.Run(t, func(t *testing.T) { electNoStaleOne(t, regained) }) })
+	}
 }
 
 func electNoStaleOne(t *testing.T, regained int) {
@@ -53,17 +52,12 @@ func electNoStaleOne(t *testing.T, regained int) {
 	g.stop("a")
 	g.stop("b")
 	g.deleteReplica("b", regained)
-	g.election = 2 * time.Second // the last election has to begin by itself
 	b, c := g.start("b"), g.start("c")
 	now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	if err := c.mux.Group(1).TimeoutNow("", "b/d", now, &raft.TimeoutNowResponse{}); err == nil {
 		t.Error("b starts an election when it is asked to")
 	}
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if b.Leads() || c.Leads() {
-			t.Fatal("the group has a leader that lacks a committed entry")
-		}
-	}
+	staysFollower(t, b, c)
 	g.start("a")
 	g.expect(1, 2)
 	g.stop("c")
@@ -82,19 +76,21 @@ func electNoStaleOne(t *testing.T, regained int) {
 func TestDeletedReplicaDoesNotElectItself(t *testing.T) {
 	for name, isRecorded := range map[string]bool{"deleted by this release": true, "by an earlier one": false} {
 		t.Run(name, func(t *testing.T) {
-			g := newGroup(t, "a")
-			g.commit(1)
-			var first raft.Log
-			g.must(g.servers["a"].logs.Group(1).GetLog(1, &first))
-			g.stop("a")
-			g.deleteReplica("a", 0)
-			if !isRecorded {
-				g.changeLog("a", func(log *storage.GroupLog) { g.must(log.Set(keyDeletedEnd, nil)) })
-			}
-			g.start("a")
-			g.stop("a")
-			g.changeLog("a", func(log *storage.GroupLog) { g.must(log.StoreLog(&first)) })
-			staysFollower(t, g.start("a"))
+			worldtest.Run(t, func(t *testing.T) {
+				g := newGroup(t, "a")
+				g.commit(1)
+				var first raft.Log
+				g.must(g.servers["a"].logs.Group(1).GetLog(1, &first))
+				g.stop("a")
+				g.deleteReplica("a", 0)
+				if !isRecorded {
+					g.changeLog("a", func(log *storage.GroupLog) { g.must(log.Set(keyDeletedEnd, nil)) })
+				}
+				g.start("a")
+				g.stop("a")
+				g.changeLog("a", func(log *storage.GroupLog) { g.must(log.StoreLog(&first)) })
+				staysFollower(t, g.start("a"))
+			})
 		})
 	}
 }
@@ -102,34 +98,38 @@ func TestDeletedReplicaDoesNotElectItself(t *testing.T) {
 // An earlier release has left only the term in which the deleted replica led alone. The new one gets a checkpoint of
 // that term.
 func TestCheckpointOfDeletedReplicaElectsNobody(t *testing.T) {
-	g := newGroup(t, "a")
-	g.commit(1)
-	a := g.leader()
-	g.must(a.Checkpoints.Write())
-	g.must(a.logs.Group(1).Set(keyDeletedEnd, logEnd(a.instance.Load().CurrentTerm(), 1)))
-	g.stop("a")
-	staysFollower(t, g.start("a"))
+	worldtest.Run(t, func(t *testing.T) {
+		g := newGroup(t, "a")
+		g.commit(1)
+		a := g.leader()
+		g.must(a.Checkpoints.Write())
+		g.must(a.logs.Group(1).Set(keyDeletedEnd, logEnd(a.instance.Load().CurrentTerm(), 1)))
+		g.stop("a")
+		staysFollower(t, g.start("a"))
+	})
 }
 
-func staysFollower(t *testing.T, s *server) {
+func staysFollower(t *testing.T, servers ...*server) {
 	t.Helper()
-	for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if s.Leads() {
-			t.Fatal("it leads, although it may lack committed entries")
+	for end := time.Now().Add(10 * lease.Normal.Election); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if slices.ContainsFunc(servers, (*server).Leads) {
+			t.Fatal("a server leads, although it may lack committed entries")
 		}
 	}
 }
 
 // After an install the log is empty, and the state has all that the replica has acknowledged.
 func TestDeletedEndAfterInstall(t *testing.T) {
-	g := newGroup(t, "a")
-	g.stop("a")
-	g.changeLog("a", func(log *storage.GroupLog) {
-		g.must(storage.CheckStart(log, storage.Marker{Index: 100, Term: 7}, true))
-		g.must(DeleteLog(log))
-		if end, err := log.Get(keyDeletedEnd); err != nil || !bytes.Equal(end, logEnd(7, 100)) {
-			t.Errorf("recorded is %x, %v", end, err)
-		}
+	worldtest.Run(t, func(t *testing.T) {
+		g := newGroup(t, "a")
+		g.stop("a")
+		g.changeLog("a", func(log *storage.GroupLog) {
+			g.must(storage.CheckStart(log, storage.Marker{Index: 100, Term: 7}, true))
+			g.must(DeleteLog(log))
+			if end, err := log.Get(keyDeletedEnd); err != nil || !bytes.Equal(end, logEnd(7, 100)) {
+				t.Errorf("recorded is %x, %v", end, err)
+			}
+		})
 	})
 }
 

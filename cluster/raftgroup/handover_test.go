@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -31,63 +32,67 @@ func (h *held) hold(keep func(raftnet.Message) bool) { h.keep.Store(&keep) }
 // Raft accepts nothing while it hands over a leadership, not even what a leader begins with. If the
 // other server does not take it, this one still leads, and must serve.
 func TestLeadBeginsDuringHandover(t *testing.T) {
-	var net held
-	g := newGroupWith(t, 2*time.Second, &net, "a", "b", "c")
-	g.commit(1)
-	l := g.leader()
-	name, _ := g.follower()
-	i := l.instance.Load()
-	term := i.CurrentTerm()
-	net.hold(func(m raftnet.Message) bool { return m.Kind == raftnet.KindTimeoutNow })
-	handed := make(chan error, 1)
-	go func() { handed <- l.Transfer(raft.ServerID(name + "/d")) }()
-	time.Sleep(200 * time.Millisecond)
-	// The disk was slow for a moment: the lead ends, and another begins.
-	l.mux.Mute(true)
-	l.muted.Wake()
-	eventually(t, "the lead ends", func() bool { return l.term.Load() == 0 })
-	l.mux.Mute(false)
-	l.muted.Wake()
-	t.Log("handover:", <-handed)
-	for end := time.Now().Add(patience); !l.Leads(); time.Sleep(10 * time.Millisecond) {
-		if i.State() != raft.Leader || i.CurrentTerm() != term {
-			t.Skip("the machine is too busy: another leads")
+	worldtest.Run(t, func(t *testing.T) {
+		var net held
+		g := newGroupWith(t, &net, "a", "b", "c")
+		g.commit(1)
+		l := g.leader()
+		name, _ := g.follower()
+		i := l.instance.Load()
+		term := i.CurrentTerm()
+		net.hold(func(m raftnet.Message) bool { return m.Kind == raftnet.KindTimeoutNow })
+		handed := make(chan error, 1)
+		go func() { handed <- l.Transfer(raft.ServerID(name + "/d")) }()
+		time.Sleep(200 * time.Millisecond)
+		// The disk was slow for a moment: the lead ends, and another begins.
+		l.mux.Mute(true)
+		l.muted.Wake()
+		eventually(t, "the lead ends", func() bool { return l.term.Load() == 0 })
+		l.mux.Mute(false)
+		l.muted.Wake()
+		t.Log("handover:", <-handed)
+		for end := time.Now().Add(patience); !l.Leads(); time.Sleep(10 * time.Millisecond) {
+			if i.State() != raft.Leader || i.CurrentTerm() != term {
+				t.Fatal("the leader has lost its leadership")
+			}
+			if time.Now().After(end) {
+				t.Fatal("raft says that this server leads, and it does not serve")
+			}
 		}
-		if time.Now().After(end) {
-			t.Fatal("raft says that this server leads, and it does not serve")
-		}
-	}
+	})
 }
 
 // A follower that answers, but is still receiving entries or a snapshot, cannot take over soon. The leader
 // does not hand over to it, and goes on accepting commands.
 func TestHandoverToOneThatLags(t *testing.T) {
-	var net held
-	g := newGroupWith(t, time.Second, &net, "a", "b", "c")
-	g.commit(1)
-	g.expect(1)
-	l := g.leader()
-	i := l.instance.Load()
-	term := i.CurrentTerm()
-	name, _ := g.follower()
-	to := raft.ServerID(name + "/d")
-	net.hold(func(m raftnet.Message) bool {
-		return m.To == string(to) && (m.Kind == raftnet.KindAppend || m.Kind == raftnet.KindSnapshot)
-	})
-	for n := range uint64(2 * caughtUpEntries) {
-		g.commit(n)
-	}
-	for range 2 {
-		t.Log(l.Transfer(to))
-	}
-	eventually(t, "this leader accepts something", func() bool {
-		_, err := l.Commit(t.Context(), &shoalpb.Proposal{Tick: &shoalpb.Tick{}})
-		if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-			t.Fatal(err)
+	worldtest.Run(t, func(t *testing.T) {
+		var net held
+		g := newGroupWith(t, &net, "a", "b", "c")
+		g.commit(1)
+		g.expect(1)
+		l := g.leader()
+		i := l.instance.Load()
+		term := i.CurrentTerm()
+		name, _ := g.follower()
+		to := raft.ServerID(name + "/d")
+		net.hold(func(m raftnet.Message) bool {
+			return m.To == string(to) && (m.Kind == raftnet.KindAppend || m.Kind == raftnet.KindSnapshot)
+		})
+		for n := range uint64(2 * caughtUpEntries) {
+			g.commit(n)
 		}
-		if i.State() != raft.Leader || i.CurrentTerm() != term {
-			t.Skip("the machine is too busy: another leads")
+		for range 2 {
+			t.Log(l.Transfer(to))
 		}
-		return err == nil
+		eventually(t, "this leader accepts something", func() bool {
+			_, err := l.Commit(t.Context(), &shoalpb.Proposal{Tick: &shoalpb.Tick{}})
+			if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+				t.Fatal(err)
+			}
+			if i.State() != raft.Leader || i.CurrentTerm() != term {
+				t.Fatal("the leader has lost its leadership")
+			}
+			return err == nil
+		})
 	})
 }

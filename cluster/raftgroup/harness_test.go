@@ -6,12 +6,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -21,22 +19,19 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
+	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
-	"github.com/shoalmq/shoal/storage/storagetest"
 )
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	storagetest.InMemory()
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
 // patience is how long a test waits for what must come.
-const patience = 5 * time.Minute
+const patience = time.Minute
 
 // numbers is a machine that keeps the WallMs of the Ticks it gets, in their order.
 type numbers struct {
@@ -120,9 +115,8 @@ type group struct {
 	mu      sync.Mutex
 	addrs   map[string]string
 	servers map[string]*server
-	// election and fault, if set, replace calm and a network without faults.
-	election time.Duration
-	fault    raftnet.Fault
+	net     *worldtest.Stack
+	fault   raftnet.Fault // nil for none
 	// fatal gets what stops a server. If it is nil, the test fails.
 	fatal chan error
 	// unwilling has the nodes that want no leadership.
@@ -140,23 +134,19 @@ type server struct {
 }
 
 func newGroup(t *testing.T, names ...string) *group {
-	return newGroupWith(t, 0, nil, names...)
+	return newGroupWith(t, nil, names...)
 }
 
-func newGroupWith(t *testing.T, election time.Duration, fault raftnet.Fault, names ...string) *group {
+func newGroupWith(t *testing.T, fault raftnet.Fault, names ...string) *group {
 	g := &group{
 		t: t, dir: t.TempDir(), names: names, addrs: make(map[string]string), servers: make(map[string]*server),
-		election: election, fault: fault,
+		net: worldtest.NewNetwork(1).Stack(1), fault: fault,
 	}
 	g.startAll()
 	return g
 }
 
-// calm is how long a server of several waits for a leader: a busy machine must not depose one,
-// because what it had not answered yet may be committed all the same.
-const calm = 30 * time.Second
-
-// startAll starts all servers, and has one that can be elected stand at once.
+// startAll starts all servers. The first one with the longest log stands at once, so a test knows who leads.
 func (g *group) startAll() {
 	g.t.Helper()
 	for _, name := range g.names {
@@ -175,7 +165,11 @@ func (g *group) startAll() {
 	names := slices.SortedStableFunc(slices.Values(g.names), func(a, b string) int { return cmp.Compare(last(b), last(a)) })
 	now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	by := g.servers[names[1]].mux.Group(1)
-	_ = by.TimeoutNow("", raft.ServerAddress(names[0]+"/d"), now, &raft.TimeoutNowResponse{}) // else they elect one later
+	_ = by.TimeoutNow("", raft.ServerAddress(names[0]+"/d"), now, &raft.TimeoutNowResponse{}) // a deleted replica refuses
+}
+
+func (g *group) dial(ctx context.Context, _ string, _ raftnet.Class, hostport string) (net.Conn, error) {
+	return g.net.Dial(ctx, hostport)
 }
 
 func (g *group) resolve(node string) ([]string, error) {
@@ -204,12 +198,12 @@ func (g *group) start(name string) *server {
 	fail(err)
 	state, err := s.dir.OpenState(1)
 	fail(err)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := g.net.Listen(":0")
 	fail(err)
 	g.mu.Lock()
 	g.addrs[name] = l.Addr().String()
 	g.mu.Unlock()
-	s.pool = raftnet.NewPool(raftnet.PoolConfig{Resolve: g.resolve, Log: log, Fault: g.fault})
+	s.pool = raftnet.NewPool(raftnet.PoolConfig{Resolve: g.resolve, Dial: g.dial, Log: log, Fault: g.fault})
 	s.grpc = grpc.NewServer(raftnet.ServerOptions(name, nil, nil)...)
 	s.mux = raftnet.NewMux(name+"/d", func() string { return "c" }, s.pool, s.grpc, log)
 	go s.grpc.Serve(l)
@@ -217,13 +211,9 @@ func (g *group) start(name string) *server {
 	for i, n := range g.names {
 		members[i] = n + "/d"
 	}
-	election := cmp.Or(g.election, calm)
-	if len(g.names) == 1 { // it leads at once
-		election = time.Hour
-	}
 	s.Replica, err = Open(context.Background(), Config{
 		ID: 1, Self: raft.ServerID(name + "/d"), Founders: Voters(members), Logs: s.logs.Group(1), State: state, Mux: s.mux,
-		Election: election, Format: func() uint32 { return stream.FirstFormat },
+		Election: lease.Normal.Election, Format: func() uint32 { return stream.FirstFormat },
 		Unwilling:  func(node string) bool { _, is := g.unwilling.Load(node); return is },
 		Fresh:      (&numbers{}).Fresh,
 		Lead:       func(context.Context, *Replica, uint64) func() { return func() {} },

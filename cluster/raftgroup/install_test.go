@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // late is a reader that waits after the first byte until it is ready. With the first byte the receiver
@@ -77,36 +79,35 @@ func (g *group) follower() (name string, s *server) {
 // One goroutine writes the checkpoints of all groups. It must not wait until a replica has received
 // its leader's snapshot, which may take minutes.
 func TestCheckpointDuringInstall(t *testing.T) {
-	g := newGroup(t, "a", "b")
-	g.commit(1)
-	g.expect(1)
-	if err := g.leader().Checkpoints.Write(); err != nil {
-		t.Fatal(err)
-	}
-	name, f := g.follower()
-	var l *late
-	done := install(t, g.leader(), f, name, func(r io.Reader) io.Reader { l = newLate(r); return l })
-	f.awaitInstall()
-	written := make(chan error, 1)
-	go func() { written <- f.Checkpoints.Write() }()
-	select {
-	case err := <-written:
-		t.Log(err)
-	case <-time.After(30 * time.Second):
-		t.Error("the checkpoint waits for the install")
-	}
-	close(l.ready)
-	t.Log(<-done)
+	worldtest.Run(t, func(t *testing.T) {
+		g := newGroup(t, "a", "b")
+		g.commit(1)
+		g.expect(1)
+		if err := g.leader().Checkpoints.Write(); err != nil {
+			t.Fatal(err)
+		}
+		name, f := g.follower()
+		var l *late
+		done := install(t, g.leader(), f, name, func(r io.Reader) io.Reader { l = newLate(r); return l })
+		f.awaitInstall()
+		written := make(chan error, 1)
+		go func() { written <- f.Checkpoints.Write() }()
+		select {
+		case err := <-written:
+			t.Log(err)
+		case <-time.After(30 * time.Second):
+			t.Error("the checkpoint waits for the install")
+		}
+		close(l.ready)
+		t.Log(<-done)
+	})
 }
 
 // A snapshot that is older than what a replica has applied sets the replica back. A checkpoint of the
 // newer state that has begun before must not be written after it: raft would go on after it, and the
 // replica would miss the entries between the two.
 func TestCheckpointAcrossInstall(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
-	for range 2 {
+	worldtest.Run(t, func(t *testing.T) {
 		g := newGroup(t, "a", "b")
 		g.commit(1)
 		g.expect(1)
@@ -125,41 +126,29 @@ func TestCheckpointAcrossInstall(t *testing.T) {
 		close(l.ready)
 		t.Log("install:", <-done, "checkpoint:", <-written)
 		g.commit(3)
-		ok := false
-		for end := time.Now().Add(30 * time.Second); !ok && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-			f.Read(func(m *numbers) { ok = len(m.list) == 3 })
-		}
-		f.Read(func(m *numbers) {
-			if !ok {
-				t.Fatalf("the replica has %v", m.list)
-			}
-		})
-		for _, n := range g.names {
-			g.stop(n)
-		}
-	}
+		g.expect(1, 2, 3)
+	})
 }
 
 // A replica that cannot read the state that it has received takes nothing more from its leader. So its node
 // must stop, as if it had found that at its start.
 func TestUnreadableInstall(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
-	g := newGroup(t, "a", "b")
-	g.commit(1)
-	g.expect(1)
-	if err := g.leader().Checkpoints.Write(); err != nil {
-		t.Fatal(err)
-	}
-	name, f := g.follower()
-	g.fatal = make(chan error, 1)
-	f.Hold(func(m *numbers) { m.unreadable = true })
-	t.Log(<-install(t, g.leader(), f, name, func(r io.Reader) io.Reader { return r }))
-	select {
-	case err := <-g.fatal:
-		t.Log(err)
-	case <-time.After(patience):
-		t.Error("the node goes on without this replica")
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		g := newGroup(t, "a", "b")
+		g.commit(1)
+		g.expect(1)
+		if err := g.leader().Checkpoints.Write(); err != nil {
+			t.Fatal(err)
+		}
+		name, f := g.follower()
+		g.fatal = make(chan error, 1)
+		f.Hold(func(m *numbers) { m.unreadable = true })
+		t.Log(<-install(t, g.leader(), f, name, func(r io.Reader) io.Reader { return r }))
+		select {
+		case err := <-g.fatal:
+			t.Log(err)
+		case <-time.After(patience):
+			t.Error("the node goes on without this replica")
+		}
+	})
 }

@@ -19,9 +19,9 @@ func cpu() time.Duration {
 }
 
 func benchPair(b *testing.B) (*member, *member) {
-	bk := &book{addrs: make(map[string][]string)}
-	x := startMember(b, bk, nil, "a", "d1", clusterOptions{})
-	y := startMember(b, bk, nil, "b", "d2", clusterOptions{})
+	bk := newKernelBook()
+	x := startMember(b, bk, nil, "a", "d1")
+	y := startMember(b, bk, nil, "b", "d2")
 	answerAll(y, agree)
 	return x, y
 }

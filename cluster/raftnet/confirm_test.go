@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 func addrs(ms []*member) (all []raft.ServerAddress) {
@@ -25,20 +26,21 @@ func (m *member) confirm(ctx context.Context, ms []*member) error {
 }
 
 func TestConfirm(t *testing.T) {
-	t.Parallel()
-	ms, _ := startLed(t, 3, nil, clusterOptions{election: calm})
-	lead := leader(t, ms)
-	var wg sync.WaitGroup
-	for range 50 {
-		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-			defer cancel()
-			if err := lead.confirm(ctx, ms); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	wg.Wait()
+	worldtest.Run(t, func(t *testing.T) {
+		ms, _ := startLed(t, 3, nil)
+		lead := leader(t, ms)
+		var wg sync.WaitGroup
+		for range 50 {
+			wg.Go(func() {
+				ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+				defer cancel()
+				if err := lead.confirm(ctx, ms); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+	})
 }
 
 // TestOldAnswerDoesNotConfirm is the heart of a frozen leader: answers to
@@ -46,63 +48,61 @@ func TestConfirm(t *testing.T) {
 // and nothing newer does. raft.VerifyLeader is satisfied by them; Confirm must
 // not be.
 func TestOldAnswerDoesNotConfirm(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
-	t.Parallel()
-	l := &links{}
-	ms, _ := startLed(t, 3, l, clusterOptions{election: 5 * time.Second}) // a busy machine must not depose the leader before
-	lead := commit(t, ms, "one")
+	worldtest.Run(t, func(t *testing.T) {
+		l := &links{}
+		ms, _ := startLed(t, 3, l)
+		lead := commit(t, ms, "one")
 
-	// Hold one heartbeat answer from each follower. From then on nothing more
-	// leaves the leader, nor arrives there.
-	release, never, held := make(chan struct{}), make(chan struct{}), make(chan string, 16)
-	defer close(never) // so that raft can shut down at once
-	var mu sync.Mutex
-	holding := make(map[string]bool)
-	l.setHold(func(m Message) <-chan struct{} {
-		mu.Lock()
-		defer mu.Unlock()
-		switch {
-		case m.Answer && m.To == lead.self && m.Kind == KindHeartbeat && !holding[m.From]:
-			holding[m.From] = true
-			held <- m.From
-			return release
-		case !m.Answer && m.From == lead.self && m.Kind == KindHeartbeat && !holding[m.To]:
+		// Hold one heartbeat answer from each follower. From then on nothing more
+		// leaves the leader, nor arrives there.
+		release, never, held := make(chan struct{}), make(chan struct{}), make(chan string, 16)
+		defer close(never) // so that raft can shut down at once
+		var mu sync.Mutex
+		holding := make(map[string]bool)
+		l.setHold(func(m Message) <-chan struct{} {
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case m.Answer && m.To == lead.self && m.Kind == KindHeartbeat && !holding[m.From]:
+				holding[m.From] = true
+				held <- m.From
+				return release
+			case !m.Answer && m.From == lead.self && m.Kind == KindHeartbeat && !holding[m.To]:
+				return nil
+			case m.From == lead.self || m.To == lead.self:
+				return never
+			}
 			return nil
-		case m.From == lead.self || m.To == lead.self:
-			return never
+		})
+		<-held
+		<-held
+		term := lead.raft.CurrentTerm()
+		ctx, cancel := context.WithCancel(context.Background())
+		confirm := make(chan error, 1)
+		verify := lead.raft.VerifyLeader()
+		asked := Now()
+		nudged := make(chan struct{})
+		go func() {
+			confirm <- lead.mux.Group(1).Confirm(ctx, Now(), term, addrs(ms), raft.ServerAddress(lead.self), func() { close(nudged) })
+		}()
+		<-nudged // the question has been asked
+		close(release)
+		if err := verify.Error(); err != nil {
+			t.Logf("VerifyLeader: %v (the leader stepped down before the answers came)", err)
 		}
-		return nil
+		rest, _ := others(ms, lead)
+		leader(t, rest) // by then another leader may have committed
+		cancel()
+		if err := <-confirm; !errors.Is(err, context.Canceled) {
+			t.Fatalf("Confirm = %v, want it to wait until cancelled", err)
+		}
+		c := lead.mux.Group(1)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if got := c.confirmedAt(term, addrs(ms), raft.ServerAddress(lead.self)); got >= asked {
+			t.Fatalf("confirmed = %v, at or after the question at %v", got, asked)
+		}
 	})
-	<-held
-	<-held
-	term := lead.raft.CurrentTerm()
-	ctx, cancel := context.WithCancel(context.Background())
-	confirm := make(chan error, 1)
-	verify := lead.raft.VerifyLeader()
-	asked := Now()
-	nudged := make(chan struct{})
-	go func() {
-		confirm <- lead.mux.Group(1).Confirm(ctx, Now(), term, addrs(ms), raft.ServerAddress(lead.self), func() { close(nudged) })
-	}()
-	<-nudged // the question has been asked
-	close(release)
-	if err := verify.Error(); err != nil {
-		t.Logf("VerifyLeader: %v (the leader stepped down before the answers came)", err)
-	}
-	rest, _ := others(ms, lead)
-	leader(t, rest) // by then another leader may have committed
-	cancel()
-	if err := <-confirm; !errors.Is(err, context.Canceled) {
-		t.Fatalf("Confirm = %v, want it to wait until cancelled", err)
-	}
-	c := lead.mux.Group(1)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if got := c.confirmedAt(term, addrs(ms), raft.ServerAddress(lead.self)); got >= asked {
-		t.Fatalf("confirmed = %v, at or after the question at %v", got, asked)
-	}
 }
 
 func TestConfirmedCounts(t *testing.T) {
@@ -145,22 +145,23 @@ func TestConfirmedCounts(t *testing.T) {
 }
 
 func TestConfirmEnds(t *testing.T) {
-	t.Parallel()
-	b := &book{addrs: make(map[string][]string)}
-	m := startMember(t, b, nil, "a", "d", clusterOptions{})
-	tr := m.mux.Group(1)
-	voters := []raft.ServerAddress{"a/d", "b/d", "c/d"}
-	done := make(chan error)
-	go func() { done <- tr.Confirm(context.Background(), Now(), 3, voters, "a/d", func() {}) }()
-	tr.confirmations.recordAnswer("b/d", 3, 4, 1)
-	if err := <-done; !errors.Is(err, ErrLaterTerm) {
-		t.Errorf("after an answer of a later term: %v", err)
-	}
-	go func() { done <- tr.Confirm(context.Background(), Now(), 4, voters, "a/d", func() {}) }()
-	tr.Close()
-	if err := <-done; !errors.Is(err, ErrClosed) {
-		t.Errorf("after Close: %v", err)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		b := newBook()
+		m := startMember(t, b, nil, "a", "d")
+		tr := m.mux.Group(1)
+		voters := []raft.ServerAddress{"a/d", "b/d", "c/d"}
+		done := make(chan error)
+		go func() { done <- tr.Confirm(context.Background(), Now(), 3, voters, "a/d", func() {}) }()
+		tr.confirmations.recordAnswer("b/d", 3, 4, 1)
+		if err := <-done; !errors.Is(err, ErrLaterTerm) {
+			t.Errorf("after an answer of a later term: %v", err)
+		}
+		go func() { done <- tr.Confirm(context.Background(), Now(), 4, voters, "a/d", func() {}) }()
+		tr.Close()
+		if err := <-done; !errors.Is(err, ErrClosed) {
+			t.Errorf("after Close: %v", err)
+		}
+	})
 }
 
 // TestProgressIsOfTheTermAndTheLog: what a peer answered in another term, or to
@@ -229,25 +230,27 @@ func TestNextBeat(t *testing.T) {
 // TestConfirmingHeartbeatIsNotRepeated: the directory's leader is confirmed more often than its heartbeats are due. If
 // it asked raft for the next one each time, it would send twice as many.
 func TestConfirmingHeartbeatIsNotRepeated(t *testing.T) {
-	a, b := pair(t, nil)
-	answerAll(b, agree)
-	tr := a.mux.Group(1)
-	tr.SetElection(time.Hour) // a heartbeat to a peer that has not answered one of its term does not wait
-	tr.OnBeat(func() {})
-	for term, confirms := range []bool{true, false} {
-		if confirms {
-			tr.confirmations.addWaiters(1)
+	worldtest.Run(t, func(t *testing.T) {
+		a, b := pair(t, nil)
+		answerAll(b, agree)
+		tr := a.mux.Group(1)
+		tr.SetElection(time.Hour) // a heartbeat to a peer that has not answered one of its term does not wait
+		tr.OnBeat(func() {})
+		for term, confirms := range []bool{true, false} {
+			if confirms {
+				tr.confirmations.addWaiters(1)
+			}
+			if err := tr.AppendEntries("", "b/d2", &raft.AppendEntriesRequest{Term: uint64(term + 1)}, new(raft.AppendEntriesResponse)); err != nil {
+				t.Fatal(err)
+			}
+			if asked := tr.lastBeat.Load() != 0; asked == confirms {
+				t.Errorf("somebody waits for the answer: %t; raft is asked for the next heartbeat: %t", confirms, asked)
+			}
+			if confirms {
+				tr.confirmations.addWaiters(-1)
+			}
 		}
-		if err := tr.AppendEntries("", "b/d2", &raft.AppendEntriesRequest{Term: uint64(term + 1)}, new(raft.AppendEntriesResponse)); err != nil {
-			t.Fatal(err)
-		}
-		if asked := tr.lastBeat.Load() != 0; asked == confirms {
-			t.Errorf("somebody waits for the answer: %t; raft is asked for the next heartbeat: %t", confirms, asked)
-		}
-		if confirms {
-			tr.confirmations.addWaiters(-1)
-		}
-	}
+	})
 }
 
 // TestShortestBeat: a leader sends heartbeats as often as the most impatient node needs them, which then does not depose
@@ -270,18 +273,20 @@ func TestShortestBeat(t *testing.T) {
 // and gets it back. Raft does not get the answer: it would take the refusal for one of the present term,
 // and step down.
 func TestAnswerToAFormerLeadership(t *testing.T) {
-	a, b := pair(t, nil)
-	answerAll(b, agree)
-	tr := a.mux.Group(1)
-	for _, h := range []struct {
-		term uint64
-		want error
-	}{{1, nil}, {3, nil}, {1, ErrLaterTerm}} {
-		err := tr.AppendEntries("", "b/d2", &raft.AppendEntriesRequest{Term: h.term}, new(raft.AppendEntriesResponse))
-		if !errors.Is(err, h.want) {
-			t.Errorf("heartbeat of term %d: %v, want %v", h.term, err, h.want)
+	worldtest.Run(t, func(t *testing.T) {
+		a, b := pair(t, nil)
+		answerAll(b, agree)
+		tr := a.mux.Group(1)
+		for _, h := range []struct {
+			term uint64
+			want error
+		}{{1, nil}, {3, nil}, {1, ErrLaterTerm}} {
+			err := tr.AppendEntries("", "b/d2", &raft.AppendEntriesRequest{Term: h.term}, new(raft.AppendEntriesResponse))
+			if !errors.Is(err, h.want) {
+				t.Errorf("heartbeat of term %d: %v, want %v", h.term, err, h.want)
+			}
 		}
-	}
+	})
 }
 
 // TestHeartbeatsKeepTheBeat: heartbeats wait for the beat that all groups have in common, but not

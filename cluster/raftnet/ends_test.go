@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // endsMember is a server with an empty log that looks after ends in group 1.
@@ -17,7 +19,7 @@ type endsMember struct {
 
 func startEndsMember(t *testing.T, b *book, node string, servers []raft.Server) *endsMember {
 	x := &endsMember{}
-	x.member = startMember(t, b, nil, node, "d", clusterOptions{prepare: func(m *member) {
+	x.member = startMember(t, b, nil, node, "d", func(m *member) {
 		m.fsm, m.logs, m.snaps = &fsm{}, raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 		m.mux.CheckEnds(Ends{
 			Own: func(uint32) uint64 {
@@ -35,7 +37,7 @@ func startEndsMember(t *testing.T, b *book, node string, servers []raft.Server) 
 			Short: func(_ uint32, _ string, known uint64) { x.short.Store(known) },
 		})
 		m.mux.Members(1, servers)
-	}})
+	})
 	return x
 }
 
@@ -46,7 +48,7 @@ func (x *endsMember) open(servers []raft.Server) {
 
 // endsCluster is three servers that look after each other's ends.
 func endsCluster(t *testing.T) (ms []*member, b *book, servers []raft.Server) {
-	b = &book{addrs: make(map[string][]string)}
+	b = newBook()
 	for _, node := range []string{"a", "b", "c"} {
 		self := node + "/d"
 		servers = append(servers, raft.Server{ID: raft.ServerID(self), Address: raft.ServerAddress(self)})
@@ -61,62 +63,66 @@ func endsCluster(t *testing.T) (ms []*member, b *book, servers []raft.Server) {
 
 // TestEndsAreKnown: a leader knows its followers' disks, and they know its disk.
 func TestEndsAreKnown(t *testing.T) {
-	ms, _, _ := endsCluster(t)
-	var lead *member
-	for range 20 {
-		lead = commit(t, ms, "x")
-	}
-	last, _ := lead.logs.LastIndex()
-	rest, _ := others(ms, lead)
-	for _, f := range rest {
-		await(t, "the leader knows all of "+f.self, func() bool { return lead.mux.Known(1, f.self) >= last })
-		await(t, f.self+" knows the leader", func() bool { return f.mux.Known(1, lead.self) >= last })
-	}
-	if known := lead.mux.Known(2, rest[0].self); known != 0 {
-		t.Errorf("%d entries of another group are known", known)
-	}
-	// A server that has left and comes again begins anew.
-	lead.mux.Members(1, nil)
-	if known := lead.mux.Known(1, rest[0].self); known != 0 {
-		t.Errorf("%d entries of no member are known", known)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		ms, _, _ := endsCluster(t)
+		var lead *member
+		for range 20 {
+			lead = commit(t, ms, "x")
+		}
+		last, _ := lead.logs.LastIndex()
+		rest, _ := others(ms, lead)
+		for _, f := range rest {
+			await(t, "the leader knows all of "+f.self, func() bool { return lead.mux.Known(1, f.self) >= last })
+			await(t, f.self+" knows the leader", func() bool { return f.mux.Known(1, lead.self) >= last })
+		}
+		if known := lead.mux.Known(2, rest[0].self); known != 0 {
+			t.Errorf("%d entries of another group are known", known)
+		}
+		// A server that has left and comes again begins anew.
+		lead.mux.Members(1, nil)
+		if known := lead.mux.Known(1, rest[0].self); known != 0 {
+			t.Errorf("%d entries of no member are known", known)
+		}
+	})
 }
 
 // TestShortDiskKeepsOut: a server that has lost its log while the others know what
 // it had takes no part in the group before it is trusted again: neither entries
 // nor votes.
 func TestShortDiskKeepsOut(t *testing.T) {
-	ms, b, servers := endsCluster(t)
-	var lead *member
-	for range 20 {
-		lead = commit(t, ms, "x")
-	}
-	last, _ := lead.logs.LastIndex()
-	rest, _ := others(ms, lead)
-	lost, other := rest[0], rest[1]
-	await(t, "the leader knows what it had", func() bool { return lead.mux.Known(1, lost.self) >= last })
-	lost.stop()
-	again := startEndsMember(t, b, lost.node, servers)
-	again.open(servers)
-	await(t, "it is told", func() bool { return again.short.Load() >= last })
+	worldtest.Run(t, func(t *testing.T) {
+		ms, b, servers := endsCluster(t)
+		var lead *member
+		for range 20 {
+			lead = commit(t, ms, "x")
+		}
+		last, _ := lead.logs.LastIndex()
+		rest, _ := others(ms, lead)
+		lost, other := rest[0], rest[1]
+		await(t, "the leader knows what it had", func() bool { return lead.mux.Known(1, lost.self) >= last })
+		lost.stop()
+		again := startEndsMember(t, b, lost.node, servers)
+		again.open(servers)
+		await(t, "it is told", func() bool { return again.short.Load() >= last })
 
-	// Two of three are alive, and one of them keeps out: nobody can lead.
-	other.stop()
-	await(t, "the leader has lost its quorum", func() bool { return lead.raft.State() != raft.Leader })
-	term := lead.raft.CurrentTerm()
-	await(t, "it is a candidate", func() bool { return lead.raft.State() == raft.Candidate })
-	if got, _ := again.logs.LastIndex(); got > 1 || lead.raft.CurrentTerm() != term {
-		t.Fatalf("it has taken entries up to %d, the term went from %d to %d", got, term, lead.raft.CurrentTerm())
-	}
-	// Its leader has said that all is well: it was thrown away in order. What others said
-	// before may still come, and is asked about again.
-	lead.mux.ends.unmatch(1, again.self)
-	await(t, "somebody leads", func() bool {
-		again.mux.Trust(1)
-		return lead.raft.State() == raft.Leader || again.raft.State() == raft.Leader
+		// Two of three are alive, and one of them keeps out: nobody can lead.
+		other.stop()
+		await(t, "the leader has lost its quorum", func() bool { return lead.raft.State() != raft.Leader })
+		term := lead.raft.CurrentTerm()
+		await(t, "it is a candidate", func() bool { return lead.raft.State() == raft.Candidate })
+		if got, _ := again.logs.LastIndex(); got > 1 || lead.raft.CurrentTerm() != term {
+			t.Fatalf("it has taken entries up to %d, the term went from %d to %d", got, term, lead.raft.CurrentTerm())
+		}
+		// Its leader has said that all is well: it was thrown away in order. What others said
+		// before may still come, and is asked about again.
+		lead.mux.ends.unmatch(1, again.self)
+		await(t, "somebody leads", func() bool {
+			again.mux.Trust(1)
+			return lead.raft.State() == raft.Leader || again.raft.State() == raft.Leader
+		})
+		leader(t, []*member{lead, again.member})
+		await(t, "it has everything again", func() bool { return again.fsm.len() >= 20 })
 	})
-	leader(t, []*member{lead, again.member})
-	await(t, "it has everything again", func() bool { return again.fsm.len() >= 20 })
 }
 
 // TestKnownEnds: what becomes known, of whom, and when it is forgotten.

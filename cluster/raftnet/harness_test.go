@@ -18,12 +18,34 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/cluster/lease"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
-// book is the address book that all nodes of a test share.
+func TestMain(m *testing.M) { worldtest.Main(m) }
+
+// book is the address book that all nodes of a test share, with their network.
 type book struct {
+	net   *worldtest.Stack // nil for the kernel's
 	mu    sync.Mutex
 	addrs map[string][]string
+}
+
+func newBook() *book {
+	return &book{net: worldtest.NewNetwork(1).Stack(1), addrs: make(map[string][]string)}
+}
+
+func newKernelBook() *book { return &book{addrs: make(map[string][]string)} }
+
+func (b *book) listen() (net.Listener, error) {
+	if b.net == nil {
+		return net.Listen("tcp", "127.0.0.1:0")
+	}
+	return b.net.Listen(":0")
+}
+
+func (b *book) dial(ctx context.Context, _ string, _ Class, hostport string) (net.Conn, error) {
+	return b.net.Dial(ctx, hostport)
 }
 
 func (b *book) resolve(node string) ([]string, error) {
@@ -143,15 +165,14 @@ func (s *fsmSnapshot) Release() {}
 
 // member is one process of a test.
 type member struct {
-	t        testing.TB
-	election time.Duration
-	node     string
-	self     string
-	srv      *grpc.Server
-	pool     *Pool
-	mux      *Mux
-	cluster  string
-	log      *logtest.Buffer
+	t       testing.TB
+	node    string
+	self    string
+	srv     *grpc.Server
+	pool    *Pool
+	mux     *Mux
+	cluster string
+	log     *logtest.Buffer
 
 	fsm   *fsm
 	logs  *raft.InmemStore
@@ -159,32 +180,28 @@ type member struct {
 	raft  *raft.Raft
 }
 
-type clusterOptions struct {
-	// prepare is called before the member serves.
-	prepare func(m *member)
-	// election is raft's timeout; 0 for a short one.
-	election time.Duration
-}
-
-// startMember starts a server and a mux on a loopback port and notes it in b.
-func startMember(t testing.TB, b *book, l *links, node, disk string, o clusterOptions) *member {
+// startMember starts a server and a mux, and notes it in b. It calls prepare before the member serves.
+func startMember(t testing.TB, b *book, l *links, node, disk string, prepare ...func(*member)) *member {
 	t.Helper()
-	m := &member{t: t, election: o.election, node: node, self: node + "/" + disk, cluster: "c1", log: &logtest.Buffer{}}
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	m := &member{t: t, node: node, self: node + "/" + disk, cluster: "c1", log: &logtest.Buffer{}}
+	lis, err := b.listen()
 	if err != nil {
 		t.Fatal(err)
 	}
 	b.set(node, lis.Addr().String())
 	logger := slog.New(slog.NewTextHandler(m.log, nil))
 	pc := PoolConfig{Resolve: b.resolve, Log: logger}
+	if b.net != nil {
+		pc.Dial = b.dial
+	}
 	if l != nil {
 		pc.Fault = l
 	}
 	m.pool = NewPool(pc)
 	m.srv = grpc.NewServer(ServerOptions(m.node, nil, nil)...)
 	m.mux = NewMux(m.self, func() string { return m.cluster }, m.pool, m.srv, logger)
-	if o.prepare != nil {
-		o.prepare(m)
+	for _, f := range prepare {
+		f(m)
 	}
 	go m.srv.Serve(lis)
 	t.Cleanup(m.stop)
@@ -208,15 +225,13 @@ func (m *member) closeRaft() error {
 	return f.Error()
 }
 
-// electionTest is for tests in which leaders change. Those that need the one they have use
-// startLed and calm: a busy machine would depose it now and then.
-const electionTest, calm = time.Second, 20 * time.Second
+var electionTimeout = lease.Normal.Election
 
 func raftConfig(self string) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(self)
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = electionTest, electionTest, electionTest
-	c.CommitTimeout = 20 * time.Millisecond
+	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = electionTimeout, electionTimeout, electionTimeout
+	c.CommitTimeout = 500 * time.Millisecond // as in package raftgroup
 	c.Logger = hclog.NewNullLogger()
 	return c
 }
@@ -232,9 +247,6 @@ func (m *member) startRaft(servers []raft.Server) {
 func (m *member) openRaft(servers []raft.Server) {
 	m.t.Helper()
 	c := raftConfig(m.self)
-	if m.election > 0 {
-		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = m.election, m.election, m.election
-	}
 	trans := m.mux.Group(1)
 	if servers != nil {
 		if err := raft.BootstrapCluster(c, m.logs, m.logs, m.snaps, trans, raft.Configuration{Servers: servers}); err != nil {
@@ -249,13 +261,13 @@ func (m *member) openRaft(servers []raft.Server) {
 }
 
 // cluster of n members, group 1 started on all.
-func startCluster(t testing.TB, n int, l *links, o clusterOptions) ([]*member, *book) {
+func startCluster(t testing.TB, n int, l *links) ([]*member, *book) {
 	t.Helper()
-	b := &book{addrs: make(map[string][]string)}
+	b := newBook()
 	var ms []*member
 	var servers []raft.Server
 	for i := range n {
-		m := startMember(t, b, l, string(rune('a'+i)), fmt.Sprintf("d%d", i), o)
+		m := startMember(t, b, l, string(rune('a'+i)), fmt.Sprintf("d%d", i))
 		ms = append(ms, m)
 		servers = append(servers, raft.Server{ID: raft.ServerID(m.self), Address: raft.ServerAddress(m.self)})
 	}
@@ -265,19 +277,21 @@ func startCluster(t testing.TB, n int, l *links, o clusterOptions) ([]*member, *
 	return ms, b
 }
 
-// startLed is startCluster with a first member that leads at once, unless it is asked too late.
-func startLed(t testing.TB, n int, l *links, o clusterOptions) ([]*member, *book) {
+// startLed is startCluster with a first member that leads at once.
+func startLed(t testing.TB, n int, l *links) ([]*member, *book) {
 	t.Helper()
-	ms, b := startCluster(t, n, l, o)
+	ms, b := startCluster(t, n, l)
 	now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	_ = ms[1].mux.Group(1).TimeoutNow("", raft.ServerAddress(ms[0].self), now, &raft.TimeoutNowResponse{})
+	if err := ms[1].mux.Group(1).TimeoutNow("", raft.ServerAddress(ms[0].self), now, &raft.TimeoutNowResponse{}); err != nil {
+		t.Fatal(err)
+	}
 	return ms, b
 }
 
 // await polls until f is true.
 func await(t testing.TB, what string, f func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(5 * time.Minute)
+	deadline := time.Now().Add(time.Minute)
 	for !f() {
 		if time.Now().After(deadline) {
 			t.Fatalf("gave up waiting: %s", what)

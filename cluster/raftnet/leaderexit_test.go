@@ -12,40 +12,34 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/broker/listener"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // TestLeaderEnds: when the process of a leader ends its followers elect another one at once.
-// On a busy machine they may miss their turns, and wait for their timeouts; but not each time.
 func TestLeaderEnds(t *testing.T) {
-	t.Parallel()
-	var took []time.Duration
-	for range 5 {
-		ms, _ := startPatient(t, 5, nil)
-		began := time.Now()
+	worldtest.Run(t, func(t *testing.T) {
+		ms, _ := startVoters(t, 5, nil)
 		for range 2 {
 			lead := commit(t, ms, "one more")
 			lead.end()
+			began := time.Now()
 			ms, _ = others(ms, lead)
+			commit(t, ms, "by the next one")
+			if took := time.Since(began); took > electionTimeout/2 {
+				t.Errorf("the election took %v", took)
+			}
 		}
-		commit(t, ms, "the last")
-		if took = append(took, time.Since(began)); took[len(took)-1] < calm {
-			return
-		}
-	}
-	t.Errorf("two elections took %v", took)
+	})
 }
 
 // TestCandidateLacksEntries: a follower that has refused its vote is elected next. Here it has no turn
 // of its own, because the leader's port stays open.
 func TestCandidateLacksEntries(t *testing.T) {
-	t.Parallel()
 	for _, voters := range []int{3, 5} {
 		t.Run(fmt.Sprint(voters, " voters"), func(t *testing.T) {
-			t.Parallel()
-			var took []time.Duration
-			for range 5 {
+			worldtest.Run(t, func(t *testing.T) {
 				l := &links{}
-				ms, _ := startPatient(t, voters, l)
+				ms, _ := startVoters(t, voters, l)
 				first := commit(t, ms, "for all")
 				rest, names := others(ms, first)
 				l.isolate(true, first.self, names[:voters/2]...)
@@ -56,12 +50,10 @@ func TestCandidateLacksEntries(t *testing.T) {
 				await(t, "a follower with all entries leads", func() bool {
 					return slices.ContainsFunc(rest[voters/2:], func(m *member) bool { return m.raft.State() == raft.Leader })
 				})
-				if took = append(took, time.Since(began)); took[len(took)-1] < calm/2 {
-					t.Log("elected after", took)
-					return
+				if took := time.Since(began); took > electionTimeout/2 {
+					t.Errorf("the election took %v", took)
 				}
-			}
-			t.Errorf("the elections took %v", took)
+			})
 		})
 	}
 }
@@ -69,86 +61,85 @@ func TestCandidateLacksEntries(t *testing.T) {
 // TestFormerLeaderEnds: the end of a process that has handed its leadership over changes
 // nothing for who has it now.
 func TestFormerLeaderEnds(t *testing.T) {
-	t.Parallel()
-	ms, _ := startPatient(t, 3, nil)
-	former := leader(t, ms)
-	rest, _ := others(ms, former)
-	now := rest[0]
-	if err := former.raft.LeadershipTransferToServer(raft.ServerID(now.self), raft.ServerAddress(now.self)).Error(); err != nil {
-		t.Fatal(err)
-	}
-	await(t, now.self+" leads", func() bool {
-		led, _ := rest[1].mux.elections.follows(1, now.self)
-		return led && leader(t, ms) == now
-	})
-	term := now.raft.CurrentTerm()
-	former.end()
-	for _, m := range rest {
-		await(t, "streams have broken and been looked after", func() bool {
-			m.mux.elections.mu.RLock()
-			defer m.mux.elections.mu.RUnlock()
-			return !m.mux.elections.handling[former.self]
+	worldtest.Run(t, func(t *testing.T) {
+		ms, _ := startVoters(t, 3, nil)
+		former := leader(t, ms)
+		rest, _ := others(ms, former)
+		now := rest[0]
+		if err := former.raft.LeadershipTransferToServer(raft.ServerID(now.self), raft.ServerAddress(now.self)).Error(); err != nil {
+			t.Fatal(err)
+		}
+		await(t, now.self+" leads", func() bool {
+			led, _ := rest[1].mux.elections.follows(1, now.self)
+			return led && leader(t, ms) == now
 		})
-		m.mux.handleBrokenStream(former.self)
-	}
-	apply(t, now, "goes on")
-	if got := now.raft.CurrentTerm(); got != term {
-		t.Errorf("term %d has become %d", term, got)
-	}
+		term := now.raft.CurrentTerm()
+		former.end()
+		for _, m := range rest {
+			await(t, "streams have broken and been looked after", func() bool {
+				m.mux.elections.mu.RLock()
+				defer m.mux.elections.mu.RUnlock()
+				return !m.mux.elections.handling[former.self]
+			})
+			m.mux.handleBrokenStream(former.self)
+		}
+		apply(t, now, "goes on")
+		if got := now.raft.CurrentTerm(); got != term {
+			t.Errorf("term %d has become %d", term, got)
+		}
+	})
 }
 
 // TestOneCandidate: while a candidate waits for a server's vote, that server does not stand
 // for election itself, unless it refuses the vote.
 func TestOneCandidate(t *testing.T) {
-	t.Parallel()
-	m := startMember(t, &book{addrs: make(map[string][]string)}, nil, "a", "d", clusterOptions{})
-	m.mux.Members(1, []raft.Server{{ID: "a/d"}, {ID: "b/d"}, {ID: "c/d"}})
-	group, vote := m.mux.Group(1), &raft.RequestVoteRequest{}
-	stood := func(granted bool) bool {
-		m.mux.elections.setLeader(1, vote.Term, "b/d")
-		vote.Term++
-		m.mux.elections.countVoteRequest(1, vote, 1)
-		stands, done := make(chan struct{}, 1), make(chan struct{})
-		go func() { // is there before the server stands, which does not wait long for raft
+	worldtest.Run(t, func(t *testing.T) {
+		m := startMember(t, newBook(), nil, "a", "d")
+		m.mux.Members(1, []raft.Server{{ID: "a/d"}, {ID: "b/d"}, {ID: "c/d"}})
+		group, vote := m.mux.Group(1), &raft.RequestVoteRequest{}
+		stood := func(granted bool) bool {
+			m.mux.elections.setLeader(1, vote.Term, "b/d")
+			vote.Term++
+			m.mux.elections.countVoteRequest(1, vote, 1)
+			stands, done := make(chan struct{}, 1), make(chan struct{})
+			go func() { // is there before the server stands, which does not wait long for raft
+				select {
+				case rpc := <-group.Consumer():
+					stands <- struct{}{}
+					rpc.Respond(&raft.TimeoutNowResponse{}, nil)
+				case <-done:
+				}
+			}()
+			go func() {
+				defer close(done)
+				m.mux.replaceLeader("b/d", group)
+			}()
 			select {
-			case rpc := <-group.Consumer():
-				stands <- struct{}{}
-				rpc.Respond(&raft.TimeoutNowResponse{}, nil)
+			case <-stands:
+				t.Error("it stands for election while it votes")
 			case <-done:
+				t.Error("it does not wait for raft's answer")
+			case <-time.After(10 * votePollInterval):
 			}
-		}()
-		go func() {
-			defer close(done)
-			m.mux.replaceLeader("b/d", group)
-		}()
-		select {
-		case <-stands:
-			t.Error("it stands for election while it votes")
-		case <-done:
-			t.Error("it does not wait for raft's answer")
-		case <-time.After(10 * votePollInterval):
+			m.mux.elections.recordAnswer(1, "c/d", vote, &raft.RequestVoteResponse{Granted: granted})
+			m.mux.elections.countVoteRequest(1, vote, -1)
+			<-done
+			return len(stands) > 0
 		}
-		m.mux.elections.recordAnswer(1, "c/d", vote, &raft.RequestVoteResponse{Granted: granted})
-		m.mux.elections.countVoteRequest(1, vote, -1)
-		<-done
-		return len(stands) > 0
-	}
-	if stood(true) {
-		t.Error("it has voted, and stands for election")
-	}
-	for range 20 {
-		if stood(false) {
-			return
+		if stood(true) {
+			t.Error("it has voted, and stands for election")
 		}
-	}
-	t.Error("it has refused its vote, and does not stand for election") // a busy machine may miss its turn, but not each time
+		if !stood(false) {
+			t.Error("it has refused its vote, and does not stand for election")
+		}
+	})
 }
 
 // TestHasEnded: a process has ended if no address of its node takes connections.
 func TestHasEnded(t *testing.T) {
 	t.Parallel()
-	b := &book{addrs: make(map[string][]string)}
-	m := startMember(t, b, nil, "a", "d", clusterOptions{})
+	b := newKernelBook()
+	m := startMember(t, b, nil, "a", "d")
 	open := b.addrs["a"][0]
 	port, err := listener.UnusedPort()
 	if err != nil {
@@ -170,33 +161,34 @@ func TestHasEnded(t *testing.T) {
 // later. A dial in that moment is neither accepted nor refused. So the pool dials again, and a refusal then
 // shows that the process has ended.
 func TestPortClosesDuringTheDial(t *testing.T) {
-	for _, test := range []struct {
-		dials []error // the last one is repeated
-		ended bool
-	}{
-		{[]error{syscall.ECONNRESET, syscall.ECONNREFUSED}, true},
-		{[]error{syscall.ECONNRESET}, false},
-		{[]error{syscall.EHOSTUNREACH, syscall.ECONNREFUSED}, false},
-	} {
-		dials := 0
-		p := NewPool(PoolConfig{
-			Resolve: func(string) ([]string, error) { return []string{"a:1"}, nil },
-			Dial: func(context.Context, string, Class, string) (net.Conn, error) {
-				dials++
-				return nil, test.dials[min(dials, len(test.dials))-1]
-			},
-		})
-		defer p.Close()
-		if p.hasEnded("a") != test.ended {
-			t.Errorf("after %q a process has ended: want %t", test.dials, test.ended)
+	worldtest.Run(t, func(t *testing.T) {
+		for _, test := range []struct {
+			dials []error // the last one is repeated
+			ended bool
+		}{
+			{[]error{syscall.ECONNRESET, syscall.ECONNREFUSED}, true},
+			{[]error{syscall.ECONNRESET}, false},
+			{[]error{syscall.EHOSTUNREACH, syscall.ECONNREFUSED}, false},
+		} {
+			dials := 0
+			p := NewPool(PoolConfig{
+				Resolve: func(string) ([]string, error) { return []string{"a:1"}, nil },
+				Dial: func(context.Context, string, Class, string) (net.Conn, error) {
+					dials++
+					return nil, test.dials[min(dials, len(test.dials))-1]
+				},
+			})
+			defer p.Close()
+			if p.hasEnded("a") != test.ended {
+				t.Errorf("after %q a process has ended: want %t", test.dials, test.ended)
+			}
 		}
-	}
+	})
 }
 
-// startPatient starts a cluster whose first member leads. Its servers know each other, and wait
-// long for one that is silent.
-func startPatient(t *testing.T, n int, l *links) ([]*member, *book) {
-	ms, b := startLed(t, n, l, clusterOptions{election: calm})
+// startVoters starts a cluster whose first member leads. Its muxes know the voters.
+func startVoters(t *testing.T, n int, l *links) ([]*member, *book) {
+	ms, b := startLed(t, n, l)
 	var servers []raft.Server
 	for _, m := range ms {
 		servers = append(servers, raft.Server{ID: raft.ServerID(m.self), Suffrage: raft.Voter})

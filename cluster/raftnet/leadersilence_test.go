@@ -1,56 +1,52 @@
 package raftnet
 
 import (
-	"context"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // TestSilentLeader: a server replaces a leader that it does not hear, unless another one hears it.
 // Raft's own timers only help if a vote is lost.
 func TestSilentLeader(t *testing.T) {
-	t.Parallel()
-	l := &links{}
-	ms, _ := startLed(t, 3, l, clusterOptions{election: calm})
-	var servers []raft.Server
-	for _, m := range ms {
-		servers = append(servers, raft.Server{ID: raft.ServerID(m.self), Suffrage: raft.Voter})
-	}
-	for _, m := range ms {
-		m.mux.Members(1, servers)
-		m.mux.Group(1).SetElection(calm)
-	}
-	first := commit(t, ms, "one") // now all follow
-	rest, _ := others(ms, first)
-	a, b := rest[0], rest[1]
-	await(t, "the entry on all servers", func() bool { // or else one of them gets no votes
-		return min(a.raft.LastIndex(), b.raft.LastIndex()) == first.raft.LastIndex()
-	})
-	silent := func(m *member) {
-		m.mux.elections.mu.RLock()
-		defer m.mux.elections.mu.RUnlock()
-		m.mux.elections.leaders[1].lastHeard.set(-time.Hour)
-	}
-	leaderless := func() bool {
-		leader, voters := a.mux.elections.leaderAndVoters(1)
-		return askLeaderless(t, a, leader, voters)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		l := &links{}
+		ms, _ := startVoters(t, 3, l)
+		for _, m := range ms {
+			m.mux.Group(1).SetElection(electionTimeout)
+		}
+		first := commit(t, ms, "one") // now all follow
+		rest, _ := others(ms, first)
+		a, b := rest[0], rest[1]
+		await(t, "the entry on all servers", func() bool { // or else one of them gets no votes
+			return min(a.raft.LastIndex(), b.raft.LastIndex()) == first.raft.LastIndex()
+		})
+		silent := func(m *member) {
+			m.mux.elections.mu.RLock()
+			defer m.mux.elections.mu.RUnlock()
+			m.mux.elections.leaders[1].lastHeard.set(-time.Hour)
+		}
+		leaderless := func() bool {
+			leader, voters := a.mux.elections.leaderAndVoters(1)
+			return isLeaderless(t.Context(), a.mux.Group(1), leader, voters)
+		}
 
-	l.isolate(true, first.self, a.self)
-	silent(a)
-	if leaderless() {
-		t.Error("the other server hears the leader, and yet there is to be an election")
-	}
-	l.isolate(true, first.self, b.self)
-	await(t, "a candidate", func() bool {
-		silent(b) // each time: it may still be at a last message of the leader
-		replaceSilentLeader(t.Context(), a.mux, a.mux.Group(1))
-		return len(a.log.With("starting an election")) > 0
+		l.isolate(true, first.self, a.self)
+		silent(a)
+		if leaderless() {
+			t.Error("the other server hears the leader, and yet there is to be an election")
+		}
+		l.isolate(true, first.self, b.self)
+		await(t, "a candidate", func() bool {
+			silent(b) // each time: it may still be at a last message of the leader
+			replaceSilentLeader(t.Context(), a.mux, a.mux.Group(1))
+			return len(a.log.With("starting an election")) > 0
+		})
+		commit(t, rest, "two")
 	})
-	commit(t, rest, "two")
 }
 
 // TestWatchedLeaders: the voters replace a silent leader in turn, and none does so in time before
@@ -102,29 +98,17 @@ func TestWatchedLeaders(t *testing.T) {
 // TestLeaderIsAsked: a server that was away and asks whether the group has a leader may ask that leader. The
 // leader never answers that there is none.
 func TestLeaderIsAsked(t *testing.T) {
-	t.Parallel()
-	ms, _ := startPatient(t, 3, nil)
-	lead := commit(t, ms, "one")
-	rest, _ := others(ms, lead)
-	for _, m := range ms {
-		m.mux.Group(1).SetElection(time.Nanosecond) // what was heard before does not count
-	}
-	for range 20 {
-		if askLeaderless(t, rest[0], rest[1].self, []string{rest[0].self, lead.self}) {
-			t.Fatal("the leader says that there is none")
+	worldtest.Run(t, func(t *testing.T) {
+		ms, _ := startVoters(t, 3, nil)
+		lead := commit(t, ms, "one")
+		rest, _ := others(ms, lead)
+		for _, m := range ms {
+			m.mux.Group(1).SetElection(time.Nanosecond) // what was heard before does not count
 		}
-	}
-}
-
-// askLeaderless calls isLeaderless until it gets an answer. On a busy machine a question may time out,
-// and isLeaderless then waits until its context ends.
-func askLeaderless(t *testing.T, m *member, leader string, voters []string) (is bool) {
-	t.Helper()
-	await(t, "an answer of another server", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), candidacyInterval)
-		defer cancel()
-		is = isLeaderless(ctx, m.mux.Group(1), leader, voters)
-		return is || ctx.Err() == nil
+		for range 20 {
+			if isLeaderless(t.Context(), rest[0].mux.Group(1), rest[1].self, []string{rest[0].self, lead.self}) {
+				t.Fatal("the leader says that there is none")
+			}
+		}
 	})
-	return is
 }
