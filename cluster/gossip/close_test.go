@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"strings"
@@ -9,7 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // closes ends n and returns how long that took.
@@ -25,102 +29,98 @@ func closes(t *testing.T, n *node) time.Duration {
 	return time.Since(start)
 }
 
-// within tries whether something takes less than limit, which is far above what it needs and
-// below what waiting for others would take. A busy machine may need longer, but not each time.
-func within(t *testing.T, limit time.Duration, try func() time.Duration) {
-	t.Helper()
-	var took []time.Duration
-	for range 10 {
-		took = append(took, try())
-		if took[len(took)-1] < limit {
-			return
-		}
-	}
-	t.Errorf("Close took %v", took)
-}
-
-// TestCloseSilentTargets: join targets that take connections and say nothing
-// hold nobody up.
+// TestCloseSilentTargets: join targets that take connections and say nothing hold nobody up.
 func TestCloseSilentTargets(t *testing.T) {
-	within(t, tcpTimeout*3/4, func() time.Duration {
-		var targets []string
-		taken := make(chan struct{}, 1)
-		for range 4 {
-			l, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
+	worldtest.Run(t, func(t *testing.T) {
+		l := newLAN()
+		targets := []string{l.unusedAddr(), l.unusedAddr(), l.unusedAddr(), l.unusedAddr()}
+		for _, addr := range targets {
+			if _, err := l.stack.Listen(addr); err != nil {
 				t.Fatal(err)
 			}
-			defer l.Close()
-			targets = append(targets, l.Addr().String())
-			go func() {
-				for {
-					conn, err := l.Accept()
-					if err != nil {
-						return
-					}
-					defer conn.Close()
-					select {
-					case taken <- struct{}{}:
-					default:
-					}
-				}
-			}()
 		}
-		n := begin(t, Meta{Node: "a"}, nil, targets...)
-		<-taken
-		return closes(t, n)
+		n := l.begin(t, Meta{Node: "a"}, nil, targets...)
+		context.AfterFunc(n.stop, l.stack.Kill) // see TestStopClosesConnections
+		time.Sleep(tcpTimeout / 4)
+		if took := closes(t, n); took > 0 {
+			t.Errorf("Close took %v", took)
+		}
 	})
+}
+
+// TestStopClosesConnections: the real transport closes what it has dialled when gossip stops.
+func TestStopClosesConnections(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	stop, cancel := context.WithCancel(t.Context())
+	c, err := transport{stop: stop}.DialAddressTimeout(memberlist.Address{Addr: silent.Addr().String()}, 0)
+	cancel()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.SetReadDeadline(time.Now().Add(time.Minute))
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("Read returned %v", err)
+	}
 }
 
 // TestCloseAfterSetMeta: metadata that has not been told yet does not delay
 // leaving, and the others hear that this node has left.
 func TestCloseAfterSetMeta(t *testing.T) {
-	within(t, leaveTimeout*7/4, func() time.Duration {
-		a := begin(t, Meta{Node: "a"}, nil)
-		b := begin(t, Meta{Node: "b"}, nil, a.Addr())
+	worldtest.Run(t, func(t *testing.T) {
+		l := newLAN()
+		a := l.begin(t, Meta{Node: "a"}, nil)
+		b := l.begin(t, Meta{Node: "b"}, nil, a.Addr())
 		await(t, "both see both", func() bool { return a.names() == "a b" && b.names() == "a b" })
 		b.SetMeta(Meta{Node: "b", Boot: 2})
 		took := closes(t, b)
 		await(t, "a hears it", func() bool { return a.names() == "a" })
-		if len(a.log.With("level=WARN")) != 0 { // a busy machine may be warned of something else, but not each time
-			t.Log("leaving is noisy")
-			return leaveTimeout * 2
+		if warned := a.log.With("level=WARN"); took > leaveTimeout || len(warned) > 0 {
+			t.Errorf("Close took %v, and the other node warns: %q", took, warned)
 		}
-		return took
 	})
 }
 
 // TestCloseDone: with a context that is done nobody is told.
 func TestCloseDone(t *testing.T) {
-	a := begin(t, Meta{Node: "a"}, nil)
-	b := begin(t, Meta{Node: "b"}, nil, a.Addr())
-	await(t, "both see both", func() bool { return a.names() == "a b" && b.names() == "a b" })
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	g := b.Gossip
-	b.Gossip = nil
-	if err := g.Close(ctx); err != nil {
-		t.Error(err)
-	}
-	if a.names() != "a b" {
-		t.Error("b left politely")
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		l := newLAN()
+		a := l.begin(t, Meta{Node: "a"}, nil)
+		b := l.begin(t, Meta{Node: "b"}, nil, a.Addr())
+		await(t, "both see both", func() bool { return a.names() == "a b" && b.names() == "a b" })
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		g := b.Gossip
+		b.Gossip = nil
+		if err := g.Close(ctx); err != nil {
+			t.Error(err)
+		}
+		if a.names() != "a b" {
+			t.Error("b left politely")
+		}
+	})
 }
 
 // TestNoChangeAfterClose: memberlist's timers go on, OnChange does not.
 func TestNoChangeAfterClose(t *testing.T) {
-	var calls atomic.Int64
-	n := begin(t, Meta{Node: "a"}, func(c *Config) { c.OnChange = func() { calls.Add(1) } })
-	g := n.Gossip
-	closes(t, n)
-	before := calls.Load()
-	if before == 0 {
-		t.Error("OnChange was not called for this node itself")
-	}
-	g.events.changed()
-	if calls.Load() != before {
-		t.Error("OnChange is called after Close")
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		l := newLAN()
+		var calls atomic.Int64
+		n := l.begin(t, Meta{Node: "a"}, func(c *Config) { c.OnChange = func() { calls.Add(1) } })
+		g := n.Gossip
+		closes(t, n)
+		before := calls.Load()
+		if before == 0 {
+			t.Error("OnChange was not called for this node itself")
+		}
+		g.events.changed()
+		if calls.Load() != before {
+			t.Error("OnChange is called after Close")
+		}
+	})
 }
 
 // TestUnspecified: a node that listens on every address advertises a real one.

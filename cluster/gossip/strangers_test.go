@@ -8,19 +8,16 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/heaptest"
 )
 
 // heapAtRest returns the bytes that are in use once no buffer grows any more. One that grows exists in several copies, and
 // what is allocated during a collection survives it.
-func heapAtRest() int64 {
-	var before, after runtime.MemStats
+func heapAtRest() (bytes int) {
 	for {
-		runtime.ReadMemStats(&before)
-		runtime.GC()
-		runtime.GC()
-		runtime.ReadMemStats(&after)
-		if after.TotalAlloc-before.TotalAlloc < 1<<20 {
-			return int64(after.HeapAlloc)
+		if heaptest.Allocated(func() { bytes = heaptest.Live() }) < 1<<20 {
+			return bytes
 		}
 	}
 }
@@ -28,9 +25,12 @@ func heapAtRest() int64 {
 // TestManyStrangersFillNoMemory: the same with many streams, each of which is small enough for another node. Those of
 // real nodes, which are over soon, still get through.
 func TestManyStrangersFillNoMemory(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const streams, size = 1500, 60 << 10
 	key := func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)} }
-	a := begin(t, Meta{Node: "a"}, key)
+	a := new(lan).begin(t, Meta{Node: "a"}, key)
 	data := binary.BigEndian.AppendUint32([]byte{10}, size+1000)
 	data = append(data, make([]byte, size)...)
 	before := heapAtRest()
@@ -46,15 +46,18 @@ func TestManyStrangersFillNoMemory(t *testing.T) {
 	if grown := heapAtRest() - before; grown > 50<<20 {
 		t.Errorf("%d MiB are held for %d strangers", grown>>20, streams)
 	}
-	b := begin(t, Meta{Node: "b"}, key, a.Addr())
+	b := new(lan).begin(t, Meta{Node: "b"}, key, a.Addr())
 	await(t, "nodes find each other", func() bool { return a.names() == "a b" && b.names() == "a b" })
 }
 
 // TestStrangersFillNoMemory: before memberlist can decrypt a stream, it reads all of it, up to 20 MiB. Strangers who open
 // some of them must not fill the node's memory.
 func TestStrangersFillNoMemory(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const streams, size = 12, 19 << 20
-	a := begin(t, Meta{Node: "a"}, func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)} })
+	a := new(lan).begin(t, Meta{Node: "a"}, func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)} })
 	data := make([]byte, size)
 	before := heapAtRest()
 	sent := make(chan struct{}, streams)
@@ -79,7 +82,7 @@ func TestStrangersFillNoMemory(t *testing.T) {
 		t.Errorf("%d MiB are held for %d strangers", grown>>20, streams)
 	}
 	runtime.KeepAlive(data)
-	b := begin(t, Meta{Node: "b"}, func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)} }, a.Addr())
+	b := new(lan).begin(t, Meta{Node: "b"}, func(c *Config) { c.Keys = [][]byte{bytes.Repeat([]byte{1}, 32)} }, a.Addr())
 	await(t, "nodes find each other", func() bool { return a.names() == "a b" && b.names() == "a b" })
 }
 

@@ -17,9 +17,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
+
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
 // mesh has nodes whose names are letters. Links that it does not list refuse connections.
 type mesh struct {
@@ -33,8 +36,9 @@ type mesh struct {
 // Connections of class Data to nodes that are not in relays get back what they send.
 func newMesh(t *testing.T, links, relays, old string) *mesh {
 	m := &mesh{t: t, addrs: map[string]string{}, routers: map[string]*Router{}, servers: map[string]*grpc.Server{}}
+	stack := worldtest.NewNetwork(1).Stack(1)
 	listen := func() net.Listener {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		l, err := stack.Listen(":0")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +69,7 @@ func newMesh(t *testing.T, links, relays, old string) *mesh {
 				if class == raftnet.Data && !strings.Contains(relays, to) {
 					at = echo.Addr().String()
 				}
-				return (&net.Dialer{}).DialContext(ctx, "tcp", at)
+				return stack.Dial(ctx, at)
 			},
 		})
 		r := New(Config{Node: node, Pool: pool, Nodes: func() []string { return nodes }, IsUrgent: func(string) bool { return true }, Log: slog.New(slog.DiscardHandler)})
@@ -84,7 +88,7 @@ func newMesh(t *testing.T, links, relays, old string) *mesh {
 // await waits until a node reports exactly these links.
 func (m *mesh) await(node string, want ...Cut) {
 	m.t.Helper()
-	for end := time.Now().Add(5 * time.Minute); !slices.Equal(m.routers[node].Cuts(), want); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(10 * time.Second); !slices.Equal(m.routers[node].Cuts(), want); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			m.t.Fatalf("%s reports %v, want %v", node, m.routers[node].Cuts(), want)
 		}
@@ -114,51 +118,55 @@ func (m *mesh) echoes(c net.Conn) {
 
 // A way may have several hops. The node at its end needs to know nothing of relays.
 func TestTunnelToOlderBuild(t *testing.T) {
-	t.Parallel()
-	m := newMesh(t, "ab bc cd", "bc", "d")
-	m.await("a", Cut{"c", "b"}, Cut{"d", "b"})
-	m.await("b", Cut{"d", "c"})
-	m.echoes(m.dial("a", "d"))
+	worldtest.Run(t, func(t *testing.T) {
+		m := newMesh(t, "ab bc cd", "bc", "d")
+		m.await("a", Cut{"c", "b"}, Cut{"d", "b"})
+		m.await("b", Cut{"d", "c"})
+		m.echoes(m.dial("a", "d"))
+	})
 }
 
 // That an older build answers a probe for another node does not mean that it has passed it on.
 func TestOlderBuildDoesNotRelay(t *testing.T) {
-	t.Parallel()
-	m := newMesh(t, "ab bc cd", "bc", "c")
-	m.await("a", Cut{"c", "b"}, Cut{To: "d"})
+	worldtest.Run(t, func(t *testing.T) {
+		m := newMesh(t, "ab bc cd", "bc", "c")
+		m.await("a", Cut{"c", "b"}, Cut{To: "d"})
+	})
 }
 
 // When a relay ends, its connections end, and another node takes its place.
 func TestRelayEnds(t *testing.T) {
-	t.Parallel()
-	m := newMesh(t, "ab ac bd cd bc", "bc", "")
-	var first string
-	for ; first == ""; time.Sleep(10 * time.Millisecond) {
-		first, _ = m.routers["a"].wayTo("d")
-	}
-	c := m.dial("a", "d")
-	m.servers[first].Stop()
-	if _, err := c.Read(make([]byte, 1)); err == nil {
-		t.Error("the connection has outlived its relay")
-	}
-	m.await("a", Cut{To: first}, Cut{"d", strings.Trim("bc", first)})
-	m.echoes(m.dial("a", "d"))
+	worldtest.Run(t, func(t *testing.T) {
+		m := newMesh(t, "ab ac bd cd bc", "bc", "")
+		var first string
+		for ; first == ""; time.Sleep(10 * time.Millisecond) {
+			first, _ = m.routers["a"].wayTo("d")
+		}
+		c := m.dial("a", "d")
+		m.servers[first].Stop()
+		if _, err := c.Read(make([]byte, 1)); err == nil {
+			t.Error("the connection has outlived its relay")
+		}
+		m.await("a", Cut{To: first}, Cut{"d", strings.Trim("bc", first)})
+		m.echoes(m.dial("a", "d"))
+	})
 }
 
 // A relay connects to nodes only, and sends nothing back to a node that it has come from.
 func TestRelayRefuses(t *testing.T) {
-	t.Parallel()
-	m := newMesh(t, "ab bc cd", "bc", "")
-	m.await("a", Cut{"c", "b"}, Cut{"d", "b"})
-	m.await("b", Cut{"d", "c"})
-	a := m.routers["a"]
-	if _, err := a.Dial(t.Context(), "c", raftnet.Data, m.addrs["a"]); err == nil || !strings.Contains(err.Error(), "not known to be at") {
-		t.Errorf("a tunnel to an address that is not the node's: %v", err)
-	}
-	if _, err := a.sendProbe(t.Context(), "b", "d", []string{"c"}); err == nil {
-		t.Error("a probe has passed a node twice")
-	}
-	if _, err := a.openTunnel(t.Context(), "b", &shoalpb.TunnelFrame{To: "d", Address: m.addrs["d"], Passed: []string{"c", "a"}}); err == nil {
-		t.Error("a tunnel has passed a node twice")
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		m := newMesh(t, "ab bc cd", "bc", "")
+		m.await("a", Cut{"c", "b"}, Cut{"d", "b"})
+		m.await("b", Cut{"d", "c"})
+		a := m.routers["a"]
+		if _, err := a.Dial(t.Context(), "c", raftnet.Data, m.addrs["a"]); err == nil || !strings.Contains(err.Error(), "not known to be at") {
+			t.Errorf("a tunnel to an address that is not the node's: %v", err)
+		}
+		if _, err := a.sendProbe(t.Context(), "b", "d", []string{"c"}); err == nil {
+			t.Error("a probe has passed a node twice")
+		}
+		if _, err := a.openTunnel(t.Context(), "b", &shoalpb.TunnelFrame{To: "d", Address: m.addrs["d"], Passed: []string{"c", "a"}}); err == nil {
+			t.Error("a tunnel has passed a node twice")
+		}
+	})
 }
