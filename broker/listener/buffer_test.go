@@ -2,9 +2,9 @@ package listener_test
 
 import (
 	"crypto/tls"
-	"runtime"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
@@ -12,6 +12,9 @@ import (
 // TestBufferOfPublisher: a client of TLS that publishes all the time does not lose its buffer after each message. To grow
 // it again takes more time than everything else.
 func TestBufferOfPublisher(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	d := startTLS(t)
 	nc := tls.Client(dial(t, "tcp", d.addr), d.client())
 	c := mqtttest.Over(t, nc, packet.V5)
@@ -19,7 +22,7 @@ func TestBufferOfPublisher(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		sizes []int
-		most  uint64 // bytes for each round; with the race detector, pools forget some of what they get
+		most  int // bytes for each round; with the race detector, pools forget some of what they get
 	}{
 		{"small and large ones in turn", []int{100, 5000}, 6000},
 		{"very large ones", []int{100_000}, 150_000},
@@ -28,19 +31,18 @@ func TestBufferOfPublisher(t *testing.T) {
 		for _, n := range test.sizes {
 			packets = append(packets, (&packet.Publish{Topic: []byte("t"), Payload: make([]byte, n)}).Append(nil, packet.V5))
 		}
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
 		const rounds = 500
-		for range rounds {
-			for _, p := range packets {
-				if _, err := nc.Write(p); err != nil {
-					t.Fatal(err)
+		allocated := heaptest.Allocated(func() {
+			for range rounds {
+				for _, p := range packets {
+					if _, err := nc.Write(p); err != nil {
+						t.Fatal(err)
+					}
 				}
 			}
-		}
-		c.Ping()
-		runtime.ReadMemStats(&after)
-		if n := (after.TotalAlloc - before.TotalAlloc) / rounds; n > test.most {
+			c.Ping()
+		})
+		if n := allocated / rounds; n > test.most {
 			t.Errorf("%s: each takes %d bytes", test.name, n)
 		}
 	}

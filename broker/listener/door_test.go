@@ -16,7 +16,10 @@ import (
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/logtest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
+
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
 // node is a broker that serves the listeners under test.
 type node struct {
@@ -72,6 +75,19 @@ func (n *node) listen(c listener.Config) string {
 		}
 	}()
 	return l.Addr().String()
+}
+
+// dialInMemory opens a listener on a network in memory, for virtual time, and connects to it.
+func (n *node) dialInMemory(c listener.Config) net.Conn {
+	n.t.Helper()
+	stack := worldtest.NewNetwork(1).Stack(1)
+	c.Listen = stack.Listen
+	nc, err := stack.Dial(n.t.Context(), n.listen(c))
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	n.t.Cleanup(func() { nc.Close() })
+	return nc
 }
 
 // metric returns a metric, summed over the labels that are not given.

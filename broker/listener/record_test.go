@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // slowLine is a connection that sends 1,500 bytes every 700 ms.
@@ -27,19 +29,18 @@ func (s slowLine) Write(b []byte) (n int, err error) {
 // TestSlowRecord is TestSlowFrame for TLS, whose records have up to 16 KiB. One takes longer than the client may
 // be silent, which is 6 s. The client is not disconnected while bytes of a record arrive.
 func TestSlowRecord(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
-	t.Parallel()
-	d := startTLS(t)
-	config := d.client()
-	config.DynamicRecordSizingDisabled = true // as OpenSSL does it
-	nc := tls.Client(slowLine{dial(t, "tcp", d.addr)}, config)
-	c := mqtttest.Over(t, nc, packet.V5)
-	c.Connect(mqtttest.ID("tls"), mqtttest.KeepAlive(4))
-	publish := (&packet.Publish{Topic: []byte("a"), Payload: make([]byte, 17_000), QoS: 1, PacketID: 1}).Append(nil, packet.V5)
-	if _, err := nc.Write(publish); err != nil {
-		t.Fatal(err)
-	}
-	c.ExpectAck(packet.TypePuback, 1, packet.CodeSuccess)
+	worldtest.Run(t, func(t *testing.T) {
+		d := &tlsListener{node: start(t), ca: newAuthority(t, "ca"), config: &listener.TLS{}}
+		d.config.CertFile, d.config.KeyFile = newFiles(t).keyPair(d.ca.issue("server"))
+		config := d.client()
+		config.DynamicRecordSizingDisabled = true // as OpenSSL does it
+		nc := tls.Client(slowLine{d.dialInMemory(listener.Config{TLS: d.config})}, config)
+		c := mqtttest.Over(t, nc, packet.V5)
+		c.Connect(mqtttest.ID("tls"), mqtttest.KeepAlive(4))
+		publish := (&packet.Publish{Topic: []byte("a"), Payload: make([]byte, 17_000), QoS: 1, PacketID: 1}).Append(nil, packet.V5)
+		if _, err := nc.Write(publish); err != nil {
+			t.Fatal(err)
+		}
+		c.ExpectAck(packet.TypePuback, 1, packet.CodeSuccess)
+	})
 }

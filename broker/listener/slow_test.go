@@ -10,18 +10,12 @@ import (
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // TestSlowFrame: a client on a slow line sends all the time, and is heard before a large frame is complete.
 // Half of the frame takes 8 s, and the client may be silent for 6.
 func TestSlowFrame(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
-	t.Parallel()
-	n := start(t)
-	addr := n.listen(listener.Config{Name: "ws", WebSocket: &listener.WebSocket{Path: "/mqtt"}})
-	plain := n.listen(listener.Config{Name: "tcp"})
 	publish := (&packet.Publish{Topic: []byte("a"), Payload: make([]byte, 60_000), QoS: 1, PacketID: 1}).Append(nil, packet.V5)
 	connect := &packet.Connect{ClientID: "s", CleanStart: true, KeepAlive: 4}
 	slowly := func(nc net.Conn, b []byte) error {
@@ -36,37 +30,40 @@ func TestSlowFrame(t *testing.T) {
 		return nil
 	}
 	t.Run("tcp", func(t *testing.T) {
-		t.Parallel()
-		nc := dial(t, "tcp", plain)
-		c := mqtttest.Over(t, nc, packet.V5)
-		c.Connect(mqtttest.ID("tcp"), mqtttest.KeepAlive(4))
-		if err := slowly(nc, publish); err != nil {
-			t.Fatal(err)
-		}
-		c.ExpectAck(packet.TypePuback, 1, packet.CodeSuccess)
+		worldtest.Run(t, func(t *testing.T) {
+			nc := start(t).dialInMemory(listener.Config{})
+			c := mqtttest.Over(t, nc, packet.V5)
+			c.Connect(mqtttest.ID("tcp"), mqtttest.KeepAlive(4))
+			if err := slowly(nc, publish); err != nil {
+				t.Fatal(err)
+			}
+			c.ExpectAck(packet.TypePuback, 1, packet.CodeSuccess)
+		})
 	})
 	t.Run("ws", func(t *testing.T) {
-		t.Parallel()
-		_, _, nc := request(t, addr, "GET /mqtt HTTP/1.1\r\n"+hello+"Sec-WebSocket-Protocol: mqtt\r\n\r\n")
-		nc.SetDeadline(time.Now().Add(time.Minute))
-		b := connect.Append(nil, packet.V5)
-		nc.Write(append([]byte{0x82, 0x80 | byte(len(b)), 0, 0, 0, 0}, b...))
-		head := []byte{0x82, 0x80 | 126, byte(len(publish) >> 8), byte(len(publish)), 0, 0, 0, 0}
-		if err := slowly(nc, append(head, publish...)); err != nil {
-			t.Fatal(err)
-		}
-		got := make([]byte, 300)
-		for all := []byte(nil); ; {
-			n, err := nc.Read(got)
-			all = append(all, got[:n]...)
-			if err != nil {
-				t.Fatalf("%x, %v", all, err)
+		worldtest.Run(t, func(t *testing.T) {
+			nc := start(t).dialInMemory(listener.Config{Name: "ws", WebSocket: &listener.WebSocket{Path: "/mqtt"}})
+			requestOver(t, nc, "GET /mqtt HTTP/1.1\r\n"+hello+"Sec-WebSocket-Protocol: mqtt\r\n\r\n")
+			nc.SetDeadline(time.Now().Add(time.Minute))
+			b := connect.Append(nil, packet.V5)
+			nc.Write(append([]byte{0x82, 0x80 | byte(len(b)), 0, 0, 0, 0}, b...))
+			head := []byte{0x82, 0x80 | 126, byte(len(publish) >> 8), byte(len(publish)), 0, 0, 0, 0}
+			if err := slowly(nc, append(head, publish...)); err != nil {
+				t.Fatal(err)
 			}
-			if i := len(all); i >= 4 && all[i-4]&0xF0 == 0x40 || i >= 5 && all[i-5] == 0x40 {
-				t.Logf("%x", all)
-				return
+			got := make([]byte, 300)
+			for all := []byte(nil); ; {
+				n, err := nc.Read(got)
+				all = append(all, got[:n]...)
+				if err != nil {
+					t.Fatalf("%x, %v", all, err)
+				}
+				if i := len(all); i >= 4 && all[i-4]&0xF0 == 0x40 || i >= 5 && all[i-5] == 0x40 {
+					t.Logf("%x", all)
+					return
+				}
 			}
-		}
+		})
 	})
 }
 

@@ -379,6 +379,7 @@ func TestHalfOpen(t *testing.T) {
 	}
 	for name, door := range doors {
 		t.Run(name+" late", func(t *testing.T) {
+			t.Parallel()
 			n := start(t, func(c *broker.Config) { c.ConnectTimeout = 300 * time.Millisecond })
 			nc := dial(t, "tcp", n.listen(door.config))
 			nc.Write([]byte(door.send))

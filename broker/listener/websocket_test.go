@@ -50,7 +50,11 @@ func upgrade(t *testing.T, nc net.Conn, c *listener.Config, d *tlsListener) net.
 // request sends an HTTP request as it stands and returns the answer.
 func request(t *testing.T, addr, text string) (*http.Response, string, net.Conn) {
 	t.Helper()
-	nc := dial(t, "tcp", addr)
+	return requestOver(t, dial(t, "tcp", addr), text)
+}
+
+func requestOver(t *testing.T, nc net.Conn, text string) (*http.Response, string, net.Conn) {
+	t.Helper()
 	if _, err := nc.Write([]byte(text)); err != nil {
 		t.Fatal(err)
 	}
