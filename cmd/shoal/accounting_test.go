@@ -10,8 +10,6 @@ import (
 
 // TestReasonsAreDocumented: every reason for which a message may be dropped has a
 // row in docs/monitoring.md.
-//
-//test:norace
 func TestReasonsAreDocumented(t *testing.T) {
 	doc := string(read(t, "../../docs/monitoring.md"))
 	reasons := map[string]bool{}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -145,33 +144,4 @@ func TestChartLimitsEgress(t *testing.T) {
 	if !reflect.DeepEqual(rules[0], charttest.Values(want)) || fmt.Sprint(rules[1]) != "map[ports:[map[port:53] map[port:53 protocol:UDP]]]" {
 		t.Errorf("the rules for nodes and DNS are %v", rules[:2])
 	}
-}
-
-// TestWatchConfig: a node follows a file that changes as in a volume of Kubernetes, by a symbolic link. It keeps its
-// connectors while the file has a mistake.
-func TestWatchConfig(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	volume := t.TempDir()
-	update := func(text string) {
-		must(os.Symlink(filepath.Dir(writeTestFile(t, "shoal.yaml", text)), filepath.Join(volume, "..next")))
-		must(os.Rename(filepath.Join(volume, "..next"), filepath.Join(volume, "..data")))
-	}
-	update("{}")
-	must(os.Symlink("..data/shoal.yaml", filepath.Join(volume, "shoal.yaml")))
-	p := startNode(t, t.TempDir(), "--watch-config", "--config="+filepath.Join(volume, "shoal.yaml"))
-	awaitList := func(want string) {
-		t.Helper()
-		eventually(t, want, &p.said, func() bool {
-			out, _ := shoal(testContext(t), nil, "connector", "list", "--http-addr", p.http)
-			return strings.Contains(out, want)
-		})
-	}
-	update("connectors: [" + hookConnector + "]")
-	awaitList("/etc/shoal/connectors/hooks/url") // the secret is missing
-	update("connectors: [{nmae: hook}]")
-	eventually(t, "the mistake", &p.said, func() bool { return strings.Contains(p.said.String(), "nmae") })
-	awaitList("retrying")
-	update("{}")
-	awaitList("orphaned")
 }

@@ -49,10 +49,6 @@ func TestDev(t *testing.T) {
 	eventually(t, "three nodes", &said, func() bool { _, count = devReady(&said); return count == devNodes })
 	nodes, _ := devReady(&said)
 
-	sub := []string{"sub", "-p", nodes["b"][0], "-i", "reader", "-c", "-q", "1", "-t", "#"}
-	if _, err := shoal(testContext(t), nil, append(sub, "-E")...); err != nil {
-		t.Fatalf("subscribe: %v\n%s", err, &said)
-	}
 	victim, err := strconv.Atoi(nodes["c"][2])
 	if err != nil {
 		t.Fatal(err)
@@ -64,12 +60,10 @@ func TestDev(t *testing.T) {
 	if want := fmt.Sprintf("node c  pid %d  signal: killed; starting it again in 1ms\n", victim); !strings.Contains(said.String(), want) {
 		t.Errorf("no %q in\n%s", want, &said)
 	}
-	if _, err := shoal(testContext(t), nil, "pub", "-p", nodes["a"][0], "-q", "1", "-t", "t", "-m", "across"); err != nil {
-		t.Fatalf("publish: %v\n%s", err, &said)
-	}
-	if got, err := shoal(testContext(t), nil, append(sub, "-C", "1")...); err != nil || got != "across\n" {
-		t.Errorf("got %q, %v\n%s", got, err, &said)
-	}
+	eventually(t, "one cluster", &said, func() bool {
+		out, _ := shoal(testContext(t), nil, "cluster", "members", "--http-addr", nodes["c"][1])
+		return strings.Contains(out, "\na ") && strings.Contains(out, "\nb ")
+	})
 
 	stop()
 	if err := <-result; err != nil {
@@ -96,6 +90,8 @@ func TestDevGivesUpWithANodeThatEndsByItself(t *testing.T) {
 }
 
 // TestDevDemo: the sensors publish to all nodes, and stop with them.
+//
+//test:long
 func TestDevDemo(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -111,12 +107,11 @@ func TestDevDemo(t *testing.T) {
 		return ready == devNodes && strings.Contains(said.String(), "6 presses publish")
 	})
 	nodes, _ := devReady(&said)
-	awaitStates(t, "127.0.0.1:"+nodes["b"][0], 0)
-	out, err := shoal(testContext(t), nil, "sub", "-p", nodes["c"][0], "-t", "plant/line-2/press-6/data", "-C", "1")
-	var r struct{ Temp float64 }
-	if err != nil || json.Unmarshal([]byte(out), &r) != nil || r.Temp < 20 {
-		t.Errorf("a reading: %q, %v", out, err)
-	}
+	eventually(t, "a reading", &said, func() bool {
+		out, _ := shoal(testContext(t), nil, "sub", "-p", nodes["c"][0], "-t", "plant/line-2/press-6/data", "-C", "1")
+		var r struct{ Temp float64 }
+		return json.Unmarshal([]byte(out), &r) == nil && r.Temp >= 20
+	})
 	eventually(t, "the historian's session", &said, func() bool {
 		out, _ := shoal(testContext(t), nil, "session", "list", "--http-addr", nodes["a"][1])
 		return strings.Contains(out, "demo-historian")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/url"
@@ -9,13 +10,17 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plant"
+	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
 // These tests keep the example in deploy/factory working. They need no Docker.
@@ -105,6 +110,8 @@ func factoryDashboard(t *testing.T, addr string) (database string, queries map[s
 }
 
 // TestFactoryDashboard: the sensors' messages reach every panel, with the example's own tables, users and connectors.
+//
+//test:long
 func TestFactoryDashboard(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -127,10 +134,15 @@ func TestFactoryDashboard(t *testing.T) {
 	if out, err := checkConfig(t, string(connectors)); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+t.TempDir(), "--gossip-addr=127.0.0.1:0", "--shards=1",
-		"--config="+writeTestFile(t, "shoal.yaml", string(connectors)))
-	awaitReady(t, d)
-	stop := startDemo(t, d)
+	p := startNode(t, t.TempDir(), "--config="+writeTestFile(t, "shoal.yaml", string(connectors)))
+	ctx, cancel := context.WithCancel(t.Context())
+	var sensors sync.WaitGroup
+	sensors.Go(func() {
+		broker := mqtt.Options{Dialer: mqtt.Dialer{Network: "tcp"}, Servers: []string{"127.0.0.1:" + p.mqtt}, Connect: packet.Connect{Version: packet.V5}}
+		plant.Run(ctx, plant.Config{Broker: broker, Step: 20 * time.Millisecond, Failed: func(client string, err error) { t.Log(client, err) }})
+	})
+	stop := func() { cancel(); sensors.Wait() }
+	defer stop()
 
 	grafana, queries := factoryDashboard(t, server.Addr)
 	const series = `(?s)^\d+\|press-\d\|[\d.]+\n.*press-6\|[1-9]`

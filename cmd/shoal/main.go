@@ -91,16 +91,21 @@ func untilSignal(beforeExit func()) (context.Context, context.CancelFunc) {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	go func() {
-		<-signals
-		first := time.Now()
-		cancel()
-		for time.Since(first) < duplicateSignalWindow {
-			<-signals
-		}
+		awaitSecondSignal(signals, cancel)
 		beforeExit()
 		os.Exit(cli.ExitFailed)
 	}()
 	return ctx, cancel
+}
+
+// awaitSecondSignal calls atFirst for the first signal, and returns at the next that is no duplicate.
+func awaitSecondSignal(signals <-chan os.Signal, atFirst func()) {
+	<-signals
+	first := time.Now()
+	atFirst()
+	for <-signals; time.Since(first) < duplicateSignalWindow; {
+		<-signals
+	}
 }
 
 func rootCommand() *cobra.Command {

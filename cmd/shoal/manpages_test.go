@@ -13,8 +13,6 @@ import (
 )
 
 // TestManPages: groff shows the help and the flags of each command as they are written, without a warning.
-//
-//test:norace
 func TestManPages(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

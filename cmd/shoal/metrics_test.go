@@ -7,10 +7,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 var update = flag.Bool("update", false, "write the pages in docs that tests generate")
@@ -49,8 +51,8 @@ func metricRows(c prometheus.Collector) (rows []string) {
 // TestMetricsPage: docs/metrics.md lists every metric of a node, with what its
 // help says.
 func TestMetricsPage(t *testing.T) {
-	d, _ := startInside(t, "a", new(atomic.Uint64), "--data-dir="+t.TempDir(), "--gossip-addr=127.0.0.1:0", "--shards=1")
-	rows := metricRows(d.Metrics())
+	var rows []string
+	worldtest.Run(t, func(t *testing.T) { rows = metricRows(servertest.Start(t, 1, "--shards=1").Process(0).Metrics()) })
 	slices.Sort(rows)
 	page := "# Metrics\n\nWhat `/metrics` has besides those of the Go runtime and the process. Counters are of one process's life, unless they say that they are\n" +
 		"part of the replicated state. [Words](architecture.md#words) explains fence, lease and outbox.\n`go test ./cmd/shoal -run MetricsPage -update` writes this page.\n\n" +

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -11,13 +12,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/broker/listener"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -157,8 +157,8 @@ var mistakes = []mistake{
 	{"serve --mqtts-addr=127.0.0.1:0 --data-dir={dir}/new", 2, "TLS needs a certificate and its key"},
 
 	// Starting a node.
-	{"serve {free ports} --mqtt-addr=127.0.0.1:{mqtt} --data-dir={dir}/new", 1, "listener mqtt: 127.0.0.1:{mqtt} is in use by another process"},
-	{"serve {free ports} --http-addr=127.0.0.1:{http} --data-dir={dir}/new", 1, "(http-addr): 127.0.0.1:{http} is in use by another process"},
+	{"serve {free ports} --mqtt-addr=127.0.0.1:{used} --data-dir={dir}/new", 1, "listener mqtt: 127.0.0.1:{used} is in use by another process"},
+	{"serve {free ports} --http-addr=127.0.0.1:{used} --data-dir={dir}/new", 1, "(http-addr): 127.0.0.1:{used} is in use by another process"},
 	{"serve {free ports} --mqtt-addr=192.0.2.1:1883 --allow-anonymous --data-dir={dir}/new", 1, "192.0.2.1:1883 is not an address of this machine"},
 	{"serve {free ports} --data-dir={data}", 1, "{data}|in use by another process"},
 	{"serve {free ports} --data-dir={foreign}", 1, `{foreign}|belongs to another node: "other", not "a"`},
@@ -168,27 +168,29 @@ var mistakes = []mistake{
 
 // TestSpellingsOfCommands: what people try first works.
 func TestSpellingsOfCommands(t *testing.T) {
-	t.Parallel()
-	scene := newScene(t)
-	for line, want := range map[string]string{
-		"--version": "shoal devel", "-v": "shoal devel", "-V": "shoal devel", "-version": "shoal devel",
-		"cluster status --help":                                            "Usage:",
-		"cluster status --http-addr :{http}":                               "a",
-		"cluster status --http-addr http://0.0.0.0:{http}/ -o JSON":        "{",
-		"session list --connected Yes --limit 09 --http-addr :{http}":      "",
-		"retained list --older-than 7d --http-addr :{http}":                "",
-		"pub -t a -m on -h mqtt://127.0.0.1:{mqtt} --retain=no -k 1m":      "",
-		"pub -t a -m on -h tcp://127.0.0.1 -p 0{mqtt} --message-expiry 7d": "",
-		"pub -t a -m on -h mqtts://:{mqtts} --cafile {cert}":               "",
-	} {
-		var out buffer
-		root := rootCommand()
-		root.SetOut(&out)
-		root.SetErr(&out)
-		if code := execute(testContext(t), root, strings.Fields(scene.Replace(line))); code != 0 || !strings.Contains(out.String(), want) {
-			t.Errorf("shoal %s: exit code %d\n%s", line, code, out.String())
+	scene, version := newScene(t), "shoal "+buildinfo.Version()
+	worldtest.Run(t, func(t *testing.T) {
+		ctx := startServers(t, scene)
+		for line, want := range map[string]string{
+			"--version": version, "-v": version, "-V": version, "-version": version,
+			"cluster status --help":                                            "Usage:",
+			"cluster status --http-addr :{http}":                               "a",
+			"cluster status --http-addr http://0.0.0.0:{http}/ -o JSON":        "{",
+			"session list --connected Yes --limit 09 --http-addr :{http}":      "",
+			"retained list --older-than 7d --http-addr :{http}":                "",
+			"pub -t a -m on -h mqtt://127.0.0.1:{mqtt} --retain=no -k 1m":      "",
+			"pub -t a -m on -h tcp://127.0.0.1 -p 0{mqtt} --message-expiry 7d": "",
+			"pub -t a -m on -h mqtts://:{mqtts} --cafile {cert}":               "",
+		} {
+			var out buffer
+			root := rootCommand()
+			root.SetOut(&out)
+			root.SetErr(&out)
+			if code := execute(ctx, root, strings.Fields(scene.Replace(line))); code != 0 || !strings.Contains(out.String(), want) {
+				t.Errorf("shoal %s: exit code %d\n%s", line, code, out.String())
+			}
 		}
-	}
+	})
 }
 
 // jargon are words of programmers that a message must not have.
@@ -196,43 +198,50 @@ var jargon = regexp.MustCompile(`goroutine|panic|0x[0-9a-f]{5,}|strconv|\bEOF\b|
 
 // TestMistakes: the message of each mistake has one line, or two.
 func TestMistakes(t *testing.T) {
-	t.Parallel()
 	scene := newScene(t)
+	needsServer := regexp.MustCompile(`\{(mqtts?|https?|late)\}`).MatchString
 	for _, m := range mistakes {
-		t.Run(m.args, func(t *testing.T) {
-			t.Parallel()
-			var out buffer
-			root := rootCommand()
-			root.SetOut(io.Discard)
-			root.SetErr(&out)
-			root.SetIn(strings.NewReader(""))
-			ctx, cancel := context.WithTimeout(testContext(t), deadline)
-			defer cancel()
-			args := strings.Fields(scene.Replace(m.args))
-			for i, arg := range args {
-				args[i] = strings.Trim(arg, "'") // '' is an empty one
+		if !needsServer(m.args) {
+			m.check(testContext(t), t, scene)
+		}
+	}
+	worldtest.Run(t, func(t *testing.T) {
+		ctx := startServers(t, scene)
+		for _, m := range mistakes {
+			if needsServer(m.args) {
+				m.check(ctx, t, scene)
 			}
-			code := execute(ctx, root, args)
-			message := ""
-			for line := range strings.Lines(out.String()) { // a node also logs
-				if !strings.HasPrefix(line, "time=") {
-					message += line
-				}
-			}
-			t.Log(strings.TrimSpace(message))
-			good := code == m.code && strings.HasPrefix(message, "shoal: ") && strings.Count(message, "\n") <= 2 && !jargon.MatchString(message)
-			for _, part := range strings.Split(m.want, "|") {
-				good = good && strings.Contains(message, scene.Replace(part))
-			}
-			if !good {
-				t.Errorf("exit code %d, want %d\n%swant %s", code, m.code, message, scene.Replace(m.want))
-			}
-		})
+		}
+	})
+}
+
+func (m mistake) check(ctx context.Context, t *testing.T, scene *strings.Replacer) {
+	var out buffer
+	root := rootCommand()
+	root.SetOut(io.Discard)
+	root.SetErr(&out)
+	root.SetIn(strings.NewReader(""))
+	args := strings.Fields(scene.Replace(m.args))
+	for i, arg := range args {
+		args[i] = strings.Trim(arg, "'") // '' is an empty one
+	}
+	code := execute(ctx, root, args)
+	message := ""
+	for line := range strings.Lines(out.String()) { // a node also logs
+		if !strings.HasPrefix(line, "time=") {
+			message += line
+		}
+	}
+	good := code == m.code && strings.HasPrefix(message, "shoal: ") && strings.Count(message, "\n") <= 2 && !jargon.MatchString(message)
+	for _, part := range strings.Split(m.want, "|") {
+		good = good && strings.Contains(message, scene.Replace(part))
+	}
+	if !good {
+		t.Errorf("%s: exit code %d, want %d\n%swant %s", m.args, code, m.code, message, scene.Replace(m.want))
 	}
 }
 
-// newScene starts a node, and an HTTP API with TLS and tokens, and writes files. It returns what
-// the names in mistakes stand for.
+// newScene writes files, and takes a port and a data directory. It returns what the names in mistakes stand for.
 func newScene(t *testing.T) *strings.Replacer {
 	t.Helper()
 	dir := t.TempDir()
@@ -243,25 +252,17 @@ func newScene(t *testing.T) *strings.Replacer {
 		}
 		return path
 	}
-	pair := func(name string, lasts time.Duration) (cert, key string) {
-		sub := filepath.Join(dir, name)
-		if err := os.Mkdir(sub, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		return servertest.KeyPairUntil(t, sub, time.Now().Add(lasts))
-	}
-	cert, key := pair("tls", time.Hour)
-	otherCert, otherKey := pair("other", time.Hour)
-	expired, expiredKey := pair("expired", -time.Minute)
-	hash, err := auth.NewHash("scram-sha-256", []byte("secret")) // the quickest: a command waits for 15 s only
-	if err != nil {
-		t.Fatal(err)
-	}
-	passwords := write("passwords", "ann:"+hash+"\n")
+	cert, key := servertest.KeyPair(t, t.TempDir())
+	otherCert, otherKey := servertest.KeyPair(t, t.TempDir())
+	expired, expiredKey := servertest.KeyPairUntil(t, t.TempDir(), time.Now().Add(-time.Minute))
+	write("passwords", servertest.UsersFile("ann"))
+
 	data, foreign := filepath.Join(dir, "data"), filepath.Join(dir, "foreign")
-	d, _ := startInside(t, "a", new(atomic.Uint64), "--gossip-addr=127.0.0.1:0", "--data-dir="+data, "--mqtts-addr=127.0.0.1:0",
-		"--tls-cert="+cert, "--tls-key="+key, "--password-file="+passwords, "--allow-anonymous")
-	awaitReady(t, d)
+	locked, err := storage.Open(data, storage.Options{NodeID: "a"})
+	must(err)
+	used, err := net.Listen("tcp", "127.0.0.1:0")
+	must(err)
+	t.Cleanup(func() { used.Close(); locked.Close() })
 	owned, err := storage.Open(foreign, storage.Options{NodeID: "other"})
 	if err != nil {
 		t.Fatal(err)
@@ -269,44 +270,35 @@ func newScene(t *testing.T) *strings.Replacer {
 	if err := errors.Join(owned.SetBirth("cluster", 1), owned.Close()); err != nil {
 		t.Fatal(err)
 	}
-	free, err := listener.UnusedPort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := func(a net.Addr) string {
-		_, port, _ := net.SplitHostPort(a.String())
-		return port
-	}
 	view := write("view", "view:watcher:0123456789abcdef\n")
 	return strings.NewReplacer(
 		"{dir}", dir, "{data}", data, "{foreign}", foreign,
 		"{free ports}", "--node-id=a --mqtt-addr=127.0.0.1:0 --http-addr=127.0.0.1:0 --gossip-addr=127.0.0.1:0 --rpc-addr=127.0.0.1:0",
-		"{free}", port(&net.TCPAddr{Port: free}), "{mqtt}", portOf(d.mqtt()), "{mqtts}", portOf(d.listener("mqtts")),
-		"{http}", portOf(d.HTTPAddr()), "{https}", port(secureAPI(t, cert, key, view)),
-		"{cert}", cert, "{othercert}", otherCert, "{otherkey}", otherKey, "{expired}", expired, "{late}", port(secureAPI(t, expired, expiredKey, view)),
+		"{free}", portOf(unusedAddr(t)), "{used}", portOf(used.Addr().String()),
+		"{mqtt}", fmt.Sprint(servertest.MQTTPort), "{http}", fmt.Sprint(servertest.HTTPPort), "{mqtts}", "2002", "{https}", "8443", "{late}", "8444",
+		"{cert}", cert, "{key}", key, "{othercert}", otherCert, "{otherkey}", otherKey, "{expired}", expired, "{expiredkey}", expiredKey,
 		"{view}", view, "{wrong}", write("wrong", "view:watcher:a token of others\n"), "{short}", write("short", "short\n"),
 		"{broken}", write("broken.yaml", "node-id: a\nshards: 2\n  mqtt-addr: x\n"),
 		"{unknown}", write("unknown.yaml", "node-id: a\nmqtt-adr: x\n"),
 	)
 }
 
-// secureAPI starts an HTTP API without a node, and returns its address.
-func secureAPI(t *testing.T, cert, key, tokens string) net.Addr {
-	t.Helper()
-	known, err := admin.ReadTokens(tokens)
-	if err != nil {
-		t.Fatal(err)
+// startServers starts a node, and two HTTP APIs with TLS and tokens. In the returned context they are at 127.0.0.1.
+func startServers(t *testing.T, scene *strings.Replacer) context.Context {
+	flags := scene.Replace("--shards=1 --mqtts-addr=127.0.0.1:{mqtts} --tls-cert={cert} --tls-key={key} --password-file={dir}/passwords")
+	c := servertest.NewCluster(t, servertest.Options{Founders: 1, Flags: strings.Fields(flags)})
+	c.Machine(0).Name = "a"
+	p := c.Start().Process(0)
+	known, err := admin.ReadTokens(scene.Replace("{view}"))
+	must(err)
+	for port, files := range map[string][2]string{"{https}": {"{cert}", "{key}"}, "{late}": {"{expired}", "{expiredkey}"}} {
+		pair, err := tls.LoadX509KeyPair(scene.Replace(files[0]), scene.Replace(files[1]))
+		must(err)
+		l, err := p.Stack.Listen(scene.Replace("127.0.0.1:" + port))
+		must(err)
+		s := admin.New(admin.Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []admin.Token { return known }})
+		go s.Serve(tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{pair}}))
+		t.Cleanup(func() { s.Close(context.Background()) })
 	}
-	pair, err := tls.LoadX509KeyPair(cert, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := admin.New(admin.Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []admin.Token { return known }})
-	go s.Serve(l)
-	t.Cleanup(func() { s.Close(context.Background()) })
-	return l.Addr()
+	return p.Context()
 }

@@ -1,26 +1,32 @@
+//test:package norace
+
 package main
 
 import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/listener"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 )
 
 // These tests run the real program: the test binary is one when its first
-// argument is a command.
+// argument is a command. A real node may lose its lease at any time, so these tests only wait for
+// states. What clients need of a node is tested in virtual time, in internal/server.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "dev") {
 		os.Exit(run(os.Args[1:]))
@@ -28,14 +34,11 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == aboutToExit {
 		os.Exit(beAboutToExit())
 	}
-	if len(os.Args) > 3 && os.Args[1] == idleClients {
-		os.Exit(beIdleClients(os.Args[2], os.Args[3]))
-	}
 	if len(os.Args) > 2 && os.Args[1] == crashing {
 		beCrashing(os.Args[2])
 	}
 	envtest.Clear()
-	os.Exit(m.Run())
+	worldtest.Main(m)
 }
 
 // deadline is for what takes a moment on an idle machine.
@@ -70,22 +73,23 @@ type process struct {
 // readyLine is as text or as JSON.
 var readyLine = regexp.MustCompile(`msg"?[=:]"?ready\W.*mqtt"?[=:]"?127.0.0.1:(\d+)\W+http"?[=:]"?([\d.:]+)`)
 
-// startNode runs serve on free ports and waits until it is ready.
-func startNode(t *testing.T, dir string, flags ...string) *process {
+// launch runs serve on free ports.
+func launch(t *testing.T, dir string, flags ...string) *process {
 	t.Helper()
-	return startListening(t, dir, append([]string{"--mqtt-addr=127.0.0.1:0"}, flags...)...)
-}
-
-// startListening is startNode for a node whose flags say where it listens for clients.
-func startListening(t *testing.T, dir string, flags ...string) *process {
-	t.Helper()
-	p := &process{Cmd: exec.Command(program(t), append([]string{"serve", "--node-id=a", "--data-dir=" + dir, "--shards=2", "--failure-detection=slow",
+	p := &process{Cmd: exec.Command(program(t), append([]string{"serve", "--node-id=a", "--data-dir=" + dir, "--shards=1", "--mqtt-addr=127.0.0.1:0",
 		"--http-addr=127.0.0.1:0", "--gossip-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0"}, flags...)...)}
 	p.Stdout, p.Stderr = &p.said, &p.said
 	if err := p.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { p.Process.Kill(); p.Wait() })
+	return p
+}
+
+// startNode is launch, and waits until the node is ready.
+func startNode(t *testing.T, dir string, flags ...string) *process {
+	t.Helper()
+	p := launch(t, dir, flags...)
 	eventually(t, "ready", &p.said, func() bool {
 		m := readyLine.FindStringSubmatch(p.said.String())
 		if m != nil {
@@ -110,15 +114,15 @@ func (p *process) get(t *testing.T, path string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-// TestServeFromStartToStop: a node starts, serves, and stops cleanly at SIGTERM. Two signals in quick
-// succession count as one, so the node still drains.
+// TestServeFromStartToStop: a node starts, serves, and stops cleanly at SIGTERM.
 func TestServeFromStartToStop(t *testing.T) {
 	t.Parallel()
 	p := startNode(t, t.TempDir())
 	for path, want := range map[string]string{
 		"/livez": "ok\n", "/startupz": "ok\n", "/readyz": "ok\n", "/metrics": "shoal_", "/api/v1/status": `"ready": true`,
+		"/api/v1/profile/cpu?for=1s": "\x1f\x8b", // gzip
 	} {
-		eventually(t, path+" says "+want, &p.said, func() bool { // on a busy machine it may be unready for a moment
+		eventually(t, path+" says "+want, &p.said, func() bool {
 			code, body := p.get(t, path)
 			return code == 200 && strings.Contains(body, want)
 		})
@@ -127,17 +131,25 @@ func TestServeFromStartToStop(t *testing.T) {
 		out, err := shoal(testContext(t), nil, "cluster", "status", "--http-addr", p.http)
 		return err == nil && strings.Contains(out, "\na     yes ")
 	})
-	// Two in a row are one, as timeout(1) sends it. A test that was held up between
-	// them would send them too far apart.
-	first := time.Now()
-	for i := 0; i < 2 && time.Since(first) < duplicateSignalWindow/2; i++ {
-		if err := p.Process.Signal(syscall.SIGTERM); err != nil {
-			t.Fatal(err)
-		}
-	}
+	must(p.Process.Signal(syscall.SIGTERM))
 	if err := p.Wait(); err != nil {
 		t.Errorf("after SIGTERM: %v\n%s", err, &p.said)
 	}
+}
+
+// TestSecondSignal: two signals in quick succession count as one, so the node still drains. A later one ends it.
+func TestSecondSignal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		signals, began := make(chan os.Signal, 3), time.Now()
+		for _, after := range []time.Duration{1000, 1100, 3000} {
+			time.AfterFunc(after*time.Millisecond, func() { signals <- syscall.SIGTERM })
+		}
+		var first time.Duration
+		awaitSecondSignal(signals, func() { first = time.Since(began) })
+		if second := time.Since(began); first != time.Second || second != 3*time.Second {
+			t.Errorf("it drains after %v, and ends after %v", first, second)
+		}
+	})
 }
 
 // The second of two signals in a row may come when the process has done all and
@@ -180,78 +192,6 @@ func beAboutToExit() int {
 		return cli.ExitFailed
 	}
 	return 0
-}
-
-// What a durable subscriber has not acknowledged is there the next time: also
-// after kill -9, for every version of the protocol. At QoS 2 nothing comes
-// twice; at QoS 1 what was acknowledged just before the kill may.
-func TestDurableSessionsThroughKillMinus9(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	p := startNode(t, dir)
-	ctx := testContext(t)
-	sub := func(version, qos string, more ...string) []string {
-		return append([]string{"sub", "-p", p.mqtt, "-V", version, "-i", "reader-" + version + "-" + qos, "-c", "-q", qos, "-t", "a/+", "-v"}, more...)
-	}
-	each := func(f func(version, qos string)) {
-		var all sync.WaitGroup
-		for _, version := range []string{"5", "311", "31"} {
-			for _, qos := range []string{"1", "2"} {
-				all.Go(func() { f(version, qos) })
-			}
-		}
-		all.Wait()
-	}
-	each(func(version, qos string) {
-		if _, err := shoal(ctx, nil, sub(version, qos, "-E")...); err != nil {
-			t.Errorf("V%s QoS %s subscribes: %v\n%s", version, qos, err, &p.said)
-		}
-	})
-	for _, m := range []string{"one\n", "\ntwo\nthree\n"} { // one of them empty
-		if _, err := shoal(ctx, strings.NewReader(m), "pub", "-p", p.mqtt, "-q", "2", "-t", "a/b", "-l"); err != nil {
-			t.Fatalf("publish: %v\n%s", err, &p.said)
-		}
-	}
-	for round, want := range []string{"a/b one\na/b \n", "a/b two\na/b three\n"} {
-		each(func(version, qos string) {
-			got, err := shoal(ctx, nil, sub(version, qos, "-C", "2")...)
-			again := qos == "1" && strings.Count(got, "\n") == 2 && strings.Contains("a/b one\na/b \na/b two\na/b three\n", got)
-			if err != nil || got != want && !again {
-				t.Errorf("round %d, V%s QoS %s: got %q, %v, want %q", round, version, qos, got, err, want)
-			}
-		})
-		if err := p.Process.Kill(); err != nil {
-			t.Fatal(err)
-		}
-		p.Wait()
-		p = startNode(t, dir)
-	}
-}
-
-func TestWhatCannotBePrintedIsNotAcknowledged(t *testing.T) {
-	t.Parallel()
-	p := startNode(t, t.TempDir())
-	ctx := testContext(t)
-	for _, version := range []string{"5", "311"} {
-		args := []string{"sub", "-p", p.mqtt, "-V", version, "-i", "reader" + version, "-c", "-q", "1", "-t", "t/" + version}
-		if _, err := shoal(ctx, nil, append(args, "-E")...); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := shoal(ctx, nil, "pub", "-p", p.mqtt, "-q", "1", "-t", "t/"+version, "-m", "kept"); err != nil {
-			t.Fatal(err)
-		}
-		root := rootCommand()
-		root.SetArgs(append(args, "-C", "1"))
-		r, w := io.Pipe()
-		r.Close()
-		root.SetOut(w)
-		if err := root.ExecuteContext(ctx); err == nil {
-			t.Errorf("V%s: no error", version)
-		}
-		if got, err := shoal(ctx, nil, append(args, "-C", "1")...); got != "kept\n" {
-			t.Errorf("V%s: got %q, %v", version, got, err)
-		}
-	}
 }
 
 func TestServeRefusesBadInputAndChangesNothing(t *testing.T) {
@@ -307,4 +247,19 @@ func skipIfShort(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
+}
+
+// unusedAddr is an address on which nobody listens.
+func unusedAddr(t *testing.T) string {
+	t.Helper()
+	port, err := listener.UnusedPort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprintf("127.0.0.1:%d", port)
+}
+
+func portOf(addr string) string {
+	_, port, _ := net.SplitHostPort(addr)
+	return port
 }

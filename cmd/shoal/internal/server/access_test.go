@@ -537,20 +537,3 @@ func TestMatrixAnonymous(t *testing.T) {
 		}
 	}
 }
-
-// TestMatrixTokenEnds: the end of the token is the end of the connection.
-func TestMatrixTokenEnds(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "secret"), []byte(matrixSecret), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	m := startMatrix(t, dir, "authentication:\n- jwt: {algorithms: [HS256], secret-file: "+dir+"/secret}\n")
-	for left := -2 * time.Second; left < mqtttest.Timeout; left += 4 * time.Second { // within the leeway; a slow machine needs longer to connect
-		if c, code := m.connect(token(matrixSecret, "ann", left)(t)); !code.Failed() {
-			c.ExpectDisconnect(packet.CodeNotAuthorized)
-			return
-		}
-	}
-	t.Fatal("no token lets in")
-}

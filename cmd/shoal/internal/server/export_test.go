@@ -1,0 +1,10 @@
+package server
+
+import "github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+
+var (
+	SignToken  = matrixToken
+	LoadConfig = loadConfig
+)
+
+func (s *Server) CommonSettings() agreement.Report { return s.commonSettings() }

@@ -1,0 +1,89 @@
+package server_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+)
+
+// idleClients is the argument of a process with many clients that do nothing. They
+// are in a process of their own so that the node's shows what they cost it.
+const idleClients = "idle-clients"
+
+// beIdleClients connects a number of clients to a URL, and keeps them until its standard input ends.
+func beIdleClients(url, count string) int {
+	scheme, addr, _ := strings.Cut(url, "://")
+	n, err := strconv.Atoi(count)
+	must(err)
+	go func() {
+		hub, way := mqtt.NewHub(), map[string]mqtt.Dialer{"mqtt": overTCP, "mqtts": overTLS, "ws": overWS, "wss": overWSS}[scheme]
+		for i := 0; i < n; {
+			connect := packet.Connect{Version: packet.V5, ClientID: fmt.Sprint(scheme, "-", i), CleanStart: true}
+			if _, err := mqtt.Open(context.Background(), hub, mqtt.Options{Dialer: way, Servers: []string{addr}, Connect: connect}); err == nil {
+				i++
+			} else {
+				time.Sleep(time.Second) // like any client, it comes again
+			}
+		}
+	}()
+	_, _ = io.Copy(io.Discard, os.Stdin)
+	return 0
+}
+
+// TestIdleConnections measures what a node has in memory for a connection that does nothing, for the table
+// in docs/performance.md, and compares it with what the node says. Only real sockets show that.
+//
+//test:long
+func TestIdleConnections(t *testing.T) {
+	skipIfShort(t)
+	for scheme, most := range map[string]int{"mqtt": 2000, "mqtts": 12500, "ws": 13500, "wss": 21000} {
+		t.Run(scheme, func(t *testing.T) {
+			if !heaptest.RanInChild(t) {
+				measureIdle(t, scheme, most)
+			}
+		})
+	}
+}
+
+func measureIdle(t *testing.T, scheme string, most int) {
+	const count = 800
+	cert, key := servertest.KeyPair(t, t.TempDir())
+	s, err := server.Open(server.LoadConfig(t, "--data-dir="+t.TempDir(), "--shards=2", "--gossip-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0", "--http-addr=off",
+		"--mqtt-addr=off", "--"+scheme+"-addr=127.0.0.1:0", "--tls-cert="+cert, "--tls-key="+key), server.ProcessEnv(io.Discard))
+	must(err)
+	defer s.Close()
+	servertest.Eventually(t, "ready", s.Ready)
+	held := sum(heldBy(t, s))
+	heap, stacks := heaptest.LiveAndStacks()
+	clients := exec.Command(os.Args[0], idleClients, scheme+"://"+s.MQTTAddr(), fmt.Sprint(count))
+	clients.Stderr = os.Stderr
+	stdin, err := clients.StdinPipe()
+	must(err)
+	must(clients.Start())
+	defer clients.Wait()
+	defer stdin.Close()
+	servertest.Eventually(t, "all connections are idle", func() error {
+		if n, _ := s.Broker().Population(); n != count {
+			return fmt.Errorf("%d are connected", n)
+		}
+		nowHeap, nowStacks := heaptest.LiveAndStacks()
+		grown, says := (nowHeap-heap)/count, (sum(heldBy(t, s))-held)/count
+		if grown > most || max(grown-says, says-grown) > grown/5 {
+			return fmt.Errorf("%d bytes of heap for each, at most %d are right, and the node says %d", grown, most, says)
+		}
+		t.Logf("%d bytes of heap for each, the node says %d; %d of stack", grown, says, (nowStacks-stacks)/count)
+		return nil
+	})
+}
