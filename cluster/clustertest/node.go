@@ -2,13 +2,14 @@
 //
 // The node has the directory and any groups that the test opens, and leads them alone. It has
 // no gossip, no clients and no lease unless the test gives it one. Other nodes are entries of
-// the directory. A test can answer the calls that the node makes to them.
+// the directory. A test can answer the calls that the node makes to them, over a network in memory.
+//
+// The node has the timeouts of production, so tests should run in worldtest.Run.
 package clustertest
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -22,12 +23,14 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/gossip"
+	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 	"github.com/shoalmq/shoal/storage"
@@ -39,10 +42,8 @@ const (
 	ClusterID = "c"
 	// Disk is the disk of each of its nodes.
 	Disk = "d"
-	// election is short because nobody else can be elected.
-	election = 20 * time.Millisecond
 	// patience is how long a test waits for what must come.
-	patience = 5 * time.Minute
+	patience = time.Minute
 )
 
 // Node is a node with the parts that package cluster would give it.
@@ -57,6 +58,7 @@ type Node struct {
 	dir  *storage.Dir
 	logs *storage.Log
 	mux  *raftnet.Mux
+	net  *worldtest.Stack
 
 	mu    sync.Mutex
 	addrs map[string]string // addresses of the nodes for which the test answers
@@ -71,7 +73,8 @@ func New(t testing.TB, name string) *Node {
 		CacheBytes: 1 << 20, NoMember: func(*shoalpb.Message) {},
 		Visible: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "visible"}),
 	})
-	pool := raftnet.NewPool(raftnet.PoolConfig{Resolve: n.resolve, Context: patiently})
+	n.net = worldtest.NewNetwork(1).Stack(1)
+	pool := raftnet.NewPool(raftnet.PoolConfig{Resolve: n.resolve, Dial: n.dial})
 	cluster := func() string { return ClusterID }
 	n.Peers = peers.New(name, pool, &n.Replicas, n.View, func() []gossip.Member { return nil }, cluster)
 	var err error
@@ -107,7 +110,7 @@ func (n *Node) Open(c raftgroup.Config) *raftgroup.Replica {
 	c.State, err = n.dir.OpenState(c.ID)
 	n.must(err)
 	c.Self, c.Founders = raft.ServerID(n.server()), raftgroup.Voters([]string{n.server()})
-	c.Logs, c.Mux, c.Election, c.Format = n.logs.Group(c.ID), n.mux, election, n.View.Format
+	c.Logs, c.Mux, c.Election, c.Format = n.logs.Group(c.ID), n.mux, lease.Normal.Election, n.View.Format
 	c.DirtyLimit, c.Unsaved = cmp.Or(c.DirtyLimit, raftgroup.CheckpointBytes), task.NewSignal()
 	c.Took, c.Log = func(time.Duration) {}, n.Log
 	c.Fatal = func(err error) { n.t.Error(err) }
@@ -188,10 +191,11 @@ func (n *Node) Down(node string, boot uint64) {
 // HoldLease gives this node a lease until the test ends.
 func (n *Node) HoldLease() {
 	n.View.Lease.Begin(1)
+	time.Sleep(time.Nanosecond) // a grant counts only if it was asked for after Begin
 	n.View.Lease.Grant(1, task.BootTime())
 	renewing := task.NewSet(n.t.Context())
 	renewing.Run(func(ctx context.Context) {
-		task.Every(ctx, 100*time.Millisecond, func() { n.View.Lease.Grant(1, task.BootTime()) })
+		task.Every(ctx, lease.Normal.Renew, func() { n.View.Lease.Grant(1, task.BootTime()) })
 	})
 	n.t.Cleanup(renewing.Wait)
 }
@@ -199,7 +203,7 @@ func (n *Node) HoldLease() {
 // Answer makes s answer the calls to another node.
 func (n *Node) Answer(node string, s peerpb.PeerServer) {
 	n.t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := n.net.Listen(":0")
 	n.must(err)
 	server := grpc.NewServer(raftnet.ServerOptions(node, nil, nil)...)
 	peerpb.RegisterPeerServer(server, s)
@@ -210,16 +214,8 @@ func (n *Node) Answer(node string, s peerpb.PeerServer) {
 	n.addrs[node] = l.Addr().String()
 }
 
-// patiently gives a call more time than the node would: it may be answered late on a busy machine,
-// and most tests are not about that.
-func patiently(ctx context.Context) context.Context {
-	longer, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
-	context.AfterFunc(ctx, func() {
-		if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			cancel()
-		}
-	})
-	return longer
+func (n *Node) dial(ctx context.Context, _ string, _ raftnet.Class, hostport string) (net.Conn, error) {
+	return n.net.Dial(ctx, hostport)
 }
 
 func (n *Node) resolve(node string) ([]string, error) {

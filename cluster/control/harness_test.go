@@ -17,9 +17,12 @@ import (
 	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
+
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
 // shards answers for the leaders of all shards, whatever node they are on. It has the raft
 // configurations that a Controller changes.

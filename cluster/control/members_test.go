@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
@@ -206,38 +207,39 @@ func (c *claimed) Hello(context.Context, *shoalpb.HelloRequest) (*shoalpb.HelloR
 // TestOnlyProvenNodesGetACopy: anybody in gossip can claim to be a node of this cluster. A new one gets a copy of the
 // directory only when it says the same itself. One that does not is not asked all the time.
 func TestOnlyProvenNodesGetACopy(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, false, "a", "b")
-	member := func(node, disk, cluster string) gossip.Member {
-		return gossip.Member{Meta: gossip.Meta{Node: node, Disk: disk, ClusterID: cluster}}
-	}
-	x.heard = []gossip.Member{
-		member("a", "d", "c"), member("good", "1", "c"), member("other-disk", "1", "c"), member("other-cluster", "1", "c"),
-		member("silent", "1", "c"), member("foreign", "1", "x"), member("unborn", "", "c"),
-	}
-	for node, is := range map[string]*shoalpb.HelloReply{
-		"good": {Node: "good", Disk: "1", ClusterId: "c"}, "other-disk": {Node: "other-disk", Disk: "2", ClusterId: "c"},
-		"other-cluster": {Node: "other-cluster", Disk: "1", ClusterId: "x"},
-	} {
-		x.Answer(node, &claimed{is: is})
-	}
-	r := newReconciler(x.control, x.g)
-	s, err := x.g.Membership.Look(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		c := r.readMemberState()
-		if len(c.discovered) != 5 {
-			t.Errorf("gossip shows %v", c.discovered)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, false, "a", "b")
+		member := func(node, disk, cluster string) gossip.Member {
+			return gossip.Member{Meta: gossip.Meta{Node: node, Disk: disk, ClusterID: cluster}}
 		}
-		if r.dropUnverified(t.Context(), &c, s); !slices.Equal(c.discovered, []string{"a/d", "good/1"}) {
-			t.Errorf("proven are %v", c.discovered)
+		x.heard = []gossip.Member{
+			member("a", "d", "c"), member("good", "1", "c"), member("other-disk", "1", "c"), member("other-cluster", "1", "c"),
+			member("silent", "1", "c"), member("foreign", "1", "x"), member("unborn", "", "c"),
 		}
-	}
-	if len(r.unverified) != 3 {
-		t.Errorf("%v are not asked again for a while", r.unverified)
-	}
+		for node, is := range map[string]*shoalpb.HelloReply{
+			"good": {Node: "good", Disk: "1", ClusterId: "c"}, "other-disk": {Node: "other-disk", Disk: "2", ClusterId: "c"},
+			"other-cluster": {Node: "other-cluster", Disk: "1", ClusterId: "x"},
+		} {
+			x.Answer(node, &claimed{is: is})
+		}
+		r := newReconciler(x.control, x.g)
+		s, err := x.g.Membership.Look(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			c := r.readMemberState()
+			if len(c.discovered) != 5 {
+				t.Errorf("gossip shows %v", c.discovered)
+			}
+			if r.dropUnverified(t.Context(), &c, s); !slices.Equal(c.discovered, []string{"a/d", "good/1"}) {
+				t.Errorf("proven are %v", c.discovered)
+			}
+		}
+		if len(r.unverified) != 3 {
+			t.Errorf("%v are not asked again for a while", r.unverified)
+		}
+	})
 }
 
 // TestVotesAreSpread: no host and no zone has a majority of the directory's votes, if that is possible. A node that

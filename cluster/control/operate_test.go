@@ -10,6 +10,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
@@ -80,28 +81,29 @@ func TestOperate(t *testing.T) {
 		{name: "remove the last node that stays", nodes: "a b", before: func(x *rig) { x.set("a", true, true) }, command: "remove b", force: true, err: "remove b: it is the last node"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			if tc.nodes == "" {
-				tc.nodes = "a b c d"
-			}
-			x := newRig(t, false, strings.Fields(tc.nodes)...)
-			if tc.nodes == "a b c d" {
-				x.place("b c d")
-			}
-			if tc.before != nil {
-				tc.before(x)
-			}
-			command, node, _ := strings.Cut(tc.command, " ")
-			text, err := x.control.Operate(t.Context(), command, node, tc.force)
-			if (err == nil) != (tc.err == "") || err != nil && err.Error() != tc.err {
-				t.Errorf("error %v, want %s", err, tc.err)
-			}
-			if !strings.HasPrefix(text, tc.text) || (text == "") != (tc.text == "") {
-				t.Errorf("said %q, want %q", text, tc.text)
-			}
-			if wish := x.wish(node); wish != tc.wish {
-				t.Errorf("%s is %q now, want %q", node, wish, tc.wish)
-			}
+			worldtest.Run(t, func(t *testing.T) {
+				if tc.nodes == "" {
+					tc.nodes = "a b c d"
+				}
+				x := newRig(t, false, strings.Fields(tc.nodes)...)
+				if tc.nodes == "a b c d" {
+					x.place("b c d")
+				}
+				if tc.before != nil {
+					tc.before(x)
+				}
+				command, node, _ := strings.Cut(tc.command, " ")
+				text, err := x.control.Operate(t.Context(), command, node, tc.force)
+				if (err == nil) != (tc.err == "") || err != nil && err.Error() != tc.err {
+					t.Errorf("error %v, want %s", err, tc.err)
+				}
+				if !strings.HasPrefix(text, tc.text) || (text == "") != (tc.text == "") {
+					t.Errorf("said %q, want %q", text, tc.text)
+				}
+				if wish := x.wish(node); wish != tc.wish {
+					t.Errorf("%s is %q now, want %q", node, wish, tc.wish)
+				}
+			})
 		})
 	}
 }
@@ -109,44 +111,46 @@ func TestOperate(t *testing.T) {
 // TestRemovalsTogether: of two operators who remove a node at the same time, one is refused if the cluster can spare
 // only one.
 func TestRemovalsTogether(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, false, "a", "b", "c", "d")
-	x.set("b", true, false)
-	x.set("c", true, false)
-	var refused [2]error
-	task.Parallel(2, func(i int) error {
-		_, refused[i] = x.control.Operate(t.Context(), "remove", []string{"b", "c"}[i], false)
-		return nil
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, false, "a", "b", "c", "d")
+		x.set("b", true, false)
+		x.set("c", true, false)
+		var refused [2]error
+		task.Parallel(2, func(i int) error {
+			_, refused[i] = x.control.Operate(t.Context(), "remove", []string{"b", "c"}[i], false)
+			return nil
+		})
+		if (refused[0] == nil) == (refused[1] == nil) || x.wish("b") == x.wish("c") {
+			t.Errorf("b: %v, and it is %s; c: %v, and it is %s", refused[0], x.wish("b"), refused[1], x.wish("c"))
+		}
 	})
-	if (refused[0] == nil) == (refused[1] == nil) || x.wish("b") == x.wish("c") {
-		t.Errorf("b: %v, and it is %s; c: %v, and it is %s", refused[0], x.wish("b"), refused[1], x.wish("c"))
-	}
 }
 
 // TestManyShards: shards cannot be removed, so a zero too many is refused. It is added by force. Asking again
 // for the number that the cluster has succeeds.
 func TestManyShards(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, false, "a", "b", "c")
-	for _, tc := range []struct {
-		shards uint32
-		force  bool
-		want   string // the beginning
-	}{
-		{24, false, "the cluster has 24 shards"},
-		{240, false, "add shards: 240 shards are too many for 3 nodes: "},
-		{12, true, "add shards: the cluster has 24 shards, and none can be taken away"},
-		{25, true, "the cluster has 25 shards"},
-		{25, true, "the cluster has 25 shards"}, // the command is repeated
-	} {
-		text, err := x.control.AddShards(t.Context(), tc.shards, tc.force)
-		if err != nil {
-			text = err.Error()
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, false, "a", "b", "c")
+		for _, tc := range []struct {
+			shards uint32
+			force  bool
+			want   string // the beginning
+		}{
+			{24, false, "the cluster has 24 shards"},
+			{240, false, "add shards: 240 shards are too many for 3 nodes: "},
+			{12, true, "add shards: the cluster has 24 shards, and none can be taken away"},
+			{25, true, "the cluster has 25 shards"},
+			{25, true, "the cluster has 25 shards"}, // the command is repeated
+		} {
+			text, err := x.control.AddShards(t.Context(), tc.shards, tc.force)
+			if err != nil {
+				text = err.Error()
+			}
+			if !strings.HasPrefix(text, tc.want) {
+				t.Errorf("%d shards: %q, want %q", tc.shards, text, tc.want)
+			}
 		}
-		if !strings.HasPrefix(text, tc.want) {
-			t.Errorf("%d shards: %q, want %q", tc.shards, text, tc.want)
-		}
-	}
+	})
 }
 
 // TestOthersHaveAll: a node may give up a damaged disk, or be removed, only when other disks have
@@ -154,29 +158,23 @@ func TestManyShards(t *testing.T) {
 func TestOthersHaveAll(t *testing.T) {
 	for command, want := range map[string]string{"": "every group has a quorum without it", "remove": "b is leaving"} {
 		t.Run(command, func(t *testing.T) {
-			t.Parallel()
-			x := newRig(t, false, "a", "b", "c", "d")
-			x.place("b c d")
-			x.set("b", true, false)
-			x.Down("a", 1)
-			x.mu.Lock()
-			x.asked = func(*shoalpb.ReconfigureRequest) { x.ill["c/d"] = x.looks < 2 }
-			x.mu.Unlock()
-			clustertest.Eventually(t, "the leader agrees", func() bool {
+			worldtest.Run(t, func(t *testing.T) {
+				x := newRig(t, false, "a", "b", "c", "d")
+				x.place("b c d")
+				x.set("b", true, false)
+				x.Down("a", 1)
 				x.mu.Lock()
-				x.looks = 0
+				x.asked = func(*shoalpb.ReconfigureRequest) { x.ill["c/d"] = x.looks < 2 }
 				x.mu.Unlock()
-				text, err := x.control.Operate(t.Context(), command, "b", false)
-				if err != nil { // on a busy machine the looks may take longer than one call
-					t.Log(err)
+				if text, err := x.control.Operate(t.Context(), command, "b", false); !strings.HasPrefix(text, want) {
+					t.Errorf("the leader answers %q, %v", text, err)
 				}
-				return strings.HasPrefix(text, want)
+				x.mu.Lock()
+				defer x.mu.Unlock()
+				if x.ill["c/d"] {
+					t.Error("the answer came while only one of three disks had everything")
+				}
 			})
-			x.mu.Lock()
-			defer x.mu.Unlock()
-			if x.ill["c/d"] {
-				t.Error("the answer came while only one of three disks had everything")
-			}
 		})
 	}
 }
@@ -184,56 +182,58 @@ func TestOthersHaveAll(t *testing.T) {
 // TestForgotten: a node that leaves is forgotten when it has no replica and has let its clients
 // go, not before. Its disk never comes back.
 func TestForgotten(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, false, "a", "b", "c", "d")
-	fast := clustertest.Info("b", clustertest.Disk, 1)
-	fast.LeaseMs, fast.DeadAfterMs = lease.Fast.Recorded()
-	x.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: fast}})
-	leases := newLeaseServer(x.control, x.g, 1)
-	x.control.leases.Store(leases)
-	x.place("b c d")
-	x.set("b", true, true)
-	asks := func(clients bool) {
-		leases.handleRequest(&shoalpb.LeaseRequest{Node: "b", Boot: 1, Renew: true, Clients: clients}, newLeaseStream())
-	}
-	asks(true)
-	if waits := x.finish(); waits != "" || x.wish("b") != "leaving" {
-		t.Errorf("b has clients, and is %q; waits for %q", x.wish("b"), waits)
-	}
-	x.expect("place, add a/d, vote a/d, remove b/d, place", "a/d c/d d/d")
-	asks(false)
-	clustertest.Eventually(t, "b, which has neither clients nor replicas, is forgotten", func() bool {
-		if _, waits := x.next(); waits != "" {
-			t.Errorf("waits for %q", waits)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, false, "a", "b", "c", "d")
+		fast := clustertest.Info("b", clustertest.Disk, 1)
+		fast.LeaseMs, fast.DeadAfterMs = lease.Fast.Recorded()
+		x.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: fast}})
+		leases := newLeaseServer(x.control, x.g, 1)
+		x.control.leases.Store(leases)
+		x.place("b c d")
+		x.set("b", true, true)
+		asks := func(clients bool) {
+			leases.handleRequest(&shoalpb.LeaseRequest{Node: "b", Boot: 1, Renew: true, Clients: clients}, newLeaseStream())
 		}
-		return x.wish("b") == "unknown"
+		asks(true)
+		if waits := x.finish(); waits != "" || x.wish("b") != "leaving" {
+			t.Errorf("b has clients, and is %q; waits for %q", x.wish("b"), waits)
+		}
+		x.expect("place, add a/d, vote a/d, remove b/d, place", "a/d c/d d/d")
+		asks(false)
+		clustertest.Eventually(t, "b, which has neither clients nor replicas, is forgotten", func() bool {
+			if _, waits := x.next(); waits != "" {
+				t.Errorf("waits for %q", waits)
+			}
+			return x.wish("b") == "unknown"
+		})
+		info, _ := clustertest.Info("b", "d", 9).MarshalVT()
+		if r := x.control.AcceptAnnounce(t.Context(), &shoalpb.AnnounceRequest{Info: info, ClusterId: clustertest.ClusterID}); !r.Removed || r.Wait {
+			t.Errorf("b comes back with its old disk: %v", r)
+		}
 	})
-	info, _ := clustertest.Info("b", "d", 9).MarshalVT()
-	if r := x.control.AcceptAnnounce(t.Context(), &shoalpb.AnnounceRequest{Info: info, ClusterId: clustertest.ClusterID}); !r.Removed || r.Wait {
-		t.Errorf("b comes back with its old disk: %v", r)
-	}
 }
 
 // TestOnlyTheLeaderChangesGroups: a node that has no replica of a group, or does not lead it,
 // says so, and the request goes elsewhere.
 func TestOnlyTheLeaderChangesGroups(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, false, "a", "b", "c")
-	look := shoalpb.ReconfigureRequest_CHANGE_LOOK
-	if r := x.control.Groups.Reconfigure(t.Context(), &shoalpb.ReconfigureRequest{Group: 1, Change: look}); !r.NotLeader {
-		t.Errorf("a has no replica of the shard, and answers %v", r)
-	}
-	reply, err := x.control.Groups.AskReconfigure(t.Context(), 0, look, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s := raftgroup.GroupStatusOf(reply); len(s.Members) != 1 || s.Members[0].Server != "a/d" || !s.Members[0].Voter {
-		t.Errorf("the directory has %+v", s)
-	}
-	_, err = x.control.Groups.AskReconfigure(t.Context(), 0, shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, "b/d")
-	if err == nil || err.Error() != "b/d is not a member of the group" {
-		t.Errorf("a vote for a server that has no copy: %v", err)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, false, "a", "b", "c")
+		look := shoalpb.ReconfigureRequest_CHANGE_LOOK
+		if r := x.control.Groups.Reconfigure(t.Context(), &shoalpb.ReconfigureRequest{Group: 1, Change: look}); !r.NotLeader {
+			t.Errorf("a has no replica of the shard, and answers %v", r)
+		}
+		reply, err := x.control.Groups.AskReconfigure(t.Context(), 0, look, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s := raftgroup.GroupStatusOf(reply); len(s.Members) != 1 || s.Members[0].Server != "a/d" || !s.Members[0].Voter {
+			t.Errorf("the directory has %+v", s)
+		}
+		_, err = x.control.Groups.AskReconfigure(t.Context(), 0, shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, "b/d")
+		if err == nil || err.Error() != "b/d is not a member of the group" {
+			t.Errorf("a vote for a server that has no copy: %v", err)
+		}
+	})
 }
 
 // leading is a node that leads the directory.
@@ -255,23 +255,24 @@ func (l *leading) Announce(context.Context, *shoalpb.AnnounceRequest) (*shoalpb.
 // TestAnyNodeTakesCommands: an operator may ask any node. It passes the command to the directory's leader. A process
 // that cannot reach a leader with its own name gets help, too.
 func TestAnyNodeTakesCommands(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, false, "a", "b")
-	x.heard = []gossip.Member{{Meta: gossip.Meta{Node: "b", ClusterID: clustertest.ClusterID}}}
-	x.Peers.Members = func() []gossip.Member { return x.heard }
-	b := &leading{}
-	x.Answer("b", b)
-	directory := x.Replicas.Take(0)
-	text, err := x.control.Operate(t.Context(), "drain", "c", false)
-	x.Replicas.Add(directory)
-	if err != nil || text != "done" || b.asked != "drain c" {
-		t.Errorf("%q, %v; the leader was asked to %s", text, err, b.asked)
-	}
-	for from, want := range map[string]string{"b": "announce", "c": ""} {
-		b.asked = ""
-		r := x.control.forwardAnnounce(t.Context(), "b", from, &shoalpb.AnnounceRequest{})
-		if b.asked != want || r.NotLeader != (want == "") || want == "" && r.Leader != "b" {
-			t.Errorf("%s announces itself: the leader was asked to %q; %v", from, b.asked, r)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, false, "a", "b")
+		x.heard = []gossip.Member{{Meta: gossip.Meta{Node: "b", ClusterID: clustertest.ClusterID}}}
+		x.Peers.Members = func() []gossip.Member { return x.heard }
+		b := &leading{}
+		x.Answer("b", b)
+		directory := x.Replicas.Take(0)
+		text, err := x.control.Operate(t.Context(), "drain", "c", false)
+		x.Replicas.Add(directory)
+		if err != nil || text != "done" || b.asked != "drain c" {
+			t.Errorf("%q, %v; the leader was asked to %s", text, err, b.asked)
 		}
-	}
+		for from, want := range map[string]string{"b": "announce", "c": ""} {
+			b.asked = ""
+			r := x.control.forwardAnnounce(t.Context(), "b", from, &shoalpb.AnnounceRequest{})
+			if b.asked != want || r.NotLeader != (want == "") || want == "" && r.Leader != "b" {
+				t.Errorf("%s announces itself: the leader was asked to %q; %v", from, b.asked, r)
+			}
+		}
+	})
 }

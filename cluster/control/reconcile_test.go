@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -93,14 +95,15 @@ func TestMoves(t *testing.T) {
 		}, steps: "place, remove b/d, place", homes: "c/d d/d"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			x := newRig(t, false, "a", "b", "c", "d")
-			x.place("c b d")
-			tc.change(x)
-			if waits := x.finish(); waits != tc.waits {
-				t.Errorf("waits for %q, want %q", waits, tc.waits)
-			}
-			x.expect(tc.steps, tc.homes)
+			worldtest.Run(t, func(t *testing.T) {
+				x := newRig(t, false, "a", "b", "c", "d")
+				x.place("c b d")
+				tc.change(x)
+				if waits := x.finish(); waits != tc.waits {
+					t.Errorf("waits for %q, want %q", waits, tc.waits)
+				}
+				x.expect(tc.steps, tc.homes)
+			})
 		})
 	}
 }
@@ -120,7 +123,6 @@ func TestInterruptedMoves(t *testing.T) {
 		{"place, add a/d, vote a/d, remove b/d", "place", "c/d a/d d/d", "place"},
 	} {
 		begin := func(t *testing.T) *rig {
-			t.Parallel()
 			x := newRig(t, false, "a", "b", "c", "d")
 			x.place("c b d")
 			x.set("b", true, false)
@@ -135,20 +137,24 @@ func TestInterruptedMoves(t *testing.T) {
 			return x
 		}
 		t.Run("the joining node dies after "+tc.done, func(t *testing.T) {
-			x := begin(t)
-			x.die("a")
-			if waits := x.finish(); waits != "" {
-				t.Error(waits)
-			}
-			x.expect(tc.joiningDies, tc.homes)
+			worldtest.Run(t, func(t *testing.T) {
+				x := begin(t)
+				x.die("a")
+				if waits := x.finish(); waits != "" {
+					t.Error(waits)
+				}
+				x.expect(tc.joiningDies, tc.homes)
+			})
 		})
 		t.Run("another node dies after "+tc.done, func(t *testing.T) {
-			x := begin(t)
-			x.die("d")
-			if waits := x.finish(); waits != "" {
-				t.Error(waits)
-			}
-			x.expect(tc.otherDies, "c/d a/d d/d")
+			worldtest.Run(t, func(t *testing.T) {
+				x := begin(t)
+				x.die("d")
+				if waits := x.finish(); waits != "" {
+					t.Error(waits)
+				}
+				x.expect(tc.otherDies, "c/d a/d d/d")
+			})
 		})
 	}
 }
@@ -156,98 +162,105 @@ func TestInterruptedMoves(t *testing.T) {
 // TestJoiningNodeDiesInRepair: the dead replica has left, and its successor dies before it votes. The other two
 // remain a quorum, and the shard gets its third replica when there is a node for it.
 func TestJoiningNodeDiesInRepair(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, false, "a", "b", "c", "d")
-	x.place("c b d")
-	x.die("b")
-	x.set("b", true, true)
-	for range 3 {
-		x.next()
-	}
-	x.die("a")
-	x.settle("place, add a/d, remove b/d, remove a/d, place", "c/d d/d")
-	x.revive("a")
-	x.settle("place, add a/d, vote a/d, place", "c/d d/d a/d")
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, false, "a", "b", "c", "d")
+		x.place("c b d")
+		x.die("b")
+		x.set("b", true, true)
+		for range 3 {
+			x.next()
+		}
+		x.die("a")
+		x.settle("place, add a/d, remove b/d, remove a/d, place", "c/d d/d")
+		x.revive("a")
+		x.settle("place, add a/d, vote a/d, place", "c/d d/d a/d")
+	})
 }
 
 // TestRandomMoves: nodes fall ill, die, come back and are drained at any moment. Whatever the
-// reconciler does then, only an ill replica leaves fewer than three voters, only a healthy replica gets a vote, and
-// a healthy one loses its own only to a healthy one, and if a quorum is left.
+// reconciler does then, only a healthy replica gets a vote, and a healthy one loses its own only to a healthy one.
+// A move leaves a quorum and as many voters as it found, but a dead replica may go just before its healthy successor votes.
 func TestRandomMoves(t *testing.T) {
-	seed := rand.Uint64()
-	defer func() {
-		if t.Failed() {
-			t.Logf("seed %d", seed)
-		}
-	}()
-	random := rand.New(rand.NewPCG(seed, 0))
-	nodes := []string{"a", "b", "c", "d", "e"}
-	x := newRig(t, false, nodes...)
-	x.place("c b d")
-	x.mu.Lock()
-	x.asked = func(r *shoalpb.ReconfigureRequest) {
-		if r.Change == shoalpb.ReconfigureRequest_CHANGE_LOOK || x.ill[r.Server] && r.Change == shoalpb.ReconfigureRequest_CHANGE_REMOVE {
-			return
-		}
-		voters := 0
-		for _, m := range x.members[1] {
-			if m.Voter && m.Server != r.Server {
-				voters++
+	worldtest.Run(t, func(t *testing.T) {
+		seed := rand.Uint64()
+		defer func() {
+			if t.Failed() {
+				t.Logf("seed %d", seed)
+			}
+		}()
+		random := rand.New(rand.NewPCG(seed, 0))
+		nodes := []string{"a", "b", "c", "d", "e"}
+		x := newRig(t, false, nodes...)
+		x.place("c b d")
+		x.mu.Lock()
+		x.asked = func(r *shoalpb.ReconfigureRequest) {
+			if r.Change == shoalpb.ReconfigureRequest_CHANGE_LOOK {
+				return
+			}
+			voters := 0
+			for _, m := range x.members[1] {
+				if m.Voter && m.Server != r.Server {
+					voters++
+				}
+			}
+			s := x.status(1)
+			voter, _ := s.Find(r.Server)
+			switch r.Change {
+			case shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER:
+				if x.ill[r.Server] || s.Quorum() != nil {
+					t.Errorf("%v while %v are ill", r, s.Ill())
+				}
+			case shoalpb.ReconfigureRequest_CHANGE_REMOVE:
+				p := x.placed()
+				n, _ := x.node(raftgroup.NodeOf(r.Server))
+				successor, joined := s.Find(p.Joining)
+				goesFirst := r.Server == p.Leaving && !n.Up && joined && !successor.Voter && !x.ill[p.Joining]
+				if voter.Voter && (voters < 2 || voters < min(3, len(p.Replicas)) && !goesFirst) {
+					t.Errorf("%v leaves %d voters of %+v", r, voters, p)
+				}
+				if voter.Voter && r.Server == p.Leaving && (x.ill[p.Joining] && !x.ill[r.Server] || s.QuorumWithout(r.Server) != nil) {
+					t.Errorf("%v while %v are ill", r, s.Ill())
+				}
 			}
 		}
-		s := x.status(1)
-		voter, _ := s.Find(r.Server)
-		if voters < 3 && voter.Voter && r.Change == shoalpb.ReconfigureRequest_CHANGE_REMOVE {
-			t.Errorf("%v leaves %d voters", r, voters)
+		x.mu.Unlock()
+		for range 150 {
+			node := nodes[random.IntN(len(nodes))]
+			n, _ := x.node(node)
+			switch random.IntN(8) {
+			case 0:
+				x.set(node, !n.Drained, false)
+			case 1:
+				if n.Up {
+					x.fall(node+"/d", random.IntN(2) == 0)
+				}
+			case 2:
+				if n.Up {
+					x.die(node)
+				}
+			case 3, 4:
+				x.revive(node)
+			default:
+				x.next()
+			}
 		}
-		switch r.Change {
-		case shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER:
-			if x.ill[r.Server] || s.Quorum() != nil {
-				t.Errorf("%v while %v are ill", r, s.Ill())
-			}
-		case shoalpb.ReconfigureRequest_CHANGE_REMOVE:
-			if p := x.placed(); voter.Voter && r.Server == p.Leaving && (x.ill[p.Joining] || s.QuorumWithout(r.Server) != nil) {
-				t.Errorf("%v while %v are ill", r, s.Ill())
-			}
-		}
-	}
-	x.mu.Unlock()
-	for range 150 {
-		node := nodes[random.IntN(len(nodes))]
-		n, _ := x.node(node)
-		switch random.IntN(8) {
-		case 0:
-			x.set(node, !n.Drained, false)
-		case 1:
-			if n.Up {
-				x.fall(node+"/d", random.IntN(2) == 0)
-			}
-		case 2:
-			if n.Up {
-				x.die(node)
-			}
-		case 3, 4:
+		for _, node := range nodes {
 			x.revive(node)
-		default:
-			x.next()
+			x.set(node, node == "c", false)
 		}
-	}
-	for _, node := range nodes {
-		x.revive(node)
-		x.set(node, node == "c", false)
-	}
-	if waits := x.finish(); waits != "" {
-		t.Errorf("waits for %q although all are well", waits)
-	}
-	homes := x.placed().Replicas
-	if len(homes) != 3 || slices.Contains(homes, "c/d") {
-		t.Errorf("c is drained, and the shard is on %v", homes)
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, m := range x.members[1] {
-		if !m.Voter || !slices.Contains(homes, m.Server) || len(x.members[1]) != len(homes) {
-			t.Errorf("the group has %v, its placement is %v", x.members[1], homes)
+		if waits := x.finish(); waits != "" {
+			t.Errorf("waits for %q although all are well", waits)
 		}
-	}
+		homes := x.placed().Replicas
+		if len(homes) != 3 || slices.Contains(homes, "c/d") {
+			t.Errorf("c is drained, and the shard is on %v", homes)
+		}
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		for _, m := range x.members[1] {
+			if !m.Voter || !slices.Contains(homes, m.Server) || len(x.members[1]) != len(homes) {
+				t.Errorf("the group has %v, its placement is %v", x.members[1], homes)
+			}
+		}
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
@@ -34,26 +35,28 @@ func newSlotMover(t *testing.T, transfer func(*shoalpb.Transfer) *shoalpb.Transf
 
 // TestHeavySlot: a slot that cannot move, because the pause would be too long, does not stop the others.
 func TestHeavySlot(t *testing.T) {
-	t.Parallel()
-	x, d := newSlotMover(t, func(t *shoalpb.Transfer) *shoalpb.TransferReply {
-		if slices.Contains(t.Slots, 1000) {
-			return &shoalpb.TransferReply{Error: "it takes too long"}
+	worldtest.Run(t, func(t *testing.T) {
+		x, d := newSlotMover(t, func(t *shoalpb.Transfer) *shoalpb.TransferReply {
+			if slices.Contains(t.Slots, 1000) {
+				time.Sleep(pauseLimit)
+				return &shoalpb.TransferReply{Error: "it takes too long"}
+			}
+			return &shoalpb.TransferReply{}
+		})
+		left := func() (left bool) {
+			x.g.Read(func(d *routing.Machine) { left = d.PlanTransfer(1) != nil })
+			return left
 		}
-		return &shoalpb.TransferReply{}
+		failed := 0
+		for left() && failed < 50 {
+			if _, err := d.transferNext(clustertest.Context(t)); err != nil {
+				failed++
+			}
+		}
+		if left() {
+			t.Errorf("%d transfers were given up, and the new shards lack slots", failed)
+		}
 	})
-	left := func() (left bool) {
-		x.g.Read(func(d *routing.Machine) { left = d.PlanTransfer(1) != nil })
-		return left
-	}
-	failed := 0
-	for left() && failed < 50 {
-		if _, err := d.transferNext(clustertest.Context(t)); err != nil {
-			failed++
-		}
-	}
-	if left() {
-		t.Errorf("%d transfers were given up, and the new shards lack slots", failed)
-	}
 }
 
 // departing leads the shard that gives slots away. The first node that is asked breaks off.
@@ -72,18 +75,19 @@ func (d departing) Transfer(context.Context, *shoalpb.TransferRequest) (*shoalpb
 // TestOneLeaderSends: if the leader changes while it sends what is in the slots, the transfer is given up. The
 // pages of two leaders differ, so some messages would be in none.
 func TestOneLeaderSends(t *testing.T) {
-	t.Parallel()
-	x, d := newSlotMover(t, func(*shoalpb.Transfer) *shoalpb.TransferReply { return &shoalpb.TransferReply{NotLeader: true} })
-	asked := new(atomic.Int32)
-	for _, node := range []string{"b", "c"} {
-		x.Answer(node, departing{x.shards, asked})
-	}
-	if _, err := d.transferNext(clustertest.Context(t)); err == nil || asked.Load() != 1 {
-		t.Errorf("%d leaders have sent pages: %v", asked.Load(), err)
-	}
-	if _, err := d.transferNext(clustertest.Context(t)); err != nil {
-		t.Errorf("the next transfer: %v", err)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x, d := newSlotMover(t, func(*shoalpb.Transfer) *shoalpb.TransferReply { return &shoalpb.TransferReply{NotLeader: true} })
+		asked := new(atomic.Int32)
+		for _, node := range []string{"b", "c"} {
+			x.Answer(node, departing{x.shards, asked})
+		}
+		if _, err := d.transferNext(clustertest.Context(t)); err == nil || asked.Load() != 1 {
+			t.Errorf("%d leaders have sent pages: %v", asked.Load(), err)
+		}
+		if _, err := d.transferNext(clustertest.Context(t)); err != nil {
+			t.Errorf("the next transfer: %v", err)
+		}
+	})
 }
 
 // TestAdapt: the number of slots that move at once adapts to the sessions in them, but not to a machine
@@ -111,58 +115,60 @@ func TestAdapt(t *testing.T) {
 
 // TestPausesInVain: the cluster does not pause while a shard has no leader, and seldom if transfers fail.
 func TestPausesInVain(t *testing.T) {
-	t.Parallel()
-	x, d := newSlotMover(t, func(*shoalpb.Transfer) *shoalpb.TransferReply { return &shoalpb.TransferReply{Error: "no"} })
-	pauses := func() (count uint64) {
-		x.g.Read(func(d *routing.Machine) { count, _ = d.Transfers() })
-		return count
-	}
-	for want, lost := range []uint32{3, 0} {
-		x.mu.Lock()
-		x.lost = lost
-		x.mu.Unlock()
-		done, err := d.transferNext(clustertest.Context(t))
-		if got := pauses(); err == nil || done != (lost == 0) || got != uint64(want) {
-			t.Errorf("shard %d has no leader: %d pauses, want %d: %v", lost, got, want, err)
+	worldtest.Run(t, func(t *testing.T) {
+		x, d := newSlotMover(t, func(*shoalpb.Transfer) *shoalpb.TransferReply { return &shoalpb.TransferReply{Error: "no"} })
+		pauses := func() (count uint64) {
+			x.g.Read(func(d *routing.Machine) { count, _ = d.Transfers() })
+			return count
 		}
-	}
-	most := d.maxSlots
-	d.firstUnpausedNode = func(uint64) string { return "b" }
-	if _, err := d.transferNext(clustertest.Context(t)); err == nil || d.maxSlots != most {
-		t.Errorf("a node does not pause, and the next transfer has %d slots instead of %d: %v", d.maxSlots, most, err)
-	}
-	last := time.Duration(0)
-	for range 5 {
-		rest := d.nextDelay(time.Second, true, errors.New("given up"))
-		if rest < max(2*last, minPauseGap) {
-			t.Errorf("the cluster serves for %v, and before for %v", rest, last)
+		for want, lost := range []uint32{3, 0} {
+			x.mu.Lock()
+			x.lost = lost
+			x.mu.Unlock()
+			done, err := d.transferNext(clustertest.Context(t))
+			if got := pauses(); err == nil || done != (lost == 0) || got != uint64(want) {
+				t.Errorf("shard %d has no leader: %d pauses, want %d: %v", lost, got, want, err)
+			}
 		}
-		last = rest
-	}
-	if rest := d.nextDelay(time.Minute, true, nil); rest > pauseGapFactor*pauseLimit {
-		t.Errorf("a disk has stalled during a transfer, and the next one waits for %v", rest)
-	}
+		most := d.maxSlots
+		d.firstUnpausedNode = func(uint64) string { return "b" }
+		if _, err := d.transferNext(clustertest.Context(t)); err == nil || d.maxSlots != most {
+			t.Errorf("a node does not pause, and the next transfer has %d slots instead of %d: %v", d.maxSlots, most, err)
+		}
+		last := time.Duration(0)
+		for range 5 {
+			rest := d.nextDelay(time.Second, true, errors.New("given up"))
+			if rest < max(2*last, minPauseGap) {
+				t.Errorf("the cluster serves for %v, and before for %v", rest, last)
+			}
+			last = rest
+		}
+		if rest := d.nextDelay(time.Minute, true, nil); rest > pauseGapFactor*pauseLimit {
+			t.Errorf("a disk has stalled during a transfer, and the next one waits for %v", rest)
+		}
+	})
 }
 
 // TestTransferOfAFormerLeaderIsGivenUp: a leader of the last release begins a transfer and dies. Its successor ends the pause.
 func TestTransferOfAFormerLeaderIsGivenUp(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, false)
-	x.Commit(&shoalpb.Proposal{Birth: &shoalpb.Birth{
-		ClusterId: clustertest.ClusterID, Version: stream.FormatTaken, Shards: 1, Members: []*shoalpb.NodeDisk{{Node: "a", Disk: clustertest.Disk}},
-	}})
-	old := clustertest.Info("a", clustertest.Disk, 1)
-	old.Version = stream.FormatTaken
-	x.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: old}})
-	x.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 2}})
-	x.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, From: 1, To: 2, Slots: []uint32{0}}})
-	d := &slotMover{c: &x.control.c, g: x.g, peers: x.control.peers, groups: &x.control.Groups, maxSlots: firstTransferSlots}
-	if done, err := d.transferNext(clustertest.Context(t)); err != nil || !done {
-		t.Errorf("made a step: %t, %v", done, err)
-	}
-	x.g.Read(func(d *routing.Machine) {
-		if count, now := d.Transfers(); count != 1 || now != nil {
-			t.Errorf("transfer %d of %d is under way", now.GetNumber(), count)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, false)
+		x.Commit(&shoalpb.Proposal{Birth: &shoalpb.Birth{
+			ClusterId: clustertest.ClusterID, Version: stream.FormatTaken, Shards: 1, Members: []*shoalpb.NodeDisk{{Node: "a", Disk: clustertest.Disk}},
+		}})
+		old := clustertest.Info("a", clustertest.Disk, 1)
+		old.Version = stream.FormatTaken
+		x.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: old}})
+		x.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 2}})
+		x.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, From: 1, To: 2, Slots: []uint32{0}}})
+		d := &slotMover{c: &x.control.c, g: x.g, peers: x.control.peers, groups: &x.control.Groups, maxSlots: firstTransferSlots}
+		if done, err := d.transferNext(clustertest.Context(t)); err != nil || !done {
+			t.Errorf("made a step: %t, %v", done, err)
 		}
+		x.g.Read(func(d *routing.Machine) {
+			if count, now := d.Transfers(); count != 1 || now != nil {
+				t.Errorf("transfer %d of %d is under way", now.GetNumber(), count)
+			}
+		})
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/clustertest"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -15,7 +16,6 @@ func TestLargeMessagesWait(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
 	}
-	t.Parallel()
 	for _, test := range []struct {
 		name    string
 		size    int
@@ -30,86 +30,87 @@ func TestLargeMessagesWait(t *testing.T) {
 		{name: "an old node", size: 2 * feedPartBytes, silent: true, atFirst: 40},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			x := newRig(t)
-			conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
-			x.subscribe("a", "c", conn, "t")
-			const count = 40
-			for i := range count {
-				m := &shoalpb.Message{Topic: "t", Qos: 1, Payload: make([]byte, test.size)}
-				m.Payload[0] = byte(i)
-				x.send("a", &shoalpb.Command{Append: &shoalpb.Append{Message: m}})
-			}
-			if test.onDisk {
-				x.spill()
-			}
-			feed, err := x.leads.OpenFeed(clustertest.Context(t), 1)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer feed.Close()
-			s := feed.(*localFeed).feed
-			send := func(f *shoalpb.Fetch) {
-				f.Client = "c"
-				if err := feed.Send(&shoalpb.FeedRequest{Group: 1, Reports: !test.silent, Fetches: []*shoalpb.Fetch{f}}); err != nil {
+			worldtest.Run(t, func(t *testing.T) {
+				x := newRig(t)
+				conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
+				x.subscribe("a", "c", conn, "t")
+				const count = 40
+				for i := range count {
+					m := &shoalpb.Message{Topic: "t", Qos: 1, Payload: make([]byte, test.size)}
+					m.Payload[0] = byte(i)
+					x.send("a", &shoalpb.Command{Append: &shoalpb.Append{Message: m}})
+				}
+				if test.onDisk {
+					x.spill()
+				}
+				feed, err := x.leads.OpenFeed(clustertest.Context(t), 1)
+				if err != nil {
 					t.Fatal(err)
 				}
-			}
-			got, reports := 0, []uint64(nil)
-			receive := func() {
-				for {
-					s.mu.Lock()
-					some := s.hasPending()
-					s.mu.Unlock()
-					if !some {
-						return
-					}
-					w, err := feed.Recv()
-					if err != nil {
+				defer feed.Close()
+				s := feed.(*localFeed).feed
+				send := func(f *shoalpb.Fetch) {
+					f.Client = "c"
+					if err := feed.Send(&shoalpb.FeedRequest{Group: 1, Reports: !test.silent, Fetches: []*shoalpb.Fetch{f}}); err != nil {
 						t.Fatal(err)
 					}
-					for _, one := range w.Sessions {
-						for _, d := range one.Entries {
-							if got++; d.Seq != uint64(got) || int(d.Message.Payload[0]) != got-1 {
-								t.Fatalf("entry %d has the number %d and message %d", got, d.Seq, d.Message.Payload[0])
-							}
-							if d.Report {
-								reports = append(reports, d.Seq)
+				}
+				got, reports := 0, []uint64(nil)
+				receive := func() {
+					for {
+						s.mu.Lock()
+						some := s.hasPending()
+						s.mu.Unlock()
+						if !some {
+							return
+						}
+						w, err := feed.Recv()
+						if err != nil {
+							t.Fatal(err)
+						}
+						for _, one := range w.Sessions {
+							for _, d := range one.Entries {
+								if got++; d.Seq != uint64(got) || int(d.Message.Payload[0]) != got-1 {
+									t.Fatalf("entry %d has the number %d and message %d", got, d.Seq, d.Message.Payload[0])
+								}
+								if d.Report {
+									reports = append(reports, d.Seq)
+								}
 							}
 						}
 					}
 				}
-			}
-			send(&shoalpb.Fetch{Conn: conn})
-			receive()
-			if got != test.atFirst {
-				t.Fatalf("the node gets %d messages at once, want %d", got, test.atFirst)
-			}
-			for _, f := range []*shoalpb.Fetch{
-				{Conn: conn, After: 1, Replaying: true}, // it only asks again
-				{Conn: conn - 1, Sent: 99},              // an older connection
-			} {
-				if send(f); len(reports) > 0 && got < count {
-					if receive(); got != test.atFirst {
-						t.Errorf("%v brings %d more messages", f, got-test.atFirst)
+				send(&shoalpb.Fetch{Conn: conn})
+				receive()
+				if got != test.atFirst {
+					t.Fatalf("the node gets %d messages at once, want %d", got, test.atFirst)
+				}
+				for _, f := range []*shoalpb.Fetch{
+					{Conn: conn, After: 1, Replaying: true}, // it only asks again
+					{Conn: conn - 1, Sent: 99},              // an older connection
+				} {
+					if send(f); len(reports) > 0 && got < count {
+						if receive(); got != test.atFirst {
+							t.Errorf("%v brings %d more messages", f, got-test.atFirst)
+						}
 					}
 				}
-			}
-			for got < count {
-				if len(reports) == 0 {
-					t.Fatalf("after %d messages the leader waits for nothing", got)
+				for got < count {
+					if len(reports) == 0 {
+						t.Fatalf("after %d messages the leader waits for nothing", got)
+					}
+					before := got
+					send(&shoalpb.Fetch{Conn: conn, Sent: reports[0]})
+					reports = reports[1:]
+					if receive(); got-before != min(test.atFirst/feedParts, count-before) {
+						t.Fatalf("%d messages follow a report", got-before)
+					}
 				}
-				before := got
-				send(&shoalpb.Fetch{Conn: conn, Sent: reports[0]})
-				reports = reports[1:]
-				if receive(); got-before != min(test.atFirst/feedParts, count-before) {
-					t.Fatalf("%d messages follow a report", got-before)
+				send(&shoalpb.Fetch{Conn: conn + 1}) // the next connection begins anew
+				if f := s.fetches["c"]; len(f.parts.ends) > 0 || f.After != 0 {
+					t.Errorf("the next connection begins with %+v", f)
 				}
-			}
-			send(&shoalpb.Fetch{Conn: conn + 1}) // the next connection begins anew
-			if f := s.fetches["c"]; len(f.parts.ends) > 0 || f.After != 0 {
-				t.Errorf("the next connection begins with %+v", f)
-			}
+			})
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -64,14 +65,15 @@ func TestFloodLeavesRoomForEntries(t *testing.T) {
 
 // TestSpreadInPortions: the leader looks for room again before a request's deliveries can fill a feed.
 func TestSpreadInPortions(t *testing.T) {
-	t.Parallel()
-	x := newRig(t)
-	x.showRoutes()
-	for _, client := range []string{"c", "d"} {
-		x.subscribe("a", client, x.open("a", &shoalpb.Open{Client: client, ExpiryS: 60}), "t")
-	}
-	m := &shoalpb.Message{Topic: "t", Payload: make([]byte, portionBytes/4)}
-	if next := x.leads.serving(1).feeds.fanOutFrom(1, []*shoalpb.Message{m, m, m, m, m}, new(routing.PicksOf)); next != 3 {
-		t.Errorf("the portion ends before message %d, want 3", next)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t)
+		x.showRoutes()
+		for _, client := range []string{"c", "d"} {
+			x.subscribe("a", client, x.open("a", &shoalpb.Open{Client: client, ExpiryS: 60}), "t")
+		}
+		m := &shoalpb.Message{Topic: "t", Payload: make([]byte, portionBytes/4)}
+		if next := x.leads.serving(1).feeds.fanOutFrom(1, []*shoalpb.Message{m, m, m, m, m}, new(routing.PicksOf)); next != 3 {
+			t.Errorf("the portion ends before message %d, want 3", next)
+		}
+	})
 }

@@ -17,9 +17,12 @@ import (
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
+
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
 // rig is node a, which leads the first shard of a cluster. Node b has clients, too, but its
 // process answers nothing, unless the test does.

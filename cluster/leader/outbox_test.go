@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -90,88 +91,89 @@ func (*batches) Close()                                {}
 // TestRecordedMessage: the shard of a durable publisher sends its QoS 2 message to all targets until
 // they accept it. Until then, new subscriptions wait for the retained message.
 func TestRecordedMessage(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, func(x *rig, _ *Config) {
-		x.elsewhere.sent, x.elsewhere.replies = make(chan *shoalpb.ForwardRequest), make(chan *shoalpb.ForwardReply)
-	})
-	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
-	m := &shoalpb.Message{Topic: "t", Payload: []byte("1"), Qos: 2, Retain: true}
-	answers := x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
-		Client: "c", Conn: conn, Id: 1, Hash: MessageHash(m), Message: m, Targets: []*shoalpb.Target{{Node: "b", Boot: 1}}, Retain: 1,
-	}})
-	if len(answers) != 1 || answers[0].Code != shoalpb.Code_CODE_PENDING {
-		t.Fatalf("the publisher gets %v", answers)
-	}
-	ask := &shoalpb.RetainedRequest{Group: 1, Filter: "t", Settle: true}
-	x.g.Read(func(m *Machine) { ask.Fence = m.FenceNumber() })
-	for i, refusal := range []shoalpb.Refusal{shoalpb.Refusal_REFUSAL_FENCE_AHEAD, shoalpb.Refusal_REFUSAL_GAP, shoalpb.Refusal_REFUSAL_NONE} {
-		r := <-x.elsewhere.sent
-		if r.Group != 1 || r.Node != "" || r.Target != "b" || r.TargetBoot != 1 || r.First != 1 || len(r.Messages) != 1 || string(r.Messages[0].Payload) != "1" {
-			t.Fatalf("attempt %d: the target gets %v", i, r)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, func(x *rig, _ *Config) {
+			x.elsewhere.sent, x.elsewhere.replies = make(chan *shoalpb.ForwardRequest), make(chan *shoalpb.ForwardReply)
+		})
+		conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
+		m := &shoalpb.Message{Topic: "t", Payload: []byte("1"), Qos: 2, Retain: true}
+		answers := x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
+			Client: "c", Conn: conn, Id: 1, Hash: MessageHash(m), Message: m, Targets: []*shoalpb.Target{{Node: "b", Boot: 1}}, Retain: 1,
+		}})
+		if len(answers) != 1 || answers[0].Code != shoalpb.Code_CODE_PENDING {
+			t.Fatalf("the publisher gets %v", answers)
 		}
-		if i == 0 {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-			if r := x.leads.AcceptSettle(ctx, &shoalpb.SettleRequest{Group: 1}); !r.Pending || r.NotLeader {
-				t.Errorf("while a target lacks the message: %v", r)
+		ask := &shoalpb.RetainedRequest{Group: 1, Filter: "t", Settle: true}
+		x.g.Read(func(m *Machine) { ask.Fence = m.FenceNumber() })
+		for i, refusal := range []shoalpb.Refusal{shoalpb.Refusal_REFUSAL_FENCE_AHEAD, shoalpb.Refusal_REFUSAL_GAP, shoalpb.Refusal_REFUSAL_NONE} {
+			r := <-x.elsewhere.sent
+			if r.Group != 1 || r.Node != "" || r.Target != "b" || r.TargetBoot != 1 || r.First != 1 || len(r.Messages) != 1 || string(r.Messages[0].Payload) != "1" {
+				t.Fatalf("attempt %d: the target gets %v", i, r)
 			}
-			if r := x.leads.AcceptRetained(t.Context(), ask); r.Settled || r.Passed != 1 {
-				t.Errorf("a search while a target lacks the message: %v", r)
+			if i == 0 {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+				if r := x.leads.AcceptSettle(ctx, &shoalpb.SettleRequest{Group: 1}); !r.Pending || r.NotLeader {
+					t.Errorf("while a target lacks the message: %v", r)
+				}
+				if r := x.leads.AcceptRetained(t.Context(), ask); r.Settled || r.Passed != 1 {
+					t.Errorf("a search while a target lacks the message: %v", r)
+				}
+				cancel()
 			}
-			cancel()
+			x.elsewhere.replies <- &shoalpb.ForwardReply{Refusal: refusal}
 		}
-		x.elsewhere.replies <- &shoalpb.ForwardReply{Refusal: refusal}
-	}
-	if r := x.leads.AcceptSettle(clustertest.Context(t), &shoalpb.SettleRequest{Group: 1}); r.Pending || r.NotLeader {
-		t.Errorf("when all have it: %v", r)
-	}
-	if r := x.leads.AcceptRetained(t.Context(), ask); !r.Settled || r.Passed != 1 || r.Term == 0 {
-		t.Errorf("a search when all have it: %v", r)
-	}
-	for _, missing := range []func(){func() { ask.Fence++ }, func() { ask.Fence--; x.leads.serving(1).announcer.begun.Add(1) }} {
-		if missing(); x.leads.AcceptRetained(t.Context(), ask).Settled {
-			t.Errorf("settled before the shard knows fence %d, or while an announcement is under way", ask.Fence)
+		if r := x.leads.AcceptSettle(clustertest.Context(t), &shoalpb.SettleRequest{Group: 1}); r.Pending || r.NotLeader {
+			t.Errorf("when all have it: %v", r)
 		}
-	}
-	x.leads.serving(1).announcer.decided.Add(1)
-	if r := x.leads.AcceptRetained(t.Context(), &shoalpb.RetainedRequest{Group: 1, Filter: "t"}); len(r.Messages) != 1 {
-		t.Errorf("its register has %v", r)
-	}
-	clustertest.Eventually(t, "the outbox is empty", func() (empty bool) {
-		x.g.Read(func(m *Machine) { empty = m.Stats().OutboxEntries == 0 })
-		return empty
+		if r := x.leads.AcceptRetained(t.Context(), ask); !r.Settled || r.Passed != 1 || r.Term == 0 {
+			t.Errorf("a search when all have it: %v", r)
+		}
+		for _, missing := range []func(){func() { ask.Fence++ }, func() { ask.Fence--; x.leads.serving(1).announcer.begun.Add(1) }} {
+			if missing(); x.leads.AcceptRetained(t.Context(), ask).Settled {
+				t.Errorf("settled before the shard knows fence %d, or while an announcement is under way", ask.Fence)
+			}
+		}
+		x.leads.serving(1).announcer.decided.Add(1)
+		if r := x.leads.AcceptRetained(t.Context(), &shoalpb.RetainedRequest{Group: 1, Filter: "t"}); len(r.Messages) != 1 {
+			t.Errorf("its register has %v", r)
+		}
+		clustertest.Eventually(t, "the outbox is empty", func() (empty bool) {
+			x.g.Read(func(m *Machine) { empty = m.Stats().OutboxEntries == 0 })
+			return empty
+		})
 	})
 }
 
 // TestOutboxOfADeadProcess: messages for subscribers that are gone do not stay in the outbox for
 // ever, and nobody tries to send them any more.
 func TestOutboxOfADeadProcess(t *testing.T) {
-	t.Parallel()
-	x := newRig(t)
-	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
-	m := &shoalpb.Message{Topic: "t", Qos: 2}
-	x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
-		Client: "c", Conn: conn, Id: 1, Hash: MessageHash(m), Message: m, Targets: []*shoalpb.Target{{Node: "b", Boot: 1}},
-	}})
-	outboxes := x.leads.serving(1).outboxes
-	senders := func() int {
-		outboxes.mu.Lock()
-		defer outboxes.mu.Unlock()
-		return len(outboxes.senders)
-	}
-	clustertest.Eventually(t, "the message is being sent", func() bool { return senders() > 0 })
-	x.Down("b", 1)
-	clustertest.Eventually(t, "its sender has ended", func() bool { return senders() == 0 })
-	x.g.Read(func(m *Machine) {
-		if s := m.Stats(); s.OutboxEntries != 0 || s.OutboxFenced != 1 {
-			t.Errorf("%d entries are left, %d were dropped", s.OutboxEntries, s.OutboxFenced)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t)
+		conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
+		m := &shoalpb.Message{Topic: "t", Qos: 2}
+		x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
+			Client: "c", Conn: conn, Id: 1, Hash: MessageHash(m), Message: m, Targets: []*shoalpb.Target{{Node: "b", Boot: 1}},
+		}})
+		outboxes := x.leads.serving(1).outboxes
+		senders := func() int {
+			outboxes.mu.Lock()
+			defer outboxes.mu.Unlock()
+			return len(outboxes.senders)
 		}
+		clustertest.Eventually(t, "the message is being sent", func() bool { return senders() > 0 })
+		x.Down("b", 1)
+		clustertest.Eventually(t, "its sender has ended", func() bool { return senders() == 0 })
+		x.g.Read(func(m *Machine) {
+			if s := m.Stats(); s.OutboxEntries != 0 || s.OutboxFenced != 1 {
+				t.Errorf("%d entries are left, %d were dropped", s.OutboxEntries, s.OutboxFenced)
+			}
+		})
 	})
 }
 
 // TestMemberAtADeadProcess: another member gets a message if the process was sent nothing, has refused
 // it, or if its members have QoS 1. Otherwise the message may be with a client ([MQTT-4.8.2-5]).
 func TestMemberAtADeadProcess(t *testing.T) {
-	t.Parallel()
 	for _, tc := range []struct {
 		name          string
 		qos           uint32 // of the member
@@ -184,34 +186,35 @@ func TestMemberAtADeadProcess(t *testing.T) {
 		{"refused", 2, true, true, 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			x := newRig(t, func(x *rig, _ *Config) {
-				x.elsewhere.sent, x.elsewhere.replies = make(chan *shoalpb.ForwardRequest), make(chan *shoalpb.ForwardReply)
-				x.elsewhere.cut.Store(!tc.sent)
+			worldtest.Run(t, func(t *testing.T) {
+				x := newRig(t, func(x *rig, _ *Config) {
+					x.elsewhere.sent, x.elsewhere.replies = make(chan *shoalpb.ForwardRequest), make(chan *shoalpb.ForwardReply)
+					x.elsewhere.cut.Store(!tc.sent)
+				})
+				x.join("other", x.open("a", &shoalpb.Open{Client: "other", ExpiryS: 60}), 1)
+				b := &shoalpb.Target{Node: "b", Boot: 1}
+				m := &shoalpb.Message{Topic: "t", Qos: 2}
+				x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
+					Client: "c", Conn: x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60}), Id: 1, Hash: MessageHash(m), Message: m,
+					Targets: []*shoalpb.Target{b}, Picks: []*shoalpb.TargetPick{{Target: b, Pick: &shoalpb.Pick{Share: share, Qos: tc.qos}}},
+				}})
+				if tc.sent {
+					<-x.elsewhere.sent
+					x.elsewhere.cut.Store(true)
+				}
+				if tc.refused {
+					x.elsewhere.replies <- &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_LIFE, Ends: true}
+					clustertest.Eventually(t, "the refusal is known", func() bool { return x.leads.serving(1).outboxes.senderFor(b).forwarded.refusedFrom.Load() > 0 })
+				}
+				x.Down("b", 1)
+				clustertest.Eventually(t, "nothing is on its way", func() (done bool) {
+					x.g.Read(func(m *Machine) { done = m.Stats().OutboxEntries == 0 && m.Stats().Due == 0 })
+					return done
+				})
+				if got := x.queued("other"); got != tc.others {
+					t.Errorf("another member got %d, want %d", got, tc.others)
+				}
 			})
-			x.join("other", x.open("a", &shoalpb.Open{Client: "other", ExpiryS: 60}), 1)
-			b := &shoalpb.Target{Node: "b", Boot: 1}
-			m := &shoalpb.Message{Topic: "t", Qos: 2}
-			x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
-				Client: "c", Conn: x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60}), Id: 1, Hash: MessageHash(m), Message: m,
-				Targets: []*shoalpb.Target{b}, Picks: []*shoalpb.TargetPick{{Target: b, Pick: &shoalpb.Pick{Share: share, Qos: tc.qos}}},
-			}})
-			if tc.sent {
-				<-x.elsewhere.sent
-				x.elsewhere.cut.Store(true)
-			}
-			if tc.refused {
-				x.elsewhere.replies <- &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_LIFE, Ends: true}
-				clustertest.Eventually(t, "the refusal is known", func() bool { return x.leads.serving(1).outboxes.senderFor(b).forwarded.refusedFrom.Load() > 0 })
-			}
-			x.Down("b", 1)
-			clustertest.Eventually(t, "nothing is on its way", func() (done bool) {
-				x.g.Read(func(m *Machine) { done = m.Stats().OutboxEntries == 0 && m.Stats().Due == 0 })
-				return done
-			})
-			if got := x.queued("other"); got != tc.others {
-				t.Errorf("another member got %d, want %d", got, tc.others)
-			}
 		})
 	}
 }
@@ -219,108 +222,111 @@ func TestMemberAtADeadProcess(t *testing.T) {
 // TestOutboxFromTheFile: messages whose target was away for long have left memory. The target gets them all the
 // same, with the rest of their time.
 func TestOutboxFromTheFile(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, func(x *rig, _ *Config) {
-		x.elsewhere.sent, x.elsewhere.replies = make(chan *shoalpb.ForwardRequest), make(chan *shoalpb.ForwardReply)
-		x.elsewhere.cut.Store(true)
-	})
-	conn, expiry := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60}), uint64(100_000)
-	for id := range uint32(3) {
-		m := &shoalpb.Message{Topic: "t", Qos: 2, Payload: []byte{byte(id)}, ExpiryMs: &expiry}
-		x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
-			Client: "c", Conn: conn, Id: id + 1, Hash: MessageHash(m), Message: m, Targets: []*shoalpb.Target{{Node: "b", Boot: 1}},
-		}})
-	}
-	x.spill()
-	x.later(60 * time.Second)
-	x.elsewhere.cut.Store(false)
-	for got := 0; got < 3; {
-		r := <-x.elsewhere.sent
-		for _, m := range r.Messages {
-			if m == nil || len(m.Payload) != 1 || int(m.Payload[0]) != got || *m.ExpiryMs > 40_000 {
-				t.Fatalf("message %d is %v", got, m)
-			}
-			got++
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, func(x *rig, _ *Config) {
+			x.elsewhere.sent, x.elsewhere.replies = make(chan *shoalpb.ForwardRequest), make(chan *shoalpb.ForwardReply)
+			x.elsewhere.cut.Store(true)
+		})
+		conn, expiry := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60}), uint64(100_000)
+		for id := range uint32(3) {
+			m := &shoalpb.Message{Topic: "t", Qos: 2, Payload: []byte{byte(id)}, ExpiryMs: &expiry}
+			x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
+				Client: "c", Conn: conn, Id: id + 1, Hash: MessageHash(m), Message: m, Targets: []*shoalpb.Target{{Node: "b", Boot: 1}},
+			}})
 		}
-		x.elsewhere.replies <- &shoalpb.ForwardReply{}
-	}
+		x.spill()
+		x.later(60 * time.Second)
+		x.elsewhere.cut.Store(false)
+		for got := 0; got < 3; {
+			r := <-x.elsewhere.sent
+			for _, m := range r.Messages {
+				if m == nil || len(m.Payload) != 1 || int(m.Payload[0]) != got || *m.ExpiryMs > 40_000 {
+					t.Fatalf("message %d is %v", got, m)
+				}
+				got++
+			}
+			x.elsewhere.replies <- &shoalpb.ForwardReply{}
+		}
+	})
 }
 
 // TestSecondFence: a shard may still be clearing up after a dead process when it gets the next fence: always while the
 // cluster pauses, and otherwise if the process had much there. It must not forget then that the process got a message.
 func TestSecondFence(t *testing.T) {
-	t.Parallel()
-	x := newRig(t, func(x *rig, _ *Config) {
-		x.elsewhere.sent, x.elsewhere.replies = make(chan *shoalpb.ForwardRequest), make(chan *shoalpb.ForwardReply)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t, func(x *rig, _ *Config) {
+			x.elsewhere.sent, x.elsewhere.replies = make(chan *shoalpb.ForwardRequest), make(chan *shoalpb.ForwardReply)
+		})
+		x.join("other", x.open("a", &shoalpb.Open{Client: "other", ExpiryS: 60}), 1)
+		b := &shoalpb.Target{Node: "b", Boot: 1}
+		m := &shoalpb.Message{Topic: "t", Qos: 2}
+		x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
+			Client: "c", Conn: x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60}), Id: 1, Hash: MessageHash(m), Message: m,
+			Targets: []*shoalpb.Target{b}, Picks: []*shoalpb.TargetPick{{Target: b, Pick: &shoalpb.Pick{Share: share, Qos: 2}}},
+		}})
+		<-x.elsewhere.sent
+		x.elsewhere.cut.Store(true)
+		x.elsewhere.replies <- &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_GAP} // ends the stream
+		x.pause(0)
+		x.Down("b", 1)
+		outboxes := x.leads.serving(1).outboxes
+		clustertest.Eventually(t, "nobody sends to the dead process any more", func() bool {
+			outboxes.mu.Lock()
+			defer outboxes.mu.Unlock()
+			return outboxes.senders[KeyOf(b)] == nil
+		})
+		x.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, Step: shoalpb.Transfer_STEP_GIVEN_UP}})
+		clustertest.Eventually(t, "nothing is on its way", func() (done bool) {
+			x.g.Read(func(m *Machine) { done = m.Stats().OutboxEntries == 0 && m.Stats().Due == 0 })
+			return done
+		})
+		if n := x.queued("other"); n != 0 {
+			t.Errorf("another member got %d messages that a client of the dead process may have", n)
+		}
 	})
-	x.join("other", x.open("a", &shoalpb.Open{Client: "other", ExpiryS: 60}), 1)
-	b := &shoalpb.Target{Node: "b", Boot: 1}
-	m := &shoalpb.Message{Topic: "t", Qos: 2}
-	x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{
-		Client: "c", Conn: x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60}), Id: 1, Hash: MessageHash(m), Message: m,
-		Targets: []*shoalpb.Target{b}, Picks: []*shoalpb.TargetPick{{Target: b, Pick: &shoalpb.Pick{Share: share, Qos: 2}}},
-	}})
-	<-x.elsewhere.sent
-	x.elsewhere.cut.Store(true)
-	x.elsewhere.replies <- &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_GAP} // ends the stream
-	x.pause(0)
-	x.Down("b", 1)
-	outboxes := x.leads.serving(1).outboxes
-	clustertest.Eventually(t, "nobody sends to the dead process any more", func() bool {
-		outboxes.mu.Lock()
-		defer outboxes.mu.Unlock()
-		return outboxes.senders[KeyOf(b)] == nil
-	})
-	x.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, Step: shoalpb.Transfer_STEP_GIVEN_UP}})
-	clustertest.Eventually(t, "nothing is on its way", func() (done bool) {
-		x.g.Read(func(m *Machine) { done = m.Stats().OutboxEntries == 0 && m.Stats().Due == 0 })
-		return done
-	})
-	if n := x.queued("other"); n != 0 {
-		t.Errorf("another member got %d messages that a client of the dead process may have", n)
-	}
 }
 
 // TestRefusalsAreForgotten: a shard keeps what it has refused until the shard that sent it needs no answer any more.
 // Otherwise a client could fill the memory of all its replicas.
 func TestRefusalsAreForgotten(t *testing.T) {
-	t.Parallel()
-	limits := shard.FirstLimits
-	limits.RetainedBytes = 1 // there is no room for retained messages
-	x := newRig(t, func(x *rig, c *Config) {
-		x.shards = 2
-		c.Limits = func(uint32, uint32) shard.Limits { return limits }
-	})
-	clock := raftgroup.NewClock(x.boot)
-	second := Replica{Replica: x.Open(raftgroup.Config{
-		ID: 2, Clock: clock, Fresh: x.leads.Machine(shard.Config{Group: 2, Life: 1}, clock), Lead: x.leads.Run,
-	})}
-	clustertest.Eventually(t, "the second shard has its limits", func() (set bool) {
-		second.Read(func(m *Machine) { set = m.Limits() == limits })
-		return set
-	})
-	conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
-	const count = 20
-	for id := range uint32(count) {
-		m := &shoalpb.Message{Topic: fmt.Sprint("t/", id), Qos: 2, Retain: true, Payload: []byte("x")}
-		x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{Client: "c", Conn: conn, Id: id + 1, Hash: MessageHash(m), Message: m, Retain: 2}})
-		clustertest.Eventually(t, "the message is answered", func() (done bool) {
-			x.g.Read(func(m *Machine) { done = m.Stats().OutboxEntries == 0 })
-			return done
+	worldtest.Run(t, func(t *testing.T) {
+		limits := shard.FirstLimits
+		limits.RetainedBytes = 1 // there is no room for retained messages
+		x := newRig(t, func(x *rig, c *Config) {
+			x.shards = 2
+			c.Limits = func(uint32, uint32) shard.Limits { return limits }
 		})
-	}
-	repeat := &shoalpb.Batch{Group: 1, SourceLife: 1, Target: 2, TargetLife: 1, First: 1}
-	for range count {
-		repeat.Commands = append(repeat.Commands, &shoalpb.Command{Retain: &shoalpb.Retain{Message: &shoalpb.Message{Topic: "t"}}})
-	}
-	kept := make(chan int, 1)
-	second.Propose(t.Context(), &shoalpb.Proposal{Batch: repeat}, func(r raftgroup.Result, err error) {
-		if err != nil || r.Batch.Last != count {
-			t.Errorf("the second shard has %v: %v", r.Batch, err)
+		clock := raftgroup.NewClock(x.boot)
+		second := Replica{Replica: x.Open(raftgroup.Config{
+			ID: 2, Clock: clock, Fresh: x.leads.Machine(shard.Config{Group: 2, Life: 1}, clock), Lead: x.leads.Run,
+		})}
+		clustertest.Eventually(t, "the second shard has its limits", func() (set bool) {
+			second.Read(func(m *Machine) { set = m.Limits() == limits })
+			return set
+		})
+		conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
+		const count = 20
+		for id := range uint32(count) {
+			m := &shoalpb.Message{Topic: fmt.Sprint("t/", id), Qos: 2, Retain: true, Payload: []byte("x")}
+			x.propose("a", &shoalpb.Command{Received: &shoalpb.Received{Client: "c", Conn: conn, Id: id + 1, Hash: MessageHash(m), Message: m, Retain: 2}})
+			clustertest.Eventually(t, "the message is answered", func() (done bool) {
+				x.g.Read(func(m *Machine) { done = m.Stats().OutboxEntries == 0 })
+				return done
+			})
 		}
-		kept <- len(r.Batch.GetAnswers())
+		repeat := &shoalpb.Batch{Group: 1, SourceLife: 1, Target: 2, TargetLife: 1, First: 1}
+		for range count {
+			repeat.Commands = append(repeat.Commands, &shoalpb.Command{Retain: &shoalpb.Retain{Message: &shoalpb.Message{Topic: "t"}}})
+		}
+		kept := make(chan int, 1)
+		second.Propose(t.Context(), &shoalpb.Proposal{Batch: repeat}, func(r raftgroup.Result, err error) {
+			if err != nil || r.Batch.Last != count {
+				t.Errorf("the second shard has %v: %v", r.Batch, err)
+			}
+			kept <- len(r.Batch.GetAnswers())
+		})
+		if n := <-kept; n > count/2 { // the last ones may still be needed
+			t.Errorf("the second shard still keeps %d refusals", n)
+		}
 	})
-	if n := <-kept; n > count/2 { // the last ones may still be needed
-		t.Errorf("the second shard still keeps %d refusals", n)
-	}
 }

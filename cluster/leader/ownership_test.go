@@ -4,39 +4,41 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // TestAwait: a new connection waits until its client's former connection has drained. An answer
 // that comes because the time is up must not say that this is so.
 func TestAwait(t *testing.T) {
-	t.Parallel()
-	x := newRig(t)
-	first := x.open("b", &shoalpb.Open{Client: "c", ExpiryS: 60})
-	second := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
-	questions := &shoalpb.AwaitRequest{Group: 1, List: []*shoalpb.AwaitQuestion{{Client: "c", Conn: second}}}
-	r := x.leads.AcceptAwait(t.Context(), questions)
-	if len(r.Answers) != 1 || r.Answers[0].Done || !r.Answers[0].Owner || len(r.Answers[0].Former) != 1 || r.Answers[0].Former[0].Conn != first {
-		t.Fatalf("while the first connection has not drained: %v", r)
-	}
-	answers := make(chan *shoalpb.AwaitReply)
-	go func() {
-		for {
-			r := x.leads.AcceptAwait(t.Context(), questions)
-			if r.NotLeader || len(r.Answers) == 0 || r.Answers[0].Done {
-				answers <- r
-				return
-			}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t)
+		first := x.open("b", &shoalpb.Open{Client: "c", ExpiryS: 60})
+		second := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
+		questions := &shoalpb.AwaitRequest{Group: 1, List: []*shoalpb.AwaitQuestion{{Client: "c", Conn: second}}}
+		r := x.leads.AcceptAwait(t.Context(), questions)
+		if len(r.Answers) != 1 || r.Answers[0].Done || !r.Answers[0].Owner || len(r.Answers[0].Former) != 1 || r.Answers[0].Former[0].Conn != first {
+			t.Fatalf("while the first connection has not drained: %v", r)
 		}
-	}()
-	x.send("b", &shoalpb.Command{Drained: &shoalpb.Drained{Client: "c", Conn: first}})
-	if r := <-answers; len(r.Answers) != 1 || !r.Answers[0].Done || !r.Answers[0].Owner {
-		t.Errorf("after the first connection has drained: %v", r)
-	}
-	questions.List[0].Index = x.g.Applied() + 1000
-	if r := x.leads.AcceptAwait(t.Context(), questions); !r.NotLeader {
-		t.Errorf("a leader that lacks what the question knows answers %v", r)
-	}
+		answers := make(chan *shoalpb.AwaitReply)
+		go func() {
+			for {
+				r := x.leads.AcceptAwait(t.Context(), questions)
+				if r.NotLeader || len(r.Answers) == 0 || r.Answers[0].Done {
+					answers <- r
+					return
+				}
+			}
+		}()
+		x.send("b", &shoalpb.Command{Drained: &shoalpb.Drained{Client: "c", Conn: first}})
+		if r := <-answers; len(r.Answers) != 1 || !r.Answers[0].Done || !r.Answers[0].Owner {
+			t.Errorf("after the first connection has drained: %v", r)
+		}
+		questions.List[0].Index = x.g.Applied() + 1000
+		if r := x.leads.AcceptAwait(t.Context(), questions); !r.NotLeader {
+			t.Errorf("a leader that lacks what the question knows answers %v", r)
+		}
+	})
 }
 
 // TestOwnersWakeTheRight: a change of one client's session wakes the calls that wait for it,
@@ -80,16 +82,17 @@ func TestOwnersWakeTheRight(t *testing.T) {
 // TestAwaitOfOldNode: a node of an older version asks about one connection, and gets the answer in other
 // fields.
 func TestAwaitOfOldNode(t *testing.T) {
-	t.Parallel()
-	x := newRig(t)
-	first := x.open("b", &shoalpb.Open{Client: "c", ExpiryS: 60})
-	r := x.leads.AcceptAwait(t.Context(), &shoalpb.AwaitRequest{Group: 1, Client: "c", Conn: first})
-	if !r.Done || !r.Owner || len(r.Former) > 0 {
-		t.Errorf("the only connection: %v", r)
-	}
-	second := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
-	r = x.leads.AcceptAwait(t.Context(), &shoalpb.AwaitRequest{Group: 1, Client: "c", Conn: second})
-	if r.Done || !r.Owner || len(r.Former) != 1 || r.Former[0].Conn != first {
-		t.Errorf("the former connection has not drained: %v", r)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t)
+		first := x.open("b", &shoalpb.Open{Client: "c", ExpiryS: 60})
+		r := x.leads.AcceptAwait(t.Context(), &shoalpb.AwaitRequest{Group: 1, Client: "c", Conn: first})
+		if !r.Done || !r.Owner || len(r.Former) > 0 {
+			t.Errorf("the only connection: %v", r)
+		}
+		second := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
+		r = x.leads.AcceptAwait(t.Context(), &shoalpb.AwaitRequest{Group: 1, Client: "c", Conn: second})
+		if r.Done || !r.Owner || len(r.Former) != 1 || r.Former[0].Conn != first {
+			t.Errorf("the former connection has not drained: %v", r)
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -34,28 +35,30 @@ func (x *rig) awaitRest(moved uint64) (s shard.Stats) {
 // TestBacklogStaysFromStuckMember: a member that connects and reads nothing gets only a small part of a backlog, so little has
 // to move again when it goes.
 func TestBacklogStaysFromStuckMember(t *testing.T) {
-	t.Parallel()
-	x := newRig(t)
-	const count = 3000
-	x.leaveBacklog(count, &shoalpb.Pick{Share: share})
-	x.join("stuck", x.open("a", &shoalpb.Open{Client: "stuck", ExpiryS: 60, Window: 128}), 1)
-	clustertest.Eventually(t, "it is behind", func() bool { return x.View.Members(share).Candidates[0].Behind == 1 })
-	if s := x.awaitRest(1); s.Redispatched > 5*relieveLimit || s.Queued != count {
-		t.Errorf("%d messages have moved, %d are queued", s.Redispatched, s.Queued)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t)
+		const count = 3000
+		x.leaveBacklog(count, &shoalpb.Pick{Share: share})
+		x.join("stuck", x.open("a", &shoalpb.Open{Client: "stuck", ExpiryS: 60, Window: 128}), 1)
+		clustertest.Eventually(t, "it is behind", func() bool { return x.View.Members(share).Candidates[0].Behind == 1 })
+		if s := x.awaitRest(1); s.Redispatched > 5*relieveLimit || s.Queued != count {
+			t.Errorf("%d messages have moved, %d are queued", s.Redispatched, s.Queued)
+		}
+	})
 }
 
 // TestRefusedAreOfferedOnce: messages that the connected member has passed on are offered again when the members change, and
 // otherwise stay where they are.
 func TestRefusedAreOfferedOnce(t *testing.T) {
-	t.Parallel()
-	x := newRig(t)
-	const count = 3
-	x.leaveBacklog(count, &shoalpb.Pick{Share: share, Only: true, Passed: []string{"barred"}})
-	x.join("barred", x.open("a", &shoalpb.Open{Client: "barred", ExpiryS: 60, Window: 128}), 1)
-	if s := x.awaitRest(count); s.Redispatched != count || x.queued("away") != count {
-		t.Errorf("%d messages have moved, %d are back", s.Redispatched, x.queued("away"))
-	}
-	x.join("third", x.open("a", &shoalpb.Open{Client: "third", ExpiryS: 60, Window: 128}), 2)
-	clustertest.Eventually(t, "the third member has all", func() bool { return x.queued("third") == count })
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t)
+		const count = 3
+		x.leaveBacklog(count, &shoalpb.Pick{Share: share, Only: true, Passed: []string{"barred"}})
+		x.join("barred", x.open("a", &shoalpb.Open{Client: "barred", ExpiryS: 60, Window: 128}), 1)
+		if s := x.awaitRest(count); s.Redispatched != count || x.queued("away") != count {
+			t.Errorf("%d messages have moved, %d are back", s.Redispatched, x.queued("away"))
+		}
+		x.join("third", x.open("a", &shoalpb.Open{Client: "third", ExpiryS: 60, Window: 128}), 2)
+		clustertest.Eventually(t, "the third member has all", func() bool { return x.queued("third") == count })
+	})
 }

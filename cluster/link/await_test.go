@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -25,88 +26,90 @@ func asking(i int, got *[]string) *awaitQuestion {
 // TestAskInLists: one call has all questions that have gathered. Those that it does not decide are
 // asked again, and so are all if the call fails.
 func TestAskInLists(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	b := x.member()
-	var asked, got []string
-	var reply *shoalpb.AwaitReply
-	b.await = func(r *shoalpb.AwaitRequest) *shoalpb.AwaitReply {
-		text := fmt.Sprint(r.Group, r.Client)
-		for _, q := range r.List {
-			text += " " + q.Client
-		}
-		asked = append(asked, text)
-		return reply
-	}
-	q := x.groups.Of(1).awaits
-	q.queueOf = func(string) *awaitQueue { return q } // the shard keeps all of them
-	for i := range 3 {
-		q.add(asking(i, &got))
-	}
-	for _, step := range []struct {
-		name             string
-		reply            *shoalpb.AwaitReply
-		asked, got, left string
-	}{
-		{"the time is up", &shoalpb.AwaitReply{Listed: true, Fence: 5}, "[1 c0 c1 c2]", "[]", "c0 c1 c2"},
-		{"one is decided, one is not; the third is unknown", &shoalpb.AwaitReply{Listed: true, Fence: 5, Answers: []*shoalpb.AwaitAnswer{
-			{Place: 1, Done: true, Owner: true}, {Place: 2, Owner: true}, {Place: 3, Done: true},
-		}}, "[1 c0 c1 c2]", "[c1 true true false 5 c2 false true false 5]", "c0 c2"},
-		{"a leader of an older version", &shoalpb.AwaitReply{Done: true, Fence: 6}, "[1 c0 1c0 1 c2 1c2]", "[c0 true false true 6 c2 true false true 6]", ""},
-	} {
-		reply, asked, got = step.reply, nil, nil
-		q.limiter.tokens = 0
-		list := q.take()
-		if step.name == "a leader of an older version" { // one after the other, so that the order is known
-			q.call(clustertest.Context(t), list[:1])
-			list = list[1:]
-		}
-		q.call(clustertest.Context(t), list)
-		left := q.take()
-		if fmt.Sprint(asked) != step.asked || fmt.Sprint(got) != step.got {
-			t.Errorf("%s: asked are %v, want %s; told are %v, want %s", step.name, asked, step.asked, got, step.got)
-		}
-		if free := q.limiter.tokens > 0; free != (len(got) > 0) { // a storm of takeovers must not wait for its turn
-			t.Errorf("%s: a call with a result does not count: %t", step.name, free)
-		}
-		clients := ""
-		for i, x := range left {
-			if i > 0 {
-				clients += " "
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		b := x.member()
+		var asked, got []string
+		var reply *shoalpb.AwaitReply
+		b.await = func(r *shoalpb.AwaitRequest) *shoalpb.AwaitReply {
+			text := fmt.Sprint(r.Group, r.Client)
+			for _, q := range r.List {
+				text += " " + q.Client
 			}
-			clients += x.request.Client
+			asked = append(asked, text)
+			return reply
 		}
-		if clients != step.left {
-			t.Errorf("%s: left are %q, want %q", step.name, clients, step.left)
+		q := x.groups.Of(1).awaits
+		q.queueOf = func(string) *awaitQueue { return q } // the shard keeps all of them
+		for i := range 3 {
+			q.add(asking(i, &got))
 		}
-		q.add(left...)
-	}
+		for _, step := range []struct {
+			name             string
+			reply            *shoalpb.AwaitReply
+			asked, got, left string
+		}{
+			{"the time is up", &shoalpb.AwaitReply{Listed: true, Fence: 5}, "[1 c0 c1 c2]", "[]", "c0 c1 c2"},
+			{"one is decided, one is not; the third is unknown", &shoalpb.AwaitReply{Listed: true, Fence: 5, Answers: []*shoalpb.AwaitAnswer{
+				{Place: 1, Done: true, Owner: true}, {Place: 2, Owner: true}, {Place: 3, Done: true},
+			}}, "[1 c0 c1 c2]", "[c1 true true false 5 c2 false true false 5]", "c0 c2"},
+			{"a leader of an older version", &shoalpb.AwaitReply{Done: true, Fence: 6}, "[1 c0 1c0 1 c2 1c2]", "[c0 true false true 6 c2 true false true 6]", ""},
+		} {
+			reply, asked, got = step.reply, nil, nil
+			q.limiter.tokens = 0
+			list := q.take()
+			if step.name == "a leader of an older version" { // one after the other, so that the order is known
+				q.call(clustertest.Context(t), list[:1])
+				list = list[1:]
+			}
+			q.call(clustertest.Context(t), list)
+			left := q.take()
+			if fmt.Sprint(asked) != step.asked || fmt.Sprint(got) != step.got {
+				t.Errorf("%s: asked are %v, want %s; told are %v, want %s", step.name, asked, step.asked, got, step.got)
+			}
+			if free := q.limiter.tokens > 0; free != (len(got) > 0) { // a storm of takeovers must not wait for its turn
+				t.Errorf("%s: a call with a result does not count: %t", step.name, free)
+			}
+			clients := ""
+			for i, x := range left {
+				if i > 0 {
+					clients += " "
+				}
+				clients += x.request.Client
+			}
+			if clients != step.left {
+				t.Errorf("%s: left are %q, want %q", step.name, clients, step.left)
+			}
+			q.add(left...)
+		}
+	})
 }
 
 // TestFenceAllowsACall: a question that a fence has decided does not wait for its turn, also if it was on
 // its way back from the leader when the fence came.
 func TestFenceAllowsACall(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	q := x.groups.Of(1).awaits
-	x.member().await = func(*shoalpb.AwaitRequest) *shoalpb.AwaitReply { return &shoalpb.AwaitReply{Listed: true} }
-	calls, twice := 0, make(chan struct{})
-	q.limiter, q.queueOf = newRateLimiter(1, time.Hour), func(string) *awaitQueue { // a call has ended, or failed
-		if calls++; calls == 1 {
-			x.N.View.Fences.Wake()
-		} else {
-			close(twice)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		q := x.groups.Of(1).awaits
+		x.member().await = func(*shoalpb.AwaitRequest) *shoalpb.AwaitReply { return &shoalpb.AwaitReply{Listed: true} }
+		calls, twice := 0, make(chan struct{})
+		q.limiter, q.queueOf = newRateLimiter(1, time.Hour), func(string) *awaitQueue { // a call has ended, or failed
+			if calls++; calls == 1 {
+				x.N.View.Fences.Wake()
+			} else {
+				close(twice)
+			}
+			return q
 		}
-		return q
-	}
-	q.add(asking(0, new([]string)))
-	ctx := clustertest.Context(t)
-	go q.run(ctx)
-	select {
-	case <-twice:
-	case <-ctx.Done():
-		t.Fatal("the question is not asked again")
-	}
+		q.add(asking(0, new([]string)))
+		ctx := clustertest.Context(t)
+		go q.run(ctx)
+		select {
+		case <-twice:
+		case <-ctx.Done():
+			t.Fatal("the question is not asked again")
+		}
+	})
 }
 
 // TestQuestionPages: a storm of takeovers is asked about in lists of limited size.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -46,24 +47,26 @@ func TestRepeatWithoutDiskSpace(t *testing.T) {
 // TestFalseRepeatWithoutDiskSpace: whoever sends DUP 1 does not get around the limit. The shard knows whether
 // it has the message, and an MQTT 5 client can be told that it does not.
 func TestFalseRepeatWithoutDiskSpace(t *testing.T) {
-	x := newWired(t)
-	x.N.Config.Space.(*space).full = true
-	for _, retain := range []bool{false, true} {
-		x.route(&shoalpb.Target{Group: 1}, "t", 2)
-		c, l := x.linked("c")
-		m := retained("t", "x")
-		m.Retain = retain
-		l.Received(1, true, m, func(err error) { c.note(err) })
-		list := x.commands()
-		if len(list) != 1 || !list[0].Received.GetNoSpace() {
-			t.Fatalf("the shard gets %v", list)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		x.N.Config.Space.(*space).full = true
+		for _, retain := range []bool{false, true} {
+			x.route(&shoalpb.Target{Group: 1}, "t", 2)
+			c, l := x.linked("c")
+			m := retained("t", "x")
+			m.Retain = retain
+			l.Received(1, true, m, func(err error) { c.note(err) })
+			list := x.commands()
+			if len(list) != 1 || !list[0].Received.GetNoSpace() {
+				t.Fatalf("the shard gets %v", list)
+			}
+			x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_QUOTA})
+			if got := c.take(); got != session.ErrNoSpace.Error() {
+				t.Errorf("retained %t: the client gets %q", retain, got)
+			}
+			x.clients.remove(l)
 		}
-		x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_QUOTA})
-		if got := c.take(); got != session.ErrNoSpace.Error() {
-			t.Errorf("retained %t: the client gets %q", retain, got)
-		}
-		x.clients.remove(l)
-	}
+	})
 }
 
 // TestHeldPublishesOfClosed: what a closed connection has published waits for former owners, but not for
@@ -145,95 +148,103 @@ func TestFencedClientsAreTold(t *testing.T) {
 // TestNothingOvertakesTheLog: the last subscriber with QoS 1 leaves a shard while a message is on its way through
 // the log. The next one of the topic, now for QoS 0 subscriptions only, does not overtake it.
 func TestNothingOvertakesTheLog(t *testing.T) {
-	x := newWired(t)
-	x.route(&shoalpb.Target{Group: 1}, "t", 1)
-	c, l := x.linked("c")
-	send := func(payload string) {
-		l.Publish(&shoalpb.Message{Topic: "t", Payload: []byte(payload), Qos: 1}, func(err error) { c.note(payload, err) })
-	}
-	send("1")
-	x.expect("QoS 1", "append t1")
-	x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
-		Group: 1, SourceLife: 1, TargetLife: 1, First: 2,
-		Commands: []*shoalpb.Command{{Route: &shoalpb.RouteChange{Filter: "t", Present: true}}},
-	}})
-	send("2")
-	x.got(c, "the first is not answered", "")
-	x.answer()
-	x.expect("QoS 0, behind it", "append t2")
-	x.answer()
-	x.got(c, "both are answered", "1<nil>, 2<nil>")
-	send("3")
-	x.expect("nothing is on its way", "")
-	x.got(c, "QoS 0", "3<nil>")
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		x.route(&shoalpb.Target{Group: 1}, "t", 1)
+		c, l := x.linked("c")
+		send := func(payload string) {
+			l.Publish(&shoalpb.Message{Topic: "t", Payload: []byte(payload), Qos: 1}, func(err error) { c.note(payload, err) })
+		}
+		send("1")
+		x.expect("QoS 1", "append t1")
+		x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
+			Group: 1, SourceLife: 1, TargetLife: 1, First: 2,
+			Commands: []*shoalpb.Command{{Route: &shoalpb.RouteChange{Filter: "t", Present: true}}},
+		}})
+		send("2")
+		x.got(c, "the first is not answered", "")
+		x.answer()
+		x.expect("QoS 0, behind it", "append t2")
+		x.answer()
+		x.got(c, "both are answered", "1<nil>, 2<nil>")
+		send("3")
+		x.expect("nothing is on its way", "")
+		x.got(c, "QoS 0", "3<nil>")
+	})
 }
 
 // TestNothingOvertakesAnOutbox is TestNothingOvertakesTheLog for QoS 2: the first message reaches the subscribers
 // by the outbox of its publisher's shard, and has reached them when its exchange is over.
 func TestNothingOvertakesAnOutbox(t *testing.T) {
-	x := newWired(t)
-	x.route(&shoalpb.Target{Group: 2}, "t", 2)
-	_, l := x.linked("c")
-	send := func(id uint16) (targets int) {
-		t.Helper()
-		l.Received(id, false, &shoalpb.Message{Topic: "t", Qos: 2}, func(error) {})
-		list := x.commands()
-		if len(list) != 1 || list[0].Received == nil {
-			t.Fatalf("the shard gets %v", list)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		x.route(&shoalpb.Target{Group: 2}, "t", 2)
+		_, l := x.linked("c")
+		send := func(id uint16) (targets int) {
+			t.Helper()
+			l.Received(id, false, &shoalpb.Message{Topic: "t", Qos: 2}, func(error) {})
+			list := x.commands()
+			if len(list) != 1 || list[0].Received == nil {
+				t.Fatalf("the shard gets %v", list)
+			}
+			x.answer()
+			return len(list[0].Received.Targets)
 		}
-		x.answer()
-		return len(list[0].Received.Targets)
-	}
-	first := send(1)
-	x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
-		Group: 2, SourceLife: 1, TargetLife: 1, First: 2,
-		Commands: []*shoalpb.Command{{Route: &shoalpb.RouteChange{Filter: "t", Present: true}}},
-	}})
-	second := send(2)
-	for id := range uint16(2) {
-		l.Released(id+1, func(bool, error) {})
-		x.expect("PUBREL", fmt.Sprint("released ", id+1))
-		x.answer()
-	}
-	if third := send(3); first != 1 || second != 1 || third != 0 {
-		t.Errorf("the outbox has %d, %d and %d targets", first, second, third)
-	}
+		first := send(1)
+		x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
+			Group: 2, SourceLife: 1, TargetLife: 1, First: 2,
+			Commands: []*shoalpb.Command{{Route: &shoalpb.RouteChange{Filter: "t", Present: true}}},
+		}})
+		second := send(2)
+		for id := range uint16(2) {
+			l.Released(id+1, func(bool, error) {})
+			x.expect("PUBREL", fmt.Sprint("released ", id+1))
+			x.answer()
+		}
+		if third := send(3); first != 1 || second != 1 || third != 0 {
+			t.Errorf("the outbox has %d, %d and %d targets", first, second, third)
+		}
+	})
 }
 
 // TestRefusedIsNotOnItsWay: a QoS 2 message that its publisher's shard refuses reaches nobody, so nothing has to wait for
 // it, or to remember it.
 func TestRefusedIsNotOnItsWay(t *testing.T) {
-	x := newWired(t)
-	x.route(&shoalpb.Target{Group: 2}, "t", 2)
-	_, l := x.linked("c")
-	for id := range uint16(3) {
-		l.Received(id+1, false, &shoalpb.Message{Topic: "t", Qos: 2}, func(error) {})
-		x.commands()
-		x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_QUOTA})
-	}
-	if n := len(l.durable.receipts.marks); n != 0 || l.pub.queues.hasLogged(2, "t") {
-		t.Errorf("%d refused messages count as on their way", n)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		x.route(&shoalpb.Target{Group: 2}, "t", 2)
+		_, l := x.linked("c")
+		for id := range uint16(3) {
+			l.Received(id+1, false, &shoalpb.Message{Topic: "t", Qos: 2}, func(error) {})
+			x.commands()
+			x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_QUOTA})
+		}
+		if n := len(l.durable.receipts.marks); n != 0 || l.pub.queues.hasLogged(2, "t") {
+			t.Errorf("%d refused messages count as on their way", n)
+		}
+	})
 }
 
 // TestOtherTopicsStayBesideTheLog: a gateway publishes many topics. That messages of some are on their way through a shard's
 // log is no reason to write those of others there, too, which have only QoS 0 subscriptions.
 func TestOtherTopicsStayBesideTheLog(t *testing.T) {
-	x := newWired(t)
-	x.route(&shoalpb.Target{Group: 1}, "stored/#", 1)
-	x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
-		Group: 1, SourceLife: 1, TargetLife: 1, First: 2,
-		Commands: []*shoalpb.Command{{Route: &shoalpb.RouteChange{Filter: "seen/#", Present: true}}},
-	}})
-	_, l := x.linked("c")
-	const topics = 100
-	for i := range topics {
-		l.Publish(&shoalpb.Message{Topic: fmt.Sprint("stored/", i), Qos: 1}, func(error) {})
-	}
-	for i := range topics {
-		l.Publish(&shoalpb.Message{Topic: fmt.Sprint("seen/", i), Qos: 1}, func(error) {})
-	}
-	if n := x.waiting(); n != topics {
-		t.Errorf("%d messages go through the log, want %d", n, topics)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		x.route(&shoalpb.Target{Group: 1}, "stored/#", 1)
+		x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
+			Group: 1, SourceLife: 1, TargetLife: 1, First: 2,
+			Commands: []*shoalpb.Command{{Route: &shoalpb.RouteChange{Filter: "seen/#", Present: true}}},
+		}})
+		_, l := x.linked("c")
+		const topics = 100
+		for i := range topics {
+			l.Publish(&shoalpb.Message{Topic: fmt.Sprint("stored/", i), Qos: 1}, func(error) {})
+		}
+		for i := range topics {
+			l.Publish(&shoalpb.Message{Topic: fmt.Sprint("seen/", i), Qos: 1}, func(error) {})
+		}
+		if n := x.waiting(); n != topics {
+			t.Errorf("%d messages go through the log, want %d", n, topics)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/clustertest"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -62,57 +63,59 @@ func TestOpenIsRefusedAtOnce(t *testing.T) {
 
 // TestOpenCommand: the shard learns of the user only when all nodes can read that.
 func TestOpenCommand(t *testing.T) {
-	t.Parallel()
-	request := func() *session.OpenRequest {
-		return &session.OpenRequest{
-			Client: "c", CleanStart: true, ExpirySeconds: 60, Window: 9, Payer: 7, PayerSessions: 1000, OnlyOwn: true,
-			Will: &shoalpb.Will{Message: &shoalpb.Message{Topic: "w"}},
+	worldtest.Run(t, func(t *testing.T) {
+		request := func() *session.OpenRequest {
+			return &session.OpenRequest{
+				Client: "c", CleanStart: true, ExpirySeconds: 60, Window: 9, Payer: 7, PayerSessions: 1000, OnlyOwn: true,
+				Will: &shoalpb.Will{Message: &shoalpb.Message{Topic: "w"}},
+			}
 		}
-	}
-	for _, tc := range []struct {
-		name string
-		x    *rig
-		want string
-	}{
-		{"old", newRig(t), "false 0 0 false 0"},
-		{"new", newWired(t), fmt.Sprint("true 7 ", sessionsPerShard(1000, 2), " true 7")},
-	} {
-		c := tc.x.links.OpenCommand(request())
-		if c.Client != "c" || !c.CleanStart || c.ExpiryS != 60 || c.Window != 9 {
-			t.Errorf("%s: %v", tc.name, c)
+		for _, tc := range []struct {
+			name string
+			x    *rig
+			want string
+		}{
+			{"old", newRig(t), "false 0 0 false 0"},
+			{"new", newWired(t), fmt.Sprint("true 7 ", sessionsPerShard(1000, 2), " true 7")},
+		} {
+			c := tc.x.links.OpenCommand(request())
+			if c.Client != "c" || !c.CleanStart || c.ExpiryS != 60 || c.Window != 9 {
+				t.Errorf("%s: %v", tc.name, c)
+			}
+			if got := fmt.Sprint(c.Ask, c.Payer, c.PayerSessions, c.OnlyOwn, c.Will.Message.Payer); got != tc.want {
+				t.Errorf("%s: the shard gets %s, want %s", tc.name, got, tc.want)
+			}
 		}
-		if got := fmt.Sprint(c.Ask, c.Payer, c.PayerSessions, c.OnlyOwn, c.Will.Message.Payer); got != tc.want {
-			t.Errorf("%s: the shard gets %s, want %s", tc.name, got, tc.want)
-		}
-	}
+	})
 }
 
 // TestQoS0: a message without acknowledgement reaches the shards' leaders and the subscribers on
 // this node. It belongs to the connection's buffer, which is used again at once.
 func TestQoS0(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	here := &local{}
-	x.links.Attach(here)
-	for _, to := range []*shoalpb.Target{{Group: 1}, {Group: 2}, {Node: "a", Boot: 1}} {
-		x.route(to, "t", 1)
-	}
-	buffer := []byte("payload")
-	x.links.PublishQoS0(&shoalpb.Message{Topic: "t", Payload: buffer})
-	clear(buffer)
-	for group := uint32(1); group <= 2; group++ {
-		r, some := x.Feed(group).Next()
-		if !some || len(r.Volatiles) != 1 || string(r.Volatiles[0].Payload) != "payload" {
-			t.Errorf("shard %d gets %v", group, r)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		here := &local{}
+		x.links.Attach(here)
+		for _, to := range []*shoalpb.Target{{Group: 1}, {Group: 2}, {Node: "a", Boot: 1}} {
+			x.route(to, "t", 1)
 		}
-	}
-	if here.got != "t" {
-		t.Errorf("this node delivers %q", here.got)
-	}
-	x.links.PublishQoS0(&shoalpb.Message{Topic: "nobody"})
-	if r, some := x.Feed(1).Next(); some {
-		t.Errorf("a message that nobody wants goes to %v", r)
-	}
+		buffer := []byte("payload")
+		x.links.PublishQoS0(&shoalpb.Message{Topic: "t", Payload: buffer})
+		clear(buffer)
+		for group := uint32(1); group <= 2; group++ {
+			r, some := x.Feed(group).Next()
+			if !some || len(r.Volatiles) != 1 || string(r.Volatiles[0].Payload) != "payload" {
+				t.Errorf("shard %d gets %v", group, r)
+			}
+		}
+		if here.got != "t" {
+			t.Errorf("this node delivers %q", here.got)
+		}
+		x.links.PublishQoS0(&shoalpb.Message{Topic: "nobody"})
+		if r, some := x.Feed(1).Next(); some {
+			t.Errorf("a message that nobody wants goes to %v", r)
+		}
+	})
 }
 
 // TestWithoutProcess: a node that was fenced, and is not back yet, takes nothing.
@@ -155,25 +158,26 @@ func TestRoutesOfClients(t *testing.T) {
 // TestMessageForAnotherMember: a message that a member may not receive goes to another one, unless
 // too many have passed it on, or a node does not know yet that this is possible.
 func TestMessageForAnotherMember(t *testing.T) {
-	t.Parallel()
-	pick := &shoalpb.Pick{Share: "$share/g/t", Only: true}
-	old, x := newRig(t), newWired(t)
-	for _, tc := range []struct {
-		name    string
-		x       *rig
-		pick    *shoalpb.Pick
-		dropped int
-		settled bool
-	}{
-		{"an old node", old, pick, 1, true},
-		{"too many", x, nil, 1, true},
-		{"another member", x, pick, 1, false},
-	} {
-		tc.x.links.Refused(tc.pick, &shoalpb.Message{Topic: "t", Qos: 1})
-		if n := tc.x.dropped("no_member"); n != tc.dropped || tc.x.IsSettled() != tc.settled {
-			t.Errorf("%s: %d are dropped, nothing waits: %t", tc.name, n, tc.x.IsSettled())
+	worldtest.Run(t, func(t *testing.T) {
+		pick := &shoalpb.Pick{Share: "$share/g/t", Only: true}
+		old, x := newRig(t), newWired(t)
+		for _, tc := range []struct {
+			name    string
+			x       *rig
+			pick    *shoalpb.Pick
+			dropped int
+			settled bool
+		}{
+			{"an old node", old, pick, 1, true},
+			{"too many", x, nil, 1, true},
+			{"another member", x, pick, 1, false},
+		} {
+			tc.x.links.Refused(tc.pick, &shoalpb.Message{Topic: "t", Qos: 1})
+			if n := tc.x.dropped("no_member"); n != tc.dropped || tc.x.IsSettled() != tc.settled {
+				t.Errorf("%s: %d are dropped, nothing waits: %t", tc.name, n, tc.x.IsSettled())
+			}
 		}
-	}
+	})
 }
 
 // TestRetainedWithoutLeader: a new subscription gets an error if its retained messages cannot be

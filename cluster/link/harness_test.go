@@ -22,9 +22,12 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
+
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
 // rig is a process of node a, whose streams are not started: the test plays the shards, the
 // other processes and the clients.
@@ -90,8 +93,7 @@ func newWired(t *testing.T) *rig {
 	node := clustertest.New(t, "a")
 	node.OpenDirectory(nil, nil)
 	node.Create(2, "a", "b", "c")
-	node.View.Lease.Begin(1)
-	node.View.Lease.Grant(1, task.BootTime()+time.Hour)
+	node.HoldLease()
 	x := begin(t, &node.Replicas, node.Peers, 1, 2)
 	x.node, x.group = node, 1
 	t.Cleanup(func() {

@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -60,78 +61,80 @@ func (g *groups) take() string {
 
 // TestPublishWithoutClient: a message of the HTTP API is answered like that of a client.
 func TestPublishWithoutClient(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	here := &local{}
-	x.links.Attach(here)
-	x.route(&shoalpb.Target{Node: "a", Boot: 1}, "t", 1)
-	g := x.serve()
-	register := x.N.View.RegisterOf("t")
-	for _, tc := range []struct {
-		name   string
-		m      *shoalpb.Message
-		full   bool // the register
-		err    error
-		stored string
-		here   string
-	}{
-		{"QoS 0", &shoalpb.Message{Topic: "t"}, false, nil, "", "t"},
-		{"QoS 0, retained", &shoalpb.Message{Topic: "t", Payload: []byte("1"), Retain: true}, false, nil, "retain t1", "t"},
-		{"QoS 1", &shoalpb.Message{Topic: "t", Qos: 1}, false, nil, "", "t"},
-		{"QoS 1, retained", retained("t", "2"), false, nil, "retain t2", "t"},
-		{"the register is full", retained("t", "3"), true, session.ErrRetainFull, "retain t3", "t"},
-	} {
-		here.got = ""
-		g.mu.Lock()
-		clear(g.codes)
-		if tc.full {
-			g.codes[tc.stored] = shoalpb.Code_CODE_RETAIN_FULL
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		here := &local{}
+		x.links.Attach(here)
+		x.route(&shoalpb.Target{Node: "a", Boot: 1}, "t", 1)
+		g := x.serve()
+		register := x.N.View.RegisterOf("t")
+		for _, tc := range []struct {
+			name   string
+			m      *shoalpb.Message
+			full   bool // the register
+			err    error
+			stored string
+			here   string
+		}{
+			{"QoS 0", &shoalpb.Message{Topic: "t"}, false, nil, "", "t"},
+			{"QoS 0, retained", &shoalpb.Message{Topic: "t", Payload: []byte("1"), Retain: true}, false, nil, "retain t1", "t"},
+			{"QoS 1", &shoalpb.Message{Topic: "t", Qos: 1}, false, nil, "", "t"},
+			{"QoS 1, retained", retained("t", "2"), false, nil, "retain t2", "t"},
+			{"the register is full", retained("t", "3"), true, session.ErrRetainFull, "retain t3", "t"},
+		} {
+			here.got = ""
+			g.mu.Lock()
+			clear(g.codes)
+			if tc.full {
+				g.codes[tc.stored] = shoalpb.Code_CODE_RETAIN_FULL
+			}
+			g.mu.Unlock()
+			if err := x.links.Publish(t.Context(), tc.m); !errors.Is(err, tc.err) {
+				t.Errorf("%s: %v, want %v", tc.name, err, tc.err)
+			}
+			want := tc.stored
+			if want != "" {
+				want = fmt.Sprint(register, " ", want)
+			}
+			if stored := g.take(); stored != want || here.got != tc.here {
+				t.Errorf("%s: stored is %q, want %q; delivered is %q", tc.name, stored, want, here.got)
+			}
 		}
-		g.mu.Unlock()
-		if err := x.links.Publish(t.Context(), tc.m); !errors.Is(err, tc.err) {
-			t.Errorf("%s: %v, want %v", tc.name, err, tc.err)
+		x.N.View.Lease.Begin(2) // ends the lease
+		if err := x.links.Publish(t.Context(), &shoalpb.Message{Topic: "t"}); !errors.Is(err, session.ErrUnavailable) {
+			t.Errorf("a message that would be dropped: %v", err)
 		}
-		want := tc.stored
-		if want != "" {
-			want = fmt.Sprint(register, " ", want)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, cancel)
+		if err := x.links.Publish(ctx, retained("t", "4")); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "may still take effect") {
+			t.Errorf("no answer in time: %v", err)
 		}
-		if stored := g.take(); stored != want || here.got != tc.here {
-			t.Errorf("%s: stored is %q, want %q; delivered is %q", tc.name, stored, want, here.got)
-		}
-	}
-	x.N.View.Lease.Begin(2) // ends the lease
-	if err := x.links.Publish(t.Context(), &shoalpb.Message{Topic: "t"}); !errors.Is(err, session.ErrUnavailable) {
-		t.Errorf("a message that would be dropped: %v", err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(time.Millisecond, cancel)
-	if err := x.links.Publish(ctx, retained("t", "4")); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "may still take effect") {
-		t.Errorf("no answer in time: %v", err)
-	}
+	})
 }
 
 // TestClearRetained: each topic is cleared at its own register, and one that was not is reported.
 func TestClearRetained(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	x.N.Config.Space.(*space).full = true // clearing makes room
-	g := x.serve()
-	topics := []string{"a", "b", "c"}
-	if err := x.links.ClearRetained(t.Context(), topics); err != nil {
-		t.Fatal(err)
-	}
-	got := g.take()
-	for _, topic := range topics {
-		if want := fmt.Sprint(x.N.View.RegisterOf(topic), " retain ", topic); strings.Count(got, want) != 1 {
-			t.Errorf("the registers get %q, want %q among it", got, want)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		x.N.Config.Space.(*space).full = true // clearing makes room
+		g := x.serve()
+		topics := []string{"a", "b", "c"}
+		if err := x.links.ClearRetained(t.Context(), topics); err != nil {
+			t.Fatal(err)
 		}
-	}
-	g.mu.Lock()
-	g.codes["retain b"] = shoalpb.Code_CODE_QUOTA
-	g.mu.Unlock()
-	if err := x.links.ClearRetained(t.Context(), topics); !errors.Is(err, session.ErrQuota) {
-		t.Errorf("one is refused: %v", err)
-	}
+		got := g.take()
+		for _, topic := range topics {
+			if want := fmt.Sprint(x.N.View.RegisterOf(topic), " retain ", topic); strings.Count(got, want) != 1 {
+				t.Errorf("the registers get %q, want %q among it", got, want)
+			}
+		}
+		g.mu.Lock()
+		g.codes["retain b"] = shoalpb.Code_CODE_QUOTA
+		g.mu.Unlock()
+		if err := x.links.ClearRetained(t.Context(), topics); !errors.Is(err, session.ErrQuota) {
+			t.Errorf("one is refused: %v", err)
+		}
+	})
 }
 
 // TestEndSession: an operator ends a session as a client would that connects with Clean Start. If
@@ -183,7 +186,7 @@ func TestEndSession(t *testing.T) {
 // TestRequestsWaitForTheCluster: a node that has just started does not know its cluster yet, or
 // does not belong to it again. Requests wait for a moment, and then say so.
 func TestRequestsWaitForTheCluster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
 		x := newRig(t)
 		begun := time.Now()
 		err := x.links.Publish(t.Context(), &shoalpb.Message{Topic: "t"})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -41,7 +42,6 @@ func (x *rig) confirmBeside(n uint64) {
 // TestOrderWhileQoSRises: a shard has only subscribers with QoS 0, so it gets a message beside its log. Then one with a
 // higher QoS joins. The next message of that topic goes through the log only when the leader has passed on the first.
 func TestOrderWhileQoSRises(t *testing.T) {
-	t.Parallel()
 	for _, tc := range []struct {
 		name     string
 		received bool
@@ -54,41 +54,42 @@ func TestOrderWhileQoSRises(t *testing.T) {
 		{"QoS 2 of a durable session", true, &shoalpb.RouteChange{Filter: "t", Qos: 2}, "received 2"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			x := newWired(t)
-			x.reroute(1, &shoalpb.RouteChange{Filter: "t"})
-			x.reroute(2, &shoalpb.RouteChange{Filter: "other", Qos: 1})
-			_, l := x.linked("c")
-			publish := func(id uint16) {
-				m := &shoalpb.Message{Topic: "t", Payload: fmt.Append(nil, id), Qos: 1, Publisher: "c"}
-				if tc.received {
-					m.Qos = 2
-					l.Received(id, false, m, func(error) {})
-				} else {
-					l.Publish(m, func(error) {})
+			worldtest.Run(t, func(t *testing.T) {
+				x := newWired(t)
+				x.reroute(1, &shoalpb.RouteChange{Filter: "t"})
+				x.reroute(2, &shoalpb.RouteChange{Filter: "other", Qos: 1})
+				_, l := x.linked("c")
+				publish := func(id uint16) {
+					m := &shoalpb.Message{Topic: "t", Payload: fmt.Append(nil, id), Qos: 1, Publisher: "c"}
+					if tc.received {
+						m.Qos = 2
+						l.Received(id, false, m, func(error) {})
+					} else {
+						l.Publish(m, func(error) {})
+					}
 				}
-			}
-			publish(1)
-			l.Publish(&shoalpb.Message{Topic: "other", Qos: 1, Publisher: "c"}, func(error) {})
-			x.reroute(3, tc.joins)
-			publish(2)
-			first := "append other" // other topics do not wait
-			if tc.received {
-				first = "received 1, " + first
-			}
-			x.expect("the first message has not left", first)
-			x.answer()
-			if got, _ := x.beside(); got != "t1" {
-				t.Fatalf("beside the log, the shard gets %q", got)
-			}
-			l.resume()
-			x.expect("the first message is on its way", "")
-			if _, asked := x.beside(); !asked {
-				t.Error("the leader is not asked whether it has the first message")
-			}
-			x.confirmBeside(1)
-			l.resume()
-			x.expect("the leader has passed it on", tc.second)
+				publish(1)
+				l.Publish(&shoalpb.Message{Topic: "other", Qos: 1, Publisher: "c"}, func(error) {})
+				x.reroute(3, tc.joins)
+				publish(2)
+				first := "append other" // other topics do not wait
+				if tc.received {
+					first = "received 1, " + first
+				}
+				x.expect("the first message has not left", first)
+				x.answer()
+				if got, _ := x.beside(); got != "t1" {
+					t.Fatalf("beside the log, the shard gets %q", got)
+				}
+				l.resume()
+				x.expect("the first message is on its way", "")
+				if _, asked := x.beside(); !asked {
+					t.Error("the leader is not asked whether it has the first message")
+				}
+				x.confirmBeside(1)
+				l.resume()
+				x.expect("the leader has passed it on", tc.second)
+			})
 		})
 	}
 }
@@ -96,26 +97,27 @@ func TestOrderWhileQoSRises(t *testing.T) {
 // TestOrderBesideMembers: a shard has a subscriber with QoS 0, and a member with QoS 1 who gets every other message.
 // All messages take the same way to the shard, and both members get their turns.
 func TestOrderBesideMembers(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	member := &shoalpb.RouteChange{Filter: "$share/g/t", Present: true, Qos: 1, Members: 1, Attached: 1}
-	x.reroute(1, &shoalpb.RouteChange{Filter: "t"})
-	x.reroute(2, member)
-	x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{Group: 2, SourceLife: 1, TargetLife: 1, First: 1, Commands: []*shoalpb.Command{{Route: member}}}})
-	_, l := x.linked("c")
-	picks := 0
-	for i := range 4 {
-		l.Publish(&shoalpb.Message{Topic: "t", Qos: 1}, func(error) {})
-		list := x.commands()
-		if got, _ := x.beside(); len(list) != 1 || got != "" {
-			t.Fatalf("message %d: the shard gets %v, and %q beside its log", i, list, got)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		member := &shoalpb.RouteChange{Filter: "$share/g/t", Present: true, Qos: 1, Members: 1, Attached: 1}
+		x.reroute(1, &shoalpb.RouteChange{Filter: "t"})
+		x.reroute(2, member)
+		x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{Group: 2, SourceLife: 1, TargetLife: 1, First: 1, Commands: []*shoalpb.Command{{Route: member}}}})
+		_, l := x.linked("c")
+		picks := 0
+		for i := range 4 {
+			l.Publish(&shoalpb.Message{Topic: "t", Qos: 1}, func(error) {})
+			list := x.commands()
+			if got, _ := x.beside(); len(list) != 1 || got != "" {
+				t.Fatalf("message %d: the shard gets %v, and %q beside its log", i, list, got)
+			}
+			picks += len(list[0].Append.Picks)
+			x.answer()
 		}
-		picks += len(list[0].Append.Picks)
-		x.answer()
-	}
-	if picks != 2 {
-		t.Errorf("its member gets %d of 4 messages", picks)
-	}
+		if picks != 2 {
+			t.Errorf("its member gets %d of 4 messages", picks)
+		}
+	})
 }
 
 // TestNothingOvertakesRetainedQoS2: a connection loses its session while its retained QoS 2 message is in the outbox of its

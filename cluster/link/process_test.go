@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -156,17 +157,19 @@ func TestBacklog(t *testing.T) {
 // TestProcessAfterPause: a process ends while its node pauses for a transfer of slots. The transfer is over just before
 // the next process starts, which can publish, and knows who has the sessions.
 func TestProcessAfterPause(t *testing.T) {
-	x := newWired(t)
-	x.node.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 3}})
-	x.node.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, From: 1, To: 3, Slots: []uint32{0}}})
-	x.followTransfer()
-	if !x.N.View.Lease.IsPaused() {
-		t.Fatal("the process does not pause")
-	}
-	next := x.links.Begin(2, 3)
-	x.node.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, Step: shoalpb.Transfer_STEP_DONE}})
-	next.followTransfer()
-	if shard := next.ShardOf(0); shard != 3 || x.N.View.Lease.IsPaused() {
-		t.Errorf("the next process looks for sessions in shard %d, want 3, and pauses: %t", shard, x.N.View.Lease.IsPaused())
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		x.node.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 3}})
+		x.node.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, From: 1, To: 3, Slots: []uint32{0}}})
+		x.followTransfer()
+		if !x.N.View.Lease.IsPaused() {
+			t.Fatal("the process does not pause")
+		}
+		next := x.links.Begin(2, 3)
+		x.node.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, Step: shoalpb.Transfer_STEP_DONE}})
+		next.followTransfer()
+		if shard := next.ShardOf(0); shard != 3 || x.N.View.Lease.IsPaused() {
+			t.Errorf("the next process looks for sessions in shard %d, want 3, and pauses: %t", shard, x.N.View.Lease.IsPaused())
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -489,27 +490,29 @@ func TestWaitingCountsForExpiry(t *testing.T) {
 // TestExpiryOfReplacedRetain: while a shard has no leader, the latest retained message of a topic with QoS 0 takes the place
 // of one that waits. Its Message Expiry Interval is its own.
 func TestExpiryOfReplacedRetain(t *testing.T) {
-	x := newWired(t)
-	_, l := x.linked("c")
-	topic := "t"
-	for i := 0; x.N.View.RegisterOf(topic) != x.group; i++ {
-		topic = fmt.Sprint("t", i)
-	}
-	const most = 600_000
-	retain := func() {
-		l.Retain(&shoalpb.Message{Topic: topic, Payload: []byte("x"), Retain: true, ExpiryMs: new(uint64(most))}, func() {})
-	}
-	retain()
-	time.Sleep(1500 * time.Millisecond)
-	since := time.Now()
-	retain()
-	list := x.commands()
-	if len(list) != 1 || list[0].Retain == nil {
-		t.Fatalf("the shard gets %v", list)
-	}
-	if left := *list[0].Retain.Message.ExpiryMs; left < most-1000-uint64(time.Since(since).Milliseconds()) {
-		t.Errorf("%d ms of %d are left of a new message", left, most)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		_, l := x.linked("c")
+		topic := "t"
+		for i := 0; x.N.View.RegisterOf(topic) != x.group; i++ {
+			topic = fmt.Sprint("t", i)
+		}
+		const most = 600_000
+		retain := func() {
+			l.Retain(&shoalpb.Message{Topic: topic, Payload: []byte("x"), Retain: true, ExpiryMs: new(uint64(most))}, func() {})
+		}
+		retain()
+		time.Sleep(1500 * time.Millisecond)
+		since := time.Now()
+		retain()
+		list := x.commands()
+		if len(list) != 1 || list[0].Retain == nil {
+			t.Fatalf("the shard gets %v", list)
+		}
+		if left := *list[0].Retain.Message.ExpiryMs; left < most-1000-uint64(time.Since(since).Milliseconds()) {
+			t.Errorf("%d ms of %d are left of a new message", left, most)
+		}
+	})
 }
 
 // TestRetainedBeforeRefused: a retained QoS 0 message is kept although a later one of its topic waits behind it, because

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -81,171 +82,176 @@ func TestNothingOvertakesWhatWasLost(t *testing.T) {
 // acknowledgement only where a subscriber wants one, and is acknowledged when all of these targets
 // have answered.
 func TestPublishReachesAll(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	b, here := x.member(), &local{}
-	x.links.Attach(here)
-	for to, qos := range map[*shoalpb.Target]uint32{{Group: 1}: 1, {Group: 2}: 0, {Node: "a", Boot: 1}: 1, {Node: "b", Boot: 1}: 2} {
-		x.route(to, "t", qos)
-	}
-	c, l := x.linked("c")
-	l.Publish(&shoalpb.Message{Topic: "t", Payload: []byte("1"), Qos: 1}, func(err error) { c.note("published ", err) })
-	if r, some := x.Feed(2).Next(); here.got != "t" || !some || len(r.Volatiles) != 1 {
-		t.Errorf("this node delivers %q, a shard with QoS 0 gets %v", here.got, r)
-	}
-	x.expect("a shard with QoS 1", "append t1")
-	x.answer()
-	x.got(c, "node b has not answered", "")
-	if got := b.forwarded(); got != "t" {
-		t.Errorf("node b gets %s", got)
-	}
-	clustertest.Eventually(t, "the publisher gets an answer", func() bool { return c.take() == "published <nil>" })
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		b, here := x.member(), &local{}
+		x.links.Attach(here)
+		for to, qos := range map[*shoalpb.Target]uint32{{Group: 1}: 1, {Group: 2}: 0, {Node: "a", Boot: 1}: 1, {Node: "b", Boot: 1}: 2} {
+			x.route(to, "t", qos)
+		}
+		c, l := x.linked("c")
+		l.Publish(&shoalpb.Message{Topic: "t", Payload: []byte("1"), Qos: 1}, func(err error) { c.note("published ", err) })
+		if r, some := x.Feed(2).Next(); here.got != "t" || !some || len(r.Volatiles) != 1 {
+			t.Errorf("this node delivers %q, a shard with QoS 0 gets %v", here.got, r)
+		}
+		x.expect("a shard with QoS 1", "append t1")
+		x.answer()
+		x.got(c, "node b has not answered", "")
+		if got := b.forwarded(); got != "t" {
+			t.Errorf("node b gets %s", got)
+		}
+		clustertest.Eventually(t, "the publisher gets an answer", func() bool { return c.take() == "published <nil>" })
+	})
 }
 
 // TestRetainedReachesAll: the publisher of a retained message waits for QoS 0 subscribers, too. Otherwise a client that
 // subscribes later could get this message after it was replaced, and take it for the retained one.
 func TestRetainedReachesAll(t *testing.T) {
-	t.Parallel()
-	for _, received := range []bool{false, true} {
-		x := newWired(t)
-		b := x.member()
-		name := "t"
-		for x.node.View.RegisterOf(name) != x.group {
-			name += "t"
-		}
-		x.route(&shoalpb.Target{Group: 3 - x.group}, name, 0)
-		x.route(&shoalpb.Target{Node: "b", Boot: 1}, name, 0)
-		c, l := x.linked("c")
-		m, done := &shoalpb.Message{Topic: name, Payload: []byte("1"), Qos: 2, Retain: true}, func(err error) { c.note("published ", err) }
-		if received {
-			l.Received(5, false, m, done)
-		} else {
-			l.Publish(m, done)
-		}
-		if len(x.commands()) != 1 {
-			t.Fatal("the register gets nothing")
-		}
-		x.answer()
-		feed := x.Feed(3 - x.group)
-		feed.Begin()
-		if r, some := feed.Next(); !some || len(r.Volatiles) != 1 {
-			t.Fatalf("the shard gets %v", r)
-		}
-		x.got(c, "a shard has not answered", "")
-		w := leader.FeedWord{}
-		w.Taken = 1
-		if err := feed.Take(w); err != nil {
-			t.Fatal(err)
-		}
-		if !received { // otherwise the publisher's shard sends it to node b
-			x.got(c, "node b has not answered", "")
-			if got := b.forwarded(); got != "("+name+")" {
-				t.Errorf("node b gets %s", got)
+	worldtest.Run(t, func(t *testing.T) {
+		for _, received := range []bool{false, true} {
+			x := newWired(t)
+			b := x.member()
+			name := "t"
+			for x.node.View.RegisterOf(name) != x.group {
+				name += "t"
 			}
+			x.route(&shoalpb.Target{Group: 3 - x.group}, name, 0)
+			x.route(&shoalpb.Target{Node: "b", Boot: 1}, name, 0)
+			c, l := x.linked("c")
+			m, done := &shoalpb.Message{Topic: name, Payload: []byte("1"), Qos: 2, Retain: true}, func(err error) { c.note("published ", err) }
+			if received {
+				l.Received(5, false, m, done)
+			} else {
+				l.Publish(m, done)
+			}
+			if len(x.commands()) != 1 {
+				t.Fatal("the register gets nothing")
+			}
+			x.answer()
+			feed := x.Feed(3 - x.group)
+			feed.Begin()
+			if r, some := feed.Next(); !some || len(r.Volatiles) != 1 {
+				t.Fatalf("the shard gets %v", r)
+			}
+			x.got(c, "a shard has not answered", "")
+			w := leader.FeedWord{}
+			w.Taken = 1
+			if err := feed.Take(w); err != nil {
+				t.Fatal(err)
+			}
+			if !received { // otherwise the publisher's shard sends it to node b
+				x.got(c, "node b has not answered", "")
+				if got := b.forwarded(); got != "("+name+")" {
+					t.Errorf("node b gets %s", got)
+				}
+			}
+			clustertest.Eventually(t, "the publisher gets an answer", func() bool { return c.take() == "published <nil>" })
 		}
-		clustertest.Eventually(t, "the publisher gets an answer", func() bool { return c.take() == "published <nil>" })
-	}
+	})
 }
 
 // TestPublishToAMember: a shard with members of a Shared Subscription is told for which subscription it was picked. One
 // with other subscribers, too, gets the message once for all of them.
 func TestPublishToAMember(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	const share = "$share/g/t"
-	for i, r := range []*shoalpb.RouteChange{{Filter: share, Present: true, Qos: 1, Members: 2, Attached: 1}, {Filter: "#", Present: true, Qos: 1}} {
-		x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
-			Group: 1, SourceLife: 1, TargetLife: 1, First: uint64(i) + 1, Commands: []*shoalpb.Command{{Route: r}},
-		}})
-	}
-	_, l := x.linked("c")
-	for topic, want := range map[string]int{"t": 1, "other": 0} {
-		l.Publish(&shoalpb.Message{Topic: topic, Qos: 1}, func(error) {})
-		list := x.commands()
-		if len(list) != 1 || len(list[0].Append.GetPicks()) != want || want > 0 && (list[0].Append.Picks[0].Share != share || list[0].Append.Picks[0].Only) {
-			t.Errorf("%s: the shard gets %v", topic, list)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		const share = "$share/g/t"
+		for i, r := range []*shoalpb.RouteChange{{Filter: share, Present: true, Qos: 1, Members: 2, Attached: 1}, {Filter: "#", Present: true, Qos: 1}} {
+			x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
+				Group: 1, SourceLife: 1, TargetLife: 1, First: uint64(i) + 1, Commands: []*shoalpb.Command{{Route: r}},
+			}})
 		}
-		x.answer()
-	}
+		_, l := x.linked("c")
+		for topic, want := range map[string]int{"t": 1, "other": 0} {
+			l.Publish(&shoalpb.Message{Topic: topic, Qos: 1}, func(error) {})
+			list := x.commands()
+			if len(list) != 1 || len(list[0].Append.GetPicks()) != want || want > 0 && (list[0].Append.Picks[0].Share != share || list[0].Append.Picks[0].Only) {
+				t.Errorf("%s: the shard gets %v", topic, list)
+			}
+			x.answer()
+		}
+	})
 }
 
 // TestReceivedNamesItsTargets: a durable publisher's QoS 2 message goes to the publisher's shard,
 // which sends it to the others. Subscribers with QoS 0 get it directly, but not again when the
 // client repeats it.
 func TestReceivedNamesItsTargets(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	x.route(&shoalpb.Target{Group: 1}, "t", 2)
-	x.route(&shoalpb.Target{Group: 2}, "t", 0)
-	x.route(&shoalpb.Target{Node: "b", Boot: 1}, "t", 0)
-	c, l := x.linked("c")
-	for _, tc := range []struct {
-		name   string
-		dup    bool
-		answer *shoalpb.Answer
-		direct bool
-		client string
-	}{
-		{"recorded, and all have it", false, nil, true, "<nil>"},
-		{"recorded", false, &shoalpb.Answer{Code: shoalpb.Code_CODE_PENDING}, true, "<nil>"},
-		{"a repeat", true, &shoalpb.Answer{Code: shoalpb.Code_CODE_PENDING}, false, "<nil>"},
-		{"a repeat that is over", true, &shoalpb.Answer{Code: shoalpb.Code_CODE_KNOWN}, false, "<nil>"},
-		{"refused", false, &shoalpb.Answer{Code: shoalpb.Code_CODE_ID_IN_USE}, false, session.ErrIDInUse.Error()},
-	} {
-		l.Received(5, tc.dup, &shoalpb.Message{Topic: "t", Qos: 2}, func(err error) { c.note(err) })
-		list := x.commands()
-		if len(list) != 1 || list[0].Received == nil {
-			t.Fatalf("%s: the shard gets %v", tc.name, list)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		x.route(&shoalpb.Target{Group: 1}, "t", 2)
+		x.route(&shoalpb.Target{Group: 2}, "t", 0)
+		x.route(&shoalpb.Target{Node: "b", Boot: 1}, "t", 0)
+		c, l := x.linked("c")
+		for _, tc := range []struct {
+			name   string
+			dup    bool
+			answer *shoalpb.Answer
+			direct bool
+			client string
+		}{
+			{"recorded, and all have it", false, nil, true, "<nil>"},
+			{"recorded", false, &shoalpb.Answer{Code: shoalpb.Code_CODE_PENDING}, true, "<nil>"},
+			{"a repeat", true, &shoalpb.Answer{Code: shoalpb.Code_CODE_PENDING}, false, "<nil>"},
+			{"a repeat that is over", true, &shoalpb.Answer{Code: shoalpb.Code_CODE_KNOWN}, false, "<nil>"},
+			{"refused", false, &shoalpb.Answer{Code: shoalpb.Code_CODE_ID_IN_USE}, false, session.ErrIDInUse.Error()},
+		} {
+			l.Received(5, tc.dup, &shoalpb.Message{Topic: "t", Qos: 2}, func(err error) { c.note(err) })
+			list := x.commands()
+			if len(list) != 1 || list[0].Received == nil {
+				t.Fatalf("%s: the shard gets %v", tc.name, list)
+			}
+			r, targets := list[0].Received, ""
+			for _, to := range r.Targets {
+				targets += fmt.Sprintf("%d%s ", to.Group, to.Node)
+			}
+			if targets != "1 0b " || r.Client != "c" || r.Id != 5 || r.Dup != tc.dup || r.Retain != 0 {
+				t.Errorf("%s: the shard sends it to %s; %v", tc.name, targets, r)
+			}
+			x.answer(tc.answer)
+			x.got(c, tc.name, tc.client)
+			if _, some := x.Feed(2).Next(); some != tc.direct {
+				t.Errorf("%s: the shard with QoS 0 gets it: %t", tc.name, some)
+			}
 		}
-		r, targets := list[0].Received, ""
-		for _, to := range r.Targets {
-			targets += fmt.Sprintf("%d%s ", to.Group, to.Node)
-		}
-		if targets != "1 0b " || r.Client != "c" || r.Id != 5 || r.Dup != tc.dup || r.Retain != 0 {
-			t.Errorf("%s: the shard sends it to %s; %v", tc.name, targets, r)
-		}
-		x.answer(tc.answer)
-		x.got(c, tc.name, tc.client)
-		if _, some := x.Feed(2).Next(); some != tc.direct {
-			t.Errorf("%s: the shard with QoS 0 gets it: %t", tc.name, some)
-		}
-	}
+	})
 }
 
 // TestLongShareNames: a message names each Shared Subscription that gets it. A client that publishes small messages
 // to those with long names fills no memory, and all its messages arrive in order.
 func TestLongShareNames(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	share := "$share/" + strings.Repeat("g", 60_000) + "/t"
-	x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
-		Group: 1, SourceLife: 1, TargetLife: 1, First: 1, Commands: []*shoalpb.Command{{Route: &shoalpb.RouteChange{Filter: share, Present: true, Qos: 1, Members: 1}}},
-	}})
-	x.Tasks.Run(x.resumer.run)
-	_, l := x.linked("c")
-	const messages = 200
-	var answered atomic.Int32
-	for i := range messages {
-		l.Publish(&shoalpb.Message{Topic: "t", Payload: []byte{byte(i)}, Qos: 1}, func(error) { answered.Add(1) })
-	}
-	if took := l.pub.pickBytes.Load(); took > maxPickBytes+int64(len(share))+1000 {
-		t.Errorf("%d messages of one byte take %d bytes", messages, took)
-	}
-	for next, end := 0, time.Now().Add(20*time.Second); next < messages; {
-		if time.Now().After(end) {
-			t.Fatalf("only %d messages have come", next)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		share := "$share/" + strings.Repeat("g", 60_000) + "/t"
+		x.node.Commit(&shoalpb.Proposal{Batch: &shoalpb.Batch{
+			Group: 1, SourceLife: 1, TargetLife: 1, First: 1, Commands: []*shoalpb.Command{{Route: &shoalpb.RouteChange{Filter: share, Present: true, Qos: 1, Members: 1}}},
+		}})
+		x.Tasks.Run(x.resumer.run)
+		_, l := x.linked("c")
+		const messages = 200
+		var answered atomic.Int32
+		for i := range messages {
+			l.Publish(&shoalpb.Message{Topic: "t", Payload: []byte{byte(i)}, Qos: 1}, func(error) { answered.Add(1) })
 		}
-		list := x.commands()
-		for _, c := range list {
-			if got := int(c.Append.Message.Payload[0]); got != next {
-				t.Fatalf("message %d comes after %d", got, next-1)
+		if took := l.pub.pickBytes.Load(); took > maxPickBytes+int64(len(share))+1000 {
+			t.Errorf("%d messages of one byte take %d bytes", messages, took)
+		}
+		for next, end := 0, time.Now().Add(20*time.Second); next < messages; {
+			if time.Now().After(end) {
+				t.Fatalf("only %d messages have come", next)
 			}
-			next++
+			list := x.commands()
+			for _, c := range list {
+				if got := int(c.Append.Message.Payload[0]); got != next {
+					t.Fatalf("message %d comes after %d", got, next-1)
+				}
+				next++
+			}
+			if len(list) > 0 {
+				x.answer()
+			}
+			time.Sleep(time.Millisecond)
 		}
-		if len(list) > 0 {
-			x.answer()
-		}
-		time.Sleep(time.Millisecond)
-	}
-	clustertest.Eventually(t, "all are answered", func() bool { return answered.Load() == messages && l.pub.pickBytes.Load() == 0 })
+		clustertest.Eventually(t, "all are answered", func() bool { return answered.Load() == messages && l.pub.pickBytes.Load() == 0 })
+	})
 }

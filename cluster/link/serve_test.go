@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -120,40 +121,41 @@ func TestKick(t *testing.T) {
 // TestEndConnections: a process gets the whole list in one call, or one call for each connection
 // if it has an older version. This node needs no call, and a former process has nothing to end.
 func TestEndConnections(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	b := x.member()
-	list := []*shoalpb.Connection{{Client: "c", Conn: 1}, {Client: "d", Conn: 2}}
-	for _, listed := range []bool{true, false} {
-		var got []string
-		b.takeover = func(r *shoalpb.TakeoverRequest) *shoalpb.TakeoverReply {
-			got = append(got, fmt.Sprint(r.Client, r.Conn, " of boot ", r.Boot, ", ", len(r.List)))
-			return &shoalpb.TakeoverReply{Listed: listed}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		b := x.member()
+		list := []*shoalpb.Connection{{Client: "c", Conn: 1}, {Client: "d", Conn: 2}}
+		for _, listed := range []bool{true, false} {
+			var got []string
+			b.takeover = func(r *shoalpb.TakeoverRequest) *shoalpb.TakeoverReply {
+				got = append(got, fmt.Sprint(r.Client, r.Conn, " of boot ", r.Boot, ", ", len(r.List)))
+				return &shoalpb.TakeoverReply{Listed: listed}
+			}
+			if err := x.links.EndConnections(clustertest.Context(t), routing.Process{Node: "b", Boot: 4}, list); err != nil {
+				t.Fatal(err)
+			}
+			want := []string{"c1 of boot 4, 2", "d2 of boot 4, 0"}
+			if listed {
+				want = want[:1]
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("listed %t: asked are %q, want %q", listed, got, want)
+			}
 		}
-		if err := x.links.EndConnections(clustertest.Context(t), routing.Process{Node: "b", Boot: 4}, list); err != nil {
-			t.Fatal(err)
+		if n := clustertest.Counted(t, x.N.Config.TakeoverAsked, ""); n != 3 {
+			t.Errorf("%d calls are counted", n)
 		}
-		want := []string{"c1 of boot 4, 2", "d2 of boot 4, 0"}
-		if listed {
-			want = want[:1]
+		if err := x.links.EndConnections(t.Context(), routing.Process{Node: "c", Boot: 1}, list); err == nil {
+			t.Error("a node that nobody can reach has ended connections")
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("listed %t: asked are %q, want %q", listed, got, want)
+		c, _ := x.linked("c")
+		for boot, want := range []string{"", "superseded"} {
+			if err := x.links.EndConnections(t.Context(), routing.Process{Node: "a", Boot: uint64(boot)}, list[:1]); err != nil {
+				t.Error(err)
+			}
+			x.got(c, fmt.Sprint("boot ", boot), want)
 		}
-	}
-	if n := clustertest.Counted(t, x.N.Config.TakeoverAsked, ""); n != 3 {
-		t.Errorf("%d calls are counted", n)
-	}
-	if err := x.links.EndConnections(t.Context(), routing.Process{Node: "c", Boot: 1}, list); err == nil {
-		t.Error("a node that nobody can reach has ended connections")
-	}
-	c, _ := x.linked("c")
-	for boot, want := range []string{"", "superseded"} {
-		if err := x.links.EndConnections(t.Context(), routing.Process{Node: "a", Boot: uint64(boot)}, list[:1]); err != nil {
-			t.Error(err)
-		}
-		x.got(c, fmt.Sprint("boot ", boot), want)
-	}
+	})
 }
 
 // TestTakeoverOfOldNode: a node with an older version names one connection, not a list.
@@ -252,21 +254,22 @@ func TestSettle(t *testing.T) {
 // TestInboxesOfDeadProcesses: what was received from a process is forgotten when that is fenced,
 // not before: it may send the same again.
 func TestInboxesOfDeadProcesses(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	all := []inboxKey{{"b", 1, 0}, {"c", 1, 0}, {"", 0, 2}}
-	for _, k := range all {
-		x.inboxes.from(k).last = 9
-	}
-	x.inboxes.prune(x.N.View)
-	if len(x.inboxes.byKey) != len(all) {
-		t.Errorf("while all are alive, %d of %d are left", len(x.inboxes.byKey), len(all))
-	}
-	x.node.Down("b", 1)
-	x.inboxes.prune(x.N.View)
-	for i, k := range all {
-		if last := x.inboxes.from(k).last; (last == 9) != (i > 0) {
-			t.Errorf("%v continues after %d", k, last)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		all := []inboxKey{{"b", 1, 0}, {"c", 1, 0}, {"", 0, 2}}
+		for _, k := range all {
+			x.inboxes.from(k).last = 9
 		}
-	}
+		x.inboxes.prune(x.N.View)
+		if len(x.inboxes.byKey) != len(all) {
+			t.Errorf("while all are alive, %d of %d are left", len(x.inboxes.byKey), len(all))
+		}
+		x.node.Down("b", 1)
+		x.inboxes.prune(x.N.View)
+		for i, k := range all {
+			if last := x.inboxes.from(k).last; (last == 9) != (i > 0) {
+				t.Errorf("%v continues after %d", k, last)
+			}
+		}
+	})
 }

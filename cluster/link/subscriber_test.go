@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -32,33 +33,34 @@ func TestAcksShareACommand(t *testing.T) {
 // TestAcksWait: acks wait for other commands while the shard may still send half of what it may
 // send ahead. Nothing that somebody waits for is delayed.
 func TestAcksWait(t *testing.T) {
-	t.Parallel()
-	deliver := func(l *Link, from, to uint64) {
-		var list []session.Delivery
-		for seq := from; seq <= to; seq++ {
-			list = append(list, session.Delivery{Seq: seq})
+	worldtest.Run(t, func(t *testing.T) {
+		deliver := func(l *Link, from, to uint64) {
+			var list []session.Delivery
+			for seq := from; seq <= to; seq++ {
+				list = append(list, session.Delivery{Seq: seq})
+			}
+			l.Deliver(append(list, session.Delivery{})) // the last one has QoS 0
 		}
-		l.Deliver(append(list, session.Delivery{})) // the last one has QoS 0
-	}
-	for _, tc := range []struct {
-		name string
-		do   func(*Link)
-		sent string
-	}{
-		{"few messages", func(l *Link) { l.Ack(1); l.Expired(2) }, ""},
-		{"a command that leaves at once", func(l *Link) { l.Ack(1); l.Release(2, nil) }, "ack [1] [] [], release 2"},
-		{"another member waits", func(l *Link) { l.Ack(1); l.PassOn(&session.Delivery{Seq: 2}) }, "ack [1] [] [2]"},
-		{"half of what may be sent", func(l *Link) { l.Ack(1); deliver(l, 3, 33); l.Ack(2) }, "ack [1 2] [] []"},
-		{"less than half", func(l *Link) { l.Ack(1); deliver(l, 3, 32); l.Ack(2) }, ""},
-		{"the connection closes", func(l *Link) { l.Ack(1); l.Close(session.CloseRequest{}) }, "ack [1] [] [], close 1 drained"},
-	} {
-		x := newWired(t)
-		_, l := x.linked("c")
-		l.ackWindow = lazyAckWindow(&session.OpenRequest{Window: 10})
-		deliver(l, 1, 2)
-		tc.do(l)
-		x.expect(tc.name, tc.sent)
-	}
+		for _, tc := range []struct {
+			name string
+			do   func(*Link)
+			sent string
+		}{
+			{"few messages", func(l *Link) { l.Ack(1); l.Expired(2) }, ""},
+			{"a command that leaves at once", func(l *Link) { l.Ack(1); l.Release(2, nil) }, "ack [1] [] [], release 2"},
+			{"another member waits", func(l *Link) { l.Ack(1); l.PassOn(&session.Delivery{Seq: 2}) }, "ack [1] [] [2]"},
+			{"half of what may be sent", func(l *Link) { l.Ack(1); deliver(l, 3, 33); l.Ack(2) }, "ack [1 2] [] []"},
+			{"less than half", func(l *Link) { l.Ack(1); deliver(l, 3, 32); l.Ack(2) }, ""},
+			{"the connection closes", func(l *Link) { l.Ack(1); l.Close(session.CloseRequest{}) }, "ack [1] [] [], close 1 drained"},
+		} {
+			x := newWired(t)
+			_, l := x.linked("c")
+			l.ackWindow = lazyAckWindow(&session.OpenRequest{Window: 10})
+			deliver(l, 1, 2)
+			tc.do(l)
+			x.expect(tc.name, tc.sent)
+		}
+	})
 }
 
 // TestLazyAckWindow: acks do not wait if the queue of a session is so small that they would take the room
@@ -174,55 +176,57 @@ func TestSubscriberCommands(t *testing.T) {
 // TestPassOn: a message that this client may not receive goes to another member of its Shared
 // Subscription. The shard finds one for an entry of its queue, this node for a QoS 0 message.
 func TestPassOn(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct {
-		name    string
-		x       *rig
-		seq     uint64
-		sent    string
-		passed  string
-		dropped int
-	}{
-		{"an entry", newWired(t), 4, "ack [] [] [4]", "", 0},
-		{"an entry, and the cluster has older nodes", newRig(t), 4, "ack [4] [] []", "", 1},
-		{"QoS 0", newRig(t), 0, "", "$share/g/t [c]", 0},
-	} {
-		_, l := tc.x.linked("c")
-		passed := ""
-		tc.x.N.ToMember = func(p *shoalpb.Pick, _ *shoalpb.Message) { passed += fmt.Sprint(p.Share, " ", p.Passed) }
-		l.PassOn(&session.Delivery{Seq: tc.seq, Share: "$share/g/t", Message: &shoalpb.Message{Topic: "t"}})
-		tc.x.expect(tc.name, tc.sent)
-		if n := tc.x.dropped("no_member"); passed != tc.passed || n != tc.dropped {
-			t.Errorf("%s: passed on is %q, want %q; %d are dropped, want %d", tc.name, passed, tc.passed, n, tc.dropped)
+	worldtest.Run(t, func(t *testing.T) {
+		for _, tc := range []struct {
+			name    string
+			x       *rig
+			seq     uint64
+			sent    string
+			passed  string
+			dropped int
+		}{
+			{"an entry", newWired(t), 4, "ack [] [] [4]", "", 0},
+			{"an entry, and the cluster has older nodes", newRig(t), 4, "ack [4] [] []", "", 1},
+			{"QoS 0", newRig(t), 0, "", "$share/g/t [c]", 0},
+		} {
+			_, l := tc.x.linked("c")
+			passed := ""
+			tc.x.N.ToMember = func(p *shoalpb.Pick, _ *shoalpb.Message) { passed += fmt.Sprint(p.Share, " ", p.Passed) }
+			l.PassOn(&session.Delivery{Seq: tc.seq, Share: "$share/g/t", Message: &shoalpb.Message{Topic: "t"}})
+			tc.x.expect(tc.name, tc.sent)
+			if n := tc.x.dropped("no_member"); passed != tc.passed || n != tc.dropped {
+				t.Errorf("%s: passed on is %q, want %q; %d are dropped, want %d", tc.name, passed, tc.passed, n, tc.dropped)
+			}
 		}
-	}
+	})
 }
 
 // TestSubscribeWithoutSpace: a client learns whether a subscription was refused because there is
 // no disk space or memory, or because it has too many.
 func TestSubscribeWithoutSpace(t *testing.T) {
-	t.Parallel()
-	x := newWired(t)
-	c, l := x.linked("c")
-	disk := x.N.Config.Space.(*space)
-	for _, tc := range []struct {
-		name         string
-		full, scarce bool
-		want         error
-	}{
-		{"too many", false, false, session.ErrQuota},
-		{"no disk space", true, false, session.ErrNoSpace},
-		{"no memory", false, true, session.ErrNoSpace},
-	} {
-		disk.full = tc.full
-		x.links.Scarce(tc.scarce)
-		l.Subscribe([]*shoalpb.Subscription{{Filter: "f", RetainHandling: 2}}, func(_ []bool, err error) { c.note(err) })
-		if list := x.commands(); len(list) != 1 || list[0].Subscribe.NoSpace != (tc.full || tc.scarce) {
-			t.Errorf("%s: the shard gets %v", tc.name, list)
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWired(t)
+		c, l := x.linked("c")
+		disk := x.N.Config.Space.(*space)
+		for _, tc := range []struct {
+			name         string
+			full, scarce bool
+			want         error
+		}{
+			{"too many", false, false, session.ErrQuota},
+			{"no disk space", true, false, session.ErrNoSpace},
+			{"no memory", false, true, session.ErrNoSpace},
+		} {
+			disk.full = tc.full
+			x.links.Scarce(tc.scarce)
+			l.Subscribe([]*shoalpb.Subscription{{Filter: "f", RetainHandling: 2}}, func(_ []bool, err error) { c.note(err) })
+			if list := x.commands(); len(list) != 1 || list[0].Subscribe.NoSpace != (tc.full || tc.scarce) {
+				t.Errorf("%s: the shard gets %v", tc.name, list)
+			}
+			x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_QUOTA})
+			x.got(c, tc.name, tc.want.Error())
 		}
-		x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_QUOTA})
-		x.got(c, tc.name, tc.want.Error())
-	}
+	})
 }
 
 // TestNoticeBeforeAnswer: a notice that no replay is under way may be older than the subscription. SUBACK then waits for

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -51,13 +52,14 @@ func TestWhereMessagesGo(t *testing.T) {
 // TestWhoGetsRetained: a new subscription gets retained messages unless the client does not want them, or it is a Shared
 // Subscription.
 func TestWhoGetsRetained(t *testing.T) {
-	t.Parallel()
-	p, n := wired(t)
-	p.N.RetainedReader = leader.NewRegisters(p.Tasks, n.Peers, nil)
-	got := p.N.Replays([]*shoalpb.Subscription{
-		{Filter: "t"}, {Filter: "a/#"}, {Filter: "+", RetainHandling: 1}, {Filter: "t", RetainHandling: 2}, {Filter: "$share/g/t"},
+	worldtest.Run(t, func(t *testing.T) {
+		p, n := wired(t)
+		p.N.RetainedReader = leader.NewRegisters(p.Tasks, n.Peers, nil)
+		got := p.N.Replays([]*shoalpb.Subscription{
+			{Filter: "t"}, {Filter: "a/#"}, {Filter: "+", RetainHandling: 1}, {Filter: "t", RetainHandling: 2}, {Filter: "$share/g/t"},
+		})
+		if want := []uint32{shard.AllRegisters, shard.AllRegisters, shard.AllRegisters, 0, 0}; !slices.Equal(got, want) {
+			t.Errorf("the replays begin at %v, want %v", got, want)
+		}
 	})
-	if want := []uint32{shard.AllRegisters, shard.AllRegisters, shard.AllRegisters, 0, 0}; !slices.Equal(got, want) {
-		t.Errorf("the replays begin at %v, want %v", got, want)
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -130,14 +131,16 @@ func TestLateConnection(t *testing.T) {
 // TestLateForItsShard: a connection begins to fetch from the shard that had its session a moment ago. It gets its
 // messages from the one that has the session now.
 func TestLateForItsShard(t *testing.T) {
-	p, _ := wired(t)
-	now := p.ShardOf(SlotOf("c"))
-	former := p.Feed(3 - now)
-	former.Attach(&fetched{client: "c", conn: 4})
-	asks(former)
-	if got := asks(p.Feed(now)); got != "c/4 after 0" {
-		t.Errorf("the shard is asked for %q", got)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		p, _ := wired(t)
+		now := p.ShardOf(SlotOf("c"))
+		former := p.Feed(3 - now)
+		former.Attach(&fetched{client: "c", conn: 4})
+		asks(former)
+		if got := asks(p.Feed(now)); got != "c/4 after 0" {
+			t.Errorf("the shard is asked for %q", got)
+		}
+	})
 }
 
 // TestDeposedLeaderIsIgnored: what a former leader still sends may miss entries, or repeat them
@@ -222,104 +225,108 @@ func TestVolatilesAreBounded(t *testing.T) {
 // or never will: the stream has broken, too much is waiting, there has been no leader for a while, or this process has
 // ended.
 func TestPublisherWaitsForFeed(t *testing.T) {
-	p, _ := wired(t)
-	f := p.Feed(1)
-	over := ""
-	send := func(name string) {
-		f.Volatile(&shoalpb.Message{Topic: name}, nil, func(err error) { over += fmt.Sprint(name, " ", err, ", ") })
-	}
-	expect := func(step, want string) {
-		t.Helper()
-		if over != want {
-			t.Errorf("%s: over are %q, want %q", step, over, want)
+	worldtest.Run(t, func(t *testing.T) {
+		p, _ := wired(t)
+		f := p.Feed(1)
+		over := ""
+		send := func(name string) {
+			f.Volatile(&shoalpb.Message{Topic: name}, nil, func(err error) { over += fmt.Sprint(name, " ", err, ", ") })
 		}
-		over = ""
-	}
-	f.Begin()
-	f.Volatile(&shoalpb.Message{Topic: "nobody waits"}, nil, nil)
-	send("first")
-	f.Next()
-	send("second")
-	f.Next()
-	expect("sent", "")
-	w := leader.FeedWord{}
-	for i, want := range []string{"", "first <nil>, ", "second <nil>, "} {
-		w.Taken = uint64(i) + 1
-		if err := f.Take(w); err != nil {
-			t.Fatal(err)
+		expect := func(step, want string) {
+			t.Helper()
+			if over != want {
+				t.Errorf("%s: over are %q, want %q", step, over, want)
+			}
+			over = ""
 		}
-		expect(fmt.Sprint(i+1, " taken"), want)
-	}
-	send("sent")
-	f.Next()
-	send("queued")
-	f.Left(nil)
-	expect("the stream has broken", "sent <nil>, ")
-	f.Volatile(&shoalpb.Message{Topic: "may wait"}, nil, nil)
-	f.volatiles.reachability.lostAt = time.Now().Add(-unreachableTime)
-	f.Left(nil)
-	expect("no leader", "queued <nil>, ")
-	send("another")
-	expect("still no leader", "another <nil>, ")
-	if !f.Wait(t.Context()) {
-		t.Error("it does not look for a leader")
-	}
-	if n := p.dropped(t, "leader_moved"); n != 2 || len(f.volatiles.list) != 1 || f.volatiles.bytes != leader.MessageBytes(f.volatiles.list[0].m) {
-		t.Errorf("%d messages are counted as lost, left are %+v", n, f.volatiles)
-	}
-	f.Volatile(&shoalpb.Message{Payload: make([]byte, leader.VolatileBytes)}, nil, func(err error) { over += fmt.Sprint("large ", err) })
-	expect("too much waits", "large <nil>")
-	f.acceptTerm(1)
-	send("last")
-	expect("a leader has answered", "")
-	p.Tasks.Stop()
-	f.run(p.Tasks.Context())
-	send("late")
-	expect("this process has ended", strings.ReplaceAll("last E, late E, ", "E", session.ErrNotOwner.Error()))
+		f.Begin()
+		f.Volatile(&shoalpb.Message{Topic: "nobody waits"}, nil, nil)
+		send("first")
+		f.Next()
+		send("second")
+		f.Next()
+		expect("sent", "")
+		w := leader.FeedWord{}
+		for i, want := range []string{"", "first <nil>, ", "second <nil>, "} {
+			w.Taken = uint64(i) + 1
+			if err := f.Take(w); err != nil {
+				t.Fatal(err)
+			}
+			expect(fmt.Sprint(i+1, " taken"), want)
+		}
+		send("sent")
+		f.Next()
+		send("queued")
+		f.Left(nil)
+		expect("the stream has broken", "sent <nil>, ")
+		f.Volatile(&shoalpb.Message{Topic: "may wait"}, nil, nil)
+		f.volatiles.reachability.lostAt = time.Now().Add(-unreachableTime)
+		f.Left(nil)
+		expect("no leader", "queued <nil>, ")
+		send("another")
+		expect("still no leader", "another <nil>, ")
+		if !f.Wait(t.Context()) {
+			t.Error("it does not look for a leader")
+		}
+		if n := p.dropped(t, "leader_moved"); n != 2 || len(f.volatiles.list) != 1 || f.volatiles.bytes != leader.MessageBytes(f.volatiles.list[0].m) {
+			t.Errorf("%d messages are counted as lost, left are %+v", n, f.volatiles)
+		}
+		f.Volatile(&shoalpb.Message{Payload: make([]byte, leader.VolatileBytes)}, nil, func(err error) { over += fmt.Sprint("large ", err) })
+		expect("too much waits", "large <nil>")
+		f.acceptTerm(1)
+		send("last")
+		expect("a leader has answered", "")
+		p.Tasks.Stop()
+		f.run(p.Tasks.Context())
+		send("late")
+		expect("this process has ended", strings.ReplaceAll("last E, late E, ", "E", session.ErrNotOwner.Error()))
+	})
 }
 
 // TestReportsGoToTheShard: the leader that waits for a report gets it, also if the session is about to move to another shard. A
 // report of an older connection, or about a session that is fetched no more, goes nowhere.
 func TestReportsGoToTheShard(t *testing.T) {
-	p, _ := wired(t)
-	now := p.ShardOf(SlotOf("c"))
-	f, other := p.Feed(now), p.Feed(3-now)
-	c := &fetched{client: "c", conn: 4}
-	f.Attach(c)
-	f.Begin()
-	if r, _ := f.Next(); !r.Reports {
-		t.Error("the leader does not learn that this node reports")
-	}
-	if err := f.Take(word(1, "c", 4, 7, 8)); err != nil {
-		t.Fatal(err)
-	}
-	reported := func() (all string) {
-		for _, f := range []*feedClient{f, other} {
-			for r, some := f.Next(); some; r, some = f.Next() {
-				for _, x := range r.Fetches {
-					all += fmt.Sprintf("shard %d: %s/%d after %d sent %d ", f.group, x.Client, x.Conn, x.After, x.Sent)
+	worldtest.Run(t, func(t *testing.T) {
+		p, _ := wired(t)
+		now := p.ShardOf(SlotOf("c"))
+		f, other := p.Feed(now), p.Feed(3-now)
+		c := &fetched{client: "c", conn: 4}
+		f.Attach(c)
+		f.Begin()
+		if r, _ := f.Next(); !r.Reports {
+			t.Error("the leader does not learn that this node reports")
+		}
+		if err := f.Take(word(1, "c", 4, 7, 8)); err != nil {
+			t.Fatal(err)
+		}
+		reported := func() (all string) {
+			for _, f := range []*feedClient{f, other} {
+				for r, some := f.Next(); some; r, some = f.Next() {
+					for _, x := range r.Fetches {
+						all += fmt.Sprintf("shard %d: %s/%d after %d sent %d ", f.group, x.Client, x.Conn, x.After, x.Sent)
+					}
 				}
 			}
+			return strings.TrimSpace(all)
 		}
-		return strings.TrimSpace(all)
-	}
-	other.Begin()
-	reported()
-	p.Report("c", 3, 7)
-	p.Report("d", 4, 7)
-	if got := reported(); got != "" {
-		t.Errorf("nobody waits for %s", got)
-	}
-	want := fmt.Sprintf("shard %d: c/4 after 8 sent 7", now)
-	if p.Report("c", 4, 7); reported() != want {
-		t.Error("the report is lost")
-	}
-	slots := *p.slots.shards.Load()
-	slots[SlotOf("c")] = 3 - now
-	p.slots.shards.Store(&slots)
-	p.Report("c", 4, 7)
-	slots[SlotOf("c")] = now // it has not moved after all
-	if got := reported(); got != want {
-		t.Errorf("after the session has nearly moved, the leaders hear %q", got)
-	}
+		other.Begin()
+		reported()
+		p.Report("c", 3, 7)
+		p.Report("d", 4, 7)
+		if got := reported(); got != "" {
+			t.Errorf("nobody waits for %s", got)
+		}
+		want := fmt.Sprintf("shard %d: c/4 after 8 sent 7", now)
+		if p.Report("c", 4, 7); reported() != want {
+			t.Error("the report is lost")
+		}
+		slots := *p.slots.shards.Load()
+		slots[SlotOf("c")] = 3 - now
+		p.slots.shards.Store(&slots)
+		p.Report("c", 4, 7)
+		slots[SlotOf("c")] = now // it has not moved after all
+		if got := reported(); got != want {
+			t.Errorf("after the session has nearly moved, the leaders hear %q", got)
+		}
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -16,8 +15,11 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
+
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
 // idle returns the streams of boot 7 of node a. They are not started, so they send only what
 // the test takes from them. Shard 1 has all sessions.
@@ -40,8 +42,7 @@ func wired(t *testing.T) (*Streams, *clustertest.Node) {
 	n := clustertest.New(t, "a")
 	n.OpenDirectory(nil, nil)
 	n.Create(2, "a", "b", "c")
-	n.View.Lease.Begin(1)
-	n.View.Lease.Grant(1, task.BootTime()+time.Hour)
+	n.HoldLease()
 	p := streams(t.Context(), &n.Replicas, n.Peers, 1)
 	t.Cleanup(p.Tasks.Wait)
 	return p, n

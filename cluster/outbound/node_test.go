@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -25,35 +26,36 @@ func (delivering) Figures() map[string]float64 { return map[string]float64{"clie
 
 // TestMayStore: a message is refused if a shard that would store it has no disk space. What makes room is not.
 func TestMayStore(t *testing.T) {
-	t.Parallel()
-	p, n := wired(t)
-	register := n.View.RegisterOf("t")
-	disk := p.N.Config.Space.(*disks)
-	to := func(group uint32, qos uint8) *directory.Targets {
-		return &directory.Targets{Shards: []directory.ShardTarget{{Group: group, QoS: qos}}}
-	}
-	retained := &shoalpb.Message{Topic: "t", Retain: true, Payload: []byte("x")}
-	for _, tc := range []struct {
-		name string
-		full []uint32
-		m    *shoalpb.Message
-		to   *directory.Targets
-		may  bool
-	}{
-		{"there is space", nil, retained, to(1, 2), true},
-		{"the shard is full", []uint32{1}, qos1("t"), to(1, 1), false},
-		{"another shard is full", []uint32{2}, qos1("t"), to(1, 1), true},
-		{"the shard does not store it", []uint32{1}, qos1("t"), to(1, 0), true},
-		{"the register is full", []uint32{register}, retained, &directory.Targets{}, false},
-		{"another register is full", []uint32{3 - register}, retained, &directory.Targets{}, true},
-		{"deletes a retained message", []uint32{1, 2}, &shoalpb.Message{Topic: "t", Retain: true}, &directory.Targets{}, true},
-		{"is not retained", []uint32{1, 2}, qos1("t"), &directory.Targets{}, true},
-	} {
-		disk.full = tc.full
-		if may := p.N.MayStore(tc.m, tc.to); may != tc.may {
-			t.Errorf("%s: may be stored: %t", tc.name, may)
+	worldtest.Run(t, func(t *testing.T) {
+		p, n := wired(t)
+		register := n.View.RegisterOf("t")
+		disk := p.N.Config.Space.(*disks)
+		to := func(group uint32, qos uint8) *directory.Targets {
+			return &directory.Targets{Shards: []directory.ShardTarget{{Group: group, QoS: qos}}}
 		}
-	}
+		retained := &shoalpb.Message{Topic: "t", Retain: true, Payload: []byte("x")}
+		for _, tc := range []struct {
+			name string
+			full []uint32
+			m    *shoalpb.Message
+			to   *directory.Targets
+			may  bool
+		}{
+			{"there is space", nil, retained, to(1, 2), true},
+			{"the shard is full", []uint32{1}, qos1("t"), to(1, 1), false},
+			{"another shard is full", []uint32{2}, qos1("t"), to(1, 1), true},
+			{"the shard does not store it", []uint32{1}, qos1("t"), to(1, 0), true},
+			{"the register is full", []uint32{register}, retained, &directory.Targets{}, false},
+			{"another register is full", []uint32{3 - register}, retained, &directory.Targets{}, true},
+			{"deletes a retained message", []uint32{1, 2}, &shoalpb.Message{Topic: "t", Retain: true}, &directory.Targets{}, true},
+			{"is not retained", []uint32{1, 2}, qos1("t"), &directory.Targets{}, true},
+		} {
+			disk.full = tc.full
+			if may := p.N.MayStore(tc.m, tc.to); may != tc.may {
+				t.Errorf("%s: may be stored: %t", tc.name, may)
+			}
+		}
+	})
 }
 
 // TestRefusedHere: a message that no member here may receive looks for one elsewhere. With QoS 0 it takes a
@@ -88,29 +90,30 @@ func TestRefusedHere(t *testing.T) {
 // TestForwardToThisNode: messages for subscribers of this node take no connection, and stop when its process is
 // fenced.
 func TestForwardToThisNode(t *testing.T) {
-	t.Parallel()
-	p, n := wired(t)
-	p.N.Takes = func(r *shoalpb.ForwardRequest) *shoalpb.ForwardReply { return &shoalpb.ForwardReply{Last: r.First} }
-	pipe, err := p.N.DialForward(t.Context(), routing.Process{Node: "a", Boot: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer pipe.Close()
-	for first := range uint64(3) {
-		if err := pipe.Send(&shoalpb.ForwardRequest{First: first}); err != nil {
+	worldtest.Run(t, func(t *testing.T) {
+		p, n := wired(t)
+		p.N.Takes = func(r *shoalpb.ForwardRequest) *shoalpb.ForwardReply { return &shoalpb.ForwardReply{Last: r.First} }
+		pipe, err := p.N.DialForward(t.Context(), routing.Process{Node: "a", Boot: 1})
+		if err != nil {
 			t.Fatal(err)
 		}
-		if r, err := pipe.Recv(); err != nil || r.Last != first {
-			t.Errorf("request %d: %v, %v", first, r, err)
+		defer pipe.Close()
+		for first := range uint64(3) {
+			if err := pipe.Send(&shoalpb.ForwardRequest{First: first}); err != nil {
+				t.Fatal(err)
+			}
+			if r, err := pipe.Recv(); err != nil || r.Last != first {
+				t.Errorf("request %d: %v, %v", first, r, err)
+			}
 		}
-	}
-	n.Down("a", 1)
-	if _, err := pipe.Recv(); !errors.Is(err, io.EOF) {
-		t.Errorf("the process is fenced: %v", err)
-	}
-	if _, err := p.N.DialForward(t.Context(), routing.Process{Node: "b", Boot: 1}); err == nil {
-		t.Error("a node without an address is reached")
-	}
+		n.Down("a", 1)
+		if _, err := pipe.Recv(); !errors.Is(err, io.EOF) {
+			t.Errorf("the process is fenced: %v", err)
+		}
+		if _, err := p.N.DialForward(t.Context(), routing.Process{Node: "b", Boot: 1}); err == nil {
+			t.Error("a node without an address is reached")
+		}
+	})
 }
 
 // TestRemoteEntries: a connection gets the same from a leader on another node as from one on this node.

@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -60,7 +61,6 @@ func TestNoMemberWithoutLease(t *testing.T) {
 
 // TestNextMember: a message of a Shared Subscription goes to another member, wherever that is.
 func TestNextMember(t *testing.T) {
-	t.Parallel()
 	const share = "$share/g/t"
 	member := func(n *clustertest.Node, to *shoalpb.Target) {
 		b := &shoalpb.Batch{Node: to.Node, Boot: to.Boot, Group: to.Group, TargetLife: 1, First: 1, Commands: []*shoalpb.Command{{
@@ -86,45 +86,46 @@ func TestNextMember(t *testing.T) {
 		{"at another node, QoS 0", &shoalpb.Target{Node: "b", Boot: 1}, false, 0, "b"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			p, n := wired(t)
-			got, done := "", 0
-			var here Local = delivering(func(*shoalpb.Message, []*shoalpb.Pick) []*shoalpb.Pick { got += "here"; return nil })
-			p.N.Local.Store(&here)
-			member(n, tc.to)
-			if tc.here {
-				p.Routes.Add([]topic.Route{{Filter: share, QoS: 1}}, func(error) {})
-			}
-			m := &shoalpb.Message{Topic: "t", Qos: tc.qos}
-			if !p.redispatch(redispatchItem{&shoalpb.Pick{Share: share, Only: true}, m, func(error) { done++ }}) {
-				t.Fatal("the lease does not hold")
-			}
-			for i, c := range p.Source(2).backlog.take() {
-				got += "shard"
-				if c.finish(nil, session.ErrUnavailable); i+done > 0 { // it never had a number, so nobody has the message
-					t.Error("given up")
+			worldtest.Run(t, func(t *testing.T) {
+				p, n := wired(t)
+				got, done := "", 0
+				var here Local = delivering(func(*shoalpb.Message, []*shoalpb.Pick) []*shoalpb.Pick { got += "here"; return nil })
+				p.N.Local.Store(&here)
+				member(n, tc.to)
+				if tc.here {
+					p.Routes.Add([]topic.Route{{Filter: share, QoS: 1}}, func(error) {})
 				}
-				for _, o := range p.redispatcher.take() {
-					p.redispatch(o)
+				m := &shoalpb.Message{Topic: "t", Qos: tc.qos}
+				if !p.redispatch(redispatchItem{&shoalpb.Pick{Share: share, Only: true}, m, func(error) { done++ }}) {
+					t.Fatal("the lease does not hold")
 				}
-				for _, c := range p.Source(2).backlog.take() {
-					c.finish(nil, nil)
+				for i, c := range p.Source(2).backlog.take() {
+					got += "shard"
+					if c.finish(nil, session.ErrUnavailable); i+done > 0 { // it never had a number, so nobody has the message
+						t.Error("given up")
+					}
+					for _, o := range p.redispatcher.take() {
+						p.redispatch(o)
+					}
+					for _, c := range p.Source(2).backlog.take() {
+						c.finish(nil, nil)
+					}
 				}
-			}
-			if r, some := p.Feed(2).Next(); some && len(r.Volatiles) == 1 && r.Picks[0].Pick.Share == share {
-				got += "shard's leader"
-			}
-			p.mu.Lock()
-			for to := range p.forwarders {
-				got += to.Node
-			}
-			p.mu.Unlock()
-			if p.dropped(t, "no_member") == 1 {
-				got += "nobody"
-			}
-			if got != tc.want || done != 1 && tc.want != "b" {
-				t.Errorf("goes to %q, want %q; done %d times", got, tc.want, done)
-			}
+				if r, some := p.Feed(2).Next(); some && len(r.Volatiles) == 1 && r.Picks[0].Pick.Share == share {
+					got += "shard's leader"
+				}
+				p.mu.Lock()
+				for to := range p.forwarders {
+					got += to.Node
+				}
+				p.mu.Unlock()
+				if p.dropped(t, "no_member") == 1 {
+					got += "nobody"
+				}
+				if got != tc.want || done != 1 && tc.want != "b" {
+					t.Errorf("goes to %q, want %q; done %d times", got, tc.want, done)
+				}
+			})
 		})
 	}
 }

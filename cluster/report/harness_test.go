@@ -24,9 +24,12 @@ import (
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
+
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
 // rig is node a, which leads the directory and the only shard of a cluster, and has clients. Node b
 // answers what the test says, node c is down.
@@ -140,14 +143,14 @@ func (x *rig) connect(r session.OpenRequest) *client {
 	x.t.Helper()
 	c := &client{lost: make(chan error, 1)}
 	r.Window = 10
-	clustertest.Eventually(x.t, r.Client+" is connected", func() bool {
-		done := make(chan error)
-		x.links.Open(r, c, func(l session.Link, _ session.Opened, err error) {
-			c.Link = l
-			done <- err
-		})
-		return <-done == nil // otherwise the machine is too slow
+	done := make(chan error)
+	x.links.Open(r, c, func(l session.Link, _ session.Opened, err error) {
+		c.Link = l
+		done <- err
 	})
+	if err := <-done; err != nil {
+		x.t.Fatalf("connect %s: %v", r.Client, err)
+	}
 	return c
 }
 

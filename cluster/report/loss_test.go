@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // cluster is three nodes that are in good order, as node a sees them. Node b leads both shards and has
@@ -151,13 +152,14 @@ func TestSomeNames(t *testing.T) {
 
 // TestCanLose asks the leaders of a cluster that has two nodes, and one that is down.
 func TestCanLose(t *testing.T) {
-	t.Parallel()
-	x := newRig(t)
-	l, err := x.CanLose(clustertest.Context(t), "a")
-	if all := strings.Join(l.Reasons, ", "); err != nil || l.Can || !strings.Contains(all, "node c is down") || !strings.Contains(all, "majority of healthy replicas of directory, shard-1") {
-		t.Errorf("%+v, %v", l, err)
-	}
-	if _, err := x.CanLose(t.Context(), "nobody"); !errors.Is(err, ErrNoNode) {
-		t.Errorf("an unknown node: %v", err)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t)
+		l, err := x.CanLose(clustertest.Context(t), "a")
+		if all := strings.Join(l.Reasons, ", "); err != nil || l.Can || !strings.Contains(all, "node c is down") || !strings.Contains(all, "majority of healthy replicas of directory, shard-1") {
+			t.Errorf("%+v, %v", l, err)
+		}
+		if _, err := x.CanLose(t.Context(), "nobody"); !errors.Is(err, ErrNoNode) {
+			t.Errorf("an unknown node: %v", err)
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/gossip"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -67,33 +68,35 @@ func TestMember(t *testing.T) {
 // TestElsewhere: clients of a node that stops are sent to nodes that stay, in turn, and never to
 // one that is about to stop itself.
 func TestElsewhere(t *testing.T) {
-	x := clustertest.New(t, "a")
-	x.OpenDirectory(nil, nil)
-	x.Create(1, "a", "b", "c", "d", "e", "f", "g")
-	var draining []gossip.Member
-	n := &Reporter{peers: x.Peers, view: x.View, c: Config{Members: func() []gossip.Member { return draining }}}
-	expect := func(want ...string) {
-		t.Helper()
-		got := map[string]int{}
-		for range 2 * len(want) {
-			got[n.Elsewhere(nil)]++
-		}
-		for _, addr := range want {
-			if got[addr] != 2 {
-				t.Errorf("clients go to %v, want %v in turn", got, want)
+	worldtest.Run(t, func(t *testing.T) {
+		x := clustertest.New(t, "a")
+		x.OpenDirectory(nil, nil)
+		x.Create(1, "a", "b", "c", "d", "e", "f", "g")
+		var draining []gossip.Member
+		n := &Reporter{peers: x.Peers, view: x.View, c: Config{Members: func() []gossip.Member { return draining }}}
+		expect := func(want ...string) {
+			t.Helper()
+			got := map[string]int{}
+			for range 2 * len(want) {
+				got[n.Elsewhere(nil)]++
+			}
+			for _, addr := range want {
+				if got[addr] != 2 {
+					t.Errorf("clients go to %v, want %v in turn", got, want)
+				}
 			}
 		}
-	}
-	x.Down("b", 1)
-	x.Commit(&shoalpb.Proposal{SetNode: &shoalpb.SetNode{Node: "c", Drained: true}})
-	x.Commit(&shoalpb.Proposal{SetNode: &shoalpb.SetNode{Node: "d", Leaving: true}})
-	draining = []gossip.Member{{Meta: gossip.Meta{Node: "e", Draining: true}}, {Meta: gossip.Meta{Node: "f"}}}
-	expect("f:1883", "g:1883")
-	if got := n.Elsewhere([]string{"c", "g"}) + n.Elsewhere([]string{"c", "g"}) + n.Elsewhere([]string{}); got != "g:1883g:1883" {
-		t.Errorf("of c and g, clients are sent to %q", got)
-	}
-	x.Down("f", 1)
-	expect("g:1883")
-	x.Down("g", 1)
-	expect("") // there is nobody
+		x.Down("b", 1)
+		x.Commit(&shoalpb.Proposal{SetNode: &shoalpb.SetNode{Node: "c", Drained: true}})
+		x.Commit(&shoalpb.Proposal{SetNode: &shoalpb.SetNode{Node: "d", Leaving: true}})
+		draining = []gossip.Member{{Meta: gossip.Meta{Node: "e", Draining: true}}, {Meta: gossip.Meta{Node: "f"}}}
+		expect("f:1883", "g:1883")
+		if got := n.Elsewhere([]string{"c", "g"}) + n.Elsewhere([]string{"c", "g"}) + n.Elsewhere([]string{}); got != "g:1883g:1883" {
+			t.Errorf("of c and g, clients are sent to %q", got)
+		}
+		x.Down("f", 1)
+		expect("g:1883")
+		x.Down("g", 1)
+		expect("") // there is nobody
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -46,26 +47,28 @@ func TestRedundancy(t *testing.T) {
 
 // TestRepairStates: an operator learns when the replicas of a node are made again, or why not.
 func TestRepairStates(t *testing.T) {
-	x := clustertest.New(t, "a")
-	x.OpenDirectory(nil, nil)
-	x.Create(1, "a", "b", "c")
-	x.Down("c", 1)
-	expect := func(down, after time.Duration, want string) {
-		t.Helper()
-		x.View.Read(func(d *routing.Machine) {
-			c, _ := d.Node("c")
-			if got := fmt.Sprint(repairOf(d.Machine, c, down, after)); got != want {
-				t.Errorf("%s, want %s", got, want)
-			}
-		})
-	}
-	expect(0, time.Minute, "{c [shard-1] blocked 0 every node that is up has a replica already}")
-	x.Up("d", clustertest.Disk, 1)
-	expect(time.Second, time.Minute, "{c [shard-1] waiting 59 }")
-	expect(time.Minute, time.Minute, "{c [shard-1] running 0 }")
-	expect(time.Hour, 0, "{c [shard-1] off 0 }")
-	x.Commit(&shoalpb.Proposal{SetNode: &shoalpb.SetNode{Node: "c", Leaving: true}})
-	expect(0, 0, "{c [shard-1] running 0 }")
+	worldtest.Run(t, func(t *testing.T) {
+		x := clustertest.New(t, "a")
+		x.OpenDirectory(nil, nil)
+		x.Create(1, "a", "b", "c")
+		x.Down("c", 1)
+		expect := func(down, after time.Duration, want string) {
+			t.Helper()
+			x.View.Read(func(d *routing.Machine) {
+				c, _ := d.Node("c")
+				if got := fmt.Sprint(repairOf(d.Machine, c, down, after)); got != want {
+					t.Errorf("%s, want %s", got, want)
+				}
+			})
+		}
+		expect(0, time.Minute, "{c [shard-1] blocked 0 every node that is up has a replica already}")
+		x.Up("d", clustertest.Disk, 1)
+		expect(time.Second, time.Minute, "{c [shard-1] waiting 59 }")
+		expect(time.Minute, time.Minute, "{c [shard-1] running 0 }")
+		expect(time.Hour, 0, "{c [shard-1] off 0 }")
+		x.Commit(&shoalpb.Proposal{SetNode: &shoalpb.SetNode{Node: "c", Leaving: true}})
+		expect(0, 0, "{c [shard-1] running 0 }")
+	})
 }
 
 // TestSurvey: the largest replica and the longest absence count, and the reserve of a disk does not.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster/clustertest"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // Events that come late from another node still take their place, and the last ones are not lost.
@@ -69,51 +70,52 @@ func TestTraceEndsWithItsReader(t *testing.T) {
 // TestTraceOfAllNodes: an operator sees what happens to a client wherever it connects, and learns which nodes do not
 // tell.
 func TestTraceOfAllNodes(t *testing.T) {
-	t.Parallel()
-	x := newRig(t)
-	here, there := event.New("a"), event.New("b")
-	x.b.traces = NewTraces(there, x.Peers)
-	traces := NewTraces(here, x.Peers)
-	address := netip.MustParseAddrPort("10.1.2.3:4")
-	enough, seen := errors.New("enough"), map[string]event.Event{}
-	err := traces.Trace(clustertest.Context(t), event.Filter{Address: netip.MustParsePrefix("10.1.0.0/16")}, time.Minute, func(events []event.Event) error {
-		for _, e := range events {
-			seen[e.Node+" "+string(e.Kind)] = e
-		}
-		switch {
-		case len(seen) == 3: // all nodes have answered
-			for _, r := range []*event.Recorder{here, there} {
-				r.Note(event.Event{Kind: event.Connect, Client: "c", Address: address})
-				r.Note(event.Event{Kind: event.Disconnect, Client: "other", Address: netip.MustParseAddrPort("10.2.2.3:4")})
+	worldtest.Run(t, func(t *testing.T) {
+		x := newRig(t)
+		here, there := event.New("a"), event.New("b")
+		x.b.traces = NewTraces(there, x.Peers)
+		traces := NewTraces(here, x.Peers)
+		address := netip.MustParseAddrPort("10.1.2.3:4")
+		enough, seen := errors.New("enough"), map[string]event.Event{}
+		err := traces.Trace(clustertest.Context(t), event.Filter{Address: netip.MustParsePrefix("10.1.0.0/16")}, time.Minute, func(events []event.Event) error {
+			for _, e := range events {
+				seen[e.Node+" "+string(e.Kind)] = e
 			}
-		case len(seen) >= 5:
-			return enough
-		}
-		return nil
-	})
-	if !errors.Is(err, enough) {
-		t.Fatalf("%v, after %v", err, seen)
-	}
-	for _, node := range []string{"a", "b"} {
-		if e := seen[node+" connect"]; e.Client != "c" || e.Address != address || seen[node+" watching"].Time.IsZero() {
-			t.Errorf("of node %s: %v", node, seen)
-		}
-	}
-	if e := seen["c silent"]; e.Reason != "the node is down" {
-		t.Errorf("of node c: %+v", e)
-	}
-	x.b.traces = nil
-	err = traces.Trace(clustertest.Context(t), event.Filter{Client: "c"}, time.Minute, func(events []event.Event) error {
-		for _, e := range events {
-			if e.Node == "b" && e.Kind == event.Silent && e.Reason == "node b "+ErrTooOld.Error() {
+			switch {
+			case len(seen) == 3: // all nodes have answered
+				for _, r := range []*event.Recorder{here, there} {
+					r.Note(event.Event{Kind: event.Connect, Client: "c", Address: address})
+					r.Note(event.Event{Kind: event.Disconnect, Client: "other", Address: netip.MustParseAddrPort("10.2.2.3:4")})
+				}
+			case len(seen) >= 5:
 				return enough
 			}
+			return nil
+		})
+		if !errors.Is(err, enough) {
+			t.Fatalf("%v, after %v", err, seen)
 		}
-		return nil
+		for _, node := range []string{"a", "b"} {
+			if e := seen[node+" connect"]; e.Client != "c" || e.Address != address || seen[node+" watching"].Time.IsZero() {
+				t.Errorf("of node %s: %v", node, seen)
+			}
+		}
+		if e := seen["c silent"]; e.Reason != "the node is down" {
+			t.Errorf("of node c: %+v", e)
+		}
+		x.b.traces = nil
+		err = traces.Trace(clustertest.Context(t), event.Filter{Client: "c"}, time.Minute, func(events []event.Event) error {
+			for _, e := range events {
+				if e.Node == "b" && e.Kind == event.Silent && e.Reason == "node b "+ErrTooOld.Error() {
+					return enough
+				}
+			}
+			return nil
+		})
+		if !errors.Is(err, enough) {
+			t.Errorf("of an old node: %v", err)
+		}
 	})
-	if !errors.Is(err, enough) {
-		t.Errorf("of an old node: %v", err)
-	}
 }
 
 // TestTraceHoldsBack: a trace takes a limited amount of memory. While its reader is slow, the nodes keep their events.
