@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -217,6 +218,7 @@ func testGroupsAtOnce(t *testing.T) {
 				case <-stop:
 					return
 				default:
+					runtime.Gosched() // or the readers starve the writers
 				}
 				first, _ := g.FirstIndex()
 				last, _ := g.LastIndex()

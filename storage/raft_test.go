@@ -1,12 +1,12 @@
 package storage
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"maps"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -99,9 +99,6 @@ type raftNode struct {
 	kv    *kv
 	raft  *raft.Raft
 	trans *raft.InmemTransport
-	// election is raft's timeout. It is longer for several nodes: a busy machine must not
-	// depose each leader soon.
-	election time.Duration
 }
 
 func (n *raftNode) start(t *testing.T) {
@@ -123,9 +120,6 @@ func (n *raftNode) run(t *testing.T) {
 	conf := raft.DefaultConfig()
 	conf.LocalID = n.id
 	conf.Logger = hclog.NewNullLogger()
-	election := cmp.Or(n.election, 200*time.Millisecond)
-	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = election, election, election
-	conf.CommitTimeout = 5 * time.Millisecond
 	conf.SnapshotInterval, conf.SnapshotThreshold, conf.TrailingLogs = time.Hour, 1<<40, 4
 	conf.NoSnapshotRestoreOnStart = true
 	n.raft, err = raft.NewRaft(conf, n.kv, n.log, n.log, n.state.SnapshotStore(), n.trans)
@@ -147,9 +141,6 @@ func startCluster(t *testing.T, n int) []*raftNode {
 		id := raft.ServerID(fmt.Sprintf("n%d", i))
 		_, trans := raft.NewInmemTransport(raft.ServerAddress(id))
 		nodes[i] = &raftNode{path: t.TempDir(), id: id, trans: trans}
-		if n > 1 {
-			nodes[i].election = time.Second
-		}
 		conf.Servers = append(conf.Servers, raft.Server{ID: id, Address: raft.ServerAddress(id)})
 	}
 	connect(nodes)
@@ -200,7 +191,9 @@ func propose(t *testing.T, nodes []*raftNode, command string) {
 	})
 }
 
-func TestRaftRestarts(t *testing.T) { eachEngine(t, testRaftRestarts) }
+func TestRaftRestarts(t *testing.T) {
+	eachEngine(t, func(t *testing.T) { synctest.Test(t, testRaftRestarts) })
+}
 
 func testRaftRestarts(t *testing.T) {
 	nodes := startCluster(t, 1)
@@ -231,7 +224,9 @@ func testRaftRestarts(t *testing.T) {
 
 // A follower that was away while the leader truncated its log gets the leader's
 // file, has its own log emptied, is opened anew and then leads.
-func TestRaftInstalls(t *testing.T) { eachEngine(t, testRaftInstalls) }
+func TestRaftInstalls(t *testing.T) {
+	eachEngine(t, func(t *testing.T) { synctest.Test(t, testRaftInstalls) })
+}
 
 func testRaftInstalls(t *testing.T) {
 	nodes := startCluster(t, 3)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -408,44 +409,46 @@ func TestRunTogether(t *testing.T) {
 		{"ABC and CDE at once", "ABCDE", 3, "AD AE BD BE", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			n := &network{births: make(map[string]*Birth), hidden: make(map[[2]string]bool)}
-			for _, pair := range strings.Fields(c.hidden) {
-				n.hidden[[2]string{pair[:1], pair[1:]}] = true
-				n.hidden[[2]string{pair[1:], pair[:1]}] = true
-			}
-			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
-			defer cancel()
-			var wg sync.WaitGroup
-			results := make([]Result, len(c.nodes))
-			for i, r := range c.nodes {
-				node := string(r)
-				b := New(Config{
-					Self: node + "/" + fmt.Sprint(i), Nonce: node, Expect: c.expect, Shards: 6, Joining: true,
-					Disk: &memDisk{}, Peers: n.peersOf(node), Log: slog.New(slog.DiscardHandler),
-				})
-				n.mu.Lock()
-				n.births[node] = b
-				n.mu.Unlock()
-				wg.Go(func() {
-					var err error
-					if results[i], err = b.Run(ctx); err != nil {
-						t.Errorf("%s: %v", node, err)
+			synctest.Test(t, func(t *testing.T) {
+				n := &network{births: make(map[string]*Birth), hidden: make(map[[2]string]bool)}
+				for _, pair := range strings.Fields(c.hidden) {
+					n.hidden[[2]string{pair[:1], pair[1:]}] = true
+					n.hidden[[2]string{pair[1:], pair[:1]}] = true
+				}
+				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+				defer cancel()
+				var wg sync.WaitGroup
+				results := make([]Result, len(c.nodes))
+				for i, r := range c.nodes {
+					node := string(r)
+					b := New(Config{
+						Self: node + "/" + fmt.Sprint(i), Nonce: node, Expect: c.expect, Shards: 6, Joining: true,
+						Disk: &memDisk{}, Peers: n.peersOf(node), Log: slog.New(slog.DiscardHandler),
+					})
+					n.mu.Lock()
+					n.births[node] = b
+					n.mu.Unlock()
+					wg.Go(func() {
+						var err error
+						if results[i], err = b.Run(ctx); err != nil {
+							t.Errorf("%s: %v", node, err)
+						}
+					})
+				}
+				wg.Wait()
+				founders := ""
+				for i, r := range results {
+					if r.ClusterID != results[0].ClusterID {
+						t.Errorf("cluster ids differ: %+v", results)
 					}
-				})
-			}
-			wg.Wait()
-			founders := ""
-			for i, r := range results {
-				if r.ClusterID != results[0].ClusterID {
-					t.Errorf("cluster ids differ: %+v", results)
+					if r.Founder {
+						founders += c.nodes[i : i+1]
+					}
 				}
-				if r.Founder {
-					founders += c.nodes[i : i+1]
+				if len(founders) != c.expect || c.founders != "" && founders != c.founders {
+					t.Errorf("founders are %s", founders)
 				}
-			}
-			if len(founders) != c.expect || c.founders != "" && founders != c.founders {
-				t.Errorf("founders are %s", founders)
-			}
+			})
 		})
 	}
 }
