@@ -3,9 +3,9 @@ package storage
 import (
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
@@ -59,11 +59,10 @@ func FuzzSegLog(f *testing.F) {
 		dir := t.TempDir()
 		path := filepath.Join(dir, segmentsName)
 		must(t, durable.NewSegments(path, "disk", durable.PageBytes, durable.NewHealth(dir, nil, nil), os.OpenFile, body))
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		s, err := readSegLog(path, "disk")
-		runtime.ReadMemStats(&after)
-		if took := after.TotalAlloc - before.TotalAlloc; took > 16<<20 {
+		var s *segLog
+		var err error
+		took := heaptest.Allocated(func() { s, err = readSegLog(path, "disk") })
+		if took > 16<<20 {
 			t.Errorf("%d bytes took %d bytes of memory", len(body), took)
 		}
 		if err != nil {

@@ -7,24 +7,22 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/heaptest"
 )
 
 // TestLongTopicsAreNotKept: somebody publishes to eight topics of 64 KiB. Every client that subscribes to # is asked
 // about them, and must not keep them: nobody counts this memory.
 func TestLongTopicsAreNotKept(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	s := newTestSet(t, ParseYAML, "rules:\n- allow: [publish, subscribe]\n  topics: [\"#\"]\n")
 	const clients = 100
 	var all []access.Permissions
 	for i := range clients {
 		all = append(all, permissionsOf(t, s, client(fmt.Sprint(i), "a")))
 	}
-	heap := func() uint64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	before := heap()
+	before := heaptest.Live()
 	for n := range maxCachedAnswers {
 		name := fmt.Sprint(n) + strings.Repeat("x", 65_000)
 		for _, p := range all {
@@ -33,7 +31,7 @@ func TestLongTopicsAreNotKept(t *testing.T) {
 			}
 		}
 	}
-	if each := (int64(heap()) - int64(before)) / clients; each > 4<<10 {
+	if each := (heaptest.Live() - before) / clients; each > 4<<10 {
 		t.Errorf("%d bytes for each client", each)
 	}
 	runtime.KeepAlive(all)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
@@ -41,14 +42,11 @@ func TestStrangersWriteShortLines(t *testing.T) {
 //
 //test:norace
 func TestCachedRightsAreBounded(t *testing.T) {
-	cache := newAnswerCache(time.Now)
-	heap := func() int64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
+	if heaptest.RanInChild(t) {
+		return
 	}
-	before := heap()
+	cache := newAnswerCache(time.Now)
+	before := heaptest.Live()
 	for i := range 2000 {
 		who := &access.Identity{Username: "u"}
 		for n := range 200 {
@@ -56,7 +54,7 @@ func TestCachedRightsAreBounded(t *testing.T) {
 		}
 		cache.store([]byte(strconv.Itoa(i)), who, nil, time.Minute)
 	}
-	if grown := heap() - before; grown > 24<<20 {
+	if grown := heaptest.Live() - before; grown > 24<<20 {
 		t.Errorf("%d MiB after 2000 logins", grown>>20)
 	}
 	runtime.KeepAlive(cache)

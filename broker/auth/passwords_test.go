@@ -103,7 +103,7 @@ func TestPasswordsReload(t *testing.T) {
 	if testing.Short() {
 		t.Skip("computes slow hashes")
 	}
-	old, new := hashed(t, "pbkdf2", "old"), hashed(t, "pbkdf2", "new")
+	old, new := hashed(t, "argon2id", "old"), hashed(t, "argon2id", "new")
 	p := newTestPasswords(t, "u:"+old+"\nv:"+old+"\n")
 	try := func(user, password string) bool {
 		_, err := p.Authenticate(context.Background(), login(user, password))

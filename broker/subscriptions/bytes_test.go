@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -17,10 +18,13 @@ func TestBytes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const count = 50_000
 	for _, form := range []string{"site/%d/temperature", "site/%d/+/device/%[1]d/#", "site/7/%d"} {
 		x, c := New[*client](1<<30, 0), &client{}
-		before, said := heapBytes(), 0
+		before, said := heaptest.Live(), 0
 		for i := range count {
 			filter := fmt.Sprintf(form, i)
 			_, grown, ok := x.Add(c, &shoalpb.Subscription{Filter: filter}, count)
@@ -30,7 +34,7 @@ func TestBytes(t *testing.T) {
 			x.Routed(c, []topic.Route{{Filter: filter}})
 			said += grown
 		}
-		took := heapBytes() - before
+		took := heaptest.Live() - before
 		t.Logf("%s: %d bytes a subscription, said %d", form, took/count, said/count)
 		if max(took, said) > 5*min(took, said)/4 {
 			t.Errorf("%s: %d bytes a subscription, said %d", form, took/count, said/count)
@@ -40,17 +44,12 @@ func TestBytes(t *testing.T) {
 	}
 }
 
-func heapBytes() int {
-	var s runtime.MemStats
-	runtime.GC()
-	runtime.GC()
-	runtime.ReadMemStats(&s)
-	return int(s.HeapAlloc)
-}
-
 // TestChangedFilter: the cache does not keep the targets that a filter had before each change, even
 // if their Topic Names are never used again.
 func TestChangedFilter(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const cacheBytes = 1 << 20
 	x := New[*client](1<<20, cacheBytes)
 	subscribe := func() *client {
@@ -63,12 +62,12 @@ func TestChangedFilter(t *testing.T) {
 	for range 1000 {
 		subscribe()
 	}
-	before := heapBytes()
+	before := heaptest.Live()
 	for i := range 200 {
 		x.Match(fmt.Sprint("site/", i))
 		x.Remove(subscribe(), "site/#")
 	}
-	if took := heapBytes() - before; took > 2*cacheBytes {
+	if took := heaptest.Live() - before; took > 2*cacheBytes {
 		t.Errorf("the cache holds %d bytes, and may hold %d", took, cacheBytes)
 	}
 	runtime.KeepAlive(x)
@@ -102,10 +101,13 @@ func TestBytesOfDeepFilters(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const count = 10_000
 	for _, levels := range []int{1, 20, 120} {
 		x, c := New[*client](1<<30, 0), &client{}
-		before, said := heapBytes(), 0
+		before, said := heaptest.Live(), 0
 		for i := range count {
 			filter := fmt.Sprint(i/2, strings.Repeat("/", levels), i%2)
 			_, grown, ok := x.Add(c, &shoalpb.Subscription{Filter: filter}, count)
@@ -115,7 +117,7 @@ func TestBytesOfDeepFilters(t *testing.T) {
 			x.Routed(c, []topic.Route{{Filter: filter}})
 			said += grown
 		}
-		took := heapBytes() - before
+		took := heaptest.Live() - before
 		t.Logf("%d levels: %d bytes a subscription, said %d", levels, took/count, said/count)
 		if took > 2*said {
 			t.Errorf("%d levels: %d bytes a subscription, said %d", levels, took/count, said/count)

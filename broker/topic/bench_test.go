@@ -2,9 +2,10 @@ package topic
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/shoalmq/shoal/broker/heaptest"
 )
 
 // filtersWithWildcards makes n filters as a fleet of devices would.
@@ -97,13 +98,9 @@ func BenchmarkSetDelete(b *testing.B) {
 
 // BenchmarkMemory reports what a filter costs, its own text included.
 func BenchmarkMemory(b *testing.B) {
-	var before, after runtime.MemStats
 	for b.Loop() {
-		runtime.GC()
-		runtime.ReadMemStats(&before)
+		before := heaptest.Live()
 		tr := filtersWithWildcards(100_000)
-		runtime.GC()
-		runtime.ReadMemStats(&after)
-		b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/float64(tr.Len()), "B/filter")
+		b.ReportMetric(float64(heaptest.Live()-before)/float64(tr.Len()), "B/filter")
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"unsafe"
 
 	"pgregory.net/rapid"
+
+	"github.com/shoalmq/shoal/broker/heaptest"
 )
 
 // Levels are few, so that filters meet, and many below one node, so that its
@@ -453,16 +455,19 @@ func TestTrieBytes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	long := strings.Repeat("f", 300)
 	for _, filter := range []string{"%d", "device-%07d/state", "site/7/%d/+/command/#", "a/b/%d/" + long, "%[1]d/%[1]d/%[1]d/%[1]d"} {
 		for _, unordered := range []bool{false, true} {
 			const filters = 100_000
-			before := heapBytes()
+			before := heaptest.Live()
 			tr := &Trie[*int]{Unordered: unordered}
 			for i := range filters {
 				tr.Set(fmt.Sprintf(filter, i), nil)
 			}
-			took, said := heapBytes()-before, tr.Bytes()
+			took, said := heaptest.Live()-before, tr.Bytes()
 			t.Logf("%.30s: %d bytes a filter, said %d", filter, took/filters, said/filters)
 			if max(took, said) > 6*min(took, said)/5 {
 				t.Errorf("%.30s: %d bytes a filter, said %d", filter, took/filters, said/filters)
@@ -470,12 +475,4 @@ func TestTrieBytes(t *testing.T) {
 			runtime.KeepAlive(tr)
 		}
 	}
-}
-
-func heapBytes() int {
-	var s runtime.MemStats
-	runtime.GC()
-	runtime.GC()
-	runtime.ReadMemStats(&s)
-	return int(s.HeapAlloc)
 }

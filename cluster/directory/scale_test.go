@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -97,7 +98,7 @@ func BenchmarkScale(b *testing.B) {
 		per(written(b)-wrote, "written-B/route")
 		size, free := state.Usage()
 		per(float64(size-free), "file-B/route")
-		per(float64(heapBytes()), "heap-B/route")
+		per(float64(heaptest.Live()), "heap-B/route")
 		debug.FreeOSMemory()
 		b.ReportMetric(status(b, "RssAnon")/(1<<20), "rss-MiB")
 		last := m.Applied()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -137,13 +138,11 @@ func TestUsersModel(t *testing.T) {
 
 // TestOneChangeAmongManyUsers: a change and its checkpoint touch a few of many users, and Bytes is about their memory.
 func TestOneChangeAmongManyUsers(t *testing.T) {
-	const count = 50_000
-	memory := func() (s runtime.MemStats) {
-		runtime.GC()
-		runtime.ReadMemStats(&s)
-		return s
+	if heaptest.RanInChild(t) {
+		return
 	}
-	m, empty := New(), memory()
+	const count = 50_000
+	m, empty := New(), heaptest.Live()
 	for first := 0; first < count; first += 1000 {
 		var changes []*shoalpb.UserChange
 		for i := range 1000 {
@@ -152,16 +151,18 @@ func TestOneChangeAmongManyUsers(t *testing.T) {
 		changeUsers(t, m, uint64(first), m.Users().Revision(), changes...)
 	}
 	m.Freeze().Done(nil)
-	before, f := memory(), newFile()
-	if real, told := int(before.HeapAlloc-empty.HeapAlloc), m.Users().Bytes(); told < real*2/3 || told > real*3/2 {
+	if real, told := heaptest.Live()-empty, m.Users().Bytes(); told < real*2/3 || told > real*3/2 {
 		t.Errorf("the users take %d bytes, and Bytes says %d", real, told)
 	}
-	changeUsers(t, m, 1, m.Users().Revision(), &shoalpb.UserChange{Name: "device-0012345"})
-	f.fail = 5 // three small rows, and the user
-	if err := f.checkpoint(m.Freeze(), func(f func()) { f() }); err != nil {
-		t.Error("the checkpoint writes more than the change")
-	}
-	if allocated := memory().TotalAlloc - before.TotalAlloc; allocated > 2*count {
+	f := newFile()
+	allocated := heaptest.Allocated(func() {
+		changeUsers(t, m, 1, m.Users().Revision(), &shoalpb.UserChange{Name: "device-0012345"})
+		f.fail = 5 // three small rows, and the user
+		if err := f.checkpoint(m.Freeze(), func(f func()) { f() }); err != nil {
+			t.Error("the checkpoint writes more than the change")
+		}
+	})
+	if allocated > 2*count {
 		t.Errorf("one change and its checkpoint allocate %d bytes", allocated)
 	}
 	runtime.KeepAlive(m)

@@ -3,9 +3,9 @@ package shard
 import (
 	"fmt"
 	"os"
-	"runtime"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -74,21 +74,15 @@ func (b *backlog) checkpoint() (rows, bytes int) {
 	return counted.rows, counted.bytes
 }
 
-// allocated is what fn takes of the heap.
-func allocated(fn func()) int {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	fn()
-	runtime.ReadMemStats(&after)
-	return int(after.TotalAlloc - before.TotalAlloc)
-}
-
 // TestBacklogCostsNothing: what a checkpoint writes for one more message, and what
 // an apply takes that comes while a checkpoint is written, do not depend on the
 // length of queues.
 func TestBacklogCostsNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes very many steps")
+	}
+	if heaptest.RanInChild(t) {
+		return
 	}
 	const messages = 2 * queue.SegmentRefs
 	sessions := 30
@@ -101,7 +95,7 @@ func TestBacklogCostsNothing(t *testing.T) {
 		for range messages {
 			b.publish(1)
 			frozen := b.m.Freeze()
-			apply := allocated(func() { b.publish(1) })
+			apply := heaptest.Allocated(func() { b.publish(1) })
 			if err := frozen.Write(b.rows, unlocked); err != nil {
 				t.Fatal(err)
 			}

@@ -2,9 +2,9 @@ package shard
 
 import (
 	"fmt"
-	"runtime"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -17,10 +17,13 @@ func TestIdleSessionMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
 	}
-	for filter, limit := range map[string]int64{"commands/%s": 562, "site/7/%s/command": 700} {
+	if heaptest.RanInChild(t) {
+		return
+	}
+	for filter, limit := range map[string]int{"commands/%s": 562, "site/7/%s/command": 700} {
 		m := New(testConfig())
 		f := newFixture(t, m)
-		before := heapBytes()
+		before := heaptest.Live()
 		const sessions = 50_000
 		for i := range sessions {
 			c := fmt.Sprintf("device-%08d", i)
@@ -29,7 +32,7 @@ func TestIdleSessionMemory(t *testing.T) {
 		f.propose(&shoalpb.Proposal{OutboxAnswered: &shoalpb.OutboxAnswered{Target: outbox.Directory, UpTo: sessions}})
 		f.propose(&shoalpb.Proposal{Fence: &shoalpb.Fence{Nodes: []*shoalpb.NodeBoot{{Node: "X", Boot: 2}}}})
 		save(t, m, memRows{}) // forgets the list of what is dirty
-		each := (heapBytes() - before) / sessions
+		each := (heaptest.Live() - before) / sessions
 		t.Logf("%s: %d bytes for each session", filter, each)
 		if m.Stats().Durable != sessions {
 			t.Fatalf("%+v", m.Stats())
@@ -38,14 +41,6 @@ func TestIdleSessionMemory(t *testing.T) {
 			t.Errorf("%s: %d bytes for each session, more than %d", filter, each, limit)
 		}
 	}
-}
-
-func heapBytes() int64 {
-	var s runtime.MemStats
-	runtime.GC()
-	runtime.GC()
-	runtime.ReadMemStats(&s)
-	return int64(s.HeapAlloc)
 }
 
 // appends makes entries of 128 messages, each to the topic of one client.

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -114,9 +115,12 @@ func TestEvictForgetsTheDead(t *testing.T) {
 
 // Messages that nobody needs any more leave memory at once, however few they are.
 func TestDeadMessagesLeaveMemory(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	m := New(testConfig())
 	f := newFixture(t, m)
-	before := heapBytes()
+	before := heaptest.Live()
 	retain := func(size int) {
 		for i := range 50 {
 			f.do(&shoalpb.Command{Retain: &shoalpb.Retain{Message: &shoalpb.Message{Topic: fmt.Sprint(i), Payload: make([]byte, size), Retain: true}}})
@@ -125,7 +129,7 @@ func TestDeadMessagesLeaveMemory(t *testing.T) {
 	}
 	retain(1 << 20)
 	retain(0)
-	if left := heapBytes() - before; left > 5<<20 {
+	if left := heaptest.Live() - before; left > 5<<20 {
 		t.Errorf("%d MiB of 50 are left", left>>20)
 	}
 	runtime.KeepAlive(m)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -19,12 +20,12 @@ func BenchmarkHeld(b *testing.B) {
 		m := New(testConfig())
 		f := newFixture(b, m)
 		conns := make([]uint64, sessions)
-		last := heapBytes()
+		last := heaptest.Live()
 		measure := func(what string, n int) {
 			f.propose(&shoalpb.Proposal{OutboxAnswered: &shoalpb.OutboxAnswered{Target: outbox.Directory, UpTo: 1 << 40}})
 			save(b, m, memRows{})
-			now := heapBytes()
-			b.ReportMetric(float64(int64(now)-int64(last))/float64(n), "bytes/"+what)
+			now := heaptest.Live()
+			b.ReportMetric(float64(now-last)/float64(n), "bytes/"+what)
 			last = now
 		}
 		for i := range conns {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -100,17 +101,32 @@ func TestHeld(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	seed := rand.Uint64()
 	all := slices.Sorted(maps.Keys(holders))
-	t.Run("all", func(t *testing.T) { testHeld(t, seed, 50<<20, all) })
+	t.Run("all", func(t *testing.T) { testHeld(t, seed, 12<<20, all) })
 	for _, name := range all {
-		t.Run(name, func(t *testing.T) { testHeld(t, seed, 16<<20, []string{name}) })
+		t.Run(name, func(t *testing.T) { testHeld(t, seed, 4<<20, []string{name}) })
+	}
+}
+
+// TestHeldByLargeShard is TestHeld with larger tables.
+//
+//test:long
+func TestHeldByLargeShard(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills memory")
+	}
+	if !heaptest.RanInChild(t) {
+		testHeld(t, rand.Uint64(), 50<<20, slices.Sorted(maps.Keys(holders)))
 	}
 }
 
 func testHeld(t *testing.T, seed uint64, enough int, kinds []string) {
 	r := rand.New(rand.NewPCG(seed, 0))
-	before := int(heapBytes())
+	before := heaptest.Live()
 	m := New(testConfig())
 	f := newFixture(t, m)
 	settle := func() {
@@ -134,7 +150,7 @@ func testHeld(t *testing.T, seed uint64, enough int, kinds []string) {
 	}
 	compare := func(when string) {
 		t.Helper()
-		heap := int(heapBytes()) - before
+		heap := heaptest.Live() - before
 		sum, kinds := m.says()
 		t.Logf("%s: the heap has grown by %d KiB, the shard says %d KiB: %v", when, heap>>10, sum>>10, kinds)
 		if max(heap-sum, sum-heap) > heap/5 {
@@ -150,7 +166,7 @@ func testHeld(t *testing.T, seed uint64, enough int, kinds []string) {
 	settle()
 	clear(there)
 	sum, left := m.says()
-	if heap := int(heapBytes()) - before; sum != 0 || heap > enough/3 { // maps do not shrink
+	if heap := heaptest.Live() - before; sum != 0 || heap > enough/3 { // maps do not shrink
 		t.Errorf("seed %d: an empty shard has %d KiB, and says %v", seed, heap>>10, left)
 	}
 	runtime.KeepAlive(m)

@@ -6,16 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
-
-func heapNow() int {
-	var s runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&s)
-	return int(s.HeapAlloc)
-}
 
 // TestManyIdentifiersCount: a queued message keeps the Subscription Identifiers of all subscriptions that match it,
 // also when its contents have left memory. A user whose filters overlap gets no more memory than others, also if its
@@ -23,6 +17,9 @@ func heapNow() int {
 func TestManyIdentifiersCount(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes very many steps")
+	}
+	if heaptest.RanInChild(t) {
+		return
 	}
 	config := testConfig()
 	config.limits.Queued = 10_000
@@ -42,7 +39,7 @@ func TestManyIdentifiersCount(t *testing.T) {
 	}
 	f.subscribe("a", conn, "plain", 1)
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "a", Conn: conn}})
-	before := heapNow()
+	before := heaptest.Live()
 	for i := range 9000 {
 		f.append("plain", i)
 	}
@@ -50,7 +47,7 @@ func TestManyIdentifiersCount(t *testing.T) {
 		f.append("a/b/c/d/e/f/g/h/i/j", i)
 	}
 	s := f.m.sessions.byClient["a"]
-	if took := heapNow() - before; took > 5<<20 {
+	if took := heaptest.Live() - before; took > 5<<20 {
 		t.Errorf("%d entries, which count for %d more, take %d bytes", s.queue.Len(), s.queue.Heavy(), took)
 	}
 	if s.queue.Len() == 0 || s.queue.Heavy() == 0 {
@@ -63,6 +60,9 @@ func TestManyIdentifiersCount(t *testing.T) {
 func TestReplaysRememberLittle(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes very many steps")
+	}
+	if heaptest.RanInChild(t) {
+		return
 	}
 	for name, tc := range map[string]struct{ sessions, filters, topics, long int }{
 		"long topics":  {100, 1, 15, 60_000},
@@ -90,13 +90,13 @@ func TestReplaysRememberLittle(t *testing.T) {
 					}
 				}
 			}
-			before := heapNow()
+			before := heaptest.Live()
 			for i := range tc.topics {
 				m := &shoalpb.Message{Topic: fmt.Sprint("a/a/a/a/a/a/a/a/", i, strings.Repeat("x", tc.long)), Payload: []byte("x"), Qos: 1, Retain: true}
 				f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: m}})
 			}
 			queued := int(f.m.Stats().Queued) * 40
-			if took := heapNow() - before - queued; took > 8<<20 {
+			if took := heaptest.Live() - before - queued; took > 8<<20 {
 				t.Errorf("%d sessions take %d bytes, and count for %d", tc.sessions, took, f.m.quotas.Total().Noted)
 			}
 			runtime.KeepAlive(f)
@@ -106,14 +106,17 @@ func TestReplaysRememberLittle(t *testing.T) {
 
 // TestLongNamesCount: a user gets fewer sessions if its Client Identifiers are long, and others find room.
 func TestLongNamesCount(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	config := testConfig()
 	config.limits.Sessions = 10_000
 	f := newFixture(t, New(config))
 	f.m.format = stream.FormatTaken
 	long := strings.Repeat("x", 1000)
-	before := heapNow()
+	before := heaptest.Live()
 	opened := untilFull(t, 10_000, func(i int) *shoalpb.Answer { return f.openOf(1, fmt.Sprint(i, long), 0) })
-	if took := heapNow() - before; took > 8<<20 {
+	if took := heaptest.Live() - before; took > 8<<20 {
 		t.Errorf("%d sessions take %d bytes", opened, took)
 	}
 	for i := range 100 {
@@ -145,6 +148,9 @@ func TestPicksFillAnOutbox(t *testing.T) {
 
 // TestReplaysShareTheirPlace: thousands of replays may wait behind the same long topic.
 func TestReplaysShareTheirPlace(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	f := newFixture(t, New(testConfig()))
 	const sessions = 200
 	for i := range sessions {
@@ -153,12 +159,12 @@ func TestReplaysShareTheirPlace(t *testing.T) {
 		f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{Client: client, Conn: conn,
 			Subscriptions: []*shoalpb.Subscription{{Filter: "#", Qos: 1}}, Replay: []uint32{AllRegisters}}})
 	}
-	before := heapNow()
+	before := heaptest.Live()
 	for i := range sessions {
 		after := strings.Repeat("x", 60_000)
 		f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{Client: fmt.Sprint("c", i), Replay: uint64(i + 1), Group: AllRegisters, NextGroup: AllRegisters, NextAfter: after}})
 	}
-	if took := heapNow() - before; took > 1<<20 {
+	if took := heaptest.Live() - before; took > 1<<20 {
 		t.Errorf("%d replays behind one topic take %d bytes", sessions, took)
 	}
 	for i := range sessions {

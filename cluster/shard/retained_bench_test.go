@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -29,11 +30,11 @@ func manyRegisters(t testing.TB, topics int) *Machine {
 // in order, and that of a filter that matches none of them.
 func BenchmarkIdleRegister(b *testing.B) {
 	const topics = 200_000
-	before := heapBytes()
+	before := heaptest.Live()
 	m := manyRegisters(b, topics)
-	each := float64(heapBytes()-before) / topics
+	each := float64(heaptest.Live()-before) / topics
 	evict(b, m)
-	without := float64(heapBytes()-before) / topics
+	without := float64(heaptest.Live()-before) / topics
 	for _, filter := range []string{"site/#", "site/+/+/other"} {
 		b.Run(filter, func(b *testing.B) {
 			for b.Loop() {

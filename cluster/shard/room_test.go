@@ -48,6 +48,8 @@ func (f *fixture) expectQueue(client string, queued int, lost uint64) {
 
 // TestTenMinutesAway: with the limit of a node with 1 GiB, one application is away for 1.2 million messages of 1 kB.
 // 10,000 other sessions of its user fill their rooms, a sixth of them in its shard. Nobody loses anything.
+//
+//test:long
 func TestTenMinutesAway(t *testing.T) {
 	if testing.Short() {
 		t.Skip("queues 1.2 million messages")

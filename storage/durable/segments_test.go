@@ -8,9 +8,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/storage/storagetest"
 )
 
@@ -259,11 +259,10 @@ func FuzzSegments(f *testing.F) {
 		}
 		path := filepath.Join(t.TempDir(), "log")
 		must(t, os.WriteFile(path, b, 0o600))
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		s, err := ReadSegments(path, "", func(int64, []byte) error { return nil })
-		runtime.ReadMemStats(&after)
-		if took := after.TotalAlloc - before.TotalAlloc; took > uint64(8*len(b)+1<<20) {
+		var s *Segments
+		var err error
+		took := heaptest.Allocated(func() { s, err = ReadSegments(path, "", func(int64, []byte) error { return nil }) })
+		if took > 8*len(b)+1<<20 {
 			t.Errorf("reading %d bytes took %d bytes of memory", len(b), took)
 		}
 		if err == nil {

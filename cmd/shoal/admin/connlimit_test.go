@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -60,7 +59,7 @@ func TestManyConnectionsOfStrangers(t *testing.T) {
 	dial := func() net.Conn {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
-			t.Skipf("dial: %v", err)
+			t.Fatalf("dial: %v", err)
 		}
 		t.Cleanup(func() { c.Close() })
 		return c
@@ -69,9 +68,6 @@ func TestManyConnectionsOfStrangers(t *testing.T) {
 	if err := ask(known, "/api/v1/status", "Authorization: Bearer "+looks+"\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	var before, after runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&before)
 	var conns []net.Conn
 	for range many {
 		c := dial()
@@ -80,9 +76,6 @@ func TestManyConnectionsOfStrangers(t *testing.T) {
 			t.Fatalf("a probe got %v", err)
 		}
 	}
-	runtime.GC()
-	runtime.ReadMemStats(&after)
-	t.Logf("%d bytes for each connection", (int64(after.HeapAlloc+after.StackInuse)-int64(before.HeapAlloc+before.StackInuse))/many)
 	open := 0
 	for _, c := range conns {
 		if ask(c, "/livez", "") == nil {

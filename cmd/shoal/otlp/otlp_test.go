@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/brokertest"
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/otlp"
@@ -311,24 +311,20 @@ func TestCollectorDown(t *testing.T) {
 // TestLongTopic: spans wait by the thousand while the collector is slow. So they must not have topics of 64 KiB each, which
 // any client can publish to, and with traceparent it also decides that they are traced.
 func TestLongTopic(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	answer := make(chan struct{})
 	slow := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-answer }))
 	defer slow.Close()
 	defer close(answer)
 	n := start(t, slow.URL, 0)
-	heap := func() int64 {
-		runtime.GC()
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
-	p, before := n.connect("p"), heap()
+	p, before := n.connect("p"), heaptest.Live()
 	for i := range 2000 {
 		p.Write(&packet.Publish{Topic: fmt.Append(nil, i, strings.Repeat("t", 60_000)), Forward: traced("01")})
 	}
 	p.Ping()
-	if grown := heap() - before; grown > 30<<20 {
+	if grown := heaptest.Live() - before; grown > 30<<20 {
 		t.Errorf("%d MiB are held", grown>>20)
 	}
 }

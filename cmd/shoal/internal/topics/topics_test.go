@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -335,31 +335,27 @@ func TestMessages(t *testing.T) {
 	})
 }
 
-func heapBytes() int64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
-}
-
 // TestMemoryIsBounded: whatever is published, the memory stays within the documented bounds, the answer says that topics
 // are missing, and those can still be watched one by one.
 func TestMemoryIsBounded(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const size = 2 << 20
 	for _, x := range []struct{ topics, levels, payload int }{{50_000, 1, 100}, {300, 20_000, 1 << 20}} {
 		inCluster(t, size, func(c *testCluster) {
 			m := &shoalpb.Message{Payload: make([]byte, x.payload)}
 			c.listNow(Query{})
-			before := heapBytes()
+			before := heaptest.Live()
 			for i := range x.topics {
 				m.Topic = fmt.Sprint(i, strings.Repeat("/x", x.levels))
 				c.tap("a").events.Observe(m)
 			}
 			l := c.list(Query{Limit: 1})
-			if grown := heapBytes() - before; grown > 3*size || !l.Full || l.Total.Topics == 0 {
+			if grown := heaptest.Live() - before; grown > 3*size || !l.Full || l.Total.Topics == 0 {
 				c.t.Errorf("%+v: %d bytes for %d topics, full: %t", x, grown, l.Total.Topics, l.Full)
 			}
-			before = heapBytes()
+			before = heaptest.Live()
 			for i := range 3 * maxFollowed {
 				m.Topic = fmt.Sprint("late/", i)
 				got := c.messages(m.Topic, "")
@@ -372,7 +368,7 @@ func TestMemoryIsBounded(t *testing.T) {
 					}
 				}
 			}
-			if grown := heapBytes() - before; grown > maxFollowed*maxHistoryBytes {
+			if grown := heaptest.Live() - before; grown > maxFollowed*maxHistoryBytes {
 				c.t.Errorf("%+v: the histories take %d bytes", x, grown)
 			}
 		})
