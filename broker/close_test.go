@@ -15,6 +15,7 @@ import (
 
 // TestCloseLetsClientsGo: at a pace, and with the address of another server.
 func TestCloseLetsClientsGo(t *testing.T) {
+	t.Parallel()
 	n := start(t, func(c *broker.Config) {
 		c.LetGoRate = 100
 		c.Elsewhere = func([]string) string { return "other:1883" }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/brokertest"
@@ -49,22 +50,23 @@ func TestSingleCopy(t *testing.T) {
 // TestCopyIsValueOfItsOwnReplay: a live message stands in for the retained one in the copy of each subscription that
 // waits for it, and in no other.
 func TestCopyIsValueOfItsOwnReplay(t *testing.T) {
-	t.Parallel()
-	for qos := packet.QoS0; qos <= packet.QoS1; qos++ {
-		n := start(t)
-		sub := n.connect(packet.V5, "s")
-		sub.AutoAck = true
-		identify(sub, 1, packet.Subscription{Filter: "x/#", QoS: qos})
-		n.cluster.SetRetained(retained("x/door", "shut", 1))
-		n.cluster.Hold(brokertest.Retained)
-		identify(sub, 2, packet.Subscription{Filter: "x/door", QoS: qos})
-		identify(sub, 2, packet.Subscription{Filter: "x/+", QoS: qos})
-		identify(sub, 0, packet.Subscription{Filter: "#", QoS: qos})
-		n.retain(n.connect(packet.V5, "p"), "x/door", "open", 1)
-		if got, want := copies(sub, 4), fmt.Sprintf("[1] q%d, [2] q%[1]d*, [2] q%[1]d*, [] q%[1]d*", qos); got != want {
-			t.Errorf("got %s, want %s", got, want)
+	synctest.Test(t, func(t *testing.T) {
+		for qos := packet.QoS0; qos <= packet.QoS1; qos++ {
+			n := startPiped(t)
+			sub := n.connect(packet.V5, "s")
+			sub.AutoAck = true
+			identify(sub, 1, packet.Subscription{Filter: "x/#", QoS: qos})
+			n.cluster.SetRetained(retained("x/door", "shut", 1))
+			n.cluster.Hold(brokertest.Retained)
+			identify(sub, 2, packet.Subscription{Filter: "x/door", QoS: qos})
+			identify(sub, 2, packet.Subscription{Filter: "x/+", QoS: qos})
+			identify(sub, 0, packet.Subscription{Filter: "#", QoS: qos})
+			n.retain(n.connect(packet.V5, "p"), "x/door", "open", 1)
+			if got, want := copies(sub, 4), fmt.Sprintf("[1] q%d, [2] q%[1]d*, [2] q%[1]d*, [] q%[1]d*", qos); got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+			n.cluster.ReleaseAll(brokertest.Retained)
+			sub.ExpectNothing()
 		}
-		n.cluster.ReleaseAll(brokertest.Retained)
-		sub.ExpectNothing()
-	}
+	})
 }

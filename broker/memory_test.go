@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"runtime"
 	"runtime/metrics"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/internal/ostest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -27,25 +27,16 @@ func liveHeap() (bytes, cycles uint64) {
 // bounded gives a node limit bytes more than this process uses now; used is how much
 // more it does.
 func bounded(limit int64) (change func(*broker.Config), used func() int) {
-	base := settledHeap()
+	base := heaptest.Live()
 	change = func(c *broker.Config) {
 		c.MemoryLimit = limit
 		c.CacheBytes = int(limit / 32)
 		c.MemoryUsed = func() (bytes, held, cycles uint64) {
 			live, cycles := liveHeap()
-			return live - min(live, base), live, cycles
+			return live - min(live, uint64(base)), live, cycles
 		}
 	}
-	return change, func() int { return int(settledHeap()) - int(base) }
-}
-
-// settledHeap returns the live heap without what lies in pools, which depends on how goroutines overlapped.
-// A pool gives its items up with the second collection.
-func settledHeap() uint64 {
-	runtime.GC()
-	runtime.GC()
-	live, _ := liveHeap()
-	return live
+	return change, func() int { return heaptest.Live() - base }
 }
 
 // atMost waits until no more is used: what is on its way to clients, or has ended, goes soon.
@@ -95,6 +86,9 @@ func TestTopicsTakeBoundedMemory(t *testing.T) {
 		{"many clients with two subscriptions", 300, 3000, []string{"site/#", "site/+"}, "site/"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
+			if heaptest.RanInChild(t) {
+				return
+			}
 			memory, used := bounded(limit)
 			n := start(t, memory)
 			for i := range c.clients {
@@ -187,6 +181,9 @@ func TestLedger(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const enough = 50 << 20
 	memory, used := bounded(1 << 30)
 	n := startNarrow(t, memory)
@@ -227,6 +224,9 @@ func TestLedger(t *testing.T) {
 func TestSubscriptionsAreBoundedInBytes(t *testing.T) {
 	for v, refused := range map[packet.Version]packet.Code{packet.V5: packet.CodeQuotaExceeded, packet.V311: packet.CodeUnspecifiedError} {
 		t.Run(v.String(), func(t *testing.T) {
+			if heaptest.RanInChild(t) {
+				return
+			}
 			memory, used := bounded(64 << 20)
 			n := start(t, memory)
 			c := n.connect(v, "greedy")
@@ -322,6 +322,9 @@ func TestEnoughMemoryAgain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	memory, _ := bounded(32 << 20)
 	n := start(t, memory)
 	var open []*mqtttest.Client
@@ -350,6 +353,9 @@ func TestLongTopicsAreForgotten(t *testing.T) {
 	if !ostest.Linux {
 		t.Skip("a connection that waits in Read keeps its last topic for some more reads")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const clients = 200
 	_, used := bounded(1 << 30)
 	n := start(t)
@@ -363,9 +369,8 @@ func TestLongTopicsAreForgotten(t *testing.T) {
 		n.cluster.Forget()
 		return (used() - before - (n.held() - held)) / clients
 	}
-	const size = 65_000
-	short, long := grown(10), grown(size)
-	if long-short > size/4 { // a name that is kept takes its whole size
+	short, long := grown(10), grown(65_000)
+	if long-short > 4<<10 {
 		t.Errorf("%d bytes for each client are not counted, and %d after a short topic", long, short)
 	}
 }
@@ -389,6 +394,9 @@ func TestLargePacketsAreForgotten(t *testing.T) {
 		"many acknowledgements": append(large.Append(nil, packet.V5), acks...),
 	} {
 		t.Run(what, func(t *testing.T) {
+			if heaptest.RanInChild(t) {
+				return
+			}
 			_, used := bounded(1 << 30)
 			n := start(t)
 			n.piped = true

@@ -45,6 +45,15 @@ func startNarrow(t testing.TB, change ...func(*broker.Config)) *node {
 	return startOn(t, func(l net.Listener) net.Listener { return narrowListener{l} }, change...)
 }
 
+// startPiped is start without sockets, for virtual time.
+func startPiped(t testing.TB, change ...func(*broker.Config)) *node {
+	n := newNode(t, change...)
+	n.piped = true
+	n.serve(n.pipes)
+	t.Cleanup(n.stop)
+	return n
+}
+
 func startOn(t testing.TB, over func(net.Listener) net.Listener, change ...func(*broker.Config)) *node {
 	t.Helper()
 	n := newNode(t, change...)

@@ -251,9 +251,6 @@ func (n *node) forgetAll(clients ...*mqtttest.Client) {
 // TestLastWords: DISCONNECT that has arrived counts, though the session was taken
 // over before it was read.
 func TestLastWords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
 	versions(t, func(t *testing.T, n *node, v packet.Version) {
 		for i := range 30 {
 			first := n.connect(v, "c")
@@ -266,6 +263,7 @@ func TestLastWords(t *testing.T) {
 			if m := n.cluster.RetainedMessage("r"); string(m.GetPayload()) != fmt.Sprint(i) {
 				t.Fatalf("round %d: %v is retained", i, m)
 			}
+			first.Close() // or the node lingers
 			second.Disconnect()
 			n.awaitConnections(0)
 		}

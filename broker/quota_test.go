@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
@@ -176,30 +177,31 @@ func TestClientLimits(t *testing.T) {
 // TestUserConnections: of a user as many as it may, not counting one that takes
 // over its own.
 func TestUserConnections(t *testing.T) {
-	t.Parallel()
-	n := start(t, func(c *broker.Config) {
-		c.Authenticator = anyone{}
-		c.Users = map[string]*admission.UserLimits{"u": {Quota: admission.Quota{MaxConnections: 2}}}
-	})
-	for _, v := range []packet.Version{packet.V311, packet.V5} {
-		one, two := n.connect(v, "1", as("u")), n.connect(v, "2", as("u"))
-		n.connect(v, "3", as("other")).Disconnect()
-		refused := n.dial(v)
-		if ack := refused.TryConnect(mqtttest.ID("3"), as("u")); ack.Code != packet.CodeQuotaExceeded && ack.Code != packet.CodeServerUnavailable {
-			t.Errorf("CONNACK %s", ack.Code)
+	synctest.Test(t, func(t *testing.T) {
+		n := startPiped(t, func(c *broker.Config) {
+			c.Authenticator = anyone{}
+			c.Users = map[string]*admission.UserLimits{"u": {Quota: admission.Quota{MaxConnections: 2}}}
+		})
+		for _, v := range []packet.Version{packet.V311, packet.V5} {
+			one, two := n.connect(v, "1", as("u")), n.connect(v, "2", as("u"))
+			n.connect(v, "3", as("other")).Disconnect()
+			refused := n.dial(v)
+			if ack := refused.TryConnect(mqtttest.ID("3"), as("u")); ack.Code != packet.CodeQuotaExceeded && ack.Code != packet.CodeServerUnavailable {
+				t.Errorf("CONNACK %s", ack.Code)
+			}
+			again := n.connect(v, "1", as("u"))
+			one.Close()
+			two.Disconnect()
+			n.awaitConnections(1)
+			three := n.connect(v, "3", as("u"))
+			again.Disconnect()
+			three.Disconnect()
+			n.awaitConnections(0)
 		}
-		again := n.connect(v, "1", as("u"))
-		one.Close()
-		two.Disconnect()
-		n.awaitConnections(1)
-		three := n.connect(v, "3", as("u"))
-		again.Disconnect()
-		three.Disconnect()
-		n.awaitConnections(0)
-	}
-	if n.hits("user_connections") != 2 {
-		t.Error("not counted")
-	}
+		if n.hits("user_connections") != 2 {
+			t.Error("not counted")
+		}
+	})
 }
 
 // TestFlapping: a client that comes too often is refused for a time, and nobody

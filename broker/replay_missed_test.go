@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/brokertest"
@@ -150,27 +151,27 @@ func TestReplayMissesTooMany(t *testing.T) {
 
 // TestReplayUnderFloodOfQoS0: the client's output is full all the time.
 func TestReplayUnderFloodOfQoS0(t *testing.T) {
-	t.Parallel()
-	n := start(t, func(c *broker.Config) { c.MaxOutputBytes = 4 << 20 })
-	n.cluster.SetRetained(retained("t/a", "value", 0))
-	n.piped = true
-	sub := n.connect(packet.V5, "s")
-	sub.Subscribe("flood", 0)
-	flood := &shoalpb.Message{Topic: "flood", Payload: make([]byte, 100_000)}
-	n.cluster.Hold(brokertest.Retained)
-	sub.Subscribe("t/+", 0)
-	for round := range 200 {
-		for range 50 {
-			n.broker.Deliver(flood, nil)
+	synctest.Test(t, func(t *testing.T) {
+		n := startPiped(t, func(c *broker.Config) { c.MaxOutputBytes = 4 << 20 })
+		n.cluster.SetRetained(retained("t/a", "value", 0))
+		sub := n.connect(packet.V5, "s")
+		sub.Subscribe("flood", 0)
+		flood := &shoalpb.Message{Topic: "flood", Payload: make([]byte, 100_000)}
+		n.cluster.Hold(brokertest.Retained)
+		sub.Subscribe("t/+", 0)
+		for round := range 200 {
+			for range 50 {
+				n.broker.Deliver(flood, nil)
+			}
+			if round == 0 {
+				n.cluster.ReleaseAll(brokertest.Retained)
+			}
+			if string(mqtttest.Expect[*packet.Publish](sub).Topic) == "t/a" {
+				sub.Close()
+				return
+			}
 		}
-		if round == 0 {
-			n.cluster.ReleaseAll(brokertest.Retained)
-		}
-		if string(mqtttest.Expect[*packet.Publish](sub).Topic) == "t/a" {
-			sub.Close()
-			return
-		}
-	}
-	t.Error("the retained message does not come")
-	sub.Close()
+		t.Error("the retained message does not come")
+		sub.Close()
+	})
 }

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/brokertest"
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -218,6 +220,9 @@ func TestReplaySlowReader(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const topics = 40_000
 	n := start(t)
 	payload := string(make([]byte, 1000))
@@ -226,7 +231,7 @@ func TestReplaySlowReader(t *testing.T) {
 	}
 	sub, pub := n.connect(packet.V5, "s"), n.connect(packet.V5, "p")
 	sub.Subscribe("live", 0)
-	before := settledHeap()
+	before := heaptest.Live()
 	sub.Write(&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: "r/#"}}})
 	last := -1.0
 	await(t, "the output to fill", func() bool {
@@ -237,7 +242,7 @@ func TestReplaySlowReader(t *testing.T) {
 		return stands
 	})
 	// What is in the sockets' buffers, some MB, counts as delivered.
-	if grown := int64(settledHeap()) - int64(before); last >= topics || grown > 4<<20 {
+	if grown := heaptest.Live() - before; last >= topics || grown > 4<<20 {
 		t.Fatalf("%v of %d delivered, %d bytes", last, topics, grown)
 	}
 	sub.Write(&packet.Pingreq{})
@@ -266,158 +271,159 @@ func TestReplaySlowReader(t *testing.T) {
 // TestReplaySkipsLive: what was delivered live since the subscription stands is
 // not followed by an older page; what another subscription got before is.
 func TestReplaySkipsLive(t *testing.T) {
-	t.Parallel()
-	for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
-		n := start(t)
-		n.cluster.SetRetained(retained("a", "old a", 1), retained("b", "old b", 1), retained("c", "old c", 1))
-		sub, pub := n.connect(packet.V5, "s"), n.connect(packet.V5, "p")
-		n.cluster.Hold(brokertest.Retained)
-		sub.Subscribe("+", qos)
-		n.retain(pub, "b", "new b", qos)
-		n.retain(pub, "c", "", qos)
-		sub.ExpectPublish("b", "new b")
-		sub.ExpectPublish("c", "")
-		sub.Subscribe("b", qos)
-		n.cluster.ReleaseAll(brokertest.Retained)
-		if p := sub.ExpectPublish("a", "old a"); !p.Retain {
-			t.Errorf("got %s", mqtttest.Describe(p))
+	synctest.Test(t, func(t *testing.T) {
+		for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
+			n := startPiped(t)
+			n.cluster.SetRetained(retained("a", "old a", 1), retained("b", "old b", 1), retained("c", "old c", 1))
+			sub, pub := n.connect(packet.V5, "s"), n.connect(packet.V5, "p")
+			n.cluster.Hold(brokertest.Retained)
+			sub.Subscribe("+", qos)
+			n.retain(pub, "b", "new b", qos)
+			n.retain(pub, "c", "", qos)
+			sub.ExpectPublish("b", "new b")
+			sub.ExpectPublish("c", "")
+			sub.Subscribe("b", qos)
+			n.cluster.ReleaseAll(brokertest.Retained)
+			if p := sub.ExpectPublish("a", "old a"); !p.Retain {
+				t.Errorf("got %s", mqtttest.Describe(p))
+			}
+			if p := sub.ExpectPublish("b", "new b"); !p.Retain {
+				t.Errorf("got %s", mqtttest.Describe(p))
+			}
+			sub.ExpectNothing()
 		}
-		if p := sub.ExpectPublish("b", "new b"); !p.Retain {
-			t.Errorf("got %s", mqtttest.Describe(p))
-		}
-		sub.ExpectNothing()
-	}
+	})
 }
 
 // TestReplayValueComesLive: what is published to a topic that a replay has not passed is
 // the replay's value, with RETAIN 1, once; a topic that it has passed, and what clears
 // one, comes with RETAIN 0. The page leaves the topics out.
 func TestReplayValueComesLive(t *testing.T) {
-	t.Parallel()
-	for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
-		n := start(t)
-		for i := range 150 { // more than a page
-			n.cluster.SetRetained(retained(fmt.Sprintf("t/%03d", i), "old", 1))
-		}
-		sub, pub := n.connect(packet.V5, "s"), n.connect(packet.V5, "p")
-		n.cluster.Hold(brokertest.Retained)
-		sub.Subscribe("t/+", qos)
-		await(t, "a page", func() bool { return n.cluster.Held(brokertest.Retained) == 1 })
-		n.cluster.ReleaseOne(brokertest.Retained, 0) // up to t/099
-		got := map[string][]bool{}
-		sub.AutoAck = true
-		take := func() {
-			for _, p := range sub.Ping() {
-				if p, ok := p.(*packet.Publish); ok {
-					got[string(p.Topic)+" "+string(p.Payload)] = append(got[string(p.Topic)+" "+string(p.Payload)], p.Retain)
+	synctest.Test(t, func(t *testing.T) {
+		for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
+			n := startPiped(t)
+			for i := range 150 { // more than a page
+				n.cluster.SetRetained(retained(fmt.Sprintf("t/%03d", i), "old", 1))
+			}
+			sub, pub := n.connect(packet.V5, "s"), n.connect(packet.V5, "p")
+			n.cluster.Hold(brokertest.Retained)
+			sub.Subscribe("t/+", qos)
+			await(t, "a page", func() bool { return n.cluster.Held(brokertest.Retained) == 1 })
+			n.cluster.ReleaseOne(brokertest.Retained, 0) // up to t/099
+			got := map[string][]bool{}
+			sub.AutoAck = true
+			take := func() {
+				for _, p := range sub.Ping() {
+					if p, ok := p.(*packet.Publish); ok {
+						got[string(p.Topic)+" "+string(p.Payload)] = append(got[string(p.Topic)+" "+string(p.Payload)], p.Retain)
+					}
 				}
 			}
-		}
-		for len(got) < 100 { // the window and the output bound what is sent at a time
+			for len(got) < 100 { // the window and the output bound what is sent at a time
+				take()
+			}
+			n.retain(pub, "t/050", "passed", qos)
+			n.retain(pub, "t/120", "first", qos)
+			n.retain(pub, "t/120", "second", qos)
+			n.retain(pub, "t/130", "", qos)
+			n.retain(pub, "t/130", "after", qos)
+			n.retain(pub, "u", "x", qos)
 			take()
-		}
-		n.retain(pub, "t/050", "passed", qos)
-		n.retain(pub, "t/120", "first", qos)
-		n.retain(pub, "t/120", "second", qos)
-		n.retain(pub, "t/130", "", qos)
-		n.retain(pub, "t/130", "after", qos)
-		n.retain(pub, "u", "x", qos)
-		take()
-		n.cluster.ReleaseAll(brokertest.Retained)
-		for got["t/149 old"] == nil {
+			n.cluster.ReleaseAll(brokertest.Retained)
+			for got["t/149 old"] == nil {
+				take()
+			}
 			take()
-		}
-		take()
-		for want, retain := range map[string]bool{
-			"t/050 old": true, "t/050 passed": false, "t/120 first": true, "t/120 second": false, "t/130 ": false, "t/130 after": true,
-			"t/000 old": true, "t/149 old": true,
-		} {
-			if flags := got[want]; len(flags) != 1 || flags[0] != retain {
-				t.Errorf("QoS %d: %q came with RETAIN %v, want %v once", qos, want, flags, retain)
+			for want, retain := range map[string]bool{
+				"t/050 old": true, "t/050 passed": false, "t/120 first": true, "t/120 second": false, "t/130 ": false, "t/130 after": true,
+				"t/000 old": true, "t/149 old": true,
+			} {
+				if flags := got[want]; len(flags) != 1 || flags[0] != retain {
+					t.Errorf("QoS %d: %q came with RETAIN %v, want %v once", qos, want, flags, retain)
+				}
+			}
+			if want := 150 - 2 + 5; len(got) != want {
+				t.Errorf("QoS %d: %d messages, want %d", qos, len(got), want)
 			}
 		}
-		if want := 150 - 2 + 5; len(got) != want {
-			t.Errorf("QoS %d: %d messages, want %d", qos, len(got), want)
-		}
-	}
+	})
 }
 
 // TestReplayOfTwoWriters: what another client has written, which the subscriber did not
 // get live, is brought by the replay if it is newer than what came live, and not if
 // it is older.
 func TestReplayOfTwoWriters(t *testing.T) {
-	t.Parallel()
-	for _, newer := range []bool{false, true} {
-		n := start(t)
-		n.cluster.SetRetained(retained("a", "before", 1))
-		sub, pub := n.connect(packet.V5, "s"), n.connect(packet.V5, "p")
-		n.cluster.Hold(brokertest.Retained)
-		sub.Subscribe("+", 1)
-		n.retain(pub, "a", "live", 1)
-		sub.AutoAck = true
-		if p := sub.ExpectPublish("a", "live"); !p.Retain {
-			t.Errorf("got %s", mqtttest.Describe(p))
-		}
-		if newer {
-			n.cluster.SetRetained(retained("a", "newer", 1))
-		}
-		n.cluster.ReleaseAll(brokertest.Retained)
-		if newer {
-			if p := sub.ExpectPublish("a", "newer"); p.Retain {
+	synctest.Test(t, func(t *testing.T) {
+		for _, newer := range []bool{false, true} {
+			n := startPiped(t)
+			n.cluster.SetRetained(retained("a", "before", 1))
+			sub, pub := n.connect(packet.V5, "s"), n.connect(packet.V5, "p")
+			n.cluster.Hold(brokertest.Retained)
+			sub.Subscribe("+", 1)
+			n.retain(pub, "a", "live", 1)
+			sub.AutoAck = true
+			if p := sub.ExpectPublish("a", "live"); !p.Retain {
 				t.Errorf("got %s", mqtttest.Describe(p))
 			}
+			if newer {
+				n.cluster.SetRetained(retained("a", "newer", 1))
+			}
+			n.cluster.ReleaseAll(brokertest.Retained)
+			if newer {
+				if p := sub.ExpectPublish("a", "newer"); p.Retain {
+					t.Errorf("got %s", mqtttest.Describe(p))
+				}
+			}
+			sub.ExpectNothing()
 		}
-		sub.ExpectNothing()
-	}
+	})
 }
 
 // TestReplayEnds: with UNSUBSCRIBE, also over a page under way; it begins anew
 // when a subscription is replaced with Retain Handling 0, and goes on with 1 and
 // 2 ([MQTT-3.8.4-4]). One page is under way at any time.
 func TestReplayEnds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
-	t.Parallel()
-	n := start(t)
-	for i := range 150 {
-		n.cluster.SetRetained(retained(fmt.Sprintf("a/%03d", i), fmt.Sprint(i), 0))
-	}
-	sub := n.connect(packet.V5, "s")
-	n.cluster.Hold(brokertest.Retained)
-	sub.Subscribe("a/#", 0)
-	sub.Subscribe("a/001", 0)
-	sub.Unsubscribe("a/#")
-	sub.SubscribeAll(packet.Subscription{Filter: "a/#", RetainHandling: 2})
-	if held := n.cluster.Held(brokertest.Retained); held != 1 {
-		t.Fatalf("%d pages under way", held)
-	}
-	n.cluster.ReleaseAll(brokertest.Retained)
-	if got := payloads(sub.Ping()); !slices.Equal(got, []string{"1"}) {
-		t.Fatalf("got %q", got)
-	}
-	for _, handling := range []byte{0, 1, 2} {
-		sub.Unsubscribe("a/#")
+	synctest.Test(t, func(t *testing.T) {
+		n := startPiped(t)
+		for i := range 150 {
+			n.cluster.SetRetained(retained(fmt.Sprintf("a/%03d", i), fmt.Sprint(i), 0))
+		}
+		sub := n.connect(packet.V5, "s")
 		n.cluster.Hold(brokertest.Retained)
 		sub.Subscribe("a/#", 0)
-		n.cluster.ReleaseOne(brokertest.Retained, 0)
-		first := payloads(sub.Ping())
-		sub.SubscribeAll(packet.Subscription{Filter: "a/#", RetainHandling: handling})
+		sub.Subscribe("a/001", 0)
+		sub.Unsubscribe("a/#")
+		sub.SubscribeAll(packet.Subscription{Filter: "a/#", RetainHandling: 2})
+		if held := n.cluster.Held(brokertest.Retained); held != 1 {
+			t.Fatalf("%d pages under way", held)
+		}
 		n.cluster.ReleaseAll(brokertest.Retained)
-		rest := payloads(sub.Ping())
-		want := 50
-		if handling == 0 {
-			want = 150
+		if got := payloads(sub.Ping()); !slices.Equal(got, []string{"1"}) {
+			t.Fatalf("got %q", got)
 		}
-		if len(first) != 100 || len(rest) != want {
-			t.Errorf("retain handling %d: %d and %d", handling, len(first), len(rest))
+		for _, handling := range []byte{0, 1, 2} {
+			sub.Unsubscribe("a/#")
+			n.cluster.Hold(brokertest.Retained)
+			sub.Subscribe("a/#", 0)
+			n.cluster.ReleaseOne(brokertest.Retained, 0)
+			first := payloads(sub.Ping())
+			sub.SubscribeAll(packet.Subscription{Filter: "a/#", RetainHandling: handling})
+			n.cluster.ReleaseAll(brokertest.Retained)
+			rest := payloads(sub.Ping())
+			want := 50
+			if handling == 0 {
+				want = 150
+			}
+			if len(first) != 100 || len(rest) != want {
+				t.Errorf("retain handling %d: %d and %d", handling, len(first), len(rest))
+			}
 		}
-	}
-	n.cluster.Hold(brokertest.Retained)
-	sub.Subscribe("a/#", 0)
-	sub.Close()
-	n.awaitConnections(0)
-	n.cluster.ReleaseAll(brokertest.Retained)
+		n.cluster.Hold(brokertest.Retained)
+		sub.Subscribe("a/#", 0)
+		sub.Close()
+		n.awaitConnections(0)
+		n.cluster.ReleaseAll(brokertest.Retained)
+	})
 }
 
 // TestReplayRetried: a shard without a leader delays a replay, and nothing else.

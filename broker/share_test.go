@@ -2,12 +2,12 @@ package broker_test
 
 import (
 	"fmt"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/brokertest"
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -267,22 +267,19 @@ func TestSharedRefusedDurable(t *testing.T) {
 // TestSharedMessagesKeepNoRequest: a message from another node shares its memory with all others in the request. A
 // member of a Shared Subscription that does not acknowledge keeps only its own messages.
 func TestSharedMessagesKeepNoRequest(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	n := start(t)
 	c := n.connect(packet.V5, "c", mqtttest.ReceiveMaximum(1))
 	c.SubscribeAll(packet.Subscription{Filter: share, QoS: 1})
-	heap := func() int {
-		var s runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&s)
-		return int(s.HeapAlloc)
-	}
-	before := heap()
+	before := heaptest.Live()
 	for range 200 {
 		request := make([]byte, 256<<10)
 		m := &shoalpb.Message{Topic: "a/b", Payload: request[:10:10], Qos: 1}
 		n.broker.Deliver(m, []*shoalpb.Pick{{Share: share, Only: true}})
 	}
-	if took := heap() - before; took > 5<<20 {
+	if took := heaptest.Live() - before; took > 5<<20 {
 		t.Errorf("200 messages of 10 bytes take %d bytes", took)
 	}
 }

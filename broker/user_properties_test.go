@@ -2,13 +2,14 @@ package broker_test
 
 import (
 	"context"
-	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/brokertest"
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
@@ -24,25 +25,21 @@ func (d deaf) Authenticate(context.Context, *access.Credentials) (*access.Identi
 // TestUserPropertiesOfConnect: User Properties take many times their bytes when they are decoded.
 // A CONNECT that is being decided holds none.
 func TestUserPropertiesOfConnect(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
 	undecided := make(deaf)
 	n := start(t, func(c *broker.Config) { c.ConnectTimeout, c.Authenticator = time.Hour, undecided })
 	defer close(undecided)
-	heap := func() int {
-		runtime.GC()
-		runtime.GC() // and what pools held
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return int(m.HeapAlloc)
-	}
 	connect := (&packet.Connect{CleanStart: true, HasUsername: true, UserProperties: make([]packet.UserProperty, 25_000)}).Append(nil, packet.V5)
 	const clients = 50
-	before := heap()
+	before := heaptest.Live()
 	for range clients {
 		n.dial(packet.V5).WriteRaw(connect...)
 	}
 	await(t, "all CONNECTs", func() bool { return n.metric("shoal_packets_received_total", "connect") == clients })
-	held := heap() - before
-	for end := time.Now().Add(mqtttest.Timeout); held > clients*100<<10 && time.Now().Before(end); held = heap() - before {
+	held := heaptest.Live() - before
+	for end := time.Now().Add(mqtttest.Timeout); held > clients*100<<10 && time.Now().Before(end); held = heaptest.Live() - before {
 		time.Sleep(10 * time.Millisecond) // some are still being decoded
 	}
 	t.Logf("%d connections hold %d KiB; %d KiB are counted", clients, held>>10, int(n.metric("shoal_memory_held_bytes"))>>10)
@@ -54,27 +51,29 @@ func TestUserPropertiesOfConnect(t *testing.T) {
 // TestRefusedFiltersWeigh: a SUBSCRIBE or UNSUBSCRIBE that waits for its answer holds its refused
 // Topic Filters too, so they count towards what a client may have unanswered.
 func TestRefusedFiltersWeigh(t *testing.T) {
-	n := start(t)
-	c, _ := n.durable(packet.V5, "c")
-	n.cluster.Hold(brokertest.Subscribe)
-	subscribe := packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: "a"}}}
-	for range 100_000 {
-		subscribe.Subscriptions = append(subscribe.Subscriptions, packet.Subscription{Filter: "#a"})
-	}
-	const packets = 20
-	go func() {
-		for i := range packets {
-			subscribe.PacketID = uint16(i + 1)
-			if c.Send(&subscribe) != nil {
-				return
-			}
+	synctest.Test(t, func(t *testing.T) {
+		n := startPiped(t)
+		c, _ := n.durable(packet.V5, "c")
+		n.cluster.Hold(brokertest.Subscribe)
+		subscribe := packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: "a"}}}
+		for range 100_000 {
+			subscribe.Subscriptions = append(subscribe.Subscriptions, packet.Subscription{Filter: "#a"})
 		}
-	}()
-	await(t, "the first", func() bool { return n.cluster.Held(brokertest.Subscribe) > 0 })
-	time.Sleep(500 * time.Millisecond) // for others, which must not come
-	if held := n.cluster.Held(brokertest.Subscribe); held > 1 {
-		t.Errorf("%d SUBSCRIBEs of 100,000 filters each wait for their answer; %v bytes are counted", held, n.metric("shoal_memory_held_bytes", "incoming"))
-	}
-	n.cluster.ReleaseAll(brokertest.Subscribe)
-	c.Close()
+		const packets = 20
+		go func() {
+			for i := range packets {
+				subscribe.PacketID = uint16(i + 1)
+				if c.Send(&subscribe) != nil {
+					return
+				}
+			}
+		}()
+		await(t, "the first", func() bool { return n.cluster.Held(brokertest.Subscribe) > 0 })
+		synctest.Wait() // for others, which must not come
+		if held := n.cluster.Held(brokertest.Subscribe); held > 1 {
+			t.Errorf("%d SUBSCRIBEs of 100,000 filters each wait for their answer; %v bytes are counted", held, n.metric("shoal_memory_held_bytes", "incoming"))
+		}
+		n.cluster.ReleaseAll(brokertest.Subscribe)
+		c.Close()
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/internal/ostest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -220,33 +221,27 @@ func TestHalfClosed(t *testing.T) {
 
 // TestHalfClosedWithOutput: so does one that has much else to read first.
 func TestHalfClosedWithOutput(t *testing.T) {
-	const count, size = 30, 500 << 10
-	n := start(t, func(c *broker.Config) { c.MaxOutputBytes = 64 << 20 })
+	const count, size = 30, 30 << 10 // several times what the kernel takes
+	n := startNarrow(t, func(c *broker.Config) { c.MaxOutputBytes = 64 << 20 })
 	pub := n.connect(packet.V5, "p")
-	for try := 1; ; try++ {
-		nc := idle(t, n.addr, fmt.Sprint("s", try))
-		defer nc.Close()
-		subscribe := packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: "a"}}}
-		nc.Write(subscribe.Append(nil, packet.V5))
-		if _, err := io.ReadFull(nc, make([]byte, 6)); err != nil {
-			t.Fatal(err)
-		}
-		for range count {
-			pub.Publish("a", strings.Repeat("x", size), 0)
-		}
-		pub.ExpectNothing()
-		begun := time.Now()
-		nc.Write([]byte{0x36, 0})
-		nc.(*net.TCPConn).CloseWrite()
-		await(t, "PUBLISH", func() bool { return n.metric("shoal_packets_sent_total", "disconnect") == float64(try) })
-		nc.SetReadDeadline(time.Now().Add(mqtttest.Timeout))
-		b, err := io.ReadAll(nc)
-		if err == nil && len(b) >= count*size && bytes.Contains(b[len(b)-80:], []byte{byte(packet.CodeMalformedPacket)}) {
-			return
-		}
-		if took := time.Since(begun); try == 10 || took < 2*time.Second { // it has two seconds, which may be too little on a busy machine
-			t.Fatalf("read %d bytes in %v, %v", len(b), took, err)
-		}
+	nc := idle(t, n.addr, "s")
+	defer nc.Close()
+	subscribe := packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: "a"}}}
+	nc.Write(subscribe.Append(nil, packet.V5))
+	if _, err := io.ReadFull(nc, make([]byte, 6)); err != nil {
+		t.Fatal(err)
+	}
+	for range count {
+		pub.Publish("a", strings.Repeat("x", size), 0)
+	}
+	pub.ExpectNothing()
+	nc.Write([]byte{0x36, 0})
+	nc.(*net.TCPConn).CloseWrite()
+	await(t, "PUBLISH", func() bool { return n.metric("shoal_packets_sent_total", "disconnect") == 1 })
+	nc.SetReadDeadline(time.Now().Add(mqtttest.Timeout))
+	b, err := io.ReadAll(nc)
+	if err != nil || len(b) < count*size || !bytes.Contains(b[len(b)-80:], []byte{byte(packet.CodeMalformedPacket)}) {
+		t.Fatalf("read %d bytes, %v", len(b), err)
 	}
 }
 
@@ -266,6 +261,9 @@ func TestIdleMemory(t *testing.T) {
 	if testing.Short() || !ostest.Linux {
 		t.Skip("takes 2,000 connections, and /proc")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	n := start(t)
 	n.connect(packet.V5, "first")
 	const count = 2000
@@ -275,7 +273,7 @@ func TestIdleMemory(t *testing.T) {
 		conns[i] = idle(t, n.addr, fmt.Sprintf("client-%06d", i))
 	}
 	const limit = 8 << 10
-	each := int64(limit + 1)
+	each := limit + 1
 	for end := time.Now().Add(mqtttest.Timeout); each > limit && time.Now().Before(end); { // some may not be idle yet
 		each = (memory() - before) / count
 	}
@@ -289,20 +287,16 @@ func TestIdleMemory(t *testing.T) {
 	}
 }
 
-// memory is what is in use when the pools of earlier tests are empty, which
-// takes two collections, and their stacks given back.
-func memory() int64 {
-	runtime.GC()
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc + m.StackInuse)
+// memory returns the bytes of the live heap and of all stacks.
+func memory() int {
+	heap, stacks := heaptest.LiveAndStacks()
+	return heap + stacks
 }
 
 func idle(t *testing.T, addr, id string) net.Conn {
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
-		t.Skipf("dial: %v", err)
+		t.Fatalf("dial: %v", err)
 	}
 	connect := packet.Connect{ClientID: id, CleanStart: true}
 	nc.Write(connect.Append(nil, packet.V5))
