@@ -10,7 +10,7 @@ import (
 )
 
 // TestOldFormatHasOldEffect: during a rolling upgrade, replicas of the former version apply the same entries.
-// All must get the same state. The digests are those of release b64e7cde.
+// All must get the same state. The digests are those of release 0.2.0, and of 0.3.0 for format 13.
 func TestOldFormatHasOldEffect(t *testing.T) {
 	retained := func(f *fixture) { // 100 replays, which wait while new retained messages come
 		conn := f.open("s")
@@ -52,6 +52,8 @@ func TestOldFormatHasOldEffect(t *testing.T) {
 		"replays in format 12":     {retained, stream.FormatTaken, "98e165eed58c72b9"},
 		"identifiers in format 1":  {identifiers, stream.FirstFormat, "3730d85b35922dea"},
 		"identifiers in format 12": {identifiers, stream.FormatTaken, "9157709127060a1a"},
+		"replays in format 13":     {retained, stream.FormatFlow, "d0d23521b6fd05fd"},
+		"identifiers in format 13": {identifiers, stream.FormatFlow, "e6f03500dfaa7959"},
 	} {
 		f := newFixture(t, New(testConfig()))
 		f.format = test.format

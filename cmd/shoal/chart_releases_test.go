@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -190,17 +191,29 @@ func lostFlags(was, now map[string]string) (lost []string) {
 	return lost
 }
 
-// TestChartKeepsValuesOfReleases: the files of values of each release, and each single value in
-// them, mean what they meant.
-func TestChartKeepsValuesOfReleases(t *testing.T) {
+// TestChartKeepsValuesOfReleases: the files of values of the latest release, and each single value
+// in them, mean what they meant.
+func TestChartKeepsValuesOfReleases(t *testing.T) { checkValuesOf(t, releasetest.Latest()) }
+
+// TestChartKeepsValuesOfOlderReleases: the same for the others.
+//
+//test:long
+func TestChartKeepsValuesOfOlderReleases(t *testing.T) {
+	checkValuesOf(t, releasetest.Older()...)
+}
+
+func checkValuesOf(t *testing.T, releases ...releasetest.Release) {
 	if testing.Short() {
 		t.Skip("renders the chart hundreds of times")
 	}
 	t.Parallel()
 	// Alone, these had no effect, or leave no listener open by default. Today's chart says what they lack.
 	incomplete := regexp.MustCompile(`"externalTrafficPolicy": "Local"|"loadBalancerSourceRanges": \["|"clientCert": "request"|"mqtts": {"enabled": false}`)
-	for _, r := range releasetest.All {
-		dir := chartOf(t, r)
+	for _, r := range releases {
+		// The default image and the names of jobs follow the chart's version, so both get today's.
+		dir := t.TempDir()
+		must(os.CopyFS(dir, os.DirFS(chartOf(t, r))))
+		must(os.WriteFile(filepath.Join(dir, "Chart.yaml"), read(t, chartDir+"/Chart.yaml"), 0o600))
 		for _, file := range []string{"values.yaml", "ci/all-values.yaml"} {
 			whole := read(t, filepath.Join(dir, file))
 			for _, values := range append(singleValues(charttest.Values(whole)), string(whole)) {
@@ -212,12 +225,12 @@ func TestChartKeepsValuesOfReleases(t *testing.T) {
 				now, err := renderChart(values)
 				if err != nil {
 					if values == string(whole) || !incomplete.MatchString(values) {
-						t.Errorf("%s %s: %.80s: %v", r.Commit, file, values, err)
+						t.Errorf("%s %s: %.80s: %v", r.Version, file, values, err)
 					}
 					continue
 				}
 				if lost := lostMeaning(documents(was), documents(now)); len(lost) > 0 {
-					t.Errorf("%s %s: %.80s: changed:\n%s", r.Commit, file, values, strings.Join(lost, "\n"))
+					t.Errorf("%s %s: %.80s: changed:\n%s", r.Version, file, values, strings.Join(lost, "\n"))
 				}
 			}
 		}
@@ -240,14 +253,14 @@ func TestChartReusesValues(t *testing.T) {
 			values["resources"] = map[string]any{"requests": map[string]any{"cpu": 1, "memory": "1Gi"}} // the default has changed
 			reused, err := charttest.Upgrade{Reuse: dir}.Render(chartDir, inYAML(values))
 			if err != nil {
-				t.Errorf("%s with %s: %v", r.Commit, given, err)
+				t.Errorf("%s with %s: %v", r.Version, given, err)
 				continue
 			}
 			want, err := renderChart(inYAML(merged(defaults, values)))
 			must(err)
 			for name := range want {
 				if reused[name] != want[name] {
-					t.Errorf("%s with %s: %s is\n%s\nwant\n%s", r.Commit, given, name, reused[name], want[name])
+					t.Errorf("%s with %s: %s is\n%s\nwant\n%s", r.Version, given, name, reused[name], want[name])
 				}
 			}
 		}
@@ -436,11 +449,11 @@ func TestChartSchemaTakesValuesOfReleases(t *testing.T) {
 		was := names(chartOf(t, r))
 		for name := range was {
 			if !today[name] {
-				t.Errorf("values.schema.json lacks %s of %s", name, r.Commit)
+				t.Errorf("values.schema.json lacks %s of %s", name, r.Version)
 			}
 		}
 		if !was["httpAPI.existingSecret"] {
-			t.Errorf("found too few names of %s", r.Commit)
+			t.Errorf("found too few names of %s", r.Version)
 		}
 	}
 }

@@ -132,12 +132,14 @@ func TestChartUpgradesOneStageOfSecurity(t *testing.T) {
 	expectSteps(t, u, stages[1])
 }
 
-// TestChartUpgradesLatestRelease: its values need no step.
-func TestChartUpgradesLatestRelease(t *testing.T) {
+// TestChartUpgradesLaterReleases: their values need no step.
+func TestChartUpgradesLaterReleases(t *testing.T) {
 	t.Parallel()
-	dir := chartOf(t, releasetest.Latest())
-	for _, values := range []string{"{}", "nodes: {insecure: true}", string(read(t, dir+"/ci/all-values.yaml"))} {
-		expectSteps(t, charttest.Upgrade{Running: installed(dir, values)}, values)
-		expectSteps(t, charttest.Upgrade{Running: installed(dir, values), Reuse: dir}, values)
+	for _, r := range releasetest.All[1:] {
+		dir := chartOf(t, r)
+		for _, values := range []string{"{}", "nodes: {insecure: true}", string(read(t, dir+"/ci/all-values.yaml"))} {
+			expectSteps(t, charttest.Upgrade{Running: installed(dir, values)}, values)
+			expectSteps(t, charttest.Upgrade{Running: installed(dir, values), Reuse: dir}, values)
+		}
 	}
 }

@@ -67,13 +67,15 @@ func whileServing(t *testing.T, cmd *exec.Cmd, use func(port string)) {
 
 // TestImageOpensVolumesOfReleases: today's image serves what the image of each release stored, and
 // refuses only a node-id that is not the volume's.
+//
+//test:long
 func TestImageOpensVolumesOfReleases(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and runs the released programs")
 	}
 	t.Parallel()
 	for _, r := range releasetest.All {
-		t.Run(r.Commit, func(t *testing.T) {
+		t.Run(r.Version, func(t *testing.T) {
 			t.Parallel()
 			root := t.TempDir()
 			whileServing(t, container(t, r.Source(t), r.Program(t), root, nil), func(port string) {

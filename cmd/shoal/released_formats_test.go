@@ -16,7 +16,7 @@ import (
 const releasedFormats = "../../cluster/internal/compat/released.txt"
 
 // storedProtos are the files with the messages of logs and state files.
-var storedProtos = []string{"stream.proto", "directory.proto", "message.proto", "directory_rows.proto", "shard_rows.proto"}
+var storedProtos = []string{"stream.proto", "directory.proto", "message.proto", "directory_rows.proto", "shard_rows.proto", "users.proto"}
 
 // TestReleasedFormats: what nodes take for the formats of the releases is what the releases have.
 // With -update it writes the list, from their sources.
@@ -28,7 +28,17 @@ func TestReleasedFormats(t *testing.T) {
 	for _, r := range releasetest.All {
 		now := map[string][]string{}
 		for _, file := range storedProtos {
-			addMembers(now, string(mustRead(filepath.Join(r.Source(t), "proto", file))))
+			text, err := os.ReadFile(filepath.Join(r.Source(t), "proto", file))
+			if r != releasetest.Latest() && os.IsNotExist(err) {
+				continue
+			}
+			must(err)
+			addMembers(now, string(text))
+			for _, m := range protoImport.FindAllStringSubmatch(string(text), -1) {
+				if !slices.Contains(storedProtos, m[1]) {
+					t.Fatalf("%s imports %s: add it to storedProtos", file, m[1])
+				}
+			}
 		}
 		for _, owner := range slices.Sorted(maps.Keys(now)) {
 			old, existed := before[owner]
@@ -48,6 +58,7 @@ func TestReleasedFormats(t *testing.T) {
 }
 
 var (
+	protoImport  = regexp.MustCompile(`(?m)^import "(.*)"`)
 	protoComment = regexp.MustCompile(`//.*`)
 	protoToken   = regexp.MustCompile(`(?:message|enum) (\w+) \{|(\w+) = \d+|\}`)
 )

@@ -20,6 +20,7 @@ const (
 // surfaceRemedies say for each kind of item how to make a change without hurting users.
 var surfaceRemedies = map[string]string{
 	"command":  "Keep the old name, for example in Aliases of the new command.",
+	"default":  "Keep the default: users who have not set the value rely on it.",
 	"flag":     "Keep the flag with its shorthand and type. MarkDeprecated hides it from the help.",
 	"key":      "Keep accepting the key with its type, beside any new one.",
 	"variable": `Keep the key, or keep reading the variable with a call such as os.Getenv("NAME").`,
@@ -37,7 +38,7 @@ func TestSurface(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range releasetest.All {
-		t.Run(r.Commit, func(t *testing.T) {
+		t.Run(r.Version, func(t *testing.T) {
 			losses := storedSurface(t, r).Losses(today)
 			for _, item := range r.Lost(t, surfaceDir) {
 				if losses[item] == "" {
@@ -47,7 +48,7 @@ func TestSurface(t *testing.T) {
 			}
 			for _, item := range slices.Sorted(maps.Keys(losses)) {
 				kind, _, _ := strings.Cut(item, " ")
-				t.Errorf("%s: %s since release %s. %s", item, losses[item], r.Commit, surfaceRemedies[kind])
+				t.Errorf("%s: %s since release %s. %s", item, losses[item], r.Version, surfaceRemedies[kind])
 			}
 		})
 	}
@@ -55,6 +56,8 @@ func TestSurface(t *testing.T) {
 
 // TestSurfaceLists: each stored list is what the program of its release reports. With -update it
 // writes the lists, also from the releases: no change of this tree can shorten them.
+//
+//test:long
 func TestSurfaceLists(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the releases")
@@ -68,8 +71,9 @@ func TestSurfaceLists(t *testing.T) {
 		added["cmd/shoal/internal/surfacecopy/"+filepath.Base(file)] = file // a release may have its own surfacetest
 	}
 	for _, r := range releasetest.All {
-		t.Run(r.Commit, func(t *testing.T) {
+		t.Run(r.Version, func(t *testing.T) {
 			released := surfacetest.Parse(r.RunWith(t, added, "./cmd/shoal", "surface"))
+			maps.DeleteFunc(released, func(item string, _ []string) bool { return !promises(r, item) })
 			if *update {
 				if err := os.WriteFile(surfaceFile(r), []byte(released.String()), 0o644); err != nil {
 					t.Fatal(err)
@@ -85,7 +89,12 @@ func TestSurfaceLists(t *testing.T) {
 	}
 }
 
-func surfaceFile(r releasetest.Release) string { return filepath.Join(surfaceDir, r.Commit+".txt") }
+// promises reports whether a release guards an item. Defaults stay from 0.3.0 on.
+func promises(r releasetest.Release, item string) bool {
+	return !strings.HasPrefix(item, "default") || r.LogEntries >= 13
+}
+
+func surfaceFile(r releasetest.Release) string { return filepath.Join(surfaceDir, r.Version+".txt") }
 
 func storedSurface(t *testing.T, r releasetest.Release) surfacetest.Surface {
 	t.Helper()
@@ -94,7 +103,7 @@ func storedSurface(t *testing.T, r releasetest.Release) surfacetest.Surface {
 		t.Fatalf("%v: run %s", err, recordSurface)
 	}
 	for kind := range surfaceRemedies {
-		if !strings.Contains("\n"+string(text), "\n"+kind+" ") {
+		if promises(r, kind) && !strings.Contains("\n"+string(text), "\n"+kind+" ") {
 			t.Errorf("%s has no %s: run %s", surfaceFile(r), kind, recordSurface)
 		}
 	}

@@ -20,7 +20,7 @@ type change struct {
 func incompatible(old, now *apidiff.Module) []change {
 	public := &apidiff.Module{Path: module}
 	for _, p := range old.Packages {
-		if !isInternal(p.Path()) {
+		if isPromised(p.Path()) {
 			public.Packages = append(public.Packages, p)
 		}
 	}
@@ -105,6 +105,19 @@ func (m move) compare(now *apidiff.Module) []change {
 		changes[i].name = receiver.ReplaceAllLiteralString(changes[i].name, m.oldName)
 	}
 	return changes
+}
+
+// releasedTestHelpers are the packages for tests whose names a release has promised.
+var releasedTestHelpers = []string{
+	"broker/brokertest", "broker/logtest", "broker/mqtttest", "cluster/clustertest",
+	"cluster/shard/statefile/statefiletest", "cluster/stream/streamtest", "cmd/shoal/clitest", "storage/storagetest",
+}
+
+// isPromised reports whether other modules may rely on a package. Helpers of tests lie outside
+// internal only so that all of this module's tests can import them.
+func isPromised(path string) bool {
+	isHelper := strings.HasSuffix(path, "test")
+	return !isInternal(path) && (!isHelper || slices.Contains(releasedTestHelpers, strings.TrimPrefix(path, module+"/")))
 }
 
 func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }

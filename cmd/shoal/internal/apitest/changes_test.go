@@ -40,6 +40,8 @@ func TestSurfaceChanges(t *testing.T) {
 		{"name removed", tree{"p": here + "; func G() {}"}, tree{"p": here}, []change{{"p.G", "removed"}}},
 		{"package removed", tree{"p": here, "q": ""}, tree{"p": here}, []change{{"package " + module + "/q", "removed"}}},
 		{"internal package removed", tree{"p": here, "internal/q": whole}, tree{"p": here}, nil},
+		{"helper of tests removed", tree{"p": here, "cluster/worldtest": whole}, tree{"p": here}, nil},
+		{"released helper shrunk", tree{"broker/mqtttest": "func G() {}"}, tree{"broker/mqtttest": ""}, []change{{"broker/mqtttest.G", "removed"}}},
 		{"type moved", tree{"p": here}, tree{"p": alias, "internal/q": whole}, nil},
 		{"type moved back", tree{"p": alias, "internal/q": whole}, tree{"p": here}, nil},
 		{"type moved and shrunk", tree{"p": here}, tree{"p": alias, "internal/q": shrunk}, []change{{"p.T.M", "removed"}, {"p.T.B", "removed"}}},

@@ -29,11 +29,11 @@ func mustLoad(t *testing.T, root string) *apidiff.Module {
 func TestSurfaceOfGoPackages(t *testing.T) {
 	today := mustLoad(t, thisTree)
 	for _, r := range releasetest.All {
-		t.Run(r.Commit, func(t *testing.T) {
+		t.Run(r.Version, func(t *testing.T) {
 			lost, changes := r.Lost(t, "testdata"), incompatible(mustLoad(t, r.Source(t)), today)
 			for _, c := range changes {
 				if !slices.Contains(lost, c.name) {
-					t.Errorf("Go name %s: %s since release %s. %s", c.name, c.what, r.Commit, remedy(c))
+					t.Errorf("Go name %s: %s since release %s. %s", c.name, c.what, r.Version, remedy(c))
 				}
 			}
 			for _, name := range lost {
@@ -56,6 +56,8 @@ func remedy(c change) string {
 }
 
 // TestSurfaceOfOldProgram: a program that was written for the first release does the same with this tree.
+//
+//test:long
 func TestSurfaceOfOldProgram(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds two programs")
@@ -85,7 +87,7 @@ a node reads its CAFile: true`
 		}
 	})
 	first := releasetest.All[0]
-	t.Run(first.Commit, func(t *testing.T) {
+	t.Run(first.Version, func(t *testing.T) {
 		if out := first.RunWith(t, map[string]string{"oldnames/main.go": program}, "./oldnames"); out != want {
 			t.Errorf("the program prints\n%s\nwant\n%s", out, want)
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // LostFile returns the file in dir that lists what the release had and later trees cannot have.
-func (r Release) LostFile(dir string) string { return filepath.Join(dir, r.Commit+".lost") }
+func (r Release) LostFile(dir string) string { return filepath.Join(dir, r.Version+".lost") }
 
 // Lost returns the names in LostFile, which may be missing. Each paragraph of the file begins with
 // comments that give the reason and the step for users, and goes on with one name a line.

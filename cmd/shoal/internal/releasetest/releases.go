@@ -4,16 +4,20 @@ package releasetest
 
 // Release is a commit that users may run.
 type Release struct {
-	Commit string
+	Version, Commit string
 	// The formats that the release writes. Backup is 0 if it takes no backups.
 	LogEntries, DataDirectory, Backup uint32
 }
 
 // All are the releases, the oldest first. A new release is one more line.
 var All = []Release{
-	{Commit: "a7cf791", LogEntries: 1, DataDirectory: 1},
-	{Commit: "b64e7cde", LogEntries: 12, DataDirectory: 2, Backup: 1},
+	{Version: "0.1.0", Commit: "a7cf791a", LogEntries: 1, DataDirectory: 1},
+	{Version: "0.2.0", Commit: "b64e7cde", LogEntries: 12, DataDirectory: 2, Backup: 1},
+	{Version: "0.3.0", Commit: "d1e9a1cb", LogEntries: 13, DataDirectory: 2, Backup: 1},
 }
 
 // Latest returns the newest release.
 func Latest() Release { return All[len(All)-1] }
+
+// Older returns the releases before the newest. Only long tests build their programs.
+func Older() []Release { return All[:len(All)-1] }

@@ -30,7 +30,7 @@ func (r Release) RunWith(t testing.TB, added map[string]string, program string, 
 	}
 	out, err := run(source, "go", append([]string{"run", "-buildvcs=false", "-overlay=" + overlay, program}, args...)...)
 	if err != nil {
-		t.Fatalf("run %s of release %s: %v", program, r.Commit, err)
+		t.Fatalf("run %s of release %s: %v", program, r.Version, err)
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -24,7 +25,7 @@ func (r Release) Source(t testing.TB) string {
 		if os.Getenv("CI") != "" {
 			stop = t.Fatalf
 		}
-		stop("this checkout lacks release %s: run git fetch --unshallow (%v)", r.Commit, err)
+		stop("this checkout lacks release %s: run git fetch --unshallow (%v)", r.Version, err)
 	}
 	// The path is the same in every run, so that Go's build cache knows the packages.
 	cache, err := os.UserCacheDir()
@@ -33,7 +34,7 @@ func (r Release) Source(t testing.TB) string {
 	}
 	dir := filepath.Join(cache, "shoal-releases", commit, "source")
 	if err := makeOnce(dir, func(to string) error { return extract(commit, to) }); err != nil {
-		t.Fatalf("extract release %s: %v", r.Commit, err)
+		t.Fatalf("extract release %s: %v", r.Version, err)
 	}
 	return dir
 }
@@ -42,13 +43,13 @@ func (r Release) Source(t testing.TB) string {
 func (r Release) Program(t testing.TB) string {
 	t.Helper()
 	source := r.Source(t)
-	program := filepath.Join(filepath.Dir(source), runtime.Version(), "shoal")
+	program := filepath.Join(filepath.Dir(source), runtime.Version(), "shoal-"+r.Version)
 	err := makeOnce(program, func(to string) error {
-		_, err := run(source, "go", "build", "-buildvcs=false", "-ldflags=-X main.version="+r.Commit, "-o", to, "./cmd/shoal")
+		_, err := run(source, "go", "build", "-buildvcs=false", "-ldflags=-X main.version="+r.Version, "-o", to, "./cmd/shoal")
 		return err
 	})
 	if err != nil {
-		t.Fatalf("build release %s: %v", r.Commit, err)
+		t.Fatalf("build release %s: %v", r.Version, err)
 	}
 	return program
 }
@@ -98,6 +99,8 @@ func run(dir, name string, args ...string) (string, error) {
 	var stderr strings.Builder
 	cmd := exec.Command(name, args...)
 	cmd.Dir, cmd.Stderr = dir, &stderr
+	// The variables of the user's shell would change what a release reports.
+	cmd.Env = slices.DeleteFunc(cmd.Environ(), func(v string) bool { return strings.HasPrefix(v, "SHOAL_") })
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w: %s", name, args[0], err, strings.TrimSpace(stderr.String()))

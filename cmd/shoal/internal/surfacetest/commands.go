@@ -15,9 +15,13 @@ func commands(root *cobra.Command) Surface {
 
 func (s Surface) addCommand(path string, cmd *cobra.Command) {
 	s.add("command " + path)
+	keys := keyFlags()
 	addFlag := func(f *pflag.Flag) {
 		item := "flag " + path + " --" + f.Name
 		s.add(item, f.Value.Type())
+		if keys.Lookup(f.Name) == nil || f.DefValue != "" { // a key has its default once, not in each command
+			s.addDefault(item, f.DefValue)
+		}
 		if f.Shorthand != "" {
 			s.add(item, "-"+f.Shorthand)
 		}

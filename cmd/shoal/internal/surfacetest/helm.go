@@ -25,16 +25,18 @@ func helmValues(root string) (Surface, error) {
 	if err := yaml.Unmarshal(text, &defaults); err != nil {
 		return nil, err
 	}
-	s.addDefaults("helm .Values", defaults)
+	s.addValues("helm .Values", defaults)
 	return s, nil
 }
 
-// addDefaults finds the values inside objects that the schema leaves open.
-func (s Surface) addDefaults(item string, values object) {
+// addValues adds the defaults, and so finds the values inside objects that the schema leaves open.
+func (s Surface) addValues(item string, values object) {
 	for name, value := range values {
 		s.add(item + "." + name)
 		if inner, ok := value.(object); ok {
-			s.addDefaults(item+"."+name, inner)
+			s.addValues(item+"."+name, inner)
+		} else {
+			s.addDefault(item+"."+name, value)
 		}
 	}
 }

@@ -16,7 +16,10 @@ import (
 // to the directory temp.
 func keys(temp string) (Surface, error) {
 	candidates := Surface{}
-	keyFlags().VisitAll(func(f *pflag.Flag) { candidates.add("key "+f.Name, f.Value.Type()) })
+	keyFlags().VisitAll(func(f *pflag.Flag) {
+		candidates.add("key "+f.Name, f.Value.Type())
+		candidates.addDefault("key "+f.Name, defaultOfKey(f))
+	})
 	// A section has the name of its field.
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[config.Config]()) {
 		if f.IsExported() && hasKeys(f.Type) {
@@ -27,7 +30,7 @@ func keys(temp string) (Surface, error) {
 	s, file := Surface{}, filepath.Join(temp, "shoal.yaml")
 	known := map[string]bool{}
 	for item, properties := range candidates {
-		top := strings.FieldsFunc(item, func(r rune) bool { return strings.ContainsRune(" .[", r) })[1]
+		top := strings.FieldsFunc(strings.TrimPrefix(item, "default "), func(r rune) bool { return strings.ContainsRune(" .[", r) })[1]
 		if _, tried := known[top]; !tried {
 			if err := os.WriteFile(file, []byte(top+":\n"), 0o600); err != nil {
 				return nil, err
@@ -78,6 +81,7 @@ func (s Surface) addKey(item string, t reflect.Type) {
 				s.addKey(item, t.Field(i).Type)
 			} else if name != "" && name != "-" {
 				s.addKey(item+"."+name, t.Field(i).Type)
+				s.addDocumentedDefault(item+"."+name, t.Field(i).Tag.Get("doc"))
 			}
 		}
 	default:

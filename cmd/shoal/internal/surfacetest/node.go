@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -40,6 +41,7 @@ func startNode(temp string) (*node, error) {
 	n := &node{process: exec.Command(self, "serve", "--node-id=a", "--data-dir="+filepath.Join(temp, "data"), "--shards=1", "--log-format=text",
 		"--mqtt-addr=127.0.0.1:0", "--mqtts-addr=127.0.0.1:0", "--http-addr=127.0.0.1:0", "--gossip-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0",
 		"--tls-cert="+certificate, "--tls-key="+certificate)}
+	n.process.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SHOAL_") })
 	stderr, err := n.process.StderrPipe()
 	if err != nil {
 		return nil, err

@@ -77,6 +77,9 @@ func (s Surface) addSchema(item string, d document, v any, dir direction, follow
 		}
 		followed = append(slices.Clip(followed), ref)
 	}
+	if value, ok := schema["default"]; ok {
+		s.addDefault(item, value)
+	}
 	for _, kind := range list(schema["type"]) {
 		s.add(item, kind.(string))
 	}

@@ -1,5 +1,5 @@
 // Package surfacetest lists what users of Shoal can depend on: commands, flags, keys, environment
-// variables, HTTP routes, metrics, Helm values and protobuf fields.
+// variables, HTTP routes, metrics, Helm values, protobuf fields, and defaults.
 //
 // The same code reads this tree and each release, into whose program it is compiled. So it may use
 // only those names of this module, and only those libraries, that every release has.

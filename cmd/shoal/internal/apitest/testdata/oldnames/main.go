@@ -1,4 +1,4 @@
-// This program uses the names of release a7cf791 that are deprecated now. It must not be updated.
+// This program uses the names of release 0.1.0 that are deprecated now. It must not be updated.
 package main
 
 import (
