@@ -21,8 +21,8 @@ import (
 // thisTree is the root of the repository.
 const thisTree = "../../.."
 
-// container has the arguments and the environment that a chart and an image give a node. Only paths and
-// addresses differ from those in Kubernetes.
+// container has the arguments and the environment that a chart and an image give a node. Only paths,
+// addresses and the drain delay differ from those in Kubernetes.
 type container struct{ args, env []string }
 
 // statefulSet is a cluster whose nodes start like the pods of a chart.
@@ -30,6 +30,8 @@ type statefulSet struct {
 	*cluster
 	files string           // what the pods have below /etc/shoal
 	mqtts map[*node]string // addresses of the listeners with TLS
+	// config is added to the configuration file of the image.
+	config map[*node]string
 }
 
 // podTemplate is a version of Shoal, as helm would install it.
@@ -45,7 +47,7 @@ const podUser, podPassword = "shoal", "password of the chart's user"
 // would make.
 func newStatefulSet(t *testing.T) *statefulSet {
 	t.Helper()
-	s := &statefulSet{cluster: &cluster{t: t, dir: t.TempDir()}, files: t.TempDir(), mqtts: map[*node]string{}}
+	s := &statefulSet{cluster: &cluster{t: t, dir: t.TempDir()}, files: t.TempDir(), mqtts: map[*node]string{}, config: map[*node]string{}}
 	for i := range 3 {
 		s.mqtts[s.plan(fmt.Sprint("shoal-", i))] = unusedAddr(t)
 	}
@@ -98,12 +100,13 @@ func (s *statefulSet) assign(n *node, p podTemplate) {
 	const service = "shoal-headless.default.svc"
 	here := strings.NewReplacer(
 		"$(POD_NAME)."+service, "127.0.0.1", service+":7946", strings.Join(gossip, ","),
+		"--drain-delay=5s", "--drain-delay=0s", // no balancer has to notice
 		"$(POD_NAME)", n.name, "$(HOST)", "host-of-"+n.name, "$(ZONE)", "zone-of-"+n.name,
 		"0.0.0.0:1883", n.mqtt, "0.0.0.0:8883", s.mqtts[n], "0.0.0.0:18083", n.http, "0.0.0.0:7946", n.gossip, "0.0.0.0:7947", n.rpc,
 		"/etc/shoal/shoal.yaml", filepath.Join(run, "shoal.yaml"), "/etc/shoal", s.files, "/run/shoal", run, "/data", n.dir,
 	)
 	if config, err := os.ReadFile(filepath.Join(p.source, "deploy", "shoal.yaml")); err == nil {
-		must(s.t, os.WriteFile(filepath.Join(run, "shoal.yaml"), []byte(here.Replace(string(config))), 0o600))
+		must(s.t, os.WriteFile(filepath.Join(run, "shoal.yaml"), []byte(here.Replace(string(config))+s.config[n]), 0o600))
 	}
 	n.program, n.pod = p.program, p.render(s.t)
 	for _, list := range [][]string{n.pod.args, n.pod.env} {

@@ -18,10 +18,11 @@ import (
 // TestReleaseQuestions: a node of a release and one of this build answer all questions of each other
 // (package questions), and go on after the upgrade. An answer that is missing causes no error, so each
 // check looks for something that only the other node knows.
+//
+//test:long
 func TestReleaseQuestions(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	for _, r := range releasetest.All[1:] { // the first release has no questions
+	eachRelease(t, releasetest.All[1:], func(t *testing.T, r releasetest.Release) { // the first release has no questions
 		c := newCluster(t, 2, 1)
 		old, now := c.nodes[0], c.nodes[1]
 		for _, n := range c.nodes {
@@ -32,7 +33,17 @@ func TestReleaseQuestions(t *testing.T) {
 		now.restart(program)
 		c.awaitReady()
 		c.awaitVersion(r.LogEntries)
-		now.awaitOutput("members", "the settings of "+old.name+" are not compared: it runs an older version")
+		if hasConnectors(r) {
+			askForTopics(t, now, old)
+			askForTopics(t, old, now)
+			for _, n := range c.nodes {
+				if out := n.shoal("cluster", "members"); strings.Contains(out, "compared") || strings.Contains(out, "differ") {
+					t.Errorf("node %s does not find the same settings on both nodes:\n%s", n.name, out)
+				}
+			}
+		} else {
+			now.awaitOutput("members", "the settings of "+old.name+" are not compared: it runs an older version")
+		}
 		old.awaitOutput("members", now.name+" ")
 		askAllQuestions(t, now, old, "1")
 		askAllQuestions(t, old, now, "2")
@@ -40,7 +51,7 @@ func TestReleaseQuestions(t *testing.T) {
 		c.awaitReady()
 		c.awaitVersion(formats.LastFormat)
 		askAllQuestions(t, now, old, "3")
-	}
+	})
 }
 
 // writeLimits writes a configuration that bans a client at its second connection.
@@ -48,6 +59,23 @@ func writeLimits(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), "shoal.yaml")
 	must(t, os.WriteFile(path, []byte("limits: {flapping: {events: 1, within: 1h, for: 1h}}\n"), 0o600))
 	return path
+}
+
+// askForTopics makes asker find a message that only other has seen.
+func askForTopics(t *testing.T, asker, other *node) {
+	t.Helper()
+	p := newPerson([]string{other.mqtt}, 0, packet.Connect{ClientID: "seen", CleanStart: true})
+	defer p.leave()
+	for _, path := range []string{"topics?filter=", "topic/messages?topic="} {
+		eventually(t, path, func() error { // nodes look at messages only after the first request
+			must(t, p.publish(packet.Publish{Topic: []byte(other.name), QoS: 1, Payload: []byte("seen there")}, nil))
+			_, body, err := asker.ask("/api/v1/" + path + other.name)
+			if err == nil && !strings.Contains(body, "seen there") {
+				err = fmt.Errorf("no payload in\n%s", body)
+			}
+			return err
+		})
+	}
 }
 
 // askAllQuestions makes asker put every question to other. round makes the names of clients unique.

@@ -13,14 +13,24 @@ import (
 // upgradeValues are the values that docs/upgrading.md gives for a release that was installed with its
 // chart's defaults. Other releases need none.
 var upgradeValues = map[string]string{
-	"a7cf791": "{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}}, nodes: {security: accept}}",
+	"0.1.0": "{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}}, nodes: {security: accept}}",
 }
 
-// TestReleaseRollingUpgrade: three nodes of a release get this build one by one, under load, with what
-// the charts and the images give them. Half-way, one goes back.
+// TestReleaseRollingUpgrade: three nodes of the latest release get this build one by one, under load, with
+// what the charts and the images give them. Half-way, one goes back.
 func TestReleaseRollingUpgrade(t *testing.T) {
 	skipIfShort(t)
-	eachRelease(t, func(t *testing.T, r releasetest.Release) { rollingUpgrade(t, r, "", upgradeValues[r.Commit]) })
+	t.Parallel()
+	const values = "config: {shards: 3}" // one for each node
+	rollingUpgrade(t, releasetest.Latest(), values, values)
+}
+
+// TestReleaseRollingUpgradeOfOlder: the same for those who skip releases.
+//
+//test:long
+func TestReleaseRollingUpgradeOfOlder(t *testing.T) {
+	skipIfShort(t)
+	eachRelease(t, releasetest.Older(), func(t *testing.T, r releasetest.Release) { rollingUpgrade(t, r, "", upgradeValues[r.Version]) })
 }
 
 // TestReleaseRollingUpgradeWithSecrets: the same with the first chart's values for secrets, which stay as they are.
@@ -37,54 +47,81 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	old := podTemplate{source: r.Source(t), program: r.Program(t), values: oldValues}
 	now := podTemplate{source: thisTree, values: newValues}
 	s := newStatefulSet(t)
+	var connectors storedConnectors
+	listeners := map[*node]string{}
+	if hasConnectors(r) {
+		connectors.startTargets(t)
+		for _, n := range s.nodes {
+			listeners[n] = unusedAddr(t)
+			s.config[n] = usersListener(listeners[n]) + connectors.config
+		}
+	}
 	s.install(old)
+	if hasConnectors(r) {
+		connectors.store(s.cluster, func() {})
+	}
 	clients := chaosConfig(t, 0, 0).load()
-	clients.pace = max(clients.pace, 10*time.Millisecond) // most of the time goes to waiting for nodes
+	clients.pace = max(clients.pace, 200*time.Millisecond) // most of the time goes to waiting for nodes
 	l := startLoad(t, s.cluster, clients)
 	serve := func() {
 		t.Helper()
-		awaitAcked(l, l.ackedNow()+300)
+		awaitAcked(l, l.ackedNow()+15)
 		s.failIfEnded()
 	}
-	store := func(name string) *storedState {
+	store := func(name string) (check func()) {
 		t.Helper()
 		state := &storedState{t: t, c: s.cluster, name: name}
 		state.store(func() {}).offline()
-		return state
+		if !hasConnectors(r) {
+			return state.check
+		}
+		users := &storedUsers{Name: name}
+		users.store(s.nodes[2], func() {})
+		return func() {
+			t.Helper()
+			state.check()
+			for n, addr := range listeners {
+				users.check(n, addr)
+				connectors.checkWaiting(n)
+			}
+		}
 	}
 	serve()
-	before := store("before")
+	checkBefore := store("before")
 
 	s.replace(s.nodes[2], now)
-	s.awaitPreferredLeaders() // each node leads shards and serves clients, so each version does that for the other
+	s.nodes[2].awaitLeading() // so each version leads shards for the clients of the other
 	serve()
-	oneNew := store("one-new")
+	checkOneNew := store("one-new")
 	s.replace(s.nodes[1], now)
 	serve()
-	oneNew.check()
+	checkOneNew()
 
 	// A new node leads the directory from now on, and the old one reads what it writes.
 	s.nodes[0].kill()
 	s.leader("directory")
 	s.serve()
 	serve()
-	twoNew := store("two-new")
+	checkTwoNew := store("two-new")
 	s.replace(s.nodes[2], now)
 	s.awaitVersion(r.LogEntries)
 
 	s.replace(s.nodes[1], old)
-	s.awaitPreferredLeaders()
+	s.nodes[1].awaitLeading()
 	serve()
-	twoNew.check()
-	wentBack := store("went-back")
+	checkTwoNew()
+	checkWentBack := store("went-back")
 
 	s.replace(s.nodes[1], now)
 	s.replace(s.nodes[0], now)
 	s.awaitVersion(formats.LastFormat)
 	s.awaitHosts()
 	serve()
-	before.check()
-	wentBack.check()
+	checkBefore()
+	checkWentBack()
+	if hasConnectors(r) {
+		connectors.check(s.cluster, false)
+	}
 	l.finish()
 	s.awaitEqual()
 
@@ -100,6 +137,22 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 		s.serve()
 		s.awaitEqual()
 	}
+}
+
+// awaitLeading waits until the node leads a shard. That takes many seconds after its start, so it asks seldom.
+func (n *node) awaitLeading() {
+	n.t.Helper()
+	poll := time.Tick(500 * time.Millisecond)
+	eventually(n.t, "node "+n.name+" leads a shard", func() error {
+		<-poll
+		s, err := n.status()
+		for _, g := range s.Groups {
+			if g.Group != "directory" && g.Leader == n.name {
+				return nil
+			}
+		}
+		return fmt.Errorf("groups %+v, %v", s.Groups, err)
+	})
 }
 
 // awaitVersion waits until all nodes know a cluster version.

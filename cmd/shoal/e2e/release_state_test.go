@@ -215,20 +215,33 @@ func (s *storedState) check() {
 	publisher.leave()
 }
 
-// expect receives messages with these payloads.
+// expect receives messages with these payloads, and ends their exchanges.
 func (s *storedState) expect(p *person, payloads ...string) {
 	s.t.Helper()
-	for _, want := range payloads {
-		m, err := p.nextPublish()
-		if must(s.t, err); string(m.Payload) != want {
-			s.t.Fatalf("%s gets %.200s, want %q", p.connect.ClientID, mqtttest.Describe(m), want)
+	unreleased := map[uint16]bool{}
+	must(s.t, p.until(nil, func(x packet.Packet) bool {
+		switch x := x.(type) {
+		case *packet.Publish:
+			if len(payloads) == 0 || string(x.Payload) != payloads[0] {
+				s.t.Fatalf("%s gets %.200s, want %q", p.connect.ClientID, mqtttest.Describe(x), payloads)
+			}
+			if payloads = payloads[1:]; x.QoS == 2 {
+				unreleased[x.PacketID] = true
+			}
+		case *packet.Ack:
+			if x.Type == packet.TypePubrel {
+				delete(unreleased, x.PacketID)
+			}
 		}
-	}
+		return len(payloads)+len(unreleased) == 0
+	}))
 }
 
 // finish ends a session, so that no queue keeps anything.
 func (s *storedState) finish(p *person) {
 	s.t.Helper()
+	// SUBACK shows that the acknowledgements before it are stored. Else their messages count as dropped.
+	must(s.t, p.subscribe(nil, packet.Subscription{Filter: s.topic("unused")}))
 	p.leave()
 	p.connect.CleanStart = true
 	must(s.t, p.online())

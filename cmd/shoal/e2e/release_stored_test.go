@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,11 +15,11 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
 )
 
-// eachRelease runs a test for all releases, side by side.
-func eachRelease(t *testing.T, test func(t *testing.T, r releasetest.Release)) {
+// eachRelease runs a test for some releases, side by side.
+func eachRelease(t *testing.T, releases []releasetest.Release, test func(t *testing.T, r releasetest.Release)) {
 	t.Parallel()
-	for _, r := range releasetest.All {
-		t.Run(r.Commit, func(t *testing.T) {
+	for _, r := range releases {
+		t.Run(r.Version, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
 		})
@@ -28,15 +29,40 @@ func eachRelease(t *testing.T, test func(t *testing.T, r releasetest.Release)) {
 // hasOperators reports whether a release has bans and adds shards.
 func hasOperators(r releasetest.Release) bool { return r.LogEntries > 1 }
 
-// storeWithRelease starts a single node of a release, and stores everything that it can store:
-// some of it in checkpoints, the rest only in the log.
-func storeWithRelease(t *testing.T, r releasetest.Release) (*cluster, *node) {
+// hasConnectors reports whether a release has connectors, and the cluster's users and rules.
+func hasConnectors(r releasetest.Release) bool { return r.LogEntries >= 13 }
+
+// fixture is the files that a single node of a release has left.
+type fixture struct {
+	release               releasetest.Release
+	data, backup, outside string
+}
+
+func fixtureIn(dir string, r releasetest.Release) fixture {
+	name := filepath.Join(dir, r.Version)
+	return fixture{r, name + ".tar.gz", name + ".backup.tar.gz", name + ".json"}
+}
+
+// outside is what devices and targets remember of a cluster.
+type outside struct {
+	Users      storedUsers
+	Connectors storedConnectors
+}
+
+// write stores everything that the release can store: some of it in checkpoints, the rest only in
+// the log. Then it calls end for the node.
+func (f fixture) write(t *testing.T, end func(*node)) {
 	t.Helper()
 	c, n := fixtureNode(t)
-	n.program = r.Program(t)
+	n.program = f.release.Program(t)
+	o := &outside{Users: storedUsers{Name: "single"}}
+	if hasConnectors(f.release) {
+		o.Connectors.startTargets(t)
+		n.configure(o.Connectors.config)
+	}
 	c.serve()
 	mortal := (&storedState{t: t, c: c, name: "single"}).store(func() {
-		if hasOperators(r) {
+		if hasOperators(f.release) {
 			command(t, "", n.program, "ban", "add", "--client=banned", "--http-addr="+n.http)
 			command(t, "", n.program, "cluster", "shards", "--count=3", "--force", "--http-addr="+n.http)
 			eventually(t, "sessions move to the new shard", func() error {
@@ -47,10 +73,26 @@ func storeWithRelease(t *testing.T, r releasetest.Release) (*cluster, *node) {
 				return err
 			})
 		}
-		awaitCheckpoint(t, n)
+		if !hasConnectors(f.release) {
+			awaitCheckpoint(t, n)
+			return
+		}
+		o.Users.store(n, func() {
+			o.Connectors.store(c, func() { awaitCheckpoint(t, n) })
+		})
 	})
-	t.Cleanup(mortal.offline)
-	return c, n
+	defer mortal.offline()
+	if f.release.Backup != 0 {
+		dir := t.TempDir()
+		command(t, "", n.program, "backup", "--http-addr="+n.http, filepath.Join(dir, "shoal.backup"))
+		must(t, pack(f.backup, dir))
+	}
+	end(n)
+	must(t, pack(f.data, n.dir))
+	if hasConnectors(f.release) {
+		text, err := json.MarshalIndent(o, "", " ")
+		must(t, errors.Join(err, os.WriteFile(f.outside, append(text, '\n'), 0o644)))
+	}
 }
 
 // awaitCheckpoint waits until a shard's state file has been written.
@@ -68,20 +110,48 @@ func awaitCheckpoint(t *testing.T, n *node) {
 	})
 }
 
-// checkStored starts this build on what storeWithRelease has left, and finds all of it after one
-// more restart, which may convert it.
-func checkStored(t *testing.T, r releasetest.Release, c *cluster) {
+// prepare gives a cluster that has not started the targets and listeners that the fixture needs. The
+// function that it returns finds all that clients, users and connectors have stored.
+func (f fixture) prepare(t *testing.T, c *cluster) (check func(isRestored bool)) {
 	t.Helper()
-	n := c.nodes[0]
-	n.program = ""
+	state := &storedState{t: t, c: c, name: "single"}
+	if !hasConnectors(f.release) {
+		return func(bool) { state.check() }
+	}
+	skipIfShort(t)
+	var o outside
+	text, err := os.ReadFile(f.outside)
+	must(t, errors.Join(err, json.Unmarshal(text, &o)))
+	o.Connectors.startTargets(t)
+	listeners := map[*node]string{}
+	for _, n := range c.nodes {
+		listeners[n] = unusedAddr(t)
+		n.configure("allow-anonymous: true\n" + usersListener(listeners[n]) + o.Connectors.config)
+	}
+	return func(isRestored bool) {
+		o.Connectors.check(c, isRestored)
+		state.check()
+		for n, addr := range listeners {
+			o.Users.check(n, addr)
+		}
+	}
+}
+
+// checkData starts this build on the data directory, and finds all of it after one more restart,
+// which may convert it.
+func (f fixture) checkData(t *testing.T) {
+	t.Parallel()
+	c, n := fixtureNode(t)
+	must(t, unpack(f.data, n.dir))
+	check := f.prepare(t, c)
 	c.serve()
 	n.restart("")
 	c.awaitReady()
-	(&storedState{t: t, c: c, name: "single"}).check()
+	check(false)
 	if _, err := os.Stat(filepath.Join(n.dir, "log.db")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the log is not converted after the upgrade: %v", err)
 	}
-	if !hasOperators(r) {
+	if !hasOperators(f.release) {
 		return
 	}
 	if bans := command(t, "", program, "ban", "list", "--http-addr="+n.http); !strings.Contains(bans, "banned") {
@@ -92,71 +162,45 @@ func checkStored(t *testing.T, r releasetest.Release, c *cluster) {
 	}
 }
 
-// TestReleaseDataOpens: what a release has stored opens whole, however its process ended.
+// check opens the data directory, and restores the backup to a cluster of some nodes.
+func (f fixture) check(t *testing.T, nodes int) {
+	t.Run("data", f.checkData)
+	if f.release.Backup == 0 {
+		return
+	}
+	t.Run("backup", func(t *testing.T) {
+		t.Parallel()
+		c, dir := newCluster(t, nodes, nodes+1), t.TempDir()
+		must(t, unpack(f.backup, dir))
+		check := f.prepare(t, c)
+		c.serve().nodes[0].shoal("restore", filepath.Join(dir, "shoal.backup"))
+		check(true)
+	})
+}
+
+// TestReleaseFixtures: what a killed node of each release has left opens whole, and so does its backup.
+// The test needs no history of the repository, and no compiler that still builds the releases. It
+// makes the files of a new release.
+func TestReleaseFixtures(t *testing.T) {
+	eachRelease(t, releasetest.All, func(t *testing.T, r releasetest.Release) {
+		f := fixtureIn("testdata", r)
+		if _, err := os.Stat(f.data); errors.Is(err, fs.ErrNotExist) {
+			f.write(t, (*node).kill)
+			t.Fatalf("release %s had no fixtures: commit the new files in testdata", r.Version)
+		}
+		f.check(t, 1)
+	})
+}
+
+// TestReleaseDataOpens: the same with new files of a node that has stopped in order, and with a
+// restore to three nodes.
+//
+//test:long
 func TestReleaseDataOpens(t *testing.T) {
 	skipIfShort(t)
-	eachRelease(t, func(t *testing.T, r releasetest.Release) {
-		for name, end := range map[string]func(*node){"SIGTERM": (*node).stop, "SIGKILL": (*node).kill} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				c, n := storeWithRelease(t, r)
-				end(n)
-				checkStored(t, r, c)
-			})
-		}
+	eachRelease(t, releasetest.All, func(t *testing.T, r releasetest.Release) {
+		f := fixtureIn(t.TempDir(), r)
+		f.write(t, (*node).stop)
+		f.check(t, 3)
 	})
-}
-
-// TestReleaseBackupRestores: a backup that a release has taken is restored to a cluster of this build.
-func TestReleaseBackupRestores(t *testing.T) {
-	skipIfShort(t)
-	eachRelease(t, func(t *testing.T, r releasetest.Release) {
-		if r.Backup == 0 {
-			return
-		}
-		_, n := storeWithRelease(t, r)
-		file := filepath.Join(t.TempDir(), "shoal.backup")
-		command(t, "", n.program, "backup", "--http-addr="+n.http, file)
-		n.kill()
-		checkBackup(t, newCluster(t, 3, 4), file)
-	})
-}
-
-func checkBackup(t *testing.T, c *cluster, file string) {
-	t.Helper()
-	c.serve()
-	command(t, "", program, "restore", "--http-addr="+c.nodes[0].http, file)
-	(&storedState{t: t, c: c, name: "single"}).check()
-}
-
-// TestReleaseFixtures is like the two tests above, with stored files. So it needs no history of the
-// repository, and no compiler that still builds the releases. It makes the files of a new release.
-func TestReleaseFixtures(t *testing.T) {
-	eachRelease(t, func(t *testing.T, r releasetest.Release) {
-		data, backup := filepath.Join("testdata", r.Commit+".tar.gz"), filepath.Join("testdata", r.Commit+".backup.tar.gz")
-		if _, err := os.Stat(data); errors.Is(err, fs.ErrNotExist) {
-			makeFixtures(t, r, data, backup)
-			t.Fatalf("release %s had no fixtures: commit the new files in testdata", r.Commit)
-		}
-		c, n := fixtureNode(t)
-		must(t, unpack(data, n.dir))
-		checkStored(t, r, c)
-		if r.Backup != 0 {
-			dir := t.TempDir()
-			must(t, unpack(backup, dir))
-			checkBackup(t, newCluster(t, 1, 2), filepath.Join(dir, "shoal.backup"))
-		}
-	})
-}
-
-func makeFixtures(t *testing.T, r releasetest.Release, data, backup string) {
-	t.Helper()
-	_, n := storeWithRelease(t, r)
-	if r.Backup != 0 {
-		dir := t.TempDir()
-		command(t, "", n.program, "backup", "--http-addr="+n.http, filepath.Join(dir, "shoal.backup"))
-		must(t, pack(backup, dir))
-	}
-	n.kill()
-	must(t, pack(data, n.dir))
 }

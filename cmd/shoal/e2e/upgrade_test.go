@@ -28,6 +28,8 @@ func (n *node) version() (uint32, error) {
 // TestRollingUpgrade: two builds serve together under load; what only the newer
 // one understands is used when the last node has it, and from then on the older
 // one is refused with words.
+//
+//test:long
 func TestRollingUpgrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
