@@ -76,7 +76,7 @@ func CheckFormat(format uint32) error {
 	case format < FirstFormat:
 		return fmt.Errorf("entry of unknown format %d", format)
 	case format != FormatOf(format):
-		return fmt.Errorf("format %d was written by an unreleased build: upgrade all nodes to release b64e7cde first", format)
+		return fmt.Errorf("format %d was written by an unreleased build: upgrade all nodes to release 0.2.0 first", format)
 	}
 	return nil
 }

@@ -158,8 +158,8 @@ func module(at string) func(context.Context) (string, error) {
 }
 
 var (
-	versionInText = regexp.MustCompile(`\d+\.\d+\.\d+[\w.-]*|devel`)
-	beforeCommit  = regexp.MustCompile(`^0\.0\.0-\d+-`) // in the version of a program that is no release
+	versionInText = regexp.MustCompile(`\d+\.\d+\.\d+[\w.+-]*|devel`)
+	beforeCommit  = regexp.MustCompile(`^0\.0\.0-\d+-|^.*-dev\+`) // in the version of a program that is no release
 )
 
 // versionOf returns the version of a program, or "".

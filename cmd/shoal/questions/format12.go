@@ -2,10 +2,10 @@ package questions
 
 import "github.com/shoalmq/shoal/cluster/stream"
 
-// This file has all that nodes of release b64e7cde (log format 12) need to ask and to be asked. It may go
+// This file has all that nodes of release 0.2.0 (log format 12) need to ask and to be asked. It may go
 // when a version no longer runs in one cluster with that release. New questions add nothing here.
 
-// format12Names has the names that b64e7cde knows, by their current names, where they differ.
+// format12Names has the names that 0.2.0 knows, by their current names, where they differ.
 var format12Names = map[string]string{
 	"drops":             "lost messages",
 	"ended-connections": "ended connections",
@@ -35,5 +35,5 @@ func currentName(wireName string) string {
 	return wireName
 }
 
-// UnmarshalJSON accepts any value, because b64e7cde answers set-log-level with an empty list.
+// UnmarshalJSON accepts any value, because 0.2.0 answers set-log-level with an empty list.
 func (*none) UnmarshalJSON([]byte) error { return nil }
