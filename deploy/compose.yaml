@@ -9,7 +9,7 @@ name: shoal
 
 x-node: &node
   image: shoal
-  build: {context: .., dockerfile: deploy/Dockerfile}
+  pull_policy: never  # the service secrets builds it
   restart: unless-stopped
   stop_grace_period: 60s  # a node needs 45 s at most to hand over
   depends_on:

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
 )
 
 // Flags and variables in what is deployed must be ones that serve knows: helm
@@ -36,7 +37,7 @@ func TestDeployedFlagsExist(t *testing.T) {
 	}
 	secrets.Flags().VisitAll(func(f *pflag.Flag) { known["--"+f.Name] = true })
 	found := 0
-	for _, file := range []string{"helm/shoal/templates/statefulset.yaml", "helm/shoal/templates/secrets.yaml", "deploy/shoal.service", "deploy/Dockerfile", "deploy/compose.yaml", "cmd/shoal/dev.go"} {
+	for _, file := range []string{"helm/shoal/templates/statefulset.yaml", "helm/shoal/templates/secrets.yaml", "deploy/shoal.service", "deploy/Dockerfile", "deploy/compose.yaml", "cmd/shoal/internal/command/dev.go"} {
 		text, err := os.ReadFile(filepath.Join("..", "..", file))
 		if err != nil {
 			t.Fatal(err)
@@ -118,6 +119,8 @@ func TestComposeNodesStart(t *testing.T) {
 	var compose struct {
 		Services map[string]struct {
 			Image            string
+			Build            any
+			PullPolicy       string `yaml:"pull_policy"`
 			Command, Volumes []string
 			Environment      map[string]string
 		}
@@ -140,6 +143,9 @@ func TestComposeNodesStart(t *testing.T) {
 		}
 		if s.Image != "shoal" || name == "secrets" {
 			continue
+		}
+		if s.Build != nil || s.PullPolicy != "never" || compose.Services["secrets"].Build == nil {
+			t.Errorf("node %s must take the image that the service secrets builds", name)
 		}
 		nodes = append(nodes, name)
 		for i := range s.Command {
@@ -173,7 +179,7 @@ func TestManifestIsCurrent(t *testing.T) {
 	}
 	text := `# Shoal without helm: three nodes in the namespace default, made from helm/shoal by
 # go test ./cmd/shoal -run Manifest -update
-# Push the image (deploy/Dockerfile) to a registry of yours, and name it here in place of shoal:0.1.0. Then:
+# Push the image (deploy/Dockerfile) to a registry of yours, and name it here in place of shoal:` + buildinfo.Development + `. Then:
 # kubectl apply -n default -f deploy/manifests/shoal.yaml
 `
 	for _, name := range slices.Sorted(maps.Keys(files)) {
