@@ -206,7 +206,7 @@ func TestTestsOfPages(t *testing.T) {
 	}
 	promises := promiseOfTable.FindAllStringSubmatch(pages(t)["README.md"], -1)
 	for _, m := range promises {
-		if !slices.Contains(in("cmd/shoal/e2e"), m[1]) {
+		if !slices.Contains(slices.Concat(in("cmd/shoal/e2e"), in("cmd/shoal/internal/sim")), m[1]) {
 			t.Errorf("README.md: there is no test %s", m[1])
 		}
 	}

@@ -12,6 +12,8 @@ import (
 // TestMosquittoBridge: Debian's mosquitto bridges everything both ways, as what it
 // is by the bit that no standard knows: messages go once in each direction and do
 // not come back, and retained ones are retained on the other side.
+//
+//test:long
 func TestMosquittoBridge(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -69,6 +71,8 @@ func bridged(t *testing.T, name string, here, far *mqtttest.Client, prefix strin
 
 // TestMosquittoBridgeBacklog: a bridge that was away gets all that has waited for it, although Mosquitto
 // throws away what exceeds its max_inflight_messages, 20, and acknowledges it.
+//
+//test:long
 func TestMosquittoBridgeBacklog(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

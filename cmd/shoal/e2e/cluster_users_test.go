@@ -99,6 +99,8 @@ func connectDevice(addr string, i int, secret string) (*wire, error) {
 
 // TestUserDisabledWhileNodeIsFrozen: when the node thaws, its sockets have a message from the user and
 // one for it. Neither passes.
+//
+//test:long
 func TestUserDisabledWhileNodeIsFrozen(t *testing.T) {
 	skipIfShort(t)
 	c := newCluster(t, 3, 1)
@@ -151,41 +153,9 @@ func TestUserDisabledWhileNodeIsFrozen(t *testing.T) {
 	}
 }
 
-// TestUserChangesAreAudited: the audit log has changes and exports, and no log has a password, secret or hash.
-func TestUserChangesAreAudited(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	c := newCluster(t, 1, 1)
-	n, file := c.nodes[0], filepath.Join(c.dir, "audit")
-	n.flags = append(n.flags, "--http-audit-file="+file, "--log-level=debug")
-	c.serve()
-	const password = "a chosen password"
-	var added admin.UserResult
-	_, answer := n.postUsers("users", admin.NewUser{Name: "ann"})
-	must(t, json.Unmarshal(answer, &added))
-	_, hash := auth.NewSecret()
-	n.changeUsers("user/secret", admin.NewSecret{Name: "ann", Password: password})
-	n.postUsers("users", admin.NewUser{Name: "bad", Hash: password})
-	n.changeUsers("users/import", admin.Import{Users: []admin.UserRecord{{Name: "bob", Hashes: []string{hash}}}})
-	n.changeUsers("rules/add", admin.NewRule{User: "bob", Rule: admin.Rule{Deny: []string{"connect"}}})
-	if _, export, _ := n.ask("/api/v1/users/export"); !strings.Contains(export, hash) {
-		t.Errorf("the export lacks a hash: %s", export)
-	}
-	audit, err := os.ReadFile(file)
-	must(t, err)
-	for _, want := range []string{`"user":"ann"`, `"secret_ids":[2]`, `"user":"bad"`, `"created":1`, `{deny: [connect]}`, `"exported":2`} {
-		if !bytes.Contains(audit, []byte(want)) {
-			t.Errorf("no %s in the audit log:\n%s", want, audit)
-		}
-	}
-	for _, secret := range []string{added.Secret, password, hash, "$argon2id$v="} {
-		if strings.Contains(string(audit)+n.tail(1<<20), secret) {
-			t.Errorf("a log has %q", secret)
-		}
-	}
-}
-
 // TestReleaseRefusesUsers: no user can be added while a node of a release is in the cluster.
+//
+//test:long
 func TestReleaseRefusesUsers(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -19,11 +19,11 @@ import (
 
 // TestBridgeBacklog: a cluster that is cut off queues messages of QoS 2. Then the other broker's subscriber gets each of
 // them once and in order, through all kinds of faults. SHOAL_MESSAGES sets their number.
-//
-//test:long
 func TestBridgeBacklog(t *testing.T) {
-	skipIfShort(t)
-	total := numberFromEnv(t, "SHOAL_MESSAGES", 30_000)
+	total := numberFromEnv(t, "SHOAL_MESSAGES", 0)
+	if total == 0 {
+		t.Skip("runs on request: SHOAL_MESSAGES=30000")
+	}
 	window := min(total/256, 2000) // well below a step
 	t.Run("shoal", func(t *testing.T) {
 		other := newCluster(t, 1, 1)

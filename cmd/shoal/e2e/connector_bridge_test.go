@@ -157,6 +157,8 @@ func (f *numberedFlow) await(t *testing.T, what string, more int) {
 
 // TestBridgeExactlyOnce: in both directions, each message of QoS 2 arrives once and in order, although connections
 // are cut, the bridge's node is frozen and killed, and the other broker restarts.
+//
+//test:long
 func TestBridgeExactlyOnce(t *testing.T) {
 	skipIfShort(t)
 	type other struct {
@@ -236,6 +238,8 @@ func TestBridgeExactlyOnce(t *testing.T) {
 
 // TestRingOfBridges: each broker of a ring gets a message once, whichever Shoal it begins at. The ring is closed by a
 // rule of in for the first one, and by a rule of out for the second.
+//
+//test:long
 func TestRingOfBridges(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -296,6 +300,8 @@ func (r *ringReader) await(t *testing.T, want string) {
 
 // TestBridgeIsRestored: Mosquitto still waits for the PUBRELs of a cluster that is lost, and so has no room for more. The
 // restored bridge frees it.
+//
+//test:long
 func TestBridgeIsRestored(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -337,6 +343,8 @@ func TestBridgeIsRestored(t *testing.T) {
 
 // TestBridgeConfirmsOwnerAfterConnack: a node that may have a successor sends nothing on a new connection. If the other
 // broker has begun a session that the cluster cannot record, the node ends that session.
+//
+//test:long
 func TestBridgeConfirmsOwnerAfterConnack(t *testing.T) {
 	skipIfShort(t)
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})

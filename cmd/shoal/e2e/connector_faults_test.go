@@ -13,6 +13,28 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
 
+// TestConnectorOutlivesItsNode: each message of QoS 2 becomes one row of PostgreSQL, although the connector's node is
+// killed in a commit, which takes effect.
+func TestConnectorOutlivesItsNode(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	s, c := startDatabase(t).sink(), newCluster(t, 3, 1)
+	for _, n := range c.nodes {
+		n.configure("connectors:\n" + s.entry("chaos/#"))
+	}
+	c.serve().awaitPreferredLeaders()
+	l := startLoad(t, c, loadConfig{seed: 1, window: 16, pace: 20 * time.Millisecond, publishers: 3, qos: packet.QoS2})
+	s.awaitBatch()
+	release := s.holdCommit()
+	c.leader("shard-1").kill()
+	release()
+	s.awaitBatch()
+	c.serve()
+	l.stopPublishing()
+	l.awaitWritten(s.name, s.payloads)
+	l.finish()
+}
+
 // TestConnectorExactlyOnce: each message of QoS 2 becomes one row, one record of Kafka and one id at an HTTP server,
 // or is set aside once, in order. Meanwhile commits are cut, the connectors' nodes are killed and frozen, the targets
 // crash, and the connectors move to new shards.
@@ -20,6 +42,8 @@ import (
 // SHOAL_MESSAGES repeats the faults of nodes and commits until that many messages are acknowledged. To save time, all
 // then have QoS 2 and go only to the three targets.
 // SHOAL_INTEROP=kafka runs Apache Kafka in place of kfake.
+//
+//test:long
 func TestConnectorExactlyOnce(t *testing.T) {
 	skipIfShort(t)
 	messages := numberFromEnv(t, "SHOAL_MESSAGES", 0)
@@ -85,7 +109,7 @@ func (l *load) awaitWritten(name string, payloads func() []string) (count int) {
 	eventually(l.t, "all messages of "+name, func() error { // some may still be on their way to its shard
 		list := payloads()
 		count = len(list)
-		return checkWritten(l.h, list, n.setAside(name))
+		return l.ledger.CheckStored(list, n.setAside(name))
 	})
 	return count
 }

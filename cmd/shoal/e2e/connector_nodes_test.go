@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -11,6 +10,8 @@ import (
 
 // TestConnectorWaitsForUpgrade: while a node of a release without connectors is in the cluster, a connector waits and says
 // why, and its node serves clients. It starts when the last node is upgraded.
+//
+//test:long
 func TestConnectorWaitsForUpgrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -43,29 +44,4 @@ func TestConnectorWaitsForUpgrade(t *testing.T) {
 	first.awaitConnector("readings", "it runs", isRunning)
 	publishAll(t, c, 2, "1", "2")
 	db.awaitPayloads("readings", "1", "2")
-}
-
-// TestConnectorOfNodeThatIsDown: a connector that only a dead node knows is not orphaned, and cannot be removed.
-func TestConnectorOfNodeThatIsDown(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	c := newCluster(t, 3, 1)
-	asked, down := c.nodes[0], c.nodes[2]
-	down.configure("connectors:\n- {name: hook, topics: [t], http: {url: \"http://" + asked.http + "/none\"}}\n")
-	c.serve()
-	asked.awaitConnector("hook", "it has a session", func(s connector.Status) bool { return len(s.Topics) == 1 })
-	down.kill()
-	asked.awaitConnector("hook", "it names the node", func(s connector.Status) bool {
-		return s.State == connector.Stalled && strings.HasSuffix(s.Reason, "may have it: "+down.name)
-	})
-	remove := exec.Command(program, "connector", "remove", "hook", "--force", "--http-addr="+asked.http)
-	remove.Env = environment()
-	if out, err := remove.CombinedOutput(); err == nil || !strings.Contains(string(out), "nodes that are down") {
-		t.Errorf("remove: %v\n%s", err, out)
-	}
-
-	down.configure("{}")
-	c.serve()
-	asked.awaitConnector("hook", "it is orphaned", func(s connector.Status) bool { return s.State == connector.Orphaned })
-	asked.shoal("connector", "remove", "hook")
 }

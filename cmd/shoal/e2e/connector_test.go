@@ -106,37 +106,6 @@ func (n *node) setAside(name string) (payloads []string) {
 	}
 }
 
-// checkWritten returns an error unless each acknowledged message is in one of the lists: with QoS 2 exactly once. The
-// first copies in a list must be in order.
-func checkWritten(h *history, lists ...[]string) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	copies := map[message]int{}
-	for _, list := range lists {
-		next := map[int32]int32{}
-		for _, payload := range list {
-			m, err := h.parse(payload)
-			switch copies[m]++; {
-			case err != nil:
-				return fmt.Errorf("%q: %w", payload, err)
-			case copies[m] > 1 && h.streams[m.stream].qos == packet.QoS2:
-				return fmt.Errorf("%q is there twice", payload)
-			case copies[m] == 1 && m.number < next[m.stream]:
-				return fmt.Errorf("%q comes after a later message", payload)
-			}
-			next[m.stream] = max(next[m.stream], m.number)
-		}
-	}
-	for stream, published := range h.published {
-		for number, p := range published {
-			if p.acked > 0 && copies[message{int32(stream), int32(number)}] == 0 {
-				return fmt.Errorf("message %d of %v is lost", number, h.streams[stream])
-			}
-		}
-	}
-	return nil
-}
-
 func publishAll(t *testing.T, c *cluster, qos packet.QoS, payloads ...string) {
 	t.Helper()
 	p := newPerson(c.addrs(), 0, packet.Connect{ClientID: "sensor", CleanStart: true})
@@ -187,6 +156,8 @@ func TestConnectorIsRestored(t *testing.T) {
 
 // TestConnectorWithDifferentFiles: a connector that only some nodes know queues its messages, and says why it does not
 // write them. It is added and taken out without a restart.
+//
+//test:long
 func TestConnectorWithDifferentFiles(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -45,9 +45,10 @@ func openConsole(t *testing.T, httpAddr string) *consolePage {
 
 // TestConsoleShowsPayloads: the console shows each kind of payload and its changes, as text whatever it contains,
 // but not to a token that may only view.
+//
+//test:long
 func TestConsoleShowsPayloads(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	c := newCluster(t, 1, 2)
 	file := filepath.Join(c.dir, "tokens")
 	must(t, os.WriteFile(file, []byte("admin:ann:the token of an admin\nview:bob:the token of a viewer\n"), 0o600))
@@ -126,9 +127,10 @@ func TestConsoleShowsPayloads(t *testing.T) {
 
 // TestConsoleLists: totals agree with their lists, which sort over all pages. The trace and bans work, and the
 // traffic outlives a reload.
+//
+//test:long
 func TestConsoleLists(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	c := newCluster(t, 1, 2)
 	n := c.nodes[0]
 	n.flags = append(n.flags, "--client-status")
@@ -217,11 +219,12 @@ func startDemo(t *testing.T, config string) (mqtt, http []string) {
 	return mqtt, http
 }
 
-// TestConsoleAddsAndRevokesDevice: beside the demo's sensors and 100,000 other topics, an operator adds a device, sees
+// TestConsoleAddsAndRevokesDevice: beside the demo's sensors, an operator adds a device, sees
 // its first message, charts a field, and revokes it. The device uses another node than the console.
+//
+//test:long
 func TestConsoleAddsAndRevokesDevice(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	mqtt, http := startDemo(t, "authentication: [{cluster: {}}]\nallow-anonymous: true\nfailure-detection: slow\n")
 	p := openConsole(t, http[0])
 
@@ -275,31 +278,6 @@ func TestConsoleAddsAndRevokesDevice(t *testing.T) {
 	p.look("topic")
 	p.click("All topics")
 
-	// A busy node counts a sample, so the fleet repeats its messages until all were counted.
-	p.fill("Search, or Topic Filter", "fleet/#")
-	within(t, 5*patience, "100,000 topics", func() error {
-		for i, node := range mqtt[1:] {
-			fleet := mqtttest.DialTest(t, node, packet.V5)
-			fleet.Connect(mqtttest.ID(fmt.Sprint("fleet-", i)))
-			var batch []packet.Packet
-			for meter := i; meter < 100_000; meter += 2 {
-				batch = append(batch, &packet.Publish{Topic: fmt.Appendf(nil, "fleet/meter-%05d/kwh", meter), Payload: fmt.Append(nil, meter)})
-			}
-			fleet.Write(batch...)
-			fleet.Ping()
-			fleet.Disconnect()
-		}
-		summary := p.run(`new Promise((done) => setTimeout(done, 4000)).then(() => document.querySelector(".summary")?.innerText)`)
-		if !strings.HasPrefix(summary, "100,000 topics") {
-			return fmt.Errorf("the page says %q", summary)
-		}
-		return nil
-	})
-	p.fill("Search, or Topic Filter", "METER-99999")
-	p.shows(".summary", "1 topic,")
-	p.fill("Search, or Topic Filter", "")
-	p.click("fleet/")
-	p.shows(".tree", "99,900 more")
 	p.look("topics")
 
 	login := []mqtttest.Option{mqtttest.ID("oven-1"), func(c *packet.Connect) {
@@ -307,13 +285,7 @@ func TestConsoleAddsAndRevokesDevice(t *testing.T) {
 	}}
 	oven := mqtttest.DialTest(t, mqtt[1], packet.V5)
 	oven.Connect(login...)
-	eventually(t, "the device's topic", func() error { // the node may still count a sample
-		oven.Publish("bakery/oven-1/heat", `{"celsius": 180.5, "time": 1798330000}`, 1)
-		if !strings.Contains(p.run(`new Promise((done) => setTimeout(done, 3000)).then(() => document.querySelector(".tree").innerText)`), "bakery/oven-1/heat") {
-			return fmt.Errorf("it is not in the tree")
-		}
-		return nil
-	})
+	oven.Publish("bakery/oven-1/heat", `{"celsius": 180.5, "time": 1798330000}`, 1)
 	p.click("bakery/oven-1/heat")
 	p.shows(".payload", "180.5")
 	p.tick("celsius")
@@ -346,6 +318,43 @@ func TestConsoleAddsAndRevokesDevice(t *testing.T) {
 	if ack := mqtttest.DialTest(t, mqtt[2], packet.V5).TryConnect(login...); !ack.Code.Failed() {
 		t.Error("the revoked device can log in")
 	}
+}
+
+// TestConsoleWithManyTopics: the console counts, searches and shows 100,000 topics of other nodes.
+//
+//test:long
+func TestConsoleWithManyTopics(t *testing.T) {
+	skipIfShort(t)
+	mqtt, http := startDemo(t, "failure-detection: slow\n")
+	p := openConsole(t, http[0])
+	p.click("Topics")
+	p.shows(".tree", "plant/")
+	// A busy node counts a sample, so the fleet repeats its messages until all were counted.
+	p.fill("Search, or Topic Filter", "fleet/#")
+	within(t, 5*patience, "100,000 topics", func() error {
+		for i, node := range mqtt[1:] {
+			fleet := mqtttest.DialTest(t, node, packet.V5)
+			fleet.Connect(mqtttest.ID(fmt.Sprint("fleet-", i)))
+			var batch []packet.Packet
+			for meter := i; meter < 100_000; meter += 2 {
+				batch = append(batch, &packet.Publish{Topic: fmt.Appendf(nil, "fleet/meter-%05d/kwh", meter), Payload: fmt.Append(nil, meter)})
+			}
+			fleet.Write(batch...)
+			fleet.Ping()
+			fleet.Disconnect()
+		}
+		summary := p.run(`new Promise((done) => setTimeout(done, 4000)).then(() => document.querySelector(".summary")?.innerText)`)
+		if !strings.HasPrefix(summary, "100,000 topics") {
+			return fmt.Errorf("the page says %q", summary)
+		}
+		return nil
+	})
+	p.fill("Search, or Topic Filter", "METER-99999")
+	p.shows(".summary", "1 topic,")
+	p.fill("Search, or Topic Filter", "")
+	p.click("fleet/")
+	p.shows(".tree", "99,900 more")
+	p.look("many topics")
 }
 
 // tick clicks the check box with this label.

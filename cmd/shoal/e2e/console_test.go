@@ -20,7 +20,6 @@ import (
 // dark.
 func TestConsole(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	c := newCluster(t, 3, 4)
 	const token = "a token of the operator"
 	file := filepath.Join(c.dir, "token")
@@ -146,9 +145,10 @@ func TestConsole(t *testing.T) {
 
 // TestConsoleIsNotMisled: the console says so if a token cannot be sent as it is, and if a Client Identifier has
 // characters that nobody sees. It searches for all that was typed.
+//
+//test:long
 func TestConsoleIsNotMisled(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	c := newCluster(t, 1, 2)
 	const token = "a token of the operator"
 	file := filepath.Join(c.dir, "token")

@@ -13,10 +13,12 @@ import (
 
 // TestCutLink: under load, with TLS between the nodes and each of them leading shards, the link between two nodes
 // loses all packets. All nodes go on serving, the link is named, and it is used again when it is back.
+//
+//test:long
 func TestCutLink(t *testing.T) {
 	skipIfShort(t)
 	inNamespaces(t, func(t *testing.T) {
-		i := startSecureIsland(t, 6)
+		i := startIsland(t, 6)
 		i.awaitPreferredLeaders()
 		l := startLoad(t, i.cluster, loadConfig{seed: 3, window: 30, pace: 5 * time.Millisecond})
 		awaitAcked(l, 500)

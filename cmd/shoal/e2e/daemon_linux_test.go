@@ -50,6 +50,8 @@ func newFIFO(t *testing.T) (path string, open func() *os.File) {
 }
 
 // TestBrokenOutput: whatever the output of its log is, a node serves and stops in order.
+//
+//test:long
 func TestBrokenOutput(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -71,6 +73,8 @@ func TestBrokenOutput(t *testing.T) {
 }
 
 // TestLogReaderLeaves: as with "shoal serve | head", or a log collector that is restarted.
+//
+//test:long
 func TestLogReaderLeaves(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -95,6 +99,8 @@ func TestLogReaderLeaves(t *testing.T) {
 }
 
 // TestSecondSignalWithFullOutput: it ends the process although nobody reads its last line.
+//
+//test:long
 func TestSecondSignalWithFullOutput(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -119,6 +125,8 @@ var harmlessSignals = []syscall.Signal{
 
 // TestSignalsOfSurroundings: they neither end nor suspend a node, also while it waits for other nodes.
 // SIGTERM stops such a node in order, and without the drain delay.
+//
+//test:long
 func TestSignalsOfSurroundings(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -148,6 +156,8 @@ func TestSignalsOfSurroundings(t *testing.T) {
 
 // TestDevOutlivesItsReader: as with "shoal dev | head". Then it still starts a killed node again, and
 // leaves nothing behind. A short command ends when its reader has gone.
+//
+//test:long
 func TestDevOutlivesItsReader(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -196,6 +206,8 @@ func TestDevOutlivesItsReader(t *testing.T) {
 
 // TestArbitraryUser: OpenShift runs the image with a user id that has no name and no home, and the group 0.
 // Only that group may use /data.
+//
+//test:long
 func TestArbitraryUser(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -8,6 +9,8 @@ import (
 
 // A cut that keeps what was not synced would let the other tests pass for
 // nothing.
+//
+//test:long
 func TestPowerCutDropsWhatIsNotSynced(t *testing.T) {
 	skipIfShort(t)
 	d := newDisk(t, t.TempDir(), diskBytes)
@@ -33,24 +36,29 @@ func TestPowerCutDropsWhatIsNotSynced(t *testing.T) {
 	}
 }
 
-// TestAllLosePowerAtOnce: the same when everything that was not synced is gone.
+// TestAllLosePowerAtOnce: all nodes die under load, and ext4 loses what was not synced. They come back with
+// everything that was acknowledged.
+//
+//test:long
 func TestAllLosePowerAtOnce(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	eachShardCount(t, func(t *testing.T, shards int) {
-		c := newCluster(t, 3, shards)
-		var disks []*disk
-		for _, n := range c.nodes {
-			disks = append(disks, n.onDisk(diskBytes))
+	r, c := chaosConfig(t, 3, 0), newCluster(t, 3, 3)
+	var disks []*disk
+	for _, n := range c.nodes {
+		disks = append(disks, n.onDisk(diskBytes))
+	}
+	l := startLoad(t, c.serve(), loadConfig{seed: r.seed, window: 30})
+	r.repeat(l, func(int, *rand.Rand) {
+		c.kill(c.nodes...)
+		for _, d := range disks {
+			d.cut()
 		}
-		allEndAtOnce(t, c, func() {
-			for _, d := range disks {
-				d.cut()
-			}
-		}, func() {
-			for _, d := range disks {
-				d.back()
-			}
-		})
+		for _, d := range disks {
+			d.back()
+		}
+		c.serve()
 	})
+	l.finish()
+	c.awaitEqual()
 }

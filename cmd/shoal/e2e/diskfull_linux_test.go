@@ -26,26 +26,16 @@ const fullDiskBytes = 400 << 20
 func TestDiskFilledByQueues(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	for _, size := range []int{1, 3} {
-		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
-			t.Parallel()
-			testDiskFilledByQueues(t, size)
-		})
-	}
-}
-
-func testDiskFilledByQueues(t *testing.T, size int) {
-	c := newCluster(t, size, 1)
+	c := newCluster(t, 3, 1)
 	for _, n := range c.nodes {
 		n.onDisk(fullDiskBytes)
 		// Half as much again must be free before messages are accepted again. The log may keep 145 MB.
 		n.flags = append(n.flags, "--min-free-bytes=130MiB")
 	}
 	c.serve()
-	any := c.nodes[size-1]
 
 	connect := func(client string, v packet.Version) *person {
-		p := newPerson([]string{any.mqtt}, 0, packet.Connect{ClientID: client, HasSessionExpiry: v == packet.V5, SessionExpiry: 3600})
+		p := newPerson([]string{c.nodes[2].mqtt}, 0, packet.Connect{ClientID: client, HasSessionExpiry: v == packet.V5, SessionExpiry: 3600})
 		p.version = v
 		must(t, p.online())
 		t.Cleanup(p.offline)

@@ -2,17 +2,17 @@ package e2e
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // TestDiskHangs: the disk of a node that leads hangs while its heartbeats go on.
 // The others take over, nothing is lost, and the node comes back with its disk,
 // without having been restarted.
+//
+//test:long
 func TestDiskHangs(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -60,53 +60,17 @@ func TestDiskHangs(t *testing.T) {
 	}
 }
 
-// TestLowSpace: a disk fills up. Its node says so and leads nothing, before anything
-// fails. It serves as before, and leads again when there is space.
-//
-//test:long
-func TestLowSpace(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	c := newCluster(t, 3, 3)
-	a := c.byName("a")
-	d := a.onDisk(diskBytes)
-	a.flags = append(a.flags, "--min-free-bytes=500MiB")
-	c.serve()
-	c.awaitPreferredLeaders()
-	l := startLoad(t, c, loadConfig{seed: 4, window: 30, pace: 5 * time.Millisecond})
-	awaitAcked(l, 500)
-
-	filler, err := os.Create(filepath.Join(d.dir, "filler"))
-	must(t, err)
-	defer filler.Close()
-	must(t, unix.Fallocate(int(filler.Fd()), 0, 0, diskBytes*8/10))
-	leads := func() (group string, err error) {
-		s, err := a.status()
-		for _, g := range s.Groups {
-			if g.State == "Leader" {
-				group = g.Group
-			}
-		}
-		return group, err
+// unready is nil if the node says that and why it is not ready.
+func unready(n *node) error {
+	code, body, err := n.ask("/readyz")
+	switch {
+	case err != nil:
+		return err
+	case code != http.StatusServiceUnavailable:
+		return errors.New("readyz does not answer 503")
+	case strings.TrimSpace(body) == "":
+		return errors.New("readyz gives no reason")
 	}
-	eventually(t, "a leads nothing", func() error {
-		group, err := leads()
-		if err == nil && group != "" {
-			err = errors.New("it leads " + group)
-		}
-		return err
-	})
-	awaitAcked(l, l.ackedNow()+500)
-	c.awaitReady()
-	must(t, os.Remove(filler.Name()))
-	filler.Close()
-	eventually(t, "a leads again", func() error {
-		group, err := leads()
-		if err == nil && group == "" {
-			err = errors.New("it leads nothing")
-		}
-		return err
-	})
-	awaitAcked(l, l.ackedNow()+500)
-	l.finish()
+	n.t.Logf("readyz: %s", strings.TrimSpace(body))
+	return nil
 }

@@ -3,9 +3,8 @@
 // power). README.md explains how to write a test.
 //
 // The files harness_* start the processes and their environment: cluster and node, disks,
-// networks, and a client that does one thing at a time (person). The files load_* generate
-// load and check the result: clients that keep their session over reconnects as the standard
-// requires, the history that they write, and a checker that finds lost, duplicate and
-// reordered messages. All other files are tests. The package uses the program only over MQTT
+// networks, and a client that does one thing at a time (person). startLoad runs the clients
+// and the checker of package servertest. All other files are tests.
+// The package uses the program only over MQTT
 // and HTTP, and knows nothing of its internals.
 package e2e

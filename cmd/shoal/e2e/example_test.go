@@ -9,6 +9,7 @@ import (
 // TestSubscriberOutlivesItsNode is an example to copy: a durable subscriber gets, on
 // another node, what was published while its own node was dead.
 func TestSubscriberOutlivesItsNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve() // three nodes, six shards
 	sub := newPerson(c.addrs(), 0, packet.Connect{ClientID: "sub", HasSessionExpiry: true, SessionExpiry: 3600})

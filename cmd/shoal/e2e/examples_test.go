@@ -29,6 +29,8 @@ runpy.run_path(sys.argv[0], run_name="__main__")
 
 // TestExamples: each program of docs/examples that stores readings gets also those from the
 // time when it was not running.
+//
+//test:long
 func TestExamples(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

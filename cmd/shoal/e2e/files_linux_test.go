@@ -27,6 +27,8 @@ func (n *node) awaitMetric(name string, want float64) {
 
 // TestFewFiles: 300 clients come to a node that may open 256 files, and so do connections that say
 // nothing and idle ones to the HTTP API. The node refuses clients, and all else goes on.
+//
+//test:long
 func TestFewFiles(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -133,23 +133,14 @@ func (c *cluster) awaitPreferredLeaders() (terms map[string]uint64) {
 	return terms
 }
 
-// awaitVoters waits until size nodes vote in the directory.
-func (c *cluster) awaitVoters(size int) {
-	c.t.Helper()
-	eventually(c.t, "all vote in the directory", func() error {
-		s, err := c.nodes[0].status()
-		if err != nil {
-			return err
+// awaitOutput waits until a command of "shoal cluster" that changes nothing prints a text.
+func (n *node) awaitOutput(command, want string) {
+	n.t.Helper()
+	within(n.t, 5*patience, command+" says "+want, func() error {
+		out, err := n.operate(command)
+		if err == nil && !strings.Contains(out, want) {
+			err = fmt.Errorf("it says\n%s", out)
 		}
-		voters := 0
-		for _, r := range s.Groups[0].Replicas {
-			if r == "a (voter)" || r == "b (voter)" || r == "c (voter)" || r == "d (voter)" || r == "e (voter)" {
-				voters++
-			}
-		}
-		if voters != size {
-			return fmt.Errorf("replicas %v", s.Groups[0].Replicas)
-		}
-		return nil
+		return err
 	})
 }

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -51,64 +50,12 @@ func (r chaosRun) load() loadConfig {
 	return c
 }
 
-// again calls fault until the run has reached its minimum of faults, time and acknowledged
-// messages. It returns the number of faults.
-func (r chaosRun) again(t testing.TB, acked func() int, fault func(rng *rand.Rand)) int {
-	rng := rand.New(rand.NewPCG(r.seed, 2))
-	begin := time.Now()
-	for i := 0; ; i++ {
-		if i >= r.faults && time.Since(begin) >= r.least && acked() >= r.acked {
-			return i
-		}
-		fault(rng)
-		if t.Failed() {
-			return i
-		}
+// repeat calls fault until the run has reached its minimum of faults, time and acknowledged messages.
+// Messages flow before each fault.
+func (r chaosRun) repeat(l *load, fault func(round int, rng *rand.Rand)) {
+	rng, began := rand.New(rand.NewPCG(r.seed, 2)), time.Now()
+	for i := 0; !l.t.Failed() && (i < r.faults || time.Since(began) < r.least || l.ackedNow() < r.acked); i++ {
+		awaitAcked(l, l.ackedNow()+500)
+		fault(i, rng)
 	}
-}
-
-// pause sleeps for a random time between least and most.
-func pause(rng *rand.Rand, least, most time.Duration) {
-	time.Sleep(least + time.Duration(rng.Int64N(int64(most-least))))
-}
-
-// eachShardCount runs a test with one shard and with several: no guarantee may depend on
-// their number. The two run side by side, each with its own cluster.
-func eachShardCount(t *testing.T, test func(t *testing.T, shards int)) {
-	for _, shards := range []int{1, 6} {
-		t.Run(fmt.Sprintf("shards=%d", shards), func(t *testing.T) {
-			t.Parallel()
-			test(t, shards)
-		})
-	}
-}
-
-// eachChaosCluster runs a test with clusters of three nodes. A long run also uses a cluster
-// of five, in which not every node has a replica of each shard.
-func eachChaosCluster(t *testing.T, test func(t *testing.T, c *cluster)) {
-	eachShardCount(t, func(t *testing.T, shards int) { test(t, newCluster(t, 3, shards).serve()) })
-	if isLong() {
-		t.Run("nodes=5", func(t *testing.T) { test(t, newCluster(t, 5, orderShards).serve()) })
-	}
-}
-
-// killOne waits a short time, kills a random node, and starts it again a short time later.
-func (c *cluster) killOne(rng *rand.Rand) {
-	c.t.Helper()
-	pause(rng, 500*time.Millisecond, 2*time.Second)
-	n := c.nodes[rng.IntN(len(c.nodes))]
-	n.kill()
-	pause(rng, 500*time.Millisecond, 2*time.Second)
-	n.start()
-}
-
-// freezeOne freezes a random node for a time between least and most. After that the process
-// continues with the data in its buffers.
-func (c *cluster) freezeOne(rng *rand.Rand, least, most time.Duration) {
-	c.t.Helper()
-	pause(rng, 500*time.Millisecond, 2*time.Second)
-	n := c.nodes[rng.IntN(len(c.nodes))]
-	n.freeze()
-	pause(rng, least, most)
-	n.thaw()
 }

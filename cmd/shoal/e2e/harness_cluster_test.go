@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -97,21 +96,6 @@ func (c *cluster) start() {
 			n.start()
 		}
 	}
-}
-
-// grow starts one more node, with the flags of the first one.
-func (c *cluster) grow(name string) *node {
-	c.t.Helper()
-	n := c.plan(name)
-	n.flags = c.nodes[0].flags
-	n.start()
-	return n
-}
-
-// shrink removes a node from the cluster's list. Its process must have ended.
-func (c *cluster) shrink(n *node) {
-	n.log.Close()
-	c.nodes = slices.DeleteFunc(c.nodes, func(x *node) bool { return x == n })
 }
 
 // failIfEnded fails the test if a node has ended by itself.

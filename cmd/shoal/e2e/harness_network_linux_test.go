@@ -90,27 +90,13 @@ func makeIsland(t *testing.T, prefix string) {
 // islandAddr returns the address of the clients (0) or of the i-th node.
 func islandAddr(i int) string { return fmt.Sprintf("10.83.0.%d", i+1) }
 
-// startIsland starts three nodes in their namespaces and waits until they are ready.
+// startIsland starts three nodes in their namespaces, with TLS between them, and waits until they are ready.
 func startIsland(t *testing.T, shards int) *island {
-	t.Helper()
-	return startIslandWith(t, shards, func(string) []string { return []string{"--insecure-cluster"} })
-}
-
-// startSecureIsland is startIsland with TLS between the nodes. Each has a certificate for its own address.
-func startSecureIsland(t *testing.T, shards int) *island {
 	t.Helper()
 	dir := t.TempDir()
 	_, err := trust.Create(dir, trust.EachOne([]string{islandAddr(1), islandAddr(2), islandAddr(3)}), 90*24*time.Hour)
 	must(t, err)
 	at := func(name string) string { return filepath.Join(dir, name) }
-	return startIslandWith(t, shards, func(host string) []string {
-		return []string{"--cluster-ca=" + at("ca.crt"), "--cluster-cert=" + at(host+".crt"), "--cluster-key=" + at(host+".key"), "--gossip-key-file=" + at("gossip.key")}
-	})
-}
-
-// startIslandWith is startIsland with the flags that secure a node at a host.
-func startIslandWith(t *testing.T, shards int, security func(host string) []string) *island {
-	t.Helper()
 	c := newCluster(t, 3, shards)
 	i := &island{cluster: c, prefix: os.Getenv(inHub)}
 	var join []string
@@ -124,7 +110,8 @@ func startIslandWith(t *testing.T, shards int, security func(host string) []stri
 	}
 	for k, n := range c.nodes {
 		n.flags = []string{"--join=" + strings.Join(join, ","), "--bootstrap-expect=3", fmt.Sprintf("--shards=%d", shards), "--allow-anonymous"}
-		n.flags = append(n.flags, security(islandAddr(k+1))...)
+		host := islandAddr(k + 1)
+		n.flags = append(n.flags, "--cluster-ca="+at("ca.crt"), "--cluster-cert="+at(host+".crt"), "--cluster-key="+at(host+".key"), "--gossip-key-file="+at("gossip.key"))
 	}
 	c.serve()
 	return i

@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -146,26 +144,6 @@ func (n *node) restart(with string) {
 
 func (n *node) freeze() { n.signal(syscall.SIGSTOP) }
 func (n *node) thaw()   { n.signal(syscall.SIGCONT) }
-
-// stutter repeatedly stops the process for a time and then lets it run for a time. end stops
-// that and leaves the process running.
-func (n *node) stutter(stop, run time.Duration) (end func()) {
-	var wg sync.WaitGroup
-	var over atomic.Bool
-	p := n.process.Process
-	wg.Go(func() {
-		for !over.Load() {
-			p.Signal(syscall.SIGSTOP)
-			time.Sleep(stop)
-			p.Signal(syscall.SIGCONT)
-			time.Sleep(run)
-		}
-	})
-	return sync.OnceFunc(func() {
-		over.Store(true)
-		wg.Wait()
-	})
-}
 
 // operate runs "shoal cluster" with this node, as an operator does.
 func (n *node) operate(args ...string) (string, error) {

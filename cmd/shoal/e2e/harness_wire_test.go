@@ -168,7 +168,7 @@ func connectWire(addr string, v packet.Version, name string, clean bool) (*wire,
 
 // subscribeWire subscribes to one filter.
 func subscribeWire(w *wire, filter string, qos packet.QoS) error {
-	ack, err := ask[*packet.Suback](w, subscribe(1, filter, qos), patience)
+	ack, err := ask[*packet.Suback](w, &packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: filter, QoS: qos}}}, patience)
 	if err == nil && ack.Codes[0].Failed() {
 		err = fmt.Errorf("SUBACK: %s", ack.Codes[0])
 	}

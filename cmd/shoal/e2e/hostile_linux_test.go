@@ -39,6 +39,8 @@ const hostileRSS = 512 << 20
 // is lost, nothing comes twice or out of order, and the node neither grows nor
 // ends. How late their messages come is told; a bound is set that only a server
 // that is stuck would miss.
+//
+//test:long
 func TestHostileClients(t *testing.T) {
 	skipIfShort(t)
 	lasts := 12 * time.Second

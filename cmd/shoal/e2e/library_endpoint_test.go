@@ -26,6 +26,8 @@ type endpoint struct {
 	ca     string // PEM file of who signed the nodes' certificates
 }
 
+var schemes = []string{"mqtt", "mqtts", "ws", "wss"}
+
 // url is how a WebSocket is called.
 func (d endpoint) url(addr string) string { return d.scheme + "://" + addr + "/mqtt" }
 
@@ -104,6 +106,8 @@ func authority(t testing.TB, dir string, until time.Time) (caFile, certFile, key
 
 // TestRealClientsOnEveryListener: other people's clients over every transport,
 // which check the server's certificate where there is one.
+//
+//test:long
 func TestRealClientsOnEveryListener(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -134,18 +138,12 @@ func TestRealClientsOnEveryListener(t *testing.T) {
 			}
 		})
 	}
-	for _, scheme := range []string{"mqtt", "mqtts", "ws", "wss"} {
+	for _, scheme := range schemes {
 		for _, lib := range libraries {
 			for _, version := range lib.versions {
 				t.Run(scheme+"/"+lib.name+"/"+version, func(t *testing.T) {
 					t.Parallel()
-					open := func() library {
-						x := lib.open(t, version)
-						t.Cleanup(x.close)
-						must(t, x.through(endpoint{scheme, d.ca}))
-						return x
-					}
-					realEndpoint(t, d.addrs[scheme], fmt.Sprintf("%s-%s-%s", scheme, lib.name, version), open)
+					realEndpoint(t, d, scheme, lib, version)
 				})
 			}
 		}
@@ -154,7 +152,14 @@ func TestRealClientsOnEveryListener(t *testing.T) {
 
 // realEndpoint: what passes a transport: messages of each QoS, retained ones, the Will
 // of a connection that is cut, and the queue of a session that comes back.
-func realEndpoint(t *testing.T, addrs []string, name string, open func() library) {
+func realEndpoint(t *testing.T, d endpoints, scheme string, lib libraryKind, version string) {
+	open := func() library {
+		x := lib.open(t, version)
+		t.Cleanup(x.close)
+		must(t, x.through(endpoint{scheme, d.ca}))
+		return x
+	}
+	addrs, name := d.addrs[scheme], scheme+"-"+lib.name+"-"+version
 	topic := "door/" + name
 	s := enters(t, open, addrs[0], name, false, nil)
 	subscribed(t, s, topic+"/#", 2)

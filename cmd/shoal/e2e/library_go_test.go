@@ -99,20 +99,6 @@ func (x *pahoV3) publish(m received) error {
 	return x.wait("publish", x.client.Publish(m.topic, m.qos, m.retain, m.payload))
 }
 
-func (x *pahoV3) inARow(qos byte, calls []call) error {
-	for _, c := range calls {
-		switch c.verb {
-		case "subscribe":
-			x.client.Subscribe(c.topic, qos, nil)
-		case "unsubscribe":
-			x.client.Unsubscribe(c.topic)
-		case "publish":
-			x.client.Publish(c.topic, qos, false, "")
-		}
-	}
-	return nil
-}
-
 func (x *pahoV3) disconnect() error {
 	x.client.Disconnect(uint(time.Second.Milliseconds()))
 	return nil
@@ -179,27 +165,6 @@ func (x *pahoV5) publish(m received) error {
 	defer cancel()
 	_, err := x.client.Publish(ctx, &paho5.Publish{Topic: m.topic, QoS: m.qos, Retain: m.retain, Payload: []byte(m.payload)})
 	return err
-}
-
-// inARow waits for SUBACK and UNSUBACK, as every call of this library does.
-func (x *pahoV5) inARow(qos byte, calls []call) error {
-	ctx, cancel := bounded()
-	defer cancel()
-	for _, c := range calls {
-		var err error
-		switch c.verb {
-		case "subscribe":
-			_, err = x.subscribe(c.topic, qos)
-		case "unsubscribe":
-			_, err = x.client.Unsubscribe(ctx, &paho5.Unsubscribe{Topics: []string{c.topic}})
-		case "publish":
-			_, err = x.client.PublishWithOptions(ctx, &paho5.Publish{Topic: c.topic, QoS: qos}, paho5.PublishOptions{Method: paho5.PublishMethod_AsyncSend})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (x *pahoV5) disconnect() error { return x.client.Disconnect(&paho5.Disconnect{}) }

@@ -26,7 +26,6 @@ import (
 //	will TOPIC QOS RETAIN PAYLOAD  ready, before connect
 //	publish TOPIC QOS RETAIN PAYLOAD
 //	                               published
-//	row QOS VERB TOPIC ...         called, for Python and JavaScript
 //	disconnect                     disconnected
 //	                               message TOPIC QOS RETAIN PAYLOAD
 //	                               lost
@@ -168,15 +167,6 @@ func (x *lineClient) will(m received) error {
 
 func (x *lineClient) publish(m received) error {
 	_, err := x.ask("published", "publish", m.topic, fmt.Sprint(m.qos), flag(m.retain), m.payload)
-	return err
-}
-
-func (x *lineClient) inARow(qos byte, calls []call) error {
-	words := []string{"row", fmt.Sprint(qos)}
-	for _, c := range calls {
-		words = append(words, c.verb, c.topic)
-	}
-	_, err := x.ask("called", words...)
 	return err
 }
 

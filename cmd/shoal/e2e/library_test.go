@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 )
@@ -16,9 +17,6 @@ type library interface {
 	subscribe(filter string, qos byte) (granted byte, err error)
 	// publish returns when the exchange of the QoS is complete.
 	publish(m received) error
-	// inARow makes calls without waiting for what the server answers, if the library
-	// lets its users do so. Nothing is asked of the connection afterwards but its end.
-	inARow(qos byte, calls []call) error
 	// will is what connect is to leave with the server.
 	will(m received) error
 	disconnect() error
@@ -39,9 +37,6 @@ type received struct {
 	retain         bool
 }
 
-// call is "subscribe", "unsubscribe" or "publish", with a topic.
-type call struct{ verb, topic string }
-
 type libraryKind struct {
 	name string
 	open func(t *testing.T, version string) library
@@ -58,8 +53,26 @@ var libraries = []libraryKind{
 	{"paho.golang", func(*testing.T, string) library { return newPahoV5() }, []string{"5"}},
 }
 
-// TestRealClients: other people's clients, each pair on two nodes.
+// TestRealClients: other people's clients with each version of MQTT that they speak. The transports take turns.
 func TestRealClients(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c, d := startEndpoints(t)
+	turn := 0
+	for _, lib := range slices.Concat(libraries, native) {
+		for _, version := range lib.versions {
+			scheme := schemes[turn%len(schemes)]
+			turn++
+			t.Run(lib.name+"/"+version, func(t *testing.T) { realEndpoint(t, d, scheme, lib, version) })
+		}
+	}
+	t.Run("mosquitto-clients", func(t *testing.T) { mosquitto(t, c) })
+}
+
+// TestRealClientFeatures: each library uses each feature, with its clients on different nodes.
+//
+//test:long
+func TestRealClientFeatures(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, 3, 6).serve()
@@ -82,7 +95,6 @@ func TestRealClients(t *testing.T) {
 			})
 		}
 	}
-	t.Run("mosquitto-clients", func(t *testing.T) { mosquitto(t, c) })
 }
 
 // connected connects and checks Session Present.

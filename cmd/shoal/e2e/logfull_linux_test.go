@@ -14,6 +14,8 @@ import (
 // TestDiskFilledByLog: much is published to queues that keep little of it. The raft log keeps 64 MiB of each
 // shard for replicas that are behind. On a small disk it gives that space back, so that messages are accepted
 // again.
+//
+//test:long
 func TestDiskFilledByLog(t *testing.T) {
 	skipIfShort(t)
 	c := newCluster(t, 1, 6)

@@ -16,6 +16,8 @@ import (
 // TestShortOfMemory: clients that subscribe and do not read, and publishers for
 // each of them, would take ten times the memory that a node may use. It sheds,
 // closes the slowest, goes on serving who reads, and has enough again. Then it accepts new clients again.
+//
+//test:long
 func TestShortOfMemory(t *testing.T) {
 	skipIfShort(t)
 	const limit = 96 << 20

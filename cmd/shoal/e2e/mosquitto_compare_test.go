@@ -20,6 +20,8 @@ import (
 // the same password file, made by mosquitto_passwd, and the same acl_file: who is
 // let in, what of theirs arrives, and what they get. The answers have to be the
 // same.
+//
+//test:long
 func TestMosquittoFiles(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -13,6 +13,8 @@ import (
 
 // TestQuickStart runs the commands for three machines in docs/quickstart.md. Three addresses
 // of loopback are the machines, and scp copies to directories with their names.
+//
+//test:long
 func TestQuickStart(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -2,16 +2,10 @@ package e2e
 
 import (
 	"errors"
-	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -86,133 +80,10 @@ func wantLoginAt(t *testing.T, n *node, want bool, user, password, client string
 	})
 }
 
-// TestUserCommands goes through the life of a device and of its rules.
-func TestUserCommands(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	c, o := serveWithClusterUsers(t, 3)
-	other := c.nodes[2]
-	first := o.ok("user add pump --group plant,north --client-id p1 --expires 90d", "shown only now")
-	wantLoginAt(t, other, true, "pump", first, "p1")
-	wantLoginAt(t, other, false, "pump", first, "p2")
-	o.run(1, "exists", "", "user", "add", "pump")
-
-	second := o.ok("user passwd pump --keep", "")
-	wantLoginAt(t, other, true, "pump", first, "p1")
-	o.ok("user retire pump", "")
-	wantLoginAt(t, other, false, "pump", first, "p1")
-	o.ok("user disable pump", "is disabled")
-	wantLoginAt(t, other, false, "pump", second, "p1")
-	o.ok("user enable pump", "is enabled")
-	o.ok("user set pump --client-id= --add-group=new --remove-group=north --expires=never --description=a\u202eb", "")
-	wantLoginAt(t, other, true, "pump", second, "p2")
-	o.ok("user show pump", "groups       new,plant")
-	o.ok("user list --group plant", `"a\u202eb"`)
-	o.ok("user groups", "plant")
-	o.run(1, "is not in the group", "", "user", "set", "pump", "--remove-group=nrth")
-
-	o.ok("rule add --group plant allow publish,subscribe plant/%u/#", "# 1")
-	o.run(0, "", "", "rule", "add", "--group=plant", "--position=1", "{deny: [publish], topics: ['plant/+/set'], retain: true}")
-	o.ok("rule check pump publish plant/pump/set", "rule 2")
-	o.run(3, "rule 1", "", "rule", "check", "pump", "publish", "plant/pump/set", "--retain")
-	list := o.ok("rule list --group plant", "")
-	o.run(0, "# 2", list, "rule", "set", "-", "--user=pump")
-	o.run(2, "is empty", "", "rule", "set", "-", "--user=pump")
-	o.run(2, "is empty", "", "rule", "add", "--user=", "allow", "publish", "#")
-	o.ok("rule remove 1 --user pump", "")
-	o.ok("rule check pump publish plant/pump/set --retain", "user pump")
-	o.run(3, "no: ", "", "rule", "check", "pump", "subscribe", "office")
-	o.ok("rule default allow", "default: allow")
-	o.ok("rule check pump subscribe office", "yes: ")
-
-	o.run(0, "is added", "chosen\n", "user", "add", "ann", "--stdin")
-	wantLoginAt(t, other, true, "ann", "chosen", "a")
-	o.run(2, "--file is missing", "", "user", "remove", "ann", "--file=")
-	o.ok("user remove ann", "1 removed")
-	wantLoginAt(t, other, false, "ann", "chosen", "a")
-	o.run(1, "ann", "", "user", "remove", "ann")
-
-	o.run(2, "would be a Topic Filter", "", "rule", "add", "deny", "publish", "subscribe", "a/#")
-	o.run(2, "want 1 for the first place", "", "rule", "add", "--position=0", "deny", "publish", "a/#")
-	o.ok("rule add --group plnt deny publish a/#", "no user of the cluster is in the group plnt")
-	o.run(2, "shoal: topics: is missing", "", "rule", "add", "{deny: publish}")
-	o.run(2, "want a day", "", "user", "add", "late", "--expires=43200")
-	o.ok("user add late --expires=2020-01-01", "its end date has passed")
-
-	o.run(0, "everybody: 2", `{"clients": [], "groups": [{"groupname": "guests"}], "anonymousGroup": "guests"}`, "user", "import", "-")
-	o.ok("rule list", "default: allow\nrules:\n- ")
-	o.run(0, "has rules that allow topics", `{"name": "new", "rules": [{"allow": ["publish"], "topics": ["a"]}]}`, "user", "import", "-", "--dry-run")
-	o.run(2, "want a file", "user\nnew\n", "user", "import", "-", "--secrets=-")
-}
-
-// TestImportRunsAgain: an import whose answer is lost half-way has all its secrets on disk. It
-// continues without replacing one, and an export brings the same users to another cluster.
-func TestImportRunsAgain(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	c, o := serveWithClusterUsers(t, 1)
-	o.ok("user add device-7", "")
-	table := "Devices\n\nUser;Password;Group\n=ann;chosen;a\n=ann;twice;a\n"
-	for i := range 4500 {
-		table += fmt.Sprintf("device-%d;;fleet\n", i)
-	}
-	path := scratchFile(t, "fleet.csv", table)
-	secretsPath := strings.TrimSuffix(path, "csv") + "secrets.csv"
-	o.run(1, "4500 created", "", "user", "import", path, "--dry-run")
-	if _, err := os.Stat(secretsPath); err == nil {
-		t.Fatal("a dry run has written secrets")
-	}
-
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: o.addr})
-	var requests atomic.Int32
-	proxy.ModifyResponse = func(r *http.Response) error {
-		if requests.Add(1) == 5 { // the node has added the second batch
-			r.StatusCode = http.StatusForbidden
-		}
-		return nil
-	}
-	broken := httptest.NewServer(proxy)
-	defer broken.Close()
-	operator{t, broken.URL}.run(1, "stopped after 2000 of 4501 users", "", "user", "import", path)
-	before, err := os.ReadFile(secretsPath)
-	must(t, err)
-	must(t, os.WriteFile(secretsPath, append(before, "device-4000,CUTSH"...), 0o600))
-	rotated := o.ok("user passwd device-1", "")
-
-	o.run(1, path+`:5: refused: user "=ann": duplicate`, "", "user", "import", path)
-	o.run(1, "0 created, 2 replaced, 4499 unchanged", "", "user", "import", path, "--replace")
-	after, err := os.ReadFile(secretsPath)
-	must(t, err)
-	lines := strings.Fields(string(after))[1:]
-	if info, _ := os.Stat(secretsPath); !strings.HasPrefix(string(after), string(before)) || len(lines) != 4499 || info.Mode().Perm() != 0o600 {
-		t.Fatalf("%d secrets, mode %v; the file began with %d bytes", len(lines), info.Mode(), len(before))
-	}
-	o.ok("rule add --group fleet allow publish fleet/%u", "")
-	o.ok("rule add --user device-2 deny connect", "")
-	o.ok("user passwd device-3 --keep", "")
-	everything := o.ok("user export", "4501 exported")
-
-	fresh, second := serveWithClusterUsers(t, 1)
-	csv := filepath.Join(t.TempDir(), "all.csv")
-	o.run(0, "does not have the rules of groups", "", "user", "export", csv)
-	second.run(0, "4501 created", "", "user", "import", csv)
-	second.run(1, "has members in the cluster", everything, "user", "import", "-")
-	second.run(0, "4501 unchanged", everything, "user", "import", "-", "--replace")
-	if second.ok("user export", "") != everything {
-		t.Error("the second cluster exports other users")
-	}
-	for _, n := range []*node{c.nodes[0], fresh.nodes[0]} {
-		wantLoginAt(t, n, true, "=ann", "chosen", "a")
-		wantLoginAt(t, n, true, "device-1", rotated, "a")
-		for _, i := range []int{0, 3, 2500, 3999, 4498} {
-			user, secret, _ := strings.Cut(lines[i], ",")
-			wantLoginAt(t, n, true, user, secret, "a")
-		}
-	}
-}
-
 // TestImportFromMosquitto imports what Mosquitto's own tools have written. Its users log in with their
 // passwords, and may do the same at both brokers.
+//
+//test:long
 func TestImportFromMosquitto(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -24,10 +24,7 @@ type usersCost struct {
 
 // TestManyUsers imports 100,000 and 1,000,000 devices into three nodes while messages flow. Ten times
 // the users must cost about ten times as much.
-//
-//test:long
 func TestManyUsers(t *testing.T) {
-	skipIfShort(t)
 	onlyForBench(t)
 	var costs []usersCost
 	for _, count := range []int{100_000, 1_000_000} {

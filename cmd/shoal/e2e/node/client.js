@@ -55,15 +55,6 @@ const verbs = {
         resolve(err ? ["error", err.message] : ["published"]));
     });
   },
-  row(qos, ...calls) {
-    for (let i = 0; i < calls.length; i += 2) {
-      const [verb, topic] = calls.slice(i, i + 2);
-      if (verb === "subscribe") client.subscribe(topic, { qos: Number(qos) });
-      else if (verb === "unsubscribe") client.unsubscribe(topic);
-      else client.publish(topic, "", { qos: Number(qos) });
-    }
-    return ["called"];
-  },
   disconnect() {
     return new Promise((resolve) => client.end(false, {}, () => resolve(["disconnected"])));
   },

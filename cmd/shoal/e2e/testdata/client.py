@@ -89,18 +89,6 @@ class Driver:
         self.client.publish(topic, payload, int(qos), retain == "1")
         return self.wait()
 
-    def row(self, qos, *calls):
-        # Of the answers nobody is told.
-        self.client.on_subscribe = self.client.on_publish = None
-        for verb, topic in zip(calls[::2], calls[1::2]):
-            if verb == "subscribe":
-                self.client.subscribe(topic, int(qos))
-            elif verb == "unsubscribe":
-                self.client.unsubscribe(topic)
-            else:
-                self.client.publish(topic, "", int(qos))
-        return ("called",)
-
     def disconnect(self):
         self.client.disconnect()
         self.client.loop_stop()
