@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -39,60 +40,50 @@ func sumOf(t *testing.T, all []*prometheus.Registry, name, value string) (sum fl
 // the publisher is told of the one that rejects.
 func TestQueuePolicies(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	var mu sync.Mutex
-	var registries []*prometheus.Registry
-	c := startCluster(t, 3, 2, nil, func(c *Config) {
-		r := prometheus.NewRegistry()
-		c.Metrics = r
-		mu.Lock()
-		registries = append(registries, r)
-		mu.Unlock()
-	})
-	n := c.node("n1")
-	away := func(policy shoalpb.QueuePolicy) {
-		x := &client{t: t, n: n, in: newInbox(), superseded: make(chan struct{}, 16), lost: make(chan struct{}, 16)}
-		done := make(chan error, 1)
-		n.Open(session.OpenRequest{
-			Client: policy.String(), ExpirySeconds: 3600, Window: 32,
-			Queue: &shoalpb.QueueLimits{Messages: 4, Policy: policy},
-		}, x, func(l session.Link, o session.Opened, err error) {
-			x.link, x.opened = l, o
-			done <- err
+	worldtest.Run(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var registries []*prometheus.Registry
+		c := newCluster(t, 3, 2, func(c *Config) {
+			r := prometheus.NewRegistry()
+			c.Metrics = r
+			mu.Lock()
+			registries = append(registries, r)
+			mu.Unlock()
 		})
-		if err := wait(t, "open", done); err != nil {
-			t.Fatal(err)
+		n := c.node("n1")
+		away := func(policy shoalpb.QueuePolicy) {
+			x := n.openWith(t, session.OpenRequest{Client: policy.String(), ExpirySeconds: 3600, Queue: &shoalpb.QueueLimits{Messages: 4, Policy: policy}}, nil)
+			x.subscribe("t", 1)
+			c.hangUp(x)
 		}
-		x.subscribe("t", 1)
-		c.hangUp(x)
-	}
-	policies := []shoalpb.QueuePolicy{
-		shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT,
-	}
-	for _, policy := range policies {
-		away(policy)
-	}
-	p := n.open(t, "publisher", true, 0)
-	for i := range 6 {
-		err := wait(t, "publish", p.publishing("t", 1, fmt.Sprint(i)))
-		if full := i >= 4; full != errors.Is(err, session.ErrQueueFull) || !full && err != nil {
-			t.Fatalf("message %d: %v", i, err)
+		policies := []shoalpb.QueuePolicy{
+			shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT,
 		}
-	}
-	for i, want := range [][]string{{"2", "3", "4", "5"}, {"0", "1", "2", "3"}, {"0", "1", "2", "3"}} {
-		c.node(c.names[i]).open(t, policies[i].String(), false, 3600).expect(want...)
-	}
-	eventually(t, "accounts", func() error {
-		for reason, want := range map[string]float64{"dropped_oldest": 2, "queue_full": 2, "rejected": 2, "expired": 0} {
-			if got := sumOf(t, registries, "shoal_shard_messages_dropped_total", reason); got != want {
-				return fmt.Errorf("%s: %v, not %v", reason, got, want)
+		for _, policy := range policies {
+			away(policy)
+		}
+		p := n.open(t, "publisher", true, 0)
+		for i := range 6 {
+			err := wait(t, "publish", p.publishing("t", 1, fmt.Sprint(i)))
+			if full := i >= 4; full != errors.Is(err, session.ErrQueueFull) || !full && err != nil {
+				t.Fatalf("message %d: %v", i, err)
 			}
 		}
-		enqueued := sumOf(t, registries, "shoal_shard_messages_enqueued_total", "")
-		acked := sumOf(t, registries, "shoal_shard_messages_acked_total", "")
-		if enqueued != 14 || acked != 12 {
-			return fmt.Errorf("%v enqueued, %v acknowledged", enqueued, acked)
+		for i, want := range [][]string{{"2", "3", "4", "5"}, {"0", "1", "2", "3"}, {"0", "1", "2", "3"}} {
+			c.node(c.names[i]).open(t, policies[i].String(), false, 3600).expect(want...)
 		}
-		return nil
+		eventually(t, "accounts", func() error {
+			for reason, want := range map[string]float64{"dropped_oldest": 2, "queue_full": 2, "rejected": 2, "expired": 0} {
+				if got := sumOf(t, registries, "shoal_shard_messages_dropped_total", reason); got != want {
+					return fmt.Errorf("%s: %v, not %v", reason, got, want)
+				}
+			}
+			enqueued := sumOf(t, registries, "shoal_shard_messages_enqueued_total", "")
+			acked := sumOf(t, registries, "shoal_shard_messages_acked_total", "")
+			if enqueued != 14 || acked != 12 {
+				return fmt.Errorf("%v enqueued, %v acknowledged", enqueued, acked)
+			}
+			return nil
+		})
 	})
 }

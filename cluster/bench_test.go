@@ -30,17 +30,15 @@ func BenchmarkDurable(b *testing.B) {
 	if s := os.Getenv("SHOAL_BENCH_SHARDS"); s != "" {
 		parts, _ = strconv.Atoi(s)
 	}
-	c := newCluster(&testing.T{}, 3, parts)
-	defer c.close()
-	t := &testing.T{}
+	c := newMeasured(b, 3, parts)
 	const pairs = 60
 	var received atomic.Int64
 	pubs := make([]*client, pairs)
 	for i := range pairs {
-		sub := c.nodes[fmt.Sprintf("n%d", i%3+1)].open(t, fmt.Sprint("s", i), true, 3600)
+		sub := c.nodes[fmt.Sprintf("n%d", i%3+1)].open(b, fmt.Sprint("s", i), true, 3600)
 		sub.count = &received
 		sub.subscribe(fmt.Sprint("t/", i), 1)
-		pubs[i] = c.nodes[fmt.Sprintf("n%d", (i+1)%3+1)].open(t, fmt.Sprint("p", i), true, 0)
+		pubs[i] = c.nodes[fmt.Sprintf("n%d", (i+1)%3+1)].open(b, fmt.Sprint("p", i), true, 0)
 	}
 	body := make([]byte, 256)
 	b.ResetTimer()
@@ -74,11 +72,9 @@ func BenchmarkDurable(b *testing.B) {
 // BenchmarkReplay replays 100,000 retained messages of 64 bytes to one durable
 // session after another, over three nodes in this process.
 func BenchmarkReplay(b *testing.B) {
-	c := newCluster(&testing.T{}, 3, 6)
-	defer c.close()
-	t := &testing.T{}
+	c := newMeasured(b, 3, 6)
 	const topics = 100_000
-	w := c.nodes["n1"].open(t, "w", true, 0)
+	w := c.nodes["n1"].open(b, "w", true, 0)
 	values := make(map[string]string, topics)
 	for i := range topics {
 		values[fmt.Sprintf("plant/%d/%d", i%17, i)] = fmt.Sprintf("%064d", i)
@@ -88,7 +84,7 @@ func BenchmarkReplay(b *testing.B) {
 	used := cpu()
 	for i := range b.N {
 		var received atomic.Int64
-		s := c.nodes[fmt.Sprintf("n%d", i%3+1)].open(t, fmt.Sprint("s", i), true, 3600)
+		s := c.nodes[fmt.Sprintf("n%d", i%3+1)].open(b, fmt.Sprint("s", i), true, 3600)
 		s.count = &received
 		s.subscribe("plant/#", 1)
 		for received.Load() < topics {

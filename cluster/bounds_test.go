@@ -10,6 +10,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -37,95 +38,99 @@ func (c *testCluster) limited(id uint32, want shard.Limits) {
 // there stays.
 func TestLimitsDiffer(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	most := map[string]uint64{"n1": 2, "n2": 4, "n3": 3}
-	c := startCluster(t, 3, 1, newNetwork(), longLeases, func(c *Config) { c.MaxRetainedMessages = most[c.NodeID] })
-	pub := c.at("n1").open(t, "pub", true, 0)
-	said := make(chan error, 1)
-	kept := 0
-	for _, leader := range []string{"n1", "n2", "n3"} {
-		c.lead(1, leader)
-		c.limited(1, shard.Limits{RetainedMessages: most[leader]})
-		for i := range 3 {
-			var want error
-			if kept >= int(most[leader]) {
-				want = session.ErrRetainFull
-			} else {
-				kept++
-			}
-			pub.link.Publish(retainedMessage(fmt.Sprintf("%s/%d", leader, i), 1, "x"), func(err error) { said <- err })
-			if err := wait(t, "PUBACK", said); !errors.Is(err, want) {
-				t.Fatalf("%s leads, %d are kept: %v, want %v", leader, kept, err, want)
+	worldtest.Run(t, func(t *testing.T) {
+		most := map[string]uint64{"n1": 2, "n2": 4, "n3": 3}
+		c := newCluster(t, 3, 1, func(c *Config) { c.MaxRetainedMessages = most[c.NodeID] })
+		pub := c.at("n1").open(t, "pub", true, 0)
+		said := make(chan error, 1)
+		kept := 0
+		for _, leader := range []string{"n1", "n2", "n3"} {
+			c.lead(1, leader)
+			c.limited(1, shard.Limits{RetainedMessages: most[leader]})
+			for i := range 3 {
+				var want error
+				if kept >= int(most[leader]) {
+					want = session.ErrRetainFull
+				} else {
+					kept++
+				}
+				pub.link.Publish(retainedMessage(fmt.Sprintf("%s/%d", leader, i), 1, "x"), func(err error) { said <- err })
+				if err := wait(t, "PUBACK", said); !errors.Is(err, want) {
+					t.Fatalf("%s leads, %d are kept: %v, want %v", leader, kept, err, want)
+				}
 			}
 		}
-	}
-	c.settled()
-	if n := c.stats(1).Retained; n != 4 {
-		t.Errorf("%d retained messages, want 4", n)
-	}
+		c.settled()
+		if n := c.stats(1).Retained; n != 4 {
+			t.Errorf("%d retained messages, want 4", n)
+		}
+	})
 }
 
 // TestLimitsOfAddedShards: when shards are added, each gets its part of the limits.
 func TestLimitsOfAddedShards(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := startCluster(t, 1, 2, newNetwork(), longLeases, func(c *Config) { c.MaxSessions, c.MaxRetainedMessages = 100, 10 })
-	c.limited(1, shard.Limits{Sessions: 50, RetainedMessages: 5})
-	c.addShards(4)()
-	for id := range uint32(4) {
-		c.limited(id+1, shard.Limits{Sessions: 25, RetainedMessages: 3})
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, 2, func(c *Config) { c.MaxSessions, c.MaxRetainedMessages = 100, 10 })
+		c.limited(1, shard.Limits{Sessions: 50, RetainedMessages: 5})
+		c.addShards(4)()
+		for id := range uint32(4) {
+			c.limited(id+1, shard.Limits{Sessions: 25, RetainedMessages: 3})
+		}
+	})
 }
 
 // TestLargeWill: a Will that its shard would refuse does not get into the log.
 func TestLargeWill(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 1, 1, nil, func(c *Config) { c.MaxWillBytes = 1000 })
-	r := willOf("c", 0, 60, false)
-	r.Will.Message.Payload = make([]byte, 1001)
-	log := c.node("n1").replicas.Get(1).Checkpoints
-	before := log.Logged()
-	said := make(chan error, 1)
-	c.node("n1").Open(r, nil, func(_ session.Link, _ session.Opened, err error) { said <- err })
-	if err := wait(t, "CONNACK", said); !errors.Is(err, session.ErrQuota) {
-		t.Errorf("the client was told %v", err)
-	}
-	if took := log.Logged() - before; took > 1000 {
-		t.Errorf("the log took %d bytes", took)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1, func(c *Config) { c.MaxWillBytes = 1000 })
+		r := willOf("c", 0, 60, false)
+		r.Will.Message.Payload = make([]byte, 1001)
+		log := c.node("n1").replicas.Get(1).Checkpoints
+		before := log.Logged()
+		said := make(chan error, 1)
+		c.node("n1").Open(r, nil, func(_ session.Link, _ session.Opened, err error) { said <- err })
+		if err := wait(t, "CONNACK", said); !errors.Is(err, session.ErrQuota) {
+			t.Errorf("the client was told %v", err)
+		}
+		if took := log.Logged() - before; took > 1000 {
+			t.Errorf("the log took %d bytes", took)
+		}
+	})
 }
 
 // TestLimitsInAnUpgrade: while one node of an older build is there, nobody writes what it
 // does not read; when the last has the new one, all limits hold.
 func TestLimitsInAnUpgrade(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	version := map[string]uint32{"n1": stream.FirstFormat, "n2": stream.FirstFormat, "n3": stream.FirstFormat}
-	c := startCluster(t, 3, 1, newNetwork(), func(c *Config) {
-		c.Version, c.MaxSessions, c.MaxHeldBytes = version[c.NodeID], 10, 5000
-	})
-	request := func() *session.OpenRequest {
-		return &session.OpenRequest{
-			Client: "c", ExpirySeconds: 60, Payer: 7, PayerSessions: 5, OnlyOwn: true, Will: &shoalpb.Will{Message: message("will", 0, "x")},
-		}
-	}
-	c.limited(1, shard.FirstLimits)
-	for _, name := range c.names {
-		for _, n := range c.up() {
-			if o := n.OpenCommand(request()); o.Payer+o.PayerSessions+o.Will.Message.Payer != 0 || o.OnlyOwn {
-				t.Errorf("%s writes a new field in a cluster of version %d: %v", n.config.NodeID, n.view.Format(), o)
+	worldtest.Run(t, func(t *testing.T) {
+		version := map[string]uint32{"n1": stream.FirstFormat, "n2": stream.FirstFormat, "n3": stream.FirstFormat}
+		c := newCluster(t, 3, 1, func(c *Config) {
+			c.Version, c.MaxSessions, c.MaxHeldBytes = version[c.NodeID], 10, 5000
+		})
+		request := func() *session.OpenRequest {
+			return &session.OpenRequest{
+				Client: "c", ExpirySeconds: 60, Payer: 7, PayerSessions: 5, OnlyOwn: true, Will: &shoalpb.Will{Message: message("will", 0, "x")},
 			}
 		}
-		c.node("n1").open(t, "of "+name, false, 60)
 		c.limited(1, shard.FirstLimits)
-		version[name] = 0
-		c.kill(name)
-		c.start(name)
-		c.ready()
-	}
-	c.limited(1, shard.Limits{Sessions: 10, HeldBytes: 5000})
-	if o := c.node("n1").OpenCommand(request()); o.Payer != 7 || o.PayerSessions != 5 || o.Will.Message.Payer != 7 || !o.OnlyOwn {
-		t.Errorf("a new field is missing: %v", o)
-	}
-	c.settled()
+		for _, name := range c.names {
+			for _, n := range c.up() {
+				if o := n.OpenCommand(request()); o.Payer+o.PayerSessions+o.Will.Message.Payer != 0 || o.OnlyOwn {
+					t.Errorf("%s writes a new field in a cluster of version %d: %v", n.config.NodeID, n.view.Format(), o)
+				}
+			}
+			c.node("n1").open(t, "of "+name, false, 60)
+			c.limited(1, shard.FirstLimits)
+			version[name] = 0
+			c.kill(name)
+			c.start(name)
+			c.ready()
+		}
+		c.limited(1, shard.Limits{Sessions: 10, HeldBytes: 5000})
+		if o := c.node("n1").OpenCommand(request()); o.Payer != 7 || o.PayerSessions != 5 || o.Will.Message.Payer != 7 || !o.OnlyOwn {
+			t.Errorf("a new field is missing: %v", o)
+		}
+		c.settled()
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // leaveSession makes a session whose client has gone. It subscribes to topic.
@@ -107,84 +108,88 @@ func (l *logText) lines(with string) (list []string) {
 // leader, needs the room, and the log says so once.
 func TestShardsLendRoom(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	const total = 6000
-	var log logText
-	c := startCluster(t, 3, 3, nil, func(c *Config) { c.MaxQueued, c.Log = total, slog.New(slog.NewTextHandler(&log, nil)) })
-	c.lead(1, "n1")
-	c.lead(2, "n2")
-	c.limitsAre(total)
-	long := c.clientIn(1, "long")
-	c.leaveSession(long, "long")
-	c.leaveSession(c.clientIn(2, "short"), "short")
-	c.flood(1, "long", 5000, total-total/64)
-	if s := c.stats(1); s.Queued != 5000 {
-		t.Fatalf("%d of 5000 messages are queued", s.Queued)
-	}
-	c.flood(2, "short", 2000, total/2-total/64)
-	eventually(t, "the long queue pays", func() error {
-		if one, two := c.stats(1), c.stats(2); one.Queued > total-2000 || one.Queued < 3750 || two.Queued != 2000 {
-			return fmt.Errorf("the queues have %d and %d messages", one.Queued, two.Queued)
+	worldtest.Run(t, func(t *testing.T) {
+		const total = 6000
+		var log logText
+		c := newCluster(t, 3, 3, func(c *Config) { c.MaxQueued, c.Log = total, slog.New(slog.NewTextHandler(&log, nil)) })
+		c.lead(1, "n1")
+		c.lead(2, "n2")
+		c.limitsAre(total)
+		long := c.clientIn(1, "long")
+		c.leaveSession(long, "long")
+		c.leaveSession(c.clientIn(2, "short"), "short")
+		c.flood(1, "long", 5000, total-total/64)
+		if s := c.stats(1); s.Queued != 5000 {
+			t.Fatalf("%d of 5000 messages are queued", s.Queued)
 		}
-		lines := log.lines("loses messages")
-		if len(lines) != 1 || !strings.Contains(lines[0], "client="+long+" limit=max-total-queued-messages remedy=") {
-			return fmt.Errorf("the log has %q", lines)
-		}
-		return nil
+		c.flood(2, "short", 2000, total/2-total/64)
+		eventually(t, "the long queue pays", func() error {
+			if one, two := c.stats(1), c.stats(2); one.Queued > total-2000 || one.Queued < 3750 || two.Queued != 2000 {
+				return fmt.Errorf("the queues have %d and %d messages", one.Queued, two.Queued)
+			}
+			lines := log.lines("loses messages")
+			if len(lines) != 1 || !strings.Contains(lines[0], "client="+long+" limit=max-total-queued-messages remedy=") {
+				return fmt.Errorf("the log has %q", lines)
+			}
+			return nil
+		})
 	})
 }
 
 // TestMoreShardsLeaveRoom: an abandoned queue is longer than a shard's part of the limit after shards are added.
 func TestMoreShardsLeaveRoom(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	const total = 4000
-	c := startCluster(t, 1, 2, nil, func(c *Config) { c.MaxQueued = total })
-	c.limitsAre(total)
-	c.leaveSession(c.clientIn(1, "long"), "long")
-	c.flood(1, "long", 1200, 0)
-	c.addShards(4)()
-	c.limitsAre(total)
-	c.expectNoLoss(1200)
+	worldtest.Run(t, func(t *testing.T) {
+		const total = 4000
+		c := newCluster(t, 1, 2, func(c *Config) { c.MaxQueued = total })
+		c.limitsAre(total)
+		c.leaveSession(c.clientIn(1, "long"), "long")
+		c.flood(1, "long", 1200, 0)
+		c.addShards(4)()
+		c.limitsAre(total)
+		c.expectNoLoss(1200)
+	})
 }
 
 // TestStartWithMoreThanTheLimit: what a node has stored stays, and empty queues take new messages.
 func TestStartWithMoreThanTheLimit(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	var total atomic.Uint64
-	total.Store(10_000)
-	c := startCluster(t, 1, 2, newNetwork(), func(c *Config) { c.MaxQueued = total.Load() })
-	c.limitsAre(total.Load())
-	c.leaveSession(c.clientIn(1, "long"), "long")
-	c.flood(1, "long", 1000, 0)
-	c.kill("n1")
-	total.Store(200)
-	c.start("n1")
-	c.ready()
-	c.limitsAre(total.Load())
-	c.expectNoLoss(1000)
+	worldtest.Run(t, func(t *testing.T) {
+		var total atomic.Uint64
+		total.Store(10_000)
+		c := newCluster(t, 1, 2, func(c *Config) { c.MaxQueued = total.Load() })
+		c.limitsAre(total.Load())
+		c.leaveSession(c.clientIn(1, "long"), "long")
+		c.flood(1, "long", 1000, 0)
+		c.kill("n1")
+		total.Store(200)
+		c.start("n1")
+		c.ready()
+		c.limitsAre(total.Load())
+		c.expectNoLoss(1000)
+	})
 }
 
 // TestQueueWillBeFull: while a queue grows, the metric has the time until it is full, and the log warns.
-//
-//test:long
 func TestQueueWillBeFull(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	var log logText
-	c := startCluster(t, 1, 1, nil, func(c *Config) { c.MaxQueued, c.Log = 30_000, slog.New(slog.NewTextHandler(&log, nil)) })
-	c.leaveSession("away", "t")
-	p := c.node("n1").open(t, "publisher", true, 0)
-	eventually(t, "a forecast", func() error {
-		p.publish("t", 1, "m")
-		lines := log.lines("will be full")
-		if len(lines) != 1 || !strings.Contains(lines[0], "client=away limit=max-total-queued-messages left=") {
-			return fmt.Errorf("the log has %q", lines)
+	worldtest.Run(t, func(t *testing.T) {
+		var log logText
+		c := newCluster(t, 1, 1, func(c *Config) { c.MaxQueued, c.Log = 30_000, slog.New(slog.NewTextHandler(&log, nil)) })
+		c.leaveSession("away", "t")
+		p := c.node("n1").open(t, "publisher", true, 0)
+		eventually(t, "a forecast", func() error {
+			for range 10 {
+				p.publish("t", 1, "m")
+			}
+			lines := log.lines("will be full")
+			if len(lines) != 1 || !strings.Contains(lines[0], "client=away limit=max-total-queued-messages left=") {
+				return fmt.Errorf("the log has %q", lines)
+			}
+			return nil
+		})
+		if left := metricOf(t, c.node("n1"), "shoal_shard_queue_full_seconds", "group", "shard-1"); left <= 0 || left > 900 {
+			t.Errorf("the queue is full in %v s", left)
 		}
-		return nil
 	})
-	if left := metricOf(t, c.node("n1"), "shoal_shard_queue_full_seconds", "group", "shard-1"); left <= 0 || left > 900 {
-		t.Errorf("the queue is full in %v s", left)
-	}
 }

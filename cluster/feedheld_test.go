@@ -11,10 +11,11 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // dropped sums what nodes count as dropped between them.
-func dropped(t *testing.T, nodes []*testNode) (sum int) {
+func dropped(t testing.TB, nodes []*testNode) (sum int) {
 	t.Helper()
 	for _, n := range nodes {
 		r := prometheus.NewRegistry()
@@ -36,57 +37,58 @@ func dropped(t *testing.T, nodes []*testNode) (sum int) {
 // move, what does not arrive is counted, and that is little.
 func TestQoS0WhileLeadersMove(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 1, longLeases)
-	c.lead(1, "n1")
-	sub := c.node("n3").open(t, "sub", true, 1000)
-	sub.subscribe("a", 0)
-	sent := 0
-	stop := make(chan struct{})
-	done := make(chan struct{})
-	var count atomic.Int64
-	go func() {
-		defer close(done)
-		for {
-			select {
-			case <-stop:
-				return
-			default:
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.lead(1, "n1")
+		sub := c.node("n3").open(t, "sub", true, 1000)
+		sub.subscribe("a", 0)
+		sent := 0
+		stop := make(chan struct{})
+		done := make(chan struct{})
+		var count atomic.Int64
+		go func() {
+			defer close(done)
+			for {
+				select {
+				case <-stop:
+					return
+				default:
+				}
+				c.node("n2").PublishQoS0(message("a", 0, fmt.Sprint(sent)))
+				sent++
+				count.Add(1)
+				task.Pause(context.Background(), 200*time.Microsecond)
 			}
-			c.node("n2").PublishQoS0(message("a", 0, fmt.Sprint(sent)))
-			sent++
-			count.Add(1)
-			task.Pause(context.Background(), 200*time.Microsecond)
+		}()
+		for round := range 6 {
+			c.lead(1, []string{"n2", "n3", "n1"}[round%3])
+			at := count.Load()
+			eventually(t, "messages go on", func() error {
+				if count.Load() < at+100 {
+					return peers.ErrNoLeader
+				}
+				return nil
+			})
 		}
-	}()
-	for round := range 6 {
-		c.lead(1, []string{"n2", "n3", "n1"}[round%3])
-		at := count.Load()
-		eventually(t, "messages go on", func() error {
-			if count.Load() < at+100 {
-				return peers.ErrNoLeader
+		close(stop)
+		<-done
+		got, lost := 0, 0
+		eventually(t, "all are accounted for", func() error {
+			got, lost = len(sub.in.payloads()), dropped(t, c.up())
+			if got+lost != sent {
+				return fmt.Errorf("%d sent, %d came, %d counted as dropped", sent, got, lost)
 			}
 			return nil
 		})
-	}
-	close(stop)
-	<-done
-	got, lost := 0, 0
-	eventually(t, "all are accounted for", func() error {
-		got, lost = len(sub.in.payloads()), dropped(t, c.up())
-		if got+lost != sent {
-			return fmt.Errorf("%d sent, %d came, %d counted as dropped", sent, got, lost)
+		t.Logf("%d sent, %d came, %d dropped", sent, got, lost)
+		last := -1
+		for _, p := range sub.in.payloads() {
+			var i int
+			fmt.Sscan(p, &i)
+			if i <= last {
+				t.Fatalf("%d after %d", i, last)
+			}
+			last = i
 		}
-		return nil
 	})
-	t.Logf("%d sent, %d came, %d dropped", sent, got, lost)
-	last := -1
-	for _, p := range sub.in.payloads() {
-		var i int
-		fmt.Sscan(p, &i)
-		if i <= last {
-			t.Fatalf("%d after %d", i, last)
-		}
-		last = i
-	}
 }

@@ -125,20 +125,19 @@ func TestScalingPage(t *testing.T) {
 // node without a client or a replica that a message concerns has no work with it.
 func TestGrowth(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	for size := range strings.SplitSeq(*growthNodes, ",") {
 		nodes, err := strconv.Atoi(size)
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Run(size, func(t *testing.T) { countGrowth(t, nodes, 6) })
+		runCase(t, size, func(t *testing.T) { countGrowth(t, nodes, 6) })
 	}
 }
 
 func countGrowth(t *testing.T, nodes, shards int) {
 	registries := make(map[string]*prometheus.Registry)
 	var mu sync.Mutex
-	c := startCluster(t, nodes, shards, nil, func(c *Config) {
+	c := newCluster(t, nodes, shards, func(c *Config) {
 		mu.Lock()
 		defer mu.Unlock()
 		registries[c.NodeID] = prometheus.NewRegistry()
@@ -192,33 +191,23 @@ func countGrowth(t *testing.T, nodes, shards int) {
 		return sum, strange
 	}
 	measure := func(operation string, do func(i int)) {
-		do(0)            // opens streams
-		const times = 20 // in each try: a busy machine asks again what was not answered in time
-		const late = 0.5 // a replica may have been late with an entry, and a stream with an answer
-		const tries = 5
+		do(0) // opens streams
+		const times = 20
+		const timers = 0.5 // the model counts whole messages, without what timers add, such as the heartbeats of feeds
 		want := expected(operation, nodes, shards)
-		for i := 1; ; {
-			before, strange := count()
-			for range times {
-				do(i)
-				i++
-			}
-			after, strangeAfter := count()
-			strange = strangeAfter - strange
-			got := work{
-				entries:  (after.entries - before.entries) / times,
-				messages: (after.messages - before.messages) / times,
-			}
-			got.appends = (after.appends-before.appends)/times - got.entries
-			t.Logf("%d nodes, %s: %.2f, at most %.2f; nodes that it does not concern: %.0f", nodes, operation, got, want, strange)
-			fits := got.entries <= want.entries+late && got.appends <= want.appends+late && got.messages <= want.messages+late
-			if concerns := strings.HasPrefix(operation, "SUBSCRIBE"); fits && (concerns || strange <= late*times) {
-				return
-			}
-			if i > tries*times {
-				t.Errorf("%s takes %.1f each time, the model says %.1f", operation, got, want)
-				return
-			}
+		before, strange := count()
+		for i := range times {
+			do(i + 1)
+		}
+		after, strangeAfter := count()
+		got := work{entries: (after.entries - before.entries) / times, messages: (after.messages - before.messages) / times}
+		got.appends = (after.appends-before.appends)/times - got.entries
+		t.Logf("%d nodes, %s: %.2f, at most %.2f", nodes, operation, got, want)
+		if got.entries > want.entries+timers || got.appends > want.appends+timers || got.messages > want.messages+timers {
+			t.Errorf("%s takes more than the model says", operation)
+		}
+		if !strings.HasPrefix(operation, "SUBSCRIBE") && strangeAfter-strange > timers*times {
+			t.Errorf("%s: nodes that it does not concern have %.0f entries and messages", operation, strangeAfter-strange)
 		}
 	}
 	arrived := func(x *client, n int) {

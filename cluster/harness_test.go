@@ -1,14 +1,11 @@
 //test:package norace
-//test:package chaos
 
 package cluster
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -30,134 +27,45 @@ import (
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
-	"github.com/shoalmq/shoal/storage/storagetest"
 )
 
-// patience is how long a test waits for what must come: far longer than it takes,
-// also on a machine that gives this process a twentieth of a processor.
-const patience = 10 * time.Minute
+// patience is how long a test waits for what must come, in virtual time.
+const patience = time.Minute
 
-const testMinFree = 100 << 20
+func TestMain(m *testing.M) { worldtest.Main(m) }
 
-// testElection is how long replicas wait for a leader. The race detector and many nodes in
-// one process make each step several times slower than in production: replicas must not take
-// a leader for dead that waits for a processor.
-const testElection = time.Second
-
-// testDetection is that of all nodes in tests.
-var testDetection = func() lease.Detection {
-	d := lease.Slow
-	d.Election = testElection
-	return d
-}()
-
-// longLeases is for tests in which no node has to be declared dead. A busy machine would end leases of some seconds, and
-// the nodes would close the test's clients. The simulator checks that real leases last.
-func longLeases(c *Config) { c.Detection.Lease = patience }
-
-// TestMain lets more tests run side by side than there are cores: they mostly
-// wait, for elections and for leases to end.
-func TestMain(m *testing.M) {
-	flag.Parse()
-	storagetest.InMemory()
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	if !given {
-		flag.Set("test.parallel", "4")
-	}
-	os.Exit(m.Run())
-}
-
-// clusters counts the clusters that run in this process.
-type clusters struct {
-	starting chan struct{} // full while as many clusters start as may do so at a time
-	mu       sync.Mutex
-	running  map[string]int // by test
-}
-
-var crowd = clusters{starting: make(chan struct{}, 2), running: map[string]int{}}
-
-// enter waits until another cluster may start, and returns what to call when it
-// serves, or never will, and when it has ended. On a machine that runs this process
-// too late there is one at a time: the nodes of several would take each other's
-// leaders for dead. So that this shows, they do not start all at once. A test that
-// has a cluster already gets another one at once: it would wait for itself.
-func (c *clusters) enter(test string) (serves, leave func()) {
-	leave = func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.running[test]--; c.running[test] == 0 {
-			delete(c.running, test)
-		}
-	}
-	if c.another(test) {
-		return func() {}, leave
-	}
-	c.starting <- struct{}{}
-	const tooLate = 30 * time.Millisecond
-	for end := time.Now().Add(patience / 2); !c.take(test, lateness() < tooLate || time.Now().After(end)); {
-		task.Pause(context.Background(), 100*time.Millisecond)
-	}
-	return sync.OnceFunc(func() { <-c.starting }), leave
-}
-
-// another counts one more cluster of a test that has one.
-func (c *clusters) another(test string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.running[test] == 0 {
-		return false
-	}
-	c.running[test]++
-	return true
-}
-
-// take counts the first cluster of a test, if it is the only one or any may run.
-func (c *clusters) take(test string, any bool) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.running) > 0 && !any {
-		return false
-	}
-	c.running[test]++
-	return true
-}
-
-// lateness is by how much this process runs too late at present.
-func lateness() (worst time.Duration) {
-	const tick = 5 * time.Millisecond
-	for range 20 {
-		begin := task.BootTime()
-		task.Pause(context.Background(), tick)
-		worst = max(worst, task.BootTime()-begin-tick)
-	}
-	return worst
+// runCase runs a subtest in virtual time.
+func runCase(t *testing.T, name string, f func(t *testing.T)) {
+	t.Run(name, func(t *testing.T) { worldtest.Run(t, f) })
 }
 
 // testCluster is a cluster in one process, made by the production constructor.
 // Its methods are called by the test's goroutine, those that say so by any.
 type testCluster struct {
-	t      *testing.T
+	t      testing.TB
 	dir    string
 	names  []string
 	size   int
 	parts  int
 	log    *slog.Logger
-	net    *network          // nil if nothing comes between the nodes
-	time   *testTime         // nil if the shards' clocks are the real ones
+	net    *network          // nil on the real clock
+	time   *testTime         // nil if the shards' clocks never jump
 	fronts map[string]string // where the clients are; nil: where the scenario says
 	// changes to the nodes' configuration.
 	changes []func(*Config)
+	powered context.Context // ends when all nodes have closed, which releases their disks
 
 	mu    sync.Mutex
 	nodes map[string]*testNode // that run
-	disks map[string]*testDisk
+	disks map[string]*worldtest.Disk
 }
 
 // testNode is a node with a front end that keeps what it is given.
 type testNode struct {
 	*Node
+	halt func()      // takes network and disk from the process
 	dead atomic.Bool // killed: nothing of it reaches a client any more
 	mu   sync.Mutex
 	subs map[string][]*inboxOf // transient subscriptions by filter
@@ -249,55 +157,54 @@ func (c *client) leave(filter string) {
 	c.n.RemoveRoutes([]topic.Route{{Filter: filter, QoS: 1}})
 }
 
-// newCluster starts size nodes with parts shards and waits until all serve.
-func newCluster(t *testing.T, size, parts int) *testCluster { return startCluster(t, size, parts, nil) }
-
-// newScenario is a cluster whose network can be cut and held.
-func newScenario(t *testing.T, size, parts int, changes ...func(*Config)) *testCluster {
-	return startCluster(t, size, parts, newNetwork(), changes...)
+// newCluster starts size nodes with parts shards and waits until all serve. The test runs in virtual time.
+func newCluster(t *testing.T, size, parts int, changes ...func(*Config)) *testCluster {
+	return (&testCluster{t: t, size: size, parts: parts, net: newNetwork(), changes: changes}).begin()
 }
 
-func startCluster(t *testing.T, size, parts int, net *network, changes ...func(*Config)) *testCluster {
-	return startTimed(t, size, parts, net, nil, changes...)
+// newMeasured is newCluster on the real clock, with real sockets. A measurement takes all processors, so
+// failure detection is slow.
+func newMeasured(t testing.TB, size, parts int, changes ...func(*Config)) *testCluster {
+	changes = append(changes, func(c *Config) { c.Detection = lease.Slow })
+	return (&testCluster{t: t, size: size, parts: parts, changes: changes}).begin()
 }
 
-func startTimed(t *testing.T, size, parts int, net *network, time *testTime, changes ...func(*Config)) *testCluster {
-	var out io.Writer = io.Discard
+func (c *testCluster) begin() *testCluster {
+	c.dir, c.nodes, c.disks = c.t.TempDir(), map[string]*testNode{}, map[string]*worldtest.Disk{}
+	c.log = slog.New(slog.DiscardHandler)
 	if os.Getenv("SHOAL_TEST_LOG") != "" {
-		out = os.Stderr
+		c.log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	dir, err := os.MkdirTemp("", "shoal")
-	if err != nil {
-		t.Fatal(err)
-	}
-	serves := func() {}
-	if t.Name() != "" {
-		var leave func()
-		serves, leave = crowd.enter(t.Name())
-		t.Cleanup(leave)
-		t.Cleanup(serves)
-	}
-	c := &testCluster{
-		t: t, dir: dir, nodes: make(map[string]*testNode), size: size, parts: parts, net: net, time: time, changes: changes,
-		log: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug})).With("test", t.Name()),
-	}
-	if os.Getenv("SHOAL_TEST_CHURN") != "" { // every test out of memory, see docs/contributing.md#testing
+	churns := os.Getenv("SHOAL_TEST_CHURN") != "" // every test out of memory, see docs/contributing.md#testing
+	if churns {
 		c.changes = append([]func(*Config){func(c *Config) { c.QueueMemory = 1 }}, c.changes...)
 	}
-	for i := range size {
-		c.names = append(c.names, fmt.Sprintf("n%d", i+1))
-		c.start(c.names[i])
-	}
-	if t.Name() != "" {
-		t.Cleanup(c.close)
+	var off func()
+	c.powered, off = context.WithCancel(context.Background())
+	c.t.Cleanup(off)
+	c.t.Cleanup(c.close)
+	for i := range c.size {
+		c.grow(fmt.Sprint("n", i+1))
 	}
 	c.ready()
-	serves()
-	if os.Getenv("SHOAL_TEST_CHURN") != "" {
-		t.Cleanup(c.churn(churnPace))
+	if churns {
+		c.t.Cleanup(c.churn(churnPace))
 	}
 	return c
 }
+
+// disk is the disk of a node, which outlives its processes.
+func (c *testCluster) disk(name string) *worldtest.Disk {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.disks[name] == nil {
+		c.disks[name] = worldtest.NewDisk(filepath.Join(c.dir, name))
+	}
+	return c.disks[name]
+}
+
+// path is the data directory of a node.
+func (c *testCluster) path(name string) string { return c.disk(name).Dir() }
 
 // start opens a node, for the first time or on what it has left on its disk.
 func (c *testCluster) start(name string) *testNode {
@@ -309,21 +216,20 @@ func (c *testCluster) start(name string) *testNode {
 	return n
 }
 
-// open is start for a node that may not open.
-func (c *testCluster) open(name string) (*testNode, error) {
-	var join []string
-	for _, n := range c.up() {
-		join = append(join, n.GossipAddr())
+// configure returns the configuration of a node's next process, and what takes network and disk from it.
+func (c *testCluster) configure(name string) (config Config, halt func()) {
+	config = Config{
+		NodeID: name, DataDir: c.path(name), GossipAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", BootstrapExpect: c.size,
+		Shards: c.parts, Log: c.log, Build: "test", Detection: lease.Normal, MinFreeBytes: worldtest.MinFreeBytes,
 	}
-	config := Config{
-		NodeID: name, DataDir: filepath.Join(c.dir, name), GossipAddr: "127.0.0.1:0", RPCAddr: "127.0.0.1:0",
-		Join: join, BootstrapExpect: c.size, Shards: c.parts, Log: c.log, Build: "test", Detection: testDetection,
-		Disk: c.disk(name).hooks(), MinFreeBytes: testMinFree,
+	for _, n := range c.up() {
+		config.Join = append(config.Join, n.GossipAddr())
 	}
 	if c.net != nil {
-		config.Net = c.net.hooks(name)
-	} else { // no node can be cut off or killed
-		longLeases(&config)
+		alive, die := context.WithCancel(c.powered)
+		disk, unplug := c.disk(name).Mount(alive), c.net.plug(&config)
+		config.Disk = &DiskHooks{BeforeSync: disk.BeforeSync, Free: disk.Free}
+		halt = func() { unplug(); die() }
 	}
 	if c.time != nil {
 		config.Clocks = c.time.hooks(name)
@@ -331,11 +237,17 @@ func (c *testCluster) open(name string) (*testNode, error) {
 	for _, change := range c.changes {
 		change(&config)
 	}
+	return config, halt
+}
+
+// open is start for a node that may not open.
+func (c *testCluster) open(name string) (*testNode, error) {
+	config, halt := c.configure(name)
 	node, err := Open(config)
 	if err != nil {
 		return nil, err
 	}
-	n := &testNode{Node: node, subs: make(map[string][]*inboxOf)}
+	n := &testNode{Node: node, halt: halt, subs: make(map[string][]*inboxOf)}
 	node.Attach(n)
 	c.mu.Lock()
 	c.nodes[name] = n
@@ -343,20 +255,27 @@ func (c *testCluster) open(name string) (*testNode, error) {
 	return n, nil
 }
 
-// kill stops a node without a word to the others: it is cut off before it
-// closes anything.
-func (c *testCluster) kill(name string) {
+// kill ends the processes of nodes at the same moment. The others see only that their sockets close.
+func (c *testCluster) kill(names ...string) {
 	c.t.Helper()
-	n := c.node(name)
-	c.mu.Lock()
-	delete(c.nodes, name)
-	c.mu.Unlock()
-	n.dead.Store(true)
-	c.net.isolate(name)
-	if err := n.shut(); err != nil {
-		c.t.Errorf("close %s: %v", name, err)
+	var killed []*testNode
+	for _, name := range names {
+		n := c.forget(name)
+		n.dead.Store(true)
+		n.halt()
+		killed = append(killed, n)
 	}
-	c.net.rejoin(name)
+	for _, n := range killed {
+		c.must(n.shut())
+	}
+}
+
+// forget takes a node off the list of those that run.
+func (c *testCluster) forget(name string) *testNode {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer delete(c.nodes, name)
+	return c.nodes[name]
 }
 
 // node is a running node, nil if it does not run. Called by any goroutine.
@@ -379,12 +298,16 @@ func (c *testCluster) up() (list []*testNode) {
 }
 
 func (c *testCluster) close() {
+	defer c.shut() // also if a check ends the test
 	if c.net != nil {
 		c.net.heal()
 	}
-	if !c.t.Failed() && c.t.Name() != "" && len(c.up()) > c.size/2 {
+	if !c.t.Failed() && len(c.up()) > c.size/2 {
 		c.settled()
 	}
+}
+
+func (c *testCluster) shut() {
 	var wg sync.WaitGroup
 	for _, n := range c.up() {
 		wg.Go(func() {
@@ -394,7 +317,6 @@ func (c *testCluster) close() {
 		})
 	}
 	wg.Wait()
-	os.RemoveAll(c.dir)
 }
 
 func (c *testCluster) ready() {
@@ -507,25 +429,25 @@ func (c *testCluster) clientIn(shard uint32, prefix string) string {
 	}
 }
 
-// eventually polls f until it returns nil.
-func eventually(t *testing.T, what string, f func() error) {
+// eventually polls f until it returns nil. The pauses grow, because each poll costs processor time.
+func eventually(t testing.TB, what string, f func() error) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	began := time.Now()
 	for {
 		err := f()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(began) > patience {
 			t.Fatalf("%s: %v", what, err)
 		}
-		task.Pause(context.Background(), 2*time.Millisecond)
+		time.Sleep(min(time.Millisecond+time.Since(began)/4, 50*time.Millisecond))
 	}
 }
 
 // client is an open connection that acknowledges what it gets.
 type client struct {
-	t      *testing.T
+	t      testing.TB
 	n      *testNode
 	link   session.Link
 	opened session.Opened
@@ -533,7 +455,6 @@ type client struct {
 
 	mu         sync.Mutex
 	seen       uint64
-	known      uint64        // the last entry that a former connection has got, see again
 	count      *atomic.Int64 // if set, deliveries are counted, not kept
 	take       func(session.Delivery)
 	superseded chan struct{}
@@ -541,25 +462,30 @@ type client struct {
 	lapse      atomic.Int64 // for how long the node had no lease when lost
 }
 
-func (c *testNode) open(t *testing.T, id string, clean bool, expiry uint32) *client {
+func (c *testNode) open(t testing.TB, id string, clean bool, expiry uint32) *client {
 	return c.openWith(t, session.OpenRequest{Client: id, CleanStart: clean, ExpirySeconds: expiry}, nil)
 }
 
 // openWith opens a connection that asks for r; with take it does not acknowledge
 // what it gets, but hands it over.
-func (c *testNode) openWith(t *testing.T, r session.OpenRequest, take func(session.Delivery)) *client {
+func (c *testNode) openWith(t testing.TB, r session.OpenRequest, take func(session.Delivery)) *client {
 	t.Helper()
-	return c.connect(t, r, &client{t: t, n: c, in: newInbox(), take: take})
-}
-
-// again opens the durable session of a client whose connection was lost. The client gets what it
-// has not got before.
-func (c *client) again(r session.OpenRequest) *client {
-	c.t.Helper()
-	c.mu.Lock()
-	known := max(c.known, c.seen)
-	c.mu.Unlock()
-	return c.n.connect(c.t, r, &client{t: c.t, n: c.n, in: c.in, known: known})
+	r.Window = 32
+	x := &client{t: t, n: c, in: newInbox(), take: take, superseded: make(chan struct{}, 16), lost: make(chan struct{}, 16)}
+	done := make(chan error, 1)
+	c.Open(r, x, func(l session.Link, o session.Opened, err error) {
+		x.mu.Lock()
+		x.link, x.opened = l, o
+		x.mu.Unlock()
+		done <- err
+	})
+	if err := wait(t, "open "+r.Client, done); err != nil {
+		t.Fatalf("open %s: %v", r.Client, err)
+	}
+	if x.opened.Durable {
+		x.link.Fetch()
+	}
+	return x
 }
 
 // hangUp closes the connection of x, and waits until the session's shard knows. A message that is
@@ -579,29 +505,7 @@ func (c *testCluster) hangUp(x *client) {
 	})
 }
 
-// connect opens the connection of x.
-func (c *testNode) connect(t *testing.T, r session.OpenRequest, x *client) *client {
-	t.Helper()
-	r.Window = 32
-	x.superseded, x.lost = make(chan struct{}, 16), make(chan struct{}, 16)
-	eventually(t, "open "+r.Client, func() error { // a busy machine may refuse it
-		done := make(chan error, 1)
-		c.Open(r, x,
-			func(l session.Link, o session.Opened, err error) {
-				x.mu.Lock()
-				x.link, x.opened = l, o
-				x.mu.Unlock()
-				done <- err
-			})
-		return wait(t, "open "+r.Client, done)
-	})
-	if x.opened.Durable {
-		x.link.Fetch()
-	}
-	return x
-}
-
-func wait[T any](t *testing.T, what string, c <-chan T) T {
+func wait[T any](t testing.TB, what string, c <-chan T) T {
 	t.Helper()
 	select {
 	case v := <-c:
@@ -651,9 +555,7 @@ func (c *client) Deliver(entries []session.Delivery) {
 			c.count.Add(1)
 			continue
 		}
-		if e.Seq == 0 || e.Seq > c.known {
-			c.in.add(e.Message)
-		}
+		c.in.add(e.Message)
 	}
 }
 
@@ -679,25 +581,19 @@ func (c *client) Lost(error) {
 // Describe implements session.Sink.
 func (c *client) Describe(string) session.Client { return session.Client{} }
 
-// subscribe subscribes, as often as a busy machine makes the cluster refuse it.
+// subscribe returns when SUBACK has come.
 func (c *client) subscribe(filter string, qos uint32) {
 	c.t.Helper()
-	if !c.opened.Durable {
+	done := make(chan error, 1)
+	if c.opened.Durable {
+		c.link.Subscribe([]*shoalpb.Subscription{{Filter: filter, Qos: qos}}, func(_ []bool, err error) { done <- err })
+	} else {
 		c.n.listen(filter, c.in)
+		c.n.AddRoutes([]topic.Route{{Filter: filter, QoS: uint8(qos)}}, func(err error) { done <- err })
 	}
-	eventually(c.t, "subscribe "+filter, func() error {
-		done := make(chan error, 1)
-		if c.opened.Durable {
-			c.link.Subscribe([]*shoalpb.Subscription{{Filter: filter, Qos: qos}}, func(_ []bool, err error) { done <- err })
-		} else {
-			c.n.AddRoutes([]topic.Route{{Filter: filter, QoS: uint8(qos)}}, func(err error) { done <- err })
-		}
-		err := wait(c.t, "subscribe "+filter, done)
-		if err != nil && !errors.Is(err, session.ErrUnavailable) {
-			c.t.Fatalf("subscribe %s: %v", filter, err)
-		}
-		return err
-	})
+	if err := wait(c.t, "subscribe "+filter, done); err != nil {
+		c.t.Fatalf("subscribe %s: %v", filter, err)
+	}
 }
 
 func (c *client) publishing(name string, qos uint32, payload string) <-chan error {

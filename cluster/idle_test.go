@@ -13,12 +13,11 @@ func BenchmarkIdle(b *testing.B) {
 	const span = 10 * time.Second
 	for _, feeds := range []bool{false, true} {
 		b.Run(fmt.Sprintf("feeds=%v", feeds), func(b *testing.B) {
-			c := newCluster(&testing.T{}, 3, 6)
-			defer c.close()
+			c := newMeasured(b, 3, 6)
 			for shard := range uint32(6) {
 				for _, name := range c.names {
 					if feeds {
-						c.node(name).open(&testing.T{}, c.clientIn(shard+1, name), true, 1000)
+						c.node(name).open(b, c.clientIn(shard+1, name), true, 1000)
 					}
 				}
 			}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // testJobs records on which nodes jobs are running.
@@ -78,91 +79,92 @@ func (j *testJobs) awaitNowhere(key string) {
 
 func TestJobMovesWhenItsNodeIsDrainedCutOffOrKilled(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 1)
-	j := runJobs(c, "job")
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		j := runJobs(c, "job")
 
-	drained := j.awaitOnLeader("job")
-	c.operate("drain", drained, false)
-	cut := j.awaitOnLeader("job", drained)
-	c.operate("undrain", drained, false)
+		drained := j.awaitOnLeader("job")
+		c.operate("drain", drained, false)
+		cut := j.awaitOnLeader("job", drained)
+		c.operate("undrain", drained, false)
 
-	c.net.isolate(cut)
-	j.awaitOnLeader("job", cut)
-	c.net.rejoin(cut)
-	c.ready()
-	eventually(t, "the job runs again on a node that has lost it", func() error {
+		c.net.isolate(cut)
+		j.awaitOnLeader("job", cut)
+		c.net.rejoin(cut)
+		c.ready()
 		c.lead(1, cut)
 		if node := j.awaitOnLeader("job"); node != cut {
-			return fmt.Errorf("it runs on %s", node)
+			t.Fatalf("the job runs on %s, not again on the node that had lost it", node)
 		}
-		return nil
-	})
 
-	c.kill(cut)
-	j.awaitOnLeader("job", cut)
+		c.kill(cut)
+		j.awaitOnLeader("job", cut)
+	})
 }
 
 func TestJobFollowsItsSlotToAnAddedShard(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newCluster(t, 3, 1)
-	var keys []string
-	for i := range 16 {
-		keys = append(keys, fmt.Sprint("job-", i))
-	}
-	j := runJobs(c, keys...)
-	for _, key := range keys {
-		j.awaitOnLeader(key)
-	}
-	c.addShards(2)()
-	view := c.up()[0].view
-	if !slices.ContainsFunc(keys, func(key string) bool { return view.ShardOf(key) == 2 }) {
-		t.Fatal("no key has moved to the added shard")
-	}
-	if first := c.leader(1); c.leader(2) == first {
-		c.lead(2, c.names[(slices.Index(c.names, first)+1)%len(c.names)])
-	}
-	for _, key := range keys {
-		j.awaitOnLeader(key)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		var keys []string
+		for i := range 16 {
+			keys = append(keys, fmt.Sprint("job-", i))
+		}
+		j := runJobs(c, keys...)
+		for _, key := range keys {
+			j.awaitOnLeader(key)
+		}
+		c.addShards(2)()
+		view := c.up()[0].view
+		if !slices.ContainsFunc(keys, func(key string) bool { return view.ShardOf(key) == 2 }) {
+			t.Fatal("no key has moved to the added shard")
+		}
+		if first := c.leader(1); c.leader(2) == first {
+			c.lead(2, c.names[(slices.Index(c.names, first)+1)%len(c.names)])
+		}
+		for _, key := range keys {
+			j.awaitOnLeader(key)
+		}
+	})
 }
 
 // A single node leads its shard whatever happens, so only the lease and Drain can stop the job.
 func TestJobStopsWithoutALeaseAndOnDrain(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newCluster(t, 1, 1)
-	j := runJobs(c, "job")
-	n := c.node(j.awaitOnLeader("job"))
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		j := runJobs(c, "job")
+		n := c.node(j.awaitOnLeader("job"))
 
-	n.view.Lease.Begin(0) // ends the lease, and ignores grants
-	j.awaitNowhere("job")
-	n.view.Lease.Begin(n.Links.Process().Boot())
-	j.awaitOnLeader("job")
+		n.view.Lease.Begin(0) // ends the lease, and ignores grants
+		j.awaitNowhere("job")
+		n.view.Lease.Begin(n.Links.Process().Boot())
+		j.awaitOnLeader("job")
 
-	n.Drain()
-	j.awaitNowhere("job")
-	if _, ok := n.jobGrant("job"); ok {
-		t.Error("a node that drains would start the job again")
-	}
+		n.Drain()
+		j.awaitNowhere("job")
+		if _, ok := n.jobGrant("job"); ok {
+			t.Error("a node that drains would start the job again")
+		}
+	})
 }
 
 func TestJobThatReturnsIsCalledAgainAndAwaited(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	n := newCluster(t, 1, 1).up()[0]
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	var calls, returns atomic.Int32
-	n.RunJob(ctx, "job", func(ctx context.Context) {
-		defer returns.Add(1)
-		if calls.Add(1) == 2 {
-			cancel()
-			<-ctx.Done()
+	worldtest.Run(t, func(t *testing.T) {
+		n := newCluster(t, 1, 1).up()[0]
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		var calls, returns atomic.Int32
+		n.RunJob(ctx, "job", func(ctx context.Context) {
+			defer returns.Add(1)
+			if calls.Add(1) == 2 {
+				cancel()
+				<-ctx.Done()
+			}
+		})
+		if calls.Load() != 2 || returns.Load() != 2 {
+			t.Errorf("run was called %d times and has returned %d times, want 2 and 2", calls.Load(), returns.Load())
 		}
 	})
-	if calls.Load() != 2 || returns.Load() != 2 {
-		t.Errorf("run was called %d times and has returned %d times, want 2 and 2", calls.Load(), returns.Load())
-	}
 }

@@ -16,7 +16,6 @@ import (
 // /readyz, operators and refused clients are told why a node has no lease, in words that do not come from
 // gRPC.
 func TestNoLeaseInPlainWords(t *testing.T) {
-	t.Parallel()
 	dead := status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: dial node b at 10.0.0.2:7947: connect: connection refused"`)
 	for _, c := range []struct {
 		err  error

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -19,56 +20,49 @@ import (
 // restarted server still knows its peers.
 func TestAllNodesRestart(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newCluster(t, 3, 2)
-	sub := c.nodes["n1"].open(t, "sub", true, 3600)
-	sub.subscribe("a/+", 1)
-	want := []string{}
-	subs := []*client{sub}
-	for round := range 3 {
-		pub := c.nodes["n2"].open(t, "pub", true, 0)
-		for i := range 20 {
-			want = append(want, fmt.Sprint(round, "-", i))
-			pub.publish("a/b", 1, want[len(want)-1])
-		}
-		if round == 1 {
-			for _, n := range c.nodes {
-				for _, g := range n.replicas.All() {
-					if err := g.Checkpoints.Write(); err != nil {
-						t.Fatalf("checkpoint %s: %v", g.Name(), err)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		sub := c.nodes["n1"].open(t, "sub", true, 3600)
+		sub.subscribe("a/+", 1)
+		want := []string{}
+		subs := []*client{sub}
+		for round := range 3 {
+			pub := c.nodes["n2"].open(t, "pub", true, 0)
+			for i := range 20 {
+				want = append(want, fmt.Sprint(round, "-", i))
+				pub.publish("a/b", 1, want[len(want)-1])
+			}
+			if round == 1 {
+				for _, n := range c.nodes {
+					for _, g := range n.replicas.All() {
+						if err := g.Checkpoints.Write(); err != nil {
+							t.Fatalf("checkpoint %s: %v", g.Name(), err)
+						}
 					}
 				}
 			}
-		}
-		for _, n := range c.up() {
-			if err := n.Close(context.Background()); err != nil {
-				t.Fatal(err)
+			c.stopAll()
+			c.startAll()
+			sub = c.nodes["n3"].open(t, "sub", false, 3600)
+			if !sub.opened.Present {
+				t.Fatalf("round %d: the session is gone", round)
 			}
+			subs = append(subs, sub)
 		}
-		c.nodes = map[string]*testNode{}
-		for _, name := range c.names {
-			c.start(name)
-		}
-		c.ready()
-		sub = c.nodes["n3"].open(t, "sub", false, 3600)
-		if !sub.opened.Present {
-			t.Fatalf("round %d: the session is gone", round)
-		}
-		subs = append(subs, sub)
-	}
-	eventually(t, "what was acknowledged is delivered", func() error {
-		seen := map[string]bool{}
-		for _, s := range subs {
-			for _, p := range s.in.payloads() {
-				seen[p] = true
+		eventually(t, "what was acknowledged is delivered", func() error {
+			seen := map[string]bool{}
+			for _, s := range subs {
+				for _, p := range s.in.payloads() {
+					seen[p] = true
+				}
 			}
-		}
-		for _, p := range want {
-			if !seen[p] {
-				return fmt.Errorf("%s has not come", p)
+			for _, p := range want {
+				if !seen[p] {
+					return fmt.Errorf("%s has not come", p)
+				}
 			}
-		}
-		return nil
+			return nil
+		})
 	})
 }
 
@@ -76,42 +70,43 @@ func TestAllNodesRestart(t *testing.T) {
 // queued and under way, and takes others over: no row may be left behind.
 func TestNothingStaysOfTransientSessions(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newCluster(t, 3, 2)
-	sub := c.nodes["n1"].open(t, "sub", true, 3600)
-	sub.subscribe("t/#", 1)
-	for i := range 60 {
-		id := fmt.Sprint("c", i%20)
-		x := c.nodes[c.names[i%3]].open(t, id, true, 0)
-		for range 10 {
-			x.link.Publish(&shoalpb.Message{Topic: "t/1", Qos: 1, Payload: []byte("x")}, func(error) {})
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		sub := c.nodes["n1"].open(t, "sub", true, 3600)
+		sub.subscribe("t/#", 1)
+		for i := range 60 {
+			id := fmt.Sprint("c", i%20)
+			x := c.nodes[c.names[i%3]].open(t, id, true, 0)
+			for range 10 {
+				x.link.Publish(&shoalpb.Message{Topic: "t/1", Qos: 1, Payload: []byte("x")}, func(error) {})
+			}
+			if i%2 == 0 {
+				x.link.Close(session.CloseRequest{})
+			}
 		}
-		if i%2 == 0 {
+		for i := range 20 {
+			x := c.nodes["n2"].open(t, fmt.Sprint("c", i), true, 0)
+			x.publish("t/2", 1, "y") // waits until former owners have drained
 			x.link.Close(session.CloseRequest{})
 		}
-	}
-	for i := range 20 {
-		x := c.nodes["n2"].open(t, fmt.Sprint("c", i), true, 0)
-		x.publish("t/2", 1, "y") // waits until former owners have drained
-		x.link.Close(session.CloseRequest{})
-	}
-	eventually(t, "only the durable session has a row", func() error {
-		for name, n := range c.nodes {
-			rows := 0
-			for _, g := range leader.Replicas(&n.replicas) {
-				g.Read(func(m *leader.Machine) { rows += m.Stats().Sessions })
-			}
-			if rows != 1 {
-				return fmt.Errorf("%s has %d rows", name, rows)
-			}
-			if p := n.Process(); p != nil {
-				links, openings := p.Clients()
-				if links != map[bool]int{true: 1}[name == "n1"] || openings != 0 {
-					return fmt.Errorf("%s knows %d clients' links and %d openings", name, links, openings)
+		eventually(t, "only the durable session has a row", func() error {
+			for name, n := range c.nodes {
+				rows := 0
+				for _, g := range leader.Replicas(&n.replicas) {
+					g.Read(func(m *leader.Machine) { rows += m.Stats().Sessions })
+				}
+				if rows != 1 {
+					return fmt.Errorf("%s has %d rows", name, rows)
+				}
+				if p := n.Process(); p != nil {
+					links, openings := p.Clients()
+					if links != map[bool]int{true: 1}[name == "n1"] || openings != 0 {
+						return fmt.Errorf("%s knows %d clients' links and %d openings", name, links, openings)
+					}
 				}
 			}
-		}
-		return nil
+			return nil
+		})
 	})
 }
 
@@ -134,59 +129,54 @@ func (l *lineCount) log() *slog.Logger { return slog.New(slog.NewTextHandler(l, 
 // lapse.
 func TestStopIsTold(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	stopped, stalls := lineCount{text: "a node has stopped"}, watchStalls(t)
-	c := startCluster(t, 3, 2, nil, func(c *Config) { c.Log = stopped.log() })
-	for i, name := range c.names[:2] { // the second time two are left, both needed
-		n := c.nodes[name]
-		n.open(t, "transient", true, 0).subscribe("a", 1)
-		n.open(t, "durable", true, 3600).subscribe("a", 1)
-		p := n.Process()
-		if err := n.Close(context.Background()); err != nil {
-			t.Fatal(err)
-		}
-		c.mu.Lock()
-		delete(c.nodes, name)
-		c.mu.Unlock()
-		if !p.IsRetired() {
-			t.Skipf("%s could not settle within %v: this machine is too busy to tell", name, retireTimeout)
-		}
-		if i == 0 {
-			eventually(t, name+" is fenced", func() error {
-				if !c.nodes["n3"].view.IsFenced(routing.Process{Node: name, Boot: p.Boot()}) {
-					return errors.New("it is not")
-				}
-				return nil
-			})
-			c.nodes["n3"].open(t, "pub", true, 0).publish("a", 1, "x")
-		}
-		if stopped.n.Load() <= int32(i) {
-			if late := stalls.sum(); late > retireTimeout/4 {
-				t.Skipf("%s was not heard within %v: this machine was %v late", name, retireTimeout, late)
+	worldtest.Run(t, func(t *testing.T) {
+		stopped := lineCount{text: "a node has stopped"}
+		c := newCluster(t, 3, 2, func(c *Config) { c.Log = stopped.log() })
+		for i, name := range c.names[:2] { // the second time two are left, both needed
+			n := c.nodes[name]
+			n.open(t, "transient", true, 0).subscribe("a", 1)
+			n.open(t, "durable", true, 3600).subscribe("a", 1)
+			p := n.Process()
+			if err := n.Close(context.Background()); err != nil {
+				t.Fatal(err)
 			}
-			t.Errorf("%s has stopped, and the others waited for its lease to lapse", name)
+			c.forget(name)
+			if !p.IsRetired() {
+				t.Fatalf("%s has not settled within %v", name, retireTimeout)
+			}
+			if i == 0 {
+				eventually(t, name+" is fenced", func() error {
+					if !c.nodes["n3"].view.IsFenced(routing.Process{Node: name, Boot: p.Boot()}) {
+						return errors.New("it is not")
+					}
+					return nil
+				})
+				c.nodes["n3"].open(t, "pub", true, 0).publish("a", 1, "x")
+			}
+			if stopped.n.Load() <= int32(i) {
+				t.Errorf("%s has stopped, and the others waited for its lease to lapse", name)
+			}
 		}
-	}
+	})
 }
 
 // TestCloseTwice closes a node that is busy, and again.
 func TestCloseTwice(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newCluster(t, 3, 2)
-	n := c.nodes["n1"]
-	pub := n.open(t, "pub", true, 0)
-	sub := n.open(t, "sub", true, 3600)
-	sub.subscribe("a", 1)
-	for range 500 {
-		pub.link.Publish(&shoalpb.Message{Topic: "a", Qos: 1, Payload: []byte("x")}, func(error) {})
-	}
-	for range 2 {
-		if err := n.Close(context.Background()); err != nil {
-			t.Error(err)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		n := c.nodes["n1"]
+		pub := n.open(t, "pub", true, 0)
+		sub := n.open(t, "sub", true, 3600)
+		sub.subscribe("a", 1)
+		for range 500 {
+			pub.link.Publish(&shoalpb.Message{Topic: "a", Qos: 1, Payload: []byte("x")}, func(error) {})
 		}
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.nodes, "n1")
+		for range 2 {
+			if err := n.Close(context.Background()); err != nil {
+				t.Error(err)
+			}
+		}
+		c.forget("n1")
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // grow starts a node that the cluster does not know yet.
@@ -72,17 +73,11 @@ func (c *testCluster) placedOn(want, voters int, nodes []string) error {
 	return nil
 }
 
-// subscribes makes a device subscribe, over as many connections as it takes.
+// subscribes connects a device and makes it subscribe.
 func (d *device) subscribes(filter string, qos uint32, nodes ...string) {
 	d.c.t.Helper()
-	eventually(d.c.t, d.id+" subscribes "+filter, func() error {
-		if !d.connected() {
-			if err := d.stay(nodes...); err != nil {
-				return err
-			}
-		}
-		return d.subscribe(filter, qos)
-	})
+	d.c.must(d.stay(nodes...))
+	d.c.must(d.subscribe(filter, qos))
 }
 
 // publishes sends a message and waits until it is acknowledged, over as many
@@ -165,6 +160,8 @@ func (l *load) run(pub *device, nodes []string) {
 			select {
 			case <-m.acked:
 				acked = true
+			case <-l.c.t.Context().Done():
+				return
 			case <-time.After(50 * time.Millisecond):
 				if !pub.connected() {
 					_ = pub.stay(nodes...)
@@ -174,7 +171,7 @@ func (l *load) run(pub *device, nodes []string) {
 		l.mu.Lock()
 		l.acked = append(l.acked, payload)
 		l.mu.Unlock()
-		task.Pause(context.Background(), 5*time.Millisecond)
+		task.Pause(context.Background(), 50*time.Millisecond)
 	}
 }
 
@@ -209,80 +206,80 @@ func (l *load) end(node string) {
 // them a founder.
 func TestGrowAndShrink(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 4)
-	l := c.load("n1", "n2")
-	c.grow("n4")
-	c.grow("n5")
-	c.ready()
-	c.operate("rebalance", "", false)
-	c.placed(3, 5, "n1", "n2", "n3", "n4", "n5")
-	for _, name := range []string{"n3", "n4"} {
-		n := c.node(name)
-		n.ServesClients(true)
-		c.operate("drain", name, false)
-		c.operate("remove", name, false)
-		eventually(t, name+" has no replicas", func() (err error) {
-			n.view.Read(func(d *routing.Machine) {
-				for id := uint32(1); id <= d.Shards(); id++ {
-					if slices.ContainsFunc(d.Placed(id).Homes(), func(home string) bool { return raftgroup.NodeOf(home) == name }) {
-						err = fmt.Errorf("shard %d has one there", id)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 4)
+		l := c.load("n1", "n2")
+		c.grow("n4")
+		c.grow("n5")
+		c.ready()
+		c.operate("rebalance", "", false)
+		c.placed(3, 5, "n1", "n2", "n3", "n4", "n5")
+		for _, name := range []string{"n3", "n4"} {
+			n := c.node(name)
+			n.ServesClients(true)
+			c.operate("drain", name, false)
+			c.operate("remove", name, false)
+			eventually(t, name+" has no replicas", func() (err error) {
+				n.view.Read(func(d *routing.Machine) {
+					for id := uint32(1); id <= d.Shards(); id++ {
+						if slices.ContainsFunc(d.Placed(id).Homes(), func(home string) bool { return raftgroup.NodeOf(home) == name }) {
+							err = fmt.Errorf("shard %d has one there", id)
+						}
 					}
-				}
+				})
+				return err
 			})
-			return err
-		})
-		for end := time.Now().Add(3 * control.ReconcileEvery); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-			if err := n.Ready(); err != nil {
-				t.Fatalf("%s was removed while it served clients: %v", name, err)
+			for end := time.Now().Add(3 * control.ReconcileEvery); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+				if err := n.Ready(); err != nil {
+					t.Fatalf("%s was removed while it served clients: %v", name, err)
+				}
 			}
+			n.ServesClients(false)
+			eventually(t, name+" is told that it was removed", func() error {
+				if err := c.node(name).Ready(); err == nil || !strings.Contains(err.Error(), "was removed") {
+					return errors.Join(errors.New("it does not know"), err)
+				}
+				return c.node(name).Live() // it idles
+			})
+			c.kill(name)
 		}
-		n.ServesClients(false)
-		eventually(t, name+" is told that it was removed", func() error {
-			if err := c.node(name).Ready(); err == nil || !strings.Contains(err.Error(), "was removed") {
-				return errors.Join(errors.New("it does not know"), err)
-			}
-			return c.node(name).Live() // it idles
-		})
-		c.kill(name)
-	}
-	c.placed(3, 3, "n1", "n2", "n5")
-	l.end("n1")
+		c.placed(3, 3, "n1", "n2", "n5")
+		l.end("n1")
+	})
 }
 
 // TestShrinkToOneAndGrow removes two of three founders, so that the third alone
 // is the cluster, and lets others join it. A cluster accepts new nodes however many of its founders have left.
-//
-//test:long
 func TestShrinkToOneAndGrow(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 2)
-	sub, pub := newDevice(c, "sub"), newDevice(c, "pub")
-	sub.subscribes("a", 1, "n2")
-	sub.hangUp()
-	pub.publishes("a", 1, "kept", "n2")
-	pub.hangUp()
-	for _, name := range []string{"n1", "n3"} {
-		if _, err := c.node("n2").Operate(context.Background(), "remove", name, false); err == nil {
-			t.Errorf("%s may be removed although it serves and is needed", name)
-		}
-		c.operate("remove", name, true)
-		eventually(t, name+" is told that it was removed", func() error {
-			if err := c.node(name).Ready(); err == nil || !strings.Contains(err.Error(), "was removed") {
-				return errors.Join(errors.New("it does not know"), err)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		sub, pub := newDevice(c, "sub"), newDevice(c, "pub")
+		sub.subscribes("a", 1, "n2")
+		sub.hangUp()
+		pub.publishes("a", 1, "kept", "n2")
+		pub.hangUp()
+		for _, name := range []string{"n1", "n3"} {
+			if _, err := c.node("n2").Operate(context.Background(), "remove", name, false); err == nil {
+				t.Errorf("%s may be removed although it serves and is needed", name)
 			}
-			return c.node(name).Live() // it idles
-		})
-		c.kill(name)
-	}
-	c.placed(1, 1, "n2")
-	if _, err := c.node("n2").Operate(context.Background(), "remove", "n2", true); err == nil {
-		t.Error("the last node may be removed")
-	}
-	c.grow("n4")
-	c.grow("n5")
-	eventually(t, "n5 is ready", c.node("n5").Ready)
-	c.placed(3, 3, "n2", "n4", "n5")
-	sub.gets("n5", "kept")
+			c.operate("remove", name, true)
+			eventually(t, name+" is told that it was removed", func() error {
+				if err := c.node(name).Ready(); err == nil || !strings.Contains(err.Error(), "was removed") {
+					return errors.Join(errors.New("it does not know"), err)
+				}
+				return c.node(name).Live() // it idles
+			})
+			c.kill(name)
+		}
+		c.placed(1, 1, "n2")
+		if _, err := c.node("n2").Operate(context.Background(), "remove", "n2", true); err == nil {
+			t.Error("the last node may be removed")
+		}
+		c.grow("n4")
+		c.grow("n5")
+		eventually(t, "n5 is ready", c.node("n5").Ready)
+		c.placed(3, 3, "n2", "n4", "n5")
+		sub.gets("n5", "kept")
+	})
 }

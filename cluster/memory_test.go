@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"runtime"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -13,9 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -83,55 +84,56 @@ func (c *testCluster) away(node, id, filter string) {
 // at once, and gets everything back, in order.
 func TestQueuesBeyondMemory(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	const budget, n, size = 512 << 10, 4000, 1200
-	c := startCluster(t, 3, 2, nil, func(c *Config) { c.QueueMemory = budget })
-	ids := []string{c.clientIn(1, "a"), c.clientIn(1, "b"), c.clientIn(2, "c")}
-	for i, id := range ids {
-		c.away(c.names[i], id, "t")
-	}
-	p := c.node("n1").open(t, "publisher", true, 0)
-	p.flood("t", n, size)
-	c.settled() // equal, whatever each has in memory; one replica may have lagged
-	for _, x := range c.up() {
-		within(t, x, budget)
-		if _, all := memoryOf(x); all < 10*budget {
-			t.Fatalf("%s has only %d bytes of messages", x.config.NodeID, all)
+	worldtest.Run(t, func(t *testing.T) {
+		const budget, n, size = 512 << 10, 4000, 1200
+		c := newCluster(t, 3, 2, func(c *Config) { c.QueueMemory = budget })
+		ids := []string{c.clientIn(1, "a"), c.clientIn(1, "b"), c.clientIn(2, "c")}
+		for i, id := range ids {
+			c.away(c.names[i], id, "t")
 		}
-	}
-	c.restartAll()
-	for _, x := range c.up() {
-		if memory, all := memoryOf(x); memory > budget+2*c.parts*(minDirtyBytes+size) {
-			t.Fatalf("%s restored %d of %d bytes", x.config.NodeID, memory, all)
+		p := c.node("n1").open(t, "publisher", true, 0)
+		p.flood("t", n, size)
+		c.settled() // equal, whatever each has in memory; one replica may have lagged
+		for _, x := range c.up() {
+			within(t, x, budget)
+			if _, all := memoryOf(x); all < 10*budget {
+				t.Fatalf("%s has only %d bytes of messages", x.config.NodeID, all)
+			}
 		}
-	}
-	var clients []*client
-	for i, id := range ids {
-		clients = append(clients, c.node(c.names[(i+1)%3]).open(t, id, false, 3600))
-	}
-	for _, x := range clients {
-		eventually(t, "drain", func() error {
-			if got := len(x.in.payloads()); got < n {
-				return fmt.Errorf("got %d of %d", got, n)
+		c.restartAll()
+		for _, x := range c.up() {
+			if memory, all := memoryOf(x); memory > budget+2*c.parts*(minDirtyBytes+size) {
+				t.Fatalf("%s restored %d of %d bytes", x.config.NodeID, memory, all)
+			}
+		}
+		var clients []*client
+		for i, id := range ids {
+			clients = append(clients, c.node(c.names[(i+1)%3]).open(t, id, false, 3600))
+		}
+		for _, x := range clients {
+			eventually(t, "drain", func() error {
+				if got := len(x.in.payloads()); got < n {
+					return fmt.Errorf("got %d of %d", got, n)
+				}
+				return nil
+			})
+			for i, payload := range x.in.payloads() {
+				if want := fmt.Sprintf("%d ", i); !strings.HasPrefix(payload, want) {
+					t.Fatalf("message %d is %.10q", i, payload)
+				}
+			}
+		}
+		if n := c.loaded(); n < 2*4000 {
+			t.Errorf("only %d messages were read back", n)
+		}
+		eventually(t, "the queues are empty", func() error {
+			for _, x := range c.up() {
+				if _, all := memoryOf(x); all > 0 {
+					return fmt.Errorf("%s has %d bytes of messages", x.config.NodeID, all)
+				}
 			}
 			return nil
 		})
-		for i, payload := range x.in.payloads() {
-			if want := fmt.Sprintf("%d ", i); !strings.HasPrefix(payload, want) {
-				t.Fatalf("message %d is %.10q", i, payload)
-			}
-		}
-	}
-	if n := c.loaded(); n < 2*4000 {
-		t.Errorf("only %d messages were read back", n)
-	}
-	eventually(t, "the queues are empty", func() error {
-		for _, x := range c.up() {
-			if _, all := memoryOf(x); all > 0 {
-				return fmt.Errorf("%s has %d bytes of messages", x.config.NodeID, all)
-			}
-		}
-		return nil
 	})
 }
 
@@ -140,82 +142,90 @@ func TestQueuesBeyondMemory(t *testing.T) {
 // registers change.
 func TestRetainedBeyondMemory(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	const budget, n, size = 512 << 10, 60, 100 << 10
-	c := startCluster(t, 3, 2, nil, func(c *Config) { c.QueueMemory = budget })
-	want := map[string]string{}
-	for i := range n {
-		want[fmt.Sprintf("t/%02d", i)] = fmt.Sprintf("%d ", i) + strings.Repeat("x", size)
-	}
-	c.node("n1").open(t, "publisher", true, 0).retain(want)
-	for _, x := range c.up() {
-		within(t, x, budget)
-	}
-	c.settled() // equal, whatever each has in memory
-	c.restartAll()
-	for _, x := range c.up() {
-		if memory, all := memoryOf(x); memory > budget+2*c.parts*(minDirtyBytes+size) {
-			t.Fatalf("%s restored %d of %d bytes", x.config.NodeID, memory, all)
+	worldtest.Run(t, func(t *testing.T) {
+		const budget, n, size = 512 << 10, 60, 100 << 10
+		c := newCluster(t, 3, 2, func(c *Config) { c.QueueMemory = budget })
+		want := map[string]string{}
+		for i := range n {
+			want[fmt.Sprintf("t/%02d", i)] = fmt.Sprintf("%d ", i) + strings.Repeat("x", size)
 		}
-		eventually(t, x.config.NodeID+" has all", func() error { // what its log has comes when there are leaders
-			if _, all := memoryOf(x); all < 10*budget {
-				return fmt.Errorf("%d bytes of messages", all)
+		c.node("n1").open(t, "publisher", true, 0).retain(want)
+		for _, x := range c.up() {
+			within(t, x, budget)
+		}
+		c.settled() // equal, whatever each has in memory
+		c.restartAll()
+		for _, x := range c.up() {
+			if memory, all := memoryOf(x); memory > budget+2*c.parts*(minDirtyBytes+size) {
+				t.Fatalf("%s restored %d of %d bytes", x.config.NodeID, memory, all)
+			}
+			eventually(t, x.config.NodeID+" has all", func() error { // what its log has comes when there are leaders
+				if _, all := memoryOf(x); all < 10*budget {
+					return fmt.Errorf("%d bytes of messages", all)
+				}
+				return nil
+			})
+		}
+		stop := c.churn(20 * time.Millisecond)
+		defer stop()
+		got, err := c.node("n2").registers("#")
+		if err != nil || !maps.Equal(got, want) {
+			t.Fatalf("%d registers of %d, or others: %v", len(got), n, err)
+		}
+		sub := c.node("n3").open(t, "subscriber", false, 3600)
+		sub.subscribe("#", 1)
+		pub := c.node("n1").open(t, "publisher", true, 0)
+		for i := range n { // what a page was about to read leaves the file
+			pub.retain(map[string]string{fmt.Sprintf("t/%02d", n-1-i): "new"})
+		}
+		eventually(t, "the replay", func() error {
+			for topic := range want {
+				if got := sub.in.payloadsOf(topic); len(got) == 0 || got[len(got)-1] != "new" {
+					return fmt.Errorf("%s is %.10q", topic, got)
+				}
 			}
 			return nil
 		})
-	}
-	stop := c.churn(20 * time.Millisecond)
-	defer stop()
-	got, err := c.node("n2").registers("#")
-	if err != nil || !maps.Equal(got, want) {
-		t.Fatalf("%d registers of %d, or others: %v", len(got), n, err)
-	}
-	sub := c.node("n3").open(t, "subscriber", false, 3600)
-	sub.subscribeRetained("#", 1)
-	pub := c.node("n1").open(t, "publisher", true, 0)
-	for i := range n { // what a page was about to read leaves the file
-		pub.retain(map[string]string{fmt.Sprintf("t/%02d", n-1-i): "new"})
-	}
-	eventually(t, "the replay", func() error {
-		for topic := range want {
-			if got := sub.in.payloadsOf(topic); len(got) == 0 || got[len(got)-1] != "new" {
-				return fmt.Errorf("%s is %.10q", topic, got)
-			}
+		if c.loaded() == 0 {
+			t.Error("no message was read back")
 		}
-		return nil
 	})
-	if c.loaded() == 0 {
-		t.Error("no message was read back")
-	}
 }
 
 // TestPublishersFasterThanDisk: what no file has yet has a bound, however fast clients
 // publish.
 func TestPublishersFasterThanDisk(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	const budget, n, size = 8 << 20, 1000, 100 << 10
-	c := startCluster(t, 1, 1, nil, func(c *Config) { c.QueueMemory = budget })
-	c.away("n1", "s", "t")
-	c.disk("n1").setSlowFile("state", 50*time.Millisecond)
-	ctx, cancel := context.WithCancel(t.Context())
-	most := make(chan int)
-	go func() {
-		high := 0
-		for ctx.Err() == nil {
-			memory, _ := memoryOf(c.node("n1"))
-			high = max(high, memory)
-			task.Pause(ctx, time.Millisecond)
+	worldtest.Run(t, func(t *testing.T) {
+		const budget, n, size = 8 << 20, 1000, 100 << 10
+		c := newCluster(t, 1, 1, func(c *Config) {
+			flush := c.Disk.BeforeSync
+			c.QueueMemory, c.Disk.BeforeSync = budget, func(file string) {
+				if flush(file); strings.Contains(file, "state") {
+					time.Sleep(50 * time.Millisecond)
+				}
+			}
+		})
+		c.away("n1", "s", "t")
+		ctx, cancel := context.WithCancel(t.Context())
+		most := make(chan int)
+		go func() {
+			high := 0
+			for ctx.Err() == nil {
+				memory, _ := memoryOf(c.node("n1"))
+				high = max(high, memory)
+				task.Pause(ctx, time.Millisecond)
+			}
+			most <- high
+		}()
+		c.node("n1").open(t, "publisher", true, 0).flood("t", n, size)
+		cancel()
+		// Twice what a checkpoint is due for, once more while that is being written, and
+		// the entries on their way: two of 512 KiB.
+		if high := <-most; high > 2*budget+1<<20 {
+			t.Errorf("%d MiB were in memory, the budget is %d MiB", high>>20, budget>>20)
 		}
-		most <- high
-	}()
-	c.node("n1").open(t, "publisher", true, 0).flood("t", n, size)
-	cancel()
-	// Twice what a checkpoint is due for, once more while that is being written, and
-	// the entries on their way: two of 512 KiB.
-	if high := <-most; high > 2*budget+1<<20 {
-		t.Errorf("%d MiB were in memory, the budget is %d MiB", high>>20, budget>>20)
-	}
+	})
 }
 
 // restartAll stops all nodes and starts them on what they left.
@@ -223,9 +233,7 @@ func (c *testCluster) restartAll() {
 	c.t.Helper()
 	var wg sync.WaitGroup
 	for _, n := range c.up() {
-		c.mu.Lock()
-		delete(c.nodes, n.config.NodeID)
-		c.mu.Unlock()
+		c.forget(n.config.NodeID)
 		wg.Go(func() {
 			if err := n.Close(context.Background()); err != nil {
 				c.t.Errorf("close %s: %v", n.config.NodeID, err)
@@ -245,12 +253,15 @@ func TestQueueFigures(t *testing.T) {
 	if os.Getenv("SHOAL_FIGURES") == "" {
 		t.Skip("takes long: SHOAL_FIGURES=1")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const sessions, each, size = 10, 100_000, 256
-	c := startCluster(t, 1, 6, nil, func(c *Config) { c.QueueMemory = 64 << 20 })
+	c := newMeasured(t, 1, 6, func(c *Config) { c.QueueMemory = 64 << 20 })
 	for i := range sessions {
 		c.away("n1", fmt.Sprintf("s%d", i), fmt.Sprintf("t/%d", i))
 	}
-	before := heap()
+	before := heaptest.Live()
 	start := time.Now()
 	var wg sync.WaitGroup
 	for i := range sessions {
@@ -262,7 +273,7 @@ func TestQueueFigures(t *testing.T) {
 	within(t, c.node("n1"), 64<<20)
 	memory, all := memoryOf(c.node("n1"))
 	t.Logf("%d messages of %d bytes stored in %v; heap %d MB more, %d of %d MB of messages in memory; resident: %s",
-		sessions*each, size, stored, (heap()-before)>>20, memory>>20, all>>20, resident())
+		sessions*each, size, stored, (heaptest.Live()-before)>>20, memory>>20, all>>20, resident())
 	start = time.Now()
 	c.restartAll()
 	eventually(t, "the queues are restored", func() error {
@@ -271,7 +282,7 @@ func TestQueueFigures(t *testing.T) {
 		}
 		return nil
 	})
-	t.Logf("restarted in %v, heap %d MB; resident: %s", time.Since(start), heap()>>20, resident())
+	t.Logf("restarted in %v, heap %d MB; resident: %s", time.Since(start), heaptest.Live()>>20, resident())
 	start = time.Now()
 	for i := range sessions {
 		c.node("n1").open(t, fmt.Sprintf("s%d", i), false, 3600)
@@ -283,13 +294,6 @@ func TestQueueFigures(t *testing.T) {
 		_, left = memoryOf(c.node("n1"))
 	}
 	t.Logf("drained in %v, %d bytes left", time.Since(start), left)
-}
-
-func heap() int {
-	var s runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&s)
-	return int(s.HeapAlloc)
 }
 
 // resident is the process's memory by kind, where the system tells.
@@ -344,15 +348,14 @@ func (c *testCluster) churn(pace time.Duration) (stop func()) {
 // soon as it can be: queues, outboxes and takeovers read the state files.
 func TestScenarioOutOfMemory(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	t.Run("3 nodes", func(t *testing.T) {
+	runCase(t, "3 nodes", func(t *testing.T) {
 		testScenarioOutOfMemory(t, 3, []string{"n3"}, []string{"n1"}, []string{"n2"}, []string{"n1", "n2", "n3"})
 	})
-	t.Run("5 nodes", func(t *testing.T) { testScenarioOutOfMemory(t, 5, []string{"n3", "n5"}) })
+	runCase(t, "5 nodes", func(t *testing.T) { testScenarioOutOfMemory(t, 5, []string{"n3", "n5"}) })
 }
 
 func testScenarioOutOfMemory(t *testing.T, size int, kills ...[]string) {
-	c := startCluster(t, 3, 2, newNetwork(), func(c *Config) { c.QueueMemory = 1 }).widened(size)
+	c := newCluster(t, 3, 2, func(c *Config) { c.QueueMemory = 1 }).widened(size)
 	defer c.churn(20 * time.Millisecond)()
 	for round, names := range kills {
 		c.lead(1, "n3")
@@ -368,44 +371,45 @@ func testScenarioOutOfMemory(t *testing.T, size int, kills ...[]string) {
 // and while a replica that missed all of it gets it by an install.
 func TestDrainThroughTrouble(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	const n, size = 6000, 200
-	c := startCluster(t, 3, 1, newNetwork(), func(c *Config) { c.QueueMemory = 1 })
-	c.away("n1", "s", "t")
-	c.lead(1, "n2")
-	c.kill("n3")
-	p := c.node("n1").open(t, "publisher", true, 0)
-	p.flood("t", n, size)
-	stop := c.churn(20 * time.Millisecond)
-	for _, x := range c.up() {
-		within(t, x, 1)
-	}
-	c.start("n3")
-	x := c.node("n1").open(t, "s", false, 3600)
-	drained := func(part int) {
-		t.Helper()
-		eventually(t, "drain", func() error {
-			if got := len(x.in.payloads()); got < part {
-				return fmt.Errorf("got %d of %d", got, part)
-			}
-			return nil
-		})
-	}
-	drained(n / 4)
-	c.kill("n2")
-	drained(n / 2)
-	c.start("n2")
-	drained(n)
-	for i, payload := range x.in.payloads() {
-		if want := fmt.Sprintf("%d ", i); !strings.HasPrefix(payload, want) {
-			t.Fatalf("message %d is %.10q", i, payload)
+	worldtest.Run(t, func(t *testing.T) {
+		const n, size = 6000, 200
+		c := newCluster(t, 3, 1, func(c *Config) { c.QueueMemory = 1 })
+		c.away("n1", "s", "t")
+		c.lead(1, "n2")
+		c.kill("n3")
+		p := c.node("n1").open(t, "publisher", true, 0)
+		p.flood("t", n, size)
+		stop := c.churn(20 * time.Millisecond)
+		for _, x := range c.up() {
+			within(t, x, 1)
 		}
-	}
-	stop()
-	c.ready()
-	if n := c.loaded(); n == 0 {
-		t.Error("no message was read back")
-	}
+		c.start("n3")
+		x := c.node("n1").open(t, "s", false, 3600)
+		drained := func(part int) {
+			t.Helper()
+			eventually(t, "drain", func() error {
+				if got := len(x.in.payloads()); got < part {
+					return fmt.Errorf("got %d of %d", got, part)
+				}
+				return nil
+			})
+		}
+		drained(n / 4)
+		c.kill("n2")
+		drained(n / 2)
+		c.start("n2")
+		drained(n)
+		for i, payload := range x.in.payloads() {
+			if want := fmt.Sprintf("%d ", i); !strings.HasPrefix(payload, want) {
+				t.Fatalf("message %d is %.10q", i, payload)
+			}
+		}
+		stop()
+		c.ready()
+		if n := c.loaded(); n == 0 {
+			t.Error("no message was read back")
+		}
+	})
 }
 
 // TestRetainedFigures retains a gigabyte on one node with a tenth of it for memory,
@@ -414,8 +418,11 @@ func TestRetainedFigures(t *testing.T) {
 	if os.Getenv("SHOAL_FIGURES") == "" {
 		t.Skip("takes long: SHOAL_FIGURES=1")
 	}
+	if heaptest.RanInChild(t) {
+		return
+	}
 	const n, size = 10_000, 100 << 10
-	c := startCluster(t, 1, 6, nil, func(c *Config) { c.QueueMemory = n * size / 10 })
+	c := newMeasured(t, 1, 6, func(c *Config) { c.QueueMemory = n * size / 10 })
 	p := c.node("n1").open(t, "publisher", true, 0)
 	start := time.Now()
 	for i := 0; i < n; i += 100 {
@@ -427,11 +434,11 @@ func TestRetainedFigures(t *testing.T) {
 	}
 	stored := time.Since(start)
 	within(t, c.node("n1"), n*size/10)
-	t.Logf("%d retained messages of %d KiB stored in %v; heap %d MB; resident: %s", n, size>>10, stored, heap()>>20, resident())
+	t.Logf("%d retained messages of %d KiB stored in %v; heap %d MB; resident: %s", n, size>>10, stored, heaptest.Live()>>20, resident())
 	peak := watchAnonymous(t)
 	start = time.Now()
 	c.restartAll()
-	t.Logf("restarted in %v, at most %d MB beside files; heap %d MB; resident: %s", time.Since(start), peak()>>20, heap()>>20, resident())
+	t.Logf("restarted in %v, at most %d MB beside files; heap %d MB; resident: %s", time.Since(start), peak()>>20, heaptest.Live()>>20, resident())
 	peak = watchAnonymous(t)
 	start = time.Now()
 	got := 0

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -31,9 +32,7 @@ func (c *testCluster) stopAt(k int) (stopped <-chan string) {
 func (c *testCluster) onStep(k int, f func(ctx context.Context, node string)) {
 	var mu sync.Mutex
 	next, last := 0, ""
-	c.net.mu.Lock()
-	defer c.net.mu.Unlock()
-	c.net.step = func(ctx context.Context, node, what string) {
+	c.net.onStep(func(ctx context.Context, node, what string) {
 		mu.Lock()
 		if what != last && next < len(steps) && what == steps[next] {
 			next, last = next+1, what
@@ -46,7 +45,7 @@ func (c *testCluster) onStep(k int, f func(ctx context.Context, node string)) {
 		if now == k+1 {
 			f(ctx, node)
 		}
-	}
+	})
 }
 
 // TestDirectoryLeaderDiesInAMove kills, or cuts off, the directory's leader
@@ -54,9 +53,8 @@ func (c *testCluster) onStep(k int, f func(ctx context.Context, node string)) {
 func TestDirectoryLeaderDiesInAMove(t *testing.T) {
 	skipIfShort(t)
 	for k, step := range steps {
-		t.Run(fmt.Sprint(k, " ", step), func(t *testing.T) {
-			t.Parallel()
-			c := newScenario(t, 3, 1)
+		runCase(t, fmt.Sprint(k, " ", step), func(t *testing.T) {
+			c := newCluster(t, 3, 1)
 			c.grow("n4")
 			c.ready()
 			l := c.load("n1", "n2")
@@ -87,21 +85,16 @@ func TestDirectoryLeaderDiesInAMove(t *testing.T) {
 // TestJoiningNodeDiesInAMove kills the node that a replica goes to, before each
 // step: the move is given up, or ends when the node is back; never anything is in
 // between for good.
-//
-//test:long
 func TestJoiningNodeDiesInAMove(t *testing.T) {
 	skipIfShort(t)
 	for k := 1; k < len(steps); k++ {
-		t.Run(fmt.Sprint(k, " ", steps[k]), func(t *testing.T) {
-			t.Parallel()
-			c := newScenario(t, 3, 1)
+		runCase(t, fmt.Sprint(k, " ", steps[k]), func(t *testing.T) {
+			c := newCluster(t, 3, 1)
 			c.grow("n4")
 			c.ready()
 			l := c.load("n1", "n2")
-			leader := c.leader(0)
-			if leader == "n4" {
-				t.Skip("n4 leads the directory")
-			}
+			const leader = "n1"
+			c.lead(0, leader)
 			stopped := make(chan struct{})
 			goOn := make(chan struct{})
 			c.onStep(k, func(context.Context, string) {
@@ -132,48 +125,50 @@ func TestJoiningNodeDiesInAMove(t *testing.T) {
 // its place.
 func TestDeadNodeIsReplaced(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 3)
-	l := c.load("n1", "n2")
-	c.kill("n3")
-	if _, err := c.node("n1").Operate(context.Background(), "remove", "n3", false); err == nil {
-		t.Error("two replicas are enough for remove")
-	}
-	c.grow("n4")
-	eventually(t, "n4 is ready", c.node("n4").Ready)
-	c.operate("remove", "n3", false)
-	c.placed(3, 3, "n1", "n2", "n4")
-	eventually(t, "n3 is forgotten", func() (err error) {
-		for _, n := range c.node("n1").Status().Nodes {
-			if n.Node == "n3" {
-				err = fmt.Errorf("it is %v", n)
-			}
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 3)
+		l := c.load("n1", "n2")
+		c.kill("n3")
+		if _, err := c.node("n1").Operate(context.Background(), "remove", "n3", false); err == nil {
+			t.Error("two replicas are enough for remove")
 		}
-		return err
+		c.grow("n4")
+		eventually(t, "n4 is ready", c.node("n4").Ready)
+		c.operate("remove", "n3", false)
+		c.placed(3, 3, "n1", "n2", "n4")
+		eventually(t, "n3 is forgotten", func() (err error) {
+			for _, n := range c.node("n1").Status().Nodes {
+				if n.Node == "n3" {
+					err = fmt.Errorf("it is %v", n)
+				}
+			}
+			return err
+		})
+		l.end("n2")
 	})
-	l.end("n2")
 }
 
 // TestLateStepIsMended: a step of a former move reaches the shard's leader when the move is long over. The shard gets
 // its third replica back, and loses no message.
 func TestLateStepIsMended(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 1, longLeases)
-	c.ready()
-	c.placed(3, 3, "n1", "n2", "n3")
-	l := c.load("n1", "n2")
-	n := c.node(c.leader(1))
-	victim := c.names[slices.IndexFunc(c.names, func(name string) bool { return name != n.config.NodeID })]
-	if _, err := n.control.Groups.AskReconfigure(t.Context(), 1, shoalpb.ReconfigureRequest_CHANGE_REMOVE, string(c.node(victim).self)); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "three replicas vote again", func() error {
-		if voters, err := c.node(c.leader(1)).replicas.Get(1).VoterNodes(); err != nil || len(voters) != 3 {
-			return fmt.Errorf("%v vote: %v", voters, err)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.ready()
+		c.placed(3, 3, "n1", "n2", "n3")
+		l := c.load("n1", "n2")
+		n := c.node(c.leader(1))
+		victim := c.names[slices.IndexFunc(c.names, func(name string) bool { return name != n.config.NodeID })]
+		if _, err := n.control.Groups.AskReconfigure(t.Context(), 1, shoalpb.ReconfigureRequest_CHANGE_REMOVE, string(c.node(victim).self)); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		eventually(t, "three replicas vote again", func() error {
+			if voters, err := c.node(c.leader(1)).replicas.Get(1).VoterNodes(); err != nil || len(voters) != 3 {
+				return fmt.Errorf("%v vote: %v", voters, err)
+			}
+			return nil
+		})
+		c.placed(3, 3, "n1", "n2", "n3")
+		l.end("n2")
 	})
-	c.placed(3, 3, "n1", "n2", "n3")
-	l.end("n2")
 }

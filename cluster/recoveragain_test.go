@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -49,39 +50,37 @@ func halfRecover(t *testing.T, path string) {
 // power fails. The disk must not meet them again: its log would tell them that they were removed.
 func TestHalfRecovered(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 1)
-	for _, name := range c.names {
-		c.kill(name)
-	}
-	path := filepath.Join(c.dir, "n3")
-	halfRecover(t, path)
-	c.start("n1")
-	c.start("n2")
-	if _, err := c.open("n3"); !errors.Is(err, errHalfRecovered) {
-		t.Errorf("n3 starts: %v", err)
-		c.kill("n3")
-	}
-	c.must(os.RemoveAll(path))
-	c.start("n3")
-	c.ready()
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.kill(c.names...)
+		path := c.path("n3")
+		halfRecover(t, path)
+		c.start("n1")
+		c.start("n2")
+		if _, err := c.open("n3"); !errors.Is(err, errHalfRecovered) {
+			t.Errorf("n3 starts: %v", err)
+			c.kill("n3")
+		}
+		c.must(os.RemoveAll(path))
+		c.start("n3")
+		c.ready()
+	})
 }
 
 // TestRecoverAfterInterruption: a recovery that was interrupted can run again.
 func TestRecoverAfterInterruption(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 1)
-	former := c.node("n3").lifecycle.clusterID()
-	for _, name := range c.names {
-		c.kill(name)
-	}
-	path := filepath.Join(c.dir, "n3")
-	halfRecover(t, path)
-	r, err := Recover(path, nil)
-	if err != nil || r.Former != former || len(r.Kept) != 1 {
-		t.Fatalf("recovered %+v: %v", r, err)
-	}
-	n3 := c.start("n3")
-	eventually(t, "n3 is ready", n3.Ready)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		former := c.node("n3").lifecycle.clusterID()
+		c.kill(c.names...)
+		path := c.path("n3")
+		halfRecover(t, path)
+		r, err := Recover(path, nil)
+		if err != nil || r.Former != former || len(r.Kept) != 1 {
+			t.Fatalf("recovered %+v: %v", r, err)
+		}
+		n3 := c.start("n3")
+		eventually(t, "n3 is ready", n3.Ready)
+	})
 }

@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"path/filepath"
 	"slices"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -12,34 +12,35 @@ import (
 // never had is still lost, although the first run has made a log for it.
 func TestRecoverAgainTellsWhatIsLost(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 1, 2)
-	c.kill("n1")
-	path := filepath.Join(c.dir, "n1")
-	edit := func(f func(*storage.Dir, *storage.Log) error) {
-		t.Helper()
-		dir, err := storage.Open(path, storage.Options{NodeID: "n1"})
-		c.must(err)
-		defer dir.Close()
-		logs, err := dir.OpenLog(storage.LogOptions{})
-		c.must(err)
-		defer logs.Close()
-		c.must(f(dir, logs))
-	}
-	edit(func(dir *storage.Dir, logs *storage.Log) error {
-		if err := logs.Group(2).Empty(); err != nil {
-			return err
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, 2)
+		c.kill("n1")
+		path := c.path("n1")
+		edit := func(f func(*storage.Dir, *storage.Log) error) {
+			t.Helper()
+			dir, err := storage.Open(path, storage.Options{NodeID: "n1"})
+			c.must(err)
+			defer dir.Close()
+			logs, err := dir.OpenLog(storage.LogOptions{})
+			c.must(err)
+			defer logs.Close()
+			c.must(f(dir, logs))
 		}
-		return dir.RemoveState(2)
+		edit(func(dir *storage.Dir, logs *storage.Log) error {
+			if err := logs.Group(2).Empty(); err != nil {
+				return err
+			}
+			return dir.RemoveState(2)
+		})
+		first, err := Recover(path, nil)
+		c.must(err)
+		edit(func(dir *storage.Dir, _ *storage.Log) error { return dir.BeginRecovery(first.ClusterID, 2) })
+		again, err := Recover(path, nil)
+		c.must(err)
+		if len(first.Lost) != 1 || !slices.Equal(again.Lost, first.Lost) || again.ClusterID != first.ClusterID || again.Former != first.Former {
+			t.Errorf("first %+v, again %+v", first, again)
+		}
+		n := c.start("n1")
+		eventually(t, "n1 is ready", n.Ready)
 	})
-	first, err := Recover(path, nil)
-	c.must(err)
-	edit(func(dir *storage.Dir, _ *storage.Log) error { return dir.BeginRecovery(first.ClusterID, 2) })
-	again, err := Recover(path, nil)
-	c.must(err)
-	if len(first.Lost) != 1 || !slices.Equal(again.Lost, first.Lost) || again.ClusterID != first.ClusterID || again.Former != first.Former {
-		t.Errorf("first %+v, again %+v", first, again)
-	}
-	n := c.start("n1")
-	eventually(t, "n1 is ready", n.Ready)
 }

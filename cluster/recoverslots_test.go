@@ -15,6 +15,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -44,8 +45,6 @@ func cutLog(log *storage.GroupLog, cut logCut) error {
 // different steps of the first transfer. A session with its queue and a retained message of these slots are kept if any disk has them.
 func TestRecoverInATransfer(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 1, 1)
 	var client, topic string
 	for i := 0; client == "" || topic == ""; i++ { // the last slots move first
 		if name := fmt.Sprint("c", i); directory.Slot(name) == directory.Slots-1 {
@@ -54,36 +53,38 @@ func TestRecoverInATransfer(t *testing.T) {
 			topic = name
 		}
 	}
-	sub := newDevice(c, client)
-	sub.subscribes("a", 1, "n1")
-	sub.hangUp()
-	n := c.node("n1")
-	c.must(n.Publish(t.Context(), &shoalpb.Message{Topic: "a", Qos: 1, Payload: []byte("queued")}))
-	c.must(n.Publish(t.Context(), retainedMessage(topic, 1, "kept")))
-	begun := 0
-	hold := func(ctx context.Context, _, what string) {
-		if what == "begin" {
-			if begun++; begun > 1 {
-				<-ctx.Done()
+	whole := t.TempDir()
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		sub := newDevice(c, client)
+		sub.subscribes("a", 1, "n1")
+		sub.hangUp()
+		n := c.node("n1")
+		c.must(n.Publish(t.Context(), &shoalpb.Message{Topic: "a", Qos: 1, Payload: []byte("queued")}))
+		c.must(n.Publish(t.Context(), retainedMessage(topic, 1, "kept")))
+		begun := 0
+		hold := func(ctx context.Context, _, what string) {
+			if what == "begin" {
+				if begun++; begun > 1 {
+					<-ctx.Done()
+				}
 			}
 		}
-	}
-	c.net.mu.Lock()
-	c.net.step = hold
-	c.net.mu.Unlock()
-	c.addShards(2)
-	for group := uint32(1); group <= 2; group++ {
-		eventually(t, "the transfer is over", func() (err error) {
-			c.shard(group, func(m *shard.Machine) {
-				if m.Moves() == 0 {
-					err = errors.New("not yet")
-				}
+		c.net.onStep(hold)
+		c.addShards(2)
+		for group := uint32(1); group <= 2; group++ {
+			eventually(t, "the transfer is over", func() (err error) {
+				c.shard(group, func(m *shard.Machine) {
+					if m.Moves() == 0 {
+						err = errors.New("not yet")
+					}
+				})
+				return err
 			})
-			return err
-		})
-	}
-	c.kill("n1")
-	whole := filepath.Join(c.dir, "n1")
+		}
+		c.kill("n1")
+		c.must(os.CopyFS(whole, os.DirFS(c.path("n1"))))
+	})
 
 	var (
 		unadded   logCut = func(p *shoalpb.Proposal) bool { return p.AddShards != nil }
@@ -113,10 +114,10 @@ func TestRecoverInATransfer(t *testing.T) {
 		{name: "an older disk has them", lost: 2, checkpoint: atEnd, older: true},
 		{name: "no disk has them", to: unpaused, checkpoint: atEnd, incomplete: map[string]int{"shard-2": 16}, gone: true},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			c := newScenario(t, 1, 1)
+		runCase(t, tc.name, func(t *testing.T) {
+			c := newCluster(t, 1, 1)
 			c.kill("n1")
-			path, others := filepath.Join(c.dir, "n1"), []string{}
+			path, others := c.path("n1"), []string{}
 			c.must(os.RemoveAll(path))
 			c.must(os.CopyFS(path, os.DirFS(whole)))
 			if tc.older {

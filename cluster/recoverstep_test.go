@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -34,11 +35,9 @@ func edit(t *testing.T, path string, f func(*storage.Dir, *storage.Log) error) {
 // the next run has, it keeps at least what they knew before.
 func TestRecoverAfterEachStep(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	for _, removed := range []bool{false, true} {
-		t.Run(fmt.Sprint("removed ", removed), func(t *testing.T) {
-			t.Parallel()
-			c := newScenario(t, 3, 1)
+		runCase(t, fmt.Sprint("removed ", removed), func(t *testing.T) {
+			c := newCluster(t, 3, 1)
 			sub, pub := newDevice(c, "sub"), newDevice(c, "pub")
 			sub.subscribes("a", 2, "n1")
 			sub.hangUp()
@@ -50,7 +49,7 @@ func TestRecoverAfterEachStep(t *testing.T) {
 			c.must(c.node("n2").replicas.Get(1).Checkpoints.Write())
 			c.kill("n1")
 			c.kill("n2")
-			n2, n3 := filepath.Join(c.dir, "n2"), filepath.Join(c.dir, "n3")
+			n2, n3 := c.path("n2"), c.path("n3")
 			if removed {
 				edit(t, n3, func(dir *storage.Dir, logs *storage.Log) error {
 					return errors.Join(logs.Group(1).Empty(), dir.RemoveState(1))
@@ -122,87 +121,84 @@ func TestRecoverAfterEachStep(t *testing.T) {
 // takes what the first one knows.
 func TestRecoverFromHalfRecovered(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c, sub := missedByN3(t)
-	halfRecover(t, filepath.Join(c.dir, "n1"))
-	r, err := Recover(filepath.Join(c.dir, "n3"), nil, filepath.Join(c.dir, "n1"))
-	c.must(err)
-	if r.Copied["shard-1"] != "n1" {
-		t.Errorf("copied %v", r.Copied)
-	}
-	c.start("n3")
-	sub.gets("n3", "while n3 was away")
+	worldtest.Run(t, func(t *testing.T) {
+		c, sub := missedByN3(t)
+		halfRecover(t, c.path("n1"))
+		r, err := Recover(c.path("n3"), nil, c.path("n1"))
+		c.must(err)
+		if r.Copied["shard-1"] != "n1" {
+			t.Errorf("copied %v", r.Copied)
+		}
+		c.start("n3")
+		sub.gets("n3", "while n3 was away")
+	})
 }
 
 // TestRecoverAgainWithMoreDisks: a recovery was interrupted that lacked a shard, which was added later. The next run has the
 // shard, and the directory knows where its log begins.
-//
-//test:long
 func TestRecoverAgainWithMoreDisks(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 1)
-	c.addShards(2)()
-	c.settled()
-	before := func(n *testNode) (index uint64) {
-		n.view.Read(func(d *routing.Machine) { index = d.Placed(2).Before })
-		return index
-	}
-	want := before(c.node("n1"))
-	for _, name := range c.names {
-		c.kill(name)
-	}
-	n1 := filepath.Join(c.dir, "n1")
-	edit(t, n1, func(dir *storage.Dir, logs *storage.Log) error {
-		return errors.Join(logs.Group(2).Empty(), dir.RemoveState(2))
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.addShards(2)()
+		c.settled()
+		before := func(n *testNode) (index uint64) {
+			n.view.Read(func(d *routing.Machine) { index = d.Placed(2).Before })
+			return index
+		}
+		want := before(c.node("n1"))
+		c.kill(c.names...)
+		n1 := c.path("n1")
+		edit(t, n1, func(dir *storage.Dir, logs *storage.Log) error {
+			return errors.Join(logs.Group(2).Empty(), dir.RemoveState(2))
+		})
+		first, err := Recover(n1, nil)
+		c.must(err)
+		edit(t, n1, func(dir *storage.Dir, _ *storage.Log) error { return dir.BeginRecovery(first.ClusterID, 2) }) // as if it had not ended
+		again, err := Recover(n1, nil, c.path("n2"))
+		c.must(err)
+		if len(first.Lost) != 1 || len(again.Lost) != 0 {
+			t.Errorf("first %+v, again %+v", first, again)
+		}
+		n := c.start("n1")
+		eventually(t, "n1 is ready", n.Ready)
+		if got := before(n); got != want || want == 0 {
+			t.Errorf("the log of shard 2 begins after %d, the directory says %d", want, got)
+		}
 	})
-	first, err := Recover(n1, nil)
-	c.must(err)
-	edit(t, n1, func(dir *storage.Dir, _ *storage.Log) error { return dir.BeginRecovery(first.ClusterID, 2) }) // as if it had not ended
-	again, err := Recover(n1, nil, filepath.Join(c.dir, "n2"))
-	c.must(err)
-	if len(first.Lost) != 1 || len(again.Lost) != 0 {
-		t.Errorf("first %+v, again %+v", first, again)
-	}
-	n := c.start("n1")
-	eventually(t, "n1 is ready", n.Ready)
-	if got := before(n); got != want || want == 0 {
-		t.Errorf("the log of shard 2 begins after %d, the directory says %d", want, got)
-	}
 }
 
 // TestRecoverWithOlderDirectory: the only copy of the directory that is left does not know of a shard that was added later.
 // The shard keeps its sessions all the same, and more shards can be added.
-//
-//test:long
 func TestRecoverWithOlderDirectory(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 1)
-	c.settled()
-	c.kill("n1")
-	c.addShards(2)()
-	sub := newDevice(c, c.clientIn(2, "sub"))
-	sub.subscribes("a", 2, "n2") // shard 2 has sent to the directory
-	sub.hangUp()
-	c.settled()
-	c.kill("n2")
-	c.kill("n3")
-	n2 := filepath.Join(c.dir, "n2")
-	edit(t, n2, func(dir *storage.Dir, logs *storage.Log) error { // as if the cluster had more nodes than the directory
-		return errors.Join(logs.Group(0).Empty(), dir.RemoveState(0))
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.settled()
+		c.kill("n1")
+		c.addShards(2)()
+		sub := newDevice(c, c.clientIn(2, "sub"))
+		sub.subscribes("a", 2, "n2") // shard 2 has sent to the directory
+		sub.hangUp()
+		c.settled()
+		c.kill("n2")
+		c.kill("n3")
+		n2 := c.path("n2")
+		edit(t, n2, func(dir *storage.Dir, logs *storage.Log) error { // as if the cluster had more nodes than the directory
+			return errors.Join(logs.Group(0).Empty(), dir.RemoveState(0))
+		})
+		r, err := Recover(n2, nil, c.path("n1"))
+		c.must(err)
+		if !slices.Equal(r.Kept, []string{"shard-1", "shard-2"}) || len(r.Lost)+len(r.Incomplete) > 0 {
+			t.Errorf("recovered %+v", r)
+		}
+		n := c.start("n2")
+		eventually(t, "n2 is ready", n.Ready)
+		c.addShards(3)()
+		late, pub := newDevice(c, c.clientIn(3, "late")), newDevice(c, c.clientIn(1, "pub"))
+		late.subscribes("a", 2, "n2")
+		pub.publishes("a", 2, "one", "n2")
+		late.gets("n2", "one")
+		sub.gets("n2", "one")
 	})
-	r, err := Recover(n2, nil, filepath.Join(c.dir, "n1"))
-	c.must(err)
-	if !slices.Equal(r.Kept, []string{"shard-1", "shard-2"}) || len(r.Lost)+len(r.Incomplete) > 0 {
-		t.Errorf("recovered %+v", r)
-	}
-	n := c.start("n2")
-	eventually(t, "n2 is ready", n.Ready)
-	c.addShards(3)()
-	late, pub := newDevice(c, c.clientIn(3, "late")), newDevice(c, c.clientIn(1, "pub"))
-	late.subscribes("a", 2, "n2")
-	pub.publishes("a", 2, "one", "n2")
-	late.gets("n2", "one")
-	sub.gets("n2", "one")
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -44,26 +44,26 @@ func (c *testCluster) replaced(node, old string) {
 // new server and gets all its replicas again.
 func TestWipedDiskUnderLoad(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 3)
-	l := c.load("n1", "n2")
-	old := c.node("n3").disk
-	c.kill("n3")
-	if err := os.RemoveAll(filepath.Join(c.dir, "n3")); err != nil {
-		t.Fatal(err)
-	}
-	c.start("n3")
-	c.replaced("n3", old)
-	l.end("n2")
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 3)
+		l := c.load("n1", "n2")
+		old := c.node("n3").disk
+		c.kill("n3")
+		if err := os.RemoveAll(c.path("n3")); err != nil {
+			t.Fatal(err)
+		}
+		c.start("n3")
+		c.replaced("n3", old)
+		l.end("n2")
+	})
 }
 
 // TestDamagedDiskIsMovedAside flips one bit of a stopped node's files.
 func TestDamagedDiskIsMovedAside(t *testing.T) {
 	skipIfShort(t)
 	for _, file := range []string{"log.seg", "state-1.db", "identity"} {
-		t.Run(file, func(t *testing.T) {
-			t.Parallel()
-			c := newScenario(t, 3, 2)
+		runCase(t, file, func(t *testing.T) {
+			c := newCluster(t, 3, 2)
 			sub := c.node("n1").open(t, "sub", true, 3600)
 			sub.subscribe("a", 1)
 			sub.publish("a", 1, "a row that can be found")
@@ -75,9 +75,9 @@ func TestDamagedDiskIsMovedAside(t *testing.T) {
 			}
 			old := c.node("n3").disk
 			c.kill("n3")
-			flip(t, filepath.Join(c.dir, "n3", file))
+			flip(t, filepath.Join(c.path("n3"), file))
 			c.start("n3")
-			aside, _ := filepath.Glob(filepath.Join(c.dir, "n3", "aside-*", file))
+			aside, _ := filepath.Glob(filepath.Join(c.path("n3"), "aside-*", file))
 			if len(aside) != 1 {
 				t.Errorf("moved aside: %v", aside)
 			}
@@ -108,53 +108,51 @@ func flip(t *testing.T, file string) {
 // gone, does not start and changes nothing.
 func TestDamagedDiskThatIsNeededStays(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 1, 1)
-	sub := c.node("n1").open(t, "sub", true, 3600)
-	sub.subscribe("a", 1)
-	sub.publish("a", 1, "a row that can be found")
-	config := c.node("n1").config
-	c.kill("n1")
-	file := filepath.Join(c.dir, "n1", "log.seg")
-	flip(t, file)
-	before, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := Open(config)
-	if err == nil {
-		n.Close(context.Background())
-	}
-	var bad *storage.BadDiskError
-	if !errors.As(err, &bad) || !strings.Contains(err.Error(), "shoal restore") || strings.Contains(err.Error(), "recover") {
-		t.Errorf("opening says %v", err)
-	}
-	after, err := os.ReadFile(file)
-	if err != nil || !bytes.Equal(before, after) {
-		t.Errorf("the file was changed, or is gone: %v", err)
-	}
-	// What the error says works: without this directory the node begins anew.
-	c.must(os.Rename(config.DataDir, config.DataDir+".damaged"))
-	eventually(t, "an empty node is ready", c.start("n1").Ready)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		sub := c.node("n1").open(t, "sub", true, 3600)
+		sub.subscribe("a", 1)
+		sub.publish("a", 1, "a row that can be found")
+		c.kill("n1")
+		file := filepath.Join(c.path("n1"), "log.seg")
+		flip(t, file)
+		before, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.open("n1")
+		var bad *storage.BadDiskError
+		if !errors.As(err, &bad) || !strings.Contains(err.Error(), "shoal restore") || strings.Contains(err.Error(), "recover") {
+			t.Errorf("opening says %v", err)
+		}
+		after, err := os.ReadFile(file)
+		if err != nil || !bytes.Equal(before, after) {
+			t.Errorf("the file was changed, or is gone: %v", err)
+		}
+		// What the error says works: without this directory the node begins anew.
+		c.must(os.Rename(c.path("n1"), c.path("n1")+".damaged"))
+		eventually(t, "an empty node is ready", c.start("n1").Ready)
+	})
 }
 
 // TestRolledBackDisk starts a node on an old copy of its disk: it is refused, and
 // comes back with a new one.
 func TestRolledBackDisk(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 2)
-	old := c.node("n3").disk
-	c.kill("n3")
-	dir, copied := filepath.Join(c.dir, "n3"), filepath.Join(c.dir, "copy")
-	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 { // boots that the copy does not know
-		c.start("n3")
-		eventually(t, "n3 is ready", c.node("n3").Ready)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		old := c.node("n3").disk
 		c.kill("n3")
-	}
-	c.putBack("n3", copied)
-	c.givesUpDisk("n3", old)
+		dir, copied := c.path("n3"), filepath.Join(c.dir, "copy")
+		if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // boots that the copy does not know
+			c.start("n3")
+			eventually(t, "n3 is ready", c.node("n3").Ready)
+			c.kill("n3")
+		}
+		c.putBack("n3", copied)
+		c.givesUpDisk("n3", old)
+	})
 }

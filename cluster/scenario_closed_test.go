@@ -18,14 +18,12 @@ import (
 // the client publishes on its next connection comes after it.
 func TestScenarioClosed(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioClosed)
+	testScenarioClosed(t, 3)
 }
 
 func testScenarioClosed(t *testing.T, size int) {
 	for _, expiry := range []uint32{0, 3600} {
-		t.Run(fmt.Sprintf("expiry %d", expiry), func(t *testing.T) {
-			t.Parallel()
+		runCase(t, fmt.Sprintf("expiry %d", expiry), func(t *testing.T) {
 			c := newSized(t, size, 2)
 			if size == 5 {
 				c.fronts["n3"] = "n5" // not the publisher's node
@@ -88,27 +86,23 @@ func testScenarioClosed(t *testing.T, size int) {
 // empty one, are in their registers later. What the next connection publishes is newer.
 func TestScenarioClosedLeaderless(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioClosedLeaderless)
+	testScenarioClosedLeaderless(t, 3)
 }
 
 func testScenarioClosedLeaderless(t *testing.T, size int) {
 	for _, takenOver := range []bool{false, true} {
-		t.Run(fmt.Sprintf("taken over %t", takenOver), func(t *testing.T) {
-			t.Parallel()
+		runCase(t, fmt.Sprintf("taken over %t", takenOver), func(t *testing.T) {
 			c := newSized(t, size, 2)
 			id, kept, cleared := c.clientIn(1, "pub"), c.topicIn(2, "kept"), c.topicIn(2, "cleared")
 			pub := c.at("n1").open(t, id, true, 0)
 			pub.retain(map[string]string{kept: "old", cleared: "old"})
 			c.net.filter(func(m raftnet.Message) (<-chan struct{}, bool) { return nil, m.Group == 2 })
-			leaderless := time.Time{}
 			eventually(t, "shard 2 has no leader", func() error {
 				for _, n := range c.up() {
 					if g := n.replicas.Get(2); g != nil && g.Leads() {
 						return errors.New(n.config.NodeID + " leads it")
 					}
 				}
-				leaderless = time.Now()
 				return nil
 			})
 			pub.link.Retain(retainedMessage(kept, 0, "new"), func() {})
@@ -122,12 +116,7 @@ func testScenarioClosedLeaderless(t *testing.T, size int) {
 				pub.link.Close(session.CloseRequest{})
 				acked <- nil
 			}
-			eventually(t, "a second has passed", func() error {
-				if time.Since(leaderless) < time.Second {
-					return errors.New("it has not")
-				}
-				return nil
-			})
+			time.Sleep(time.Second)
 			c.net.filter(nil)
 			if err := wait(t, "PUBACK", acked); err != nil {
 				t.Fatal(err)

@@ -3,7 +3,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -40,41 +39,23 @@ func (x *crossing) publish(l session.Link, n int64, done func(error)) {
 	})
 }
 
-// write writes numbers at a node until stop is closed, and returns when the last is
-// acknowledged. No number is published twice: when a connection is lost the next one
-// goes on.
+// write writes numbers at a node until stop is closed, and returns when the last is acknowledged.
 func (x *crossing) write(t *testing.T, node *testNode, stop <-chan struct{}) {
-	n := int64(0)
-	for {
-		w := node.open(t, "writer", true, 3600)
-		answers := make(chan error, x.pipeline)
-		stopped := stop
-		for open, over := 0, false; !over; {
-			for ; open < x.pipeline && stopped != nil; open++ {
-				n++
-				number := n
-				x.publish(w.link, number, func(err error) {
-					for old := x.acked.Load(); err == nil && old < number && !x.acked.CompareAndSwap(old, number); {
-						old = x.acked.Load()
-					}
-					answers <- err
-				})
+	w, window := node.open(t, "writer", true, 3600), make(chan struct{}, x.pipeline)
+	for n := int64(1); !isClosed(stop) && t.Context().Err() == nil; n++ {
+		window <- struct{}{}
+		x.publish(w.link, n, func(err error) {
+			if err != nil {
+				t.Errorf("publish %d: %v", n, err)
 			}
-			if open == 0 {
-				w.link.Close(session.CloseRequest{})
-				return
+			for old := x.acked.Load(); old < n && !x.acked.CompareAndSwap(old, n); {
+				old = x.acked.Load()
 			}
-			select {
-			case err := <-answers:
-				open--
-				over = err != nil
-			case <-stopped:
-				stopped = nil
-			case <-w.lost:
-				over = true
-			}
-		}
-		w.link.Close(session.CloseRequest{})
+			<-window
+		})
+	}
+	for range x.pipeline {
+		window <- struct{}{}
 	}
 }
 
@@ -134,28 +115,18 @@ func (s *crosser) values() []crossed {
 	return slices.Clone(s.got)
 }
 
-// await waits for what a subscriber gets. It reports false if its node has closed the
-// connection: it may have been without a lease.
-func (s *crosser) await(enough func([]crossed) bool) (here bool) {
-	here = true
+// await waits for what a subscriber gets.
+func (s *crosser) await(enough func([]crossed) bool) {
 	eventually(s.t, "deliveries", func() error {
-		select {
-		case <-s.lost:
-			s.lost <- struct{}{}
-			here = false
-			return nil
-		default:
-		}
 		if got := s.values(); !enough(got) {
 			return fmt.Errorf("%d came, first acknowledged %d", len(got), s.least)
 		}
 		return nil
 	})
-	return here
 }
 
 // check returns what is wrong with what a subscriber got; last is the number that it
-// must have reached, 0 if it may still be on its way.
+// must have reached.
 func (s *crosser) check(last int64) error {
 	got := s.values()
 	for i, v := range got {
@@ -168,7 +139,7 @@ func (s *crosser) check(last int64) error {
 			return fmt.Errorf("%d comes after %d: %v", v.value, got[i-1].value, got[max(0, i-3):min(i+3, len(got))])
 		}
 	}
-	if last > 0 && (len(got) == 0 || got[len(got)-1].value != last) {
+	if got[len(got)-1].value != last {
 		return fmt.Errorf("it ends with %v, not with %d", got[max(0, len(got)-3):], last)
 	}
 	return nil
@@ -180,19 +151,25 @@ func (s *crosser) check(last int64) error {
 // with the last.
 func TestScenarioRegisterCrossing(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
+	testScenarioRegisterCrossing(t, 8)
+}
+
+// TestScenarioRegisterCrossingOfMany has more subscribers.
+//
+//test:long
+func TestScenarioRegisterCrossingOfMany(t *testing.T) {
+	skipIfShort(t)
+	testScenarioRegisterCrossing(t, 20)
+}
+
+func testScenarioRegisterCrossing(t *testing.T, perNode int) {
 	type test struct {
 		nodes, shards int
 		qos           uint32
 		pipeline      int
 	}
-	tests := []test{{3, 2, 1, 1}, {3, 6, 1, 8}, {5, 6, 2, 4}}
-	if os.Getenv("SHOAL_CHAOS") == "long" {
-		tests = append(tests, test{3, 1, 2, 4}, test{5, 6, 1, 8})
-	}
-	for _, test := range tests {
-		t.Run(fmt.Sprintf("%d nodes, %d shards, QoS %d, %d at a time", test.nodes, test.shards, test.qos, test.pipeline), func(t *testing.T) {
-			t.Parallel()
+	for _, test := range []test{{3, 2, 1, 1}, {3, 6, 1, 8}, {5, 6, 2, 4}, {3, 1, 2, 4}} {
+		runCase(t, fmt.Sprintf("%d nodes, %d shards, QoS %d, %d at a time", test.nodes, test.shards, test.qos, test.pipeline), func(t *testing.T) {
 			c := newCluster(t, test.nodes, test.shards)
 			x := &crossing{topic: "plant/a", qos: test.qos, pipeline: test.pipeline}
 			stop := make(chan struct{})
@@ -205,23 +182,19 @@ func TestScenarioRegisterCrossing(t *testing.T) {
 				return nil
 			})
 			var all []*crosser
-			for i := 0; len(all) < 20*test.nodes; i++ {
+			for i := 0; len(all) < perNode*test.nodes; i++ {
 				n := c.up()[i%test.nodes]
 				filter := []string{x.topic, "plant/+", "#"}[i%3]
 				s := x.cross(t, n, fmt.Sprint("s", i), filter, uint32(1+i%2))
-				if s.await(func(got []crossed) bool { return len(got) > 0 }) {
-					all = append(all, s)
-				}
+				s.await(func(got []crossed) bool { return len(got) > 0 })
+				all = append(all, s)
 			}
 			close(stop)
 			writing.Wait()
 			last, wrong := x.acked.Load(), 0
 			for _, s := range all {
-				end := last
-				if !s.await(func(got []crossed) bool { return got[len(got)-1].value >= last }) {
-					end = 0
-				}
-				if err := s.check(end); err != nil {
+				s.await(func(got []crossed) bool { return got[len(got)-1].value >= last })
+				if err := s.check(last); err != nil {
 					wrong++
 					t.Error(err)
 				}

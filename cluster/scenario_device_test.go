@@ -1,17 +1,13 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -34,21 +30,10 @@ type device struct {
 	has    map[string]bool // of got, with QoS 0 and 1
 	got    []string        // payloads handed to the application
 	faults []string        // what the broker must not do
-	wake   *task.Broadcast // something above has changed
 	// stop is the step before which the device does nothing more until it is
 	// told to go on; stopped is what it then does.
 	stop    string
 	stopped []func()
-	// tell, if not nil, is told what happens, for those who ask why later.
-	tell func(format string, args ...any)
-	// leave ends what remain has begun.
-	leave func()
-}
-
-func (d *device) note(format string, args ...any) {
-	if d.tell != nil {
-		d.tell(format, args...)
-	}
 }
 
 // outgoing is a message of a device until it is acknowledged for good.
@@ -74,7 +59,7 @@ type deviceConn struct {
 }
 
 func newDevice(c *testCluster, id string) *device {
-	return &device{c: c, id: id, begun: make(map[uint16]bool), has: make(map[string]bool), wake: task.NewBroadcast()}
+	return &device{c: c, id: id, begun: make(map[uint16]bool), has: make(map[string]bool)}
 }
 
 // connect opens a connection at a node. One that it has is abandoned: a
@@ -101,10 +86,8 @@ func (d *device) connect(node string) error {
 		return d.fault("CONNECT is not answered")
 	}
 	if a.err != nil {
-		d.note("CONNECT at %s: %v", node, a.err)
 		return a.err
 	}
-	d.note("connected at %s, %#x, present %v, sent up to %d", node, a.l.(*link.Link).Conn(), a.o.Present, a.o.SentHi)
 	if n.dead.Load() {
 		return errors.New("connection reset")
 	}
@@ -147,36 +130,6 @@ func (d *device) stay(nodes ...string) error {
 	return fmt.Errorf("%s cannot connect: %w", d.id, err)
 }
 
-// remain is stay, and from then on the device comes back to these nodes by itself
-// whenever it loses its connection, as it may on a busy machine: until the next remain,
-// or the end of the test.
-func (d *device) remain(nodes ...string) {
-	d.c.t.Helper()
-	if d.leave != nil {
-		d.leave()
-	} else {
-		d.c.t.Cleanup(func() { d.leave() })
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	d.leave = func() {
-		cancel()
-		wg.Wait()
-	}
-	d.c.must(d.stay(nodes...))
-	wg.Go(func() { d.keep(ctx, nodes...) })
-}
-
-// keep has the device connected at one of the nodes named until ctx ends.
-func (d *device) keep(ctx context.Context, nodes ...string) {
-	for i := 0; ctx.Err() == nil; i++ {
-		if !d.connected() {
-			_ = d.connect(nodes[i%len(nodes)])
-		}
-		task.Pause(ctx, peers.RetryDelay)
-	}
-}
-
 // hangUp closes the connection, if there is one, without DISCONNECT.
 func (d *device) hangUp() {
 	if x := d.abandon(); x != nil {
@@ -204,10 +157,8 @@ func (d *device) drop(x *deviceConn) {
 	}
 	x.over = true
 	x.leave()
-	d.note("drops its connection at %s", x.n.config.NodeID)
 	l := x.link
 	d.mu.Unlock()
-	d.wake.Wake()
 	if l != nil {
 		l.Close(session.CloseRequest{})
 	}
@@ -260,7 +211,6 @@ func (x *deviceConn) reply(err error, then func() (next func())) {
 	}
 	next := then()
 	d.mu.Unlock()
-	d.wake.Wake()
 	if next != nil {
 		next()
 	}
@@ -279,7 +229,6 @@ func (d *device) at(step string, next func()) {
 	if d.stop == step {
 		d.stopped = append(d.stopped, next)
 		d.mu.Unlock()
-		d.wake.Wake()
 		return
 	}
 	d.mu.Unlock()
@@ -334,14 +283,12 @@ func (d *device) send(x *deviceConn, m *outgoing) {
 	dup, released := m.sent, m.received
 	m.sent = true
 	d.mu.Unlock()
-	d.note("sends %s: id %d, again %v, released %v", m.payload, m.id, dup, released)
-	msg := &shoalpb.Message{Topic: m.topic, Qos: m.qos, Payload: []byte(m.payload), Retain: strings.HasPrefix(m.topic, kept), Publisher: d.id}
+	msg := &shoalpb.Message{Topic: m.topic, Qos: m.qos, Payload: []byte(m.payload), Publisher: d.id}
 	switch {
 	case released:
 		d.pubrel(x, m)
 	case m.qos == 2:
 		x.link.Received(m.id, dup, msg, func(err error) {
-			d.note("PUBREC for %s: %v", m.payload, err)
 			d.at("PUBREC arrives", func() {
 				x.reply(err, func() func() {
 					m.received = true
@@ -351,7 +298,6 @@ func (d *device) send(x *deviceConn, m *outgoing) {
 		})
 	default:
 		x.link.Publish(msg, func(err error) {
-			d.note("PUBACK for %s: %v", m.payload, err)
 			x.reply(err, func() func() { return d.finish(m) })
 		})
 	}
@@ -359,7 +305,6 @@ func (d *device) send(x *deviceConn, m *outgoing) {
 
 func (d *device) pubrel(x *deviceConn, m *outgoing) {
 	x.link.Released(m.id, func(known bool, err error) {
-		d.note("PUBCOMP for %s: known %v, %v", m.payload, known, err)
 		d.at("PUBCOMP arrives", func() {
 			x.reply(err, func() func() { return d.finish(m) })
 		})
@@ -393,7 +338,6 @@ func (x *deviceConn) deliver(e session.Delivery) {
 	d := x.d
 	var next func()
 	d.mu.Lock()
-	d.note("entry %d, seen %d, alive %v, released %v: %s", e.Seq, x.seen, x.alive(), e.Released, e.Message.GetPayload())
 	if !x.alive() || (e.Seq != 0 && e.Seq <= x.seen) {
 		d.mu.Unlock()
 		return
@@ -419,7 +363,6 @@ func (x *deviceConn) deliver(e session.Delivery) {
 		}
 	}
 	d.mu.Unlock()
-	d.wake.Wake()
 	if next != nil {
 		next()
 	}
@@ -439,20 +382,6 @@ func (x *deviceConn) pubrec(seq uint64, id uint16) {
 
 // subscribe returns when SUBACK has come.
 func (d *device) subscribe(filter string, qos uint32) error {
-	return d.ask(func(x *deviceConn, done func(error)) {
-		x.link.Subscribe([]*shoalpb.Subscription{{Filter: filter, Qos: qos}}, func(_ []bool, err error) { done(err) })
-	})
-}
-
-// unsubscribe returns when UNSUBACK has come.
-func (d *device) unsubscribe(filter string) error {
-	return d.ask(func(x *deviceConn, done func(error)) {
-		x.link.Unsubscribe([]string{filter}, func(_ []bool, err error) { done(err) })
-	})
-}
-
-// ask sends something that is answered over the present connection, or never.
-func (d *device) ask(send func(x *deviceConn, done func(error))) error {
 	d.mu.Lock()
 	x := d.conn
 	d.mu.Unlock()
@@ -460,7 +389,7 @@ func (d *device) ask(send func(x *deviceConn, done func(error))) error {
 		return errors.New("not connected")
 	}
 	answered := make(chan error, 1)
-	send(x, func(err error) {
+	x.link.Subscribe([]*shoalpb.Subscription{{Filter: filter, Qos: qos}}, func(_ []bool, err error) {
 		d.mu.Lock()
 		lost := x.n.dead.Load()
 		d.mu.Unlock()

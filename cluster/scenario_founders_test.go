@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // TestFormerFoundersRestart: a shard has left two of its three founders, and all nodes stop before the
@@ -12,42 +14,42 @@ import (
 // would delete the log of the third.
 func TestFormerFoundersRestart(t *testing.T) {
 	skipIfShort(t)
-	c := newScenario(t, 3, 1)
-	id := c.clientIn(1, "kept")
-	c.grow("n4")
-	c.grow("n5")
-	c.ready()
-	for _, n := range c.up() { // as each 10 seconds
-		if err := n.replicas.Get(0).Checkpoints.Write(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	begin := time.Now()
-	for _, name := range []string{"n1", "n2"} {
-		c.operate("drain", name, false)
-		eventually(t, name+" has deleted its replica", func() error {
-			if n := c.node(name); slices.Contains(n.dir.Groups(), 1) || n.replicas.Get(1) != nil {
-				return fmt.Errorf("groups %v", n.dir.Groups())
-			}
-			return nil
-		})
-	}
-	x := c.node("n3").open(t, id, false, 1000)
-	x.subscribe("a", 1)
-	t.Log("moved after", time.Since(begin))
-	for _, name := range c.names {
-		c.kill(name)
-	}
-	for _, name := range c.names {
-		c.start(name)
-	}
-	c.ready()
-	if x := c.node("n3").open(t, id, false, 1000); !x.opened.Present {
-		for _, n := range c.up() {
-			if g := n.replicas.Get(1); g != nil {
-				t.Logf("%s: leads %v, %+v", n.config.NodeID, g.Leads(), g.Status())
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		id := c.clientIn(1, "kept")
+		c.grow("n4")
+		c.grow("n5")
+		c.ready()
+		for _, n := range c.up() { // as each 10 seconds
+			if err := n.replicas.Get(0).Checkpoints.Write(); err != nil {
+				t.Fatal(err)
 			}
 		}
-		t.Error("the session is lost")
-	}
+		begin := time.Now()
+		for _, name := range []string{"n1", "n2"} {
+			c.operate("drain", name, false)
+			eventually(t, name+" has deleted its replica", func() error {
+				if n := c.node(name); slices.Contains(n.dir.Groups(), 1) || n.replicas.Get(1) != nil {
+					return fmt.Errorf("groups %v", n.dir.Groups())
+				}
+				return nil
+			})
+		}
+		x := c.node("n3").open(t, id, false, 1000)
+		x.subscribe("a", 1)
+		t.Log("moved after", time.Since(begin))
+		c.kill(c.names...)
+		for _, name := range c.names {
+			c.start(name)
+		}
+		c.ready()
+		if x := c.node("n3").open(t, id, false, 1000); !x.opened.Present {
+			for _, n := range c.up() {
+				if g := n.replicas.Get(1); g != nil {
+					t.Logf("%s: leads %v, %+v", n.config.NodeID, g.Leads(), g.Status())
+				}
+			}
+			t.Error("the session is lost")
+		}
+	})
 }

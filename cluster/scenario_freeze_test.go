@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -34,6 +34,8 @@ func (c *client) flowing(topic string) *flow {
 		for i := 0; ; i++ {
 			select {
 			case <-f.stop:
+				return
+			case <-c.t.Context().Done():
 				return
 			case <-time.After(10 * time.Millisecond):
 			}
@@ -84,8 +86,7 @@ func (f *flow) count() (acked, errs int) {
 // SUBACK is matched again before it is acknowledged, or never is.
 func TestScenarioFrozenPublisherNode(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioFrozenPublisherNode)
+	testScenarioFrozenPublisherNode(t, 3)
 }
 
 func testScenarioFrozenPublisherNode(t *testing.T, size int) {
@@ -96,8 +97,7 @@ func testScenarioFrozenPublisherNode(t *testing.T, size int) {
 		if size == 5 && test.directory == "n2" {
 			continue // clients are at drained nodes, which do not stay leaders
 		}
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, test.name, func(t *testing.T) {
 			c := newSized(t, size, 2)
 			c.lead(0, test.directory)
 			frozen := c.at("n2")
@@ -106,15 +106,13 @@ func testScenarioFrozenPublisherNode(t *testing.T, size int) {
 			own.subscribe("f", 1)
 			flow := pub.flowing("f")
 			eventually(t, "acks", func() error { return atLeast(flow, 1) })
+			durable, transient := c.at("n1").open(t, "durable", true, 3600), c.at("n1").open(t, "transient", true, 0)
+
 			c.net.freeze(c.on("n2"))
-			durable := c.at("n1").open(t, "durable", true, 3600)
 			durable.subscribe("f", 1)
-			transient := c.at("n1").open(t, "transient", true, 0)
 			transient.subscribe("f", 1)
 			subscribed := task.BootTime()
-			for range 20 { // some are sent after SUBACK and before the thaw
-				task.Pause(t.Context(), 10*time.Millisecond)
-			}
+			time.Sleep(200 * time.Millisecond) // some are sent after SUBACK and before the thaw
 			before, _ := flow.count()
 			c.net.heal()
 			eventually(t, "the frozen process goes on or is over", func() error {
@@ -158,8 +156,7 @@ func contains(all, some []string) error {
 // both once and in order.
 func TestScenarioLeftBehind(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioLeftBehind)
+	testScenarioLeftBehind(t, 3)
 }
 
 func testScenarioLeftBehind(t *testing.T, size int) {
@@ -167,8 +164,7 @@ func testScenarioLeftBehind(t *testing.T, size int) {
 		name   string
 		expiry uint32
 	}{{"durable subscriber", 3600}, {"transient subscriber", 0}} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, test.name, func(t *testing.T) {
 			c := newSized(t, size, 2)
 			c.lead(0, "n1")
 			c.lead(1, "n3")
@@ -209,8 +205,7 @@ func testScenarioLeftBehind(t *testing.T, size int) {
 // not ready, while the others serve; then it comes back by itself.
 func TestScenarioMinority(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioMinority)
+	testScenarioMinority(t, 3)
 }
 
 func testScenarioMinority(t *testing.T, size int) {
@@ -221,8 +216,7 @@ func testScenarioMinority(t *testing.T, size int) {
 		if size == 5 && test.directory == "n1" {
 			continue // clients are at drained nodes, which do not stay leaders
 		}
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, test.name, func(t *testing.T) {
 			c := newSized(t, size, 2)
 			if size == 5 {
 				c.fronts["n3"] = "n5" // not the node that is cut off
@@ -236,18 +230,18 @@ func testScenarioMinority(t *testing.T, size int) {
 			c.must(moving.stay(c.on("n1")))
 			far := c.at("n3").open(t, "far", true, 3600)
 			far.subscribe("far", 1)
+			near := c.at("n2").open(t, "near", true, 0)
 			eventually(t, "acks", func() error { return atLeast(flow, 1) })
 
-			stalls := watchStalls(t)
 			c.net.isolate(c.on("n1"))
 			at := task.BootTime()
 			stuck := moving.publish("far", 1, "sent into the minority")
-			c.at("n2").open(t, "near", true, 0).publish("far", 1, "majority")
+			near.publish("far", 1, "majority")
 			// It has a subscriber in the minority, which is given up.
-			c.at("n2").open(t, "near2", true, 0).publish("own", 1, "too late")
+			near.publish("own", 1, "too late")
 			wait(t, "clients of the minority are closed", own.lost)
-			if d, late := task.BootTime()-at, stalls.sum(); d > 2*(testDetection.Lease+testDetection.CloseAfter)+late {
-				t.Errorf("clients were closed after %v, of which this process was kept from running for %v", d, late)
+			if d := time.Duration(own.lapse.Load()); d < lease.Normal.CloseAfter || d >= lease.Normal.DeadAfter {
+				t.Errorf("clients were closed %v after the end of the lease", d)
 			}
 			if err := cut.Ready(); err == nil {
 				t.Error("a node without a majority is ready")
@@ -255,7 +249,7 @@ func testScenarioMinority(t *testing.T, size int) {
 			if err := cut.tryOpen("new"); !errors.Is(err, session.ErrUnavailable) {
 				t.Errorf("CONNECT to the minority: %v", err)
 			}
-			if acked := flow.end(at + testDetection.Lease); len(acked) > 0 {
+			if acked := flow.end(at + lease.Normal.Lease); len(acked) > 0 {
 				t.Errorf("acknowledged by the minority without a lease: %v", acked)
 			}
 			select {
@@ -285,31 +279,6 @@ func testScenarioMinority(t *testing.T, size int) {
 	}
 }
 
-// stalls measures for how long this process was kept from running, so that what
-// the program owes within a time is not asked of a machine that is busy.
-type stalls struct{ late atomic.Int64 }
-
-// watchStalls measures until the test ends.
-func watchStalls(t *testing.T) *stalls {
-	s := &stalls{}
-	go func() {
-		const tick = 10 * time.Millisecond
-		for t.Context().Err() == nil {
-			begin := task.BootTime()
-			task.Pause(t.Context(), tick)
-			late := task.BootTime() - begin - tick
-			if late > testDetection.Renew { // a node takes that for its own stall, and begins to wait anew
-				late += testDetection.CloseAfter
-			}
-			s.late.Add(int64(late))
-		}
-	}()
-	return s
-}
-
-// sum is the time by which a step that had to wait for a timer may have been late.
-func (s *stalls) sum() time.Duration { return time.Duration(s.late.Load()) }
-
 // tryOpen opens a connection that is expected to fail.
 func (n *testNode) tryOpen(id string) error {
 	done := make(chan error, 1)
@@ -328,21 +297,18 @@ func (n *testNode) tryOpen(id string) error {
 // process is fenced.
 func TestScenarioNoDirectory(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioNoDirectory)
+	testScenarioNoDirectory(t, 3)
 }
 
 func testScenarioNoDirectory(t *testing.T, size int) {
-	t.Run("pause", func(t *testing.T) {
-		t.Parallel()
+	runCase(t, "pause", func(t *testing.T) {
 		x := newOutage(t, size)
 		x.c.net.filter(dropDirectory)
 		task.Pause(t.Context(), time.Second)
 		x.heals()
 		x.goesOn()
 	})
-	t.Run("lapse", func(t *testing.T) {
-		t.Parallel()
+	runCase(t, "lapse", func(t *testing.T) {
 		x := newOutage(t, size)
 		x.c.net.hold("n1", "n2") // n1 leads the directory and has n3
 		eventually(t, "the lease has ended", func() error {
@@ -354,8 +320,7 @@ func testScenarioNoDirectory(t *testing.T, size int) {
 		x.heals()
 		x.goesOn()
 	})
-	t.Run("closed", func(t *testing.T) {
-		t.Parallel()
+	runCase(t, "closed", func(t *testing.T) {
 		x := newOutage(t, size)
 		x.c.net.filter(dropDirectory)
 		for _, pub := range x.pubs {
@@ -401,25 +366,16 @@ func (x *outage) heals() {
 	}
 }
 
-// goesOn checks that no client was closed and no publish refused. A client may
-// be closed if the machine was so slow that the outage became a long one.
+// goesOn checks that no client was closed and no publish refused.
 func (x *outage) goesOn() {
 	x.t.Helper()
 	for i, pub := range x.pubs {
 		acked, _ := x.flows[i].count()
-		eventually(x.t, "acks go on", func() error {
-			if pub.lapse.Load() != 0 {
-				return nil
-			}
-			return atLeast(x.flows[i], acked+1)
-		})
+		eventually(x.t, "acks go on", func() error { return atLeast(x.flows[i], acked+1) })
 		all := x.flows[i].end(0)
 		_, errs := x.flows[i].count()
-		if late := pub.lapse.Load(); late != 0 {
-			if late > 0 && time.Duration(late) < testDetection.CloseAfter {
-				x.t.Errorf("a client was closed %v after its node's lease", time.Duration(late))
-			}
-			return
+		if len(pub.lost) > 0 {
+			x.t.Errorf("the client of %s was closed", pub.n.config.NodeID)
 		}
 		if errs > 0 {
 			x.t.Errorf("%d publishes were refused", errs)

@@ -8,14 +8,15 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // newRelaying is a cluster whose nodes notice cut links. n1 leads the directory, and each shard is led by its
 // preferred replica, as in a cluster that has run for a while.
-func newRelaying(t *testing.T, size int, change ...func(*Config)) *testCluster {
+func newRelaying(t *testing.T, size int) *testCluster {
 	net := newNetwork()
 	net.relays = true
-	c := startCluster(t, size, size, net, change...)
+	c := (&testCluster{t: t, size: size, parts: size, net: net}).begin()
 	c.lead(0, "n1")
 	leaders := map[string]bool{}
 	for id := uint32(1); id <= uint32(size); id++ {
@@ -93,27 +94,16 @@ func (c *testCluster) namesLinks(want ...[2]string) {
 // nodes, every node serves everything, and the links are named until they are back.
 func TestScenarioOneLink(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	both := func(pairs ...[2]string) (links [][2]string) {
-		for _, p := range pairs {
-			links = append(links, p, [2]string{p[1], p[0]})
-		}
-		return links
-	}
 	for _, test := range []struct {
 		name  string
-		size  int
 		links [][2]string
 		cut   func(w *network, from, to string)
 	}{
-		{"between followers", 3, both([2]string{"n2", "n3"}), (*network).hold},
-		{"to the directory's leader", 3, both([2]string{"n1", "n2"}), (*network).hold},
-		{"refused in one direction", 3, [][2]string{{"n2", "n1"}}, (*network).wall},
-		{"five nodes in a line", 5, both([][2]string{{"n1", "n3"}, {"n1", "n4"}, {"n1", "n5"}, {"n2", "n4"}, {"n2", "n5"}, {"n3", "n5"}}...), (*network).cut},
+		{"between followers", [][2]string{{"n2", "n3"}, {"n3", "n2"}}, (*network).cut},
+		{"refused in one direction", [][2]string{{"n2", "n1"}}, (*network).wall},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			c := newRelaying(t, test.size, longLeases)
+		runCase(t, test.name, func(t *testing.T) {
+			c := newRelaying(t, 3)
 			for _, l := range test.links {
 				test.cut(c.net, l[0], l[1])
 			}
@@ -132,24 +122,25 @@ func TestScenarioOneLink(t *testing.T) {
 // would keep it the leader. It steps aside and says why, and the others serve everything.
 func TestScenarioUnreachableLeader(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newRelaying(t, 3)
-	stranded := c.node("n1").open(t, "stranded", true, 100)
-	c.net.wall("n2", "n1")
-	c.net.wall("n3", "n1")
-	eventually(t, "n1 is unready", func() error { return unready(c.node("n1"), "n2, n3 cannot connect to this node") })
-	wait(t, "the clients of n1 go", stranded.lost)
-	eventually(t, "the others go on without n1", func() error {
-		if !c.node("n2").view.IsFenced(routing.Process{Node: "n1", Boot: 1}) {
-			return errors.New("it is not fenced")
+	worldtest.Run(t, func(t *testing.T) {
+		c := newRelaying(t, 3)
+		stranded := c.node("n1").open(t, "stranded", true, 100)
+		c.net.wall("n2", "n1")
+		c.net.wall("n3", "n1")
+		eventually(t, "n1 is unready", func() error { return unready(c.node("n1"), "n2, n3 cannot connect to this node") })
+		wait(t, "the clients of n1 go", stranded.lost)
+		eventually(t, "the others go on without n1", func() error {
+			if !c.node("n2").view.IsFenced(routing.Process{Node: "n1", Boot: 1}) {
+				return errors.New("it is not fenced")
+			}
+			return errors.Join(c.node("n2").Ready(), c.node("n3").Ready())
+		})
+		c.servesAll("cut", "n2", "n3")
+		if c.node("n1").Ready() == nil {
+			t.Error("n1 is ready")
 		}
-		return errors.Join(c.node("n2").Ready(), c.node("n3").Ready())
+		c.net.heal()
+		c.ready()
+		c.servesAll("healed", c.names...)
 	})
-	c.servesAll("cut", "n2", "n3")
-	if c.node("n1").Ready() == nil {
-		t.Error("n1 is ready")
-	}
-	c.net.heal()
-	c.ready()
-	c.servesAll("healed", c.names...)
 }

@@ -8,141 +8,130 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/raftnet"
-	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
-// network is what lies between the nodes of a testCluster. Links can be cut
-// (connections break, dials are refused) and held (nothing passes, nothing
-// breaks, and all of it comes when the hold ends: what the others see of a
-// frozen node). Its methods are safe for concurrent use.
+// network is worldtest's network by the names of nodes, with a filter for single raft messages and
+// steps. Its methods are safe for concurrent use.
 type network struct {
-	mu    sync.Mutex
-	links map[nodePair]linkState
-	conns map[*faultConn]struct{}
-	moved *task.Broadcast
-	// raft decides about single raft messages: it returns what to wait for and
-	// whether to drop the message after that. nil lets all pass.
-	raft func(raftnet.Message) (wait <-chan struct{}, drop bool)
-	// step is NetHooks.Step of all nodes; nil for nothing.
-	step func(ctx context.Context, node, what string)
+	world *worldtest.Network
 	// relays lets the nodes notice what is done to links, and relay their traffic. Otherwise their probes
 	// always pass, so that a test can keep from a node what another one sends.
 	relays bool
-	// walls are the pairs of which the first cannot connect to the second, as with a firewall.
-	walls map[[2]string]bool
+
+	mu    sync.Mutex
+	port  uint16                 // the last one that a process has got
+	mends map[[2]string][]func() // of the faults from one node to another
+	raft  raftFilter
+	step  func(ctx context.Context, node, what string)
 }
 
-type linkState int
+// raftFilter returns what a message waits for, and whether it is dropped after that.
+type raftFilter func(raftnet.Message) (wait <-chan struct{}, drop bool)
 
-const (
-	linkUp linkState = iota
-	linkHeld
-	linkCut
-)
+// mostNodes is the highest number in the name of a node.
+const mostNodes = 9
 
-// nodePair is a link, its nodes in order of their names.
-type nodePair [2]string
-
-func pairOf(a, b string) nodePair { return nodePair{min(a, b), max(a, b)} }
+func hostOf(node string) worldtest.Host { return worldtest.Host(node[1] - '0') }
 
 func newNetwork() *network {
-	return &network{links: make(map[nodePair]linkState), conns: make(map[*faultConn]struct{}), moved: task.NewBroadcast()}
+	return &network{world: worldtest.NewNetwork(1), port: 7000, mends: map[[2]string][]func(){}}
 }
 
-func (w *network) cut(a, b string)  { w.set(pairOf(a, b), linkCut) }
-func (w *network) hold(a, b string) { w.set(pairOf(a, b), linkHeld) }
-func (w *network) join(a, b string) { w.set(pairOf(a, b), linkUp) }
-
-// isolate cuts a node off from all others, freeze holds all that goes to and
-// from it, rejoin ends both.
-func (w *network) isolate(name string) { w.setAll(name, linkCut) }
-func (w *network) freeze(name string)  { w.setAll(name, linkHeld) }
-func (w *network) rejoin(name string)  { w.setAll(name, linkUp) }
-
-func (w *network) setAll(name string, s linkState) {
-	for i := range 9 {
-		if other := fmt.Sprintf("n%d", i+1); other != name {
-			w.set(pairOf(name, other), s)
-		}
-	}
-}
-
-// wall breaks and refuses the connections that one node makes to another. Those in the other direction work.
-func (w *network) wall(from, to string) {
-	var broken []*faultConn
+// plug connects a process, at new addresses. unplug closes its sockets.
+func (w *network) plug(c *Config) (unplug func()) {
 	w.mu.Lock()
-	if w.walls == nil {
-		w.walls = make(map[[2]string]bool)
+	defer w.mu.Unlock()
+	name, host := c.NodeID, hostOf(c.NodeID)
+	stack, probes := w.world.Stack(host), w.world.Stack(host+mostNodes)
+	w.port += 2
+	c.GossipAddr, c.RPCAddr = host.Addr(w.port-1), host.Addr(w.port)
+	c.Net = &NetHooks{
+		Fault: w, Listen: stack.Listen, Gossip: stack.Gossip,
+		Dial: func(ctx context.Context, _ string, class raftnet.Class, hostport string) (net.Conn, error) {
+			if class == raftnet.Probe && !w.relays {
+				return probes.Dial(ctx, hostport)
+			}
+			return stack.Dial(ctx, hostport)
+		},
+		Step: func(ctx context.Context, what string) {
+			w.mu.Lock()
+			f := w.step
+			w.mu.Unlock()
+			if f != nil {
+				f(ctx, name, what)
+			}
+		},
 	}
-	w.walls[[2]string{from, to}] = true
-	for c := range w.conns {
-		if c.from == from && c.link == pairOf(from, to) {
-			broken = append(broken, c)
+	return func() { stack.Kill(); probes.Kill() }
+}
+
+// wall breaks and refuses the connections that one node makes to another, as a firewall does.
+func (w *network) wall(from, to string) { w.begin(w.world.Reject, from, to) }
+
+// cut drops all packets between two nodes.
+func (w *network) cut(a, b string) { w.begin(w.world.Cut, a, b); w.begin(w.world.Cut, b, a) }
+
+// hold keeps back what two nodes send to each other, and breaks nothing.
+func (w *network) hold(a, b string) { w.begin(w.world.Hold, a, b); w.begin(w.world.Hold, b, a) }
+
+func (w *network) begin(fault func(from, to worldtest.Host) func(), from, to string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	way := [2]string{from, to}
+	w.mends[way] = append(w.mends[way], fault(hostOf(from), hostOf(to)))
+}
+
+// join ends the faults between two nodes.
+func (w *network) join(a, b string) {
+	w.mend(func(from, to string) bool { return from == a && to == b || from == b && to == a })
+}
+
+func (w *network) mend(which func(from, to string) bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for way, mends := range w.mends {
+		if which(way[0], way[1]) {
+			for _, mend := range mends {
+				mend()
+			}
+			delete(w.mends, way)
 		}
 	}
-	w.mu.Unlock()
-	for _, c := range broken {
-		c.Close()
+}
+
+// isolate, freeze and rejoin are cut, hold and join for all links of a node.
+func (w *network) isolate(name string) { eachLink(name, w.cut) }
+func (w *network) freeze(name string)  { eachLink(name, w.hold) }
+func (w *network) rejoin(name string)  { eachLink(name, w.join) }
+
+func eachLink(name string, f func(a, b string)) {
+	for i := range mostNodes {
+		if other := fmt.Sprint("n", i+1); other != name {
+			f(name, other)
+		}
 	}
 }
 
 // heal ends all that a test has done to the network.
 func (w *network) heal() {
-	w.mu.Lock()
-	clear(w.links)
-	clear(w.walls)
-	w.raft, w.step = nil, nil
-	w.mu.Unlock()
-	w.moved.Wake()
+	w.filter(nil)
+	w.onStep(nil)
+	w.mend(func(string, string) bool { return true })
 }
 
-// filter sets what decides about raft messages.
-func (w *network) filter(f func(raftnet.Message) (wait <-chan struct{}, drop bool)) {
+// filter sets what decides about raft messages. nil lets all pass.
+func (w *network) filter(f raftFilter) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.raft = f
 }
 
-func (w *network) set(p nodePair, s linkState) {
-	var broken []*faultConn
+// onStep sets NetHooks.Step of all nodes.
+func (w *network) onStep(f func(ctx context.Context, node, what string)) {
 	w.mu.Lock()
-	w.links[p] = s
-	if s == linkCut {
-		for c := range w.conns {
-			if c.link == p {
-				broken = append(broken, c)
-			}
-		}
-	}
-	w.mu.Unlock()
-	for _, c := range broken {
-		c.Close()
-	}
-	w.moved.Wake()
-}
-
-var errCut = errors.New("the link is cut")
-
-// pass waits until the link is not held; it fails if the link is cut, or when
-// over is closed.
-func (w *network) pass(p nodePair, over <-chan struct{}) error {
-	for {
-		moved := w.moved.Next()
-		w.mu.Lock()
-		s := w.links[p]
-		w.mu.Unlock()
-		switch s {
-		case linkUp:
-			return nil
-		case linkCut:
-			return errCut
-		}
-		select {
-		case <-moved:
-		case <-over:
-			return errCut
-		}
-	}
+	defer w.mu.Unlock()
+	w.step = f
 }
 
 // Pass implements raftnet.Fault.
@@ -162,77 +151,7 @@ func (w *network) Pass(ctx context.Context, m raftnet.Message) error {
 		}
 	}
 	if drop {
-		return errCut
+		return errors.New("the test drops the message")
 	}
 	return nil
-}
-
-// hooks are the network as a node sees it.
-func (w *network) hooks(from string) *NetHooks {
-	step := func(ctx context.Context, what string) {
-		w.mu.Lock()
-		f := w.step
-		w.mu.Unlock()
-		if f != nil {
-			f(ctx, from, what)
-		}
-	}
-	return &NetHooks{Fault: w, Step: step, Dial: func(ctx context.Context, to string, class raftnet.Class, hostport string) (net.Conn, error) {
-		if class == raftnet.Probe && !w.relays {
-			return (&net.Dialer{}).DialContext(ctx, "tcp", hostport)
-		}
-		link := pairOf(from, to)
-		if err := w.pass(link, ctx.Done()); err != nil {
-			return nil, err
-		}
-		inner, err := (&net.Dialer{}).DialContext(ctx, "tcp", hostport)
-		if err != nil {
-			return nil, err
-		}
-		c := &faultConn{Conn: inner, w: w, from: from, link: link, closed: make(chan struct{})}
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.links[link] == linkCut || w.walls[[2]string{from, to}] {
-			inner.Close()
-			return nil, errCut
-		}
-		w.conns[c] = struct{}{}
-		return c, nil
-	}}
-}
-
-// faultConn is the dialling side of a connection; both directions go through
-// it.
-type faultConn struct {
-	net.Conn
-	w      *network
-	from   string
-	link   nodePair
-	once   sync.Once
-	closed chan struct{}
-}
-
-func (c *faultConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if passed := c.w.pass(c.link, c.closed); passed != nil {
-		return 0, passed
-	}
-	return n, err
-}
-
-func (c *faultConn) Write(p []byte) (int, error) {
-	if err := c.w.pass(c.link, c.closed); err != nil {
-		return 0, err
-	}
-	return c.Conn.Write(p)
-}
-
-func (c *faultConn) Close() error {
-	c.once.Do(func() {
-		close(c.closed)
-		c.w.mu.Lock()
-		delete(c.w.conns, c)
-		c.w.mu.Unlock()
-	})
-	return c.Conn.Close()
 }

@@ -25,8 +25,7 @@ func (g shareGroup) bar(most int) (free shareGroup) {
 func TestSharedPassedOn(t *testing.T) {
 	skipIfShort(t)
 	for what, expiry := range map[string]uint32{"transient": 0, "durable": 100} {
-		t.Run(what, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, what, func(t *testing.T) {
 			c := newCluster(t, 3, 3)
 			g := c.join("member", expiry, 2)
 			c.expectPassedOn(g, g.bar(len(g)-1))

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -20,67 +20,76 @@ const statusOfAll = "$SYS/clients/+/status"
 // that a connection has begun and once that it has ended, and in this order.
 func TestScenarioPresence(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	clients := 60
-	if os.Getenv("SHOAL_CHAOS") == "long" {
-		clients = 2000
-	}
-	c := startCluster(t, 3, 2, newNetwork(), func(c *Config) { c.Presence = true })
-	for id := range uint32(c.parts) {
-		eventually(t, "presence is on", func() (err error) {
-			c.shard(id+1, func(m *shard.Machine) {
-				if !m.Limits().Presence {
-					err = fmt.Errorf("not in shard %d", id+1)
-				}
-			})
-			return err
-		})
-		c.lead(id+1, c.names[id])
-	}
-	w := &statusWatch{c: c}
-	w.join(0)
-	w.join(3600)
-	opened := make([]int, clients)
-	open := func(i int, node string) *client {
-		opened[i]++
-		return c.node(node).openWith(t, session.OpenRequest{Client: fmt.Sprint("device/", i), CleanStart: i%2 == 0, ExpirySeconds: uint32(i % 4 / 2 * 600), Payer: 1}, nil)
-	}
-	each(clients, func(i int) { // a third goes, a third is taken over, a third stays
-		x := open(i, []string{"n1", "n2", "n1"}[i%3])
-		switch i % 3 {
-		case 0:
-			x.link.Close(session.CloseRequest{})
-		case 1:
-			open(i, "n1")
-		}
-	})
-	w.join(3600) // while announcements are under way
-	c.kill("n1")
-	last := make([]*client, clients)
-	each(clients, func(i int) { last[i] = open(i, []string{"n2", "n3"}[i%2]) })
-	c.start("n1")
-	c.ready()
-	c.lead(2, "n2")
-	c.operate("drain", "n2", false)
-	each(clients, func(i int) { // it disconnects half of its clients before they are at another node
-		if former := last[i]; i%2 == 0 {
-			if i%4 == 0 {
-				former.link.Close(session.CloseRequest{})
-			}
-			last[i] = open(i, "n1")
-		}
-	})
-	eventually(t, "the drained node leads nothing", func() error {
+	testScenarioPresence(t, 60)
+}
+
+// TestScenarioPresenceOfMany is TestScenarioPresence with thousands of clients.
+//
+//test:long
+func TestScenarioPresenceOfMany(t *testing.T) {
+	skipIfShort(t)
+	testScenarioPresence(t, 2000)
+}
+
+func testScenarioPresence(t *testing.T, clients int) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2, func(c *Config) { c.Presence = true })
 		for id := range uint32(c.parts) {
-			if c.leader(id+1) == "n2" {
-				return fmt.Errorf("it leads shard %d", id+1)
-			}
+			eventually(t, "presence is on", func() (err error) {
+				c.shard(id+1, func(m *shard.Machine) {
+					if !m.Limits().Presence {
+						err = fmt.Errorf("not in shard %d", id+1)
+					}
+				})
+				return err
+			})
+			c.lead(id+1, c.names[id])
 		}
-		return nil
+		w := &statusWatch{c: c}
+		w.join(0)
+		w.join(3600)
+		opened := make([]int, clients)
+		open := func(i int, node string) *client {
+			opened[i]++
+			return c.node(node).openWith(t, session.OpenRequest{Client: fmt.Sprint("device/", i), CleanStart: i%2 == 0, ExpirySeconds: uint32(i % 4 / 2 * 600), Payer: 1}, nil)
+		}
+		each(clients, func(i int) { // a third goes, a third is taken over, a third stays
+			x := open(i, []string{"n1", "n2", "n1"}[i%3])
+			switch i % 3 {
+			case 0:
+				x.link.Close(session.CloseRequest{})
+			case 1:
+				open(i, "n1")
+			}
+		})
+		w.join(3600) // while announcements are under way
+		c.kill("n1")
+		last := make([]*client, clients)
+		each(clients, func(i int) { last[i] = open(i, []string{"n2", "n3"}[i%2]) })
+		c.start("n1")
+		c.ready()
+		c.lead(2, "n2")
+		c.operate("drain", "n2", false)
+		each(clients, func(i int) { // it disconnects half of its clients before they are at another node
+			if former := last[i]; i%2 == 0 {
+				if i%4 == 0 {
+					former.link.Close(session.CloseRequest{})
+				}
+				last[i] = open(i, "n1")
+			}
+		})
+		eventually(t, "the drained node leads nothing", func() error {
+			for id := range uint32(c.parts) {
+				if c.leader(id+1) == "n2" {
+					return fmt.Errorf("it leads shard %d", id+1)
+				}
+			}
+			return nil
+		})
+		c.lead(2, "n3")
+		each(clients, func(i int) { last[i].link.Close(session.CloseRequest{}) })
+		w.expect(opened)
 	})
-	c.lead(2, "n3")
-	each(clients, func(i int) { last[i].link.Close(session.CloseRequest{}) })
-	w.expect(opened)
 }
 
 // each calls f for all numbers below n, some at a time.
@@ -113,23 +122,13 @@ func (w *statusWatch) join(expiry uint32) {
 	w.subs = append(w.subs, x)
 }
 
-// comeBack connects a durable subscriber again if its connection was lost: a busy machine can leave
-// a node without a lease.
-func (w *statusWatch) comeBack(i int) {
-	w.c.t.Helper()
-	select {
-	case <-w.subs[i].lost:
-		w.subs[i] = w.subs[i].again(session.OpenRequest{Client: fmt.Sprint("watch-", i), ExpirySeconds: 3600})
-	default:
-	}
-}
-
 // changes are what a subscriber was told of a client, in order.
 func (x *client) changes(id int) (list []string) {
 	x.in.mu.Lock()
 	defer x.in.mu.Unlock()
+	topic := fmt.Sprintf("$SYS/clients/device%%2F%d/status", id)
 	for _, m := range x.in.got {
-		if m.Topic == fmt.Sprintf("$SYS/clients/device%%2F%d/status", id) {
+		if m.Topic == topic {
 			list = append(list, connectionIn(m)+" "+string(m.Payload))
 		}
 	}
@@ -143,8 +142,7 @@ func connectionIn(m *shoalpb.Message) string {
 }
 
 // expect waits until the subscribers know that all clients have gone, and compares what they were
-// told. opened is how often each client has connected at least; an attempt that was refused late
-// counts, too.
+// told. opened is how often each client has connected.
 func (w *statusWatch) expect(opened []int) {
 	t := w.c.t
 	t.Helper()
@@ -156,15 +154,14 @@ func (w *statusWatch) expect(opened []int) {
 			return nil
 		})
 	}
-	for id, least := range opened {
+	for id, times := range opened {
 		var all []string
 		eventually(t, fmt.Sprint("client ", id, " has gone"), func() error {
 			all = w.subs[0].changes(id)
-			return whole(all, least)
+			return whole(all, times)
 		})
 		for i := 1; i < len(w.subs); i++ {
 			eventually(t, fmt.Sprint("subscriber ", i, " knows the same of client ", id), func() error {
-				w.comeBack(i)
 				got := w.subs[i].changes(id)
 				from := max(len(all)-len(got), 0)
 				if i == 1 && from > 0 || len(got) == 0 || !slices.Equal(got, all[from:]) {
@@ -177,7 +174,7 @@ func (w *statusWatch) expect(opened []int) {
 }
 
 // whole checks that each connection has begun and then ended, one after the other.
-func whole(changes []string, least int) error {
+func whole(changes []string, times int) error {
 	for i, change := range changes {
 		conn, status, _ := strings.Cut(change, " ")
 		if i%2 == 0 && status == "online" || i%2 == 1 && status == "offline" && strings.HasPrefix(changes[i-1], conn+" ") {
@@ -185,8 +182,8 @@ func whole(changes []string, least int) error {
 		}
 		return fmt.Errorf("%q", changes)
 	}
-	if len(changes)%2 == 1 || len(changes) < 2*least {
-		return fmt.Errorf("%d connections, and %q", least, changes)
+	if len(changes) != 2*times {
+		return fmt.Errorf("%d connections, and %q", times, changes)
 	}
 	return nil
 }

@@ -35,12 +35,9 @@ var exchangeSteps = []exchange{
 // publishers' node n1, the subscribers' node n2, the leader of the publishers'
 // shard, the leader of the subscribers' shard, all of them. Each message arrives exactly once, and nothing
 // hangs when a peer closes a raft pipeline.
-//
-//test:race
 func TestScenarioQoS2(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioQoS2)
+	testScenarioQoS2(t, 3)
 }
 
 func testScenarioQoS2(t *testing.T, size int) {
@@ -60,8 +57,7 @@ func testScenarioQoS2(t *testing.T, size int) {
 		if size == 5 && test.name != "own leader" {
 			continue // no node of a client leads
 		}
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, test.name, func(t *testing.T) {
 			c := newSized(t, size, test.parts)
 			if size == 5 {
 				test.kills = [][]string{{"n3"}, {"n1", "n4"}, {"n5"}}
@@ -85,18 +81,13 @@ func (c *testCluster) interrupt(round int, pubs, subs uint32, names []string) {
 		x.pub = newDevice(c, c.clientIn(pubs, fmt.Sprintf("pub-%d-%d", round, i)))
 		x.sub = newDevice(c, c.clientIn(subs, fmt.Sprintf("sub-%d-%d", round, i)))
 		c.must(x.pub.stay(c.on("n1")))
-		eventually(c.t, "SUBACK", func() error { // on a busy machine the node may lose its lease meanwhile
-			c.must(x.sub.stay(c.on("n2")))
-			return x.sub.subscribe(x.topic(), 2)
-		})
+		x.sub.subscribes(x.topic(), 2, c.on("n2"))
 		list = append(list, &x)
 	}
 	for _, x := range list {
 		x.begin()
 	}
-	for _, name := range names {
-		c.kill(name)
-	}
+	c.kill(names...)
 	for _, name := range names {
 		c.start(name)
 	}

@@ -7,12 +7,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -84,49 +86,44 @@ func (c *client) retain(payloads map[string]string) {
 	}
 }
 
-// subscribeRetained subscribes with Retain Handling 0.
-func (c *client) subscribeRetained(filter string, qos uint32) {
-	c.t.Helper()
-	c.subscribe(filter, qos)
-}
-
 // TestRetainFull: a message that its register has no room for reaches those who
 // subscribe, once, and its publisher is told, also when it repeats the message.
 func TestRetainFull(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, 2, newNetwork(), longLeases, func(c *Config) { c.MaxRetainedMessages = 2 })
-	c.limited(1, shard.Limits{RetainedMessages: 1})
-	c.limited(2, shard.Limits{RetainedMessages: 1})
-	pub := c.at("n1").open(t, c.clientIn(1, "pub"), true, 3600)
-	sub := c.at("n2").open(t, c.clientIn(2, "sub"), true, 3600)
-	sub.subscribe("#", 2)
-	said := make(chan error, 1)
-	tell := func(err error) { said <- err }
-	id, got := uint16(0), []string{}
-	for _, shard := range []uint32{1, 2} { // the publisher's own, and another
-		kept := c.topicIn(shard, "kept")
-		other := c.topicIn(shard, "other")
-		for _, step := range []struct {
-			topic, text string
-			want        error
-		}{{kept, "1", nil}, {other, "2", session.ErrRetainFull}, {kept, "3", nil}, {kept, "", nil}, {other, "4", nil}, {other, "", nil}} {
-			id++
-			pub.link.Publish(retainedMessage(step.topic, 1, "a"+step.text), tell)
-			if err := wait(t, "PUBACK", said); !errors.Is(err, step.want) {
-				t.Fatalf("shard %d, PUBACK of %s: %v, want %v", shard, step.text, err, step.want)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2, func(c *Config) { c.MaxRetainedMessages = 2 })
+		c.limited(1, shard.Limits{RetainedMessages: 1})
+		c.limited(2, shard.Limits{RetainedMessages: 1})
+		pub := c.at("n1").open(t, c.clientIn(1, "pub"), true, 3600)
+		sub := c.at("n2").open(t, c.clientIn(2, "sub"), true, 3600)
+		sub.subscribe("#", 2)
+		said := make(chan error, 1)
+		tell := func(err error) { said <- err }
+		id, got := uint16(0), []string{}
+		for _, shard := range []uint32{1, 2} { // the publisher's own, and another
+			kept := c.topicIn(shard, "kept")
+			other := c.topicIn(shard, "other")
+			for _, step := range []struct {
+				topic, text string
+				want        error
+			}{{kept, "1", nil}, {other, "2", session.ErrRetainFull}, {kept, "3", nil}, {kept, "", nil}, {other, "4", nil}, {other, "", nil}} {
+				id++
+				pub.link.Publish(retainedMessage(step.topic, 1, "a"+step.text), tell)
+				if err := wait(t, "PUBACK", said); !errors.Is(err, step.want) {
+					t.Fatalf("shard %d, PUBACK of %s: %v, want %v", shard, step.text, err, step.want)
+				}
+				pub.link.Received(id, false, retainedMessage(step.topic, 2, step.text), tell)
+				if err := wait(t, "PUBREC", said); !errors.Is(err, step.want) {
+					t.Fatalf("shard %d, PUBREC of %s: %v, want %v", shard, step.text, err, step.want)
+				}
+				pub.link.Received(id, true, retainedMessage(step.topic, 2, step.text), tell)
+				if err := wait(t, "PUBREC again", said); !errors.Is(err, step.want) {
+					t.Fatalf("shard %d, PUBREC of the repeated %s: %v, want %v", shard, step.text, err, step.want)
+				}
+				got = append(got, "a"+step.text, step.text)
+				sub.expect(got...)
 			}
-			pub.link.Received(id, false, retainedMessage(step.topic, 2, step.text), tell)
-			if err := wait(t, "PUBREC", said); !errors.Is(err, step.want) {
-				t.Fatalf("shard %d, PUBREC of %s: %v, want %v", shard, step.text, err, step.want)
-			}
-			pub.link.Received(id, true, retainedMessage(step.topic, 2, step.text), tell)
-			if err := wait(t, "PUBREC again", said); !errors.Is(err, step.want) {
-				t.Fatalf("shard %d, PUBREC of the repeated %s: %v, want %v", shard, step.text, err, step.want)
-			}
-			got = append(got, "a"+step.text, step.text)
-			sub.expect(got...)
 		}
-	}
+	})
 }
 
 // TestScenarioRecorded: a QoS 2 message with RETAIN, whose topic's shard has no
@@ -134,8 +131,7 @@ func TestRetainFull(t *testing.T) {
 // gets the value. A notice that is lost is asked for.
 func TestScenarioRecorded(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioRecorded)
+	testScenarioRecorded(t, 3)
 }
 
 func testScenarioRecorded(t *testing.T, size int) {
@@ -143,8 +139,7 @@ func testScenarioRecorded(t *testing.T, size int) {
 		name    string
 		notices bool
 	}{{"leaderless", true}, {"and the publisher's shard changes its leader", false}} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, test.name, func(t *testing.T) {
 			c := newSized(t, size, 2)
 			c.lead(1, "n2")
 			pub := c.at("n1").open(t, c.clientIn(1, "pub"), true, 3600)
@@ -177,7 +172,7 @@ func testScenarioRecorded(t *testing.T, size int) {
 					t.Errorf("%s reads %v, %v", n.config.NodeID, got, err)
 				}
 				sub := n.open(t, fmt.Sprint("sub", i), true, 3600)
-				sub.subscribeRetained(topic, uint32(i%3))
+				sub.subscribe(topic, uint32(i%3))
 				sub.expect("v1")
 			}
 			released := make(chan error, 1)
@@ -204,9 +199,7 @@ type gate struct {
 
 func (c *testCluster) gateAt(page int64) *gate {
 	g := &gate{stop: page, at: make(chan string, 1), open: make(chan struct{})}
-	c.net.mu.Lock()
-	defer c.net.mu.Unlock()
-	c.net.step = func(ctx context.Context, node, what string) {
+	c.net.onStep(func(ctx context.Context, node, what string) {
 		if what != "page" || g.stop == 0 || g.pages.Add(1) < g.stop {
 			return
 		}
@@ -218,7 +211,7 @@ func (c *testCluster) gateAt(page int64) *gate {
 		case <-g.open:
 		case <-ctx.Done():
 		}
-	}
+	})
 	return g
 }
 
@@ -227,65 +220,66 @@ func (c *testCluster) gateAt(page int64) *gate {
 // its connection later: each topic once, with consecutive numbers.
 func TestScenarioReplayKills(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioReplayKills)
+	testScenarioReplayKills(t, 3)
 }
 
 func testScenarioReplayKills(t *testing.T, size int) {
-	const topics = 15_000 // more pages than are waited for
-	c := newSized(t, size, 2)
-	c.lead(0, "n1")
-	c.lead(1, "n3")
-	c.lead(2, "n1")
-	w := c.at("n1").open(t, "w", true, 0)
-	values := make(map[string]string, topics)
-	for i := range topics {
-		values[fmt.Sprintf("plant/%d/%d", i%17, i)] = fmt.Sprintf("v%d", i)
-	}
-	w.retain(values)
+	worldtest.Run(t, func(t *testing.T) {
+		const topics = 15_000 // more pages than are waited for
+		c := newSized(t, size, 2)
+		c.lead(0, "n1")
+		c.lead(1, "n3")
+		c.lead(2, "n1")
+		w := c.at("n1").open(t, "w", true, 0)
+		values := make(map[string]string, topics)
+		for i := range topics {
+			values[fmt.Sprintf("plant/%d/%d", i%17, i)] = fmt.Sprintf("v%d", i)
+		}
+		w.retain(values)
 
-	d := newDevice(c, c.clientIn(1, "d"))
-	d.remain(c.on("n2"))
-	g := c.gateAt(3)
-	c.must(d.subscribe("plant/#", 2))
-	leader := wait(t, "the third page", g.at) // n3, or who took over from it
-	g = c.gateAt(3)                           // of the next leader
-	c.kill(leader)
-	c.start(leader)
-	if leader == c.on("n2") {
-		d.remain(c.on("n1"), c.on("n3"))
-	}
-	wait(t, "pages of the next leader", g.at)
-	c.gateAt(0)
-	c.kill(c.on("n2"))
-	close(g.open)
-	d.remain(c.on("n1"), c.on("n3"))
-	eventually(t, "all topics", func() error {
+		d := newDevice(c, c.clientIn(1, "d"))
+		c.must(d.stay(c.on("n2")))
+		g := c.gateAt(3)
+		c.must(d.subscribe("plant/#", 2))
+		leader := wait(t, "the third page", g.at) // n3, or who took over from it
+		g = c.gateAt(3)                           // of the next leader
+		c.kill(leader)
+		c.start(leader)
+		if leader == c.on("n2") {
+			c.must(d.stay(c.on("n1"), c.on("n3")))
+		}
+		wait(t, "pages of the next leader", g.at)
+		c.gateAt(0)
+		c.kill(c.on("n2"))
+		close(g.open)
+		c.must(d.stay(c.on("n1"), c.on("n3")))
+		eventually(t, "all topics", func() error {
+			got, faults := d.payloads()
+			if len(faults) > 0 {
+				t.Fatal(faults)
+			}
+			if len(got) < topics {
+				return fmt.Errorf("%d of %d", len(got), topics)
+			}
+			return nil
+		})
+		c.start(c.on("n2"))
+		c.ready()
 		got, faults := d.payloads()
-		if len(faults) > 0 {
-			t.Fatal(faults)
+		seen := make(map[string]bool)
+		for _, payload := range got {
+			if seen[payload] {
+				t.Errorf("%s came twice", payload)
+			}
+			seen[payload] = true
 		}
-		if len(got) < topics {
-			return fmt.Errorf("%d of %d", len(got), topics)
+		if len(got) != topics || len(faults) > 0 {
+			t.Errorf("%d messages of %d topics; %q", len(got), topics, faults)
 		}
-		return nil
+		if n := c.stats(1).Enqueued; n != uint64(topics) {
+			t.Errorf("%d entries were made for %d topics", n, topics)
+		}
 	})
-	c.start(c.on("n2"))
-	c.ready()
-	got, faults := d.payloads()
-	seen := make(map[string]bool)
-	for _, payload := range got {
-		if seen[payload] {
-			t.Errorf("%s came twice", payload)
-		}
-		seen[payload] = true
-	}
-	if len(got) != topics || len(faults) > 0 {
-		t.Errorf("%d messages of %d topics; %q", len(got), topics, faults)
-	}
-	if n := c.stats(1).Enqueued; n != uint64(topics) {
-		t.Errorf("%d entries were made for %d topics", n, topics)
-	}
 }
 
 // TestScenarioReplayLive: what is published retained between the reading of a
@@ -295,40 +289,41 @@ func testScenarioReplayKills(t *testing.T, size int) {
 //test:race
 func TestScenarioReplayLive(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioReplayLive)
+	testScenarioReplayLive(t, 3)
 }
 
 func testScenarioReplayLive(t *testing.T, size int) {
-	c := newSized(t, size, 2)
-	w := c.at("n1").open(t, "w", true, 0)
-	a, b := c.topicIn(1, "t/a"), c.topicIn(2, "t/b")
-	w.retain(map[string]string{a: "a1", b: "b1", a + "/x": "x1", b + "/x": "y1"})
-	sub := c.at("n2").open(t, "sub", true, 3600)
-	g := c.gateAt(1)
-	sub.subscribeRetained("t/#", 1)
-	wait(t, "a page", g.at)
-	w.retain(map[string]string{a: "a2"})
-	w.retain(map[string]string{b: "b2"})
-	w.retain(map[string]string{a + "/x": ""}) // cleared: the page still has it, or has not
-	close(g.open)
-	eventually(t, "deliveries", func() error {
-		got := fmt.Sprint(sub.in.payloadsOf(a), sub.in.payloadsOf(b), sub.in.payloadsOf(b+"/x"))
-		if want := "[a2] [b2] [y1]"; got != want {
-			return fmt.Errorf("got %s, want %s", got, want)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newSized(t, size, 2)
+		w := c.at("n1").open(t, "w", true, 0)
+		a, b := c.topicIn(1, "t/a"), c.topicIn(2, "t/b")
+		w.retain(map[string]string{a: "a1", b: "b1", a + "/x": "x1", b + "/x": "y1"})
+		sub := c.at("n2").open(t, "sub", true, 3600)
+		g := c.gateAt(1)
+		sub.subscribe("t/#", 1)
+		wait(t, "a page", g.at)
+		w.retain(map[string]string{a: "a2"})
+		w.retain(map[string]string{b: "b2"})
+		w.retain(map[string]string{a + "/x": ""}) // cleared: the page still has it, or has not
+		close(g.open)
+		eventually(t, "deliveries", func() error {
+			got := fmt.Sprint(sub.in.payloadsOf(a), sub.in.payloadsOf(b), sub.in.payloadsOf(b+"/x"))
+			if want := "[a2] [b2] [y1]"; got != want {
+				return fmt.Errorf("got %s, want %s", got, want)
+			}
+			return nil
+		})
+		eventually(t, "the replay ends", func() error {
+			if c.stats(c.node("n1").view.ShardOf("sub")).Replays > 0 {
+				return errors.New("it goes on")
+			}
+			return nil
+		})
+		c.settled()
+		if got := fmt.Sprint(sub.in.payloadsOf(a), sub.in.payloadsOf(b)); got != "[a2] [b2]" {
+			t.Errorf("got %s", got)
 		}
-		return nil
 	})
-	eventually(t, "the replay ends", func() error {
-		if c.stats(c.node("n1").view.ShardOf("sub")).Replays > 0 {
-			return errors.New("it goes on")
-		}
-		return nil
-	})
-	c.settled()
-	if got := fmt.Sprint(sub.in.payloadsOf(a), sub.in.payloadsOf(b)); got != "[a2] [b2]" {
-		t.Errorf("got %s", got)
-	}
 }
 
 // writer writes ascending numbers into one register, over many connections; every
@@ -486,7 +481,7 @@ func (w *writer) read(stop <-chan struct{}, t *testing.T, reads *atomic.Int64) {
 		least := max(last, w.acked.Load())
 		got, err := n.registers(w.topic)
 		most := w.begun.Load()
-		if err != nil {
+		if time.Sleep(5 * time.Millisecond); err != nil { // an error may take no time
 			continue
 		}
 		reads.Add(1)
@@ -512,78 +507,80 @@ func (w *writer) read(stop <-chan struct{}, t *testing.T, reads *atomic.Int64) {
 // node to node by takeovers and kills; readers on all nodes.
 func TestRegisterNeverGoesBack(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 2)
-	w := &writer{c: c, id: c.clientIn(1, "w"), topic: c.topicIn(2, "register")}
-	stop, move := make(chan struct{}), make(chan struct{})
-	var tasks sync.WaitGroup
-	var reads atomic.Int64
-	tasks.Go(func() { w.write(stop, move) })
-	for range 3 {
-		tasks.Go(func() { w.read(stop, t, &reads) })
-	}
-	progress := func() {
-		t.Helper()
-		acked, read := w.acked.Load(), reads.Load()
-		eventually(t, "progress", func() error {
-			if w.acked.Load() < acked+30 || reads.Load() < read+30 {
-				return fmt.Errorf("%d written, %d read; at %d", w.acked.Load()-acked, reads.Load()-read, w.acked.Load())
-			}
-			return nil
-		})
-	}
-	for round := range 3 {
-		for range 5 {
-			progress()
-			select {
-			case move <- struct{}{}:
-			case <-t.Context().Done():
-			}
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		w := &writer{c: c, id: c.clientIn(1, "w"), topic: c.topicIn(2, "register")}
+		stop, move := make(chan struct{}), make(chan struct{})
+		var tasks sync.WaitGroup
+		var reads atomic.Int64
+		tasks.Go(func() { w.write(stop, move) })
+		for range 3 {
+			tasks.Go(func() { w.read(stop, t, &reads) })
 		}
-		name := c.leader(uint32(round % 3))
-		c.kill(name)
+		progress := func() {
+			t.Helper()
+			acked, read := w.acked.Load(), reads.Load()
+			eventually(t, "progress", func() error {
+				if w.acked.Load() < acked+30 || reads.Load() < read+30 {
+					return fmt.Errorf("%d written, %d read; at %d", w.acked.Load()-acked, reads.Load()-read, w.acked.Load())
+				}
+				return nil
+			})
+		}
+		for round := range 3 {
+			for range 5 {
+				progress()
+				select {
+				case move <- struct{}{}:
+				case <-t.Context().Done():
+				}
+			}
+			name := c.leader(uint32(round % 3))
+			c.kill(name)
+			progress()
+			c.start(name)
+			c.ready()
+		}
 		progress()
-		c.start(name)
-		c.ready()
-	}
-	progress()
-	close(stop)
-	tasks.Wait()
-	t.Logf("%d written, %d read", w.acked.Load(), reads.Load())
+		close(stop)
+		tasks.Wait()
+		t.Logf("%d written, %d read", w.acked.Load(), reads.Load())
+	})
 }
 
 // TestRetainedBeforeTakeover: a retained message of QoS 0 that is on its way from
 // a connection comes before all that the connection which takes over publishes.
 func TestRetainedBeforeTakeover(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 2)
-	c.lead(0, "n2")
-	c.lead(1, "n2")
-	c.lead(2, "n3")
-	id, topic := c.clientIn(1, "w"), c.topicIn(2, "t")
-	first := c.node("n1").open(t, id, true, 3600)
-	first.retain(map[string]string{topic: "v0"})
-	c.net.hold("n1", "n3")
-	first.link.Retain(retainedMessage(topic, 0, "v1"), func() {})
-	first.link.Retain(retainedMessage(topic, 0, "v2"), func() {})
-	eventually(t, "under way", func() error {
-		if first.n.Process().Backlog()[2].Waiting > 0 {
-			return errors.New("it waits")
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		c.lead(0, "n2")
+		c.lead(1, "n2")
+		c.lead(2, "n3")
+		id, topic := c.clientIn(1, "w"), c.topicIn(2, "t")
+		first := c.node("n1").open(t, id, true, 3600)
+		first.retain(map[string]string{topic: "v0"})
+		c.net.hold("n1", "n3")
+		first.link.Retain(retainedMessage(topic, 0, "v1"), func() {})
+		first.link.Retain(retainedMessage(topic, 0, "v2"), func() {})
+		eventually(t, "under way", func() error {
+			if first.n.Process().Backlog()[2].Waiting > 0 {
+				return errors.New("it waits")
+			}
+			return nil
+		})
+		second := c.node("n2").open(t, id, false, 3600)
+		done := make(chan error, 1)
+		second.link.Publish(retainedMessage(topic, 1, "v3"), func(err error) { done <- err })
+		wait(t, "the first connection is told", first.superseded)
+		c.node("n2").open(t, "other", true, 0).publish("t", 1, "x")
+		c.net.heal()
+		if err := wait(t, "PUBACK", done); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		c.settled()
+		if got, err := c.node("n2").registers(topic); err != nil || got[topic] != "v3" {
+			t.Errorf("%v is retained, %v", got, err)
+		}
 	})
-	second := c.node("n2").open(t, id, false, 3600)
-	done := make(chan error, 1)
-	second.link.Publish(retainedMessage(topic, 1, "v3"), func(err error) { done <- err })
-	wait(t, "the first connection is told", first.superseded)
-	c.node("n2").open(t, "other", true, 0).publish("t", 1, "x")
-	c.net.heal()
-	if err := wait(t, "PUBACK", done); err != nil {
-		t.Fatal(err)
-	}
-	c.settled()
-	if got, err := c.node("n2").registers(topic); err != nil || got[topic] != "v3" {
-		t.Errorf("%v is retained, %v", got, err)
-	}
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
@@ -34,7 +34,6 @@ func (c *testCluster) homes(shard uint32) (homes, away []string) {
 // shard goes on at its next leader while the former one is still silent.
 func TestScenarioSilentLeader(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	for _, test := range []struct {
 		name string
 		// silence makes the shard's leader silent; replicas are the other ones.
@@ -43,8 +42,8 @@ func TestScenarioSilentLeader(t *testing.T) {
 		// heartbeats for long enough and elected it.
 		led time.Duration
 	}{
-		{"disk hangs", func(c *testCluster, leader string, _ []string) { c.disk(leader).hang() }, peers.SilentTimeout},
-		{"muted", func(c *testCluster, leader string, _ []string) { c.node(leader).mute(true) }, testElection / 2},
+		{"disk hangs", func(c *testCluster, leader string, _ []string) { c.disk(leader).Pause(2 * peers.SilentTimeout) }, peers.SilentTimeout},
+		{"muted", func(c *testCluster, leader string, _ []string) { c.node(leader).mute(true) }, lease.Normal.Election / 2},
 		{"frozen", func(c *testCluster, leader string, _ []string) { c.net.freeze(leader) }, 0},
 		{"cut off from the shard", func(c *testCluster, leader string, replicas []string) {
 			for _, other := range replicas {
@@ -52,21 +51,15 @@ func TestScenarioSilentLeader(t *testing.T) {
 			}
 		}, 0},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, test.name, func(t *testing.T) {
 			x := newSilence(t)
 			former := x.c.node(x.leader)
 			x.begins()
 			test.silence(x.c, x.leader, x.homes[1:])
 			led := x.goesOn()
-			late := x.stalls.sum()
-			if former.health.wasSlow() { // this machine was so busy that the disk is given more time
-				late += slowHangTime - hangTime
+			if test.led != 0 && led > test.led {
+				t.Errorf("another leads after %v, want at most %v", led, test.led)
 			}
-			if test.led != 0 && led > test.led+late {
-				t.Errorf("another leads after %v, want at most %v and %v that this machine was late", led, test.led, late)
-			}
-			x.c.healDisks()
 			x.c.net.heal()
 			former.mute(false)
 			x.c.ready()
@@ -77,11 +70,8 @@ func TestScenarioSilentLeader(t *testing.T) {
 // All streams of a node follow when one of them has found a leader silent, or when
 // its process is fenced. So each kind is tried alone, too, with a leader that keeps
 // its lease.
-//
-//test:long
 func TestScenarioSilentLeaderOneStream(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	for _, test := range []struct {
 		name string
 		goes func(x *silence)
@@ -113,8 +103,7 @@ func TestScenarioSilentLeaderOneStream(t *testing.T) {
 			}
 		}},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, test.name, func(t *testing.T) {
 			x := newSilence(t)
 			elected := make(chan time.Time, 1)
 			go func() {
@@ -144,16 +133,13 @@ type silence struct {
 	pub    *device  // its session is in shard 2
 	dying  *client  // its session, with a Will, is in shard 1
 	topic  string   // its register is in shard 1
-	// began is when the leader fell silent, stalls how late this process was since, and
-	// fenced after how long the leader was fenced, 0 before.
+	// began is when the leader fell silent, and fenced after how long the leader was fenced, 0 before.
 	began  time.Time
-	stalls *stalls
 	fenced atomic.Int64
 }
 
 func newSilence(t *testing.T) *silence {
-	c := newScenario(t, 5, 2)
-	t.Cleanup(c.healDisks) // before the cluster is closed
+	c := newCluster(t, 5, 2)
 	x := &silence{t: t, c: c, topic: c.topicIn(1, "kept")}
 	x.homes, x.away = c.homes(1)
 	x.leader = x.homes[0]
@@ -183,7 +169,7 @@ func newSilence(t *testing.T) *silence {
 
 // begins notes that the leader falls silent now.
 func (x *silence) begins() {
-	x.began, x.stalls = time.Now(), watchStalls(x.t)
+	x.began = time.Now()
 	at := x.c.node(x.away[1])
 	former := at.view.ProcessOf(x.leader)
 	go func() {
@@ -214,8 +200,6 @@ func (x *silence) muffle() {
 func (x *silence) goesOn() (led time.Duration) {
 	x.t.Helper()
 	at := x.c.node(x.away[1])
-	boot := at.Process().Boot()
-	isOther := func() bool { p := at.Process(); return p == nil || p.Boot() != boot }
 	one := x.pub.publish("a/b", 1, "QoS 1")
 	two := x.pub.publish("a/b", 2, "QoS 2")
 	go x.dying.link.Close(session.CloseRequest{})
@@ -229,10 +213,6 @@ func (x *silence) goesOn() (led time.Duration) {
 		pages <- err
 	}()
 	go func() { connected <- newDevice(x.c, x.c.clientIn(1, "new")).stay(x.away...) }()
-	ctx, cancel := context.WithCancel(x.t.Context())
-	defer cancel()
-	go x.pub.keep(ctx, x.away...)
-	go x.sub.keep(ctx, x.away...)
 
 	parts := []struct {
 		name string
@@ -244,7 +224,7 @@ func (x *silence) goesOn() (led time.Duration) {
 		{name: "PUBACK", done: func() bool { return isClosed(one.acked) }},
 		{name: "PUBCOMP", done: func() bool { return isClosed(two.acked) }},
 		{name: "Will", done: x.delivers(x.dying.link.(*link.Link).Client())},
-		{name: "re-dispatch", done: func() bool { return x.delivers("left")() || isOther() }},
+		{name: "re-dispatch", done: x.delivers("left")},
 		{name: "CONNECT", done: x.succeeds(connected)},
 		{name: "retained", done: x.succeeds(pages)},
 	}
@@ -266,13 +246,10 @@ func (x *silence) goesOn() (led time.Duration) {
 	})
 	led = parts[0].took
 	for _, p := range parts {
-		x.t.Logf("%-11s after %.2f s, this machine was %.2f s late", p.name, p.took.Seconds(), x.stalls.sum().Seconds())
+		x.t.Logf("%-11s after %.2f s", p.name, p.took.Seconds())
 		x.prompt(p.name, led, p.took)
 	}
-	want := []string{"QoS 1", "QoS 2", "before", x.dying.link.(*link.Link).Client()}
-	if !isOther() { // else what it had in memory is gone
-		want = append(want, "left")
-	}
+	want := []string{"QoS 1", "QoS 2", "before", "left", x.dying.link.(*link.Link).Client()}
 	slices.Sort(want)
 	eventually(x.t, "deliveries", func() error {
 		got, faults := x.sub.payloads()
@@ -327,9 +304,8 @@ func (x *silence) prompt(what string, elected, took time.Duration) {
 	if fenced := time.Duration(x.fenced.Load()); what == "retained" && fenced < took {
 		most = max(elected, peers.SilentTimeout, fenced) + time.Second
 	}
-	if late := x.stalls.sum(); took > most+late {
-		x.t.Errorf("%s goes on after %v, want at most %v and %v that this machine was late: the next leader was there after %v",
-			what, took, most, late, elected)
+	if took > most {
+		x.t.Errorf("%s goes on after %v, want at most %v: the next leader was there after %v", what, took, most, elected)
 	}
 }
 

@@ -1,41 +1,61 @@
 package cluster
 
 import (
-	"fmt"
-	"os"
 	"testing"
 )
 
-// onSizes runs a scenario in a cluster of three nodes, where every node has a
-// replica of everything, and in one of five, where the clients are on nodes that
-// have no replica of a shard; see widened. All scenarios on both sizes take longer
-// than a test run may: those in alwaysOnFive run on five nodes each time, the others
-// with SHOAL_CHAOS=long (make chaos).
-func onSizes(t *testing.T, f func(t *testing.T, size int)) {
-	for _, size := range sizes(t.Name()) {
-		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			t.Parallel()
-			f(t, size)
-		})
+// Scenarios run on three nodes, where every node has a replica of everything. The tests of this file run them
+// again on five, where the clients are on nodes without a replica of a shard: see widened.
+type scenarios map[string]func(t *testing.T, size int)
+
+func (s scenarios) runOnFive(t *testing.T) {
+	for name, f := range s {
+		t.Run(name, func(t *testing.T) { f(t, 5) })
 	}
 }
 
-// alwaysOnFive are the scenarios about whom a node without a replica asks and hears.
-var alwaysOnFive = map[string]bool{
-	"TestScenarioFrozenPublisherNode": true, "TestScenarioRouteHeldBack": true,
-	"TestScenarioLeaderDiesBeforeRoute": true, "TestScenarioWills": true,
+// TestWithoutReplicas runs the scenarios about whom a node without a replica asks and hears.
+func TestWithoutReplicas(t *testing.T) {
+	skipIfShort(t)
+	scenarios{
+		"FrozenPublisherNode":   testScenarioFrozenPublisherNode,
+		"RouteHeldBack":         testScenarioRouteHeldBack,
+		"LeaderDiesBeforeRoute": testScenarioLeaderDiesBeforeRoute,
+		"Wills":                 testScenarioWills,
+	}.runOnFive(t)
 }
 
-func sizes(test string) []int {
-	if os.Getenv("SHOAL_CHAOS") == "long" || alwaysOnFive[test] {
-		return []int{3, 5}
-	}
-	return []int{3}
+// TestMoreWithoutReplicas runs the other scenarios.
+//
+//test:long
+func TestMoreWithoutReplicas(t *testing.T) {
+	skipIfShort(t)
+	scenarios{
+		"Closed":           testScenarioClosed,
+		"ClosedLeaderless": testScenarioClosedLeaderless,
+		"FrozenOwner":      testScenarioFrozenOwner,
+		"HeldOpen":         testScenarioHeldOpen,
+		"LaggingCopy":      testScenarioLaggingCopy,
+		"LeftBehind":       testScenarioLeftBehind,
+		"ManyTakeovers":    testScenarioManyTakeovers,
+		"Minority":         testScenarioMinority,
+		"NoDirectory":      testScenarioNoDirectory,
+		"NoSpace":          testScenarioNoSpace,
+		"QoS2":             testScenarioQoS2,
+		"Recorded":         testScenarioRecorded,
+		"ReplayKills":      testScenarioReplayKills,
+		"ReplayLive":       testScenarioReplayLive,
+		"Resubscribe":      testScenarioResubscribe,
+		"Shared":           testScenarioShared,
+		"SharedCutOff":     testScenarioSharedCutOff,
+		"SlowDisk":         testScenarioSlowDisk,
+		"StaleLeader":      testScenarioStaleLeader,
+	}.runOnFive(t)
 }
 
-// newSized is newScenario with the size given by onSizes.
+// newSized is newCluster for a scenario of up to three nodes, or of five.
 func newSized(t *testing.T, size, parts int, changes ...func(*Config)) *testCluster {
-	return newScenario(t, 3, parts, changes...).widened(size)
+	return newCluster(t, min(size, 3), parts, changes...).widened(size)
 }
 
 // widened makes of three nodes five, of which n4 and n5 are drained: they vote in
@@ -44,7 +64,7 @@ func newSized(t *testing.T, size, parts int, changes ...func(*Config)) *testClus
 func (c *testCluster) widened(size int) *testCluster {
 	c.t.Helper()
 	c.fronts = map[string]string{"n1": "n4", "n2": "n5", "n3": "n4"}
-	if size == 3 {
+	if size <= 3 {
 		c.fronts = nil
 		return c
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
-
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -58,19 +58,17 @@ func (h *heldOpen) arrive(t *testing.T) {
 // up changes nothing.
 func TestScenarioHeldOpen(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioHeldOpen)
+	testScenarioHeldOpen(t, 3)
 }
 
 func testScenarioHeldOpen(t *testing.T, size int) {
 	begin := func(t *testing.T) (*testCluster, *willWatch) {
-		t.Parallel()
 		c := newTimed(t, 3, 1).widened(size)
 		c.lead(0, "n3")
 		c.lead(1, "n1")
 		return c, newWillWatch(c)
 	}
-	t.Run("a Will that is delayed", func(t *testing.T) {
+	runCase(t, "a Will that is delayed", func(t *testing.T) {
 		c, w := begin(t)
 		c.at("n3").openWith(t, willOf("dead-0", 300, 3600, false), nil).link.Close(session.CloseRequest{})
 		h := newHeldOpen(t, c, session.OpenRequest{Client: "dead-0", ExpirySeconds: 3600})
@@ -78,7 +76,7 @@ func testScenarioHeldOpen(t *testing.T, size int) {
 		c.pass(301 * time.Second)
 		w.expectExactly("dead-0")
 	})
-	t.Run("a session with a queue", func(t *testing.T) {
+	runCase(t, "a session with a queue", func(t *testing.T) {
 		c, _ := begin(t)
 		sub := c.at("n3").open(t, "sub", true, 3600)
 		sub.subscribe("q", 1)
@@ -94,7 +92,7 @@ func testScenarioHeldOpen(t *testing.T, size int) {
 	})
 	t.Run("a newer connection", func(t *testing.T) {
 		for _, expiry := range []uint32{0, 3600} {
-			t.Run(fmt.Sprint(expiry), func(t *testing.T) {
+			runCase(t, fmt.Sprint(expiry), func(t *testing.T) {
 				c, w := begin(t)
 				c.at("n3").openWith(t, willOf("c-0", 0, expiry, false), nil).link.Close(session.CloseRequest{DiscardWill: true})
 				h := newHeldOpen(t, c, session.OpenRequest{Client: "c-0", CleanStart: true})
@@ -108,7 +106,7 @@ func testScenarioHeldOpen(t *testing.T, size int) {
 			})
 		}
 	})
-	t.Run("those that were acknowledged", func(t *testing.T) {
+	runCase(t, "those that were acknowledged", func(t *testing.T) {
 		c, w := begin(t)
 		const clients = 30
 		name := func(i int) string { return fmt.Sprint("late-", i) }
@@ -144,7 +142,7 @@ func testScenarioHeldOpen(t *testing.T, size int) {
 		t.Logf("%d clients were acknowledged", len(acked))
 		w.expectExactly(acked...)
 	})
-	t.Run("nothing", func(t *testing.T) {
+	runCase(t, "nothing", func(t *testing.T) {
 		c, w := begin(t)
 		h := newHeldOpen(t, c, willOf("new-0", 0, 3600, false))
 		h.arrive(t)
@@ -171,14 +169,12 @@ func testScenarioHeldOpen(t *testing.T, size int) {
 //test:race
 func TestScenarioFrozenOwner(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioFrozenOwner)
+	testScenarioFrozenOwner(t, 3)
 }
 
 func testScenarioFrozenOwner(t *testing.T, size int) {
 	for _, expiry := range []uint32{0, 3600} {
-		t.Run(fmt.Sprint(expiry), func(t *testing.T) {
-			t.Parallel()
+		runCase(t, fmt.Sprint(expiry), func(t *testing.T) {
 			c := newSized(t, size, 2)
 			if size == 5 {
 				c.fronts["n3"] = "n5" // not the node that is frozen
@@ -189,7 +185,7 @@ func testScenarioFrozenOwner(t *testing.T, size int) {
 			w := newWillWatch(c)
 			c.at("n1").openWith(t, willOf("c-0", 0, expiry, true), nil)
 			c.net.freeze(c.on("n1"))
-			frozen, stalls := time.Now(), watchStalls(t)
+			frozen := time.Now()
 			next := c.at("n2").openWith(t, willOf("c-0", 0, expiry, true), nil)
 			opened := time.Since(frozen)
 			m := message("will/c-0", 1, "online")
@@ -199,8 +195,8 @@ func testScenarioFrozenOwner(t *testing.T, size int) {
 			if err := wait(t, "PUBACK", done); err != nil {
 				t.Fatal(err)
 			}
-			if fenced, late := time.Since(frozen), stalls.sum(); fenced-opened < time.Second-late {
-				t.Errorf("CONNACK came after %v, no sooner than the fence, after %v; this machine was %v late", opened, fenced, late)
+			if fenced := time.Since(frozen); fenced-opened < time.Second {
+				t.Errorf("CONNACK came after %v, hardly sooner than the fence, after %v", opened, fenced)
 			}
 			for _, x := range w.subs {
 				x.expect("c-0", "online")
@@ -224,41 +220,42 @@ func testScenarioFrozenOwner(t *testing.T, size int) {
 // elsewhere. What that asks of others does not grow with their number.
 func TestScenarioManyTakeovers(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioManyTakeovers)
+	testScenarioManyTakeovers(t, 3)
 }
 
 func testScenarioManyTakeovers(t *testing.T, size int) {
-	const clients, parts = 4000, 6
-	c := newSized(t, size, parts)
-	for id := range uint32(parts + 1) {
-		c.lead(id, "n3")
-	}
-	openAll(t, c.at("n1"), clients)
-	c.net.freeze(c.on("n1"))
-	calls := func() (sum float64) {
-		for _, n := range c.up() {
-			sum += valueOf(t, n.metrics.TakeoverAsked)
+	worldtest.Run(t, func(t *testing.T) {
+		const clients, parts = 4000, 6
+		c := newSized(t, size, parts)
+		for id := range uint32(parts + 1) {
+			c.lead(id, "n3")
 		}
-		return sum
-	}
-	before, at := calls(), time.Now()
-	all := openAll(t, c.at("n2"), clients)
-	for _, l := range all { // until the fence, they are held
-		eventually(t, "publishes may go", func() error {
-			if l.IsHeld() { // a busy machine may lose its lease
-				return errors.New("held")
+		openAll(t, c.at("n1"), clients)
+		c.net.freeze(c.on("n1"))
+		calls := func() (sum float64) {
+			for _, n := range c.up() {
+				sum += valueOf(t, n.metrics.TakeoverAsked)
 			}
-			return nil
-		})
-	}
-	took := time.Since(at).Seconds()
-	each := (calls() - before) / took / parts
-	t.Logf("%.1f s, %.1f calls a second and shard", took, each)
-	if each > 10 {
-		t.Errorf("%.1f calls a second and shard", each)
-	}
-	c.net.heal()
+			return sum
+		}
+		before, at := calls(), time.Now()
+		all := openAll(t, c.at("n2"), clients)
+		for _, l := range all { // until the fence, they are held
+			eventually(t, "publishes may go", func() error {
+				if l.IsHeld() {
+					return errors.New("held")
+				}
+				return nil
+			})
+		}
+		took := time.Since(at).Seconds()
+		each := (calls() - before) / took / parts
+		t.Logf("%.1f s, %.1f calls a second and shard", took, each)
+		if each > 10 {
+			t.Errorf("%.1f calls a second and shard", each)
+		}
+		c.net.heal()
+	})
 }
 
 // openAll opens connections of many clients, again where one is refused.
@@ -308,34 +305,35 @@ func valueOf(t *testing.T, c prometheus.Counter) float64 {
 // as small devices do: its subscribers must not get the Will of its former connection after that.
 func TestScenarioFrozenOwnerQoS0(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newSized(t, 3, 2)
-	for id := range uint32(3) {
-		c.lead(id, "n3")
-	}
-	w := newWillWatch(c)
-	c.at("n1").openWith(t, willOf("c-0", 0, 0, true), nil)
-	c.net.freeze(c.on("n1"))
-	next := c.at("n2").openWith(t, willOf("c-0", 0, 0, true), nil)
-	done := make(chan error, 1)
-	next.link.Retain(&shoalpb.Message{Topic: "will/c-0", Payload: []byte("online"), Retain: true}, func() { done <- nil })
-	if m := (&shoalpb.Message{Topic: "will/c-0", Payload: []byte("online"), Retain: true}); !next.link.Hold(m) {
-		c.at("n2").PublishQoS0(m)
-	}
-	if err := wait(t, "the register has it", done); err != nil {
-		t.Fatal(err)
-	}
-	for _, x := range w.subs {
-		eventually(t, "both have come", func() error {
-			if n := len(x.in.payloads()); n < 2 {
-				return fmt.Errorf("%d have", n)
-			}
-			return nil
-		})
-		if got := fmt.Sprint(x.in.payloads()); got != "[c-0 online]" {
-			t.Errorf("the subscriber got %s, want the Will first", got)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newSized(t, 3, 2)
+		for id := range uint32(3) {
+			c.lead(id, "n3")
 		}
-	}
-	c.net.heal()
-	c.ready()
+		w := newWillWatch(c)
+		c.at("n1").openWith(t, willOf("c-0", 0, 0, true), nil)
+		c.net.freeze(c.on("n1"))
+		next := c.at("n2").openWith(t, willOf("c-0", 0, 0, true), nil)
+		done := make(chan error, 1)
+		next.link.Retain(&shoalpb.Message{Topic: "will/c-0", Payload: []byte("online"), Retain: true}, func() { done <- nil })
+		if m := (&shoalpb.Message{Topic: "will/c-0", Payload: []byte("online"), Retain: true}); !next.link.Hold(m) {
+			c.at("n2").PublishQoS0(m)
+		}
+		if err := wait(t, "the register has it", done); err != nil {
+			t.Fatal(err)
+		}
+		for _, x := range w.subs {
+			eventually(t, "both have come", func() error {
+				if n := len(x.in.payloads()); n < 2 {
+					return fmt.Errorf("%d have", n)
+				}
+				return nil
+			})
+			if got := fmt.Sprint(x.in.payloads()); got != "[c-0 online]" {
+				t.Errorf("the subscriber got %s, want the Will first", got)
+			}
+		}
+		c.net.heal()
+		c.ready()
+	})
 }

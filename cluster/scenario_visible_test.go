@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -22,13 +24,12 @@ const rounds = 300
 // another as soon as SUBACK is there: the message always comes.
 func TestSubackThenPublish(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 6, longLeases)
 	for _, class := range []struct {
 		name   string
 		expiry uint32
 	}{{"durable", 3600}, {"transient", 0}} {
-		t.Run(class.name, func(t *testing.T) {
+		runCase(t, class.name, func(t *testing.T) {
+			c := newCluster(t, 3, 6)
 			var subs, pubs []*client
 			for _, n := range c.up() {
 				name := class.name + n.config.NodeID
@@ -56,8 +57,7 @@ func (c *client) subscribing(filter string) <-chan error {
 	return done
 }
 
-// stays fails the test if c gets something soon. That nothing comes later is
-// not shown, so a slow machine cannot make it fail.
+// stays fails the test if c gets something soon.
 func stays[T any](t *testing.T, what string, c <-chan T) {
 	t.Helper()
 	select {
@@ -71,31 +71,32 @@ func stays[T any](t *testing.T, what string, c <-chan T) {
 // neither the first subscriber nor the second gets SUBACK before it is visible.
 func TestScenarioRouteHeldBack(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioRouteHeldBack)
+	testScenarioRouteHeldBack(t, 3)
 }
 
 func testScenarioRouteHeldBack(t *testing.T, size int) {
-	c := newSized(t, size, 2, longLeases)
-	c.lead(0, "n1")
-	c.lead(1, "n2")
-	first := c.at("n3").open(t, c.clientIn(1, "first"), true, 3600)
-	second := c.at("n3").open(t, c.clientIn(1, "second"), true, 3600)
-	pub := c.at("n1").open(t, "pub", true, 0)
-	c.net.hold("n1", "n2")
-	one, two := first.subscribing("f"), second.subscribing("f")
-	c.shardHas(1, "n3", "f")
-	stays(t, "SUBACK before the route is visible", one)
-	stays(t, "SUBACK of the second subscriber before the route is visible", two)
-	c.net.heal()
-	for _, suback := range []<-chan error{one, two} {
-		if err := wait(t, "SUBACK", suback); err != nil {
-			t.Fatal(err)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newSized(t, size, 2)
+		c.lead(0, "n1")
+		c.lead(1, "n2")
+		first := c.at("n3").open(t, c.clientIn(1, "first"), true, 3600)
+		second := c.at("n3").open(t, c.clientIn(1, "second"), true, 3600)
+		pub := c.at("n1").open(t, "pub", true, 0)
+		c.net.hold("n1", "n2")
+		one, two := first.subscribing("f"), second.subscribing("f")
+		c.shardHas(1, "n3", "f")
+		stays(t, "SUBACK before the route is visible", one)
+		stays(t, "SUBACK of the second subscriber before the route is visible", two)
+		c.net.heal()
+		for _, suback := range []<-chan error{one, two} {
+			if err := wait(t, "SUBACK", suback); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	pub.publish("f", 1, "m")
-	first.expect("m")
-	second.expect("m")
+		pub.publish("f", 1, "m")
+		first.expect("m")
+		second.expect("m")
+	})
 }
 
 // shardHas waits until a node's replica of a shard has a filter.
@@ -126,31 +127,33 @@ func (c *testCluster) shardFilter(shard uint32, node, filter string, want bool) 
 // the failover, and then a publish anywhere matches.
 func TestScenarioLeaderDiesBeforeRoute(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioLeaderDiesBeforeRoute)
+	testScenarioLeaderDiesBeforeRoute(t, 3)
 }
 
 func testScenarioLeaderDiesBeforeRoute(t *testing.T, size int) {
-	c := newSized(t, size, 2)
-	c.lead(0, "n1")
-	c.lead(1, "n2")
-	sub := c.at("n3").open(t, c.clientIn(1, "sub"), true, 3600)
-	pub := c.at("n1").open(t, "pub", true, 0)
-	c.net.hold("n1", "n2")
-	suback := sub.subscribing("f")
-	c.shardHas(1, "n3", "f")
-	stays(t, "SUBACK before the route is visible", suback)
-	c.kill("n2")
-	if err := wait(t, "SUBACK", suback); err != nil {
-		t.Fatal(err)
-	}
-	pub.publish("f", 1, "m")
-	sub.expect("m")
-	c.start("n2")
-	c.ready()
-	again := c.node("n2").open(t, "again", true, 0)
-	again.publish("f", 1, "from the node that died")
-	sub.expect("m", "from the node that died")
+	worldtest.Run(t, func(t *testing.T) {
+		c := newSized(t, size, 2)
+		c.lead(0, "n1")
+		c.lead(1, "n2")
+		sub := c.at("n3").open(t, c.clientIn(1, "sub"), true, 3600)
+		pub := c.at("n1").open(t, "pub", true, 0)
+		c.net.hold("n1", "n2")
+		suback := sub.subscribing("f")
+		c.shardHas(1, "n3", "f")
+		stays(t, "SUBACK before the route is visible", suback)
+		c.kill("n2")
+		c.net.heal()
+		if err := wait(t, "SUBACK", suback); err != nil {
+			t.Fatal(err)
+		}
+		pub.publish("f", 1, "m")
+		sub.expect("m")
+		c.start("n2")
+		c.ready()
+		again := c.node("n2").open(t, "again", true, 0)
+		again.publish("f", 1, "from the node that died")
+		sub.expect("m", "from the node that died")
+	})
 }
 
 // TestScenarioResubscribe holds back the removal of a route while the same
@@ -158,37 +161,39 @@ func testScenarioLeaderDiesBeforeRoute(t *testing.T, size int) {
 // subscription matches everywhere.
 func TestScenarioResubscribe(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioResubscribe)
+	testScenarioResubscribe(t, 3)
 }
 
 func testScenarioResubscribe(t *testing.T, size int) {
-	c := newSized(t, size, 2)
-	c.lead(0, "n1")
-	c.lead(1, "n2")
-	sub := c.at("n3").open(t, c.clientIn(1, "sub"), true, 3600)
-	sub.subscribe("f", 1)
-	c.net.hold("n1", "n2")
-	unsuback := make(chan error, 1)
-	sub.link.Unsubscribe([]string{"f"}, func(_ []bool, err error) { unsuback <- err })
-	c.shardFilter(1, "n3", "f", false)
-	suback := sub.subscribing("f")
-	c.shardHas(1, "n3", "f")
-	stays(t, "SUBACK before the route is visible", suback)
-	c.kill("n2")
-	for _, answer := range []<-chan error{unsuback, suback} {
-		if err := wait(t, "answer", answer); err != nil {
-			t.Fatal(err)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newSized(t, size, 2)
+		c.lead(0, "n1")
+		c.lead(1, "n2")
+		sub := c.at("n3").open(t, c.clientIn(1, "sub"), true, 3600)
+		sub.subscribe("f", 1)
+		c.net.hold("n1", "n2")
+		unsuback := make(chan error, 1)
+		sub.link.Unsubscribe([]string{"f"}, func(_ []bool, err error) { unsuback <- err })
+		c.shardFilter(1, "n3", "f", false)
+		suback := sub.subscribing("f")
+		c.shardHas(1, "n3", "f")
+		stays(t, "SUBACK before the route is visible", suback)
+		c.kill("n2")
+		c.net.heal()
+		for _, answer := range []<-chan error{unsuback, suback} {
+			if err := wait(t, "answer", answer); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	c.start("n2")
-	c.ready()
-	var want []string
-	for _, n := range c.up() {
-		want = append(want, n.config.NodeID)
-		n.open(t, "pub-"+n.config.NodeID, true, 0).publish("f", 1, n.config.NodeID)
-	}
-	sub.expect(want...)
+		c.start("n2")
+		c.ready()
+		var want []string
+		for _, n := range c.up() {
+			want = append(want, n.config.NodeID)
+			n.open(t, "pub-"+n.config.NodeID, true, 0).publish("f", 1, n.config.NodeID)
+		}
+		sub.expect(want...)
+	})
 }
 
 // TestScenarioStaleLeader gives a frozen leader of the directory answers that
@@ -196,57 +201,58 @@ func testScenarioResubscribe(t *testing.T, size int) {
 // leads, so it grants no lease after another was elected.
 func TestScenarioStaleLeader(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioStaleLeader)
+	testScenarioStaleLeader(t, 3)
 }
 
 func testScenarioStaleLeader(t *testing.T, size int) {
-	c := newSized(t, size, 1)
-	c.lead(0, "n1")
-	sub := c.at("n2").open(t, "sub", true, 0)
-	held := make(chan struct{}, 2)
-	release := make(chan struct{})
-	c.net.filter(func(m raftnet.Message) (<-chan struct{}, bool) {
-		if m.Group != 0 || !m.Answer || raftgroup.NodeOf(m.To) != "n1" {
-			return nil, false
-		}
-		select {
-		case held <- struct{}{}:
-		default:
-		}
-		return release, false
-	})
-	wait(t, "a held answer", held)
-	wait(t, "another held answer", held)
-	c.net.freeze("n1")
-	asked := make(chan error, 1)
-	go func() {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		asked <- c.node("n1").replicas.Get(0).Confirm(ctx)
-	}()
-	task.Pause(t.Context(), peers.RetryDelay) // so that the question comes before the answers
-	close(release)
-	if err := wait(t, "confirmation", asked); err == nil {
-		t.Error("leadership is confirmed by answers to earlier questions")
-	}
-	granted := c.node("n1").view.Lease.Expiry()
-	eventually(t, "another leader", func() error {
-		for _, n := range c.up() {
-			if n.config.NodeID != "n1" && n.replicas.Get(0).Leads() {
-				return nil
+	worldtest.Run(t, func(t *testing.T) {
+		c := newSized(t, size, 1)
+		c.lead(0, "n1")
+		sub := c.at("n2").open(t, "sub", true, 0)
+		held := make(chan struct{}, 2)
+		release := make(chan struct{})
+		c.net.filter(func(m raftnet.Message) (<-chan struct{}, bool) {
+			if m.Group != 0 || !m.Answer || raftgroup.NodeOf(m.To) != "n1" {
+				return nil, false
 			}
+			select {
+			case held <- struct{}{}:
+			default:
+			}
+			return release, false
+		})
+		wait(t, "a held answer", held)
+		wait(t, "another held answer", held)
+		c.net.freeze("n1")
+		asked := make(chan error, 1)
+		go func() {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			asked <- c.node("n1").replicas.Get(0).Confirm(ctx)
+		}()
+		task.Pause(t.Context(), peers.RetryDelay) // so that the question comes before the answers
+		close(release)
+		if err := wait(t, "confirmation", asked); err == nil {
+			t.Error("leadership is confirmed by answers to earlier questions")
 		}
-		return peers.ErrNoLeader
+		granted := c.node("n1").view.Lease.Expiry()
+		eventually(t, "another leader", func() error {
+			for _, n := range c.up() {
+				if n.config.NodeID != "n1" && n.replicas.Get(0).Leads() {
+					return nil
+				}
+			}
+			return peers.ErrNoLeader
+		})
+		sub.subscribe("new", 1) // comes when the frozen node's lease has lapsed
+		if now := c.node("n1").view.Lease.Expiry(); now > granted {
+			t.Errorf("the frozen leader's lease was prolonged by %v", now-granted)
+		}
+		c.net.heal()
+		c.ready()
+		c.node("n1").open(t, "pub", true, 0).publish("new", 1, "m")
+		sub.expect("m")
 	})
-	sub.subscribe("new", 1) // comes when the frozen node's lease has lapsed
-	if now := c.node("n1").view.Lease.Expiry(); now > granted {
-		t.Errorf("the frozen leader's lease was prolonged by %v", now-granted)
-	}
-	c.net.heal()
-	c.ready()
-	c.node("n1").open(t, "pub", true, 0).publish("new", 1, "m")
-	sub.expect("m")
 }
 
 // TestScenarioLaggingCopy keeps one node's copy of the directory behind:
@@ -254,32 +260,33 @@ func testScenarioStaleLeader(t *testing.T, size int) {
 // leader nor the next gives it a lease before it has caught up.
 func TestScenarioLaggingCopy(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioLaggingCopy)
+	testScenarioLaggingCopy(t, 3)
 }
 
 func testScenarioLaggingCopy(t *testing.T, size int) {
-	c := newSized(t, size, 1)
-	c.lead(0, "n1")
-	sub := c.at("n2").open(t, "sub", true, 0)
-	sub.subscribe("before", 1)
-	c.net.filter(func(m raftnet.Message) (<-chan struct{}, bool) {
-		return nil, m.Group == 0 && !m.Answer && raftgroup.NodeOf(m.To) == c.on("n3") &&
-			(m.Kind == raftnet.KindAppend || m.Kind == raftnet.KindSnapshot)
-	})
-	sub.subscribe("behind", 1)
-	lagging := c.at("n3")
-	if lagging.view.Lease.IsValid() {
-		t.Error("SUBACK came while a node without the route had a lease")
-	}
-	c.lead(0, "n2")
-	for end := time.Now().Add(3 * testDetection.Renew); time.Now().Before(end); task.Pause(t.Context(), peers.RetryDelay) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newSized(t, size, 1)
+		c.lead(0, "n1")
+		sub := c.at("n2").open(t, "sub", true, 0)
+		sub.subscribe("before", 1)
+		c.net.filter(func(m raftnet.Message) (<-chan struct{}, bool) {
+			return nil, m.Group == 0 && !m.Answer && raftgroup.NodeOf(m.To) == c.on("n3") &&
+				(m.Kind == raftnet.KindAppend || m.Kind == raftnet.KindSnapshot)
+		})
+		sub.subscribe("behind", 1)
+		lagging := c.at("n3")
 		if lagging.view.Lease.IsValid() {
-			t.Fatal("the next leader gives a lease to a node that lacks a visible route")
+			t.Error("SUBACK came while a node without the route had a lease")
 		}
-	}
-	c.net.heal()
-	c.ready()
-	lagging.open(t, "pub", true, 0).publish("behind", 1, "m")
-	sub.expect("m")
+		c.lead(0, "n2")
+		for end := time.Now().Add(3 * lease.Normal.Renew); time.Now().Before(end); task.Pause(t.Context(), peers.RetryDelay) {
+			if lagging.view.Lease.IsValid() {
+				t.Fatal("the next leader gives a lease to a node that lacks a visible route")
+			}
+		}
+		c.net.heal()
+		c.ready()
+		lagging.open(t, "pub", true, 0).publish("behind", 1, "m")
+		sub.expect("m")
+	})
 }

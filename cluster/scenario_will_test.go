@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -24,12 +25,9 @@ func willOf(name string, delay, expiry uint32, retain bool) session.OpenRequest 
 // that is due reaches every subscriber once, and none of a client that came
 // back within its delay does; also if the node is back within a second, and if
 // the shards' leader dies while it dispatches.
-//
-//test:race
 func TestScenarioWills(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	onSizes(t, testScenarioWills)
+	testScenarioWills(t, 3)
 }
 
 func testScenarioWills(t *testing.T, size int) {
@@ -37,8 +35,7 @@ func testScenarioWills(t *testing.T, size int) {
 		name            string
 		restart, leader bool
 	}{{"node dies", false, false}, {"node restarts", true, false}, {"leader dies too", true, true}} {
-		t.Run(s.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, s.name, func(t *testing.T) {
 			c := newTimed(t, 3, 2).widened(size)
 			if size == 5 {
 				c.fronts["n3"] = "n5" // not the node that dies
@@ -75,8 +72,7 @@ func testScenarioWills(t *testing.T, size int) {
 					st := c.stats(id + 1)
 					wills, due, outbox = wills+st.Wills, due+st.Due, outbox+st.OutboxEntries
 				}
-				if wills < 75 || // those of refused connections count, too
-					due != 0 || outbox != 0 {
+				if wills != 75 || due != 0 || outbox != 0 {
 					return fmt.Errorf("%d wills, %d due, %d in the outbox", wills, due, outbox)
 				}
 				return nil
@@ -92,32 +88,33 @@ func testScenarioWills(t *testing.T, size int) {
 // shard after the CONNECT that took the session over. The Will is not published.
 func TestWillCrossesDisconnect(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 1)
-	w := newWillWatch(c)
-	c.lead(1, "n2")
-	old := c.node("n1").openWith(t, willOf("gone-0", 0, 3600, false), nil)
-	other := c.node("n1").openWith(t, willOf("lost-0", 0, 3600, false), nil)
-	c.net.hold("n1", "n2")
-	c.net.hold("n1", "n3")
-	old.link.Close(session.CloseRequest{DiscardWill: true})
-	other.link.Close(session.CloseRequest{})
-	c.node("n3").openWith(t, session.OpenRequest{Client: "gone-0", ExpirySeconds: 3600}, nil)
-	c.node("n3").openWith(t, session.OpenRequest{Client: "lost-0", ExpirySeconds: 3600}, nil)
-	eventually(t, "both Wills wait for the old connections to drain", func() error {
-		if st := c.stats(1); st.Wills < 2 || st.Due != 2 {
-			return fmt.Errorf("%d wills, %d due", st.Wills, st.Due)
-		}
-		return nil
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		w := newWillWatch(c)
+		c.lead(1, "n2")
+		old := c.node("n1").openWith(t, willOf("gone-0", 0, 3600, false), nil)
+		other := c.node("n1").openWith(t, willOf("lost-0", 0, 3600, false), nil)
+		c.net.hold("n1", "n2")
+		c.net.hold("n1", "n3")
+		old.link.Close(session.CloseRequest{DiscardWill: true})
+		other.link.Close(session.CloseRequest{})
+		c.node("n3").openWith(t, session.OpenRequest{Client: "gone-0", ExpirySeconds: 3600}, nil)
+		c.node("n3").openWith(t, session.OpenRequest{Client: "lost-0", ExpirySeconds: 3600}, nil)
+		eventually(t, "both Wills wait for the old connections to drain", func() error {
+			if st := c.stats(1); st.Wills < 2 || st.Due != 2 {
+				return fmt.Errorf("%d wills, %d due", st.Wills, st.Due)
+			}
+			return nil
+		})
+		c.net.heal()
+		eventually(t, "both are decided", func() error {
+			if st := c.stats(1); st.Due != 0 {
+				return fmt.Errorf("%d due", st.Due)
+			}
+			return nil
+		})
+		w.expectExactly("lost-0")
 	})
-	c.net.heal()
-	eventually(t, "both are decided", func() error {
-		if st := c.stats(1); st.Due != 0 {
-			return fmt.Errorf("%d due", st.Due)
-		}
-		return nil
-	})
-	w.expectExactly("lost-0")
 }
 
 // willWatch are two subscribers of all Wills.

@@ -17,14 +17,15 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // clockSlack is how long a test of a clock may take: far less than the jumps that
 // it must not follow.
-const clockSlack = 150 * time.Second
+const clockSlack = 10 * time.Second
 
-// testTime is the time of a cluster, as its shards see it: the real one and what
+// testTime is the time of a cluster, as its shards see it: the virtual one and what
 // a test has added, for all nodes or to the wall clock of one.
 type testTime struct {
 	mu     sync.Mutex
@@ -62,12 +63,16 @@ func (t *testTime) hooks(name string) *peers.ClockHooks {
 			defer t.mu.Unlock()
 			return task.BootTime() + t.passed
 		},
-		Look: 5 * time.Millisecond, Machine: t.machine,
+		Look: 100 * time.Millisecond, Machine: t.machine,
 	}
 }
 
 func newTimed(t *testing.T, size, parts int) *testCluster {
-	return startTimed(t, size, parts, newNetwork(), &testTime{})
+	return startTimed(t, size, parts, &testTime{})
+}
+
+func startTimed(t *testing.T, size, parts int, clocks *testTime) *testCluster {
+	return (&testCluster{t: t, size: size, parts: parts, net: newNetwork(), time: clocks}).begin()
 }
 
 // pass lets time pass when all replicas have an entry of their leader. They set their clocks by its first one, and
@@ -166,48 +171,49 @@ func (c *testCluster) startAll() {
 // session ends when all of its expiry has passed, not before.
 func TestSessionExpiryAcrossLeaders(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newTimed(t, 3, 1)
-	for i, name := range c.names {
-		c.time.set(name, time.Duration(i)*time.Hour) // their wall clocks are of no help
-	}
-	for i, name := range c.names {
-		c.lead(1, name)
-		x := c.node("n1").open(t, "sleeper", false, 3600)
-		if x.opened.Present != (i > 0) {
-			t.Fatalf("round %d: present is %v", i, x.opened.Present)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newTimed(t, 3, 1)
+		for i, name := range c.names {
+			c.time.set(name, time.Duration(i)*time.Hour) // their wall clocks are of no help
 		}
-		x.link.Close(session.CloseRequest{})
-		eventually(t, "the session is detached", func() error {
-			var others []*shoalpb.Owner // a bid that is not confirmed too
-			c.shard(1, func(m *shard.Machine) { others, _, _ = m.Others("sleeper", 0) })
-			if len(others) != 0 {
-				return fmt.Errorf("%v have it", others)
+		for i, name := range c.names {
+			c.lead(1, name)
+			x := c.node("n1").open(t, "sleeper", false, 3600)
+			if x.opened.Present != (i > 0) {
+				t.Fatalf("round %d: present is %v", i, x.opened.Present)
+			}
+			x.link.Close(session.CloseRequest{})
+			eventually(t, "the session is detached", func() error {
+				var others []*shoalpb.Owner // a bid that is not confirmed too
+				c.shard(1, func(m *shard.Machine) { others, _, _ = m.Others("sleeper", 0) })
+				if len(others) != 0 {
+					return fmt.Errorf("%v have it", others)
+				}
+				return nil
+			})
+			before := c.clock(1)
+			c.pass(30 * time.Minute)
+			c.kill(name)
+			c.leader(1)
+			c.pass(29 * time.Minute)
+			c.tick(1)
+			if now := c.clock(1); now < before+59*time.Minute-5*time.Second {
+				t.Errorf("the clock went from %v to %v", before, now)
+			}
+			if n := c.stats(1).Durable; n != 1 {
+				t.Fatalf("%d durable sessions after 59 minutes", n)
+			}
+			c.start(name)
+			c.ready()
+		}
+		c.pass(2 * time.Minute)
+		// Nobody does anything: the leader's timer alone ends it.
+		eventually(t, "the session ends", func() error {
+			if n := c.stats(1).Sessions; n != 0 {
+				return fmt.Errorf("%d sessions", n)
 			}
 			return nil
 		})
-		before := c.clock(1)
-		c.pass(30 * time.Minute)
-		c.kill(name)
-		c.leader(1)
-		c.pass(29 * time.Minute)
-		c.tick(1)
-		if now := c.clock(1); now < before+59*time.Minute-5*time.Second {
-			t.Errorf("the clock went from %v to %v", before, now)
-		}
-		if n := c.stats(1).Durable; n != 1 {
-			t.Fatalf("%d durable sessions after 59 minutes", n)
-		}
-		c.start(name)
-		c.ready()
-	}
-	c.pass(2 * time.Minute)
-	// Nobody does anything: the leader's timer alone ends it.
-	eventually(t, "the session ends", func() error {
-		if n := c.stats(1).Sessions; n != 0 {
-			return fmt.Errorf("%d sessions", n)
-		}
-		return nil
 	})
 }
 
@@ -215,91 +221,93 @@ func TestSessionExpiryAcrossLeaders(t *testing.T) {
 // how long that was; the wall clock of one node alone changes nothing.
 func TestClockOfRestarted(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newTimed(t, 3, 1)
-	x := c.node("n1").open(t, "sleeper", false, 24*3600)
-	x.link.Close(session.CloseRequest{})
-	c.awaitAnchor()
-	wall := c.anchored(0)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newTimed(t, 3, 1)
+		x := c.node("n1").open(t, "sleeper", false, 24*3600)
+		x.link.Close(session.CloseRequest{})
+		c.awaitAnchor()
+		wall := c.anchored(0)
 
-	before := c.clock(1)
-	c.stopAll()
-	c.time.pass(time.Hour)
-	c.startAll()
-	c.tick(1) // follows the new leader's anchor; one that was written while the nodes stopped is also newer than wall
-	wall = c.anchored(wall)
-	if now := c.clock(1); now < before+time.Hour-5*time.Second || now > before+time.Hour+clockSlack {
-		t.Errorf("after an hour the clock went from %v to %v", before, now)
-	}
+		before := c.clock(1)
+		c.stopAll()
+		c.time.pass(time.Hour)
+		c.startAll()
+		c.tick(1) // follows the new leader's anchor; one that was written while the nodes stopped is also newer than wall
+		wall = c.anchored(wall)
+		if now := c.clock(1); now < before+time.Hour-5*time.Second || now > before+time.Hour+clockSlack {
+			t.Errorf("after an hour the clock went from %v to %v", before, now)
+		}
 
-	// n1's wall clock jumps by an hour, while it leads and while it does not.
-	c.lead(1, "n1")
-	before = c.clock(1)
-	c.time.set("n1", time.Hour)
-	c.tick(1)
-	c.lead(1, "n2")
-	c.tick(1)
-	c.lead(1, "n1")
-	c.tick(1)
-	c.stopAll()
-	c.startAll()
-	c.tick(1)
-	c.lead(1, "n2")
-	c.tick(1)
-	wall = c.anchored(wall)
-	if now := c.clock(1); now > before+clockSlack {
-		t.Errorf("a wrong wall clock moved time from %v to %v", before, now)
-	}
+		// n1's wall clock jumps by an hour, while it leads and while it does not.
+		c.lead(1, "n1")
+		before = c.clock(1)
+		c.time.set("n1", time.Hour)
+		c.tick(1)
+		c.lead(1, "n2")
+		c.tick(1)
+		c.lead(1, "n1")
+		c.tick(1)
+		c.stopAll()
+		c.startAll()
+		c.tick(1)
+		c.lead(1, "n2")
+		c.tick(1)
+		wall = c.anchored(wall)
+		if now := c.clock(1); now > before+clockSlack {
+			t.Errorf("a wrong wall clock moved time from %v to %v", before, now)
+		}
 
-	// No two agree: the clock stands until they do.
-	c.stopAll()
-	for i, name := range c.names {
-		c.time.set(name, time.Duration(i+1)*time.Hour)
-	}
-	c.startAll()
-	c.tick(1)
-	for _, name := range c.names {
-		c.time.set(name, 0)
-	}
-	c.anchored(wall)
-	if now := c.clock(1); now > before+clockSlack {
-		t.Errorf("wall clocks that differ moved time from %v to %v", before, now)
-	}
-	if n := c.stats(1).Durable; n != 1 {
-		t.Errorf("%d durable sessions", n)
-	}
+		// No two agree: the clock stands until they do.
+		c.stopAll()
+		for i, name := range c.names {
+			c.time.set(name, time.Duration(i+1)*time.Hour)
+		}
+		c.startAll()
+		c.tick(1)
+		for _, name := range c.names {
+			c.time.set(name, 0)
+		}
+		c.anchored(wall)
+		if now := c.clock(1); now > before+clockSlack {
+			t.Errorf("wall clocks that differ moved time from %v to %v", before, now)
+		}
+		if n := c.stats(1).Durable; n != 1 {
+			t.Errorf("%d durable sessions", n)
+		}
+	})
 }
 
 // TestAgeOfQueued: a queued message is as old as the time that has passed, and
 // one that another shard's outbox holds is sent with what remains.
 func TestAgeOfQueued(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newTimed(t, 3, 2)
-	name := c.clientIn(1, "sub")
-	sub := c.node("n1").open(t, name, true, 3600)
-	sub.subscribe("t", 1)
-	c.hangUp(sub)
-	pub := c.node("n2").open(t, "pub", true, 0)
-	done := make(chan error, 1)
-	lasts := uint64(60_000)
-	pub.link.Publish(&shoalpb.Message{Topic: "t", Qos: 1, Payload: []byte("m"), ExpiryMs: &lasts}, func(err error) { done <- err })
-	if err := wait(t, "publish", done); err != nil {
-		t.Fatal(err)
-	}
-	c.pass(20 * time.Second)
-	ages := make(chan time.Duration, 16)
-	sub = c.node("n3").openWith(t, session.OpenRequest{Client: name, ExpirySeconds: 3600}, func(d session.Delivery) { ages <- d.Age })
-	age := wait(t, "delivery", ages)
-	if age < 19*time.Second || age > 20*time.Second+clockSlack {
-		t.Errorf("age is %v", age)
-	}
-	sub.link.Expired(1)
-	eventually(t, "it is counted as expired", func() error {
-		if st := c.stats(1); st.Expired != 1 || st.Queued != 0 {
-			return fmt.Errorf("%d expired, %d queued", st.Expired, st.Queued)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newTimed(t, 3, 2)
+		name := c.clientIn(1, "sub")
+		sub := c.node("n1").open(t, name, true, 3600)
+		sub.subscribe("t", 1)
+		c.hangUp(sub)
+		pub := c.node("n2").open(t, "pub", true, 0)
+		done := make(chan error, 1)
+		lasts := uint64(60_000)
+		pub.link.Publish(&shoalpb.Message{Topic: "t", Qos: 1, Payload: []byte("m"), ExpiryMs: &lasts}, func(err error) { done <- err })
+		if err := wait(t, "publish", done); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		c.pass(20 * time.Second)
+		ages := make(chan time.Duration, 16)
+		sub = c.node("n3").openWith(t, session.OpenRequest{Client: name, ExpirySeconds: 3600}, func(d session.Delivery) { ages <- d.Age })
+		age := wait(t, "delivery", ages)
+		if age < 20*time.Second || age > 21*time.Second {
+			t.Errorf("age is %v", age)
+		}
+		sub.link.Expired(1)
+		eventually(t, "it is counted as expired", func() error {
+			if st := c.stats(1); st.Expired != 1 || st.Queued != 0 {
+				return fmt.Errorf("%d expired, %d queued", st.Expired, st.Queued)
+			}
+			return nil
+		})
 	})
 }
 
@@ -307,61 +315,63 @@ func TestAgeOfQueued(t *testing.T) {
 // death of the connection before, grows older too.
 func TestAgeOfHeldBack(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 1)
-	c.lead(0, "n2")
-	c.lead(1, "n2")
-	sub := c.node("n2").open(t, "sub", true, 0)
-	sub.subscribe("t", 1)
-	c.node("n1").open(t, "pub", true, 3600)
-	c.net.freeze("n1")
-	pub := c.node("n3").open(t, "pub", false, 3600)
-	lasts, from := uint64(3600_000), task.BootTime()
-	done := make(chan error, 1)
-	pub.link.Publish(&shoalpb.Message{Topic: "t", Qos: 1, Payload: []byte("m"), ExpiryMs: &lasts}, func(err error) { done <- err })
-	err := wait(t, "publish", done)
-	took := task.BootTime() - from
-	c.net.rejoin("n1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	sub.expect("m")
-	sub.in.mu.Lock()
-	defer sub.in.mu.Unlock()
-	age := 3600*time.Second - time.Duration(*sub.in.got[0].ExpiryMs)*time.Millisecond
-	if age > took || age == 0 && took > 2*time.Second {
-		t.Errorf("its age is %v after it was held back for %v", age, took)
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.lead(0, "n2")
+		c.lead(1, "n2")
+		sub := c.node("n2").open(t, "sub", true, 0)
+		sub.subscribe("t", 1)
+		c.node("n1").open(t, "pub", true, 3600)
+		c.net.freeze("n1")
+		pub := c.node("n3").open(t, "pub", false, 3600)
+		lasts, from := uint64(3600_000), task.BootTime()
+		done := make(chan error, 1)
+		pub.link.Publish(&shoalpb.Message{Topic: "t", Qos: 1, Payload: []byte("m"), ExpiryMs: &lasts}, func(err error) { done <- err })
+		err := wait(t, "publish", done)
+		took := task.BootTime() - from
+		c.net.rejoin("n1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		sub.expect("m")
+		sub.in.mu.Lock()
+		defer sub.in.mu.Unlock()
+		age := 3600*time.Second - time.Duration(*sub.in.got[0].ExpiryMs)*time.Millisecond
+		if age > took || age < took-100*time.Millisecond {
+			t.Errorf("its age is %v after it was held back for %v", age, took)
+		}
+	})
 }
 
 // TestClocksThatAgreeLate: all nodes were down for a day, and their wall clocks agree only some time after they are back.
 // The day must not count then: sessions and messages from after the restart would expire at once.
 func TestClocksThatAgreeLate(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newTimed(t, 3, 1)
-	c.node("n1").open(t, "sleeper", false, 48*3600).link.Close(session.CloseRequest{})
-	wall := c.anchored(0)
-	c.stopAll()
-	c.time.pass(24 * time.Hour)
-	for i, name := range c.names { // as on machines without a battery for their clock
-		c.time.set(name, time.Duration(i+1)*time.Hour)
-	}
-	c.startAll()
-	c.node("n1").open(t, "new", false, 3600).link.Close(session.CloseRequest{})
-	c.tick(1)
-	before := c.clock(1)
-	for _, name := range c.names {
-		c.time.set(name, 0)
-	}
-	c.anchored(wall)
-	c.tick(1)
-	if now := c.clock(1); now > before+clockSlack {
-		t.Errorf("the clock went from %v to %v", before, now)
-	}
-	if !c.node("n2").open(t, "new", false, 3600).opened.Present {
-		t.Error("a session of one hour has ended after some seconds")
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		c := newTimed(t, 3, 1)
+		c.node("n1").open(t, "sleeper", false, 48*3600).link.Close(session.CloseRequest{})
+		wall := c.anchored(0)
+		c.stopAll()
+		c.time.pass(24 * time.Hour)
+		for i, name := range c.names { // as on machines without a battery for their clock
+			c.time.set(name, time.Duration(i+1)*time.Hour)
+		}
+		c.startAll()
+		c.node("n1").open(t, "new", false, 3600).link.Close(session.CloseRequest{})
+		c.tick(1)
+		before := c.clock(1)
+		for _, name := range c.names {
+			c.time.set(name, 0)
+		}
+		c.anchored(wall)
+		c.tick(1)
+		if now := c.clock(1); now > before+clockSlack {
+			t.Errorf("the clock went from %v to %v", before, now)
+		}
+		if !c.node("n2").open(t, "new", false, 3600).opened.Present {
+			t.Error("a session of one hour has ended after some seconds")
+		}
+	})
 }
 
 // setAll makes the wall clocks of all nodes wrong by d.
@@ -400,7 +410,6 @@ func (c *testCluster) visitAndLeave() (present bool) {
 // after an hour stays unless the nodes were down for longer, and ends if that can be known.
 func TestWallClocksAreSet(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
 	const day = 24 * time.Hour
 	for _, tc := range []struct {
 		name    string
@@ -418,12 +427,12 @@ func TestWallClocksAreSet(t *testing.T) {
 		{"set forward while down", 3, 7, 0, 0, day, 0, true},
 		{"set back while down for long", 1, 7, 0, 0, -day, 2 * time.Hour, false},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		runCase(t, tc.name, func(t *testing.T) {
 			clocks := &testTime{machine: tc.machine}
 			for i := range tc.nodes {
 				clocks.set(fmt.Sprint("n", i+1), tc.first)
 			}
-			c := startTimed(t, tc.nodes, 1, newNetwork(), clocks)
+			c := startTimed(t, tc.nodes, 1, clocks)
 			c.awaitAnchor()
 			c.setAll(tc.atStop)
 			c.awaitAnchor() // nothing depends on the time yet
@@ -443,70 +452,72 @@ func TestWallClocksAreSet(t *testing.T) {
 // restart either, when they are right: the session is younger.
 func TestDowntimeThatDidNotCount(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newTimed(t, 3, 1)
-	c.awaitAnchor()
-	c.stopAll()
-	c.time.pass(24 * time.Hour)
-	for i, name := range c.names {
-		c.time.set(name, time.Duration(i+1)*time.Hour)
-	}
-	c.startAll()
-	c.visitAndLeave()
-	c.stopAll()
-	c.setAll(0)
-	c.startAll()
-	if !c.visitAndLeave() {
-		t.Error("a session of one hour has ended after some seconds")
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		c := newTimed(t, 3, 1)
+		c.awaitAnchor()
+		c.stopAll()
+		c.time.pass(24 * time.Hour)
+		for i, name := range c.names {
+			c.time.set(name, time.Duration(i+1)*time.Hour)
+		}
+		c.startAll()
+		c.visitAndLeave()
+		c.stopAll()
+		c.setAll(0)
+		c.startAll()
+		if !c.visitAndLeave() {
+			t.Error("a session of one hour has ended after some seconds")
+		}
+	})
 }
 
 // TestBanLastsItsTime: a ban of an hour ends after an hour, including a restart, whatever the wall clocks say.
 func TestBanLastsItsTime(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := startTimed(t, 3, 1, newNetwork(), &testTime{machine: 7})
-	ban := func(client string, lasts time.Duration) {
-		eventually(t, "a ban", func() error {
-			n := c.node("n1")
-			if n.view.Format() < stream.FormatFlow {
-				return errors.New("the cluster's format is still an older one")
-			}
-			now := n.clocks.Wall()
-			return n.SetBan(t.Context(), &shoalpb.SetBan{Ban: &shoalpb.Ban{Client: client, SinceMs: now, UntilMs: now + uint64(lasts.Milliseconds())}})
+	worldtest.Run(t, func(t *testing.T) {
+		c := startTimed(t, 3, 1, &testTime{machine: 7})
+		ban := func(client string, lasts time.Duration) {
+			eventually(t, "a ban", func() error {
+				n := c.node("n1")
+				if n.view.Format() < stream.FormatFlow {
+					return errors.New("the cluster's format is still an older one")
+				}
+				now := n.clocks.Wall()
+				return n.SetBan(t.Context(), &shoalpb.SetBan{Ban: &shoalpb.Ban{Client: client, SinceMs: now, UntilMs: now + uint64(lasts.Milliseconds())}})
+			})
+		}
+		c.time.set("n1", -24*time.Hour)
+		ban("a", time.Hour)
+		eventually(t, "the directory has an anchor", func() (err error) {
+			c.node("n1").view.Read(func(d *routing.Machine) {
+				if _, anchor, _ := d.Time(); len(anchor.GetReadings()) < 3 {
+					err = fmt.Errorf("it is %v", anchor)
+				}
+			})
+			return err
 		})
-	}
-	c.time.set("n1", -24*time.Hour)
-	ban("a", time.Hour)
-	eventually(t, "the directory has an anchor", func() (err error) {
-		c.node("n1").view.Read(func(d *routing.Machine) {
-			if _, anchor, _ := d.Time(); len(anchor.GetReadings()) < 3 {
-				err = fmt.Errorf("it is %v", anchor)
-			}
-		})
-		return err
+		c.stopAll()
+		c.time.pass(40 * time.Minute)
+		c.setAll(24 * time.Hour)
+		c.startAll()
+		ban("b", 3*time.Hour)
+		n := c.node("n1")
+		a := n.OperatorBans().Find(&shoalpb.Ban{Client: "a"})
+		if a == nil {
+			t.Fatal("the ban has ended after 40 minutes")
+		}
+		if left, over := n.BanLeft(a); over || (left-20*time.Minute).Abs() > clockSlack {
+			t.Errorf("%v of the ban are left, want 20 minutes", left)
+		}
+		c.time.pass(21 * time.Minute)
+		for _, n := range c.up() {
+			eventually(t, "only the first ban ends", func() error {
+				if list := n.OperatorBans().Bans; len(list) != 1 || list[0].Client != "b" {
+					return fmt.Errorf("the bans are %v", list)
+				}
+				return nil
+			})
+		}
+		c.settled()
 	})
-	c.stopAll()
-	c.time.pass(40 * time.Minute)
-	c.setAll(24 * time.Hour)
-	c.startAll()
-	ban("b", 3*time.Hour)
-	n := c.node("n1")
-	a := n.OperatorBans().Find(&shoalpb.Ban{Client: "a"})
-	if a == nil {
-		t.Fatal("the ban has ended after 40 minutes")
-	}
-	if left, over := n.BanLeft(a); over || (left-20*time.Minute).Abs() > clockSlack {
-		t.Errorf("%v of the ban are left, want 20 minutes", left)
-	}
-	c.time.pass(21 * time.Minute)
-	for _, n := range c.up() {
-		eventually(t, "only the first ban ends", func() error {
-			if list := n.OperatorBans().Bans; len(list) != 1 || list[0].Client != "b" {
-				return fmt.Errorf("the bans are %v", list)
-			}
-			return nil
-		})
-	}
-	c.settled()
 }

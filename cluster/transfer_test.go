@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // addShards gives the cluster more shards, and returns what waits until all of them have their slots.
@@ -40,21 +41,22 @@ func (c *testCluster) addShards(parts int) (divided func()) {
 // TestShardsAreAdded adds shards while clients publish and subscribe.
 func TestShardsAreAdded(t *testing.T) {
 	skipIfShort(t)
-	t.Parallel()
-	c := newScenario(t, 3, 2, longLeases)
-	l := c.load("n1", "n2")
-	divided := c.addShards(4)
-	divided()
-	l.end("n2")
-	moved := 0
-	for _, n := range c.up() {
-		n.view.Read(func(d *routing.Machine) {
-			for slot := range directory.Slots {
-				moved += int(d.ShardOfSlot(slot) / 3)
-			}
-		})
-	}
-	if moved != 3*directory.Slots/2 {
-		t.Error(errors.New("the new shards do not have half of the slots"))
-	}
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		l := c.load("n1", "n2")
+		divided := c.addShards(4)
+		divided()
+		l.end("n2")
+		moved := 0
+		for _, n := range c.up() {
+			n.view.Read(func(d *routing.Machine) {
+				for slot := range directory.Slots {
+					moved += int(d.ShardOfSlot(slot) / 3)
+				}
+			})
+		}
+		if moved != 3*directory.Slots/2 {
+			t.Error(errors.New("the new shards do not have half of the slots"))
+		}
+	})
 }
