@@ -18,8 +18,9 @@ import (
 // But if the leader's process has ended, its machine shows that at once: connections break,
 // and its port is closed. Then its followers start elections without waiting, one after the
 // other, so that votes do not split. They may be wrong, for example because a firewall
-// refuses connections in the machine's name. That does no harm: it only causes one more
-// election (Raft §3.10). A candidate that cannot win passes its turn on: see lostelection.go.
+// refuses connections in the machine's name. That only causes one more election
+// (Raft §3.10), if they reach the other voters. A candidate that cannot win passes its turn on:
+// see lostelection.go.
 
 // elections is what this node knows about the leaders of its groups, so that it can stand
 // for election as soon as a leader's process has ended. It also knows whether this node
@@ -203,10 +204,45 @@ func (m *Mux) handleBrokenStream(server string) {
 			m.log.Info("the leader's process has ended: starting an election", "peer", server, "groups", len(groups))
 		}
 		for _, t := range groups {
-			go m.replaceLeader(server, t)
+			go func() {
+				if !m.isRefusedByVoters(server, t) {
+					m.replaceLeader(server, t)
+				}
+			}()
 		}
 		time.Sleep(candidacyInterval)
 	}
+}
+
+// isRefusedByVoters reports whether calls to so many voters fail at once that this server cannot be elected. As a
+// candidate it would only raise its term, and with that depose the leader when the firewall opens. The group would
+// then be without one for an election timeout, in which leases end. Voters that are slow to answer do not count.
+func (m *Mux) isRefusedByVoters(leader string, t *Transport) bool {
+	_, voters := m.elections.leaderAndVoters(t.group)
+	q, answers, asked := t.leaderQuery(), make(chan error, len(voters)), 0
+	for _, v := range voters {
+		if v != leader && v != m.identity.self {
+			asked++
+			go func() {
+				answers <- t.streams.callElection(raft.ServerAddress(v), KindPreVote, candidacyInterval, encodePreVote(q), &raft.RequestPreVoteResponse{})
+			}()
+		}
+	}
+	late := time.After(candidacyInterval / 10) // most of the turn is left for the election
+	for needed := len(voters) / 2; needed > 0; asked-- {
+		if asked < needed {
+			return true
+		}
+		select {
+		case err := <-answers:
+			if err == nil {
+				needed--
+			}
+		case <-late:
+			return false
+		}
+	}
+	return false
 }
 
 // replaceLeader stands for election in a group whose leader has ended. If another candidate has asked

@@ -103,15 +103,19 @@ func (e *elections) leaderAndVoters(group uint32) (leader string, voters []strin
 // leader; it asks for no vote. Older builds refuse the pre-vote if they hear from one.
 const leaderQueryIndex = math.MaxUint64
 
-// isLeaderless asks the voters of the group whether they hear from its leader. It returns true once
-// a majority, including this server, does not. It returns false as soon as one voter does.
-func isLeaderless(ctx context.Context, t *Transport, leader string, voters []string) bool {
+func (t *Transport) leaderQuery() *raft.RequestPreVoteRequest {
 	self := []byte(t.identity.self)
 	settled, _ := t.role.lastAcceptedTerm()
-	q := &raft.RequestPreVoteRequest{
+	return &raft.RequestPreVoteRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self},
 		Term:      settled + 1, LastLogIndex: leaderQueryIndex, LastLogTerm: leaderQueryIndex,
 	}
+}
+
+// isLeaderless asks the voters of the group whether they hear from its leader. It returns true once
+// a majority, including this server, does not. It returns false as soon as one voter does.
+func isLeaderless(ctx context.Context, t *Transport, leader string, voters []string) bool {
+	q := t.leaderQuery()
 	hears := make(chan bool, len(voters))
 	for _, v := range voters {
 		if v == t.identity.self {
