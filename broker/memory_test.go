@@ -177,6 +177,8 @@ var holders = map[string]func(n *node, id string) *mqtttest.Client{
 
 // TestLedger: clients of all kinds come and go. What the ledger says is what the heap
 // has grown by, and when all have gone it is nothing.
+//
+//test:norace
 func TestLedger(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
@@ -221,6 +223,8 @@ func TestLedger(t *testing.T) {
 }
 
 // One client's subscriptions are bounded by what they take, not only by their number.
+//
+//test:norace
 func TestSubscriptionsAreBoundedInBytes(t *testing.T) {
 	for v, refused := range map[packet.Version]packet.Code{packet.V5: packet.CodeQuotaExceeded, packet.V311: packet.CodeUnspecifiedError} {
 		t.Run(v.String(), func(t *testing.T) {

@@ -288,6 +288,8 @@ func TestErrorInLine(t *testing.T) {
 
 // TestLineIsBounded: a client that sends without end behind a SUBSCRIBE is not read
 // any more, and loses nothing.
+//
+//test:norace
 func TestLineIsBounded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")

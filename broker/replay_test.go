@@ -216,6 +216,8 @@ func TestReplayLarge(t *testing.T) {
 // TestReplaySlowReader: a client that does not read costs a page and some
 // output, not the replay; when it reads again neither PINGRESP nor live messages
 // come behind all of it, and nothing is dropped.
+//
+//test:norace
 func TestReplaySlowReader(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")

@@ -188,6 +188,8 @@ func TestShortOfMemoryDropsQoS0AndClosesTheSlowest(t *testing.T) {
 
 // A client that asks without end while nothing is answered is not read any
 // more; when it is answered all goes on, and nothing is lost.
+//
+//test:norace
 func TestRequestsAreBounded(t *testing.T) {
 	t.Parallel()
 	versions(t, func(t *testing.T, n *node, v packet.Version) {

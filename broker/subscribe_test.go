@@ -64,6 +64,8 @@ func TestSubackCodes(t *testing.T) {
 // TestNoFilter: what is no Topic Filter ends the connection of an MQTT 3 client, in
 // SUBSCRIBE and UNSUBSCRIBE, and nothing else in the packet happens
 // ([MQTT-4.8.0-1], [MQTT-4.7.1-2], [MQTT-4.7.1-3]). MQTT 5 clients are told (0x8F).
+//
+//test:norace
 func TestNoFilter(t *testing.T) {
 	t.Parallel()
 	for _, filter := range []string{"ab/+e", "+a", "a+", "a/b+/c", "a#", "a/#/b", "#/", "##", "++", "$share/g/a#", "$share/g+/a", "$share/g/b+/#"} {

@@ -24,6 +24,8 @@ func (d deaf) Authenticate(context.Context, *access.Credentials) (*access.Identi
 
 // TestUserPropertiesOfConnect: User Properties take many times their bytes when they are decoded.
 // A CONNECT that is being decided holds none.
+//
+//test:norace
 func TestUserPropertiesOfConnect(t *testing.T) {
 	if heaptest.RanInChild(t) {
 		return

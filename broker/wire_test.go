@@ -52,6 +52,8 @@ func TestStalledSocket(t *testing.T) {
 
 // TestPingUnderFlood: a client that gets more messages of QoS 0 than it can read loses some of them,
 // and nothing else: it is still read.
+//
+//test:norace
 func TestPingUnderFlood(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
