@@ -158,7 +158,7 @@ func (x *databaseWriter) Write(ctx context.Context, batch []target.Message) erro
 // commit stores the messages above the position, or none if it rejects some.
 func (x *databaseWriter) commit(d *database, batch []target.Message) error {
 	w, position := x.client.w, d.positions[x.incarnation]
-	w.Record(connectorClient, "%s writes the entries %d to %d at position %d", x.client.p, batch[0].Seq, batch[len(batch)-1].Seq, position)
+	w.Record(connectorClient, "%s writes the entries %d to %d at position %d", x.client.p.Machine, batch[0].Seq, batch[len(batch)-1].Seq, position)
 	var rejected target.Rejections
 	for i, m := range batch {
 		if i > 0 && m.Seq <= batch[i-1].Seq {
