@@ -106,7 +106,7 @@ func TestOneLinkIsCut(t *testing.T) {
 //test:long
 func TestTwoOfFiveDie(t *testing.T) {
 	for replicas, between := range map[int]time.Duration{3: 30 * time.Second, 5: 0} {
-		set := usual(5, 2)
+		set := usual(5, 3)
 		set.replicas, set.repairAfter = replicas, 5*time.Second
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
 			scenario(t, set, func(s scene) {
@@ -233,7 +233,7 @@ func TestNodesDieInATransfer(t *testing.T) {
 //
 //test:long
 func TestNineNodes(t *testing.T) {
-	scenario(t, usual(9, 1), func(s scene) {
+	scenario(t, usual(9, 2), func(s scene) {
 		hasVoters := func(without *machine) func() error {
 			return func() error {
 				if g := groupsOf(s.processes())["directory"]; g.voters != 5 || without != nil && g.named.has(without.Host) {
