@@ -191,32 +191,34 @@ func lostFlags(was, now map[string]string) (lost []string) {
 	return lost
 }
 
-// TestChartKeepsValuesOfReleases: the files of values of the latest release, and each single value
-// in them, mean what they meant.
-func TestChartKeepsValuesOfReleases(t *testing.T) { checkValuesOf(t, releasetest.Latest()) }
-
-// TestChartKeepsValuesOfOlderReleases: the same for the others.
-//
-//test:long
-func TestChartKeepsValuesOfOlderReleases(t *testing.T) {
-	checkValuesOf(t, releasetest.Older()...)
+// TestChartKeepsValuesOfReleases: the files of values of each release mean what they meant.
+func TestChartKeepsValuesOfReleases(t *testing.T) {
+	checkValuesOfReleases(t, func(map[string]any) []string { return nil })
 }
 
-func checkValuesOf(t *testing.T, releases ...releasetest.Release) {
+// TestChartKeepsSingleValuesOfReleases: so does each single value in them.
+//
+//test:long
+func TestChartKeepsSingleValuesOfReleases(t *testing.T) {
 	if testing.Short() {
 		t.Skip("renders the chart hundreds of times")
 	}
+	checkValuesOfReleases(t, singleValues)
+}
+
+// checkValuesOfReleases tries each whole file, and the parts that split makes of it.
+func checkValuesOfReleases(t *testing.T, split func(map[string]any) []string) {
 	t.Parallel()
 	// Alone, these had no effect, or leave no listener open by default. Today's chart says what they lack.
 	incomplete := regexp.MustCompile(`"externalTrafficPolicy": "Local"|"loadBalancerSourceRanges": \["|"clientCert": "request"|"mqtts": {"enabled": false}`)
-	for _, r := range releases {
+	for _, r := range releasetest.All {
 		// The default image and the names of jobs follow the chart's version, so both get today's.
 		dir := t.TempDir()
 		must(os.CopyFS(dir, os.DirFS(chartOf(t, r))))
 		must(os.WriteFile(filepath.Join(dir, "Chart.yaml"), read(t, chartDir+"/Chart.yaml"), 0o600))
 		for _, file := range []string{"values.yaml", "ci/all-values.yaml"} {
 			whole := read(t, filepath.Join(dir, file))
-			for _, values := range append(singleValues(charttest.Values(whole)), string(whole)) {
+			for _, values := range append(split(charttest.Values(whole)), string(whole)) {
 				was, err := charttest.Render(dir, values)
 				if err != nil && values != string(whole) {
 					continue // the release refused it alone

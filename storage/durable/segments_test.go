@@ -187,7 +187,7 @@ func TestLostNumber(t *testing.T) {
 	}
 }
 
-// TestHeadOfEarlierRelease: release b64e7cde writes zeros where the head has the end, or leaves an
+// TestHeadOfEarlierRelease: release 0.2.0 writes zeros where the head has the end, or leaves an
 // old end there. Such a log opens whole, and is protected from then on.
 func TestHeadOfEarlierRelease(t *testing.T) {
 	for _, zeroed := range []bool{true, false} {

@@ -157,12 +157,14 @@ func TestUpgradeStopsNoSecondNode(t *testing.T) {
 // TestUpgradeOfReleaseStopsNoSecondNode: the check needs nothing of the running chart or program.
 func TestUpgradeOfReleaseStopsNoSecondNode(t *testing.T) {
 	t.Parallel()
-	dir := filepath.Join(releasetest.All[len(releasetest.All)-1].Source(t), "helm", "shoal")
-	for pods, refused := range map[string]string{"rrr": "", "nrr": "(shoal-0)"} {
-		running := runningRelease(t, dir, pods, false)
-		_, err := charttest.Upgrade{Running: running, Reuse: dir}.Render(chartDir, "")
-		expectRefusal(t, pods+", helm", err, refused)
-		expectRefusal(t, pods+", job", runUpgradeJob(t, running, ""), refused)
+	for _, r := range releasetest.All[1:] {
+		dir := filepath.Join(r.Source(t), "helm", "shoal")
+		for pods, refused := range map[string]string{"rrr": "", "nrr": "(shoal-0)"} {
+			running := runningRelease(t, dir, pods, false)
+			_, err := charttest.Upgrade{Running: running, Reuse: dir}.Render(chartDir, "")
+			expectRefusal(t, pods+", helm", err, refused)
+			expectRefusal(t, pods+", job", runUpgradeJob(t, running, ""), refused)
+		}
 	}
 }
 
