@@ -64,14 +64,14 @@ func writeLimits(t *testing.T) string {
 // askForTopics makes asker find a message that only other has seen.
 func askForTopics(t *testing.T, asker, other *node) {
 	t.Helper()
-	p := newPerson([]string{other.mqtt}, 0, packet.Connect{ClientID: "seen", CleanStart: true})
+	p := newPerson([]string{other.mqtt}, 0, packet.Connect{ClientID: "seen-there", CleanStart: true})
 	defer p.leave()
 	for _, path := range []string{"topics?filter=", "topic/messages?topic="} {
 		eventually(t, path, func() error { // nodes look at messages only after the first request
-			must(t, p.publish(packet.Publish{Topic: []byte(other.name), QoS: 1, Payload: []byte("seen there")}, nil))
+			must(t, p.publish(packet.Publish{Topic: []byte(other.name), QoS: 1, Payload: []byte("seen-there")}, nil))
 			_, body, err := asker.ask("/api/v1/" + path + other.name)
-			if err == nil && !strings.Contains(body, "seen there") {
-				err = fmt.Errorf("no payload in\n%s", body)
+			if err == nil && !strings.Contains(body, "seen-there") {
+				err = fmt.Errorf("neither payload nor publisher in\n%s", body)
 			}
 			return err
 		})
