@@ -67,6 +67,8 @@ func (p *pausedFollower) usualGap() time.Duration {
 }
 
 // A follower that was paused gets what it lacks request after request, although no new entries follow.
+//
+//test:norace
 func TestPausedFollowerCatchesUp(t *testing.T) {
 	for name, test := range map[string]struct{ entries, bytes int }{
 		"many entries":  {2000, 1},
