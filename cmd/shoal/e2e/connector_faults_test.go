@@ -52,7 +52,7 @@ func TestConnectorExactlyOnce(t *testing.T) {
 	c, config, clients := f.c, "connectors:\n", loadConfig{seed: 1, window: 1000, pace: 2 * time.Millisecond, publishers: 12, qos: packet.QoS2}
 	picky := nameInSlot("picky", lastSlot)
 	if messages == 0 {
-		pgtest.Query(t, db.url, fmt.Sprintf(`CREATE TABLE %s (id bigserial, payload bytea, payload_text text CHECK (payload_text NOT LIKE '%%37')) PARTITION BY HASH (payload);
+		pgtest.Query(t, db.url, fmt.Sprintf(`CREATE TABLE %s (id bigserial, payload bytea, payload_text text CONSTRAINT picky CHECK (payload_text NOT LIKE '%%37')) PARTITION BY HASH (payload);
 			CREATE TABLE even PARTITION OF %[1]s FOR VALUES WITH (MODULUS 2, REMAINDER 0);
 			CREATE TABLE odd PARTITION OF %[1]s FOR VALUES WITH (MODULUS 2, REMAINDER 1)`, picky))
 		config, clients = db.config("chaos/#", picky), loadConfig{seed: 1, window: 16, pace: 10 * time.Millisecond}
@@ -93,7 +93,8 @@ func TestConnectorExactlyOnce(t *testing.T) {
 	}
 	if messages == 0 {
 		t.Logf("%s has %d messages", picky, l.awaitWritten(picky, func() []string { return db.payloads(picky) }))
-		c.nodes[2].shoal("connector", "discard", picky, "--all") // the load waits for empty queues
+		pgtest.Query(t, db.url, "ALTER TABLE "+picky+" DROP CONSTRAINT picky")
+		c.nodes[2].shoal("connector", "retry", picky, "--all") // the load waits for empty queues
 	}
 	t.Logf("faults: %v", f.done)
 	l.finish()
