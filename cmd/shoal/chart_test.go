@@ -13,8 +13,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 const chartDir = "../../helm/shoal"

@@ -11,7 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/logtest"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/clitest"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 type buffer = logtest.Buffer

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // Flags and variables in what is deployed must be ones that serve knows: helm

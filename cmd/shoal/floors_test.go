@@ -90,12 +90,12 @@ var floors = []floor{
 	inShoal("internal/connector/kafka", targetParts).without(frontEnds...),
 	inShoal("internal/connector/webhook", targetParts).without(commandLine...),
 	inShoal("internal/connector/bridge", "broker cluster/task proto ./internal/connector ./internal/value ./mqtt").without(frontEnds...),
-	inShoal("internal/connector/kinds", "./config ./internal/connector").without(frontEnds...),
+	inShoal("internal/connector/kinds", "./internal/config ./internal/connector").without(frontEnds...),
 
 	// Reading a configuration needs neither a node nor a driver.
-	inShoal("config/drivers", "./internal/connector/kinds"),
-	inShoal("config", targetParts+" ./internal/connector/webhook broker/topic broker/watch storage").neverReaching(nodeAndDrivers...),
-	inShoal("cli", "broker/watch ./config ./internal/value").neverReaching(nodeAndDrivers...),
+	inShoal("config", "./internal/config ./internal/connector/kinds"), // only its released names
+	inShoal("internal/config", targetParts+" ./internal/connector/webhook broker/topic broker/watch storage").neverReaching(nodeAndDrivers...),
+	inShoal("cli", "broker/watch ./internal/config ./internal/value").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.
 	inShoal("internal/connector", "broker/packet broker/session cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
@@ -112,7 +112,7 @@ var floors = []floor{
 	inShoal("internal/userlist", "broker ./admin"),
 	inShoal("operate", services+processParts+" ./admin ./internal/neterr ./internal/userlist").neverReaching(drivers...),
 	inShoal("pubsub", "broker cmd/internal/tally ./cli ./mqtt ./internal/neterr ./internal/plant ./internal/system").neverReaching(nodeAndDrivers...),
-	inShoal("mosquitto", targetParts+" broker/watch ./config ./explain").neverReaching(drivers...),
+	inShoal("mosquitto", targetParts+" broker/watch ./internal/config ./explain").neverReaching(drivers...),
 	inShoal("internal/command", services+processParts+commands+" ./admin ./mqtt ./internal/plant"),
 
 	inShoal("internal/servertest", services+processParts+commands+" ./admin ./mqtt ./internal/command"),
@@ -121,7 +121,7 @@ var floors = []floor{
 	inShoal("conformance", ""),
 	inShoal("e2e", ""),
 
-	inShoal(".", "./cli ./config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/command"+commands),
+	inShoal(".", "./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/command"+commands),
 	{prefix: "cmd", ours: everything},
 	// The examples are for people who copy them into programs of their own.
 	{prefix: "docs/examples"},
@@ -140,7 +140,7 @@ const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
 	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/agreement ./explain"
-	processParts = " ./internal/dialer ./cli ./config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
+	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )
 
@@ -349,8 +349,8 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "cmd/shoal/internal/server", Imports: []string{module + "broker", module + "cluster", "net/http"}}, ""},
 		{listed{ImportPath: module + "cmd/shoal", Imports: []string{module + "cmd/shoal/admin"}}, "cmd/shoal must not import cmd/shoal/admin"},
 		{listed{ImportPath: module + "cmd/shoal/utils"}, "cmd/shoal/utils is on no floor: give it one in floors_test.go"},
-		{listed{ImportPath: module + "cmd/shoal/config", Deps: []string{"github.com/jackc/pgx/v5"}}, "cmd/shoal/config must not depend on github.com/jackc, not even indirectly"},
-		{listed{ImportPath: module + "cmd/shoal/config", Deps: []string{module + "cluster"}}, "cmd/shoal/config must not depend on cluster, not even indirectly"},
+		{listed{ImportPath: module + "cmd/shoal/internal/config", Deps: []string{"github.com/jackc/pgx/v5"}}, "cmd/shoal/internal/config must not depend on github.com/jackc, not even indirectly"},
+		{listed{ImportPath: module + "cmd/shoal/internal/config", Deps: []string{module + "cluster"}}, "cmd/shoal/internal/config must not depend on cluster, not even indirectly"},
 		{listed{ImportPath: module + "cmd/shoal/internal/users", Imports: []string{"net/http"}}, "cmd/shoal/internal/users must not import net/http"},
 		{listed{ImportPath: module + "cluster/worldtest", Imports: []string{module + "cluster"}}, "cluster/worldtest must not import cluster"},
 	} {

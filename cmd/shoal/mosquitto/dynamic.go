@@ -3,8 +3,8 @@ package mosquitto
 import (
 	"slices"
 
-	"github.com/shoalmq/shoal/cmd/shoal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // convertDynamicSecurity lets a listener with that plugin accept the users of the cluster, which

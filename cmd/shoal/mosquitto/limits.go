@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // limits are those that hold for all listeners. A field is 0 if no line sets it.

@@ -14,7 +14,7 @@ import (
 	"unicode"
 
 	"github.com/shoalmq/shoal/broker/watch"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/watch"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // security says who may connect, and do what: on all listeners, or on one.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // apply takes a setting into the conversion.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/shoalmq/shoal/cmd/shoal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // ManPages is used to build packages.

@@ -14,7 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 	"github.com/shoalmq/shoal/storage"
 )

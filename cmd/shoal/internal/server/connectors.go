@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/watch"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kinds"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // listeners are the listeners for clients, in the order of the configuration. Their addresses

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // logger is a logger whose level can change. All loggers made from it follow.

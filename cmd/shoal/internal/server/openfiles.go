@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // A node keeps file descriptors in reserve for everything but clients, so that clients are

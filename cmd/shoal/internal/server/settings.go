@@ -10,8 +10,8 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 func (s *Server) brokerConfig(memory int64) broker.Config {

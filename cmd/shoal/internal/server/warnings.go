@@ -15,7 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/watch"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // warningChecks find what is valid in a configuration and its files, but probably a mistake. They skip

@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )

@@ -2,7 +2,7 @@
 package kinds
 
 import (
-	"github.com/shoalmq/shoal/cmd/shoal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/bridge"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kafka"

@@ -31,7 +31,7 @@ type Connector struct {
 }
 
 // Kind checks the keys of the connector's target, and returns the key of their section. It reads no file and does not
-// connect. kind.Check does: for postgres, kafka and mqtt the program must import package config/drivers.
+// connect. kind.Check does: for postgres, kafka and mqtt the program must import package connector/kinds.
 func (c *Connector) Kind() (key string, kind targetkeys.Checker, err error) {
 	var keys []string
 	kind = byDriver{*c}
@@ -62,7 +62,7 @@ type byDriver struct{ connector Connector }
 
 func (d byDriver) Check(ctx context.Context) error {
 	if targetkeys.Drivers == nil {
-		return errors.New("this program has no driver for the target: import github.com/shoalmq/shoal/cmd/shoal/config/drivers")
+		return errors.New("this program has no driver for the target: import github.com/shoalmq/shoal/cmd/shoal/config")
 	}
 	kind, err := targetkeys.Drivers(&d.connector)
 	if err != nil {
