@@ -33,7 +33,7 @@ build:
 quick:
 	$(GOTEST) -short -count=1 -vet=off -shuffle=on -p 4 -parallel 8 ./...
 
-# Vet and the linter use the processor time that the tests leave.
+# Vet and the linters run beside the tests in virtual time, which they cannot disturb.
 test: setup format tidy generated licences
 	@$(MAKE) --no-print-directory -j2 test-run test-analyses
 	@command -v protoc >/dev/null || echo "Skipped: the check that generated code is current: no protoc"
@@ -42,7 +42,7 @@ test-run:
 	$(RUNTEST) test
 
 test-analyses:
-	nice -n 19 $(MAKE) --no-print-directory vet lint console-check
+	@$(MAKE) --no-print-directory -j1 vet lint console-check
 
 # A part that fails does not keep the others from running.
 test-long: setup

@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"testing"
 )
@@ -30,6 +31,7 @@ func TestEverySystemCompiles(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // nearly all that the type checker allocates stays in use
 	c := newChecker()
 	for _, to := range []target{
 		{goos: "darwin", goarch: "arm64", tests: true},

@@ -12,12 +12,14 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 )
 
 // The flags that package worldtest needs. Without them, each package that uses it would be built twice.
-const virtualTimeTag, virtualTimeLinking = "-tags=virtualtime", "-ldflags=-checklinkname=0"
+// -s leaves the symbols out, as go test does for a program that it does not keep.
+const virtualTimeTag, virtualTimeLinking = "-tags=virtualtime", "-ldflags=-checklinkname=0 -s"
 
 func main() {
 	list := flag.Bool("list", false, "print the go test commands, and do not run them")
@@ -98,7 +100,9 @@ func runJob(j job, r *report) error {
 	if j.slow {
 		timeout = "-timeout=4h"
 	}
-	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", "-shuffle=on", virtualTimeTag, virtualTimeLinking, timeout}, j.args()...)...)
+	// go test links a program again at each run, unless it is kept. For most packages that takes longer than the tests.
+	keep := "-o=" + filepath.Join("bin", "test", j.path, fmt.Sprintf("race-%t.test", j.race))
+	cmd := exec.Command("go", append([]string{"test", "-json", "-vet=off", keep, "-shuffle=on", virtualTimeTag, virtualTimeLinking, timeout}, j.args()...)...)
 	cmd.Env = append(os.Environ(), j.env...)
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()

@@ -1,9 +1,12 @@
+//test:package serial
+
 package apitest
 
 import (
 	"errors"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -27,6 +30,7 @@ func mustLoad(t *testing.T, root string) *apidiff.Module {
 // TestSurfaceOfGoPackages: a program that compiles with a release compiles with this tree, unless
 // it uses a name in the release's list of lost ones.
 func TestSurfaceOfGoPackages(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // nearly all that the type checker allocates stays in use
 	today := mustLoad(t, thisTree)
 	for _, r := range releasetest.All {
 		t.Run(r.Version, func(t *testing.T) {
