@@ -42,7 +42,7 @@ test-run:
 	$(RUNTEST) test
 
 test-analyses:
-	@$(MAKE) --no-print-directory -j1 vet lint console-check
+	@$(MAKE) --no-print-directory vet lint console-check
 
 # A part that fails does not keep the others from running.
 test-long: setup
@@ -52,8 +52,8 @@ test-long: setup
 race: setup
 	$(RUNTEST) race
 
-# chaos is the long run of what make test does briefly: nodes are killed,
-# frozen and cut off under load.
+# chaos is the long run of what make test does briefly: more kills under load, more random
+# commands and crashes, and the rules of MQTT on five nodes.
 chaos: setup
 	$(RUNTEST) chaos
 
