@@ -120,7 +120,8 @@ func (m *model) forgetLive(s *modelSession, e *modelEntry) {
 		case m.format < stream.FormatTaken || !e.message.Retain || e.share != "":
 		case m.format < stream.FormatFlow:
 			r.live = map[string]*modelLive{"": {publishers: map[string]bool{}, last: m.index}}
-		case l != nil && l.entry == e:
+		// The copies for overlapping subscriptions share one body, so the loss of any counts.
+		case l != nil && l.entry != nil && l.entry.message == e.message:
 			l.publishers, l.entry, l.missed, l.given = map[string]bool{}, nil, true, l.given && !e.value
 		case slices.ContainsFunc(slices.Collect(maps.Values(r.live)), (*modelLive).isUnnumbered):
 			maps.DeleteFunc(r.live, func(_ string, l *modelLive) bool {

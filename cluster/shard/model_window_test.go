@@ -48,7 +48,7 @@ func (m *model) advance(s *modelSession, acked int) {
 }
 
 func (m *model) ack(s *modelSession, c *shoalpb.Ack) {
-	acked := 0
+	acked, had := 0, len(s.queue)
 	s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
 		if slices.Contains(c.Seqs, e.seq) && e.seq <= s.sentHi {
 			acked++
@@ -66,5 +66,7 @@ func (m *model) ack(s *modelSession, c *shoalpb.Ack) {
 		})
 	}
 	s.window = cmp.Or(c.Window, s.window)
-	m.advance(s, acked)
+	if len(s.queue) < had || c.Window != 0 {
+		m.advance(s, acked)
+	}
 }
