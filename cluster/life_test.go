@@ -160,6 +160,21 @@ func TestStopIsTold(t *testing.T) {
 	})
 }
 
+// TestClosedLeaderIsReplacedAtOnce: a node may still lead when it closes. Nobody waits for an election timeout then.
+func TestClosedLeaderIsReplacedAtOnce(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		silent := lineCount{text: "the leader does not answer"}
+		ended := lineCount{text: "the leader's process has ended"}
+		c := newCluster(t, 3, 1, func(c *Config) { c.Log = slog.New(slog.NewMultiHandler(silent.log().Handler(), ended.log().Handler())) })
+		c.settled()
+		c.must(c.forget(c.leader(0)).Close(context.Background()))
+		c.leader(0)
+		if ended.n.Load() == 0 || silent.n.Load() > 0 {
+			t.Errorf("%d elections began at once, and %d after a timeout", ended.n.Load(), silent.n.Load())
+		}
+	})
+}
+
 // TestCloseTwice closes a node that is busy, and again.
 func TestCloseTwice(t *testing.T) {
 	skipIfShort(t)

@@ -82,9 +82,6 @@ func (n *Node) stopAll() error {
 	for _, g := range n.replicas.All() {
 		errs = append(errs, g.Close())
 	}
-	if n.gossip != nil {
-		errs = append(errs, n.gossip.Close(context.Background()))
-	}
 	if n.mux != nil {
 		errs = append(errs, n.mux.Close())
 	}
@@ -93,6 +90,11 @@ func (n *Node) stopAll() error {
 	}
 	if n.listener != nil {
 		n.listener.Close() // closes it twice if the server had it; otherwise it was never served
+	}
+	// Leaving takes a while. The port closes first, because followers replace a leader at once only if
+	// they find its port closed when its streams break.
+	if n.gossip != nil {
+		errs = append(errs, n.gossip.Close(context.Background()))
 	}
 	if n.pool != nil {
 		errs = append(errs, n.pool.Close())
