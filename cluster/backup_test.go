@@ -17,6 +17,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/worldtest"
@@ -397,6 +398,22 @@ func TestBackupLeavesSpace(t *testing.T) {
 		c.must(err)
 		if _, err := n.Backups.Take(t.Context(), io.Discard); err == nil || !strings.Contains(err.Error(), "the cluster is being restored") {
 			t.Errorf("a backup during a restore: %v", err)
+		}
+	})
+}
+
+// TestBackupRequestsNeedAShard: a request without a group names the directory, which has another kind of state.
+func TestBackupRequestsNeedAShard(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		source := newCluster(t, 1, 1).nodes["n1"].Backups.Source
+		if err := source.Hold(t.Context(), &shoalpb.HoldRequest{}, nil); !errors.Is(err, raftgroup.ErrNotLeader) {
+			t.Errorf("Hold: %v", err)
+		}
+		if err := source.Copy(t.Context(), &shoalpb.CopyRequest{Term: 2}, nil); !errors.Is(err, raftgroup.ErrNotLeader) {
+			t.Errorf("Copy: %v", err)
+		}
+		if reply := source.AcceptLoad(t.Context(), &shoalpb.LoadRequest{OnlyAsk: true}); !reply.NotLeader {
+			t.Errorf("Load: %v", reply)
 		}
 	})
 }

@@ -28,7 +28,7 @@ var errNoConnectors = errors.New("the backup has connectors, and a node runs a v
 
 // AcceptLoad loads a part of a backup into a shard that this node leads.
 func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoalpb.LoadReply {
-	g := s.Replicas.Get(req.Group)
+	g := s.shard(req.Group)
 	if g == nil || !g.Leads() {
 		r := &shoalpb.LoadReply{NotLeader: true}
 		if g != nil {

@@ -54,10 +54,18 @@ func lock(ctx context.Context, mu *sync.Mutex) error {
 	return nil
 }
 
+// shard returns this node's replica of the shard that a peer names. It is nil if there is none, and for the directory.
+func (s *Source) shard(group uint32) *raftgroup.Replica {
+	if group == 0 {
+		return nil
+	}
+	return s.Replicas.Get(group)
+}
+
 // Hold holds the outboxes of a shard until ctx ends: see leader.Leads.Hold. It writes a checkpoint
 // first, so that the next one is fast.
 func (s *Source) Hold(ctx context.Context, req *shoalpb.HoldRequest, send func(*shoalpb.HoldReply) error) error {
-	g := s.Replicas.Get(req.Group)
+	g := s.shard(req.Group)
 	if g == nil {
 		return raftgroup.ErrNotLeader
 	}
@@ -79,7 +87,7 @@ func (s *Source) Hold(ctx context.Context, req *shoalpb.HoldRequest, send func(*
 // Copy sends a shard's part of a backup. It sends the first block once the state to copy is fixed.
 // After that the node need not lead the shard any more.
 func (s *Source) Copy(parent context.Context, req *shoalpb.CopyRequest, send func(*shoalpb.BackupBlock) error) error {
-	g := s.Replicas.Get(req.Group)
+	g := s.shard(req.Group)
 	if g == nil {
 		return raftgroup.ErrNotLeader
 	}
