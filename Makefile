@@ -19,6 +19,9 @@ RUNTEST = $(GO) run ./cmd/internal/runtest
 # Virtual time needs these flags: see cluster/worldtest.
 GOTEST = $(GO) test -tags=virtualtime -ldflags=-checklinkname=0
 
+# Property tests judge each commit by the same cases. make race and make chaos draw new ones.
+SEEDED = RAPID_SEED=$${RAPID_SEED:-1}
+
 # The race detector needs a C compiler; .ci/setup installs one where it can.
 RACE = $(if $(shell command -v $$($(GO) env CC)),-race)
 
@@ -31,7 +34,7 @@ build:
 	$(GO) build -trimpath -o bin/shoal ./cmd/shoal
 
 quick:
-	$(GOTEST) -short -count=1 -vet=off -shuffle=on -p 4 -parallel 8 ./...
+	$(SEEDED) $(GOTEST) -short -count=1 -vet=off -shuffle=on -p 4 -parallel 8 ./...
 
 # Vet and the linters run beside the tests in virtual time, which they cannot disturb.
 test: setup format tidy generated licences
@@ -39,7 +42,7 @@ test: setup format tidy generated licences
 	@command -v protoc >/dev/null || echo "Skipped: the check that generated code is current: no protoc"
 
 test-run:
-	$(RUNTEST) test
+	$(SEEDED) $(RUNTEST) test
 
 test-analyses:
 	@$(MAKE) --no-print-directory vet lint console-check
