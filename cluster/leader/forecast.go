@@ -8,11 +8,10 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// forecast says which limit is reached first, and when. For the limit of all queues, client has the longest queue.
+// forecast is the result of a measurement. first is the limit that is reached next; zero if no queue grows.
 type forecast struct {
-	client string
-	limit  shard.QueueLimit
-	left   time.Duration
+	Outlook
+	first QueueForecast
 }
 
 // runForecast measures how fast the queues of the shard grow, and warns the operator before one is full.
@@ -23,9 +22,9 @@ func (l *Lead) runForecast(ctx context.Context) {
 		now := time.Now()
 		f := t.next(l.measureQueues(ctx), now)
 		l.forecast.Store(f)
-		if f != nil && f.left < fullWarningLeadTime && now.Sub(warned) >= warnInterval {
+		if q := f.first; q.Left > 0 && q.Left < fullWarningLeadTime && now.Sub(warned) >= warnInterval {
 			warned = now
-			l.shard.replica.Log().Warn("a queue will be full soon", "client", f.client, "limit", string(f.limit), "left", f.left.Round(time.Second), "remedy", remedy(f.limit))
+			l.shard.replica.Log().Warn("a queue will be full soon", "client", q.Client, "limit", string(q.Limit), "left", q.Left.Round(time.Second), "remedy", remedy(q.Limit))
 		}
 	})
 }
@@ -35,16 +34,35 @@ func (l *Lead) runForecast(ctx context.Context) {
 type queueLevels struct {
 	queues     []shard.QueueLevel
 	used, left uint64
+	dropping   map[string]bool // the clients that have lost messages to a limit lately
 }
 
 // measureQueues reads the sessions in steps, because messages for the shard wait meanwhile.
 func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 	var own shard.QueueUsage
 	var part uint64
-	l.shard.replica.Read(func(m *Machine) { own, part = m.QueueUsage(), m.Limits().Queued })
+	x.dropping = map[string]bool{}
+	setAside := map[string]bool{} // these queues have no limits of their own
+	l.shard.replica.Read(func(m *Machine) {
+		now := max(l.shard.replica.Clock().Now(), m.Clock())
+		own, part = m.QueueUsage(), m.Limits().Queued
+		for _, loss := range m.RecentLosses(now) {
+			switch shard.QueueLimit(loss.Cause) {
+			case shard.LimitMessages, shard.LimitBytes, shard.LimitTotal:
+				x.dropping[loss.Client] = true
+			}
+		}
+		for _, c := range m.Connectors(now) {
+			setAside[c.State.SetAside] = true
+		}
+	})
 	for after, more := "", own.Used > 0 && !own.Moving; more; {
 		l.shard.replica.Read(func(m *Machine) {
-			after, more = m.QueueLevels(after, func(q shard.QueueLevel) { x.queues = append(x.queues, q) })
+			after, more = m.QueueLevels(after, func(q shard.QueueLevel) {
+				if !setAside[q.Client] {
+					x.queues = append(x.queues, q)
+				}
+			})
 		})
 	}
 	most := own.Budget
@@ -86,41 +104,66 @@ func (t trend) next(value, seconds float64) trend {
 	return trend{value, rate, t.grown}
 }
 
-// next adds a measurement, and returns the limit that will be reached first; nil if there is none. A single burst does
-// not count as a trend. A queue that is full already gets no forecast, because it would hide those of the others.
-func (t *trends) next(x queueLevels, now time.Time) (first *forecast) {
+// forecast returns the earlier of other and the time in which t uses up room. A single burst does not count as a trend.
+func (t trend) forecast(client string, limit shard.QueueLimit, room float64, other QueueForecast) QueueForecast {
 	const horizon = 30 * 24 * time.Hour
-	consider := func(client string, limit shard.QueueLimit, g trend, room float64) {
-		if g.grown < 2 || room <= 0 || room >= g.perSecond*horizon.Seconds() {
-			return
-		}
-		if left := time.Duration(room / g.perSecond * float64(time.Second)); first == nil || left < first.left {
-			first = &forecast{client, limit, left}
-		}
+	if t.grown < 2 || room >= t.perSecond*horizon.Seconds() {
+		return other
 	}
-	seconds := now.Sub(t.at).Seconds()
+	return earlier(other, QueueForecast{client, limit, time.Duration(room / t.perSecond * float64(time.Second))})
+}
+
+func earlier(a, b QueueForecast) QueueForecast {
+	if a.Left == 0 || 0 < b.Left && b.Left < a.Left {
+		return b
+	}
+	return a
+}
+
+func (f *forecast) expect(q QueueForecast) {
+	if f.first = earlier(f.first, q); 0 < q.Left && q.Left < outlookHorizon {
+		f.Filling.add(q)
+	}
+}
+
+// next adds a measurement. A queue that is full or drops messages already gets no forecast.
+func (t *trends) next(x queueLevels, now time.Time) *forecast {
+	f, seconds := new(forecast), now.Sub(t.at).Seconds()
 	queues := make(map[string]queueTrend, len(x.queues))
-	var longest shard.QueueLevel
+	var longestWithRoom shard.QueueLevel
 	for _, q := range x.queues {
-		if q.Messages > longest.Messages {
-			longest = q
+		if q.Messages > f.Longest.Messages {
+			f.Longest = q
 		}
-		messages, bytes := float64(q.Messages), float64(q.Bytes)
-		g, known := t.queues[q.Client]
-		if !known {
-			g.messages.value, g.bytes.value = messages, bytes
-		}
-		g = queueTrend{g.messages.next(messages, seconds), g.bytes.next(bytes, seconds)}
-		queues[q.Client] = g
-		if q.Messages < q.MaxMessages && q.Bytes+q.Bytes/q.Messages <= q.MaxBytes {
-			consider(q.Client, shard.LimitMessages, g.messages, float64(q.MaxMessages-q.Messages))
-			consider(q.Client, shard.LimitBytes, g.bytes, float64(q.MaxBytes-q.Bytes))
+		switch {
+		case q.Messages >= q.MaxMessages:
+			f.Full.add(QueueForecast{Client: q.Client, Limit: shard.LimitMessages})
+		case q.Bytes+q.Bytes/q.Messages > q.MaxBytes:
+			f.Full.add(QueueForecast{Client: q.Client, Limit: shard.LimitBytes})
+		case !x.dropping[q.Client]:
+			if q.Messages > longestWithRoom.Messages {
+				longestWithRoom = q
+			}
+			messages, bytes := float64(q.Messages), float64(q.Bytes)
+			g, known := t.queues[q.Client]
+			if !known {
+				g.messages.value, g.bytes.value = messages, bytes
+			}
+			g = queueTrend{g.messages.next(messages, seconds), g.bytes.next(bytes, seconds)}
+			queues[q.Client] = g
+			byCount := g.messages.forecast(q.Client, shard.LimitMessages, float64(q.MaxMessages-q.Messages), QueueForecast{})
+			f.expect(g.bytes.forecast(q.Client, shard.LimitBytes, float64(q.MaxBytes-q.Bytes), byCount))
 		}
 	}
-	if len(t.queues) == 0 || len(queues) == 0 {
+	// The growth of a queue that has filled up says nothing about the others.
+	hasFilledUp := len(queues) < len(x.queues) && float64(x.used) == t.all.value
+	if len(t.queues) == 0 || len(queues) == 0 || hasFilledUp {
 		t.all = trend{value: float64(x.used)}
 	}
 	t.at, t.queues, t.all = now, queues, t.all.next(float64(x.used), seconds)
-	consider(longest.Client, shard.LimitTotal, t.all, float64(x.left))
-	return first
+	if x.left == 0 && len(x.queues) > f.Full.Count {
+		f.Full.add(QueueForecast{Client: f.Longest.Client, Limit: shard.LimitTotal})
+	}
+	f.expect(t.all.forecast(longestWithRoom.Client, shard.LimitTotal, float64(x.left), QueueForecast{}))
+	return f
 }

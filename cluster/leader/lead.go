@@ -34,7 +34,7 @@ type Lead struct {
 	budgetLow     task.Signal     // runBudget
 	firstLoss     chan shard.Lost // runLossLog; the first loss since its last warning
 
-	forecast atomic.Pointer[forecast] // written by runForecast; nil if no queue grows
+	forecast atomic.Pointer[forecast] // written by runForecast; nil before its first measurement
 	confirms *task.Together           // lets concurrent reads share one confirmation of the leadership
 }
 

@@ -124,8 +124,8 @@ func (l *Leads) askUsage(ctx context.Context, group uint32) *uint64 {
 // if none grows, or if this node does not lead the shard.
 func (l *Leads) UntilFull(group uint32) (left time.Duration, ok bool) {
 	if lead := l.serving(group); lead != nil {
-		if f := lead.forecast.Load(); f != nil {
-			return f.left, true
+		if f := lead.forecast.Load(); f != nil && f.first.Left > 0 {
+			return f.first.Left, true
 		}
 	}
 	return 0, false

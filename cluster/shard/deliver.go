@@ -60,6 +60,7 @@ func (m *machine) distributeRetained(b **body.Body, message *shoalpb.Message, gr
 	if group == m.cfg.Group {
 		if ok = m.retain(b, message); !ok {
 			m.counters.OutboxRefused++
+			m.noteRecentLoss("", "refused_by_target", 1)
 		}
 		return outbox.Pending{}, ok
 	}
@@ -177,6 +178,7 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 	case expired && f.session.connector() == nil: // see hasExpired
 		m.counters.Enqueued += uint64(min(f.qos, 1))
 		m.counters.Expired += uint64(min(f.qos, 1))
+		m.noteRecentLoss(f.session.client, "expired", int(min(f.qos, 1)))
 		return false
 	case f.qos == 0 && !f.queued:
 		m.deliverQoS0(f, b, message)

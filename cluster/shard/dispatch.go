@@ -101,6 +101,7 @@ func (m *machine) distributeDue(b *body.Body, c *shoalpb.Dispatch, w *outbox.Wai
 func (m *machine) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
 	if len(c.Targets) == 0 {
 		m.counters.NoMember++
+		m.noteRecentLoss("", "no_member", 1)
 		return
 	}
 	b, p := d.Body, d.Pick

@@ -134,6 +134,8 @@ type machine struct {
 	replayReady map[*session]struct{}
 	// blocking has the clients whose queue blocked publishers when it last changed.
 	blocking map[string]struct{}
+	// recentLosses are by cause.
+	recentLosses map[string]*recentLosses
 
 	// Caches and buffers.
 
@@ -214,6 +216,7 @@ func New(c Config) *Machine {
 		shareBacklogs: map[*session]backlogShares{},
 		replayReady:   map[*session]struct{}{},
 		blocking:      map[string]struct{}{},
+		recentLosses:  map[string]*recentLosses{},
 
 		internedLimits: map[sessionLimits]*sessionLimits{},
 		matcher:        newMatcher(),

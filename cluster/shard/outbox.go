@@ -37,6 +37,7 @@ func (m *machine) applyOutboxAnswered(c *shoalpb.OutboxAnswered) {
 	for _, a := range c.Refused {
 		if a.N >= first && a.N < end {
 			m.counters.OutboxRefused++
+			m.noteRecentLoss("", "refused_by_target", 1)
 			if codes == nil {
 				codes = make(map[uint64]shoalpb.Code)
 			}

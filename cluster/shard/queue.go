@@ -101,6 +101,7 @@ func (m *machine) discardQueue(s *session) {
 		}
 	})
 	m.counters.SessionEnded += uint64(ended)
+	m.noteRecentLoss(s.client, "session_ended", ended)
 	delete(m.shareBacklogs, s)
 	delete(m.blocking, s.client)
 }
@@ -187,6 +188,7 @@ func (m *machine) hasExpired(s *session, r *queue.Ref) bool {
 func (m *machine) dropOldest(s *session, seq uint64, r *queue.Ref, limit QueueLimit) {
 	if m.hasExpired(s, r) {
 		m.counters.Expired++
+		m.noteRecentLoss(s.client, "expired", 1)
 	} else {
 		m.counters.DroppedOldest++
 		s.ensureExtra().dropped++
@@ -226,6 +228,7 @@ func (s *session) canFree(count int) bool {
 
 // notifyLost tells the leader that a session has lost a message.
 func (m *machine) notifyLost(s *session, message *shoalpb.Message, why string, limit QueueLimit) {
+	m.noteRecentLoss(s.client, string(limit), 1)
 	if m.eff != nil {
 		m.eff.Lost = append(m.eff.Lost, Lost{Client: s.client, Why: why, Message: message, Limit: limit})
 	}

@@ -50,6 +50,7 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 		if r := s.queue.Find(seq); seq > s.queue.OpenSentHi && r != nil && r.Flag&queue.Released == 0 {
 			m.finishEntry(s, seq)
 			m.counters.Expired++
+			m.noteRecentLoss(s.client, "expired", 1)
 			finished = true
 		}
 	}

@@ -106,6 +106,7 @@ func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 func (m *machine) redispatch(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick, qos uint8) {
 	if p == nil || qos == 0 {
 		m.counters.NoMember++
+		m.noteRecentLoss("", "no_member", 1)
 		return
 	}
 	m.addDue(&due.Message{Body: m.useBody(b, message), Pick: &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}})

@@ -65,6 +65,15 @@ func FreeBytes(path string) (uint64, error) {
 	return uint64(s.Bavail) * blockBytes(&s), nil
 }
 
+// TotalBytes returns the size of the file system that holds path, 0 if it is unknown.
+func TotalBytes(path string) uint64 {
+	var s unix.Statfs_t
+	if retryEINTR(func() error { return unix.Statfs(path, &s) }) != nil {
+		return 0
+	}
+	return uint64(s.Blocks) * blockBytes(&s)
+}
+
 // hasPlenty reports whether this 64-bit process may reserve plenty of addresses. "ulimit -v" may
 // forbid it, and some small ARM computers have only 512 GiB.
 var hasPlenty = sync.OnceValue(func() bool {

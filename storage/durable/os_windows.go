@@ -19,3 +19,6 @@ func FreeBytes(path string) (uint64, error) { return 0, errWindows }
 func SyncDir(path string) error { return nil }
 
 func hasPlenty() bool { return false }
+
+// TotalBytes returns 0, which means unknown.
+func TotalBytes(path string) uint64 { return 0 }

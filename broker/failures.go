@@ -1,0 +1,13 @@
+package broker
+
+// Failures counts the dropped messages and the refused publishes since the start, by the reasons in their metrics.
+func (b *Broker) Failures() (dropped, refused map[string]uint64) {
+	dropped, refused = map[string]uint64{}, map[string]uint64{}
+	for reason, name := range dropNames {
+		dropped[name] = b.metrics.dropped[reason].Load()
+	}
+	for reason, name := range refusalNames {
+		refused[name] = b.metrics.publishRefused[reason].Load()
+	}
+	return dropped, refused
+}
