@@ -77,6 +77,9 @@ func (c *conn) closeLocked(e closeReason) {
 		}
 		c.broker.recordClientEvent(end, c.identity, c.remotePeer())
 	}
+	if c.observed {
+		c.broker.config.Clients.Disconnected(client, e.text, c.takeActivity())
+	}
 	if phase == phaseServing && e.notify {
 		c.logClosed(e)
 	}
@@ -350,6 +353,9 @@ func (c *conn) Ended() {
 // Released is part of transport.User. It gives back the memory that the client holds.
 // Messages that its Link still handles belong to the Cluster.
 func (c *conn) Released() {
+	c.io.Lock()
+	c.reportActivity(false)
+	c.io.Unlock()
 	c.broker.wheel.Cancel(c)
 	c.addMemory(memory.Connections, -connectionBytes)
 	if c.topicNames != nil {

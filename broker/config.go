@@ -28,6 +28,8 @@ type Config struct {
 	Metrics prometheus.Registerer
 	// Events records what happens to clients and messages; nil records nothing.
 	Events *event.Recorder
+	// Clients is told what clients do; nil for nobody.
+	Clients ClientObserver
 	// NodeID is the node's name. Client Identifiers that the broker assigns begin with it.
 	NodeID string
 	// ClusterID returns the cluster's identifier, for session.ClusterProperty; nil tells none. It must not block.

@@ -34,6 +34,7 @@ type conn struct {
 	io            transport.Conn
 	timer         wheel.Entry[*conn]
 	account       memory.Account
+	activity      activity
 	subscriptions subscriptions.Set[*conn] // used only by a transient session; guarded by Broker.subs
 	index         int32                    // position in Broker.conns, from 1; guarded by Broker.mu
 
@@ -77,6 +78,7 @@ type conn struct {
 	awaitsDisk        bool // messages from the client wait for disk space
 	blockedByQueue    bool // slowdowns knows that a message from the client waits for a full queue
 	closingAfterInput bool // the connection ends as soon as all input that has arrived is handled
+	observed          bool // Config.Clients follows this connection
 
 	// Messages to the client. See unlockAndReport.
 	backlogTracked bool         // slowdowns tracks the client's backlog

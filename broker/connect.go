@@ -141,6 +141,9 @@ func (c *conn) startAuthentication(q *connectRequest) {
 
 // recordRefusal records that the client was refused.
 func (c *conn) recordRefusal(q *connectRequest, err error) {
+	if observer := c.broker.config.Clients; observer != nil {
+		observer.Refused(q.packet.ClientID, usernameOr(q.identity, q.packet.Username), err.Error())
+	}
 	e := event.Event{Kind: event.Refuse, Client: q.packet.ClientID, Code: uint8(refusalCode(err)), Reason: err.Error()}
 	c.broker.recordClientEvent(e, q.identity, c.remotePeer())
 }

@@ -160,6 +160,7 @@ func (c *conn) appendQoS0(f *message.Fanout, retain bool, ids []uint32) dropReas
 	c.io.SetOutput(append(c.io.Output(), wire...))
 	c.broker.metrics.packetsSent[packet.TypePublish].Add(1)
 	c.broker.metrics.delivered[0].Add(1)
+	c.activity.delivered++
 	c.observeQoS0(f.Message)
 	return notDropped
 }

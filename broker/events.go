@@ -84,6 +84,7 @@ func (c *conn) recordBadPublish(h packet.Header, body []byte, err error) error {
 		}
 	}
 	c.recordOwnEvent(e)
+	c.reportDenial(e.Topic, e.Reason)
 	return err
 }
 

@@ -229,6 +229,9 @@ var descriptions = []description{
 		emit(float64(b.subs.CacheBytes()), "match_cache")
 		emit(float64(memory.Stacks()), "stacks")
 		emit(float64(b.config.Events.Bytes()), "events")
+		if observer := b.config.Clients; observer != nil {
+			emit(float64(observer.Bytes()), "devices")
+		}
 		if b.attached.Load() {
 			b.cluster.Memory(func(kind string, bytes int) { emit(float64(bytes), kind) })
 		}

@@ -214,6 +214,7 @@ func (c *conn) startServing(q *connectRequest, a *connectResult, l session.Link,
 	}
 	c.broker.halfOpen.Release(c)
 	c.io.Heard.Store(transport.Nanos(now))
+	c.reportLogin(q)
 	c.broker.wheel.Schedule(c, c.checkServing(now))
 	return true
 }

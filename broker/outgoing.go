@@ -383,6 +383,7 @@ func (c *conn) appendPublish(p *packet.Publish) bool {
 	c.io.SetOutput(p.Append(c.io.Output(), c.format.version))
 	c.broker.metrics.packetsSent[packet.TypePublish].Add(1)
 	c.broker.metrics.delivered[p.QoS].Add(1)
+	c.activity.delivered++
 	return true
 }
 

@@ -51,6 +51,7 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 	}
 	code := c.checkPublish(p, name)
 	if !code.Failed() {
+		s.published++
 		c.rememberPublish(s, name)
 		if c.broker.hasEventWatchers() {
 			c.recordPublish(event.Publish, p, name, code, "")
@@ -162,16 +163,13 @@ const reasonReservedTopic = event.DeniedReserved
 // checkPublish returns the Reason Code with which a PUBLISH is refused, or CodeSuccess.
 func (c *conn) checkPublish(p *packet.Publish, name string) packet.Code {
 	if IsReserved(name) {
-		c.recordPublish(event.Deny, p, name, packet.CodeTopicNameInvalid, event.DeniedReserved)
-		return packet.CodeTopicNameInvalid
+		return c.recordDenial(p, name, packet.CodeTopicNameInvalid, event.DeniedReserved)
 	}
 	if c.accepted.bounds.IsTooLarge(p.Payload) {
-		c.recordPublish(event.Deny, p, name, packet.CodeQuotaExceeded, event.DeniedPayload)
-		return packet.CodeQuotaExceeded // a PUBACK cannot have 0x95
+		return c.recordDenial(p, name, packet.CodeQuotaExceeded, event.DeniedPayload) // a PUBACK cannot have 0x95
 	}
 	if permissions := c.permissions.Load(); permissions != nil && !(*permissions).Publish(name, p.QoS, p.Retain) {
-		c.recordPublish(event.Deny, p, name, packet.CodeNotAuthorized, event.DeniedPublish)
-		return packet.CodeNotAuthorized
+		return c.recordDenial(p, name, packet.CodeNotAuthorized, event.DeniedPublish)
 	}
 	if p.Retain && len(p.Payload) == 0 {
 		c.recordPublish(event.Clear, p, name, packet.CodeSuccess, "")

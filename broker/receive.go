@@ -25,6 +25,8 @@ type scratch struct {
 	hasTimestamp bool
 	// remembered is the topic that rememberPublish has got last since the last finishBatch.
 	remembered string
+	// published counts the accepted messages since the last finishBatch.
+	published uint32
 	// isPending: the packets were read earlier, and have waited for others.
 	isPending bool
 }
@@ -121,6 +123,7 @@ func (c *conn) Handled(r *transport.Reader) {
 // finishBatch handles the acknowledgements that the client has sent in one read, and sends those
 // for its messages. It takes the lock once for all of them.
 func (c *conn) finishBatch(s *scratch) {
+	c.countPublished(s)
 	if s.hasTimestamp, s.remembered = false, ""; len(s.acksIn) == 0 && s.acksOut.isEmpty() {
 		return
 	}
