@@ -99,6 +99,19 @@ func ReplaceFile(open OpenFunc, path string, contents []byte) error {
 	return err
 }
 
+// AppendFile durably appends to a file that exists. After an error or a crash, any part of the new
+// contents may be there.
+func AppendFile(open OpenFunc, path string, contents []byte) error {
+	f, err := open(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(contents); err == nil {
+		err = fsync.File(f)
+	}
+	return errors.Join(err, f.Close())
+}
+
 // Rename durably renames a file within one directory. The file's contents must be durable
 // already.
 func Rename(from, to string) error {
