@@ -98,10 +98,11 @@ var floors = []floor{
 	inShoal("cli", "broker/watch ./internal/config ./internal/value").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.
-	inShoal("internal/connector", "broker/packet broker/session cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/connector", "broker/packet broker/session cluster proto ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
+	inShoal("internal/health", "broker/session cluster/task ./internal/agreement").without(frontEnds...),
 	inShoal("explain", "broker cluster ./internal/connector").without(frontEnds...).neverReaching(apiAndDrivers...),
 
 	inShoal("admin", services+" ./console").without(commandLine...).neverReaching(drivers...),
@@ -139,7 +140,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/agreement ./explain"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/agreement ./internal/health ./explain"
 	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )

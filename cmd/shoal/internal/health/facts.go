@@ -1,0 +1,177 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+)
+
+// Facts is what is known about a cluster at one time.
+type Facts struct {
+	Time time.Time
+	// Nodes are those that have answered, and Absent the other members. Both are ordered by name.
+	Nodes  []*NodeFacts
+	Absent []Absent
+	Shards []string
+}
+
+// Absent is a member that has sent no facts.
+type Absent struct {
+	Node string
+	// IsDown: the cluster has declared it dead. IsOld: it runs a version that has no facts.
+	IsDown, IsOld bool
+	DownFor       time.Duration
+}
+
+// NodeFacts is what a node says about itself. It travels between versions, so fields keep their names. Times are on
+// that node's clock.
+type NodeFacts struct {
+	Node     string
+	Time     time.Time
+	HasLease bool
+	// NotReady says why it takes no clients, unless that is because an operator has drained it.
+	NotReady    string `json:",omitempty"`
+	Connections int
+	Disk        DiskFacts
+	// CutLinks has the nodes to which it cannot connect, each with the node that relays, or "".
+	CutLinks     map[string]string        `json:",omitempty"`
+	ClockOffsets map[string]time.Duration `json:",omitempty"`
+	Shards       []ShardFacts             `json:",omitempty"`
+	// Dropped and Refused are the node's own recent failures, without clients. Losers are some clients of Dropped.
+	Dropped []Loss   `json:",omitempty"`
+	Refused []Loss   `json:",omitempty"`
+	Losers  []string `json:",omitempty"`
+	// Denied has the clients whose publishes are denied, Held those that may read nothing of their queues.
+	Denied Clients `json:",omitzero"`
+	Held   Clients `json:",omitzero"`
+	// Connectors are those that it has to run. Definitions has the hashes of those in its configuration.
+	Connectors   []Connector            `json:",omitempty"`
+	Definitions  map[string]uint64      `json:",omitempty"`
+	Differences  []agreement.Difference `json:",omitempty"`
+	Certificates []Certificate          `json:",omitempty"`
+	Listeners    []Listener             `json:",omitempty"`
+	// FirstSeen is Monitor.FirstSeen.
+	FirstSeen map[string]time.Time `json:",omitempty"`
+}
+
+// DiskFacts describes the file system of a data directory.
+type DiskFacts struct {
+	FreeBytes, TotalBytes uint64
+	IsFull                bool
+	FullIn                time.Duration // 0 unless it fills up
+	BusyFor               time.Duration // how long the present write has taken
+}
+
+// ShardFacts describes a replica. Only a leader has measured the queues.
+type ShardFacts struct {
+	Shard   string
+	Leads   bool `json:",omitempty"`
+	Clock   time.Duration
+	Losses  []Loss  `json:",omitempty"`
+	Longest Backlog `json:",omitzero"`
+	Full    Queues  `json:",omitzero"`
+	Filling Queues  `json:",omitzero"`
+}
+
+// Loss is a series of lost messages, of which the last is younger than Window.
+type Loss struct {
+	// Client is empty if it is not known. Cause is the key of a limit, or the reason in a metric.
+	Client, Cause     string
+	Messages          uint64
+	FirstAgo, LastAgo time.Duration
+}
+
+// Queues names some of Count queues.
+type Queues struct {
+	Named []Queue
+	Count int
+}
+
+// Queue reaches the limit with this key after Left.
+type Queue struct {
+	Client, Limit string
+	Left          time.Duration
+}
+
+// Clients names some of Count clients that have the same trouble.
+type Clients struct {
+	Named    []string
+	Count    int
+	Messages uint64
+	Since    time.Time
+	// Example describes the trouble of the first.
+	Example string
+}
+
+// Add adds a client. since may be zero.
+func (c *Clients) Add(client string, messages uint64, since time.Time) {
+	if c.Count, c.Messages = c.Count+1, c.Messages+messages; len(c.Named) < maxAffected {
+		c.Named = append(c.Named, Clip(client))
+	}
+	if c.Since.IsZero() || since.Before(c.Since) {
+		c.Since = since
+	}
+}
+
+// Connector describes a connector at the leader of its shard.
+type Connector struct {
+	Name                        string
+	Queued, MaxQueued, SetAside uint64
+	IsPaused                    bool
+	// Failure says why it does not run.
+	Failure string
+	// StillFor is how long it has not run, or has had messages and finished none.
+	StillFor time.Duration
+	Alarm    string
+}
+
+// Certificate is a file with a certificate in use.
+type Certificate struct {
+	File string
+	// Due is when it should have been renewed.
+	Due, Expires time.Time
+}
+
+// Listener says how a listener is protected.
+type Listener struct {
+	Name string
+	// IsOpen: other hosts can connect without credentials.
+	IsOpen bool `json:",omitempty"`
+	// BypassesLogins: it has no access rules, although the node authenticates clients.
+	BypassesLogins bool `json:",omitempty"`
+	// Gaps are the access rules that do not hold there, although an operator would expect it.
+	Gaps []Gap `json:",omitempty"`
+}
+
+// Gap says in words which rules do not hold, and what to do.
+type Gap struct{ Summary, Action string }
+
+func (f *Facts) hasMajority() bool {
+	return slices.ContainsFunc(f.Nodes, func(n *NodeFacts) bool { return n.HasLease })
+}
+
+// leaders returns the facts of one leader for each shard, and the shards that no node in Nodes leads.
+func (f *Facts) leaders() (led []*ShardFacts, others []string) {
+	byShard := map[string]*ShardFacts{}
+	for _, n := range f.Nodes {
+		for i := range n.Shards {
+			if s := &n.Shards[i]; s.Leads {
+				byShard[s.Shard] = s
+			}
+		}
+	}
+	for _, name := range f.Shards {
+		if s := byShard[name]; s != nil {
+			led = append(led, s)
+		} else {
+			others = append(others, name)
+		}
+	}
+	return led, others
+}
+
+func (f *Facts) isComplete() bool {
+	_, leaderless := f.leaders()
+	return f.hasMajority() && len(f.Absent)+len(leaderless) == 0
+}

@@ -1,0 +1,60 @@
+package health
+
+// kinds has a row for each kind of problem, in the order in which equally bad ones are listed. find sets the summary,
+// the action and the parties. It may set a time and another severity, and needs a subject if it returns several problems.
+var kinds = []struct {
+	name     string
+	severity Severity
+	find     func(*Facts) []Problem
+}{
+	{"no_majority", Critical, noMajority},
+	{"shard_without_leader", Critical, shardsWithoutLeader},
+	{"node_lost", Warning, lostNodes},
+	{"node_unchecked", Warning, uncheckedNodes},
+	{"node_not_ready", Critical, nodesNotReady},
+	{"link_cut", Warning, cutLinks},
+	{"messages_lost", Critical, lostMessages},
+	{"messages_dropped", Warning, droppedMessages},
+	{"publishes_denied", Warning, deniedPublishes},
+	{"publishes_refused", Warning, refusedPublishes},
+	{"connector_stalled", Warning, eachConnector(stalledConnector)},
+	{"connector_rejects", Warning, eachConnector(rejectingTarget)},
+	{"connector_alarm", Critical, eachConnector(alarmedConnector)},
+	{"queue_held", Warning, heldQueues},
+	{"queue_full", Warning, fullQueues},
+	{"queue_filling", Warning, fillingQueues},
+	{"disk_full", Critical, eachNode(fullDisk)},
+	{"disk_hangs", Critical, eachNode(hangingDisk)},
+	{"disk_filling", Warning, eachNode(fillingDisk)},
+	{"nodes_disagree", Warning, disagreements},
+	{"clock_wrong", Warning, wrongClocks},
+	{"certificate_expiring", Warning, expiringCertificates},
+	{"rules_bypassed", Warning, bypassedRules},
+	{"listener_open", Notice, openListeners},
+}
+
+// eachNode returns the find function for a problem that hits one node.
+func eachNode(check func(*NodeFacts) *Problem) func(*Facts) []Problem {
+	return func(f *Facts) (list []Problem) {
+		for _, n := range f.Nodes {
+			if p := check(n); p != nil {
+				p.subject = n.Node
+				p.hits(node(n.Node))
+				list = append(list, *p)
+			}
+		}
+		return list
+	}
+}
+
+// merge adds p to list. If list has a problem with its subject, that one gets its parties instead.
+func merge(list []Problem, p Problem) []Problem {
+	for i := range list {
+		if known := &list[i]; known.subject == p.subject {
+			known.Affected = append(known.Affected, p.Affected...)
+			known.began(p.Since)
+			return list
+		}
+	}
+	return append(list, p)
+}

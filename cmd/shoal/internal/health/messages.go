@@ -1,0 +1,180 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// lossCauses explains why shards lose messages, apart from limits. What clients have asked for is only a notice.
+var lossCauses = map[string]struct {
+	severity    Severity
+	why, action string
+}{
+	"not_authorized":    {Warning, "the access rules deny the delivery", "Allow the client to read these topics (`shoal rule check`), or narrow its subscriptions."},
+	"no_member":         {Warning, "a Shared Subscription had no member to take them", "Keep a member with a persistent session subscribed, and check its access rules."},
+	"refused_by_target": {Warning, "a node or shard had no room for them", "Look for full queues and disks, and check max-retained-messages."},
+	"expired":           {Notice, "the Message Expiry Interval passed", "If they are needed, let the client connect sooner, or the publisher set a longer interval."},
+	"session_ended":     {Notice, "the session expired, was deleted, or was replaced by Clean Start", "If they are needed, connect without Clean Start and with a longer Session Expiry Interval."},
+}
+
+func isLimit(cause string) bool { return strings.HasPrefix(cause, "max-") }
+
+// replicaLosses are the losses of one cause that one replica knows.
+type replicaLosses struct {
+	list     []Loss
+	messages uint64
+	time     time.Time // to which the ages refer
+}
+
+// recentLosses returns the losses by cause and shard. A replica that has restarted or lags knows only a part, so the
+// one that knows most counts.
+func (f *Facts) recentLosses() map[string]map[string]replicaLosses {
+	clocks := map[string]time.Duration{}
+	for _, n := range f.Nodes {
+		for _, s := range n.Shards {
+			clocks[s.Shard] = max(clocks[s.Shard], s.Clock)
+		}
+	}
+	best := map[string]map[string]replicaLosses{}
+	for _, n := range f.Nodes {
+		for _, s := range n.Shards {
+			lag, own := clocks[s.Shard]-s.Clock, map[string]replicaLosses{}
+			for _, l := range s.Losses {
+				if l.LastAgo+lag >= Window { // the replica is applying an old part of the log
+					continue
+				}
+				x := replicaLosses{append(own[l.Cause].list, l), own[l.Cause].messages + l.Messages, n.Time.Add(-lag)}
+				if own[l.Cause] = x; best[l.Cause] == nil {
+					best[l.Cause] = map[string]replicaLosses{}
+				}
+				if x.messages > best[l.Cause][s.Shard].messages {
+					best[l.Cause][s.Shard] = x
+				}
+			}
+		}
+	}
+	return best
+}
+
+func lostMessages(f *Facts) (list []Problem) {
+	byCause := f.recentLosses()
+	for _, cause := range sortedKeys(byCause) {
+		list = append(list, lossProblem(cause, byCause[cause]))
+	}
+	return list
+}
+
+func lossProblem(cause string, byShard map[string]replicaLosses) Problem {
+	known := lossCauses[cause]
+	p := Problem{subject: cause, Severity: known.severity, Action: cmp.Or(known.action, "`shoal cluster drops` counts the losses.")}
+	var named []Loss
+	var unnamed []Party
+	var messages uint64
+	for _, shard := range sortedKeys(byShard) {
+		x := byShard[shard]
+		messages += x.messages
+		for _, l := range x.list {
+			if p.began(x.time.Add(-l.FirstAgo)); l.Client != "" {
+				named = append(named, l)
+			} else {
+				unnamed = append(unnamed, Party{"shard", shard})
+			}
+		}
+	}
+	slices.SortStableFunc(named, func(a, b Loss) int { return cmp.Compare(b.Messages, a.Messages) })
+	for _, l := range named {
+		p.hits(owner(l.Client))
+	}
+	p.Affected = append(p.Affected, unnamed...)
+	whom, why := "for "+p.whom(), cmp.Or(known.why, cause)
+	if len(named) == 0 {
+		whom = "in " + p.whom()
+	} else if len(unnamed) > 0 {
+		whom = fmt.Sprintf("for %v and others", p.Affected[0])
+	}
+	if isLimit(cause) {
+		why, p.Action = "the queue was full ("+cause+")", queueAction(p.Affected[0], cause)
+	}
+	p.Summary = fmt.Sprintf("%s lost %s: %s.", count(messages, "message"), whom, why)
+	return p
+}
+
+// isRoutine reports whether dropping for a reason is a part of normal operation.
+func isRoutine(reason string) bool {
+	return slices.Contains([]string{"connection_closed", "connection_ended", "session_detached", "expired", "passed_on", "not_authorized"}, reason)
+}
+
+// nodeFailures makes one problem of the failures that nodes have counted, and describes their reasons.
+func nodeFailures(f *Facts, of func(*NodeFacts) []Loss) (p Problem, messages uint64, reasons []string) {
+	for _, n := range f.Nodes {
+		for _, l := range of(n) {
+			messages, reasons = messages+l.Messages, append(reasons, l.Cause)
+			p.began(n.Time.Add(-l.FirstAgo))
+			p.hits(node(n.Node))
+		}
+	}
+	slices.Sort(reasons)
+	return p, messages, slices.Compact(reasons)
+}
+
+func droppedMessages(f *Facts) []Problem {
+	p, messages, reasons := nodeFailures(f, func(n *NodeFacts) []Loss { return n.Dropped })
+	if messages == 0 {
+		return nil
+	}
+	var losers []Party
+	for _, n := range f.Nodes {
+		for _, client := range n.Losers {
+			losers = append(losers, owner(client))
+		}
+	}
+	p.Affected = append(losers, p.Affected...)
+	p.Summary = fmt.Sprintf("%s dropped on the way to subscribers (%s).", count(messages, "message"), strings.Join(reasons, ", "))
+	p.Action = "`shoal cluster drops` has the reasons. A subscriber that must get everything needs QoS 1 and a persistent session."
+	if slices.Equal(reasons, []string{"leader_moved"}) { // QoS 0 allows it, and planned moves cause it
+		p.Severity = Notice
+	}
+	return []Problem{p}
+}
+
+func refusedPublishes(f *Facts) []Problem {
+	p, messages, reasons := nodeFailures(f, func(n *NodeFacts) []Loss { return n.Refused })
+	if messages == 0 {
+		return nil
+	}
+	p.Summary = fmt.Sprintf("%s refused or not retained because of a limit (%s).", count(messages, "message"), strings.Join(reasons, ", "))
+	p.Action = "`shoal trace` shows the publishers. Raise max-payload-bytes for too_large and the limits of retained messages for retain_full; free disk space for no_space."
+	return []Problem{p}
+}
+
+// clientProblem makes one problem of the clients that nodes name. all has their sums, and the example of the first.
+func clientProblem(f *Facts, of func(*NodeFacts) Clients) (p Problem, all Clients) {
+	for _, n := range f.Nodes {
+		c := of(n)
+		for _, client := range c.Named {
+			p.hits(owner(client))
+		}
+		p.began(c.Since)
+		p.MoreAffected += c.Count - len(c.Named)
+		all = Clients{Count: all.Count + c.Count, Messages: all.Messages + c.Messages, Example: cmp.Or(all.Example, c.Example)}
+	}
+	return p, all
+}
+
+func deniedPublishes(f *Facts) []Problem {
+	p, all := clientProblem(f, func(n *NodeFacts) Clients { return n.Denied })
+	if all.Count == 0 {
+		return nil
+	}
+	p.Summary = fmt.Sprintf("%s from %s denied, for example %s.", count(all.Messages, "message"), p.whom(), all.Example)
+	p.Action = "Correct the client or the access rules. `shoal client list --denied` lists the clients, and `shoal rule check` names the rule."
+	return []Problem{p}
+}
+
+// IsOngoing reports whether a series of events still goes on. A device that sends rarely is given two of its intervals.
+func IsOngoing(first, last time.Time, events uint64, now time.Time) bool {
+	return now.Sub(last) < max(Window, 2*last.Sub(first)/time.Duration(max(events, 2)-1))
+}

@@ -1,0 +1,147 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	// maxClockOffset is that of the alert ShoalClockWrong.
+	maxClockOffset = 2 * time.Second
+	// maxWriteTime is longer than the pauses of a busy disk.
+	maxWriteTime = 5 * time.Second
+)
+
+func noMajority(f *Facts) []Problem {
+	if f.hasMajority() {
+		return nil
+	}
+	summary := "No node that answers has contact with a majority of the cluster, so none of them serves clients"
+	if len(f.Nodes) > 0 && f.Nodes[0].NotReady != "" {
+		summary += fmt.Sprintf(". Node %s says: %s", f.Nodes[0].Node, f.Nodes[0].NotReady)
+	}
+	return []Problem{{
+		Summary: summary + ".", Affected: []Party{{Kind: "cluster"}},
+		Action: "Start the missing nodes, or repair the network. If most nodes are lost for good, see `shoal cluster recover --help`.",
+	}}
+}
+
+func shardsWithoutLeader(f *Facts) []Problem {
+	_, shards := f.leaders()
+	mayLead := func(a Absent) bool { return a.IsOld }
+	if len(shards) == 0 || !f.hasMajority() || slices.ContainsFunc(f.Absent, mayLead) {
+		return nil
+	}
+	p := Problem{Action: "An election takes seconds. If this lasts, start the nodes that `shoal cluster shards` lists for these shards."}
+	for _, name := range shards {
+		p.hits(Party{"shard", name})
+	}
+	p.Summary = fmt.Sprintf("No leader answers for %s. The sessions there wait, and their queues cannot be checked.", p.whom())
+	return []Problem{p}
+}
+
+func lostNodes(f *Facts) (list []Problem) {
+	for _, a := range f.Absent {
+		if a.IsOld {
+			continue
+		}
+		state := "does not answer"
+		if a.IsDown {
+			state = "is down"
+		}
+		list = append(list, Problem{
+			subject: a.Node, Affected: []Party{node(a.Node)}, Since: f.Time.Add(-a.DownFor), Summary: fmt.Sprintf("Node %s %s.", a.Node, state),
+			Action: fmt.Sprintf("Start it, or check its network. If it is lost for good, run `shoal cluster remove %s`. `shoal cluster members` says how many more nodes may fail.", a.Node),
+		})
+	}
+	return list
+}
+
+func uncheckedNodes(f *Facts) (list []Problem) {
+	for _, a := range f.Absent {
+		if a.IsOld {
+			list = merge(list, Problem{
+				Affected: []Party{node(a.Node)}, Summary: "Nodes with an older version cannot report their problems, or those of the shards that they lead.",
+				Action: "Finish the upgrade. Until then, use `shoal cluster members` and `shoal cluster drops`.",
+			})
+		}
+	}
+	return list
+}
+
+func nodesNotReady(f *Facts) []Problem {
+	return eachNode(func(n *NodeFacts) *Problem {
+		if n.NotReady == "" || !f.hasMajority() {
+			return nil
+		}
+		return &Problem{
+			Summary: fmt.Sprintf("Node %s takes no clients: %s.", n.Node, n.NotReady),
+			Action:  "Wait if it is starting or stopping. Otherwise read its log, and check its memory, disk and network.",
+		}
+	})(f)
+}
+
+func cutLinks(f *Facts) (list []Problem) {
+	for _, n := range f.Nodes {
+		for _, to := range sortedKeys(n.CutLinks) {
+			relay := ""
+			if via := n.CutLinks[to]; via != "" {
+				relay = fmt.Sprintf(" Node %s relays their traffic.", via)
+			} else if slices.ContainsFunc(f.Absent, func(a Absent) bool { return a.Node == to && !a.IsOld }) {
+				continue // it is listed as lost
+			}
+			list = merge(list, Problem{
+				subject: min(n.Node, to) + " " + max(n.Node, to), Affected: []Party{node(n.Node), node(to)},
+				Summary: fmt.Sprintf("Node %s cannot connect to node %s.%s", n.Node, to, relay),
+				Action:  "Check the routes, firewalls and network policies between the two.",
+			})
+		}
+	}
+	return list
+}
+
+const diskAction = "Enlarge the volume, or empty the long queues that `shoal top` shows."
+
+func fullDisk(n *NodeFacts) *Problem {
+	if !n.Disk.IsFull {
+		return nil
+	}
+	return &Problem{Summary: fmt.Sprintf("The disk of node %s has no space for new messages: %d MiB are free.", n.Node, n.Disk.FreeBytes>>20), Action: diskAction}
+}
+
+func hangingDisk(n *NodeFacts) *Problem {
+	if n.Disk.BusyFor < maxWriteTime {
+		return nil
+	}
+	return &Problem{
+		Since: n.Time.Add(-n.Disk.BusyFor), Summary: fmt.Sprintf("The disk of node %s does not complete a write.", n.Node),
+		Action: "Check its storage. Other volumes there may be as slow.",
+	}
+}
+
+func fillingDisk(n *NodeFacts) *Problem {
+	if n.Disk.IsFull || n.Disk.FullIn == 0 {
+		return nil
+	}
+	return &Problem{Summary: fmt.Sprintf("The disk of node %s will be full in about %s.", n.Node, Span(n.Disk.FullIn)), Action: diskAction}
+}
+
+// wrongClocks finds the nodes whose clocks differ from those of at least half of all nodes.
+func wrongClocks(f *Facts) []Problem {
+	return eachNode(func(n *NodeFacts) *Problem {
+		var offsets []time.Duration
+		for _, other := range f.Nodes {
+			if d := other.ClockOffsets[n.Node].Abs(); d > maxClockOffset {
+				offsets = append(offsets, d)
+			}
+		}
+		if 2*len(offsets) < len(f.Nodes) {
+			return nil
+		}
+		return &Problem{
+			Summary: fmt.Sprintf("The clock of node %s differs from other nodes by %s.", n.Node, Span(slices.Min(offsets).Round(time.Second))),
+			Action:  "Synchronise the clock of its machine. The node checks tokens and certificates with it.",
+		}
+	})(f)
+}

@@ -1,0 +1,98 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/shoalmq/shoal/broker/session"
+)
+
+// totalLimit is the key of the limit that all queues share.
+const totalLimit = "max-total-queued-messages"
+
+// queueAction says what to do about a queue that reaches a limit.
+func queueAction(who Party, limit string) string {
+	switch {
+	case limit == totalLimit:
+		return "Let the clients with long queues read (`shoal top`), delete their sessions, or raise memory-limit or " + limit + "."
+	case who.Kind == "connector":
+		return fmt.Sprintf("Find out why the connector falls behind (`shoal connector show %s`), or raise its %s.", who.Name, limit)
+	}
+	return "Let the client connect and read, delete its session (`shoal session delete`), or raise " + limit + "."
+}
+
+// queueProblem makes one problem of the queues in a list of each shard. describe gets the most urgent one.
+func queueProblem(f *Facts, of func(*ShardFacts) Queues, describe func(whose string, first Queue) string) []Problem {
+	var p Problem
+	var all []Queue
+	led, _ := f.leaders()
+	for _, s := range led {
+		q := of(s)
+		all = append(all, q.Named...)
+		p.MoreAffected += q.Count - len(q.Named)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(a.Left, b.Left) })
+	for _, q := range all {
+		p.hits(owner(q.Client))
+	}
+	p.Summary, p.Action = describe(p.whom(), all[0]), queueAction(p.Affected[0], all[0].Limit)
+	return []Problem{p}
+}
+
+func fullQueues(f *Facts) []Problem {
+	return queueProblem(f, func(s *ShardFacts) Queues { return s.Full }, func(whose string, q Queue) string {
+		return fmt.Sprintf("The queue is full for %s (%s). Further messages cause losses, or their publishers wait.", whose, q.Limit)
+	})
+}
+
+func fillingQueues(f *Facts) []Problem {
+	// The measurement is some seconds older than the losses.
+	notLosing := func(s *ShardFacts) Queues {
+		named := slices.DeleteFunc(slices.Clone(s.Filling.Named), func(q Queue) bool {
+			return slices.ContainsFunc(s.Losses, func(l Loss) bool { return l.Client == q.Client && isLimit(l.Cause) })
+		})
+		return Queues{named, s.Filling.Count - len(s.Filling.Named) + len(named)}
+	}
+	return queueProblem(f, notLosing, func(whose string, q Queue) string {
+		return fmt.Sprintf("Messages pile up for %s. A queue will be full in about %s (%s).", whose, Span(q.Left), q.Limit)
+	})
+}
+
+func heldQueues(f *Facts) []Problem {
+	p, all := clientProblem(f, func(n *NodeFacts) Clients { return n.Held })
+	if all.Count == 0 {
+		return nil
+	}
+	p.Summary = fmt.Sprintf("The access rules keep %s from reading what is queued. The messages wait.", p.whom())
+	p.Action = "Allow the client to subscribe (`shoal rule check`, `shoal rule add`), or delete its session."
+	return []Problem{p}
+}
+
+func (f *Facts) longestBacklog() *Backlog {
+	var longest Backlog
+	consider := func(b Backlog) {
+		if b.Queued > longest.Queued {
+			longest = b
+		}
+	}
+	led, _ := f.leaders()
+	for _, s := range led {
+		consider(s.Longest)
+	}
+	for _, n := range f.Nodes {
+		for _, c := range n.Connectors { // the shard leaves out a queue that is all in flight
+			consider(Backlog{Client: session.ConnectorPrefix + c.Name, Queued: c.Queued, Limit: c.MaxQueued})
+		}
+	}
+	if longest.Queued == 0 {
+		return nil
+	}
+	if who := owner(longest.Client); who.Kind == "connector" {
+		longest.Connector = who.Name
+	}
+	return &longest
+}
