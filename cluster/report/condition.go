@@ -10,10 +10,14 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard"
 )
 
-// Condition is what the list of problems needs to know of a node, besides its Status.
+// Condition is what the list of problems needs to know of a node.
 type Condition struct {
-	// DiskLow: there is no space for new messages.
-	DiskLow bool
+	HasLease bool
+	CutLinks []CutLink
+	// DiskLow: there is no space for new messages. DiskBusy is how long the present write of the log has taken.
+	DiskLow  bool
+	DiskBusy time.Duration
+	DiskFree uint64
 	// ClockOffsets says how far the wall clocks of other nodes are ahead. It is read only.
 	ClockOffsets map[string]time.Duration
 	// Dropped counts the messages that were lost between nodes, by the reason in the metric.
@@ -32,7 +36,10 @@ type ShardCondition struct {
 
 // Condition returns that of this node. Its cost does not depend on the number of sessions.
 func (n *Reporter) Condition() Condition {
-	c := Condition{DiskLow: n.c.Disk.IsLow(), Dropped: countsByLabel(n.links.Dropped)}
+	c := Condition{
+		HasLease: n.view.Lease.IsValid(), CutLinks: n.cutLinks(), DiskLow: n.c.Disk.IsLow(), DiskBusy: n.c.Disk.Busy(), Dropped: countsByLabel(n.links.Dropped),
+	}
+	c.DiskFree, _ = n.c.Disk.FreeBytes() // 0 if it is unknown
 	if offsets := n.c.Clocks.Offsets.Load(); offsets != nil {
 		c.ClockOffsets = *offsets
 	}

@@ -59,6 +59,7 @@ var endpoints = slices.Concat(userEndpoints, []endpoint{
 	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.backend.Reports.Digests(), nil }).withRole(Operate),
 	get("/api/v1/cluster", func(r *request) (cluster.Overview, error) { return r.backend.Reports.Overview(r.Context()), nil }),
 	post("/api/v1/cluster/{operation}", operate).withRole(Operate),
+	get("/api/v1/health", checkHealth),
 	get("/api/v1/nodes", nodes),
 	get("/api/v1/shards", shards),
 	get("/api/v1/listeners", listeners),

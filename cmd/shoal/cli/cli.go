@@ -18,12 +18,12 @@ import (
 const (
 	ExitFailed  = 1
 	ExitUsage   = 2
-	ExitNo      = 3  // the answer is no: cluster can-lose, rule check, config from-mosquitto --strict
+	ExitNo      = 3  // the answer is no: health, cluster can-lose, rule check, config from-mosquitto --strict
 	ExitTimeout = 27 // the same as mosquitto_sub
 )
 
 // ExitCodes explains the exit codes to users.
-const ExitCodes = "0 success, 1 failure, 2 wrong usage or configuration, 3 no (cluster can-lose), 27 the time of sub -W ran out"
+const ExitCodes = "0 success, 1 failure, 2 wrong usage or configuration, 3 no (health, cluster can-lose), 27 the time of sub -W ran out"
 
 // Error is an error with an exit code other than ExitFailed.
 type Error struct {

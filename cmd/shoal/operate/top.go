@@ -61,6 +61,7 @@ const (
 type top struct {
 	api               *api
 	interval          time.Duration
+	health            string // the worst problems
 	queues            queueScan
 	queuesUnknown     bool // the queues are unknown, because a shard has no leader
 	previous, current sample
@@ -151,6 +152,7 @@ func (t *top) poll(ctx context.Context) error {
 			return err
 		}
 	}
+	t.health = t.api.healthLines(ctx)
 	t.previous, t.current = t.current, sample{at, all, loads.Items}
 	return nil
 }
@@ -174,7 +176,7 @@ func (t *top) render(errText string) string {
 	if leaderless > 0 {
 		fmt.Fprintf(&b, "   %s without a leader", countText(leaderless, "shard"))
 	}
-	fmt.Fprintf(&b, "\n%s\n", errText)
+	fmt.Fprintf(&b, "\n%s\n%s\n", t.health, errText)
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	t.writeNodes(w)
 	t.writeWaits(w)

@@ -23,6 +23,7 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
 )
@@ -37,6 +38,8 @@ type Node struct {
 	Settings func() map[string]string
 	// CommonSettings returns what should be the same on all nodes.
 	CommonSettings func() agreement.Report
+	// HealthFacts describes this node for the list of problems.
+	HealthFacts func() health.NodeFacts
 	// SetLogLevel changes what this node logs.
 	SetLogLevel func(slog.Level)
 	// Rules say what clients may do; nil allows everything.

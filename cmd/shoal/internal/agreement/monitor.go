@@ -72,16 +72,20 @@ func (m *Monitor) logLasting(known map[string]lasting, differences []Difference)
 	return next
 }
 
+// Latest returns the differences of the last comparison. The caller must not change them.
+func (m *Monitor) Latest() []Difference {
+	if latest := m.latest.Load(); latest != nil {
+		return *latest
+	}
+	return nil
+}
+
 // Describe implements prometheus.Collector.
 func (m *Monitor) Describe(ch chan<- *prometheus.Desc) { ch <- differsDesc }
 
 // Collect implements prometheus.Collector.
 func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
-	latest := m.latest.Load()
-	if latest == nil {
-		return
-	}
-	for _, d := range *latest {
+	for _, d := range m.Latest() {
 		for _, node := range d.outliers() {
 			ch <- prometheus.MustNewConstMetric(differsDesc, prometheus.GaugeValue, 1, d.Setting, node, strconv.FormatBool(d.Certain))
 		}

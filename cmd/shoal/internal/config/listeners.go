@@ -77,6 +77,9 @@ func (l *Listener) Endpoint() (network, addr string) {
 	return "tcp", l.Addr
 }
 
+// IsOpen reports whether anybody can connect from another host, without credentials.
+func (l *Listener) IsOpen() bool { return *l.AllowAnonymous && !l.isRestricted() }
+
 // isRestricted reports whether the listener restricts who can connect, apart from authentication.
 // Behind a proxy anybody may be able to connect.
 func (l *Listener) isRestricted() bool {

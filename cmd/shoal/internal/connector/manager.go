@@ -21,6 +21,7 @@ type Manager struct {
 	node    *cluster.Node
 	log     *slog.Logger
 	changed task.Signal // wanted has changed
+	created time.Time
 
 	mu     sync.Mutex
 	wanted []Definition
@@ -30,7 +31,7 @@ type Manager struct {
 
 // New returns the connectors of a node. They start with Run.
 func New(node *cluster.Node, log *slog.Logger, list []Definition) *Manager {
-	return &Manager{node: node, log: log, changed: task.NewSignal(), wanted: list, jobs: map[string]*job{}}
+	return &Manager{node: node, log: log, changed: task.NewSignal(), created: time.Now(), wanted: list, jobs: map[string]*job{}}
 }
 
 // Define replaces the definitions of this node. Connectors whose definitions are the same are not interrupted.

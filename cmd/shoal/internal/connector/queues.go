@@ -8,8 +8,9 @@ import (
 
 // ledQueue is what a node remembers about the queue of a connector while it leads the connector's shard.
 type ledQueue struct {
-	last *shoalpb.ConnectorInfo
-	at   time.Time // when last was read
+	last  *shoalpb.ConnectorInfo
+	at    time.Time // when last was read
+	moved time.Time // see lastMoved
 	// messagesRate and bytesRate say how much the queue grows per second. Recent seconds weigh most.
 	messagesRate, bytesRate float64
 	// undefinedSince is when this node was first seen to lack the definition; zero while it has one.
@@ -31,6 +32,7 @@ func (m *Manager) followQueues(led []*shoalpb.ConnectorInfo, now time.Time) {
 			q = &ledQueue{loggedDropped: i.Session.Dropped}
 		}
 		m.queues[name] = q
+		q.moved = q.lastMoved(i, m.failureOf(name) != "", now)
 		q.measure(i, now)
 		if q.isUndefinedForLong(m.jobs[name] != nil, now) && q.undefinedLogged.IsZero() {
 			q.undefinedLogged = now

@@ -185,7 +185,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		})
 		for _, request := range []string{
 			"GET openapi.json", "GET status", "GET digest", "GET cluster", "GET nodes", "GET shards", "GET listeners", "GET clients", "GET sessions",
-			"GET load", "GET differences", "GET latencies", "GET session?client=away", "GET session?client=here", "GET explain?client=away&topic=site/1&at=2026-12-21T13:05:00Z", "GET retained", "POST cluster/rebalance",
+			"GET load", "GET differences", "GET health", "GET latencies", "GET session?client=away", "GET session?client=here", "GET explain?client=away&topic=site/1&at=2026-12-21T13:05:00Z", "GET retained", "POST cluster/rebalance",
 			"DELETE clients?client=here", "DELETE sessions?prefix=a", "DELETE retained?filter=%23",
 		} {
 			method, path, _ := strings.Cut(request, " ")

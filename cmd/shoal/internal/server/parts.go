@@ -6,6 +6,7 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -29,6 +30,9 @@ func (s *Server) Users() *users.Service { return s.users }
 
 // Connectors returns what runs the connectors.
 func (s *Server) Connectors() *connector.Manager { return s.connectors }
+
+// Health returns what lists the problems of the cluster.
+func (s *Server) Health() *health.Monitor { return s.health }
 
 // Metrics returns the metrics of all parts.
 func (s *Server) Metrics() *prometheus.Registry { return s.api.Registry() }

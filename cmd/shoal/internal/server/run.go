@@ -54,7 +54,7 @@ func (s *Server) Run(ctx context.Context) error {
 // startLoops starts the periodic work of an open node.
 func (s *Server) startLoops() {
 	for _, loop := range []func(context.Context){
-		s.watchReady, s.watcher.Run, s.reloadOnHangup, s.watchResources, s.agreement.Run,
+		s.watchReady, s.watcher.Run, s.reloadOnHangup, s.watchResources, s.agreement.Run, s.health.Run,
 		s.api.RememberLosses, s.api.RememberTraffic, s.questions.Mover.Run, s.connectors.Run,
 	} {
 		s.loops.Run(loop)

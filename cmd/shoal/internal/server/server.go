@@ -18,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	"github.com/shoalmq/shoal/cmd/shoal/otlp"
@@ -47,17 +48,19 @@ type Server struct {
 	users      *users.Service
 	questions  *questions.Node
 	agreement  *agreement.Monitor
+	health     *health.Monitor
 	topics     *topics.Tree
 	resources  resources
 	connectors *connector.Manager
 	// connectorMemory is the memory limit at the start. A later change would restart all connectors.
 	connectorMemory int64
 
-	isOpen    atomic.Bool // all parts above are set
-	tasks     tasks
-	loops     *task.Set // see startLoops
-	closing   chan struct{}
-	closeOnce func() error
+	isOpen       atomic.Bool // all parts above are set
+	tasks        tasks
+	loops        *task.Set // see startLoops
+	healthTrends healthTrends
+	closing      chan struct{}
+	closeOnce    func() error
 	// reloadMu keeps SIGHUP and the watcher from applying an older file after a newer one.
 	reloadMu sync.Mutex
 }
@@ -132,7 +135,8 @@ func (s *Server) open() (err error) {
 	s.questions = s.newQuestions()
 	s.questions.Users = apiUsers{s.users}
 	s.agreement = &agreement.Monitor{Compare: s.questions.Compare, Log: s.log.With("component", "config", "node", s.config.NodeID)}
-	s.api.Registry().MustRegister(s.agreement)
+	s.health = &health.Monitor{Gather: s.questions.GatherHealth}
+	s.api.Registry().MustRegister(s.agreement, s.health)
 	s.questions.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
 	s.topics = topics.NewTree(questions.Taps{Node: s.questions}, topicMemory(memory))
 	s.isOpen.Store(true)
@@ -140,7 +144,7 @@ func (s *Server) open() (err error) {
 		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.connectors,
-		Users: apiUsers{s.users},
+		Users: apiUsers{s.users}, Problems: s.health,
 	})
 	return nil
 }
@@ -148,7 +152,7 @@ func (s *Server) open() (err error) {
 func (s *Server) newQuestions() *questions.Node {
 	q := &questions.Node{
 		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: s.api.Registry(), CommonSettings: s.commonSettings,
-		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready,
+		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, HealthFacts: s.healthFacts,
 		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors,
 	}
 	q.Mover = rebalance.New(rebalance.Config{

@@ -176,6 +176,22 @@ func userAndRuleWarnings(c *config.Config) (all []string) {
 // certificate, it is a sixth of the lifetime.
 const expiryWarningTime = 14 * 24 * time.Hour
 
+// renewalTime returns from when a certificate causes warnings.
+func renewalTime(c *x509.Certificate) time.Time {
+	return c.NotAfter.Add(-min(expiryWarningTime, c.NotAfter.Sub(c.NotBefore)/6))
+}
+
+// certificatesIn returns those of a file that can be read.
+func certificatesIn(path string) (list []*x509.Certificate) {
+	text, _ := watch.ReadPEM(path)
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			list = append(list, cert)
+		}
+	}
+	return list
+}
+
 // certificateWarnings checks the certificates that clients see. The watcher warns about expired ones.
 func certificateWarnings(c *config.Config) (all []string) {
 	paths := []string{c.HTTPTLSCert}
@@ -186,15 +202,10 @@ func certificateWarnings(c *config.Config) (all []string) {
 	}
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
-		text, _ := watch.ReadPEM(path)
-		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-			cert, err := x509.ParseCertificate(block.Bytes)
-			if err != nil {
-				continue
-			}
-			if left := time.Until(cert.NotAfter); left > 0 && left < min(expiryWarningTime, cert.NotAfter.Sub(cert.NotBefore)/6) {
+		for _, cert := range certificatesIn(path) {
+			if now := time.Now(); now.Before(cert.NotAfter) && now.After(renewalTime(cert)) {
 				all = append(all, fmt.Sprintf("%s: the certificate of %q expires on %s", path, cert.Subject, cert.NotAfter.Format(time.RFC3339)))
-			} else if time.Now().Before(cert.NotBefore) {
+			} else if now.Before(cert.NotBefore) {
 				all = append(all, fmt.Sprintf("%s: the certificate of %q is not valid before %s", path, cert.Subject, cert.NotBefore.Format(time.RFC3339)))
 			}
 		}

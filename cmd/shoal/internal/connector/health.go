@@ -1,0 +1,55 @@
+package connector
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Health describes the connectors that this node has to run, and returns the hashes of its definitions.
+func (m *Manager) Health() (list []health.Connector, definitions map[string]uint64) {
+	unsupported := m.node.SupportsConnectors()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	definitions = map[string]uint64{}
+	for _, d := range m.wanted {
+		if definitions[d.Name] = d.Hash; unsupported != nil { // it has no session, and so no leader
+			list = append(list, health.Connector{Name: d.Name, Failure: unsupported.Error(), StillFor: time.Since(m.created)})
+		}
+	}
+	led := map[string]*shoalpb.ConnectorInfo{}
+	for _, i := range m.node.Leads.LedConnectors() {
+		led[nameOf(i)] = i
+	}
+	for _, name := range slices.Sorted(maps.Keys(led)) {
+		i, failure, now := led[name], m.failureOf(name), time.Now()
+		list = append(list, health.Connector{
+			Name: name, Queued: i.Session.Queued, MaxQueued: i.Session.Limits.GetMessages(), SetAside: i.SetAside, IsPaused: i.State.Paused,
+			Alarm: i.State.Alarm, Failure: failure, StillFor: now.Sub(m.queues[name].lastMoved(i, failure != "", now)),
+		})
+	}
+	return list, definitions
+}
+
+// failureOf says why a connector does not run on this node, "" if it does or is paused. The caller holds mu.
+func (m *Manager) failureOf(name string) string {
+	if j := m.jobs[name]; j != nil {
+		return j.currentProgress().Reason
+	}
+	return "the node that leads its shard does not have it in its configuration"
+}
+
+// lastMoved returns when the connector last finished a message, or ran and had none. i is its present state. A new leader,
+// whose q is nil or empty, goes by the age of the first message.
+func (q *ledQueue) lastMoved(i *shoalpb.ConnectorInfo, fails bool, now time.Time) time.Time {
+	switch {
+	case q == nil || q.last == nil:
+		return now.Add(-time.Duration(i.OldestMs) * time.Millisecond)
+	case i.State.Written > q.last.State.Written, i.LastSetAside > q.last.LastSetAside, i.Session.Queued == 0 && !fails:
+		return now
+	}
+	return q.moved
+}

@@ -1,0 +1,119 @@
+package server
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/storage/durable"
+)
+
+// healthTrends has the earlier readings that healthFacts compares with. mu guards them.
+type healthTrends struct {
+	mu                               sync.Mutex
+	toClients, betweenNodes, refused health.Counters
+	disk                             health.DiskTrend
+}
+
+// healthFacts describes this node for the list of problems. Every node asks for it every ten seconds, so it must not
+// visit all sessions or connections.
+func (s *Server) healthFacts() health.NodeFacts {
+	c := s.node.Reporter.Condition()
+	f := health.NodeFacts{
+		Node: s.config.NodeID, Time: time.Now(), HasLease: c.HasLease, ClockOffsets: c.ClockOffsets, CutLinks: map[string]string{},
+		Disk:        health.DiskFacts{FreeBytes: c.DiskFree, TotalBytes: max(c.DiskFree, durable.TotalBytes(s.config.DataDir)), IsFull: c.DiskLow, BusyFor: c.DiskBusy},
+		Differences: s.agreement.Latest(), Certificates: s.expiringCertificates(), Listeners: s.listenerFacts(), FirstSeen: s.health.FirstSeen(),
+	}
+	if err := s.Ready(); err != nil && !errors.Is(err, errDrained) {
+		f.NotReady = err.Error()
+	}
+	f.Connections, _ = s.broker.Population()
+	f.Connectors, f.Definitions = s.connectors.Health()
+	for _, l := range c.CutLinks {
+		f.CutLinks[l.To] = l.Via
+	}
+	for _, shard := range c.Shards {
+		f.Shards = append(f.Shards, shardFacts(shard))
+	}
+	if s.addTrends(&f, c.Dropped); len(f.Dropped) > 0 {
+		f.Losers = s.recentLosers()
+	}
+	return f
+}
+
+func (s *Server) addTrends(f *health.NodeFacts, betweenNodes map[string]uint64) {
+	toClients, refused := s.broker.Failures()
+	t := &s.healthTrends
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f.Dropped = append(t.toClients.Observe(toClients, f.Time), t.betweenNodes.Observe(betweenNodes, f.Time)...)
+	f.Refused = t.refused.Observe(refused, f.Time)
+	f.Disk.FullIn = t.disk.Observe(f.Disk.FreeBytes-min(f.Disk.FreeBytes, uint64(s.config.MinFreeBytes)), f.Time)
+}
+
+// recentLosers returns some clients for which this node has dropped messages lately, the latest first.
+func (s *Server) recentLosers() []string {
+	var losers health.Clients
+	for _, e := range slices.Backward(s.node.Events.Recent(event.Filter{})) {
+		isRoutine := e.Reason == event.LostClosed || e.Reason == event.LostDetached
+		if e.Kind == event.Drop && e.Shard == "" && e.Client != "" && !isRoutine && time.Since(e.Time) < health.Window && !slices.Contains(losers.Named, e.Client) {
+			losers.Add(e.Client, e.Count, e.Time)
+		}
+	}
+	return losers.Named
+}
+
+func shardFacts(c report.ShardCondition) health.ShardFacts {
+	ago := func(ms uint64) time.Duration { return time.Duration(c.NowMs-min(ms, c.NowMs)) * time.Millisecond }
+	longest := c.Outlook.Longest
+	f := health.ShardFacts{
+		Shard: c.Shard, Leads: c.Leads, Clock: ago(0), Full: queueFacts(c.Outlook.Full), Filling: queueFacts(c.Outlook.Filling),
+		Longest: health.Backlog{Client: health.Clip(longest.Client), Queued: uint64(longest.Messages), Limit: uint64(longest.MaxMessages)},
+	}
+	for _, l := range c.Losses {
+		f.Losses = append(f.Losses, health.Loss{Client: health.Clip(l.Client), Cause: l.Cause, Messages: l.Messages, FirstAgo: ago(l.FirstMs), LastAgo: ago(l.LastMs)})
+	}
+	return f
+}
+
+func queueFacts(queues leader.Queues) health.Queues {
+	f := health.Queues{Count: queues.Count}
+	for _, q := range queues.Named {
+		f.Named = append(f.Named, health.Queue{Client: health.Clip(q.Client), Limit: string(q.Limit), Left: q.Left})
+	}
+	return f
+}
+
+// expiringCertificates returns the certificates in use that end within expiryWarningTime.
+func (s *Server) expiringCertificates() (list []health.Certificate) {
+	ends := s.watcher.Certificates()
+	for _, path := range slices.Sorted(maps.Keys(ends)) {
+		if time.Until(ends[path]) > expiryWarningTime {
+			continue
+		}
+		c := health.Certificate{File: path, Expires: ends[path], Due: ends[path].Add(-expiryWarningTime)}
+		for _, cert := range certificatesIn(path) {
+			if cert.NotAfter.Equal(c.Expires) {
+				c.Due = renewalTime(cert)
+			}
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
+func (s *Server) listenerFacts() (list []health.Listener) {
+	c := s.config
+	hasLogins := c.Authenticates() || slices.ContainsFunc(c.AllListeners, func(l config.Listener) bool { return l.Authenticates() })
+	for i, l := range s.access.listeners {
+		list = append(list, health.Listener{Name: l.Name, IsOpen: c.AllListeners[i].IsOpen(), BypassesLogins: hasLogins && !l.HasFile && !l.UsesCluster})
+	}
+	return list
+}
