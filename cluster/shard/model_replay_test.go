@@ -84,7 +84,7 @@ func (m *model) live(replays []*modelReplay, msg *shoalpb.Message, value bool, e
 			l.last, l.given = m.index, l.given || value
 			l.publishers[msg.Publisher] = true
 		}
-		if m.format >= stream.FormatFlow {
+		if m.format >= stream.FormatFlow && l.publishers != nil {
 			if l.entry, l.missed = e, false; l.owed {
 				delete(r.live, msg.Topic)
 			}
@@ -106,8 +106,8 @@ func (m *model) missed(replays []*modelReplay, msg *shoalpb.Message) {
 		if l.publishers != nil {
 			l.last = m.index
 			delete(l.publishers, msg.Publisher)
+			l.missed = m.format >= stream.FormatFlow
 		}
-		l.missed = m.format >= stream.FormatFlow
 	}
 }
 

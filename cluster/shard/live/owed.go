@@ -33,9 +33,13 @@ func (l *Topics) account(name string, t *Topic, sign int) {
 	}
 }
 
-// update changes the record of a topic, which must exist.
+// update changes the record of a topic, which must exist. A record of format 1 stays as it is: its row has only
+// the name, so a replica that restarts would lose the change.
 func (l *Topics) update(name string, how func(*Topic)) {
 	t := l.byName[name]
+	if t.publishers == nil {
+		return
+	}
 	l.account(t.name, t, -1)
 	how(t)
 	l.account(t.name, t, 1)
