@@ -199,7 +199,7 @@ type QueueLevel struct {
 	Bytes, MaxBytes       int
 }
 
-// QueueLevels visits the queues with entries that cannot be sent yet. It reads a limited number of sessions, because
+// QueueLevels visits the queues that are full, or have entries that cannot be sent yet. It reads a limited number of sessions, because
 // apply waits meanwhile. If more is set, there are more sessions: call it again with place as after.
 func (m *machine) QueueLevels(after string, yield func(QueueLevel)) (place string, more bool) {
 	left := sessionScan
@@ -212,7 +212,7 @@ func (m *machine) QueueLevels(after string, yield func(QueueLevel)) (place strin
 		}
 		left--
 		place = s.client
-		if s.durable && s.unsent() > 0 {
+		if n := s.queue.Len(); s.durable && n > 0 && (s.unsent() > 0 || m.ownLimitReached(s, s.queue.Bytes()/n) != LimitTotal) {
 			l := m.limitsOf(s)
 			yield(QueueLevel{s.client, s.queue.Len(), l.messages, s.queue.Bytes(), l.bytes})
 		}
