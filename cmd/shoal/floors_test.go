@@ -100,6 +100,7 @@ var floors = []floor{
 	// The services of a node do not know how they are asked.
 	inShoal("internal/connector", "broker/packet broker/session cluster proto ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
 	inShoal("internal/health", "broker/session cluster/task ./internal/agreement").without(frontEnds...),
@@ -140,7 +141,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/agreement ./internal/health ./explain"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./explain"
 	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )

@@ -1,0 +1,41 @@
+package devices
+
+import "time"
+
+const (
+	// syncInterval is how often a node fetches the changes of the others and saves its table. A crash
+	// loses no more than that.
+	syncInterval = 30 * time.Second
+	// announceTimeout is how long a stopping node waits for the others to fetch its last changes.
+	announceTimeout = time.Second
+	// pageBytes bounds an answer to another node, and scanEntries how much of the table a list reads
+	// at a time. Clients that connect or disconnect wait for both.
+	pageBytes   = 256 << 10
+	scanEntries = 1024
+	// maxPeers is the number of bits in entry.peers.
+	maxPeers = 64
+
+	// entryBytes is the memory of an entry and its place in the tree, without its data.
+	entryBytes = 56
+	// trimDivisor: a full table frees this part of itself at once, because that needs a sort.
+	trimDivisor = 8
+	// maxTextBytes is where topics and reasons are cut.
+	maxTextBytes = 128
+	// maxClockLead is how many seconds a time may be in the future before it counts as wrong.
+	maxClockLead = 3600
+	// overflowNoteSeconds is how long lists say that the table was too small.
+	overflowNoteSeconds = 24 * 3600
+
+	// A client is warned of once in denialMemory. A node logs at most maxWarnings in a minute, and
+	// follows at most maxDenials clients.
+	denialMemory = 10 * time.Minute
+	maxWarnings  = 5
+	maxDenials   = 1000
+	// A client counts as being denied until it publishes deniedSeconds after its last denial, so that
+	// one with an allowed and a denied topic stays in the list.
+	deniedSeconds = 60
+
+	// A list looks for sessions without a record once in sessionScanInterval, for sessionScanTimeout.
+	sessionScanInterval = time.Minute
+	sessionScanTimeout  = 2 * time.Second
+)

@@ -1,0 +1,207 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math/bits"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/directory"
+)
+
+// Query selects the devices that match all of its fields that are set.
+type Query struct {
+	// Client and Prefix also select a user without a known client: by the Client Identifier that it
+	// must use, or else by its name.
+	Client, Prefix string
+	// Node is that of the latest connection.
+	User, Node                 string
+	Connected, Offline, Denied bool
+	SilentFor                  time.Duration
+	Cursor                     string
+	Limit                      int
+}
+
+// Page is a part of a list: the clients in order, and then the users without a known client.
+type Page struct {
+	Items []Device `json:"items"`
+	// Missing are the nodes that are up and did not answer. Their clients may be absent or out of date.
+	Missing []string `json:"missing,omitempty"`
+	// Next is the cursor of the next page, "" after the last.
+	Next string `json:"next,omitempty"`
+	Note string `json:"note,omitempty"`
+}
+
+func (q *Query) matchesName(client string) bool {
+	return strings.HasPrefix(client, q.Prefix) && (q.Client == "" || client == q.Client)
+}
+
+func (q *Query) matches(w *row, now int64) bool {
+	c, isConnected := &w.record.connection, w.connectedTo != ""
+	switch {
+	case w.record.isForgotten() && !isConnected,
+		q.User != "" && q.User != c.user,
+		q.Node != "" && q.Node != cmp.Or(w.connectedTo, c.node),
+		q.Connected && !isConnected,
+		q.Offline && isConnected,
+		q.Denied && !w.record.isBeingDenied():
+		return false
+	}
+	return float64(age(w.silentSince(), now)) >= q.SilentFor.Seconds()
+}
+
+// selection is a page before it is described.
+type selection struct {
+	query Query
+	now   int64
+	rows  []row
+	next  string
+	// failed has the errors of nodes, and notes the other reasons why the page may be wrong.
+	failed map[string]error
+	notes  []string
+}
+
+// add takes a row if it matches, and reports whether there is room for more.
+func (s *selection) add(w row) bool {
+	switch {
+	case !s.query.matches(&w, s.now):
+	case len(s.rows) == s.query.Limit:
+		s.next = w.key[:1] + ":" + w.key[1:]
+	default:
+		s.rows = append(s.rows, w)
+	}
+	return s.next == ""
+}
+
+func (s *selection) page() Page {
+	p := Page{Items: make([]Device, len(s.rows)), Next: s.next, Missing: slices.Sorted(maps.Keys(s.failed))}
+	for i := range s.rows {
+		p.Items[i] = s.rows[i].device(s.now)
+	}
+	var reasons []string
+	for _, node := range p.Missing {
+		reasons = append(reasons, s.failed[node].Error())
+	}
+	p.Note = strings.Join(append(reasons, s.notes...), "; ")
+	return p
+}
+
+// List returns a page of the devices of the whole cluster, as they are now.
+func (r *Registry) List(ctx context.Context, q Query) (Page, error) {
+	s, err := r.find(ctx, q)
+	if err != nil {
+		return Page{}, err
+	}
+	return s.page(), nil
+}
+
+func (r *Registry) find(ctx context.Context, q Query) (*selection, error) {
+	kind, from, ok := strings.Cut(cmp.Or(q.Cursor, clientKind+":"), ":")
+	if !ok || kind != clientKind && kind != userKind {
+		return nil, cluster.ErrCursor
+	}
+	s := &selection{query: q}
+	if q.Cursor == "" { // the pages that follow are at most syncInterval old
+		if s.failed = r.refresh(ctx); len(s.failed) == 0 && !r.addSessions(ctx) {
+			s.notes = append(s.notes, "the shards did not list all sessions in time, so some that have long been offline may be absent")
+		}
+	}
+	s.now = r.now()
+	if kind == clientKind {
+		r.eachClient(max(from, q.Prefix, q.Client), func(w row) bool { return q.matchesName(w.key[1:]) && s.add(w) })
+		from = ""
+	}
+	if s.next == "" && !q.Connected && (q.Client == "" || len(s.rows) == 0) {
+		r.addUsers(s, from)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if at := r.table.overflowed; at > 0 && s.now-at < overflowNoteSeconds {
+		s.notes = append(s.notes, "the table of devices is full, so some are absent or shown as never connected: forget retired ones, or raise memory-limit")
+	}
+	return s, nil
+}
+
+// eachClient calls f with the clients from one on, without the lock, until it returns false.
+func (r *Registry) eachClient(from string, f func(row) bool) {
+	part := make([]entry, 0, scanEntries)
+	for key := clientKind + from; ; key, part = part[len(part)-1].key()+"\x00", part[:0] {
+		r.mu.Lock()
+		peers := r.peers
+		r.table.each(key, func(e *entry) bool {
+			part = append(part, *e)
+			return len(part) < scanEntries
+		})
+		r.mu.Unlock()
+		for i := range part {
+			e := &part[i]
+			w := row{key: e.key(), record: e.record()}
+			if e.open > 0 {
+				w.connectedTo = r.config.Node
+			} else if e.peers != 0 {
+				w.connectedTo = peers[bits.TrailingZeros64(e.peers)].name
+			}
+			if !strings.HasPrefix(w.key, clientKind) || !f(w) {
+				return
+			}
+		}
+		if len(part) < scanEntries {
+			return
+		}
+	}
+}
+
+// recordOf returns an empty record for an unknown key.
+func (r *Registry) recordOf(key string) record {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e := r.table.find(key); e != nil {
+		return e.record()
+	}
+	return record{}
+}
+
+// addUsers adds the users that may log in, and for which no client stands.
+func (r *Registry) addUsers(s *selection, from string) {
+	q, users := &s.query, r.config.Cluster.Users()
+	if users.Count() == 0 {
+		return
+	}
+	hasClient := map[string]bool{}
+	r.eachClient("", func(w row) bool {
+		hasClient[w.record.connection.user] = true
+		return true
+	})
+	began, someAreOlder := r.recordOf(beganKey).first, false
+	users.Each(max(from, q.User), func(name string, stored directory.StoredUser) bool {
+		if q.User != "" && name != q.User {
+			return false
+		}
+		if hasClient[name] {
+			return true
+		}
+		u := stored.Decode()
+		client, created := cmp.Or(u.ClientId, name), u.CreatedMs/1000
+		if u.Disabled || u.Ended || u.ExpiresMs > 0 && u.ExpiresMs/1000 <= s.now || !q.matchesName(client) {
+			return true
+		}
+		if c := r.recordOf(clientKind + client); c.seen > 0 && c.connection.atMs == 0 { // from a session, which names no user
+			return true
+		}
+		w := row{key: userKind + name, record: r.recordOf(userKind + name), expected: max(created, began)}
+		if w.record.isForgotten() && created > w.record.forgotten+1 { // a new user with the name of a forgotten one
+			w.record = record{}
+		}
+		w.record.connection.user = name
+		someAreOlder = someAreOlder || created < began && w.record.seen == 0 && q.matches(&w, s.now)
+		return s.add(w)
+	})
+	if someAreOlder {
+		s.notes = append(s.notes, fmt.Sprintf("\"never connected\" means not since %s, when this cluster began to record devices", time.Unix(began, 0).UTC().Format(time.RFC3339)))
+	}
+}

@@ -1,0 +1,137 @@
+package devices
+
+import (
+	"math"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/event"
+)
+
+var _ broker.ClientObserver = (*Registry)(nil)
+
+// collect records what the open connections of this node have done.
+func (r *Registry) collect() {
+	r.collectMu.Lock()
+	defer r.collectMu.Unlock()
+	last := r.collectedAt
+	r.collectedAt = time.Now()
+	r.config.ReportActivity(time.Since(last) + time.Second) // a read may have been under way
+}
+
+// Connected implements broker.ClientObserver.
+func (r *Registry) Connected(l broker.Login) bool {
+	now := r.config.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.table.admit(clientKind+l.Client, now.Unix())
+	if e == nil || e.open == math.MaxUint8 {
+		return false
+	}
+	e.open++
+	r.table.update(e, local, now.Unix(), func(x *record) {
+		x.see(now.Unix(), now.Unix())
+		x.countsOf(r.nodeHash)[countConnects]++
+		x.connection = connection{
+			atMs: max(now.UnixMilli(), x.connection.atMs+1), protocol: int64(l.Version), keepAlive: int64(l.KeepAlive / time.Second),
+			durable: l.Durable, assigned: l.Assigned, user: l.User, node: r.config.Node,
+			address: string(l.Address.AsSlice()), willTopic: clip(l.WillTopic),
+		}
+	})
+	return true
+}
+
+// Active implements broker.ClientObserver.
+func (r *Registry) Active(client string, a broker.Activity) {
+	now := r.config.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.updateKnown(r.table.find(clientKind+client), now.Unix(), func(x *record) { r.addActivity(x, a, now) })
+}
+
+// updateKnown changes an entry, unless it is nil or its device is forgotten and gone.
+func (r *Registry) updateKnown(e *entry, now int64, edit func(*record)) {
+	if e != nil {
+		r.table.update(e, local, now, func(x *record) {
+			if e.open > 0 || !x.isForgotten() {
+				edit(x)
+			}
+		})
+	}
+}
+
+func (r *Registry) addActivity(x *record, a broker.Activity, now time.Time) {
+	x.see(now.Add(-a.SinceHeard).Unix(), now.Unix())
+	if a.Published > 0 {
+		x.published = max(x.published, now.Add(-a.SincePublish).Unix())
+	}
+	counts := x.countsOf(r.nodeHash)
+	counts[countPublished] += int64(a.Published)
+	counts[countDelivered] += int64(a.Delivered)
+}
+
+// Disconnected implements broker.ClientObserver.
+func (r *Registry) Disconnected(client, reason string, a broker.Activity) {
+	now := r.config.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.table.find(clientKind + client) // trim keeps an open entry
+	e.open--
+	r.table.markChanged(e)
+	isOver := false
+	r.table.update(e, local, now.Unix(), func(x *record) {
+		r.addActivity(x, a, now)
+		if c := &x.connection; e.open == 0 && c.node == r.config.Node {
+			c.endReason = clip(reason)
+			isOver = c.assigned && !c.durable && reason == event.ClientDisconnected && x.denial.at == 0
+		}
+	})
+	if isOver { // nothing went wrong, and nobody will miss a name that the server made up
+		r.table.update(e, local, now.Unix(), func(x *record) { *x = x.tombstone(now.Unix()) })
+	}
+}
+
+// Denied implements broker.ClientObserver.
+func (r *Registry) Denied(client, user, topic, reason string) {
+	topic, reason = clip(topic), clip(reason)
+	now := r.now()
+	r.mu.Lock()
+	r.updateKnown(r.table.find(clientKind+client), now, func(x *record) {
+		x.denial = rejection{at: now, topic: topic, reason: reason}
+		x.countsOf(r.nodeHash)[countDenied]++
+	})
+	r.mu.Unlock()
+	r.denials.add(Denial{Client: client, User: user, Topic: topic, Reason: reason, Last: time.Now()}, r.config.Log)
+}
+
+// Refused implements broker.ClientObserver. Anybody can claim any name, so a refusal adds no client
+// to the table, and does not count as seen.
+func (r *Registry) Refused(client, user, reason string) {
+	now := r.now()
+	count := func(x *record) {
+		x.refusal = rejection{at: now, reason: clip(reason)}
+		x.countsOf(r.nodeHash)[countRefused]++
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.table.find(clientKind + client)
+	r.updateKnown(e, now, count)
+	if (e == nil || e.record().connection.user != user) && r.table.isUser(user) {
+		r.updateKnown(r.table.admit(userKind+user, now), now, count)
+	}
+}
+
+// Bytes implements broker.ClientObserver.
+func (r *Registry) Bytes() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.table.bytes
+}
+
+func clip(text string) string {
+	if len(text) > maxTextBytes {
+		return strings.ToValidUTF8(text[:maxTextBytes], "") + "…"
+	}
+	return text
+}

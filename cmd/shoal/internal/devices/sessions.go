@@ -1,0 +1,64 @@
+package devices
+
+import (
+	"context"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster"
+)
+
+// sessionScan is the search for offline sessions that have no record: those from a backup, from a
+// version without this table, or from the last seconds before a crash.
+type sessionScan struct {
+	turn    turn // guards the fields below
+	cursor  string
+	hasGaps bool // a shard did not answer
+	endedAt time.Time
+}
+
+// addSessions continues the search, and reports whether it is complete.
+func (r *Registry) addSessions(parent context.Context) bool {
+	ctx, cancel := context.WithTimeout(parent, sessionScanTimeout)
+	defer cancel()
+	s := &r.sessions
+	if s.turn.take(ctx) != nil {
+		return false
+	}
+	defer s.turn.release()
+	for time.Since(s.endedAt) >= sessionScanInterval {
+		page, err := r.config.Cluster.Sessions(ctx, cluster.SessionQuery{Away: true, Cursor: s.cursor, Limit: scanEntries})
+		if err != nil {
+			return false
+		}
+		r.addUnknown(page.Items)
+		s.hasGaps = s.hasGaps && s.cursor != "" || len(page.Missing) > 0
+		if s.cursor = page.Next; s.cursor == "" {
+			if s.hasGaps {
+				return false
+			}
+			s.endedAt = time.Now()
+		}
+	}
+	return true
+}
+
+func (r *Registry) addUnknown(sessions []cluster.Session) {
+	now := r.now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range sessions {
+		t, key := r.table, clientKind+s.Client
+		if !s.Durable || session.IsConnector(s.Client) || t.find(key) != nil {
+			continue
+		}
+		if t.bytes >= t.maxBytes { // a trim would only make room for what the last one has removed
+			t.overflowed = now
+			return
+		}
+		t.update(t.ensure(key), local, now, func(x *record) {
+			x.see(now-int64(s.AwaySeconds), now)
+			x.connection.durable = true
+		})
+	}
+}
