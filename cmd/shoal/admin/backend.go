@@ -27,6 +27,7 @@ type Backend struct {
 	Backups     Backups
 	Connectors  Connectors // nil for none
 	Users       Users      // nil for none
+	Devices     Devices    // nil for none
 	Problems    Problems   // nil for none
 }
 

@@ -52,6 +52,9 @@ type Query struct {
 	// Cursor is the one that the previous page returned, "" for the first page.
 	Cursor string
 	Limit  int
+	// SilentFor and Denied are those of devices.Query.
+	SilentFor time.Duration
+	Denied    bool
 }
 
 const (
@@ -133,6 +136,18 @@ var parameters = map[string]func(q *Query, v string) error{
 	"older_than": func(q *Query, v string) (err error) {
 		if q.MinAge, err = time.ParseDuration(v); err != nil || q.MinAge < 0 {
 			return errors.New("want a time, such as 24h")
+		}
+		return nil
+	},
+	"silent_for": func(q *Query, v string) (err error) {
+		if q.SilentFor, err = time.ParseDuration(v); err != nil || q.SilentFor < 0 {
+			return errors.New("want a time, such as 10m")
+		}
+		return nil
+	},
+	"denied": func(q *Query, v string) error {
+		if q.Denied = v == "true"; !q.Denied && v != "false" {
+			return errors.New("want true or false")
 		}
 		return nil
 	},

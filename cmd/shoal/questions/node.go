@@ -23,6 +23,7 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
@@ -54,6 +55,8 @@ type Node struct {
 	Mover *rebalance.Mover
 	// Tap watches the messages that are published at this node.
 	Tap *topics.Tap
+	// Devices knows when clients were last seen.
+	Devices *devices.Registry
 
 	latencies latencyCache
 }

@@ -53,6 +53,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 // startLoops starts the periodic work of an open node.
 func (s *Server) startLoops() {
+	s.devices.Start()
 	for _, loop := range []func(context.Context){
 		s.watchReady, s.watcher.Run, s.reloadOnHangup, s.watchResources, s.agreement.Run, s.health.Run,
 		s.api.RememberLosses, s.api.RememberTraffic, s.questions.Mover.Run, s.connectors.Run,
@@ -177,6 +178,9 @@ func (s *Server) close() error {
 		step(s.broker.Close)
 	}
 	s.listeners.close()
+	if s.devices != nil {
+		step(s.devices.Close)
+	}
 	if s.node != nil {
 		step(s.node.Close)
 	}

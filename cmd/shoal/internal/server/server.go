@@ -18,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
@@ -41,6 +42,7 @@ type Server struct {
 	api        *admin.Server
 	node       *cluster.Node
 	access     *accessControl
+	devices    *devices.Registry
 	broker     *broker.Broker
 	watcher    *watch.Watcher // reads all files again when they change
 	readiness  *readiness     // set once node and broker are open
@@ -118,6 +120,8 @@ func (s *Server) open() (err error) {
 		b.Elsewhere = s.node.Elsewhere
 	}
 	b.Sys = sysSource{s.node}
+	s.devices = s.openDevices(memory)
+	b.Clients = s.devices
 	s.broker = broker.New(b)
 	s.broker.Attach(s.node)
 	s.watcher.OnSettled(s.broker.CheckProofs)
@@ -144,7 +148,7 @@ func (s *Server) open() (err error) {
 		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.connectors,
-		Users: apiUsers{s.users}, Problems: s.health,
+		Users: apiUsers{s.users}, Devices: s.devices, Problems: s.health,
 	})
 	return nil
 }
@@ -152,7 +156,7 @@ func (s *Server) open() (err error) {
 func (s *Server) newQuestions() *questions.Node {
 	q := &questions.Node{
 		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: s.api.Registry(), CommonSettings: s.commonSettings,
-		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, HealthFacts: s.healthFacts,
+		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, Devices: s.devices, HealthFacts: s.healthFacts,
 		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors,
 	}
 	q.Mover = rebalance.New(rebalance.Config{
