@@ -23,8 +23,10 @@ import (
 )
 
 func clientCommand() *cobra.Command {
-	return commandGroup("client", "List connected clients, end connections and ban clients",
-		listCommand[cluster.Session]{kind: "clients", short: "List the clients that are connected, on any node", write: writeClients, orders: sessionOrders, flags: sessionSelectors}.command(),
+	return commandGroup("client", "List clients and devices, end connections and ban clients",
+		clientListCommand(),
+		clientShowCommand(),
+		clientForgetCommand(),
 		clientEndedCommand(),
 		deleteCommand("kick [CLIENT]", "clients", "End the connection of a client",
 			`End the connection of a client, on whichever node it is.
@@ -111,79 +113,99 @@ var sessionSelectors = []selector{
 // selectorReaders has the selectors whose values are not plain text.
 var selectorReaders = map[string]cli.Reader{"connected": cli.Bool, "backlog-gt": cli.Whole, "older-than": cli.Duration}
 
+// listFlags are the flags that all lists have.
+type listFlags struct {
+	api           *api
+	output        *cli.Output
+	watch         *cli.Watch
+	cursor, order string
+	limit         int
+}
+
 func (l listCommand[T]) command() *cobra.Command {
+	cmd, f := l.commandAndFlags()
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return l.run(cmd, f, l.query(cmd, args)) }
+	return cmd
+}
+
+// commandAndFlags returns the command without its RunE.
+func (l listCommand[T]) commandAndFlags() (*cobra.Command, *listFlags) {
 	cmd := &cobra.Command{Use: "list", Short: l.short, Long: l.long, Args: cobra.NoArgs}
 	if l.use != "" {
 		cmd.Use, cmd.Args = l.use, cobra.ExactArgs(1)
 	} else if l.arg.name != "" {
 		cmd.Use, cmd.Args = "list ["+l.arg.name+"]", cobra.MaximumNArgs(1)
 	}
-	a := apiFlags(cmd)
-	output, watch := cli.OutputFlag(cmd, "table"), cli.WatchFlag(cmd)
-	given := make([]string, len(l.flags))
-	for i, f := range l.flags {
-		if f.name == "all" {
-			cmd.Flags().Bool(f.name, false, f.usage)
+	f := &listFlags{api: apiFlags(cmd), output: cli.OutputFlag(cmd, "table"), watch: cli.WatchFlag(cmd)}
+	for _, s := range l.flags {
+		if s.name == "all" {
+			cmd.Flags().Bool(s.name, false, s.usage)
 			continue
 		}
-		cmd.Flags().StringVar(&given[i], f.name, "", f.usage)
-		if read := selectorReaders[f.name]; read != nil {
-			cli.ReadWith(cmd.Flags(), read, f.name)
+		cmd.Flags().String(s.name, "", s.usage)
+		if read := selectorReaders[s.name]; read != nil {
+			cli.ReadWith(cmd.Flags(), read, s.name)
 		}
 	}
-	var cursor, order string
-	var limit int
 	if l.orders.compare != nil {
-		cmd.Flags().StringVar(&order, "sort", "", "read the whole list, and sort it by one of "+l.orders.names())
+		cmd.Flags().StringVar(&f.order, "sort", "", "read the whole list, and sort it by one of "+l.orders.names())
 	}
-	cmd.Flags().IntVar(&limit, "limit", 1000, "maximum number of entries to list")
-	cmd.Flags().StringVar(&cursor, "cursor", "", "continue a list: the cursor that the previous list printed")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if limit < 1 {
-			return cli.Usage(fmt.Errorf("--limit %d: want 1 or more", limit))
+	cmd.Flags().IntVar(&f.limit, "limit", 1000, "maximum number of entries to list")
+	cmd.Flags().StringVar(&f.cursor, "cursor", "", "continue a list: the cursor that the previous list printed")
+	return cmd, f
+}
+
+// query returns the parameters that the selectors set.
+func (l listCommand[T]) query(cmd *cobra.Command, args []string) url.Values {
+	q := url.Values{}
+	for _, s := range l.flags {
+		if f := cmd.Flag(s.name); f.Value.String() != f.DefValue {
+			q.Set(s.param, f.Value.String())
 		}
-		if err := l.orders.check(order); err != nil {
-			return cli.Usage(err)
-		}
-		toRead := limit
-		if order != "" { // the first entries in that order may be on any page
-			toRead = math.MaxInt
-		}
-		q := url.Values{}
-		for i, f := range l.flags {
-			setParam(q, f.param, given[i])
-		}
-		if isAll, _ := cmd.Flags().GetBool("all"); isAll {
-			q.Set("all", "true")
-		}
-		for _, arg := range args {
-			setParam(q, l.arg.param, arg)
-		}
-		return watch.Run(cmd, func(ctx context.Context, out io.Writer) error {
-			all, err := fetchList[T](ctx, a, l.kind, q, cursor, toRead)
-			if err != nil {
-				return err
-			}
-			if l.orders.sort(all.Items, order); order != "" && len(all.Items) > limit {
-				fmt.Fprintf(cmd.ErrOrStderr(), "These are the first %d of %d: --limit lists more.\n", limit, len(all.Items))
-				all.Items = all.Items[:limit]
-			}
-			if err := output.Write(out, all, func(out io.Writer) error { return l.print(out, all) }); err != nil || watch.String() == "" {
-				return cmp.Or(err, missingShardsError(all.Missing))
-			}
-			if err := missingShardsError(all.Missing); err != nil && !output.JSON() { // as an error, it would hide the list
-				fmt.Fprintln(out, "\nshoal:", err)
-			}
-			return nil
-		})
 	}
-	return cmd
+	for _, arg := range args {
+		setParam(q, l.arg.param, arg)
+	}
+	return q
+}
+
+// run prints the list that q selects.
+func (l listCommand[T]) run(cmd *cobra.Command, f *listFlags, q url.Values) error {
+	if f.limit < 1 {
+		return cli.Usage(fmt.Errorf("--limit %d: want 1 or more", f.limit))
+	}
+	if err := l.orders.check(f.order); err != nil {
+		return cli.Usage(err)
+	}
+	toRead := f.limit
+	if f.order != "" { // the first entries in that order may be on any page
+		toRead = math.MaxInt
+	}
+	return f.watch.Run(cmd, func(ctx context.Context, out io.Writer) error {
+		all, err := fetchList[T](ctx, f.api, l.kind, q, f.cursor, toRead)
+		if err != nil {
+			return err
+		}
+		if l.orders.sort(all.Items, f.order); f.order != "" && len(all.Items) > f.limit {
+			fmt.Fprintf(cmd.ErrOrStderr(), "These are the first %d of %d: --limit lists more.\n", f.limit, len(all.Items))
+			all.Items = all.Items[:f.limit]
+		}
+		incomplete := incompleteError(l.kind, all.Missing)
+		if err := f.output.Write(out, all, func(out io.Writer) error { return l.print(out, all) }); err != nil || f.watch.String() == "" {
+			return cmp.Or(err, incomplete)
+		}
+		if incomplete != nil && !f.output.JSON() { // as an error, it would hide the list
+			fmt.Fprintln(out, "\nshoal:", incomplete)
+		}
+		return nil
+	})
 }
 
 // fetchList reads a list page by page, until it has limit entries or the list ends. A list that begins
 // at a cursor continues an earlier one.
 func fetchList[T any](ctx context.Context, a *api, kind string, q url.Values, cursor string, limit int) (cluster.Page[T], error) {
 	all := cluster.Page[T]{Items: []T{}, Next: cursor}
+	note := ""
 	for first := true; len(all.Items) < limit && (first || all.Next != ""); first = false {
 		setParam(q, "cursor", all.Next)
 		q.Set("limit", strconv.Itoa(min(limit-len(all.Items), admin.MaxLimit)))
@@ -194,8 +216,9 @@ func fetchList[T any](ctx context.Context, a *api, kind string, q url.Values, cu
 		if err := a.call(ctx, "list "+kind, http.MethodGet, "/api/v1/"+kind+"?"+q.Encode(), nil, &page); err != nil {
 			return all, err
 		}
-		if first {
-			printNote(a.cmd, page.Note)
+		if page.Note != note {
+			note = page.Note
+			printNote(a.cmd, note)
 		}
 		all.Items, all.Missing, all.Next = append(all.Items, page.Items...), append(all.Missing, page.Missing...), page.Next
 	}
@@ -246,8 +269,13 @@ func deleteCommand(use, kind, short, long, done string) *cobra.Command {
 		if len(args) == 1 {
 			setParam(q, by, args[0])
 		}
+		want := "want either a Client Identifier or --prefix, and neither may be empty"
+		if user := cmd.Flag("user"); user != nil {
+			setParam(q, "user", user.Value.String())
+			want = "want one of a Client Identifier, --prefix and --user, and it may not be empty"
+		}
 		if len(q) != 1 {
-			return cli.Usage(errors.New("want either a Client Identifier or --prefix, and neither may be empty"))
+			return cli.Usage(errors.New(want))
 		}
 		count, err := a.deleteAll(cmd.Context(), cmd.Name()+" "+kind, kind, q)
 		if err == nil || count > 0 {
@@ -269,7 +297,7 @@ func (a *api) deleteAll(ctx context.Context, what, kind string, q url.Values) (c
 		printNote(a.cmd, d.Note)
 		missing = append(missing, d.Missing...)
 		if count += len(d.Items); d.Next == "" {
-			return count, missingShardsError(missing)
+			return count, incompleteError(kind, missing)
 		}
 		q.Set("cursor", d.Next)
 	}

@@ -177,6 +177,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		api.askOwn(b)
 		api.askBans(a)
 		api.askUsers(a)
+		api.askDevices(a)
 		api.askConnectors(a, b, c)
 		var loss cluster.Loss
 		eventually(t, "node a may stop", func() bool {
