@@ -29,7 +29,7 @@ type ClientObserver interface {
 
 // Login describes an accepted CONNECT.
 type Login struct {
-	Client, User string
+	Client, User, Listener string
 	// Assigned says that the server has made up the Client Identifier.
 	Assigned  bool
 	Address   netip.Addr
@@ -97,7 +97,7 @@ func (c *conn) reportLogin(q *connectRequest) {
 		return
 	}
 	l := Login{
-		Client: a.clientID, User: usernameOr(q.identity, ""), Address: event.AddressOf(c.remotePeer().Remote).Addr(),
+		Client: a.clientID, User: usernameOr(q.identity, ""), Listener: c.listener.name, Address: event.AddressOf(c.remotePeer().Remote).Addr(),
 		Assigned: q.assigned && c.listener.clientIDs != UsernameAsClientID && (q.identity == nil || q.identity.ClientID == ""),
 		Version:  c.format.version, Durable: a.durable, KeepAlive: a.bounds.KeepAlive(requestedKeepAlive(q.packet), c.format.version),
 	}

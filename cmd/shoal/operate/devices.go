@@ -155,7 +155,7 @@ func writeDevice(out io.Writer, d *devices.Device) error {
 			keepAlive = secondsText(uint64(d.KeepAliveSeconds))
 		}
 		line("connected", "%s", momentText(d.ConnectedAt))
-		line("connection", "to node %s, from %s, MQTT %s, %s session", d.Node, cmp.Or(d.Address, "a local socket"), packet.Version(d.Protocol), session)
+		line("connection", "to node %s, listener %s, from %s, MQTT %s, %s session", d.Node, d.Listener, cmp.Or(d.Address, "a local socket"), packet.Version(d.Protocol), session)
 		line("keep-alive", "%s", keepAlive)
 		line("will topic", "%s", orDash(quoteName(d.WillTopic)))
 	}

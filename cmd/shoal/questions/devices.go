@@ -26,13 +26,18 @@ func DevicePeers(id string, c *cluster.Node) devices.Peers {
 
 type devicePeers struct{ node *Node }
 
-func (p devicePeers) Up() (nodes []string) {
-	for _, x := range p.node.Cluster.Status().Nodes {
-		if x.Up && x.Node != p.node.ID {
+// Up returns all other nodes if this one has no lease, because it cannot know then which are down.
+func (p devicePeers) Up() (nodes []string, err error) {
+	status := p.node.Cluster.Status()
+	if len(status.Nodes) == 0 {
+		return nil, fmt.Errorf("node %s does not know its cluster yet", p.node.ID)
+	}
+	for _, x := range status.Nodes {
+		if (x.Up || !status.Lease) && x.Node != p.node.ID {
 			nodes = append(nodes, x.Node)
 		}
 	}
-	return nodes
+	return nodes, nil
 }
 
 func (p devicePeers) Changes(ctx context.Context, node string, q devices.ChangesQuery) (devices.Changes, error) {

@@ -24,9 +24,9 @@ func (r *record) numbers() [9]*int64 {
 	return [...]*int64{&r.first, &r.seen, &r.published, &r.forgotten, &r.denial.at, &r.refusal.at, &c.atMs, &c.protocol, &c.keepAlive}
 }
 
-func (r *record) texts() [8]*string {
+func (r *record) texts() [9]*string {
 	c := &r.connection
-	return [...]*string{&c.user, &c.node, &c.address, &c.willTopic, &c.endReason, &r.denial.topic, &r.denial.reason, &r.refusal.reason}
+	return [...]*string{&c.user, &c.node, &c.listener, &c.address, &c.willTopic, &c.endReason, &r.denial.topic, &r.denial.reason, &r.refusal.reason}
 }
 
 func (r *record) appendTo(b []byte) []byte {

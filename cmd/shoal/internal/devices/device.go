@@ -26,6 +26,7 @@ type Device struct {
 
 	// These describe the latest connection.
 	Node             string `json:"node,omitempty"`
+	Listener         string `json:"listener,omitempty"`
 	Address          string `json:"address,omitempty"`
 	Protocol         uint8  `json:"protocol,omitempty"`
 	Durable          bool   `json:"durable"`
@@ -86,7 +87,8 @@ func (w *row) device(now int64) Device {
 	r, c := &w.record, &w.record.connection
 	d := Device{
 		User: c.user, State: Offline, BeingDenied: r.isBeingDenied(), SilentSeconds: age(w.silentSince(), now),
-		Node: c.node, Protocol: uint8(c.protocol), Durable: c.durable, KeepAliveSeconds: uint32(c.keepAlive), WillTopic: c.willTopic, EndReason: c.endReason,
+		Node: c.node, Listener: c.listener, Protocol: uint8(c.protocol), Durable: c.durable,
+		KeepAliveSeconds: uint32(c.keepAlive), WillTopic: c.willTopic, EndReason: c.endReason,
 		FirstSeen: moment(r.first, now), ConnectedAt: moment(c.atMs/1000, now), LastSeen: moment(r.seen, now),
 		LastPublish: moment(r.published, now), LastDenied: moment(r.denial.at, now), LastRefused: moment(r.refusal.at, now),
 		Connects: r.total(countConnects), Published: r.total(countPublished), Delivered: r.total(countDelivered),

@@ -156,6 +156,14 @@ func (r *Registry) eachClient(from string, f func(row) bool) {
 	}
 }
 
+// LastLogin describes the latest connection of a client, without I/O. One at another node may be
+// unknown for syncInterval, or until the next List.
+func (r *Registry) LastLogin(client string) (user, address, listener string, ok bool) {
+	w := row{key: clientKind + client, record: r.recordOf(clientKind + client)}
+	d := w.device(0)
+	return d.User, d.Address, d.Listener, d.ConnectedAt != nil
+}
+
 // recordOf returns an empty record for an unknown key.
 func (r *Registry) recordOf(key string) record {
 	r.mu.Lock()

@@ -35,7 +35,7 @@ func (r *Registry) Connected(l broker.Login) bool {
 		x.countsOf(r.nodeHash)[countConnects]++
 		x.connection = connection{
 			atMs: max(now.UnixMilli(), x.connection.atMs+1), protocol: int64(l.Version), keepAlive: int64(l.KeepAlive / time.Second),
-			durable: l.Durable, assigned: l.Assigned, user: l.User, node: r.config.Node,
+			durable: l.Durable, assigned: l.Assigned, user: l.User, node: r.config.Node, listener: l.Listener,
 			address: string(l.Address.AsSlice()), willTopic: clip(l.WillTopic),
 		}
 	})

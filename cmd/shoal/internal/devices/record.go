@@ -33,13 +33,13 @@ type facts struct {
 
 // connection is the latest connection of a device.
 type connection struct {
-	atMs                int64
-	protocol, keepAlive int64
-	durable, assigned   bool
-	user, node          string
-	address             string // the bytes of an IP address
-	willTopic           string
-	endReason           string
+	atMs                 int64
+	protocol, keepAlive  int64
+	durable, assigned    bool
+	user, node, listener string
+	address              string // the bytes of an IP address
+	willTopic            string
+	endReason            string
 }
 
 // rejection is the latest PUBLISH or CONNECT that was refused.

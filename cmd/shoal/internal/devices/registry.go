@@ -43,7 +43,7 @@ type Cluster interface {
 // Peers reaches the registries of the other nodes.
 type Peers interface {
 	// Up returns the other nodes that may have clients.
-	Up() []string
+	Up() ([]string, error)
 	// Changes calls Registry.Changes on a node.
 	Changes(ctx context.Context, node string, q ChangesQuery) (Changes, error)
 	// Announce calls Registry.FetchFrom on a node, with the name of this one.

@@ -75,14 +75,12 @@ func (r *Registry) Changes(q ChangesQuery) Changes {
 // refresh brings the table up to date. It returns the errors of the nodes that are up and did not answer.
 func (r *Registry) refresh(ctx context.Context) map[string]error {
 	r.collect()
-	up := r.config.Peers.Up()
-	r.dropPeersExcept(up)
-	return onEach(up, func(node string) error { return r.fetch(ctx, node) })
+	return r.onEachPeer(func(node string) error { return r.fetch(ctx, node) })
 }
 
 // announce makes the other nodes fetch and save the changes of this one now.
 func (r *Registry) announce(ctx context.Context) map[string]error {
-	return onEach(r.config.Peers.Up(), func(node string) error { return r.config.Peers.Announce(ctx, node) })
+	return r.onEachPeer(func(node string) error { return r.config.Peers.Announce(ctx, node) })
 }
 
 // FetchFrom fetches the changes of a node and saves them.
@@ -94,8 +92,13 @@ func (r *Registry) FetchFrom(node string) error {
 	return <-done
 }
 
-// onEach calls f for all nodes at once, and returns its errors by node.
-func onEach(nodes []string, f func(node string) error) map[string]error {
+// onEachPeer calls f at once for all other nodes that are up, and returns the errors by node.
+func (r *Registry) onEachPeer(f func(node string) error) map[string]error {
+	nodes, err := r.config.Peers.Up()
+	if err != nil {
+		return map[string]error{r.config.Node: err}
+	}
+	r.dropPeersExcept(nodes)
 	failed := map[string]error{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup

@@ -58,6 +58,7 @@ func TestHostileClient(t *testing.T) {
 		}
 		for _, args := range [][]string{
 			{"client", "list"}, {"client", "ended"}, {"session", "list"}, {"session", "show", evil}, {"subscription", "list"},
+			{"client", "list", "--all"}, {"client", "show", evil},
 			{"retained", "list"}, {"retained", "show", evil + "/t"}, {"explain", "--client", evil, "--topic", evil + "/t"},
 			{"explain", "--client", evil, "--topic", evil + "/t/none"}, {"top"}, {"session", "show", evil + "3"}, {"client", "kick", evil + "3"},
 			{"ban", "add", "--client", evil, "--reason", evil}, {"explain", "--client", evil, "--topic", evil + "/t"}, {"ban", "list"}, {"ban", "remove", "--client", evil},
