@@ -30,6 +30,18 @@ tests:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalMemberMissing"}', value: 1}]}
 
+  # A listener is open on purpose, and a node restarts. Later a sensor's publishes are denied.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_health_problems{instance="a", kind="listener_open", severity="notice"}', values: '1x420'}
+      - {series: 'shoal_health_problems{instance="a", kind="node_lost", severity="warning"}', values: '0x99 1x5 0x314'}
+      - {series: 'shoal_health_problems{instance="a", kind="publishes_denied", severity="warning"}', values: '0x300 1x119'}
+      - {series: 'shoal_health_problems{instance="b", kind="publishes_denied", severity="warning"}', values: '0x300 1x119'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalUnhealthy"}', value: 1}]}
+
   # One of five nodes dies, and is repaired within twelve minutes. Later a second one dies, and the directory needs all others.
   - interval: 1m
     input_series:

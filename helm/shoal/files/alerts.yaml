@@ -12,6 +12,14 @@ groups:
           summary: No Shoal node can be scraped
           description: Either all nodes are down, or Prometheus does not reach port 18083. Check that the nodes run, and check the targets of Prometheus.
 
+      - alert: ShoalUnhealthy
+        expr: max by (namespace, job, kind) (max_over_time(shoal_health_problems{severity!="notice"}[2m])) > 0
+        for: 15m # longer than the restarts of a rollout
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster has a problem that needs action: {{ $labels.kind }}"
+          description: "`shoal health` says since when, whom it hits and what to do."
+
       - alert: ShoalNodeNotReady
         expr: shoal_cluster_ready == 0
         for: 5m
