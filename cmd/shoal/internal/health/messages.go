@@ -14,6 +14,7 @@ var lossCauses = map[string]struct {
 	why, action string
 }{
 	"not_authorized":    {Warning, "the access rules deny the delivery", "Allow the client to read these topics (`shoal rule check`), or narrow its subscriptions."},
+	"packet_too_large":  {Warning, "they exceed the client's Maximum Packet Size", "Raise the Maximum Packet Size in the client, or publish smaller messages."},
 	"no_member":         {Warning, "a Shared Subscription had no member to take them", "Keep a member with a persistent session subscribed, and check its access rules."},
 	"refused_by_target": {Warning, "a node or shard had no room for them", "Look for full queues and disks, and check max-retained-messages."},
 	"expired":           {Notice, "the Message Expiry Interval passed", "If they are needed, let the client connect sooner, or the publisher set a longer interval."},

@@ -1,0 +1,199 @@
+//test:package serial
+
+package health
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+)
+
+var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+
+// healthyFacts describes the nodes a, b and c. a leads the only shard.
+func healthyFacts() *Facts {
+	f := &Facts{Time: noon, Shards: []string{"shard-1"}}
+	for _, name := range []string{"a", "b", "c"} {
+		f.Nodes = append(f.Nodes, &NodeFacts{Node: name, Time: noon, HasLease: true, Shards: []ShardFacts{{Shard: "shard-1", Leads: name == "a", Clock: time.Hour}}})
+	}
+	return f
+}
+
+func overflow(messages uint64) []Loss {
+	return []Loss{{Client: "app", Cause: "max-queued-messages", Messages: messages, FirstAgo: time.Minute}}
+}
+
+// situations change healthyFacts, so that they show one problem with this text in its summary, or none.
+var situations = []struct {
+	kind   string
+	status Severity
+	text   string
+	change func(f *Facts, a *NodeFacts)
+}{
+	{"", Healthy, "", func(*Facts, *NodeFacts) {}},
+	{"no_majority", Critical, "a says: joining", func(f *Facts, _ *NodeFacts) { f.Nodes = []*NodeFacts{{Node: "a", NotReady: "joining"}} }},
+	{"no_majority", Critical, "", func(f *Facts, _ *NodeFacts) { *f = Facts{Time: noon} }},
+	{"shard_without_leader", Critical, "shard-1", func(_ *Facts, a *NodeFacts) { a.Shards = nil }},
+	{"node_lost", Warning, "d does not answer", func(f *Facts, a *NodeFacts) { f.Absent, a.CutLinks = []Absent{{Node: "d"}}, map[string]string{"d": ""} }},
+	{"node_unchecked", Warning, "older", func(f *Facts, _ *NodeFacts) { f.Nodes, f.Absent = f.Nodes[1:], []Absent{{Node: "a", IsOld: true}} }},
+	{"node_not_ready", Critical, "memory", func(_ *Facts, a *NodeFacts) { a.NotReady = "short of memory" }},
+	{"link_cut", Warning, "c relays", func(f *Facts, a *NodeFacts) {
+		a.CutLinks, f.Nodes[1].CutLinks = map[string]string{"b": "c"}, map[string]string{"a": "c"}
+	}},
+	{"messages_lost", Critical, `90 messages lost for client "app"`, func(f *Facts, a *NodeFacts) { // the leader has restarted
+		a.Shards[0].Losses, f.Nodes[1].Shards[0].Losses, f.Nodes[2].Shards[0].Losses = overflow(2), overflow(90), overflow(89)
+		a.Shards[0].Filling = Queues{[]Queue{{Client: "app"}}, 1}
+	}},
+	{"", Healthy, "", func(f *Facts, _ *NodeFacts) { f.Nodes[1].Shards[0] = ShardFacts{Shard: "shard-1", Losses: overflow(5)} }}, // an hour behind
+	{"messages_lost", Healthy, "Expiry", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Losses = []Loss{{Client: "app", Cause: "expired", Messages: 1}}
+	}},
+	{"messages_lost", Critical, "in shard-1: new_cause", func(_ *Facts, a *NodeFacts) { a.Shards[0].Losses = []Loss{{Cause: "new_cause", Messages: 1}} }},
+	{"messages_dropped", Warning, "3 messages", func(_ *Facts, a *NodeFacts) { a.Dropped = []Loss{{Cause: "output_full", Messages: 3}} }},
+	{"publishes_denied", Warning, `7 messages from client "s"`, func(_ *Facts, a *NodeFacts) { a.Denied.Add("s", 7, noon) }},
+	{"publishes_refused", Warning, "retain_full", func(_ *Facts, a *NodeFacts) { a.Refused = []Loss{{Cause: "retain_full", Messages: 3}} }},
+	{"", Healthy, "", func(_ *Facts, a *NodeFacts) {
+		a.Connectors = []Connector{{Queued: 1e6, Failure: "it moves", StillFor: 3 * time.Second}}
+	}},
+	{"connector_stalled", Warning, "refused", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Failure: "refused", StillFor: stallTime}} }},
+	{"connector_stalled", Healthy, "paused", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{IsPaused: true}} }},
+	{"connector_stalled", Warning, "paused", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{IsPaused: true, Queued: 1}} }},
+	{"connector_rejects", Warning, "2 messages", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{SetAside: 2}} }},
+	{"connector_alarm", Critical, "fell", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Alarm: "its position fell"}} }},
+	{"queue_held", Warning, `"app"`, func(_ *Facts, a *NodeFacts) { a.Held.Add("app", 0, noon) }},
+	{"queue_full", Warning, "connector db and 99 more", func(_ *Facts, a *NodeFacts) { a.Shards[0].Full = Queues{[]Queue{{Client: "$connector/db"}}, 100} }},
+	{"queue_filling", Warning, "5 minutes", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Filling = Queues{[]Queue{{Client: "app", Left: 5 * time.Minute}}, 1}
+	}},
+	{"disk_full", Critical, "node a", func(_ *Facts, a *NodeFacts) { a.Disk = DiskFacts{IsFull: true, FullIn: time.Second} }},
+	{"disk_hangs", Critical, "node a", func(_ *Facts, a *NodeFacts) { a.Disk.BusyFor = time.Minute }},
+	{"disk_filling", Warning, "3 hours", func(_ *Facts, a *NodeFacts) { a.Disk.FullIn = 3 * time.Hour }},
+	{"nodes_disagree", Warning, "connector db", func(_ *Facts, a *NodeFacts) { a.Definitions = map[string]uint64{"db": 0} }},
+	{"nodes_disagree", Healthy, "may", func(_ *Facts, a *NodeFacts) {
+		a.Differences = []agreement.Difference{{Groups: []agreement.Group{{Nodes: []string{"a"}}}}}
+	}},
+	{"clock_wrong", Warning, "node c", func(f *Facts, a *NodeFacts) {
+		a.ClockOffsets = map[string]time.Duration{"c": time.Hour}
+		f.Nodes[1].ClockOffsets, f.Nodes[2].ClockOffsets = a.ClockOffsets, map[string]time.Duration{"a": -time.Hour, "b": -time.Hour}
+	}},
+	{"certificate_expiring", Warning, "3 days", func(_ *Facts, a *NodeFacts) { a.Certificates = []Certificate{{"a.crt", noon, noon.AddDate(0, 0, 3)}} }},
+	{"rules_bypassed", Warning, "why", func(_ *Facts, a *NodeFacts) { a.Listeners = []Listener{{Gaps: []Gap{{"why", "how"}}}} }},
+	{"listener_open", Healthy, "plant", func(_ *Facts, a *NodeFacts) { a.Listeners = []Listener{{Name: "plant", IsOpen: true}} }},
+}
+
+// TestKinds: each kind has a situation and a row in the manual, and says since when, whom it hits and what to do.
+func TestKinds(t *testing.T) {
+	tested := map[string]bool{}
+	for _, s := range situations {
+		f := healthyFacts()
+		s.change(f, f.Nodes[0])
+		r := Evaluate(f)
+		tested[s.kind] = true
+		if r.Status != s.status || len(r.Problems) != min(len(s.kind), 1) || !r.Complete && r.Status == Healthy {
+			t.Errorf("%s: %+v", s.kind, r)
+		}
+		for _, p := range r.Problems {
+			if p.Kind != s.kind || !strings.Contains(p.Summary, s.text) || p.Since.IsZero() || len(p.Affected) == 0 || p.Action == "" {
+				t.Errorf("want %s with %q: %+v", s.kind, s.text, p)
+			}
+		}
+	}
+	manual, err := os.ReadFile("../../../../docs/monitoring.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, kind := range kinds {
+		if !tested[kind.name] || !strings.Contains(string(manual), "`"+kind.name+"`") {
+			t.Errorf("%s needs a row in situations, and one in docs/monitoring.md", kind.name)
+		}
+	}
+}
+
+// TestSince: a problem keeps its beginning as long as any node remembers it.
+func TestSince(t *testing.T) {
+	f := healthyFacts()
+	f.Nodes[0].Disk.IsFull = true
+	m := Monitor{Gather: func(context.Context) *Facts { return f }}
+	m.Check(t.Context())
+	f.Time, f.Nodes[2].FirstSeen, f.Nodes[1].Disk.IsFull = noon.Add(time.Hour), m.FirstSeen(), true
+	if list := Evaluate(f).Problems; list[0].SinceSeconds != 3600 || list[1].SinceSeconds != 0 {
+		t.Errorf("%+v", list)
+	}
+}
+
+// TestManyClients: facts and report stay small, and count all clients.
+func TestManyClients(t *testing.T) {
+	f := healthyFacts()
+	for i := range 100_000 {
+		name := fmt.Sprint(i)
+		if i < 100 {
+			name += strings.Repeat("é", 30_000)
+		}
+		f.Nodes[i%3].Denied.Add(name, 1, noon)
+	}
+	r := Evaluate(f)
+	text, err := json.Marshal([]any{f, r})
+	if p := r.Problems[0]; err != nil || len(text) > 16<<10 || len(p.Affected)+p.MoreAffected != 100_000 {
+		t.Errorf("%d bytes, %d and %d clients, %v", len(text), len(p.Affected), p.MoreAffected, err)
+	}
+}
+
+func TestCounters(t *testing.T) {
+	var c Counters
+	for _, step := range []struct {
+		seconds time.Duration
+		count   uint64
+		want    []Loss
+	}{
+		{0, 0, nil},
+		{10, 3, []Loss{{Cause: "memory", Messages: 3}}},
+		{60, 5, []Loss{{Cause: "memory", Messages: 5, FirstAgo: 50 * time.Second}}},
+		{120, 5, nil},
+		{130, 6, []Loss{{Cause: "memory", Messages: 1}}},
+	} {
+		got := c.Observe(map[string]uint64{"memory": step.count, "connection_closed": step.count}, noon.Add(step.seconds*time.Second))
+		if !slices.Equal(got, step.want) {
+			t.Errorf("after %d s: %+v", step.seconds, got)
+		}
+	}
+}
+
+// TestDiskTrend observes a disk for two hours. used says how many of 100,000 units are gone after some seconds.
+func TestDiskTrend(t *testing.T) {
+	for name, c := range map[string]struct {
+		used func(seconds int) int
+		want time.Duration
+	}{
+		"idle":           {func(int) int { return 99_999 }, 0},
+		"for days":       {func(s int) int { return s / 4 }, 0},
+		"one large file": {func(s int) int { return s / 7190 * 99_000 }, 0},
+		"steadily":       {func(s int) int { return 2 * s }, 42_800 * time.Second},
+		"suddenly":       {func(s int) int { return 200 * max(s-7100, 0) }, 400 * time.Second},
+		"emptied":        {func(s int) int { return 10 * (s % 7100) }, 0},
+	} {
+		var d DiskTrend
+		var got time.Duration
+		for s := range 7201 {
+			got = d.Observe(uint64(100_000-c.used(s)), noon.Add(time.Duration(s)*time.Second))
+		}
+		if got != c.want || len(d.samples) > maxDiskSamples {
+			t.Errorf("%s: full in %v, want %v; %d samples", name, got, c.want, len(d.samples))
+		}
+	}
+}
+
+// TestRareEventsAreOngoing: a device that is denied every five minutes stays listed in between.
+func TestRareEventsAreOngoing(t *testing.T) {
+	for events, want := range map[uint64]bool{13: true, 3600: false} {
+		if IsOngoing(noon.Add(-time.Hour), noon, events, noon.Add(4*time.Minute)) != want {
+			t.Errorf("%d events in an hour: want %v", events, want)
+		}
+	}
+}
