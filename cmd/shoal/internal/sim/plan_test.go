@@ -74,6 +74,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 	l := w.newLoad()
 	if w.awaitHealed() {
 		w.beginConnector()
+		w.watchHealth()
 		l.addClients(r)
 		l.addProbes(r)
 		l.addUsers(rand.New(rand.NewPCG(p.seed, 3)))
@@ -87,6 +88,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 		w.finish(l)
 	}
 	l.stop()
+	w.awaitNoProblem()
 	w.close()
 	if file := w.backup.Load(); file != nil && !h.HasFailed() {
 		p.runRestore(t, r, w, l.Clients, file)
