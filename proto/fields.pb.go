@@ -2267,6 +2267,21 @@ func (m *ShardMeta) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.Losses {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *LossRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "LossRow"
+	}
 	return ""
 }
 

@@ -326,6 +326,13 @@ func (m *SessionsReply) MarshalToSizedBufferVT(b []byte) (int, error) { return m
 func (m *SessionsReply) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
 func (m *SessionsReply) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
 
+func (m *QueueTopics) SizeVT() int                                  { return proto.Size(m) }
+func (m *QueueTopics) MarshalVT() ([]byte, error)                   { return marshal(m) }
+func (m *QueueTopics) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
+func (m *QueueTopics) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
+func (m *QueueTopics) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
+func (m *QueueTopics) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
+
 func (m *ConnectorInfo) SizeVT() int                                  { return proto.Size(m) }
 func (m *ConnectorInfo) MarshalVT() ([]byte, error)                   { return marshal(m) }
 func (m *ConnectorInfo) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
@@ -511,6 +518,8 @@ func (m *ProbeReply) UnmarshalVTUnsafe(b []byte) error             { return m.Un
 func (m *TunnelFrame) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *ShardMeta) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *LossRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *OutboxMeta) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

@@ -2786,6 +2786,9 @@ type SessionsRequest struct {
 	Connectors    bool   `protobuf:"varint,13,opt,name=connectors,proto3" json:"connectors,omitempty"`
 	SetAside      uint32 `protobuf:"varint,14,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	SetAsideAfter uint64 `protobuf:"varint,15,opt,name=set_aside_after,json=setAsideAfter,proto3" json:"set_aside_after,omitempty"`
+	// topics_after, of format 14, asks for SessionsReply.topics of the exact session, from
+	// behind this entry of its queue.
+	TopicsAfter   *uint64 `protobuf:"varint,16,opt,name=topics_after,json=topicsAfter,proto3,oneof" json:"topics_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2925,6 +2928,13 @@ func (x *SessionsRequest) GetSetAsideAfter() uint64 {
 	return 0
 }
 
+func (x *SessionsRequest) GetTopicsAfter() uint64 {
+	if x != nil && x.TopicsAfter != nil {
+		return *x.TopicsAfter
+	}
+	return 0
+}
+
 type SessionsReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NotLeader bool                   `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
@@ -2940,6 +2950,7 @@ type SessionsReply struct {
 	// sessions come from another shard or from a backup, or leave.
 	Queued        *uint64          `protobuf:"varint,7,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
 	Connectors    []*ConnectorInfo `protobuf:"bytes,8,rep,name=connectors,proto3" json:"connectors,omitempty"`
+	Topics        *QueueTopics     `protobuf:"bytes,9,opt,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3030,6 +3041,84 @@ func (x *SessionsReply) GetConnectors() []*ConnectorInfo {
 	return nil
 }
 
+func (x *SessionsReply) GetTopics() *QueueTopics {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+// QueueTopics are the distinct topics of a part of a queue.
+type QueueTopics struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// last is the last entry that was read; more says that others follow.
+	Last uint64 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	More bool   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	// crowded: the queue may soon have no room for a new message.
+	Crowded       bool `protobuf:"varint,4,opt,name=crowded,proto3" json:"crowded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueTopics) Reset() {
+	*x = QueueTopics{}
+	mi := &file_peer_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueTopics) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueTopics) ProtoMessage() {}
+
+func (x *QueueTopics) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueTopics.ProtoReflect.Descriptor instead.
+func (*QueueTopics) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *QueueTopics) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *QueueTopics) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *QueueTopics) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *QueueTopics) GetCrowded() bool {
+	if x != nil {
+		return x.Crowded
+	}
+	return false
+}
+
 // ConnectorInfo is a connector as its shard knows it.
 type ConnectorInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3051,7 +3140,7 @@ type ConnectorInfo struct {
 
 func (x *ConnectorInfo) Reset() {
 	*x = ConnectorInfo{}
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3063,7 +3152,7 @@ func (x *ConnectorInfo) String() string {
 func (*ConnectorInfo) ProtoMessage() {}
 
 func (x *ConnectorInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3076,7 +3165,7 @@ func (x *ConnectorInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorInfo.ProtoReflect.Descriptor instead.
 func (*ConnectorInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{32}
+	return file_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ConnectorInfo) GetSession() *SessionInfo {
@@ -3147,7 +3236,7 @@ type SessionInfo struct {
 	Subscriptions uint64 `protobuf:"varint,8,opt,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	Queued        uint64 `protobuf:"varint,9,opt,name=queued,proto3" json:"queued,omitempty"`
 	QueuedBytes   uint64 `protobuf:"varint,10,opt,name=queued_bytes,json=queuedBytes,proto3" json:"queued_bytes,omitempty"`
-	// dropped counts the messages that were lost to the queue's limits.
+	// dropped counts the messages that were lost to the queue's limits, denied, or too large.
 	Dropped uint64 `protobuf:"varint,11,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// in_flight counts the queued messages that may have been sent.
 	InFlight uint64 `protobuf:"varint,12,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
@@ -3156,14 +3245,16 @@ type SessionInfo struct {
 	// limits of the queue are set if the request is exact.
 	Limits *QueueLimits `protobuf:"bytes,14,opt,name=limits,proto3" json:"limits,omitempty"`
 	// list are the subscriptions that were asked for, ascending by filter.
-	List          []*Subscription `protobuf:"bytes,15,rep,name=list,proto3" json:"list,omitempty"`
+	List []*Subscription `protobuf:"bytes,15,rep,name=list,proto3" json:"list,omitempty"`
+	// payer, of format 14, is as in Open. It is set unless the request is exact.
+	Payer         uint64 `protobuf:"fixed64,16,opt,name=payer,proto3" json:"payer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3175,7 +3266,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3188,7 +3279,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{33}
+	return file_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SessionInfo) GetClient() string {
@@ -3296,6 +3387,13 @@ func (x *SessionInfo) GetList() []*Subscription {
 	return nil
 }
 
+func (x *SessionInfo) GetPayer() uint64 {
+	if x != nil {
+		return x.Payer
+	}
+	return 0
+}
+
 // ClientsRequest asks a process about clients that are connected to it.
 type ClientsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3309,7 +3407,7 @@ type ClientsRequest struct {
 
 func (x *ClientsRequest) Reset() {
 	*x = ClientsRequest{}
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3321,7 +3419,7 @@ func (x *ClientsRequest) String() string {
 func (*ClientsRequest) ProtoMessage() {}
 
 func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3334,7 +3432,7 @@ func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsRequest.ProtoReflect.Descriptor instead.
 func (*ClientsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{34}
+	return file_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ClientsRequest) GetBoot() uint64 {
@@ -3368,7 +3466,7 @@ type ClientsReply struct {
 
 func (x *ClientsReply) Reset() {
 	*x = ClientsReply{}
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3478,7 @@ func (x *ClientsReply) String() string {
 func (*ClientsReply) ProtoMessage() {}
 
 func (x *ClientsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3491,7 @@ func (x *ClientsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsReply.ProtoReflect.Descriptor instead.
 func (*ClientsReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{35}
+	return file_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ClientsReply) GetClients() []*ClientInfo {
@@ -3422,7 +3520,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3434,7 +3532,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3447,7 +3545,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{36}
+	return file_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ClientInfo) GetClient() string {
@@ -3512,7 +3610,7 @@ type AskRequest struct {
 
 func (x *AskRequest) Reset() {
 	*x = AskRequest{}
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3524,7 +3622,7 @@ func (x *AskRequest) String() string {
 func (*AskRequest) ProtoMessage() {}
 
 func (x *AskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3537,7 +3635,7 @@ func (x *AskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRequest.ProtoReflect.Descriptor instead.
 func (*AskRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{37}
+	return file_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AskRequest) GetQuestion() string {
@@ -3563,7 +3661,7 @@ type AskReply struct {
 
 func (x *AskReply) Reset() {
 	*x = AskReply{}
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3575,7 +3673,7 @@ func (x *AskReply) String() string {
 func (*AskReply) ProtoMessage() {}
 
 func (x *AskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3588,7 +3686,7 @@ func (x *AskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReply.ProtoReflect.Descriptor instead.
 func (*AskReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{38}
+	return file_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AskReply) GetAnswer() []byte {
@@ -3611,7 +3709,7 @@ type RegistersRequest struct {
 
 func (x *RegistersRequest) Reset() {
 	*x = RegistersRequest{}
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3623,7 +3721,7 @@ func (x *RegistersRequest) String() string {
 func (*RegistersRequest) ProtoMessage() {}
 
 func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3636,7 +3734,7 @@ func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersRequest.ProtoReflect.Descriptor instead.
 func (*RegistersRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{39}
+	return file_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RegistersRequest) GetGroup() uint32 {
@@ -3680,7 +3778,7 @@ type RegistersReply struct {
 
 func (x *RegistersReply) Reset() {
 	*x = RegistersReply{}
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3692,7 +3790,7 @@ func (x *RegistersReply) String() string {
 func (*RegistersReply) ProtoMessage() {}
 
 func (x *RegistersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3705,7 +3803,7 @@ func (x *RegistersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersReply.ProtoReflect.Descriptor instead.
 func (*RegistersReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RegistersReply) GetNotLeader() bool {
@@ -3758,7 +3856,7 @@ type RegisterInfo struct {
 
 func (x *RegisterInfo) Reset() {
 	*x = RegisterInfo{}
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3770,7 +3868,7 @@ func (x *RegisterInfo) String() string {
 func (*RegisterInfo) ProtoMessage() {}
 
 func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3783,7 +3881,7 @@ func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterInfo.ProtoReflect.Descriptor instead.
 func (*RegisterInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RegisterInfo) GetTopic() string {
@@ -3832,7 +3930,7 @@ type KickRequest struct {
 
 func (x *KickRequest) Reset() {
 	*x = KickRequest{}
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3844,7 +3942,7 @@ func (x *KickRequest) String() string {
 func (*KickRequest) ProtoMessage() {}
 
 func (x *KickRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3857,7 +3955,7 @@ func (x *KickRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickRequest.ProtoReflect.Descriptor instead.
 func (*KickRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *KickRequest) GetClient() string {
@@ -3891,7 +3989,7 @@ type KickReply struct {
 
 func (x *KickReply) Reset() {
 	*x = KickReply{}
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3903,7 +4001,7 @@ func (x *KickReply) String() string {
 func (*KickReply) ProtoMessage() {}
 
 func (x *KickReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3916,7 +4014,7 @@ func (x *KickReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickReply.ProtoReflect.Descriptor instead.
 func (*KickReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *KickReply) GetFound() bool {
@@ -3941,7 +4039,7 @@ type TakeoverRequest struct {
 
 func (x *TakeoverRequest) Reset() {
 	*x = TakeoverRequest{}
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3953,7 +4051,7 @@ func (x *TakeoverRequest) String() string {
 func (*TakeoverRequest) ProtoMessage() {}
 
 func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3966,7 +4064,7 @@ func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverRequest.ProtoReflect.Descriptor instead.
 func (*TakeoverRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TakeoverRequest) GetClient() string {
@@ -4007,7 +4105,7 @@ type Connection struct {
 
 func (x *Connection) Reset() {
 	*x = Connection{}
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4019,7 +4117,7 @@ func (x *Connection) String() string {
 func (*Connection) ProtoMessage() {}
 
 func (x *Connection) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4032,7 +4130,7 @@ func (x *Connection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connection.ProtoReflect.Descriptor instead.
 func (*Connection) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Connection) GetClient() string {
@@ -4059,7 +4157,7 @@ type TakeoverReply struct {
 
 func (x *TakeoverReply) Reset() {
 	*x = TakeoverReply{}
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4071,7 +4169,7 @@ func (x *TakeoverReply) String() string {
 func (*TakeoverReply) ProtoMessage() {}
 
 func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4084,7 +4182,7 @@ func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverReply.ProtoReflect.Descriptor instead.
 func (*TakeoverReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TakeoverReply) GetListed() bool {
@@ -4110,7 +4208,7 @@ type AwaitRequest struct {
 
 func (x *AwaitRequest) Reset() {
 	*x = AwaitRequest{}
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4122,7 +4220,7 @@ func (x *AwaitRequest) String() string {
 func (*AwaitRequest) ProtoMessage() {}
 
 func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4135,7 +4233,7 @@ func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AwaitRequest) GetGroup() uint32 {
@@ -4187,7 +4285,7 @@ type AwaitQuestion struct {
 
 func (x *AwaitQuestion) Reset() {
 	*x = AwaitQuestion{}
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4199,7 +4297,7 @@ func (x *AwaitQuestion) String() string {
 func (*AwaitQuestion) ProtoMessage() {}
 
 func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4212,7 +4310,7 @@ func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitQuestion.ProtoReflect.Descriptor instead.
 func (*AwaitQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AwaitQuestion) GetClient() string {
@@ -4257,7 +4355,7 @@ type AwaitReply struct {
 
 func (x *AwaitReply) Reset() {
 	*x = AwaitReply{}
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4367,7 @@ func (x *AwaitReply) String() string {
 func (*AwaitReply) ProtoMessage() {}
 
 func (x *AwaitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4380,7 @@ func (x *AwaitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitReply.ProtoReflect.Descriptor instead.
 func (*AwaitReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AwaitReply) GetNotLeader() bool {
@@ -4359,7 +4457,7 @@ type AwaitAnswer struct {
 
 func (x *AwaitAnswer) Reset() {
 	*x = AwaitAnswer{}
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4469,7 @@ func (x *AwaitAnswer) String() string {
 func (*AwaitAnswer) ProtoMessage() {}
 
 func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4482,7 @@ func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitAnswer.ProtoReflect.Descriptor instead.
 func (*AwaitAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AwaitAnswer) GetPlace() uint32 {
@@ -4433,7 +4531,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4543,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4556,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HelloRequest) GetClusterId() string {
@@ -4508,7 +4606,7 @@ type HelloReply struct {
 
 func (x *HelloReply) Reset() {
 	*x = HelloReply{}
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4520,7 +4618,7 @@ func (x *HelloReply) String() string {
 func (*HelloReply) ProtoMessage() {}
 
 func (x *HelloReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4533,7 +4631,7 @@ func (x *HelloReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloReply.ProtoReflect.Descriptor instead.
 func (*HelloReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *HelloReply) GetNode() string {
@@ -4675,7 +4773,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4687,7 +4785,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4700,7 +4798,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Promise) GetMembers() []string {
@@ -4733,7 +4831,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4745,7 +4843,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4758,7 +4856,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WatchRequest) GetClient() string {
@@ -4803,7 +4901,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4815,7 +4913,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4828,7 +4926,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WatchReply) GetEvents() []byte {
@@ -4856,7 +4954,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4868,7 +4966,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4881,7 +4979,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *HoldRequest) GetGroup() uint32 {
@@ -4901,7 +4999,7 @@ type HoldReply struct {
 
 func (x *HoldReply) Reset() {
 	*x = HoldReply{}
-	mi := &file_peer_proto_msgTypes[57]
+	mi := &file_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4913,7 +5011,7 @@ func (x *HoldReply) String() string {
 func (*HoldReply) ProtoMessage() {}
 
 func (x *HoldReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[57]
+	mi := &file_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4926,7 +5024,7 @@ func (x *HoldReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReply.ProtoReflect.Descriptor instead.
 func (*HoldReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{57}
+	return file_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *HoldReply) GetTerm() uint64 {
@@ -4948,7 +5046,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_peer_proto_msgTypes[58]
+	mi := &file_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4960,7 +5058,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[58]
+	mi := &file_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4973,7 +5071,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{58}
+	return file_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CopyRequest) GetGroup() uint32 {
@@ -5005,7 +5103,7 @@ type LoadRequest struct {
 
 func (x *LoadRequest) Reset() {
 	*x = LoadRequest{}
-	mi := &file_peer_proto_msgTypes[59]
+	mi := &file_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5017,7 +5115,7 @@ func (x *LoadRequest) String() string {
 func (*LoadRequest) ProtoMessage() {}
 
 func (x *LoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[59]
+	mi := &file_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5030,7 +5128,7 @@ func (x *LoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRequest.ProtoReflect.Descriptor instead.
 func (*LoadRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{59}
+	return file_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LoadRequest) GetGroup() uint32 {
@@ -5074,7 +5172,7 @@ type LoadReply struct {
 
 func (x *LoadReply) Reset() {
 	*x = LoadReply{}
-	mi := &file_peer_proto_msgTypes[60]
+	mi := &file_peer_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5086,7 +5184,7 @@ func (x *LoadReply) String() string {
 func (*LoadReply) ProtoMessage() {}
 
 func (x *LoadReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[60]
+	mi := &file_peer_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5099,7 +5197,7 @@ func (x *LoadReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReply.ProtoReflect.Descriptor instead.
 func (*LoadReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{60}
+	return file_peer_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LoadReply) GetNotLeader() bool {
@@ -5396,7 +5494,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"\x9f\x03\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"\xd8\x03\n" +
 	"\x0fSessionsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
@@ -5416,7 +5514,9 @@ const file_peer_proto_rawDesc = "" +
 	"connectors\x18\r \x01(\bR\n" +
 	"connectors\x12\x1b\n" +
 	"\tset_aside\x18\x0e \x01(\rR\bsetAside\x12&\n" +
-	"\x0fset_aside_after\x18\x0f \x01(\x04R\rsetAsideAfter\"\x9a\x02\n" +
+	"\x0fset_aside_after\x18\x0f \x01(\x04R\rsetAsideAfter\x12&\n" +
+	"\ftopics_after\x18\x10 \x01(\x04H\x00R\vtopicsAfter\x88\x01\x01B\x0f\n" +
+	"\r_topics_after\"\xc9\x02\n" +
 	"\rSessionsReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -5428,8 +5528,14 @@ const file_peer_proto_rawDesc = "" +
 	"\x06queued\x18\a \x01(\x04H\x00R\x06queued\x88\x01\x01\x127\n" +
 	"\n" +
 	"connectors\x18\b \x03(\v2\x17.shoal.v1.ConnectorInfoR\n" +
-	"connectorsB\t\n" +
-	"\a_queued\"\x9c\x02\n" +
+	"connectors\x12-\n" +
+	"\x06topics\x18\t \x01(\v2\x15.shoal.v1.QueueTopicsR\x06topicsB\t\n" +
+	"\a_queued\"e\n" +
+	"\vQueueTopics\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\x12\x18\n" +
+	"\acrowded\x18\x04 \x01(\bR\acrowded\"\x9c\x02\n" +
 	"\rConnectorInfo\x12/\n" +
 	"\asession\x18\x01 \x01(\v2\x15.shoal.v1.SessionInfoR\asession\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.shoal.v1.ConnectorStateR\x05state\x12\x1b\n" +
@@ -5437,7 +5543,7 @@ const file_peer_proto_rawDesc = "" +
 	"\tset_aside\x18\x04 \x01(\x04R\bsetAside\x12$\n" +
 	"\x0elast_set_aside\x18\x05 \x01(\x04R\flastSetAside\x122\n" +
 	"\aentries\x18\x06 \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\x12\x16\n" +
-	"\x06leader\x18\a \x01(\tR\x06leader\"\xba\x03\n" +
+	"\x06leader\x18\a \x01(\tR\x06leader\"\xd0\x03\n" +
 	"\vSessionInfo\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -5454,7 +5560,8 @@ const file_peer_proto_rawDesc = "" +
 	"\tin_flight\x18\f \x01(\x04R\binFlight\x12\x16\n" +
 	"\x06window\x18\r \x01(\rR\x06window\x12-\n" +
 	"\x06limits\x18\x0e \x01(\v2\x15.shoal.v1.QueueLimitsR\x06limits\x12*\n" +
-	"\x04list\x18\x0f \x03(\v2\x16.shoal.v1.SubscriptionR\x04list\"f\n" +
+	"\x04list\x18\x0f \x03(\v2\x16.shoal.v1.SubscriptionR\x04list\x12\x14\n" +
+	"\x05payer\x18\x10 \x01(\x06R\x05payer\"f\n" +
 	"\x0eClientsRequest\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12(\n" +
 	"\x04list\x18\x02 \x03(\v2\x14.shoal.v1.ConnectionR\x04list\x12\x16\n" +
@@ -5612,7 +5719,7 @@ func file_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_peer_proto_goTypes = []any{
 	(ReconfigureRequest_Change)(0), // 0: shoal.v1.ReconfigureRequest.Change
 	(*AppendRequest)(nil),          // 1: shoal.v1.AppendRequest
@@ -5647,94 +5754,96 @@ var file_peer_proto_goTypes = []any{
 	(*OperateReply)(nil),           // 30: shoal.v1.OperateReply
 	(*SessionsRequest)(nil),        // 31: shoal.v1.SessionsRequest
 	(*SessionsReply)(nil),          // 32: shoal.v1.SessionsReply
-	(*ConnectorInfo)(nil),          // 33: shoal.v1.ConnectorInfo
-	(*SessionInfo)(nil),            // 34: shoal.v1.SessionInfo
-	(*ClientsRequest)(nil),         // 35: shoal.v1.ClientsRequest
-	(*ClientsReply)(nil),           // 36: shoal.v1.ClientsReply
-	(*ClientInfo)(nil),             // 37: shoal.v1.ClientInfo
-	(*AskRequest)(nil),             // 38: shoal.v1.AskRequest
-	(*AskReply)(nil),               // 39: shoal.v1.AskReply
-	(*RegistersRequest)(nil),       // 40: shoal.v1.RegistersRequest
-	(*RegistersReply)(nil),         // 41: shoal.v1.RegistersReply
-	(*RegisterInfo)(nil),           // 42: shoal.v1.RegisterInfo
-	(*KickRequest)(nil),            // 43: shoal.v1.KickRequest
-	(*KickReply)(nil),              // 44: shoal.v1.KickReply
-	(*TakeoverRequest)(nil),        // 45: shoal.v1.TakeoverRequest
-	(*Connection)(nil),             // 46: shoal.v1.Connection
-	(*TakeoverReply)(nil),          // 47: shoal.v1.TakeoverReply
-	(*AwaitRequest)(nil),           // 48: shoal.v1.AwaitRequest
-	(*AwaitQuestion)(nil),          // 49: shoal.v1.AwaitQuestion
-	(*AwaitReply)(nil),             // 50: shoal.v1.AwaitReply
-	(*AwaitAnswer)(nil),            // 51: shoal.v1.AwaitAnswer
-	(*HelloRequest)(nil),           // 52: shoal.v1.HelloRequest
-	(*HelloReply)(nil),             // 53: shoal.v1.HelloReply
-	(*Promise)(nil),                // 54: shoal.v1.Promise
-	(*WatchRequest)(nil),           // 55: shoal.v1.WatchRequest
-	(*WatchReply)(nil),             // 56: shoal.v1.WatchReply
-	(*HoldRequest)(nil),            // 57: shoal.v1.HoldRequest
-	(*HoldReply)(nil),              // 58: shoal.v1.HoldReply
-	(*CopyRequest)(nil),            // 59: shoal.v1.CopyRequest
-	(*LoadRequest)(nil),            // 60: shoal.v1.LoadRequest
-	(*LoadReply)(nil),              // 61: shoal.v1.LoadReply
-	(*BatchAnswer)(nil),            // 62: shoal.v1.BatchAnswer
-	(*Message)(nil),                // 63: shoal.v1.Message
-	(*Pick)(nil),                   // 64: shoal.v1.Pick
-	(Refusal)(0),                   // 65: shoal.v1.Refusal
-	(*Transfer)(nil),               // 66: shoal.v1.Transfer
-	(*SetBan)(nil),                 // 67: shoal.v1.SetBan
-	(*ChangeUsers)(nil),            // 68: shoal.v1.ChangeUsers
-	(*ConnectorState)(nil),         // 69: shoal.v1.ConnectorState
-	(*ConnectorEntry)(nil),         // 70: shoal.v1.ConnectorEntry
-	(*QueueLimits)(nil),            // 71: shoal.v1.QueueLimits
-	(*Subscription)(nil),           // 72: shoal.v1.Subscription
-	(*Owner)(nil),                  // 73: shoal.v1.Owner
+	(*QueueTopics)(nil),            // 33: shoal.v1.QueueTopics
+	(*ConnectorInfo)(nil),          // 34: shoal.v1.ConnectorInfo
+	(*SessionInfo)(nil),            // 35: shoal.v1.SessionInfo
+	(*ClientsRequest)(nil),         // 36: shoal.v1.ClientsRequest
+	(*ClientsReply)(nil),           // 37: shoal.v1.ClientsReply
+	(*ClientInfo)(nil),             // 38: shoal.v1.ClientInfo
+	(*AskRequest)(nil),             // 39: shoal.v1.AskRequest
+	(*AskReply)(nil),               // 40: shoal.v1.AskReply
+	(*RegistersRequest)(nil),       // 41: shoal.v1.RegistersRequest
+	(*RegistersReply)(nil),         // 42: shoal.v1.RegistersReply
+	(*RegisterInfo)(nil),           // 43: shoal.v1.RegisterInfo
+	(*KickRequest)(nil),            // 44: shoal.v1.KickRequest
+	(*KickReply)(nil),              // 45: shoal.v1.KickReply
+	(*TakeoverRequest)(nil),        // 46: shoal.v1.TakeoverRequest
+	(*Connection)(nil),             // 47: shoal.v1.Connection
+	(*TakeoverReply)(nil),          // 48: shoal.v1.TakeoverReply
+	(*AwaitRequest)(nil),           // 49: shoal.v1.AwaitRequest
+	(*AwaitQuestion)(nil),          // 50: shoal.v1.AwaitQuestion
+	(*AwaitReply)(nil),             // 51: shoal.v1.AwaitReply
+	(*AwaitAnswer)(nil),            // 52: shoal.v1.AwaitAnswer
+	(*HelloRequest)(nil),           // 53: shoal.v1.HelloRequest
+	(*HelloReply)(nil),             // 54: shoal.v1.HelloReply
+	(*Promise)(nil),                // 55: shoal.v1.Promise
+	(*WatchRequest)(nil),           // 56: shoal.v1.WatchRequest
+	(*WatchReply)(nil),             // 57: shoal.v1.WatchReply
+	(*HoldRequest)(nil),            // 58: shoal.v1.HoldRequest
+	(*HoldReply)(nil),              // 59: shoal.v1.HoldReply
+	(*CopyRequest)(nil),            // 60: shoal.v1.CopyRequest
+	(*LoadRequest)(nil),            // 61: shoal.v1.LoadRequest
+	(*LoadReply)(nil),              // 62: shoal.v1.LoadReply
+	(*BatchAnswer)(nil),            // 63: shoal.v1.BatchAnswer
+	(*Message)(nil),                // 64: shoal.v1.Message
+	(*Pick)(nil),                   // 65: shoal.v1.Pick
+	(Refusal)(0),                   // 66: shoal.v1.Refusal
+	(*Transfer)(nil),               // 67: shoal.v1.Transfer
+	(*SetBan)(nil),                 // 68: shoal.v1.SetBan
+	(*ChangeUsers)(nil),            // 69: shoal.v1.ChangeUsers
+	(*ConnectorState)(nil),         // 70: shoal.v1.ConnectorState
+	(*ConnectorEntry)(nil),         // 71: shoal.v1.ConnectorEntry
+	(*QueueLimits)(nil),            // 72: shoal.v1.QueueLimits
+	(*Subscription)(nil),           // 73: shoal.v1.Subscription
+	(*Owner)(nil),                  // 74: shoal.v1.Owner
 }
 var file_peer_proto_depIdxs = []int32{
-	62, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
+	63, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
 	5,  // 1: shoal.v1.FeedRequest.fetches:type_name -> shoal.v1.Fetch
-	63, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
+	64, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
 	4,  // 3: shoal.v1.FeedRequest.picks:type_name -> shoal.v1.MessagePick
-	64, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
+	65, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
 	7,  // 5: shoal.v1.FeedReply.sessions:type_name -> shoal.v1.FeedEntries
 	10, // 6: shoal.v1.FeedReply.notices:type_name -> shoal.v1.Notice
 	8,  // 7: shoal.v1.FeedEntries.entries:type_name -> shoal.v1.FeedEntry
-	63, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
+	64, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
 	9,  // 9: shoal.v1.FeedEntry.backlog:type_name -> shoal.v1.Backlog
-	63, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
-	63, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
+	64, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
+	64, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
 	4,  // 12: shoal.v1.ForwardRequest.picks:type_name -> shoal.v1.MessagePick
 	4,  // 13: shoal.v1.ForwardRequest.volatile_picks:type_name -> shoal.v1.MessagePick
 	12, // 14: shoal.v1.ForwardRequest.slowdowns:type_name -> shoal.v1.Slowdown
 	13, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
-	65, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
-	63, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
-	66, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
+	66, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
+	64, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
+	67, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
 	0,  // 19: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
-	67, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	68, // 21: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
-	34, // 22: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
-	33, // 23: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
-	34, // 24: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
-	69, // 25: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
-	70, // 26: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
-	71, // 27: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	72, // 28: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	46, // 29: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	37, // 30: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	72, // 31: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	42, // 32: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	46, // 33: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	49, // 34: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	73, // 35: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	51, // 36: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	73, // 37: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	54, // 38: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	54, // 39: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	68, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
+	69, // 21: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
+	35, // 22: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
+	34, // 23: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
+	33, // 24: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
+	35, // 25: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
+	70, // 26: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
+	71, // 27: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
+	72, // 28: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	73, // 29: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	47, // 30: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	38, // 31: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	73, // 32: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	43, // 33: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	47, // 34: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	50, // 35: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	74, // 36: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	52, // 37: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	74, // 38: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	55, // 39: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	55, // 40: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -5746,15 +5855,16 @@ func file_peer_proto_init() {
 	file_message_proto_init()
 	file_stream_proto_init()
 	file_users_proto_init()
+	file_peer_proto_msgTypes[30].OneofWrappers = []any{}
 	file_peer_proto_msgTypes[31].OneofWrappers = []any{}
-	file_peer_proto_msgTypes[41].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[42].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

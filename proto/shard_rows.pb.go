@@ -68,8 +68,10 @@ type ShardMeta struct {
 	Moves uint64 `protobuf:"varint,20,opt,name=moves,proto3" json:"moves,omitempty"`
 	// budget, of format 13, is queued of the last Budget. debt is how many entries the
 	// longest queues have yet to lose for newer ones.
-	Budget        uint64 `protobuf:"varint,21,opt,name=budget,proto3" json:"budget,omitempty"`
-	Debt          uint64 `protobuf:"varint,22,opt,name=debt,proto3" json:"debt,omitempty"`
+	Budget uint64 `protobuf:"varint,21,opt,name=budget,proto3" json:"budget,omitempty"`
+	Debt   uint64 `protobuf:"varint,22,opt,name=debt,proto3" json:"debt,omitempty"`
+	// losses, of format 14, are those of the hour before the latest one, the oldest first.
+	Losses        []*LossRow `protobuf:"bytes,23,rep,name=losses,proto3" json:"losses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -265,6 +267,76 @@ func (x *ShardMeta) GetDebt() uint64 {
 	return 0
 }
 
+func (x *ShardMeta) GetLosses() []*LossRow {
+	if x != nil {
+		return x.Losses
+	}
+	return nil
+}
+
+// LossRow counts the messages that a shard has lost for one reason within ten seconds.
+type LossRow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// wall_ms is the leader's wall time at the last of them.
+	WallMs uint64 `protobuf:"varint,1,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	// reason is the label of the metric.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Messages      uint64 `protobuf:"varint,3,opt,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LossRow) Reset() {
+	*x = LossRow{}
+	mi := &file_shard_rows_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LossRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LossRow) ProtoMessage() {}
+
+func (x *LossRow) ProtoReflect() protoreflect.Message {
+	mi := &file_shard_rows_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LossRow.ProtoReflect.Descriptor instead.
+func (*LossRow) Descriptor() ([]byte, []int) {
+	return file_shard_rows_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *LossRow) GetWallMs() uint64 {
+	if x != nil {
+		return x.WallMs
+	}
+	return 0
+}
+
+func (x *LossRow) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *LossRow) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
 // OutboxMeta tells which numbers of one target's outbox are unanswered:
 // base <= n < next.
 type OutboxMeta struct {
@@ -280,7 +352,7 @@ type OutboxMeta struct {
 
 func (x *OutboxMeta) Reset() {
 	*x = OutboxMeta{}
-	mi := &file_shard_rows_proto_msgTypes[1]
+	mi := &file_shard_rows_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -292,7 +364,7 @@ func (x *OutboxMeta) String() string {
 func (*OutboxMeta) ProtoMessage() {}
 
 func (x *OutboxMeta) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[1]
+	mi := &file_shard_rows_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -305,7 +377,7 @@ func (x *OutboxMeta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxMeta.ProtoReflect.Descriptor instead.
 func (*OutboxMeta) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{1}
+	return file_shard_rows_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *OutboxMeta) GetTarget() *Target {
@@ -338,7 +410,7 @@ func (x *OutboxMeta) GetUnsent() uint64 {
 
 // ShardCounters count for ever what a shard took and what became of it:
 // enqueued = acked + expired + session_ended + dropped_oldest + redispatched
-// + transferred + queued now.
+// + transferred + denied + too_large + queued now.
 type ShardCounters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// appended counts messages that were matched.
@@ -374,14 +446,17 @@ type ShardCounters struct {
 	// retained_expired counts retained messages that expired.
 	RetainedExpired uint64 `protobuf:"varint,15,opt,name=retained_expired,json=retainedExpired,proto3" json:"retained_expired,omitempty"`
 	// transferred counts entries that went to another shard with their session.
-	Transferred   uint64 `protobuf:"varint,16,opt,name=transferred,proto3" json:"transferred,omitempty"`
+	Transferred uint64 `protobuf:"varint,16,opt,name=transferred,proto3" json:"transferred,omitempty"`
+	// denied and too_large, of format 14, count the entries of these lists in Ack.
+	Denied        uint64 `protobuf:"varint,17,opt,name=denied,proto3" json:"denied,omitempty"`
+	TooLarge      uint64 `protobuf:"varint,18,opt,name=too_large,json=tooLarge,proto3" json:"too_large,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShardCounters) Reset() {
 	*x = ShardCounters{}
-	mi := &file_shard_rows_proto_msgTypes[2]
+	mi := &file_shard_rows_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -393,7 +468,7 @@ func (x *ShardCounters) String() string {
 func (*ShardCounters) ProtoMessage() {}
 
 func (x *ShardCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[2]
+	mi := &file_shard_rows_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -406,7 +481,7 @@ func (x *ShardCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardCounters.ProtoReflect.Descriptor instead.
 func (*ShardCounters) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{2}
+	return file_shard_rows_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ShardCounters) GetAppended() uint64 {
@@ -521,6 +596,20 @@ func (x *ShardCounters) GetTransferred() uint64 {
 	return 0
 }
 
+func (x *ShardCounters) GetDenied() uint64 {
+	if x != nil {
+		return x.Denied
+	}
+	return 0
+}
+
+func (x *ShardCounters) GetTooLarge() uint64 {
+	if x != nil {
+		return x.TooLarge
+	}
+	return 0
+}
+
 // BodyRow is one stored message. Key: its body number.
 type BodyRow struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -533,7 +622,7 @@ type BodyRow struct {
 
 func (x *BodyRow) Reset() {
 	*x = BodyRow{}
-	mi := &file_shard_rows_proto_msgTypes[3]
+	mi := &file_shard_rows_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +634,7 @@ func (x *BodyRow) String() string {
 func (*BodyRow) ProtoMessage() {}
 
 func (x *BodyRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[3]
+	mi := &file_shard_rows_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +647,7 @@ func (x *BodyRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BodyRow.ProtoReflect.Descriptor instead.
 func (*BodyRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{3}
+	return file_shard_rows_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *BodyRow) GetMessage() *Message {
@@ -592,7 +681,7 @@ type FilterRow struct {
 
 func (x *FilterRow) Reset() {
 	*x = FilterRow{}
-	mi := &file_shard_rows_proto_msgTypes[4]
+	mi := &file_shard_rows_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +693,7 @@ func (x *FilterRow) String() string {
 func (*FilterRow) ProtoMessage() {}
 
 func (x *FilterRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[4]
+	mi := &file_shard_rows_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +706,7 @@ func (x *FilterRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterRow.ProtoReflect.Descriptor instead.
 func (*FilterRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{4}
+	return file_shard_rows_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FilterRow) GetRoute() uint64 {
@@ -663,7 +752,7 @@ type OutboxRow struct {
 
 func (x *OutboxRow) Reset() {
 	*x = OutboxRow{}
-	mi := &file_shard_rows_proto_msgTypes[5]
+	mi := &file_shard_rows_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -675,7 +764,7 @@ func (x *OutboxRow) String() string {
 func (*OutboxRow) ProtoMessage() {}
 
 func (x *OutboxRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[5]
+	mi := &file_shard_rows_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -688,7 +777,7 @@ func (x *OutboxRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxRow.ProtoReflect.Descriptor instead.
 func (*OutboxRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{5}
+	return file_shard_rows_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *OutboxRow) GetBody() uint64 {
@@ -734,7 +823,7 @@ type RetainedRow struct {
 
 func (x *RetainedRow) Reset() {
 	*x = RetainedRow{}
-	mi := &file_shard_rows_proto_msgTypes[6]
+	mi := &file_shard_rows_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +835,7 @@ func (x *RetainedRow) String() string {
 func (*RetainedRow) ProtoMessage() {}
 
 func (x *RetainedRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[6]
+	mi := &file_shard_rows_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +848,7 @@ func (x *RetainedRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedRow.ProtoReflect.Descriptor instead.
 func (*RetainedRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{6}
+	return file_shard_rows_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RetainedRow) GetBody() uint64 {
@@ -806,7 +895,7 @@ type DueRow struct {
 
 func (x *DueRow) Reset() {
 	*x = DueRow{}
-	mi := &file_shard_rows_proto_msgTypes[7]
+	mi := &file_shard_rows_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +907,7 @@ func (x *DueRow) String() string {
 func (*DueRow) ProtoMessage() {}
 
 func (x *DueRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[7]
+	mi := &file_shard_rows_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +920,7 @@ func (x *DueRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DueRow.ProtoReflect.Descriptor instead.
 func (*DueRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{7}
+	return file_shard_rows_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DueRow) GetBody() uint64 {
@@ -887,7 +976,7 @@ type SessionRow struct {
 	// queue holds the unfinished entries, delta-coded; see package queue. If there
 	// are queue_rows, it holds those behind them.
 	Queue []byte `protobuf:"bytes,14,opt,name=queue,proto3" json:"queue,omitempty"`
-	// dropped counts messages dropped at the queue limit.
+	// dropped counts messages dropped at the queue limit, denied, or too large.
 	Dropped uint64 `protobuf:"varint,15,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// received are the unfinished QoS 2 exchanges in order of arrival.
 	Received []*ReceivedRow `protobuf:"bytes,16,rep,name=received,proto3" json:"received,omitempty"`
@@ -928,7 +1017,7 @@ type SessionRow struct {
 
 func (x *SessionRow) Reset() {
 	*x = SessionRow{}
-	mi := &file_shard_rows_proto_msgTypes[8]
+	mi := &file_shard_rows_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1029,7 @@ func (x *SessionRow) String() string {
 func (*SessionRow) ProtoMessage() {}
 
 func (x *SessionRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[8]
+	mi := &file_shard_rows_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1042,7 @@ func (x *SessionRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRow.ProtoReflect.Descriptor instead.
 func (*SessionRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{8}
+	return file_shard_rows_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SessionRow) GetDurable() bool {
@@ -1181,7 +1270,7 @@ type BidRow struct {
 
 func (x *BidRow) Reset() {
 	*x = BidRow{}
-	mi := &file_shard_rows_proto_msgTypes[9]
+	mi := &file_shard_rows_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1282,7 @@ func (x *BidRow) String() string {
 func (*BidRow) ProtoMessage() {}
 
 func (x *BidRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[9]
+	mi := &file_shard_rows_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1295,7 @@ func (x *BidRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BidRow.ProtoReflect.Descriptor instead.
 func (*BidRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{9}
+	return file_shard_rows_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BidRow) GetNode() string {
@@ -1256,7 +1345,7 @@ type WillRow struct {
 
 func (x *WillRow) Reset() {
 	*x = WillRow{}
-	mi := &file_shard_rows_proto_msgTypes[10]
+	mi := &file_shard_rows_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1357,7 @@ func (x *WillRow) String() string {
 func (*WillRow) ProtoMessage() {}
 
 func (x *WillRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[10]
+	mi := &file_shard_rows_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1370,7 @@ func (x *WillRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WillRow.ProtoReflect.Descriptor instead.
 func (*WillRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{10}
+	return file_shard_rows_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WillRow) GetConn() uint64 {
@@ -1313,7 +1402,7 @@ type QueueRow struct {
 
 func (x *QueueRow) Reset() {
 	*x = QueueRow{}
-	mi := &file_shard_rows_proto_msgTypes[11]
+	mi := &file_shard_rows_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1325,7 +1414,7 @@ func (x *QueueRow) String() string {
 func (*QueueRow) ProtoMessage() {}
 
 func (x *QueueRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[11]
+	mi := &file_shard_rows_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1338,7 +1427,7 @@ func (x *QueueRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRow.ProtoReflect.Descriptor instead.
 func (*QueueRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{11}
+	return file_shard_rows_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *QueueRow) GetFirst() uint64 {
@@ -1383,7 +1472,7 @@ type ReplayRow struct {
 
 func (x *ReplayRow) Reset() {
 	*x = ReplayRow{}
-	mi := &file_shard_rows_proto_msgTypes[12]
+	mi := &file_shard_rows_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1484,7 @@ func (x *ReplayRow) String() string {
 func (*ReplayRow) ProtoMessage() {}
 
 func (x *ReplayRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[12]
+	mi := &file_shard_rows_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1497,7 @@ func (x *ReplayRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayRow.ProtoReflect.Descriptor instead.
 func (*ReplayRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{12}
+	return file_shard_rows_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReplayRow) GetId() uint64 {
@@ -1486,7 +1575,7 @@ type LiveRow struct {
 
 func (x *LiveRow) Reset() {
 	*x = LiveRow{}
-	mi := &file_shard_rows_proto_msgTypes[13]
+	mi := &file_shard_rows_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1587,7 @@ func (x *LiveRow) String() string {
 func (*LiveRow) ProtoMessage() {}
 
 func (x *LiveRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[13]
+	mi := &file_shard_rows_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1600,7 @@ func (x *LiveRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiveRow.ProtoReflect.Descriptor instead.
 func (*LiveRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{13}
+	return file_shard_rows_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LiveRow) GetTopic() string {
@@ -1594,7 +1683,7 @@ type ReceivedRow struct {
 
 func (x *ReceivedRow) Reset() {
 	*x = ReceivedRow{}
-	mi := &file_shard_rows_proto_msgTypes[14]
+	mi := &file_shard_rows_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1695,7 @@ func (x *ReceivedRow) String() string {
 func (*ReceivedRow) ProtoMessage() {}
 
 func (x *ReceivedRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[14]
+	mi := &file_shard_rows_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1708,7 @@ func (x *ReceivedRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceivedRow.ProtoReflect.Descriptor instead.
 func (*ReceivedRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{14}
+	return file_shard_rows_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReceivedRow) GetId() uint32 {
@@ -1688,7 +1777,7 @@ type PendingRow struct {
 
 func (x *PendingRow) Reset() {
 	*x = PendingRow{}
-	mi := &file_shard_rows_proto_msgTypes[15]
+	mi := &file_shard_rows_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1789,7 @@ func (x *PendingRow) String() string {
 func (*PendingRow) ProtoMessage() {}
 
 func (x *PendingRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[15]
+	mi := &file_shard_rows_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1802,7 @@ func (x *PendingRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingRow.ProtoReflect.Descriptor instead.
 func (*PendingRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{15}
+	return file_shard_rows_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PendingRow) GetTarget() *Target {
@@ -1734,7 +1823,7 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
-	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rmessage.proto\x1a\fstream.proto\"\xdf\x05\n" +
+	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rmessage.proto\x1a\fstream.proto\"\x8a\x06\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -1760,13 +1849,18 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\aarrived\x18\x13 \x01(\x04R\aarrived\x12\x14\n" +
 	"\x05moves\x18\x14 \x01(\x04R\x05moves\x12\x16\n" +
 	"\x06budget\x18\x15 \x01(\x04R\x06budget\x12\x12\n" +
-	"\x04debt\x18\x16 \x01(\x04R\x04debt\"v\n" +
+	"\x04debt\x18\x16 \x01(\x04R\x04debt\x12)\n" +
+	"\x06losses\x18\x17 \x03(\v2\x11.shoal.v1.LossRowR\x06losses\"V\n" +
+	"\aLossRow\x12\x17\n" +
+	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
+	"\bmessages\x18\x03 \x01(\x04R\bmessages\"v\n" +
 	"\n" +
 	"OutboxMeta\x12(\n" +
 	"\x06target\x18\x01 \x01(\v2\x10.shoal.v1.TargetR\x06target\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\x04R\x04next\x12\x16\n" +
-	"\x06unsent\x18\x04 \x01(\x04R\x06unsent\"\x9b\x04\n" +
+	"\x06unsent\x18\x04 \x01(\x04R\x06unsent\"\xd0\x04\n" +
 	"\rShardCounters\x12\x1a\n" +
 	"\bappended\x18\x01 \x01(\x04R\bappended\x12\x1a\n" +
 	"\benqueued\x18\x02 \x01(\x04R\benqueued\x12\x14\n" +
@@ -1785,7 +1879,9 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\fredispatched\x18\r \x01(\x04R\fredispatched\x12\x1b\n" +
 	"\tno_member\x18\x0e \x01(\x04R\bnoMember\x12)\n" +
 	"\x10retained_expired\x18\x0f \x01(\x04R\x0fretainedExpired\x12 \n" +
-	"\vtransferred\x18\x10 \x01(\x04R\vtransferred\"K\n" +
+	"\vtransferred\x18\x10 \x01(\x04R\vtransferred\x12\x16\n" +
+	"\x06denied\x18\x11 \x01(\x04R\x06denied\x12\x1b\n" +
+	"\ttoo_large\x18\x12 \x01(\x04R\btooLarge\"K\n" +
 	"\aBodyRow\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x13\n" +
 	"\x05at_ms\x18\x02 \x01(\x04R\x04atMs\"e\n" +
@@ -1904,70 +2000,72 @@ func file_shard_rows_proto_rawDescGZIP() []byte {
 	return file_shard_rows_proto_rawDescData
 }
 
-var file_shard_rows_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_shard_rows_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_shard_rows_proto_goTypes = []any{
 	(*ShardMeta)(nil),      // 0: shoal.v1.ShardMeta
-	(*OutboxMeta)(nil),     // 1: shoal.v1.OutboxMeta
-	(*ShardCounters)(nil),  // 2: shoal.v1.ShardCounters
-	(*BodyRow)(nil),        // 3: shoal.v1.BodyRow
-	(*FilterRow)(nil),      // 4: shoal.v1.FilterRow
-	(*OutboxRow)(nil),      // 5: shoal.v1.OutboxRow
-	(*RetainedRow)(nil),    // 6: shoal.v1.RetainedRow
-	(*DueRow)(nil),         // 7: shoal.v1.DueRow
-	(*SessionRow)(nil),     // 8: shoal.v1.SessionRow
-	(*BidRow)(nil),         // 9: shoal.v1.BidRow
-	(*WillRow)(nil),        // 10: shoal.v1.WillRow
-	(*QueueRow)(nil),       // 11: shoal.v1.QueueRow
-	(*ReplayRow)(nil),      // 12: shoal.v1.ReplayRow
-	(*LiveRow)(nil),        // 13: shoal.v1.LiveRow
-	(*ReceivedRow)(nil),    // 14: shoal.v1.ReceivedRow
-	(*PendingRow)(nil),     // 15: shoal.v1.PendingRow
-	(*ClockReading)(nil),   // 16: shoal.v1.ClockReading
-	(*ShardLimits)(nil),    // 17: shoal.v1.ShardLimits
-	(*ClientStatus)(nil),   // 18: shoal.v1.ClientStatus
-	(*Target)(nil),         // 19: shoal.v1.Target
-	(*Message)(nil),        // 20: shoal.v1.Message
-	(*RouteChange)(nil),    // 21: shoal.v1.RouteChange
-	(*Pick)(nil),           // 22: shoal.v1.Pick
-	(*Owner)(nil),          // 23: shoal.v1.Owner
-	(*Will)(nil),           // 24: shoal.v1.Will
-	(*Subscription)(nil),   // 25: shoal.v1.Subscription
-	(*QueueLimits)(nil),    // 26: shoal.v1.QueueLimits
-	(*ConnectorState)(nil), // 27: shoal.v1.ConnectorState
-	(*Open)(nil),           // 28: shoal.v1.Open
+	(*LossRow)(nil),        // 1: shoal.v1.LossRow
+	(*OutboxMeta)(nil),     // 2: shoal.v1.OutboxMeta
+	(*ShardCounters)(nil),  // 3: shoal.v1.ShardCounters
+	(*BodyRow)(nil),        // 4: shoal.v1.BodyRow
+	(*FilterRow)(nil),      // 5: shoal.v1.FilterRow
+	(*OutboxRow)(nil),      // 6: shoal.v1.OutboxRow
+	(*RetainedRow)(nil),    // 7: shoal.v1.RetainedRow
+	(*DueRow)(nil),         // 8: shoal.v1.DueRow
+	(*SessionRow)(nil),     // 9: shoal.v1.SessionRow
+	(*BidRow)(nil),         // 10: shoal.v1.BidRow
+	(*WillRow)(nil),        // 11: shoal.v1.WillRow
+	(*QueueRow)(nil),       // 12: shoal.v1.QueueRow
+	(*ReplayRow)(nil),      // 13: shoal.v1.ReplayRow
+	(*LiveRow)(nil),        // 14: shoal.v1.LiveRow
+	(*ReceivedRow)(nil),    // 15: shoal.v1.ReceivedRow
+	(*PendingRow)(nil),     // 16: shoal.v1.PendingRow
+	(*ClockReading)(nil),   // 17: shoal.v1.ClockReading
+	(*ShardLimits)(nil),    // 18: shoal.v1.ShardLimits
+	(*ClientStatus)(nil),   // 19: shoal.v1.ClientStatus
+	(*Target)(nil),         // 20: shoal.v1.Target
+	(*Message)(nil),        // 21: shoal.v1.Message
+	(*RouteChange)(nil),    // 22: shoal.v1.RouteChange
+	(*Pick)(nil),           // 23: shoal.v1.Pick
+	(*Owner)(nil),          // 24: shoal.v1.Owner
+	(*Will)(nil),           // 25: shoal.v1.Will
+	(*Subscription)(nil),   // 26: shoal.v1.Subscription
+	(*QueueLimits)(nil),    // 27: shoal.v1.QueueLimits
+	(*ConnectorState)(nil), // 28: shoal.v1.ConnectorState
+	(*Open)(nil),           // 29: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
-	1,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
-	2,  // 1: shoal.v1.ShardMeta.counters:type_name -> shoal.v1.ShardCounters
-	16, // 2: shoal.v1.ShardMeta.readings:type_name -> shoal.v1.ClockReading
-	17, // 3: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
-	18, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
-	19, // 5: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
-	20, // 6: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
-	21, // 7: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
-	22, // 8: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
-	22, // 9: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	23, // 10: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	24, // 11: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	25, // 12: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
-	14, // 13: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	26, // 14: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
-	12, // 15: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
-	9,  // 16: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
-	10, // 17: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	27, // 18: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
-	28, // 19: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	15, // 20: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	25, // 21: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	13, // 22: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	15, // 23: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	15, // 24: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	19, // 25: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
+	3,  // 1: shoal.v1.ShardMeta.counters:type_name -> shoal.v1.ShardCounters
+	17, // 2: shoal.v1.ShardMeta.readings:type_name -> shoal.v1.ClockReading
+	18, // 3: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
+	19, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
+	1,  // 5: shoal.v1.ShardMeta.losses:type_name -> shoal.v1.LossRow
+	20, // 6: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
+	21, // 7: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
+	22, // 8: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
+	23, // 9: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
+	23, // 10: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
+	24, // 11: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	25, // 12: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	26, // 13: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	15, // 14: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
+	27, // 15: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	13, // 16: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
+	10, // 17: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
+	11, // 18: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
+	28, // 19: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	29, // 20: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	16, // 21: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	26, // 22: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	14, // 23: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	16, // 24: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	16, // 25: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	20, // 26: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }
@@ -1983,7 +2081,7 @@ func file_shard_rows_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shard_rows_proto_rawDesc), len(file_shard_rows_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

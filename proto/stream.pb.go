@@ -2138,7 +2138,11 @@ type Ack struct {
 	// may not receive: they go to another member.
 	Passed []uint64 `protobuf:"varint,5,rep,packed,name=passed,proto3" json:"passed,omitempty"`
 	// window, of format 13, replaces that of the connection's Open; 0 changes nothing.
-	Window        uint32 `protobuf:"varint,6,opt,name=window,proto3" json:"window,omitempty"`
+	Window uint32 `protobuf:"varint,6,opt,name=window,proto3" json:"window,omitempty"`
+	// denied and too_large, of format 14, finish entries that are lost: the access rules
+	// forbid them, or they exceed the client's Maximum Packet Size.
+	Denied        []uint64 `protobuf:"varint,7,rep,packed,name=denied,proto3" json:"denied,omitempty"`
+	TooLarge      []uint64 `protobuf:"varint,8,rep,packed,name=too_large,json=tooLarge,proto3" json:"too_large,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2213,6 +2217,20 @@ func (x *Ack) GetWindow() uint32 {
 		return x.Window
 	}
 	return 0
+}
+
+func (x *Ack) GetDenied() []uint64 {
+	if x != nil {
+		return x.Denied
+	}
+	return nil
+}
+
+func (x *Ack) GetTooLarge() []uint64 {
+	if x != nil {
+		return x.TooLarge
+	}
+	return nil
 }
 
 // ConnectorState, of format 13, is what the session of a connector has besides its queue
@@ -5454,14 +5472,16 @@ const file_stream_proto_rawDesc = "" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04more\x18\x04 \x03(\x04R\x04more\"\x8f\x01\n" +
+	"\x04more\x18\x04 \x03(\x04R\x04more\"\xc4\x01\n" +
 	"\x03Ack\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x12\n" +
 	"\x04seqs\x18\x03 \x03(\x04R\x04seqs\x12\x18\n" +
 	"\aexpired\x18\x04 \x03(\x04R\aexpired\x12\x16\n" +
 	"\x06passed\x18\x05 \x03(\x04R\x06passed\x12\x16\n" +
-	"\x06window\x18\x06 \x01(\rR\x06window\"\xa7\x02\n" +
+	"\x06window\x18\x06 \x01(\rR\x06window\x12\x16\n" +
+	"\x06denied\x18\a \x03(\x04R\x06denied\x12\x1b\n" +
+	"\ttoo_large\x18\b \x03(\x04R\btooLarge\"\xa7\x02\n" +
 	"\x0eConnectorState\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x1e\n" +
 	"\n" +

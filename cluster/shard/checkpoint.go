@@ -72,6 +72,7 @@ func (m *machine) metaRow() []byte {
 		Moves:       m.transfersDone,
 		Budget:      m.budget,
 		Debt:        m.debt,
+		Losses:      m.lossHistory,
 	})
 }
 

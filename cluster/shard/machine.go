@@ -91,10 +91,11 @@ type machine struct {
 	// loadedBackup is the name of the last backup that was loaded completely.
 	loadedBackup string
 	// nextReplay is the number of the latest replay.
-	nextReplay uint64
-	counters   *shoalpb.ShardCounters
-	streams    *stream.In     // streams of commands from nodes and other shards
-	presence   *presence.List // status changes of clients that are not announced yet
+	nextReplay  uint64
+	counters    *shoalpb.ShardCounters
+	lossHistory []*shoalpb.LossRow // see recordLosses
+	streams     *stream.In         // streams of commands from nodes and other shards
+	presence    *presence.List     // status changes of clients that are not announced yet
 
 	// Replicated objects, with a row each. Call file.Touch before changing one.
 
@@ -244,6 +245,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 		return nil, fmt.Errorf("apply to shard %d: %w", m.cfg.Group, err)
 	}
 	m.beginEntry(index, e, eff)
+	lost := m.lossCounts()
 	if !m.isPaused() {
 		m.sweepLeft = m.cfg.sweepPage
 		m.sweep()
@@ -255,6 +257,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 		results[i] = proposalKinds.Apply(p)(m, p)
 	}
 	m.payDebt()
+	m.recordLosses(lost)
 	m.notifyBudgetLow()
 	m.sendChangedShares()
 	m.eff, m.current, m.sweepLeft = nil, batchPosition{}, 0

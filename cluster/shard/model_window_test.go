@@ -65,6 +65,14 @@ func (m *model) ack(s *modelSession, c *shoalpb.Ack) {
 			return true
 		})
 	}
+	s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
+		if e.seq > s.sentHi || !slices.Contains(slices.Concat(c.Denied, c.TooLarge), e.seq) {
+			return false
+		}
+		acked++
+		s.dropped++
+		return true
+	})
 	s.window = cmp.Or(c.Window, s.window)
 	if len(s.queue) < had || c.Window != 0 {
 		m.advance(s, acked)

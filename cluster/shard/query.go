@@ -58,6 +58,18 @@ func (m *machine) Queued(client string, after uint64, limit int, now uint64, yie
 	}
 }
 
+// QueueEnd returns the number of the last entry of a client's queue. crowded reports that a new message may
+// soon be lost: the queue is half full, and has no long backlog that would make room.
+func (m *machine) QueueEnd(client string) (last uint64, crowded bool) {
+	const longBacklog = 1000
+	s := m.sessions.byClient[client]
+	if s == nil {
+		return 0, false
+	}
+	makesRoom := s.dropsOldest() && s.unsent() >= longBacklog
+	return s.queue.NextSeq - 1, !makesRoom && !m.queueFits(s, s.queue.Len(), s.queue.Bytes())
+}
+
 // ReceivedPending returns whether the QoS 2 exchange of a Packet Identifier is released and
 // still waits for targets, and whether conn owns the session.
 func (m *machine) ReceivedPending(client string, conn uint64, id uint32) (pending, owner bool) {
@@ -186,7 +198,7 @@ func (m *machine) Sessions(q *shoalpb.SessionsRequest, now uint64, yield func(*s
 			}
 		}
 		i := s.info(now)
-		i.List = list
+		i.List, i.Payer = list, m.payerOf(s).User
 		return yield(i)
 	})
 	return place, more

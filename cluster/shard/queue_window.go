@@ -45,7 +45,7 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 			s.noteWritten(seq)
 		}
 	}
-	finished := acked > 0
+	finished := false
 	for _, seq := range c.Expired {
 		if r := s.queue.Find(seq); seq > s.queue.OpenSentHi && r != nil && r.Flag&queue.Released == 0 {
 			m.finishEntry(s, seq)
@@ -60,15 +60,33 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 			finished = true
 		}
 	}
+	acked += m.discardEntries(s, c.Denied, &m.counters.Denied, reasonDenied)
+	acked += m.discardEntries(s, c.TooLarge, &m.counters.TooLarge, reasonTooLarge)
 	m.updateBlocking(s)
 	if c.Window != 0 {
 		m.file.Touch(s)
 		s.window = uint16(min(c.Window, math.MaxUint16))
 	}
-	if (finished || c.Window != 0) && m.advanceWindow(s, acked) {
+	if (acked > 0 || finished || c.Window != 0) && m.advanceWindow(s, acked) {
 		m.notifyReady(s)
 	}
 	return nil
+}
+
+// discardEntries finishes entries that the client's node has refused to send, and counts them as lost. It returns
+// their number.
+func (m *machine) discardEntries(s *session, seqs []uint64, counter *uint64, reason string) (count int) {
+	for _, seq := range seqs {
+		if seq <= s.queue.SentHi && s.queue.Find(seq) != nil {
+			m.file.Touch(s)
+			m.finishEntry(s, seq)
+			s.ensureExtra().dropped++
+			count++
+		}
+	}
+	*counter += uint64(count)
+	m.noteRecentLoss(s.client, reason, count)
+	return count
 }
 
 // fastAcks returns how many of the acknowledgements let queue.Advance send further ahead: all or none.

@@ -49,6 +49,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.loadedBackup = row.Loaded
 	m.slots, m.pausedFor, m.arrivedPages, m.transfersDone = row.Slots, row.Paused, row.Arrived, row.Moves
 	m.budget, m.debt = row.Budget, row.Debt
+	m.lossHistory = row.Losses
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
 		m.applyLimits(row.Limits)

@@ -50,7 +50,7 @@ type extra struct {
 	bid         *bid        // an Open that waits for its Confirm; nil for none
 	exchanges   []*exchange // in order of arrival
 	replays     []*replay
-	dropped     uint64         // messages dropped at the queue's limits in this incarnation
+	dropped     uint64         // messages of this incarnation that were dropped at a limit or by the access rules
 	restoredSeq uint64         // see noteRestored
 	limits      *sessionLimits // limits of the queue; nil for the shard's
 

@@ -90,7 +90,12 @@ func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refus
 func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 	begun := r.Flag.QoS() == 2 && (seq <= s.queue.OpenSentHi || r.Flag&queue.Released != 0)
 	if !r.From.IsShared() || begun || r.Body.IsExpired(m.clock) {
-		m.counters.Acked++
+		if m.hasFormat14() && !begun && r.Body.IsExpired(m.clock) {
+			m.counters.Expired++
+			m.noteRecentLoss(s.client, "expired", 1)
+		} else {
+			m.counters.Acked++
+		}
 		m.finishEntry(s, seq)
 		return
 	}

@@ -51,6 +51,9 @@ type Stats struct {
 	Redispatched, NoMember uint64
 	// Transferred counts queue entries that went to another shard with their session.
 	Transferred uint64
+	// Denied counts queue entries that the access rules forbade, TooLarge those above the client's
+	// Maximum Packet Size.
+	Denied, TooLarge uint64
 }
 
 // Stats returns the shard's metrics.
@@ -94,15 +97,17 @@ func (m *machine) Stats() Stats {
 		Redispatched:     m.counters.Redispatched,
 		NoMember:         m.counters.NoMember,
 		Transferred:      m.counters.Transferred,
+		Denied:           m.counters.Denied,
+		TooLarge:         m.counters.TooLarge,
 	}
 }
 
 // Account returns an error unless every entry that was ever put into a queue is accounted
-// for: it was acknowledged, it expired, its session ended, it was dropped for newer ones,
+// for: it was acknowledged, it expired, its session ended, it was dropped or discarded,
 // it went to another member of a Shared Subscription or with its session to another shard, or it is
 // still in the queue.
 func (s *Stats) Account() error {
-	if known := s.Acked + s.Expired + s.SessionEnded + s.DroppedOldest + s.Redispatched + s.Transferred + uint64(s.Queued); s.Enqueued != known {
+	if known := s.Acked + s.Expired + s.SessionEnded + s.DroppedOldest + s.Redispatched + s.Transferred + s.Denied + s.TooLarge + uint64(s.Queued); s.Enqueued != known {
 		return fmt.Errorf("%d entries were enqueued, %d are accounted for: %+v", s.Enqueued, known, *s)
 	}
 	return nil

@@ -33,7 +33,7 @@ type world struct {
 }
 
 // formats are the log formats that builds write.
-var formats = []uint32{stream.FirstFormat, stream.FormatTaken, stream.LastFormat}
+var formats = []uint32{stream.FirstFormat, stream.FormatTaken, stream.FormatFlow, stream.LastFormat}
 
 // newWorld returns a world for a shard that starts with these limits.
 func newWorld(t *rapid.T, limits Limits) *world {
@@ -364,7 +364,12 @@ func (w *world) command(node string) *shoalpb.Command {
 	case 16, 17:
 		return &shoalpb.Command{Release: &shoalpb.Release{Client: c.client, Conn: c.conn, Seq: w.seq(), More: []uint64{w.seq()}}}
 	}
+	var denied, tooLarge []uint64
+	if w.format >= stream.FormatLosses && w.flip("discards") {
+		denied, tooLarge = []uint64{w.seq(), w.seq()}, []uint64{w.seq()}
+	}
 	return &shoalpb.Command{Ack: &shoalpb.Ack{
+		Denied: denied, TooLarge: tooLarge,
 		Client: c.client, Conn: c.conn, Seqs: []uint64{w.seq(), w.seq(), w.seq()}, Expired: []uint64{w.seq()}, Passed: []uint64{w.seq(), w.seq()},
 		Window: []uint32{0, 0, 1, 40, 1000}[w.choose(5, "new window")],
 	}}

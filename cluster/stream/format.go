@@ -14,7 +14,7 @@ import "fmt"
 // what shards do or store, also name it in format.go of package shard.
 const FirstFormat = 1
 
-const newest = FormatFlow
+const newest = FormatLosses
 
 // FormatTaken is the format that follows FirstFormat: no release has written 2 to 11. It adds:
 //
@@ -57,6 +57,13 @@ const FormatTaken = 12
 //   - Shards keep the sessions of connectors, and entries have their leader's wall time.
 //   - The directory keeps users, their groups and access rules.
 const FormatFlow = 13
+
+// FormatLosses adds:
+//
+//   - Shards count the messages that access rules deny or that are too large for their client.
+//   - Shards remember when they lost messages, for an hour.
+//   - A Will names its login, and is discarded if that is revoked.
+const FormatLosses = 14
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build
 // writes and that is not above version.
