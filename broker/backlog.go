@@ -94,6 +94,9 @@ func (c *conn) localBacklog() flowcontrol.Backlog {
 // window. A very fast client counts too, because it has no room at most moments of a flood. Locked.
 func (c *conn) waitsForBroker(now time.Duration) bool {
 	out := c.outgoing
+	if out != nil && out.hold != nil {
+		return false
+	}
 	if out != nil && out.window.IsFast(now) {
 		return true
 	}

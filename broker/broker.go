@@ -51,6 +51,7 @@ type Broker struct {
 	throttles   logThrottles
 	lossLogGate logGate
 	gateRetries gateRetries
+	holds       queueHolds
 
 	attached          atomic.Bool    // Attach has set cluster
 	burstLimit        atomic.Int64   // see burstBytes

@@ -84,8 +84,12 @@ func (c *conn) reportFinished(f finishedDelivery) {
 		c.broker.cluster.Redispatch(f.passOn.Share, f.passOn.Message)
 	case f.needsPubrel:
 		link.Release(f.seq, func(err error) { c.releaseDone(f.seq, err) })
-	case f.expired:
+	case f.lost == dropExpired:
 		link.Expired(f.seq)
+	case f.lost == dropNotAuthorized:
+		c.queueLink().Denied(f.seq)
+	case f.lost == dropTooLarge:
+		c.queueLink().TooLarge(f.seq)
 	default:
 		link.Ack(f.seq)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/internal/flowcontrol"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/message"
@@ -41,13 +42,18 @@ type outgoing struct {
 	extraBytes int
 	// finished are the finished deliveries that unlockAndReport reports to the shard.
 	finished []finishedDelivery
+	// refused has the QoS 2 deliveries that the shard counts as lost once their exchange is complete.
+	refused map[uint64]dropReason
+	// readable and hold decide what becomes of denied messages: see hold.go. hold is nil unless the queue waits.
+	readable readable
+	hold     *queueHold
 }
 
 // finishedDelivery is a delivery to report: it belongs to a durable session, or another member of
 // its Shared Subscription will get the message.
 type finishedDelivery struct {
 	seq         uint64
-	expired     bool              // the message expired before it was sent
+	lost        dropReason        // the loss that the shard has to count, or notDropped
 	needsPubrel bool              // it is not finished: PUBREL comes next, see refuseDelivery
 	passOn      *session.Delivery // the delivery for another member, or nil
 }
@@ -171,7 +177,7 @@ func (c *conn) trySendNow(d *session.Delivery) bool {
 		return false
 	}
 	s, ok := c.ensureOutgoing().session.Start(d)
-	if ok && c.sendPublish(&s) {
+	if ok && c.sendPublish(&s, c.mayReceive(s.Message)) {
 		c.observeDelivery(&s, 0, false)
 	}
 	return ok
@@ -224,7 +230,7 @@ func (c *conn) sendReplayed() {
 	out.replayed = out.replayed[1:]
 	out.extraBytes -= session.ContentBytes(&d)
 	c.accepted.lastProgress = transport.Nanos(time.Now()) // there was room in the output
-	if c.sendPublish(&session.Send{Delivery: d}) {
+	if c.sendPublish(&session.Send{Delivery: d}, c.mayReceive(d.Message)) {
 		c.finishDelivery(d.Seq)
 	}
 }
@@ -291,12 +297,18 @@ func (c *conn) sendQueued(now time.Duration) {
 			c.appendAck(packet.TypePubrel, s.ID, packet.CodeSuccess)
 			continue
 		}
+		allowed, waits := c.judgeQueued(&s.Delivery)
+		if waits {
+			c.outgoing.session.PutBack()
+			c.holdQueue()
+			return
+		}
 		if !c.accepted.durable {
 			c.broker.metrics.queued.Add(-1)
 		} else if from := c.accepted.restoredSeq; from != 0 && s.Seq >= from && s.QoS == 2 && !s.Dup {
 			c.appendAck(packet.TypePubrel, s.ID, packet.CodeSuccess) // its PUBCOMP comes before PUBREC, and is ignored
 		}
-		if c.sendPublish(&s) {
+		if c.sendPublish(&s, allowed) {
 			if now == 0 {
 				now = c.broker.metrics.clock()
 			}
@@ -332,7 +344,7 @@ func (c *conn) observeDelivery(s *session.Send, waited time.Duration, old bool) 
 // sendPublish puts a queued PUBLISH into the output and reports true. It reports false, and
 // the delivery is finished, if the message has expired, is too large for the client, or the
 // client may not receive it any more, even if it was sent before. Locked.
-func (c *conn) sendPublish(s *session.Send) bool {
+func (c *conn) sendPublish(s *session.Send, allowed bool) bool {
 	p := packet.Publish{Dup: s.Dup, QoS: packet.QoS(s.QoS), Retain: s.Retain, PacketID: s.ID, SubscriptionIDs: s.Identifiers}
 	message.FillPublish(&p, s.Message)
 	if at, ok := c.outgoing.deadlines[s.Seq]; ok {
@@ -346,11 +358,8 @@ func (c *conn) sendPublish(s *session.Send) bool {
 		}
 		p.MessageExpiry = message.ExpirySeconds(left)
 	}
-	if c.accepted.durable { // while it was queued, and if it has expired, the session's shard counts it
-		c.broker.metrics.matched.Add(1)
-	}
 	switch {
-	case !c.mayReceive(s.Message):
+	case !allowed:
 		c.refuseDelivery(s, dropNotAuthorized)
 		return false
 	case !c.appendPublish(&p):
@@ -358,6 +367,9 @@ func (c *conn) sendPublish(s *session.Send) bool {
 		return false
 	case s.Dup:
 		c.broker.metrics.redelivered.Add(1)
+	}
+	if c.accepted.durable { // while it was queued, the session's shard counted it
+		c.broker.metrics.matched.Add(1)
 	}
 	if c.broker.hasEventWatchers() {
 		c.recordSent(s.Message, s.QoS, s.ID, s.Dup)
@@ -391,14 +403,28 @@ func (c *conn) appendPublish(p *packet.Publish) bool {
 func (c *conn) discardDelivery(d *session.Delivery, reason dropReason) {
 	c.outgoing.session.Discard(d.Seq)
 	delete(c.outgoing.deadlines, d.Seq)
-	if c.accepted.durable && reason == dropExpired { // the shard counts it
-		c.broker.recordLoss(c.accepted.clientID, d.Message, reason)
-	} else {
-		c.broker.countDrop(c.accepted.clientID, d.Message, reason)
+	if lost := c.countDiscard(d.Message, reason); c.accepted.durable { // [MQTT-3.1.2-25]: as if it had been delivered
+		c.outgoing.finished = append(c.outgoing.finished, finishedDelivery{seq: d.Seq, lost: lost})
 	}
-	if c.accepted.durable { // [MQTT-3.1.2-25]: as if it had been delivered
-		c.outgoing.finished = append(c.outgoing.finished, finishedDelivery{seq: d.Seq, expired: reason == dropExpired})
+}
+
+// countDiscard counts a queued message that is not sent, and returns notDropped. If the session's shard has to count
+// it instead, the result is reason. Locked.
+func (c *conn) countDiscard(m *shoalpb.Message, reason dropReason) dropReason {
+	b, client := c.broker, c.accepted.clientID
+	if c.accepted.durable {
+		if reason == dropNotAuthorized && b.lossLogGate.allow(b.metrics.clock(), lossLogInterval) {
+			b.log.Warn("a persistent session loses messages: the access rules forbid them", "client", client, "topic", access.Logged(m.Topic),
+				"remedy", "allow the topic (shoal rule check), or let the client subscribe only to what it may read")
+		}
+		if l := c.queueLink(); reason == dropExpired || l != nil && l.CountsDiscards() {
+			b.recordLoss(client, m, reason)
+			return reason
+		}
+		b.metrics.matched.Add(1)
 	}
+	b.countDrop(client, m, reason)
+	return notDropped
 }
 
 // refuseDelivery finishes a delivery that the client may not receive. If it came through a
@@ -410,7 +436,10 @@ func (c *conn) refuseDelivery(s *session.Send, reason dropReason) {
 	if s.Dup && s.QoS == 2 {
 		c.outgoing.session.Pubrec(s.ID, false)
 		delete(c.outgoing.deadlines, s.Seq)
-		c.broker.countDrop(c.accepted.clientID, s.Message, reason)
+		if c.outgoing.refused == nil {
+			c.outgoing.refused = map[uint64]dropReason{}
+		}
+		c.outgoing.refused[s.Seq] = c.countDiscard(s.Message, reason)
 		c.outgoing.finished = append(c.outgoing.finished, finishedDelivery{seq: s.Seq, needsPubrel: true})
 		return
 	}
@@ -419,7 +448,9 @@ func (c *conn) refuseDelivery(s *session.Send, reason dropReason) {
 		return
 	}
 	d := s.Delivery
-	if !c.accepted.durable {
+	if c.accepted.durable {
+		c.broker.metrics.matched.Add(1)
+	} else {
 		m, ok := c.outgoing.unexpiredMessage(&d)
 		if !ok {
 			c.discardDelivery(&s.Delivery, dropExpired)
@@ -446,7 +477,12 @@ func (d dropReason) isRefusal() bool { return d == dropNotAuthorized || d == dro
 // finishDelivery makes unlockAndReport report to the shard that a delivery is finished. Locked.
 func (c *conn) finishDelivery(seq uint64) {
 	if c.accepted.durable {
-		c.outgoing.finished = append(c.outgoing.finished, finishedDelivery{seq: seq})
+		f := finishedDelivery{seq: seq, lost: notDropped}
+		if reason, ok := c.outgoing.refused[seq]; ok {
+			f.lost = reason
+			delete(c.outgoing.refused, seq)
+		}
+		c.outgoing.finished = append(c.outgoing.finished, f)
 	} else {
 		delete(c.outgoing.deadlines, seq)
 	}
@@ -538,6 +574,7 @@ func (c *conn) dropQueue() (left []sharedMessage) {
 		c.broker.metrics.dropped[dropClosed].Add(uint64(n - unsent))
 		c.broker.metrics.dropped[dropPassedOn].Add(uint64(unsent))
 	}
+	c.endHold()
 	c.outgoing, c.replays = nil, nil
 	return left
 }

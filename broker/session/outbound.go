@@ -223,6 +223,15 @@ func (o *Outbound) Next() (Send, bool) {
 	return Send{Delivery: e.Delivery, ID: PacketID(e.Seq), Dup: e.Seq <= o.sentHi}, true
 }
 
+// PutBack undoes the last call of Next, which has returned a PUBLISH.
+func (o *Outbound) PutBack() {
+	o.unsent--
+	e := o.entries.at(o.unsent)
+	e.stage = queued
+	o.countQueued(&e.Delivery, 1)
+	o.inFlight--
+}
+
 // nextQueued returns the first entry in stage queued. There must be one.
 func (o *Outbound) nextQueued() *entry {
 	for o.entries.at(o.unsent).stage != queued {

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/shoalmq/shoal/broker/session"
@@ -47,7 +48,44 @@ func (l *Lead) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) *
 			r.After, r.More = r.Sessions[len(r.Sessions)-1].Client, true
 		}
 	})
+	if req.Exact && req.TopicsAfter != nil && !r.NotLeader {
+		r.Topics = l.readTopics(req.Prefix, *req.TopicsAfter)
+	}
 	return r
+}
+
+// readTopics returns the topics of one page of a client's queue.
+func (l *Lead) readTopics(client string, after uint64) *shoalpb.QueueTopics {
+	t := &shoalpb.QueueTopics{Last: after}
+	var page []session.Delivery
+	var at []shard.Stored
+	l.shard.replica.Read(func(m *Machine) {
+		var end uint64
+		if end, t.Crowded = m.QueueEnd(client); end < after { // the entries were renumbered
+			t.Last = 0
+		}
+		t.More = m.Queued(client, t.Last, waitingPage, m.Clock(), func(d session.Delivery, x shard.Stored) {
+			page, at = append(page, d), append(at, x)
+		})
+	})
+	n, _, missing := nextWaiting(at)
+	var found map[uint64]storedMessage
+	if len(missing) > 0 {
+		found = l.shard.loadMessages(missing)
+	}
+	seen, size := map[string]bool{}, 0
+	for i, d := range page {
+		if i == n || size >= waitingBatchBytes {
+			t.More = true
+			break
+		}
+		if m := cmp.Or(d.Message, found[at[i].Body].Message); m != nil && !seen[m.Topic] {
+			seen[m.Topic], size = true, size+len(m.Topic)
+			t.Names = append(t.Names, m.Topic)
+		}
+		t.Last = d.Seq
+	}
+	return t
 }
 
 func (l *Lead) readRegisters(ctx context.Context, req *shoalpb.RegistersRequest) *shoalpb.RegistersReply {

@@ -10,3 +10,6 @@ func hasFormat12(v *routing.View) bool { return v.Format() >= stream.FormatTaken
 
 // hasFormat13 reports whether all nodes read log format 13 or later.
 func hasFormat13(v *routing.View) bool { return v.Format() >= stream.FormatFlow }
+
+// hasFormat14 reports whether all nodes read log format 14 or later.
+func hasFormat14(v *routing.View) bool { return v.Format() >= stream.FormatLosses }

@@ -1,0 +1,84 @@
+package link
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/shard"
+	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
+)
+
+// This file serves a connection whose client may not receive entries of its queue.
+
+const inspectTimeout = 3 * time.Second
+
+var _ session.QueueLink = (*Link)(nil)
+
+// CountsDiscards implements session.QueueLink.
+func (l *Link) CountsDiscards() bool { return hasFormat14(l.proc.N.View) }
+
+// Denied implements session.QueueLink.
+func (l *Link) Denied(seq uint64) {
+	l.addAck(seq, true, func(a *shoalpb.Ack) { a.Denied = append(a.Denied, seq) })
+}
+
+// TooLarge implements session.QueueLink.
+func (l *Link) TooLarge(seq uint64) {
+	l.addAck(seq, true, func(a *shoalpb.Ack) { a.TooLarge = append(a.TooLarge, seq) })
+}
+
+// InspectQueue implements session.QueueLink.
+func (l *Link) InspectQueue(parent context.Context, topicsAfter *uint64) (session.QueueFacts, error) {
+	ctx, cancel := context.WithTimeout(parent, inspectTimeout)
+	defer cancel()
+	n := l.proc.N
+	req := &shoalpb.SessionsRequest{Group: l.shard(), Prefix: l.client, Exact: true, Subscriptions: true, TopicsAfter: topicsAfter}
+	r := n.Leads.AcceptSessions(ctx, req)
+	if r.NotLeader {
+		var err error
+		r, err = peers.AskLeader(ctx, n.Peers, req.Group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.SessionsReply, error) {
+			return p.Sessions(ctx, req)
+		})
+		if err != nil {
+			return session.QueueFacts{}, err
+		}
+	}
+	if len(r.Sessions) == 0 { // the leader has changed, or the session has moved or ended
+		return session.QueueFacts{}, session.ErrUnavailable
+	}
+	subs := r.Sessions[0].List
+	return session.QueueFacts{Subscriptions: subs, Topics: r.Topics, CanPassOn: l.canPassOn(subs)}, nil
+}
+
+// canPassOn returns session.QueueFacts.CanPassOn for the present members.
+func (l *Link) canPassOn(subs []*shoalpb.Subscription) func(string) bool {
+	targets := map[string][]directory.ShareCandidate{}
+	l.proc.N.View.Read(func(d *routing.Machine) {
+		for _, s := range subs {
+			if t := d.Share(s.Filter); len(t.Candidates) > 0 {
+				targets[s.Filter] = t.Candidates
+			}
+		}
+	})
+	return func(share string) bool {
+		p := shard.PassedBy(l.client, shard.PickOf(share))
+		if p == nil {
+			return false
+		}
+		candidates, isMember := targets[p.Share]
+		durable := slices.DeleteFunc(slices.Clone(p.Passed), func(client string) bool { return client == "" })
+		left, triedTransient := -len(durable), len(durable) < len(p.Passed)
+		for _, c := range candidates {
+			if c.Node == "" || !triedTransient {
+				left += int(max(c.Storing(), c.Connected()))
+			}
+		}
+		return left > 0 || !isMember
+	}
+}
