@@ -332,11 +332,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(d.desc, d.kind, value, labels...)
 		})
 	}
-	for i, qos := range []string{"1", "2"} {
-		ch <- b.metrics.ackDelays[i].Collect(descAckDelays, qos)
-		ch <- b.metrics.deliveries[i].Collect(descDeliveries, qos)
-		ch <- b.metrics.endToEnd[i].Collect(descEndToEnd, qos)
-	}
+	b.collectLatencies(ch)
 	for qos, name := range qosNames() {
 		ch <- b.metrics.received[qos].Collect(descMessageSizes, name)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/broker/event"
@@ -12,6 +13,11 @@ import (
 
 // Status is [report.Reporter.Status].
 func (n *Node) Status() Status { return n.Reporter.Status() }
+
+// Latencies returns only the histograms of commits, which cost far less to read than all metrics.
+func (n *Node) Latencies() []prometheus.Collector {
+	return []prometheus.Collector{n.metrics.Commits, n.metrics.Disk}
+}
 
 // Overview is [report.Reporter.Overview].
 func (n *Node) Overview(ctx context.Context) Overview { return n.Reporter.Overview(ctx) }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 )
@@ -58,7 +59,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, g := range leader.Replicas(c.n.replicas) {
 		now := &shardState{leads: g.Leads()}
-		g.Read(func(m *leader.Machine) { now.Stats, now.loaded = m.Stats(), m.MessagesLoaded() })
+		g.Read(func(m *leader.Machine) { now.Stats, now.losses, now.loaded = m.Stats(), m.Losses(), m.MessagesLoaded() })
 		if now.leads && now.Queued > 0 {
 			now.oldest = c.oldest.ageOf(g)
 		}

@@ -144,11 +144,7 @@ var shardCounters = []metricDef[*shardState]{
 	gauge("shoal_shard_messages_redispatched_total", "Queued messages that moved from one member of a Shared Subscription to another. Reported only by the shard's leader.", func(s *shardState) float64 { return float64(s.Redispatched) }),
 	gauge("shoal_shard_messages_transferred_total", "Queued messages that moved with their session to another shard, which counts them as enqueued again. Reported only by the shard's leader.", func(s *shardState) float64 { return float64(s.Transferred) }),
 	{"shoal_shard_messages_dropped_total", "Messages for durable sessions, and messages in outboxes, that were dropped. Reported only by the shard's leader.", []string{"reason"}, func(s *shardState, emit emitFunc) {
-		for reason, v := range map[string]uint64{
-			"queue_full": s.QueueFull, "dropped_oldest": s.DroppedOldest, "rejected": s.Rejected,
-			"session_ended": s.SessionEnded, "no_member": s.NoMember, "expired": s.Expired,
-			"subscriber_node_dead": s.OutboxFenced, "refused_by_target": s.OutboxRefused,
-		} {
+		for reason, v := range s.losses {
 			emit(float64(v), reason)
 		}
 	}},
@@ -162,6 +158,7 @@ var loadedCounter = []metricDef[*shardState]{
 // shardState is the state of a replica of a shard.
 type shardState struct {
 	shard.Stats
+	losses map[string]uint64
 	loaded uint64
 	leads  bool          // this node leads the shard
 	oldest time.Duration // how long its oldest queued message has waited

@@ -56,7 +56,7 @@ type Session struct {
 	AwaySeconds uint64 `json:"away_seconds,omitempty"`
 	// The figures below are known for durable sessions only. Queued counts messages that are
 	// not acknowledged, InFlight those of them that may have been sent, Dropped those that
-	// were lost because of the queue's limits.
+	// were lost because of the queue's limits, the access rules or their size.
 	Subscriptions uint64 `json:"subscriptions"`
 	Queued        uint64 `json:"queued"`
 	QueuedBytes   uint64 `json:"queued_bytes"`

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
@@ -185,7 +186,7 @@ func groupStatus(g *raftgroup.Replica) GroupStatus {
 			stats := m.Stats()
 			s.Sessions, s.Queued, s.Retained, s.Outbox = stats.Sessions, stats.Queued, stats.Retained, stats.OutboxEntries
 			s.Subscriptions, s.Shared, s.Bytes = stats.Subscriptions, stats.Shared, stats.BodyBytes-stats.Bodies*body.Overhead
-			s.Dropped = stats.QueueFull + stats.Rejected + stats.DroppedOldest
+			s.Dropped = stats.QueueFull + stats.Rejected + stats.DroppedOldest + stats.Denied + stats.TooLarge
 		})
 	}
 	return s
