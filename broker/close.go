@@ -52,6 +52,9 @@ func (c *conn) closeLocked(e closeReason) {
 	if phase < phaseServing {
 		c.broker.halfOpen.Release(c)
 	}
+	if phase == phaseAwaitingConnect && !e.notify {
+		c.recordEndBeforeConnect()
+	}
 	c.cancelRatePause()
 	if phase == phaseServing && e.notify && c.format.version == packet.V5 {
 		c.appendDisconnect(e)
@@ -214,6 +217,9 @@ func (c *conn) refuse(err error) {
 	var e *packet.Error
 	if errors.As(err, &e) {
 		code = e.Code
+	}
+	if c.phase.Load() == phaseAwaitingConnect {
+		c.recordBadFirstPacket(err)
 	}
 	if c.phase.Load() < phaseServing {
 		c.refuseConnect(code, reason)

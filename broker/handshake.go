@@ -80,6 +80,7 @@ func (c *conn) handshakeFailed(err error) {
 		kind = e.Reason
 	}
 	c.listener.counts.handshakeFailed(kind)
+	c.recordHandshakeError(kind, err)
 	level := slog.LevelInfo
 	if kind == access.FailedLost || kind == access.FailedLate { // scanners and impatient clients
 		level = slog.LevelDebug
@@ -185,5 +186,7 @@ func detectForeignProtocol(b []byte) string {
 // and logs which protocol it speaks.
 func (c *conn) refuseForeignProtocol(what string) {
 	c.logUnauthenticated(slog.LevelInfo, "a client uses another protocol than MQTT", "looks_like", what)
-	c.refuseConnect(packet.CodeMalformedPacket, "this looks like "+what+" on a listener for MQTT")
+	reason := "this looks like " + what + " on a listener for MQTT"
+	c.recordUnnamed(what, reason)
+	c.refuseConnect(packet.CodeMalformedPacket, reason)
 }

@@ -1,6 +1,9 @@
 package access
 
-import "net"
+import (
+	"errors"
+	"net"
+)
 
 // Handshaker is a connection with a handshake before MQTT begins: a PROXY header, TLS, or the
 // upgrade to WebSocket. The connections of a listener may implement it.
@@ -54,3 +57,7 @@ const (
 
 // HandshakeFailures are all reasons.
 var HandshakeFailures = [...]string{FailedProxy, FailedNotTLS, FailedTLS, FailedCertificate, FailedWebSocket, FailedLost, FailedLate}
+
+// ErrTLSUnfinished is in a HandshakeError of FailedLost if the client had begun with TLS, which a
+// probe of the port does not do.
+var ErrTLSUnfinished = errors.New("the client began the TLS handshake and did not finish it")

@@ -11,6 +11,7 @@
 //     without a watch: see Kind.IsKept. Recorder.Recent returns them. While a watch selects a
 //     client or topic, acknowledgements for it are kept too.
 //   - New subscriptions and Wills are kept apart from those: see Recorder.Declared.
+//   - So are connections that fail before CONNECT: see Recorder.Handshakes.
 //
 // Messages are too many for that. Recorder.NotePublished keeps only the latest of each topic,
 // without its payload, for up to 16,384 topics. It knows from when on it has forgotten nothing, so

@@ -25,8 +25,9 @@ type Recorder struct {
 	node    string // immutable
 	history history
 	// declared has the events that Declared returns. They are many, and would displace those of history.
-	declared  history
-	published *publications // immutable
+	declared   history
+	handshakes handshakes
+	published  *publications // immutable
 	// watches is nil while there is no watch. A list is immutable; mu guards its replacement.
 	watches atomic.Pointer[[]*watch]
 	mu      sync.Mutex
@@ -97,7 +98,7 @@ func (r *Recorder) Bytes() int {
 	if r == nil {
 		return 0
 	}
-	n := r.history.size() + r.declared.size() + r.published.size()
+	n := r.history.size() + r.declared.size() + r.handshakes.size() + r.published.size()
 	if watches := r.watches.Load(); watches != nil {
 		for _, w := range *watches {
 			n += w.size()

@@ -51,7 +51,7 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 		c.records = &recordTracker{Conn: c.Conn}
 		over := tls.Server(c.records, k.config())
 		if err := over.Handshake(); err != nil {
-			return nil, describeTLS(err)
+			return nil, describeTLS(err, c.records.hasInput)
 		}
 		state := over.ConnectionState()
 		c.Conn, peer.TLS, peer.Proof = over, &state, k.proof(&state)

@@ -2,16 +2,18 @@ package listener
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
 )
 
 // describeTLS describes a failed handshake in words that help the operator of the clients.
-func describeTLS(err error) *access.HandshakeError {
+func describeTLS(err error, hasInput bool) *access.HandshakeError {
 	var notTLS tls.RecordHeaderError
 	var unverified *tls.CertificateVerificationError
 	var refused *certificateError
@@ -20,15 +22,32 @@ func describeTLS(err error) *access.HandshakeError {
 	case errors.As(err, &notTLS):
 		return &access.HandshakeError{Reason: access.FailedNotTLS, Err: fmt.Errorf("%s on a TLS listener: %w", guessProtocol(notTLS.RecordHeader[:]), err)}
 	case errors.As(err, &unverified):
-		return &access.HandshakeError{Reason: access.FailedCertificate, Err: fmt.Errorf("client certificate: %w", unverified.Err)}
+		return &access.HandshakeError{Reason: access.FailedCertificate, Err: describeCertificate(unverified)}
 	case errors.As(err, &refused):
 		return &access.HandshakeError{Reason: access.FailedCertificate, Err: err}
 	case strings.Contains(err.Error(), "didn't provide a certificate"):
 		return &access.HandshakeError{Reason: access.FailedCertificate, Err: errors.New("client certificate: the client sent none")}
 	case errors.As(err, &alert) && alert.Op == "remote error":
 		return &access.HandshakeError{Reason: access.FailedTLS, Err: fmt.Errorf("the client ended the handshake (does it trust this server's certificate?): %w", alert.Err)}
+	case hasInput && failureReason(err, access.FailedTLS) == access.FailedLost:
+		return &access.HandshakeError{Reason: access.FailedLost, Err: fmt.Errorf("%w: %w", access.ErrTLSUnfinished, err)}
 	}
 	return &access.HandshakeError{Reason: failureReason(err, access.FailedTLS), Err: err}
+}
+
+// describeCertificate names a certificate that could not be verified. The text is the same for each
+// attempt, so that repeats can be merged.
+func describeCertificate(e *tls.CertificateVerificationError) error {
+	why, subject := e.Err, ""
+	var invalid x509.CertificateInvalidError
+	if errors.As(why, &invalid) && invalid.Reason == x509.Expired {
+		invalid.Detail = fmt.Sprintf("valid from %s to %s", invalid.Cert.NotBefore.Format(time.RFC3339), invalid.Cert.NotAfter.Format(time.RFC3339))
+		why = invalid
+	}
+	if len(e.UnverifiedCertificates) > 0 {
+		subject = e.UnverifiedCertificates[0].Subject.String()
+	}
+	return fmt.Errorf("client certificate: %.80q: %w", subject, why)
 }
 
 // guessProtocol returns the protocol that the first bytes of a client look like.

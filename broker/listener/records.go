@@ -12,9 +12,10 @@ import (
 // recordTracker notes when bytes of an incomplete record arrive.
 type recordTracker struct {
 	net.Conn
-	head [5]byte // type, version and length of the record
-	got  int     // bytes of head that have arrived
-	left int     // bytes of the record's body that have not arrived
+	head     [5]byte // type, version and length of the record
+	got      int     // bytes of head that have arrived
+	left     int     // bytes of the record's body that have not arrived
+	hasInput bool    // anything has arrived
 	// lastArrival is when bytes of an incomplete record last arrived, as time since started; 0 if there is none.
 	lastArrival atomic.Int64
 }
@@ -25,6 +26,7 @@ var started = time.Now()
 func (r *recordTracker) Read(b []byte) (int, error) {
 	n, err := r.Conn.Read(b)
 	if n > 0 {
+		r.hasInput = true
 		r.track(b[:n])
 	}
 	return n, err
