@@ -2,6 +2,7 @@ package textfile
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -27,7 +28,7 @@ func ParseYAML(text []byte) (*yaml.Node, error) {
 			return nil, fmt.Errorf("line %d: more than one document", doc.Line)
 		}
 		root = doc.Content[0]
-		if err := checkLookalikes(root); err != nil {
+		if err := cmp.Or(checkLookalikes(root), checkExpansion(root, len(text))); err != nil {
 			return nil, err
 		}
 	}
