@@ -34,6 +34,11 @@ func (s *Server) healthFacts() health.NodeFacts {
 	if err := s.Ready(); err != nil && !errors.Is(err, errDrained) {
 		f.NotReady = err.Error()
 	}
+	held, count := s.broker.HeldQueues()
+	for _, q := range held {
+		f.Held.Add(q.Client, 0, q.Since)
+	}
+	f.Held.Count = count
 	f.Connections, _ = s.broker.Population()
 	f.Connectors, f.Definitions = s.connectors.Health()
 	for _, l := range c.CutLinks {
