@@ -103,6 +103,7 @@ var floors = []floor{
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
+	inShoal("internal/losses", "").without(frontEnds...),
 	inShoal("internal/health", "broker/session cluster/task ./internal/agreement").without(frontEnds...),
 	inShoal("explain", "broker cluster ./internal/connector").without(frontEnds...).neverReaching(apiAndDrivers...),
 
@@ -141,7 +142,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./explain"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/losses ./explain"
 	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )

@@ -50,6 +50,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/shoalmq/shoal/cmd/shoal/console"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
 // Config has the access settings of a Server.
@@ -66,12 +68,13 @@ type Config struct {
 
 // Server serves the HTTP surface of one node.
 type Server struct {
-	registry *prometheus.Registry
-	http     http.Server
-	guard    *guard
-	closing  context.Context // ends when Close is called
-	losses   lossHistory
-	traffic  trafficHistory
+	registry   *prometheus.Registry
+	http       http.Server
+	guard      *guard
+	closing    context.Context // ends when Close is called
+	losses     losses.Ledger   // for a Backend without one
+	lossesOnce sync.Once
+	traffic    trafficHistory
 
 	mu      sync.Mutex
 	backend *Backend // nil until Attach

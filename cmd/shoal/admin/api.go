@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
 // endpoint is one operation of the API. openapi.json describes the same one for users.
@@ -43,7 +44,7 @@ type request struct {
 	query   Query
 	guard   *guard
 	// losses counts the messages that were lost in the last hour.
-	losses  *lossHistory
+	losses  *losses.Ledger
 	traffic *trafficHistory
 }
 
@@ -222,7 +223,7 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 		defer cancel()
 		defer context.AfterFunc(s.closing, cancel)() // the node closes before the server, and then cannot answer
 		r = r.WithContext(ctx)
-		req := &request{r, by, backend, q, s.guard, &s.losses, &s.traffic}
+		req := &request{r, by, backend, q, s.guard, s.lossesOf(backend), &s.traffic}
 		if e.download != nil {
 			sendFile(w, req, e.fileName, e.download)
 			return

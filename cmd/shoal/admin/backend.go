@@ -8,6 +8,7 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
 // Backend is the node behind a Server, with one interface for each area of the API. A new area gets
@@ -25,10 +26,11 @@ type Backend struct {
 	Topics      Topics    // nil for none
 	Traffic     Traffic   // nil for none
 	Backups     Backups
-	Connectors  Connectors // nil for none
-	Users       Users      // nil for none
-	Devices     Devices    // nil for none
-	Problems    Problems   // nil for none
+	Connectors  Connectors     // nil for none
+	Users       Users          // nil for none
+	Devices     Devices        // nil for none
+	Losses      *losses.Ledger // nil for one that follows Diagnostics.Drops
+	Problems    Problems       // nil for none
 }
 
 // Health answers the probes. Its methods return nil if all is well, else the reason.

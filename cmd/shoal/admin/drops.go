@@ -1,9 +1,11 @@
 package admin
 
 import (
-	"slices"
+	"context"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
 // Drop counts the messages that a node or a shard has lost for one reason.
@@ -16,13 +18,49 @@ type Drop struct {
 	Reason string `json:"reason"`
 	// Messages are counted since the node's process began, and in shards for ever.
 	Messages uint64 `json:"messages"`
-	// LastHour is how many of them were lost in the last hour, or since the start of the node
-	// that answers if that is shorter.
+	// LastHour is how many of them were lost in the last hour.
 	LastHour uint64 `json:"last_hour"`
 }
 
 func drops(r *request) (cluster.Page[Drop], error) {
-	list, err := r.backend.Diagnostics.Drops(r.Context())
-	r.losses.setLastHour(list)
-	return cluster.Page[Drop]{Items: slices.DeleteFunc(list, func(d Drop) bool { return d.Messages == 0 })}, err
+	totals, missing, err := r.losses.Refresh(r.Context())
+	page := cluster.Page[Drop]{Items: []Drop{}, Missing: missing}
+	for _, t := range totals {
+		page.Items = append(page.Items, Drop(t))
+	}
+	return page, err
+}
+
+// lossesOf returns the ledger for a backend.
+func (s *Server) lossesOf(b *Backend) *losses.Ledger {
+	if b != nil && b.Losses != nil {
+		return b.Losses
+	}
+	s.lossesOnce.Do(func() { s.losses.Read = s.readDrops })
+	return &s.losses
+}
+
+func (s *Server) readDrops(ctx context.Context, _ bool) (sources []losses.Source, missing []string, err error) {
+	b, _ := s.current()
+	if b == nil || b.Diagnostics == nil {
+		return nil, nil, nil
+	}
+	list, err := b.Diagnostics.Drops(ctx)
+	for _, d := range list {
+		sources = losses.AddCounter(sources, losses.Total(d))
+	}
+	return sources, nil, err
+}
+
+// RememberLosses counts the lost messages of the cluster, until ctx ends. It is not needed beside RememberTraffic.
+func (s *Server) RememberLosses(ctx context.Context) {
+	for {
+		b, _ := s.current()
+		_, _, _ = s.lossesOf(b).Refresh(ctx) // the next one makes up for a failure
+		select {
+		case <-time.After(TrafficInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
 }

@@ -44,6 +44,10 @@ type TrafficSample struct {
 	BytesSent     float64 `json:"bytes_sent"`
 	// Latencies has an entry for each value of Latency.Of that was measured in the interval.
 	Latencies map[string]Percentiles `json:"latencies,omitempty"`
+	// LostMessages is Lost as a number of messages.
+	LostMessages uint64 `json:"lost_messages"`
+	// LossesOnly marks a sample from before this node's first one. Its other figures are unknown.
+	LossesOnly bool `json:"losses_only,omitempty"`
 }
 
 // Percentiles are estimated from the buckets of a histogram, in seconds.
@@ -53,15 +57,22 @@ type Percentiles struct {
 }
 
 func traffic(r *request) (cluster.Page[TrafficSample], error) {
-	return cluster.Page[TrafficSample]{Items: r.traffic.samplesOf(r.query.Node)}, nil
+	samples := r.traffic.samplesOf(r.query.Node)
+	if len(samples) < firstTrafficSamples { // some shards may not have answered yet
+		_, _, _ = r.losses.Refresh(r.Context())
+	}
+	return cluster.Page[TrafficSample]{Items: withLosses(samples, r.losses.Events(r.query.Node), time.Now())}, nil
 }
 
-// RememberTraffic samples the traffic of the cluster until ctx ends. Each node keeps the samples of all
+// RememberTraffic samples the traffic and the losses of the cluster until ctx ends. Each node keeps the samples of all
 // nodes, so the past of a node that has died is still known.
 func (s *Server) RememberTraffic(ctx context.Context) {
 	for taken := 0; ; {
 		if b, _ := s.current(); b != nil && b.Traffic != nil {
-			if readings := b.Traffic.Traffic(ctx); len(readings) > 0 {
+			var counted sync.WaitGroup                                  // both wait for a node that does not answer
+			counted.Go(func() { _, _, _ = s.lossesOf(b).Refresh(ctx) }) // the next one makes up for a failure
+			readings := b.Traffic.Traffic(ctx)
+			if counted.Wait(); len(readings) > 0 {
 				s.traffic.add(readings, time.Now())
 				taken++
 			}
@@ -137,7 +148,6 @@ func (t *trafficSum) add(before, now *TrafficReading) {
 	s.Clients += now.Figures[sys.Connected]
 	s.Received += rate(sys.MessagesReceived)
 	s.Delivered += rate(sys.MessagesSent)
-	s.Lost += rate(sys.MessagesDropped)
 	s.BytesReceived += rate(sys.BytesReceived)
 	s.BytesSent += rate(sys.BytesSent)
 	if t.latencies == nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
 func dropsCommand() *cobra.Command {
@@ -30,13 +31,15 @@ func dropsCommand() *cobra.Command {
 		if err := writeDrops(out, page, silent); err != nil {
 			return err
 		}
+		if len(page.Missing) > 0 {
+			fmt.Fprintf(out, "More may be lost: no leader answers for %s.\n", strings.Join(page.Missing, ", "))
+		}
 		return writeDownNodes(out, silent)
 	})
 	cmd.Long = `Show how many messages were lost, and why.
 
-The first column is about the last hour, or about the time since the start of the node
-that answers if that is shorter. "shoal session list" shows which clients lost messages
-because their queue was full.`
+The losses in queues of persistent sessions survive restarts. The others are counted since
+each node started. "shoal session list" shows which clients lost messages.`
 	return cmd
 }
 
@@ -64,6 +67,8 @@ var dropReasonTexts = map[string]map[string]string{
 		"no_member":            "The shared subscription had no client that could take it",
 		"subscriber_node_dead": "The subscriber's node had stopped",
 		"refused_by_target":    "The subscriber's node or shard did not accept it",
+		"not_authorized":       "The access rules forbid the message to the client",
+		"packet_too_large":     "The message was larger than the client accepts",
 	},
 	"cluster": {
 		"forward_full":     "Too much was waiting for another node",
@@ -98,7 +103,7 @@ func writeDrops(out io.Writer, page *cluster.Page[admin.Drop], silent []string) 
 		if _, known := dropReasonTexts[where]; !known {
 			where = "shard"
 		}
-		if d.Reason == "passed_on" { // another client gets the message
+		if !losses.IsLoss(d.Reason) {
 			continue
 		}
 		i := slices.IndexFunc(rows, func(r row) bool { return r.where == where && r.reason == d.Reason })
@@ -111,7 +116,7 @@ func writeDrops(out io.Writer, page *cluster.Page[admin.Drop], silent []string) 
 	}
 	if len(rows) == 0 {
 		text := "No message was lost."
-		if len(silent) > 0 {
+		if len(silent)+len(page.Missing) > 0 {
 			text = "The nodes that answer know of no lost message."
 		}
 		_, err := fmt.Fprintln(out, text)

@@ -21,6 +21,7 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
 func topCommand() *cobra.Command {
@@ -32,7 +33,8 @@ Press q or Ctrl-C to end. If the output is not a terminal, the command prints on
 ends.
 
 IN and OUT are the messages that clients send and get in a second, B IN and B OUT the
-bytes, and LOST the messages that did not reach a client. A CPU of 200% is two processors.
+bytes. LOST counts the messages lost in the last hour, at the node and in the shards that it
+leads: "shoal cluster drops" says why. A CPU of 200% is two processors.
 A connection that HOLDS much memory belongs to a client that reads or acknowledges slowly.
 If publishers have had to wait for a subscriber in the last minute, the page names it.`,
 	}
@@ -72,6 +74,21 @@ type sample struct {
 	at       time.Time
 	overview *cluster.Overview
 	loads    []admin.Load
+	drops    *cluster.Page[admin.Drop] // nil if they are unknown
+}
+
+// lostText returns how many messages a node has lost in the last hour, or all nodes for "".
+func (s *sample) lostText(node string) string {
+	if s.drops == nil {
+		return "?"
+	}
+	lost := 0.0
+	for _, d := range s.drops.Items {
+		if losses.IsLoss(d.Reason) && (node == "" || d.Node == node) {
+			lost += float64(d.LastHour)
+		}
+	}
+	return numberText(lost)
 }
 
 // run ends with ctx, or when the user presses q. Without a terminal it shows one page.
@@ -153,7 +170,11 @@ func (t *top) poll(ctx context.Context) error {
 		}
 	}
 	t.health = t.api.healthLines(ctx)
-	t.previous, t.current = t.current, sample{at, all, loads.Items}
+	drops := new(cluster.Page[admin.Drop])
+	if t.api.call(ctx, "count lost messages", http.MethodGet, "/api/v1/drops", nil, drops) != nil {
+		drops = nil
+	}
+	t.previous, t.current = t.current, sample{at, all, loads.Items, drops}
 	return nil
 }
 
@@ -173,6 +194,9 @@ func (t *top) render(errText string) string {
 		}
 	}
 	fmt.Fprintf(&b, "%s   %d of %d nodes ready   %s queued", t.current.at.Format(time.TimeOnly), up, len(t.current.overview.Members), countText(queued, "message"))
+	if lost := t.current.lostText(""); lost != "0" && leaderless == 0 {
+		fmt.Fprintf(&b, "   %s lost in the last hour", lost)
+	}
 	if leaderless > 0 {
 		fmt.Fprintf(&b, "   %s without a leader", countText(leaderless, "shard"))
 	}
@@ -208,10 +232,10 @@ func (t *top) writeNodes(w io.Writer) {
 		}
 		sum[sys.Connected] += m.Figures[sys.Connected]
 		cpu, memory := t.usageTexts(m.Node)
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", truncateName(m.Node), stateText(m), cpu, memory, trafficColumns(m.Figures[sys.Connected], rates))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", truncateName(m.Node), stateText(m), cpu, memory, trafficColumns(m.Figures[sys.Connected], rates, t.current.lostText(m.Node)))
 	}
 	if len(t.current.overview.Members) > 1 {
-		fmt.Fprintf(w, "all\t\t\t\t%s\n", trafficColumns(sum[sys.Connected], sum))
+		fmt.Fprintf(w, "all\t\t\t\t%s\n", trafficColumns(sum[sys.Connected], sum, t.current.lostText("")))
 	}
 }
 
@@ -239,10 +263,10 @@ func (t *top) writeWaits(w io.Writer) {
 }
 
 // trafficColumns returns the last columns of a node.
-func trafficColumns(clients float64, rates map[string]float64) string {
+func trafficColumns(clients float64, rates map[string]float64, lost string) string {
 	return strings.Join([]string{
 		numberText(clients), numberText(rates[sys.MessagesReceived]), numberText(rates[sys.MessagesSent]),
-		sizeText(rates[sys.BytesReceived]), sizeText(rates[sys.BytesSent]), numberText(rates[sys.MessagesDropped]),
+		sizeText(rates[sys.BytesReceived]), sizeText(rates[sys.BytesSent]), lost,
 	}, "\t")
 }
 

@@ -2,47 +2,78 @@ package questions
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
 
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
-// dropMetrics are the metrics that count lost messages: see docs/monitoring.md. The values are
-// those of admin.Drop.Where; for shards, the metric's label group has that value.
-var dropMetrics = map[string]string{
-	"shoal_messages_dropped_total":         "client",
-	"shoal_cluster_messages_dropped_total": "cluster",
-	"shoal_shard_messages_dropped_total":   "",
+var (
+	askLosses = newQuestion("losses", (*Node).localLosses)
+	// askDrops is all that release 0.3.0 knows. It has no past.
+	askDrops = newQuestion("drops", (*Node).localDrops)
+)
+
+type lossesQuery struct{ WithPast bool }
+
+// ReadLosses is for losses.Ledger.Read.
+func (n *Node) ReadLosses(ctx context.Context, withPast bool) (sources []losses.Source, missing []string, err error) {
+	sources, err = concat(askLosses.all(ctx, n, lossesQuery{withPast}))
+	if errors.Is(err, report.ErrTooOld) {
+		var list []admin.Drop
+		list, err = n.Drops(ctx)
+		for _, d := range list {
+			sources = losses.AddCounter(sources, losses.Total(d))
+		}
+	}
+	return sources, slices.DeleteFunc(n.Cluster.Reporter.ShardNames(), func(shard string) bool {
+		return slices.ContainsFunc(sources, func(s losses.Source) bool { return s.Where == shard })
+	}), err
 }
 
-var askDrops = newQuestion("drops", (*Node).localDrops)
+func (n *Node) localLosses(q lossesQuery) []losses.Source {
+	sources := n.lossSources(q.WithPast)
+	for _, s := range sources {
+		maps.DeleteFunc(s.Counts, func(_ string, count uint64) bool { return count == 0 })
+	}
+	return sources
+}
+
+// lossSources reads the counters behind the metrics of dropped messages, so that the API and Prometheus agree.
+func (n *Node) lossSources(withPast bool) (sources []losses.Source) {
+	toClients, _ := n.Broker.Failures()
+	betweenNodes, shards := n.Cluster.Reporter.Drops()
+	for _, s := range []losses.Source{{Where: "client", Counts: toClients}, {Where: "cluster", Counts: betweenNodes}} {
+		if s.Node, s.Run = n.ID, n.Started.UnixNano(); withPast && n.Losses != nil {
+			s.Past = n.Losses.PastOf(s)
+		}
+		sources = append(sources, s)
+	}
+	for _, shard := range shards {
+		s := losses.Source{Node: n.ID, Where: shard.Shard, Counts: shard.ByReason}
+		if withPast {
+			for _, row := range shard.History {
+				s.Past = append(s.Past, losses.PastLoss{Ago: time.Since(time.UnixMilli(int64(row.WallMs))), Reason: row.Reason, Messages: row.Messages})
+			}
+		}
+		sources = append(sources, s)
+	}
+	return sources
+}
 
 // Drops implements admin.Diagnostics.
 func (n *Node) Drops(ctx context.Context) ([]admin.Drop, error) {
 	return concat(askDrops.all(ctx, n, none{}))
 }
 
-// localDrops reads the metrics of lost messages, so that the API and Prometheus agree.
-func (n *Node) localDrops(none) []admin.Drop {
-	list := []admin.Drop{}
-	families, _ := n.Metrics.Gather() // what can be read; /metrics reports errors
-	for _, family := range families {
-		where, ok := dropMetrics[family.GetName()]
-		if !ok {
-			continue
-		}
-		for _, m := range family.GetMetric() {
-			x := admin.Drop{Node: n.ID, Where: where, Messages: uint64(m.GetCounter().GetValue() + m.GetGauge().GetValue() + m.GetUntyped().GetValue())}
-			for _, l := range m.GetLabel() {
-				switch l.GetName() {
-				case "reason":
-					x.Reason = l.GetValue()
-				case "group":
-					x.Where = l.GetValue()
-				}
-			}
-			if x.Messages > 0 || where == "" { // a shard's first loss must differ from a shard that did not answer
-				list = append(list, x)
-			}
+func (n *Node) localDrops(none) (list []admin.Drop) {
+	for _, s := range n.lossSources(false) {
+		for _, reason := range slices.Sorted(maps.Keys(s.Counts)) {
+			list = append(list, admin.Drop{Node: s.Node, Where: s.Where, Reason: reason, Messages: s.Counts[reason]})
 		}
 	}
 	return list

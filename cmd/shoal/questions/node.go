@@ -15,6 +15,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -25,6 +26,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
 )
@@ -34,7 +36,12 @@ type Node struct {
 	ID      string
 	Cluster *cluster.Node
 	Broker  *broker.Broker
+	// Metrics has at least the histograms of latencies.
 	Metrics prometheus.Gatherer
+	// Started is when this process began.
+	Started time.Time
+	// Losses knows when this node has lost messages. It may be nil.
+	Losses *losses.Ledger
 	// Settings returns the effective configuration.
 	Settings func() map[string]string
 	// CommonSettings returns what should be the same on all nodes.

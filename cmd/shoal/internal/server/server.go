@@ -9,6 +9,9 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/watch"
@@ -20,6 +23,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	"github.com/shoalmq/shoal/cmd/shoal/otlp"
@@ -148,17 +152,20 @@ func (s *Server) open() (err error) {
 		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.connectors,
-		Users: apiUsers{s.users}, Devices: s.devices, Problems: s.health,
+		Users: apiUsers{s.users}, Devices: s.devices, Problems: s.health, Losses: s.questions.Losses,
 	})
 	return nil
 }
 
 func (s *Server) newQuestions() *questions.Node {
+	latencies := prometheus.NewRegistry()
+	latencies.MustRegister(append(s.node.Latencies(), s.broker.Latencies())...)
 	q := &questions.Node{
-		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: s.api.Registry(), CommonSettings: s.commonSettings,
+		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: latencies, Started: time.Now(), CommonSettings: s.commonSettings,
 		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, Devices: s.devices, HealthFacts: s.healthFacts,
 		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors,
 	}
+	q.Losses = &losses.Ledger{Read: q.ReadLosses}
 	q.Mover = rebalance.New(rebalance.Config{
 		Cluster: questions.Clients{Node: q}, Node: s.config.NodeID, Rate: s.config.RebalanceRate,
 		Auto: s.config.RebalanceClients == "auto", Log: s.log.With("component", "rebalance", "node", s.config.NodeID),
