@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -39,6 +40,7 @@ func (s *Server) healthFacts() health.NodeFacts {
 		f.Held.Add(q.Client, 0, q.Since)
 	}
 	f.Held.Count = count
+	f.Denied = s.deniedClients(f.Time)
 	f.Connections, _ = s.broker.Population()
 	f.Connectors, f.Definitions = s.connectors.Health()
 	for _, l := range c.CutLinks {
@@ -61,6 +63,19 @@ func (s *Server) addTrends(f *health.NodeFacts, betweenNodes map[string]uint64) 
 	f.Dropped = append(t.toClients.Observe(toClients, f.Time), t.betweenNodes.Observe(betweenNodes, f.Time)...)
 	f.Refused = t.refused.Observe(refused, f.Time)
 	f.Disk.FullIn = t.disk.Observe(f.Disk.FreeBytes-min(f.Disk.FreeBytes, uint64(s.config.MinFreeBytes)), f.Time)
+}
+
+// deniedClients returns the clients whose publishes this node keeps denying.
+func (s *Server) deniedClients(now time.Time) (denied health.Clients) {
+	for _, d := range s.devices.Denials() {
+		if !health.IsOngoing(d.Since, d.Last, d.Count, now) {
+			continue
+		}
+		if denied.Add(d.Client, d.Count, d.Since); denied.Example == "" {
+			denied.Example = fmt.Sprintf("on the topic %q: %s", health.Clip(d.Topic), health.Clip(d.Reason))
+		}
+	}
+	return denied
 }
 
 // recentLosers returns some clients for which this node has dropped messages lately, the latest first.

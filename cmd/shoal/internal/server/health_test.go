@@ -191,6 +191,20 @@ func TestHealthOfCleanSession(t *testing.T) {
 	})
 }
 
+// TestHealthOfDeniedSensor: with MQTT 3.1.1 each publish is acknowledged, so only the broker can tell.
+func TestHealthOfDeniedSensor(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--acl-file="+tempFile(t, "topic allowed\n"))
+		publishEachSecond(p, "forbidden", 5*time.Second)
+		x := expectProblems(t, p, "warning publishes_denied sensor").Problems[0]
+		if !strings.HasPrefix(x.Summary, "5 messages") || !strings.Contains(x.Summary, `"forbidden"`) || x.SinceSeconds < 5 {
+			t.Errorf("%+v", x)
+		}
+		publishEachSecond(p, "allowed", health.Window)
+		expectProblems(t, p)
+	})
+}
+
 // TestHealthOfNodes: all nodes give the same problems with the same times, and a minority never says healthy.
 func TestHealthOfNodes(t *testing.T) {
 	skipIfShort(t)
