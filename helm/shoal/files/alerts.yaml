@@ -110,7 +110,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} stored messages were dropped in 10 minutes: {{ $labels.reason }}"
-          description: docs/monitoring.md explains the reason. dropped_oldest, queue_full and rejected mean that a session's queue is full. `shoal session list` shows whose. subscriber_node_dead means that a node died, and with it the clients that have no persistent session.
+          description: docs/monitoring.md explains the reason. dropped_oldest, queue_full and rejected mean that a session's queue is full, not_authorized that the access rules deny its messages. `shoal session list` shows whose. subscriber_node_dead means that a node died, and with it the clients that have no persistent session.
 
       - alert: ShoalMessagesDropped
         expr: |
