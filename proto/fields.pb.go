@@ -202,6 +202,21 @@ func (m *Will) findUnknown() string {
 			return name
 		}
 	}
+	if m.Login != nil {
+		if name := m.Login.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *Login) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Login"
+	}
 	return ""
 }
 
@@ -1321,6 +1336,11 @@ func (m *LoadDue) findUnknown() string {
 			return name
 		}
 	}
+	if m.Login != nil {
+		if name := m.Login.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -1375,6 +1395,11 @@ func (m *ArrivalWill) findUnknown() string {
 	}
 	if len(m.unknownFields) > 0 {
 		return "ArrivalWill"
+	}
+	if m.Login != nil {
+		if name := m.Login.findUnknown(); name != "" {
+			return name
+		}
 	}
 	return ""
 }
@@ -2374,6 +2399,11 @@ func (m *DueRow) findUnknown() string {
 	}
 	if m.Pick != nil {
 		if name := m.Pick.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Login != nil {
+		if name := m.Login.findUnknown(); name != "" {
 			return name
 		}
 	}

@@ -38,6 +38,8 @@ func (m *Subscription) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(
 
 func (m *Will) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *Login) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *User) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *UserSecret) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -247,9 +247,11 @@ func (x *Subscription) GetIdentifier() uint32 {
 
 // Will is the Will of a connection.
 type Will struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Message       *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
-	DelayS        uint32                 `protobuf:"varint,2,opt,name=delay_s,json=delayS,proto3" json:"delay_s,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	DelayS  uint32                 `protobuf:"varint,2,opt,name=delay_s,json=delayS,proto3" json:"delay_s,omitempty"`
+	// login, of format 14, is missing if the cluster's users have no say about the client.
+	Login         *Login `protobuf:"bytes,3,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -298,6 +300,68 @@ func (x *Will) GetDelayS() uint32 {
 	return 0
 }
 
+func (x *Will) GetLogin() *Login {
+	if x != nil {
+		return x.Login
+	}
+	return nil
+}
+
+// Login says in whose name a Will is published, so that it can be discarded when that user has lost its access.
+type Login struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// secret is directory.SecretSum of the secret that the client has used. It is 0 if another part of the
+	// authentication has admitted the client.
+	Secret        uint64 `protobuf:"fixed64,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Login) Reset() {
+	*x = Login{}
+	mi := &file_message_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Login) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Login) ProtoMessage() {}
+
+func (x *Login) ProtoReflect() protoreflect.Message {
+	mi := &file_message_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Login.ProtoReflect.Descriptor instead.
+func (*Login) Descriptor() ([]byte, []int) {
+	return file_message_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Login) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Login) GetSecret() uint64 {
+	if x != nil {
+		return x.Secret
+	}
+	return 0
+}
+
 var File_message_proto protoreflect.FileDescriptor
 
 const file_message_proto_rawDesc = "" +
@@ -328,10 +392,14 @@ const file_message_proto_rawDesc = "" +
 	"\x0fretain_handling\x18\x05 \x01(\rR\x0eretainHandling\x12\x1e\n" +
 	"\n" +
 	"identifier\x18\x06 \x01(\rR\n" +
-	"identifier\"L\n" +
+	"identifier\"s\n" +
 	"\x04Will\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x17\n" +
-	"\adelay_s\x18\x02 \x01(\rR\x06delaySB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\adelay_s\x18\x02 \x01(\rR\x06delayS\x12%\n" +
+	"\x05login\x18\x03 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"3\n" +
+	"\x05Login\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\x06R\x06secretB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_message_proto_rawDescOnce sync.Once
@@ -345,19 +413,21 @@ func file_message_proto_rawDescGZIP() []byte {
 	return file_message_proto_rawDescData
 }
 
-var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_message_proto_goTypes = []any{
 	(*Message)(nil),      // 0: shoal.v1.Message
 	(*Subscription)(nil), // 1: shoal.v1.Subscription
 	(*Will)(nil),         // 2: shoal.v1.Will
+	(*Login)(nil),        // 3: shoal.v1.Login
 }
 var file_message_proto_depIdxs = []int32{
 	0, // 0: shoal.v1.Will.message:type_name -> shoal.v1.Message
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 1: shoal.v1.Will.login:type_name -> shoal.v1.Login
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_message_proto_init() }
@@ -372,7 +442,7 @@ func file_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_message_proto_rawDesc), len(file_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

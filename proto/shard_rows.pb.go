@@ -888,7 +888,9 @@ type DueRow struct {
 	Client string `protobuf:"bytes,2,opt,name=client,proto3" json:"client,omitempty"`
 	Conn   uint64 `protobuf:"varint,3,opt,name=conn,proto3" json:"conn,omitempty"`
 	// pick, if set: it goes to another member of that Shared Subscription alone.
-	Pick          *Pick `protobuf:"bytes,4,opt,name=pick,proto3" json:"pick,omitempty"`
+	Pick *Pick `protobuf:"bytes,4,opt,name=pick,proto3" json:"pick,omitempty"`
+	// login, of format 14, is that of a Will.
+	Login         *Login `protobuf:"bytes,5,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -947,6 +949,13 @@ func (x *DueRow) GetConn() uint64 {
 func (x *DueRow) GetPick() *Pick {
 	if x != nil {
 		return x.Pick
+	}
+	return nil
+}
+
+func (x *DueRow) GetLogin() *Login {
+	if x != nil {
+		return x.Login
 	}
 	return nil
 }
@@ -1899,12 +1908,13 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04body\x18\x01 \x01(\x04R\x04body\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05payer\x18\x03 \x01(\x06R\x05payer\x12\x16\n" +
-	"\x06client\x18\x04 \x01(\x06R\x06client\"l\n" +
+	"\x06client\x18\x04 \x01(\x06R\x06client\"\x93\x01\n" +
 	"\x06DueRow\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\x04R\x04body\x12\x16\n" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
-	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\"\xdc\a\n" +
+	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12%\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xdc\a\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\bR\adurable\x12\x12\n" +
@@ -2026,12 +2036,13 @@ var file_shard_rows_proto_goTypes = []any{
 	(*Message)(nil),        // 21: shoal.v1.Message
 	(*RouteChange)(nil),    // 22: shoal.v1.RouteChange
 	(*Pick)(nil),           // 23: shoal.v1.Pick
-	(*Owner)(nil),          // 24: shoal.v1.Owner
-	(*Will)(nil),           // 25: shoal.v1.Will
-	(*Subscription)(nil),   // 26: shoal.v1.Subscription
-	(*QueueLimits)(nil),    // 27: shoal.v1.QueueLimits
-	(*ConnectorState)(nil), // 28: shoal.v1.ConnectorState
-	(*Open)(nil),           // 29: shoal.v1.Open
+	(*Login)(nil),          // 24: shoal.v1.Login
+	(*Owner)(nil),          // 25: shoal.v1.Owner
+	(*Will)(nil),           // 26: shoal.v1.Will
+	(*Subscription)(nil),   // 27: shoal.v1.Subscription
+	(*QueueLimits)(nil),    // 28: shoal.v1.QueueLimits
+	(*ConnectorState)(nil), // 29: shoal.v1.ConnectorState
+	(*Open)(nil),           // 30: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -2045,27 +2056,28 @@ var file_shard_rows_proto_depIdxs = []int32{
 	22, // 8: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
 	23, // 9: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
 	23, // 10: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	24, // 11: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	25, // 12: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	26, // 13: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
-	15, // 14: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	27, // 15: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
-	13, // 16: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
-	10, // 17: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
-	11, // 18: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	28, // 19: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
-	29, // 20: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	16, // 21: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	26, // 22: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	14, // 23: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	16, // 24: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	16, // 25: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	20, // 26: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	24, // 11: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
+	25, // 12: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	26, // 13: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	27, // 14: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	15, // 15: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
+	28, // 16: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	13, // 17: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
+	10, // 18: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
+	11, // 19: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
+	29, // 20: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	30, // 21: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	16, // 22: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	27, // 23: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	14, // 24: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	16, // 25: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	16, // 26: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	20, // 27: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }

@@ -143,7 +143,7 @@ func (x *recorder) due(_, v []byte) error {
 	if err != nil {
 		return err
 	}
-	return x.addDue(&shoalpb.LoadDue{Message: m, Pick: row.Pick})
+	return x.addDue(&shoalpb.LoadDue{Message: m, Pick: row.Pick, Login: row.Login})
 }
 
 func (x *recorder) addDue(d *shoalpb.LoadDue) error {
@@ -286,7 +286,7 @@ func (x *recorder) session(k, v []byte) error {
 		if row.Will == nil {
 			return nil
 		}
-		return x.addDue(&shoalpb.LoadDue{Message: row.Will.Message})
+		return x.addDue(&shoalpb.LoadDue{Message: row.Will.Message, Login: row.Will.Login})
 	}
 	if len(row.Queue) > 0 {
 		if err := x.addQueue(client, row.Queue, row.Shares); err != nil {

@@ -1,7 +1,10 @@
 package directory
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/google/btree"
@@ -20,6 +23,9 @@ type Users struct {
 	users *btree.BTreeG[string]
 	// groups has those with members or rules. The rules for everybody are the group without a name.
 	groups *btree.BTreeG[UserGroup]
+	// clients has a Client Identifier, a zero byte and the name for each user that has one. It leaves out the usual
+	// case that both are the same.
+	clients *btree.BTreeG[string]
 
 	allowing int // how many lists of rules allow a topic
 	bytes    int
@@ -67,7 +73,7 @@ func (u *Users) Count() int { return u.users.Len() }
 
 // Bytes estimates the memory of all users and rules.
 func (u *Users) Bytes() int {
-	return u.bytes + u.users.Len()*userOverheadBytes + u.groups.Len()*groupOverheadBytes
+	return u.bytes + (u.users.Len()+u.clients.Len())*userOverheadBytes + u.groups.Len()*groupOverheadBytes
 }
 
 // AllowsTopics reports whether any rule allows a topic.
@@ -92,6 +98,35 @@ func (u *Users) Each(from string, f func(name string, s StoredUser) bool) {
 	})
 }
 
+// OwnerOf returns one of the users that have a Client Identifier, "" if none has it.
+func (u *Users) OwnerOf(client string) (name string) {
+	if u.Find(client).Decode().GetClientId() == client {
+		return client
+	}
+	u.clients.AscendGreaterOrEqual(client, func(item string) bool {
+		if id, user, _ := strings.Cut(item, "\x00"); id == client {
+			name = user
+		}
+		return false
+	})
+	return name
+}
+
+// IsRevoked reports whether the users no longer accept a login. nowMs is the wall time.
+func (u *Users) IsRevoked(l *shoalpb.Login, nowMs int64) bool {
+	user := u.Find(l.User).Decode()
+	if end := user.GetExpiresMs(); user.GetDisabled() || user.GetEnded() || end != 0 && nowMs >= end {
+		return true
+	}
+	return l.Secret != 0 && !slices.ContainsFunc(user.GetSecrets(), func(s *shoalpb.UserSecret) bool { return SecretSum(s.Hash) == l.Secret })
+}
+
+// SecretSum stands for the hash of a secret in a Login. It is never 0. Wills store it, so it must not change.
+func SecretSum(hash string) uint64 {
+	sum := sha256.Sum256([]byte(hash))
+	return binary.BigEndian.Uint64(sum[:]) | 1
+}
+
 // Group returns a group, which is empty if it does not exist. "" names everybody.
 func (u *Users) Group(name string) UserGroup {
 	g, found := u.groups.Get(UserGroup{Name: name})
@@ -110,15 +145,16 @@ func (u *Users) EachGroup(from string, f func(UserGroup) bool) {
 
 func newUsers() Users {
 	return Users{
-		users:  btree.NewOrderedG[string](userTreeDegree),
-		groups: btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
+		users:   btree.NewOrderedG[string](userTreeDegree),
+		clients: btree.NewOrderedG[string](userTreeDegree),
+		groups:  btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
 	}
 }
 
 // snapshot returns a copy that later changes of u do not affect. It takes constant time.
 func (u *Users) snapshot() *Users {
 	c := *u
-	c.users, c.groups = u.users.Clone(), u.groups.Clone()
+	c.users, c.groups, c.clients = u.users.Clone(), u.groups.Clone(), u.clients.Clone()
 	return &c
 }
 
@@ -127,12 +163,29 @@ func (u *Users) add(name string, row []byte, user *shoalpb.User) {
 	item := name + "\x00" + string(row)
 	u.users.ReplaceOrInsert(item)
 	u.count(len(item), user, 1)
+	if client := clientItem(name, user); client != "" {
+		u.clients.ReplaceOrInsert(client)
+		u.bytes += len(client)
+	}
 }
 
 func (u *Users) remove(name string, s StoredUser) {
 	item := name + "\x00" + string(s)
 	u.users.Delete(item)
-	u.count(len(item), s.Decode(), -1)
+	user := s.Decode()
+	u.count(len(item), user, -1)
+	if client := clientItem(name, user); client != "" {
+		u.clients.Delete(client)
+		u.bytes -= len(client)
+	}
+}
+
+// clientItem returns a user's item of Users.clients, "" if it needs none.
+func clientItem(name string, user *shoalpb.User) string {
+	if id := user.GetClientId(); id != "" && id != name {
+		return id + "\x00" + name
+	}
+	return ""
 }
 
 // count adds a user to the sums, or subtracts it if sign is -1.

@@ -67,10 +67,10 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 	results := make(chan error, len(list))
 	dp.loadKeyed(list)
 	for _, d := range list {
-		p := dp.matchDue(d)
+		p, isRevoked := dp.matchDue(d)
 		if p == nil || !dp.shard.replica.Propose(ctx, &shoalpb.Proposal{Dispatch: p}, func(_ raftgroup.Result, err error) { results <- err }) {
 			results <- raftgroup.ErrNotLeader
-		} else if d.Pick == nil { // a Will
+		} else if d.Pick == nil && !isRevoked { // a Will
 			dp.shard.config.Events.Observe(d.Message)
 		}
 	}
@@ -110,18 +110,22 @@ func (dp *dispatcher) loadKeyed(list []shard.Due) {
 
 // matchDue finds the targets of a due message. It returns nil if this node's lease did not
 // hold during the match: another node may have acknowledged a subscription that the match has not seen.
-func (dp *dispatcher) matchDue(d shard.Due) (p *shoalpb.Dispatch) {
+// The Will of a user who has lost its access gets no targets.
+func (dp *dispatcher) matchDue(d shard.Due) (p *shoalpb.Dispatch, isRevoked bool) {
 	v := dp.shard.view
 	if !v.Certain(func() {
-		if d.Pick != nil {
+		switch isRevoked = d.Login != nil && v.Users().IsRevoked(d.Login, int64(dp.shard.config.Clocks.Wall())); {
+		case isRevoked:
+			p = &shoalpb.Dispatch{Due: d.ID}
+		case d.Pick != nil:
 			p = dp.memberOfDue(d)
-		} else {
+		default:
 			p = dp.targetsOfDue(d, v.Picked(v.Routes.Match(d.Message.Topic), d.Message))
 		}
 	}) {
-		return nil
+		return nil, false
 	}
-	return p
+	return p, isRevoked
 }
 
 // targetsOfDue returns all matching targets, also those with QoS 0: the outbox must reach them

@@ -64,7 +64,11 @@ type Session struct {
 	Dropped       uint64 `json:"dropped"`
 
 	boot, conn uint64 // identify the present connection; without one, conn identifies the last connection
+	payer      uint64
 }
+
+// Payer stands for the session's user, as in SessionQuery. It is 0 while a node runs a version that does not report it.
+func (s *Session) Payer() uint64 { return s.payer }
 
 // Register describes a retained message, without its payload.
 type Register struct {
@@ -160,7 +164,7 @@ func newSession(s *shoalpb.SessionInfo) Session {
 	return Session{
 		Client: s.Client, Node: s.Node, Durable: s.Durable, ExpirySeconds: s.ExpiryS, AwaySeconds: s.AwayMs / 1000,
 		Subscriptions: s.Subscriptions, Queued: s.Queued, QueuedBytes: s.QueuedBytes, InFlight: s.InFlight, Dropped: s.Dropped,
-		boot: s.Boot, conn: s.Conn,
+		boot: s.Boot, conn: s.Conn, payer: s.Payer,
 	}
 }
 

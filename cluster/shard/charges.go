@@ -144,5 +144,5 @@ func willBytes(w *shoalpb.Will) int {
 	if w == nil {
 		return 0
 	}
-	return willOverhead + body.ContentBytes(w.Message)
+	return willOverhead + body.ContentBytes(w.Message) + len(w.Login.GetUser())
 }

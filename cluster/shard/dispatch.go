@@ -25,13 +25,15 @@ type Due struct {
 	QoS uint8
 	// Stored says where the message is if it was evicted from memory.
 	Stored Stored
+	// Login is that of a Will, or nil.
+	Login *shoalpb.Login
 }
 
 // Due visits the messages that may be dispatched now, the oldest first. The messages are
 // shared: read only.
 func (m *machine) Due(yield func(Due) bool) {
 	for d := range m.due.All {
-		if !m.willAwaitsDrain(d) && !yield(Due{d.ID, d.Body.Message, d.Pick, d.Body.QoS, d.Body.Stored()}) {
+		if !m.willAwaitsDrain(d) && !yield(Due{d.ID, d.Body.Message, d.Pick, d.Body.QoS, d.Body.Stored(), d.Login}) {
 			return
 		}
 	}

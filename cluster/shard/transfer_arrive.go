@@ -33,7 +33,7 @@ func (m *machine) applyArrival(c *shoalpb.Arrival) {
 		a.addSession(row)
 	}
 	for _, w := range c.Wills {
-		m.addDue(&due.Message{Body: a.useBody(w.Message), Client: w.Client, Conn: w.Conn})
+		m.addDue(&due.Message{Body: a.useBody(w.Message), Client: w.Client, Conn: w.Conn, Login: w.Login})
 	}
 	for _, r := range c.Retained {
 		m.importRetained(a.messages[r.Message], quota.Key{User: r.Payer, Client: r.Client})

@@ -139,7 +139,7 @@ func (d *departure) addSession(s *session, after uint64) (last uint64, err error
 	for _, f := range row.Former {
 		if w := d.m.due.Will(s.client, f.Conn); w != nil {
 			d.addMessage(w.Body)
-			d.page.Wills = append(d.page.Wills, &shoalpb.ArrivalWill{Client: s.client, Conn: f.Conn, Message: w.Body.Seq})
+			d.page.Wills = append(d.page.Wills, &shoalpb.ArrivalWill{Client: s.client, Conn: f.Conn, Message: w.Body.Seq, Login: w.Login})
 		}
 	}
 	return 0, nil

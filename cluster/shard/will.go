@@ -60,7 +60,7 @@ func (m *machine) publishWill(s *session) {
 	if !m.isFormat1() && conn != 0 && s.formerOf(conn) == nil {
 		m.addFormer(s, former{conn: conn})
 	}
-	m.addDue(&due.Message{Body: m.useBody(&b, w.Message), Client: s.client, Conn: conn})
+	m.addDue(&due.Message{Body: m.useBody(&b, w.Message), Client: s.client, Conn: conn, Login: w.Login})
 	m.setWill(s, nil)
 }
 

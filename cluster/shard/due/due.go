@@ -21,6 +21,8 @@ type Message struct {
 	// published before.
 	Client string
 	Conn   uint64
+	// Login is that of a Will, or nil.
+	Login *shoalpb.Login
 	// Pick, if not nil, names the Shared Subscription that alone gets the message.
 	Pick *shoalpb.Pick
 	statefile.Tracked
@@ -130,7 +132,7 @@ func (m *Message) Key() (bucket, name string, number uint64) {
 // Row implements statefile.Object.
 func (m *Message) Row(enc statefile.Encoder) []byte {
 	enc.Use(m.Body)
-	return statefile.Encode(&shoalpb.DueRow{Body: m.Body.Seq, Client: m.Client, Conn: m.Conn, Pick: m.Pick})
+	return statefile.Encode(&shoalpb.DueRow{Body: m.Body.Seq, Client: m.Client, Conn: m.Conn, Pick: m.Pick, Login: m.Login})
 }
 
 // Restore begins to restore the list; next is what Next returned when the file was written.
@@ -151,7 +153,7 @@ func (l *List) RestoreRow(k, v []byte, bodies *body.Restorer) error {
 	if !ok || id >= l.next {
 		return fmt.Errorf("due message %x has an invalid number; the next free one is %d: %w", k, l.next, statefile.ErrCorrupt)
 	}
-	m := &Message{ID: id, Client: row.Client, Conn: row.Conn, Pick: row.Pick}
+	m := &Message{ID: id, Client: row.Client, Conn: row.Conn, Pick: row.Pick, Login: row.Login}
 	if m.Body = bodies.Use(row.Body); m.Body == nil {
 		return statefile.MissingBody(row.Body)
 	}
