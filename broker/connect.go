@@ -205,16 +205,12 @@ func (c *conn) authorizeConnect(q *connectRequest, identity *access.Identity) er
 	q.identity = identity
 	if identity != nil {
 		c.broker.admission.LoginSucceeded()
-		if identity.ClientID != "" {
-			p.ClientID = identity.ClientID
-		}
 	}
-	if c.listener.clientIDs == UsernameAsClientID {
-		if identity == nil || identity.Username == "" {
-			return c.authError(fmt.Errorf("%w without a user name", access.ErrNotAuthorized))
-		}
-		p.ClientID = identity.Username
+	id, err := c.listener.clientIDs.choose(p.ClientID, identity)
+	if err != nil {
+		return c.authError(err)
 	}
+	p.ClientID = id
 	permissions, err := c.askAuthorizer(p.ClientID, identity)
 	if err != nil {
 		return c.authError(err)
@@ -230,6 +226,9 @@ func (c *conn) authorizeConnect(q *connectRequest, identity *access.Identity) er
 // that cannot be served at the moment does not count towards a ban, because the client has to try
 // again.
 func (c *conn) admit(q *connectRequest) (err error) {
+	if q.identity, err = c.broker.askGuard(q.packet.ClientID, q.identity); err != nil {
+		return c.authError(err)
+	}
 	if err := c.refuseIfRevoked(q); err != nil {
 		return err
 	}

@@ -209,6 +209,10 @@ func (c *conn) finishReauth(a *enhancedAuth, reply []byte, identity *access.Iden
 	if identity.Username != c.identity.Username || identity.ClientID != "" && identity.ClientID != id {
 		return c.authError(fmt.Errorf("%w: re-authentication as another user or client", access.ErrNotAuthorized))
 	}
+	identity = withGate(identity, c.identity.Gate) // the names are the same
+	if access.CheckProofs(identity, nil) != nil && c.closeIfRevoked() {
+		return nil
+	}
 	permissions, err := c.askAuthorizer(id, identity)
 	if err != nil {
 		return c.authError(err)

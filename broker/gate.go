@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file makes clients wait while their access.Gate is closed. That happens for a moment between
@@ -26,8 +27,39 @@ func gateOf(who *access.Identity) access.Gate {
 	if who == nil {
 		return nil
 	}
+	if who.Gate != nil {
+		return who.Gate
+	}
 	g, _ := who.Proof.(access.Gate)
 	return g
+}
+
+// askGuard returns the identity with the Gate that Config.Guard gives it. It returns who beside an error.
+func (b *Broker) askGuard(clientID string, who *access.Identity) (*access.Identity, error) {
+	if b.config.Guard == nil {
+		return who, nil
+	}
+	g, err := b.config.Guard.Admit(clientID, who)
+	if err != nil {
+		return who, err
+	}
+	return withGate(who, g), nil
+}
+
+func withGate(who *access.Identity, g access.Gate) *access.Identity {
+	if who == nil || g == nil {
+		return who
+	}
+	gated := *who
+	gated.Gate = g
+	return &gated
+}
+
+// LoginGate is a Gate that also stops the client's Will, which may become due long after the connection has ended.
+type LoginGate interface {
+	access.Gate
+	// Login returns what the Cluster checks before it publishes the Will.
+	Login() *shoalpb.Login
 }
 
 // isGated reports whether the client must not be served now. If so, retryGate is called later.

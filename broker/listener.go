@@ -50,6 +50,19 @@ const (
 	UsernameAsClientID
 )
 
+// choose returns the Client Identifier of a client that has sent one. who is nil for an anonymous client.
+func (ids ClientIDs) choose(sent string, who *access.Identity) (string, error) {
+	switch {
+	case ids == UsernameAsClientID && (who == nil || who.Username == ""):
+		return "", fmt.Errorf("%w without a user name", access.ErrNotAuthorized)
+	case ids == UsernameAsClientID:
+		return who.Username, nil
+	case who != nil && who.ClientID != "":
+		return who.ClientID, nil
+	}
+	return sent, nil
+}
+
 // listener is a Listener that is served, with Config's values filled in for empty fields. Its
 // fields do not change; limits and counts may be used from any goroutine.
 type listener struct {

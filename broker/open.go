@@ -109,6 +109,9 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 	}
 	if w := q.packet.Will; w != nil {
 		r.Will = willMessage(w, a.clientID)
+		if g, ok := gateOf(q.identity).(LoginGate); ok {
+			r.Will.Login = g.Login()
+		}
 	}
 	return r
 }

@@ -20,16 +20,18 @@ func (b *Broker) CheckProofs() {
 
 // closeIfRevoked disconnects the client if its password or certificate was withdrawn. It discards
 // the Will, as Mosquitto does, because the client may no longer publish.
-func (c *conn) closeIfRevoked() {
+func (c *conn) closeIfRevoked() (closed bool) {
 	c.io.Lock()
 	identity, peer, phase := c.identity, c.peer, c.phase.Load()
 	c.io.Unlock()
 	if phase != phaseServing {
-		return
+		return false
 	}
-	if err := access.CheckProofs(identity, peer); err != nil {
+	err := access.CheckProofs(identity, peer)
+	if err != nil {
 		c.close(closeReason{code: packet.CodeAdministrativeAction, notify: true, revoked: true, text: err.Error(), request: &session.CloseRequest{DiscardWill: true}})
 	}
+	return err != nil
 }
 
 // refuseIfRevoked keeps a client from taking over a session with a proof that was withdrawn after

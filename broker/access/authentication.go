@@ -65,6 +65,8 @@ var (
 	// ErrAnonymous is an ErrNotAuthorized for a client that has sent nothing that is checked here. An
 	// Identity that comes with it has only a Client Identifier. It holds if anonymous clients may connect.
 	ErrAnonymous = fmt.Errorf("%w: the client has no user name, password or certificate that this listener checks", ErrNotAuthorized)
+	// ErrClientIDReserved: CONNACK 0x85 (3.1.1: 0x02).
+	ErrClientIDReserved = errors.New("the Client Identifier is reserved for another user")
 	// ErrBanned: CONNACK 0x8A (3.1.1: 0x05).
 	ErrBanned = errors.New("banned")
 	// ErrUnknownMethod: CONNACK 0x8C.
@@ -79,6 +81,8 @@ func ReasonCode(err error) packet.Code {
 		return packet.CodeBadUserNameOrPassword
 	case errors.Is(err, ErrNotAuthorized):
 		return packet.CodeNotAuthorized
+	case errors.Is(err, ErrClientIDReserved):
+		return packet.CodeClientIdentifierNotValid
 	case errors.Is(err, ErrBanned):
 		return packet.CodeBanned
 	case errors.Is(err, ErrUnknownMethod):

@@ -9,3 +9,11 @@ type Gate interface {
 	// the same conditions as the methods of Permissions.
 	IsOpen() bool
 }
+
+// Guard has the last word about the names of a client, whichever listener and Authenticator have accepted it. It is
+// safe for concurrent use and does not block.
+type Guard interface {
+	// Admit returns ErrNotAuthorized or ErrClientIDReserved, possibly wrapped, if the client may not connect. who is
+	// nil for an anonymous client. A Gate that is not nil becomes the Gate of who.
+	Admit(clientID string, who *Identity) (Gate, error)
+}

@@ -36,6 +36,8 @@ type Identity struct {
 	MethodUser string
 	// Proof, if not nil, says whether the identity still holds. MethodProof is that of MethodUser.
 	Proof, MethodProof Proof
+	// Gate is what the Guard has returned. If it is nil, Proof may be a Gate.
+	Gate Gate
 }
 
 // Grant allows or denies actions on the topics that a Topic Filter matches. In a list the

@@ -10,12 +10,12 @@ type Proof interface {
 
 // CheckProofs returns an error if a proof of a client was withdrawn. who and from may be nil.
 func CheckProofs(who *Identity, from *Peer) error {
-	var proofs [3]Proof
+	var proofs [4]Proof
 	if from != nil {
 		proofs[0] = from.Proof
 	}
 	if who != nil {
-		proofs[1], proofs[2] = who.Proof, who.MethodProof
+		proofs[1], proofs[2], proofs[3] = who.Proof, who.MethodProof, who.Gate
 	}
 	for _, p := range proofs {
 		if p == nil {

@@ -43,6 +43,9 @@ func (s *Set) Load() error {
 	return nil
 }
 
+// FileDeniesByDefault reports whether the file, asked alone, denies what none of its rules allows.
+func (s *Set) FileDeniesByDefault() bool { return !s.rules.Load().allow }
+
 // Permissions is part of access.Authorizer.
 func (s *Set) Permissions(c *access.Client) (access.Permissions, error) {
 	rules, from := s.rules.Load(), s.askSource(c)

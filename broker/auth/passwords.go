@@ -72,6 +72,12 @@ func (p *Passwords) Load() error {
 	return nil
 }
 
+// Has reports whether the file has a user.
+func (p *Passwords) Has(user string) bool {
+	_, has := p.users.Load().users[user]
+	return has
+}
+
 func readPasswords(path string) (*passwordFile, error) {
 	data, err := textfile.Read(path)
 	if err != nil {

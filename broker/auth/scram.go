@@ -77,6 +77,13 @@ func (s *SCRAM) Load() error {
 	return nil
 }
 
+// Has reports whether a client can log in as a user.
+func (s *SCRAM) Has(user string) bool {
+	name, _ := prepareName(user)
+	u := s.users.Load().users[name]
+	return u != nil && u.name == user
+}
+
 // newSCRAMFile selects the users that have a hash for SCRAM.
 func newSCRAMFile(f *passwordFile) *scramFile {
 	s := &scramFile{users: make(map[string]*scramUser)}
