@@ -73,7 +73,7 @@ var endpoints = slices.Concat(userEndpoints, []endpoint{
 	get("/api/v1/devices", listDevices, paged("client", "prefix", "user", "node", "connected", "silent_for", "denied")...),
 	deleteEndpoint("/api/v1/devices", forgetDevices, paged("client", "prefix", "user")...).withRole(Operate),
 	get("/api/v1/sessions", sessions, paged("client", "prefix", "user", "node", "backlog_gt", "connected")...),
-	deleteEndpoint("/api/v1/sessions", func(b *Backend) deleter { return b.Sessions.DeleteSessions }, paged("client", "prefix")...),
+	deleteEndpoint("/api/v1/sessions", func(b *Backend) deleter { return b.Sessions.DeleteSessions }, paged("client", "prefix", "user")...),
 	get("/api/v1/session", session, "client"),
 	get("/api/v1/explain", explanation, "client", "topic", "at"),
 	get("/api/v1/ended", ended, "client"),
@@ -168,6 +168,9 @@ type Deleted struct {
 	Next string `json:"next,omitempty"`
 	// Note is something that the operator should know.
 	Note string `json:"note,omitempty"`
+	// SessionCount counts the persistent sessions of removed users, and Sessions names some of them.
+	Sessions     []string `json:"sessions,omitempty"`
+	SessionCount int      `json:"session_count,omitempty"`
 }
 
 // deleter deletes the entries of the page that a Query selects.

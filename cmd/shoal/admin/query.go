@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -55,6 +56,8 @@ type Query struct {
 	// SilentFor and Denied are those of devices.Query.
 	SilentFor time.Duration
 	Denied    bool
+	// DeleteSessions also deletes the persistent sessions of removed users.
+	DeleteSessions bool
 }
 
 const (
@@ -115,12 +118,9 @@ var parameters = map[string]func(q *Query, v string) error{
 		}
 		return nil
 	},
-	"all": func(q *Query, v string) error {
-		if q.All = v == "true"; !q.All && v != "false" {
-			return errors.New("want true or false")
-		}
-		return nil
-	},
+	"all":             boolParam(func(q *Query) *bool { return &q.All }),
+	"denied":          boolParam(func(q *Query) *bool { return &q.Denied }),
+	"delete_sessions": boolParam(func(q *Query) *bool { return &q.DeleteSessions }),
 	"at": func(q *Query, v string) (err error) {
 		if q.At, err = time.Parse(time.RFC3339, v); err != nil {
 			return errors.New("want a time in the form 2026-12-21T13:05:00Z")
@@ -145,12 +145,6 @@ var parameters = map[string]func(q *Query, v string) error{
 		}
 		return nil
 	},
-	"denied": func(q *Query, v string) error {
-		if q.Denied = v == "true"; !q.Denied && v != "false" {
-			return errors.New("want true or false")
-		}
-		return nil
-	},
 	"limit": func(q *Query, v string) (err error) {
 		if q.Limit, err = strconv.Atoi(v); err != nil || q.Limit < 1 || q.Limit > MaxLimit {
 			return fmt.Errorf("want a number from 1 to %d", MaxLimit)
@@ -162,6 +156,15 @@ var parameters = map[string]func(q *Query, v string) error{
 func stringParam(field func(*Query) *string) func(*Query, string) error {
 	return func(q *Query, v string) error {
 		*field(q) = v
+		return nil
+	}
+}
+
+func boolParam(field func(*Query) *bool) func(*Query, string) error {
+	return func(q *Query, v string) error {
+		if *field(q) = v == "true"; v != "true" && v != "false" {
+			return errors.New("want true or false")
+		}
 		return nil
 	}
 }
@@ -190,6 +193,10 @@ func (e *endpoint) parseQuery(raw string) (Query, error) {
 		if err := set(&q, v); err != nil {
 			return q, fmt.Errorf("%s %q: %w", name, v, err)
 		}
+	}
+	// These two narrow each other, so an unset variable of a script would delete more than was meant.
+	if e.method == http.MethodDelete && values.Has("user") && values.Has("prefix") && (q.User == "") != (q.Prefix == "") {
+		return q, errors.New("user or prefix is empty: give a value, or leave the parameter out")
 	}
 	if q.Client != "" && q.Prefix != "" {
 		return q, fmt.Errorf("prefix %q: cannot be combined with client", q.Prefix)

@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"net/http"
+
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -15,6 +17,13 @@ type (
 	AccessQuestion = users.AccessQuestion
 	AccessAnswer   = users.AccessAnswer
 )
+
+func readRules(r *request) (RuleList, error) {
+	if r.query.User == "" && r.query.Group == "" && len(r.URL.Query()) > 0 {
+		return RuleList{}, &Refusal{http.StatusBadRequest, users.ErrEmptyOwner.Error()}
+	}
+	return withUsers(r, Users.Rules, r.query)
+}
 
 func checkAccess(r *request, q AccessQuestion) (AccessAnswer, error) {
 	return withUsers(r, Users.CheckAccess, q)

@@ -76,7 +76,7 @@ const (
 var userEndpoints = []endpoint{
 	get("/api/v1/users", readUsers(Users.List), paged("prefix", "search", "group")...),
 	post("/api/v1/users", changeUsers(Users.Add, auditedNewUser)),
-	{method: http.MethodDelete, path: "/api/v1/users", role: Admin, params: paged("name", "prefix"), answer: reflect.TypeFor[Deleted](), serve: removeUsers},
+	{method: http.MethodDelete, path: "/api/v1/users", role: Admin, params: paged("name", "prefix", "delete_sessions"), answer: reflect.TypeFor[Deleted](), serve: removeUsers},
 	get("/api/v1/user", readUsers(Users.Show), "name"),
 	post("/api/v1/user/change", changeUsers(Users.Change, auditedUserChange)),
 	post("/api/v1/user/secret", changeUsers(Users.AddSecret, auditedNewSecret)),
@@ -84,7 +84,7 @@ var userEndpoints = []endpoint{
 	postWithLimit("/api/v1/users/import", MaxImportBytes, changeUsers(Users.Import, auditedImport)).withLargeBody(),
 	download("/api/v1/users/export", "users.jsonl", exportUsers, "prefix", "group"),
 	get("/api/v1/groups", readUsers(Users.Groups), paged("prefix")...),
-	get("/api/v1/rules", readUsers(Users.Rules), "user", "group"),
+	get("/api/v1/rules", readRules, "user", "group"),
 	post("/api/v1/rules", changeUsers(Users.SetRules, auditedRulesChange)),
 	post("/api/v1/rules/add", changeUsers(Users.AddRule, auditedNewRule)),
 	post("/api/v1/rules/remove", changeUsers(Users.RemoveRule, auditedRuleRemoval)),
@@ -129,6 +129,9 @@ func removeUsers(r *request) (any, error) {
 	q := r.query
 	d, err := withUsers(r, Users.Remove, q)
 	args := []any{"user", access.Logged(q.Name), "prefix", access.Logged(q.Prefix), "deleted", len(d.Items), "users", d.Items}
+	if q.DeleteSessions {
+		args = append(args, "deleted_sessions", d.SessionCount)
+	}
 	if d.Note != "" {
 		args = append(args, "note", d.Note)
 	}

@@ -22,7 +22,8 @@ type accessControl struct {
 	log     *slog.Logger
 	watcher *watch.Watcher
 	chain   auth.Chain
-	rules   *acl.Set // nil if there are none
+	methods []config.Authentication // of the parts of chain
+	rules   *acl.Set                // nil if there are none
 	closers []func()
 	// logins has the cluster's users. All listeners share it, and it is unused without the part cluster.
 	logins *users.Logins
@@ -43,6 +44,9 @@ func openAccessControl(c *config.Config, log *slog.Logger, w *watch.Watcher, now
 	if config.UsesClusterUsers(c.Authentication) {
 		ac.rules = ac.rules.With(ac.logins)
 		b.Authorizer = ac.rules
+	}
+	if ac.usesClusterUsers() { // all listeners share user names and sessions
+		b.Guard = ac.logins
 	}
 	return ac, nil
 }
@@ -78,7 +82,7 @@ func (ac *accessControl) openAuthentication(c *config.Config) error {
 			errs = append(errs, fmt.Errorf("open authentication: %w", err))
 			continue
 		}
-		ac.chain = append(ac.chain, method)
+		ac.chain, ac.methods = append(ac.chain, method), append(ac.methods, methods[i])
 	}
 	return errors.Join(errs...)
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,8 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
+	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -37,19 +40,68 @@ func (ac *accessControl) openListenerAccess(c *config.Config) error {
 		if !l.HasRules() && ac.rules != nil { // its own only enforce the permissions in tokens
 			rules = ac.rules
 		}
-		described := users.Listener{
-			Name: l.Name, Rules: cmp.Or(rules, acl.NewSet("", nil, ac.log)).With(ac.logins), HasFile: l.HasRules() || c.ACLFile != "" || c.ACLRules != "",
-			UsesCluster: config.UsesClusterUsers(l.Authentication) || !l.Authenticates() && config.UsesClusterUsers(c.Authentication),
+		authentication := ac
+		if l.Authenticates() {
+			authentication = own
 		}
-		ac.listeners = append(ac.listeners, described)
-		if described.UsesCluster {
-			rules = described.Rules
+		usesCluster := config.UsesClusterUsers(authentication.methods)
+		if rules = cmp.Or(rules, acl.NewSet("", nil, ac.log)); usesCluster {
+			rules = rules.With(ac.logins)
 		}
+		ac.listeners = append(ac.listeners, users.Listener{
+			Name: l.Name, Chain: authentication.describeChain(&l), AllowAnonymous: l.AllowAnonymous != nil && *l.AllowAnonymous, UsesCluster: usesCluster,
+			Rules: rules, RuleFile: cmp.Or(l.ACLRules, l.ACLFile, c.ACLRules, c.ACLFile),
+		})
 		if l.Authenticates() || l.HasRules() {
 			ac.byListener[l.Name] = listenerAccess{b.Authenticator, b.Enhanced, rules}
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// describeChain returns the parts that can name the user of a listener's client.
+func (ac *accessControl) describeChain(l *config.Listener) []users.Part {
+	if ac.chain == nil {
+		return nil
+	}
+	parts := []users.Part{}
+	for i, m := range ac.methods {
+		switch opened := ac.chain[i].(type) {
+		case *users.Logins:
+			parts = append(parts, users.Part{Kind: users.ClusterUsers})
+		case *auth.Passwords:
+			parts = append(parts, users.Part{Kind: users.PasswordFile, File: m.PasswordFile, Has: opened.Has})
+		case *auth.SCRAM:
+			parts = append(parts, users.Part{Kind: users.SCRAM, File: m.SCRAM.File, Has: opened.Has})
+		case *auth.JWT:
+			parts = append(parts, users.Part{Kind: users.Token})
+		case *auth.Callback:
+			parts = append(parts, users.Part{Kind: users.BackEnd})
+		case *auth.Certificates:
+			field := m.Certificate.Username
+			if verifies := l.TLS != nil && l.TLS.ClientCert != "none"; verifies && field != "" || len(l.ProxyFrom) > 0 && field == "cn" {
+				parts = append(parts, users.Part{
+					Kind: users.Certificate, IsRequired: verifies && l.TLS.ClientCert == "require", IsCommonName: field == "cn", IsClientID: field == m.Certificate.ClientID,
+				})
+			}
+		}
+	}
+	return parts
+}
+
+// describeListeners returns the listeners for questions about access.
+func (s *Server) describeListeners() []users.Listener {
+	list := slices.Clone(s.access.listeners)
+	for i := range list {
+		at := s.brokerListener(&s.config.AllListeners[i])
+		list[i].Preview = func(c *access.Client) (string, *admission.Limits, error) { return s.broker.Preview(at, c) }
+	}
+	return list
+}
+
+// logAccessGaps warns of rules that do not hold, until ctx ends.
+func (s *Server) logAccessGaps(ctx context.Context) {
+	s.users.LogGaps(ctx, s.log.With("component", "config", "node", s.config.NodeID))
 }
 
 // usesClusterUsers reports whether the authentication of any listener has the part cluster.

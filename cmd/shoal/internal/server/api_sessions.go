@@ -62,12 +62,14 @@ func (a apiSessions) DeleteSessions(ctx context.Context, q admin.Query) (admin.D
 	if session.IsConnector(q.Client) {
 		return admin.Deleted{}, &admin.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector remove", q.Client)}
 	}
-	return a.endAll(ctx, q, func(ctx context.Context, client string) (bool, error) {
-		if session.IsConnector(client) {
-			return false, nil
-		}
-		return a.node.DeleteSession(ctx, client)
-	}, "has no session")
+	return a.endAll(ctx, q, a.deleteUnlessConnector, "has no session")
+}
+
+func (a apiSessions) deleteUnlessConnector(ctx context.Context, client string) (found bool, err error) {
+	if session.IsConnector(client) {
+		return false, nil
+	}
+	return a.node.DeleteSession(ctx, client)
 }
 
 // endAll calls end for each client of a page. end returns found = false if the client has
@@ -80,24 +82,11 @@ func (a apiSessions) endAll(ctx context.Context, q admin.Query, end func(context
 	if err != nil {
 		return d, err
 	}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	places := make(chan struct{}, maxConcurrentDeletes)
-	for _, s := range page.Items {
-		places <- struct{}{}
-		wg.Go(func() {
-			found, e := end(ctx, s.Client)
-			<-places
-			mu.Lock()
-			defer mu.Unlock()
-			if e != nil {
-				err = fmt.Errorf("client %q: %w", s.Client, e)
-			} else if found {
-				d.Items = append(d.Items, s.Client)
-			}
-		})
+	clients := make([]string, len(page.Items))
+	for i := range page.Items {
+		clients[i] = page.Items[i].Client
 	}
-	wg.Wait()
+	d.Items, err = endEach(ctx, clients, end)
 	switch {
 	case err != nil && len(page.Items) > 1:
 		err = fmt.Errorf("%d of %d are done: %w", len(d.Items), len(page.Items), err)
@@ -105,4 +94,28 @@ func (a apiSessions) endAll(ctx context.Context, q admin.Query, end func(context
 		err = &admin.Refusal{Status: http.StatusNotFound, Reason: fmt.Sprintf("client %q %s", q.Client, missing)}
 	}
 	return d, err
+}
+
+// endEach calls end for several clients at a time, and returns those that it has found.
+func endEach(ctx context.Context, clients []string, end func(context.Context, string) (found bool, err error)) (ended []string, err error) {
+	ended = []string{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	places := make(chan struct{}, maxConcurrentDeletes)
+	for _, client := range clients {
+		places <- struct{}{}
+		wg.Go(func() {
+			found, e := end(ctx, client)
+			<-places
+			mu.Lock()
+			defer mu.Unlock()
+			if e != nil {
+				err = fmt.Errorf("client %q: %w", client, e)
+			} else if found {
+				ended = append(ended, client)
+			}
+		})
+	}
+	wg.Wait()
+	return ended, err
 }

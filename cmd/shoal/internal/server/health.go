@@ -132,8 +132,15 @@ func (s *Server) expiringCertificates() (list []health.Certificate) {
 func (s *Server) listenerFacts() (list []health.Listener) {
 	c := s.config
 	hasLogins := c.Authenticates() || slices.ContainsFunc(c.AllListeners, func(l config.Listener) bool { return l.Authenticates() })
+	gaps, restricts := s.users.Gaps(), s.users.Restricts()
 	for i, l := range s.access.listeners {
-		list = append(list, health.Listener{Name: l.Name, IsOpen: c.AllListeners[i].IsOpen(), BypassesLogins: hasLogins && !l.HasFile && !l.UsesCluster})
+		hasRules := l.RuleFile != "" || l.UsesCluster && restricts
+		list = append(list, health.Listener{Name: l.Name, IsOpen: c.AllListeners[i].IsOpen(), BypassesLogins: hasLogins && !hasRules})
+		for _, g := range gaps {
+			if g.Listener == l.Name {
+				list[i].Gaps = append(list[i].Gaps, health.Gap{Summary: g.Summary, Action: g.Action})
+			}
+		}
 	}
 	return list
 }

@@ -58,17 +58,23 @@ func (s *Server) openListeners(ctx context.Context) error {
 			return fmt.Errorf("open listener: %w", err)
 		}
 		s.log.Info("listening", "listener", c.Name, "protocol", c.Protocol, "tls", c.TLS != nil, "addr", open.Addr())
-		l := &broker.Listener{
-			Listener: open, Name: c.Name, AllowAnonymous: c.AllowAnonymous,
-			Unannounced: each.Addr() != advertised, ClientIDs: clientIDs[c.ClientID],
-			Limits: admission.ListenerLimits{
-				Quota: quota(&c.Limits.Quota), ConnectRate: c.Limits.ConnectRate, Each: clientLimits(&c.Limits.Client, nil),
-			},
-		}
-		s.access.applyTo(l)
+		l := s.brokerListener(c)
+		l.Listener, l.Unannounced = open, each.Addr() != advertised
 		s.tasks.Go(func() { s.tasks.fail(s.broker.Serve(ctx, l)) })
 	}
 	return nil
+}
+
+// brokerListener returns the settings of a listener, without its socket.
+func (s *Server) brokerListener(c *config.Listener) *broker.Listener {
+	l := &broker.Listener{
+		Name: c.Name, AllowAnonymous: c.AllowAnonymous, ClientIDs: clientIDs[c.ClientID],
+		Limits: admission.ListenerLimits{
+			Quota: quota(&c.Limits.Quota), ConnectRate: c.Limits.ConnectRate, Each: clientLimits(&c.Limits.Client, nil),
+		},
+	}
+	s.access.applyTo(l)
+	return l
 }
 
 // announced returns the address that is announced to other nodes and clients. That is the first

@@ -55,7 +55,7 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) startLoops() {
 	s.devices.Start()
 	for _, loop := range []func(context.Context){
-		s.watchReady, s.watcher.Run, s.reloadOnHangup, s.watchResources, s.agreement.Run, s.health.Run,
+		s.watchReady, s.watcher.Run, s.reloadOnHangup, s.watchResources, s.agreement.Run, s.health.Run, s.logAccessGaps,
 		s.api.RememberTraffic, s.questions.Mover.Run, s.connectors.Run,
 	} {
 		s.loops.Run(loop)

@@ -139,7 +139,7 @@ func (s *Server) open() (err error) {
 	if err := s.watchConfig(); err != nil {
 		return err
 	}
-	s.users = &users.Service{Logins: s.access.logins, Listeners: s.access.listeners, MaxBytes: memory / usersMemoryDivisor}
+	s.users = &users.Service{Logins: s.access.logins, Listeners: s.describeListeners(), MaxBytes: memory / usersMemoryDivisor}
 	s.questions = s.newQuestions()
 	s.questions.Users = apiUsers{s.users}
 	s.agreement = &agreement.Monitor{Compare: s.questions.Compare, Log: s.log.With("component", "config", "node", s.config.NodeID)}
@@ -152,7 +152,7 @@ func (s *Server) open() (err error) {
 		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.connectors,
-		Users: apiUsers{s.users}, Devices: s.devices, Problems: s.health, Losses: s.questions.Losses,
+		Users: usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, Devices: s.devices, Problems: s.health, Losses: s.questions.Losses,
 	})
 	return nil
 }

@@ -7,34 +7,122 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
+	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
 )
 
-// Listener says which rules apply at a listener.
-type Listener struct {
-	Name string
-	// Rules has the listener's file, if HasFile is set. It asks the cluster's rules first, even without UsesCluster.
-	Rules   *acl.Set
-	HasFile bool
-	// UsesCluster: the listener's authentication has the part cluster.
-	UsesCluster bool
+// login is one way in which a client may come in.
+type login struct {
+	at   *Listener
+	part Part // zero if nothing admits the name at the listener
+	// evidence says how likely the user's clients are to come this way.
+	evidence evidence
+	client   *access.Client // nil if err says why it cannot connect
+	err      error
 }
 
-// CheckAccess says whether a user may do something. It asks the same code as a connection does.
+type evidence int
+
+const (
+	notAdmitted evidence = iota
+	nameIgnored          // the listener has no authentication
+	noSecret             // the cluster has the user, but nothing to log in with
+	mayHaveName          // there may be a certificate or a token for the name
+	hasName
+)
+
+// logins returns the ways in for the client of a question, at least one for each listener that it asks about.
+func (s *Service) logins(all *directory.Users, in *AccessQuestion) (list []login, err error) {
+	var remote net.Addr
+	if in.Address != "" {
+		ip, err := netip.ParseAddr(in.Address)
+		if err != nil {
+			return nil, errors.New("address: want an IP address such as 192.0.2.7")
+		}
+		remote = net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, 0))
+	}
+	user := all.Find(in.User).Decode()
+	for i := range s.Listeners {
+		at := &s.Listeners[i]
+		if in.Listener != "" && in.Listener != at.Name {
+			continue
+		}
+		parts := at.partsFor(all, in.User)
+		if len(parts) == 0 {
+			list = append(list, login{at: at, err: whyNotAdmitted(in.User, user != nil)})
+		}
+		for _, p := range parts {
+			l := login{at: at, part: p, evidence: hasName}
+			switch {
+			case p.Kind == anonymous && in.User != "":
+				l.evidence = nameIgnored
+			case p.Kind == ClusterUsers && len(user.Secrets) == 0:
+				l.evidence = noSecret
+			case p.admitsAnyName():
+				l.evidence = mayHaveName
+			}
+			l.client, l.err = p.client(in.User, user, cmp.Or(in.Client, user.GetClientId(), in.User), access.Peer{Listener: at.Name, Remote: remote})
+			list = append(list, l)
+		}
+	}
+	if list == nil {
+		return nil, fmt.Errorf("listener: this node has none with the name %q; want %s", access.Logged(in.Listener), s.listenerNames(func(*Listener) bool { return true }))
+	}
+	return list, nil
+}
+
+func whyNotAdmitted(name string, isInCluster bool) error {
+	switch {
+	case name == "":
+		return errors.New("the listener takes no anonymous clients")
+	case isInCluster:
+		return errors.New("the listener does not use the cluster's users")
+	}
+	return fmt.Errorf("there is no user %q in the cluster or in a password file of the listener", access.Logged(name))
+}
+
+func bestEvidence(list []login) (best evidence) {
+	for i := range list {
+		best = max(best, list[i].evidence)
+	}
+	return best
+}
+
+// rulesAt returns the rules of a listener at one revision of the users.
+func (s *Service) rulesAt(all *directory.Users, at *Listener) *acl.Set {
+	if !at.UsesCluster {
+		return at.Rules
+	}
+	return at.Rules.With(fixedSource{s.Logins, all})
+}
+
+// Permissions returns what the rules of one revision allow a client, for each of the logins that give the overall
+// answer of CheckAccess. It leaves out those that cannot connect. Of in, it uses the names and the address.
+func (s *Service) Permissions(all *directory.Users, in AccessQuestion) (list []access.Permissions) {
+	logins, _ := s.logins(all, &in) // an unknown listener has none
+	best := bestEvidence(logins)
+	for _, l := range logins {
+		if l.evidence != best || l.err != nil {
+			continue
+		}
+		if p, err := s.rulesAt(all, l.at).Permissions(l.client); err == nil {
+			list = append(list, p) // nil allows everything
+		}
+	}
+	return list
+}
+
+// CheckAccess says whether a user may do something, for each listener and login. The logins with the best evidence
+// give the overall answer, which is no only if it is no for all of them.
 func (s *Service) CheckAccess(ctx context.Context, in AccessQuestion) (AccessAnswer, error) {
 	q, err := parseQuestion(&in)
-	if err != nil {
-		return AccessAnswer{}, invalid(err)
-	}
-	at, peer, err := s.findPeer(&in)
 	if err != nil {
 		return AccessAnswer{}, invalid(err)
 	}
@@ -42,34 +130,61 @@ func (s *Service) CheckAccess(ctx context.Context, in AccessQuestion) (AccessAns
 	if err != nil {
 		return AccessAnswer{}, err
 	}
-	user := all.Find(in.User).Decode()
-	c := &access.Client{ID: cmp.Or(in.Client, user.GetClientId(), in.User), Identity: &access.Identity{Username: in.User}, Peer: peer}
-	if user != nil {
-		locked := whyLocked(user, c.ID)
-		switch {
-		case locked != nil:
-		case s.Logins.hasPassed(user.ExpiresMs):
-			locked = errExpired
-		case len(user.Secrets) == 0:
-			locked = errors.New("the user has no secret")
+	logins, err := s.logins(all, &in)
+	if err != nil {
+		return AccessAnswer{}, invalid(err)
+	}
+	answers, best := make([]ListenerAnswer, len(logins)), bestEvidence(logins)
+	var chosen *ListenerAnswer
+	for i := range logins {
+		l, a := &logins[i], &answers[i]
+		*a = s.answer(all, l, q)
+		a.Listener, a.Login = l.at.Name, l.part.String()
+		if l.evidence == best && (chosen == nil || a.Allowed && !chosen.Allowed) {
+			chosen = a
 		}
-		if locked != nil {
-			return AccessAnswer{Reason: "The client cannot connect: " + locked.Error() + "."}, nil
-		}
-		c.Identity.Proof = assumedProof{rightsOf(in.User, user)}
 	}
-	if q.Publish != "" && broker.IsReserved(q.Publish) {
-		return AccessAnswer{Reason: "Only the server publishes to topics below $SYS and $share."}, nil
+	return AccessAnswer{Allowed: chosen.Allowed, By: chosen.By, Rule: chosen.Rule, Reason: chosen.Reason, Listeners: &answers, Note: s.rulesNote(nil)}, nil
+}
+
+// answer asks the broker and the listener's rules, as a connection does after its authentication.
+func (s *Service) answer(all *directory.Users, l *login, q acl.Question) ListenerAnswer {
+	var limits *admission.Limits
+	err := l.err
+	if err == nil {
+		l.client.ID, limits, err = l.at.Preview(l.client)
 	}
-	a := at.Rules.Ask(c, q)
-	reason := explain(all, at, q, a)
-	if user == nil && in.User != "" {
-		reason = fmt.Sprintf("There is no user %q in the cluster. If another part of the authentication accepts the name: %s", access.Logged(in.User), reason)
+	if errors.Is(err, access.ErrClientIDReserved) {
+		err = fmt.Errorf("%w; shoal user list --search finds that user", err)
 	}
-	if !at.UsesCluster {
-		reason += fmt.Sprintf(` This holds once the authentication of listener %s has "- cluster: {}".`, at.Name)
+	switch {
+	case err != nil:
+		return ListenerAnswer{Reason: "The client cannot connect: " + strings.TrimPrefix(err.Error(), access.ErrNotAuthorized.Error()+": ") + "."}
+	case q.Publish != "" && broker.IsReserved(q.Publish):
+		return ListenerAnswer{Reason: "Only the server publishes to topics below $SYS and $share."}
+	case limits.IsTooLong(q.Publish + q.Subscribe):
+		return ListenerAnswer{Reason: "The topic has more bytes or levels than the client's limits allow."}
 	}
-	return AccessAnswer{Allowed: a.Decision.Allowed, By: a.Decision.By, Rule: a.Rule, Reason: reason}, nil
+	a := s.rulesAt(all, l.at).Ask(l.client, q)
+	return ListenerAnswer{Allowed: a.Decision.Allowed, By: a.Decision.By, Rule: a.Rule, Reason: explain(all, l.at, q, a) + explainLogin(all, l)}
+}
+
+// explainLogin returns the sentences that follow the reason if the client does not log in as a user of the cluster.
+func explainLogin(all *directory.Users, l *login) (text string) {
+	switch {
+	case l.evidence == nameIgnored:
+		return fmt.Sprintf(" Listener %s checks no names, so the client is anonymous.", l.at.Name)
+	case l.part.File != "":
+		text = fmt.Sprintf(" The %s admits this name.", &l.part)
+	case l.part.Kind == Certificate:
+		text = " This holds for a certificate with this name."
+	case l.part.admitsAnyName():
+		text = fmt.Sprintf(" This holds if the %s admits this name, and adds no groups or rights.", &l.part)
+	}
+	if text != "" && all.Find(l.client.Identity.Username) != "" {
+		text += " The groups and rules of the cluster's user do not apply to such a login."
+	}
+	return text
 }
 
 func parseQuestion(in *AccessQuestion) (q acl.Question, err error) {
@@ -91,27 +206,6 @@ func parseQuestion(in *AccessQuestion) (q acl.Question, err error) {
 	return q, err
 }
 
-// findPeer returns where the client of a question comes from. By default that is the first listener for the
-// cluster's users.
-func (s *Service) findPeer(in *AccessQuestion) (*Listener, *access.Peer, error) {
-	i := max(0, slices.IndexFunc(s.Listeners, func(l Listener) bool { return l.UsesCluster }))
-	if in.Listener != "" {
-		i = slices.IndexFunc(s.Listeners, func(l Listener) bool { return l.Name == in.Listener })
-	}
-	if i < 0 || i >= len(s.Listeners) {
-		return nil, nil, fmt.Errorf("listener: this node has none with the name %q", access.Logged(in.Listener))
-	}
-	peer := &access.Peer{Listener: s.Listeners[i].Name}
-	if in.Address != "" {
-		ip, err := netip.ParseAddr(in.Address)
-		if err != nil {
-			return nil, nil, errors.New("address: want an IP address such as 192.0.2.7")
-		}
-		peer.Remote = net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, 0))
-	}
-	return &s.Listeners[i], peer, nil
-}
-
 // explain returns the reason for an answer.
 func explain(all *directory.Users, at *Listener, q acl.Question, a acl.Answer) string {
 	verdict := "Denied"
@@ -127,10 +221,12 @@ func explain(all *directory.Users, at *Listener, q acl.Question, a acl.Answer) s
 		return fmt.Sprintf("%s by %s.", verdict, a.Decision.By)
 	case q.Publish == "" && q.Subscribe == "":
 		return "Allowed: no rule forbids the client to connect."
-	case all.Group("").Rules.GetByDefault() != "":
+	case !at.UsesCluster && at.RuleFile == "":
+		return fmt.Sprintf("Allowed: listener %s has no rules, and those of the cluster do not apply there.", at.Name)
+	case at.UsesCluster && defaultOf(all) != "":
 		return verdict + " by the cluster's default: no rule applies."
-	case at.HasFile:
-		return verdict + " by the default of the rule file: no rule applies."
+	case at.RuleFile != "":
+		return fmt.Sprintf("%s by the default of the rule file %s: no rule applies.", verdict, at.RuleFile)
 	case a.Decision.Allowed:
 		return "Allowed: no rule applies, and the cluster has no rule that allows a topic, so all that is not denied is allowed."
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/access"
@@ -60,7 +61,7 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 			part, size, done = nil, 0, i+1
 		}
 	}
-	return Imported{Results: results, Note: s.note(before)}, nil
+	return Imported{Results: results, Note: s.note(before, slices.Collect(maps.Keys(seen))...)}, nil
 }
 
 func checkImportSize(records []UserRecord) error {

@@ -25,8 +25,20 @@ func (l *Logins) Version() uint64 { return l.Cluster.Users().LastEdit() }
 
 // Layers is part of acl.Source. A client that another part of the chain has accepted does not get the
 // rules of the cluster's user with its name.
-func (l *Logins) Layers(who *access.Identity) acl.Layers {
-	all, own := l.Cluster.Users(), rights{groups: who.Groups}
+func (l *Logins) Layers(who *access.Identity) acl.Layers { return l.layersAt(l.Cluster.Users(), who) }
+
+// fixedSource is the acl.Source for one revision of the users.
+type fixedSource struct {
+	logins *Logins
+	all    *directory.Users
+}
+
+func (fixedSource) Version() uint64 { return 0 }
+
+func (s fixedSource) Layers(who *access.Identity) acl.Layers { return s.logins.layersAt(s.all, who) }
+
+func (l *Logins) layersAt(all *directory.Users, who *access.Identity) acl.Layers {
+	own := rights{groups: who.Groups}
 	switch p := who.Proof.(type) {
 	case *proof:
 		own = p.verdictAt(all).rights

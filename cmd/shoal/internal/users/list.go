@@ -69,7 +69,9 @@ func (s *Service) Show(ctx context.Context, q Query) (User, error) {
 	if err != nil {
 		return User{}, err
 	}
-	return s.describe(q.Name, u), nil
+	shown := s.describe(q.Name, u)
+	shown.Note = s.filesNote([]string{q.Name}, alsoInFile)
+	return shown, nil
 }
 
 // Groups returns a page of groups.

@@ -1,6 +1,7 @@
 package users
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,8 +26,8 @@ type Cluster interface {
 	ChangeUsers(context.Context, func(*directory.Users) ([]*shoalpb.UserChange, error)) error
 }
 
-// Logins is the part "cluster" of the chain of authentication, and the acl.Source of the cluster's rules.
-// Safe for concurrent use.
+// Logins is the part "cluster" of the chain of authentication, the acl.Source of the cluster's rules, and the
+// access.Guard of all listeners. Safe for concurrent use.
 type Logins struct {
 	// Cluster must be set before the first client connects.
 	Cluster Cluster
@@ -36,6 +37,8 @@ type Logins struct {
 	groups   atomic.Pointer[groupRules]
 	// nextEndMs is the earliest end date of a connected user.
 	nextEndMs atomic.Int64
+	// hasNameGates is set if a connection may have a nameGate.
+	hasNameGates atomic.Bool
 }
 
 // NewLogins returns Logins that compare end dates with the wall clock now.
@@ -117,12 +120,19 @@ func whyLocked(u *shoalpb.User, client string) error {
 	switch {
 	case u == nil:
 		return errRemoved
-	case u.Disabled:
-		return errDisabled
-	case u.Ended:
-		return errExpired
 	case u.ClientId != "" && u.ClientId != client:
-		return errClientID
+		return cmp.Or(whyNameLocked(u), errClientID)
+	}
+	return whyNameLocked(u)
+}
+
+// whyNameLocked is the part of whyLocked that holds for every login with the user's name. u may be nil.
+func whyNameLocked(u *shoalpb.User) error {
+	switch {
+	case u.GetDisabled():
+		return errDisabled
+	case u.GetEnded():
+		return errExpired
 	}
 	return nil
 }
@@ -186,14 +196,15 @@ func (p *proof) verdictAt(all *directory.Users) *verdict {
 // Check is part of access.Proof.
 func (p *proof) Check() error {
 	v := p.verdictAt(p.logins.Cluster.Users())
-	switch {
-	case v.err != nil || v.endMs == 0:
+	if v.err != nil {
 		return v.err
-	case p.logins.hasPassed(v.endMs):
-		return errExpired
 	}
-	p.logins.noteEnd(v.endMs)
-	return nil
+	return p.logins.checkEnd(v.endMs)
+}
+
+// Login is part of broker.LoginGate.
+func (p *proof) Login() *shoalpb.Login {
+	return &shoalpb.Login{User: p.name, Secret: directory.SecretSum(p.hash)}
 }
 
 // IsOpen is part of access.Gate.
@@ -203,11 +214,15 @@ func (p *proof) IsOpen() bool {
 	return certain && v.err == nil && !p.logins.hasPassed(v.endMs)
 }
 
-// noteEnd makes Watch check the connections at an end date.
-func (l *Logins) noteEnd(endMs int64) {
-	for next := l.nextEndMs.Load(); endMs < next && !l.nextEndMs.CompareAndSwap(next, endMs); {
+// checkEnd returns an error if an end date has passed, and otherwise makes Watch check the connections then.
+func (l *Logins) checkEnd(endMs int64) error {
+	if l.hasPassed(endMs) {
+		return errExpired
+	}
+	for next := l.nextEndMs.Load(); endMs != 0 && endMs < next && !l.nextEndMs.CompareAndSwap(next, endMs); {
 		next = l.nextEndMs.Load()
 	}
+	return nil
 }
 
 const (
@@ -220,10 +235,13 @@ const (
 // Watch calls checkProofs whenever a connected user may have lost its access, until ctx ends. checkProofs
 // has to call Check for all connections, which also notes their end dates.
 func (l *Logins) Watch(ctx context.Context, checkProofs func()) {
-	for checked := uint64(0); ctx.Err() == nil; {
+	var checked uint64 // a revision
+	for hasNewUsers := false; ctx.Err() == nil; {
 		changed := l.Cluster.UsersChanged()
-		if edit := l.Cluster.Users().LastEdit(); edit != checked || l.hasPassed(l.nextEndMs.Load()) {
-			checked = edit
+		all := l.Cluster.Users()
+		if all.LastEdit() > checked || hasNewUsers || l.hasPassed(l.nextEndMs.Load()) {
+			checked, hasNewUsers = all.Revision(), false
+			l.hasNameGates.Store(false)
 			l.nextEndMs.Store(math.MaxInt64)
 			checkProofs()
 			task.Pause(ctx, checkPause)
@@ -231,7 +249,8 @@ func (l *Logins) Watch(ctx context.Context, checkProofs func()) {
 		}
 		select {
 		case <-changed:
-		case <-task.NextBeat(endCheckInterval):
+		case <-task.NextBeat(endCheckInterval): // a new user may be disabled from the start; an import adds many in a row
+			hasNewUsers = all.Revision() > checked && l.hasNameGates.Load()
 		case <-ctx.Done():
 		}
 	}

@@ -36,6 +36,8 @@ type User struct {
 	Created   time.Time `json:"created"`
 	Secrets   []Secret  `json:"secrets"`
 	RuleCount int       `json:"rule_count"`
+	// Note is something that the operator should know. Only Show sets it.
+	Note string `json:"note,omitempty"`
 }
 
 // Secret describes a password or a generated secret of a user.

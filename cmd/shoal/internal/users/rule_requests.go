@@ -1,6 +1,10 @@
 package users
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
+
 	"github.com/shoalmq/shoal/broker/acl"
 )
 
@@ -74,4 +78,54 @@ type AccessAnswer struct {
 	Rule *Rule  `json:"rule,omitempty"`
 	// Reason explains the answer in words.
 	Reason string `json:"reason"`
+	// Listeners has the answer for each listener and login. It is a pointer so that answers can be compared.
+	Listeners *[]ListenerAnswer `json:"listeners,omitempty"`
+	// Note is something that the operator should know.
+	Note string `json:"note,omitempty"`
+}
+
+// ListenerAnswer is an AccessAnswer for one way to log in at one listener.
+type ListenerAnswer struct {
+	Listener string `json:"listener"`
+	// Login is the part of the authentication, such as "cluster". It is empty if none admits the name.
+	Login   string `json:"login,omitempty"`
+	Allowed bool   `json:"allowed"`
+	By      string `json:"by,omitempty"`
+	Rule    *Rule  `json:"rule,omitempty"`
+	Reason  string `json:"reason"`
+}
+
+// UnmarshalJSON refuses an empty user or group.
+func (c *RulesChange) UnmarshalJSON(data []byte) error {
+	type request RulesChange // without this method
+	return decodeForList(data, (*request)(c), &c.User, &c.Group)
+}
+
+// UnmarshalJSON refuses an empty user or group.
+func (n *NewRule) UnmarshalJSON(data []byte) error {
+	type request NewRule // without this method
+	return decodeForList(data, (*request)(n), &n.User, &n.Group)
+}
+
+// UnmarshalJSON refuses an empty user or group.
+func (r *RuleRemoval) UnmarshalJSON(data []byte) error {
+	type request RuleRemoval // without this method
+	return decodeForList(data, (*request)(r), &r.User, &r.Group)
+}
+
+// ErrEmptyOwner refuses a request whose user or group is empty. An unset variable of a script must not mean everybody.
+var ErrEmptyOwner = errors.New("user or group is empty: give a name, or leave both out for everybody's list")
+
+// decodeForList decodes a request, whose fields user and group select a list of rules.
+func decodeForList(data []byte, request any, user, group *string) error {
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.DisallowUnknownFields()
+	if err := d.Decode(request); err != nil || *user != "" || *group != "" {
+		return err
+	}
+	var given struct{ User, Group json.RawMessage }
+	if err := json.Unmarshal(data, &given); err != nil || given.User == nil && given.Group == nil {
+		return err
+	}
+	return ErrEmptyOwner
 }

@@ -55,7 +55,7 @@ func (s *Service) Rules(ctx context.Context, q Query) (RuleList, error) {
 		return RuleList{}, err
 	}
 	l, err := o.describe(list)
-	l.Note = s.note(nil)
+	l.Note = JoinNotes(s.rulesNote(nil), s.filesNote([]string{o.user}, alsoInFile))
 	return l, err
 }
 
@@ -94,7 +94,7 @@ func (s *Service) editRules(ctx context.Context, o owner, revision string, f fun
 		return RuleList{}, err
 	}
 	l, err := o.describe(list)
-	l.Note = s.note(before)
+	l.Note = JoinNotes(s.rulesNote(before), s.filesNote([]string{o.user}, alsoInFile))
 	return l, err
 }
 

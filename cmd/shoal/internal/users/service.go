@@ -100,25 +100,7 @@ func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) e
 	if err != nil {
 		return UserResult{}, err
 	}
-	return UserResult{User: s.describe(name, u), Note: s.note(nil)}, nil
-}
-
-// note returns what the operator should know after a change. before are the users before a change of rules,
-// or nil.
-func (s *Service) note(before *directory.Users) string {
-	if !slices.ContainsFunc(s.Listeners, func(l Listener) bool { return l.UsesCluster }) {
-		return `no listener of this node uses the cluster's users and rules yet: add "- cluster: {}" to the section authentication of all nodes`
-	}
-	now := s.Logins.Cluster.Users()
-	switch {
-	case before == nil || before.AllowsTopics() == now.AllowsTopics() || now.Group("").Rules.GetByDefault() != "":
-	case !slices.ContainsFunc(s.Listeners, func(l Listener) bool { return l.UsesCluster && !l.HasFile }):
-	case now.AllowsTopics():
-		return "this is the first rule that allows a topic: from now on, all clients are denied what no rule allows. To avoid that, set the default to allow"
-	default:
-		return "no rule allows a topic any more: from now on, all clients may do what no rule denies. To avoid that, set the default to deny"
-	}
-	return ""
+	return UserResult{User: s.describe(name, u), Note: s.note(nil, name)}, nil
 }
 
 // newSecret returns the hash for a request that has a password, a hash, or neither. In the last case it
@@ -165,7 +147,7 @@ func (s *Service) Add(ctx context.Context, n NewUser) (UserResult, error) {
 	if err != nil {
 		return UserResult{}, err
 	}
-	return UserResult{User: s.describe(n.Name, u), Secret: secret, Note: s.note(before)}, nil
+	return UserResult{User: s.describe(n.Name, u), Secret: secret, Note: s.note(before, n.Name)}, nil
 }
 
 // Change changes a user.
@@ -254,6 +236,6 @@ func (s *Service) Remove(ctx context.Context, q Query) (Deleted, error) {
 	if err != nil {
 		return Deleted{}, err
 	}
-	d.Note = s.note(before) // the last rule that allows a topic may have gone with its user
+	d.Note = s.removalNote(before, d.Items)
 	return d, nil
 }

@@ -1,0 +1,107 @@
+package users
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/cluster/directory"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file has what the cluster's users mean for all clients, whichever listener and part of a chain admit them.
+
+var _, _ broker.LoginGate = (*proof)(nil), (*nameGate)(nil)
+
+// Admit is part of access.Guard. It keeps a Client Identifier for the users that have it, and refuses the name of a
+// user who is disabled or has expired.
+func (l *Logins) Admit(clientID string, who *access.Identity) (access.Gate, error) {
+	if who == nil {
+		who = &access.Identity{}
+	}
+	all := l.Cluster.Users()
+	if owner := all.OwnerOf(clientID); owner != "" && owner != who.Username && all.Find(who.Username).Decode().GetClientId() != clientID {
+		return nil, access.ErrClientIDReserved
+	}
+	if _, isGated := who.Proof.(*proof); isGated || who.Username == "" {
+		return nil, nil
+	}
+	g := l.newNameGate(who.Username)
+	if who.MethodUser != "" && who.MethodUser != who.Username {
+		g.method = l.newNameGate(who.MethodUser)
+	}
+	if err := g.Check(); err != nil {
+		return nil, fmt.Errorf("%w: %w", access.ErrNotAuthorized, err)
+	}
+	return g, nil
+}
+
+// nameGate is the access.Gate of a client that has not logged in with a secret of the cluster.
+type nameGate struct {
+	logins *Logins
+	name   string
+	method *nameGate // for Identity.MethodUser; nil for none
+	last   atomic.Pointer[nameState]
+}
+
+// nameState is what one revision of the users says about a name. It is immutable.
+type nameState struct {
+	revision uint64
+	epoch    uint64 // 0 if the cluster has no such user
+	endMs    int64
+	err      error
+}
+
+func (l *Logins) newNameGate(name string) *nameGate {
+	g := &nameGate{logins: l, name: name}
+	g.last.Store(&nameState{})
+	return g
+}
+
+// stateAt returns the state at a revision of the users, or at a later one. A gate that has failed stays so.
+func (g *nameGate) stateAt(all *directory.Users) *nameState {
+	for {
+		was := g.last.Load()
+		if was.revision >= all.Revision() || was.err != nil {
+			return was
+		}
+		user := all.Find(g.name).Decode()
+		s := &nameState{revision: all.Revision(), epoch: user.GetEpoch(), endMs: user.GetExpiresMs(), err: whyNameLocked(user)}
+		if s.err == nil && user != nil && was.epoch != 0 && was.epoch != s.epoch {
+			s.err = errRevoked
+		}
+		if g.last.CompareAndSwap(was, s) {
+			return s
+		}
+	}
+}
+
+// Check is part of access.Proof.
+func (g *nameGate) Check() error {
+	g.logins.hasNameGates.Store(true)
+	s := g.stateAt(g.logins.Cluster.Users())
+	if s.err != nil {
+		return s.err
+	}
+	if err := g.logins.checkEnd(s.endMs); err != nil || g.method == nil {
+		return err
+	}
+	return g.method.Check()
+}
+
+// IsOpen is part of access.Gate. A name that the cluster does not have needs no lease, and so no reading of the clock.
+func (g *nameGate) IsOpen() bool {
+	if g.method != nil && !g.method.IsOpen() {
+		return false
+	}
+	if g.stateAt(g.logins.Cluster.Users()).epoch == 0 {
+		return true
+	}
+	all, certain := g.logins.Cluster.CertainUsers()
+	s := g.stateAt(all)
+	return certain && s.err == nil && !g.logins.hasPassed(s.endMs)
+}
+
+// Login is part of broker.LoginGate.
+func (g *nameGate) Login() *shoalpb.Login { return &shoalpb.Login{User: g.name} }

@@ -1,0 +1,121 @@
+package users
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/shoalmq/shoal/cluster/directory"
+)
+
+// This file writes what an operator should know beside an answer. A note has one line for each matter.
+
+// JoinNotes returns one note with all others that are not empty, each once.
+func JoinNotes(notes ...string) string {
+	var lines []string
+	for _, note := range notes {
+		for line := range strings.SplitSeq(note, "\n") {
+			if line != "" && !slices.Contains(lines, line) {
+				lines = append(lines, line)
+			}
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (s *Service) listenerNames(selects func(*Listener) bool) string {
+	var names []string
+	for i := range s.Listeners {
+		if l := &s.Listeners[i]; selects(l) {
+			names = append(names, l.Name)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+func (s *Service) isUsed() bool {
+	return slices.ContainsFunc(s.Listeners, func(l Listener) bool { return l.UsesCluster })
+}
+
+// note is for an answer about the users with these names. before are the users before a change that may concern
+// rules, or nil.
+func (s *Service) note(before *directory.Users, names ...string) string {
+	var notes []string
+	switch {
+	case !s.isUsed():
+		notes = []string{`no listener of this node uses the cluster's users and rules yet: add "- cluster: {}" to the section authentication of all nodes`}
+	case before != nil:
+		notes = []string{s.defaultNote(before), s.gapsNote(s.gapsAt(before))}
+	}
+	return JoinNotes(append(notes, s.filesNote(names, alsoInFile))...)
+}
+
+// rulesNote is note for an answer about rules. It has all gaps, not only new ones.
+func (s *Service) rulesNote(before *directory.Users) string {
+	if !s.isUsed() {
+		return s.note(before)
+	}
+	return JoinNotes(s.note(before), s.gapsNote(nil))
+}
+
+// removalNote is note for users that were removed.
+func (s *Service) removalNote(before *directory.Users, names []string) string {
+	notes := []string{s.note(before), s.filesNote(names, stillInFile)}
+	for _, l := range s.Listeners {
+		for _, p := range l.Chain {
+			if p.admitsAnyName() && len(names) > 0 {
+				notes = append(notes, fmt.Sprintf("a removed name can still log in by %s, if it has such a login. To refuse the name, run shoal user add NAME --disabled", p.Kind))
+			}
+		}
+	}
+	return JoinNotes(notes...)
+}
+
+func (s *Service) gapsNote(known []Gap) (note string) {
+	for _, g := range s.Gaps() {
+		if !slices.Contains(known, g) {
+			note = JoinNotes(note, g.Summary+" "+g.Action)
+		}
+	}
+	return note
+}
+
+// defaultNote says if a change has turned the automatic default.
+func (s *Service) defaultNote(before *directory.Users) string {
+	const first = "this is the first rule that allows a topic: from now on, "
+	now := s.Logins.Cluster.Users()
+	withoutFile := s.listenerNames(func(l *Listener) bool { return l.UsesCluster && l.RuleFile == "" })
+	switch {
+	case before.AllowsTopics() == now.AllowsTopics() || defaultOf(now) != "" || withoutFile == "":
+		return ""
+	case !now.AllowsTopics():
+		return "no rule allows a topic any more: from now on, all clients may do what no rule denies. To avoid that, set the default to deny"
+	case slices.ContainsFunc(s.Listeners, func(l Listener) bool { return l.UsesCluster && l.RuleFile != "" }): // the default allow would open these
+		return first + fmt.Sprintf(`the clients of listeners without a rule file are denied what no rule allows. To avoid that, add the rule {allow: [publish, subscribe], topics: ["#"], listeners: [%s]}`, withoutFile)
+	}
+	return first + "all clients are denied what no rule allows. To avoid that, set the default to allow"
+}
+
+// The formats of filesNote take the file and the users.
+const (
+	alsoInFile = "the password file %[1]s also has %[2]s. A login by that file ignores the secrets, groups and rules of the cluster's user, and outlasts its removal. " +
+		"To end that, run shoal user remove --file %[1]s NAME on each node"
+	stillInFile = "the password file %[1]s still admits %[2]s: run shoal user remove --file %[1]s NAME on each node"
+)
+
+// filesNote names the password files that have any of the names. For many names the text is always the same, so
+// that a command with many requests can print it once.
+func (s *Service) filesNote(names []string, format string) (note string) {
+	who := "some or all of these users"
+	if len(names) == 1 {
+		who = fmt.Sprintf("user %q", names[0])
+	}
+	for _, l := range s.Listeners {
+		for _, p := range l.Chain {
+			if p.File != "" && slices.ContainsFunc(names, p.Has) {
+				note = JoinNotes(note, fmt.Sprintf(format, p.File, who))
+			}
+		}
+	}
+	return note
+}
