@@ -44,11 +44,17 @@ func sessionCommand() *cobra.Command {
 			flags: append(sessionSelectors, selector{"connected", "connected", "true: list only sessions of connected clients; false: only the others"}),
 		}.command(),
 		sessionShowCommand(),
-		deleteCommand("delete [CLIENT]", "sessions", "Delete a session, with its subscriptions and queue",
-			`Delete a session, with its subscriptions and all messages that wait for it.
+		sessionDeleteCommand())
+}
+
+func sessionDeleteCommand() *cobra.Command {
+	cmd := deleteCommand("delete [CLIENT]", "sessions", "Delete a session, with its subscriptions and queue",
+		`Delete a session, with its subscriptions and all messages that wait for it.
 
 A client that is connected is disconnected (0x98); its next connection begins a
-new session.`, "deleted"))
+new session.`, "deleted")
+	cmd.Flags().String("user", "", "instead of CLIENT: every session of this user")
+	return cmd
 }
 
 func subscriptionCommand() *cobra.Command {

@@ -230,7 +230,10 @@ func ruleDefaultCommand() *cobra.Command {
 		Long: `Decide what holds if no rule applies: allow, deny or auto.
 
 With auto, the default of the node's rule file holds. Without such a file, all topics
-are allowed until the cluster has a rule that allows one; then the others are denied.`,
+are allowed until the cluster has a rule that allows one; then the others are denied.
+
+allow and deny replace the default of every rule file. So with allow, a file no longer
+protects the topics that it does not name.`,
 	}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
@@ -245,6 +248,9 @@ func ruleCheckCommand() *cobra.Command {
 		Long: `Say whether a user may do something, and by which rule. ACTION is publish, subscribe or
 connect. The command changes nothing. Its exit code is 3 if the answer is no.
 
+The answer is yes if any listener that has the user allows it. Where listeners or ways to
+log in differ, the command lists them all. An empty USER is an anonymous client.
+
   shoal rule check sensor-17 publish plant/sensor-17/temperature`,
 	}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
@@ -253,22 +259,16 @@ connect. The command changes nothing. Its exit code is 3 if the answer is no.
 	cmd.Flags().IntVarP(&q.QoS, "qos", "q", 0, "the QoS of the message")
 	cmd.Flags().BoolVarP(&q.Retain, "retain", "r", false, "the message is retained")
 	cmd.Flags().StringVar(&q.Address, "address", "", "the client's IP address")
-	cmd.Flags().StringVar(&q.Listener, "listener", "", "the name of the listener to which the client connects")
+	cmd.Flags().StringVar(&q.Listener, "listener", "", "the name of the listener to which the client connects (default: all)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		q.User, q.Action, q.Topic = args[0], strings.ToLower(args[1]), strings.Join(args[2:], "")
 		var answer admin.AccessAnswer
 		if err := a.call(cmd.Context(), "rule check", http.MethodPost, "/api/v1/rules/check", q, &answer); err != nil {
 			return err
 		}
+		printNote(cmd, answer.Note)
 		err := output.Write(cmd.OutOrStdout(), answer, func(w io.Writer) error {
-			text := "no: " + answer.Reason
-			if answer.Allowed {
-				text = "yes: " + answer.Reason
-			}
-			if answer.Rule != nil {
-				text += "\n" + answer.Rule.String()
-			}
-			_, err := fmt.Fprintln(w, cli.Visible(text))
+			_, err := fmt.Fprintln(w, cli.Visible(accessText(&answer)))
 			return err
 		})
 		if err == nil && !answer.Allowed {
@@ -277,6 +277,31 @@ connect. The command changes nothing. Its exit code is 3 if the answer is no.
 		return err
 	}
 	return cmd
+}
+
+// accessText returns the overall answer, and that of each listener and login if they differ.
+func accessText(a *admin.AccessAnswer) string {
+	verdict := map[bool]string{true: "yes", false: "no"}
+	text := verdict[a.Allowed] + ": " + a.Reason
+	if a.Rule != nil {
+		text += "\n" + a.Rule.String()
+	}
+	if a.Listeners == nil { // from an older node
+		return text
+	}
+	each, differ := "\n", false
+	for _, l := range *a.Listeners {
+		each += "\nlistener " + l.Listener
+		if l.Login != "" {
+			each += " (" + l.Login + ")"
+		}
+		each += ": " + verdict[l.Allowed] + ". " + l.Reason
+		differ = differ || l.Reason != a.Reason
+	}
+	if differ {
+		text += each
+	}
+	return text
 }
 
 // readInput returns a file, or standard input for "-".

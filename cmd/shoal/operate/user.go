@@ -31,8 +31,8 @@ func UserCommands() []*cobra.Command {
 
 // printNote shows what the cluster has to say beside an answer.
 func printNote(cmd *cobra.Command, note string) {
-	if note != "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note:", cli.Visible(note))
+	for line := range strings.Lines(note) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note:", cli.Visible(strings.TrimSuffix(line, "\n")))
 	}
 }
 
@@ -78,7 +78,7 @@ func addUserFlags(cmd *cobra.Command) *userFlags {
 	f := new(userFlags)
 	cmd.Flags().StringVar(&f.description, "description", "", "a text for people")
 	cmd.Flags().StringSliceVar(&f.groups, "group", nil, "the user's groups, in the order in which their rules apply; repeat the flag, or use commas")
-	cmd.Flags().StringVar(&f.clientID, "client-id", "", "the only Client Identifier that the user may have")
+	cmd.Flags().StringVar(&f.clientID, "client-id", "", "the only Client Identifier that the user may have; users without it cannot use it")
 	cmd.Flags().StringVar(&f.expires, "expires", "", "the last day, such as 2030-01-31 (UTC); or a time in RFC 3339, a duration such as 90d, or never")
 	return f
 }
@@ -208,11 +208,15 @@ func userSwitchCommand(name, short string, disabled bool) *cobra.Command {
 func userRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove [USER]", Short: "Remove a user, and end its connections", Args: cobra.MaximumNArgs(1),
-		Long: `Remove a user with its rules, and end its connections. Its sessions stay: "shoal session
-delete" deletes one.`,
+		Long: `Remove a user with its rules, and end its connections. The command names its persistent
+sessions, which stay unless you give --delete-sessions.
+
+A password file, certificate or token with the same name still admits the client.
+"shoal user disable" refuses the name, however it logs in.`,
 	}
 	a := apiFlags(cmd)
 	prefix := cmd.Flags().String("prefix", "", "instead of USER: every user whose name begins with this")
+	deleteSessions := cmd.Flags().Bool("delete-sessions", false, "also delete the user's persistent sessions, with their queued messages")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		q := url.Values{}
 		setParam(q, "prefix", *prefix)
@@ -221,6 +225,9 @@ delete" deletes one.`,
 		}
 		if len(q) != 1 {
 			return cli.Usage(errors.New("want either USER or --prefix, and neither may be empty"))
+		}
+		if *deleteSessions {
+			q.Set("delete_sessions", "true")
 		}
 		count, err := a.deleteAll(cmd.Context(), "user remove", "users", q)
 		if err == nil || count > 0 {
@@ -278,6 +285,7 @@ func userShowCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		printNote(cmd, u.Note)
 		return output.Write(cmd.OutOrStdout(), u, func(w io.Writer) error {
 			text := fmt.Sprintf("user         %s\nstate        %s\ndescription  %s\ngroups       %s\nclient id    %s\nexpires      %s\ncreated      %s\nown rules    %d\n",
 				quoteName(u.Name), userState(&u), orDash(quoteName(u.Description)), namesText(u.Groups), orDash(quoteName(u.ClientID)),
