@@ -1,6 +1,7 @@
 package broker
 
 // Failures counts the dropped messages and the refused publishes since the start, by the reasons in their metrics.
+// It leaves out what shards count too.
 func (b *Broker) Failures() (dropped, refused map[string]uint64) {
 	dropped, refused = map[string]uint64{}, map[string]uint64{}
 	for reason, name := range dropNames {

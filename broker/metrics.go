@@ -127,7 +127,8 @@ type metrics struct {
 	redelivered       atomic.Uint64
 	queued            atomic.Int64
 	dropped           [numDropReasons]atomic.Uint64
-	slowed            atomic.Uint64 // pauses of publishers for starved subscribers
+	droppedInShards   [numDropReasons]atomic.Uint64 // not in dropped, because shards count them too
+	slowed            atomic.Uint64                 // pauses of publishers for starved subscribers
 	slowedNow         atomic.Int64
 	keepAliveTimeouts atomic.Uint64
 	identitiesExpired atomic.Uint64
@@ -259,7 +260,11 @@ var descriptions = []description{
 	}),
 	vector("publishes_refused_total", "PUBLISH packets that were refused, or whose message could not be retained.", "reason", refusalNames[:], func(b *Broker) []atomic.Uint64 { return b.metrics.publishRefused[:] }),
 	vector("messages_delivered_total", "Messages put into a client's output.", "qos", qosNames(), func(b *Broker) []atomic.Uint64 { return b.metrics.delivered[:] }),
-	vector("messages_dropped_total", "Copies of messages that did not reach their client.", "reason", dropNames[:], func(b *Broker) []atomic.Uint64 { return b.metrics.dropped[:] }),
+	describe("messages_dropped_total", "Copies of messages that did not reach their client.", prometheus.CounterValue, []string{"reason"}, func(b *Broker, emit func(float64, ...string)) {
+		for reason, name := range dropNames {
+			emit(float64(b.metrics.dropped[reason].Load()+b.metrics.droppedInShards[reason].Load()), name)
+		}
+	}),
 }
 
 // sysFigures returns the metrics that the topics below $SYS show. Messages that another member gets

@@ -409,7 +409,7 @@ func (c *conn) discardDelivery(d *session.Delivery, reason dropReason) {
 }
 
 // countDiscard counts a queued message that is not sent, and returns notDropped. If the session's shard has to count
-// it instead, the result is reason. Locked.
+// it, the result is reason. Locked.
 func (c *conn) countDiscard(m *shoalpb.Message, reason dropReason) dropReason {
 	b, client := c.broker, c.accepted.clientID
 	if c.accepted.durable {
@@ -417,11 +417,16 @@ func (c *conn) countDiscard(m *shoalpb.Message, reason dropReason) dropReason {
 			b.log.Warn("a persistent session loses messages: the access rules forbid them", "client", client, "topic", access.Logged(m.Topic),
 				"remedy", "allow the topic (shoal rule check), or let the client subscribe only to what it may read")
 		}
-		if l := c.queueLink(); reason == dropExpired || l != nil && l.CountsDiscards() {
+		if reason == dropExpired {
 			b.recordLoss(client, m, reason)
 			return reason
 		}
 		b.metrics.matched.Add(1)
+		if l := c.queueLink(); l != nil && l.CountsDiscards() {
+			b.metrics.droppedInShards[reason].Add(1)
+			b.recordLoss(client, m, reason)
+			return reason
+		}
 	}
 	b.countDrop(client, m, reason)
 	return notDropped
