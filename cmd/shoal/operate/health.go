@@ -80,7 +80,7 @@ func writeHealth(out io.Writer, r *health.Report) error {
 			affected = append(affected, who.String())
 		}
 		if p.MoreAffected > 0 {
-			affected = append(affected, fmt.Sprintf("and %d more", p.MoreAffected))
+			affected = append(affected, fmt.Sprintf("and at least %d more", p.MoreAffected))
 		}
 		fmt.Fprintf(&b, "\n%s\n  since   %s (%s)\n  affects %s\n  to do   %s\n", problemLine(&p), p.Since.Local().Format(time.DateTime+" MST"),
 			health.Span(time.Duration(p.SinceSeconds)*time.Second), visibleLine(strings.Join(affected, ", ")), visibleLine(p.Action))
