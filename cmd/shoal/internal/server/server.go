@@ -128,7 +128,6 @@ func (s *Server) open() (err error) {
 	b.Clients = s.devices
 	s.broker = broker.New(b)
 	s.broker.Attach(s.node)
-	s.watcher.OnSettled(s.broker.CheckProofs)
 	s.node.Attach(s.broker)
 	s.updateFileBudget()
 	s.readiness = &readiness{node: s.node, broker: s.broker, log: s.log.Logger, drainDelay: s.config.DrainDelay}
@@ -140,6 +139,11 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	s.users = &users.Service{Logins: s.access.logins, Listeners: s.describeListeners(), MaxBytes: memory / usersMemoryDivisor}
+	rulesReloaded := s.watchRuleFiles()
+	s.watcher.OnSettled(func() {
+		s.broker.CheckProofs()
+		rulesReloaded()
+	})
 	s.questions = s.newQuestions()
 	s.questions.Users = apiUsers{s.users}
 	s.agreement = &agreement.Monitor{Compare: s.questions.Compare, Log: s.log.With("component", "config", "node", s.config.NodeID)}
@@ -152,7 +156,7 @@ func (s *Server) open() (err error) {
 		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.connectors,
-		Users: usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, Devices: s.devices, Problems: s.health, Losses: s.questions.Losses,
+		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, Losses: s.questions.Losses,
 	})
 	return nil
 }
