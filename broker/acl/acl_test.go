@@ -236,7 +236,7 @@ func TestYAMLErrors(t *testing.T) {
 		"rules:\n- {allow: [subscribe], topics: [a], qos: [0]}\n":                     "apply only to publish",
 		"rules:\n- {allow: [publish], topics: [a], qos: [3]}\n":                       "qos 3",
 		"rules:\n- allow: [publish]\n  topics: [a]\n  users:\n":                       "users: is empty",
-		"rules:\n- {allow: [publish], topics: &t [*t]}\n":                             "topics: want a plain value or a list",
+		"rules:\n- {allow: [publish], topics: &t [*t]}\n":                             "contains itself",
 		"rules:\n- {allow: [publish], topics: [a], qos: [~]}\n":                       "qos: is empty",
 		"rules:\n- {allow: [publish], topics: [a], addresses: [\"::ffff:0:0/95\"]}\n": "in IPv4 form",
 		"rules:\n- allow\n":           "want keys and values",

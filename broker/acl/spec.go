@@ -3,6 +3,7 @@ package acl
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -61,8 +62,19 @@ func hasNull(value any) bool {
 	return value == nil
 }
 
+// maxSpecMarks bounds the characters that can begin a value, because the parser takes memory for all values
+// before any is checked.
+const maxSpecMarks = 100_000
+
 // ParseSpecs reads what ParseYAML reads. byDefault is "allow", "deny", or "" if the text has no default.
 func ParseSpecs(data []byte) (specs []Spec, byDefault string, err error) {
+	marks := 0
+	for _, mark := range []byte(",-:?[{") {
+		marks += bytes.Count(data, []byte{mark})
+	}
+	if marks > maxSpecMarks {
+		return nil, "", errors.New("has far more values than one list of rules may have: use placeholders such as %u, or give rules to users and groups")
+	}
 	rules, byDefault, err := parseYAML("", data)
 	if err != nil {
 		return nil, "", err

@@ -156,6 +156,9 @@ func decodeStrict(node *yaml.Node, out *fileRule) error {
 	if node.Kind != yaml.MappingNode {
 		return errors.New("want keys and values")
 	}
+	if hasTooManyKeys(node) {
+		return fmt.Errorf("has more than %d keys or claims", maxKeys)
+	}
 	for i := 0; i < len(node.Content); i += 2 {
 		if !slices.Contains(ruleKeys, node.Content[i].Value) {
 			return fmt.Errorf("unknown key %s: known are %s", quoted(node.Content[i].Value), strings.Join(ruleKeys, ", "))
@@ -176,9 +179,19 @@ func decodeStrict(node *yaml.Node, out *fileRule) error {
 	return node.Decode(out)
 }
 
+// maxKeys bounds the time of the decoder, which compares each key with all others.
+const maxKeys = 256
+
+func hasTooManyKeys(node *yaml.Node) bool {
+	if node.Kind == yaml.AliasNode {
+		node = node.Alias
+	}
+	return node.Kind == yaml.MappingNode && len(node.Content) > 2*maxKeys || slices.ContainsFunc(node.Content, hasTooManyKeys)
+}
+
 // hasEmptyValue reports whether a value is empty or contains an empty value. Such a value is refused:
 // if a list that restricts a rule has lost its entries, the rule would apply to more clients.
-// Decode has already refused aliases that contain themselves.
+// textfile.ParseYAML has refused aliases that contain themselves.
 func hasEmptyValue(node *yaml.Node) bool {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
