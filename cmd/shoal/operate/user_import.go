@@ -50,12 +50,12 @@ then 1.`,
 			return err
 		}
 		im := &importer{api: a, replace: *replace, progress: newProgress(cmd, len(file.Users))}
-		im.report = importReport{File: inputName(args[0]), Format: file.Format, DryRun: *dryRun, Refused: file.Refused, Notes: file.Notes}
+		im.report = importReport{File: inputName(args[0]), Format: file.Format, Columns: file.Columns, DryRun: *dryRun, Refused: file.Refused, Notes: file.Notes}
 		if *dryRun && allowsTopics(file) { // the cluster says this only when it has happened
-			im.note("the file has rules that allow topics. If the cluster has none yet, and no default or rule file, all clients will be denied what no rule allows. shoal rule default allow avoids that")
+			im.note("the file has rules that allow topics. If the cluster has none yet, and no default or rule file, all clients will be denied what no rule allows. Without a rule file, shoal rule default allow avoids that")
 		}
 		if slices.ContainsFunc(file.Users, func(u userlist.User) bool { return u.NeedsSecret }) {
-			if *secretsPath == "" && (args[0] == "-" || strings.HasPrefix(args[0], "/dev/")) {
+			if *secretsPath == "" && isDescriptor(args[0]) {
 				return cli.Usage(errors.New("some rows have no password: name a file for their secrets with --secrets"))
 			}
 			if *secretsPath == "" {
@@ -89,6 +89,12 @@ then 1.`,
 		return nil
 	}
 	return cmd
+}
+
+// isDescriptor reports whether a path names an open file or a device, beside which no file can be written.
+func isDescriptor(path string) bool {
+	dir := filepath.ToSlash(filepath.Dir(path))
+	return path == "-" || dir == "/dev" || dir == "/dev/fd" || dir == "/dev/pts" || strings.HasPrefix(dir, "/proc/")
 }
 
 func allowsTopics(file *userlist.File) bool {
@@ -163,12 +169,20 @@ type importReport struct {
 	// RuleLists counts the lists of groups and of everybody that were set.
 	RuleLists   int               `json:"rule_lists"`
 	SecretsFile string            `json:"secrets_file,omitempty"`
+	Columns     []userlist.Column `json:"columns,omitempty"`
 	Refused     []userlist.Remark `json:"refused,omitempty"`
 	Notes       []userlist.Remark `json:"notes,omitempty"`
 }
 
 func (r *importReport) write(w io.Writer) error {
 	var b strings.Builder
+	var columns []string
+	for _, c := range r.Columns {
+		columns = append(columns, fmt.Sprintf("%q as %s", c.Title, c.Field))
+	}
+	if len(columns) > 0 {
+		fmt.Fprintf(&b, "%s: columns: %s\n", quoteName(r.File), strings.Join(columns, ", "))
+	}
 	r.writeRemarks(&b, "note", r.Notes)
 	r.writeRemarks(&b, "refused", r.Refused)
 	fmt.Fprintf(&b, "%s, read as %s: %d created, %d replaced, %d unchanged, %d refused\n", quoteName(r.File), r.Format, r.Created, r.Replaced, r.Unchanged, len(r.Refused))

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/auth"
@@ -35,13 +36,14 @@ type importer struct {
 	report   importReport
 	// hasSent is true once the cluster has answered a batch. Until then errors are not retried.
 	hasSent bool
-	// clusterNote is the last note of the cluster, which comes with each answer.
-	clusterNote string
 }
 
+// note adds each line of a note once: the cluster repeats its notes with each answer.
 func (im *importer) note(text string) {
-	if text != "" && text != im.clusterNote {
-		im.clusterNote, im.report.Notes = text, append(im.report.Notes, userlist.Remark{Text: text})
+	for line := range strings.SplitSeq(text, "\n") {
+		if note := (userlist.Remark{Text: line}); line != "" && !slices.Contains(im.report.Notes, note) {
+			im.report.Notes = append(im.report.Notes, note)
+		}
 	}
 }
 
@@ -144,7 +146,7 @@ func batchLength(users []userlist.User) (count int) {
 		if bytes += len(text) + hashBytes; users[count].Password != "" {
 			passwords++
 		}
-		if count > 0 && (bytes > admin.MaxImportBytes/2 || passwords > admin.MaxImportPasswords) {
+		if count > 0 && (bytes > admin.MaxImportBytes/4 || passwords > admin.MaxImportPasswords) {
 			break
 		}
 	}

@@ -54,9 +54,12 @@ func (s *secretsFile) read() error {
 	if err := s.open(0); err != nil {
 		return err
 	}
-	data, err := io.ReadAll(io.LimitReader(s.file, userlist.MaxBytes))
+	data, err := io.ReadAll(io.LimitReader(s.file, userlist.MaxBytes+1))
 	if err != nil {
 		return err
+	}
+	if len(data) > userlist.MaxBytes { // append would cut off the rest
+		return fmt.Errorf("it is larger than %d bytes", userlist.MaxBytes)
 	}
 	var complete int
 	if s.byUser, complete, err = userlist.ReadSecrets(data); err != nil || complete == 0 {

@@ -50,6 +50,8 @@ var (
 	damaged = regexp.MustCompile(`^(-?\d([.,]\d+)?[Ee]\+\d+|#(NAME\?|REF!|VALUE!|WERT!|DIV/0!|NUM!|N/A|NV|ERROR!|###+)|Err:5\d\d)$`)
 	// noValue matches what people and databases write in place of a password. Anybody could guess it.
 	noValue = regexp.MustCompile(`(?i)^([-–—]+|\*{3,}|n/a|null|none|\\N)$`)
+	// foreignHash matches the hashes of crypt, LDAP, Django, PostgreSQL and MySQL.
+	foreignHash = regexp.MustCompile(`^(\$(\d[a-z]?|y|P|H|apr1|argon2\w*|scrypt|pbkdf2[-\w]*)\$\S{20,}|(?i:\{(s?sha\d*|s?md5|b?crypt)\}|(pbkdf2|scram-sha)[-\w]*[$:])\S{13,}|\*[\dA-F]{40})$`)
 	// reformatted matches a number with decimals or thousands, and a text that became a date.
 	reformatted = regexp.MustCompile(`^(\d+[.,]0+|[1-9]\d{0,2}([.,' \x{a0}\x{202f}]\d{3})+([.,]0+)?|\d\d?-(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec))$`)
 )
@@ -81,6 +83,8 @@ func parsePassword(c cell, isPadded bool) (string, error) {
 		return "", errors.New(`the password is a mark for a missing value, such as NULL: empty the cell for a generated secret. If it is right, write it as ="password"`)
 	case auth.CheckHash(trimmed) == nil:
 		return "", errors.New("the password is a hash: give its column the title hash, or import with --column hash=TITLE")
+	case foreignHash.MatchString(trimmed):
+		return "", errors.New(`the password looks like a hash of a kind that Shoal cannot check: empty the cell for a generated secret. If it is right, write it as ="password"`)
 	case strings.Contains(trimmed, "\n"):
 		return "", errors.New("the password has several lines; is a quote missing?")
 	case trimmed == "" || isPadded && !c.isQuoted:
@@ -102,7 +106,7 @@ func parseYesNo(text string) (bool, error) {
 	if yes, ok := watch.ParseBool(text); ok {
 		return yes, nil
 	}
-	return false, fmt.Errorf("%.40q: want yes or no", text)
+	return false, errors.New("want yes or no")
 }
 
 func parseEnabled(text string) (bool, error) {

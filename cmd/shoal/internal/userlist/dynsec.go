@@ -124,8 +124,10 @@ func (d *dynsec) readGroup(n node) error {
 			err = value.decode(&roles)
 		case "clients":
 			for _, client := range value.children() {
-				clients = append(clients, reference{})
-				err = cmp.Or(err, client.decode(&clients[len(clients)-1]))
+				var member reference
+				if err = cmp.Or(err, client.decode(&member)); member.Username != "" {
+					clients = append(clients, member)
+				}
 			}
 		}
 		if err != nil {

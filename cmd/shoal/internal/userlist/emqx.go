@@ -42,6 +42,16 @@ func ParseEMQXHash(text string) (h EMQXHash, err error) {
 	return h, nil
 }
 
+// isDigest reports whether a text has the form of a bare hash. A random password may have it too.
+func isDigest(text string) bool {
+	return digestNames[len(text)] != "" && strings.Trim(text, "0123456789abcdefABCDEF") == ""
+}
+
+// isHashed reports whether what a file calls a password is a hash.
+func (h EMQXHash) isHashed(password, salt string) bool {
+	return password != "" && salt != "" || h.algorithm != "" && h.algorithm != "plain" && isDigest(password)
+}
+
 // setSecret gives a user a hash: one that names its kind, or one of EMQX.
 func (h EMQXHash) setSecret(u *User, hash, salt string) error {
 	if h.salt == "disable" {
@@ -67,9 +77,9 @@ func (h EMQXHash) setSecret(u *User, hash, salt string) error {
 	case err == nil && h.iterations > 0:
 		hash = auth.PBKDF2Hash(h.algorithm, h.iterations, []byte(salt), sum)
 	case err != nil || likely == "":
-		return errors.New("the hash is of no known kind; a plain password belongs under password")
+		return errors.New("the hash is of no known kind; a plain password belongs under password, and has no salt")
 	case h.algorithm == "":
-		return missingOption{fmt.Errorf("the file does not say how its hashes were made. Look up password_hash_algorithm in EMQX, and give it with --emqx-hash, such as %s:suffix, %[1]s:prefix or pbkdf2:%[1]s:4096", likely)}
+		return missingOption{fmt.Errorf("the file has hashes, but does not say how they were made, or where the salt goes. Look up password_hash_algorithm in EMQX, and give it with --emqx-hash, such as %s:suffix, %[1]s:prefix or pbkdf2:%[1]s:4096", likely)}
 	case h.algorithm != likely:
 		return fmt.Errorf("the hash has the length of %s, not of %s", likely, h.algorithm)
 	default:

@@ -20,12 +20,16 @@ const (
 	emqxChain = "mqtt:global"
 	// maxEMQXConfigBytes is far more than a cluster.hocon has.
 	maxEMQXConfigBytes = 16 << 20
+	// A table of users may be smallTableBytes, and tableRatio times the archive. Hashes and salts are
+	// random, so real ones shrink far less.
+	smallTableBytes = 16 << 20
+	tableRatio      = 40
 )
 
 // readEMQXBackup reads the archive that "emqx ctl data export" writes since EMQX 5.1.
 func readEMQXBackup(c *collector, data []byte, hash EMQXHash) error {
 	c.Format = "a backup of EMQX"
-	table, config, err := unpackEMQX(c, data)
+	config, err := inspectEMQX(c, data)
 	if err != nil {
 		return err
 	}
@@ -39,6 +43,10 @@ func readEMQXBackup(c *collector, data []byte, hash EMQXHash) error {
 		}
 	}
 	c.noteEMQXRules()
+	table, err := openEMQXTable(data)
+	if err != nil {
+		return err
+	}
 	count := 0
 	for fields, err := range mnesiaRecords(table, emqxTable) {
 		if err != nil || c.err != nil {
@@ -62,39 +70,57 @@ func readEMQXBackup(c *collector, data []byte, hash EMQXHash) error {
 	return nil
 }
 
-// unpackEMQX returns the table of users and the configuration.
-func unpackEMQX(c *collector, data []byte) (table []byte, config string, err error) {
+// inspectEMQX checks the whole archive, and returns only the configuration, which may come after the users.
+func inspectEMQX(c *collector, data []byte) (config string, err error) {
 	unzipped, err := gzip.NewReader(bytes.NewReader(data))
 	if err != nil {
-		return nil, "", fmt.Errorf("the archive is damaged: %w", err)
+		return "", fmt.Errorf("the archive is damaged: %w", err)
 	}
 	limited := &io.LimitedReader{R: unzipped, N: MaxBytes}
 	archive := tar.NewReader(limited)
-	for isFirst := true; ; isFirst = false {
+	for isFirst, hasTable := true, false; ; isFirst = false {
 		entry, err := archive.Next()
 		var contents []byte
 		switch {
 		case err != nil && isFirst:
-			return nil, "", errors.New("is compressed with gzip, but is no backup of EMQX: unpack it")
-		case errors.Is(err, io.EOF) && table == nil:
-			return nil, "", errors.New("is an archive without mnesia/" + emqxTable + ": want the file that emqx ctl data export writes")
+			return "", errors.New("is compressed with gzip, but is no backup of EMQX: unpack it")
+		case errors.Is(err, io.EOF) && !hasTable:
+			return "", errors.New("is an archive without mnesia/" + emqxTable + ": want the file that emqx ctl data export writes")
 		case errors.Is(err, io.EOF):
 			if _, err = io.Copy(io.Discard, limited); err == nil { // gzip's checksum is at the end
-				return table, config, nil
+				return config, nil
 			}
 		case err != nil:
 		case entry.Size > limited.N:
-			return nil, "", fmt.Errorf("is larger than %d bytes when unpacked", MaxBytes)
-		case path.Base(entry.Name) == emqxTable && table == nil:
-			table, err = io.ReadAll(archive)
+			return "", fmt.Errorf("is larger than %d bytes when unpacked", MaxBytes)
+		case path.Base(entry.Name) == emqxTable:
+			if hasTable = true; entry.Size > smallTableBytes+tableRatio*int64(len(data)) {
+				return "", fmt.Errorf("its table of users unpacks to %d bytes, more than %d times the archive: want the file that emqx ctl data export writes", entry.Size, tableRatio)
+			}
 		case path.Base(entry.Name) == "cluster.hocon" && config == "":
-			contents, err = io.ReadAll(io.LimitReader(archive, maxEMQXConfigBytes))
+			if entry.Size > maxEMQXConfigBytes {
+				return "", fmt.Errorf("its cluster.hocon is larger than %d bytes when unpacked", maxEMQXConfigBytes)
+			}
+			contents, err = io.ReadAll(archive)
 			config = string(contents)
 		case path.Base(entry.Name) == emqxTable+"_ns":
 			c.note(0, "", "users in EMQX's namespaces are not carried over, if there are any")
 		}
 		if err != nil {
-			return nil, "", fmt.Errorf("the archive is damaged or incomplete: %w", err)
+			return "", fmt.Errorf("the archive is damaged or incomplete: %w", err)
+		}
+	}
+}
+
+// openEMQXTable returns the table of users in an archive that inspectEMQX has accepted.
+func openEMQXTable(data []byte) (io.Reader, error) {
+	unzipped, err := gzip.NewReader(bytes.NewReader(data))
+	if err != nil {
+		return nil, err
+	}
+	for archive := tar.NewReader(unzipped); ; {
+		if entry, err := archive.Next(); err != nil || path.Base(entry.Name) == emqxTable {
+			return archive, err
 		}
 	}
 }

@@ -36,9 +36,9 @@ var titles = [fieldCount]struct{ name, clear, vague string }{
 	nameField: {"user", "user username userid login loginname mqttuser mqttusername benutzer benutzername utilisateur nomdutilisateur usuario",
 		"name account device devicename deviceid"},
 	passwordField:    {"password", "password passwd passphrase pass pwd pw secret mqttpassword passwort kennwort motdepasse contraseña", ""},
-	hashField:        {"hash", "hash passwordhash", ""},
+	hashField:        {"hash", "hash passwordhash hashedpassword passhash pwhash pwdhash", ""},
 	secondHashField:  {"second_hash", "secondhash", ""},
-	saltField:        {"salt", "salt", ""},
+	saltField:        {"salt", "salt passwordsalt", ""},
 	groupsField:      {"groups", "groups group groupname gruppe gruppen groupe groupes grupo grupos", "role roles"},
 	clientField:      {"client_id", "clientid clientidentifier mqttclientid", "client"},
 	expiresField:     {"expires", "expires expiresat expireson expire expireat expiry expirydate expiration expirationdate enddate validuntil validto gültigbis ablaufdatum", "until end"},
@@ -95,6 +95,15 @@ func normalTitle(title string) string {
 	}, title)
 }
 
+// meaningOf returns what a cell means if it is a title. A tag or a formula is none.
+func meaningOf(c cell, all map[string]meaning) meaning {
+	m := all[normalTitle(c.text)]
+	if m.rank > 0 && m.rank < chosenRank && strings.IndexAny(strings.TrimSpace(c.text), "<{=") == 0 {
+		return meaning{}
+	}
+	return m
+}
+
 // header is the row of a table that has the titles.
 type header struct {
 	row
@@ -110,7 +119,7 @@ func newHeader(r row, separator byte, all map[string]meaning) header {
 	var ranks [fieldCount]int
 	var clashes [fieldCount]error
 	for i, c := range r.cells {
-		switch m := all[normalTitle(c.text)]; {
+		switch m := meaningOf(c, all); {
 		case m.field == nameField && m.rank < chosenRank && isLabel(r.cells[i:], all):
 		case m.rank > ranks[m.field]:
 			if ranks[m.field] == 0 {
@@ -149,14 +158,17 @@ func (h *header) isBetterThan(other *header) bool {
 	return h.line < other.line
 }
 
+const cellSeparators = ",;\t|"
+
 var (
 	separatorLine = regexp.MustCompile(`(?i)^"?sep=([\t -~])`)
+	errNoHeader   = errors.New("has no header with a column of user names: give the table a first row such as user,password,groups, or name the column with --column user=TITLE")
 	plainPassword = regexp.MustCompile(`(?m)\A(#.*\n|\s*\n)*[^\s:,;]+:\S+$`)
 )
 
 // findHeader finds the separator and the header among the first rows of a table.
 func findHeader(text string, chosen map[string]string) (header, error) {
-	separators := []byte(",;\t|")
+	separators := []byte(cellSeparators)
 	if m := separatorLine.FindStringSubmatch(text); m != nil {
 		separators = []byte(m[1])
 	}
@@ -176,7 +188,7 @@ func findHeader(text string, chosen map[string]string) (header, error) {
 	case best.known == 0 && plainPassword.MatchString(text[:min(len(text), sniffBytes)]):
 		return best, errors.New("has lines user:password without a known hash. If these are plain passwords, hash a copy with mosquitto_passwd -U, and import that")
 	case best.known == 0:
-		return best, errors.New("has no header with a column of user names: give the table a first row such as user,password,groups, or name the column with --column user=TITLE")
+		return best, errNoHeader
 	}
 	for f, t := range titles {
 		if title, ok := chosen[t.name]; ok && (best.columns[f] == 0 || normalTitle(best.title(field(f))) != normalTitle(title)) {

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 )
 
@@ -87,11 +88,37 @@ func (n node) decode(into any) error {
 	if len(n.text) > maxEntryBytes {
 		return errors.New("the entry is larger than 1 MiB")
 	}
+	if err := checkObjects(n.text); err != nil {
+		return err
+	}
 	return plainJSONError(json.Unmarshal(n.text, into))
+}
+
+// checkObjects refuses an entry that is mostly empty objects, which take a hundred times their size in memory.
+func checkObjects(text []byte) error {
+	const few, minObjectBytes = 8, 12
+	objects, inText := 0, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inText = !inText
+		case !inText && c == '{':
+			objects++
+		}
+	}
+	if objects > few+len(text)/minObjectBytes {
+		return errors.New("the entry has many empty objects")
+	}
+	return nil
 }
 
 // decodeStrictly refuses unknown keys, because they may be meant to restrict a user.
 func decodeStrictly(text []byte, into any) error {
+	if err := checkObjects(text); err != nil {
+		return err
+	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
@@ -184,6 +211,13 @@ func readRecord(c *collector, n node, emqx EMQXHash) {
 	if n.is('{') && len(n.text) <= maxEntryBytes {
 		err = decodeStrictly(n.text, &r)
 	}
+	if err != nil { // the decoder may have stopped before the keys that say what the entry is
+		kind := struct {
+			Name, Group *string
+			Everybody   *bool
+		}{&r.Name, &r.Group, &r.Everybody}
+		_ = json.Unmarshal(n.text, &kind)
+	}
 	u := User{UserRecord: r.UserRecord, Line: n.line}
 	u.Name = cmp.Or(r.Name, r.UserID)
 	isList := r.Group != "" || r.Everybody
@@ -199,6 +233,11 @@ func readRecord(c *collector, n node, emqx EMQXHash) {
 		err = errors.New("a user has no group, everybody or default; want groups")
 	case r.PasswordHash != "":
 		err = emqx.setSecret(&u, r.PasswordHash, r.Salt)
+	case emqx.isHashed(r.Password, r.Salt):
+		u.Password = ""
+		err = emqx.setSecret(&u, r.Password, r.Salt)
+	case r.Password != "" && (auth.CheckHash(r.Password) == nil || foreignHash.MatchString(r.Password)):
+		err = errors.New("the password is a hash: it belongs under password_hash")
 	case r.UserID != "" && r.Password == "":
 		err = errors.New("want password or password_hash")
 	}

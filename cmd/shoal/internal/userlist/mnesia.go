@@ -1,9 +1,11 @@
 package userlist
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"io"
 	"iter"
 )
 
@@ -17,6 +19,8 @@ const (
 	largeItemBytes = 65528
 	checksumBytes  = 16
 	termVersion    = 131
+	// maxTermBytes is how much of a term is read: more than a user takes.
+	maxTermBytes = 4096
 )
 
 // Tags of the external term format.
@@ -35,37 +39,50 @@ var lengthBytes = map[byte]int{tagAtom: 2, tagUTF8Atom: 2, tagSmallAtom: 1, tagS
 var errDamagedTable = errors.New("the table of users in the archive is damaged, or has an unknown form")
 
 // mnesiaRecords returns the fields of each record of a table, as termTexts does.
-func mnesiaRecords(log []byte, table string) iter.Seq2[[]string, error] {
+func mnesiaRecords(log io.Reader, table string) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
-		if len(log) < logHeaderBytes || !bytes.HasPrefix(log, []byte(logMarker)) {
+		in := bufio.NewReaderSize(log, itemHeadBytes+checksumBytes+maxTermBytes)
+		var head [logHeaderBytes]byte
+		if _, err := io.ReadFull(in, head[:]); err != nil || !bytes.HasPrefix(head[:], []byte(logMarker)) {
 			yield(nil, errDamagedTable)
 			return
 		}
-		for rest := log[logHeaderBytes:]; len(rest) > 0; {
-			term, after, ok := cutItem(rest)
-			if rest = after; !ok {
-				yield(nil, errDamagedTable)
+		for {
+			switch texts, err := readItem(in); {
+			case errors.Is(err, io.EOF):
 				return
-			}
-			if texts := termTexts(term); len(texts) > 0 && texts[0] == table && !yield(texts[1:], nil) {
+			case err != nil:
+				yield(nil, err)
+				return
+			case len(texts) > 0 && texts[0] == table && !yield(texts[1:], nil):
 				return
 			}
 		}
 	}
 }
 
-func cutItem(log []byte) (term, rest []byte, ok bool) {
-	if len(log) < itemHeadBytes || string(log[4:itemHeadBytes]) != itemMarker {
-		return nil, nil, false
+// readItem returns the texts of the next item, and io.EOF after the last one.
+func readItem(in *bufio.Reader) ([]string, error) {
+	head, err := in.Peek(itemHeadBytes)
+	if len(head) == 0 && errors.Is(err, io.EOF) {
+		return nil, io.EOF
 	}
-	start, size := int64(itemHeadBytes), int64(binary.BigEndian.Uint32(log))
+	if err != nil || string(head[4:]) != itemMarker || binary.BigEndian.Uint32(head) > MaxBytes {
+		return nil, errDamagedTable
+	}
+	start, size := itemHeadBytes, int(binary.BigEndian.Uint32(head))
 	if size >= largeItemBytes {
 		start += checksumBytes
 	}
-	if size == 0 || start+size > int64(len(log)) || log[start] != termVersion {
-		return nil, nil, false
+	item, err := in.Peek(start + min(size, maxTermBytes))
+	if err != nil || size == 0 || item[start] != termVersion {
+		return nil, errDamagedTable
 	}
-	return log[start+1 : start+size], log[start+size:], true
+	texts := termTexts(item[start+1:])
+	if _, err := in.Discard(start + size); err != nil {
+		return nil, errDamagedTable
+	}
+	return texts, nil
 }
 
 // termTexts returns the first atoms and binaries of nested tuples, up to a value of another type.

@@ -2,6 +2,7 @@ package userlist
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/auth"
@@ -18,6 +19,20 @@ func isPasswordFile(text []byte) bool {
 		}
 	}
 	return false
+}
+
+// secretKey matches a line such as "password: x" or "hash = x".
+var secretKey = regexp.MustCompile(`(?im)^[- \t]*(pass|passwd|password|secret|hash|password[-_]?hash)(: | *= *)[^\s,;|]+ *$`)
+
+// hasSecretKey reports whether a file has its passwords as values of a key. Above a table with several
+// columns, such a line is only a remark.
+func hasSecretKey(text []byte) bool {
+	head := text[:min(len(text), sniffBytes)]
+	if !secretKey.Match(head) {
+		return false
+	}
+	h, _ := findHeader(string(head), nil)
+	return h.known < 2
 }
 
 // readPasswordFile reads the lines user:hash of Mosquitto and of "shoal user -f".

@@ -16,7 +16,10 @@ const noHash = "none"
 
 // table reads the rows below a header.
 type table struct {
-	header    header
+	header   header
+	meanings map[string]meaning
+	// titled is header.columns as the titles alone say.
+	titled    [fieldCount]int
 	dateOrder DateOrder
 	// shownOrders has the order that the dates show, by the sign between their numbers. It counts
 	// if dateOrder is empty.
@@ -33,14 +36,15 @@ func readTable(c *collector, text string, o Options) error {
 	if err != nil {
 		return err
 	}
-	t := table{header: h, dateOrder: o.DateOrder, emqx: o.EMQXHash}
-	for i, title := range h.cells {
-		name := strings.TrimSpace(title.text)
-		t.isPadded = t.isPadded || name != title.text
-		if name != "" && !slices.Contains(h.columns[:], i+1) {
-			c.note(h.line, "", "the column %.40q is ignored; --column can give it a meaning", name)
-		}
+	t := table{header: h, meanings: meanings(o.Columns), titled: h.columns, dateOrder: o.DateOrder, emqx: o.EMQXHash}
+	t.isPadded = slices.ContainsFunc(h.cells, func(title cell) bool { return title.text != strings.TrimSpace(title.text) })
+	if err := t.checkRowsAbove(c, text); err != nil {
+		return err
 	}
+	if t.arePasswordsHashed(text) {
+		t.header.columns[hashField], t.header.columns[passwordField] = h.columns[passwordField], 0
+	}
+	t.reportColumns(c)
 	if t.dateOrder == "" && h.columns[expiresField] > 0 {
 		t.shownOrders = t.findDateOrders(text)
 	}
@@ -51,23 +55,68 @@ func readTable(c *collector, text string, o Options) error {
 		case r.line <= h.line || slices.Equal(r.cells, h.cells): // joined files repeat the header
 		case r.err != nil:
 			c.refuse(r.line, "", r.err)
-		case h.known > 1 && slices.EqualFunc(r.cells, h.cells, isSameTitle):
-			c.refuse(r.line, "", errors.New("the row looks like a second header: remove it"))
-		case len(r.cells) == 1 && !r.cells[0].isQuoted && commentRow.MatchString(r.cells[0].text):
-		default:
-			u := User{Line: r.line}
-			err := t.readUser(&u, r)
-			c.add(u, err)
-			if isSuperuser, _ := parseYesNo(t.text(r, superuserField)); isSuperuser {
-				c.noteSuperuser(u)
-			}
+		case !r.isComment():
+			t.readRow(c, r)
 		}
 	}
 	return nil
 }
 
-func isSameTitle(a, b cell) bool {
-	return strings.EqualFold(strings.TrimSpace(a.text), strings.TrimSpace(b.text))
+func (t *table) readRow(c *collector, r row) {
+	switch isHeader, err := t.secondHeader(r); {
+	case err != nil:
+		c.err = err
+	case isHeader:
+		c.refuse(r.line, "", errors.New(`the row looks like a second header: remove it. If it is a user, write its name as ="name"`))
+	default:
+		u := User{Line: r.line}
+		err := t.readUser(&u, r)
+		c.add(u, err)
+		if isSuperuser, _ := parseYesNo(t.text(r, superuserField)); isSuperuser {
+			c.noteSuperuser(u)
+		}
+	}
+}
+
+// isChosen reports whether Options.Columns names the column of a field.
+func (t *table) isChosen(f field) bool {
+	return meaningOf(t.cell(t.header.row, f), t.meanings).rank == chosenRank
+}
+
+// arePasswordsHashed reports whether the column of passwords has hashes, as in the table of a database.
+func (t *table) arePasswordsHashed(text string) bool {
+	h := &t.header
+	switch {
+	case h.columns[passwordField] == 0 || h.columns[hashField] > 0:
+		return false
+	case hashedTitle.MatchString(h.title(passwordField)) && !t.isChosen(passwordField):
+		return true
+	case h.columns[saltField] == 0 && t.emqx.algorithm == "":
+		return false
+	}
+	for r := range rows(text, h.separator) {
+		if r.line > h.line && t.emqx.isHashed(t.text(r, passwordField), t.text(r, saltField)) && !t.isHeader(r) {
+			return true
+		}
+	}
+	return false
+}
+
+// reportColumns says what each column is taken for.
+func (t *table) reportColumns(c *collector) {
+	h := &t.header
+	for i, cell := range h.cells {
+		title := fmt.Sprintf("%.40s", strings.TrimSpace(cell.text))
+		switch f := slices.Index(h.columns[:], i+1); {
+		case f >= 0:
+			c.Columns = append(c.Columns, Column{i + 1, title, titles[f].name})
+		case title == "":
+		case h.known == 1 && !t.isChosen(nameField): // the row may be a user with its password
+			c.note(h.line, "", "column %d is ignored; --column can give it a meaning", i+1)
+		default:
+			c.note(h.line, "", "the column %q is ignored; --column can give it a meaning", title)
+		}
+	}
 }
 
 func (t *table) cell(r row, f field) cell {
@@ -96,11 +145,19 @@ func (t *table) findDateOrders(text string) map[string]DateOrder {
 }
 
 var (
-	commentRow = regexp.MustCompile("^(#( |$)|```)")
-	totalRow   = regexp.MustCompile(`(?i)^(grand )?(totals?|sum|summe|gesamt)(:.*| \d.*)?$`)
+	hashedTitle = regexp.MustCompile(`(?i)\((hash|salted|sha-?\d|md5|bcrypt|pbkdf|argon|encrypted)`)
+	totalRow    = regexp.MustCompile(`(?i)^(grand )?(totals?|sum|summe|gesamt)(:.*| \d.*)?$`)
 )
 
 func (t *table) readUser(u *User, r row) error {
+	if err := t.checkCommentedOut(r); err != nil {
+		return err
+	}
+	if len(t.header.cells) == 1 {
+		if err := checkLoneName(r.cells[0]); err != nil {
+			return err
+		}
+	}
 	if extra := (row{cells: r.cells[min(len(r.cells), len(t.header.cells)):]}); !extra.isEmpty() {
 		return fmt.Errorf("the row has more cells than the header; put quotes around a cell that contains %q", t.header.separator)
 	}
@@ -119,6 +176,8 @@ func (t *table) readUser(u *User, r row) error {
 	switch {
 	case u.Password != "" && len(u.Hashes) > 0:
 		return errors.New("the row has a password and a hash; want one of them")
+	case t.text(r, passwordField) != "" && t.text(r, saltField) != "":
+		return errors.New("the row has a salt, so its password is probably a hash: move it to the column of hashes, or remove the salt")
 	case u.NeedsSecret && totalRow.MatchString(t.text(r, nameField)):
 		return errors.New("this looks like a row of totals; if it is a user, put ' before the name")
 	}
@@ -147,6 +206,9 @@ func (t *table) readField(u *User, r row, f field) (err error) {
 		u.Description = oneLine.Replace(unguard(text))
 	case expiresField:
 		u.Expires, err = parseEnd(text, cmp.Or(t.dateOrder, t.shownOrders[dateSign(text)]))
+		if err != nil { // in a row whose cells have slipped, it may be a password
+			err = errors.New(strings.TrimLeft(strings.TrimPrefix(err.Error(), fmt.Sprintf("%.40q", text)), ": "))
+		}
 	case createdField: // only Shoal's own export has it in this form
 		u.Created, _ = time.Parse(time.RFC3339, text)
 	case disabledField:

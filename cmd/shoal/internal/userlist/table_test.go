@@ -106,6 +106,7 @@ func TestRefusedFiles(t *testing.T) {
 		`{"clients": [{"username":`:    "incomplete",
 		`{"data": [], "meta": {}}`:     "has no passwords",
 		`{"group": "a", "rules": [1]}`: "wrong type",
+		`{"rules": [1], "group": "a"}`: "wrong type",
 		"\x1f\x8b\x08":                 "damaged",
 		"user,password_hash\na," + strings.Repeat("0", 64):        "--emqx-hash, such as sha256:suffix",
 		"user,password\n" + strings.Repeat(",x\n", maxRefusals+1): "more than 100000 entries",
@@ -219,12 +220,13 @@ func FuzzRead(f *testing.F) {
 	for _, seed := range []string{
 		"sep=;\nuser;password;expires;rules\n\"a\";b;1/2/2030 1:00 PM;\n", "a:$7$1$YQ==$YWFhYWFhYWFhYWFhYWFhYQ==\n", exampleDynsec,
 		`[{"user_id":"a","password_hash":"00","salt":"x"}]`, `{"auth_mnesia":[{"login":"a","password":"AAAA"}]}`, "{\"everybody\":true}\n{\"name\":\"a\"}",
+		"a,b\nuser,password,salt\n#a,b,\npassword;user\n", "user\na:b\n",
 	} {
 		f.Add([]byte(seed))
 	}
 	f.Add(emqxTableFixture(f))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for range mnesiaRecords(data, emqxTable) {
+		for range mnesiaRecords(bytes.NewReader(data), emqxTable) {
 		}
 		builtInDatabase("authentication = [" + string(data))
 		ReadSecrets(append([]byte(SecretsHeader), data...))

@@ -26,6 +26,8 @@ const (
 	maxEntries = 5_000_000
 	// maxRefusals ends the reading of a file that is something else than it seems.
 	maxRefusals = 100_000
+	// maxNotes is more than anybody reads.
+	maxNotes = 10_000
 	// maxEntryBytes is more than a user with the longest list of rules takes.
 	maxEntryBytes = 1 << 20
 )
@@ -34,13 +36,22 @@ const (
 type File struct {
 	// Format names the kind of file, for people.
 	Format string
-	Users  []User
+	// Columns are those of a table that are read.
+	Columns []Column
+	Users   []User
 	// Lists are the rules of groups and of everybody.
 	Lists []RuleList
 	// Refused has the entries that are left out, in the order of their lines.
 	Refused []Remark
 	// Notes say what is not carried over.
 	Notes []Remark
+}
+
+// Column says for which field a column of a table is taken. Number counts from 1.
+type Column struct {
+	Number int    `json:"number"`
+	Title  string `json:"title"`
+	Field  string `json:"field"`
 }
 
 // User is a user of a file.
@@ -95,12 +106,16 @@ func Read(data []byte, o Options) (*File, error) {
 // collector gathers what the readers find.
 type collector struct {
 	File
-	lines map[string]int // the line of each user
-	err   error          // a limit is exceeded, or an option is missing: readers stop
+	lines          map[string]int // the line of each user
+	hasNotedDigest bool
+	err            error // a limit is exceeded, or an option is missing: readers stop
 }
 
 // beginsAsJSON also matches after comments, so that the error names them.
 var beginsAsJSON = regexp.MustCompile(`^(\s*(//|/\*|#|\x60).*\n)*\s*(\{\s*["}/]|\[\s*[{\]/])`)
+
+// beginsAsMarkup matches XML and HTML.
+var beginsAsMarkup = regexp.MustCompile(`^(\s*(#|\x60).*\n)*\s*<[?!\pL]`)
 
 func (c *collector) read(data []byte, o Options) error {
 	switch {
@@ -121,12 +136,18 @@ func (c *collector) read(data []byte, o Options) error {
 		return errors.New("is empty")
 	case beginsAsJSON.Match(text[:min(len(text), sniffBytes)]):
 		return readJSON(c, text, o.EMQXHash)
+	case beginsAsMarkup.Match(text[:min(len(text), sniffBytes)]):
+		return errors.New("is XML or HTML, which cannot be imported: " + writeTable)
+	case hasSecretKey(text):
+		return errors.New("has keys and values, as in YAML or INI, which cannot be imported: " + writeTable)
 	case isPasswordFile(text):
 		readPasswordFile(c, string(text))
 		return nil
 	}
 	return readTable(c, string(text), o)
 }
+
+const writeTable = "write the users into a table in CSV, with a first row such as user,password,groups"
 
 // add takes a user, unless problem says why not. The cluster checks the names and their lengths.
 func (c *collector) add(u User, problem error) {
@@ -148,6 +169,10 @@ func (c *collector) add(u User, problem error) {
 	default:
 		c.lines[u.Name] = u.Line
 		c.Users = append(c.Users, u)
+		if !c.hasNotedDigest && isDigest(u.Password) {
+			c.hasNotedDigest = true
+			c.note(u.Line, u.Name, "the password has the form of a hash (%s), but is taken as a plain password, like all others in the file. If they are hashes, import with --replace --emqx-hash %[1]s:disable", digestNames[len(u.Password)])
+		}
 	}
 }
 
@@ -164,5 +189,10 @@ func (c *collector) refuse(line int, user string, cause error) {
 }
 
 func (c *collector) note(line int, user, format string, args ...any) {
-	c.Notes = append(c.Notes, Remark{line, fmt.Sprintf("%.256s", user), fmt.Sprintf(format, args...)})
+	switch {
+	case len(c.Notes) < maxNotes:
+		c.Notes = append(c.Notes, Remark{line, fmt.Sprintf("%.256s", user), fmt.Sprintf(format, args...)})
+	case len(c.Notes) == maxNotes:
+		c.Notes = append(c.Notes, Remark{Text: "further notes are left out"})
+	}
 }
