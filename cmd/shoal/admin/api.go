@@ -144,15 +144,8 @@ func (e endpoint) withLargeBody() endpoint {
 func postWithLimit[B, T any](path string, maxBytes int64, answer func(*request, B) (T, error)) endpoint {
 	return endpoint{method: http.MethodPost, path: path, role: Admin, body: reflect.TypeFor[B](), answer: reflect.TypeFor[T](), serve: func(r *request) (any, error) {
 		var body B
-		d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxBytes))
-		d.DisallowUnknownFields()
-		switch err := d.Decode(&body); {
-		case errors.As(err, new(*http.MaxBytesError)):
-			return nil, &Refusal{http.StatusRequestEntityTooLarge, fmt.Sprintf("body: more than %d bytes", maxBytes)}
-		case err != nil:
-			return nil, &Refusal{http.StatusBadRequest, "body: " + err.Error()}
-		case d.More(): // further objects would be ignored silently
-			return nil, &Refusal{http.StatusBadRequest, "body: want one JSON object, and nothing after it"}
+		if err := r.decodeBody(&body, maxBytes); err != nil {
+			return nil, err
 		}
 		return answer(r, body)
 	}}

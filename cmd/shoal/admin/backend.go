@@ -31,6 +31,8 @@ type Backend struct {
 	Devices     Devices        // nil for none
 	Losses      *losses.Ledger // nil for one that follows Diagnostics.Drops
 	Problems    Problems       // nil for none
+	// MemoryLimit is that of the node in bytes, 0 if it is unknown. It bounds the bodies of requests.
+	MemoryLimit int64
 }
 
 // Health answers the probes. Its methods return nil if all is well, else the reason.

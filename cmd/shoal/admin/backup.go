@@ -77,8 +77,8 @@ func restore(r *request, p Restore) (done Restored, err error) {
 		return done, &Refusal{http.StatusBadRequest, fmt.Sprintf("shard: want a number from 1 to %d", slices.Max(list.Slots))}
 	}
 	load := &shoalpb.Load{}
-	if err := load.UnmarshalVT(p.Part); err != nil {
-		return done, &Refusal{http.StatusBadRequest, fmt.Sprintf("part: %v", err)}
+	if err := r.decodePart("part", p.Part, load); err != nil {
+		return done, err
 	}
 	reply, err := r.backend.Backups.Load(r.Context(), p.Shard, p.Part)
 	if err == nil {

@@ -149,8 +149,8 @@ func exportUsers(r *request, w io.Writer) error {
 // restoreUsers stores an encoded shoalpb.BackupUsers.
 func restoreUsers(r *request, data []byte) error {
 	part := &shoalpb.BackupUsers{}
-	if err := part.UnmarshalVT(data); err != nil {
-		return &Refusal{http.StatusBadRequest, "users: " + err.Error()}
+	if err := r.decodePart("users", data, part); err != nil {
+		return err
 	}
 	_, err := withUsers(r, func(u Users, ctx context.Context, part *shoalpb.BackupUsers) (any, error) {
 		return nil, u.Restore(ctx, part)

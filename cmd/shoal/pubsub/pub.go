@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"strings"
 	"time"
 
@@ -17,12 +16,16 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
 // maxLineBytes limits a line of -l to the usual maximum payload of brokers.
 const maxLineBytes = 1 << 20
+
+// maxPayloadBytes is the size of the largest packet of MQTT.
+const maxPayloadBytes = 256 << 20
 
 // pubFlags are the flags of pub.
 type pubFlags struct {
@@ -126,11 +129,13 @@ func (f *pubFlags) source(in io.Reader) (next func() ([]byte, error), err error)
 	case f.stdinLines:
 		return lineSource(in), nil
 	case f.stdinFile:
-		if payload, err = io.ReadAll(in); err == nil && len(payload) == 0 { // with -r it would delete a message
+		if payload, err = io.ReadAll(io.LimitReader(in, maxPayloadBytes+1)); err == nil && len(payload) == 0 { // with -r it would delete a message
 			err = errors.New("standard input is empty: use -n to publish an empty message")
+		} else if len(payload) > maxPayloadBytes {
+			err = errors.New("standard input is larger than 256 MiB, which is all that MQTT allows")
 		}
 	case f.file != "":
-		payload, err = os.ReadFile(f.file)
+		payload, err = watch.ReadBytes(f.file, maxPayloadBytes)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read message: %w", err)
