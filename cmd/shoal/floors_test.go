@@ -105,7 +105,7 @@ var floors = []floor{
 	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
 	inShoal("internal/losses", "").without(frontEnds...),
 	inShoal("internal/health", "broker/session cluster/task ./internal/agreement").without(frontEnds...),
-	inShoal("explain", "broker cluster ./internal/connector").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("explain", "broker cluster ./internal/connector ./internal/devices").without(frontEnds...).neverReaching(apiAndDrivers...),
 
 	inShoal("admin", services+" ./console").without(commandLine...).neverReaching(drivers...),
 	inShoal("questions", services+" ./admin ./rebalance").without(commandLine...),

@@ -68,8 +68,8 @@ func session(r *request) (*cluster.SessionDetails, error) {
 }
 
 func explanation(r *request) (*explain.Explanation, error) {
-	if r.query.Client == "" || r.query.Topic == "" {
-		return nil, &Refusal{http.StatusBadRequest, "a parameter is missing: want client and topic"}
+	if r.query.Client == "" && r.query.Topic == "" {
+		return nil, &Refusal{http.StatusBadRequest, "a parameter is missing: want client, topic or both"}
 	}
 	return r.backend.Diagnostics.Explain(r.Context(), r.query)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
 )
 
@@ -25,6 +26,7 @@ var causes = []func(*facts) *verdict{
 	checkNoSession,
 	checkConnectedLater,
 	checkNoMatch,
+	checkHeld,
 	checkReceiveDenied,
 	checkRefused,
 	checkDropped,
@@ -87,12 +89,22 @@ func checkNoSession(f *facts) *verdict {
 		return &verdict{SessionEnded, fmt.Sprintf("The session of %q ended with its connection %s: %s.", f.Client, f.ago(e.Time), e.Reason),
 			keepSession}
 	}
+	if d := f.Device; d != nil && d.LastSeen != nil {
+		v := &verdict{SessionEnded, fmt.Sprintf("%q has no session. It %s.", f.Client, f.deviceText(d)), keepSession}
+		if d.Durable {
+			v.todo = "Its persistent session has expired or was deleted. " + lookAtDevice
+		}
+		return v
+	}
 	text := fmt.Sprintf("No client %q has a session, and no node remembers one.", f.Client)
+	if len(f.Silent) > 0 {
+		return &verdict{Unknown, fmt.Sprintf("No client %q has a session. Node %s did not answer, and may remember it.", f.Client, strings.Join(f.Silent, ", ")), "`shoal cluster members` shows which nodes are down."}
+	}
 	if i := slices.IndexFunc(f.Nodes, func(n Node) bool { return n.SimilarClient != "" }); i >= 0 {
 		text += fmt.Sprintf(" Probably you mean %q, which has subscribed to the topic.", f.Nodes[i].SimilarClient)
 	}
 	return &verdict{NeverConnected, text,
-		"Check the Client Identifier, in which upper and lower case differ: `shoal session list --prefix` shows those that exist."}
+		"Check the Client Identifier, in which upper and lower case differ: `shoal client list --all` shows those that are known. " + lookAtDevice}
 }
 
 // sessionEndedVerdict says why a durable session ended.
@@ -264,7 +276,17 @@ func checkRefused(f *facts) *verdict {
 			"Correct what the client does. The ban ends by itself, or on the page Bans of the console."}
 	}
 	e := f.lastEvent(f.clientEvents, event.Refuse, event.Disconnect, event.Takeover)
+	if v := checkCertificate(f, f.Client, f.Device); v != nil {
+		return v
+	}
+	if d := f.Device; e == nil && f.At.IsZero() && isRefusedDevice(d) {
+		c := refusalCause(&event.Event{Reason: d.RefusedReason})
+		return &verdict{c.reason, fmt.Sprintf("%q %s.", f.Client, f.deviceText(d)), c.todo}
+	}
 	if e == nil || !isRefusal(e) {
+		if why := f.Rules.CannotConnect; why != "" && f.At.IsZero() {
+			return &verdict{ConnectDenied, fmt.Sprintf("%q (%s) is not connected. %s", f.Client, userText(f.Rules.User), why), refusalCauses[packet.CodeNotAuthorized].todo}
+		}
 		return nil
 	}
 	c := refusalCause(e)
@@ -378,8 +400,26 @@ var dropCauses = map[string]cause{
 	event.LostRefused:  {Dropped, "Look for the cause in the client. A message that it refuses is not sent again."},
 }
 
-// dropCause returns the cause of a loss. Those that dropCauses lacks happen to QoS 0 between nodes.
-func dropCause(e *event.Event) cause { return cmp.Or(dropCauses[e.Reason], cause{Dropped, useQoS1}) }
+// dropCause returns the cause of a loss.
+func dropCause(e *event.Event) cause {
+	other := cause{Dropped, "Correct what the reason names. `shoal cluster drops` shows whether it goes on."}
+	if strings.HasPrefix(e.Reason, event.LostQoS0) {
+		other.todo = useQoS1
+	}
+	return cmp.Or(dropCauses[e.Reason], other)
+}
+
+// checkHeld applies if the whole queue waits for an access rule.
+func checkHeld(f *facts) *verdict {
+	for i := range f.Nodes {
+		if h := f.Nodes[i].Held; h != nil && f.Session != nil {
+			return &verdict{QueueHeld, fmt.Sprintf("The queue of %q (%s) has %s, and stopped %s: the access rules let the client read none of them. The first has the topic %q.",
+				f.Client, userText(h.User), messagesText(f.Session.Queued), f.ago(h.Since), h.Topic),
+				"Allow the client to subscribe to these topics, and it gets the messages. `shoal rule check` names the rule that decides."}
+		}
+	}
+	return nil
+}
 
 // checkQueued applies if messages of the topic are in the queue.
 func checkQueued(f *facts) *verdict {
@@ -399,17 +439,25 @@ func checkQueued(f *facts) *verdict {
 	case c != nil && c.InFlight >= c.Window && (c.Unsent > 0 || w.Messages > c.Waiting.Messages):
 		return &verdict{WaitsForWindow, fmt.Sprintf("%q has not acknowledged %s, and takes %d at a time. Until it answers, %s of %q cannot be sent.", f.Client, messagesText(c.InFlight), c.Window, n, f.Topic),
 			f.lossText() + "Find out why the client does not acknowledge: it may hang, or take long for each message."}
+	case c == nil:
+		return &verdict{Unacknowledged, fmt.Sprintf("%q has not acknowledged %s of %q. Its node %s does not say what it has sent.", f.Client, n, f.Topic, f.Session.Node),
+			"`shoal cluster members` shows which nodes are down."}
+	case c.Waiting.Messages == c.Unsent:
+		return &verdict{Backlog, fmt.Sprintf("The queue of %q has %s of %q that %s not sent yet.", f.Client, n, f.Topic, isOrAre(w.Messages)), f.lossText() + watchTopic(f)}
 	}
 	return &verdict{Unacknowledged, fmt.Sprintf("%s of %q %s on the way to %q, and it has not acknowledged them.", n, f.Topic, isOrAre(w.Messages), f.Client),
-		"The client has probably received it, but does not answer. After a new connection it gets the message again."}
+		"If this lasts, look at the client and its network. A persistent session gets the message again after a new connection."}
 }
 
 // lossText says whether a queue in which messages wait has lost any.
 func (f *facts) lossText() string {
 	if n := f.Session.Dropped; n > 0 {
-		return fmt.Sprintf("The queue has lost %s because it was full. ", messagesText(n))
+		return fmt.Sprintf("The queue has lost %s. ", messagesText(n))
 	}
-	return "Nothing is lost. "
+	if !f.Session.Durable { // its losses are not counted
+		return ""
+	}
+	return "The queue has dropped nothing. "
 }
 
 // checkDiskFull applies if the shard of the session cannot store new messages.
@@ -434,19 +482,27 @@ var publishDenials = map[string]string{
 // that matches the topic counts only if the topic has no messages.
 func checkPublishDenied(f *facts) *verdict {
 	for _, e := range slices.Backward(f.topicEvents) {
-		if !IsDeniedMessage(&e) {
+		if !IsDeniedMessage(&e) || strings.IndexAny(e.Topic, "+#") == 0 { // such a filter points to no topic
+			continue
+		}
+		if p := f.published.latest; p != nil && p.Time.After(e.Time) && !f.isRecent(e.Time, eventWindow) {
 			continue
 		}
 		if p := f.published.latest; p != nil && (e.Topic != f.Topic || f.At.IsZero() && p.Client == e.Client && p.Time.After(e.Time) && e.Reason == event.DeniedPublish) {
 			continue // or the rules have been corrected
 		}
-		return &verdict{PublisherDenied, fmt.Sprintf("Client %q tried to publish to %q %s and was refused: %s%s.", e.Client, e.Topic, f.ago(e.Time), e.Reason, f.denialText(&e)),
-			cmp.Or(publishDenials[e.Reason], "Correct what the publisher sends. The server has closed its connection.")}
+		return publishDeniedVerdict(f, &e)
 	}
-	if p := f.Rules.Publish; p != nil && !p.Allowed {
+	isOfServer := topic.IsSystem(f.Topic) || f.published.latest != nil && f.published.latest.Client == ""
+	if p := f.Rules.Publish; p != nil && !p.Allowed && !isOfServer {
 		return &verdict{NobodyPublishes, fmt.Sprintf("No client may publish to %q: %s.", f.Topic, ruleText(p.By)), "Allow the publisher in the access rules."}
 	}
 	return nil
+}
+
+func publishDeniedVerdict(f *facts, e *event.Event) *verdict {
+	return &verdict{PublisherDenied, fmt.Sprintf("Client %q tried to publish to %q %s and was refused: %s%s.", e.Client, e.Topic, f.ago(e.Time), e.Reason, f.denialText(e)),
+		cmp.Or(publishDenials[e.Reason], "Correct what the publisher sends. The server has closed its connection.")}
 }
 
 func checkRoutes(f *facts) *verdict {
@@ -466,6 +522,9 @@ func checkOffline(f *facts) *verdict {
 	}
 	if f.maxQoS() == 0 {
 		return &verdict{OfflineQoS0, fmt.Sprintf("%q is not connected, and its subscription %q has QoS 0: such messages are not kept.", f.Client, f.matching[0].Filter), keepWithQoS1}
+	}
+	if w := f.waiting; w == nil || w.Partly {
+		return nil
 	}
 	return &verdict{OfflineQoS0, fmt.Sprintf("%q is not connected, and no message of %q waits. If any was published meanwhile, it probably had QoS 0: such messages are not kept.", f.Client, f.Topic), keepWithQoS1}
 }
@@ -528,7 +587,7 @@ func checkSharedSubscription(f *facts) *verdict {
 }
 
 func checkNoLocal(f *facts) *verdict {
-	if p := f.published.latest; p != nil && p.Client != f.Client || !f.allMatching(func(s *cluster.Subscription) bool { return s.NoLocal }) {
+	if p := f.published.latest; p == nil || p.Client != f.Client || !f.allMatching(func(s *cluster.Subscription) bool { return s.NoLocal }) {
 		return nil
 	}
 	return &verdict{NoLocal, fmt.Sprintf("%q subscribed to %q with No Local, so it does not get messages that it has published itself.", f.Client, f.matching[0].Filter),
@@ -568,6 +627,10 @@ func checkAcknowledged(f *facts) *verdict {
 	if !f.hasLeftQueue() {
 		return nil
 	}
+	if n := f.unexplainedLosses(); n > 0 {
+		return &verdict{Unknown, fmt.Sprintf("%s It does not wait for %q. But that session has lost %s to its limits or to access rules, and no node remembers which.",
+			f.publishedText(), f.Client, messagesText(n)), "`shoal cluster drops` shows the reasons. " + watchTopic(f)}
+	}
 	var evidence string
 	switch c, subscribed := f.subscriber, f.subscribed.by.Before(p.Time); {
 	case subscribed && c != nil && c.LastAck.After(p.Time.Add(-clockError)):
@@ -581,6 +644,19 @@ func checkAcknowledged(f *facts) *verdict {
 	}
 	return &verdict{NothingMissing, fmt.Sprintf("%s %q has probably got it. %s. No message of the topic waits, and no node remembers a loss.%s",
 		f.publishedText(), f.Client, evidence, f.silenceText()), todo}
+}
+
+// unexplainedLosses returns how many more losses the session has counted than the nodes remember.
+func (f *facts) unexplainedLosses() uint64 {
+	n := f.Session.Dropped
+	for i := range f.Nodes {
+		for _, e := range f.Nodes[i].Events {
+			if e.Kind == event.Drop && e.Client == f.Client {
+				n -= min(n, max(e.Count, 1))
+			}
+		}
+	}
+	return n
 }
 
 // hasLeftQueue reports whether the latest message is known, is not in the queue, and all nodes have said

@@ -206,17 +206,17 @@ func (f *facts) connectorAdded() (first time.Time) {
 
 func checkAlarm(f *facts) *verdict {
 	s := f.Connector.Status
-	if s.Alarm == "" {
+	if s.Alarm == "" || f.Topic != "" && f.published.isNone() {
 		return nil
 	}
-	return &verdict{TargetLost, fmt.Sprintf("Probably the target of connector %q has lost the message after it had committed it. The connector has an alarm: %q.", s.Name, s.Alarm),
+	return &verdict{TargetLost, fmt.Sprintf("The target of connector %q may have lost messages after it had committed them. The connector has an alarm: %q.", s.Name, s.Alarm),
 		fmt.Sprintf("Shoal no longer has such messages. `shoal connector resume %s` ends the alarm.", InShell(s.Name))}
 }
 
 // checkSetAsideUnread applies if more messages are set aside than were searched for the topic.
 func checkSetAsideUnread(f *facts) *verdict {
 	if c := f.Connector; c.Examined < c.Status.SetAside {
-		return &verdict{SetAside, fmt.Sprintf("Probably the target of connector %q has rejected the message: %s %s set aside. None of the first %d has the topic %q.",
+		return &verdict{SetAside, fmt.Sprintf("The target of connector %q may have rejected the message: %s %s set aside. None of the first %d has the topic %q.",
 			c.Name, messagesText(c.Status.SetAside), isOrAre(c.Status.SetAside), c.Examined, f.Topic), setAsideTodo(c)}
 	}
 	return nil

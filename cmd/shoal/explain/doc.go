@@ -12,8 +12,10 @@
 // that the nodes remember of this topic and client, such as a dropped message. Then come the causes
 // for which a message reaches no queue: those at the publisher (publishers.go), and those of its time
 // (timing.go). Causes that apply only to some messages come last, such as No Local. The first
-// function that finds its cause gives the verdict. Connectors have their own table.
+// function that finds its cause gives the verdict. Connectors have their own table, and so have the
+// questions about a client alone (client.go) and a topic alone (topic.go).
 //
-// A verdict that is a guess says "probably", and gives its facts. That no cause is found does not
+// A verdict that is a guess says "probably", and gives its facts. Another client is a cause only if a
+// fact ties it to the topic: it has published there, or its name is a level of the topic. That no cause is found does not
 // show that a message was delivered: without evidence for that, the Reason is Unknown.
 package explain

@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// Explanation is the answer for a client and a topic.
+// Explanation is the answer for a client, a topic, or both.
 type Explanation struct {
 	Client string `json:"client"`
 	Topic  string `json:"topic"`
@@ -20,7 +20,8 @@ type Explanation struct {
 
 // Step describes one stage of a message's way to the client.
 type Step struct {
-	// About is the name of the stage: session or connector, subscriptions, rules, route, queue, publishers, retained.
+	// About is the name of the stage: session or connector, subscriptions, rules, route, queue, publishers, retained,
+	// activity, subscribers, connections.
 	About string `json:"about"`
 	Text  string `json:"text"`
 }
@@ -47,14 +48,11 @@ const maxMessages = 10
 func Explain(in *Facts) *Explanation {
 	f := newFacts(in)
 	x := &Explanation{Client: f.Client, Topic: f.Topic, Steps: []Step{}, Messages: f.messages()}
-	for _, s := range steps {
+	stages, checks := f.tables()
+	for _, s := range stages {
 		if text := s.text(f); text != "" {
 			x.Steps = append(x.Steps, Step{s.about, text})
 		}
-	}
-	checks := causes
-	if f.Connector != nil {
-		checks = connectorCauses
 	}
 	for _, c := range checks {
 		if v := c(f); v != nil {
@@ -63,4 +61,19 @@ func Explain(in *Facts) *Explanation {
 		}
 	}
 	return x
+}
+
+// tables returns the steps and the causes for the kind of question.
+func (f *facts) tables() ([]step, []func(*facts) *verdict) {
+	switch {
+	case f.Client == "":
+		return topicSteps, topicCauses
+	case f.Topic == "" && f.Connector != nil:
+		return clientSteps, connectorAloneCauses
+	case f.Topic == "":
+		return clientSteps, clientCauses
+	case f.Connector != nil:
+		return steps, connectorCauses
+	}
+	return steps, causes
 }

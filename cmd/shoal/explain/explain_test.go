@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 )
 
 var now = time.Date(2026, 12, 21, 14, 0, 0, 0, time.UTC)
@@ -181,6 +182,27 @@ func TestVerdict(t *testing.T) {
 			f.Nodes[0].Published.Latest = nil
 			f.Nodes[0].Refused = []event.Event{{Kind: event.Refuse, Client: "scanner", Time: now}, {Kind: event.Refuse, Client: "y", Time: now.Add(-5 * time.Hour)}}
 		}, PublisherRefused, `connection of "y"`},
+		{"a stranger was refused", func(f *Facts) {
+			f.Nodes[0].Published.Latest = nil
+			f.Nodes[0].Refused = []event.Event{{Kind: event.Refuse, Client: "scanner", Time: now}}
+		}, NotPublished, ""},
+		{"a stranger has published to #", func(f *Facts) {
+			f.Nodes[0].Published.Latest = nil
+			f.note(event.Event{Kind: event.Deny, Client: "scanner", Topic: "#", Time: now, Reason: "wildcard"})
+		}, NotPublished, ""},
+		{"a denial long before the latest message", func(f *Facts) {
+			f.note(event.Event{Kind: event.Deny, Client: "scanner", Topic: "x/y", Time: now.Add(-time.Hour), Reason: event.DeniedPublish})
+		}, NothingMissing, ""},
+		{"only the API may publish", func(f *Facts) { f.Rules.Publish, f.latest().Client = &access.Decision{}, "" }, NothingMissing, ""},
+		{"a loss that only the shard has counted", func(f *Facts) { f.Session.Dropped = 4 }, Unknown, "lost 4 messages"},
+		{"queued, and not sent", func(f *Facts) { f.Nodes[1].Paths.Waiting.Messages = 1 }, Backlog, "not sent yet"},
+		{"a silent node may know the client", func(f *Facts) { f.Session, f.Silent = nil, []string{"d"} }, Unknown, "Node d"},
+		{"the publisher may be at a silent node", func(f *Facts) {
+			f.Silent, f.Publishers = []string{"d"}, []event.Event{{Kind: event.Disconnect, Client: "p", Time: now, Reason: "lost"}}
+		}, Unknown, "at node d"},
+		{"last seen before a restart", func(f *Facts) {
+			f.Session, f.Device = nil, &devices.Device{State: devices.Offline, LastSeen: &devices.Moment{Time: now.Add(-72 * time.Hour)}}
+		}, SessionEnded, "3 days ago"},
 		{"shared without other members", func(f *Facts) { f.Session.Filters[0].Filter = "$share/g/x/#" }, NothingMissing, ""},
 	} {
 		f := connected("x/#", 1)

@@ -11,10 +11,12 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 )
 
 // Facts are what the cluster knows about a client and a topic. What is not known is empty.
 type Facts struct {
+	// One of Client and Topic may be empty.
 	Client, Topic string
 	// Now is the present time. At is the time that the question is about, zero for now.
 	Now, At time.Time
@@ -41,6 +43,12 @@ type Facts struct {
 	Publishers []event.Event
 	// Connector is nil unless Client is the name of a connector's session.
 	Connector *Connector
+	// Device is the record of the client, which survives restarts; nil for none. Named are the records of
+	// other clients whose name, or that of their user, is a level of the topic.
+	Device *devices.Device
+	Named  []devices.Device
+	// Subscriptions are some or all of the cluster's, if Client is empty.
+	Subscriptions []cluster.Subscription
 }
 
 // Rules are the access rules for a client and a topic.
@@ -52,6 +60,8 @@ type Rules struct {
 	// Receive says whether the client may receive messages of the topic, nil if there are no
 	// rules. Publish says whether anybody may publish to it.
 	Receive, Publish *access.Decision
+	// CannotConnect is a sentence if a client that is not connected would be refused now.
+	CannotConnect string
 }
 
 // Denial names the rule that forbids a client to publish or subscribe to a topic.
@@ -78,6 +88,10 @@ type Node struct {
 	Refused []event.Event
 	// SimilarClient is a client that has subscribed to the topic, and whose name resembles the one in question.
 	SimilarClient string
+	// Handshakes are the connections that failed before they named their client.
+	Handshakes []event.Event
+	// Held is set if the client's queue waits for an access rule.
+	Held *broker.HeldQueue
 }
 
 // Ban is a ban that has not ended.
@@ -98,11 +112,13 @@ type facts struct {
 	// waiting are the messages of the topic that wait for the client, nil if unknown.
 	waiting *session.Waiting
 	// clientEvents are the client's events that have no topic. topicEvents are the events whose topic or
-	// filter matches the topic in question. Both are in order, the latest last.
+	// filter matches the topic in question, or without one the client's other events.
+	// Both are in order, the latest last.
 	clientEvents, topicEvents []event.Event
 	bans                      []Ban
 	// deniedFilters are the client's refused subscriptions that do not match the topic.
 	deniedFilters []event.Event
+	handshakes    []event.Event // see recentHandshakes
 	published     published
 	subscribed    subscribed
 }
@@ -112,7 +128,7 @@ const eventWindow = 10 * time.Minute
 
 func newFacts(in *Facts) *facts {
 	f := &facts{Facts: in, bans: slices.Clone(in.Bans)}
-	if f.Session != nil {
+	if f.Session != nil && f.Topic != "" {
 		for _, s := range f.Session.Filters {
 			if matches(s.Filter, f.Topic) {
 				f.matching = append(f.matching, s)
@@ -137,7 +153,7 @@ func newFacts(in *Facts) *facts {
 			}
 			if e.Topic == "" {
 				f.clientEvents = append(f.clientEvents, e)
-			} else if matches(e.Topic, f.Topic) {
+			} else if f.Topic == "" && e.Client == f.Client || f.Topic != "" && matches(e.Topic, f.Topic) {
 				f.topicEvents = append(f.topicEvents, e)
 			} else if e.Client == f.Client && isSubscription(&e) {
 				f.deniedFilters = append(f.deniedFilters, e)
@@ -147,6 +163,7 @@ func newFacts(in *Facts) *facts {
 	for _, events := range [][]event.Event{f.clientEvents, f.topicEvents, f.deniedFilters} {
 		slices.SortStableFunc(events, byTime)
 	}
+	f.handshakes = f.recentHandshakes()
 	f.published = newPublished(in)
 	f.subscribed = newSubscribed(f)
 	return f

@@ -8,12 +8,10 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 )
 
 // This file has the causes that lie with the publisher: no message of the topic has come.
-
-// refusalWindow is how long a refused client that is not known to publish to the topic stays a suspect.
-const refusalWindow = time.Hour
 
 // published is what all nodes remember of the messages of the topic.
 type published struct {
@@ -114,13 +112,13 @@ func (f *facts) publisherEnd() *event.Event {
 	return nil
 }
 
-// refusedSuspect returns the refusal of a client that may be the publisher, nil for none. It came after the
-// latest message, and the client has not connected since. A client whose name is in the topic comes first.
+// refusedSuspect returns the refusal of a client whose name is in the topic, nil for none. It came after the
+// latest message, and the client has not connected since.
 func (f *facts) refusedSuspect() (suspect *event.Event) {
 	for i := range f.Nodes {
 		for k := range f.Nodes[i].Refused {
 			e := &f.Nodes[i].Refused[k]
-			if p := f.published.latest; p != nil && p.Time.After(e.Time) || !namesClient(f.Topic, e.Client) && !f.isRecent(e.Time, refusalWindow) {
+			if p := f.published.latest; p != nil && p.Time.After(e.Time) || !namesClient(f.Topic, e.Client) {
 				continue
 			}
 			if now := f.connectionOf(e.Client); now != nil && now.Kind != event.Refuse || !f.At.IsZero() && e.First.After(f.At.Add(eventWindow)) {
@@ -173,7 +171,9 @@ func (f *facts) silenceText() (text string) {
 		text = fmt.Sprintf(" The connection of %q ended %s: %s.", e.Client, f.ago(e.Time), e.Reason)
 	}
 	if e := f.refusedSuspect(); e != nil {
-		text += fmt.Sprintf(" A client that cannot connect may be a publisher: node %s.", f.refusalText(e))
+		text += fmt.Sprintf(" A client whose name is in the topic cannot connect: node %s.", f.refusalText(e))
+	} else if f.published.isNone() {
+		text += f.namedText()
 	}
 	return text
 }
@@ -181,7 +181,7 @@ func (f *facts) silenceText() (text string) {
 // checkPublisherRefused applies if the client that has published to the topic cannot connect any more.
 func checkPublisherRefused(f *facts) *verdict {
 	e := f.publisherEnd()
-	if e == nil || !isRefusal(e) {
+	if e == nil || !isRefusal(e) || len(f.Silent) > 0 { // it may be connected there
 		return nil
 	}
 	return &verdict{PublisherRefused, fmt.Sprintf("The publisher cannot connect: node %s. %s", f.refusalText(e), f.publishedText()), refusalCause(e).todo}
@@ -189,11 +189,11 @@ func checkPublisherRefused(f *facts) *verdict {
 
 // checkPublisherGone applies if the publisher's connection has ended without DISCONNECT.
 func checkPublisherGone(f *facts) *verdict {
-	if e := f.publisherEnd(); e == nil || e.Reason == event.ClientDisconnected || e.Kind == event.Takeover {
+	if e := f.publisherEnd(); e == nil || e.Reason == event.ClientDisconnected || e.Kind == event.Takeover || len(f.Silent) > 0 {
 		return nil
 	}
-	return &verdict{PublisherGone, "Probably the publisher has failed: it is not connected any more. " + f.publishedText() + f.silenceText(),
-		"Look at the publisher and its network."}
+	return &verdict{PublisherGone, "The latest publisher is not connected any more. " + f.publishedText() + f.silenceText(),
+		"Find out why the publisher does not connect again."}
 }
 
 // checkOtherTopic applies if somebody publishes to a topic that resembles the one in question, instead of it.
@@ -214,7 +214,7 @@ func checkOtherTopic(f *facts) *verdict {
 			best, by = d, e
 		}
 	}
-	if best == nil || !best.isSpelling() && f.isSuspectNamed() {
+	if best == nil || !best.isSpelling() && f.isAnotherNamed(by.Client) {
 		return nil
 	}
 	refused := ""
@@ -226,9 +226,9 @@ func checkOtherTopic(f *facts) *verdict {
 		"Correct the topic of the publisher, or subscribe to the one that it uses."}
 }
 
-func (f *facts) isSuspectNamed() bool {
-	e := f.refusedSuspect()
-	return e != nil && namesClient(f.Topic, e.Client)
+// isAnotherNamed reports whether the topic has the name of another client than this one.
+func (f *facts) isAnotherNamed(client string) bool {
+	return f.refusedSuspect() != nil || len(f.Named) > 0 && !slices.ContainsFunc(f.Named, func(d devices.Device) bool { return d.Client == client })
 }
 
 // checkWill applies if the topic is that of a Will, and has had no message since the Will was set. The
@@ -277,10 +277,13 @@ func checkNotPublished(f *facts) *verdict {
 		return nil
 	}
 	if e := f.refusedSuspect(); e != nil {
-		return &verdict{PublisherRefused, fmt.Sprintf("%s Probably the publisher cannot connect, if it is this client: node %s.", f.publishedText(), f.refusalText(e)), refusalCause(e).todo}
+		return &verdict{PublisherRefused, fmt.Sprintf("%s Probably the publisher cannot connect, if it is the client whose name is in the topic: node %s.", f.publishedText(), f.refusalText(e)), refusalCause(e).todo}
+	}
+	if v := checkNamedRefused(f); v != nil {
+		return v
 	}
 	if len(p.unasked) > 0 {
 		return nil
 	}
-	return &verdict{NotPublished, "Probably nothing was published. " + f.publishedText(), todo + watchTopic(f)}
+	return &verdict{NotPublished, "Probably nothing was published. " + f.publishedText() + f.namedText(), todo + watchTopic(f)}
 }

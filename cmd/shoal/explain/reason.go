@@ -6,19 +6,20 @@ type Reason string
 const (
 	// The client is not there, or cannot connect.
 
-	NoLeader       Reason = "no_leader"       // the shard of the session has no leader
-	NeverConnected Reason = "never_connected" // nobody remembers the client
-	SessionEnded   Reason = "session_ended"   // it was transient, and ended with its connection
-	SessionExpired Reason = "session_expired" // its Session Expiry Interval passed
-	CleanStart     Reason = "clean_start"     // the client began a new session
-	SessionDeleted Reason = "session_deleted" // by an operator
-	TakenOver      Reason = "taken_over"      // another connection has the session
-	Banned         Reason = "banned"
-	BadCredentials Reason = "bad_credentials"
-	ConnectDenied  Reason = "connect_denied" // the rules do not let the client connect
-	OverQuota      Reason = "over_quota"     // a limit of the client's user or listener
-	Refused        Reason = "refused"        // the connection, for another reason
-	NotThere       Reason = "not_there"      // its transient session began after the message
+	NoLeader        Reason = "no_leader"       // the shard of the session has no leader
+	NeverConnected  Reason = "never_connected" // nobody remembers the client
+	SessionEnded    Reason = "session_ended"   // it was transient, and ended with its connection
+	SessionExpired  Reason = "session_expired" // its Session Expiry Interval passed
+	CleanStart      Reason = "clean_start"     // the client began a new session
+	SessionDeleted  Reason = "session_deleted" // by an operator
+	TakenOver       Reason = "taken_over"      // another connection has the session
+	Banned          Reason = "banned"
+	BadCredentials  Reason = "bad_credentials"
+	ConnectDenied   Reason = "connect_denied"   // the rules do not let the client connect
+	OverQuota       Reason = "over_quota"       // a limit of the client's user or listener
+	Refused         Reason = "refused"          // the connection, for another reason
+	HandshakeFailed Reason = "handshake_failed" // a certificate with its name was refused
+	NotThere        Reason = "not_there"        // its transient session began after the message
 
 	// It has no subscription that matches.
 
@@ -61,6 +62,7 @@ const (
 	// Messages that have not come yet.
 
 	NoSpace        Reason = "no_space"         // there is no disk space to store them
+	QueueHeld      Reason = "queue_held"       // until a rule lets the client read them
 	WaitsForClient Reason = "waits_for_client" // until it connects
 	WaitsForWindow Reason = "waits_for_window" // until it acknowledges others
 	Unacknowledged Reason = "unacknowledged"   // sent, and not answered
@@ -77,7 +79,13 @@ const (
 	// Unknown: no cause was found, but nothing shows that a message was delivered.
 	Unknown Reason = "unknown"
 
-	// Only for connectors.
+	// Only for a client alone, or a topic alone: no fault was found.
+
+	Connected Reason = "connected"
+	Offline   Reason = "offline"
+	Published Reason = "published"
+
+	// For connectors. A client may have a Backlog too.
 
 	NoConnector        Reason = "no_connector"
 	ConnectorPaused    Reason = "connector_paused"

@@ -10,11 +10,14 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 )
 
-// steps are the parts of a message's way. Each function returns "" if there is nothing to say.
-var steps = []struct {
+// step makes a Step. text returns "" if there is nothing to say.
+type step struct {
 	about string
 	text  func(*facts) string
-}{
+}
+
+// steps are the parts of a message's way.
+var steps = []step{
 	{"session", (*facts).sessionText},
 	{"connector", (*facts).connectorText},
 	{"subscriptions", (*facts).subscriptionsText},
@@ -23,6 +26,7 @@ var steps = []struct {
 	{"queue", (*facts).queueText},
 	{"publishers", (*facts).publishersText},
 	{"retained", (*facts).retainedText},
+	{"connections", (*facts).unrelatedText},
 }
 
 // neverExpires is the Session Expiry Interval of a session that is kept for ever.
@@ -256,7 +260,7 @@ func (f *facts) queueText() string {
 	if s := f.Session; s.Durable {
 		fmt.Fprintf(&b, " The queue has %d of at most %d messages; when it is full, %s.", s.Queued, s.MaxQueued, overflowTexts[s.QueueOverflow])
 		if s.Dropped > 0 {
-			fmt.Fprintf(&b, " It has lost %s because it was full.", messagesText(s.Dropped))
+			fmt.Fprintf(&b, " It has lost %s to its limits or to access rules.", messagesText(s.Dropped))
 		}
 	}
 	if c := f.subscriber; c != nil {
@@ -324,7 +328,7 @@ func (f *facts) messages() []Message {
 	}
 	for _, e := range slices.Backward(f.topicEvents) {
 		fate, known := fates[e.Kind]
-		if !known || e.Client != f.Client && !IsDeniedMessage(&e) || e.Kind == event.Ack && e.Code != 0 || len(list) >= maxMessages {
+		if !known || f.Client != "" && e.Client != f.Client && !IsDeniedMessage(&e) || f.Client == "" && isSubscription(&e) || e.Kind == event.Ack && e.Code != 0 || len(list) >= maxMessages {
 			continue
 		}
 		at := e.Time.Truncate(time.Millisecond)

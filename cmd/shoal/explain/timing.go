@@ -163,6 +163,9 @@ func checkMissedWhileAway(f *facts) *verdict {
 		away = fmt.Sprintf("%q has been away since it left %s", f.Client, f.ago(f.leftAt()))
 	case c != nil && p.Time.Before(c.Since) && p.Time.After(f.subscribed.after) && (left == nil || left.Time.Before(p.Time)):
 		away = fmt.Sprintf("%q was away then, and came back %s", f.Client, f.ago(c.Since))
+		if left == nil { // it is unknown when it left
+			away = "Probably " + away
+		}
 	default:
 		return nil
 	}
@@ -171,7 +174,7 @@ func checkMissedWhileAway(f *facts) *verdict {
 		return &verdict{OfflineQoS0, fmt.Sprintf("%s %s. Its subscription %q has QoS 0, so no message is kept for it.", f.publishedText(), away, f.matching[0].Filter), keepWithQoS1}
 	case p.QoS == 0:
 		return &verdict{OfflineQoS0, fmt.Sprintf("%s %s. Messages with QoS 0 are not kept.", f.publishedText(), away), keepWithQoS1}
-	case p.Expires && (c == nil || c.LastAck.IsZero()):
+	case p.Expires && f.hasLeftQueue() && (c == nil || c.LastAck.IsZero()):
 		return &verdict{Expired, fmt.Sprintf("%s %s. Probably the message expired: it had a Message Expiry Interval, and does not wait any more.", f.publishedText(), away), expireLater}
 	}
 	return nil

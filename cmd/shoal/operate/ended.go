@@ -20,6 +20,9 @@ func clientEndedCommand() *cobra.Command {
 		Use: "ended [CLIENT]", Short: "Show which connections ended or were refused lately, and why", Args: cobra.MaximumNArgs(1),
 		Long: `Show which connections ended or were refused lately, and why, the newest last.
 
+A connection that failed before CONNECT, such as in the TLS handshake, has only an
+address: leave out CLIENT to see those.
+
 Each node remembers only the latest connections, and forgets them when it restarts.`,
 	}
 	a := apiFlags(cmd)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -20,7 +21,7 @@ import (
 
 func explainCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "explain --client CLIENT --topic TOPIC", Short: "Explain why a client got no messages of a topic", Args: cobra.NoArgs,
+		Use: "explain [--client CLIENT] [--topic TOPIC]", Short: "Explain why a client got no messages of a topic", Args: cobra.NoArgs,
 		Long: `Explain why a client got no messages of a topic, and what to do about it.
 
 The command asks all nodes of the cluster. It looks at the client's session, its
@@ -28,10 +29,15 @@ subscriptions, the access rules, the way between the nodes, the queue, what was
 published and by whom, and the messages that were lost lately. Each node remembers
 only the latest events, and forgets them when it restarts.
 
+With --client alone, it says whether the client can connect, publish and receive. With
+--topic alone, it says whether messages come, and who subscribes to them.
+
 With --connector instead of --client, it explains why the messages of a topic are
 not in a connector's target.`,
 		Example: `  shoal explain --client plc-7 --topic line/4/state
   shoal explain --client plc-7 --topic line/4/state --at 02:15
+  shoal explain --client plc-7
+  shoal explain --topic line/4/state
   shoal explain --connector history --topic line/4/state`,
 	}
 	a := apiFlags(cmd)
@@ -42,13 +48,14 @@ not in a connector's target.`,
 	cmd.Flags().StringVar(&topic, "topic", "", "topic of these messages, without wildcards")
 	cmd.Flags().StringVar(&at, "at", "", "look only 10 minutes around this time: 02:15, 2026-12-21T02:15:00Z, or 3h for three hours ago")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if (client == "") == (connector == "") || topic == "" {
-			return cli.Usage(errors.New("want both --client and --topic, or both --connector and --topic"))
+		if client != "" && connector != "" || client+connector+topic == "" {
+			return cli.Usage(errors.New("want --client, --topic or both; --connector takes the place of --client"))
 		}
 		if connector != "" {
 			client = session.ConnectorPrefix + strings.TrimPrefix(connector, session.ConnectorPrefix)
 		}
 		q := url.Values{"client": {client}, "topic": {topic}}
+		maps.DeleteFunc(q, func(_ string, values []string) bool { return values[0] == "" })
 		if at != "" {
 			t, err := parseTime(at, time.Now())
 			if err != nil {

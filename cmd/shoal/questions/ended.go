@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 )
 
-// maxEnded is how many ended connections a node names.
+// maxEnded is how many ended connections a node names, beside its failed handshakes.
 const maxEnded = 500
 
 // endedQuery selects the connections of one client, or of all if Client is empty.
@@ -25,17 +25,19 @@ func isEnd(k event.Kind) bool {
 // localEnded returns the latest connections of this node that ended or were refused.
 func (n *Node) localEnded(q endedQuery) []admin.Ended {
 	list := []admin.Ended{}
-	for _, e := range n.Broker.Recent(event.Filter{Client: q.Client}) {
-		if !isEnd(e.Kind) {
-			continue
-		}
+	events := slices.DeleteFunc(n.Broker.Recent(event.Filter{Client: q.Client}), func(e event.Event) bool { return !isEnd(e.Kind) })
+	events = events[max(0, len(events)-maxEnded):]
+	if q.Client == "" {
+		events = append(events, n.Broker.Events().Handshakes()...)
+	}
+	for _, e := range events {
 		x := admin.Ended{Time: e.Time, Node: e.Node, Client: e.Client, User: e.User, Times: max(e.Count, 1), Why: cmp.Or(e.Reason, string(e.Kind))}
 		if e.Address.IsValid() {
 			x.Address = e.Address.String()
 		}
 		list = append(list, x)
 	}
-	return list[max(0, len(list)-maxEnded):]
+	return list
 }
 
 // Ended implements admin.Diagnostics.

@@ -1,6 +1,7 @@
 package questions
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
@@ -27,6 +28,10 @@ const explainTimeout = 8 * time.Second
 
 type explainQuery struct{ Client, Topic string }
 
+// noName stands for a missing client or topic in an explainQuery. MQTT allows it in neither, while ""
+// would select all events.
+const noName = "\x00"
+
 var askDeliveryFacts = newQuestion("delivery-facts", (*Node).localFacts)
 
 // localFacts returns what this node knows.
@@ -52,6 +57,11 @@ func (n *Node) localFacts(q explainQuery) explain.Node {
 	n.addPublishers(&a, q)
 	ofTopic := n.Broker.WaitsFor(q.Topic)
 	a.Waits = slices.DeleteFunc(n.Broker.Waits(), func(w broker.Wait) bool { return w.Subscriber != q.Client && w.Subscriber != ofTopic })
+	a.Handshakes = n.Broker.Events().Handshakes()
+	held, _ := n.Broker.HeldQueues()
+	if i := slices.IndexFunc(held, func(h broker.HeldQueue) bool { return h.Client == q.Client }); i >= 0 {
+		a.Held = &held[i]
+	}
 	a.Bans = n.localBansOf(q.Client, a.Events)
 	return a
 }
@@ -82,7 +92,7 @@ func (n *Node) Explain(parent context.Context, q admin.Query) (*explain.Explanat
 	ctx, cancel := context.WithTimeout(parent, explainTimeout)
 	defer cancel()
 	f, err := n.collectFacts(ctx, q)
-	if err == nil && n.isNameOfConnector(ctx, f) {
+	if err == nil && q.Client != "" && n.isNameOfConnector(ctx, f) {
 		q.Client = session.ConnectorPrefix + q.Client
 		f, err = n.collectFacts(ctx, q)
 	}
@@ -99,19 +109,27 @@ func (n *Node) collectFacts(ctx context.Context, q admin.Query) (*explain.Facts,
 	var wg sync.WaitGroup
 	wg.Go(func() { o = n.Cluster.Overview(ctx) })
 	wg.Go(func() {
+		if q.Client == "" {
+			f.Subscriptions = n.someSubscriptions(ctx)
+			return
+		}
 		var unread error
 		if f.Session, unread = n.Cluster.Session(ctx, q.Client); unread != nil {
 			f.Unreadable = unread.Error()
 		}
 	})
+	wg.Go(func() { f.Device, f.Named = n.devicesOf(ctx, q.Client, q.Topic) })
 	wg.Go(func() {
+		if q.Topic == "" {
+			return
+		}
 		if page, err := n.Cluster.Registers(ctx, q.Topic, "", 1); err == nil && len(page.Items) > 0 {
 			f.Retained = &page.Items[0]
 		}
 	})
 	wg.Go(func() {
 		var facts byNode[explain.Node]
-		facts, err = askDeliveryFacts.all(ctx, n, explainQuery{q.Client, q.Topic})
+		facts, err = askDeliveryFacts.all(ctx, n, explainQuery{cmp.Or(q.Client, noName), cmp.Or(q.Topic, noName)})
 		f.Nodes = facts.list()
 		f.Publishers = n.askAboutPublishers(ctx, f)
 	})
@@ -125,10 +143,24 @@ func (n *Node) collectFacts(ctx context.Context, q admin.Query) (*explain.Facts,
 	addShardAndSilentNodes(f, &o)
 	if f.Connector == nil { // rules and bans do not apply to connectors
 		f.Rules = n.rulesOf(f)
+		n.addRulesOfDevice(ctx, f)
 		f.Bans = n.operatorBansOf(f)
 	}
 	f.Denials = n.denialsOf(ctx, f)
 	return f, nil
+}
+
+// someSubscriptions returns the first subscriptions of the cluster. Routes do not name their subscribers.
+func (n *Node) someSubscriptions(ctx context.Context) (list []cluster.Subscription) {
+	const pages = 5
+	q := cluster.SubscriptionQuery{Limit: admin.MaxLimit}
+	for range pages {
+		page, err := n.Cluster.Subscriptions(ctx, q)
+		if list, q.Cursor = append(list, page.Items...), page.Next; err != nil || q.Cursor == "" {
+			break
+		}
+	}
+	return list
 }
 
 // addShardAndSilentNodes adds the shard of the session, and the nodes that did not answer.
@@ -177,6 +209,9 @@ func (n *Node) operatorBansOf(f *explain.Facts) (bans []explain.Ban) {
 // rulesOf returns the access rules for the client. If it is connected, they come from the answer of
 // its node. Otherwise this node evaluates its own rules for the client's last user.
 func (n *Node) rulesOf(f *explain.Facts) (r explain.Rules) {
+	if f.Topic == "" {
+		return r
+	}
 	set := n.Rules
 	if set != nil && !n.ListenersHaveRules {
 		p := set.Publishers(f.Topic)

@@ -73,7 +73,7 @@ func (n *Node) denialsOf(ctx context.Context, f *explain.Facts) (list []explain.
 	var denied []event.Event
 	for i := range f.Nodes {
 		for _, e := range f.Nodes[i].Events {
-			if e.Reason == event.DeniedPublish && e.Topic == f.Topic || e.Reason == event.DeniedSubscribe && e.Client == f.Client {
+			if e.Reason == event.DeniedPublish && (e.Topic == f.Topic || f.Topic == "" && e.Client == f.Client) || e.Reason == event.DeniedSubscribe && e.Client == f.Client {
 				denied = append(denied, e)
 			}
 		}

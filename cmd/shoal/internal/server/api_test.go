@@ -209,7 +209,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		api.ask(400, "POST", "/api/v1/restore", `{"shard": 3}`, nil)
 		api.ask(400, "GET", "/api/v1/sessions?limit=0", "", nil)
 		api.ask(400, "GET", "/api/v1/bans?cursor=x", "", nil)
-		api.ask(400, "GET", "/api/v1/explain?client=away", "", nil)
+		api.ask(400, "GET", "/api/v1/explain", "", nil)
 		api.ask(400, "GET", "/api/v1/explain?client=away&topic=site/1&at=noon", "", nil)
 		api.ask(404, "GET", "/api/v1/session?client=nobody", "", nil)
 		api.ask(404, "GET", "/api/v1/config?node=d", "", nil)

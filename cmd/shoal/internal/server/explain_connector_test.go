@@ -107,6 +107,7 @@ func TestExplainConnector(t *testing.T) {
 		of("orphan").expect("temp", explain.DroppedOldest, "No node has the definition")
 		of("paused").expect("temp", explain.DroppedNew, "at most 3 messages|is paused")
 
+		expectOutput(t, nodes[0], "connector resume", "explain", "--connector=paused")
 		expectOutput(t, nodes[0], `connector      Connector "paused" is paused`, "explain", "--connector=paused", "--topic=paused/temp")
 	})
 }

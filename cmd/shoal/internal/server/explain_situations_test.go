@@ -101,8 +101,7 @@ func acknowledge(c *mqtttest.Client, code packet.Code) {
 	c.Ping()
 }
 
-// situations run in order. Those with refused connections come last, because any refused client may be the
-// publisher of a topic without messages.
+// situations run in order, in one cluster.
 var situations = []situation{
 	{"nobody has published", "not_published", `No client has published to "%s/temp"`, does(func(x *explainCase) { x.reader(0) })},
 	{"a clean session was away", "not_there", "was away when|clean session", does(func(x *explainCase) {
@@ -321,14 +320,15 @@ var situations = []situation{
 		x.ban("--client=p" + x.id)
 		p.ExpectDisconnect(packet.CodeAdministrativeAction)
 	})},
-	{"the publisher has no Client Identifier", "publisher_refused", "client identifier is empty", does(func(x *explainCase) {
+	{"a stranger has no Client Identifier", "not_published", "No client has published", does(func(x *explainCase) {
 		x.reader(0)
 		x.nodes[1].Dial(packet.V311).TryConnect(mqtttest.ID(""), mqtttest.Resume())
 	})},
-	{"the publisher has a wrong password", "publisher_refused", `"sensor%s"|password`, does(func(x *explainCase) {
-		x.reader(1)
+	{"the publisher has a wrong password", "publisher_refused", `"sensor%s"|password`, func(x *explainCase) string {
+		x.client(1).Subscribe(x.id+"/+", 1)
 		x.refused("sensor"+x.id, asUser("ann", "wrong"))
-	})},
+		return "sensor" + x.id
+	}},
 	{"the subscriber has a wrong password", "bad_credentials", "password", does(func(x *explainCase) {
 		x.refused(x.id, asUser("ann", "wrong"))
 		x.send(1)

@@ -1,0 +1,144 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
+)
+
+// This file has what is known of clients that are not connected: their records, and failed connections.
+
+const (
+	// failureWindow is how long a failed connection is worth a mention, and maxFailuresNamed how many get one.
+	failureWindow    = time.Hour
+	maxFailuresNamed = 3
+
+	lookAtDevice = "Check that the device runs, which server and port it uses, and whether it uses TLS."
+)
+
+// isRefusedDevice reports whether the last that is known of a device is a refused login.
+func isRefusedDevice(d *devices.Device) bool {
+	return d != nil && d.State != devices.Connected && d.LastRefused != nil && (d.LastSeen == nil || d.LastRefused.Time.After(d.LastSeen.Time))
+}
+
+// deviceText says what became of a device, in a sentence without its subject.
+func (f *facts) deviceText(d *devices.Device) string {
+	switch {
+	case d.State == devices.Connected:
+		return "is connected"
+	case isRefusedDevice(d):
+		return fmt.Sprintf("was refused %s: %s", f.ago(d.LastRefused.Time), d.RefusedReason)
+	case d.LastSeen == nil:
+		return "has no connection on record"
+	case d.EndReason != "":
+		return fmt.Sprintf("was last seen %s, and its connection ended: %s", f.ago(d.LastSeen.Time), d.EndReason)
+	}
+	return "was last seen " + f.ago(d.LastSeen.Time)
+}
+
+// namedText describes the devices whose names are in the topic. It is empty, or begins with a space.
+func (f *facts) namedText() (text string) {
+	for i := range f.Named {
+		d := &f.Named[i]
+		who := fmt.Sprintf("User %q", d.User)
+		if namesClient(f.Topic, d.Client) {
+			who = fmt.Sprintf("Client %q", d.Client)
+		}
+		text += fmt.Sprintf(" %s, whose name is in the topic, %s.", who, f.deviceText(d))
+	}
+	return text
+}
+
+// checkNamedRefused applies if a user or a certificate whose name is in the topic cannot connect.
+func checkNamedRefused(f *facts) *verdict {
+	for level := range strings.SplitSeq(f.Topic, "/") {
+		var d *devices.Device
+		if i := slices.IndexFunc(f.Named, func(d devices.Device) bool { return d.Client == level || d.User == level }); i >= 0 {
+			d = &f.Named[i]
+		}
+		if level == "" || level == f.Client {
+			continue
+		}
+		text := f.publishedText() + " Probably the publisher cannot connect."
+		if v := checkCertificate(f, level, d); v != nil {
+			return &verdict{PublisherRefused, text + " " + v.text, v.todo}
+		}
+		if f.At.IsZero() && isRefusedDevice(d) {
+			return &verdict{PublisherRefused, text + f.namedText(), refusalCause(&event.Event{Reason: d.RefusedReason}).todo}
+		}
+	}
+	return nil
+}
+
+// isNear reports whether a failed connection is close to the time in question.
+func (f *facts) isNear(e *event.Event) bool {
+	return f.isRecent(e.Time, failureWindow) && (f.At.IsZero() || e.First.Before(f.At.Add(eventWindow)))
+}
+
+// recentHandshakes returns the failed handshakes near the time in question, the latest first.
+func (f *facts) recentHandshakes() (list []event.Event) {
+	for i := range f.Nodes {
+		list = append(list, f.Nodes[i].Handshakes...)
+	}
+	list = slices.DeleteFunc(list, func(e event.Event) bool { return !f.isNear(&e) })
+	slices.SortStableFunc(list, func(a, b event.Event) int { return byTime(b, a) })
+	return list
+}
+
+// checkCertificate applies if a certificate with this Common Name was refused after the device, which may be
+// nil, last got further.
+func checkCertificate(f *facts, name string, d *devices.Device) *verdict {
+	d = cmp.Or(d, &devices.Device{})
+	subject := `client certificate: "CN=` + name
+	for _, e := range f.handshakes {
+		isLater := func(m *devices.Moment) bool { return m != nil && !m.Time.Before(e.Time.Truncate(time.Second)) }
+		if d.State == devices.Connected || isLater(d.LastSeen) || isLater(d.LastRefused) {
+			return nil
+		}
+		if strings.Contains(e.Reason, subject+`"`) || strings.Contains(e.Reason, subject+",") {
+			return &verdict{HandshakeFailed, fmt.Sprintf("A certificate with the name %q was refused %s.", name, f.handshakeText(&e)),
+				"Give the device a valid certificate, or let the listener trust its CA."}
+		}
+	}
+	return nil
+}
+
+func (f *facts) handshakeText(e *event.Event) string {
+	from := ""
+	if e.Address.IsValid() {
+		from = "from " + e.Address.Addr().String() + " "
+	}
+	return fmt.Sprintf("%s%s on node %s, %s", from, f.ago(e.Time), e.Node, e.Reason)
+}
+
+// unrelatedText lists failed connections if the client or a publisher is missing. They are no verdict,
+// because nothing says whose they are.
+func (f *facts) unrelatedText() string {
+	lacksPublisher := f.Topic != "" && (f.published.isNone() || f.publisherEnd() != nil)
+	lacksClient := f.Client != "" && f.Connector == nil && (f.Session == nil || f.isOffline())
+	if !lacksPublisher && !lacksClient {
+		return ""
+	}
+	var failures []string
+	for i := range f.handshakes[:min(len(f.handshakes), maxFailuresNamed)] {
+		failures = append(failures, f.handshakeText(&f.handshakes[i]))
+	}
+	text := ""
+	if len(failures) > 0 {
+		text = "Some connections failed before they named their client, so it is unknown whose they were: " + strings.Join(failures, "; ") + ". "
+	}
+	isStranger := func(e event.Event) bool { return f.isNear(&e) && !namesClient(f.Topic, e.Client) }
+	if lacksPublisher && f.published.isNone() && !slices.ContainsFunc(f.Named, func(d devices.Device) bool { return isRefusedDevice(&d) }) &&
+		slices.ContainsFunc(f.Nodes, func(n Node) bool { return slices.ContainsFunc(n.Refused, isStranger) }) {
+		text += "Other clients were refused lately, but nothing ties them to this topic. "
+	}
+	if text == "" {
+		return ""
+	}
+	return text + "`shoal client ended` lists them."
+}
