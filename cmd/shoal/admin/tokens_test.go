@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -139,6 +140,7 @@ func TestRoles(t *testing.T) {
 	n.Backups = noBackups{}
 	s.Opened(n)
 	s.backend.Topics = noTopics{}
+	s.backend.Devices = noDevices{}
 	s.backend.Connectors = willingConnectors{}
 	s.backend.Users = willingUsers{}
 	url := start(t, s)
@@ -213,3 +215,8 @@ func TestRolesAreOrdered(t *testing.T) {
 		t.Errorf("%v", roles)
 	}
 }
+
+type noDevices struct{}
+
+func (noDevices) List(context.Context, devices.Query) (p devices.Page, err error)   { return p, nil }
+func (noDevices) Forget(context.Context, devices.Query) (p devices.Page, err error) { return p, nil }
