@@ -69,7 +69,9 @@ func addSensors(t *testing.T, p *node, names ...string) func(*node, string, ...m
 
 func TestFiveBrokenDevices(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		n := startAll(newCluster(t, 3, "--config="+tempFile(t, "authentication: [{cluster: {}}]\n")))
+		c := newCluster(t, 3, "--config="+tempFile(t, "authentication: [{cluster: {}}]\n"))
+		n := startAll(c)
+		c.AwaitLeaders()
 		connect := addSensors(t, n[0], "clean", "denied", "good", "never", "persistent", "silent")
 		for name, c := range map[string]*mqtttest.Client{"clean": connect(n[0], "clean"), "persistent": connect(n[1], "persistent", mqtttest.Resume())} {
 			c.Publish("line/"+name, "1", packet.QoS1)
@@ -104,7 +106,7 @@ func TestFiveBrokenDevices(t *testing.T) {
 		expectDevices(t, n[2], "denied:connected", "--denied")
 		expectDevices(t, n[2], "clean:offline good:connected", "--all", "--node=a")
 		expectDevices(t, n[2], "denied: good: silent:")
-		expectOutput(t, n[2], "--cursor c:persistent", "client", "list", "--offline", "--limit=1")
+		expectOutput(t, n[2], "--cursor 'c:persistent'", "client", "list", "--offline", "--limit=1")
 		expectDevices(t, n[0], "persistent:offline", "--offline", "--limit=1", "--cursor=c:persistent")
 
 		expectOutput(t, n[2], "1 forgotten", "client", "forget", "persistent")
