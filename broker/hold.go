@@ -25,6 +25,20 @@ const (
 	rescanInterval = 30 * time.Second
 )
 
+// queueLink is the Link of a durable session whose shard helps with entries that the client may not
+// receive. With any other Link, the connection discards them and counts them itself.
+type queueLink interface {
+	// CountsDiscards reports whether Denied and TooLarge may be called. Once true, it stays so.
+	CountsDiscards() bool
+	// Denied and TooLarge are Link.Ack for an entry that is lost, because of the access rules or the
+	// client's Maximum Packet Size.
+	Denied(seq uint64)
+	TooLarge(seq uint64)
+	// InspectQueue asks the shard, and blocks. Unless topicsAfter is nil, it also reads a page of
+	// topics from behind that entry.
+	InspectQueue(ctx context.Context, topicsAfter *uint64) (session.QueueFacts, error)
+}
+
 // readable is evidence that the client may read a part of its queue. It counts only while the rules allow it.
 type readable struct {
 	// topic is that of a message which is in the queue, or was sent from it.
@@ -42,12 +56,12 @@ type queueHold struct {
 	canPassOn func(share string) bool
 }
 
-// queueLink returns nil for a transient session, and if the Link is no session.QueueLink.
-func (c *conn) queueLink() session.QueueLink {
+// queueLink returns nil for a transient session, and if the Link is no queueLink.
+func (c *conn) queueLink() queueLink {
 	if !c.accepted.durable {
 		return nil
 	}
-	l, _ := c.accepted.link.(session.QueueLink)
+	l, _ := c.accepted.link.(queueLink)
 	return l
 }
 

@@ -18,22 +18,20 @@ import (
 
 const inspectTimeout = 3 * time.Second
 
-var _ session.QueueLink = (*Link)(nil)
-
-// CountsDiscards implements session.QueueLink.
+// CountsDiscards reports whether the shard understands Denied and TooLarge.
 func (l *Link) CountsDiscards() bool { return hasFormat14(l.proc.N.View) }
 
-// Denied implements session.QueueLink.
+// Denied is Ack for an entry that the access rules forbid.
 func (l *Link) Denied(seq uint64) {
 	l.addAck(seq, true, func(a *shoalpb.Ack) { a.Denied = append(a.Denied, seq) })
 }
 
-// TooLarge implements session.QueueLink.
+// TooLarge is Ack for an entry above the client's Maximum Packet Size.
 func (l *Link) TooLarge(seq uint64) {
 	l.addAck(seq, true, func(a *shoalpb.Ack) { a.TooLarge = append(a.TooLarge, seq) })
 }
 
-// InspectQueue implements session.QueueLink.
+// InspectQueue asks the shard, and blocks. Unless topicsAfter is nil, it also reads topics from behind that entry.
 func (l *Link) InspectQueue(parent context.Context, topicsAfter *uint64) (session.QueueFacts, error) {
 	ctx, cancel := context.WithTimeout(parent, inspectTimeout)
 	defer cancel()

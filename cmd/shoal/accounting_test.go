@@ -22,7 +22,7 @@ func TestReasonsAreDocumented(t *testing.T) {
 	}
 	word := regexp.MustCompile(`"([a-z_]+)"`)
 	add("../../broker/metrics.go", regexp.MustCompile(`var dropNames = (.*)`), word)
-	add("../../cluster/report/figures.go", regexp.MustCompile(`(?s)for reason, v := range map(.*?)\n\t\t\}`), word)
+	add("../../cluster/shard/losses.go", regexp.MustCompile(`(?s)const \((.*?)\n\}`), word)
 	for _, folder := range []string{"", "*/"} {
 		files, err := filepath.Glob("../../cluster/" + folder + "*.go")
 		if err != nil {
