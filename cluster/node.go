@@ -224,7 +224,7 @@ func (n *Node) openServices() (err error) {
 	n.Questions = report.NewQuestions(n.config.Answer, n.Links.Peers)
 	n.Traces = report.NewTraces(n.config.Events, n.Links.Peers)
 	n.Backups = &backup.Taker{Source: &backup.Source{
-		Node: n.config.NodeID, Replicas: &n.replicas, Leads: n.Links.Leads, Visible: n.view.Visible, Free: n.config.freeBytes, Reserved: 2 * n.config.MinFreeBytes, Full: n.health.IsFull,
+		Node: n.config.NodeID, Replicas: &n.replicas, Leads: n.Links.Leads, IsRevoked: n.isRevoked, Visible: n.view.Visible, Free: n.config.freeBytes, Reserved: 2 * n.config.MinFreeBytes, Full: n.health.IsFull,
 	}, Peers: n.Links.Peers, Clocks: n.clocks, Build: n.config.Build, Log: n.log}
 	return nil
 }

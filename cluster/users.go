@@ -33,3 +33,7 @@ func (n *Node) ChangeUsers(ctx context.Context, edit func(*directory.Users) ([]*
 		return changes, err
 	})
 }
+
+func (n *Node) isRevoked(l *shoalpb.Login) bool {
+	return n.Users().IsRevoked(l, int64(n.clocks.Wall()))
+}

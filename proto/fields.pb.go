@@ -1336,11 +1336,6 @@ func (m *LoadDue) findUnknown() string {
 			return name
 		}
 	}
-	if m.Login != nil {
-		if name := m.Login.findUnknown(); name != "" {
-			return name
-		}
-	}
 	return ""
 }
 

@@ -4092,9 +4092,7 @@ type LoadDue struct {
 	Message *Message `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	Pick    *Pick    `protobuf:"bytes,3,opt,name=pick,proto3" json:"pick,omitempty"`
 	// sent, in backups only: the message was on its way to another shard.
-	Sent *LoadSent `protobuf:"bytes,4,opt,name=sent,proto3" json:"sent,omitempty"`
-	// login, of format 14, is that of a Will.
-	Login         *Login `protobuf:"bytes,5,opt,name=login,proto3" json:"login,omitempty"`
+	Sent          *LoadSent `protobuf:"bytes,4,opt,name=sent,proto3" json:"sent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4153,13 +4151,6 @@ func (x *LoadDue) GetPick() *Pick {
 func (x *LoadDue) GetSent() *LoadSent {
 	if x != nil {
 		return x.Sent
-	}
-	return nil
-}
-
-func (x *LoadDue) GetLogin() *Login {
-	if x != nil {
-		return x.Login
 	}
 	return nil
 }
@@ -5670,13 +5661,12 @@ const file_stream_proto_rawDesc = "" +
 	"\x06client\x18\x03 \x01(\x06R\x06client\"F\n" +
 	"\bLoadWake\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\"\n" +
-	"\x04will\x18\x02 \x01(\v2\x0e.shoal.v1.WillR\x04will\"\xc1\x01\n" +
+	"\x04will\x18\x02 \x01(\v2\x0e.shoal.v1.WillR\x04will\"\x9a\x01\n" +
 	"\aLoadDue\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\"\n" +
 	"\x04pick\x18\x03 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12&\n" +
-	"\x04sent\x18\x04 \x01(\v2\x12.shoal.v1.LoadSentR\x04sent\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xe8\x02\n" +
+	"\x04sent\x18\x04 \x01(\v2\x12.shoal.v1.LoadSentR\x04sent\"\xe8\x02\n" +
 	"\aArrival\x12\x1a\n" +
 	"\btransfer\x18\x01 \x01(\x04R\btransfer\x12\x12\n" +
 	"\x04page\x18\x02 \x01(\x04R\x04page\x12\x19\n" +
@@ -5970,33 +5960,32 @@ var file_stream_proto_depIdxs = []int32{
 	75,  // 81: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
 	9,   // 82: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
 	43,  // 83: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	78,  // 84: shoal.v1.LoadDue.login:type_name -> shoal.v1.Login
-	39,  // 85: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	40,  // 86: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	49,  // 87: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	48,  // 88: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	35,  // 89: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	78,  // 90: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	20,  // 91: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	19,  // 92: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	55,  // 93: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	54,  // 94: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	20,  // 95: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	20,  // 96: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	58,  // 97: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 98: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	58,  // 99: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	20,  // 100: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 101: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	59,  // 102: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	61,  // 103: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	62,  // 104: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	60,  // 105: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	106, // [106:106] is the sub-list for method output_type
-	106, // [106:106] is the sub-list for method input_type
-	106, // [106:106] is the sub-list for extension type_name
-	106, // [106:106] is the sub-list for extension extendee
-	0,   // [0:106] is the sub-list for field type_name
+	39,  // 84: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	40,  // 85: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	49,  // 86: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	48,  // 87: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	35,  // 88: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	78,  // 89: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	20,  // 90: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	19,  // 91: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	55,  // 92: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	54,  // 93: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	20,  // 94: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	20,  // 95: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	58,  // 96: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 97: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	58,  // 98: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	20,  // 99: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 100: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	59,  // 101: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	61,  // 102: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	62,  // 103: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	60,  // 104: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	105, // [105:105] is the sub-list for method output_type
+	105, // [105:105] is the sub-list for method input_type
+	105, // [105:105] is the sub-list for extension type_name
+	105, // [105:105] is the sub-list for extension extendee
+	0,   // [0:105] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }

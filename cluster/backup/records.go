@@ -34,6 +34,13 @@ type recorder struct {
 	names map[string]string
 	// skippedSessions are the keys of sessions whose queues are not in the backup.
 	skippedSessions map[string]bool
+	isRevoked       func(*shoalpb.Login) bool // see Source
+}
+
+// omitsWill reports whether the user of a Will has lost its access. That is decided here, and a backup has no
+// logins, because older programs refuse a backup with a field that they do not know.
+func (x *recorder) omitsWill(l *shoalpb.Login) bool {
+	return l != nil && x.isRevoked != nil && x.isRevoked(l)
 }
 
 // readMeta returns the row with the small parts of a shard's state. A new shard has none.
@@ -57,8 +64,8 @@ func lastReceived(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error)
 
 // emitRecords calls emit with all records of a shard, in the order in which they can be loaded. clock
 // is the shard's clock at the time of the copy. It may be later than that of the last entry.
-func emitRecords(r rows, clock uint64, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
-	x := &recorder{rows: r, emit: emit, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
+func emitRecords(r rows, clock uint64, isRevoked func(*shoalpb.Login) bool, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
+	x := &recorder{rows: r, emit: emit, isRevoked: isRevoked, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
 	for _, step := range []struct {
 		bucket string
 		row    func(k, v []byte) error
@@ -136,14 +143,14 @@ func (x *recorder) retained(_, v []byte) error {
 
 func (x *recorder) due(_, v []byte) error {
 	row := &shoalpb.DueRow{}
-	if err := statefile.Decode(v, row); err != nil {
+	if err := statefile.Decode(v, row); err != nil || x.omitsWill(row.Login) {
 		return err
 	}
 	m, err := x.body(row.Body)
 	if err != nil {
 		return err
 	}
-	return x.addDue(&shoalpb.LoadDue{Message: m, Pick: row.Pick, Login: row.Login})
+	return x.addDue(&shoalpb.LoadDue{Message: m, Pick: row.Pick})
 }
 
 func (x *recorder) addDue(d *shoalpb.LoadDue) error {
@@ -282,11 +289,16 @@ func (x *recorder) session(k, v []byte) error {
 	if err != nil || strings.HasPrefix(client, "\x00") { // the shard itself is loading a backup
 		return err
 	}
+	if x.omitsWill(row.Will.GetLogin()) {
+		row.Will = nil
+	} else if row.Will != nil {
+		row.Will.Login = nil
+	}
 	if !row.Durable || row.ExpiryS == 0 {
 		if row.Will == nil {
 			return nil
 		}
-		return x.addDue(&shoalpb.LoadDue{Message: row.Will.Message, Login: row.Will.Login})
+		return x.addDue(&shoalpb.LoadDue{Message: row.Will.Message})
 	}
 	if len(row.Queue) > 0 {
 		if err := x.addQueue(client, row.Queue, row.Shares); err != nil {

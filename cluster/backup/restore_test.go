@@ -134,7 +134,7 @@ func (list shards) backup(t testing.TB) []byte {
 		if end.Heard, err = lastReceived(meta); err != nil {
 			t.Fatal(err)
 		}
-		end.Counts, err = emitRecords(rows, meta.ClockMs, func(l *shoalpb.Load) error {
+		end.Counts, err = emitRecords(rows, meta.ClockMs, nil, func(l *shoalpb.Load) error {
 			blocks = append(blocks, &shoalpb.BackupBlock{Rows: l})
 			return nil
 		})

@@ -32,6 +32,8 @@ type Source struct {
 	Reserved uint64
 	// Full reports whether a shard cannot store anything more, because its disks are full.
 	Full func(group uint32) bool
+	// IsRevoked reports whether the user of a Will has lost its access; nil if none can.
+	IsRevoked func(*shoalpb.Login) bool
 
 	// copyMu is held while a state file is copied, so that copies do not compete for the disk,
 	// and none of them takes the space that another one needs.
@@ -154,7 +156,7 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 		return err
 	}
 	begun := time.Now()
-	end.Counts, err = emitRecords(c, max(clock, meta.ClockMs), func(l *shoalpb.Load) error {
+	end.Counts, err = emitRecords(c, max(clock, meta.ClockMs), s.IsRevoked, func(l *shoalpb.Load) error {
 		worked := time.Since(begun)
 		err := send(&shoalpb.BackupBlock{Rows: l})
 		task.Pause(ctx, worked) // work at most half of the time, so that clients come first

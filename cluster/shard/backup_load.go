@@ -219,7 +219,7 @@ func (m *machine) loadDue(row *session, list []*shoalpb.LoadDue) {
 		if last := &row.ensureExtra().dropped; d.Number > *last {
 			*last = d.Number
 			var b *body.Body
-			m.addDue(&due.Message{Body: m.useBody(&b, d.Message), Pick: d.Pick, Login: d.Login})
+			m.addDue(&due.Message{Body: m.useBody(&b, d.Message), Pick: d.Pick})
 		}
 	}
 }

@@ -50,7 +50,7 @@ func restored(rows statefiletest.Rows, next uint64) (*fixture, error) {
 func (f *fixture) text() string {
 	text := fmt.Sprintf("%d, next %d, %d pinned:", f.list.Len(), f.list.Next(), f.bodies.Pinned())
 	for m := range f.list.All {
-		text += fmt.Sprintf(" %d=%s/%s%d%v", m.ID, m.Body.Message.Payload, m.Client, m.Conn, m.Pick.GetShare())
+		text += fmt.Sprintf(" %d=%s/%s%d%v%s", m.ID, m.Body.Message.Payload, m.Client, m.Conn, m.Pick.GetShare(), m.Login.GetUser())
 	}
 	for conn := uint64(1); conn <= 5; conn++ {
 		if m := f.list.Will("c", conn); m != nil {
@@ -74,7 +74,7 @@ func TestRandom(t *testing.T) {
 				m := &Message{Client: "c"}
 				conn := uint64(rapid.IntRange(1, 5).Draw(t, "conn"))
 				if f.list.Will("c", conn) == nil {
-					m.Conn = conn
+					m.Conn, m.Login = conn, &shoalpb.Login{User: "ann"}
 				} else {
 					m.Pick = &shoalpb.Pick{Share: "$share/g/t"}
 				}
