@@ -66,7 +66,7 @@ func (p *Part) admitsAnyName() bool {
 func (l *Listener) partsFor(all *directory.Users, name string) (parts []Part) {
 	hasPassword, hasSCRAM := false, false // of each kind, the chain asks no further than the first part that decides
 	for _, p := range l.Chain {
-		judges := name != ""
+		judges := name != "" || p.Kind == BackEnd
 		switch p.Kind {
 		case ClusterUsers:
 			judges = !hasPassword && all.Find(name) != ""
