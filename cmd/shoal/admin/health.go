@@ -14,7 +14,7 @@ type Problems interface {
 
 func checkHealth(r *request) (health.Report, error) {
 	if r.backend.Problems == nil {
-		return health.Report{}, &Refusal{http.StatusNotImplemented, "this server does not check the cluster's health"}
+		return health.Report{}, &Refusal{http.StatusNotFound, "this server does not check the cluster's health"}
 	}
 	return r.backend.Problems.Check(r.Context()), nil
 }

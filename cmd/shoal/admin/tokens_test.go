@@ -15,6 +15,7 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -141,6 +142,9 @@ func TestRoles(t *testing.T) {
 	s.Opened(n)
 	s.backend.Topics = noTopics{}
 	s.backend.Devices = noDevices{}
+	s.backend.Problems = &health.Monitor{Gather: func(context.Context) *health.Facts {
+		return &health.Facts{Nodes: []*health.NodeFacts{{HasLease: true}}}
+	}}
 	s.backend.Connectors = willingConnectors{}
 	s.backend.Users = willingUsers{}
 	url := start(t, s)

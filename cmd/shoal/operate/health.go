@@ -65,7 +65,7 @@ func healthHeadline(r *health.Report) (text string, urgent int) {
 		text = fmt.Sprint(urgent, " problems need action")
 	}
 	if !r.Complete {
-		text += ", and a part of the cluster could not be checked"
+		text += ", and the list is incomplete"
 	}
 	return visibleLine(string(r.Status)) + ": " + text, urgent
 }
@@ -95,17 +95,21 @@ func problemLine(p *health.Problem) string {
 
 // healthLines returns the worst problems, for top. That is useful without them, for example at an older node.
 func (a *api) healthLines(ctx context.Context) string {
-	const most = 3
+	const most, columns = 3, 80
 	r, err := a.health(ctx)
 	if err != nil {
-		return "health unknown: " + visibleLine(cli.Plain(err))
+		return "health unknown (see shoal health)"
 	}
 	text, urgent := healthHeadline(r)
 	if len(r.Problems) > 0 {
 		text += " (see shoal health)"
 	}
 	for _, p := range r.Problems[:min(urgent, most)] {
-		text += "\n" + problemLine(&p)
+		line := []rune(problemLine(&p))
+		if len(line) > columns {
+			line = append(line[:columns-1], '…')
+		}
+		text += "\n" + string(line)
 	}
 	return text
 }

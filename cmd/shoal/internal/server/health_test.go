@@ -120,7 +120,7 @@ func TestHealthWhileDatabaseIsDown(t *testing.T) {
 		describe(t, nodes[0]).ask(200, "GET", "/api/v1/health", "", nil)
 		for _, command := range []string{"health", "top"} {
 			out, _ := shoal(nodes[1], command)
-			if !strings.Contains(out, "CRITICAL  15 messages lost for connector db") || !strings.Contains(out, `refused\x1b[2J healthy`) {
+			if !strings.Contains(out, "CRITICAL  15 messages lost for connector db") || command == "health" && !strings.Contains(out, `refused\x1b[2J healthy`) {
 				t.Errorf("%s:\n%s", command, out)
 			}
 		}
