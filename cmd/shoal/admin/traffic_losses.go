@@ -7,7 +7,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
-// withLosses adds each loss to the sample of its time, or to the last one. For losses up to the first sample, it
+// withLosses spreads each loss over the samples of its time. For losses up to the first sample, it
 // puts more samples in front. Both lists are in the order of time.
 func withLosses(samples []TrafficSample, events []losses.Event, now time.Time) []TrafficSample {
 	if len(events) == 0 {
@@ -23,14 +23,14 @@ func withLosses(samples []TrafficSample, events []losses.Event, now time.Time) [
 	}
 	slices.Reverse(earlier)
 	samples = slices.Concat(earlier, samples)
-	i := 1
 	for _, e := range events {
-		for i < len(samples)-1 && samples[i].Time.Before(e.Time) {
-			i++
+		first, _ := slices.BinarySearchFunc(samples, e.From, func(s TrafficSample, t time.Time) int { return s.Time.Compare(t) })
+		for i, spread := max(first, 1), uint64(0); i < len(samples) && spread < e.Messages; i++ {
+			s := &samples[i]
+			part := e.Until(s.Time) - spread
+			s.LostMessages, spread = s.LostMessages+part, spread+part
+			s.Lost = float64(s.LostMessages) / s.Time.Sub(samples[i-1].Time).Seconds()
 		}
-		s := &samples[i]
-		s.LostMessages += e.Messages
-		s.Lost = float64(s.LostMessages) / s.Time.Sub(samples[i-1].Time).Seconds()
 	}
 	return samples
 }

@@ -64,8 +64,6 @@ type Node struct {
 	Tap *topics.Tap
 	// Devices knows when clients were last seen.
 	Devices *devices.Registry
-
-	latencies latencyCache
 }
 
 // Refusal converts an error that the request has caused into an admin.Refusal.

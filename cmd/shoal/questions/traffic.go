@@ -3,8 +3,6 @@ package questions
 import (
 	"context"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 )
@@ -30,22 +28,5 @@ func (n *Node) Traffic(ctx context.Context) []admin.TrafficReading {
 }
 
 func (n *Node) localTraffic(none) admin.TrafficReading {
-	return admin.TrafficReading{Node: n.ID, Figures: n.Broker.Figures(), Latencies: n.latencies.get(n.localLatencies)}
-}
-
-// latencyCache lets a node gather its metrics once in each admin.TrafficInterval, however many nodes ask for
-// its traffic. Safe for concurrent use.
-type latencyCache struct {
-	mu   sync.Mutex
-	at   time.Time
-	list []admin.Latency
-}
-
-func (c *latencyCache) get(gather func(none) []admin.Latency) []admin.Latency {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if time.Since(c.at) > admin.TrafficInterval*9/10 {
-		c.at, c.list = time.Now(), gather(none{})
-	}
-	return c.list
+	return admin.TrafficReading{Node: n.ID, Figures: n.Broker.Figures(), Latencies: n.localLatencies(none{})}
 }

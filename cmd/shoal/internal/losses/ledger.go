@@ -18,7 +18,7 @@ import (
 const (
 	// Window is how long a Ledger remembers when messages were lost.
 	Window = time.Hour
-	// resolution is the least time between two events of a counter, which bounds their number.
+	// resolution is the span within which the events of a counter are merged, which bounds their number.
 	resolution = 5 * time.Second
 )
 
@@ -44,11 +44,22 @@ type PastLoss struct {
 	Messages uint64
 }
 
-// Event says when messages were lost.
+// Event says that messages were lost between From and Time.
 type Event struct {
-	Time     time.Time
-	Node     string
-	Messages uint64
+	From, Time time.Time
+	Node       string
+	Messages   uint64
+}
+
+// Until returns how many of the messages were lost up to a time, assuming a steady rate.
+func (e Event) Until(t time.Time) uint64 {
+	switch {
+	case !t.Before(e.Time):
+		return e.Messages
+	case !t.After(e.From):
+		return 0
+	}
+	return uint64(float64(e.Messages) * t.Sub(e.From).Seconds() / e.Time.Sub(e.From).Seconds())
 }
 
 // Total is one counter of a Source.
@@ -136,7 +147,8 @@ func (l *Ledger) observe(s *Source, now time.Time) {
 		a = &account{node: s.Node, counts: map[string]uint64{}, events: map[string][]Event{}}
 		maps.Copy(a.counts, s.Counts)
 		for _, p := range s.Past {
-			a.add(p.Reason, p.Messages, now.Add(-max(p.Ago, 0)))
+			at := now.Add(-max(p.Ago, 0))
+			a.add(p.Reason, p.Messages, at, at)
 		}
 		if l.accounts == nil {
 			l.accounts = map[sourceKey]*account{}
@@ -147,10 +159,11 @@ func (l *Ledger) observe(s *Source, now time.Time) {
 			a.counts[reason] = 0
 		}
 	}
+	from := a.seen
 	a.node, a.run, a.seen = s.Node, s.Run, now
 	for reason, count := range s.Counts {
 		if known := a.counts[reason]; count > known { // a lower count is a late answer, or that of a former leader
-			a.add(reason, count-known, now)
+			a.add(reason, count-known, from, now)
 			a.counts[reason] = count
 		}
 	}
@@ -169,13 +182,14 @@ func (a *account) hasRestarted(s *Source) bool {
 	return false
 }
 
-func (a *account) add(reason string, messages uint64, at time.Time) {
+func (a *account) add(reason string, messages uint64, from, at time.Time) {
 	list := a.events[reason]
-	if last := len(list) - 1; last >= 0 && at.Sub(list[last].Time) < resolution {
+	if last := len(list) - 1; last >= 0 && at.Sub(list[last].From) < resolution {
 		list[last].Messages += messages
+		list[last].Time = at
 		return
 	}
-	a.events[reason] = append(list, Event{at, a.node, messages})
+	a.events[reason] = append(list, Event{from, at, a.node, messages})
 }
 
 // PastOf returns the Past for a source of this process.

@@ -97,3 +97,27 @@ func TestEveryKindOfLossCountsOnce(t *testing.T) {
 		expectLost(t, restart(t, p), 11) // the process has counted for the clean session
 	})
 }
+
+// TestSteadyLossHasASteadyRate: it does not matter when the counters are read.
+func TestSteadyLossHasASteadyRate(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--max-queued-messages=10", "--allow-anonymous")
+		leaveSubscribed(p, "app", "line/#")
+		sensor := p.Dial(packet.V311)
+		sensor.Connect(mqtttest.ID("sensor"))
+		publishNumbered(sensor, "line/1", 10, packet.QoS1)
+		for i := range 250 {
+			sensor.Publish("line/1", "x", packet.QoS1)
+			if time.Sleep(100 * time.Millisecond); i%13 == 0 {
+				p.Get("/api/v1/drops")
+			}
+		}
+		var traffic cluster.Page[admin.TrafficSample]
+		describe(t, p).ask(200, "GET", "/api/v1/traffic", "", &traffic)
+		for _, s := range traffic.Items[len(traffic.Items)-2:] {
+			if math.Abs(s.Lost-s.Received) > 1 || len(s.Latencies) == 0 {
+				t.Errorf("%+v; want all that is received as lost, and latencies", s)
+			}
+		}
+	})
+}
