@@ -142,6 +142,7 @@ func TestConsoleLists(t *testing.T) {
 	}))
 
 	p := openConsole(t, n.http)
+	p.click("Cluster")
 	p.click("2,501") // with the status of the client
 	p.shows(".count", "only these are sorted")
 	p.click("Size")
@@ -149,7 +150,7 @@ func TestConsoleLists(t *testing.T) {
 	p.shows("tbody tr", "order/2499")
 	p.look("sorted list")
 
-	p.click("Clients")
+	p.click("Sessions")
 	p.shows("tbody", press.conn.LocalAddr().String())
 	p.click("press")
 	p.click("Trace…")
@@ -167,7 +168,6 @@ func TestConsoleLists(t *testing.T) {
 	p.look("ban")
 	p.click("Ban")
 	p.shows("main", "This client has no session")
-	p.click("Clients")
 	p.click("Bans")
 	p.shows("tbody", "<b>stolen")
 
@@ -295,12 +295,13 @@ func TestConsoleAddsAndRevokesDevice(t *testing.T) {
 		t.Errorf("%s charts for one chosen field", charts)
 	}
 
-	p.click("Clients")
+	p.click("Sessions")
 	p.shows("tbody", "oven-1\toven-1")
 	p.click("Users")
 	p.shows("h1", "Users") // the list of clients has a link of the same name
 	p.click("oven-1")
-	p.shows(".connections", oven.LocalAddr().String())
+	p.shows(".connections .good", "connected")
+	p.shows(".connections", "from 127.0.0.1")
 	p.click("Edit…")
 	p.fill("Description", "Oven in hall 2")
 	p.click("Save")

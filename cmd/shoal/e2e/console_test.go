@@ -54,7 +54,21 @@ func TestConsole(t *testing.T) {
 	p.fill("Token of the HTTP API", token)
 	p.click("Log in")
 
-	p.shows(".health", "Healthy")
+	p.shows("h1", "Overview")
+	p.shows(".problems", "connector erp") // has a rejected message
+	p.shows(".health.warn", "problem")
+	p.shows(".tiles", "for press/7")
+	p.shows(".disks", "free of")
+	p.run(`document.querySelector(".menu-button").click()`)
+	p.look("overview and menu")
+
+	for link, title := range map[string]string{ // those of release 0.3.0 that the menu has under another name, or not at all
+		"#/live?filter=hall/%23": "Topics", "#/clients?connected=false": "Sessions", "#/clients/press%2F7": "press/7",
+	} {
+		p.visit(link)
+		p.shows("h1", title)
+	}
+	p.visit("#/cluster")
 	p.shows("main", "Leads")
 	p.shows(".tiles", "Connected clients")
 	p.shows(".tiles", "Nodes that may fail")
@@ -78,18 +92,24 @@ func TestConsole(t *testing.T) {
 	p.shows("main", "Lost messages in the cluster")
 	p.look("traffic")
 
-	p.click("Clients")
-	p.shows("main", "press/7")
-	p.look("clients")
+	p.click("Devices")
+	p.shows("tbody", "sensor <b>9</b>")
+	p.look("devices")
+	p.choose("Connection", "Offline")
+	p.lacks("tbody", "sensor")
+	p.shows("tbody", "press/7")
+
+	p.click("Sessions")
+	p.shows(".count", "sessions")
+	p.look("sessions")
 	p.click("Bans")
 	p.shows("main", "Nobody is banned")
 	p.look("bans")
-	p.click("Clients")
-	p.shows("main", "press/7")
-	p.click("Ended")
+	p.click("Ended connections")
 	p.shows("tbody", "client disconnected")
 	p.look("ended")
-	p.click("Clients")
+	p.click("Sessions")
+	p.shows("h1", "Sessions") // the page before has this client too
 	p.shows("main", "press/7")
 	p.press("/")
 	p.press("press")
@@ -108,6 +128,12 @@ func TestConsole(t *testing.T) {
 	p.slow(1)
 	p.shows("main", "1 message of \"orders/press\" waits until \"press/7\" connects again")
 	p.look("explain")
+	p.fill("Client Identifier", "")
+	p.click("Find the cause")
+	p.lacks("main", "Show this client")
+	p.shows(".steps", "press/7") // subscribes to it
+	p.visit("#/explain?client=press%2F7")
+	p.shows("main", "What the nodes know")
 	p.click("Show this client")
 	p.click("Delete session…")
 	p.click("Delete session")
@@ -144,7 +170,7 @@ func TestConsole(t *testing.T) {
 }
 
 // TestConsoleIsNotMisled: the console says so if a token cannot be sent as it is, and if a Client Identifier has
-// characters that nobody sees. It searches for all that was typed.
+// characters that nobody sees. It searches for all that was typed. Its badge is green only by a current answer.
 //
 //test:long
 func TestConsoleIsNotMisled(t *testing.T) {
@@ -169,11 +195,13 @@ func TestConsoleIsNotMisled(t *testing.T) {
 	p.fill("Token of the HTTP API", token)
 	p.click("Log in")
 
-	p.click("Clients")
+	p.click("Sessions")
 	p.shows("tbody", `press-7\u200b`)
 	p.fill("Client Identifier begins with", "press")
 	p.fill("User", "") // before the first field was searched for
 	p.lacks("tbody", "other")
+
+	p.checkBadgeNeedsAnswer()
 }
 
 // consolePage is the console in a browser. Its methods name things as users see them.
@@ -194,6 +222,18 @@ func (p *consolePage) run(script string) string {
 		return ""
 	}
 	return fmt.Sprint(r.Result.Value)
+}
+
+// text returns what an element shows now.
+func (p *consolePage) text(selector string) string {
+	p.t.Helper()
+	return p.run(fmt.Sprintf("document.querySelector(%q)?.innerText", selector))
+}
+
+// visit follows a link into the console.
+func (p *consolePage) visit(fragment string) {
+	p.t.Helper()
+	p.run(fmt.Sprintf("location.hash = %q", fragment))
 }
 
 // find waits for an element that an expression returns, and then does something with it.

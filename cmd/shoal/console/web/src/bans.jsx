@@ -2,7 +2,6 @@ import { useState } from "preact/hooks";
 import { remove } from "./api.js";
 import { Ban } from "./ban.tsx";
 import { seconds, visible } from "./format.js";
-import { href } from "./hooks.js";
 import { Confirm, More, Page, Scroll } from "./parts.jsx";
 import { Count, Th, useTable } from "./table.tsx";
 
@@ -18,7 +17,7 @@ export function Bans() {
   const what = (b) => visible(b.client ?? b.address ?? b.user);
   const reason = (b) => (b.limit === "operator" ? `${b.by} has banned ${b.user ? "this user" : "it"}${b.reason ? `: ${visible(b.reason)}` : ""}` : reasons[b.limit] ?? b.limit);
   return (
-    <Page title="Bans" intro={<><a href={href("clients")}>All clients</a>. A node bans clients and addresses for a while if they exceed a limit. Operators ban them on all nodes.</>} actions={<><button onClick={list.reload}>Refresh</button><button onClick={() => setBanning(true)}>Ban…</button></>}>
+    <Page title="Bans" intro="A node bans clients and addresses for a while if they exceed a limit. Operators ban them on all nodes." actions={<><button onClick={list.reload}>Refresh</button><button onClick={() => setBanning(true)}>Ban…</button></>}>
       <Count table={list} one="ban" />
       {list.items.length > 0 && <Scroll label="Bans">
         <table>

@@ -1,4 +1,4 @@
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 
 export function Chart(props: {
   title: string;
@@ -7,4 +7,5 @@ export function Chart(props: {
   format: (n: number) => string;
   whole?: boolean;
   fit?: boolean;
+  note?: ComponentChildren;
 }): VNode;

@@ -34,7 +34,7 @@ const powers = Array.from({ length: 16 }, (_, n) => 10 ** n);
 // Chart draws figures over time. data has the times in seconds, and then one array for each of
 // series. With whole the figures are whole numbers.
 // With fit the y axis covers only the values, and each has a point if there is room.
-export function Chart({ title, series, data, format, whole, fit }) {
+export function Chart({ title, series, data, format, whole, fit, note }) {
   const box = useRef();
   const plot = useRef();
   const [pointed, setPointed] = useState(null); // the index under the pointer
@@ -74,7 +74,7 @@ export function Chart({ title, series, data, format, whole, fit }) {
     <figure class="card chart">
       <figcaption>
         <h2>{title}</h2>
-        <ul>{series.map((s, n) => <li key={s.label}><i class="swatch" style={{ background: `var(${s.colour})` }} />{s.label} <b>{value(n)}</b></li>)}</ul>
+        <ul>{series.map((s, n) => <li key={s.label}><i class="swatch" style={{ background: `var(${s.colour})` }} />{s.label} <b>{value(n)}</b></li>)}{note && <li>{note}</li>}</ul>
       </figcaption>
       {canvas}
     </figure>

@@ -3,35 +3,55 @@ import { get, remove } from "./api.js";
 import { Ban } from "./ban.tsx";
 import { Chart } from "./chart.jsx";
 import { ends } from "./clients.jsx";
+import { Activity, LastPublish, LatestConnection, useDevices } from "./device.tsx";
 import { brief, bytes, count, plural, seconds, visible } from "./format.js";
+import { ProblemsOf } from "./health.tsx";
 import { href, usePoll } from "./hooks.js";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
+import { notes } from "./text.tsx";
 
-const protocols = { 3: "MQTT 3.1", 4: "MQTT 3.1.1", 5: "MQTT 5" };
 const overflows = {
   "drop-oldest": "the oldest message makes room for a new one",
   "drop-new": "new messages are dropped",
   reject: "new messages are dropped, and their publishers are told",
 };
 
-// Client shows one session and its connection.
-export function Client({ route }) {
+// Client shows what one client has done, its connection and its session.
+export function Client({ route, health }) {
   const client = route.item;
   const { data: s, error, at, reload } = usePoll((signal) => get("session", { client }, signal), 2000, [client]);
   const [asked, setAsked] = useState();
-  const close = () => (setAsked(), reload());
+  const devices = useDevices({ client }, 1, 2000);
+  const device = devices.data?.items[0];
+  const close = () => (setAsked(), reload(), devices.reload());
   const gone = error?.status === 404;
-  const actions = s && !gone && <>
+  const session = gone ? undefined : s;
+  const actions = <>
     <a class="button" href={href("explain", undefined, { client })}>Explain…</a>
     <a class="button" href={href("trace", undefined, { client })}>Trace…</a>
     <button onClick={() => setAsked("ban")}>Ban…</button>
-    {s.node && <button onClick={() => setAsked("disconnect")}>Disconnect…</button>}
-    <button class="danger" onClick={() => setAsked("delete")}>Delete session…</button>
+    {session?.node && <button onClick={() => setAsked("disconnect")}>Disconnect…</button>}
+    {device?.first_seen && device.state !== "connected" && <button onClick={() => setAsked("forget")}>Forget…</button>}
+    {session && <button class="danger" onClick={() => setAsked("delete")}>Delete session…</button>}
   </>;
   return (
-    <Page title={visible(client)} actions={actions} intro={<a href={href("clients")}>All clients</a>}>
-      {gone ? <Notice>This client has no session{s && " any more"}.</Notice> : <Stale error={error} at={at} />}
-      {s && !gone && <Session session={s} at={at} />}
+    <Page title={visible(client)} actions={actions} intro={<><a href={href("devices")}>All devices</a> · <a href={href("clients")}>All sessions</a></>}>
+      {error && !gone ? <Stale error={error} at={at} /> : <Stale {...devices} />}
+      {notes(devices.data?.note)}
+      <ProblemsOf health={health} kind="client" name={client} />
+      {(session || device) && <Figures session={session} device={device} />}
+      {session?.durable && <Advice session={session} />}
+      <div class="columns">
+        {device && <Activity device={device} />}
+        <LatestConnection device={device} present={session?.connection} />
+      </div>
+      {gone && <><h2>Session</h2><p class="muted" role="status">This client has no session{s && " any more"}.</p></>}
+      {session && <Session session={session} at={at} />}
+      {asked === "forget" && (
+        <Confirm title="Forget this device?" action="Forget" danger close={close} run={() => remove("devices", { client })}>
+          <p>This deletes its times and counts, for a device that is out of service. Its user and its session stay.</p>
+        </Confirm>
+      )}
       {asked === "ban" && <Ban client={client} close={close} />}
       {asked === "disconnect" && (
         <Confirm title="Disconnect this client?" action="Disconnect" close={close} run={() => remove("clients", { client })}>
@@ -47,41 +67,39 @@ export function Client({ route }) {
   );
 }
 
+// Figures needs a session, a device or both.
+function Figures({ session: s, device: d }) {
+  const node = s ? s.node : d.state === "connected" && d.node;
+  const away = s?.away_seconds ?? (d?.state === "offline" && d.last_seen?.ago_seconds);
+  const state = node ? "Connected" : !s && d.state === "never_connected" ? "Never connected" : "Offline";
+  return (
+    <dl class="tiles summary-tiles">
+      <Tile label="Connection" value={state} tone={!node ? "warn" : d?.being_denied ? "" : "good"} note={node ? `to node ${node}` : away > 0 && `for ${seconds(away)}`} />
+      {d && <Tile label="Last publish" value={<LastPublish device={d} />} />}
+      {d?.denied > 0 && <Tile label="Denied publishes" value={count(d.denied)} tone={d.being_denied ? "bad" : ""} />}
+      {s?.durable && <>
+        <Tile label="Queued messages" value={brief(s.queued)} note={`of ${brief(s.max_queued_messages)}, ${bytes(s.queued_bytes)}`} />
+        <Tile label="In flight" value={count(s.in_flight)} note={s.in_flight > 0 && "not acknowledged"} />
+        <Tile label="Dropped messages" value={brief(s.dropped)} tone={s.dropped ? "bad" : ""} />
+      </>}
+    </dl>
+  );
+}
+
 function Session({ session: s, at }) {
   const history = useHistory(s.queued, at);
-  const c = s.connection;
   return (
     <>
-      <dl class="tiles">
-        <Tile label="Connection" value={s.node ? "Connected" : "Away"} tone={s.node ? "good" : ""} note={s.node ? `to ${s.node}` : s.away_seconds > 0 && `for ${seconds(s.away_seconds)}`} />
-        {s.durable && <>
-          <Tile label="Queued messages" value={brief(s.queued)} note={`of ${brief(s.max_queued_messages)}, ${bytes(s.queued_bytes)}`} />
-          <Tile label="In flight" value={count(s.in_flight)} note={s.in_flight > 0 && "not acknowledged"} />
-          <Tile label="Dropped messages" value={brief(s.dropped)} tone={s.dropped ? "bad" : ""} note={s.dropped > 0 && "the queue was full"} />
-        </>}
-      </dl>
-      {s.durable && <Advice session={s} />}
-      {s.durable && history[0].length > 1 && <Chart title="Queued messages" series={[{ label: "Queued", colour: "--series-1" }]} data={history} format={brief} whole />}
-      <div class="columns">
-        <section>
-          <h2>Session</h2>
-          <dl class="facts">
-            <dt>Kind</dt><dd>{s.durable ? "Outlives its connection" : "Ends with its connection"}</dd>
-            {s.durable && <><dt>Ends</dt><dd>{ends(s)}</dd></>}
-            {s.durable && <><dt>When the queue is full</dt><dd>{overflows[s.queue_overflow] ?? s.queue_overflow}</dd></>}
-            {s.receive_maximum > 0 && <><dt>Receive Maximum</dt><dd>{plural(s.receive_maximum, "message")} at a time</dd></>}
-            <dt>Shard</dt><dd>{s.shard}</dd>
-          </dl>
-        </section>
-        {c && <section>
-          <h2>Connection</h2>
-          {c.unknown ? <Notice>Details are unavailable: {c.unknown}</Notice> : <dl class="facts">
-            <dt>User</dt><dd>{c.user ? <span class="id">{visible(c.user)}</span> : "anonymous"}</dd>
-            <dt>Address</dt><dd class="id">{c.address}</dd>
-            <dt>Listener</dt><dd>{c.listener}</dd>
-            <dt>Protocol</dt><dd>{protocols[c.protocol] ?? c.protocol}</dd>
-          </dl>}
-        </section>}
+      <h2>Session</h2>
+      <div class="columns session">
+        <dl class="facts">
+          <dt>Kind</dt><dd>{s.durable ? "Outlives its connection" : "Ends with its connection"}</dd>
+          {s.durable && <><dt>Ends</dt><dd>{ends(s)}</dd></>}
+          {s.durable && <><dt>When the queue is full</dt><dd>{overflows[s.queue_overflow] ?? s.queue_overflow}</dd></>}
+          {s.receive_maximum > 0 && <><dt>Receive Maximum</dt><dd>{plural(s.receive_maximum, "message")} at a time</dd></>}
+          <dt>Shard</dt><dd>{s.shard}</dd>
+        </dl>
+        {s.durable && history[0].length > 1 && <Chart title="Queued messages" series={[{ label: "Queued", colour: "--series-1" }]} data={history} format={brief} whole />}
       </div>
       <h2 id="filters">Subscriptions</h2>
       {s.filters.length === 0 ? <p class="muted">It has none, so it gets no messages.</p> : <Scroll label="Subscriptions">

@@ -1,5 +1,6 @@
 import { brief, bytes, count, seconds, visible } from "./format.js";
 import { href, useFilters } from "./hooks.js";
+import { NodeFilter } from "./members.tsx";
 import { Field, More, Page, Scroll, Search, Text } from "./parts.jsx";
 import { Count, Th, useTable } from "./table.tsx";
 
@@ -12,15 +13,14 @@ const columns = {
 // A connector has a session, but the nodes do not count it as a connected client.
 const isConnector = (s) => s.client.startsWith("$connector/");
 
-export function Clients({ route, cluster }) {
+export function Clients({ route }) {
   const { filters, set, type } = useFilters(route);
   const connectedOnly = filters.connected === "true" || Boolean(filters.node);
   const list = useTable("sessions", {
     prefix: filters.prefix, user: filters.user, node: filters.node, connected: filters.connected, backlog_gt: filters.queued,
   }, columns, (s) => !connectedOnly || !isConnector(s));
-  const nodes = cluster.data?.members.map((m) => m.node) ?? [];
   return (
-    <Page title="Clients" intro="Connected clients, and clients that are away but have a session." actions={<><a class="button" href={href("ended")}>Ended</a><a class="button" href={href("bans")}>Bans</a><button onClick={list.reload}>Refresh</button></>}>
+    <Page title="Sessions" intro={<>Connected clients, and offline ones with a persistent session. <a href={href("devices")}>Devices</a> says when each was last seen.</>} actions={<button onClick={list.reload}>Refresh</button>}>
       <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
         <Field label="Client Identifier begins with" class="wide">
           <Search value={filters.prefix} onInput={(e) => type({ prefix: e.target.value })} />
@@ -32,15 +32,10 @@ export function Clients({ route, cluster }) {
           <select value={filters.connected ?? ""} onChange={(e) => set({ connected: e.target.value, node: e.target.value === "false" ? "" : filters.node })}>
             <option value="">All</option>
             <option value="true">Connected</option>
-            <option value="false">Away</option>
+            <option value="false">Offline</option>
           </select>
         </Field>
-        <Field label="Node">
-          <select value={filters.node ?? ""} onChange={(e) => set({ node: e.target.value, connected: "" })}>
-            <option value="">All</option>
-            {nodes.map((n) => <option key={n}>{n}</option>)}
-          </select>
-        </Field>
+        <NodeFilter value={filters.node} choose={(node) => set({ node, connected: "" })} />
         <Field label="Queued messages">
           <select value={filters.queued ?? ""} onChange={(e) => set({ queued: e.target.value })}>
             <option value="">Any number</option>
@@ -49,7 +44,7 @@ export function Clients({ route, cluster }) {
         </Field>
       </form>
       <Count table={list} one={connectedOnly ? "connected client" : "session"} />
-      {list.items.length > 0 && <Scroll label="Clients">
+      {list.items.length > 0 && <Scroll label="Sessions">
         <table>
           <thead>
             <tr>
@@ -66,7 +61,7 @@ export function Clients({ route, cluster }) {
           <tbody>{list.items.map((s) => <Row key={s.client} session={s} />)}</tbody>
         </table>
       </Scroll>}
-      <More list={list} none="No client matches." />
+      <More list={list} none="No session matches." />
     </Page>
   );
 }
@@ -79,7 +74,7 @@ function Row({ session: s }) {
       <th scope="row" class="id"><a href={href("clients", s.client)}>{visible(s.client)}</a><small class="narrow muted">{s.address}</small></th>
       <td>{s.user ? <span class="id">{visible(s.user)}</span> : <span class="muted">{isConnector(s) ? "connector" : s.address ? "none" : "–"}</span>}</td>
       <td class="id address optional">{s.address ?? <span class="muted">–</span>}</td>
-      <td>{s.node ? <><i class="dot leader small" /> {s.node}</> : <span class="muted">away{s.away_seconds > 0 && ` ${seconds(s.away_seconds)}`}</span>}</td>
+      <td>{s.node ? <><i class="dot leader small" /> {s.node}</> : <span class="muted">offline{s.away_seconds > 0 && ` ${seconds(s.away_seconds)}`}</span>}</td>
       <td class="number">{figure(s.queued, <>{brief(s.queued)}{s.queued > 0 && <small class="optional">{bytes(s.queued_bytes)}</small>}</>)}</td>
       <td class={`number optional ${s.dropped ? "bad" : ""}`}>{figure(s.dropped, brief(s.dropped))}</td>
       <td class="number optional">{figure(s.subscriptions)}</td>

@@ -4,10 +4,12 @@ import { Differences } from "./differences.tsx";
 import { consequences } from "./drain.js";
 import { brief, bytes, count, plural } from "./format.js";
 import { href, usePoll } from "./hooks.js";
+import { useCluster } from "./members.tsx";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { present } from "./rates.js";
 
-export function Cluster({ cluster, status }) {
+export function Cluster({ status }) {
+  const cluster = useCluster();
   const { data, error, at } = cluster;
   const [asked, setAsked] = useState(); // the node to drain or undrain
   const close = () => (setAsked(), cluster.reload());

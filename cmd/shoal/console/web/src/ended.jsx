@@ -11,7 +11,7 @@ export function Ended() {
   const { data, error, at } = usePoll(async (signal) => (await get("ended", {}, signal)).items.reverse(), 5000, []);
   const table = useSort(data, columns);
   return (
-    <Page title="Ended connections" intro={<><a href={href("clients")}>All clients</a>. Connections that ended or were refused lately, and why. A node forgets them when it restarts.</>}>
+    <Page title="Ended connections" intro="Connections that ended or were refused lately, and why. A node forgets them when it restarts.">
       <Stale error={error} at={at} />
       {data?.length === 0 && <p class="muted">None.</p>}
       {data?.length > 0 && <Scroll label="Ended connections">

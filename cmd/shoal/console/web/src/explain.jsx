@@ -2,11 +2,14 @@ import { get } from "./api.js";
 import { plural, visible } from "./format.js";
 import { href, usePoll } from "./hooks.js";
 import { Badge, Field, Notice, Page, Scroll, Stale, Text } from "./parts.jsx";
+import { Prose } from "./text.tsx";
 
-const intro = "Why did a client get no messages of a topic? All nodes are asked for what they know.";
+const intro = "Why do messages not arrive? Name a client, a topic or both. All nodes are asked for what they know.";
 
 // harmless are the reasons for which nothing has to be done.
 const harmless = new Set(["nothing_missing", "waits_for_client", "waits_for_window", "unacknowledged"]);
+// These state a fact about a client or a topic alone, which does not prove that messages arrive.
+const neutral = new Set(["connected", "published"]);
 
 // Explain is a form. The question is in the URL, so that it can be sent to somebody else.
 export function Explain({ route }) {
@@ -19,12 +22,12 @@ export function Explain({ route }) {
   return (
     <Page title="Explain" intro={intro}>
       <form class="filters" onSubmit={ask}>
-        <Field label="Client Identifier" class="wide"><Text name="client" value={client} required /></Field>
-        <Field label="Topic" class="wide"><Text name="topic" value={topic} required /></Field>
+        <Field label="Client Identifier" class="wide"><Text name="client" value={client} /></Field>
+        <Field label="Topic" class="wide"><Text name="topic" value={topic} /></Field>
         <Field label="Around this time"><input name="at" type="datetime-local" defaultValue={at && local(at)} /></Field>
         <button class="primary">Find the cause</button>
       </form>
-      {client && topic && <Answer key={JSON.stringify(route.params)} question={{ client, topic, at }} />}
+      {(client || topic) && <Answer key={JSON.stringify(route.params)} question={{ client, topic, at }} />}
     </Page>
   );
 }
@@ -42,13 +45,13 @@ function Answer({ question }) {
     <>
       <Stale error={error} at={at} />
       {x && <>
-        <Notice tone={harmless.has(x.reason) ? "good" : "warn"}>
-          <p><b>{x.verdict}</b></p>
-          {x.todo && <p>{x.todo}</p>}
+        <Notice tone={harmless.has(x.reason) ? "good" : neutral.has(x.reason) ? "plain" : "warn"}>
+          <p><b><Prose text={x.verdict} /></b></p>
+          {x.todo && <p><Prose text={x.todo} /></p>}
         </Notice>
-        <h2>The way of a message</h2>
+        <h2>{question.topic ? "The way of a message" : "What the nodes know"}</h2>
         <dl class="facts steps">
-          {x.steps.map((s) => [<dt key={s.about}>{s.about[0].toUpperCase() + s.about.slice(1)}</dt>, <dd key={`${s.about} text`}>{s.text}</dd>])}
+          {x.steps.map((s) => [<dt key={s.about}>{s.about[0].toUpperCase() + s.about.slice(1)}</dt>, <dd key={`${s.about} text`}><Prose text={s.text} /></dd>])}
         </dl>
         {x.messages.length > 0 && <>
           <h2 id="fates">The latest messages</h2>
@@ -67,7 +70,7 @@ function Answer({ question }) {
             </table>
           </Scroll>
         </>}
-        <p class="more"><a href={href("clients", x.client)}>Show this client</a></p>
+        {x.client && <p class="more"><a href={href("clients", x.client)}>Show this client</a></p>}
       </>}
     </>
   );

@@ -1,8 +1,10 @@
 // Forms in dialogs.
 import type { ComponentChildren, InputHTMLAttributes, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { post } from "./api.js";
 import { shown } from "./decode.ts";
 import { Field, Notice } from "./parts.jsx";
+import { notes } from "./text.tsx";
 
 // Values reads the fields of a form by their names.
 export class Values {
@@ -32,6 +34,12 @@ export class Values {
 }
 
 export const messageOf = (error: unknown): string => shown(error instanceof Error ? error.message : String(error), 1000);
+
+// outcome keeps a dialog open if the change that it made has warnings.
+export const outcome = (note?: string): VNode | undefined => (note ? <><p>The change is saved.</p>{notes(note)}</> : undefined);
+
+// change changes users or rules, and returns the outcome.
+export const change = async (path: string, body: object): Promise<VNode | undefined> => outcome((await post<{ note?: string }>(path, body)).note);
 
 interface Props {
   title: string;

@@ -78,9 +78,9 @@ function parse() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
   const [view, item] = path.split("/");
   try {
-    return { view: view || "cluster", item: item && decodeURIComponent(item), params: Object.fromEntries(new URLSearchParams(query)) };
+    return { view: view || "overview", item: item && decodeURIComponent(item), params: Object.fromEntries(new URLSearchParams(query)) };
   } catch {
-    return { view: "cluster", params: {} }; // no URL of ours
+    return { view: "overview", params: {} }; // no URL of ours
   }
 }
 

@@ -19,6 +19,8 @@ const reasons = {
     queue_full: "The queue was full, and the new message was dropped",
     rejected: "The queue was full, and the publisher was told",
     expired: "The message expired before it was sent",
+    not_authorized: "The access rules forbid the message to the client",
+    packet_too_large: "The message was larger than the client accepts",
     session_ended: "The session ended before the client took the message",
     no_member: "The shared subscription had no client that could take it",
     subscriber_node_dead: "The subscriber's node had stopped",

@@ -7,10 +7,13 @@ import { Client } from "./client.jsx";
 import { Clients } from "./clients.jsx";
 import { Cluster } from "./cluster.jsx";
 import { Connector, Connectors } from "./connectors.jsx";
+import { Devices } from "./devices.tsx";
 import { Explain } from "./explain.jsx";
-import { plural } from "./format.js";
+import { HealthBadge, useHealth } from "./health.tsx";
 import { href, usePoll, useRoute } from "./hooks.js";
+import { Menu } from "./menu.tsx";
 import { Message } from "./message.jsx";
+import { Overview } from "./overview.tsx";
 import { Notice, Page } from "./parts.jsx";
 import { Retained } from "./retained.jsx";
 import { GroupRules, Rules } from "./rules.tsx";
@@ -23,23 +26,38 @@ import { Users } from "./users.tsx";
 import "uplot/dist/uPlot.min.css";
 import "./style.css";
 import "./data.css";
+import "./overview.css";
 
-// views are the links of the navigation. A view may have another one for a single item.
+// views are the links of the menu, in groups. A view may have another one for a single item.
+// Its name is in bookmarks, so it never changes.
 const views = {
-  cluster: ["Cluster", Cluster],
-  topics: ["Topics", Topics],
-  traffic: ["Traffic", Traffic],
-  clients: ["Clients", Clients, Client],
-  subscriptions: ["Subscriptions", Subscriptions],
-  retained: ["Retained", Retained, Message],
-  users: ["Users", Users, User],
-  rules: ["Rules", Rules, GroupRules],
-  connectors: ["Connectors", Connectors, Connector],
-  trace: ["Trace", Trace],
-  explain: ["Explain", Explain],
+  Status: {
+    overview: ["Overview", Overview],
+    traffic: ["Traffic", Traffic],
+    cluster: ["Cluster", Cluster],
+  },
+  Clients: {
+    devices: ["Devices", Devices, Client],
+    clients: ["Sessions", Clients, Client],
+    subscriptions: ["Subscriptions", Subscriptions],
+  },
+  Messages: {
+    topics: ["Topics", Topics],
+    retained: ["Retained", Retained, Message],
+    connectors: ["Connectors", Connectors, Connector],
+  },
+  Access: {
+    users: ["Users", Users, User],
+    rules: ["Rules", Rules, GroupRules],
+    bans: ["Bans", Bans],
+  },
+  Troubleshoot: {
+    explain: ["Explain", Explain],
+    trace: ["Trace", Trace],
+    ended: ["Ended connections", Ended],
+  },
 };
-// more has the views that other views link to. Links to #/live open the topics.
-const more = { bans: ["", Bans], ended: ["", Ended], live: ["", Topics] };
+const viewsByName = new Map(Object.values(views).flatMap(Object.entries)).set("live", views.Messages.topics);
 
 // App begins anew with each login: an answer to the former token says nothing about this one.
 function App() {
@@ -90,42 +108,26 @@ function Login({ again, failed }) {
 
 function Console({ status, logout }) {
   const route = useRoute();
-  const cluster = usePoll((signal) => get("cluster", {}, signal), 3000, []);
-  const [, List, Item] = views[route.view] ?? more[route.view] ?? [];
+  const health = useHealth();
+  const [, List, Item] = viewsByName.get(route.view) ?? [];
   const View = (route.item === undefined ? List : Item) ?? Missing;
   return (
     <>
       <a class="skip" href="#main" onClick={(e) => (e.preventDefault(), document.querySelector("h1").focus())}>Skip to the content</a>
       <header class="top">
-        <a class="brand" href={href("cluster")}><img src="icon.svg" alt="" width="28" height="28" />Shoal</a>
-        <Health cluster={cluster} />
-        <nav aria-label="Views">
-          {Object.entries(views).map(([name, [title]]) => (
-            <a key={name} href={href(name)} aria-current={route.view === name ? "page" : undefined}>{title}</a>
-          ))}
-        </nav>
-        <div class="foot">
-          <p>Node <b>{status.node}</b><br />{status.build}</p>
-          <Theme />
-          {logout && <button onClick={logout}>Log out</button>}
-        </div>
+        <a class="brand" href={href("overview")}><img src="icon.svg" alt="" width="28" height="28" />Shoal</a>
+        <HealthBadge health={health} />
+        <Menu groups={views} route={route}>
+          <div class="foot">
+            <p>Node <b>{status.node}</b>, {status.build}</p>
+            <Theme />
+            {logout && <button onClick={logout}>Log out</button>}
+          </div>
+        </Menu>
       </header>
-      <View key={`${route.view}/${route.item}`} route={route} status={status} cluster={cluster} />
+      <View key={`${route.view}/${route.item}`} route={route} status={status} health={health} />
     </>
   );
-}
-
-// Health is the state of the cluster in a few words, on every page.
-function Health({ cluster: { data, error } }) {
-  if (error) return <a class="health bad" href={href("cluster")}>No answer</a>;
-  if (!data) return <span class="health" />;
-  const unready = data.members.filter((m) => !m.ready && !m.wish).length;
-  const headless = data.shards.filter((s) => !s.leader).length;
-  const cut = new Set(data.members.flatMap((m) => m.cut_links ?? []).map((l) => [l.from, l.to].sort().join())).size; // both directions are one link
-  const [tone, text] = headless ? ["bad", `${plural(headless, "shard")} without leader`]
-    : unready ? ["warn", `${plural(unready, "node")} not ready`]
-    : cut ? ["warn", `${plural(cut, "link")} cut`] : ["good", "Healthy"];
-  return <a class={`health ${tone}`} href={href("cluster")}>{text}</a>;
 }
 
 const themeKey = "shoal-theme";
@@ -148,6 +150,6 @@ function Theme() {
   );
 }
 
-const Missing = () => <Page title="No such page"><p><a href={href("cluster")}>Go to the cluster</a></p></Page>;
+const Missing = () => <Page title="No such page"><p><a href={href("overview")}>Go to the overview</a></p></Page>;
 
 render(<App />, document.getElementById("app"));

@@ -90,10 +90,86 @@ export interface TraceEvent {
   count?: number;
 }
 
-export interface Session {
+export interface Affected {
+  kind: string;
+  name?: string;
+}
+
+export interface HealthProblem {
+  kind: string;
+  severity: string;
+  since: string;
+  since_seconds: number;
+  summary: string;
+  affected?: Affected[];
+  more_affected?: number;
+  action: string;
+}
+
+export interface Disk {
+  node: string;
+  free_bytes: number;
+  total_bytes: number;
+}
+
+export interface HealthReport {
+  status: string;
+  complete: boolean;
+  time: string;
+  problems: HealthProblem[];
+  connections: number;
+  longest_backlog?: { client: string; connector?: string; queued: number; limit?: number };
+  disks?: Disk[];
+}
+
+export interface TrafficSample {
+  time: string;
+  received: number;
+  delivered: number;
+  lost: number;
+  lost_messages?: number;
+  losses_only?: boolean;
+}
+
+export interface Moment {
+  time: string;
+  ago_seconds: number;
+}
+
+export interface Connection {
+  user?: string;
+  address?: string;
+  listener?: string;
+  protocol?: number;
+  unknown?: string;
+}
+
+export interface Device {
   client: string;
+  user?: string;
+  state: string;
+  being_denied: boolean;
   node?: string;
   address?: string;
+  listener?: string;
+  protocol?: number;
+  keep_alive_seconds: number;
+  will_topic?: string;
+  end_reason?: string;
+  first_seen?: Moment;
+  connected_at?: Moment;
+  last_seen?: Moment;
+  last_publish?: Moment;
+  last_denied?: Moment;
+  last_refused?: Moment;
+  connects: number;
+  published: number;
+  delivered: number;
+  denied: number;
+  refused: number;
+  denied_topic?: string;
+  denied_reason?: string;
+  refused_reason?: string;
 }
 
 export interface User {
@@ -107,6 +183,7 @@ export interface User {
   created: string;
   secrets: { id: number; kind: string; created: string }[];
   rule_count: number;
+  note?: string;
 }
 
 export interface UserResult {
@@ -139,4 +216,6 @@ export interface RuleList {
 export interface AccessAnswer {
   allowed: boolean;
   reason: string;
+  note?: string;
+  listeners?: { listener: string; login?: string; allowed: boolean; reason: string }[];
 }

@@ -70,6 +70,7 @@ export function Search(props) {
 
 // More is what follows the rows of a list.
 export function More({ list, none }) {
+  if (list.error?.status === 400) return <Notice>Check the filters: {list.error.message}.</Notice>;
   if (list.error) return <Notice tone="bad">The list is not complete: {list.error.message}. <button onClick={list.items.length ? list.more : list.reload}>Try again</button></Notice>;
   if (list.loading) return <p class="more muted" role="status">{list.items.length ? "Searching for more…" : "Searching…"}</p>;
   return (
@@ -99,7 +100,7 @@ export function Confirm({ title, action, danger, run, close, children }) {
   return (
     <dialog ref={dialog} onClose={close} aria-labelledby="dialog-title">
       <h2 id="dialog-title">{title}</h2>
-      {state.done ? <p role="status">{state.done}</p> : children}
+      {state.done ? <div role="status">{state.done}</div> : children}
       {state.error && <Notice tone="bad">The request failed: {state.error.message}.</Notice>}
       <div class="buttons">
         <button onClick={() => dialog.current.close()}>{state.done ? "Close" : "Cancel"}</button>

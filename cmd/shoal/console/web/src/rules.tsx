@@ -1,13 +1,15 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { AccessCheck } from "./access.tsx";
 import { get, post } from "./api.js";
 import { shown } from "./decode.ts";
-import { Check, Choice, FormDialog, Input, messageOf, Values } from "./form.tsx";
+import { change, Check, Choice, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { count } from "./format.js";
 import { href, type Route, usePoll } from "./hooks.js";
-import type { AccessAnswer, Group, Rule, RuleList } from "./model.ts";
+import type { Group, Rule, RuleList } from "./model.ts";
 import { Badge, Confirm, Field, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { type Columns, Th, useTable } from "./table.tsx";
+import { notes } from "./text.tsx";
 
 // Owner selects a list of rules. Without a user and a group it is everybody's.
 interface Owner {
@@ -61,14 +63,14 @@ export const GroupRules = ({ route: { item: group = "" } }: { route: Route }): V
 // A question keeps the list that the user saw, so a change by somebody else meanwhile is refused and not overwritten.
 type Question = { list: RuleList } & ({ kind: "add" | "text" | "default" } | { kind: "remove"; position: number });
 
-// RuleTable shows and changes one list of rules.
-export function RuleTable({ title, owner }: { title: string; owner: Owner }): VNode {
+// RuleTable shows and changes one list of rules. said has the warnings that the page shows already.
+export function RuleTable({ title, owner, said }: { title: string; owner: Owner; said?: string }): VNode {
   const { data: list, error, at, reload } = usePoll((signal) => get<RuleList>("rules", { ...owner }, signal), 5000, [owner.user, owner.group]);
   const [asked, setAsked] = useState<Question>();
-  const [failure, setFailure] = useState<string>();
+  const [move, setMove] = useState<{ result?: RuleList; failure?: string }>({});
   const moveUp = ({ rules, revision }: RuleList, i: number): void => {
     const moved = rules.toSpliced(i - 1, 2, ...rules.slice(i - 1, i + 1).reverse());
-    void post("rules", { ...owner, rules: moved, revision }).then(() => setFailure(undefined), (e) => setFailure(messageOf(e))).then(reload);
+    void post<RuleList>("rules", { ...owner, rules: moved, revision }).then((result) => setMove({ result }), (e) => setMove({ failure: messageOf(e) })).then(reload);
   };
   return (
     <section class="rules">
@@ -80,8 +82,8 @@ export function RuleTable({ title, owner }: { title: string; owner: Owner }): VN
         </div>}
       </header>
       <Stale error={error} at={at} />
-      {failure && <Notice tone="bad">{failure}.</Notice>}
-      {list?.note && <Notice>{list.note}</Notice>}
+      {move.failure && <Notice tone="bad">{move.failure}.</Notice>}
+      {notes(move.result?.revision === list?.revision ? move.result?.note : list?.note, said)}
       {list?.rules.length === 0 && <p class="muted">None.</p>}
       {list && list.rules.length > 0 && <Scroll label={`${title}, in order`}>
         <table>
@@ -133,11 +135,11 @@ function ruleOf(v: Values): Rule {
 }
 
 function RuleDialog({ question: q, owner, close }: { question: Question; owner: Owner; close: () => void }): VNode {
-  const change = async (path: string, fields: object): Promise<undefined> => void (await post(path, { ...owner, revision: q.list.revision, ...fields }));
+  const save = (path: string, fields: object): Promise<VNode | undefined> => change(path, { ...owner, revision: q.list.revision, ...fields });
   switch (q.kind) {
     case "add":
       return (
-        <FormDialog title="Add a rule" action="Add" close={close} submit={(v) => change("rules/add", { rule: ruleOf(v), position: v.text("place") === "first" ? 1 : undefined })}>
+        <FormDialog title="Add a rule" action="Add" close={close} submit={(v) => save("rules/add", { rule: ruleOf(v), position: v.text("place") === "first" ? 1 : undefined })}>
           <Choice label="Effect" name="effect" options={[["allow", "Allow"], ["deny", "Deny"]]} />
           <Choice label="Place" name="place" options={[["last", "After the others"], ["first", "Before the others"]]} />
           <fieldset class="choices">
@@ -152,47 +154,22 @@ function RuleDialog({ question: q, owner, close }: { question: Question; owner: 
       );
     case "text":
       return (
-        <FormDialog title="Edit the rules" action="Save" close={close} submit={(v) => change("rules", v.text("yaml").trim() ? { yaml: v.text("yaml") } : { rules: [] })}>
+        <FormDialog title="Edit the rules" action="Save" close={close} submit={(v) => save("rules", v.text("yaml").trim() ? { yaml: v.text("yaml") } : { rules: [] })}>
           <Field label="Rules, as in a rule file" class="wide"><textarea name="yaml" rows={14} spellcheck={false} defaultValue={toYAML(q.list)} /></Field>
         </FormDialog>
       );
     case "default":
       return (
-        <FormDialog title="If no rule applies" action="Save" close={close} submit={(v) => change("rules", { default: v.text("default") })}>
+        <FormDialog title="If no rule applies" action="Save" close={close} submit={(v) => save("rules", { default: v.text("default") })}>
           <Choice label="Default" name="default" initial={q.list.default} options={[["auto", "Automatic"], ["allow", "Allow"], ["deny", "Deny"]]} />
-          <p class="hint">Automatic means: {automatic}.</p>
+          <p class="hint">Automatic means: {automatic}. Allow and Deny replace the rule file's default.</p>
         </FormDialog>
       );
     case "remove":
       return (
-        <Confirm title={`Remove rule ${q.position}?`} action="Remove" danger close={close} run={() => change("rules/remove", { position: q.position })}>
+        <Confirm title={`Remove rule ${q.position}?`} action="Remove" danger close={close} run={() => save("rules/remove", { position: q.position })}>
           <p>This also applies to clients that are connected now.</p>
         </Confirm>
       );
   }
-}
-
-// AccessCheck asks whether a user may do something, and by which rule. It changes nothing.
-export function AccessCheck({ user }: { user?: string }): VNode {
-  const [result, setResult] = useState<{ answer?: AccessAnswer; error?: string }>({});
-  const ask = (v: Values): void => {
-    const action = v.text("action");
-    post<AccessAnswer>("rules/check", { user: user ?? v.text("user"), action, topic: action === "connect" ? undefined : v.optional("topic"), client: v.optional("client") })
-      .then((answer) => setResult({ answer }), (e) => setResult({ error: messageOf(e) }));
-  };
-  const { answer, error } = result;
-  return (
-    <section class="check-access">
-      <h2>Try the rules</h2>
-      <form class="filters" onInput={() => setResult({})} onSubmit={(e) => { e.preventDefault(); ask(new Values(e.currentTarget)); }}>
-        {user === undefined && <Input label="User" name="user" required />}
-        <Choice label="Wants to" name="action" options={[["publish", "publish"], ["subscribe", "subscribe"], ["connect", "connect"]]} />
-        <Input label="Topic" name="topic" wide />
-        <Input label="As client" name="client" placeholder="optional" />
-        <button>Check</button>
-      </form>
-      {error && <Notice tone="bad">{error}.</Notice>}
-      {answer && <Notice tone={answer.allowed ? "good" : "warn"}><b>{answer.allowed ? "Yes" : "No"}.</b> {shown(answer.reason, 1000)}</Notice>}
-    </section>
-  );
 }

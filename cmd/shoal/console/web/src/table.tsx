@@ -2,7 +2,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { get, type Params, type Problem } from "./api.js";
-import { count, plural } from "./format.js";
+import { clock, count, plural } from "./format.js";
 import type { Page } from "./model.ts";
 import type { List } from "./parts.jsx";
 
@@ -49,6 +49,8 @@ interface Reading<T> {
   rows: T[];
   // read is how many rows have arrived. It is ahead of rows during a long read.
   read: number;
+  // at is when the reading ended. A table does not refresh itself.
+  at?: number;
   loading?: boolean;
   // incomplete means that the list has further rows.
   incomplete?: boolean;
@@ -57,7 +59,7 @@ interface Reading<T> {
   error?: Problem;
 }
 
-export interface Table<T> extends List, Sorting, Pick<Reading<T>, "read" | "incomplete" | "note"> {
+export interface Table<T> extends List, Sorting, Pick<Reading<T>, "read" | "at" | "incomplete" | "note"> {
   items: T[];
   // readAll is missing if the table reads as much as it can.
   readAll?: () => void;
@@ -80,12 +82,12 @@ export function useTable<T>(path: string, params: Params, columns: Columns<T>, k
         stop.signal.throwIfAborted();
         now.read = now.rows.push(...page.items.filter(keep));
         now.missing?.push(...(page.missing ?? []));
-        [cursor, now.note, now.incomplete] = [page.next, page.note, Boolean(page.next)];
+        [cursor, now.note, now.incomplete] = [page.next, page.note ?? now.note, Boolean(page.next)];
         setState((s) => ({ rows: now.read <= pageRows ? [...now.rows] : s.rows, read: now.read, loading: true }));
       } while (cursor && now.read < wanted);
     };
     setState((s) => ({ rows: s.rows, read: 0, loading: true })); // old rows stay until there are new ones
-    read().then(() => setState(now), (error: Problem) => stop.signal.aborted || setState({ ...now, incomplete: true, error }));
+    read().then(() => setState({ ...now, at: Date.now() }), (error: Problem) => stop.signal.aborted || setState({ ...now, incomplete: true, error }));
     return () => stop.abort();
   }, [path, JSON.stringify(params), wanted, reloads]);
 
@@ -111,10 +113,11 @@ export function useTable<T>(path: string, params: Params, columns: Columns<T>, k
 // Count says how many rows a table has, and whether its order covers all of them.
 export function Count({ table: t, one, many }: { table: Table<unknown>; one: string; many?: string }): VNode {
   if (t.loading) return <p class="hint count">{t.read > 0 && `Reading: ${count(t.read)}…`}</p>;
-  if (!t.incomplete) return <p class="hint count">{t.read > 0 && plural(t.read, one, many)}</p>;
+  const rows = `${plural(t.read, one, many)}${t.at ? `, as of ${clock(t.at)}` : ""}`;
+  if (!t.incomplete || (t.error && t.read === 0)) return <p class="hint count">{t.read > 0 && rows}</p>;
   return (
     <p class="hint count">
-      At least {plural(t.read, one, many)}; only these are sorted. {t.readAll ? <button class="quiet" onClick={t.readAll}>Read all</button> : "Search to narrow the list."}
+      At least {rows}; only these are sorted. {t.readAll ? <button class="quiet" onClick={t.readAll}>Read all</button> : "Search to narrow the list."}
     </p>
   );
 }

@@ -37,6 +37,7 @@ export function Topic({ topic, fields, setFields, publish }: Props): VNode {
         <div class="actions">
           <button onClick={publish}>Publish here…</button>
           <a class="button" href={href("trace", undefined, { topic })}>Trace this topic</a>
+          <a class="button" href={href("explain", undefined, { topic })}>Explain…</a>
         </div>
       </header>
       {error?.status === 403 ? <Notice>Your token may not read payloads: {error.message}.</Notice> : <Stale error={error} at={at} />}

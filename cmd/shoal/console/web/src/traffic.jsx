@@ -1,26 +1,25 @@
 import { useState } from "preact/hooks";
 import { get } from "./api.js";
 import { Chart } from "./chart.jsx";
-import { brief, bytes, bytesPerSecond, count, delay } from "./format.js";
+import { bytes, bytesPerSecond, count, delay, leaderless } from "./format.js";
 import { usePoll } from "./hooks.js";
 import { losses } from "./losses.js";
-import { Field, Page, Scroll, Stale, Tile } from "./parts.jsx";
+import { useCluster } from "./members.tsx";
+import { Field, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { present } from "./rates.js";
+import { measured, MessagesChart, RateTiles, useTraffic } from "./throughput.tsx";
 
-const perSecond = (n) => `${brief(n)}/s`;
-
-export function Traffic({ cluster }) {
+export function Traffic({ health }) {
   const [node, setNode] = useState(""); // "" for all
-  const members = cluster.data?.members ?? [];
+  const members = useCluster().data?.members ?? [];
   const chosen = members.filter((m) => !node || m.node === node);
-  const traffic = usePoll((signal) => get("traffic", { node }, signal), 5000, [node]);
-  const samples = traffic.data?.items ?? [];
+  const traffic = useTraffic(node);
+  const samples = traffic.data ?? [];
   const times = samples.map((s) => Date.parse(s.time) / 1000);
-  const column = (name) => samples.map((s) => s[name]);
-  const now = (name) => column(name).at(-1) ?? 0;
+  const column = (name) => measured(samples, name);
   const chart = (title, format, ...series) => (
     <Chart title={title} format={format} whole={format === count} data={[times, ...series.map(([, values]) => values)]}
-      series={series.map(([label, , colour], i) => ({ label, colour: colour ?? `--series-${i + 1}` }))} />
+      series={series.map(([label], i) => ({ label, colour: `--series-${i + 1}` }))} />
   );
   const took = (title, kind) => {
     const values = (percent) => samples.map((s) => s.latencies?.[kind]?.[`p${percent}`] ?? null);
@@ -36,12 +35,11 @@ export function Traffic({ cluster }) {
       <Stale error={traffic.error} at={traffic.at} />
       <dl class="tiles">
         <Tile label="Connected clients" value={count(present(chosen, "clients/connected"))} />
-        <Tile label="Messages received" value={perSecond(now("received"))} />
-        <Tile label="Messages delivered" value={perSecond(now("delivered"))} />
+        <RateTiles samples={samples} now={health.report?.time} />
         <Tile label="Memory" value={bytes(present(chosen, "heap/current"))} />
       </dl>
       <div class="charts">
-        {chart("Messages", perSecond, ["Received", column("received")], ["Delivered", column("delivered")], ["Lost", column("lost"), "--bad"])}
+        <MessagesChart samples={samples} />
         {chart("Network", bytesPerSecond, ["Received", column("bytes_received")], ["Sent", column("bytes_sent")])}
         {chart("Clients", count, ["Connected", column("clients")])}
         {took("Time until a message is acknowledged", "acknowledge")}
@@ -54,12 +52,13 @@ export function Traffic({ cluster }) {
 }
 
 function Lost() {
-  const { data, error, at } = usePoll(async (signal) => losses((await get("drops", {}, signal)).items), 5000, []);
+  const { data: drops, error, at } = usePoll((signal) => get("drops", {}, signal), 5000, []);
+  const data = drops && losses(drops.items);
   return (
     <>
       <h2 id="losses">Lost messages in the cluster</h2>
       <Stale error={error} at={at} />
-      {data?.length === 0 && <p class="muted">None.</p>}
+      {drops?.missing?.length > 0 ? <Notice>These counts are not complete: {leaderless(drops.missing)}.</Notice> : data?.length === 0 && <p class="muted">None.</p>}
       {data?.length > 0 && <Scroll label="Lost messages by reason">
         <table aria-labelledby="losses">
           <thead><tr><th scope="col">Reason</th><th scope="col" class="optional">Where</th><th scope="col" class="number">Last hour</th><th scope="col" class="number">Total</th></tr></thead>

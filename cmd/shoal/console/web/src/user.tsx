@@ -1,13 +1,16 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { AccessCheck } from "./access.tsx";
 import { get, post, remove } from "./api.js";
 import { shown } from "./decode.ts";
-import { Check, FormDialog, type Values } from "./form.tsx";
+import { DeviceLink, DeviceState, useDevices } from "./device.tsx";
+import { change, Check, FormDialog, outcome, type Values } from "./form.tsx";
 import { href, type Route, usePoll } from "./hooks.js";
-import type { Page as ListPage, Session, User as Account, UserResult } from "./model.ts";
+import type { User as Account, UserResult } from "./model.ts";
 import { Confirm, Notice, Page, Scroll, Stale } from "./parts.jsx";
-import { AccessCheck, RuleTable } from "./rules.tsx";
-import { Credentials, date, expiresOf, Groups, localTime, Password, State, UserFields, userFields } from "./users.tsx";
+import { RuleTable } from "./rules.tsx";
+import { Ago, date, notes } from "./text.tsx";
+import { Credentials, expiresOf, Groups, localTime, Password, State, UserFields, userFields } from "./users.tsx";
 
 type Question = "edit" | "secret" | "switch" | "remove";
 
@@ -28,6 +31,7 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
     <Page title={shown(name, 256)} intro={<a href={href("users")}>All users</a>} actions={actions}>
       {gone ? <Notice>There is no such user{data && " any more"}.</Notice> : <Stale error={error} at={at} />}
       {user && <>
+        {notes(user.note)}
         <dl class="facts">
           <dt>State</dt><dd><State user={user} /></dd>
           {user.description && <><dt>Description</dt><dd>{shown(user.description, 256)}</dd></>}
@@ -36,8 +40,8 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
           <dt>Valid until</dt><dd>{user.expires ? date(user.expires) : "no end"}</dd>
           <dt>Created</dt><dd>{date(user.created)}</dd>
         </dl>
-        <div class="columns"><Connections name={name} /><Secrets user={user} changed={reload} /></div>
-        <RuleTable title="Rules of this user" owner={{ user: name }} />
+        <div class="columns"><UserDevices name={name} /><Secrets user={user} changed={reload} /></div>
+        <RuleTable title="Rules of this user" owner={{ user: name }} said={user.note} />
         <AccessCheck user={name} />
       </>}
       {asked && <Dialog {...asked} close={() => { setAsked(undefined); reload(); }} />}
@@ -48,22 +52,18 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
 function Dialog({ question, user, close }: { question: Question; user: Account; close: () => void }): VNode {
   const { name } = user;
   // Only what was edited is sent: the form cannot show the seconds of a date, or a group with a comma.
-  const edit = async (v: Values): Promise<undefined> => {
+  const edit = (v: Values): Promise<VNode | undefined> => {
     const { groups, ...texts } = userFields(v);
-    await post("user/change", {
+    return change("user/change", {
       name, ...texts,
       groups: v.text("groups") === (user.groups ?? []).join(", ") ? undefined : groups,
       expires: v.text("expires") === localTime(user.expires) ? undefined : expiresOf(v),
     });
-    return undefined;
   };
   const newSecret = async (v: Values): Promise<VNode> => (
     <Credentials result={await post<UserResult>("user/secret", { name, password: v.optional("password"), keep: v.text("keep") !== "" })} />
   );
-  const removeUser = async (): Promise<VNode | undefined> => {
-    const note = await remove("users", { name });
-    return note ? <Notice>{note}</Notice> : undefined;
-  };
+  const removeUser = async (v: Values): Promise<VNode | undefined> => outcome(await remove("users", { name, delete_sessions: v.optional("sessions") }));
   const toggle = user.disabled ? "Enable" : "Disable";
   switch (question) {
     case "edit":
@@ -78,42 +78,40 @@ function Dialog({ question, user, close }: { question: Question; user: Account; 
       );
     case "switch":
       return (
-        <Confirm title={`${toggle} this user?`} action={toggle} close={close} run={async () => void (await post("user/change", { name, disabled: !user.disabled }))}>
+        <Confirm title={`${toggle} this user?`} action={toggle} close={close} run={() => change("user/change", { name, disabled: !user.disabled })}>
           <p>{user.disabled ? "It can log in again with its secrets." : "All nodes disconnect its clients and refuse it. Its secrets, rules and sessions stay."}</p>
         </Confirm>
       );
     case "remove":
       return (
         <FormDialog title="Remove this user?" action="Remove" danger close={close} submit={removeUser}>
-          <p>All nodes disconnect its clients and refuse it. Its secrets and rules are deleted for good. Its sessions stay.</p>
+          <p>Its secrets and rules are deleted for good, and clients that logged in with them are disconnected. To refuse the name at password files and certificates too, disable the user instead.</p>
+          {notes(user.note)}
+          {/* The box gets the focus, where a second Enter would remove the user. */}
+          <Check label="Delete its sessions and their queued messages" name="sessions" value="true" onKeyDown={(e) => e.key === "Enter" && e.preventDefault()} />
         </FormDialog>
       );
   }
 }
 
-const maxConnections = 10;
+const maxDevices = 10;
 
-// Connections reads pages until it has enough, because a page may be empty before the end.
-function Connections({ name }: { name: string }): VNode {
-  const { data, error, at } = usePoll(async (signal) => {
-    const found: Session[] = [];
-    let cursor: string | undefined;
-    do {
-      const page: ListPage<Session> = await get("clients", { user: name, cursor, limit: maxConnections }, signal);
-      found.push(...page.items);
-      cursor = page.next;
-    } while (cursor && found.length <= maxConnections);
-    return found;
-  }, 5000, [name]);
+function UserDevices({ name }: { name: string }): VNode {
+  const { data, error, at } = useDevices({ user: name }, maxDevices + 1, 5000);
+  const devices = data?.items.filter((d) => d.client);
   return (
     <section class="connections">
-      <h2>Connected clients</h2>
+      <h2>Devices</h2>
       <Stale error={error} at={at} />
-      {data?.length === 0 && <p class="muted">None.</p>}
-      <ul>{data?.slice(0, maxConnections).map((s) => (
-        <li key={s.client}><a class="id" href={href("clients", s.client)}>{shown(s.client)}</a> <small class="muted">at node {s.node}{s.address && `, from ${s.address}`}</small></li>
+      {notes(data?.note)}
+      {devices?.length === 0 && <p class="muted">None has been seen.</p>}
+      <ul>{devices?.slice(0, maxDevices).map((d) => (
+        <li key={d.client}>
+          <DeviceLink device={d} /> <DeviceState device={d} />
+          {d.last_seen && <div class="muted description">Seen <Ago moment={d.last_seen} />{d.node && ` at node ${d.node}`}{d.address && `, from ${d.address}`}</div>}
+        </li>
       ))}</ul>
-      {data && data.length > maxConnections && <p><a href={href("clients", undefined, { user: name })}>All its clients</a></p>}
+      {devices && devices.length > maxDevices && <p><a href={href("devices", undefined, { user: name })}>All its devices</a></p>}
     </section>
   );
 }
@@ -123,7 +121,7 @@ function Secrets({ user, changed }: { user: Account; changed: () => void }): VNo
   return (
     <section>
       <h2>Secrets</h2>
-      {user.secrets.length === 0 ? <p class="muted">None, so it cannot log in.</p> : <Scroll label="Secrets">
+      {user.secrets.length === 0 ? <p class="muted">None.</p> : <Scroll label="Secrets">
         <table>
           <thead><tr><th scope="col">Kind</th><th scope="col">Created</th><th scope="col"><span class="hidden">Actions</span></th></tr></thead>
           <tbody>{user.secrets.map((s) => (
@@ -136,8 +134,8 @@ function Secrets({ user, changed }: { user: Account; changed: () => void }): VNo
       </Scroll>}
       {id !== undefined && (
         <Confirm title="Remove this secret?" action="Remove" danger close={() => { setID(undefined); changed(); }}
-          run={async () => void (await post("user/secret/remove", { name: user.name, id }))}>
-          <p>Clients that logged in with it are disconnected.{user.secrets.length === 1 && " The user has no other secret, so it cannot log in until it gets a new one."}</p>
+          run={() => change("user/secret/remove", { name: user.name, id })}>
+          <p>Clients that logged in with it are disconnected.{user.secrets.length === 1 && " The user has no other secret."}</p>
         </Confirm>
       )}
     </section>

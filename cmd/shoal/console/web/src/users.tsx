@@ -8,12 +8,11 @@ import { href, type Route, useFilters } from "./hooks.js";
 import type { User, UserResult } from "./model.ts";
 import { Badge, Field, More, Notice, Page, Scroll, Search, Text } from "./parts.jsx";
 import { type Columns, Count, Th, useTable } from "./table.tsx";
+import { date, notes } from "./text.tsx";
 
 const stateOf = (u: User): string => (u.disabled ? "disabled" : u.expired ? "expired" : u.secrets.length ? "active" : "no secret");
 
 export const State = ({ user }: { user: User }): VNode => <Badge tone={stateOf(user) === "active" ? "good" : "warn"}>{stateOf(user)}</Badge>;
-
-export const date = (time: string): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
 
 export const Groups = ({ user }: { user: User }): VNode => (
   <>{user.groups?.map((g, i) => <>{i > 0 && ", "}<a class="id" href={href("rules", g)}>{shown(g)}</a></>)}</>
@@ -30,7 +29,7 @@ export function Users({ route }: { route: Route }): VNode {
   return (
     <Page title="Users" intro="Who may log in. Give each device a user of its own, so that you can revoke it alone."
       actions={<><button onClick={table.reload}>Refresh</button><button class="primary" onClick={() => setAdding(true)}>Add user…</button></>}>
-      {table.note && <Notice>{table.note}</Notice>}
+      {notes(table.note)}
       <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
         <Field label="Name, description or Client Identifier" class="wide"><Search value={filters.search} onInput={(e) => type({ search: e.currentTarget.value })} /></Field>
         <Field label="Group"><Text value={filters.group} onInput={(e) => type({ group: e.currentTarget.value })} /></Field>
@@ -114,7 +113,7 @@ export function Credentials({ result: { user, secret, note } }: { result: UserRe
         Copy the password now: it is shown only once. {isSecureContext && <button type="button" onClick={copy}>{copied ? "Copied" : "Copy"}</button>}
         {copied === false && " The browser did not allow that: select the password, and copy it."}
       </Notice>}
-      {note && <Notice>{note}</Notice>}
+      {notes(note)}
     </>
   );
 }

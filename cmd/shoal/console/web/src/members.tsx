@@ -1,0 +1,18 @@
+import type { VNode } from "preact";
+import { get } from "./api.js";
+import { type Poll, usePoll } from "./hooks.js";
+import { Field } from "./parts.jsx";
+
+export const useCluster = (every = 3000): Poll<{ members: { node: string }[] }> => usePoll((signal) => get("cluster", {}, signal), every, []);
+
+// NodeFilter also offers the node that a link names, so that no filter is in force unseen.
+export function NodeFilter({ value = "", choose }: { value?: string; choose: (node: string) => void }): VNode {
+  const members = useCluster(30_000).data?.members ?? [];
+  return (
+    <Field label="Node">
+      <select value={value} onChange={(e) => choose(e.currentTarget.value)}>
+        {[...new Set(["", ...members.map((m) => m.node), value])].map((n) => <option key={n} value={n}>{n || "All"}</option>)}
+      </select>
+    </Field>
+  );
+}

@@ -1,0 +1,50 @@
+import type { VNode } from "preact";
+import { shown } from "./decode.ts";
+import { brief, bytes, count } from "./format.js";
+import { type Health, HealthUnknown, Problems } from "./health.tsx";
+import { href } from "./hooks.js";
+import type { Disk, HealthReport } from "./model.ts";
+import { Page, Stale, Tile } from "./parts.jsx";
+import { MessagesChart, RateTiles, useTraffic } from "./throughput.tsx";
+
+// Overview is the first page: what is wrong, and the figures that show a cluster at work.
+export function Overview({ health }: { health: Health }): VNode {
+  const traffic = useTraffic("");
+  const { report } = health;
+  return (
+    <Page title="Overview">
+      <HealthUnknown health={health} />
+      {health.unknown === undefined && <Stale {...traffic} />}
+      <dl class="tiles summary-tiles">
+        <RateTiles samples={traffic.data} now={report?.time} />
+        <Tile label="Devices online" value={report ? <a href={href("devices", undefined, { connected: "true" })}>{count(report.connections)}</a> : "–"}
+          note={<>{report?.complete === false && "or more; "}<a href={href("devices", undefined, { silent_for: "10m" })}>Find silent devices</a></>} />
+        <Backlog report={report} />
+      </dl>
+      <Problems health={health} />
+      <div class="overview">
+        <MessagesChart samples={traffic.data} />
+        <section class="card disks">
+          <h2>Disks</h2>
+          {report?.disks?.length ? <ul>{report.disks.map((d) => <DiskUse key={d.node} disk={d} />)}</ul> : <p class="muted">Unknown.</p>}
+          <a href={href("cluster")}>Nodes and shards</a>
+        </section>
+      </div>
+    </Page>
+  );
+}
+
+function Backlog({ report }: { report?: HealthReport }): VNode {
+  const longest = report?.longest_backlog;
+  if (!longest) return <Tile label="Longest backlog" value={report?.complete ? "0" : "–"} />;
+  const owner = longest.connector ? <a href={href("connectors", longest.connector)}>connector {shown(longest.connector, 40)}</a>
+    : <a href={href("clients", longest.client)}>{shown(longest.client, 40)}</a>;
+  return <Tile label="Longest backlog" value={count(longest.queued)} note={<>{longest.limit ? `of ${brief(longest.limit)}, ` : ""}for {owner}</>} />;
+}
+
+const DiskUse = ({ disk: { node, free_bytes: free, total_bytes: total } }: { disk: Disk }): VNode => (
+  <li>
+    <p><b>{node}</b> <span class="muted">{bytes(free)} free{total > 0 && ` of ${bytes(total)}`}</span></p>
+    {total > 0 && <div class="bar" aria-hidden="true"><i style={{ width: `${100 * (1 - free / total)}%` }} /></div>}
+  </li>
+);
