@@ -309,7 +309,7 @@ func checkWill(w *shoalpb.Will) error {
 	if w == nil {
 		return nil
 	}
-	if err := Known(w); err != nil {
+	if err := errors.Join(Known(w), Known(w.Login)); err != nil {
 		return err
 	}
 	return checkMessage(w.Message)
