@@ -64,6 +64,9 @@ func (t *table) checkCommentedOut(r row) error {
 	if !commentMark.MatchString(first) || damaged.MatchString(first) || !isName && (r.cells[0].isQuoted || rowNumber.MatchString(first)) {
 		return nil
 	}
+	if first[0] != '#' && t.header.columns[secondHashField] > 0 { // an export, which guards only #
+		return nil
+	}
 	remedy := "put quotes around its first cell"
 	if isName {
 		remedy = `write its name as ="name"`
@@ -83,6 +86,9 @@ func checkLoneName(c cell) error {
 // isHeader reports whether a row below the header is a header too. A user or a group may be called like a
 // title, so it takes two titles: in other columns than theirs, or one of them in place of the name.
 func (t *table) isHeader(r row) bool {
+	if hash := t.text(r, hashField); hash == noHash || strings.HasPrefix(hash, "$") { // as in each row of an export
+		return false
+	}
 	var seen [fieldCount]bool
 	known, moved := 0, 0
 	for i, c := range r.cells {

@@ -160,6 +160,9 @@ func FuzzExportAsCSV(f *testing.F) {
 	for _, text := range awkwardTexts {
 		f.Add(text, " "+text+" ")
 	}
+	f.Add("device", "password")
+	f.Add("//a", "")
+	f.Add(";a", "")
 	_, hash := auth.NewSecret()
 	f.Fuzz(func(t *testing.T, name, description string) {
 		if name == "" || name != strings.TrimSpace(name) || strings.ToValidUTF8(name+" "+description, "") != name+" "+description {
