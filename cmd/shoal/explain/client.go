@@ -25,7 +25,7 @@ var clientCauses = []func(*facts) *verdict{
 	checkHeld,
 	checkRepeatedTakeovers,
 	checkOwnPublishDenied,
-	checkNoSession,
+	checkGone,
 	checkOwnSubscriptionDenied,
 	checkAnyDropped,
 	checkDiskFull,
@@ -55,6 +55,15 @@ func checkOwnPublishDenied(f *facts) *verdict {
 		}
 	}
 	return nil
+}
+
+// checkGone is checkNoSession for a client that may not expect any message.
+func checkGone(f *facts) *verdict {
+	v := checkNoSession(f)
+	if v != nil && v.todo == keepSession {
+		v.todo = lookAtDevice
+	}
+	return v
 }
 
 // checkOwnSubscriptionDenied applies if the client still lacks a subscription that was refused.
@@ -141,7 +150,7 @@ func (f *facts) lastPublishText() string {
 
 func (f *facts) activityText() string {
 	d := f.Device
-	if d == nil {
+	if d == nil || d.LastSeen == nil {
 		return ""
 	}
 	return fmt.Sprintf("It %s.%s Messages published: %d, denied: %d, received: %d.", f.deviceText(d), f.lastPublishText(), d.Published, d.Denied, d.Delivered)

@@ -119,8 +119,12 @@ func (f *facts) handshakeText(e *event.Event) string {
 // unrelatedText lists failed connections if the client or a publisher is missing. They are no verdict,
 // because nothing says whose they are.
 func (f *facts) unrelatedText() string {
-	lacksPublisher := f.Topic != "" && (f.published.isNone() || f.publisherEnd() != nil)
+	end := f.publisherEnd()
+	lacksPublisher := f.Topic != "" && (f.published.isNone() || end != nil && len(f.handshakes) > 0 && f.handshakes[0].Time.After(end.Time))
 	lacksClient := f.Client != "" && f.Connector == nil && (f.Session == nil || f.isOffline())
+	if left := f.lastDisconnect(); left != nil && len(f.handshakes) > 0 && left.Time.After(f.handshakes[0].Time) {
+		lacksClient = false // it has connected since
+	}
 	if !lacksPublisher && !lacksClient {
 		return ""
 	}
