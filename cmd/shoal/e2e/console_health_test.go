@@ -51,8 +51,9 @@ func TestConsoleShowsProblems(t *testing.T) {
 	}
 	p.click("Traffic")
 	p.shows("tbody", "The queue was full")
-	lost := n.awaitConnector("history", "its losses", func(s connector.Status) bool { return s.Dropped > 0 }).Dropped
-	p.shows(".chart .bad", p.run(fmt.Sprintf(`(%d).toLocaleString("en")`, lost))+" lost in the last hour")
+	n.awaitConnector("history", "the chart has all its losses", func(s connector.Status) bool {
+		return strings.HasPrefix(strings.ReplaceAll(p.text(".chart .bad"), ",", ""), fmt.Sprint(s.Dropped, " lost"))
+	})
 	p.look("traffic with losses")
 	p.run(`document.querySelector(".health").click()`)
 	p.click("history")

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { get } from "./api.js";
 import { Chart } from "./chart.jsx";
-import { brief, count } from "./format.js";
+import { brief, clock, count } from "./format.js";
 import { type Poll, usePoll } from "./hooks.js";
 import type { Page, TrafficSample } from "./model.ts";
 import { Tile } from "./parts.jsx";
@@ -34,9 +34,10 @@ const series = [{ label: "Received", colour: "--series-1" }, { label: "Delivered
 export const measured = (samples: TrafficSample[], figure: "received" | "delivered"): (number | null)[] => samples.map((s) => (s.losses_only ? null : s[figure]));
 
 export function MessagesChart({ samples = [] }: { samples?: TrafficSample[] }): VNode {
+  const last = samples.at(-1);
   const lost = samples.reduce((sum, s) => sum + (s.lost_messages ?? 0), 0);
   return (
-    <Chart title="Messages" format={perSecond} series={series} note={lost > 0 && <b class="bad">{count(lost)} lost in the last hour</b>}
+    <Chart title="Messages" format={perSecond} series={series} note={last && lost > 0 && <b class="bad">{count(lost)} lost in the hour to {clock(Date.parse(last.time))}</b>}
       data={[samples.map((s) => Date.parse(s.time) / 1000), measured(samples, "received"), measured(samples, "delivered"), samples.map((s) => s.lost)]} />
   );
 }
