@@ -9,7 +9,6 @@ import (
 
 // TestLossHistoryIsBounded: it has the last hour, whatever the wall clocks of the leaders do.
 func TestLossHistoryIsBounded(t *testing.T) {
-	t.Parallel()
 	m := &machine{format: stream.FormatFlow, counters: &shoalpb.ShardCounters{}}
 	loseAt := func(second uint64) {
 		before := m.lossCounts()
