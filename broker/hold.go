@@ -136,7 +136,13 @@ func (c *conn) endHold() {
 // watchHold looks for a reason to end a hold, until it has ended.
 func (c *conn) watchHold(ctx context.Context, h *queueHold) {
 	holds := &c.broker.holds
-	defer holds.remove(h)
+	permissions := c.permissions.Load()
+	defer func() {
+		if c.phase.Load() == phaseServing {
+			permissions = nil
+		}
+		holds.remove(h, permissions)
+	}()
 	tick := time.NewTicker(holdRetryInterval)
 	defer tick.Stop()
 	var scan queueScan

@@ -14,7 +14,10 @@ import (
 // maxNamedHolds bounds the list of HeldQueues.
 const maxNamedHolds = 16
 
-// HeldQueue is the queue of a connected client that waits, because the access rules let the client read none of it.
+// leftHoldTime is how long a queue stays listed after its client has left. Many leave at a refused SUBSCRIBE.
+const leftHoldTime = time.Minute
+
+// HeldQueue is a queue that waits, because the access rules let its client read none of it.
 type HeldQueue struct {
 	Client, User string
 	// Topic is that of the first message. It may be shortened.
@@ -26,8 +29,16 @@ type HeldQueue struct {
 type queueHolds struct {
 	logGate logGate
 
-	mu  sync.Mutex
-	all map[*queueHold]HeldQueue
+	mu   sync.Mutex
+	all  map[*queueHold]HeldQueue
+	left []leftHold // the latest maxNamedHolds, one for each client
+}
+
+// leftHold is a queue that waited when its client left.
+type leftHold struct {
+	HeldQueue
+	at          time.Time
+	permissions access.Permissions
 }
 
 // add reports whether h is new.
@@ -41,13 +52,24 @@ func (l *queueHolds) add(h *queueHold, q HeldQueue) bool {
 		l.all = map[*queueHold]HeldQueue{}
 	}
 	l.all[h] = q
+	l.forgetLeft(q.Client)
 	return true
 }
 
-func (l *queueHolds) remove(h *queueHold) {
+// remove ends h. permissions are those of a client that has left, and nil if the queue flows again.
+func (l *queueHolds) remove(h *queueHold, permissions *access.Permissions) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if q, listed := l.all[h]; listed && permissions != nil {
+		l.forgetLeft(q.Client)
+		l.left = slices.Delete(l.left, 0, max(len(l.left)+1-maxNamedHolds, 0))
+		l.left = append(l.left, leftHold{q, time.Now(), *permissions})
+	}
 	delete(l.all, h)
+}
+
+func (l *queueHolds) forgetLeft(client string) {
+	l.left = slices.DeleteFunc(l.left, func(x leftHold) bool { return x.Client == client })
 }
 
 func (l *queueHolds) count() int {
@@ -68,8 +90,13 @@ func (b *Broker) noteHeld(h *queueHold, q HeldQueue) {
 // HeldQueues returns how many queues of this node's clients wait for an access rule, and those that have waited longest.
 func (b *Broker) HeldQueues() (oldest []HeldQueue, count int) {
 	b.holds.mu.Lock()
-	all := slices.Collect(maps.Values(b.holds.all))
+	all, left := slices.Collect(maps.Values(b.holds.all)), slices.Clone(b.holds.left)
 	b.holds.mu.Unlock()
+	for _, q := range left {
+		if time.Since(q.at) < leftHoldTime && !q.permissions.Receive(q.Topic) {
+			all = append(all, q.HeldQueue)
+		}
+	}
 	slices.SortFunc(all, func(x, y HeldQueue) int { return cmp.Or(x.Since.Compare(y.Since), cmp.Compare(x.Client, y.Client)) })
 	return all[:min(len(all), maxNamedHolds)], len(all)
 }

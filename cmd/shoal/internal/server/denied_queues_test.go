@@ -242,3 +242,28 @@ func TestDeniedRetainedMessagesDoNotStopAReplay(t *testing.T) {
 		f.expectNumbered(app, 1)
 	})
 }
+
+// TestQueueOfAClientThatGivesUpIsNamed: mosquitto_sub, for one, leaves when its SUBSCRIBE is refused.
+func TestQueueOfAClientThatGivesUpIsNamed(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		f := startFactory(t, 1)
+		f.subscribeAndLeave("app", "line/#", 1)
+		publishNumbered(f.connect("sensor"), "line/sensor/t", 3, 1)
+		f.run(firstRule)
+		for _, end := range []func(){
+			func() { time.Sleep(time.Minute) },
+			func() { f.run("rule add --user app allow subscribe line/#") },
+		} {
+			app := f.connect("app")
+			f.expectQueue(3, 0)
+			app.Disconnect()
+			time.Sleep(20 * time.Second)
+			expectProblems(t, f.nodes[0], "warning queue_held app-1")
+			if out := f.run("explain --client app-1"); !strings.Contains(out, "shoal rule") {
+				t.Errorf("explain does not name the rules:\n%s", out)
+			}
+			end()
+			expectProblems(t, f.nodes[0])
+		}
+	})
+}
