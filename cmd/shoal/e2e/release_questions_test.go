@@ -36,6 +36,7 @@ func TestReleaseQuestions(t *testing.T) {
 		if hasConnectors(r) {
 			askForTopics(t, now, old)
 			askForTopics(t, old, now)
+			expectUpgradeNote(t, now, "early", r.LogEntries < formats.FormatLosses)
 			for _, n := range c.nodes {
 				if out := n.shoal("cluster", "members"); strings.Contains(out, "compared") || strings.Contains(out, "differ") {
 					t.Errorf("node %s does not find the same settings on both nodes:\n%s", n.name, out)
@@ -51,7 +52,18 @@ func TestReleaseQuestions(t *testing.T) {
 		c.awaitReady()
 		c.awaitVersion(formats.LastFormat)
 		askAllQuestions(t, now, old, "3")
+		expectUpgradeNote(t, now, "late", false)
 	})
+}
+
+// expectUpgradeNote adds a disabled user. The command must say if older nodes may still admit its name.
+func expectUpgradeNote(t *testing.T, n *node, user string, want bool) {
+	t.Helper()
+	cmd := exec.Command(program, "user", "add", user, "--disabled", "--http-addr="+n.http)
+	cmd.Env = environment()
+	if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "Finish the upgrade") != want {
+		t.Errorf("%v; want a note on older nodes: %v\n%s", err, want, out)
+	}
 }
 
 // writeLimits writes a configuration that bans a client at its second connection.

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
@@ -139,6 +140,7 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	s.users = &users.Service{Logins: s.access.logins, Listeners: s.describeListeners(), MaxBytes: memory / usersMemoryDivisor}
+	s.users.HasOldNodes = func() bool { return s.node.View.Format() < stream.FormatLosses }
 	rulesReloaded := s.watchRuleFiles()
 	s.watcher.OnSettled(func() {
 		s.broker.CheckProofs()

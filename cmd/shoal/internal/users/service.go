@@ -25,6 +25,8 @@ type Service struct {
 	Listeners []Listener
 	// MaxBytes is how much memory users and rules may take before new users are refused, 0 for any.
 	MaxBytes int64
+	// HasOldNodes reports whether nodes may run that check a user only at a login by its secrets. nil means never.
+	HasOldNodes func() bool
 
 	hashing sync.Mutex // one Argon2id at a time, which takes 19 MiB
 }
