@@ -23,7 +23,7 @@ const (
 )
 
 // ExitCodes explains the exit codes to users.
-const ExitCodes = "0 success, 1 failure, 2 wrong usage or configuration, 3 no (health, cluster can-lose), 27 the time of sub -W ran out"
+const ExitCodes = "0 success, 1 failure, 2 wrong usage or configuration, 3 no (cluster can-lose), 27 the time of sub -W ran out"
 
 // Error is an error with an exit code other than ExitFailed.
 type Error struct {
