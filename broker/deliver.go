@@ -296,6 +296,7 @@ func (c *conn) Deliver(entries []session.Delivery) {
 			out.addEntry(d, now)
 		}
 	}
+	c.returnLeftEntries()
 	c.sendWaiting()
 }
 
@@ -314,6 +315,7 @@ func (c *conn) releaseHeld() {
 		out.addEntry(d, now)
 	}
 	out.held = nil
+	c.returnLeftEntries()
 	c.sendWaiting()
 }
 

@@ -26,6 +26,7 @@ type outgoing struct {
 	lastAck      int64         // when the client last acknowledged something, in the form of transport.Times
 	shardBacklog *shardBacklog // nil unless a durable session has had a backlog
 	isLagging    bool          // it is in Broker.lagging
+	left         leftShares
 	// deadlines says when messages with a Message Expiry Interval expire.
 	deadlines map[uint64]time.Time
 	// replayed are retained messages of QoS 0 for a durable session that wait for room in the

@@ -151,6 +151,8 @@ func (c *conn) takeShared(m *shoalpb.Message, g *subscriptions.Grant, p *shoalpb
 	switch {
 	case c.phase.Load() != phaseServing:
 		return dropClosed, false
+	case c.outgoing != nil && c.outgoing.left.has(p.Share): // since it was chosen
+		return dropNoMember, false
 	case !c.mayReceive(m):
 		return dropNotAuthorized, false
 	case c.format.maxPacket > 0 && !c.fitsMaxPacket(&d):
@@ -205,12 +207,6 @@ func (c *conn) unfinishedShared() (list []sharedMessage, unsent int) {
 		return true
 	})
 	return list, unsent
-}
-
-// passOnShare gives the unsent messages of a Shared Subscription to other members, because the
-// client has unsubscribed.
-func (c *conn) passOnShare(share string) {
-	c.withdrawShared(func(d *session.Delivery) bool { return d.Share == share })
 }
 
 // withdrawShared gives the unsent messages that wanted selects to other members of their Shared

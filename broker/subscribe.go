@@ -42,6 +42,7 @@ func (c *conn) handleSubscribe(p *packet.Subscribe) error {
 			s.sysFilters = append(s.sysFilters, sysFilter{sub.Filter, p.SubscriptionID, len(s.granted), sub.RetainHandling == 1})
 		}
 		s.granted = append(s.granted, i)
+		c.joinShare(sub.Filter)
 		if c.accepted.bridge {
 			*sub = withBridgeOptions(*sub)
 		}
@@ -372,6 +373,7 @@ func (c *conn) handleUnsubscribe(p *packet.Unsubscribe) error {
 			for i := range existed {
 				if existed[i] {
 					c.recordOwnEvent(event.Event{Kind: event.Unsubscribe, Topic: valid[i]})
+					c.leaveShare(valid[i])
 				}
 			}
 			c.sendUnsuback(p.PacketID, codes, existed, err)
@@ -404,9 +406,7 @@ func (c *conn) unsubscribeTransient(filters []string) (existed []bool) {
 		c.broker.cluster.RemoveRoutes(routes)
 	}
 	for _, route := range routes {
-		if subscriptions.IsShared(route.Filter) {
-			c.passOnShare(route.Filter)
-		}
+		c.leaveShare(route.Filter)
 	}
 	return existed
 }
