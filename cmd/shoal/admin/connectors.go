@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 )
@@ -91,11 +92,13 @@ func listSetAside(r *request) (cluster.Page[connector.SetAsideMessage], error) {
 // handleSetAside returns the function of an endpoint that retries or discards messages.
 func handleSetAside(handle func(Connectors, context.Context, connector.Selection) (connector.Handled, error)) func(*request, connector.Selection) (connector.Handled, error) {
 	return func(r *request, s connector.Selection) (connector.Handled, error) {
-		if s.All == (s.ID != 0) || s.Cursor != "" && !s.All {
-			return connector.Handled{}, &Refusal{http.StatusBadRequest, "body: want either the id of a message or all, and a cursor only with all"}
+		if err := s.Check(); err != nil {
+			return connector.Handled{}, &Refusal{http.StatusBadRequest, err.Error()}
 		}
 		done, err := withConnector(r, s.Name, func(c Connectors) (connector.Handled, error) { return handle(c, r.Context(), s) })
-		r.logChange(err, "connector", s.Name, "id", s.ID, "all", s.All, "messages", done.Messages)
+		if !s.DryRun && (done.Messages > 0 || done.Next == "") { // a search may pass thousands of pages
+			r.logChange(err, "connector", s.Name, "id", s.ID, "all", s.All, "messages", done.Messages, "topic", access.Logged(s.Topic), "reason", access.Logged(s.Reason))
+		}
 		return done, err
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -181,40 +180,4 @@ func writeSetAside(w io.Writer, list []connector.SetAsideMessage) {
 		}
 		fmt.Fprintf(w, "%d\t%s\t%s\t%q%s\t%s\n", m.ID, m.ReceivedAt.Format(time.RFC3339), quoteName(m.Topic), payload, more, oneLine(m.Reason))
 	}
-}
-
-// setAsideCommand makes the command retry or discard.
-func setAsideCommand(verb, short, long, done string) *cobra.Command {
-	cmd := &cobra.Command{Use: verb + " NAME [ID...]", Short: short, Long: long, Args: cobra.MinimumNArgs(1)}
-	a := apiFlags(cmd)
-	all := cmd.Flags().Bool("all", false, "instead of IDs: all messages that the connector has set aside")
-	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if *all == (len(args) > 1) {
-			return cli.Usage(errors.New(`want either --all or the IDs that "shoal connector set-aside" lists`))
-		}
-		var left []connector.Selection
-		for _, arg := range args[1:] {
-			id, err := strconv.ParseUint(arg, 10, 63)
-			if err != nil || id == 0 {
-				return cli.Usage(fmt.Errorf(`ID %q: want a number that "shoal connector set-aside" lists`, arg))
-			}
-			left = append(left, connector.Selection{Name: args[0], ID: id})
-		}
-		if *all {
-			left = append(left, connector.Selection{Name: args[0], All: true})
-		}
-		count := 0
-		for len(left) > 0 && err == nil {
-			var h connector.Handled
-			err = a.call(cmd.Context(), verb+" messages", http.MethodPost, "/api/v1/connector/"+verb, left[0], &h)
-			if count, left[0].Cursor = count+h.Messages, h.Next; h.Next == "" {
-				left = left[1:]
-			}
-		}
-		if err == nil || count > 0 {
-			fmt.Fprintf(cmd.OutOrStdout(), "%d %s\n", count, done)
-		}
-		return err
-	}
-	return cmd
 }

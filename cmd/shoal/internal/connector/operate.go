@@ -200,14 +200,6 @@ func (m *Manager) SetAside(ctx context.Context, name, cursor string, limit int) 
 	return out, err
 }
 
-// Selection selects messages that a connector has set aside: the one with ID, or with All the page at Cursor.
-type Selection struct {
-	Name   string `json:"name"`
-	ID     uint64 `json:"id,omitempty"`
-	All    bool   `json:"all,omitempty"`
-	Cursor string `json:"cursor,omitempty"`
-}
-
 // Handled is the result of Retry and Discard.
 type Handled struct {
 	Messages int `json:"messages"`
@@ -231,17 +223,18 @@ func (m *Manager) takeBack(ctx context.Context, s Selection, action shoalpb.Conn
 		return Handled{}, err
 	}
 	limit := batchMessages
-	if !s.All {
+	if !s.IsPaged() {
 		from, limit = cursor{after: s.ID - 1, last: s.ID}, 1
 	}
 	page, err := m.readSetAside(ctx, s.Name, from, limit)
+	page.keepSelected(s)
 	switch {
 	case err != nil:
 		return Handled{}, err
-	case !s.All && (s.ID == 0 || len(page.ids) == 0):
+	case !s.IsPaged() && (s.ID == 0 || len(page.ids) == 0):
 		return Handled{}, NotFound{fmt.Errorf("connector %s has no message %d set aside", s.Name, s.ID)}
-	case len(page.ids) == 0:
-		return Handled{}, nil
+	case len(page.ids) == 0 || s.DryRun:
+		return Handled{Messages: len(page.ids), Next: page.next}, nil
 	}
 	if action == shoalpb.ConnectorCommand_ACTION_RETRY {
 		if page.keepWhatFits(); len(page.ids) == 0 {

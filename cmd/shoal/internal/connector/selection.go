@@ -1,0 +1,54 @@
+package connector
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Selection selects messages that a connector has set aside: the one with ID, or those of the page at Cursor that
+// match Topic and Reason. All is needed to select a page without these.
+type Selection struct {
+	Name string `json:"name"`
+	ID   uint64 `json:"id,omitempty"`
+	All  bool   `json:"all,omitempty"`
+	// Topic is a Topic Filter. Reason is a text that the reason must contain.
+	Topic  string `json:"topic,omitempty"`
+	Reason string `json:"reason,omitempty"`
+	Cursor string `json:"cursor,omitempty"`
+	// DryRun only counts the messages.
+	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// IsPaged reports whether s goes through all messages, page by page.
+func (s Selection) IsPaged() bool { return s.All || s.Topic != "" || s.Reason != "" }
+
+// Check returns an error if the fields of s are invalid or do not fit together.
+func (s Selection) Check() error {
+	if s.IsPaged() == (s.ID != 0) || s.Cursor != "" && s.ID != 0 {
+		return errors.New("body: want either the id of a message or all, topic or reason, and no cursor with an id")
+	}
+	if err := topic.ValidateFilter(s.Topic); err != nil && s.Topic != "" {
+		return fmt.Errorf("topic: %w; want a Topic Filter such as plant/+/temperature", err)
+	}
+	return nil
+}
+
+func (s Selection) matches(r *shoalpb.RejectedMessage) bool {
+	return (s.Topic == "" || topic.MatchOne(s.Topic, r.Message.Topic)) && strings.Contains(r.Reason, s.Reason)
+}
+
+// keepSelected removes the messages that s does not select from the page.
+func (p *setAsidePage) keepSelected(s Selection) {
+	kept := 0
+	for n, r := range p.messages {
+		if s.matches(r) {
+			p.ids[kept], p.messages[kept] = p.ids[n], r
+			kept++
+		}
+	}
+	p.ids, p.messages = p.ids[:kept], p.messages[:kept]
+}
