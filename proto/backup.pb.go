@@ -25,13 +25,17 @@ const (
 
 // BackupBlock is one block of the file. Exactly one field is set.
 type BackupBlock struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Head          *BackupHead            `protobuf:"bytes,1,opt,name=head,proto3" json:"head,omitempty"`
-	Shard         *BackupShard           `protobuf:"bytes,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	Rows          *Load                  `protobuf:"bytes,3,opt,name=rows,proto3" json:"rows,omitempty"`
-	ShardEnd      *BackupShardEnd        `protobuf:"bytes,4,opt,name=shard_end,json=shardEnd,proto3" json:"shard_end,omitempty"`
-	End           *BackupEnd             `protobuf:"bytes,5,opt,name=end,proto3" json:"end,omitempty"`
-	Users         *BackupUsers           `protobuf:"bytes,6,opt,name=users,proto3" json:"users,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Head     *BackupHead            `protobuf:"bytes,1,opt,name=head,proto3" json:"head,omitempty"`
+	Shard    *BackupShard           `protobuf:"bytes,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	Rows     *Load                  `protobuf:"bytes,3,opt,name=rows,proto3" json:"rows,omitempty"`
+	ShardEnd *BackupShardEnd        `protobuf:"bytes,4,opt,name=shard_end,json=shardEnd,proto3" json:"shard_end,omitempty"`
+	End      *BackupEnd             `protobuf:"bytes,5,opt,name=end,proto3" json:"end,omitempty"`
+	Users    *BackupUsers           `protobuf:"bytes,6,opt,name=users,proto3" json:"users,omitempty"`
+	// tail, in files of format 2, is an encoded LoadTail, compressed with zstd.
+	Tail []byte `protobuf:"bytes,7,opt,name=tail,proto3" json:"tail,omitempty"`
+	// tail_records is how many records tail has.
+	TailRecords   uint32 `protobuf:"varint,8,opt,name=tail_records,json=tailRecords,proto3" json:"tail_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -108,6 +112,20 @@ func (x *BackupBlock) GetUsers() *BackupUsers {
 	return nil
 }
 
+func (x *BackupBlock) GetTail() []byte {
+	if x != nil {
+		return x.Tail
+	}
+	return nil
+}
+
+func (x *BackupBlock) GetTailRecords() uint32 {
+	if x != nil {
+		return x.TailRecords
+	}
+	return 0
+}
+
 // BackupHead is the first block.
 type BackupHead struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -117,8 +135,10 @@ type BackupHead struct {
 	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Build     string `protobuf:"bytes,4,opt,name=build,proto3" json:"build,omitempty"`
 	// at_ms is when the backup began, in milliseconds since 1970.
-	AtMs          int64  `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
-	Shards        uint32 `protobuf:"varint,6,opt,name=shards,proto3" json:"shards,omitempty"`
+	AtMs   int64  `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	Shards uint32 `protobuf:"varint,6,opt,name=shards,proto3" json:"shards,omitempty"`
+	// backlog, in files of format 2, is the sum of BackupShard.backlog.
+	Backlog       uint64 `protobuf:"varint,7,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -195,6 +215,13 @@ func (x *BackupHead) GetShards() uint32 {
 	return 0
 }
 
+func (x *BackupHead) GetBacklog() uint64 {
+	if x != nil {
+		return x.Backlog
+	}
+	return 0
+}
+
 // BackupShard begins the rows of a shard. If the shard occurs again, it replaces what came
 // before.
 type BackupShard struct {
@@ -205,7 +232,9 @@ type BackupShard struct {
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// at_ms is when it was decided what the copy contains, in milliseconds since 1970, by the clock
 	// of the node that wrote the file. Message Expiry Intervals are what was left of them then.
-	AtMs          int64 `protobuf:"varint,4,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	AtMs int64 `protobuf:"varint,4,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	// backlog, in files of format 2, is about how many records its tails have.
+	Backlog       uint64 `protobuf:"varint,5,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -264,6 +293,13 @@ func (x *BackupShard) GetIndex() uint64 {
 func (x *BackupShard) GetAtMs() int64 {
 	if x != nil {
 		return x.AtMs
+	}
+	return 0
+}
+
+func (x *BackupShard) GetBacklog() uint64 {
+	if x != nil {
+		return x.Backlog
 	}
 	return 0
 }
@@ -384,8 +420,10 @@ type BackupCounts struct {
 	Wills         uint64                 `protobuf:"varint,6,opt,name=wills,proto3" json:"wills,omitempty"`
 	Exchanges     uint64                 `protobuf:"varint,7,opt,name=exchanges,proto3" json:"exchanges,omitempty"`
 	// users and rules are only in BackupEnd.
-	Users         uint64 `protobuf:"varint,8,opt,name=users,proto3" json:"users,omitempty"`
-	Rules         uint64 `protobuf:"varint,9,opt,name=rules,proto3" json:"rules,omitempty"`
+	Users uint64 `protobuf:"varint,8,opt,name=users,proto3" json:"users,omitempty"`
+	Rules uint64 `protobuf:"varint,9,opt,name=rules,proto3" json:"rules,omitempty"`
+	// backlog, in files of format 2, counts those of queued that are in tails.
+	Backlog       uint64 `protobuf:"varint,10,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -483,18 +521,27 @@ func (x *BackupCounts) GetRules() uint64 {
 	return 0
 }
 
+func (x *BackupCounts) GetBacklog() uint64 {
+	if x != nil {
+		return x.Backlog
+	}
+	return 0
+}
+
 var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\bshoal.v1\x1a\fstream.proto\x1a\vusers.proto\"\x93\x02\n" +
+	"\fbackup.proto\x12\bshoal.v1\x1a\fstream.proto\x1a\vusers.proto\"\xca\x02\n" +
 	"\vBackupBlock\x12(\n" +
 	"\x04head\x18\x01 \x01(\v2\x14.shoal.v1.BackupHeadR\x04head\x12+\n" +
 	"\x05shard\x18\x02 \x01(\v2\x15.shoal.v1.BackupShardR\x05shard\x12\"\n" +
 	"\x04rows\x18\x03 \x01(\v2\x0e.shoal.v1.LoadR\x04rows\x125\n" +
 	"\tshard_end\x18\x04 \x01(\v2\x18.shoal.v1.BackupShardEndR\bshardEnd\x12%\n" +
 	"\x03end\x18\x05 \x01(\v2\x13.shoal.v1.BackupEndR\x03end\x12+\n" +
-	"\x05users\x18\x06 \x01(\v2\x15.shoal.v1.BackupUsersR\x05users\"\x96\x01\n" +
+	"\x05users\x18\x06 \x01(\v2\x15.shoal.v1.BackupUsersR\x05users\x12\x12\n" +
+	"\x04tail\x18\a \x01(\fR\x04tail\x12!\n" +
+	"\ftail_records\x18\b \x01(\rR\vtailRecords\"\xb0\x01\n" +
 	"\n" +
 	"BackupHead\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
@@ -503,18 +550,20 @@ const file_backup_proto_rawDesc = "" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05build\x18\x04 \x01(\tR\x05build\x12\x13\n" +
 	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\x12\x16\n" +
-	"\x06shards\x18\x06 \x01(\rR\x06shards\"b\n" +
+	"\x06shards\x18\x06 \x01(\rR\x06shards\x12\x18\n" +
+	"\abacklog\x18\a \x01(\x04R\abacklog\"|\n" +
 	"\vBackupShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x13\n" +
-	"\x05at_ms\x18\x04 \x01(\x03R\x04atMs\"\x80\x01\n" +
+	"\x05at_ms\x18\x04 \x01(\x03R\x04atMs\x12\x18\n" +
+	"\abacklog\x18\x05 \x01(\x04R\abacklog\"\x80\x01\n" +
 	"\x0eBackupShardEnd\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12.\n" +
 	"\x06counts\x18\x02 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\x12(\n" +
 	"\x05heard\x18\x03 \x03(\v2\x12.shoal.v1.LoadSentR\x05heard\";\n" +
 	"\tBackupEnd\x12.\n" +
-	"\x06counts\x18\x01 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\"\x80\x02\n" +
+	"\x06counts\x18\x01 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\"\x9a\x02\n" +
 	"\fBackupCounts\x12\x1a\n" +
 	"\bsessions\x18\x01 \x01(\x04R\bsessions\x12$\n" +
 	"\rsubscriptions\x18\x02 \x01(\x04R\rsubscriptions\x12\x1a\n" +
@@ -524,7 +573,9 @@ const file_backup_proto_rawDesc = "" +
 	"\x05wills\x18\x06 \x01(\x04R\x05wills\x12\x1c\n" +
 	"\texchanges\x18\a \x01(\x04R\texchanges\x12\x14\n" +
 	"\x05users\x18\b \x01(\x04R\x05users\x12\x14\n" +
-	"\x05rules\x18\t \x01(\x04R\x05rulesB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\x05rules\x18\t \x01(\x04R\x05rules\x12\x18\n" +
+	"\abacklog\x18\n" +
+	" \x01(\x04R\abacklogB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_backup_proto_rawDescOnce sync.Once

@@ -442,6 +442,26 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.DiskBudget != nil {
+		if name := m.DiskBudget.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Refill != nil {
+		if name := m.Refill.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Cut != nil {
+		if name := m.Cut.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Skip != nil {
+		if name := m.Skip.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Birth != nil {
 		if name := m.Birth.findUnknown(); name != "" {
 			return name
@@ -549,41 +569,53 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.Budget != nil {
 		bits |= 1 << 13
 	}
-	if m.Birth != nil {
+	if m.DiskBudget != nil {
 		bits |= 1 << 14
 	}
-	if m.NodeUp != nil {
+	if m.Refill != nil {
 		bits |= 1 << 15
 	}
-	if m.NodeDown != nil {
+	if m.Cut != nil {
 		bits |= 1 << 16
 	}
-	if m.Place != nil {
+	if m.Skip != nil {
 		bits |= 1 << 17
 	}
-	if m.SetNode != nil {
+	if m.Birth != nil {
 		bits |= 1 << 18
 	}
-	if m.RemoveNode != nil {
+	if m.NodeUp != nil {
 		bits |= 1 << 19
 	}
-	if m.SetBan != nil {
+	if m.NodeDown != nil {
 		bits |= 1 << 20
 	}
-	if m.AddShards != nil {
+	if m.Place != nil {
 		bits |= 1 << 21
 	}
-	if m.Transfer != nil {
+	if m.SetNode != nil {
 		bits |= 1 << 22
 	}
-	if m.SetReplicas != nil {
+	if m.RemoveNode != nil {
 		bits |= 1 << 23
 	}
-	if m.ChangeUsers != nil {
+	if m.SetBan != nil {
 		bits |= 1 << 24
 	}
-	if m.Recover != nil {
+	if m.AddShards != nil {
 		bits |= 1 << 25
+	}
+	if m.Transfer != nil {
+		bits |= 1 << 26
+	}
+	if m.SetReplicas != nil {
+		bits |= 1 << 27
+	}
+	if m.ChangeUsers != nil {
+		bits |= 1 << 28
+	}
+	if m.Recover != nil {
+		bits |= 1 << 29
 	}
 	return bits
 }
@@ -1196,6 +1228,11 @@ func (m *Load) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.Tails {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -1416,6 +1453,11 @@ func (m *Dispatch) findUnknown() string {
 			return name
 		}
 	}
+	if m.Message != nil {
+		if name := m.Message.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -1594,6 +1636,76 @@ func (m *UnsubscribeAnswer) findUnknown() string {
 	return ""
 }
 
+func (m *LoadTail) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "LoadTail"
+	}
+	for _, x := range m.Records {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *LoadRecord) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "LoadRecord"
+	}
+	if m.Message != nil {
+		if name := m.Message.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *DiskBudget) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "DiskBudget"
+	}
+	return ""
+}
+
+func (m *Refill) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Refill"
+	}
+	return ""
+}
+
+func (m *Cut) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Cut"
+	}
+	return ""
+}
+
+func (m *Skip) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Skip"
+	}
+	return ""
+}
+
 func (m *BackupBlock) findUnknown() string {
 	if m == nil {
 		return ""
@@ -1632,29 +1744,6 @@ func (m *BackupBlock) findUnknown() string {
 		}
 	}
 	return ""
-}
-
-// PresentFields has bit i set if the field with index i in the descriptor is set.
-func (m *BackupBlock) PresentFields() (bits uint64) {
-	if m.Head != nil {
-		bits |= 1 << 0
-	}
-	if m.Shard != nil {
-		bits |= 1 << 1
-	}
-	if m.Rows != nil {
-		bits |= 1 << 2
-	}
-	if m.ShardEnd != nil {
-		bits |= 1 << 3
-	}
-	if m.End != nil {
-		bits |= 1 << 4
-	}
-	if m.Users != nil {
-		bits |= 1 << 5
-	}
-	return bits
 }
 
 func (m *BackupHead) findUnknown() string {
@@ -2457,6 +2546,11 @@ func (m *SessionRow) findUnknown() string {
 			return name
 		}
 	}
+	if m.Tail != nil {
+		if name := m.Tail.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -2561,6 +2655,81 @@ func (m *PendingRow) findUnknown() string {
 		if name := m.Target.findUnknown(); name != "" {
 			return name
 		}
+	}
+	return ""
+}
+
+func (m *TailRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "TailRow"
+	}
+	if m.Marks != nil {
+		if name := m.Marks.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *TailMarks) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "TailMarks"
+	}
+	for _, x := range m.Shares {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Removed {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ShareMark) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ShareMark"
+	}
+	return ""
+}
+
+func (m *RemovedRecords) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "RemovedRecords"
+	}
+	return ""
+}
+
+func (m *SpoolRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "SpoolRow"
+	}
+	return ""
+}
+
+func (m *PartRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "PartRow"
 	}
 	return ""
 }

@@ -174,6 +174,18 @@ func (m *SubscribeAnswer) UnmarshalVTUnsafe(b []byte) error { return m.Unmarshal
 
 func (m *UnsubscribeAnswer) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *LoadTail) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *LoadRecord) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *DiskBudget) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Refill) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Cut) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Skip) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *BackupBlock) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *BackupHead) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -503,6 +515,48 @@ func (m *LoadReply) MarshalToSizedBufferVT(b []byte) (int, error) { return marsh
 func (m *LoadReply) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
 func (m *LoadReply) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
 
+func (m *QueueRequest) SizeVT() int                                  { return proto.Size(m) }
+func (m *QueueRequest) MarshalVT() ([]byte, error)                   { return marshal(m) }
+func (m *QueueRequest) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
+func (m *QueueRequest) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
+func (m *QueueRequest) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
+func (m *QueueRequest) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
+
+func (m *QueueReply) SizeVT() int                                  { return proto.Size(m) }
+func (m *QueueReply) MarshalVT() ([]byte, error)                   { return marshal(m) }
+func (m *QueueReply) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
+func (m *QueueReply) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
+func (m *QueueReply) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
+func (m *QueueReply) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
+
+func (m *QueuedMessage) SizeVT() int                                  { return proto.Size(m) }
+func (m *QueuedMessage) MarshalVT() ([]byte, error)                   { return marshal(m) }
+func (m *QueuedMessage) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
+func (m *QueuedMessage) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
+func (m *QueuedMessage) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
+func (m *QueuedMessage) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
+
+func (m *QueueRange) SizeVT() int                                  { return proto.Size(m) }
+func (m *QueueRange) MarshalVT() ([]byte, error)                   { return marshal(m) }
+func (m *QueueRange) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
+func (m *QueueRange) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
+func (m *QueueRange) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
+func (m *QueueRange) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
+
+func (m *DiskSpace) SizeVT() int                                  { return proto.Size(m) }
+func (m *DiskSpace) MarshalVT() ([]byte, error)                   { return marshal(m) }
+func (m *DiskSpace) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
+func (m *DiskSpace) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
+func (m *DiskSpace) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
+func (m *DiskSpace) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
+
+func (m *ShardSpace) SizeVT() int                                  { return proto.Size(m) }
+func (m *ShardSpace) MarshalVT() ([]byte, error)                   { return marshal(m) }
+func (m *ShardSpace) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
+func (m *ShardSpace) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
+func (m *ShardSpace) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
+func (m *ShardSpace) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
+
 func (m *ProbeRequest) SizeVT() int                                  { return proto.Size(m) }
 func (m *ProbeRequest) MarshalVT() ([]byte, error)                   { return marshal(m) }
 func (m *ProbeRequest) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
@@ -552,6 +606,18 @@ func (m *LiveRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 func (m *ReceivedRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *PendingRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *TailRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *TailMarks) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ShareMark) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *RemovedRecords) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *SpoolRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *PartRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *LogHead) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

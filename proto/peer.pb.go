@@ -87,6 +87,58 @@ func (ReconfigureRequest_Change) EnumDescriptor() ([]byte, []int) {
 	return file_peer_proto_rawDescGZIP(), []int{26, 0}
 }
 
+type QueueRequest_Action int32
+
+const (
+	// list up to limit messages behind cursor, leaving out those that are older than a non-zero age_ms.
+	QueueRequest_ACTION_LOOK QueueRequest_Action = 0
+	// remove the messages that are older than age_ms.
+	QueueRequest_ACTION_CUT QueueRequest_Action = 1
+	// give up the messages that no replica has.
+	QueueRequest_ACTION_SKIP QueueRequest_Action = 2
+)
+
+// Enum value maps for QueueRequest_Action.
+var (
+	QueueRequest_Action_name = map[int32]string{
+		0: "ACTION_LOOK",
+		1: "ACTION_CUT",
+		2: "ACTION_SKIP",
+	}
+	QueueRequest_Action_value = map[string]int32{
+		"ACTION_LOOK": 0,
+		"ACTION_CUT":  1,
+		"ACTION_SKIP": 2,
+	}
+)
+
+func (x QueueRequest_Action) Enum() *QueueRequest_Action {
+	p := new(QueueRequest_Action)
+	*p = x
+	return p
+}
+
+func (x QueueRequest_Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (QueueRequest_Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_peer_proto_enumTypes[1].Descriptor()
+}
+
+func (QueueRequest_Action) Type() protoreflect.EnumType {
+	return &file_peer_proto_enumTypes[1]
+}
+
+func (x QueueRequest_Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use QueueRequest_Action.Descriptor instead.
+func (QueueRequest_Action) EnumDescriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{62, 0}
+}
+
 // AppendRequest is one batch, already encoded: the bytes that a peer sends are
 // the bytes proposed.
 type AppendRequest struct {
@@ -670,7 +722,9 @@ type FeedEntry struct {
 	// report: the leader waits for a Fetch with sent for this entry.
 	Report bool `protobuf:"varint,9,opt,name=report,proto3" json:"report,omitempty"`
 	// backlog is set in the last entry of a session in a reply, if many more wait.
-	Backlog       *Backlog `protobuf:"bytes,10,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	Backlog *Backlog `protobuf:"bytes,10,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	// after is, for a volatile entry, the seq of the entry that it follows, or 0.
+	After         uint64 `protobuf:"varint,11,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -773,6 +827,13 @@ func (x *FeedEntry) GetBacklog() *Backlog {
 		return x.Backlog
 	}
 	return nil
+}
+
+func (x *FeedEntry) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
 }
 
 // Backlog says how much a shard has for a session after an entry.
@@ -971,7 +1032,9 @@ type ForwardRequest struct {
 	Picks         []*MessagePick `protobuf:"bytes,11,rep,name=picks,proto3" json:"picks,omitempty"`
 	VolatilePicks []*MessagePick `protobuf:"bytes,12,rep,name=volatile_picks,json=volatilePicks,proto3" json:"volatile_picks,omitempty"`
 	// Each of slowdowns replaces the last one of the source with its group.
-	Slowdowns     []*Slowdown `protobuf:"bytes,13,rep,name=slowdowns,proto3" json:"slowdowns,omitempty"`
+	Slowdowns []*Slowdown `protobuf:"bytes,13,rep,name=slowdowns,proto3" json:"slowdowns,omitempty"`
+	// order has pairs (m, v): the first v volatiles come before messages[m]. The others come last.
+	Order         []uint32 `protobuf:"varint,14,rep,packed,name=order,proto3" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1093,6 +1156,13 @@ func (x *ForwardRequest) GetVolatilePicks() []*MessagePick {
 func (x *ForwardRequest) GetSlowdowns() []*Slowdown {
 	if x != nil {
 		return x.Slowdowns
+	}
+	return nil
+}
+
+func (x *ForwardRequest) GetOrder() []uint32 {
+	if x != nil {
+		return x.Order
 	}
 	return nil
 }
@@ -2788,7 +2858,9 @@ type SessionsRequest struct {
 	SetAsideAfter uint64 `protobuf:"varint,15,opt,name=set_aside_after,json=setAsideAfter,proto3" json:"set_aside_after,omitempty"`
 	// topics_after, of format 14, asks for SessionsReply.topics of the exact session, from
 	// behind this entry of its queue.
-	TopicsAfter   *uint64 `protobuf:"varint,16,opt,name=topics_after,json=topicsAfter,proto3,oneof" json:"topics_after,omitempty"`
+	TopicsAfter *uint64 `protobuf:"varint,16,opt,name=topics_after,json=topicsAfter,proto3,oneof" json:"topics_after,omitempty"`
+	// queue, of format 14, is about the queue of the session in prefix, and asks for SessionsReply.queue alone.
+	Queue         *QueueRequest `protobuf:"bytes,17,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2935,6 +3007,13 @@ func (x *SessionsRequest) GetTopicsAfter() uint64 {
 	return 0
 }
 
+func (x *SessionsRequest) GetQueue() *QueueRequest {
+	if x != nil {
+		return x.Queue
+	}
+	return nil
+}
+
 type SessionsReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NotLeader bool                   `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
@@ -2948,9 +3027,11 @@ type SessionsReply struct {
 	Knows uint32 `protobuf:"varint,6,opt,name=knows,proto3" json:"knows,omitempty"`
 	// queued is how much of the limit for all queues the shard uses. It is absent while
 	// sessions come from another shard or from a backup, or leave.
-	Queued        *uint64          `protobuf:"varint,7,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
-	Connectors    []*ConnectorInfo `protobuf:"bytes,8,rep,name=connectors,proto3" json:"connectors,omitempty"`
-	Topics        *QueueTopics     `protobuf:"bytes,9,opt,name=topics,proto3" json:"topics,omitempty"`
+	Queued     *uint64          `protobuf:"varint,7,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
+	Connectors []*ConnectorInfo `protobuf:"bytes,8,rep,name=connectors,proto3" json:"connectors,omitempty"`
+	Topics     *QueueTopics     `protobuf:"bytes,9,opt,name=topics,proto3" json:"topics,omitempty"`
+	// queue is absent if there is no such durable session.
+	Queue         *QueueReply `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3048,6 +3129,13 @@ func (x *SessionsReply) GetTopics() *QueueTopics {
 	return nil
 }
 
+func (x *SessionsReply) GetQueue() *QueueReply {
+	if x != nil {
+		return x.Queue
+	}
+	return nil
+}
+
 // QueueTopics are the distinct topics of a part of a queue.
 type QueueTopics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3133,9 +3221,11 @@ type ConnectorInfo struct {
 	// entries are those of them that were asked for. They may be fewer, if they are large.
 	Entries []*ConnectorEntry `protobuf:"bytes,6,rep,name=entries,proto3" json:"entries,omitempty"`
 	// leader is the node that leads the shard.
-	Leader        string `protobuf:"bytes,7,opt,name=leader,proto3" json:"leader,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Leader string `protobuf:"bytes,7,opt,name=leader,proto3" json:"leader,omitempty"`
+	// set_aside_dropped, of format 14, counts the rejected messages for which there was no room.
+	SetAsideDropped uint64 `protobuf:"varint,8,opt,name=set_aside_dropped,json=setAsideDropped,proto3" json:"set_aside_dropped,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ConnectorInfo) Reset() {
@@ -3217,6 +3307,13 @@ func (x *ConnectorInfo) GetLeader() string {
 	return ""
 }
 
+func (x *ConnectorInfo) GetSetAsideDropped() uint64 {
+	if x != nil {
+		return x.SetAsideDropped
+	}
+	return 0
+}
+
 // SessionInfo is one session as its shard knows it.
 type SessionInfo struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3247,7 +3344,11 @@ type SessionInfo struct {
 	// list are the subscriptions that were asked for, ascending by filter.
 	List []*Subscription `protobuf:"bytes,15,rep,name=list,proto3" json:"list,omitempty"`
 	// payer, of format 14, is as in Open. It is set unless the request is exact.
-	Payer         uint64 `protobuf:"fixed64,16,opt,name=payer,proto3" json:"payer,omitempty"`
+	Payer uint64 `protobuf:"fixed64,16,opt,name=payer,proto3" json:"payer,omitempty"`
+	// tail_messages, of format 14, counts those of queued that are in the queue's tail.
+	TailMessages uint64 `protobuf:"varint,17,opt,name=tail_messages,json=tailMessages,proto3" json:"tail_messages,omitempty"`
+	// full_in_s is the time until the queue reaches a limit: 0 if it has, and absent if it does not grow.
+	FullInS       *uint64 `protobuf:"varint,30,opt,name=full_in_s,json=fullInS,proto3,oneof" json:"full_in_s,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3390,6 +3491,20 @@ func (x *SessionInfo) GetList() []*Subscription {
 func (x *SessionInfo) GetPayer() uint64 {
 	if x != nil {
 		return x.Payer
+	}
+	return 0
+}
+
+func (x *SessionInfo) GetTailMessages() uint64 {
+	if x != nil {
+		return x.TailMessages
+	}
+	return 0
+}
+
+func (x *SessionInfo) GetFullInS() uint64 {
+	if x != nil && x.FullInS != nil {
+		return *x.FullInS
 	}
 	return 0
 }
@@ -4524,7 +4639,9 @@ type HelloRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// promise, if set, proposes a birth.
-	Promise       *Promise `protobuf:"bytes,2,opt,name=promise,proto3" json:"promise,omitempty"`
+	Promise *Promise `protobuf:"bytes,2,opt,name=promise,proto3" json:"promise,omitempty"`
+	// space asks for HelloReply.space, and nothing else. Release 0.3.0 ignores it.
+	Space         bool `protobuf:"varint,3,opt,name=space,proto3" json:"space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4573,6 +4690,13 @@ func (x *HelloRequest) GetPromise() *Promise {
 	return nil
 }
 
+func (x *HelloRequest) GetSpace() bool {
+	if x != nil {
+		return x.Space
+	}
+	return false
+}
+
 type HelloReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Node      string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -4595,11 +4719,12 @@ type HelloReply struct {
 	// replicas that this node would give the shards of a new cluster; 0 means 3.
 	Replicas uint32 `protobuf:"varint,30,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	// These are as in ClockReading.
-	Machine       uint64 `protobuf:"fixed64,20,opt,name=machine,proto3" json:"machine,omitempty"`
-	UptimeMs      uint64 `protobuf:"varint,21,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
-	SetBackMs     uint64 `protobuf:"varint,22,opt,name=set_back_ms,json=setBackMs,proto3" json:"set_back_ms,omitempty"`
-	SetBackForMs  uint64 `protobuf:"varint,23,opt,name=set_back_for_ms,json=setBackForMs,proto3" json:"set_back_for_ms,omitempty"`
-	SetForwardMs  uint64 `protobuf:"varint,24,opt,name=set_forward_ms,json=setForwardMs,proto3" json:"set_forward_ms,omitempty"`
+	Machine       uint64     `protobuf:"fixed64,20,opt,name=machine,proto3" json:"machine,omitempty"`
+	UptimeMs      uint64     `protobuf:"varint,21,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
+	SetBackMs     uint64     `protobuf:"varint,22,opt,name=set_back_ms,json=setBackMs,proto3" json:"set_back_ms,omitempty"`
+	SetBackForMs  uint64     `protobuf:"varint,23,opt,name=set_back_for_ms,json=setBackForMs,proto3" json:"set_back_for_ms,omitempty"`
+	SetForwardMs  uint64     `protobuf:"varint,24,opt,name=set_forward_ms,json=setForwardMs,proto3" json:"set_forward_ms,omitempty"`
+	Space         *DiskSpace `protobuf:"bytes,31,opt,name=space,proto3" json:"space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4758,6 +4883,13 @@ func (x *HelloReply) GetSetForwardMs() uint64 {
 		return x.SetForwardMs
 	}
 	return 0
+}
+
+func (x *HelloReply) GetSpace() *DiskSpace {
+	if x != nil {
+		return x.Space
+	}
+	return nil
 }
 
 // Promise binds an unborn disk to one exact set of founding members.
@@ -5165,7 +5297,9 @@ type LoadReply struct {
 	// loaded: the shard has all of the backup.
 	Loaded bool `protobuf:"varint,6,opt,name=loaded,proto3" json:"loaded,omitempty"`
 	// restoring answers only_ask: a restore has begun, and has not ended.
-	Restoring     bool `protobuf:"varint,7,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	Restoring bool `protobuf:"varint,7,opt,name=restoring,proto3" json:"restoring,omitempty"`
+	// tail_records is how many records the shard has of the last of Load.tails; the highest number if it has all.
+	TailRecords   uint64 `protobuf:"varint,8,opt,name=tail_records,json=tailRecords,proto3" json:"tail_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5249,6 +5383,509 @@ func (x *LoadReply) GetRestoring() bool {
 	return false
 }
 
+func (x *LoadReply) GetTailRecords() uint64 {
+	if x != nil {
+		return x.TailRecords
+	}
+	return 0
+}
+
+// QueueRequest is an operator's request about one queue.
+type QueueRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Action QueueRequest_Action    `protobuf:"varint,1,opt,name=action,proto3,enum=shoal.v1.QueueRequest_Action" json:"action,omitempty"`
+	Cursor string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Limit  uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	AgeMs  uint64                 `protobuf:"varint,4,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// filter, if not empty, is a Topic Filter for ACTION_LOOK.
+	Filter string `protobuf:"bytes,5,opt,name=filter,proto3" json:"filter,omitempty"`
+	// payload_bytes is how much of each payload is wanted.
+	PayloadBytes uint32 `protobuf:"varint,6,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
+	// dry_run: nothing is removed.
+	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// before_ms, if not 0, replaces age_ms. It is from the reply to a dry run.
+	BeforeMs      uint64 `protobuf:"varint,8,opt,name=before_ms,json=beforeMs,proto3" json:"before_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueRequest) Reset() {
+	*x = QueueRequest{}
+	mi := &file_peer_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueRequest) ProtoMessage() {}
+
+func (x *QueueRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueRequest.ProtoReflect.Descriptor instead.
+func (*QueueRequest) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *QueueRequest) GetAction() QueueRequest_Action {
+	if x != nil {
+		return x.Action
+	}
+	return QueueRequest_ACTION_LOOK
+}
+
+func (x *QueueRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *QueueRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *QueueRequest) GetAgeMs() uint64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *QueueRequest) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *QueueRequest) GetPayloadBytes() uint32 {
+	if x != nil {
+		return x.PayloadBytes
+	}
+	return 0
+}
+
+func (x *QueueRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *QueueRequest) GetBeforeMs() uint64 {
+	if x != nil {
+		return x.BeforeMs
+	}
+	return 0
+}
+
+type QueueReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// queued counts all messages of the queue, on_disk those in its tail.
+	Queued   uint64           `protobuf:"varint,1,opt,name=queued,proto3" json:"queued,omitempty"`
+	OnDisk   uint64           `protobuf:"varint,2,opt,name=on_disk,json=onDisk,proto3" json:"on_disk,omitempty"`
+	Messages []*QueuedMessage `protobuf:"bytes,3,rep,name=messages,proto3" json:"messages,omitempty"`
+	// next is the cursor of the next page, empty after the last one.
+	Next string `protobuf:"bytes,4,opt,name=next,proto3" json:"next,omitempty"`
+	// removed is what a cut or skip has removed, or would. missing is what no replica has.
+	Removed *QueueRange   `protobuf:"bytes,5,opt,name=removed,proto3" json:"removed,omitempty"`
+	Missing []*QueueRange `protobuf:"bytes,6,rep,name=missing,proto3" json:"missing,omitempty"`
+	// before_ms is the time on the shard's clock that age_ms has meant.
+	BeforeMs uint64 `protobuf:"varint,7,opt,name=before_ms,json=beforeMs,proto3" json:"before_ms,omitempty"`
+	// error says why the leader could not do it.
+	Error         string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueReply) Reset() {
+	*x = QueueReply{}
+	mi := &file_peer_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueReply) ProtoMessage() {}
+
+func (x *QueueReply) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueReply.ProtoReflect.Descriptor instead.
+func (*QueueReply) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *QueueReply) GetQueued() uint64 {
+	if x != nil {
+		return x.Queued
+	}
+	return 0
+}
+
+func (x *QueueReply) GetOnDisk() uint64 {
+	if x != nil {
+		return x.OnDisk
+	}
+	return 0
+}
+
+func (x *QueueReply) GetMessages() []*QueuedMessage {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
+func (x *QueueReply) GetNext() string {
+	if x != nil {
+		return x.Next
+	}
+	return ""
+}
+
+func (x *QueueReply) GetRemoved() *QueueRange {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+func (x *QueueReply) GetMissing() []*QueueRange {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *QueueReply) GetBeforeMs() uint64 {
+	if x != nil {
+		return x.BeforeMs
+	}
+	return 0
+}
+
+func (x *QueueReply) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+type QueuedMessage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Message       *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	PayloadBytes  uint64                 `protobuf:"varint,2,opt,name=payload_bytes,json=payloadBytes,proto3" json:"payload_bytes,omitempty"`
+	AgeMs         uint64                 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	Qos           uint32                 `protobuf:"varint,4,opt,name=qos,proto3" json:"qos,omitempty"`
+	Retain        bool                   `protobuf:"varint,5,opt,name=retain,proto3" json:"retain,omitempty"`
+	Share         string                 `protobuf:"bytes,6,opt,name=share,proto3" json:"share,omitempty"`
+	InFlight      bool                   `protobuf:"varint,7,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	OnDisk        bool                   `protobuf:"varint,8,opt,name=on_disk,json=onDisk,proto3" json:"on_disk,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueuedMessage) Reset() {
+	*x = QueuedMessage{}
+	mi := &file_peer_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuedMessage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuedMessage) ProtoMessage() {}
+
+func (x *QueuedMessage) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuedMessage.ProtoReflect.Descriptor instead.
+func (*QueuedMessage) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *QueuedMessage) GetMessage() *Message {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+func (x *QueuedMessage) GetPayloadBytes() uint64 {
+	if x != nil {
+		return x.PayloadBytes
+	}
+	return 0
+}
+
+func (x *QueuedMessage) GetAgeMs() uint64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *QueuedMessage) GetQos() uint32 {
+	if x != nil {
+		return x.Qos
+	}
+	return 0
+}
+
+func (x *QueuedMessage) GetRetain() bool {
+	if x != nil {
+		return x.Retain
+	}
+	return false
+}
+
+func (x *QueuedMessage) GetShare() string {
+	if x != nil {
+		return x.Share
+	}
+	return ""
+}
+
+func (x *QueuedMessage) GetInFlight() bool {
+	if x != nil {
+		return x.InFlight
+	}
+	return false
+}
+
+func (x *QueuedMessage) GetOnDisk() bool {
+	if x != nil {
+		return x.OnDisk
+	}
+	return false
+}
+
+// QueueRange is a run of queued messages. The times are milliseconds since 1970.
+type QueueRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Messages      uint64                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
+	FromMs        int64                  `protobuf:"varint,2,opt,name=from_ms,json=fromMs,proto3" json:"from_ms,omitempty"`
+	ToMs          int64                  `protobuf:"varint,3,opt,name=to_ms,json=toMs,proto3" json:"to_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueRange) Reset() {
+	*x = QueueRange{}
+	mi := &file_peer_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueRange) ProtoMessage() {}
+
+func (x *QueueRange) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueRange.ProtoReflect.Descriptor instead.
+func (*QueueRange) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *QueueRange) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *QueueRange) GetFromMs() int64 {
+	if x != nil {
+		return x.FromMs
+	}
+	return 0
+}
+
+func (x *QueueRange) GetToMs() int64 {
+	if x != nil {
+		return x.ToMs
+	}
+	return 0
+}
+
+// DiskSpace says how much of a node's disk the tails of queues may take, and what they take.
+type DiskSpace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// capacity is in bytes of files, for all shards together.
+	Capacity uint64 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	// shards are the node's replicas that have tails.
+	Shards        []*ShardSpace `protobuf:"bytes,2,rep,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskSpace) Reset() {
+	*x = DiskSpace{}
+	mi := &file_peer_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskSpace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskSpace) ProtoMessage() {}
+
+func (x *DiskSpace) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskSpace.ProtoReflect.Descriptor instead.
+func (*DiskSpace) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *DiskSpace) GetCapacity() uint64 {
+	if x != nil {
+		return x.Capacity
+	}
+	return 0
+}
+
+func (x *DiskSpace) GetShards() []*ShardSpace {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+type ShardSpace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	// used is the size of the records in the shard's tails.
+	Used uint64 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	// Its files take file_bytes, and have records of record_bytes.
+	FileBytes     uint64 `protobuf:"varint,3,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	RecordBytes   uint64 `protobuf:"varint,4,opt,name=record_bytes,json=recordBytes,proto3" json:"record_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardSpace) Reset() {
+	*x = ShardSpace{}
+	mi := &file_peer_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardSpace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardSpace) ProtoMessage() {}
+
+func (x *ShardSpace) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardSpace.ProtoReflect.Descriptor instead.
+func (*ShardSpace) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *ShardSpace) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *ShardSpace) GetUsed() uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *ShardSpace) GetFileBytes() uint64 {
+	if x != nil {
+		return x.FileBytes
+	}
+	return 0
+}
+
+func (x *ShardSpace) GetRecordBytes() uint64 {
+	if x != nil {
+		return x.RecordBytes
+	}
+	return 0
+}
+
 var File_peer_proto protoreflect.FileDescriptor
 
 const file_peer_proto_rawDesc = "" +
@@ -5298,7 +5935,7 @@ const file_peer_proto_rawDesc = "" +
 	"\vFeedEntries\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12-\n" +
-	"\aentries\x18\x03 \x03(\v2\x13.shoal.v1.FeedEntryR\aentries\"\xa4\x02\n" +
+	"\aentries\x18\x03 \x03(\v2\x13.shoal.v1.FeedEntryR\aentries\"\xba\x02\n" +
 	"\tFeedEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x10\n" +
 	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x1a\n" +
@@ -5310,7 +5947,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x05share\x18\b \x01(\tR\x05share\x12\x16\n" +
 	"\x06report\x18\t \x01(\bR\x06report\x12+\n" +
 	"\abacklog\x18\n" +
-	" \x01(\v2\x11.shoal.v1.BacklogR\abacklog\"m\n" +
+	" \x01(\v2\x11.shoal.v1.BacklogR\abacklog\x12\x14\n" +
+	"\x05after\x18\v \x01(\x04R\x05after\"m\n" +
 	"\aBacklog\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x1a\n" +
 	"\bsendable\x18\x02 \x01(\x04R\bsendable\x12\x12\n" +
@@ -5325,7 +5963,7 @@ const file_peer_proto_rawDesc = "" +
 	"superseded\x12\x1a\n" +
 	"\breplayed\x18\x06 \x01(\bR\breplayed\x12\x1a\n" +
 	"\brecorded\x18\x05 \x03(\rR\brecorded\x12\x18\n" +
-	"\arefused\x18\a \x03(\rR\arefused\"\xd1\x03\n" +
+	"\arefused\x18\a \x03(\rR\arefused\"\xe7\x03\n" +
 	"\x0eForwardRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x14\n" +
@@ -5342,7 +5980,8 @@ const file_peer_proto_rawDesc = "" +
 	" \x03(\v2\x11.shoal.v1.MessageR\tvolatiles\x12+\n" +
 	"\x05picks\x18\v \x03(\v2\x15.shoal.v1.MessagePickR\x05picks\x12<\n" +
 	"\x0evolatile_picks\x18\f \x03(\v2\x15.shoal.v1.MessagePickR\rvolatilePicks\x120\n" +
-	"\tslowdowns\x18\r \x03(\v2\x12.shoal.v1.SlowdownR\tslowdowns\"U\n" +
+	"\tslowdowns\x18\r \x03(\v2\x12.shoal.v1.SlowdownR\tslowdowns\x12\x14\n" +
+	"\x05order\x18\x0e \x03(\rR\x05order\"U\n" +
 	"\bSlowdown\x123\n" +
 	"\vsubscribers\x18\x01 \x03(\v2\x11.shoal.v1.StarvedR\vsubscribers\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\"i\n" +
@@ -5494,7 +6133,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"\xd8\x03\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"\x86\x04\n" +
 	"\x0fSessionsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
@@ -5515,8 +6154,9 @@ const file_peer_proto_rawDesc = "" +
 	"connectors\x12\x1b\n" +
 	"\tset_aside\x18\x0e \x01(\rR\bsetAside\x12&\n" +
 	"\x0fset_aside_after\x18\x0f \x01(\x04R\rsetAsideAfter\x12&\n" +
-	"\ftopics_after\x18\x10 \x01(\x04H\x00R\vtopicsAfter\x88\x01\x01B\x0f\n" +
-	"\r_topics_after\"\xc9\x02\n" +
+	"\ftopics_after\x18\x10 \x01(\x04H\x00R\vtopicsAfter\x88\x01\x01\x12,\n" +
+	"\x05queue\x18\x11 \x01(\v2\x16.shoal.v1.QueueRequestR\x05queueB\x0f\n" +
+	"\r_topics_after\"\xf5\x02\n" +
 	"\rSessionsReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -5529,13 +6169,15 @@ const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"connectors\x18\b \x03(\v2\x17.shoal.v1.ConnectorInfoR\n" +
 	"connectors\x12-\n" +
-	"\x06topics\x18\t \x01(\v2\x15.shoal.v1.QueueTopicsR\x06topicsB\t\n" +
+	"\x06topics\x18\t \x01(\v2\x15.shoal.v1.QueueTopicsR\x06topics\x12*\n" +
+	"\x05queue\x18\n" +
+	" \x01(\v2\x14.shoal.v1.QueueReplyR\x05queueB\t\n" +
 	"\a_queued\"e\n" +
 	"\vQueueTopics\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x18\n" +
-	"\acrowded\x18\x04 \x01(\bR\acrowded\"\x9c\x02\n" +
+	"\acrowded\x18\x04 \x01(\bR\acrowded\"\xc8\x02\n" +
 	"\rConnectorInfo\x12/\n" +
 	"\asession\x18\x01 \x01(\v2\x15.shoal.v1.SessionInfoR\asession\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.shoal.v1.ConnectorStateR\x05state\x12\x1b\n" +
@@ -5543,7 +6185,8 @@ const file_peer_proto_rawDesc = "" +
 	"\tset_aside\x18\x04 \x01(\x04R\bsetAside\x12$\n" +
 	"\x0elast_set_aside\x18\x05 \x01(\x04R\flastSetAside\x122\n" +
 	"\aentries\x18\x06 \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\x12\x16\n" +
-	"\x06leader\x18\a \x01(\tR\x06leader\"\xd0\x03\n" +
+	"\x06leader\x18\a \x01(\tR\x06leader\x12*\n" +
+	"\x11set_aside_dropped\x18\b \x01(\x04R\x0fsetAsideDropped\"\xa4\x04\n" +
 	"\vSessionInfo\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -5561,7 +6204,11 @@ const file_peer_proto_rawDesc = "" +
 	"\x06window\x18\r \x01(\rR\x06window\x12-\n" +
 	"\x06limits\x18\x0e \x01(\v2\x15.shoal.v1.QueueLimitsR\x06limits\x12*\n" +
 	"\x04list\x18\x0f \x03(\v2\x16.shoal.v1.SubscriptionR\x04list\x12\x14\n" +
-	"\x05payer\x18\x10 \x01(\x06R\x05payer\"f\n" +
+	"\x05payer\x18\x10 \x01(\x06R\x05payer\x12#\n" +
+	"\rtail_messages\x18\x11 \x01(\x04R\ftailMessages\x12\x1f\n" +
+	"\tfull_in_s\x18\x1e \x01(\x04H\x00R\afullInS\x88\x01\x01B\f\n" +
+	"\n" +
+	"_full_in_s\"f\n" +
 	"\x0eClientsRequest\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12(\n" +
 	"\x04list\x18\x02 \x03(\v2\x14.shoal.v1.ConnectionR\x04list\x12\x16\n" +
@@ -5646,11 +6293,12 @@ const file_peer_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x01(\bR\x04done\x12\x14\n" +
 	"\x05owner\x18\x03 \x01(\bR\x05owner\x12'\n" +
 	"\x06former\x18\x04 \x03(\v2\x0f.shoal.v1.OwnerR\x06former\x12\x12\n" +
-	"\x04gone\x18\x05 \x01(\bR\x04gone\"Z\n" +
+	"\x04gone\x18\x05 \x01(\bR\x04gone\"p\n" +
 	"\fHelloRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12+\n" +
-	"\apromise\x18\x02 \x01(\v2\x11.shoal.v1.PromiseR\apromise\"\xfd\x03\n" +
+	"\apromise\x18\x02 \x01(\v2\x11.shoal.v1.PromiseR\apromise\x12\x14\n" +
+	"\x05space\x18\x03 \x01(\bR\x05space\"\xa8\x04\n" +
 	"\n" +
 	"HelloReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -5672,7 +6320,8 @@ const file_peer_proto_rawDesc = "" +
 	"\tuptime_ms\x18\x15 \x01(\x04R\buptimeMs\x12\x1e\n" +
 	"\vset_back_ms\x18\x16 \x01(\x04R\tsetBackMs\x12%\n" +
 	"\x0fset_back_for_ms\x18\x17 \x01(\x04R\fsetBackForMs\x12$\n" +
-	"\x0eset_forward_ms\x18\x18 \x01(\x04R\fsetForwardMs\"7\n" +
+	"\x0eset_forward_ms\x18\x18 \x01(\x04R\fsetForwardMs\x12)\n" +
+	"\x05space\x18\x1f \x01(\v2\x13.shoal.v1.DiskSpaceR\x05space\"7\n" +
 	"\aPromise\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x12\n" +
 	"\x04void\x18\x02 \x01(\bR\x04void\"q\n" +
@@ -5695,7 +6344,7 @@ const file_peer_proto_rawDesc = "" +
 	"\vLoadRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04load\x18\x02 \x01(\fR\x04load\x12\x19\n" +
-	"\bonly_ask\x18\x03 \x01(\bR\aonlyAsk\"\xbe\x01\n" +
+	"\bonly_ask\x18\x03 \x01(\bR\aonlyAsk\"\xe1\x01\n" +
 	"\tLoadReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -5704,7 +6353,56 @@ const file_peer_proto_rawDesc = "" +
 	"\x06outbox\x18\x04 \x01(\x04R\x06outbox\x12\x12\n" +
 	"\x04left\x18\x05 \x01(\bR\x04left\x12\x16\n" +
 	"\x06loaded\x18\x06 \x01(\bR\x06loaded\x12\x1c\n" +
-	"\trestoring\x18\a \x01(\bR\trestoringB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\trestoring\x18\a \x01(\bR\trestoring\x12!\n" +
+	"\ftail_records\x18\b \x01(\x04R\vtailRecords\"\xb9\x02\n" +
+	"\fQueueRequest\x125\n" +
+	"\x06action\x18\x01 \x01(\x0e2\x1d.shoal.v1.QueueRequest.ActionR\x06action\x12\x16\n" +
+	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x15\n" +
+	"\x06age_ms\x18\x04 \x01(\x04R\x05ageMs\x12\x16\n" +
+	"\x06filter\x18\x05 \x01(\tR\x06filter\x12#\n" +
+	"\rpayload_bytes\x18\x06 \x01(\rR\fpayloadBytes\x12\x17\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x1b\n" +
+	"\tbefore_ms\x18\b \x01(\x04R\bbeforeMs\":\n" +
+	"\x06Action\x12\x0f\n" +
+	"\vACTION_LOOK\x10\x00\x12\x0e\n" +
+	"\n" +
+	"ACTION_CUT\x10\x01\x12\x0f\n" +
+	"\vACTION_SKIP\x10\x02\"\x99\x02\n" +
+	"\n" +
+	"QueueReply\x12\x16\n" +
+	"\x06queued\x18\x01 \x01(\x04R\x06queued\x12\x17\n" +
+	"\aon_disk\x18\x02 \x01(\x04R\x06onDisk\x123\n" +
+	"\bmessages\x18\x03 \x03(\v2\x17.shoal.v1.QueuedMessageR\bmessages\x12\x12\n" +
+	"\x04next\x18\x04 \x01(\tR\x04next\x12.\n" +
+	"\aremoved\x18\x05 \x01(\v2\x14.shoal.v1.QueueRangeR\aremoved\x12.\n" +
+	"\amissing\x18\x06 \x03(\v2\x14.shoal.v1.QueueRangeR\amissing\x12\x1b\n" +
+	"\tbefore_ms\x18\a \x01(\x04R\bbeforeMs\x12\x14\n" +
+	"\x05error\x18\b \x01(\tR\x05error\"\xee\x01\n" +
+	"\rQueuedMessage\x12+\n" +
+	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12#\n" +
+	"\rpayload_bytes\x18\x02 \x01(\x04R\fpayloadBytes\x12\x15\n" +
+	"\x06age_ms\x18\x03 \x01(\x04R\x05ageMs\x12\x10\n" +
+	"\x03qos\x18\x04 \x01(\rR\x03qos\x12\x16\n" +
+	"\x06retain\x18\x05 \x01(\bR\x06retain\x12\x14\n" +
+	"\x05share\x18\x06 \x01(\tR\x05share\x12\x1b\n" +
+	"\tin_flight\x18\a \x01(\bR\binFlight\x12\x17\n" +
+	"\aon_disk\x18\b \x01(\bR\x06onDisk\"V\n" +
+	"\n" +
+	"QueueRange\x12\x1a\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x17\n" +
+	"\afrom_ms\x18\x02 \x01(\x03R\x06fromMs\x12\x13\n" +
+	"\x05to_ms\x18\x03 \x01(\x03R\x04toMs\"U\n" +
+	"\tDiskSpace\x12\x1a\n" +
+	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12,\n" +
+	"\x06shards\x18\x02 \x03(\v2\x14.shoal.v1.ShardSpaceR\x06shards\"x\n" +
+	"\n" +
+	"ShardSpace\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
+	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x1d\n" +
+	"\n" +
+	"file_bytes\x18\x03 \x01(\x04R\tfileBytes\x12!\n" +
+	"\frecord_bytes\x18\x04 \x01(\x04R\vrecordBytesB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_peer_proto_rawDescOnce sync.Once
@@ -5718,132 +6416,148 @@ func file_peer_proto_rawDescGZIP() []byte {
 	return file_peer_proto_rawDescData
 }
 
-var file_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_peer_proto_goTypes = []any{
 	(ReconfigureRequest_Change)(0), // 0: shoal.v1.ReconfigureRequest.Change
-	(*AppendRequest)(nil),          // 1: shoal.v1.AppendRequest
-	(*AppendReply)(nil),            // 2: shoal.v1.AppendReply
-	(*FeedRequest)(nil),            // 3: shoal.v1.FeedRequest
-	(*MessagePick)(nil),            // 4: shoal.v1.MessagePick
-	(*Fetch)(nil),                  // 5: shoal.v1.Fetch
-	(*FeedReply)(nil),              // 6: shoal.v1.FeedReply
-	(*FeedEntries)(nil),            // 7: shoal.v1.FeedEntries
-	(*FeedEntry)(nil),              // 8: shoal.v1.FeedEntry
-	(*Backlog)(nil),                // 9: shoal.v1.Backlog
-	(*Notice)(nil),                 // 10: shoal.v1.Notice
-	(*ForwardRequest)(nil),         // 11: shoal.v1.ForwardRequest
-	(*Slowdown)(nil),               // 12: shoal.v1.Slowdown
-	(*Starved)(nil),                // 13: shoal.v1.Starved
-	(*ForwardReply)(nil),           // 14: shoal.v1.ForwardReply
-	(*LeaseRequest)(nil),           // 15: shoal.v1.LeaseRequest
-	(*LeaseReply)(nil),             // 16: shoal.v1.LeaseReply
-	(*AnnounceRequest)(nil),        // 17: shoal.v1.AnnounceRequest
-	(*AnnounceReply)(nil),          // 18: shoal.v1.AnnounceReply
-	(*RetainedRequest)(nil),        // 19: shoal.v1.RetainedRequest
-	(*RetainedReply)(nil),          // 20: shoal.v1.RetainedReply
-	(*SettleRequest)(nil),          // 21: shoal.v1.SettleRequest
-	(*SettleReply)(nil),            // 22: shoal.v1.SettleReply
-	(*TransferRequest)(nil),        // 23: shoal.v1.TransferRequest
-	(*TransferReply)(nil),          // 24: shoal.v1.TransferReply
-	(*ArriveRequest)(nil),          // 25: shoal.v1.ArriveRequest
-	(*ArriveReply)(nil),            // 26: shoal.v1.ArriveReply
-	(*ReconfigureRequest)(nil),     // 27: shoal.v1.ReconfigureRequest
-	(*ReconfigureReply)(nil),       // 28: shoal.v1.ReconfigureReply
-	(*OperateRequest)(nil),         // 29: shoal.v1.OperateRequest
-	(*OperateReply)(nil),           // 30: shoal.v1.OperateReply
-	(*SessionsRequest)(nil),        // 31: shoal.v1.SessionsRequest
-	(*SessionsReply)(nil),          // 32: shoal.v1.SessionsReply
-	(*QueueTopics)(nil),            // 33: shoal.v1.QueueTopics
-	(*ConnectorInfo)(nil),          // 34: shoal.v1.ConnectorInfo
-	(*SessionInfo)(nil),            // 35: shoal.v1.SessionInfo
-	(*ClientsRequest)(nil),         // 36: shoal.v1.ClientsRequest
-	(*ClientsReply)(nil),           // 37: shoal.v1.ClientsReply
-	(*ClientInfo)(nil),             // 38: shoal.v1.ClientInfo
-	(*AskRequest)(nil),             // 39: shoal.v1.AskRequest
-	(*AskReply)(nil),               // 40: shoal.v1.AskReply
-	(*RegistersRequest)(nil),       // 41: shoal.v1.RegistersRequest
-	(*RegistersReply)(nil),         // 42: shoal.v1.RegistersReply
-	(*RegisterInfo)(nil),           // 43: shoal.v1.RegisterInfo
-	(*KickRequest)(nil),            // 44: shoal.v1.KickRequest
-	(*KickReply)(nil),              // 45: shoal.v1.KickReply
-	(*TakeoverRequest)(nil),        // 46: shoal.v1.TakeoverRequest
-	(*Connection)(nil),             // 47: shoal.v1.Connection
-	(*TakeoverReply)(nil),          // 48: shoal.v1.TakeoverReply
-	(*AwaitRequest)(nil),           // 49: shoal.v1.AwaitRequest
-	(*AwaitQuestion)(nil),          // 50: shoal.v1.AwaitQuestion
-	(*AwaitReply)(nil),             // 51: shoal.v1.AwaitReply
-	(*AwaitAnswer)(nil),            // 52: shoal.v1.AwaitAnswer
-	(*HelloRequest)(nil),           // 53: shoal.v1.HelloRequest
-	(*HelloReply)(nil),             // 54: shoal.v1.HelloReply
-	(*Promise)(nil),                // 55: shoal.v1.Promise
-	(*WatchRequest)(nil),           // 56: shoal.v1.WatchRequest
-	(*WatchReply)(nil),             // 57: shoal.v1.WatchReply
-	(*HoldRequest)(nil),            // 58: shoal.v1.HoldRequest
-	(*HoldReply)(nil),              // 59: shoal.v1.HoldReply
-	(*CopyRequest)(nil),            // 60: shoal.v1.CopyRequest
-	(*LoadRequest)(nil),            // 61: shoal.v1.LoadRequest
-	(*LoadReply)(nil),              // 62: shoal.v1.LoadReply
-	(*BatchAnswer)(nil),            // 63: shoal.v1.BatchAnswer
-	(*Message)(nil),                // 64: shoal.v1.Message
-	(*Pick)(nil),                   // 65: shoal.v1.Pick
-	(Refusal)(0),                   // 66: shoal.v1.Refusal
-	(*Transfer)(nil),               // 67: shoal.v1.Transfer
-	(*SetBan)(nil),                 // 68: shoal.v1.SetBan
-	(*ChangeUsers)(nil),            // 69: shoal.v1.ChangeUsers
-	(*ConnectorState)(nil),         // 70: shoal.v1.ConnectorState
-	(*ConnectorEntry)(nil),         // 71: shoal.v1.ConnectorEntry
-	(*QueueLimits)(nil),            // 72: shoal.v1.QueueLimits
-	(*Subscription)(nil),           // 73: shoal.v1.Subscription
-	(*Owner)(nil),                  // 74: shoal.v1.Owner
+	(QueueRequest_Action)(0),       // 1: shoal.v1.QueueRequest.Action
+	(*AppendRequest)(nil),          // 2: shoal.v1.AppendRequest
+	(*AppendReply)(nil),            // 3: shoal.v1.AppendReply
+	(*FeedRequest)(nil),            // 4: shoal.v1.FeedRequest
+	(*MessagePick)(nil),            // 5: shoal.v1.MessagePick
+	(*Fetch)(nil),                  // 6: shoal.v1.Fetch
+	(*FeedReply)(nil),              // 7: shoal.v1.FeedReply
+	(*FeedEntries)(nil),            // 8: shoal.v1.FeedEntries
+	(*FeedEntry)(nil),              // 9: shoal.v1.FeedEntry
+	(*Backlog)(nil),                // 10: shoal.v1.Backlog
+	(*Notice)(nil),                 // 11: shoal.v1.Notice
+	(*ForwardRequest)(nil),         // 12: shoal.v1.ForwardRequest
+	(*Slowdown)(nil),               // 13: shoal.v1.Slowdown
+	(*Starved)(nil),                // 14: shoal.v1.Starved
+	(*ForwardReply)(nil),           // 15: shoal.v1.ForwardReply
+	(*LeaseRequest)(nil),           // 16: shoal.v1.LeaseRequest
+	(*LeaseReply)(nil),             // 17: shoal.v1.LeaseReply
+	(*AnnounceRequest)(nil),        // 18: shoal.v1.AnnounceRequest
+	(*AnnounceReply)(nil),          // 19: shoal.v1.AnnounceReply
+	(*RetainedRequest)(nil),        // 20: shoal.v1.RetainedRequest
+	(*RetainedReply)(nil),          // 21: shoal.v1.RetainedReply
+	(*SettleRequest)(nil),          // 22: shoal.v1.SettleRequest
+	(*SettleReply)(nil),            // 23: shoal.v1.SettleReply
+	(*TransferRequest)(nil),        // 24: shoal.v1.TransferRequest
+	(*TransferReply)(nil),          // 25: shoal.v1.TransferReply
+	(*ArriveRequest)(nil),          // 26: shoal.v1.ArriveRequest
+	(*ArriveReply)(nil),            // 27: shoal.v1.ArriveReply
+	(*ReconfigureRequest)(nil),     // 28: shoal.v1.ReconfigureRequest
+	(*ReconfigureReply)(nil),       // 29: shoal.v1.ReconfigureReply
+	(*OperateRequest)(nil),         // 30: shoal.v1.OperateRequest
+	(*OperateReply)(nil),           // 31: shoal.v1.OperateReply
+	(*SessionsRequest)(nil),        // 32: shoal.v1.SessionsRequest
+	(*SessionsReply)(nil),          // 33: shoal.v1.SessionsReply
+	(*QueueTopics)(nil),            // 34: shoal.v1.QueueTopics
+	(*ConnectorInfo)(nil),          // 35: shoal.v1.ConnectorInfo
+	(*SessionInfo)(nil),            // 36: shoal.v1.SessionInfo
+	(*ClientsRequest)(nil),         // 37: shoal.v1.ClientsRequest
+	(*ClientsReply)(nil),           // 38: shoal.v1.ClientsReply
+	(*ClientInfo)(nil),             // 39: shoal.v1.ClientInfo
+	(*AskRequest)(nil),             // 40: shoal.v1.AskRequest
+	(*AskReply)(nil),               // 41: shoal.v1.AskReply
+	(*RegistersRequest)(nil),       // 42: shoal.v1.RegistersRequest
+	(*RegistersReply)(nil),         // 43: shoal.v1.RegistersReply
+	(*RegisterInfo)(nil),           // 44: shoal.v1.RegisterInfo
+	(*KickRequest)(nil),            // 45: shoal.v1.KickRequest
+	(*KickReply)(nil),              // 46: shoal.v1.KickReply
+	(*TakeoverRequest)(nil),        // 47: shoal.v1.TakeoverRequest
+	(*Connection)(nil),             // 48: shoal.v1.Connection
+	(*TakeoverReply)(nil),          // 49: shoal.v1.TakeoverReply
+	(*AwaitRequest)(nil),           // 50: shoal.v1.AwaitRequest
+	(*AwaitQuestion)(nil),          // 51: shoal.v1.AwaitQuestion
+	(*AwaitReply)(nil),             // 52: shoal.v1.AwaitReply
+	(*AwaitAnswer)(nil),            // 53: shoal.v1.AwaitAnswer
+	(*HelloRequest)(nil),           // 54: shoal.v1.HelloRequest
+	(*HelloReply)(nil),             // 55: shoal.v1.HelloReply
+	(*Promise)(nil),                // 56: shoal.v1.Promise
+	(*WatchRequest)(nil),           // 57: shoal.v1.WatchRequest
+	(*WatchReply)(nil),             // 58: shoal.v1.WatchReply
+	(*HoldRequest)(nil),            // 59: shoal.v1.HoldRequest
+	(*HoldReply)(nil),              // 60: shoal.v1.HoldReply
+	(*CopyRequest)(nil),            // 61: shoal.v1.CopyRequest
+	(*LoadRequest)(nil),            // 62: shoal.v1.LoadRequest
+	(*LoadReply)(nil),              // 63: shoal.v1.LoadReply
+	(*QueueRequest)(nil),           // 64: shoal.v1.QueueRequest
+	(*QueueReply)(nil),             // 65: shoal.v1.QueueReply
+	(*QueuedMessage)(nil),          // 66: shoal.v1.QueuedMessage
+	(*QueueRange)(nil),             // 67: shoal.v1.QueueRange
+	(*DiskSpace)(nil),              // 68: shoal.v1.DiskSpace
+	(*ShardSpace)(nil),             // 69: shoal.v1.ShardSpace
+	(*BatchAnswer)(nil),            // 70: shoal.v1.BatchAnswer
+	(*Message)(nil),                // 71: shoal.v1.Message
+	(*Pick)(nil),                   // 72: shoal.v1.Pick
+	(Refusal)(0),                   // 73: shoal.v1.Refusal
+	(*Transfer)(nil),               // 74: shoal.v1.Transfer
+	(*SetBan)(nil),                 // 75: shoal.v1.SetBan
+	(*ChangeUsers)(nil),            // 76: shoal.v1.ChangeUsers
+	(*ConnectorState)(nil),         // 77: shoal.v1.ConnectorState
+	(*ConnectorEntry)(nil),         // 78: shoal.v1.ConnectorEntry
+	(*QueueLimits)(nil),            // 79: shoal.v1.QueueLimits
+	(*Subscription)(nil),           // 80: shoal.v1.Subscription
+	(*Owner)(nil),                  // 81: shoal.v1.Owner
 }
 var file_peer_proto_depIdxs = []int32{
-	63, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
-	5,  // 1: shoal.v1.FeedRequest.fetches:type_name -> shoal.v1.Fetch
-	64, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
-	4,  // 3: shoal.v1.FeedRequest.picks:type_name -> shoal.v1.MessagePick
-	65, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
-	7,  // 5: shoal.v1.FeedReply.sessions:type_name -> shoal.v1.FeedEntries
-	10, // 6: shoal.v1.FeedReply.notices:type_name -> shoal.v1.Notice
-	8,  // 7: shoal.v1.FeedEntries.entries:type_name -> shoal.v1.FeedEntry
-	64, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
-	9,  // 9: shoal.v1.FeedEntry.backlog:type_name -> shoal.v1.Backlog
-	64, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
-	64, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
-	4,  // 12: shoal.v1.ForwardRequest.picks:type_name -> shoal.v1.MessagePick
-	4,  // 13: shoal.v1.ForwardRequest.volatile_picks:type_name -> shoal.v1.MessagePick
-	12, // 14: shoal.v1.ForwardRequest.slowdowns:type_name -> shoal.v1.Slowdown
-	13, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
-	66, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
-	64, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
-	67, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
+	70, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
+	6,  // 1: shoal.v1.FeedRequest.fetches:type_name -> shoal.v1.Fetch
+	71, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
+	5,  // 3: shoal.v1.FeedRequest.picks:type_name -> shoal.v1.MessagePick
+	72, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
+	8,  // 5: shoal.v1.FeedReply.sessions:type_name -> shoal.v1.FeedEntries
+	11, // 6: shoal.v1.FeedReply.notices:type_name -> shoal.v1.Notice
+	9,  // 7: shoal.v1.FeedEntries.entries:type_name -> shoal.v1.FeedEntry
+	71, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
+	10, // 9: shoal.v1.FeedEntry.backlog:type_name -> shoal.v1.Backlog
+	71, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
+	71, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
+	5,  // 12: shoal.v1.ForwardRequest.picks:type_name -> shoal.v1.MessagePick
+	5,  // 13: shoal.v1.ForwardRequest.volatile_picks:type_name -> shoal.v1.MessagePick
+	13, // 14: shoal.v1.ForwardRequest.slowdowns:type_name -> shoal.v1.Slowdown
+	14, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
+	73, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
+	71, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
+	74, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
 	0,  // 19: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
-	68, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	69, // 21: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
-	35, // 22: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
-	34, // 23: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
-	33, // 24: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
-	35, // 25: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
-	70, // 26: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
-	71, // 27: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
-	72, // 28: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	73, // 29: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	47, // 30: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	38, // 31: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	73, // 32: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	43, // 33: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	47, // 34: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	50, // 35: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	74, // 36: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	52, // 37: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	74, // 38: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	55, // 39: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	55, // 40: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	75, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
+	76, // 21: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
+	64, // 22: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
+	36, // 23: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
+	35, // 24: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
+	34, // 25: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
+	65, // 26: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
+	36, // 27: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
+	77, // 28: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
+	78, // 29: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
+	79, // 30: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	80, // 31: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	48, // 32: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	39, // 33: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	80, // 34: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	44, // 35: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	48, // 36: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	51, // 37: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	81, // 38: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	53, // 39: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	81, // 40: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	56, // 41: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	56, // 42: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	68, // 43: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
+	1,  // 44: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
+	66, // 45: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
+	67, // 46: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
+	67, // 47: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
+	71, // 48: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	69, // 49: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -5857,14 +6571,15 @@ func file_peer_proto_init() {
 	file_users_proto_init()
 	file_peer_proto_msgTypes[30].OneofWrappers = []any{}
 	file_peer_proto_msgTypes[31].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[34].OneofWrappers = []any{}
 	file_peer_proto_msgTypes[42].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   62,
+			NumEnums:      2,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

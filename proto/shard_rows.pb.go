@@ -71,7 +71,13 @@ type ShardMeta struct {
 	Budget uint64 `protobuf:"varint,21,opt,name=budget,proto3" json:"budget,omitempty"`
 	Debt   uint64 `protobuf:"varint,22,opt,name=debt,proto3" json:"debt,omitempty"`
 	// losses, of format 14, are those of the hour before the latest one, the oldest first.
-	Losses        []*LossRow `protobuf:"bytes,23,rep,name=losses,proto3" json:"losses,omitempty"`
+	Losses []*LossRow `protobuf:"bytes,23,rep,name=losses,proto3" json:"losses,omitempty"`
+	// last_spool, of format 14, is the highest ID of a spool so far.
+	LastSpool uint64 `protobuf:"varint,24,opt,name=last_spool,json=lastSpool,proto3" json:"last_spool,omitempty"`
+	// disk_budget, of format 14, is bytes of the last DiskBudget. disk_debt is how many bytes the
+	// longest tails have yet to lose for newer ones; negative if they have lost more.
+	DiskBudget    uint64 `protobuf:"varint,25,opt,name=disk_budget,json=diskBudget,proto3" json:"disk_budget,omitempty"`
+	DiskDebt      int64  `protobuf:"zigzag64,26,opt,name=disk_debt,json=diskDebt,proto3" json:"disk_debt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -274,6 +280,27 @@ func (x *ShardMeta) GetLosses() []*LossRow {
 	return nil
 }
 
+func (x *ShardMeta) GetLastSpool() uint64 {
+	if x != nil {
+		return x.LastSpool
+	}
+	return 0
+}
+
+func (x *ShardMeta) GetDiskBudget() uint64 {
+	if x != nil {
+		return x.DiskBudget
+	}
+	return 0
+}
+
+func (x *ShardMeta) GetDiskDebt() int64 {
+	if x != nil {
+		return x.DiskDebt
+	}
+	return 0
+}
+
 // LossRow counts the messages that a shard has lost for one reason within ten seconds.
 type LossRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -410,7 +437,7 @@ func (x *OutboxMeta) GetUnsent() uint64 {
 
 // ShardCounters count for ever what a shard took and what became of it:
 // enqueued = acked + expired + session_ended + dropped_oldest + redispatched
-// + transferred + denied + too_large + queued now.
+// + transferred + denied + too_large + cut + missing + queued now.
 type ShardCounters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// appended counts messages that were matched.
@@ -448,8 +475,11 @@ type ShardCounters struct {
 	// transferred counts entries that went to another shard with their session.
 	Transferred uint64 `protobuf:"varint,16,opt,name=transferred,proto3" json:"transferred,omitempty"`
 	// denied and too_large, of format 14, count the entries of these lists in Ack.
-	Denied        uint64 `protobuf:"varint,17,opt,name=denied,proto3" json:"denied,omitempty"`
-	TooLarge      uint64 `protobuf:"varint,18,opt,name=too_large,json=tooLarge,proto3" json:"too_large,omitempty"`
+	Denied   uint64 `protobuf:"varint,17,opt,name=denied,proto3" json:"denied,omitempty"`
+	TooLarge uint64 `protobuf:"varint,18,opt,name=too_large,json=tooLarge,proto3" json:"too_large,omitempty"`
+	// cut and missing, of format 14, count what Cut and Skip have removed.
+	Cut           uint64 `protobuf:"varint,19,opt,name=cut,proto3" json:"cut,omitempty"`
+	Missing       uint64 `protobuf:"varint,20,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -606,6 +636,20 @@ func (x *ShardCounters) GetDenied() uint64 {
 func (x *ShardCounters) GetTooLarge() uint64 {
 	if x != nil {
 		return x.TooLarge
+	}
+	return 0
+}
+
+func (x *ShardCounters) GetCut() uint64 {
+	if x != nil {
+		return x.Cut
+	}
+	return 0
+}
+
+func (x *ShardCounters) GetMissing() uint64 {
+	if x != nil {
+		return x.Missing
 	}
 	return 0
 }
@@ -890,7 +934,9 @@ type DueRow struct {
 	// pick, if set: it goes to another member of that Shared Subscription alone.
 	Pick *Pick `protobuf:"bytes,4,opt,name=pick,proto3" json:"pick,omitempty"`
 	// login, of format 14, is that of a Will.
-	Login         *Login `protobuf:"bytes,5,opt,name=login,proto3" json:"login,omitempty"`
+	Login *Login `protobuf:"bytes,5,opt,name=login,proto3" json:"login,omitempty"`
+	// seq, of format 14, is the number of the queue entry that the message comes from.
+	Seq           uint64 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -960,6 +1006,13 @@ func (x *DueRow) GetLogin() *Login {
 	return nil
 }
 
+func (x *DueRow) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
 // SessionRow is one session: its registration, and for a durable one all its
 // state. Key: the Client Identifier.
 type SessionRow struct {
@@ -1019,7 +1072,9 @@ type SessionRow struct {
 	Connector *ConnectorState `protobuf:"bytes,41,opt,name=connector,proto3" json:"connector,omitempty"`
 	// queue_rows is the number of the session's QueueRows. From format 12 of
 	// ShardMeta on.
-	QueueRows     uint32 `protobuf:"varint,30,opt,name=queue_rows,json=queueRows,proto3" json:"queue_rows,omitempty"`
+	QueueRows uint32 `protobuf:"varint,30,opt,name=queue_rows,json=queueRows,proto3" json:"queue_rows,omitempty"`
+	// tail, of format 14, has the messages behind the entries of the queue.
+	Tail          *TailRow `protobuf:"bytes,42,opt,name=tail,proto3" json:"tail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1264,6 +1319,13 @@ func (x *SessionRow) GetQueueRows() uint32 {
 	return 0
 }
 
+func (x *SessionRow) GetTail() *TailRow {
+	if x != nil {
+		return x.Tail
+	}
+	return nil
+}
+
 // BidRow is an Open that changes the session when it is confirmed.
 type BidRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1474,7 +1536,11 @@ type ReplayRow struct {
 	// older are those of them that will be forgotten first. Not written for what comes from format 12 on.
 	Older []string `protobuf:"bytes,6,rep,name=older,proto3" json:"older,omitempty"`
 	// seen are such topics with who published what came live. From format 12 on.
-	Seen          []*LiveRow `protobuf:"bytes,7,rep,name=seen,proto3" json:"seen,omitempty"`
+	Seen []*LiveRow `protobuf:"bytes,7,rep,name=seen,proto3" json:"seen,omitempty"`
+	// tail_from and tail_to, of format 14, enclose the records of the session's tail that the
+	// replay depends on.
+	TailFrom      uint64 `protobuf:"varint,8,opt,name=tail_from,json=tailFrom,proto3" json:"tail_from,omitempty"`
+	TailTo        uint64 `protobuf:"varint,9,opt,name=tail_to,json=tailTo,proto3" json:"tail_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1556,6 +1622,20 @@ func (x *ReplayRow) GetSeen() []*LiveRow {
 		return x.Seen
 	}
 	return nil
+}
+
+func (x *ReplayRow) GetTailFrom() uint64 {
+	if x != nil {
+		return x.TailFrom
+	}
+	return 0
+}
+
+func (x *ReplayRow) GetTailTo() uint64 {
+	if x != nil {
+		return x.TailTo
+	}
+	return 0
 }
 
 // LiveRow is a topic that was published retained and delivered while a replay had
@@ -1828,11 +1908,471 @@ func (x *PendingRow) GetN() uint64 {
 	return 0
 }
 
+// TailRow is the tail of a session's queue.
+type TailRow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spool uint64                 `protobuf:"varint,1,opt,name=spool,proto3" json:"spool,omitempty"`
+	// cut_before_ms is that of a Cut that has not reached a newer record yet.
+	CutBeforeMs uint64 `protobuf:"varint,2,opt,name=cut_before_ms,json=cutBeforeMs,proto3" json:"cut_before_ms,omitempty"`
+	// The oldest messages are dropped as they reach the head: owed of them for the limit of all
+	// queues, and with over_limit as many as exceed the session's own limits.
+	Owed          uint64     `protobuf:"varint,3,opt,name=owed,proto3" json:"owed,omitempty"`
+	OverLimit     bool       `protobuf:"varint,4,opt,name=over_limit,json=overLimit,proto3" json:"over_limit,omitempty"`
+	Marks         *TailMarks `protobuf:"bytes,5,opt,name=marks,proto3" json:"marks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TailRow) Reset() {
+	*x = TailRow{}
+	mi := &file_shard_rows_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TailRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TailRow) ProtoMessage() {}
+
+func (x *TailRow) ProtoReflect() protoreflect.Message {
+	mi := &file_shard_rows_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TailRow.ProtoReflect.Descriptor instead.
+func (*TailRow) Descriptor() ([]byte, []int) {
+	return file_shard_rows_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *TailRow) GetSpool() uint64 {
+	if x != nil {
+		return x.Spool
+	}
+	return 0
+}
+
+func (x *TailRow) GetCutBeforeMs() uint64 {
+	if x != nil {
+		return x.CutBeforeMs
+	}
+	return 0
+}
+
+func (x *TailRow) GetOwed() uint64 {
+	if x != nil {
+		return x.Owed
+	}
+	return 0
+}
+
+func (x *TailRow) GetOverLimit() bool {
+	if x != nil {
+		return x.OverLimit
+	}
+	return false
+}
+
+func (x *TailRow) GetMarks() *TailMarks {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
+}
+
+// TailMarks is what apply must know about the records of a tail without reading them. Each end is
+// the offset behind the last record of its kind.
+type TailMarks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Qos0End       uint64                 `protobuf:"varint,1,opt,name=qos0_end,json=qos0End,proto3" json:"qos0_end,omitempty"`
+	UnsharedEnd   uint64                 `protobuf:"varint,2,opt,name=unshared_end,json=unsharedEnd,proto3" json:"unshared_end,omitempty"`
+	Shares        []*ShareMark           `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty"`
+	Removed       []*RemovedRecords      `protobuf:"bytes,4,rep,name=removed,proto3" json:"removed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TailMarks) Reset() {
+	*x = TailMarks{}
+	mi := &file_shard_rows_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TailMarks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TailMarks) ProtoMessage() {}
+
+func (x *TailMarks) ProtoReflect() protoreflect.Message {
+	mi := &file_shard_rows_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TailMarks.ProtoReflect.Descriptor instead.
+func (*TailMarks) Descriptor() ([]byte, []int) {
+	return file_shard_rows_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *TailMarks) GetQos0End() uint64 {
+	if x != nil {
+		return x.Qos0End
+	}
+	return 0
+}
+
+func (x *TailMarks) GetUnsharedEnd() uint64 {
+	if x != nil {
+		return x.UnsharedEnd
+	}
+	return 0
+}
+
+func (x *TailMarks) GetShares() []*ShareMark {
+	if x != nil {
+		return x.Shares
+	}
+	return nil
+}
+
+func (x *TailMarks) GetRemoved() []*RemovedRecords {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+type ShareMark struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Share         string                 `protobuf:"bytes,1,opt,name=share,proto3" json:"share,omitempty"`
+	End           uint64                 `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareMark) Reset() {
+	*x = ShareMark{}
+	mi := &file_shard_rows_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareMark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareMark) ProtoMessage() {}
+
+func (x *ShareMark) ProtoReflect() protoreflect.Message {
+	mi := &file_shard_rows_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareMark.ProtoReflect.Descriptor instead.
+func (*ShareMark) Descriptor() ([]byte, []int) {
+	return file_shard_rows_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ShareMark) GetShare() string {
+	if x != nil {
+		return x.Share
+	}
+	return ""
+}
+
+func (x *ShareMark) GetEnd() uint64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+// RemovedRecords has a bit for each record from the offset first on.
+type RemovedRecords struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Bits          []byte                 `protobuf:"bytes,2,opt,name=bits,proto3" json:"bits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemovedRecords) Reset() {
+	*x = RemovedRecords{}
+	mi := &file_shard_rows_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemovedRecords) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemovedRecords) ProtoMessage() {}
+
+func (x *RemovedRecords) ProtoReflect() protoreflect.Message {
+	mi := &file_shard_rows_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemovedRecords.ProtoReflect.Descriptor instead.
+func (*RemovedRecords) Descriptor() ([]byte, []int) {
+	return file_shard_rows_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *RemovedRecords) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *RemovedRecords) GetBits() []byte {
+	if x != nil {
+		return x.Bits
+	}
+	return nil
+}
+
+// SpoolRow is a spool, which has the offsets cursor <= n < end. Key: its ID.
+type SpoolRow struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Cursor uint64                 `protobuf:"varint,1,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	End    uint64                 `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	// taken_bytes and taken_size are those of the records before the cursor in its part or open block.
+	TakenBytes    uint64 `protobuf:"varint,3,opt,name=taken_bytes,json=takenBytes,proto3" json:"taken_bytes,omitempty"`
+	TakenSize     uint64 `protobuf:"varint,4,opt,name=taken_size,json=takenSize,proto3" json:"taken_size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SpoolRow) Reset() {
+	*x = SpoolRow{}
+	mi := &file_shard_rows_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SpoolRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SpoolRow) ProtoMessage() {}
+
+func (x *SpoolRow) ProtoReflect() protoreflect.Message {
+	mi := &file_shard_rows_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SpoolRow.ProtoReflect.Descriptor instead.
+func (*SpoolRow) Descriptor() ([]byte, []int) {
+	return file_shard_rows_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *SpoolRow) GetCursor() uint64 {
+	if x != nil {
+		return x.Cursor
+	}
+	return 0
+}
+
+func (x *SpoolRow) GetEnd() uint64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *SpoolRow) GetTakenBytes() uint64 {
+	if x != nil {
+		return x.TakenBytes
+	}
+	return 0
+}
+
+func (x *SpoolRow) GetTakenSize() uint64 {
+	if x != nil {
+		return x.TakenSize
+	}
+	return 0
+}
+
+// PartRow is a sealed part in the manifest of a spool, or a block of its open part. The fields are
+// those of spool.Part. Key: the spool's ID and from.
+type PartRow struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Spool     uint64                 `protobuf:"varint,1,opt,name=spool,proto3" json:"spool,omitempty"`
+	From      uint64                 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	To        uint64                 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
+	Bytes     uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Size      uint64                 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"`
+	MinAtMs   uint64                 `protobuf:"varint,6,opt,name=min_at_ms,json=minAtMs,proto3" json:"min_at_ms,omitempty"`
+	MaxAtMs   uint64                 `protobuf:"varint,7,opt,name=max_at_ms,json=maxAtMs,proto3" json:"max_at_ms,omitempty"`
+	MinWallUs uint64                 `protobuf:"varint,8,opt,name=min_wall_us,json=minWallUs,proto3" json:"min_wall_us,omitempty"`
+	MaxWallUs uint64                 `protobuf:"varint,9,opt,name=max_wall_us,json=maxWallUs,proto3" json:"max_wall_us,omitempty"`
+	UntilMs   uint64                 `protobuf:"varint,10,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
+	Sum       uint32                 `protobuf:"fixed32,11,opt,name=sum,proto3" json:"sum,omitempty"`
+	// records are those of a block.
+	Records       []byte `protobuf:"bytes,12,opt,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartRow) Reset() {
+	*x = PartRow{}
+	mi := &file_shard_rows_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartRow) ProtoMessage() {}
+
+func (x *PartRow) ProtoReflect() protoreflect.Message {
+	mi := &file_shard_rows_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartRow.ProtoReflect.Descriptor instead.
+func (*PartRow) Descriptor() ([]byte, []int) {
+	return file_shard_rows_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *PartRow) GetSpool() uint64 {
+	if x != nil {
+		return x.Spool
+	}
+	return 0
+}
+
+func (x *PartRow) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *PartRow) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *PartRow) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *PartRow) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *PartRow) GetMinAtMs() uint64 {
+	if x != nil {
+		return x.MinAtMs
+	}
+	return 0
+}
+
+func (x *PartRow) GetMaxAtMs() uint64 {
+	if x != nil {
+		return x.MaxAtMs
+	}
+	return 0
+}
+
+func (x *PartRow) GetMinWallUs() uint64 {
+	if x != nil {
+		return x.MinWallUs
+	}
+	return 0
+}
+
+func (x *PartRow) GetMaxWallUs() uint64 {
+	if x != nil {
+		return x.MaxWallUs
+	}
+	return 0
+}
+
+func (x *PartRow) GetUntilMs() uint64 {
+	if x != nil {
+		return x.UntilMs
+	}
+	return 0
+}
+
+func (x *PartRow) GetSum() uint32 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
+}
+
+func (x *PartRow) GetRecords() []byte {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
 var File_shard_rows_proto protoreflect.FileDescriptor
 
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
-	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rmessage.proto\x1a\fstream.proto\"\x8a\x06\n" +
+	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rmessage.proto\x1a\fstream.proto\"\xe7\x06\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -1859,7 +2399,12 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x05moves\x18\x14 \x01(\x04R\x05moves\x12\x16\n" +
 	"\x06budget\x18\x15 \x01(\x04R\x06budget\x12\x12\n" +
 	"\x04debt\x18\x16 \x01(\x04R\x04debt\x12)\n" +
-	"\x06losses\x18\x17 \x03(\v2\x11.shoal.v1.LossRowR\x06losses\"V\n" +
+	"\x06losses\x18\x17 \x03(\v2\x11.shoal.v1.LossRowR\x06losses\x12\x1d\n" +
+	"\n" +
+	"last_spool\x18\x18 \x01(\x04R\tlastSpool\x12\x1f\n" +
+	"\vdisk_budget\x18\x19 \x01(\x04R\n" +
+	"diskBudget\x12\x1b\n" +
+	"\tdisk_debt\x18\x1a \x01(\x12R\bdiskDebt\"V\n" +
 	"\aLossRow\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -1869,7 +2414,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x06target\x18\x01 \x01(\v2\x10.shoal.v1.TargetR\x06target\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\x04R\x04next\x12\x16\n" +
-	"\x06unsent\x18\x04 \x01(\x04R\x06unsent\"\xd0\x04\n" +
+	"\x06unsent\x18\x04 \x01(\x04R\x06unsent\"\xfc\x04\n" +
 	"\rShardCounters\x12\x1a\n" +
 	"\bappended\x18\x01 \x01(\x04R\bappended\x12\x1a\n" +
 	"\benqueued\x18\x02 \x01(\x04R\benqueued\x12\x14\n" +
@@ -1890,7 +2435,9 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x10retained_expired\x18\x0f \x01(\x04R\x0fretainedExpired\x12 \n" +
 	"\vtransferred\x18\x10 \x01(\x04R\vtransferred\x12\x16\n" +
 	"\x06denied\x18\x11 \x01(\x04R\x06denied\x12\x1b\n" +
-	"\ttoo_large\x18\x12 \x01(\x04R\btooLarge\"K\n" +
+	"\ttoo_large\x18\x12 \x01(\x04R\btooLarge\x12\x10\n" +
+	"\x03cut\x18\x13 \x01(\x04R\x03cut\x12\x18\n" +
+	"\amissing\x18\x14 \x01(\x04R\amissing\"K\n" +
 	"\aBodyRow\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x13\n" +
 	"\x05at_ms\x18\x02 \x01(\x04R\x04atMs\"e\n" +
@@ -1908,13 +2455,14 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04body\x18\x01 \x01(\x04R\x04body\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05payer\x18\x03 \x01(\x06R\x05payer\x12\x16\n" +
-	"\x06client\x18\x04 \x01(\x06R\x06client\"\x93\x01\n" +
+	"\x06client\x18\x04 \x01(\x06R\x06client\"\xa5\x01\n" +
 	"\x06DueRow\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\x04R\x04body\x12\x16\n" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
 	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12%\n" +
-	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xdc\a\n" +
+	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\x12\x10\n" +
+	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\x83\b\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\bR\adurable\x12\x12\n" +
@@ -1951,7 +2499,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\frestored_seq\x18( \x01(\x04R\vrestoredSeq\x126\n" +
 	"\tconnector\x18) \x01(\v2\x18.shoal.v1.ConnectorStateR\tconnector\x12\x1d\n" +
 	"\n" +
-	"queue_rows\x18\x1e \x01(\rR\tqueueRows\"\x82\x01\n" +
+	"queue_rows\x18\x1e \x01(\rR\tqueueRows\x12%\n" +
+	"\x04tail\x18* \x01(\v2\x11.shoal.v1.TailRowR\x04tail\"\x82\x01\n" +
 	"\x06BidRow\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +
@@ -1964,7 +2513,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\bQueueRow\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\fR\x05queue\x12\x16\n" +
-	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xd4\x01\n" +
+	"\x06shares\x18\x03 \x03(\tR\x06shares\"\x8a\x02\n" +
 	"\tReplayRow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12:\n" +
 	"\fsubscription\x18\x02 \x01(\v2\x16.shoal.v1.SubscriptionR\fsubscription\x12\x14\n" +
@@ -1972,7 +2521,9 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x05after\x18\x04 \x01(\tR\x05after\x12\x12\n" +
 	"\x04live\x18\x05 \x03(\tR\x04live\x12\x14\n" +
 	"\x05older\x18\x06 \x03(\tR\x05older\x12%\n" +
-	"\x04seen\x18\a \x03(\v2\x11.shoal.v1.LiveRowR\x04seen\"\xbf\x01\n" +
+	"\x04seen\x18\a \x03(\v2\x11.shoal.v1.LiveRowR\x04seen\x12\x1b\n" +
+	"\ttail_from\x18\b \x01(\x04R\btailFrom\x12\x17\n" +
+	"\atail_to\x18\t \x01(\x04R\x06tailTo\"\xbf\x01\n" +
 	"\aLiveRow\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
@@ -1996,7 +2547,46 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
 	"PendingRow\x12(\n" +
 	"\x06target\x18\x01 \x01(\v2\x10.shoal.v1.TargetR\x06target\x12\f\n" +
-	"\x01n\x18\x02 \x01(\x04R\x01nB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\x01n\x18\x02 \x01(\x04R\x01n\"\xa1\x01\n" +
+	"\aTailRow\x12\x14\n" +
+	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\"\n" +
+	"\rcut_before_ms\x18\x02 \x01(\x04R\vcutBeforeMs\x12\x12\n" +
+	"\x04owed\x18\x03 \x01(\x04R\x04owed\x12\x1d\n" +
+	"\n" +
+	"over_limit\x18\x04 \x01(\bR\toverLimit\x12)\n" +
+	"\x05marks\x18\x05 \x01(\v2\x13.shoal.v1.TailMarksR\x05marks\"\xaa\x01\n" +
+	"\tTailMarks\x12\x19\n" +
+	"\bqos0_end\x18\x01 \x01(\x04R\aqos0End\x12!\n" +
+	"\funshared_end\x18\x02 \x01(\x04R\vunsharedEnd\x12+\n" +
+	"\x06shares\x18\x03 \x03(\v2\x13.shoal.v1.ShareMarkR\x06shares\x122\n" +
+	"\aremoved\x18\x04 \x03(\v2\x18.shoal.v1.RemovedRecordsR\aremoved\"3\n" +
+	"\tShareMark\x12\x14\n" +
+	"\x05share\x18\x01 \x01(\tR\x05share\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x04R\x03end\":\n" +
+	"\x0eRemovedRecords\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04bits\x18\x02 \x01(\fR\x04bits\"t\n" +
+	"\bSpoolRow\x12\x16\n" +
+	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x04R\x03end\x12\x1f\n" +
+	"\vtaken_bytes\x18\x03 \x01(\x04R\n" +
+	"takenBytes\x12\x1d\n" +
+	"\n" +
+	"taken_size\x18\x04 \x01(\x04R\ttakenSize\"\xac\x02\n" +
+	"\aPartRow\x12\x14\n" +
+	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\x04R\x02to\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x12\n" +
+	"\x04size\x18\x05 \x01(\x04R\x04size\x12\x1a\n" +
+	"\tmin_at_ms\x18\x06 \x01(\x04R\aminAtMs\x12\x1a\n" +
+	"\tmax_at_ms\x18\a \x01(\x04R\amaxAtMs\x12\x1e\n" +
+	"\vmin_wall_us\x18\b \x01(\x04R\tminWallUs\x12\x1e\n" +
+	"\vmax_wall_us\x18\t \x01(\x04R\tmaxWallUs\x12\x19\n" +
+	"\buntil_ms\x18\n" +
+	" \x01(\x04R\auntilMs\x12\x10\n" +
+	"\x03sum\x18\v \x01(\aR\x03sum\x12\x18\n" +
+	"\arecords\x18\f \x01(\fR\arecordsB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_shard_rows_proto_rawDescOnce sync.Once
@@ -2010,7 +2600,7 @@ func file_shard_rows_proto_rawDescGZIP() []byte {
 	return file_shard_rows_proto_rawDescData
 }
 
-var file_shard_rows_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_shard_rows_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_shard_rows_proto_goTypes = []any{
 	(*ShardMeta)(nil),      // 0: shoal.v1.ShardMeta
 	(*LossRow)(nil),        // 1: shoal.v1.LossRow
@@ -2029,55 +2619,65 @@ var file_shard_rows_proto_goTypes = []any{
 	(*LiveRow)(nil),        // 14: shoal.v1.LiveRow
 	(*ReceivedRow)(nil),    // 15: shoal.v1.ReceivedRow
 	(*PendingRow)(nil),     // 16: shoal.v1.PendingRow
-	(*ClockReading)(nil),   // 17: shoal.v1.ClockReading
-	(*ShardLimits)(nil),    // 18: shoal.v1.ShardLimits
-	(*ClientStatus)(nil),   // 19: shoal.v1.ClientStatus
-	(*Target)(nil),         // 20: shoal.v1.Target
-	(*Message)(nil),        // 21: shoal.v1.Message
-	(*RouteChange)(nil),    // 22: shoal.v1.RouteChange
-	(*Pick)(nil),           // 23: shoal.v1.Pick
-	(*Login)(nil),          // 24: shoal.v1.Login
-	(*Owner)(nil),          // 25: shoal.v1.Owner
-	(*Will)(nil),           // 26: shoal.v1.Will
-	(*Subscription)(nil),   // 27: shoal.v1.Subscription
-	(*QueueLimits)(nil),    // 28: shoal.v1.QueueLimits
-	(*ConnectorState)(nil), // 29: shoal.v1.ConnectorState
-	(*Open)(nil),           // 30: shoal.v1.Open
+	(*TailRow)(nil),        // 17: shoal.v1.TailRow
+	(*TailMarks)(nil),      // 18: shoal.v1.TailMarks
+	(*ShareMark)(nil),      // 19: shoal.v1.ShareMark
+	(*RemovedRecords)(nil), // 20: shoal.v1.RemovedRecords
+	(*SpoolRow)(nil),       // 21: shoal.v1.SpoolRow
+	(*PartRow)(nil),        // 22: shoal.v1.PartRow
+	(*ClockReading)(nil),   // 23: shoal.v1.ClockReading
+	(*ShardLimits)(nil),    // 24: shoal.v1.ShardLimits
+	(*ClientStatus)(nil),   // 25: shoal.v1.ClientStatus
+	(*Target)(nil),         // 26: shoal.v1.Target
+	(*Message)(nil),        // 27: shoal.v1.Message
+	(*RouteChange)(nil),    // 28: shoal.v1.RouteChange
+	(*Pick)(nil),           // 29: shoal.v1.Pick
+	(*Login)(nil),          // 30: shoal.v1.Login
+	(*Owner)(nil),          // 31: shoal.v1.Owner
+	(*Will)(nil),           // 32: shoal.v1.Will
+	(*Subscription)(nil),   // 33: shoal.v1.Subscription
+	(*QueueLimits)(nil),    // 34: shoal.v1.QueueLimits
+	(*ConnectorState)(nil), // 35: shoal.v1.ConnectorState
+	(*Open)(nil),           // 36: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
 	3,  // 1: shoal.v1.ShardMeta.counters:type_name -> shoal.v1.ShardCounters
-	17, // 2: shoal.v1.ShardMeta.readings:type_name -> shoal.v1.ClockReading
-	18, // 3: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
-	19, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
+	23, // 2: shoal.v1.ShardMeta.readings:type_name -> shoal.v1.ClockReading
+	24, // 3: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
+	25, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
 	1,  // 5: shoal.v1.ShardMeta.losses:type_name -> shoal.v1.LossRow
-	20, // 6: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
-	21, // 7: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
-	22, // 8: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
-	23, // 9: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
-	23, // 10: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	24, // 11: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
-	25, // 12: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	26, // 13: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	27, // 14: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	26, // 6: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
+	27, // 7: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
+	28, // 8: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
+	29, // 9: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
+	29, // 10: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
+	30, // 11: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
+	31, // 12: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	32, // 13: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	33, // 14: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
 	15, // 15: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	28, // 16: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	34, // 16: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
 	13, // 17: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
 	10, // 18: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
 	11, // 19: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	29, // 20: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
-	30, // 21: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	16, // 22: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	27, // 23: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	14, // 24: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	16, // 25: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	16, // 26: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	20, // 27: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	35, // 20: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	17, // 21: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
+	36, // 22: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	16, // 23: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	33, // 24: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	14, // 25: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	16, // 26: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	16, // 27: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	26, // 28: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	18, // 29: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	19, // 30: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	20, // 31: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }
@@ -2093,7 +2693,7 @@ func file_shard_rows_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shard_rows_proto_rawDesc), len(file_shard_rows_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

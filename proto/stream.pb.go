@@ -425,6 +425,11 @@ type Proposal struct {
 	// From format 13 on.
 	Behind *Behind `protobuf:"bytes,30,opt,name=behind,proto3" json:"behind,omitempty"`
 	Budget *Budget `protobuf:"bytes,23,opt,name=budget,proto3" json:"budget,omitempty"`
+	// From format 14 on.
+	DiskBudget *DiskBudget `protobuf:"bytes,24,opt,name=disk_budget,json=diskBudget,proto3" json:"disk_budget,omitempty"`
+	Refill     *Refill     `protobuf:"bytes,25,opt,name=refill,proto3" json:"refill,omitempty"`
+	Cut        *Cut        `protobuf:"bytes,26,opt,name=cut,proto3" json:"cut,omitempty"`
+	Skip       *Skip       `protobuf:"bytes,27,opt,name=skip,proto3" json:"skip,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -570,6 +575,34 @@ func (x *Proposal) GetBehind() *Behind {
 func (x *Proposal) GetBudget() *Budget {
 	if x != nil {
 		return x.Budget
+	}
+	return nil
+}
+
+func (x *Proposal) GetDiskBudget() *DiskBudget {
+	if x != nil {
+		return x.DiskBudget
+	}
+	return nil
+}
+
+func (x *Proposal) GetRefill() *Refill {
+	if x != nil {
+		return x.Refill
+	}
+	return nil
+}
+
+func (x *Proposal) GetCut() *Cut {
+	if x != nil {
+		return x.Cut
+	}
+	return nil
+}
+
+func (x *Proposal) GetSkip() *Skip {
+	if x != nil {
+		return x.Skip
 	}
 	return nil
 }
@@ -1996,10 +2029,12 @@ func (x *Target) GetBoot() uint64 {
 
 // Released: the client sent PUBREL for id.
 type Released struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
-	Conn          uint64                 `protobuf:"varint,2,opt,name=conn,proto3" json:"conn,omitempty"`
-	Id            uint32                 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Conn   uint64                 `protobuf:"varint,2,opt,name=conn,proto3" json:"conn,omitempty"`
+	Id     uint32                 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`
+	// only_ask: there is no PUBREL yet. The shard answers, and changes nothing. From format 14.
+	OnlyAsk       bool `protobuf:"varint,4,opt,name=only_ask,json=onlyAsk,proto3" json:"only_ask,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2053,6 +2088,13 @@ func (x *Released) GetId() uint32 {
 		return x.Id
 	}
 	return 0
+}
+
+func (x *Released) GetOnlyAsk() bool {
+	if x != nil {
+		return x.OnlyAsk
+	}
+	return false
 }
 
 // Release: the subscriber sent PUBREC for seq; PUBREL may follow the commit.
@@ -3104,8 +3146,16 @@ type ShardLimits struct {
 	// separate_copies, of format 13: each matching subscription with a Subscription
 	// Identifier gets its own copy of a message.
 	SeparateCopies bool `protobuf:"varint,12,opt,name=separate_copies,json=separateCopies,proto3" json:"separate_copies,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The fields below, of format 14, are for the tails of queues: see shard.Limits.
+	HeadMessages      uint64 `protobuf:"varint,13,opt,name=head_messages,json=headMessages,proto3" json:"head_messages,omitempty"`
+	HeadBytes         uint64 `protobuf:"varint,14,opt,name=head_bytes,json=headBytes,proto3" json:"head_bytes,omitempty"`
+	BlockBytes        uint64 `protobuf:"varint,15,opt,name=block_bytes,json=blockBytes,proto3" json:"block_bytes,omitempty"`
+	PartBytes         uint64 `protobuf:"varint,16,opt,name=part_bytes,json=partBytes,proto3" json:"part_bytes,omitempty"`
+	OpenBytes         uint64 `protobuf:"varint,17,opt,name=open_bytes,json=openBytes,proto3" json:"open_bytes,omitempty"`
+	Tails             uint64 `protobuf:"varint,18,opt,name=tails,proto3" json:"tails,omitempty"`
+	QueuedCountsTails bool   `protobuf:"varint,19,opt,name=queued_counts_tails,json=queuedCountsTails,proto3" json:"queued_counts_tails,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ShardLimits) Reset() {
@@ -3218,6 +3268,55 @@ func (x *ShardLimits) GetPresence() bool {
 func (x *ShardLimits) GetSeparateCopies() bool {
 	if x != nil {
 		return x.SeparateCopies
+	}
+	return false
+}
+
+func (x *ShardLimits) GetHeadMessages() uint64 {
+	if x != nil {
+		return x.HeadMessages
+	}
+	return 0
+}
+
+func (x *ShardLimits) GetHeadBytes() uint64 {
+	if x != nil {
+		return x.HeadBytes
+	}
+	return 0
+}
+
+func (x *ShardLimits) GetBlockBytes() uint64 {
+	if x != nil {
+		return x.BlockBytes
+	}
+	return 0
+}
+
+func (x *ShardLimits) GetPartBytes() uint64 {
+	if x != nil {
+		return x.PartBytes
+	}
+	return 0
+}
+
+func (x *ShardLimits) GetOpenBytes() uint64 {
+	if x != nil {
+		return x.OpenBytes
+	}
+	return 0
+}
+
+func (x *ShardLimits) GetTails() uint64 {
+	if x != nil {
+		return x.Tails
+	}
+	return 0
+}
+
+func (x *ShardLimits) GetQueuedCountsTails() bool {
+	if x != nil {
+		return x.QueuedCountsTails
 	}
 	return false
 }
@@ -3497,7 +3596,9 @@ type Load struct {
 	Done bool `protobuf:"varint,9,opt,name=done,proto3" json:"done,omitempty"`
 	// end: the shard accepts clients again. With done all of the backup is loaded,
 	// without it the restore is given up. It comes again like done.
-	End           bool `protobuf:"varint,10,opt,name=end,proto3" json:"end,omitempty"`
+	End bool `protobuf:"varint,10,opt,name=end,proto3" json:"end,omitempty"`
+	// tails, of format 14, come after their sessions, the oldest records first.
+	Tails         []*LoadTail `protobuf:"bytes,11,rep,name=tails,proto3" json:"tails,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3600,6 +3701,13 @@ func (x *Load) GetEnd() bool {
 		return x.End
 	}
 	return false
+}
+
+func (x *Load) GetTails() []*LoadTail {
+	if x != nil {
+		return x.Tails
+	}
+	return nil
 }
 
 // LoadMessage is a message that waits in queues.
@@ -4416,7 +4524,10 @@ type Dispatch struct {
 	// qos, of format 12, is that of the Pick if the message is one of a Shared Subscription.
 	Qos uint32 `protobuf:"varint,5,opt,name=qos,proto3" json:"qos,omitempty"`
 	// key, of format 13, is the hint of a keyed Pick, 0 for none.
-	Key           uint64 `protobuf:"varint,6,opt,name=key,proto3" json:"key,omitempty"`
+	Key uint64 `protobuf:"varint,6,opt,name=key,proto3" json:"key,omitempty"`
+	// message, of format 14, is the due message of a Shared Subscription, with the rest of its
+	// Message Expiry Interval. Without it the message cannot go to a tail in this shard.
+	Message       *Message `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4493,6 +4604,13 @@ func (x *Dispatch) GetKey() uint64 {
 	return 0
 }
 
+func (x *Dispatch) GetMessage() *Message {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
 // Relieve takes messages of a Shared Subscription that were never sent out of the
 // queue of a member that is not connected, or from format 13 on of any member. They
 // become due.
@@ -4503,7 +4621,9 @@ type Relieve struct {
 	// limit is the number of messages to take, the oldest first.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// refused, of format 13, includes the messages that other members have passed on.
-	Refused       bool `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
+	Refused bool `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
+	// abandon, of format 14: the Shared Subscription has no member left that could get them.
+	Abandon       bool `protobuf:"varint,5,opt,name=abandon,proto3" json:"abandon,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4562,6 +4682,13 @@ func (x *Relieve) GetLimit() uint32 {
 func (x *Relieve) GetRefused() bool {
 	if x != nil {
 		return x.Refused
+	}
+	return false
+}
+
+func (x *Relieve) GetAbandon() bool {
+	if x != nil {
+		return x.Abandon
 	}
 	return false
 }
@@ -5316,6 +5443,389 @@ func (x *UnsubscribeAnswer) GetExisted() []bool {
 	return nil
 }
 
+// LoadTail is a run of the records in a queue's tail.
+type LoadTail struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	// first is how many records of this tail come before these.
+	First   uint64        `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Records []*LoadRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
+	// ended: the session has ended, and the records wait for other members of its Shared Subscriptions.
+	Ended         bool   `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
+	Payer         uint64 `protobuf:"fixed64,5,opt,name=payer,proto3" json:"payer,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoadTail) Reset() {
+	*x = LoadTail{}
+	mi := &file_stream_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoadTail) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoadTail) ProtoMessage() {}
+
+func (x *LoadTail) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
+func (*LoadTail) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *LoadTail) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *LoadTail) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *LoadTail) GetRecords() []*LoadRecord {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *LoadTail) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
+func (x *LoadTail) GetPayer() uint64 {
+	if x != nil {
+		return x.Payer
+	}
+	return 0
+}
+
+// LoadRecord is a message in a tail, with the rest of its Message Expiry Interval.
+type LoadRecord struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	// flag is a queue.Flag; identifiers and share are its queue.Origin.
+	Flag        uint32   `protobuf:"varint,2,opt,name=flag,proto3" json:"flag,omitempty"`
+	Identifiers []uint32 `protobuf:"varint,3,rep,packed,name=identifiers,proto3" json:"identifiers,omitempty"`
+	Share       string   `protobuf:"bytes,4,opt,name=share,proto3" json:"share,omitempty"`
+	// wall_ms is when it was queued, in milliseconds since 1970.
+	WallMs        uint64 `protobuf:"varint,5,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoadRecord) Reset() {
+	*x = LoadRecord{}
+	mi := &file_stream_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoadRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoadRecord) ProtoMessage() {}
+
+func (x *LoadRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
+func (*LoadRecord) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *LoadRecord) GetMessage() *Message {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+func (x *LoadRecord) GetFlag() uint32 {
+	if x != nil {
+		return x.Flag
+	}
+	return 0
+}
+
+func (x *LoadRecord) GetIdentifiers() []uint32 {
+	if x != nil {
+		return x.Identifiers
+	}
+	return nil
+}
+
+func (x *LoadRecord) GetShare() string {
+	if x != nil {
+		return x.Share
+	}
+	return ""
+}
+
+func (x *LoadRecord) GetWallMs() uint64 {
+	if x != nil {
+		return x.WallMs
+	}
+	return 0
+}
+
+// DiskBudget limits the tails of a shard's queues, in bytes of records before compression.
+type DiskBudget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// bytes is what they may hold. A lower value deletes nothing.
+	Bytes uint64 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// reclaim is how much the longest tails lose now, as far as they hold more than bytes.
+	Reclaim       uint64 `protobuf:"varint,2,opt,name=reclaim,proto3" json:"reclaim,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskBudget) Reset() {
+	*x = DiskBudget{}
+	mi := &file_stream_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskBudget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskBudget) ProtoMessage() {}
+
+func (x *DiskBudget) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
+func (*DiskBudget) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *DiskBudget) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *DiskBudget) GetReclaim() uint64 {
+	if x != nil {
+		return x.Reclaim
+	}
+	return 0
+}
+
+// Refill moves the oldest records of a tail to the head of its queue.
+type Refill struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spool uint64                 `protobuf:"varint,1,opt,name=spool,proto3" json:"spool,omitempty"`
+	// from is the offset of the first record. The Refill is taken only if the cursor is there.
+	From uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	// records are encoded as in a block: see package spool.
+	Records       []byte `protobuf:"bytes,3,opt,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Refill) Reset() {
+	*x = Refill{}
+	mi := &file_stream_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Refill) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Refill) ProtoMessage() {}
+
+func (x *Refill) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Refill.ProtoReflect.Descriptor instead.
+func (*Refill) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *Refill) GetSpool() uint64 {
+	if x != nil {
+		return x.Spool
+	}
+	return 0
+}
+
+func (x *Refill) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *Refill) GetRecords() []byte {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+// Cut removes the unsent messages of a queue that came before a time on the shard's clock.
+type Cut struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	BeforeMs      uint64                 `protobuf:"varint,2,opt,name=before_ms,json=beforeMs,proto3" json:"before_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cut) Reset() {
+	*x = Cut{}
+	mi := &file_stream_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cut) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cut) ProtoMessage() {}
+
+func (x *Cut) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cut.ProtoReflect.Descriptor instead.
+func (*Cut) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *Cut) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Cut) GetBeforeMs() uint64 {
+	if x != nil {
+		return x.BeforeMs
+	}
+	return 0
+}
+
+// Skip gives up a part of a spool that no replica can read.
+type Skip struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spool uint64                 `protobuf:"varint,1,opt,name=spool,proto3" json:"spool,omitempty"`
+	// from is the part's first offset.
+	From          uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Skip) Reset() {
+	*x = Skip{}
+	mi := &file_stream_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Skip) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Skip) ProtoMessage() {}
+
+func (x *Skip) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Skip.ProtoReflect.Descriptor instead.
+func (*Skip) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *Skip) GetSpool() uint64 {
+	if x != nil {
+		return x.Spool
+	}
+	return 0
+}
+
+func (x *Skip) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
 var File_stream_proto protoreflect.FileDescriptor
 
 const file_stream_proto_rawDesc = "" +
@@ -5325,7 +5835,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xa7\t\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xcd\n" +
+	"\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -5340,7 +5851,12 @@ const file_stream_proto_rawDesc = "" +
 	"\x04load\x18\x13 \x01(\v2\x0e.shoal.v1.LoadR\x04load\x12+\n" +
 	"\aarrival\x18\x14 \x01(\v2\x11.shoal.v1.ArrivalR\aarrival\x12(\n" +
 	"\x06behind\x18\x1e \x01(\v2\x10.shoal.v1.BehindR\x06behind\x12(\n" +
-	"\x06budget\x18\x17 \x01(\v2\x10.shoal.v1.BudgetR\x06budget\x12%\n" +
+	"\x06budget\x18\x17 \x01(\v2\x10.shoal.v1.BudgetR\x06budget\x125\n" +
+	"\vdisk_budget\x18\x18 \x01(\v2\x14.shoal.v1.DiskBudgetR\n" +
+	"diskBudget\x12(\n" +
+	"\x06refill\x18\x19 \x01(\v2\x10.shoal.v1.RefillR\x06refill\x12\x1f\n" +
+	"\x03cut\x18\x1a \x01(\v2\r.shoal.v1.CutR\x03cut\x12\"\n" +
+	"\x04skip\x18\x1b \x01(\v2\x0e.shoal.v1.SkipR\x04skip\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -5472,11 +5988,12 @@ const file_stream_proto_rawDesc = "" +
 	"\x06Target\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
-	"\x04boot\x18\x03 \x01(\x04R\x04boot\"F\n" +
+	"\x04boot\x18\x03 \x01(\x04R\x04boot\"a\n" +
 	"\bReleased\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\rR\x02id\"[\n" +
+	"\x02id\x18\x03 \x01(\rR\x02id\x12\x19\n" +
+	"\bonly_ask\x18\x04 \x01(\bR\aonlyAsk\"[\n" +
 	"\aRelease\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x10\n" +
@@ -5581,7 +6098,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x04Live\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12+\n" +
-	"\amessage\x18\x03 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xb5\x03\n" +
+	"\amessage\x18\x03 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\x9e\x05\n" +
 	"\vShardLimits\x12%\n" +
 	"\x0equeue_messages\x18\x01 \x01(\x04R\rqueueMessages\x12\x1f\n" +
 	"\vqueue_bytes\x18\x02 \x01(\x04R\n" +
@@ -5598,7 +6115,18 @@ const file_stream_proto_rawDesc = "" +
 	"\x06queued\x18\n" +
 	" \x01(\x04R\x06queued\x12\x1a\n" +
 	"\bpresence\x18\v \x01(\bR\bpresence\x12'\n" +
-	"\x0fseparate_copies\x18\f \x01(\bR\x0eseparateCopies\":\n" +
+	"\x0fseparate_copies\x18\f \x01(\bR\x0eseparateCopies\x12#\n" +
+	"\rhead_messages\x18\r \x01(\x04R\fheadMessages\x12\x1d\n" +
+	"\n" +
+	"head_bytes\x18\x0e \x01(\x04R\theadBytes\x12\x1f\n" +
+	"\vblock_bytes\x18\x0f \x01(\x04R\n" +
+	"blockBytes\x12\x1d\n" +
+	"\n" +
+	"part_bytes\x18\x10 \x01(\x04R\tpartBytes\x12\x1d\n" +
+	"\n" +
+	"open_bytes\x18\x11 \x01(\x04R\topenBytes\x12\x14\n" +
+	"\x05tails\x18\x12 \x01(\x04R\x05tails\x12.\n" +
+	"\x13queued_counts_tails\x18\x13 \x01(\bR\x11queuedCountsTails\":\n" +
 	"\x06Budget\x12\x16\n" +
 	"\x06queued\x18\x01 \x01(\x04R\x06queued\x12\x18\n" +
 	"\areclaim\x18\x02 \x01(\x04R\areclaim\"\x81\x01\n" +
@@ -5614,7 +6142,7 @@ const file_stream_proto_rawDesc = "" +
 	"\vAnnounceRun\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12*\n" +
 	"\atargets\x18\x02 \x03(\v2\x10.shoal.v1.TargetR\atargets\x12*\n" +
-	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\"\xf2\x02\n" +
+	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\"\x9c\x03\n" +
 	"\x04Load\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\rR\x06source\x121\n" +
@@ -5626,7 +6154,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x03due\x18\b \x03(\v2\x11.shoal.v1.LoadDueR\x03due\x12\x12\n" +
 	"\x04done\x18\t \x01(\bR\x04done\x12\x10\n" +
 	"\x03end\x18\n" +
-	" \x01(\bR\x03end\"R\n" +
+	" \x01(\bR\x03end\x12(\n" +
+	"\x05tails\x18\v \x03(\v2\x12.shoal.v1.LoadTailR\x05tails\"R\n" +
 	"\vLoadMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"Q\n" +
@@ -5685,19 +6214,21 @@ const file_stream_proto_rawDesc = "" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\x04R\amessage\x12%\n" +
-	"\x05login\x18\x04 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xb0\x01\n" +
+	"\x05login\x18\x04 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xdd\x01\n" +
 	"\bDispatch\x12\x10\n" +
 	"\x03due\x18\x01 \x01(\x04R\x03due\x12*\n" +
 	"\atargets\x18\x02 \x03(\v2\x10.shoal.v1.TargetR\atargets\x12*\n" +
 	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\x12\x16\n" +
 	"\x06retain\x18\x04 \x01(\rR\x06retain\x12\x10\n" +
 	"\x03qos\x18\x05 \x01(\rR\x03qos\x12\x10\n" +
-	"\x03key\x18\x06 \x01(\x04R\x03key\"g\n" +
+	"\x03key\x18\x06 \x01(\x04R\x03key\x12+\n" +
+	"\amessage\x18\a \x01(\v2\x11.shoal.v1.MessageR\amessage\"\x81\x01\n" +
 	"\aRelieve\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05share\x18\x02 \x01(\tR\x05share\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x18\n" +
-	"\arefused\x18\x04 \x01(\bR\arefused\"8\n" +
+	"\arefused\x18\x04 \x01(\bR\arefused\x12\x18\n" +
+	"\aabandon\x18\x05 \x01(\bR\aabandon\"8\n" +
 	"\x06Behind\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\tR\x05share\x12\x18\n" +
 	"\amembers\x18\x02 \x01(\rR\amembers\"\xb7\x01\n" +
@@ -5750,7 +6281,34 @@ const file_stream_proto_rawDesc = "" +
 	"\x05route\x18\x01 \x01(\x04R\x05route\x12\x18\n" +
 	"\aexisted\x18\x02 \x03(\bR\aexisted\"-\n" +
 	"\x11UnsubscribeAnswer\x12\x18\n" +
-	"\aexisted\x18\x01 \x03(\bR\aexisted*w\n" +
+	"\aexisted\x18\x01 \x03(\bR\aexisted\"\x94\x01\n" +
+	"\bLoadTail\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x04R\x05first\x12.\n" +
+	"\arecords\x18\x03 \x03(\v2\x14.shoal.v1.LoadRecordR\arecords\x12\x14\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\x12\x14\n" +
+	"\x05payer\x18\x05 \x01(\x06R\x05payer\"\x9e\x01\n" +
+	"\n" +
+	"LoadRecord\x12+\n" +
+	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x12\n" +
+	"\x04flag\x18\x02 \x01(\rR\x04flag\x12 \n" +
+	"\videntifiers\x18\x03 \x03(\rR\videntifiers\x12\x14\n" +
+	"\x05share\x18\x04 \x01(\tR\x05share\x12\x17\n" +
+	"\awall_ms\x18\x05 \x01(\x04R\x06wallMs\"<\n" +
+	"\n" +
+	"DiskBudget\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x18\n" +
+	"\areclaim\x18\x02 \x01(\x04R\areclaim\"L\n" +
+	"\x06Refill\x12\x14\n" +
+	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x18\n" +
+	"\arecords\x18\x03 \x01(\fR\arecords\":\n" +
+	"\x03Cut\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1b\n" +
+	"\tbefore_ms\x18\x02 \x01(\x04R\bbeforeMs\"0\n" +
+	"\x04Skip\x12\x14\n" +
+	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from*w\n" +
 	"\vQueuePolicy\x12\x1c\n" +
 	"\x18QUEUE_POLICY_DROP_OLDEST\x10\x00\x12\x19\n" +
 	"\x15QUEUE_POLICY_DROP_NEW\x10\x01\x12\x17\n" +
@@ -5793,7 +6351,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -5858,22 +6416,28 @@ var file_stream_proto_goTypes = []any{
 	(*Owner)(nil),                // 60: shoal.v1.Owner
 	(*SubscribeAnswer)(nil),      // 61: shoal.v1.SubscribeAnswer
 	(*UnsubscribeAnswer)(nil),    // 62: shoal.v1.UnsubscribeAnswer
-	(*Birth)(nil),                // 63: shoal.v1.Birth
-	(*NodeUp)(nil),               // 64: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 65: shoal.v1.NodeDown
-	(*Place)(nil),                // 66: shoal.v1.Place
-	(*SetNode)(nil),              // 67: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 68: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 69: shoal.v1.SetBan
-	(*AddShards)(nil),            // 70: shoal.v1.AddShards
-	(*Transfer)(nil),             // 71: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 72: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 73: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 74: shoal.v1.Recover
-	(*Message)(nil),              // 75: shoal.v1.Message
-	(*Will)(nil),                 // 76: shoal.v1.Will
-	(*Subscription)(nil),         // 77: shoal.v1.Subscription
-	(*Login)(nil),                // 78: shoal.v1.Login
+	(*LoadTail)(nil),             // 63: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 64: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 65: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 66: shoal.v1.Refill
+	(*Cut)(nil),                  // 67: shoal.v1.Cut
+	(*Skip)(nil),                 // 68: shoal.v1.Skip
+	(*Birth)(nil),                // 69: shoal.v1.Birth
+	(*NodeUp)(nil),               // 70: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 71: shoal.v1.NodeDown
+	(*Place)(nil),                // 72: shoal.v1.Place
+	(*SetNode)(nil),              // 73: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 74: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 75: shoal.v1.SetBan
+	(*AddShards)(nil),            // 76: shoal.v1.AddShards
+	(*Transfer)(nil),             // 77: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 78: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 79: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 80: shoal.v1.Recover
+	(*Message)(nil),              // 81: shoal.v1.Message
+	(*Will)(nil),                 // 82: shoal.v1.Will
+	(*Subscription)(nil),         // 83: shoal.v1.Subscription
+	(*Login)(nil),                // 84: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -5891,101 +6455,109 @@ var file_stream_proto_depIdxs = []int32{
 	47,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
 	52,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
 	34,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	63,  // 15: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	64,  // 16: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	65,  // 17: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	66,  // 18: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	67,  // 19: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	68,  // 20: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	69,  // 21: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	70,  // 22: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	71,  // 23: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	72,  // 24: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	73,  // 25: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	74,  // 26: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 27: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 28: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	11,  // 29: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	14,  // 30: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	15,  // 31: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	16,  // 32: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	17,  // 33: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	18,  // 34: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	21,  // 35: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	22,  // 36: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	23,  // 37: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	28,  // 38: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	10,  // 39: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	12,  // 40: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	25,  // 41: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	75,  // 42: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 43: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	20,  // 44: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	75,  // 45: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	76,  // 46: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	13,  // 47: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,   // 48: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	77,  // 49: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	75,  // 50: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	20,  // 51: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	19,  // 52: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	20,  // 53: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 54: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	3,   // 55: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	13,  // 56: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	26,  // 57: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	75,  // 58: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	75,  // 59: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	30,  // 60: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	75,  // 61: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	75,  // 62: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	37,  // 63: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	20,  // 64: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	19,  // 65: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	39,  // 66: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	40,  // 67: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	41,  // 68: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	44,  // 69: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	45,  // 70: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	46,  // 71: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	75,  // 72: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	76,  // 73: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	77,  // 74: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	13,  // 75: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	42,  // 76: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	24,  // 77: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	43,  // 78: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	75,  // 79: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	76,  // 80: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	75,  // 81: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 82: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	43,  // 83: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	39,  // 84: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	40,  // 85: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	49,  // 86: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	48,  // 87: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	35,  // 88: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	78,  // 89: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	20,  // 90: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	19,  // 91: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	55,  // 92: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	54,  // 93: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	20,  // 94: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	20,  // 95: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	58,  // 96: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 97: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	58,  // 98: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	20,  // 99: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 100: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	59,  // 101: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	61,  // 102: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	62,  // 103: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	60,  // 104: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	105, // [105:105] is the sub-list for method output_type
-	105, // [105:105] is the sub-list for method input_type
-	105, // [105:105] is the sub-list for extension type_name
-	105, // [105:105] is the sub-list for extension extendee
-	0,   // [0:105] is the sub-list for field type_name
+	65,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	66,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	67,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	68,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	69,  // 19: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	70,  // 20: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	71,  // 21: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	72,  // 22: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	73,  // 23: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	74,  // 24: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	75,  // 25: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	76,  // 26: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	77,  // 27: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	78,  // 28: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	79,  // 29: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	80,  // 30: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 31: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 32: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	11,  // 33: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	14,  // 34: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	15,  // 35: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	16,  // 36: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	17,  // 37: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	18,  // 38: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	21,  // 39: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	22,  // 40: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	23,  // 41: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	28,  // 42: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	10,  // 43: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	12,  // 44: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	25,  // 45: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	81,  // 46: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 47: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	20,  // 48: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	81,  // 49: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	82,  // 50: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	13,  // 51: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,   // 52: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	83,  // 53: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	81,  // 54: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	20,  // 55: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	19,  // 56: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	20,  // 57: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 58: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	3,   // 59: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	13,  // 60: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	26,  // 61: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	81,  // 62: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	81,  // 63: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	30,  // 64: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	81,  // 65: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	81,  // 66: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	37,  // 67: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	20,  // 68: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	19,  // 69: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	39,  // 70: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	40,  // 71: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	41,  // 72: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	44,  // 73: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	45,  // 74: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	46,  // 75: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	63,  // 76: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	81,  // 77: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	82,  // 78: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	83,  // 79: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	13,  // 80: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	42,  // 81: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	24,  // 82: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	43,  // 83: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	81,  // 84: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	82,  // 85: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	81,  // 86: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 87: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	43,  // 88: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	39,  // 89: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	40,  // 90: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	49,  // 91: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	48,  // 92: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	35,  // 93: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	84,  // 94: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	20,  // 95: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	19,  // 96: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	81,  // 97: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	55,  // 98: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	54,  // 99: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	20,  // 100: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	20,  // 101: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	58,  // 102: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 103: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	58,  // 104: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	20,  // 105: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 106: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	59,  // 107: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	61,  // 108: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	62,  // 109: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	60,  // 110: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	64,  // 111: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	81,  // 112: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	113, // [113:113] is the sub-list for method output_type
+	113, // [113:113] is the sub-list for method input_type
+	113, // [113:113] is the sub-list for extension type_name
+	113, // [113:113] is the sub-list for extension extendee
+	0,   // [0:113] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -6003,7 +6575,7 @@ func file_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   59,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
