@@ -188,7 +188,7 @@ var clusterGroups = []clusterGroup{
 		name: "network", uses: []string{"state", "scheduling"},
 		packages: []string{"raftnet", "gossip", "trust", "internal/relay", "internal/compat", "early", "quiet"},
 	},
-	{name: "state", packages: []string{"shard", "directory", "stream", "lease"}},
+	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool"}},
 	{name: "scheduling", packages: []string{"task", "sender", "round"}},
 }
 

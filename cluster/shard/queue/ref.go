@@ -25,11 +25,14 @@ const (
 )
 
 // size returns how many bytes r counts against the queue's limit.
-func (r *Ref) size() int {
-	if r.Flag&ManyIDs != 0 {
-		return int(r.Body.Size) + 4*len(r.From.List()) + r.From.passedBytes()
+func (r *Ref) size() int { return EntrySize(int(r.Body.Size), r.From, r.Flag) }
+
+// EntrySize returns how many bytes an entry counts against the queue's limit, given the size of its message.
+func EntrySize(message int, from *Origin, flag Flag) int {
+	if flag&ManyIDs != 0 {
+		return message + 4*len(from.List()) + from.passedBytes()
 	}
-	return int(r.Body.Size)
+	return message
 }
 
 // HeavyBytes is how many bytes of an Origin are charged as one extra entry, which takes as much

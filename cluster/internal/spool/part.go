@@ -1,0 +1,96 @@
+package spool
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+)
+
+// Block has the encoded records with the offsets From <= n < To. Data is read only.
+type Block struct {
+	From, To uint64
+	Data     []byte
+}
+
+// Part describes the records with the offsets From <= n < To. It is immutable once it is sealed.
+type Part struct {
+	From, To uint64
+	// Bytes is the length of the encoded records, and Size the sum of their Record.Size.
+	Bytes, Size uint64
+	// The lowest and highest Record.At and Record.WallUs, and the highest Record.Until.
+	MinAt, MaxAt, MinWallUs, MaxWallUs, Until uint64
+	// Sum is the CRC-32C of the encoded records of a sealed part.
+	Sum uint32
+}
+
+// extend adds the records that follow those of p, which may be the zero Part.
+func (p *Part) extend(next *Part) {
+	if p.From == p.To {
+		*p = *next
+		return
+	}
+	p.To, p.Bytes, p.Size = next.To, p.Bytes+next.Bytes, p.Size+next.Size
+	p.MinAt, p.MaxAt = min(p.MinAt, next.MinAt), max(p.MaxAt, next.MaxAt)
+	p.MinWallUs, p.MaxWallUs = min(p.MinWallUs, next.MinWallUs), max(p.MaxWallUs, next.MaxWallUs)
+	p.Until = max(p.Until, next.Until)
+}
+
+// View is a spool at one moment. It stays valid when the spool changes.
+type View struct {
+	// The spool has offsets from Cursor on, and below End.
+	ID, Cursor, End uint64
+	// Records counts its records, and Bytes is their encoded length.
+	Records, Bytes uint64
+	// Parts are the sealed parts, ascending, and Open the blocks behind them. The first of all may begin before
+	// Cursor. A part that was removed leaves a gap.
+	Parts []*Part
+	Open  []Block
+}
+
+// View returns the present state of s.
+func (s *Spool) View() View {
+	v := View{ID: s.id, Cursor: s.cursor, End: s.end, Records: s.records, Bytes: s.bytes, Parts: make([]*Part, len(s.sealed))}
+	for i, p := range s.sealed {
+		v.Parts[i] = &p.Part
+	}
+	for _, b := range s.open {
+		v.Open = append(v.Open, b.block())
+	}
+	return v
+}
+
+// Seek returns the lowest offset of a record from offset on, or End if there is none.
+func (v View) Seek(offset uint64) uint64 {
+	offset = min(max(offset, v.Cursor), v.End)
+	if i := sort.Search(len(v.Parts), func(i int) bool { return v.Parts[i].To > offset }); i < len(v.Parts) {
+		return max(offset, v.Parts[i].From)
+	}
+	if len(v.Open) > 0 {
+		return max(offset, v.Open[0].From)
+	}
+	return v.End
+}
+
+// findPart returns the index of the sealed part that has an offset.
+func (s *Spool) findPart(offset uint64) (int, bool) {
+	i, _ := slices.BinarySearchFunc(s.sealed, offset, func(p *sealedPart, offset uint64) int { return cmp.Compare(p.To-1, offset) })
+	return i, i < len(s.sealed) && s.sealed[i].From <= offset
+}
+
+// Block returns the block with an offset if it is in memory: in the open part, or in one that no checkpoint has
+// written yet.
+func (s *Spool) Block(offset uint64) (Block, bool) {
+	if i, ok := s.findPart(offset); ok {
+		for _, b := range s.sealed[i].blocks {
+			if offset < b.To {
+				return b, true
+			}
+		}
+	}
+	for _, b := range s.open {
+		if b.From <= offset && offset < b.To {
+			return b.block(), true
+		}
+	}
+	return Block{}, false
+}
