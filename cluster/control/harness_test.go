@@ -35,6 +35,7 @@ type shards struct {
 	steps   []string        // what the Controller has done
 	looks   int             // how often it has only looked
 	lost    uint32          // a shard without a leader
+	copying []uint32        // shards whose non-voters answer, but lack data
 	// asked, if not nil, is called with mu held before a request is handled.
 	asked func(*shoalpb.ReconfigureRequest)
 }
@@ -49,6 +50,9 @@ func (s *shards) status(group uint32) *raftgroup.GroupStatus {
 	status := &raftgroup.GroupStatus{Last: last}
 	for _, m := range s.members[group] {
 		m.Matched = last
+		if !m.Voter && slices.Contains(s.copying, group) {
+			m.Matched = 0
+		}
 		if s.ill[m.Server] {
 			m.Matched, m.Silent = 0, math.MaxInt64
 		}

@@ -30,6 +30,10 @@ const (
 	// shard's leader, although its node is up.
 	joinTimeout = 30 * time.Second
 
+	// resumeTimeout is how long the copy of a backlog waits for a joining node that is down. It is
+	// longer than a restart.
+	resumeTimeout = 5 * time.Minute
+
 	// surveyEvery is how often the nodes are asked for their disk space while no move can begin.
 	surveyEvery = 5 * time.Second
 

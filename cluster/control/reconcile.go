@@ -16,8 +16,8 @@ import (
 )
 
 // reconciler moves replicas to where they should be. It runs on the directory's leader and
-// makes one move at a time, and another one only while a move waits for what may never come back. It
-// has no state that its successor needs: unfinished moves are recorded in the placements and in the
+// makes one move at a time, and another one only while a move copies a backlog or waits for what may never
+// come back. It has no state that its successor needs: unfinished moves are recorded in the placements and in the
 // groups' configurations.
 //
 // A move of a shard. Each step begins only when the one before it is done:
@@ -33,8 +33,8 @@ import (
 //
 // Each step needs a quorum of healthy voters before and after it; other replicas may be down. The
 // joining replica is healthy when it gets its vote, and when a healthy one leaves. So a move never reduces
-// the number of failures that the group can survive. If the joining process dies, the move is given up. If the
-// quorum has come to need the leaving replica, that stays, and the next plan decides anew.
+// the number of failures that the group can survive. If the joining process dies, the move is given up, unless it mayResume.
+// If the quorum has come to need the leaving replica, that stays, and the next plan decides anew.
 //
 // A step may be taken too late, after another leader has ended the move: see repairDrift.
 type reconciler struct {
@@ -118,6 +118,7 @@ func (r *reconciler) round(ctx context.Context) (busy bool, err error) {
 			}
 		}
 	})
+	var copies []directory.Placement
 	for _, id := range moving {
 		if r.moveStarted[id].IsZero() {
 			r.moveStarted[id] = time.Now()
@@ -126,15 +127,18 @@ func (r *reconciler) round(ctx context.Context) (busy bool, err error) {
 		if stuck != nil {
 			err = errors.Join(err, fmt.Errorf("%s, %s: %w", raftgroup.Name(id), moveText(placed[id].Joining, placed[id].Leaving), stuck))
 		}
-		if away := (*stalledError)(nil); !errors.As(stuck, &away) {
+		if errors.Is(stuck, errCatchingUp) && r.hasBacklog(ctx, id) {
+			copies = append(copies, placed[id])
+		} else if away := (*stalledError)(nil); !errors.As(stuck, &away) {
 			return true, err
 		}
 	}
 	if r.repairDrift(ctx) {
 		return true, err
 	}
-	plan, noRoom := r.plan(ctx, settled)
+	plan, noRoom := r.plan(ctx, settled, placed)
 	if len(plan) > 0 {
+		plan = slices.DeleteFunc(plan, func(move *shoalpb.Place) bool { return !r.mayOvertake(move, copies) })
 		begun, stuck := r.beginMove(ctx, plan)
 		return busy || begun || len(moving) > 0, errors.Join(err, stuck)
 	}
@@ -144,7 +148,7 @@ func (r *reconciler) round(ctx context.Context) (busy bool, err error) {
 
 // plan returns the moves that should be made and for which the nodes have disk space. noRoom names a
 // needed move that was left out for lack of space.
-func (r *reconciler) plan(ctx context.Context, settled []string) (plan []*shoalpb.Place, noRoom error) {
+func (r *reconciler) plan(ctx context.Context, settled []string, moving map[uint32]directory.Placement) (plan []*shoalpb.Place, noRoom error) {
 	var nodes []directory.Node
 	r.g.Read(func(d *routing.Machine) { nodes = d.Nodes() })
 	away := make(map[string]bool)
@@ -164,7 +168,8 @@ func (r *reconciler) plan(ctx context.Context, settled []string) (plan []*shoalp
 	if time.Since(r.surveyed) > surveyEvery {
 		r.survey, r.surveyed = r.n.survey(ctx), time.Now()
 	}
-	c.Fits = r.survey.fits
+	c.Fits = func(node string, group uint32) bool { return r.survey.fits(node, group, moving) }
+	c.Backlog = r.survey.Backlog
 	for _, move := range planWith(directory.Conditions{}) {
 		if adds(move) && !c.Fits(raftgroup.NodeOf(move.Joining), move.Group) {
 			noRoom = fmt.Errorf("%s, %s: it needs %d MiB of disk space beyond the reserve of min-free-bytes",
@@ -308,6 +313,8 @@ func (r *reconciler) advanceMove(ctx context.Context, id uint32, p directory.Pla
 	switch {
 	case p.Joining != "" && joining.Voter && !remains:
 		return r.endMove(ctx, id, p, p.Finished(), "moved a replica")
+	case joined && !joining.Voter && r.mayResume(p.Joining) && r.hasBacklog(ctx, id):
+		return &stalledError{fmt.Errorf("%s is down; its copy goes on if it is back within %v", raftgroup.NodeOf(p.Joining), resumeTimeout)}
 	case p.Joining != "" && (!r.canJoin(p.Joining) || !joining.Voter && r.isFull(p)):
 		if joined {
 			return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Joining)
@@ -366,7 +373,7 @@ func (r *reconciler) checkCaughtUp(id uint32, s *raftgroup.GroupStatus, joining 
 	case min(joining.Silent, time.Since(r.moveStarted[id])) > joinTimeout:
 		return &stalledError{fmt.Errorf("%s does not answer the shard's leader", node)}
 	}
-	return fmt.Errorf("its replica on %s is catching up", node)
+	return fmt.Errorf("its replica on %s %w", node, errCatchingUp)
 }
 
 // endMove ends the move of a shard with these replicas, and logs what has happened.

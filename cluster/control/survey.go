@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/lease"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
 )
 
 // Survey has facts that the nodes report and the directory does not know. The maps have no entry for
@@ -14,14 +16,23 @@ type Survey struct {
 	Room map[string]uint64
 	// Size is how many bytes a replica of each shard takes on a disk.
 	Size map[uint32]uint64
+	// Backlog is how much of Size is in the files of long queues. Copying them may take hours.
+	Backlog map[uint32]uint64
 	// Down is the longest time that any node has counted since a process has ended: see DownFor.
 	Down map[lease.Member]time.Duration
 }
 
-// fits reports whether a node has room for a replica of a shard, or has not said how much it has.
-func (s Survey) fits(node string, group uint32) bool {
+// fits reports whether a node has room for a replica of a shard, beside those that are moving to it, or
+// has not said how much it has.
+func (s Survey) fits(node string, group uint32, moving map[uint32]directory.Placement) bool {
+	needs := s.Size[group]
+	for other, p := range moving {
+		if raftgroup.NodeOf(p.Joining) == node {
+			needs += s.Size[other]
+		}
+	}
 	room, known := s.Room[node]
-	return !known || room > s.Size[group]
+	return !known || room > needs
 }
 
 func (n *Controller) survey(ctx context.Context) Survey {

@@ -19,6 +19,9 @@ type Conditions struct {
 	// Fits reports whether a node has the disk space for a replica of a shard. If it is nil, all nodes
 	// have.
 	Fits func(node string, group uint32) bool
+	// Backlog has the bytes in the files of each shard's long queues. Of equally urgent moves, those
+	// that copy least come first.
+	Backlog map[uint32]uint64
 }
 
 // Plan returns what PlanWith returns if no node is away and all have disk space.
@@ -97,7 +100,15 @@ func (p *planner) eachShard(step func(group uint32, placed Placement) *shoalpb.P
 			plan = append(plan, move)
 		}
 	}
+	slices.SortStableFunc(plan, func(a, b *shoalpb.Place) int { return cmp.Compare(p.copiedBacklog(a), p.copiedBacklog(b)) })
 	return plan
+}
+
+func (p *planner) copiedBacklog(move *shoalpb.Place) uint64 {
+	if move.Joining == "" {
+		return 0
+	}
+	return p.Backlog[move.Group]
 }
 
 // Move returns the change of placement that begins a move. joining and leaving may be "".
