@@ -300,6 +300,8 @@ type Delivery struct {
 	// another one (Cluster.Redispatch). For a durable session only Link.PassOn understands
 	// it.
 	Share string
+	// After is, for QoS 0, the Seq of an earlier entry that should be sent first, or 0.
+	After uint64
 	// Backlog is set in the last entry of a batch for a durable session if many more entries wait in its shard.
 	Backlog *shoalpb.Backlog
 	// Message is shared and read only.

@@ -219,7 +219,7 @@ func TestRefusedIsNotOnItsWay(t *testing.T) {
 			x.commands()
 			x.answer(&shoalpb.Answer{Code: shoalpb.Code_CODE_QUOTA})
 		}
-		if n := len(l.durable.receipts.marks); n != 0 || l.pub.queues.hasLogged(2, "t") {
+		if n := len(l.durable.receipts.marks); n != 0 || !l.pub.queues.bypass(2, "t") {
 			t.Errorf("%d refused messages count as on their way", n)
 		}
 	})

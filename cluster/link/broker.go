@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/routing"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -105,9 +106,14 @@ func (p *Process) publishQoS0(m *shoalpb.Message) (congested bool) {
 	for _, s := range t.Shards {
 		congested = congested || p.Feed(s.Group).IsCongested()
 	}
+	return p.volatileToNodes(t, m) || congested
+}
+
+// volatileToNodes gives a QoS 0 message to the nodes among its targets.
+func (p *Process) volatileToNodes(t *directory.Targets, m *shoalpb.Message) (congested bool) {
 	for _, t := range t.Nodes {
-		if t.Node == n.Peers.Node() {
-			n.Deliver(m, t.Picks)
+		if t.Node == p.N.Peers.Node() {
+			p.N.Deliver(m, t.Picks)
 			continue
 		}
 		f := p.Forward(t.Node, t.Boot)

@@ -65,17 +65,23 @@ func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardReq
 		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_GAP, Last: in.last}
 	}
 	picks, volatilePicks := routing.PicksOf(r.Picks), routing.PicksOf(r.VolatilePicks)
+	isLatest, order, next := in.stream.Advance(stream), r.Order, 0
+	deliverVolatiles := func(count uint32) {
+		for ; isLatest && next < len(r.Volatiles) && uint32(next) < count; next++ {
+			n.Deliver(r.Volatiles[next], volatilePicks.At(next))
+		}
+	}
 	for i, m := range r.Messages {
+		if len(order) >= 2 && order[0] == uint32(i) {
+			deliverVolatiles(order[1])
+			order = order[2:]
+		}
 		if k := r.First + uint64(i); k > in.last {
 			in.last = k
 			n.Deliver(m, picks.At(i))
 		}
 	}
-	if in.stream.Advance(stream) {
-		for i, m := range r.Volatiles {
-			n.Deliver(m, volatilePicks.At(i))
-		}
-	}
+	deliverVolatiles(uint32(len(r.Volatiles)))
 	return &shoalpb.ForwardReply{Last: in.last}
 }
 

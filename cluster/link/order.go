@@ -25,10 +25,26 @@ type groupQueue struct {
 	commands outbound.CommandQueue // guarded by the group's source
 
 	// The lock of groupQueues guards these lists of hashed topics. logged has the unanswered messages that go
-	// through the group's log. bypassing has the QoS 2 messages that will bypass it when the publisher's shard
-	// has answered.
-	logged, bypassing []uint64
+	// through the group's log, and relayed the QoS 2 messages that get there through an outbox. bypassing has
+	// those that will bypass the log when the publisher's shard has answered. followers is logged for QoS 0.
+	logged, relayed, bypassing, followers []uint64
+
+	// Owned by the goroutine that routes. feedPosition, if not 0, is where the feed was when Link.bypasses had the
+	// value bypasses. Since then, QoS 0 messages from Follow (bypassed) or others (downgraded) have taken the feed.
+	bypasses             uint32
+	feedPosition         uint64
+	bypassed, downgraded bool
 }
+
+// path names a list of groupQueue.
+type path uint8
+
+const (
+	pathLogged path = iota
+	pathRelayed
+	pathBypassing
+	pathFollowers
+)
 
 // to returns the queue of publishes to a group.
 func (x *groupQueues) to(group uint32) *groupQueue {
@@ -50,7 +66,7 @@ func (x *groupQueues) get(group uint32) *groupQueue {
 	return q
 }
 
-// topicMark is one entry of groupQueue.logged or groupQueue.bypassing.
+// topicMark is one entry in a list of groupQueue.
 type topicMark struct {
 	mu   *sync.Mutex // guards list
 	list *[]uint64
@@ -59,35 +75,91 @@ type topicMark struct {
 
 var topicSeed = maphash.MakeSeed()
 
-// mark records that a message of a topic is on its way to a group. bypass says that it will not go through
-// the group's log.
-func (x *groupQueues) mark(group uint32, topic string, bypass bool) topicMark {
+// mark records that a message of a topic is on its way to a group.
+func (x *groupQueues) mark(group uint32, topic string, by path) topicMark {
 	hash := maphash.String(topicSeed, topic)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	q := x.get(group)
-	list := &q.logged
-	if bypass {
-		list = &q.bypassing
-	}
+	list := [...]*[]uint64{&q.logged, &q.relayed, &q.bypassing, &q.followers}[by]
 	*list = append(*list, hash)
 	return topicMark{&x.mu, list, hash}
 }
 
-// clear removes the entry. It must be called once.
-func (m *topicMark) clear() {
+// clear removes the entry, and reports whether it was the last one. It must be called once.
+func (m *topicMark) clear() (last bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	i := slices.Index(*m.list, m.hash) // usually the first
 	*m.list = slices.Delete(*m.list, i, i+1)
+	return len(*m.list) == 0
 }
 
-// hasLogged reports whether an earlier message of a topic may still be on its way through the group's log.
-func (x *groupQueues) hasLogged(group uint32, topic string) bool {
+func hasTopic(list []uint64, topic string) bool {
+	return len(list) > 0 && slices.Contains(list, maphash.String(topicSeed, topic))
+}
+
+// bypass reports whether a message of QoS 1 or 2 may bypass the group's log: no earlier message of its topic, and
+// none of QoS 0, may still be on its way through it.
+func (x *groupQueues) bypass(group uint32, topic string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	q := x.get(group)
+	may := len(q.followers) == 0 && !hasTopic(q.logged, topic) && !hasTopic(q.relayed, topic)
+	q.downgraded = q.downgraded || may
+	return may
+}
+
+// hasDirect reports whether a message of a topic may still be on its way from this process to the group's log.
+func (x *groupQueues) hasDirect(group uint32, topic string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	q := x.byGroup[group]
-	return q != nil && len(q.logged) > 0 && slices.Contains(q.logged, maphash.String(topicSeed, topic))
+	return q != nil && (hasTopic(q.logged, topic) || hasTopic(q.followers, topic))
+}
+
+// hasRelayed reports whether a QoS 2 message of a topic may still be in the outbox.
+func (x *groupQueues) hasRelayed(topic string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return hasTopic(x.get(anyTarget).relayed, topic)
+}
+
+// hasAnyRelayed is hasRelayed for any topic.
+func (x *groupQueues) hasAnyRelayed() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.get(anyTarget).relayed) > 0
+}
+
+// count returns how many messages are on their way from this process to the group's log.
+func (x *groupQueues) count(group uint32) (logged, followers int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	q := x.get(group)
+	return len(q.logged), len(q.followers)
+}
+
+// follow reports whether a QoS 0 message must go through the group's log.
+func (x *groupQueues) follow(group uint32) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	q := x.get(group)
+	must := len(q.logged)+len(q.followers) > 0
+	q.bypassed = q.bypassed || !must
+	return must
+}
+
+// hasFollowers reports whether QoS 0 messages are on their way through any log.
+func (x *groupQueues) hasFollowers() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, q := range x.byGroup {
+		if len(q.followers) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // hasBypassing reports whether an earlier QoS 2 message of a topic has yet to bypass the group's log.
@@ -95,7 +167,7 @@ func (x *groupQueues) hasBypassing(group uint32, topic string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	q := x.byGroup[group]
-	return q != nil && len(q.bypassing) > 0 && slices.Contains(q.bypassing, maphash.String(topicSeed, topic))
+	return q != nil && hasTopic(q.bypassing, topic)
 }
 
 // overtakes reports whether p may go through the log of a shard while an earlier message of its topic is
@@ -132,7 +204,7 @@ func anyMember(t *directory.Targets, match func(group uint32) bool) bool {
 func (l *Link) keepOrder(t *directory.Targets, topic string) *directory.Targets {
 	shared := t.Shards
 	for i, s := range shared {
-		if s.QoS > 0 || !l.pub.queues.hasLogged(s.Group, topic) && !anyMember(t, func(group uint32) bool { return group == s.Group }) {
+		if s.QoS > 0 || l.pub.queues.bypass(s.Group, topic) && !anyMember(t, func(group uint32) bool { return group == s.Group }) {
 			continue
 		}
 		if &t.Shards[0] == &shared[0] {

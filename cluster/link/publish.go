@@ -16,8 +16,9 @@ import (
 // publishState is what a link needs once it publishes.
 type publishState struct {
 	// Guarded by the lock of the link, because the link closes and drains together with this queue.
-	waiting   []*publish // publishes that cannot be routed yet, in order
-	heldBytes int        // size of the messages that Hold has kept
+	waiting     []*publish // publishes that cannot be routed yet, in order
+	heldBytes   int        // size of the messages that Hold has kept
+	awaitsSpace bool       // the first of waiting needs disk space
 
 	// flushMu guards no memory. It lets one goroutine at a time run flushHeld.
 	flushMu sync.Mutex
@@ -27,6 +28,7 @@ type publishState struct {
 
 	// Safe for concurrent use.
 	queues    groupQueues
+	outbox    outboxOrder
 	registers registerWrites
 	pickBytes atomic.Int64 // size of the picks of unanswered messages: see Link.reservePicks
 	// refusedAfterClose: a publish found no disk space after the connection had closed. The client has not
@@ -43,6 +45,9 @@ type publish struct {
 	received bool
 	id       uint16
 	dup      bool
+	// routed is not nil for a QoS 0 message from Follow. congested is the result for its caller.
+	routed    func()
+	congested bool
 	// heldQoS0: it is a QoS 0 message from Hold.
 	heldQoS0 bool
 	// registerOnly: it is a retained QoS 0 message from Retain, which goes only to its topic's register.
@@ -73,8 +78,12 @@ func (l *Link) Pass(m *shoalpb.Message, later session.Publisher, token session.T
 	if later != nil {
 		l.publisher = later
 	}
+	hasPublished := l.pub != nil
 	l.mu.Unlock()
-	passed := l.pass(m, later != nil, token)
+	passed := session.PassedNot
+	if !hasPublished || !l.isRelayed(m.Topic) {
+		passed = l.pass(m, later != nil, token)
+	}
 	if passed != session.PassedLater {
 		l.countSettled(1)
 	}
@@ -167,13 +176,18 @@ func (l *Link) postpone(p *publish) {
 	p.since = task.BootTime()
 	l.pub.waiting = append([]*publish{p}, l.pub.waiting...)
 	var pass, stay, replaced []*publish
-	if p.needsSpace {
+	var follower *publish
+	if l.pub.awaitsSpace = p.needsSpace; p.needsSpace {
 		pass, stay = l.takeRegisterOnly()
+		follower = l.takeFollower()
 	} else {
 		replaced = l.takeReplaced()
 	}
 	l.mu.Unlock()
 	l.sendAhead(pass, stay)
+	if follower != nil {
+		l.overtake(follower)
+	}
 	for _, p := range replaced {
 		p.endUnderway()
 		l.settle(p.done, nil)

@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"hash/maphash"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
@@ -48,15 +49,25 @@ func (x *receipt) finish(refused bool) {
 
 // keepMarks keeps the marks of the message id until its exchange is over.
 func (r *receipts) keepMarks(id uint16, marks []topicMark) {
-	if len(marks) == 0 {
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.marks == nil {
 		r.marks = make(map[uint16][]topicMark)
 	}
 	r.marks[id] = marks
+}
+
+// marked returns the messages of a topic that have marks.
+func (r *receipts) marked(topic string) (ids []uint16) {
+	hash := maphash.String(topicSeed, topic)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, marks := range r.marks {
+		if marks[0].hash == hash {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // clearMarks clears the marks of the message id, if it has any.

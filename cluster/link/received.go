@@ -38,16 +38,17 @@ func (l *Link) routeReceived(p *publish, t *directory.Targets, targets []*shoalp
 	}
 	r := &receivedPublish{fanout: f, publish: p, targets: t, noSpace: c.NoSpace}
 	receipts.clearMarks(p.id) // of an earlier message that was refused
-	var logged []topicMark
+	l.pub.outbox.used.Store(true)
+	logged := append(make([]topicMark, 0, 1+len(t.Shards)), l.pub.queues.mark(anyTarget, p.m.Topic, pathRelayed))
 	for _, to := range targets {
 		if to.Group > 0 {
-			logged = append(logged, l.pub.queues.mark(to.Group, p.m.Topic, false))
+			logged = append(logged, l.pub.queues.mark(to.Group, p.m.Topic, pathRelayed))
 		}
 	}
 	receipts.keepMarks(p.id, logged)
 	for _, s := range t.Shards {
 		if s.QoS == 0 {
-			r.bypassing = append(r.bypassing, l.pub.queues.mark(s.Group, p.m.Topic, true))
+			r.bypassing = append(r.bypassing, l.pub.queues.mark(s.Group, p.m.Topic, pathBypassing))
 		}
 	}
 	if p.m.Retain {

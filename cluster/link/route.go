@@ -23,6 +23,9 @@ func (l *Link) route(p *publish) bool {
 	if p.registerOnly {
 		return l.routeRegisterOnly(p)
 	}
+	if p.routed != nil {
+		return l.routeQoS0(p)
+	}
 	if !p.m.Retain {
 		return l.routeToTargets(p)
 	}
@@ -64,7 +67,7 @@ func (l *Link) routeToTargets(p *publish) bool {
 	if noSpace && !l.mayBeRepeat(p) {
 		return l.handleNoSpace(p)
 	}
-	if l.overtakes(t, p) { // before members are picked, which uses up their turns
+	if l.overtakes(t, p) || l.overtakesOtherQoS(t, p) { // before members are picked, which uses up their turns
 		return false
 	}
 	t = l.keepOrder(n.View.Picked(t, p.m), p.m.Topic)
@@ -172,11 +175,7 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, f *fanout) {
 			l.proc.Feed(s.Group).Volatile(p.m, s.Picks, f.awaitVolatile())
 			continue
 		}
-		c := &outbound.Command{Message: p.m}
-		if s.Picks != nil {
-			c.Message, c.Data = nil, outbound.EncodeCommand(&shoalpb.Command{Append: &shoalpb.Append{Message: p.m, Picks: s.Picks}})
-		}
-		mark := l.pub.queues.mark(s.Group, p.m.Topic, false)
+		c, mark := appendCommand(p.m, s.Picks), l.pub.queues.mark(s.Group, p.m.Topic, pathLogged)
 		f.missing.Add(1)
 		c.Done = func(n uint64, a *shoalpb.Answer, err error) {
 			mark.clear()
@@ -199,6 +198,14 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, f *fanout) {
 		f.missing.Add(1)
 		l.enqueue(l.proc.N.View.RegisterOf(p.m.Topic), &outbound.Command{Data: encodeRetain(p.m), Done: f.answered})
 	}
+}
+
+// appendCommand returns the command that gives a message to the subscribers of a shard.
+func appendCommand(m *shoalpb.Message, picks []*shoalpb.Pick) *outbound.Command {
+	if picks == nil {
+		return &outbound.Command{Message: m}
+	}
+	return &outbound.Command{Data: outbound.EncodeCommand(&shoalpb.Command{Append: &shoalpb.Append{Message: m, Picks: picks}})}
 }
 
 // enqueue queues a command behind the link's earlier publishes to group.

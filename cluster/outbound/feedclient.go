@@ -35,6 +35,7 @@ type feedClient struct {
 	sessions   map[string]*fetchedSession // by client
 	fetches    []*shoalpb.Fetch           // fetches to send on the current stream
 	volatiles  volatileQueue
+	positions  feedPositions
 	downgraded downgraded
 	term       uint64 // the highest of a leader that has answered
 	moved      bool   // slots have moved, so other shards may have some of the sessions
@@ -151,6 +152,8 @@ func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fu
 		v.done = nil
 	}
 	f.mu.Lock()
+	f.positions.queued++
+	v.position = f.positions.queued
 	why := ""
 	switch {
 	case f.closed:
@@ -285,7 +288,7 @@ func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 	f.handOver()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.first && f.downgraded.takeAsk() {
+	if !f.first && (f.downgraded.takeAsk() || f.positions.takeAsk(f.sent)) {
 		return &shoalpb.FeedRequest{Group: f.group, Node: f.from.node.Peers.Node(), Boot: f.from.boot}, true
 	}
 	if !f.first && len(f.fetches)+len(f.volatiles.list) == 0 {
@@ -297,6 +300,7 @@ func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 	f.first = false
 	list := f.volatiles.take()
 	if len(list) > 0 {
+		f.positions.sent = list[len(list)-1].position
 		f.congestion.noteTaken(f.volatiles.bytes)
 	}
 	for i, v := range list {
@@ -383,8 +387,9 @@ func (f *feedClient) dropQueued(which func(*volatileMessage) bool) {
 
 // confirm ends the wait for the volatile messages of this stream up to number last.
 func (f *feedClient) confirm(last uint64) {
-	if f.downgraded.nonEmpty.Load() {
+	if f.sent > 0 {
 		f.mu.Lock()
+		f.positions.confirm(last, f.sent)
 		f.downgraded.confirm(last)
 		f.mu.Unlock()
 	}

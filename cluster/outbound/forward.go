@@ -84,7 +84,8 @@ type forwardBatch struct {
 	volatileCount int
 	volatiles     []byte        // as fields of a ForwardRequest
 	volatileDone  []func(error) // the done functions of those that have one
-	// downgraded has hashes of the topics of those that were published with QoS 1 or 2. The target delivers
+	order         []uint32      // see ForwardRequest
+	// downgraded has hashes of the topics of those that were published with QoS 1 or 2. Release 0.3.0 delivers
 	// numbered messages first, so later numbered messages of these topics go into the next batch.
 	downgraded map[uint64]struct{}
 
@@ -125,6 +126,9 @@ func (f *forwarder) enqueue(m *shoalpb.Message, x forwardedMessage) {
 	b := f.openBatch(m.Topic)
 	if len(x.picks) > 0 {
 		b.encoded = appendFields(b.encoded, &shoalpb.ForwardRequest{Picks: routing.AppendPicks(nil, len(b.messages), x.picks)})
+	}
+	if b.volatileCount > 0 && (len(b.order) == 0 || b.order[len(b.order)-1] < uint32(b.volatileCount)) {
+		b.order = append(b.order, uint32(len(b.messages)), uint32(b.volatileCount))
 	}
 	b.encoded = appendMessage(b.encoded, fieldMessages, m)
 	b.messages = append(b.messages, x)
@@ -329,6 +333,7 @@ func (f *forwarder) Take(r *shoalpb.ForwardReply) error {
 	if !b.resent && cap(b.encoded)+cap(b.volatiles) <= 4*batchBytes {
 		clear(b.messages)
 		b.messages, b.encoded, b.volatileCount, b.volatiles = b.messages[:0], b.encoded[:0], 0, b.volatiles[:0]
+		b.order = b.order[:0]
 		clear(b.downgraded)
 		f.mu.Lock()
 		if len(f.spare) <= peers.BatchesInFlight { // more were needed only for a moment
@@ -370,7 +375,7 @@ func (f *forwarder) Next() (*raftnet.Raw, bool) {
 	f.sent++
 	header := &shoalpb.ForwardRequest{
 		Node: f.from.node.Peers.Node(), Boot: f.from.boot, Target: f.to.Node, TargetBoot: f.to.Boot,
-		First: b.first, Fence: f.from.node.View.KnownFence(),
+		First: b.first, Order: b.order, Fence: f.from.node.View.KnownFence(),
 	}
 	f.mu.Lock()
 	header.Slowdowns, f.slowdowns = f.slowdowns, nil
@@ -424,7 +429,7 @@ func (f *forwarder) Left(error) time.Duration {
 		if unreachable && len(b.volatileDone) > 0 {
 			late = append(late, &forwardBatch{volatiles: b.volatiles, volatileDone: b.volatileDone})
 			f.volatileBytes -= len(b.volatiles)
-			b.volatileCount, b.volatiles, b.volatileDone = 0, nil, nil
+			b.volatileCount, b.volatiles, b.volatileDone, b.order = 0, nil, nil, nil
 		}
 	}
 	f.mu.Unlock()

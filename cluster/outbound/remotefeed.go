@@ -41,7 +41,7 @@ func deliveries(entries []*shoalpb.FeedEntry) []session.Delivery {
 		out[i] = session.Delivery{
 			Seq: e.Seq, QoS: uint8(e.Qos), Released: e.Released, Retain: e.Retain,
 			Identifiers: e.Identifiers, Message: e.Message, Age: time.Duration(e.AgeMs) * time.Millisecond,
-			Share: e.Share, Report: e.Report, Backlog: e.Backlog,
+			Share: e.Share, Report: e.Report, Backlog: e.Backlog, After: e.After,
 		}
 	}
 	return out

@@ -20,10 +20,11 @@ type volatileQueue struct {
 // volatileMessage is a message with the Shared Subscriptions for which this target was picked. done,
 // if not nil, is called when the target has it, or will never get it.
 type volatileMessage struct {
-	m     *shoalpb.Message
-	picks []*shoalpb.Pick
-	done  func(error)
-	key   uint64 // see downgradeKey
+	m        *shoalpb.Message
+	picks    []*shoalpb.Pick
+	done     func(error)
+	key      uint64 // see downgradeKey
+	position uint64 // see feedPositions
 }
 
 // size is the approximate size of the message in memory and on the wire, with the names of its Shared

@@ -159,6 +159,12 @@ func (m *machine) applyReleased(s *session, c *shoalpb.Released) *shoalpb.Answer
 	if r == nil {
 		return refuse(shoalpb.Code_CODE_UNKNOWN_ID)
 	}
+	if c.OnlyAsk {
+		if len(r.waiter.Pending) > 0 {
+			return refuse(shoalpb.Code_CODE_PENDING)
+		}
+		return nil
+	}
 	m.file.Touch(s)
 	r.released = true
 	r.conn = c.Conn

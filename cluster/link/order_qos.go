@@ -1,0 +1,227 @@
+package link
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file keeps the messages of a connection in order when their QoS changes: see DESIGN.md.
+
+// anyTarget stands for all targets in groupQueues. It is the directory's number, which gets no messages.
+const anyTarget = 0
+
+// outboxOrder is what a link needs to wait for its QoS 2 messages in the outbox of its shard.
+type outboxOrder struct {
+	used       atomic.Bool  // the link has had such a message
+	unanswered atomic.Int32 // questions to the shard
+
+	// Owned by the goroutine that routes.
+	nextAsk, delay time.Duration
+}
+
+// IsPublishing reports whether a QoS 0 message could overtake earlier messages, unless it is given to Follow.
+func (l *Link) IsPublishing() bool {
+	l.mu.Lock()
+	pub, unsettled := l.pub, l.unsettled
+	l.mu.Unlock()
+	return pub != nil && (unsettled > 0 || pub.outbox.used.Load() && pub.queues.hasAnyRelayed()) && hasFormat14(l.proc.N.View)
+}
+
+// Bypassed says that the connection has published QoS 0 messages without Follow since its last other message.
+func (l *Link) Bypassed() { l.bypasses.Add(1) }
+
+// Follow publishes a QoS 0 message behind the link's earlier ones. It calls routed when the connection may publish
+// again, and done when m is no longer held. congested is as for PassQoS0.
+func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (congested bool) {
+	p := &publish{m: m, done: done, routed: routed}
+	l.mu.Lock()
+	l.countUnsettled()
+	blocked, forLong := l.blocked, l.behindOwners || l.pub.awaitsSpace
+	if blocked && !forLong {
+		p.since = task.BootTime()
+		l.pub.waiting = append(l.pub.waiting, p)
+	}
+	l.mu.Unlock()
+	switch {
+	case blocked && forLong:
+		return l.overtake(p)
+	case blocked:
+	case l.routeQoS0(p):
+		return p.congested
+	default:
+		l.postpone(p)
+	}
+	return false
+}
+
+// overtake sends a QoS 0 message ahead of publishes that may wait for hours.
+func (l *Link) overtake(p *publish) (congested bool) {
+	if l.pub.queues.hasFollowers() { // it must not overtake these
+		l.proc.N.Lose("no_space", p.m)
+	} else {
+		congested = l.proc.publishQoS0(p.m)
+		l.Bypassed()
+	}
+	p.routed()
+	l.settle(p.done, nil)
+	return congested
+}
+
+// takeFollower removes the waiting message from Follow, if there is one. It is always the last. Called with mu held.
+func (l *Link) takeFollower() (p *publish) {
+	if last := len(l.pub.waiting) - 1; last >= 0 && l.pub.waiting[last].routed != nil {
+		p, l.pub.waiting = l.pub.waiting[last], l.pub.waiting[:last]
+	}
+	return p
+}
+
+// routeQoS0 is route for a message from Follow.
+func (l *Link) routeQoS0(p *publish) bool {
+	n, queues := l.proc.N, &l.pub.queues
+	l.bypasses.CompareAndSwap(0, 1)
+	t, ok := n.View.Resolve(p.m.Topic)
+	if !ok || l.awaitsOutbox(p.m.Topic) || anyShard(t, l.qos0MustWait) {
+		return false
+	}
+	t = n.View.Picked(t, p.m)
+	n.NoteTargets(p.m, t)
+	f := &fanout{link: l, done: p.done}
+	f.missing.Store(1)
+	for _, s := range t.Shards {
+		if !queues.follow(s.Group) {
+			feed := l.proc.Feed(s.Group)
+			feed.Volatile(p.m, s.Picks, nil)
+			p.congested = p.congested || feed.IsCongested()
+			continue
+		}
+		c, mark := appendCommand(p.m, s.Picks), queues.mark(s.Group, p.m.Topic, pathFollowers)
+		f.missing.Add(1)
+		c.Done = func(_ uint64, _ *shoalpb.Answer, err error) {
+			if err != nil {
+				n.Lose("leader_moved", p.m)
+			}
+			if last := mark.clear(); last {
+				l.proc.resumer.wake.Set()
+			}
+			f.finishPart(nil)
+		}
+		l.enqueue(s.Group, c)
+	}
+	p.congested = l.proc.volatileToNodes(t, p.m) || p.congested
+	p.routed()
+	f.finishPart(nil)
+	return true
+}
+
+// qos0MustWait reports whether a QoS 0 message can take neither path to a shard now. It does not follow mere
+// followers through the log, or a steady flow would never leave the log again.
+func (l *Link) qos0MustWait(group uint32) bool {
+	logged, followers := l.pub.queues.count(group)
+	if logged == 0 {
+		return followers > 0
+	}
+	return l.awaitsFeed(group, true)
+}
+
+// overtakesOtherQoS reports whether p, of QoS 1 or 2, could arrive before an earlier message with another QoS.
+func (l *Link) overtakesOtherQoS(t *directory.Targets, p *publish) bool {
+	if !p.received && l.awaitsOutbox(p.m.Topic) {
+		return true
+	}
+	if !p.received && l.bypasses.Load() == 0 || !hasFormat14(l.proc.N.View) {
+		return false
+	}
+	earlier := func(group uint32) bool {
+		return p.received && l.pub.queues.hasDirect(group, p.m.Topic) || l.awaitsFeed(group, false)
+	}
+	for _, s := range t.Shards {
+		if s.QoS > 0 && earlier(s.Group) {
+			return true
+		}
+	}
+	return anyMember(t, earlier)
+}
+
+// awaitsFeed reports whether QoS 0 messages of the link may still be in the feed to a shard. If all is set, messages
+// of QoS 1 and 2 count too.
+func (l *Link) awaitsFeed(group uint32, all bool) bool {
+	bypasses := l.bypasses.Load()
+	if bypasses == 0 {
+		return false
+	}
+	feed, q := l.proc.Feed(group), l.pub.queues.to(group)
+	if q.bypassed || q.bypasses != bypasses || all && q.downgraded {
+		q.bypassed, q.bypasses, q.downgraded, q.feedPosition = false, bypasses, false, feed.Position()
+	}
+	if q.feedPosition != 0 && feed.HasPassed(q.feedPosition, l.client, l.proc.resumer.wake) {
+		q.feedPosition = 0
+	}
+	return q.feedPosition != 0
+}
+
+// awaitsOutbox reports whether a QoS 2 message of a topic may still be in the outbox of the link's shard. If so, it
+// asks the shard, because the client's PUBREL may be stuck behind the message that waits.
+func (l *Link) awaitsOutbox(topic string) bool {
+	o := &l.pub.outbox
+	switch {
+	case !o.used.Load():
+		return false
+	case o.unanswered.Load() > 0: // no Packet Identifier may be used again before its answer
+		return true
+	case !l.isRelayed(topic):
+		o.nextAsk, o.delay = 0, 0
+		return false
+	}
+	if now := task.BootTime(); now >= o.nextAsk {
+		o.nextAsk, o.delay = now+o.delay, min(2*o.delay+peers.RetryDelay/4, time.Second)
+		for _, id := range l.durable.receipts.marked(topic) {
+			l.askOutbox(id)
+		}
+	}
+	return true
+}
+
+// isRelayed is awaitsOutbox without its questions.
+func (l *Link) isRelayed(topic string) bool {
+	return l.pub.outbox.used.Load() && l.pub.queues.hasRelayed(topic) && hasFormat14(l.proc.N.View)
+}
+
+// askOutbox asks whether all targets have the QoS 2 message id.
+func (l *Link) askOutbox(id uint16) {
+	l.pub.outbox.unanswered.Add(1)
+	question := &shoalpb.Released{Client: l.client, Conn: l.conn, Id: uint32(id), OnlyAsk: true}
+	l.enqueue(l.shard(), &outbound.Command{
+		Data: outbound.EncodeCommand(&shoalpb.Command{Released: question}),
+		Done: func(_ uint64, a *shoalpb.Answer, _ error) {
+			if a.GetCode() != shoalpb.Code_CODE_PENDING {
+				l.durable.receipts.clearMarks(id)
+			}
+			if l.pub.outbox.unanswered.Add(-1) == 0 {
+				l.proc.resumer.wake.Set()
+			}
+		},
+	})
+}
+
+// anyShard reports whether match holds for a shard that may get a message.
+func anyShard(t *directory.Targets, match func(group uint32) bool) bool {
+	for _, s := range t.Shards {
+		if match(s.Group) {
+			return true
+		}
+	}
+	for i := range t.Shares {
+		for k := range t.Shares[i].Candidates {
+			if c := &t.Shares[i].Candidates[k]; c.Node == "" && match(c.Group) {
+				return true
+			}
+		}
+	}
+	return false
+}
