@@ -1,7 +1,10 @@
 package broker
 
 import (
+	"time"
+
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/transport"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -54,7 +57,40 @@ func (c *conn) isBlocked(p *pendingPacket) bool {
 	}
 	if !c.blockedByQueue && c.phase.Load() == phaseServing {
 		c.blockedByQueue = true
+		c.expectLongWait()
 		c.broker.slowdowns.block(c, name, full)
 	}
 	return true
+}
+
+// pendingLimit returns above how many bytes of pending packets the client is not read. A blocked publisher may have as
+// much in flight as any other, because its PINGREQ is behind that. Locked.
+func (c *conn) pendingLimit() int {
+	if c.blockedByQueue && c.broker.hasBurstMemory() {
+		return max(c.broker.config.MaxUnfinishedBytes, maxPendingBytes)
+	}
+	return maxPendingBytes
+}
+
+// maxUnaskedPingInterval is below the 10 s that some libraries wait for PINGRESP.
+const maxUnaskedPingInterval = 5 * time.Second
+
+// answerUnreadPing sends PINGRESP to a client that is not read until a queue or the disk has room. Its PINGREQ cannot
+// arrive, and without an answer it would give up the connection. It returns when to call it again. Locked.
+func (c *conn) answerUnreadPing(now time.Time) (again time.Time) {
+	if c.accepted.keepAliveMs == 0 || !c.blockedByQueue && !c.awaitsDisk || c.phase.Load() != phaseServing {
+		return time.Time{}
+	}
+	interval := min(time.Duration(c.accepted.keepAliveMs)*time.Millisecond/4, maxUnaskedPingInterval)
+	if c.io.Paused()&(pausePending|pausePublish) != 0 && now.Sub(transport.At(c.io.Heard.Load())) >= interval {
+		c.appendPacket(packet.TypePingresp, func(dst []byte) []byte { return (&packet.Pingresp{}).Append(dst, c.format.version) })
+	}
+	return now.Add(interval)
+}
+
+// expectLongWait makes the sweeper call answerUnreadPing soon. Locked.
+func (c *conn) expectLongWait() {
+	if c.phase.Load() == phaseServing {
+		c.broker.wheel.Schedule(c, time.Now())
+	}
 }

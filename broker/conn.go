@@ -74,6 +74,7 @@ type conn struct {
 	// retaining counts the retained messages of QoS 0 that are on their way to their registers.
 	// maxRequestBytes and maxRetaining bound them.
 	subscribing, unsubscribing, retaining int16
+	following                             int16 // 1 while a QoS 0 message waits in the Link
 
 	awaitsDisk        bool // messages from the client wait for disk space
 	blockedByQueue    bool // slowdowns knows that a message from the client waits for a full queue
@@ -142,8 +143,8 @@ func (f *wireFormat) tooLarge(size int) bool {
 	return size == 0 || f.maxPacket > 0 && uint32(size) > f.maxPacket
 }
 
-// connectResult is the result of CONNECT. It is immutable after CONNACK, except behindWill and
-// lastProgress.
+// connectResult is the result of CONNECT. It is immutable after CONNACK, except behindWill,
+// lastPath and lastProgress.
 type connectResult struct {
 	clientID      string
 	link          session.Link
@@ -151,8 +152,8 @@ type connectResult struct {
 	payer         uint64 // pays for the messages that the client retains; see session.Opened
 	keepAliveMs   uint32 // including keepAliveFactor; 0 for none
 	expirySeconds uint32 // the Session Expiry Interval that was granted
-	// initialWindow is the first size of the window, and maxWindow its limit. windowRequested says
-	// that the client has asked for maxWindow, as every MQTT 5 client does.
+	// initialWindow is the window that any client can get, and maxWindow the limit. windowRequested says
+	// that the client has named a Receive Maximum.
 	initialWindow, maxWindow uint16
 	windowRequested          bool
 	durable                  bool
@@ -161,6 +162,7 @@ type connectResult struct {
 	bridge bool
 	// behindWill is session.Opened.BehindWill. Only the packet handler clears it.
 	behindWill  bool
+	lastPath    lastPath      // owned by the packet handler
 	connectedAt time.Duration // when CONNACK was sent, on metrics.clock
 	sentHi      uint64        // see session.Opened
 	restoredSeq uint64        // session.Opened.RestoredSeq

@@ -30,7 +30,7 @@ func (c *conn) checkDeadlines(now time.Time) (again time.Time) {
 
 // checkServing is checkDeadlines after CONNACK. Locked.
 func (c *conn) checkServing(now time.Time) (again time.Time) {
-	again = sooner(c.checkKeepAlive(now), c.checkProgress(now))
+	again = sooner(sooner(c.checkKeepAlive(now), c.checkProgress(now)), c.answerUnreadPing(now))
 	if c.phase.Load() != phaseServing {
 		return again
 	}

@@ -115,6 +115,18 @@ func (c *conn) endDeliveries() (sentHi uint64) {
 // deliverQoS0 puts a PUBLISH of QoS 0 into the output, or drops and counts it.
 func (c *conn) deliverQoS0(f *message.Fanout, retain bool, ids []uint32, live *liveRetained) {
 	c.io.Lock()
+	if out := c.outgoing; out != nil && !c.accepted.durable && (out.session.Queued() > 0 || out.hasDelayed()) {
+		d := session.Delivery{Retain: retain, Identifiers: ids, Message: f.Message}
+		if live == nil || c.replays == nil { // a replay has to know at once whether it was sent
+			d.After = out.session.LastSeq()
+		}
+		if c.mustDelay(&d) {
+			d.Message = f.Keep()
+			c.delay(d)
+			c.unlockAndReport()
+			return
+		}
+	}
 	value := c.replacesRetained(live)
 	switch reason := c.appendQoS0(f, retain || value, ids); reason {
 	case notDropped:
@@ -283,12 +295,10 @@ func (c *conn) Deliver(entries []session.Delivery) {
 		switch {
 		case d.Seq == 0:
 			m.matched.Add(1)
-			f.Reset(d.Message)
-			switch reason := c.appendQoS0(f, d.Retain, d.Identifiers); {
-			case reason.isRefusal() && d.Share != "":
-				c.passToOtherMember(*d)
-			case reason != notDropped:
-				c.broker.countDrop(c.accepted.clientID, d.Message, reason)
+			if c.mustDelay(d) {
+				c.delay(*d)
+			} else {
+				c.sendQoS0(f, d)
 			}
 		case len(out.held) > 0 || d.Retain && c.subscribing > 0:
 			out.holdUntilSuback(d)

@@ -74,7 +74,7 @@ func (c *conn) negotiate(q *connectRequest) *connectResult {
 		initialWindow: max(limits.MaxInFlight, minWindow),
 		bridge:        p.Bridge,
 	}
-	if a.maxWindow, a.windowRequested = a.initialWindow, p.Version == packet.V5; limits.WindowGrows {
+	if a.maxWindow, a.windowRequested = a.initialWindow, p.ReceiveMaximum != 0; limits.WindowGrows {
 		a.maxWindow = math.MaxUint16
 	}
 	if p.ReceiveMaximum != 0 {

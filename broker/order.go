@@ -16,7 +16,8 @@ import "github.com/shoalmq/shoal/broker/packet"
 //     Several packets of one kind are handled at the same time.
 //   - DISCONNECT waits for SUBSCRIBE and UNSUBSCRIBE. It need not wait for earlier messages:
 //     the Link finishes them after the connection has ended.
-//   - PUBLISH, SUBSCRIBE and UNSUBSCRIBE wait while the client's gate is closed (gate.go).
+//   - PUBLISH, SUBSCRIBE and UNSUBSCRIBE wait while the client's gate is closed (gate.go), and
+//     while a QoS 0 message waits for earlier ones (publish_order.go).
 //
 // A packet that has to wait becomes pending (pending.go), and so does every later packet that
 // must not overtake it. Acknowledgements, PINGREQ and AUTH do not wait, and PUBREL waits only if
@@ -43,11 +44,11 @@ func (c *conn) unansweredBytes() int {
 func (c *conn) mayHandle(p *pendingPacket) bool {
 	switch p.header.Type {
 	case packet.TypePublish:
-		return c.subscribing+c.unsubscribing == 0 && !c.awaitsPubrel(p) && !c.isBlocked(p) && !c.isGated()
+		return c.subscribing+c.unsubscribing+c.following == 0 && !c.awaitsPubrel(p) && !c.isBlocked(p) && !c.isGated()
 	case packet.TypeSubscribe:
-		return c.unsubscribing == 0 && c.unsettledMessages() == 0 && !c.isGated()
+		return c.unsubscribing+c.following == 0 && c.unsettledMessages() == 0 && !c.isGated()
 	case packet.TypeUnsubscribe:
-		return c.subscribing == 0 && c.unsettledMessages() == 0 && !c.isGated()
+		return c.subscribing+c.following == 0 && c.unsettledMessages() == 0 && !c.isGated()
 	case packet.TypeDisconnect:
 		return c.subscribing+c.unsubscribing == 0 || c.pending != nil && c.pending.overdue
 	}
@@ -80,7 +81,9 @@ func (c *conn) setAwaitsDisk(waits bool) {
 	if c.io.Freed() {
 		return
 	}
-	c.awaitsDisk = waits
+	if c.awaitsDisk = waits; waits {
+		c.expectLongWait()
+	}
 	c.resumePending()
 }
 
@@ -96,7 +99,7 @@ func (c *conn) unsettledMessages() int {
 	return int(c.retaining) + c.incoming.unanswered()
 }
 
-// beginBarrier records that a SUBSCRIBE or UNSUBSCRIBE, counted in *kind, is in progress.
+// beginBarrier records that a packet for which others wait, counted in *kind, is in progress.
 func (c *conn) beginBarrier(kind *int16) {
 	c.io.Lock()
 	*kind++

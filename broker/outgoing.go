@@ -39,7 +39,11 @@ type outgoing struct {
 	heldSince time.Time
 	// reports are the entries with Delivery.Report for which Link.Sent was not called yet.
 	reports []uint64
-	// extraBytes is the size of the contents of replayed and held.
+	// delayed is nil until a QoS 0 message has had to wait.
+	delayed *delayedQoS0
+	// probe, if not nil, calls probeWindow.
+	probe *time.Timer
+	// extraBytes is the size of the contents of replayed, held and delayed.
 	extraBytes int
 	// finished are the finished deliveries that unlockAndReport reports to the shard.
 	finished []finishedDelivery
@@ -63,7 +67,11 @@ type finishedDelivery struct {
 func (c *conn) ensureOutgoing() *outgoing {
 	if c.outgoing == nil {
 		a := c.accepted // makeRoom limits the queue
-		c.outgoing = &outgoing{session: session.NewOutbound(a.initialWindow, a.sentHi, math.MaxInt), window: flowcontrol.NewWindow(a.initialWindow, a.maxWindow)}
+		window := flowcontrol.NewWindow(a.initialWindow, a.maxWindow)
+		if !a.windowRequested && a.bounds.WindowGrows && !a.bridge {
+			window.BeginSmall()
+		}
+		c.outgoing = &outgoing{session: session.NewOutbound(window.Size(), a.sentHi, math.MaxInt), window: window}
 	}
 	return c.outgoing
 }
@@ -177,6 +185,7 @@ func (c *conn) trySendNow(d *session.Delivery) bool {
 	if d.Message.ExpiryMs != nil || c.io.Pending() >= c.broker.config.MaxOutputBytes || c.broker.hasEventWatchers() || c.isGated() {
 		return false
 	}
+	c.sendDelayed(false)
 	s, ok := c.ensureOutgoing().session.Start(d)
 	if ok && c.sendPublish(&s, c.mayReceive(s.Message)) {
 		c.observeDelivery(&s, 0, false)
@@ -219,6 +228,7 @@ func (c *conn) sendWaiting() {
 	c.sendQueued(0)
 	for c.outgoing != nil && len(c.outgoing.replayed) > 0 && c.phase.Load() == phaseServing && c.io.Pending() < c.broker.config.MaxOutputBytes && !c.isGated() {
 		c.sendReplayed()
+		c.sendDelayed(false)
 	}
 	c.continueReplays()
 }
@@ -283,6 +293,7 @@ func (c *conn) sendQueued(now time.Duration) {
 		return
 	}
 	for c.io.Pending() < c.broker.config.MaxOutputBytes {
+		c.sendDelayed(false)
 		if c.outgoing.replayedFirst() {
 			c.sendReplayed()
 			continue
@@ -580,7 +591,11 @@ func (c *conn) dropQueue() (left []sharedMessage) {
 		c.broker.metrics.dropped[dropClosed].Add(uint64(n - unsent))
 		c.broker.metrics.dropped[dropPassedOn].Add(uint64(unsent))
 	}
+	c.sendDelayed(true) // counts them as lost
 	c.endHold()
+	if c.outgoing != nil && c.outgoing.probe != nil {
+		c.outgoing.probe.Stop()
+	}
 	c.outgoing, c.replays = nil, nil
 	return left
 }

@@ -89,7 +89,7 @@ func (c *conn) limitPending() {
 		c.dropPendingLocked()
 	case waits && c.io.Paused()&pausePending != 0: // perhaps because the queue was longer before
 		c.resume(pausePending)
-	case !waits && l.bytes > maxPendingBytes && c.phase.Load() < phaseClosing:
+	case !waits && l.bytes > c.pendingLimit() && c.phase.Load() < phaseClosing:
 		c.io.Pause(pausePending)
 	}
 }

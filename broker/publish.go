@@ -78,6 +78,7 @@ func (c *conn) publishQoS0(s *scratch, name string, code packet.Code) error {
 	}
 	p, m := &s.publish, &s.message
 	message.Fill(m, p, name, c.accepted.clientID)
+	link := c.accepted.linkToFollow()
 	if p.Retain { // [MQTT-3.3.1-5]; before the match, see session.Link
 		c.retainQoS0(c.copyMessage(s, name))
 	}
@@ -88,6 +89,8 @@ func (c *conn) publishQoS0(s *scratch, name string, code packet.Code) error {
 		a.behindWill = false
 	}
 	switch b := c.broker; {
+	case link != nil:
+		c.follow(link, s, name)
 	case b.flowControl == nil:
 		b.cluster.PublishQoS0(m)
 	case b.flowControl.PassQoS0(m):
@@ -214,6 +217,7 @@ func (c *conn) copyMessage(s *scratch, name string) *shoalpb.Message {
 func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span tracing.Span) error {
 	p := &s.publish
 	qos, id := uint8(p.QoS), p.PacketID
+	c.accepted.beginLinkPath()
 	pass := !code.Failed() && span == nil && !c.broker.hasEventWatchers() && (qos == 1 || !c.accepted.durable)
 	published := s.takeTimestamp()
 	if pass {

@@ -263,6 +263,7 @@ func (c *conn) continueReplays() {
 		case r != nil && r.progress.page != nil && r.beforeSuback:
 			return
 		case r != nil && r.progress.page != nil:
+			c.sendDelayed(true) // they may be older values
 			c.sendNextRetained(rs, r)
 		case rs.requesting:
 			return

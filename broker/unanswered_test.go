@@ -34,7 +34,7 @@ func TestShortOfMemoryWithoutAcks(t *testing.T) {
 		of.Store(n)
 		for i := range 50 {
 			id := fmt.Sprint("c", i)
-			c, _ := n.durable(packet.V5, id)
+			c, _ := n.durable(packet.V5, id, mqtttest.ReceiveMaximum(100))
 			for range 100 { // of larger ones, only the shard keeps the payload
 				n.cluster.Give(id, session.Delivery{QoS: 1, Message: &shoalpb.Message{Topic: "a", Payload: make([]byte, 4000), Qos: 1}})
 				mqtttest.Expect[*packet.Publish](c)

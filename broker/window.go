@@ -3,7 +3,9 @@ package broker
 import (
 	"time"
 
+	"github.com/shoalmq/shoal/broker/internal/flowcontrol"
 	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/transport"
 )
@@ -24,15 +26,46 @@ func (c *conn) adaptWindow(inFlight int) {
 }
 
 // widenWindow doubles a full window if the client has asked for a larger one: it may wait for a
-// whole batch before it acknowledges any. The window of a member of a Shared Subscription grows
-// only with its acknowledgements, because others could take its messages. Locked.
+// whole batch before it acknowledges any. Other clients get that only after a silence. Locked.
 func (c *conn) widenWindow() bool {
 	out := c.outgoing
-	if !c.accepted.windowRequested || out.session.InFlight() < int(out.window.Size()) || out.session.NextShared() || !c.hasMemoryForWindow() || !out.window.Double() {
+	switch {
+	case out.probe != nil || !c.mayWiden():
+		return false
+	case !c.accepted.windowRequested:
+		out.probe = time.AfterFunc(flowcontrol.ProbeInterval, c.probeWindow)
 		return false
 	}
+	out.window.Double()
 	c.applyWindow()
 	return true
+}
+
+// mayWiden reports whether the window is full and may grow without acknowledgements. Beyond the initial
+// window it does so only in MQTT 5, where every client has a Receive Maximum, and not for a member of a
+// Shared Subscription, because others could take its messages. Locked.
+func (c *conn) mayWiden() bool {
+	out, a := c.outgoing, c.accepted
+	size := out.window.Size()
+	if out.session.Queued() == 0 || out.session.InFlight() < int(size) || size == a.maxWindow {
+		return false
+	}
+	return size < a.initialWindow || c.format.version == packet.V5 && !out.session.NextShared() && c.hasMemoryForWindow()
+}
+
+// probeWindow tries a larger window if the client seems to wait for more messages.
+func (c *conn) probeWindow() {
+	c.io.Lock()
+	defer c.unlockAndReport()
+	out := c.outgoing
+	if out == nil || c.phase.Load() != phaseServing {
+		return
+	}
+	if out.probe = nil; c.mayWiden() && out.session.Owed() == out.session.InFlight() {
+		out.window.Probe(c.broker.metrics.clock())
+		c.applyWindow()
+	}
+	c.sendWaiting()
 }
 
 // applyWindow gives the session the present window, or the initial one if its messages would take

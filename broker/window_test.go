@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/logtest"
@@ -43,20 +44,22 @@ func TestWindowOfTheClient(t *testing.T) {
 		inFlight, total int
 	}{
 		"Receive Maximum 65,535": {packet.V5, 65535, 0, "a", 1000, 1000},
-		"none given":             {packet.V5, 0, 0, "a", 1000, 1000},
+		"none given":             {packet.V5, 0, 0, "a", 20, 1000},
 		"Receive Maximum 300":    {packet.V5, 300, 0, "a", 300, 1000},
 		"max-in-flight":          {packet.V5, 65535, 128, "a", 128, 1000},
-		"MQTT 3":                 {packet.V311, 0, 0, "a", 128, 1000},
+		"MQTT 3":                 {packet.V311, 0, 0, "a", 20, 1000},
 		"a member":               {packet.V5, 65535, 0, "$share/g/a", 128, 1000},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := start(t, func(config *broker.Config) { config.Client.MaxInFlight = c.limit })
-			sub := n.connect(c.version, "s", mqtttest.ReceiveMaximum(c.asks))
-			sub.Subscribe(c.filter, 1)
-			publishAll(n.connect(packet.V5, "p"), "a", c.total, 4, 1)
-			if got := len(sub.Ping()); got != c.inFlight {
-				t.Errorf("%d messages in flight, want %d", got, c.inFlight)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				n := startPiped(t, func(config *broker.Config) { config.Client.MaxInFlight = c.limit })
+				sub := n.connect(c.version, "s", mqtttest.ReceiveMaximum(c.asks))
+				sub.Subscribe(c.filter, 1)
+				publishAll(n.connect(packet.V5, "p"), "a", c.total, 4, 1)
+				if got := len(sub.Ping()); got != c.inFlight {
+					t.Errorf("%d messages in flight, want %d", got, c.inFlight)
+				}
+			})
 		})
 	}
 }
