@@ -117,7 +117,8 @@ func (n *Node) logEngine(version uint32) storage.LogEngine {
 	if want != storage.EngineSegments || version >= stream.FormatTaken {
 		return want
 	}
-	if n.logUnconverted = n.dir.Identity().Format < storage.Format && n.dir.Identity().Boot > 0; n.logUnconverted {
+	const firstReleaseFormat = 1
+	if n.logUnconverted = n.dir.Identity().Format == firstReleaseFormat && n.dir.Identity().Boot > 0; n.logUnconverted {
 		n.log.Info("the raft log keeps its format, so that the upgrade can be undone: the first start after all nodes are upgraded converts it")
 	}
 	return ""

@@ -18,15 +18,16 @@ type stateCheck struct {
 	sum           uint64
 	expectedParts map[string]uint64 // by bucket: how many further rows the first rows announce
 	foundParts    map[string]uint64
+	files         []Part
 }
 
 // checkState reads a whole state file and reports each problem. It returns the file's head,
-// or nil if there is none. disk is the disk id that the file must have, "" for any.
-func checkState(path, disk string, group uint32, bad func(problem string)) *shoalpb.StateHead {
+// or nil if there is none, and the parts that it lists. disk is the disk id that the file must have, "" for any.
+func checkState(path, disk string, group uint32, bad func(problem string)) (*shoalpb.StateHead, []Part) {
 	c := &stateCheck{report: bad, expectedParts: make(map[string]uint64), foundParts: make(map[string]uint64)}
 	tx, ok := durable.CheckFile(path, c.row, bad)
 	if !ok {
-		return nil
+		return nil, nil
 	}
 	h := c.head
 	switch {
@@ -55,7 +56,7 @@ func checkState(path, disk string, group uint32, bad func(problem string)) *shoa
 			c.problem("bucket %q has %d continuation rows, want %d", name, c.foundParts[name], n)
 		}
 	}
-	return h
+	return h, c.files
 }
 
 func (c *stateCheck) problem(format string, args ...any) { c.report(fmt.Sprintf(format, args...)) }
@@ -84,6 +85,9 @@ func (c *stateCheck) row(path []string, key, value []byte) {
 			return
 		}
 		c.expectedParts[name[1:]] += uint64(valueParts(size) - 1)
+		if name[1:] == bucketParts {
+			c.files = append(c.files, decodePart(key, payload[n:]))
+		}
 	case 'm':
 		c.foundParts[name[1:]]++
 	default:

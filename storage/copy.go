@@ -15,11 +15,13 @@ import (
 )
 
 // Copy is a copy of a state file as of one checkpoint. It can be read for as long as it takes,
-// and the state file does not grow because of that. Safe for concurrent use.
+// and the state file does not grow because of that. The files of its parts are not copied, but stay
+// until Close. Safe for concurrent use.
 type Copy struct {
 	stateReader
 	// Index is the index of the last log entry that the copy contains.
 	Index uint64
+	held  *[]Part // a pointer, so that Copy is comparable
 }
 
 // ErrNoCheckpoint is returned for a state that has no checkpoint yet.
@@ -36,9 +38,9 @@ func (s *StateFile) Copy(parent context.Context, fixed func(ctx context.Context,
 	s.copies.RLock()
 	defer s.copies.RUnlock()
 	path := durable.TempName(s.path, durable.SendInfix)
-	c := &Copy{stateReader: stateReader{group: s.group, path: path}}
-	err := s.runYielding(parent, func(ctx context.Context) error {
-		return s.view(func(tx *bolt.Tx) error {
+	c := &Copy{stateReader: stateReader{group: s.group, path: path, parts: s.parts}, held: new([]Part)}
+	err := s.runYielding(parent, func(ctx context.Context) (err error) {
+		*c.held, err = s.viewHolding(func(tx *bolt.Tx) error {
 			m, err := s.markerIn(tx)
 			if err != nil {
 				return err
@@ -57,12 +59,14 @@ func (s *StateFile) Copy(parent context.Context, fixed func(ctx context.Context,
 			_, err = tx.WriteTo(&throttledWriter{ctx: ctx, f: f})
 			return errors.Join(err, f.Close())
 		})
+		return err
 	})
 	if err == nil {
 		c.file, err = durable.Open(path, s.dir.health, s.dir.opt.OpenFile)
 	}
 	if err != nil {
 		_ = os.Remove(path)
+		s.parts.release(*c.held)
 		return nil, fmt.Errorf("copy state of group %d: %w", s.group, err)
 	}
 	return c, nil
@@ -112,6 +116,7 @@ func (c *Copy) Close() error {
 		return nil
 	}
 	c.closed = true
+	c.parts.release(*c.held)
 	return errors.Join(c.file.Close(), os.Remove(c.path))
 }
 

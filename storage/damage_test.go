@@ -180,7 +180,7 @@ func TestFlippedHeaders(t *testing.T) {
 				b[page*durable.PageBytes+bit/8] ^= 1 << (bit % 8)
 				writeSparse(t, file, b)
 				found := false
-				verifyFile(path, name, "", func(string) { found = true })
+				verifyFile(path, name, "", func(_, _ string) { found = true })
 				if found {
 					continue
 				}

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/storage/durable"
+	"github.com/shoalmq/shoal/storage/internal/partfile"
 )
 
 // Options of a data directory.
@@ -54,6 +55,7 @@ type Dir struct {
 	lock   *os.File
 	health *durable.Health
 	disk   string // the disk id, which never changes
+	codec  func() *partfile.Codec
 
 	mu        sync.Mutex
 	id        Identity
@@ -88,6 +90,7 @@ func Open(path string, o Options) (*Dir, error) {
 	d := &Dir{
 		path: path, opt: o, log: o.Logger.With("component", "storage"), lock: lock,
 		health:    durable.NewHealth(path, o.OnFatal, o.BeforeSync),
+		codec:     sync.OnceValue(partfile.NewCodec),
 		openFiles: make(map[string]io.Closer),
 	}
 	if err := d.load(); err != nil {
@@ -168,7 +171,8 @@ func readIdentity(dir string) (Identity, error) {
 		return Identity{}, err
 	}
 	for _, e := range entries {
-		if base := e.Name(); base == logName || base == segmentsName || base == durable.TaintName || isStateName(base) {
+		_, isParts := stateOfParts(e.Name())
+		if base := e.Name(); isParts || base == logName || base == segmentsName || base == durable.TaintName || isStateName(base) {
 			return Identity{}, durable.BadDisk(file, "missing, although %s exists", base)
 		}
 	}
@@ -181,9 +185,12 @@ func (d *Dir) saveIdentity(id Identity) error {
 	if err := d.health.Check(); err != nil {
 		return err
 	}
-	id.Format = boltFormat
-	if engineOf(id) == EngineSegments {
-		id.Format = Format // an older program would create another log
+	switch {
+	case id.Format == partsFormat:
+	case engineOf(id) == EngineSegments:
+		id.Format = segmentsFormat // an older program would create another log
+	default:
+		id.Format = boltFormat
 	}
 	b, err := id.encode()
 	if err != nil {

@@ -4,6 +4,7 @@
 //	identity           node, disk, boot, promise, cluster: see Identity
 //	log.db or log.seg  the raft log and stable values of all groups: see Log and LogEngine
 //	state-<group>.db   one group's state as of its last checkpoint: see StateFile
+//	parts-<group>/     the immutable files of that state's spools: see SpoolRows and Parts
 //	tainted            says why the disk must not be used any more
 //	aside-<time>/      the files of a bad disk, never read again: see MoveAside
 //
@@ -22,7 +23,8 @@
 // If a disk breaks these assumptions (a flipped bit, a lost or an old page), the package
 // finds the damage before raft sees the contents: opening a file reads all of it, see
 // checkLog, readSegLog and checkState. The package refuses a bad disk with a *BadDiskError and never
-// changes or erases it.
+// changes or erases it. Parts are the exception: they are checked when they are read, and a
+// bad one is replaced alone.
 //
 // Two kinds of damage look like a crash before the last commit, and are not found. One is damage of
 // the last commit of a segment log, if the power also failed within a second after it. The other is
@@ -40,6 +42,6 @@
 //
 // A Log owns one goroutine, the committer. OpenLog starts it, and Close waits for it.
 // Everything else runs on the caller's goroutine. All methods may be called concurrently
-// unless they say otherwise. Lock order: StateFile.writeMu, then stateReader.mu. Log.mu comes
-// before GroupLog.mu, and no other lock is taken under these two.
+// unless they say otherwise. Lock order: StateFile.writeMu, stateReader.mu, Parts.namesMu,
+// Parts.mu. Log.mu comes before GroupLog.mu, and no other lock is taken under these two.
 package storage

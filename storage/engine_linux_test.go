@@ -52,7 +52,7 @@ func testConvertLog(t *testing.T) {
 		}
 		format := boltFormat
 		if otherEngine() == EngineSegments {
-			format = Format
+			format = segmentsFormat
 		}
 		if id, err := ReadIdentity(crashed); id.Format != format || err != nil {
 			t.Errorf("step %d: the directory has format %d, %v", i, id.Format, err)

@@ -32,6 +32,10 @@ var (
 	ErrTermFalls = errors.New("the raft term must not decrease")
 	// ErrNoServers is returned for a snapshot with an empty configuration.
 	ErrNoServers = errors.New("the configuration has no servers")
+	// ErrNoBlock is returned for a block or a part that the state does not have yet, or not any more.
+	ErrNoBlock = errors.New("no such block")
+	// ErrBadPart is returned for a part whose file is damaged or missing: see Parts.Damaged.
+	ErrBadPart = errors.New("bad backlog file")
 )
 
 // BadDiskError reports that a file of the data directory cannot be trusted. The node must not

@@ -71,7 +71,7 @@ func (d *Dir) OpenState(group uint32) (*StateFile, error) {
 	return p.(*StateFile), nil
 }
 
-// opening is the placeholder in Dir.openFiles for a file that is being opened.
+// opening is the placeholder in Dir.openFiles for a file that is being opened or removed.
 type opening struct{}
 
 func (opening) Close() error { return nil }
@@ -164,9 +164,21 @@ func (d *Dir) Groups() (groups []uint32) {
 	return groups
 }
 
-// RemoveState deletes a group's state file, which must be closed. The group's log entries and
+// RemoveState deletes a group's state file, which must be closed, and its parts. The group's log entries and
 // stable values stay: see GroupLog.Empty. It is no error if the file does not exist.
 func (d *Dir) RemoveState(group uint32) error {
+	if err := d.removeStateFile(group); err != nil {
+		return err
+	}
+	defer d.forget(stateName(group))
+	if err := os.RemoveAll(filepath.Join(d.path, partsName(group))); err != nil { // may take seconds, so without d.mu
+		return fmt.Errorf("remove state: %w", err)
+	}
+	return durable.SyncDir(d.path)
+}
+
+// removeStateFile deletes a group's state file, and reserves its name for the caller.
+func (d *Dir) removeStateFile(group uint32) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	name := stateName(group)
@@ -187,11 +199,12 @@ func (d *Dir) RemoveState(group uint32) error {
 	if err := os.Remove(filepath.Join(d.path, name)); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("remove state: %w", err)
 	}
-	return durable.SyncDir(d.path)
+	d.openFiles[name] = opening{}
+	return nil
 }
 
 // removeLeftovers removes files whose creation or removal a crash interrupted: temporary ones, and state
-// files that the identity does not list. If the identity is missing (nil), somebody may have lost it, and all
+// files that the identity does not list, with their parts. If the identity is missing (nil), somebody may have lost it, and all
 // state files stay. OpenLog removes a log that was converted.
 func removeLeftovers(dir string, id *Identity) error {
 	entries, err := os.ReadDir(dir)
@@ -201,10 +214,14 @@ func removeLeftovers(dir string, id *Identity) error {
 	for _, e := range entries {
 		name := e.Name()
 		temporary := isOwnFile(name) && (strings.Contains(name, durable.TmpInfix) || strings.Contains(name, durable.SendInfix))
-		if !temporary && (id == nil || !isStateName(name) || slices.Contains(id.Files, name)) {
+		owner := name
+		if state, ok := stateOfParts(name); ok {
+			owner = state
+		}
+		if !temporary && (id == nil || !isStateName(owner) || slices.Contains(id.Files, owner)) {
 			continue
 		}
-		if err := os.Remove(filepath.Join(dir, name)); err != nil {
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}
@@ -216,6 +233,7 @@ func removeLeftovers(dir string, id *Identity) error {
 func isOwnFile(name string) bool {
 	base, _, _ := strings.Cut(name, durable.TmpInfix)
 	base, _, _ = strings.Cut(base, durable.SendInfix)
-	return base == identityName || base == logName || base == segmentsName || base == durable.TaintName ||
+	_, isParts := stateOfParts(name)
+	return isParts || base == identityName || base == logName || base == segmentsName || base == durable.TaintName ||
 		strings.HasPrefix(base, statePrefix) && strings.HasSuffix(base, stateSuffix)
 }

@@ -100,8 +100,13 @@ func (s *StateFile) install(spill *os.File, m Marker) error {
 		return s.dir.health.CopyFailed(err) // some file systems find out only now that there is no space
 	}
 	s.dir.opt.step("install received")
-	h, err := s.adoptReceived(spill.Name(), m)
+	h, parts, err := s.adoptReceived(spill.Name(), m)
 	if err != nil {
+		return err
+	}
+	s.parts.hold(parts...)
+	defer s.parts.release(parts)
+	if err := s.parts.checkComplete(parts); err != nil {
 		return err
 	}
 	if err := spill.Close(); err != nil {
@@ -111,6 +116,7 @@ func (s *StateFile) install(spill *os.File, m Marker) error {
 	if err := s.swap(spill.Name(), h); err != nil {
 		return err
 	}
+	s.parts.recordInstall(m.Index, parts)
 	s.installs.Add(1)
 	s.dir.opt.step("install after rename")
 	return s.notifyInstall(m)
@@ -134,31 +140,31 @@ func (s *StateFile) notifyInstall(m Marker) error {
 	return s.onInstall(m)
 }
 
-// adoptReceived checks a received file and writes this disk's id into it.
-func (s *StateFile) adoptReceived(path string, m Marker) (*shoalpb.StateHead, error) {
+// adoptReceived checks a received file and writes this disk's id into it. It returns its head and its parts.
+func (s *StateFile) adoptReceived(path string, m Marker) (*shoalpb.StateHead, []Part, error) {
 	var problem error
-	h := checkState(path, "", s.group, func(p string) {
+	h, parts := checkState(path, "", s.group, func(p string) {
 		if problem == nil {
 			problem = errors.New("received file: " + p)
 		}
 	})
 	if problem != nil {
-		return nil, problem
+		return nil, nil, problem
 	}
 	got := h.Marker
 	if got == nil || got.Index != m.Index || got.Term != m.Term {
-		return nil, fmt.Errorf("received file is at %d-%d", got.GetIndex(), got.GetTerm())
+		return nil, nil, fmt.Errorf("received file is at %d-%d", got.GetIndex(), got.GetTerm())
 	}
 	if _, err := decodeMarker(got); err != nil {
-		return nil, fmt.Errorf("received file: %w", err)
+		return nil, nil, fmt.Errorf("received file: %w", err)
 	}
 	f, err := durable.Open(path, s.dir.health, s.dir.opt.OpenFile)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	h.Disk = s.dir.disk
 	err = f.Update(func(tx *bolt.Tx) error { return putStateHead(tx, h) })
-	return h, errors.Join(err, f.Close())
+	return h, parts, errors.Join(err, f.Close())
 }
 
 // swap closes the current file and renames the new one to its name. Readers wait meanwhile. If swap
@@ -235,8 +241,9 @@ func (t *stateTx) replace(h *shoalpb.StateHead) error {
 	return t.s.swap(t.file.Path, h)
 }
 
-// discard removes the transaction and the new file of a failed checkpoint.
+// discard removes the transaction and the new file of a failed checkpoint, and the parts that are not needed.
 func (t *stateTx) discard() {
+	defer t.s.parts.release(t.spools.sealed)
 	if t.tx != nil {
 		_ = t.tx.Rollback()
 	}

@@ -8,10 +8,14 @@ import (
 
 // Format is the newest format of the data directory that this program can write and read. An
 // older program refuses a newer directory.
-const Format = 2
+const Format = 3
 
-// boltFormat is the format of bbolt files, and of directories that have only such files.
-const boltFormat = 1
+// A directory has the oldest format that describes it, so that an upgrade can be undone.
+const (
+	boltFormat     = 1 // of bbolt files, and of directories that have only such files
+	segmentsFormat = 2 // the log has segments
+	partsFormat    = 3 // there are or were parts
+)
 
 const (
 	// rowBytes is the maximum size of the part of an entry or a value that one row holds.

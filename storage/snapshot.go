@@ -26,6 +26,13 @@ type CheckpointSink interface {
 	Checkpoint(write func(Rows) error) error
 }
 
+// Snapshot is implemented by the readers that Open returns.
+type Snapshot interface {
+	io.ReadCloser
+	// Parts returns the parts that the receiver needs first. Their files stay until Close.
+	Parts() []Part
+}
+
 func snapshotID(m Marker) string { return fmt.Sprintf("%d-%d", m.Index, m.Term) }
 
 func (m Marker) meta(size int64) *raft.SnapshotMeta {
@@ -65,7 +72,8 @@ func (p snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 		return nil, nil, fmt.Errorf("open snapshot %q: %w", id, err)
 	}
 	c := &snapshotReader{s: p.s, transfer: p.s.transfers.begin(index)}
-	err := p.s.view(func(tx *bolt.Tx) error {
+	var err error
+	c.parts, err = p.s.viewHolding(func(tx *bolt.Tx) error {
 		m, err := p.s.markerIn(tx)
 		if err != nil {
 			return err
@@ -156,9 +164,12 @@ type snapshotReader struct {
 	s        *StateFile
 	meta     *raft.SnapshotMeta
 	transfer *transfer
+	parts    []Part
 	copy     *os.File // nil before the first Read
 	err      error    // error from making the copy
 }
+
+func (c *snapshotReader) Parts() []Part { return c.parts }
 
 func (c *snapshotReader) Read(b []byte) (int, error) {
 	if c.copy == nil && c.err == nil {
@@ -195,6 +206,7 @@ func (c *snapshotReader) Close() error {
 		return nil
 	}
 	c.s.transfers.end(c.transfer, c.copy == nil || c.err != nil)
+	c.s.parts.release(c.parts)
 	c.err = os.ErrClosed
 	if c.copy == nil {
 		return nil

@@ -59,6 +59,7 @@ type StateFile struct {
 type stateReader struct {
 	group uint32
 	path  string
+	parts *Parts
 
 	// mu is read-locked by readers, also while the whole file is copied for another node.
 	// Only Close and the replacement of the file have to wait for them.
@@ -88,9 +89,13 @@ func openState(path string, d *Dir, group uint32) (*StateFile, error) {
 		return nil, err
 	}
 	problem := durable.FirstProblem{Path: path}
-	h := checkState(path, d.disk, group, problem.Report)
+	h, listed := checkState(path, d.disk, group, problem.Report)
 	if problem.Err != nil {
 		return nil, problem.Err
+	}
+	var err error
+	if s.parts, err = openParts(d, group, h.Marker.GetIndex(), listed); err != nil {
+		return nil, err
 	}
 	if err := s.openChecked(h); err != nil {
 		return nil, err
@@ -171,8 +176,8 @@ func (s *StateFile) checkpoint(m Marker, write func(Rows) error) error {
 	if err := write(t); err != nil {
 		return err
 	}
-	if t.err != nil {
-		return t.err
+	if err := t.finishSpools(); err != nil {
+		return err
 	}
 	h := &shoalpb.StateHead{Disk: s.dir.disk, Group: s.group, RowsSum: t.sum, Marker: encodeMarker(m)}
 	if err := t.file.Do(func() error { return putStateHead(t.tx, h) }); err != nil {
@@ -182,10 +187,13 @@ func (s *StateFile) checkpoint(m Marker, write func(Rows) error) error {
 		return err
 	}
 	if t.file != f {
-		return t.replace(h)
+		if err := t.replace(h); err != nil {
+			return err
+		}
 	}
 	s.sum = t.sum
 	s.marker.Store(&m)
+	s.parts.recordCheckpoint(m.Index, t.spools.sealed, t.spools.dropped)
 	return nil
 }
 
@@ -215,6 +223,7 @@ func (s *StateFile) Close() error {
 		return nil
 	}
 	s.closed = true
+	s.parts.close()
 	s.dir.forget(stateName(s.group))
 	return s.file.Close()
 }

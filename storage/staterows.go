@@ -32,6 +32,8 @@ type stateTx struct {
 	err   error  // the first error; after it sum is wrong
 	buf   []byte // unused memory for rows; rows must not change until the commit
 	used  int    // memory that the rows in tx take, in bytes
+
+	spools spoolChanges
 }
 
 // stateBucket is one bucket of the caller. It holds the first row of each value, and the

@@ -3,12 +3,14 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/shoalmq/shoal/storage/durable"
+	"github.com/shoalmq/shoal/storage/internal/partfile"
 )
 
 // Verify reads the whole data directory at path and reports each problem with the name of the
@@ -41,7 +43,7 @@ func Verify(path string, report func(file, problem string)) error {
 	var seen []string
 	for _, e := range entries {
 		name := e.Name()
-		verifyFile(path, name, id.DiskID, func(problem string) { report(name, problem) })
+		verifyFile(path, name, id.DiskID, report)
 		seen = append(seen, name)
 	}
 	for _, name := range id.Files {
@@ -52,14 +54,22 @@ func Verify(path string, report func(file, problem string)) error {
 	return nil
 }
 
-// verifyFile checks a file if it is a log or a state file.
-func verifyFile(dir, name, disk string, bad func(problem string)) {
+// verifyFile checks a file if it is a log or a state file, and the parts of a state file.
+func verifyFile(dir, name, disk string, report func(file, problem string)) {
+	bad := func(problem string) { report(name, problem) }
 	path := filepath.Join(dir, name)
 	if name == logName {
 		checkLog(path, disk, bad)
 	} else if name == segmentsName {
 		checkSegLog(path, disk, bad)
 	} else if group, ok := parseStateName(name); ok {
-		checkState(path, disk, group, bad)
+		_, parts := checkState(path, disk, group, bad)
+		for _, part := range parts {
+			file := filepath.Join(partsName(group), partName(part))
+			check := func(r io.ReaderAt, size int64) error { return partfile.Check(r, size, part.id()) }
+			if err := readFile(filepath.Join(dir, file), check); err != nil {
+				report(file, err.Error())
+			}
+		}
 	}
 }

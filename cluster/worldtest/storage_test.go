@@ -3,6 +3,7 @@ package worldtest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"sync/atomic"
@@ -95,6 +96,9 @@ func (s *store) holds() (promises, error) {
 	}
 	entry, err := s.log.Group(1).LastIndex()
 	marker, _ := s.state.Marker()
+	if err == nil && marker.Index > 0 {
+		_, err = s.state.ReadBlock(1, marker.Index)
+	}
 	return promises{s.dir.Identity().Boot, entry, marker.Index}, err
 }
 
@@ -134,7 +138,11 @@ func (s *store) append() error {
 func (s *store) checkpoint() error {
 	s.last.state++
 	m := storage.Marker{Index: s.last.state, Term: 1, Configuration: oneVoter, ConfigurationIndex: 1}
-	return s.state.Checkpoint(m, func(rows storage.Rows) error { return rows.Put("b", []byte{byte(m.Index)}, manySectors) })
+	return s.state.Checkpoint(m, func(rows storage.Rows) error {
+		spool := rows.(storage.SpoolRows) // each checkpoint has one part, in place of the one before
+		return errors.Join(rows.Put("b", []byte{byte(m.Index)}, manySectors), spool.DropBlocks(1, 0, m.Index),
+			spool.PutBlock(1, m.Index, m.Index+1, manySectors), spool.SealPart(1, m.Index, m.Index+1))
+	})
 }
 
 // install receives the next checkpoint from another directory.
@@ -148,6 +156,9 @@ func (s *store) install() error {
 		return err
 	}
 	s.last = leader.last
+	if err := s.state.CopyPartsFrom(leader.state); err != nil {
+		return err
+	}
 	sink, err := s.state.SnapshotStore().Create(raft.SnapshotVersionMax, s.last.state, 1, oneVoter, 1, nil)
 	if err != nil {
 		return err
