@@ -34,7 +34,7 @@
 // can exhaust its window.
 //
 // Heartbeats, votes, pre-votes and TimeoutNow use the Control connection,
-// entries and snapshots the Append connection, and the callers' own services
+// entries, snapshots and parts the Append connection, and the callers' own services
 // the Data connection: a full window of one never delays another. Any of the three may pass through
 // other nodes (PoolConfig.Route). The Probe connection never does.
 //

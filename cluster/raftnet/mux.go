@@ -49,12 +49,12 @@ func NewMux(self string, clusterID func() string, pool *Pool, srv grpc.ServiceRe
 		identity: newIdentity(self, clusterID, log), elections: elections{handling: make(map[string]bool)},
 		pool: pool, log: log, groups: make(map[uint32]*Transport),
 	}
-	calls, snapshot := callsMethod, snapshotMethod
-	calls.Handler, snapshot.Handler = m.serveCalls, m.serveSnapshot
+	calls, snapshot, parts := callsMethod, snapshotMethod, partsMethod
+	calls.Handler, snapshot.Handler, parts.Handler = m.serveCalls, m.serveSnapshot, m.serveParts
 	srv.RegisterService(&grpc.ServiceDesc{
 		ServiceName: serviceName,
 		HandlerType: (*any)(nil),
-		Streams:     []grpc.StreamDesc{calls, snapshot},
+		Streams:     []grpc.StreamDesc{calls, snapshot, parts},
 	}, m)
 	return m
 }

@@ -24,6 +24,11 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args
 			t.delayFailure(to)
 		}
 	}()
+	if hooks := t.parts.Load(); hooks != nil {
+		if err := hooks.BeforeSnapshot(t.ctx, to, args, data); err != nil {
+			return fmt.Errorf("install snapshot on %s: %w", to, err)
+		}
+	}
 	s := newStream(t.core, to, Append)
 	defer s.cancel()
 	timer := time.AfterFunc(chunkTimeout, s.cancel)

@@ -42,7 +42,10 @@ func (s *stream) open(method *grpc.StreamDesc) error {
 	if err != nil {
 		return err
 	}
-	ctx := s.identity.ends.withMetadata(s.ctx, s.group, string(s.to))
+	ctx := s.ctx
+	if method != &partsMethod { // files have checksums, so the ends of the logs do not matter
+		ctx = s.identity.ends.withMetadata(ctx, s.group, string(s.to))
+	}
 	s.ClientStream, err = conn.NewStream(ctx, method, "/"+serviceName+"/"+method.StreamName)
 	if err != nil {
 		return err

@@ -34,6 +34,7 @@ type Transport struct {
 	lastBeat       atomic.Int64 // number of the beat for which sendHeartbeats was called last
 	sendHeartbeats atomic.Pointer[func()]
 	ownLog         atomic.Pointer[ownLog]
+	parts          atomic.Pointer[PartsHooks]
 }
 
 // core is what the parts of a Transport share. Its fields never change.
