@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/control"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -200,6 +201,7 @@ func (n *Node) openReplica(c raftgroup.Config) (err error) {
 	commits := n.metrics.Commits.WithLabelValues(report.GroupKind(c.ID))
 	c.Self, c.Logs, c.Mux = n.self, n.logs.Group(c.ID), n.mux
 	c.Election, c.Format, c.Unwilling = n.view.Detection.Election, n.view.Format, n.isUnwilling
+	c.Down, c.Throttle = n.isDown, &n.replicas.Throttle
 	c.DirtyLimit, c.Unsaved = n.dirtyLimit(), n.checkpointDue
 	c.Took = func(d time.Duration) { commits.Observe(d.Seconds()) }
 	c.Log, c.Fatal = n.log.With("group", raftgroup.Name(c.ID)), n.fatal
@@ -210,4 +212,10 @@ func (n *Node) openReplica(c raftgroup.Config) (err error) {
 	n.replicas.Add(g)
 	n.view.Changed.Wake()
 	return nil
+}
+
+// isDown reports whether gossip has lost sight of a node.
+func (n *Node) isDown(node string) bool {
+	g := n.book.Gossip()
+	return g != nil && !slices.ContainsFunc(g.Members(), func(m gossip.Member) bool { return m.Node == node })
 }

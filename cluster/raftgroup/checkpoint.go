@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -84,13 +85,36 @@ func isReconfiguring(err error) bool {
 }
 
 // limitTrailingLogs limits the log that the next checkpoint leaves to trailingEntries and
-// TrailingBytes.
+// TrailingBytes. While a replica is away or behind, only bytes count: the log keeps as many as an install
+// would send. It does not always do so, because a start reads the whole log.
 func (c *Checkpoints) limitTrailingLogs(i *instance) error {
 	entries, err := c.replica.cfg.Logs.Trailing(TrailingBytes, trailingEntries)
+	if err == nil && entries == trailingEntries && c.isAnyBehind(i) {
+		size, _ := c.replica.State().Usage()
+		entries, err = c.replica.cfg.Logs.Trailing(int(min(size, TrailingBytes)), maxTrailingEntries)
+		entries = max(entries, trailingEntries)
+	}
 	if err != nil {
 		return fmt.Errorf("measure the log of %s: %w", c.replica.Name(), err)
 	}
 	return i.reload(func(r *raft.ReloadableConfig) { r.TrailingLogs = entries })
+}
+
+// isAnyBehind reports whether another replica may need more than trailingEntries. A follower knows only who is
+// down. It keeps entries too, because it may be the leader when that node returns.
+func (c *Checkpoints) isAnyBehind(i *instance) bool {
+	cfg := &c.replica.cfg
+	term, _ := c.replica.LedTo()
+	return slices.ContainsFunc(c.replica.Membership.committed.Load().servers, func(s raft.Server) bool {
+		if s.ID == cfg.Self {
+			return false
+		}
+		if term == 0 {
+			return cfg.Down != nil && cfg.Down(NodeOf(string(s.ID)))
+		}
+		matched, _ := i.transport.Progress(term, s.Address)
+		return matched+trailingEntries/2 < i.LastIndex() // half, because the log grows during the checkpoint
+	})
 }
 
 // Trim shortens the log before the last checkpoint to lowDiskTrailingBytes. It is called while the disk

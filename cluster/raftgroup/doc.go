@@ -25,5 +25,6 @@
 //
 // All belong to the replica's task.Set, and Close waits for them: two of the batcher, one that
 // watches the leadership of the present raft instance, one that waits for its first election,
-// and those of a lead.
+// one that repairs part files, one that scrubs them, one for each request about them, and those
+// of a lead.
 package raftgroup

@@ -30,6 +30,9 @@ func (g Group[M]) Hold(f func(m M)) {
 
 // Replicas are the replicas of a node. The zero value is empty. Safe for concurrent use.
 type Replicas struct {
+	// Throttle is for their Config.
+	Throttle Throttle
+
 	mu   sync.RWMutex
 	byID map[uint32]*Replica
 }

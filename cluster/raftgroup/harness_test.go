@@ -80,7 +80,7 @@ func (n *numbers) Freeze() Checkpoint {
 		Write: func(rows storage.Rows, _ func(func())) error {
 			for i := from; i < len(list); i++ {
 				k, v := binary.BigEndian.AppendUint64(nil, uint64(i)), binary.BigEndian.AppendUint64(nil, list[i])
-				if err := rows.Put("numbers", k, v); err != nil {
+				if err := errors.Join(rows.Put("numbers", k, v), writeParts(rows, list[i]), writeBallast(rows, list[i])); err != nil {
 					return err
 				}
 			}
@@ -121,6 +121,8 @@ type group struct {
 	fatal chan error
 	// unwilling has the nodes that want no leadership.
 	unwilling sync.Map
+	// down has the nodes that are stopped.
+	down sync.Map
 }
 
 // server is one of them; its replica is open.
@@ -215,6 +217,7 @@ func (g *group) start(name string) *server {
 		ID: 1, Self: raft.ServerID(name + "/d"), Founders: Voters(members), Logs: s.logs.Group(1), State: state, Mux: s.mux,
 		Election: lease.Normal.Election, Format: func() uint32 { return stream.FirstFormat },
 		Unwilling:  func(node string) bool { _, is := g.unwilling.Load(node); return is },
+		Down:       func(node string) bool { _, is := g.down.Load(node); return is },
 		Fresh:      (&numbers{}).Fresh,
 		Lead:       func(context.Context, *Replica, uint64) func() { return func() {} },
 		DirtyLimit: CheckpointBytes, Unsaved: task.NewSignal(),
@@ -228,6 +231,7 @@ func (g *group) start(name string) *server {
 	})
 	fail(err)
 	g.servers[name] = s
+	g.down.Delete(name)
 	g.t.Cleanup(func() { g.stop(name) })
 	return s
 }
@@ -238,6 +242,7 @@ func (g *group) stop(name string) {
 		return
 	}
 	delete(g.servers, name)
+	g.down.Store(name, true)
 	if err := s.Close(); err != nil {
 		g.t.Error(err)
 	}

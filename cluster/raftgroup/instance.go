@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"reflect"
 	"sync"
@@ -86,6 +87,14 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	}
 	i.transport.SetSponsor(i.sponsor)
 	i.transport.SetLog(i.LastIndex, maxAppendEntries)
+	i.transport.SetParts(raftnet.PartsHooks{
+		Serve: func(ctx context.Context, req *raftnet.PartsRequest) (*raftnet.PartsReply, error) {
+			return g.Parts.serve(ctx, i, req)
+		},
+		BeforeSnapshot: func(ctx context.Context, to raft.ServerAddress, args *raft.InstallSnapshotRequest, data io.Reader) error {
+			return g.Parts.beforeSnapshot(ctx, i, to, args, data)
+		},
+	})
 	i.transport.OnBeat(func() { i.VerifyLeader() })
 	i.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if l, ok := o.Data.(raft.LeaderObservation); ok {

@@ -99,10 +99,46 @@ const (
 	// behind need them, and so does a follower that installs a snapshot: if the install takes
 	// longer than they last, it has to be repeated.
 	trailingEntries = 4096
+	// maxTrailingEntries takes its place while a replica is away or behind. The log's index has 16 bytes
+	// of memory for each.
+	maxTrailingEntries = 256 << 10
 	// TrailingBytes bounds the same entries of each group, because one entry may have 512 KiB
 	// or more.
 	TrailingBytes = 64 << 20
 	// lowDiskTrailingBytes takes the place of TrailingBytes while the disk has little space. With six shards, the log
 	// could otherwise fill a disk of a gigabyte by itself, and nothing would ever free it.
 	lowDiskTrailingBytes = 4 << 20
+)
+
+// Limits of copying and checking part files.
+const (
+	// One reply has at most fetchFiles and fetchBytes, or one larger file. It is in memory on both nodes,
+	// and no larger than a request with entries.
+	fetchFiles = 64
+	fetchBytes = 2 << 20
+	// A reply may take fetchTimeout, and the time for its bytes at slowestBytesPerSecond.
+	fetchTimeout          = 5 * time.Second
+	slowestBytesPerSecond = 128 << 10
+	// copyBytesPerSecond is about half of a link of 1 Gbit/s.
+	copyBytesPerSecond = 64 << 20
+
+	// fewParts are copied while a snapshot is open. That takes about as long as the state file itself.
+	fewParts = 16
+	// maxInstallGap is well above raft's longest pause between two attempts at an install, 10 s.
+	maxInstallGap = 30 * time.Second
+	// copyPollInterval is how often a leader checks that a copy is still its business.
+	copyPollInterval = time.Second
+	// copyLogInterval is how often a copy logs its progress.
+	copyLogInterval = 30 * time.Second
+
+	// scrubBytesPerSecond reads 14 GiB an hour. A file counts as leastScrubBytes or more, for opening it.
+	scrubBytesPerSecond = 4 << 20
+	leastScrubBytes     = 32 << 10
+	// After a pass, the scrub and the repair rest restFactor times as long as it took, within these bounds.
+	// scrubInterval is also how often the directory is listed for missing files.
+	restFactor        = 10
+	scrubInterval     = time.Minute
+	maxScrubRest      = 24 * time.Hour
+	repairInterval    = time.Second
+	maxRepairInterval = 10 * time.Second
 )

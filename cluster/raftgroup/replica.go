@@ -43,6 +43,10 @@ type Config struct {
 	Format func() uint32
 	// Unwilling, if not nil, reports whether a node wants no leaderships. It gets one only if no other node can.
 	Unwilling func(node string) bool
+	// Down, if not nil, reports whether a node's process has ended. The log keeps more entries for it.
+	Down func(node string) bool
+	// Throttle is shared by the replicas of a node. With nil the replica has its own.
+	Throttle *Throttle
 
 	// Fresh creates the machine from the state that scan reads.
 	Fresh func(scan Scan) (Machine, error)
@@ -74,9 +78,10 @@ type Config struct {
 type Replica struct {
 	cfg   Config
 	tasks *task.Set
-	// Checkpoints and Membership are parts of the replica with their own tasks.
+	// Checkpoints, Membership and Parts each have a task of their own.
 	Checkpoints *Checkpoints
 	Membership  *Membership
+	Parts       *Parts
 
 	mu      lockorder.RWMutex[Replica] // guards m and its contents: writing to apply, reading otherwise
 	machine Machine
@@ -100,11 +105,14 @@ type Replica struct {
 // Open restores the group's state and starts its raft instance. The replica also ends when
 // parent ends.
 func Open(parent context.Context, c Config) (*Replica, error) {
+	if c.Throttle == nil {
+		c.Throttle = new(Throttle)
+	}
 	g := &Replica{
 		cfg: c, tasks: task.NewSet(parent), batcher: newBatcher(),
 		leaderMoved: task.NewBroadcast(), muted: task.NewBroadcast(), progress: task.NewSignal(),
 	}
-	g.Checkpoints, g.Membership = &Checkpoints{replica: g}, &Membership{replica: g}
+	g.Checkpoints, g.Membership, g.Parts = &Checkpoints{replica: g}, &Membership{replica: g}, newParts(g)
 	if err := foundGroup(&c); err != nil {
 		return nil, fmt.Errorf("create %s: %w", g.Name(), err)
 	}
@@ -144,6 +152,10 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 	}
 	g.tasks.Run(func(ctx context.Context) { g.batcher.run(ctx, g.append) })
 	g.tasks.Run(g.batcher.complete)
+	if c.ID != 0 { // the directory has no parts
+		g.tasks.Run(g.Parts.runRepairs)
+		g.tasks.Run(g.Parts.runScrub)
+	}
 	return g, nil
 }
 
