@@ -52,12 +52,24 @@ func (m *machine) fairShareRoom(p *quota.Payer, own int) int {
 func (m *machine) mayQueue(s *session) bool { return m.queueRoom(s) > 0 }
 
 // queueRoom returns by how many entries the queue of s may grow without making another queue drop a
-// message. A connected client always has room for the messages in flight to it.
+// message.
 func (m *machine) queueRoom(s *session) int {
+	if s.tail() != nil {
+		return m.tailRoom(s)
+	}
+	return m.memoryRoom(s)
+}
+
+// weight returns how many entries of the limit for all queues s is charged for.
+func (s *session) weight() int { return s.queue.Len() + s.queue.Heavy() + s.tail().inQuota() }
+
+// memoryRoom is queueRoom by the limit for all queues alone. A connected client always has room for the messages in
+// flight to it.
+func (m *machine) memoryRoom(s *session) int {
 	if m.isFormat1() {
 		return math.MaxInt
 	}
-	own, weight := s.queue.Len(), s.queue.Len()+s.queue.Heavy()
+	own, weight := s.queue.Len(), s.weight()
 	guaranteed := 0
 	if s.attached() {
 		guaranteed = max(queue.MinSendable, min(int(s.window), queue.MaxSendable))

@@ -18,10 +18,13 @@ import "github.com/shoalmq/shoal/cluster/shard/ordered"
 // heavy is the extra charge of the entry (queue.Ref.Heavy). A heavy entry gets no credit, because it
 // could never be dropped once it is sent.
 func (m *machine) creditFor(s *session, heavy int) (credit, owes bool) {
-	if !m.hasFormat13() || !m.isBudgetNearlyFull() || m.fairShareRoom(m.payerOf(s), s.queue.Len()+s.queue.Heavy()) > 0 {
+	if !m.hasFormat13() || !m.isBudgetNearlyFull() || m.fairShareRoom(m.payerOf(s), s.weight()) > 0 {
 		return false, false
 	}
-	credit = heavy == 0 && s.dropsOldest() && !m.mayQueue(s)
+	credit = heavy == 0 && s.dropsOldest() && m.memoryRoom(s) <= 0
+	if !credit && !m.limits.QueuedCountsTails && m.mayStartTail(s) { // it will spill at the end of its guaranteed room
+		return false, false
+	}
 	// In normal operation the budget is exceeded by at most one message per session, and as much unpaid
 	// debt.
 	return credit, credit || m.quotas.Total().Entries() <= m.queueBudget()+2*uint64(len(m.sessions.byClient))
@@ -30,11 +33,15 @@ func (m *machine) creditFor(s *session, heavy int) (credit, owes bool) {
 // overRoom returns by how many entries the unsent ones of s exceed its guaranteed room, or 0 if s
 // cannot drop any. The newest entry always stays: the caller of enqueue may still use its body.
 func (s *session) overRoom(room int) int {
-	if !s.durable || s.unsent() < 2 || !s.dropsOldest() {
+	unsent := s.unsent() + s.tail().inQuota()
+	if !s.durable || unsent < 2 || !s.dropsOldest() {
 		return 0
 	}
-	return max(s.unsent()+s.queue.Heavy()-s.reservedRoom(room), 0)
+	return max(unsent+s.queue.Heavy()-s.reservedRoom(room), 0)
 }
+
+// isSpared reports whether s pays no debt because it has a tail: its head does not grow, and the disk limits it.
+func (m *machine) isSpared(s *session) bool { return s.tail() != nil && !m.limits.QueuedCountsTails }
 
 // debtor is a user whose queues exceed their guaranteed rooms, by over entries in total. queues has the
 // longest first.
@@ -54,7 +61,7 @@ func (m *machine) debtors(room int) *ordered.Heap[*debtor] {
 	byPayer := map[uint32]*debtor{}
 	for _, s := range m.sessions.byClient {
 		over := s.overRoom(room)
-		if over == 0 {
+		if over == 0 || m.isSpared(s) {
 			continue
 		}
 		d := byPayer[s.payer]
@@ -91,12 +98,21 @@ func (m *machine) payDebt() {
 	for debtors := m.debtors(room); m.debt > 0 && debtors.Len() > 0 && debtors.First().over > 0; {
 		d := debtors.First()
 		s := d.queues.First()
-		seq, r := s.queue.OldestUnsent()
-		m.debt -= min(m.debt, uint64(1+r.Heavy()))
+		if !m.limits.QueuedCountsTails && s.unsent() >= m.tails.sizes.headMessages && m.mayStartTail(s) { // a long head from before there were tails
+			m.startTail(s)
+			break
+		}
 		d.over -= s.overRoom(room)
 		m.file.Touch(s)
-		m.dropOldest(s, seq, r, LimitTotal)
-		s.queue.CloseHoles(m.pool)
+		if seq, r := s.queue.OldestUnsent(); r != nil {
+			m.debt -= min(m.debt, uint64(1+r.Heavy()))
+			m.dropOldest(s, seq, r, LimitTotal)
+			s.queue.CloseHoles(m.pool)
+		} else { // the oldest message is still in the tail
+			m.debt--
+			s.tail().owed++
+			m.countRecords(s.tail())
+		}
 		d.over += s.overRoom(room)
 		d.queues.Set(1, s)
 		debtors.Set(1, d)

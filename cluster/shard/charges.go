@@ -89,7 +89,7 @@ func (m *machine) setPayer(s *session, user uint64) {
 		}
 	}
 	quota.Move(previous, p, quota.Counts{
-		Sessions: uint32(boolToInt(s.durable)), Names: uint32(boolToInt(s.durable) * longClientCharge(s.client)), Queued: uint32(s.queue.Len()), Heavy: uint32(s.queue.Heavy()),
+		Sessions: uint32(boolToInt(s.durable)), Names: uint32(boolToInt(s.durable) * longClientCharge(s.client)), Queued: uint32(s.queue.Len() + s.tail().inQuota()), Heavy: uint32(s.queue.Heavy()),
 		Held: uint64(held), Shared: uint64(shared), Noted: uint64(noted), Exchanges: uint32(exchanges),
 	})
 	m.quotas.Leave(previous)

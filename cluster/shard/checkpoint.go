@@ -41,6 +41,7 @@ func Remaining(m *shoalpb.Message, at, now uint64) *shoalpb.Message {
 func (m *machine) Freeze() *statefile.Checkpoint {
 	c := m.file.Freeze(m.metaRow())
 	c.Add(m.outboxes.Freeze(c.Use))
+	c.Add(m.spools.Freeze())
 	return c
 }
 
@@ -73,6 +74,9 @@ func (m *machine) metaRow() []byte {
 		Budget:      m.budget,
 		Debt:        m.debt,
 		Losses:      m.lossHistory,
+		LastSpool:   m.spools.LastID(),
+		DiskBudget:  m.tails.budget,
+		DiskDebt:    m.tails.debt,
 	})
 }
 
@@ -88,6 +92,7 @@ func (m *machine) Digest() [32]byte {
 		d.add([]byte(s.client))
 		d.add(statefile.Encode(s.record(enc, true)))
 	}
+	m.spools.Rows(d.add)
 	m.filters.each(func(f *filter) bool {
 		d.add([]byte(f.name))
 		if sh := m.filters.shares[f.name]; sh != nil {

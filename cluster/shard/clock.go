@@ -31,7 +31,9 @@ func (m *machine) applyTick(t *shoalpb.Tick) {
 }
 
 // Timed reports whether anything in the state depends on the time.
-func (m *machine) Timed() bool { return m.deadlines.Len() > 0 || m.bodies.Count() > 0 }
+func (m *machine) Timed() bool {
+	return m.deadlines.Len() > 0 || m.bodies.Count() > 0 || m.spools.Len() > 0
+}
 
 // NextDeadline returns the next time, on the shard's clock, at which the state changes only
 // because time passes; ok is false if there is none. The time may be in the past: each

@@ -103,6 +103,8 @@ func (m *machine) deliverCopies(b **body.Body, message *shoalpb.Message, copies 
 	// A copy may push an earlier copy out of a short queue. If that freed the body, the message would
 	// be stored again under another number, depending on the order of the sessions. held prevents that.
 	var held *body.Body
+	m.startTails(copies, message)
+	m.unordered = true
 	m.quotas.Suspend()
 	for i := range copies {
 		if copies[i].extra && held == nil && *b != nil {
@@ -111,6 +113,7 @@ func (m *machine) deliverCopies(b **body.Body, message *shoalpb.Message, copies 
 		rejected = m.deliverCopy(b, message, &copies[i]) || rejected
 	}
 	m.quotas.Resume()
+	m.unordered = false
 	if held != nil {
 		m.bodies.Drop(held)
 	}
@@ -178,7 +181,7 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 	case expired && f.session.connector() == nil: // see hasExpired
 		m.counters.Enqueued += uint64(min(f.qos, 1))
 		m.counters.Expired += uint64(min(f.qos, 1))
-		m.noteRecentLoss(f.session.client, "expired", int(min(f.qos, 1)))
+		m.noteRecentLoss(f.session.client, reasonExpired, int(min(f.qos, 1)))
 		return false
 	case f.qos == 0 && !f.queued:
 		m.deliverQoS0(f, b, message)
@@ -191,11 +194,19 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 	switch {
 	case !live:
 	case m.counters.Enqueued > before:
-		m.noteLiveQueued(f, message, value, (*b).Seq)
+		m.noteLiveQueued(f, message, value, f.session.bodyNumber(*b))
 	default:
 		m.noteLiveDropped(f, message)
 	}
 	return rejected
+}
+
+// bodyNumber returns the number of b, which s has just queued. It returns 0 if the message became a record.
+func (s *session) bodyNumber(b *body.Body) uint64 {
+	if s.tail() != nil {
+		return 0
+	}
+	return b.Seq
 }
 
 // entryFlags returns the flags of the queue entry for f. value says that the message takes the
@@ -234,7 +245,7 @@ func (m *machine) deliverQoS0(f *match, b **body.Body, message *shoalpb.Message)
 	value := m.replacesRetained(f, message)
 	m.enqueue(s, b, message, f.from, m.entryFlags(f, value))
 	if message.Retain {
-		m.noteLiveQueued(f, message, value, (*b).Seq)
+		m.noteLiveQueued(f, message, value, f.session.bodyNumber(*b))
 	}
 }
 

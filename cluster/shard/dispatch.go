@@ -115,7 +115,13 @@ func (m *machine) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
 			Hint: c.Key, Keyed: c.Key != 0, Returnable: returnable,
 		}
 	}
-	m.distribute(&b, b.Message, c.Targets[:1], []*shoalpb.TargetPick{{Target: to, Pick: p}}, nil)
+	message := b.Message
+	if c.Message != nil && m.hasFormat14() {
+		b, message = nil, c.Message
+	}
+	m.evictable = b
+	m.distribute(&b, message, c.Targets[:1], []*shoalpb.TargetPick{{Target: to, Pick: p}}, nil)
+	m.evictable = nil
 }
 
 // recordStatus records, for a later Announce, that the owner of s has connected or disconnected.

@@ -52,6 +52,10 @@ type Effects struct {
 	BlockingMoved bool
 	// BudgetLow: the queues use more than three quarters of the shard's budget.
 	BudgetLow bool
+	// DiskBudgetLow: a tail has started or sealed a part, so the disk budget may have to grow.
+	DiskBudgetLow bool
+	// RefillWanted: Machine.Refills has tails to visit.
+	RefillWanted bool
 }
 
 // ReadyRef is a session with new deliverable entries: see Machine.Entries.
@@ -126,16 +130,19 @@ type Lost struct {
 	Message     *shoalpb.Message
 	// Limit is the limit that was reached; only in Effects.Lost.
 	Limit QueueLimit
+	// More counts further messages that were lost together with this one.
+	More int
 }
 
 // QueueLimit is one of the limits of a queue, by the name of its configuration key.
 type QueueLimit string
 
-// The limits of a session's own queue, and that of all queues.
+// The limits of a session's own queue, and those of all queues.
 const (
 	LimitMessages QueueLimit = "max-queued-messages"
 	LimitBytes    QueueLimit = "max-queued-bytes"
 	LimitTotal    QueueLimit = "max-total-queued-messages"
+	LimitDisk     QueueLimit = "max-backlog-bytes"
 )
 
 // The reasons in Lost.
@@ -159,7 +166,7 @@ func (e *Effects) Reset() {
 	e.Lost, e.Stored, e.TellStored = truncate(e.Lost), truncate(e.Stored), false
 	e.OutboxGrew = truncate(e.OutboxGrew)
 	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false
-	e.BlockingMoved, e.BudgetLow = false, false
+	e.BlockingMoved, e.BudgetLow, e.DiskBudgetLow, e.RefillWanted = false, false, false, false
 }
 
 // truncate empties s. It keeps the array but drops all references in it.

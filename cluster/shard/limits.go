@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -33,7 +34,24 @@ type Limits struct {
 	// SeparateCopies is like Presence: each matching subscription with a Subscription Identifier gets
 	// its own copy of a message. Log entries have it since format 13.
 	SeparateCopies bool
+
+	// Log entries have the fields below since format 14. For most of them 0 means a value that suits the others: see
+	// updateTailSizes.
+
+	// A queue gets a tail when it has HeadMessages or HeadBytes unsent, or sooner if Queued is near. With HeadMessages 0,
+	// or without a disk budget, none does.
+	HeadMessages, HeadBytes uint64
+	// BlockBytes and PartBytes are the sizes at which a tail begins a new block and a new file. OpenBytes limits the
+	// records of all tails that wait in memory for that.
+	BlockBytes, PartBytes, OpenBytes uint64
+	// Tails limits the tails of ordinary sessions.
+	Tails uint64
+	// QueuedCountsTails: Queued also limits the records of tails, and not only the entries in memory.
+	QueuedCountsTails bool
 }
+
+// NoLimit is the highest limit of a queue, which no queue reaches. JSON can hold it.
+const NoLimit = min(1<<53-1, math.MaxInt)
 
 // FirstLimits are in force in a shard until a leader proposes others. They must never
 // change: a build that wants other limits lets its leaders propose them.
@@ -67,6 +85,13 @@ func (l Limits) Or(others Limits) Limits {
 		RetainedBytes:     cmp.Or(l.RetainedBytes, others.RetainedBytes),
 		Presence:          l.Presence || others.Presence,
 		SeparateCopies:    l.SeparateCopies || others.SeparateCopies,
+		HeadMessages:      cmp.Or(l.HeadMessages, others.HeadMessages),
+		HeadBytes:         cmp.Or(l.HeadBytes, others.HeadBytes),
+		BlockBytes:        cmp.Or(l.BlockBytes, others.BlockBytes),
+		PartBytes:         cmp.Or(l.PartBytes, others.PartBytes),
+		OpenBytes:         cmp.Or(l.OpenBytes, others.OpenBytes),
+		Tails:             cmp.Or(l.Tails, others.Tails),
+		QueuedCountsTails: l.QueuedCountsTails || others.QueuedCountsTails,
 	}
 }
 
@@ -84,6 +109,8 @@ func (l Limits) Proposal() *shoalpb.Proposal {
 		RetainedMessages: l.RetainedMessages, RetainedBytes: l.RetainedBytes,
 		SubscriptionBytes: l.SubscriptionBytes, WillBytes: l.WillBytes, Sessions: l.Sessions, HeldBytes: l.HeldBytes, Queued: l.Queued,
 		Presence: l.Presence, SeparateCopies: l.SeparateCopies,
+		HeadMessages: l.HeadMessages, HeadBytes: l.HeadBytes, BlockBytes: l.BlockBytes, PartBytes: l.PartBytes,
+		OpenBytes: l.OpenBytes, Tails: l.Tails, QueuedCountsTails: l.QueuedCountsTails,
 	}}
 }
 
@@ -93,6 +120,8 @@ func limitsFromProto(c *shoalpb.ShardLimits) Limits {
 		RetainedMessages: c.RetainedMessages, RetainedBytes: c.RetainedBytes,
 		SubscriptionBytes: c.SubscriptionBytes, WillBytes: c.WillBytes, Sessions: c.Sessions, HeldBytes: c.HeldBytes, Queued: c.Queued,
 		Presence: c.Presence, SeparateCopies: c.SeparateCopies,
+		HeadMessages: c.HeadMessages, HeadBytes: c.HeadBytes, BlockBytes: c.BlockBytes, PartBytes: c.PartBytes,
+		OpenBytes: c.OpenBytes, Tails: c.Tails, QueuedCountsTails: c.QueuedCountsTails,
 	}
 }
 
@@ -100,7 +129,7 @@ func limitsFromProto(c *shoalpb.ShardLimits) Limits {
 // build that changes one must do so only from a new format of entries on. The packages
 // body, queue, outbox, quota and statefile have more of them.
 const (
-	// maxLimit means no limit in practice; it fits a 32-bit int.
+	// maxLimit is the highest limit of a queue without a tail; it fits a 32-bit int.
 	maxLimit = 1<<31 - 1
 
 	// windowMessages and windowBytes limit how much of a queue a large window may take, however long
@@ -115,6 +144,37 @@ const (
 	minGuaranteedTotal = 4096
 	minGuaranteedRoom  = 4
 	maxGuaranteedRoom  = 100
+
+	// A head may take this part of what is free of the limit for all queues, but at least minHead entries. That of a
+	// connected client is longer, so that a burst does not go through files.
+	headDivisor         = 32
+	attachedHeadDivisor = 8
+	minHead             = 128
+	maxHeadBytes        = 32 << 20
+	// maxRefill is the most unsent entries that refills keep in a head. With many more, most of them would be written
+	// to the state file on their way through.
+	maxRefill = 8192
+
+	// A block is compressed and read as a whole. A part is a file, and a row in memory.
+	defaultBlockBytes = 256 << 10
+	defaultPartBytes  = 4 << 20
+	minPartBytes      = 16 << 10
+	// minParts is how many sealed parts a shard may have, however little memory there is.
+	minParts = 1 << 15
+	// recordOverhead is about what a record takes besides the contents of its message.
+	recordOverhead = 24
+
+	// Every log entry looks at every tail, and all tails share Limits.OpenBytes. The last quarter of them is for queues
+	// of longQueue messages.
+	minTails  = 128
+	maxTails  = 512
+	longQueue = 1024
+	// A message starts tails only as long as the copies of burstMessages like it fit into Limits.OpenBytes, or are fewer than
+	// minSpilledCopies.
+	burstMessages    = 256
+	minSpilledCopies = 8
+	// inTransitBytes is what publishers may send until they learn that a tail blocks them.
+	inTransitBytes = 16 << 20
 
 	// sessionsPerDebtEntry limits the cost of payDebt: it scans at most this many sessions for each
 	// entry of debt.
@@ -235,7 +295,7 @@ func (m *machine) internLimits(l *shoalpb.QueueLimits) *sessionLimits {
 		return nil
 	}
 	want := sessionLimits{
-		messages: int(min(l.Messages, maxLimit)), bytes: int(min(l.Bytes, maxLimit)), policy: l.Policy,
+		messages: m.capLimit(l.Messages), bytes: m.capLimit(l.Bytes), policy: l.Policy,
 		subscriptions: int(min(l.Subscriptions, maxLimit)), reserved: int(min(l.Reserved, maxLimit)),
 	}
 	if want == (sessionLimits{}) {
@@ -259,18 +319,52 @@ func (l *sessionLimits) row() *shoalpb.QueueLimits {
 	}
 }
 
-// limitsOf returns the limits in force for a session: its own, and the shard's where it has
-// none.
+// capLimit returns a limit of a queue, or the highest one that the format has.
+func (m *machine) capLimit(limit uint64) int {
+	if m.hasFormat14() {
+		return int(min(limit, NoLimit))
+	}
+	return int(min(limit, maxLimit))
+}
+
+// limitsOf returns the limits in force for a session. Only a queue with a tail may exceed maxLimit.
 func (m *machine) limitsOf(s *session) sessionLimits {
+	l := m.configuredLimits(s)
+	if s.tail() == nil {
+		l.messages, l.bytes = min(l.messages, maxLimit), min(l.bytes, maxLimit)
+	}
+	return l
+}
+
+// shownLimits returns the limits that the queue of s would reach, and whether it would have a tail by then.
+func (m *machine) shownLimits(s *session) (l sessionLimits, spills bool) {
+	if s.tail() != nil || m.mayStartTail(s) {
+		return m.configuredLimits(s), true
+	}
+	return m.limitsOf(s), false
+}
+
+// configuredLimits returns the session's own limits, and the shard's where it has none.
+func (m *machine) configuredLimits(s *session) sessionLimits {
 	var l sessionLimits
 	if s.extra != nil && s.extra.limits != nil {
 		l = *s.extra.limits
+		if m.hasFormat14() && mqtt.IsConnector(s.client) { // format 13 has stored maxLimit for "none"
+			l.messages, l.bytes = uncapped(l.messages), uncapped(l.bytes)
+		}
 	}
-	setDefault(&l.messages, int(min(m.limits.QueueMessages, maxLimit)))
-	setDefault(&l.bytes, int(min(m.limits.QueueBytes, maxLimit)))
+	setDefault(&l.messages, m.capLimit(m.limits.QueueMessages))
+	setDefault(&l.bytes, m.capLimit(m.limits.QueueBytes))
 	setDefault(&l.subscriptions, maxLimit)
 	l.subscriptions = int(min(uint64(l.subscriptions), m.limits.Subscriptions))
 	return l
+}
+
+func uncapped(limit int) int {
+	if limit == maxLimit {
+		return NoLimit
+	}
+	return limit
 }
 
 func boolToInt(b bool) int {
@@ -288,6 +382,7 @@ func (m *machine) Limits() Limits { return m.limits }
 func (m *machine) applyLimits(c *shoalpb.ShardLimits) {
 	before := m.limits
 	m.proposedLimits, m.limits = c, limitsFromProto(c).Or(m.cfg.limits)
+	m.updateTailSizes()
 	if before.QueueMessages != m.limits.QueueMessages || before.QueueBytes != m.limits.QueueBytes {
 		for _, s := range m.sessions.byClient { // rare: nodes of one build have the same limits
 			m.updateReplayReady(s)

@@ -11,6 +11,9 @@ import (
 const (
 	reasonDenied   = "not_authorized"
 	reasonTooLarge = "packet_too_large"
+	reasonExpired  = "expired"
+	reasonCut      = "cut"
+	reasonMissing  = "missing"
 
 	// The history has one row for each reason and step.
 	lossStepMs    = 10_000
@@ -20,7 +23,7 @@ const (
 // lossReasons are the labels of the metric, in the order of lossCounts.
 var lossReasons = [...]string{
 	"queue_full", "dropped_oldest", "rejected", "session_ended", "no_member",
-	"expired", "subscriber_node_dead", "refused_by_target", reasonDenied, reasonTooLarge,
+	reasonExpired, "subscriber_node_dead", "refused_by_target", reasonDenied, reasonTooLarge, reasonCut, reasonMissing,
 }
 
 type lossCounts [len(lossReasons)]uint64
@@ -29,7 +32,7 @@ func (m *machine) lossCounts() lossCounts {
 	c := m.counters
 	return lossCounts{
 		c.QueueFull, c.DroppedOldest, c.Rejected, c.SessionEnded, c.NoMember,
-		c.Expired, c.OutboxFenced, c.OutboxRefused, c.Denied, c.TooLarge,
+		c.Expired, c.OutboxFenced, c.OutboxRefused, c.Denied, c.TooLarge, c.Cut, c.Missing,
 	}
 }
 

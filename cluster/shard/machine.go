@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/ordered"
@@ -107,6 +108,8 @@ type machine struct {
 	bodies   *body.Store
 	outboxes *outbox.Set
 	due      *due.List
+	spools   *spool.Set
+	tails    tailTable
 
 	// Indexes and sums, derived from the above. Restore rebuilds them.
 
@@ -153,6 +156,11 @@ type machine struct {
 	current batchPosition
 	// sweepLeft is how many more sessions and outbox entries this entry may sweep.
 	sweepLeft int
+	// unordered: a message is being given to sessions in an order that differs between replicas.
+	unordered bool
+	// evictable is a body that is being delivered, and whose message some replicas may not have in memory. It cannot
+	// become a record.
+	evictable *body.Body
 }
 
 // batchPosition is a batch while its commands are applied.
@@ -190,7 +198,7 @@ func New(c Config) *Machine {
 
 	bodies, quotas, streams := body.NewStore(), quota.NewBook(), stream.NewIn(c.Group, c.Life)
 	file := statefile.New(bodies, quotas.UserOf)
-	return &Machine{&machine{
+	m := &Machine{&machine{
 		cfg:      c,
 		format:   stream.FirstFormat,
 		limits:   c.limits,
@@ -206,6 +214,8 @@ func New(c Config) *Machine {
 		bodies:   bodies,
 		outboxes: outbox.NewSet(file, bodies, c.outboxEntries, c.outboxBytes),
 		due:      due.NewList(file, bodies),
+		spools:   spool.NewSet(file),
+		tails:    tailTable{byUser: map[uint64]tailUsage{}},
 
 		processes:       processTable{streams: streams, byKey: map[processKey]*process{}},
 		quotas:          quotas,
@@ -222,6 +232,8 @@ func New(c Config) *Machine {
 		internedLimits: map[sessionLimits]*sessionLimits{},
 		matcher:        newMatcher(),
 	}}
+	m.updateTailSizes()
+	return m
 }
 
 func setDefault(limit *int, value int) {
@@ -257,6 +269,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 		results[i] = proposalKinds.Apply(p)(m, p)
 	}
 	m.payDebt()
+	m.settleTails()
 	m.recordLosses(lost)
 	m.notifyBudgetLow()
 	m.sendChangedShares()

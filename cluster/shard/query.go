@@ -58,7 +58,7 @@ func (m *machine) Queued(client string, after uint64, limit int, now uint64, yie
 	}
 }
 
-// QueueEnd returns the number of the last entry of a client's queue. crowded reports that a new message may
+// QueueEnd returns the number of the last entry in a client's head. crowded reports that a new message may
 // soon be lost: the queue is half full, and has no long backlog that would make room.
 func (m *machine) QueueEnd(client string) (last uint64, crowded bool) {
 	const longBacklog = 1000
@@ -66,8 +66,8 @@ func (m *machine) QueueEnd(client string) (last uint64, crowded bool) {
 	if s == nil {
 		return 0, false
 	}
-	makesRoom := s.dropsOldest() && s.unsent() >= longBacklog
-	return s.queue.NextSeq - 1, !makesRoom && !m.queueFits(s, s.queue.Len(), s.queue.Bytes())
+	makesRoom := s.dropsOldest() && s.unsent()+s.tail().len() >= longBacklog
+	return s.queue.NextSeq - 1, !makesRoom && !m.queueFits(s, s.queued(), s.queuedBytes())
 }
 
 // ReceivedPending returns whether the QoS 2 exchange of a Packet Identifier is released and
@@ -138,6 +138,8 @@ func (m *machine) OldestQueued(after string, now uint64) (age uint64, place stri
 		place = s.client
 		if e := s.queue.Find(s.queue.First()); e != nil && e.Flag&queue.Retain == 0 {
 			age = max(age, e.Body.Age(now))
+		} else if e == nil && s.tail().len() > 0 {
+			age = max(age, now-min(now, s.tail().spool.Front().MinAt))
 		}
 		return true
 	})
@@ -150,7 +152,7 @@ func (m *machine) matchesRequest(q *shoalpb.SessionsRequest, s *session) bool {
 	return s.exists() && (attached || !q.Connected) && (!attached || !q.Away) &&
 		(q.Node == "" || attached && s.owner.node == q.Node) &&
 		(q.Payer == 0 || m.payerOf(s).User == q.Payer) &&
-		uint64(s.queue.Len()) >= q.MinQueued
+		uint64(s.queued()) >= q.MinQueued
 }
 
 // Session returns the one session that an exact request selects, nil if there is none. now
@@ -160,7 +162,8 @@ func (m *machine) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.Sessi
 	if s == nil || !m.matchesRequest(q, s) {
 		return nil
 	}
-	i, limits := s.info(now), m.limitsOf(s)
+	i := s.info(now)
+	limits, _ := m.shownLimits(s)
 	i.Limits = limits.row()
 	if q.Subscriptions {
 		i.List = s.subs.withPrefix(q.Filter)
@@ -209,6 +212,10 @@ type QueueLevel struct {
 	Client                string
 	Messages, MaxMessages int
 	Bytes, MaxBytes       int
+	// TailMessages are those of Messages that are in the tail. TailBytes is what they take of the disk budget.
+	TailMessages, TailBytes int
+	// Spills: the queue has a tail, or could start one.
+	Spills bool
 }
 
 // QueueLevels visits the queues that are full, or have entries that cannot be sent yet. It reads a limited number of sessions, because
@@ -224,9 +231,13 @@ func (m *machine) QueueLevels(after string, yield func(QueueLevel)) (place strin
 		}
 		left--
 		place = s.client
-		if n := s.queue.Len(); s.durable && n > 0 && (s.unsent() > 0 || m.ownLimitReached(s, s.queue.Bytes()/n) != LimitTotal) {
-			l := m.limitsOf(s)
-			yield(QueueLevel{s.client, s.queue.Len(), l.messages, s.queue.Bytes(), l.bytes})
+		if n := s.queued(); s.durable && n > 0 && (s.unsent() > 0 || m.ownLimitReached(s, s.queuedBytes()/n) != LimitTotal || s.tail() != nil) {
+			l, spills := m.shownLimits(s)
+			level := QueueLevel{Client: s.client, Messages: n, MaxMessages: l.messages, Bytes: s.queuedBytes(), MaxBytes: l.bytes, Spills: spills}
+			if t := s.tail(); t != nil {
+				level.TailMessages, level.TailBytes = t.len(), int(t.spool.Bytes())
+			}
+			yield(level)
 		}
 		return true
 	})

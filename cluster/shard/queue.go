@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -16,42 +17,59 @@ import (
 // publisher must be told.
 func (m *machine) enqueue(s *session, b **body.Body, message *shoalpb.Message, from *queue.Origin, flag queue.Flag) (rejected bool) {
 	m.file.Touch(s)
+	if m.tailFor(s, *b); s.tail() != nil {
+		return m.enqueueRecord(s.tail(), b, message, from, flag)
+	}
 	_, _, size := messageInfo(*b, message)
 	heavy := (&queue.Ref{From: from}).Heavy()
 	had := s.queue.Len()
 	credit, owes := m.creditFor(s, heavy)
 	if !m.makeRoom(s, size, heavy, credit) {
-		s.ensureExtra().dropped++
-		why := lostNew
-		if rejected = m.limitsOf(s).policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT; rejected {
-			why = lostRejected
-			m.counters.Rejected++
-		} else {
-			m.counters.QueueFull++
-		}
-		m.notifyLost(s, message, why, m.limitReached(s, size))
-		m.updateReplayReady(s)
-		return rejected
+		return m.refuseEntry(s, message, m.limitReached(s, size))
 	}
 	if owes && s.queue.Len() == had {
 		m.debt++
 	}
-	m.pushEntry(s, b, message, from, flag)
+	m.pushTo(s, nil, b, message, from, flag)
 	return false
+}
+
+// refuseEntry counts a new message for which s has no room, and reports whether its publisher must be told.
+func (m *machine) refuseEntry(s *session, message *shoalpb.Message, limit QueueLimit) (rejected bool) {
+	s.ensureExtra().dropped++
+	why := lostNew
+	if rejected = m.limitsOf(s).policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT; rejected {
+		why = lostRejected
+		m.counters.Rejected++
+	} else {
+		m.counters.QueueFull++
+	}
+	m.notifyLost(s, message, why, limit)
+	m.updateReplayReady(s)
+	return rejected
 }
 
 // pushEntry is enqueue without limits. The caller has touched s.
 func (m *machine) pushEntry(s *session, b **body.Body, message *shoalpb.Message, from *queue.Origin, flag queue.Flag) {
+	m.pushTo(s, m.tailFor(s, *b), b, message, from, flag)
+}
+
+// pushTo adds a message to the tail t, or to the head of s if t is nil. A record leaves *b alone.
+func (m *machine) pushTo(s *session, t *tail, b **body.Body, message *shoalpb.Message, from *queue.Origin, flag queue.Flag) {
 	if !m.isFormat1() && from.IsLarge() {
 		flag |= queue.ManyIDs
 	}
-	s.queue.Push(m.pool, s, queue.Ref{Body: m.useBody(b, message), From: from, Flag: flag})
-	if m.eff != nil && m.eff.TellStored {
-		m.eff.Stored = append(m.eff.Stored, Lost{Client: s.client, Message: (*b).Message})
+	if t != nil {
+		m.appendRecord(s, spool.Record{Message: message, At: m.clock, WallUs: m.wallUs, Flag: flag, From: from})
+	} else {
+		m.pushHead(s, queue.Ref{Body: m.useBody(b, message), From: from, Flag: flag})
+		m.counters.Enqueued++
+		message = (*b).Message
 	}
-	m.quotas.CountQueued(m.payerOf(s), 1, (&queue.Ref{From: from}).Heavy())
-	m.counters.Enqueued++
-	if m.advanceWindow(s, 0) {
+	if m.eff != nil && m.eff.TellStored {
+		m.eff.Stored = append(m.eff.Stored, Lost{Client: s.client, Message: message})
+	}
+	if t == nil && m.advanceWindow(s, 0) {
 		m.notifyReady(s)
 	}
 	if from.IsShared() {
@@ -59,6 +77,12 @@ func (m *machine) pushEntry(s *session, b **body.Body, message *shoalpb.Message,
 	}
 	m.updateReplayReady(s)
 	m.updateBlocking(s)
+}
+
+// pushHead adds an entry to the head of s, and charges it. The caller has touched s.
+func (m *machine) pushHead(s *session, r queue.Ref) {
+	s.queue.Push(m.pool, s, r)
+	m.quotas.CountQueued(m.payerOf(s), 1, r.Heavy())
 }
 
 // notifyReady adds s to eff.Ready, once. process.readyIndex finds the element without a search. It is
@@ -100,6 +124,7 @@ func (m *machine) discardQueue(s *session) {
 			ended--
 		}
 	})
+	ended += m.endTail(s)
 	m.counters.SessionEnded += uint64(ended)
 	m.noteRecentLoss(s.client, "session_ended", ended)
 	delete(m.shareBacklogs, s)
@@ -125,7 +150,7 @@ func (m *machine) finishSentQoS0(s *session) {
 // without dropping any.
 func (m *machine) queueFits(s *session, messages, size int) bool {
 	l := m.limitsOf(s)
-	return s.queue.Len()+messages <= l.messages && s.queue.Bytes()+size <= l.bytes && messages <= m.queueRoom(s)
+	return s.queued()+messages <= l.messages && s.queuedBytes()+size <= l.bytes && messages <= m.queueRoom(s)
 }
 
 // makeRoom makes room for a message of size bytes in the session's queue, as its policy says. It
@@ -160,10 +185,7 @@ func (m *machine) makeRoom(s *session, size, heavy int, credit bool) bool {
 	if queued == 0 || queued < l.messages && s.queue.Bytes()+size <= l.bytes {
 		return size <= l.bytes
 	}
-	// Drop unsent entries only if that makes enough room.
-	sent, sentBytes := s.queue.Sent()
-	values, valueBytes := s.queue.UnsentValues()
-	mayDropUnsent := l.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && sent+values < l.messages && sentBytes+valueBytes+size <= l.bytes
+	mayDropUnsent := s.mayDropUnsent(l, size)
 	for s.queue.Len() > 0 && (s.queue.Len() >= l.messages || s.queue.Bytes()+size > l.bytes || toFree > 0) {
 		seq, r := s.queue.OldestUnsent()
 		if r != nil && mayDropUnsent && !m.hasExpired(s, r) {
@@ -179,6 +201,14 @@ func (m *machine) makeRoom(s *session, size, heavy int, credit bool) bool {
 	return true
 }
 
+// mayDropUnsent reports whether s drops unsent messages for a new one of size bytes. It does so only if that makes
+// enough room.
+func (s *session) mayDropUnsent(l sessionLimits, size int) bool {
+	sent, sentBytes := s.queue.Sent()
+	values, valueBytes := s.queue.UnsentValues()
+	return l.policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && sent+values < l.messages && sentBytes+valueBytes+size <= l.bytes
+}
+
 // hasExpired reports whether an entry of s has expired. Those of a connector never do: a history needs old messages, too.
 func (m *machine) hasExpired(s *session, r *queue.Ref) bool {
 	return r.Body.IsExpired(m.clock) && s.connector() == nil
@@ -188,7 +218,7 @@ func (m *machine) hasExpired(s *session, r *queue.Ref) bool {
 func (m *machine) dropOldest(s *session, seq uint64, r *queue.Ref, limit QueueLimit) {
 	if m.hasExpired(s, r) {
 		m.counters.Expired++
-		m.noteRecentLoss(s.client, "expired", 1)
+		m.noteRecentLoss(s.client, reasonExpired, 1)
 	} else {
 		m.counters.DroppedOldest++
 		s.ensureExtra().dropped++
@@ -201,7 +231,7 @@ func (m *machine) dropOldest(s *session, seq uint64, r *queue.Ref, limit QueueLi
 // limitReached returns the limit that leaves s no room for a message of size bytes.
 func (m *machine) limitReached(s *session, size int) QueueLimit {
 	if s.blocks() { // it may exceed its own limits
-		return LimitTotal
+		return m.sharedLimit(s)
 	}
 	return m.ownLimitReached(s, size)
 }
@@ -209,10 +239,18 @@ func (m *machine) limitReached(s *session, size int) QueueLimit {
 // ownLimitReached is limitReached for a message that must keep to the session's own limits under any policy.
 func (m *machine) ownLimitReached(s *session, size int) QueueLimit {
 	switch l := m.limitsOf(s); {
-	case s.queue.Len() >= l.messages:
+	case s.queued() >= l.messages:
 		return LimitMessages
-	case s.queue.Bytes()+size > l.bytes:
+	case s.queuedBytes()+size > l.bytes:
 		return LimitBytes
+	}
+	return m.sharedLimit(s)
+}
+
+// sharedLimit returns the limit that s shares with other queues.
+func (m *machine) sharedLimit(s *session) QueueLimit {
+	if s.tail() != nil && (!m.limits.QueuedCountsTails || m.diskRoom(s) == 0) {
+		return LimitDisk
 	}
 	return LimitTotal
 }
@@ -234,7 +272,7 @@ func (m *machine) notifyLost(s *session, message *shoalpb.Message, why string, l
 	}
 }
 
-// unsent returns how many entries of s were never sent.
+// unsent returns how many entries in the head of s were never sent.
 func (s *session) unsent() int {
 	sent, _ := s.queue.Sent()
 	return s.queue.Len() - sent

@@ -22,11 +22,17 @@ func (s *session) blocks() bool {
 // isBlocking reports whether publishers have to wait for s. They also wait shortly before the limit for
 // all queues is reached, because messages beyond that limit are dropped.
 func (m *machine) isBlocking(s *session) bool {
-	if !s.blocks() || s.queue.Len() == 0 {
+	if !s.blocks() || s.queued() == 0 {
 		return false
 	}
 	l := m.limitsOf(s)
-	return s.queue.Len() >= l.messages || s.queue.Bytes() >= l.bytes || m.queueRoom(s) < s.queue.Len()/4
+	switch {
+	case s.queued() >= l.messages || s.queuedBytes() >= l.bytes:
+		return true
+	case s.tail() != nil:
+		return m.isTailBlocking(s)
+	}
+	return m.queueRoom(s) < s.queue.Len()/4
 }
 
 // updateBlocking updates blocking after a change of the queue of s.

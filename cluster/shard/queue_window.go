@@ -25,6 +25,8 @@ func (m *machine) advanceWindow(s *session, acked int) bool {
 	most := windowMessages
 	if m.isBudgetNearlyFull() {
 		most = queue.MaxSendable
+	} else if s.tail() != nil { // refills would fill any window
+		most = max(2*int(m.refillShare()), queue.MaxSendable)
 	}
 	more := s.queue.AdvanceWithin(s.window, m.fastAcks(s, acked), min(l.messages/2, most), min(l.bytes/2, windowBytes), acked > 0)
 	m.updateReplayReady(s)
@@ -50,7 +52,7 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 		if r := s.queue.Find(seq); seq > s.queue.OpenSentHi && r != nil && r.Flag&queue.Released == 0 {
 			m.finishEntry(s, seq)
 			m.counters.Expired++
-			m.noteRecentLoss(s.client, "expired", 1)
+			m.noteRecentLoss(s.client, reasonExpired, 1)
 			finished = true
 		}
 	}
@@ -121,14 +123,14 @@ func (m *machine) Backlog(client string, conn, seq uint64, filters bool) *shoalp
 	if s == nil {
 		return nil
 	}
-	queued := s.queue.Len()
+	queued := s.queued()
 	sendable, _ := s.queue.Sent()
 	waiting := queued - sendable + min(int(s.queue.SentHi-seq), sendable)
 	if waiting < minBacklog {
 		return nil
 	}
 	l := m.limitsOf(s)
-	room := min(l.messages-queued, (l.bytes-s.queue.Bytes())/max(s.queue.Bytes()/queued, 1), m.queueRoom(s))
+	room := min(l.messages-queued, (l.bytes-s.queuedBytes())/max(s.queuedBytes()/queued, 1), m.queueRoom(s))
 	b := &shoalpb.Backlog{Waiting: uint64(waiting), Sendable: uint64(sendable), Room: uint64(max(room, 0))}
 	if filters {
 		b.Filters = make([]string, len(s.subs))

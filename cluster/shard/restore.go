@@ -50,6 +50,9 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.slots, m.pausedFor, m.arrivedPages, m.transfersDone = row.Slots, row.Paused, row.Arrived, row.Moves
 	m.budget, m.debt = row.Budget, row.Debt
 	m.lossHistory = row.Losses
+	m.spools.SetLastID(row.LastSpool)
+	m.tails.budget, m.tails.debt = row.DiskBudget, row.DiskDebt
+	m.updateTailSizes()
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
 		m.applyLimits(row.Limits)
@@ -89,11 +92,16 @@ func newRestorer(m *machine) *restorer {
 // restore reads the rows of all buckets. Rows come before the rows that refer to them.
 func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) error) error {
 	m := r.m
+	if err := scan(statefile.BucketMeta, r.metaRow); err != nil {
+		return fmt.Errorf("%s: %w", statefile.BucketMeta, err)
+	}
+	if err := m.spools.Restore(scan); err != nil {
+		return err
+	}
 	for _, step := range []struct {
 		bucket string
 		row    func(k, v []byte) error
 	}{
-		{statefile.BucketMeta, r.metaRow},
 		{statefile.BucketDue, r.pinRow},
 		{statefile.BucketBodies, r.bodyRow},
 		{statefile.BucketOutbox, func(k, v []byte) error { return m.outboxes.RestoreRow(k, v, r.bodies) }},
@@ -112,6 +120,7 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 	}
 	r.placeConns()
 	m.findUnswept()
+	m.chargeTails()
 	return nil
 }
 
@@ -164,6 +173,9 @@ func (r *restorer) check() error {
 	}
 	if seq, ok := r.bodies.Unused(); ok {
 		return fmt.Errorf("message body %d is not referenced: %w", seq, statefile.ErrCorrupt)
+	}
+	if m.spools.Len() != len(m.tails.list) {
+		return fmt.Errorf("a spool belongs to no session: %w", statefile.ErrCorrupt)
 	}
 	if err := r.queues.Done(); err != nil {
 		return err

@@ -54,6 +54,7 @@ type extra struct {
 	restoredSeq uint64         // see noteRestored
 	limits      *sessionLimits // limits of the queue; nil for the shard's
 
+	tail      *tail                   // nil if all messages are in session.queue
 	connector *shoalpb.ConnectorState // nil for a client's session
 }
 

@@ -54,7 +54,7 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 func (x *extra) record(row *shoalpb.SessionRow) {
 	row.Will, row.WillConn, row.RestoredSeq = x.will, x.willConn, x.restoredSeq
 	row.Dropped, row.Limits = x.dropped, x.limits.row()
-	row.Connector = x.connector
+	row.Connector, row.Tail = x.connector, x.tail.row()
 	if b := x.bid; b != nil {
 		row.Bid = &shoalpb.BidRow{Node: b.process.node, Boot: b.process.boot, Conn: b.conn, Present: b.present, Open: b.open}
 	}
@@ -96,6 +96,9 @@ func (r *restorer) sessionRow(k, v []byte) error {
 	err = m.restoreSubscriptions(s, row.Subscriptions)
 	if err == nil {
 		err = r.queues.Queue(&s.queue, s, string(k), row)
+	}
+	if err == nil {
+		err = m.restoreTail(s, row.Tail)
 	}
 	if err == nil {
 		m.quotas.CountQueued(m.payerOf(s), s.queue.Len(), s.queue.Heavy())
@@ -163,7 +166,8 @@ func (s *session) info(now uint64) *shoalpb.SessionInfo {
 	fetched, _ := s.queue.Sent() // by the client's node, ahead of what the client takes
 	i := &shoalpb.SessionInfo{
 		Client: s.client, Conn: s.conn, Durable: s.durable, ExpiryS: s.expiry, Subscriptions: uint64(len(s.subs)),
-		Queued: uint64(s.queue.Len()), QueuedBytes: uint64(s.queue.Bytes()), InFlight: min(uint64(fetched), uint64(s.window)), Window: uint32(s.window),
+		Queued: uint64(s.queued()), QueuedBytes: uint64(s.queuedBytes()), TailMessages: uint64(s.tail().len()),
+		InFlight: min(uint64(fetched), uint64(s.window)), Window: uint32(s.window),
 	}
 	if s.attached() {
 		i.Node, i.Boot = s.owner.node, s.owner.boot

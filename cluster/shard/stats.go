@@ -16,8 +16,8 @@ type Stats struct {
 	Subscriptions, Shared, Filters int
 	// HeldBytes is approximately how much memory subscriptions and Wills take.
 	HeldBytes uint64
-	// Queued counts unfinished queue entries.
-	Queued int
+	// Queued counts the messages in queues, and TailMessages those of them that are in tails.
+	Queued, TailMessages int
 	// Bodies counts stored messages. BodyBytes is approximately how much memory they would
 	// all take, MemoryBytes how much those in memory take.
 	Bodies, BodyBytes, MemoryBytes int
@@ -54,6 +54,8 @@ type Stats struct {
 	// Denied counts queue entries that the access rules forbade, TooLarge those above the client's
 	// Maximum Packet Size.
 	Denied, TooLarge uint64
+	// Cut counts queued messages that an operator has removed, Missing those in files that an operator has given up.
+	Cut, Missing uint64
 }
 
 // Stats returns the shard's metrics.
@@ -61,6 +63,7 @@ func (m *machine) Stats() Stats {
 	total := m.quotas.Total()
 	memory, _ := m.bodies.Memory()
 	entries, bytes := m.outboxes.Size()
+	records, counted := m.tails.records()
 	return Stats{
 		Sessions:      len(m.sessions.byClient),
 		Durable:       int(total.Sessions),
@@ -69,7 +72,8 @@ func (m *machine) Stats() Stats {
 		Shared:        m.sharedCount,
 		Filters:       m.filters.len(),
 		HeldBytes:     total.Held,
-		Queued:        int(total.Queued),
+		Queued:        int(total.Queued) - counted + records,
+		TailMessages:  records,
 		Bodies:        m.bodies.Count(),
 		BodyBytes:     m.bodies.Bytes(),
 		MemoryBytes:   memory,
@@ -99,6 +103,8 @@ func (m *machine) Stats() Stats {
 		Transferred:      m.counters.Transferred,
 		Denied:           m.counters.Denied,
 		TooLarge:         m.counters.TooLarge,
+		Cut:              m.counters.Cut,
+		Missing:          m.counters.Missing,
 	}
 }
 
@@ -107,7 +113,7 @@ func (m *machine) Stats() Stats {
 // it went to another member of a Shared Subscription or with its session to another shard, or it is
 // still in the queue.
 func (s *Stats) Account() error {
-	if known := s.Acked + s.Expired + s.SessionEnded + s.DroppedOldest + s.Redispatched + s.Transferred + s.Denied + s.TooLarge + uint64(s.Queued); s.Enqueued != known {
+	if known := s.Acked + s.Expired + s.SessionEnded + s.DroppedOldest + s.Redispatched + s.Transferred + s.Denied + s.TooLarge + s.Cut + s.Missing + uint64(s.Queued); s.Enqueued != known {
 		return fmt.Errorf("%d entries were enqueued, %d are accounted for: %+v", s.Enqueued, known, *s)
 	}
 	return nil
@@ -135,10 +141,12 @@ func (m *machine) Held(add func(kind string, bytes int)) {
 	memory, _ := m.bodies.Memory()
 	entries, _ := m.outboxes.Size()
 	total := m.quotas.Total()
+	_, counted := m.tails.records()
 	add("sessions", len(m.sessions.byClient)*sessionMemory+m.sessions.nameBytes+int(total.Noted))
 	add("session_subscriptions", m.subscriptionCount*subscriptionMemory+m.filters.plain.Len()*filterMemory+m.filters.plain.Bytes())
 	add("session_wills", m.storedWillBytes)
-	add("stored_messages", memory+m.bodies.Count()*bodyMemory+m.pool.Used()*queueMemory+int(total.Queued)*entryMemory+int(total.Heavy)*queue.HeavyBytes)
+	add("stored_messages", memory+m.bodies.Count()*bodyMemory+m.pool.Used()*queueMemory+m.spools.Memory()+
+		(int(total.Queued)-counted)*entryMemory+int(total.Heavy)*queue.HeavyBytes)
 	add("retained_topics", m.retained.topics.Len()*registerMemory+m.retained.topics.Bytes())
 	add("outboxes", entries*outboxMemory+m.presence.Len()*statusMemory)
 	add("checkpoints", m.file.Dirty()*dirtyMemory)
@@ -147,7 +155,7 @@ func (m *machine) Held(add func(kind string, bytes int)) {
 // DirtyRefs returns how many changes the next checkpoint has to write, DirtyBytes the size
 // of the messages stored since the last one. A checkpoint is due when one of them is large.
 func (m *machine) DirtyRefs() int  { return m.file.Changes().Refs }
-func (m *machine) DirtyBytes() int { return m.file.Changes().Bytes }
+func (m *machine) DirtyBytes() int { return m.file.Changes().Bytes + m.spools.DirtyBytes() }
 
 // Evict removes messages from memory that are in the state file, the oldest first. It stops
 // when it has freed about the given bytes or has done enough for one hold of the lock. It

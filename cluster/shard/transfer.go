@@ -94,7 +94,7 @@ func (m *machine) removeTransferred(s *session) {
 	left := s.queue.Len()
 	m.quotas.CountQueued(m.payerOf(s), -left, -s.queue.Heavy())
 	s.queue.Discard(m.pool, func(uint64, *queue.Ref) {})
-	m.counters.Transferred += uint64(left)
+	m.counters.Transferred += uint64(left + m.endTail(s))
 	delete(m.shareBacklogs, s)
 	m.setWill(s, nil)
 	m.setDurable(s, false)

@@ -120,6 +120,9 @@ func (d *departure) addSession(s *session, after uint64) (last uint64, err error
 	if s.hasUnanswered() {
 		return 0, fmt.Errorf("client %q still has messages in transit to other shards", s.client)
 	}
+	if s.tail().len() > 0 {
+		return 0, fmt.Errorf("client %q has a backlog on disk, which stays in its shard until it is delivered", s.client)
+	}
 	part, shares, last := s.queue.Part(after, func(b *body.Body) bool {
 		d.addMessage(b)
 		return d.room > 0
@@ -132,7 +135,7 @@ func (d *departure) addSession(s *session, after uint64) (last uint64, err error
 		return last, nil
 	}
 	row := s.record(statefile.Encoder{Use: func(*body.Body) {}, UserOf: d.m.quotas.UserOf}, false)
-	row.Client, row.Queue, row.Shares, row.QueueRows = s.client, nil, nil, 0
+	row.Client, row.Queue, row.Shares, row.QueueRows, row.Tail = s.client, nil, nil, 0, nil
 	data := statefile.Encode(row)
 	d.room -= len(data)
 	d.page.Sessions = append(d.page.Sessions, data)

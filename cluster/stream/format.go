@@ -63,6 +63,8 @@ const FormatFlow = 13
 //   - Shards count the messages that access rules deny or that are too large for their client.
 //   - Shards remember when they lost messages, for an hour.
 //   - A Will names its login, and is discarded if that is revoked.
+//   - Long queues have tails on disk, within a disk budget, and their limits may exceed 2 GiB. Operators may cut a
+//     queue by age, and skip a missing file.
 const FormatLosses = 14
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

@@ -20,6 +20,9 @@ type Set struct {
 	parts     int
 	openBytes uint64
 	decoder   Decoder
+	// large is the last large record, and largeData its encoding.
+	large     Record
+	largeData []byte
 
 	// The fields below depend on the timing of checkpoints, so apply must not.
 
@@ -68,7 +71,7 @@ func (set *Set) Memory() int { return int(set.openBytes+set.unwrittenBytes) + se
 
 // LimitOpen seals parts until the open ones have at most this many bytes. It prefers large and old ones. By size alone,
 // idle spools would keep their memory for ever, and a busy one would write only small files.
-func (set *Set) LimitOpen(bytes, now uint64, sealed func(*Spool)) {
+func (set *Set) LimitOpen(bytes, now uint64) (sealed bool) {
 	for set.openBytes > bytes {
 		var best *Spool
 		var most uint64
@@ -82,8 +85,22 @@ func (set *Set) LimitOpen(bytes, now uint64, sealed func(*Spool)) {
 			}
 		}
 		best.Seal()
-		sealed(best)
+		sealed = true
 	}
+	return sealed
+}
+
+// encodeLarge encodes a record that begins a block. Spools that get the same record share the result, so that one large
+// message for many of them takes its memory once.
+func (set *Set) encodeLarge(r *Record) []byte {
+	last := set.large
+	if last.From.Text() == r.From.Text() && slices.Equal(last.From.List(), r.From.List()) {
+		last.From = r.From
+	}
+	if last != *r {
+		set.large, set.largeData = *r, slices.Clip(r.AppendTo(nil))
+	}
+	return set.largeData
 }
 
 func (set *Set) addPart(p *sealedPart) {
@@ -136,6 +153,7 @@ func (set *Set) Freeze() statefile.Part {
 		w.blocks = append(w.blocks, p.blocks)
 	}
 	set.unwritten, set.removed, set.dirtyBytes = nil, nil, 0
+	set.large, set.largeData = Record{}, nil
 	return w
 }
 

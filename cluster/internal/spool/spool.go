@@ -98,19 +98,27 @@ func (s *Spool) SealedEnd(enough int) uint64 {
 	return end
 }
 
-// Append adds a record. It begins a new block if the last one has blockBytes.
+// largePayload is the size from which a record begins a block: see Set.encodeLarge.
+const largePayload = 32 << 10
+
+// Append adds a record, whose message must not change afterwards. It begins a new block if the last one has blockBytes.
 func (s *Spool) Append(r *Record, blockBytes uint64) {
 	s.set.file.Touch(s)
-	if n := len(s.open); n == 0 || s.open[n-1].Bytes >= blockBytes {
+	large := len(r.Message.Payload) >= largePayload
+	if n := len(s.open); n == 0 || large || s.open[n-1].Bytes >= blockBytes {
 		b := &openBlock{Part: Part{From: s.end, To: s.end}, spool: s.id}
-		if n > 0 { // it will probably fill this one too
+		if n > 0 && !large { // it will probably fill this one too
 			b.data = make([]byte, 0, blockBytes+blockBytes/32)
 		}
 		s.open = append(s.open, b)
 	}
 	b := s.open[len(s.open)-1]
 	s.set.file.Touch(b)
-	b.data = r.AppendTo(b.data)
+	if large {
+		b.data = s.set.encodeLarge(r)
+	} else {
+		b.data = r.AppendTo(b.data)
+	}
 	one := Part{
 		From: s.end, To: s.end + 1, Bytes: uint64(len(b.data)) - b.Bytes, Size: uint64(r.Size()),
 		MinAt: r.At, MaxAt: r.At, MinWallUs: r.WallUs, MaxWallUs: r.WallUs, Until: r.Until(),

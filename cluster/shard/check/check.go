@@ -371,6 +371,9 @@ func Dispatch(d *shoalpb.Dispatch) error {
 	if err := checkTargets(d.Targets, d.Picks); err != nil {
 		return err
 	}
+	if d.Message != nil {
+		return errors.Join(checkMessage(d.Message), Known(d))
+	}
 	return Known(d)
 }
 

@@ -260,9 +260,14 @@ func (b *Book) QueueRoom(bound uint64, p *Payer, own int, most uint64, heavy boo
 // BudgetRoom is QueueRoom with a larger share: a single queue may take 93 % of bound. own includes the
 // extra entries that the session is charged for.
 func (b *Book) BudgetRoom(bound uint64, p *Payer, own int, most uint64) uint64 {
+	return FairRoom(Free(bound, b.total.Entries()), p.Entries(), uint64(own), most)
+}
+
+// FairRoom returns how much of the free part of a budget a queue may still take, up to most. The queue has own, and all
+// queues of its user have user.
+func FairRoom(free, user, own, most uint64) uint64 {
 	const each = 1 + budgetShareFactor*(1+budgetShareFactor)
-	user := left(budgetShareFactor, Free(bound, b.total.Entries()), p.Entries())
-	return (min(left(budgetShareFactor, user, uint64(own)), each*most) + each - 1) / each
+	return (min(left(budgetShareFactor, left(budgetShareFactor, free, user), own), each*most) + each - 1) / each
 }
 
 // Entries returns how many queue entries are charged, including the extra ones in Heavy.
