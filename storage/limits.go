@@ -87,6 +87,10 @@ const (
 	// a new file.
 	maxTxBytes = 128 << 20
 
+	// removeFiles is how many parts a checkpoint or an install unlinks itself. A deleted queue may leave
+	// many thousands, and the checkpoints of all groups would wait for them.
+	removeFiles = 64
+
 	// rowOverhead is the memory that a new row takes besides its data, until the commit.
 	rowOverhead = 128
 

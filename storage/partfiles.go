@@ -45,7 +45,7 @@ func (p *Parts) pathOf(part Part) string { return filepath.Join(p.dir.path, p.fi
 // openParts lists a group's subdirectory, and reads no file. listed are the parts of the checkpoint at index.
 func openParts(d *Dir, group uint32, index uint64, listed []Part) (*Parts, error) {
 	p := &Parts{
-		dir: d, name: partsName(group), index: index, damaged: make(chan struct{}, 1),
+		dir: d, name: partsName(group), index: index, work: make(chan struct{}, 1),
 		files: make(map[partfile.ID]*partState), garbage: make(map[partfile.ID]struct{}), bad: make(map[partfile.ID]Damage),
 	}
 	entries, err := p.readDir()
@@ -195,10 +195,12 @@ func (p *Parts) Flush() error {
 	return p.writeFailed(durable.SyncDir(p.path()))
 }
 
-// removeGarbage removes the files that are not needed. It does nothing on a failed disk, where a failed commit
-// may have listed them after all. It does not flush: a file that returns after a power cut is garbage again.
-func (p *Parts) removeGarbage() {
-	for more := true; more; {
+// RemoveGarbage removes some files that are not needed, and reports whether there may be more. It does nothing
+// on a failed disk, where a failed commit may have listed them after all. It does not flush: a file that
+// returns after a power cut is garbage again.
+func (p *Parts) RemoveGarbage() (more bool) {
+	more = true
+	for n := 0; more && n < removeFiles; n++ {
 		more = false
 		_ = p.changeNames(func() error {
 			var part Part
@@ -211,6 +213,7 @@ func (p *Parts) removeGarbage() {
 			return nil
 		})
 	}
+	return more
 }
 
 func (p *Parts) takeGarbage() (part Part, ok bool) {

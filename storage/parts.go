@@ -49,9 +49,9 @@ type Damage struct {
 // is left. A bad file does not make the disk bad, because another replica's file can take its place.
 // Safe for concurrent use.
 type Parts struct {
-	dir     *Dir
-	name    string // of the subdirectory
-	damaged chan struct{}
+	dir  *Dir
+	name string // of the subdirectory
+	work chan struct{}
 
 	// namesMu is held while a file gets or loses its name, and comes before mu.
 	namesMu  sync.Mutex
@@ -147,10 +147,12 @@ func (p *Parts) updateAll(change func(*partState)) {
 
 func (p *Parts) hold(parts ...Part) { p.updateEach(parts, func(f *partState) { f.holds++ }) }
 
-// release undoes hold, and removes all files that are not needed.
+// release undoes hold, and removes files that are not needed.
 func (p *Parts) release(parts []Part) {
 	p.updateEach(parts, func(f *partState) { f.holds-- })
-	p.removeGarbage()
+	if p.RemoveGarbage() {
+		p.signalWork()
+	}
 }
 
 // suspendRemoval keeps all files until resume is first called.
@@ -276,7 +278,8 @@ func (p *Parts) RemoveOutdated() {
 		p.updateAll(func(f *partState) { f.outdated = f.listed && !f.expected })
 	}
 	p.mu.Unlock()
-	p.removeGarbage()
+	for p.RemoveGarbage() {
+	}
 }
 
 // markBad notes damage of a part that is needed. The caller holds p.mu.
@@ -284,8 +287,12 @@ func (p *Parts) markBad(part Part, reason string) {
 	if !p.isKnownBad(part) {
 		p.bad[part.id()] = Damage{Part: part, File: p.fileOf(part), Reason: reason, Since: time.Now()}
 	}
+	p.signalWork()
+}
+
+func (p *Parts) signalWork() {
 	select {
-	case p.damaged <- struct{}{}:
+	case p.work <- struct{}{}:
 	default:
 	}
 }
@@ -298,8 +305,8 @@ func (p *Parts) Damaged() []Damage {
 	return slices.DeleteFunc(all, func(d Damage) bool { return !p.files[d.id()].isInUse() })
 }
 
-// DamageFound returns a channel that wakes one receiver when Damaged may have grown.
-func (p *Parts) DamageFound() <-chan struct{} { return p.damaged }
+// Work returns a channel that wakes one receiver when Damaged may have grown, or RemoveGarbage is due.
+func (p *Parts) Work() <-chan struct{} { return p.work }
 
 // close ends all changes of names: the subdirectory may soon belong to another replica.
 func (p *Parts) close() {

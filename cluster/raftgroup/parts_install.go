@@ -29,10 +29,11 @@ func (p *Parts) beforeSnapshot(ctx context.Context, i *instance, to raft.ServerA
 	if !ok || len(snapshot.Parts()) == 0 {
 		return nil
 	}
+	urgent := i.needsForQuorum(to, args.Term)
 	tasks := task.NewSet(ctx)
 	defer tasks.Wait()
 	tasks.Run(func(ctx context.Context) { // raft does not interrupt an install
-		for ctx.Err() == nil && i.replicatesTo(to, args.Term) {
+		for ctx.Err() == nil && i.replicatesTo(to, args.Term) && (urgent || !i.needsForQuorum(to, args.Term)) {
 			task.Pause(ctx, copyPollInterval)
 		}
 		tasks.Stop()
@@ -52,7 +53,7 @@ func (p *Parts) beforeSnapshot(ctx context.Context, i *instance, to raft.ServerA
 		}
 		if lacked > fewParts {
 			_ = snapshot.Close()
-			return p.copyInRounds(to, ask)
+			return p.copyInRounds(to, urgent, ask)
 		}
 		p.setNearlyComplete(to, true)
 	}
@@ -65,8 +66,9 @@ func (p *Parts) beforeSnapshot(ctx context.Context, i *instance, to raft.ServerA
 }
 
 // copyInRounds has a follower fetch files until it lacks few, and returns errPartsCopied. If a round is not much
-// shorter than the one before, new files come almost as fast as they are copied, and the pauses end.
-func (p *Parts) copyInRounds(to raft.ServerAddress, ask func(raftnet.PartsOp, uint64, []storage.Part) (uint64, error)) error {
+// shorter than the one before, new files come almost as fast as they are copied, and the pauses end. An urgent
+// copy has none.
+func (p *Parts) copyInRounds(to raft.ServerAddress, urgent bool, ask func(raftnet.PartsOp, uint64, []storage.Part) (uint64, error)) error {
 	var before uint64
 	for op := raftnet.PartsCopy; ; {
 		index, parts := p.files.Checkpoint()
@@ -78,7 +80,7 @@ func (p *Parts) copyInRounds(to raft.ServerAddress, ask func(raftnet.PartsOp, ui
 			p.setNearlyComplete(to, true)
 			return errPartsCopied
 		}
-		if before > 0 && lacked > before/2 {
+		if urgent || before > 0 && lacked > before/2 {
 			op = raftnet.PartsCopyFast
 		}
 		if before, err = ask(op, index, parts); err != nil {
@@ -117,6 +119,18 @@ func (p *Parts) peersExcept(server raft.ServerAddress) (peers []raft.ServerAddre
 func (i *instance) replicatesTo(follower raft.ServerAddress, term uint64) bool {
 	return i.State() == raft.Leader && i.CurrentTerm() == term &&
 		slices.ContainsFunc(i.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.Address == follower })
+}
+
+// needsForQuorum reports whether the group can commit nothing until follower has caught up.
+func (i *instance) needsForQuorum(follower raft.ServerAddress, term uint64) bool {
+	voters, _ := i.voters()
+	others := 0
+	for _, v := range voters {
+		if _, silent := i.transport.Progress(term, v); v != follower && (silent < aliveTimeout || raft.ServerID(v) == i.cfg.Self) {
+			others++
+		}
+	}
+	return 2*others <= len(voters)
 }
 
 // incomingCopy is a follower's record of all rounds before one install.

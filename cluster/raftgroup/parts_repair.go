@@ -18,15 +18,19 @@ type search struct {
 }
 
 // runRepairs replaces bad files by those of other replicas. It never gives up, because a node or a file may return.
+// It also removes the garbage that checkpoints have left.
 func (p *Parts) runRepairs(ctx context.Context) {
 	for ctx.Err() == nil {
+		if p.files.RemoveGarbage() {
+			continue
+		}
 		began := time.Now()
 		if p.repair(ctx) {
 			task.Pause(ctx, min(repairInterval+restFactor*time.Since(began), maxRepairInterval))
 			continue
 		}
 		select {
-		case <-p.files.DamageFound():
+		case <-p.files.Work():
 		case <-task.NextBeat(scrubInterval):
 			if err := p.files.FindMissing(); err != nil {
 				p.replica.cfg.Log.Warn("could not list the backlog files", "err", err)

@@ -138,6 +138,7 @@ func TestCopyPinsNothingWhileAQueueDrains(t *testing.T) {
 		const parts = fetchFiles + 2*fewParts
 		g := copying(t, parts)
 		g.changeParts(dropParts, 0, parts-3, "a", "b")
+		time.Sleep(time.Millisecond) // most files are removed in the background
 		l := g.leader()
 		if first, _ := l.cfg.Logs.FirstIndex(); first != l.Applied() || l.State().PartUsage().OtherBytes != 0 {
 			t.Errorf("the leader keeps its log from %d of %d, and files: %+v", first, l.Applied(), l.State().PartUsage())
@@ -146,10 +147,25 @@ func TestCopyPinsNothingWhileAQueueDrains(t *testing.T) {
 	})
 }
 
+func TestCopyHurriesWhenTheQuorumNeedsIt(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		g := copying(t, 7*fetchFiles)
+		g.stop(map[bool]string{true: "b", false: "a"}[g.leader() == g.servers["a"]])
+		await := func(batches int) time.Time {
+			eventually(t, "c has more files", func() bool { return g.servers["c"].Parts.Status().Copy.FilesDone >= batches*fetchFiles })
+			return time.Now()
+		}
+		if began := await(5); await(6).Sub(began) > 1500*time.Millisecond {
+			t.Error("the copy pauses while the group stands still")
+		}
+		g.commit(1)
+	})
+}
+
 // Files come faster than a copy with pauses fetches them.
 func TestCopyCatchesUpWithInflow(t *testing.T) {
 	if testing.Short() {
-		t.Skip("writes a thousand files")
+		t.Skip("writes many files")
 	}
 	worldtest.Run(t, func(t *testing.T) {
 		const perSecond = fetchFiles * 5 / 8
