@@ -77,16 +77,24 @@ func (p *budgetPlan) next(total, part uint64, own shard.QueueUsage, others queue
 	return &shoalpb.Budget{Queued: budget, Reclaim: reclaim}
 }
 
-// maxBudget returns how many entries a shard may have, given the usage of the others. Shards that use less than an equal
-// part keep what they have, and the rest is divided equally. The result exceeds the free entries by half a part at most,
-// because a shard that has too much gives it back only with the policy drop-oldest.
+// maxBudget returns how many entries a shard may have, given the usage of the others. The result exceeds the free entries
+// by half a part at most, because a shard that has too much gives it back only with the policy drop-oldest.
 func maxBudget(total, part uint64, others []uint64) uint64 {
-	free, rest, takers := total, total, uint64(len(others)+1)
-	for _, used := range slices.Sorted(slices.Values(others)) {
+	free := total
+	for _, used := range others {
 		free -= min(free, used)
-		if used <= rest/takers {
-			rest, takers = rest-used, takers-1
+	}
+	return max(min(fairShare(total, others), free+part/2), 1)
+}
+
+// fairShare returns a shard's share of total. Others that use less than an equal part keep what they have, and the rest
+// is divided equally.
+func fairShare(total uint64, others []uint64) uint64 {
+	takers := uint64(len(others) + 1)
+	for _, used := range slices.Sorted(slices.Values(others)) {
+		if used <= total/takers {
+			total, takers = total-used, takers-1
 		}
 	}
-	return max(min(rest/takers, free+part/2), 1)
+	return total / takers
 }

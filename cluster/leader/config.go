@@ -27,6 +27,9 @@ type Config struct {
 	LimitsChanged *task.Broadcast
 	// MaxQueued returns the limit for the queue entries of all shards together; nil or 0 means no limit.
 	MaxQueued func() uint64
+	// DiskSpace measures this node's disk. It returns nil if its last result shall stay in force. Without it, shards
+	// get no budget for tails.
+	DiskSpace func() *shoalpb.DiskSpace
 	Dropped   *prometheus.CounterVec // by reason
 	// Events records what sessions lose; nil records nothing.
 	Events *event.Recorder

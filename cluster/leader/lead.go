@@ -17,6 +17,7 @@ import (
 type Lead struct {
 	shard *ledShard
 	usage *usageCache // shared by all leads of the node
+	disks *diskCache  // likewise
 
 	// The parts, each with its own state and goroutines.
 	feeds      *feeds
@@ -25,6 +26,7 @@ type Lead struct {
 	announcer  *announcer
 	reliever   *reliever
 	replayer   *replayer
+	refiller   *refiller
 	ownership  *ownership
 
 	// Each of these wakes one of the Lead's own goroutines.
@@ -32,18 +34,21 @@ type Lead struct {
 	deadlineMoved task.Signal     // runClock
 	blockingMoved task.Signal     // runBlocking
 	budgetLow     task.Signal     // runBudget
+	diskBudgetLow task.Signal     // runDiskBudget
 	firstLoss     chan shard.Lost // runLossLog; the first loss since its last warning
 
-	forecast atomic.Pointer[forecast] // written by runForecast; nil before its first measurement
-	confirms *task.Together           // lets concurrent reads share one confirmation of the leadership
+	forecast  atomic.Pointer[forecast]  // written by runForecast; nil before its first measurement
+	diskShare atomic.Pointer[diskShare] // written by runDiskBudget; nil while it is unknown
+	confirms  *task.Together            // lets concurrent reads share one confirmation of the leadership
 }
 
-func newLead(ctx context.Context, c *Config, usage *usageCache, g Replica, term uint64) *Lead {
+func newLead(ctx context.Context, c *Config, usage *usageCache, disks *diskCache, g Replica, term uint64) *Lead {
 	s := &ledShard{config: c, view: c.Peers.View(), replica: g, term: term, tasks: task.NewSet(ctx)}
 	dispatchMu := new(sync.RWMutex)
 	l := &Lead{
 		shard: s,
 		usage: usage,
+		disks: disks,
 
 		feeds:      newFeeds(s),
 		outboxes:   newOutboxes(s, dispatchMu),
@@ -51,12 +56,14 @@ func newLead(ctx context.Context, c *Config, usage *usageCache, g Replica, term 
 		announcer:  &announcer{shard: s, statusChanged: task.NewSignal()},
 		reliever:   &reliever{shard: s, stranded: task.NewSignal()},
 		replayer:   newReplayer(s),
+		refiller:   newRefiller(s),
 		ownership:  &ownership{shard: s, waiters: newOwnerWaiters()},
 
 		fenceGrew:     task.NewSignal(),
 		deadlineMoved: task.NewSignal(),
 		blockingMoved: task.NewSignal(),
 		budgetLow:     task.NewSignal(),
+		diskBudgetLow: task.NewSignal(),
 		firstLoss:     make(chan shard.Lost, 1),
 
 		confirms: new(task.Together),
@@ -75,7 +82,7 @@ func (l *Lead) start() {
 	for _, run := range []func(context.Context){
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits,
-		l.runBudget, l.runForecast, l.runLossLog,
+		l.runBudget, l.runDiskBudget, l.refiller.runRefills, l.runForecast, l.runLossLog,
 	} {
 		l.shard.tasks.Run(run)
 	}
@@ -174,6 +181,12 @@ func (l *Lead) handleEffects(eff *shard.Effects) {
 	}
 	if eff.BudgetLow {
 		l.budgetLow.Set()
+	}
+	if eff.DiskBudgetLow {
+		l.diskBudgetLow.Set()
+	}
+	if eff.RefillWanted {
+		l.refiller.wanted.Set()
 	}
 	if eff.DeadlineMoved {
 		l.deadlineMoved.Set()

@@ -50,6 +50,21 @@ const (
 	usageMaxAge        = task.Grid
 	usageTimeout       = 500 * time.Millisecond
 
+	// diskMaxAge is for how long the nodes' answers about their disks serve a shard that has tails, diskIdleMaxAge any
+	// other shard.
+	diskMaxAge     = 4 * task.Grid
+	diskIdleMaxAge = time.Minute
+
+	// refillRecords and refillBytes bound one page of a tail, because other clients' messages wait behind it in the log.
+	// With refillsInFlight pages, one is read while the other is committed.
+	refillRecords   = 1024
+	refillBytes     = 128 << 10
+	refillsInFlight = 2
+	// refillRetryDelay is how long a tail pauses if its file cannot be read.
+	refillRetryDelay = time.Second
+	// maxKeptBlocks bounds the blocks that stay in memory between pages. If more tails are read, each page reads its own.
+	maxKeptBlocks = 8
+
 	// maxReclaim bounds the entries that one Budget drops, because apply waits meanwhile.
 	maxReclaim = 16_384
 

@@ -1,0 +1,99 @@
+package leader
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Space returns what the tails of a replica take.
+func Space(g Replica) *shoalpb.ShardSpace {
+	files := g.State().PartUsage()
+	s := &shoalpb.ShardSpace{Group: g.ID(), FileBytes: files.DiskBytes, RecordBytes: files.DataBytes}
+	g.Read(func(m *Machine) { s.Used = m.DiskUsage().Used })
+	return s
+}
+
+// diskReport is the last answer of a node about its disk. It stays in force while the node is away, because the node
+// must have room for what it misses.
+type diskReport struct {
+	*shoalpb.DiskSpace
+	isStale bool // the node has not answered the latest request
+}
+
+// diskCache knows the disks of all nodes, for all leads of this one. Safe for concurrent use.
+type diskCache struct {
+	view  *routing.View
+	fetch func(ctx context.Context, node string) *shoalpb.DiskSpace
+
+	mu   sync.Mutex
+	last map[string]diskReport
+	at   time.Time
+}
+
+// ofReplicas returns the known disks of a shard's replicas, by node. It asks again if the answers are older than maxAge.
+func (c *diskCache) ofReplicas(ctx context.Context, group uint32, maxAge time.Duration) map[string]diskReport {
+	var nodes []string
+	hasReplica := map[string]bool{}
+	c.view.Read(func(d *routing.Machine) {
+		for _, x := range d.Nodes() {
+			nodes = append(nodes, x.Info.Node)
+		}
+		for _, r := range d.Placement(group) {
+			hasReplica[raftgroup.NodeOf(r)] = true
+		}
+	})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.last) < len(nodes) {
+		maxAge = min(maxAge, diskMaxAge)
+	}
+	if time.Since(c.at) >= maxAge {
+		c.refresh(ctx, nodes)
+	}
+	disks := maps.Clone(c.last)
+	maps.DeleteFunc(disks, func(node string, _ diskReport) bool { return !hasReplica[node] })
+	return disks
+}
+
+func (c *diskCache) refresh(ctx context.Context, nodes []string) {
+	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+	defer cancel()
+	answers := make([]*shoalpb.DiskSpace, len(nodes))
+	_ = task.Parallel(len(nodes), func(i int) error {
+		answers[i] = c.fetch(ctx, nodes[i])
+		return nil
+	})
+	before := c.last
+	c.last, c.at = map[string]diskReport{}, time.Now()
+	for i, node := range nodes {
+		if answers[i] != nil {
+			c.last[node] = diskReport{DiskSpace: answers[i]}
+		} else if old, known := before[node]; known {
+			c.last[node] = diskReport{old.DiskSpace, true}
+		}
+	}
+}
+
+// askSpace asks a node about its disk. It returns nil if there is no answer.
+func (l *Leads) askSpace(ctx context.Context, node string) *shoalpb.DiskSpace {
+	p := l.config.Peers
+	if node == p.Node() {
+		return l.config.DiskSpace()
+	}
+	if l.view.IsFenced(l.view.ProcessOf(node)) {
+		return nil
+	}
+	client, err := p.Client(node)
+	if err != nil {
+		return nil
+	}
+	r, _ := client.Hello(ctx, &shoalpb.HelloRequest{ClusterId: p.Cluster(), Space: true})
+	return r.GetSpace()
+}
