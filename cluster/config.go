@@ -77,9 +77,15 @@ type Config struct {
 	// Wills of all clients of the cluster; each shard gets an equal part. 0 means no bound.
 	MaxHeldBytes uint64
 	// MaxQueued bounds the queued messages of all durable sessions of the cluster together.
-	// A shard may use what the others leave free. With a bound, a session without limits of its
-	// own may have as many messages, and 2 GiB. 0 means no bound.
+	// A shard may use what the others leave free. With a bound, only sessions with limits of their
+	// own have further ones. 0 means no bound.
 	MaxQueued uint64
+	// MaxQueuedOmitsTails: MaxQueued only protects the memory, so messages in tails on disk do not count.
+	MaxQueuedOmitsTails bool
+	// MaxBacklogBytes bounds the files of all tails on this node's disk. 0 means most of its free space.
+	MaxBacklogBytes uint64
+	// Tails lets tests make short queues continue on disk.
+	Tails TailSizes
 	// Presence: subscribers are told when clients connect and go. A shard does what its leader is
 	// configured for, so all nodes should have the same value.
 	Presence bool

@@ -63,7 +63,7 @@ func evict(g leader.Replica, bytes int) {
 	}
 }
 
-// longQueueBytes limits the queue of a session without limits of its own. It is the highest limit that a shard allows.
+// longQueueBytes limits the queue of a session without limits of its own, until all nodes know tails.
 const longQueueBytes = math.MaxInt32
 
 // shardLimits returns a shard's part of the configured limits. It leaves out limits that nodes
@@ -88,6 +88,16 @@ func (n *Node) shardLimits(group, format uint32) shard.Limits {
 		l.SeparateCopies = !n.config.SingleCopy
 		if b.MaxQueued > 0 { // the limit for all queues protects the memory
 			l.QueueMessages, l.QueueBytes = max(b.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
+		}
+	}
+	if format >= stream.FormatLosses {
+		n.config.Tails.copyTo(&l)
+		l.OpenBytes = max(uint64(b.QueueMemory)/2/parts, minOpenBytes)
+		if b.MaxQueued > 0 {
+			l.QueueBytes, l.QueuedCountsTails = shard.NoLimit, !n.config.MaxQueuedOmitsTails
+		}
+		if b.MaxQueued > 0 && n.config.MaxQueuedOmitsTails {
+			l.QueueMessages = shard.NoLimit
 		}
 	}
 	return l.Or(shard.FirstLimits)

@@ -71,6 +71,9 @@ func (s *peerServer) Arrive(ctx context.Context, r *shoalpb.ArriveRequest) (*sho
 }
 
 func (s *peerServer) Hello(_ context.Context, r *shoalpb.HelloRequest) (*shoalpb.HelloReply, error) {
+	if r.Space {
+		return &shoalpb.HelloReply{Space: s.n.diskSpace()}, nil
+	}
 	reply := s.n.birth.Answer(r)
 	s.n.clocks.Tell(reply)
 	status, err := json.Marshal(s.n.Status())

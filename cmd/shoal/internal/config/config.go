@@ -120,8 +120,10 @@ type Config struct {
 	MaxSessions                        int
 	MaxSubscriptionBytes, MaxWillBytes int64
 	// MaxTotalQueued limits the queued messages of all persistent sessions of the cluster
-	// together; 0 means that the limit depends on MemoryLimit.
+	// together; 0 means that MemoryLimit limits those that take memory.
 	MaxTotalQueued int
+	// MaxBacklogBytes limits the files of long queues on this node's disk; 0 means most of its free space.
+	MaxBacklogBytes int64
 	// MaxSessionsBytes limits the memory for all subscriptions of persistent sessions and all
 	// Wills; 0 means that the limit depends on MemoryLimit.
 	MaxSessionsBytes int64

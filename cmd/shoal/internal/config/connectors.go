@@ -21,8 +21,8 @@ import (
 type Connector struct {
 	Name              string               `yaml:"name" doc:"its name in commands, metrics and the log; another name is another connector, with an empty queue"`
 	Topics            []string             `yaml:"topics,omitempty" doc:"the Topic Filters whose messages it writes; not for mqtt"`
-	MaxQueuedMessages int                  `yaml:"max-queued-messages,omitempty" doc:"maximum messages that wait for the target; 2,000,000 if missing"`
-	MaxQueuedBytes    Size                 `yaml:"max-queued-bytes,omitempty" doc:"maximum size of these messages; 2GiB, which is the most, if missing"`
+	MaxQueuedMessages int                  `yaml:"max-queued-messages,omitempty" doc:"maximum messages that wait for the target; as many as the disks have room for if missing"`
+	MaxQueuedBytes    Size                 `yaml:"max-queued-bytes,omitempty" doc:"maximum size of these messages; no limit of its own if missing"`
 	QueueOverflow     string               `yaml:"queue-overflow,omitempty" doc:"what happens when the queue is full: drop-oldest, drop-new, reject or block; the node's queue-overflow if missing"`
 	Postgres          *targetkeys.Postgres `yaml:"postgres,omitempty" doc:"writes each message as a row of PostgreSQL"`
 	Kafka             *targetkeys.Kafka    `yaml:"kafka,omitempty" doc:"writes each message as a record of Kafka"`
@@ -124,9 +124,6 @@ func (c *Connector) check(at position) error {
 	}
 	if c.MaxQueuedMessages < 0 || c.MaxQueuedMessages > math.MaxInt32 {
 		errs = append(errs, at.key("max-queued-messages").errorf("want a whole number from 1 to %d", math.MaxInt32))
-	}
-	if c.MaxQueuedBytes < 0 || c.MaxQueuedBytes > 2<<30 {
-		errs = append(errs, at.key("max-queued-bytes").errorf("want a size of at most 2GiB"))
 	}
 	if c.QueueOverflow != "" {
 		if err := normalizeChoice(&c.QueueOverflow, dropOldest, "drop-new", "reject", "block"); err != nil {

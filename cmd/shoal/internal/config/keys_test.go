@@ -83,6 +83,7 @@ var keyCases = []keyCase{
 	{name: "max-retained-bytes", fallback: "4GiB", value: "off", bad: "auto", want: wantSize + `, or "off"`},
 	{name: "max-sessions", fallback: "auto", value: "5", bad: "0", want: wantCount},
 	{name: "max-total-queued-messages", fallback: "auto", value: "5", bad: "-1", want: wantCount},
+	{name: "max-backlog-bytes", fallback: "auto", value: "500GiB", bad: "80%", want: wantSize + `, or "auto"`},
 	{name: "max-sessions-bytes", fallback: "auto", value: "64MiB", bad: "off", want: wantSize + `, or "auto"`},
 	{name: "max-subscription-bytes", fallback: "1MiB", value: "off", bad: "-1", want: wantSize + `, or "off"`},
 	{name: "max-will-bytes", fallback: "16KiB", value: "1000", bad: "1.5", want: wantSize + `, or "off"`},

@@ -62,6 +62,7 @@ max-retained-messages: auto # default
 max-retained-bytes: off # --max-retained-bytes
 max-sessions: auto # default
 max-total-queued-messages: auto # default
+max-backlog-bytes: auto # default
 max-sessions-bytes: auto # default
 max-subscription-bytes: 1MiB # default
 max-will-bytes: 16KiB # default

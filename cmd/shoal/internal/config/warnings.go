@@ -46,9 +46,6 @@ func (c *Config) Warnings() (all []string) {
 	if c.InsecureCluster {
 		warn("insecure-cluster", "anybody who can reach gossip-addr and rpc-addr can join as a node, and read and change everything")
 	}
-	if c.MaxQueuedBytes > queuedBytesCap {
-		warn("max-queued-bytes", "a queue gets %s at most", formatSize(queuedBytesCap))
-	}
 	if c.MemoryLimit > 0 && c.QueueMemory > c.MemoryLimit/2 {
 		warn("queue-memory", "is more than half of memory-limit: stored messages are limited to that half")
 	}
@@ -62,9 +59,6 @@ func (c *Config) Warnings() (all []string) {
 	}
 	return all
 }
-
-// queuedBytesCap is the size at which a queue is full, whatever its limit says.
-const queuedBytesCap = 2 << 30
 
 func isRemoteIP(target string) bool {
 	if host, _, err := net.SplitHostPort(target); err == nil {

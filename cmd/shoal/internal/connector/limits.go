@@ -1,12 +1,15 @@
 package connector
 
-import "time"
+import (
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/shard"
+)
 
 const (
-	// DefaultQueuedMessages is enough for a target that is away for a quarter of an hour at 2,000
-	// messages a second. DefaultQueuedBytes is the most that a queue can have.
-	DefaultQueuedMessages = 2_000_000
-	DefaultQueuedBytes    = 1<<31 - 1
+	// DefaultQueuedMessages and DefaultQueuedBytes leave it to the disks how long a target may be away.
+	DefaultQueuedMessages = shard.NoLimit
+	DefaultQueuedBytes    = shard.NoLimit
 
 	// batchMessages and batchBytes bound one Write. The last message may exceed the bytes.
 	batchMessages = 4096

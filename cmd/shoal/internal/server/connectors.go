@@ -21,6 +21,8 @@ const (
 	// memoryPerReservedMessage divides the process's memory into the queue entries that the connectors may have
 	// whatever other queues have. An entry takes less than a third of it.
 	memoryPerReservedMessage = 256
+	// defaultReservedMessages bounds these entries for a connector without max-queued-messages.
+	defaultReservedMessages = 2_000_000
 	// targetCheckTimeout is how long config check waits for the target of a connector.
 	targetCheckTimeout = 15 * time.Second
 )
@@ -34,11 +36,11 @@ func connectorDefinitions(c *config.Config, memory int64) (list []connector.Defi
 			return nil, fmt.Errorf("connector %s: %w", x.Name, err)
 		}
 		queue := &shoalpb.QueueLimits{
-			Messages: uint64(cmp.Or(x.MaxQueuedMessages, connector.DefaultQueuedMessages)), Bytes: uint64(cmp.Or(x.MaxQueuedBytes, connector.DefaultQueuedBytes)),
+			Messages: cmp.Or(uint64(x.MaxQueuedMessages), connector.DefaultQueuedMessages), Bytes: cmp.Or(uint64(x.MaxQueuedBytes), connector.DefaultQueuedBytes),
 			Policy: queuePolicy(cmp.Or(x.QueueOverflow, c.QueueOverflow)),
 		}
-		if queue.Reserved = queue.Messages; memory > 0 {
-			queue.Reserved = min(queue.Messages, uint64(memory)/memoryPerReservedMessage/uint64(len(c.Connectors)))
+		if queue.Reserved = uint64(cmp.Or(x.MaxQueuedMessages, defaultReservedMessages)); memory > 0 {
+			queue.Reserved = min(queue.Reserved, uint64(memory)/memoryPerReservedMessage/uint64(len(c.Connectors)))
 		}
 		list = append(list, connector.Definition{Name: x.Name, Topics: x.Filters(), Queue: queue, Bridge: x.MQTT != nil, Hash: x.Hash(), KindName: kind, Kind: to})
 	}

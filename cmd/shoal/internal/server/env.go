@@ -32,6 +32,8 @@ type Env struct {
 	NotifySocket string
 	// Connectors run beside the configured ones. The simulator's have a model as their target.
 	Connectors []connector.Definition
+	// Tails lets tests make short queues continue on disk.
+	Tails cluster.TailSizes
 }
 
 // Memory is the memory of a process.

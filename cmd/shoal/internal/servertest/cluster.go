@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
@@ -34,6 +35,8 @@ type Cluster struct {
 	Net *worldtest.Network
 	// Clients is the network as clients and operators see it.
 	Clients *worldtest.Stack
+	// Tails is for all nodes. Set it before they start.
+	Tails cluster.TailSizes
 
 	t       testing.TB
 	options Options
@@ -47,6 +50,17 @@ type Cluster struct {
 func Start(t testing.TB, nodes int, flags ...string) *Cluster {
 	t.Helper()
 	return NewCluster(t, Options{Founders: nodes, Flags: flags}).Start()
+}
+
+// TinyTails put a queue of a hundred small messages into several files.
+var TinyTails = cluster.TailSizes{HeadMessages: 8, HeadBytes: 4 << 10, BlockBytes: 256, PartBytes: 1 << 10}
+
+// StartTiny is Start with TinyTails.
+func StartTiny(t testing.TB, nodes int, flags ...string) *Cluster {
+	t.Helper()
+	c := NewCluster(t, Options{Founders: nodes, Flags: flags})
+	c.Tails = TinyTails
+	return c.Start()
 }
 
 // NewCluster returns a cluster whose founders are still off. It closes with the test.

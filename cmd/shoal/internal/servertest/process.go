@@ -41,7 +41,7 @@ type Process struct {
 func (p *Process) env() server.Env {
 	m, booted, disk := p.Machine, p.Machine.booted, p.Machine.Disk.Mount(p.Alive)
 	return server.Env{
-		Log: &p.Log, Hangups: p.hangups, FileLimit: func() int { return 1 << 20 },
+		Log: &p.Log, Hangups: p.hangups, FileLimit: func() int { return 1 << 20 }, Tails: m.cluster.Tails,
 		Net: &cluster.NetHooks{
 			Listen: p.Stack.Listen, Gossip: p.Stack.Gossip,
 			Dial: func(ctx context.Context, _ string, _ raftnet.Class, hostport string) (net.Conn, error) {
