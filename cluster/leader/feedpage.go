@@ -105,7 +105,7 @@ func (fs *feeds) readPage(feed *nodeFeed) feedPage {
 		feed.volatiles = feed.volatiles[1:]
 		size += volatileBytes(&v)
 		p.Sessions = append(p.Sessions, SessionEntries{Client: v.Client, Conn: v.Conn, Entries: []session.Delivery{{
-			Retain: v.Retain, Identifiers: v.Identifiers, Message: v.Message, Share: v.Share,
+			Retain: v.Retain, Identifiers: v.Identifiers, Message: v.Message, Share: v.Share, After: v.After,
 		}}})
 	}
 	if size > 0 {
@@ -116,6 +116,9 @@ func (fs *feeds) readPage(feed *nodeFeed) feedPage {
 	}
 	now := fs.shard.replica.Clock().Now()
 	fs.shard.replica.Read(func(m *Machine) {
+		if m.owesVolatiles.Load() { // entries could overtake them; the feed is still dirty, and comes back
+			return
+		}
 		for len(feed.dirty) > 0 && size < feedReplyBytes {
 			client := feed.dirty[0]
 			feed.dirty = feed.dirty[1:]
@@ -190,7 +193,7 @@ func (p feedPage) encode(term uint64) *shoalpb.FeedReply {
 			d, e := &s.Entries[i], &entries[i]
 			e.Seq, e.Qos, e.Released, e.Retain = d.Seq, uint32(d.QoS), d.Released, d.Retain
 			e.Identifiers, e.Message, e.AgeMs, e.Share = d.Identifiers, d.Message, raftgroup.Milliseconds(d.Age), sharedOnFeed(d)
-			e.Report, e.Backlog = d.Report, d.Backlog
+			e.Report, e.Backlog, e.After = d.Report, d.Backlog, d.After
 			out.Entries[i] = e
 		}
 		r.Sessions = append(r.Sessions, out)

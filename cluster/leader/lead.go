@@ -147,7 +147,6 @@ func (l *Lead) handleEffects(eff *shard.Effects) {
 			feed.addNotice(x.Client, x.Conn, func(n *shoalpb.Notice) { n.Superseded = true })
 		}
 	})
-	l.feeds.deliver(eff.Volatile)
 	for _, x := range eff.Detached {
 		l.shard.config.drop("session_detached", x.Client, x.Message)
 	}

@@ -35,6 +35,8 @@ type Machine struct {
 	term uint64
 	// loaded counts messages read back from the state file.
 	loaded *atomic.Uint64
+	// owesVolatiles: applied entries have QoS 0 deliveries that Publish has not given to the feeds yet.
+	owesVolatiles atomic.Bool
 }
 
 func (m *Machine) Apply(index, term uint64, e *shoalpb.Entry) ([]raftgroup.Result, error) {
@@ -47,6 +49,9 @@ func (m *Machine) Apply(index, term uint64, e *shoalpb.Entry) ([]raftgroup.Resul
 		eff.TellStored = lead.isTraced()
 	}
 	rs, err := m.Machine.Apply(index, e, eff)
+	if !follows && len(eff.Volatile) > 0 {
+		m.owesVolatiles.Store(true)
+	}
 	if !follows && len(eff.Stored) > 0 {
 		lead.recordAppends(eff.Stored) // at once, so that a trace shows an append before its delivery
 		clear(eff.Stored)
@@ -95,8 +100,11 @@ func (m *Machine) Adopted(_, term uint64) {
 
 func (m *Machine) Publish() {
 	if l := m.lead(); l != nil {
+		l.feeds.deliver(m.effects.Volatile)
+		m.owesVolatiles.Store(false) // before the feeds are told of entries
 		l.handleEffects(&m.effects)
 	}
+	m.owesVolatiles.Store(false)
 	m.effects.Reset()
 }
 

@@ -75,6 +75,8 @@ type Volatile struct {
 	Boot   uint64
 	// Identifiers are the Subscription Identifiers; shared, read only.
 	Identifiers []uint32
+	// After is the queue entry that the client should get first, or 0.
+	After uint64
 	// Retain is the RETAIN flag to send.
 	Retain bool
 	// Joins: the message must take its place among retained messages in the session's

@@ -190,9 +190,21 @@ func (f *match) volatile(message *shoalpb.Message) Volatile {
 		Node:        s.owner.node,
 		Boot:        s.owner.boot,
 		Identifiers: f.from.List(),
+		After:       s.lastEntry(),
 		Retain:      f.retain,
 		Extra:       f.extra,
 		Share:       f.from.Text(),
 		Message:     message,
 	}
+}
+
+// maxOrderedEntries is the longest queue for which QoS 0 messages wait. A client with more is not keeping up.
+const maxOrderedEntries = 1 << 14
+
+// lastEntry returns Volatile.After.
+func (s *session) lastEntry() uint64 {
+	if s.queue.Len() == 0 || s.queue.NextSeq-s.queue.SentHi > maxOrderedEntries {
+		return 0
+	}
+	return s.queue.NextSeq - 1
 }
