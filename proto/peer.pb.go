@@ -2549,7 +2549,9 @@ type ReconfigureReply struct {
 	HeardMs []uint64 `protobuf:"varint,8,rep,packed,name=heard_ms,json=heardMs,proto3" json:"heard_ms,omitempty"`
 	// known are the highest committed entries that the disk of each of them is known
 	// to have had; none from older builds.
-	Known         []uint64 `protobuf:"varint,9,rep,packed,name=known,proto3" json:"known,omitempty"`
+	Known []uint64 `protobuf:"varint,9,rep,packed,name=known,proto3" json:"known,omitempty"`
+	// tail_slots, of format 14, are the shard's slots that cannot move, because a queue has a tail.
+	TailSlots     []uint32 `protobuf:"varint,10,rep,packed,name=tail_slots,json=tailSlots,proto3" json:"tail_slots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2643,6 +2645,13 @@ func (x *ReconfigureReply) GetHeardMs() []uint64 {
 func (x *ReconfigureReply) GetKnown() []uint64 {
 	if x != nil {
 		return x.Known
+	}
+	return nil
+}
+
+func (x *ReconfigureReply) GetTailSlots() []uint32 {
+	if x != nil {
+		return x.TailSlots
 	}
 	return nil
 }
@@ -6107,7 +6116,7 @@ const file_peer_proto_rawDesc = "" +
 	"\rCHANGE_REMOVE\x10\x03\x12\x13\n" +
 	"\x0fCHANGE_TRANSFER\x10\x04\x12\x0f\n" +
 	"\vCHANGE_LOOK\x10\x05\x12\x11\n" +
-	"\rCHANGE_DEMOTE\x10\x06\"\xf4\x01\n" +
+	"\rCHANGE_DEMOTE\x10\x06\"\x93\x02\n" +
 	"\x10ReconfigureReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -6118,7 +6127,10 @@ const file_peer_proto_rawDesc = "" +
 	"\x04last\x18\x06 \x01(\x04R\x04last\x12\x18\n" +
 	"\amatched\x18\a \x03(\x04R\amatched\x12\x19\n" +
 	"\bheard_ms\x18\b \x03(\x04R\aheardMs\x12\x14\n" +
-	"\x05known\x18\t \x03(\x04R\x05known\"\xe0\x01\n" +
+	"\x05known\x18\t \x03(\x04R\x05known\x12\x1d\n" +
+	"\n" +
+	"tail_slots\x18\n" +
+	" \x03(\rR\ttailSlots\"\xe0\x01\n" +
 	"\x0eOperateRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\tR\acommand\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +

@@ -61,7 +61,13 @@ func (n *Groups) Reconfigure(ctx context.Context, req *shoalpb.ReconfigureReques
 	case err != nil:
 		return &shoalpb.ReconfigureReply{Error: err.Error()}
 	}
-	return s.Reply()
+	reply := s.Reply()
+	g.Read(func(m raftgroup.Machine) {
+		if shard, ok := m.(interface{ TailSlots() []uint32 }); ok {
+			reply.TailSlots = shard.TailSlots()
+		}
+	})
+	return reply
 }
 
 // isLeadershipLost reports whether a request failed because this node does not lead the group any more.

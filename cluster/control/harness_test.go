@@ -38,6 +38,8 @@ type shards struct {
 	copying []uint32        // shards whose non-voters answer, but lack data
 	// asked, if not nil, is called with mu held before a request is handled.
 	asked func(*shoalpb.ReconfigureRequest)
+
+	tailSlots []uint32
 }
 
 // last is the last index of the log of every shard.
@@ -88,7 +90,9 @@ func (s *shards) Reconfigure(_ context.Context, r *shoalpb.ReconfigureRequest) (
 		return &shoalpb.ReconfigureReply{Error: fmt.Sprintf("unexpected %v", r)}, nil
 	}
 	s.members[r.Group] = all
-	return s.status(r.Group).Reply(), nil
+	reply := s.status(r.Group).Reply()
+	reply.TailSlots = s.tailSlots
+	return reply, nil
 }
 
 // rig is node a, which leads the directory. The other nodes have the leaders of the shards.

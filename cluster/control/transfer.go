@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -35,6 +36,8 @@ type slotMover struct {
 	oversizedSlots []uint32
 	// failures is how many transfers were aborted in a row.
 	failures int
+	// awaitsTails: only slots with a backlog on disk are left to move, and that is logged.
+	awaitsTails bool
 }
 
 func (x *slotMover) run(ctx context.Context) {
@@ -80,7 +83,7 @@ func (x *slotMover) transferNext(ctx context.Context) (done bool, err error) {
 		x.oversizedSlots = nil // at most these slots are left to move: try them again
 		return false, nil
 	}
-	if err := x.checkLeaders(ctx); err != nil { // without all leaders the transfer would pause the cluster and then fail
+	if t, err = x.planAroundTails(ctx); t == nil {
 		return false, err
 	}
 	began := time.Now()
@@ -108,17 +111,35 @@ func (x *slotMover) adaptMaxSlots(slots []uint32, moved uint64, err error) {
 	}
 }
 
-// checkLeaders returns an error if a shard has no leader.
-func (x *slotMover) checkLeaders(ctx context.Context) error {
+// planAroundTails returns the next transfer without the slots in which a queue has a tail, nil if only those are left.
+func (x *slotMover) planAroundTails(ctx context.Context) (t *shoalpb.Transfer, err error) {
+	stay, err := x.askTailSlots(ctx)
+	if err != nil { // without all leaders the transfer would pause the cluster and then fail
+		return nil, err
+	}
+	x.g.Read(func(d *routing.Machine) { t = d.PlanTransfer(x.maxSlots, append(stay, x.oversizedSlots...)...) })
+	if t == nil && !x.awaitsTails {
+		x.c.Log.Info("the added shards get the rest of their clients when these have no backlog on disk any more", "backlogs", len(stay))
+	}
+	x.awaitsTails = t == nil
+	return t, nil
+}
+
+// askTailSlots returns the slots in which a queue has a tail, or an error if a shard has no leader.
+func (x *slotMover) askTailSlots(ctx context.Context) ([]uint32, error) {
 	var shards uint32
 	x.g.Read(func(d *routing.Machine) { shards = d.Shards() })
-	return task.Parallel(int(shards), func(i int) error {
+	slots := make([][]uint32, shards)
+	err := task.Parallel(int(shards), func(i int) error {
 		group := uint32(i + 1)
-		if _, err := x.groups.AskReconfigure(ctx, group, shoalpb.ReconfigureRequest_CHANGE_LOOK, ""); err != nil {
+		reply, err := x.groups.AskReconfigure(ctx, group, shoalpb.ReconfigureRequest_CHANGE_LOOK, "")
+		if err != nil {
 			return fmt.Errorf("%s: %w", raftgroup.Name(group), err)
 		}
+		slots[i] = reply.TailSlots
 		return nil
 	})
+	return slices.Concat(slots...), err
 }
 
 // transfer runs one transfer. An aborted transfer changes nothing.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/shoalmq/shoal/cluster/clustertest"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/worldtest"
@@ -55,6 +56,47 @@ func TestHeavySlot(t *testing.T) {
 		}
 		if left() {
 			t.Errorf("%d transfers were given up, and the new shards lack slots", failed)
+		}
+	})
+}
+
+// TestSlotsWithTailsStay: all slots of shard 1 have backlogs. Shard 2 gives its part meanwhile, and the cluster does
+// not pause in vain.
+func TestSlotsWithTailsStay(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		given := map[uint32]int{}
+		x, d := newSlotMover(t, func(t *shoalpb.Transfer) *shoalpb.TransferReply {
+			given[t.From] += len(t.Slots)
+			return &shoalpb.TransferReply{}
+		})
+		moveAround := func(shard uint32) (left bool) {
+			clear(given)
+			var stay []uint32
+			x.g.Read(func(d *routing.Machine) {
+				for slot := range directory.Slots {
+					if d.ShardOfSlot(slot) == shard {
+						stay = append(stay, uint32(slot))
+					}
+				}
+			})
+			x.mu.Lock()
+			x.tailSlots = stay
+			x.mu.Unlock()
+			for done, err := true, error(nil); done; {
+				if done, err = d.transferNext(clustertest.Context(t)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			x.g.Read(func(d *routing.Machine) { left = d.PlanTransfer(1) != nil })
+			return left
+		}
+		moveAround(0)
+		x.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 4}})
+		if moveAround(1); given[1] > 0 || given[2] != 85 || !d.awaitsTails {
+			t.Errorf("the shards have given %v slots", given)
+		}
+		if moveAround(0) {
+			t.Error("the slots stay although their tails have ended")
 		}
 	})
 }

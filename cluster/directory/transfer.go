@@ -73,9 +73,10 @@ func (m *machine) PlanTransfer(most int, stay ...uint32) *shoalpb.Transfer {
 	if m.activeTransfer != nil || m.Shards() == 0 {
 		return nil
 	}
-	has := make([]int, m.Shards()+1)
-	for _, shard := range m.slots {
+	has, canGive := make([]int, m.Shards()+1), make([]bool, m.Shards()+1)
+	for slot, shard := range m.slots {
 		has[shard]++
+		canGive[shard] = canGive[shard] || !slices.Contains(stay, uint32(slot))
 	}
 	// share returns how many slots a shard should have. The first shards get the remainder of the
 	// division.
@@ -85,7 +86,7 @@ func (m *machine) PlanTransfer(most int, stay ...uint32) *shoalpb.Transfer {
 	for to := uint32(1); to <= m.Shards(); to++ {
 		from := uint32(0)
 		for shard := uint32(1); shard <= m.Shards(); shard++ {
-			if m.Placed(shard).Before < m.Placed(to).Before && has[shard]-share(shard) > has[from]-share(from) {
+			if canGive[shard] && m.Placed(shard).Before < m.Placed(to).Before && has[shard]-share(shard) > has[from]-share(from) {
 				from = shard
 			}
 		}
@@ -95,9 +96,6 @@ func (m *machine) PlanTransfer(most int, stay ...uint32) *shoalpb.Transfer {
 				if m.slots[slot] == from && !slices.Contains(stay, uint32(slot)) {
 					t.Slots = append(t.Slots, uint32(slot))
 				}
-			}
-			if len(t.Slots) == 0 {
-				continue
 			}
 			slices.Reverse(t.Slots)
 			return t

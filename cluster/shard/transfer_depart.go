@@ -37,6 +37,14 @@ func (m *machine) Depart(slots []byte, retained bool, from Departure, room int) 
 	return d.page, d.missing, next, err
 }
 
+// TailSlots returns the slots that Depart refuses, because files never change their shard.
+func (m *machine) TailSlots() (slots []uint32) {
+	for client := range m.Tails {
+		slots = append(slots, uint32(m.cfg.SlotOf(client)))
+	}
+	return slots
+}
+
 // departure is the state of Depart for one page.
 type departure struct {
 	m        *machine

@@ -48,7 +48,8 @@ with more persistent sessions than its shards can write, gets more shards with -
 new ones get their part in the background, from all others, while clients are connected. For
 each step all nodes pause: messages with QoS 1 and 2 and CONNECTs wait, usually for some
 milliseconds, and never longer than a second. --watch shows how far it is: SLOTS is a
-shard's part of all clients and topics, in 1024ths.
+shard's part of all clients and topics, in 1024ths. A client with a backlog on disk stays
+in its shard, and others move instead.
 
 Shards cannot be removed.`
 	cmd.Flags().Uint32Var(&count, "count", 0, "give the cluster more shards, so that it has this many")
