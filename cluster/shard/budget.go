@@ -90,9 +90,18 @@ func (m *machine) applyBudget(c *shoalpb.Budget) {
 		return
 	}
 	m.budget = c.Queued
+	if m.spillsFreely() { // its queues stop growing in memory, and so do those of the other shards
+		return
+	}
 	excess := quota.Free(m.quotas.Total().Entries(), usableBudget(m.queueBudget())+m.debt)
 	m.debt += min(c.Reclaim, excess)
 	m.payDebt()
+}
+
+// spillsFreely reports whether the queues that reach the limit for all queues can expect a tail.
+func (m *machine) spillsFreely() bool {
+	x := &m.tails
+	return x.sizes.headMessages > 0 && !m.limits.QueuedCountsTails && 2*uint64(len(x.list)) < x.sizes.tails && x.total.bytes < x.budget
 }
 
 // notifyBudgetLow tells the leader when three quarters of the budget are used, so that it can raise the

@@ -98,10 +98,6 @@ func (m *machine) payDebt() {
 	for debtors := m.debtors(room); m.debt > 0 && debtors.Len() > 0 && debtors.First().over > 0; {
 		d := debtors.First()
 		s := d.queues.First()
-		if !m.limits.QueuedCountsTails && s.unsent() >= m.tails.sizes.headMessages && m.mayStartTail(s) { // a long head from before there were tails
-			m.startTail(s)
-			break
-		}
 		d.over -= s.overRoom(room)
 		m.file.Touch(s)
 		if seq, r := s.queue.OldestUnsent(); r != nil {
