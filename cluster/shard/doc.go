@@ -22,8 +22,9 @@
 //	subscriptions         subscription.go, subscribe.go, filter_table.go, match.go
 //	Shared Subscriptions  share*.go
 //	delivery              deliver.go, queue*.go, qos2.go, dispatch.go, outbox.go
+//	long queues           tail*.go
 //	retained messages     retained*.go, replay*.go
-//	connectors            connector.go
+//	connectors            connector*.go
 //	limits                limits.go, charges.go, budget*.go
 //	state file            checkpoint.go, restore.go, session_row.go
 //	moving state          transfer*.go, backup_load.go
@@ -45,7 +46,7 @@
 // References are numbered by seq from 1 in each incarnation of a session. The Packet
 // Identifier is a function of seq, so an entry may be sent only while no unfinished entry
 // has the same identifier. Only apply raises the highest seq that may have been sent, and
-// it never falls.
+// it never falls. A long queue keeps only its head like this, and the rest in a tail (tail.go).
 //
 // # Time and Wills
 //

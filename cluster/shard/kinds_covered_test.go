@@ -42,7 +42,8 @@ func TestWorldMakesEveryKind(t *testing.T) {
 	covered := map[protoreflect.FullName]bool{
 		// Other tests cover these.
 		"shoal.v1.Proposal.arrival": true, "shoal.v1.Proposal.recover": true, "shoal.v1.Proposal.live": true,
-		"shoal.v1.Command.connector": true,
+		"shoal.v1.Command.connector":    true,
+		"shoal.v1.Proposal.disk_budget": true, "shoal.v1.Proposal.refill": true, "shoal.v1.Proposal.cut": true, "shoal.v1.Proposal.skip": true,
 	}
 	note := func(m proto.Message) {
 		for kind := range m.ProtoReflect().Range {

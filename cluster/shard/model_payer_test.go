@@ -192,7 +192,7 @@ func checkPayers(t *rapid.T, m *Machine) {
 		for seq, r := s.queue.Next(0, false); r != nil; seq, r = s.queue.Next(seq+1, false) {
 			heavy += r.Heavy()
 		}
-		want.CountQueued(p, s.queue.Len(), heavy)
+		want.CountQueued(p, s.queue.Len()+s.tail().inQuota(), heavy)
 		if s.extra != nil {
 			want.CountExchanges(p, len(s.extra.exchanges))
 			for _, r := range s.extra.replays {
