@@ -97,7 +97,7 @@ tls:
   clientCert: none
 
 # Limits and strategies by the name of their key, as docs/configuration.md lists them, such
-# as {max-queued-messages: 50000, queue-overflow: reject}.
+# as {max-backlog-bytes: 5GiB, queue-overflow: reject}.
 config: {}
 
 # Further keys of the configuration file, which are more than a value: authentication,
@@ -148,7 +148,7 @@ persistence:
   enabled: true  # without it, a node that moves comes back as a new server
   storageClass: ""
   accessModes: [ReadWriteOnce]
-  size: 10Gi
+  size: 10Gi  # decides how long an application may be away: see docs/limits.md
   annotations: {}
   # Delete takes the disks away with the release, or with the nodes that replicaCount drops.
   retentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
