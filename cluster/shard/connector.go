@@ -42,6 +42,9 @@ func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
 // isReserved reports whether an Open must be refused because it would create, replace or end a session with a
 // reserved name. s may be nil.
 func (m *machine) isReserved(s *session, open *shoalpb.Open) bool {
+	if m.hasFormat14() && strings.HasPrefix(open.Client, leftoverPrefix) {
+		return !isOperatorDelete(open)
+	}
 	return m.hasFormat13() && mqtt.IsConnector(open.Client) && (s.connector() == nil || open.CleanStart || open.ExpiryS != neverExpires)
 }
 
@@ -124,7 +127,7 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 		if c.Incarnation != state.Incarnation {
 			return notOwner()
 		}
-		m.takeBack(s, c)
+		return m.takeBack(s, c)
 	case shoalpb.ConnectorCommand_ACTION_DEFINE:
 		m.defineConnector(s, c)
 		return routeAnswer(s)
@@ -133,7 +136,7 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 	case shoalpb.ConnectorCommand_ACTION_ALARM:
 		state.Alarm, state.Written = c.Alarm, c.Written
 	case shoalpb.ConnectorCommand_ACTION_SET_ASIDE:
-		m.setAside(s, c.Entries)
+		return m.setAside(s, c.Entries)
 	case shoalpb.ConnectorCommand_ACTION_CLAIM:
 		state.Claimed = max(state.Claimed, c.Claimed)
 	case shoalpb.ConnectorCommand_ACTION_START_OVER:
@@ -225,64 +228,14 @@ func (m *machine) startOver(s *session, filters []string) {
 	}
 }
 
-// setAside moves entries that were sent from the queue of s to that of its rejected messages. The command brings the
-// messages, because those of the entries may have been evicted from memory. The caller has touched s.
-func (m *machine) setAside(s *session, entries []*shoalpb.ConnectorEntry) {
-	for _, e := range entries {
-		if e.Seq == 0 { // it has come to a bridge from the other broker
-			m.addBeyondLimits(m.rejectsOf(s), e.Message)
-		} else if e.Seq <= s.queue.SentHi && s.queue.Find(e.Seq) != nil {
-			m.finishEntry(s, e.Seq)
-			m.counters.Acked++
-			m.addBeyondLimits(m.rejectsOf(s), e.Message)
+// nameInSlot returns the first name with the slot of s that consists of prefix and a number, and that is free. Sessions
+// of one slot always move together.
+func (m *machine) nameInSlot(s *session, prefix string, isFree func(string) bool) string {
+	for n, slot := 1, m.cfg.SlotOf(s.client); ; n++ {
+		if name := prefix + strconv.Itoa(n); m.cfg.SlotOf(name) == slot && isFree(name) {
+			return name
 		}
 	}
-	m.updateBlocking(s)
-	if m.advanceWindow(s, 0) {
-		m.notifyReady(s)
-	}
-}
-
-// rejectsOf returns the session with the rejected messages of s, and creates it if there is none. Its name has the first
-// number that gives it the slot of s, so that the two always move together. The caller has touched s.
-func (m *machine) rejectsOf(s *session) *session {
-	state := s.connector()
-	// Before the name is chosen, because a client of an older version may have a session with that name.
-	if rejects := m.sessions.byClient[state.SetAside]; state.SetAside != "" && rejects != nil && rejects.durable {
-		return rejects
-	}
-	for n, slot := 1, m.cfg.SlotOf(s.client); state.SetAside == ""; n++ {
-		if name := s.client + "/set-aside-" + strconv.Itoa(n); m.cfg.SlotOf(name) == slot {
-			state.SetAside = name
-		}
-	}
-	// With this policy the queue never pays for others: see budget_debt.go.
-	limits := &shoalpb.QueueLimits{Messages: maxLimit, Bytes: maxLimit, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW}
-	return m.createReserved(state.SetAside, m.payerOf(s).User, limits)
-}
-
-// takeBack finishes entries that were set aside. For ACTION_RETRY it queues their messages again, with new numbers.
-func (m *machine) takeBack(s *session, c *shoalpb.ConnectorCommand) {
-	rejects := m.sessions.byClient[s.connector().SetAside]
-	for _, e := range c.Entries {
-		if rejects == nil || rejects.queue.Find(e.Seq) == nil {
-			continue
-		}
-		m.finishEntry(rejects, e.Seq)
-		if c.Action == shoalpb.ConnectorCommand_ACTION_DISCARD {
-			m.counters.SessionEnded++
-			continue
-		}
-		m.counters.Acked++
-		m.addBeyondLimits(s, e.Message)
-	}
-}
-
-// addBeyondLimits adds a message that has just left another queue, and so needs no room.
-func (m *machine) addBeyondLimits(s *session, message *shoalpb.Message) {
-	m.file.Touch(s)
-	var b *body.Body
-	m.pushEntry(s, &b, message, nil, 1)
 }
 
 // eachReserved visits the rows with reserved names, in order.
@@ -314,7 +267,7 @@ func (m *machine) forgetIncarnations() {
 func (m *machine) hasOnlyIdleConnectors() bool {
 	idle := 0
 	m.eachReserved(func(s *session) {
-		idle += boolToInt(m.hasFormat13() && s.queue.Len() == 0 && m.isFromBeforeLoad(s))
+		idle += boolToInt(m.hasFormat13() && s.queued() == 0 && m.isFromBeforeLoad(s))
 	})
 	return idle == len(m.sessions.byClient)
 }
@@ -354,9 +307,12 @@ func (m *machine) Connectors(now uint64) (list []*shoalpb.ConnectorInfo) {
 		}
 		if first := s.queue.Find(s.queue.First()); first != nil {
 			i.OldestMs = first.Body.Age(now)
+		} else if t := s.tail(); t.len() > 0 {
+			i.OldestMs = now - min(now, t.spool.Front().MinAt)
 		}
 		if rejects := m.sessions.byClient[i.State.SetAside]; rejects != nil {
-			i.SetAside, i.LastSetAside = uint64(rejects.queue.Len()), rejects.queue.NextSeq-1
+			i.SetAside, i.LastSetAside = uint64(rejects.setAsideCount()), rejects.lastSetAside()
+			i.SetAsideDropped = rejects.info(now).Dropped
 		}
 		list = append(list, i)
 	})

@@ -201,14 +201,6 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 	return rejected
 }
 
-// bodyNumber returns the number of b, which s has just queued. It returns 0 if the message became a record.
-func (s *session) bodyNumber(b *body.Body) uint64 {
-	if s.tail() != nil {
-		return 0
-	}
-	return b.Seq
-}
-
 // entryFlags returns the flags of the queue entry for f. value says that the message takes the
 // place of the retained one in a replay.
 func (m *machine) entryFlags(f *match, value bool) queue.Flag {

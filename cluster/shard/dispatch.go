@@ -27,13 +27,15 @@ type Due struct {
 	Stored Stored
 	// Login is that of a Will, or nil.
 	Login *shoalpb.Login
+	// Until is when the message expires, on the shard's clock.
+	Until uint64
 }
 
 // Due visits the messages that may be dispatched now, the oldest first. The messages are
 // shared: read only.
 func (m *machine) Due(yield func(Due) bool) {
 	for d := range m.due.All {
-		if !m.willAwaitsDrain(d) && !yield(Due{d.ID, d.Body.Message, d.Pick, d.Body.QoS, d.Body.Stored(), d.Login}) {
+		if d.Seq == 0 && !m.willAwaitsDrain(d) && !yield(Due{d.ID, d.Body.Message, d.Pick, d.Body.QoS, d.Body.Stored(), d.Login, d.Body.Until}) {
 			return
 		}
 	}
@@ -65,7 +67,7 @@ func (m *machine) notifyDue() {
 // more: another Dispatch was first, or a DISCONNECT has discarded the Will.
 func (m *machine) applyDispatch(c *shoalpb.Dispatch) {
 	d := m.due.Find(c.Due)
-	if d == nil {
+	if d == nil || d.Seq != 0 {
 		return
 	}
 	m.due.Remove(d)

@@ -71,6 +71,7 @@ func (m *machine) removeFormer(s *session, gone func(former) bool) {
 		p, place := f.process, f.place
 		f.process, f.place = nil, 0
 		p.removeConn(place)
+		m.resolveDoubt(&shoalpb.Close{Client: s.client, Conn: f.conn})
 		if m.due.Will(s.client, f.conn) != nil { // the Will does not have to wait for the connection any more
 			m.notifyDue()
 		}

@@ -28,6 +28,9 @@ func (m *machine) removeSession(s *session) {
 // session's state is kept; otherwise a new incarnation begins. The caller has touched s.
 func (m *machine) takeOver(s *session, c *shoalpb.Open, owner *process, conn uint64, present bool) {
 	payer := m.payerFor(s, c)
+	if !present {
+		m.keepInDoubt(s)
+	}
 	m.supersedeOwner(s)
 	m.resolveWillOnOpen(s, present)
 	if !present {

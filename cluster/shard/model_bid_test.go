@@ -120,6 +120,9 @@ func (m *model) endFormer(s *modelSession, gone func(*shoalpb.Owner) bool) {
 	old := s.former
 	s.former = nil
 	for _, o := range old {
+		if gone(o) {
+			m.resolveDoubt(&shoalpb.Close{Client: s.client, Conn: o.Conn})
+		}
 		due := false
 		for _, d := range m.due {
 			due = due || d.client == s.client && d.conn == o.Conn

@@ -207,7 +207,11 @@ func (m *model) seek(msg *shoalpb.Message, until uint64, share string, passed []
 // one with an entry of QoS 1.
 func (m *model) refused(s *modelSession, e *modelEntry) {
 	if e.share != "" && e.message.Qos > 0 && e.until > m.clock && (e.qos == 1 || e.seq > s.openHi && !e.released) {
-		m.seek(e.message, e.until, e.share, slices.Concat(e.passed, []string{s.client}), nil)
+		passed := e.passed
+		if m.format < stream.FormatLosses || s.subs[e.share] != nil {
+			passed = slices.Concat(e.passed, []string{s.client})
+		}
+		m.seek(e.message, e.until, e.share, passed, nil)
 	}
 }
 
@@ -241,5 +245,39 @@ func (m *model) passUnsent(s *modelSession, share string, limit int, refused boo
 func (m *model) relieve(c *shoalpb.Relieve) {
 	if s := m.sessions[c.Client]; s != nil && (!m.attached(s) || m.format >= stream.FormatFlow) {
 		m.passUnsent(s, c.Share, int(c.Limit), c.Refused)
+	}
+}
+
+// recede lowers sentHi, and passes on what was not sent of the Shared Subscriptions that s has left.
+func (m *model) recede(s *modelSession, sent uint64) {
+	was := s.sentHi
+	s.sentHi = min(was, sent)
+	s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
+		goes := m.format >= stream.FormatLosses && e.seq > s.sentHi && e.seq <= was && s.subs[e.share] == nil && m.passes(s, e)
+		if goes {
+			m.passOn([]*modelEntry{e})
+		}
+		return goes
+	})
+}
+
+// keepInDoubt lets the shared QoS 2 messages that only the owner may have sent wait for its Close.
+func (m *model) keepInDoubt(s *modelSession) {
+	for _, e := range s.queue {
+		if m.format >= stream.FormatLosses && m.attached(s) && e.share != "" && e.qos == 2 && !e.released && e.seq > s.openHi && e.seq <= s.sentHi {
+			m.passOn([]*modelEntry{e})
+			d := m.due[m.nextDue]
+			d.client, d.conn, d.seq = s.client, s.owner.Conn, e.seq
+		}
+	}
+}
+
+func (m *model) resolveDoubt(c *shoalpb.Close) {
+	for _, id := range slices.Sorted(maps.Keys(m.due)) {
+		if d := m.due[id]; d.seq != 0 && d.client == c.Client && d.conn == c.Conn {
+			if delete(m.due, id); c.SentHi != nil && d.seq > *c.SentHi {
+				m.seek(d.message, d.until, d.share, d.passed, nil)
+			}
+		}
 	}
 }

@@ -227,6 +227,9 @@ func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoa
 	s := m.ownerOf(c)
 	switch {
 	case s == nil:
+		if c.Close != nil {
+			m.resolveDoubt(c.Close)
+		}
 		if c.Close.GetDiscardWill() {
 			m.discard(c.Close)
 		}
@@ -337,6 +340,9 @@ func (m *model) open(o *shoalpb.Open, owner *shoalpb.Owner) *shoalpb.Answer {
 // attach makes owner the owner of s.
 func (m *model) attach(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner, present bool) {
 	payer := m.payerFor(s, o)
+	if !present {
+		m.keepInDoubt(s)
+	}
 	if s.owner != nil {
 		s.former = append(s.former, s.owner)
 		m.detach(s, false)
@@ -371,10 +377,10 @@ func (m *model) close(s *modelSession, c *shoalpb.Close) {
 	if c.ExpiryS != nil {
 		s.expiry = *c.ExpiryS
 	}
-	if c.SentHi != nil && s.bid == nil && len(s.queue) > 0 {
+	if c.SentHi != nil && (s.bid == nil || !s.bid.present && m.format >= stream.FormatLosses) && len(s.queue) > 0 {
 		sent := max(*c.SentHi, s.openHi)
 		if !slices.ContainsFunc(s.queue, func(e *modelEntry) bool { return e.released && e.seq > sent }) {
-			s.sentHi = min(s.sentHi, sent)
+			m.recede(s, sent)
 		}
 	}
 	if !c.Drained {

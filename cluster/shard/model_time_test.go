@@ -18,6 +18,7 @@ type modelDue struct {
 	client  string
 	conn    uint64
 	share   string // of a message that goes to another member
+	seq     uint64 // of a message that conn may have sent
 	passed  []string
 	without []*shoalpb.Target
 }
@@ -88,7 +89,7 @@ func (m *model) makeDue(s *modelSession) {
 // discard takes back the Will of a connection that is owner no more.
 func (m *model) discard(c *shoalpb.Close) {
 	for id, d := range m.due {
-		if d.client == c.Client && d.conn == c.Conn {
+		if d.client == c.Client && d.conn == c.Conn && d.seq == 0 {
 			delete(m.due, id)
 			m.settleWill(m.sessions[c.Client], c.Conn)
 		}
@@ -104,7 +105,7 @@ func (m *model) waiting(d *modelDue) bool {
 
 func (m *model) dispatch(c *shoalpb.Dispatch) {
 	d := m.due[c.Due]
-	if d == nil {
+	if d == nil || d.seq != 0 {
 		return
 	}
 	delete(m.due, c.Due)

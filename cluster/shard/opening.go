@@ -137,13 +137,14 @@ func (m *machine) applyConfirm(c *shoalpb.Confirm) *shoalpb.Answer {
 }
 
 // applyClose ends the owner's connection. If the connection has lost its session already, applyClose at
-// most discards its Will and removes it from the former owners.
+// most resolves its messages in doubt, discards its Will and removes it from the former owners.
 func (m *machine) applyClose(c *shoalpb.Close) *shoalpb.Answer {
 	if c.Refused {
 		return m.undoOpen(c)
 	}
 	s := m.sessions.owned(c.Client, c.Conn)
 	if s == nil {
+		m.resolveDoubt(c)
 		if c.DiscardWill {
 			m.discardWill(c)
 		}
@@ -159,8 +160,8 @@ func (m *machine) applyClose(c *shoalpb.Close) *shoalpb.Answer {
 	if c.DiscardWill {
 		m.setWill(s, nil)
 	}
-	if c.SentHi != nil && s.pendingBid() == nil { // the bidder was told SentHi
-		s.queue.Recede(*c.SentHi)
+	if c.SentHi != nil {
+		m.recede(s, *c.SentHi)
 	}
 	if !c.Drained {
 		m.addFormer(s, former{process: s.owner, conn: s.conn, place: s.place})

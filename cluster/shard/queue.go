@@ -124,9 +124,8 @@ func (m *machine) discardQueue(s *session) {
 			ended--
 		}
 	})
-	ended += m.endTail(s)
-	m.counters.SessionEnded += uint64(ended)
-	m.noteRecentLoss(s.client, "session_ended", ended)
+	m.leaveTail(s)
+	m.countEnded(s, ended+m.endTail(s))
 	delete(m.shareBacklogs, s)
 	delete(m.blocking, s.client)
 }

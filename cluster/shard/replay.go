@@ -28,6 +28,8 @@ type replay struct {
 	// live has the topics that the replay has not reached yet, and of which the session got
 	// a newly published retained message since the replay began.
 	live live.Topics
+	// The replay relies on some of the records tailFrom <= n < tailTo: see replay_tail.go.
+	tailFrom, tailTo uint64
 	// The fields below are hints for Replays, and are not replicated.
 	//
 	// neededBytes is the size of a message that did not fit into the queue.
@@ -65,7 +67,7 @@ func (r *replay) setAfter(after string) {
 }
 
 func (r *replay) row() *shoalpb.ReplayRow {
-	row := &shoalpb.ReplayRow{Id: r.id, Subscription: r.sub.row(), Group: r.group, After: r.after}
+	row := &shoalpb.ReplayRow{Id: r.id, Subscription: r.sub.row(), Group: r.group, After: r.after, TailFrom: r.tailFrom, TailTo: r.tailTo}
 	r.live.Record(row)
 	return row
 }
@@ -79,12 +81,16 @@ func (m *machine) beginReplay(s *session, sub *subscription, retainHandling uint
 		return
 	}
 	m.endReplay(s, sub)
-	m.nextReplay++
 	x := s.ensureExtra()
 	m.replaying += boolToInt(len(x.replays) == 0)
 	sub.options |= optReplays
-	x.replays = append(x.replays, &replay{id: m.nextReplay, sub: sub, group: group, fillLimit: firstReplayFill, nextSeq: s.queue.NextSeq, dropped: x.dropped})
+	x.replays = append(x.replays, m.newReplay(s, sub, group))
 	m.updateReplayReady(s)
+}
+
+func (m *machine) newReplay(s *session, sub *subscription, group uint32) *replay {
+	m.nextReplay++
+	return &replay{id: m.nextReplay, sub: sub, group: group, fillLimit: firstReplayFill, nextSeq: s.endSeq(), dropped: s.extra.dropped}
 }
 
 // endReplay ends the replay of a subscription, if there is one. The caller has touched s.
@@ -195,8 +201,10 @@ func (m *machine) enqueuePage(s *session, r *replay, taken []pageMessage, force 
 		if m.hasFormat13() {
 			flag |= queue.Value
 		}
-		if force && body.ContentBytes(x.message) <= m.limitsOf(s).bytes {
+		// pageFits has only estimated the room on disk, and no message of the page may be refused.
+		if (force || m.tailFor(s, nil) != nil) && body.ContentBytes(x.message) <= m.limitsOf(s).bytes {
 			m.pushEntry(s, &b, x.message, r.sub.from, flag)
+			r.relyOnNewest(s)
 		} else {
 			m.enqueue(s, &b, x.message, r.sub.from, flag)
 		}
@@ -265,7 +273,7 @@ func (m *machine) pageFits(s *session, r *replay, taken []pageMessage) bool {
 		size += body.ContentBytes(x.message)
 	}
 	r.neededBytes = 0
-	alone := s.queue.Len() == 0 && len(taken) == 1
+	alone := s.queued() == 0 && len(taken) == 1
 	if m.queueFits(s, len(taken), size) || alone && m.mayQueue(s) {
 		return true
 	}
@@ -337,8 +345,9 @@ func (m *machine) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
 		if !ok || row.Group == 0 {
 			return fmt.Errorf("replay %d of filter %q has no subscription or no position: %w", row.Id, row.Subscription.GetFilter(), statefile.ErrCorrupt)
 		}
-		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, fillLimit: firstReplayFill, nextSeq: s.queue.NextSeq, dropped: s.ensureExtra().dropped}
+		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, fillLimit: firstReplayFill, nextSeq: s.endSeq(), dropped: s.ensureExtra().dropped}
 		x.setAfter(row.After)
+		x.tailFrom, x.tailTo = row.TailFrom, row.TailTo
 		x.sub.options |= optReplays
 		x.live = live.Restore(row)
 		m.quotas.CountNoted(m.payerOf(s), x.live.Bytes())
@@ -387,7 +396,7 @@ func (m *machine) updateReplayReady(s *session) {
 	}
 	r := s.extra.replays[0]
 	if room, bytes, _ := m.replayRoom(s); room <= 0 || bytes <= 0 {
-		r.filled = r.filled || s.queue.Len() > r.fillLimit/2
+		r.filled = r.filled || s.queued() > r.fillLimit/2
 		if _, was := m.replayReady[s]; was {
 			m.notifyReplayed(s) // the replay now waits for the client
 		}
@@ -413,7 +422,10 @@ func (m *machine) notifyReplayed(s *session) {
 // replayRoom returns how many messages and bytes a page for s may have, by the limits of its own queue.
 // force is as for busyQueueRoom.
 func (m *machine) replayRoom(s *session) (messages, bytes int, force bool) {
-	r, l, queued, size := s.extra.replays[0], m.limitsOf(s), s.queue.Len(), s.queue.Bytes()
+	r, l, queued, size := s.extra.replays[0], m.limitsOf(s), s.queued(), s.queuedBytes()
+	if r.awaitsTail() {
+		return 0, 0, false
+	}
 	most := min(r.fillLimit, l.messages)
 	messages, bytes = most-queued, max(l.bytes-size, boolToInt(queued == 0))
 	if m.hasFormat13() && s.dropsOldest() { // leave half of the queue to new messages, which cannot push these out

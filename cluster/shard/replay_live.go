@@ -69,6 +69,7 @@ func (m *machine) noteLiveQueued(f *match, message *shoalpb.Message, given bool,
 			name := r.live.Key(message.Topic)
 			if r.live.Add(name, message.Publisher, m.applied, given); m.hasFormat13() {
 				r.live.Queued(name, body)
+				r.relyOnNewest(s)
 			}
 		}
 		m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
@@ -144,7 +145,7 @@ func (m *machine) mustQueueQoS0(s *session, name string) bool {
 	if !s.attached() {
 		return false
 	}
-	if s.queue.HasVolatile() {
+	if s.queue.HasVolatile() || s.tail().mayHaveQoS0() {
 		return true
 	}
 	return s.extra != nil && slices.ContainsFunc(s.extra.replays, func(r *replay) bool { return m.replayAwaits(r, name) })

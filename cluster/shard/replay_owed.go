@@ -45,16 +45,16 @@ func (m *machine) busyQueueRoom(s *session, r *replay) (messages, bytes int, for
 	if s.extra.dropped != r.dropped || s.blocks() {
 		return messages, bytes, true
 	}
-	if l.bytes-s.queue.Bytes() < r.neededBytes {
+	if l.bytes-s.queuedBytes() < r.neededBytes {
 		return 0, 0, false
 	}
-	return min(messages, l.messages-s.queue.Len()), min(bytes, l.bytes-s.queue.Bytes()), false
+	return min(messages, l.messages-s.queued()), min(bytes, l.bytes-s.queuedBytes()), false
 }
 
 // beginTurn records the end of the queue in all replays of s, for busyQueueRoom.
 func (s *session) beginTurn() {
 	for _, r := range s.extra.replays {
-		r.nextSeq, r.dropped = s.queue.NextSeq, s.extra.dropped
+		r.nextSeq, r.dropped = s.endSeq(), s.extra.dropped
 	}
 }
 
@@ -109,10 +109,10 @@ func (m *machine) addOwedPage(s *session, r *replay, c *shoalpb.Page) {
 	m.updateReplayReady(s)
 }
 
-// finishPass ends a replay that has passed all topics. If it still owes some, it moves behind the
-// session's other replays instead.
+// finishPass ends a replay that has passed all topics. If it still owes some, or relies on records, it moves
+// behind the session's other replays instead.
 func (m *machine) finishPass(s *session, r *replay) {
-	if !r.live.OwesAny() {
+	if !r.live.OwesAny() && r.tailTo == 0 {
 		m.endReplay(s, r.sub)
 		return
 	}

@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"slices"
+
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -20,7 +22,7 @@ func (m *machine) noteShareBacklog(s *session, share string) {
 	}
 	load := m.memberLoad(s)
 	crowded := s.attached() && load.IsCrowded()
-	if load.Waiting == 0 && !crowded || !s.subs.haveShared() {
+	if (load.Waiting == 0 && !crowded || !s.subs.haveShared() && len(s.tail().shares()) == 0) && !m.isLeftover(s) {
 		return
 	}
 	if shares, known := m.shareBacklogs[s]; !known || share == "" {
@@ -37,8 +39,8 @@ func (m *machine) memberLoad(s *session) mqtt.MemberLoad {
 	l := m.limitsOf(s)
 	sent, _ := s.queue.Sent()
 	return mqtt.MemberLoad{
-		Unfinished: s.queue.Len(), Waiting: s.queue.Len() - sent, Window: int(s.window), Sent: s.queue.SentHi, Last: s.queue.NextSeq - 1,
-		HalfFull: 2*s.queue.Len() >= l.messages || 2*s.queue.Bytes() >= l.bytes,
+		Unfinished: s.queued(), Waiting: s.queued() - sent, Window: int(s.window), Sent: s.queue.SentHi, Last: s.endSeq() - 1,
+		HalfFull: 2*s.queued() >= l.messages || 2*s.queuedBytes() >= l.bytes,
 	}
 }
 
@@ -48,13 +50,27 @@ func (m *machine) applyRelieve(c *shoalpb.Relieve) {
 	if s == nil || s.attached() && !m.hasFormat13() {
 		return
 	}
-	switch left, all := m.redispatchUnsent(s, []string{c.Share}, int(c.Limit), c.Refused); {
+	if m.isLeftover(s) {
+		m.relieveLeftover(s, c)
+		return
+	}
+	left, all := m.redispatchUnsent(s, []string{c.Share}, int(c.Limit), c.Refused)
+	m.updateBlocking(s)
+	known := m.shareBacklogs[s]
+	for _, mark := range s.tail().shares() {
+		if mark.Share != c.Share && (known == nil || known[mark.Share]) {
+			left[mark.Share] = true
+		}
+	}
+	switch {
 	case !all:
+		return
 	case len(left) == 0 && !s.attached():
 		delete(m.shareBacklogs, s)
 	default: // otherwise the leader would propose the same again, as long as a member is connected
 		m.shareBacklogs[s] = left
 	}
+	m.reachIntoTail(s, c)
 }
 
 // Stranded visits, in no order, detached sessions that may have unsent messages of a Shared
@@ -73,31 +89,52 @@ type MemberBacklog struct {
 	Attached      bool
 	// Refused: other members have passed all of these messages on.
 	Refused bool
-	// Waiting counts all unsent messages of the queue.
+	// Waiting counts all unsent messages in the head of the queue.
 	Waiting int
+	// Left: the session is no member any more.
+	Left bool
+	// Leftover: it only keeps the messages of a member that left at the time Since. Mixed says that
+	// those of other Shared Subscriptions wait behind these.
+	Leftover, Mixed bool
+	Since           uint64
 }
 
 // MemberBacklogs visits the backlogs of members, in no order.
 func (m *machine) MemberBacklogs(yield func(MemberBacklog) bool) {
 	for s, shares := range m.shareBacklogs {
-		b := MemberBacklog{Client: s.client, Attached: s.attached(), Waiting: m.memberLoad(s).Waiting}
-		if b.Waiting == 0 {
-			continue
-		}
-		for share, fresh := range shares {
-			if b.Share, b.Refused = share, !fresh; !yield(b) {
-				return
-			}
-		}
-		if shares != nil {
-			continue
-		}
-		for _, sub := range s.subs.shared() {
-			if b.Share = sub.filter.name; !yield(b) {
-				return
-			}
+		if !m.backlogsOf(s, shares, yield) {
+			return
 		}
 	}
+}
+
+// backlogsOf visits the backlogs of one session. It returns false if yield does.
+func (m *machine) backlogsOf(s *session, shares backlogShares, yield func(MemberBacklog) bool) bool {
+	if m.isLeftover(s) {
+		b, ok := m.leftoverBacklog(s)
+		return !ok || yield(b)
+	}
+	if s.unsent() == 0 {
+		return true
+	}
+	stops := func(share string, refused bool) bool {
+		_, isMember := s.subs.find(share)
+		return !yield(MemberBacklog{Client: s.client, Share: share, Attached: s.attached(), Refused: refused, Waiting: s.unsent(), Left: !isMember})
+	}
+	for share, fresh := range shares {
+		if stops(share, !fresh) {
+			return false
+		}
+	}
+	if shares != nil {
+		return true
+	}
+	for _, sub := range s.subs.shared() {
+		if stops(sub.filter.name, false) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(s.leftShares(), func(share string) bool { return stops(share, false) })
 }
 
 // MemberLoads visits the connected members that have had a backlog, in no order. shares visits the Shared Subscriptions

@@ -130,12 +130,12 @@ func (c queueLoad) less(than queueLoad) bool {
 }
 
 func (m *machine) queueLoad(s *session, size int) queueLoad {
-	queued := s.queue.Len()
+	queued := s.queued()
 	if queued == 0 {
 		return queueLoad{full: !m.mayQueue(s)}
 	}
 	l := m.limitsOf(s)
-	full := queued >= l.messages || s.queue.Bytes()+size > l.bytes || !m.mayQueue(s)
+	full := queued >= l.messages || s.queuedBytes()+size > l.bytes || !m.mayQueue(s)
 	if !m.isFormat1() && s.attached() {
 		// Messages in flight do not count. Otherwise a member that acknowledges a little
 		// faster would get the others' turns.

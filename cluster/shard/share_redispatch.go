@@ -78,15 +78,17 @@ func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refus
 		if m.redispatchEntry(s, seq, r) {
 			m.finishEntry(s, seq)
 			limit--
+		} else if s.tail() != nil || m.isLeftover(s) { // it has expired, and would hold up the others
+			m.dropOldest(s, seq, r, "")
 		}
 	}
 	s.queue.CloseHoles(m.pool)
 	return left, all
 }
 
-// finishForbidden finishes an entry that the access rules forbid its client to receive. An entry of a
-// Shared Subscription goes to another member, unless it has QoS 2 and a former connection may have sent
-// it ([MQTT-4.8.2-4]).
+// finishForbidden finishes an entry that the access rules forbid its client to receive, or whose Shared Subscription
+// the client has left. An entry of a Shared Subscription goes to another member, unless it has QoS 2 and a former
+// connection may have sent it ([MQTT-4.8.2-4]).
 func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 	begun := r.Flag.QoS() == 2 && (seq <= s.queue.OpenSentHi || r.Flag&queue.Released != 0)
 	if !r.From.IsShared() || begun || r.Body.IsExpired(m.clock) {
@@ -100,8 +102,11 @@ func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 		return
 	}
 	m.counters.Redispatched++
-	b := r.Body
-	m.redispatch(&b, nil, queue.PassedBy(s.client, queue.PickOf(r.From.Share)), b.QoS)
+	b, p := r.Body, queue.PickOf(r.From.Share)
+	if !m.hasFormat14() || !s.hasLeft(r.From) {
+		p = queue.PassedBy(s.client, p)
+	}
+	m.redispatch(&b, nil, p, b.QoS)
 	m.finishEntry(s, seq)
 }
 

@@ -217,6 +217,7 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 		}
 	} else if len(left) > 0 {
 		m.redispatchUnsent(s, left, maxLimit, s.attached())
+		m.afterLeavingShares(s)
 	}
 	return &shoalpb.Answer{Unsubscribe: a}
 }

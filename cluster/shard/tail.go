@@ -34,6 +34,8 @@ type tail struct {
 	// machine.quotas: see Limits.QueuedCountsTails.
 	charged uint64
 	counted int
+	// wantsMore asks for a refill although the head is full: see reachIntoTail.
+	wantsMore bool
 }
 
 // tailTable has the tails of a shard.
@@ -132,6 +134,8 @@ func (m *machine) appendRecord(s *session, r spool.Record) {
 		t = m.startTail(s)
 	}
 	t.spool.Append(&r, m.tails.sizes.blockBytes)
+	m.file.Touch(s)
+	t.mark(&r)
 	if t.spool.OpenBytes() >= m.tails.sizes.partBytes {
 		t.spool.Seal()
 		m.notifyDiskUse()
@@ -155,7 +159,8 @@ func (m *machine) endTail(s *session) (records int) {
 		return 0
 	}
 	m.file.Touch(s)
-	records, s.extra.tail = t.len(), nil
+	m.releaseReplays(s, t.spool.End())
+	records, s.extra.tail = t.len()-m.forgetRemoved(t, 0, t.spool.End()), nil
 	m.spools.Delete(t.spool)
 	m.countRecords(t)
 	i, _ := m.tails.search(t.spool.ID())
@@ -180,6 +185,7 @@ func (m *machine) settleTails() {
 		m.notifyDiskUse()
 	}
 	m.chargeTails()
+	m.yieldSetAside()
 	m.payDiskDebt()
 	for _, t := range m.tails.list {
 		if t.session.blocks() {

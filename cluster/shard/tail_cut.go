@@ -1,7 +1,6 @@
 package shard
 
 import (
-	mqtt "github.com/shoalmq/shoal/broker/session"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -36,7 +35,7 @@ func (m *machine) applyCut(c *shoalpb.Cut) {
 // closeHoles renumbers unsent entries after some were removed. It leaves set-aside messages alone, because operators know
 // them by their numbers.
 func (m *machine) closeHoles(s *session) {
-	if s.connector() != nil || !mqtt.IsConnector(s.client) {
+	if !s.isSetAside() {
 		s.queue.CloseHoles(m.pool)
 	}
 }

@@ -26,7 +26,10 @@ func (m *machine) Refills(yield func(Refill) bool) {
 		if !m.wantsRefill(t) {
 			continue
 		}
-		messages, bytes, _ := m.headRoom(t)
+		messages, bytes, low := m.headRoom(t)
+		if !low {
+			messages, bytes = min(m.headLimit(t.session), int(m.refillShare())), m.tails.sizes.headBytes
+		}
 		if !yield(Refill{t.session.client, t.spool.ID(), t.spool.Cursor(), t.spool.SealedEnd(messages), messages, bytes}) {
 			return
 		}
@@ -38,7 +41,7 @@ func (m *machine) wantsRefill(t *tail) bool {
 		return false
 	}
 	_, _, low := m.headRoom(t)
-	return low
+	return (low || t.wantsMore) && !m.awaitsDispatch(t.session)
 }
 
 // headRoom returns how much the head may get from the tail t. low says that this is at least half of a full refill.
@@ -61,6 +64,7 @@ func (m *machine) applyRefill(c *shoalpb.Refill) {
 	if t == nil || m.tailsAreFrozen() || c.From != t.spool.Cursor() {
 		return
 	}
+	t.wantsMore = false
 	for data, offset := c.Records, c.From; len(data) > 0 && offset == t.spool.Cursor() && t.spool.Parts() > 0; offset++ {
 		r, rest, ok := t.spool.Take(data)
 		if !ok {
@@ -94,8 +98,14 @@ func (m *machine) receiveRecord(t *tail, offset uint64, r *spool.Record, length 
 	case m.recordsExpired(s, r.Until()):
 		m.loseRecords(t, alone, reasonExpired)
 	default:
-		var b *body.Body
-		m.pushHead(s, queue.Ref{Body: m.bodies.Use(&b, r.Message, r.At), From: r.From, Flag: r.Flag})
+		if m.forgetRemoved(t, offset, offset+1) > 0 || m.divertRecord(s, r) {
+			t.skipNumbers(offset)
+		} else {
+			var b *body.Body
+			m.pushHead(s, queue.Ref{Body: m.bodies.Use(&b, r.Message, r.At), From: r.From, Flag: r.Flag})
+			s.renumberLive(offset, b)
+			t.skipNumbers(offset + 1)
+		}
 		m.tails.debt -= int64(length)
 		m.countRecords(t)
 	}
@@ -109,6 +119,7 @@ func (m *machine) recordsExpired(s *session, until uint64) bool {
 // headRefilled must follow when records have left the tail of s.
 func (m *machine) headRefilled(s *session) {
 	m.file.Touch(s)
+	m.followCursor(s)
 	if m.advanceWindow(s, 0) {
 		m.notifyReady(s)
 	}
@@ -121,6 +132,10 @@ func (m *machine) headRefilled(s *session) {
 func (m *machine) loseRecords(t *tail, gone spool.Part, cause string) {
 	s, n := t.session, gone.To-gone.From
 	m.file.Touch(s)
+	n -= uint64(m.forgetRemoved(t, gone.From, gone.To))
+	t.skipNumbers(gone.From)
+	m.noteRecordsLost(s, gone, cause == reasonExpired)
+	m.followCursor(s)
 	switch cause {
 	case reasonExpired:
 		m.counters.Expired += n
@@ -130,7 +145,7 @@ func (m *machine) loseRecords(t *tail, gone spool.Part, cause string) {
 		m.counters.Missing += n
 	default:
 		m.counters.DroppedOldest += n
-		if m.eff != nil {
+		if m.eff != nil && n > 0 {
 			m.eff.Lost = append(m.eff.Lost, Lost{Client: s.client, Why: lostOldest, Limit: QueueLimit(cause), More: int(n - 1)})
 		}
 	}

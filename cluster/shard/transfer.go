@@ -83,6 +83,7 @@ func (m *machine) removeTransferred(s *session) {
 			if f.process != nil {
 				f.process.removeConn(f.place)
 			}
+			m.resolveDoubt(&shoalpb.Close{Client: s.client, Conn: f.conn})
 			if d := m.due.Will(s.client, f.conn); d != nil {
 				m.due.Remove(d)
 				m.bodies.Drop(d.Body)

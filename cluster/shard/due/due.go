@@ -15,7 +15,7 @@ import (
 type Message struct {
 	ID   uint64
 	Body *body.Body
-	// Client and Conn name the connection that left the Will; Conn is 0 for other messages.
+	// Client and Conn name the connection that left the Will; otherwise Conn is 0 unless Seq is set.
 	// The Will waits while that connection is a former owner: a DISCONNECT that discards it
 	// may still be on the way ([MQTT-3.1.2-10]), and so may messages that the client
 	// published before.
@@ -25,6 +25,9 @@ type Message struct {
 	Login *shoalpb.Login
 	// Pick, if not nil, names the Shared Subscription that alone gets the message.
 	Pick *shoalpb.Pick
+	// Seq is not 0 for a message with a Pick that is in doubt: the connection Conn may have sent it as this
+	// entry. It must not be dispatched.
+	Seq uint64
 	statefile.Tracked
 }
 
@@ -32,13 +35,14 @@ type Message struct {
 // Will is pinned in memory while it is in the list, because apply needs its contents for
 // the Dispatch.
 type List struct {
-	file   *statefile.File
-	bodies *body.Store
-	next   uint64     // number of the next one
-	first  uint64     // number of list[0]
-	list   []*Message // nil where one was removed, but not at the ends
-	count  int
-	wills  map[willKey]*Message
+	file    *statefile.File
+	bodies  *body.Store
+	next    uint64     // number of the next one
+	first   uint64     // number of list[0]
+	list    []*Message // nil where one was removed, but not at the ends
+	count   int
+	wills   map[willKey]*Message
+	inDoubt map[willKey][]*Message
 }
 
 // willKey names the Will of a connection. Connections of different clients may have the same number, if
@@ -50,7 +54,7 @@ type willKey struct {
 
 // NewList returns an empty List.
 func NewList(file *statefile.File, bodies *body.Store) *List {
-	return &List{file: file, bodies: bodies, next: 1, first: 1, wills: map[willKey]*Message{}}
+	return &List{file: file, bodies: bodies, next: 1, first: 1, wills: map[willKey]*Message{}, inDoubt: map[willKey][]*Message{}}
 }
 
 // Add numbers m and adds it to the list. The list takes over the caller's reference to
@@ -72,8 +76,10 @@ func (l *List) insert(m *Message) {
 	}
 	l.list = append(l.list, m)
 	l.count++
-	if m.Conn != 0 {
-		l.wills[willKey{m.Client, m.Conn}] = m
+	if key := (willKey{m.Client, m.Conn}); m.Seq != 0 {
+		l.inDoubt[key] = append(l.inDoubt[key], m)
+	} else if m.Conn != 0 {
+		l.wills[key] = m
 	}
 	if m.Pick == nil {
 		l.bodies.Pin(m.Body)
@@ -93,7 +99,9 @@ func (l *List) Remove(m *Message) {
 	l.file.Forget(m)
 	l.list[m.ID-l.first] = nil
 	l.count--
-	delete(l.wills, willKey{m.Client, m.Conn})
+	if m.Seq == 0 {
+		delete(l.wills, willKey{m.Client, m.Conn})
+	}
 	for len(l.list) > 0 && l.list[0] == nil {
 		l.list = l.list[1:]
 		l.first++
@@ -108,6 +116,17 @@ func (l *List) Remove(m *Message) {
 
 // Will returns the due Will of a client's connection, or nil.
 func (l *List) Will(client string, conn uint64) *Message { return l.wills[willKey{client, conn}] }
+
+// TakeInDoubt removes the messages that a client's connection may have sent, and returns them, the oldest first. The
+// caller takes over the references to their bodies.
+func (l *List) TakeInDoubt(client string, conn uint64) []*Message {
+	list := l.inDoubt[willKey{client, conn}]
+	delete(l.inDoubt, willKey{client, conn})
+	for _, m := range list {
+		l.Remove(m)
+	}
+	return list
+}
 
 // All visits the messages, the oldest first.
 func (l *List) All(yield func(*Message) bool) {
@@ -132,7 +151,7 @@ func (m *Message) Key() (bucket, name string, number uint64) {
 // Row implements statefile.Object.
 func (m *Message) Row(enc statefile.Encoder) []byte {
 	enc.Use(m.Body)
-	return statefile.Encode(&shoalpb.DueRow{Body: m.Body.Seq, Client: m.Client, Conn: m.Conn, Pick: m.Pick, Login: m.Login})
+	return statefile.Encode(&shoalpb.DueRow{Body: m.Body.Seq, Client: m.Client, Conn: m.Conn, Pick: m.Pick, Login: m.Login, Seq: m.Seq})
 }
 
 // Restore begins to restore the list; next is what Next returned when the file was written.
@@ -153,7 +172,7 @@ func (l *List) RestoreRow(k, v []byte, bodies *body.Restorer) error {
 	if !ok || id >= l.next {
 		return fmt.Errorf("due message %x has an invalid number; the next free one is %d: %w", k, l.next, statefile.ErrCorrupt)
 	}
-	m := &Message{ID: id, Client: row.Client, Conn: row.Conn, Pick: row.Pick, Login: row.Login}
+	m := &Message{ID: id, Client: row.Client, Conn: row.Conn, Pick: row.Pick, Login: row.Login, Seq: row.Seq}
 	if m.Body = bodies.Use(row.Body); m.Body == nil {
 		return statefile.MissingBody(row.Body)
 	}

@@ -89,9 +89,21 @@ func (l *Topics) forgetPublishers(name string, t *Topic) {
 }
 
 // Unnumber forgets the numbers of messages, because the session has moved to a shard that has other numbers.
-func (l *Topics) Unnumber() {
-	for name := range l.byName {
-		l.update(name, func(t *Topic) { t.body = 0 })
+func (l *Topics) Unnumber() { l.UnnumberFrom(0) }
+
+// UnnumberFrom forgets the numbers from first on.
+func (l *Topics) UnnumberFrom(first uint64) {
+	for name, t := range l.byName {
+		if t.body >= first {
+			l.update(name, func(t *Topic) { t.body = 0 })
+		}
+	}
+}
+
+// Renumber records that a queued message has another number now.
+func (l *Topics) Renumber(was, is uint64) {
+	if name, latest := l.byBody[was]; latest {
+		l.update(name, func(t *Topic) { t.body = is })
 	}
 }
 

@@ -1,0 +1,67 @@
+package shard
+
+import (
+	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// A member that leaves a Shared Subscription keeps nothing that it was not sent. SentHi runs ahead of the client, so
+// only the connection knows what that is. It says so in its Close.
+
+// hasLeft reports whether an entry came through a Shared Subscription that s no longer has.
+func (s *session) hasLeft(from *queue.Origin) bool {
+	if !from.IsShared() {
+		return false
+	}
+	_, isMember := s.subs.find(from.ShareName())
+	return !isMember
+}
+
+// recede records that the owner of s, whose connection ends, has sent nothing above sentHi.
+func (m *machine) recede(s *session, sentHi uint64) {
+	if b := s.pendingBid(); b != nil && (b.present || !m.hasFormat14()) { // the bidder was told SentHi
+		return
+	}
+	was := s.queue.SentHi
+	if s.queue.Recede(sentHi); !m.hasFormat14() {
+		return
+	}
+	for seq, r := s.queue.Next(s.queue.SentHi+1, false); r != nil && seq <= was; seq, r = s.queue.Next(seq+1, false) {
+		if s.hasLeft(r.From) && m.redispatchEntry(s, seq, r) {
+			m.finishEntry(s, seq)
+		}
+	}
+}
+
+// keepInDoubt must be called if s ends while it is connected. The shared QoS 2 messages that only this connection may
+// have sent wait for its Close.
+func (m *machine) keepInDoubt(s *session) {
+	if !m.hasFormat14() || !s.attached() {
+		return
+	}
+	for seq, r := s.queue.Next(s.queue.OpenSentHi+1, true); r != nil && seq <= s.queue.SentHi; seq, r = s.queue.Next(seq+1, true) {
+		if r.Flag.QoS() == 2 && r.Flag&queue.Released == 0 {
+			b := r.Body
+			m.due.Add(&due.Message{Body: m.useBody(&b, nil), Pick: queue.PickOf(r.From.Share), Client: s.client, Conn: s.conn, Seq: seq})
+			m.counters.Redispatched++
+			m.finishEntry(s, seq)
+		}
+	}
+}
+
+// resolveDoubt gives other members the messages of keepInDoubt that a connection has not sent. Without c.SentHi
+// nobody gets them ([MQTT-4.8.2-5]).
+func (m *machine) resolveDoubt(c *shoalpb.Close) {
+	for _, d := range m.due.TakeInDoubt(c.Client, c.Conn) {
+		if c.SentHi != nil && d.Seq > *c.SentHi {
+			m.addDue(&due.Message{Body: d.Body, Pick: d.Pick})
+			continue
+		}
+		m.bodies.Drop(d.Body)
+		if c.SentHi == nil {
+			m.counters.NoMember++
+			m.noteRecentLoss(c.Client, "no_member", 1)
+		}
+	}
+}

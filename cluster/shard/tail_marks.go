@@ -1,0 +1,75 @@
+package shard
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/shoalmq/shoal/cluster/internal/spool"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Apply cannot search a tail. So its marks say up to which offset it has records of each sort.
+
+const (
+	// maxShareMarks is how many Shared Subscriptions the marks of a tail name. anyShare stands for all others.
+	maxShareMarks = 16
+	anyShare      = ""
+)
+
+// mark records the sort of the newest record. The caller has touched the session.
+func (t *tail) mark(r *spool.Record) {
+	end := t.spool.End()
+	if r.Flag.QoS() == 0 {
+		t.marks.Qos0End = end
+	}
+	if !r.From.IsShared() {
+		t.marks.UnsharedEnd = end
+		return
+	}
+	share := r.From.ShareName()
+	mark := t.markOf(share)
+	if mark == nil && len(t.marks.Shares) >= maxShareMarks {
+		share, mark = anyShare, t.markOf(anyShare)
+	}
+	if mark == nil {
+		mark = &shoalpb.ShareMark{Share: strings.Clone(share)}
+		t.marks.Shares = append(t.marks.Shares, mark)
+	}
+	mark.End = end
+}
+
+// followCursor must be called after records have left the tail of s, if it has one. The caller has touched s.
+func (m *machine) followCursor(s *session) {
+	if t := s.tail(); t != nil {
+		t.marks.Shares = slices.DeleteFunc(t.marks.Shares, func(mark *shoalpb.ShareMark) bool { return mark.End <= t.spool.Cursor() })
+		m.releaseReplays(s, t.spool.Cursor())
+	}
+}
+
+// shares returns the Shared Subscriptions of which t may have records. Like the following methods, it accepts a nil tail.
+func (t *tail) shares() []*shoalpb.ShareMark {
+	if t == nil {
+		return nil
+	}
+	return t.marks.Shares
+}
+
+func (t *tail) markOf(share string) *shoalpb.ShareMark {
+	for _, mark := range t.shares() {
+		if mark.Share == share {
+			return mark
+		}
+	}
+	return nil
+}
+
+func (t *tail) mayHaveShare(share string) bool {
+	return t.markOf(share) != nil || t.markOf(anyShare) != nil
+}
+
+func (t *tail) mayHaveOtherShares(than string) bool {
+	return slices.ContainsFunc(t.shares(), func(mark *shoalpb.ShareMark) bool { return mark.Share != than || mark.Share == anyShare })
+}
+
+func (t *tail) mayHaveQoS0() bool     { return t != nil && t.marks.Qos0End > t.spool.Cursor() }
+func (t *tail) mayHaveUnshared() bool { return t != nil && t.marks.UnsharedEnd > t.spool.Cursor() }
