@@ -5,14 +5,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
-
-// setAsidePageBytes bounds the messages of one answer to an operator. The last one may exceed it.
-const setAsidePageBytes = 1 << 20
 
 // storeForConnector proposes a QoS 0 message for the queue of a connector. Nobody waits for it, so it shares its
 // log entry with others. If the proposal fails, the message is lost and counted.
@@ -50,38 +46,21 @@ func (l *Leads) LedConnectors() (list []*shoalpb.ConnectorInfo) {
 // readConnectors answers a request for connectors.
 func (l *Lead) readConnectors(ctx context.Context, req *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
 	r := &shoalpb.SessionsReply{Knows: uint32(sessionsFields.Get(sessionsFields.Len() - 1).Number())}
-	var entries []*shoalpb.ConnectorEntry
-	evicted := map[uint64]*shoalpb.ConnectorEntry{} // by the number of the message
+	page := setAsidePage{after: req.SetAsideAfter, limit: int(min(req.SetAside, waitingPage))}
 	r.NotLeader = !l.readConfirmed(ctx, func(m *Machine, now uint64) {
 		r.Connectors = slices.DeleteFunc(m.Connectors(now), func(i *shoalpb.ConnectorInfo) bool {
 			i.Leader = l.shard.config.Peers.Node()
 			return req.Prefix != "" && i.Session.Client != req.Prefix
 		})
-		if req.Prefix == "" || len(r.Connectors) == 0 {
-			return
+		if req.Prefix != "" && len(r.Connectors) > 0 {
+			page.readHead(m, r.Connectors[0].State.SetAside, now)
 		}
-		size := 0
-		m.Queued(r.Connectors[0].State.SetAside, req.SetAsideAfter, int(min(req.SetAside, waitingPage)), now, func(d session.Delivery, at shard.Stored) {
-			if size >= setAsidePageBytes {
-				return
-			}
-			e := &shoalpb.ConnectorEntry{Seq: d.Seq, Message: d.Message}
-			if entries, size = append(entries, e), size+at.Size; at.Body != 0 {
-				evicted[at.Body] = e
-			}
-		})
 	})
-	if len(evicted) > 0 {
-		found := l.shard.loadMessages(slices.Collect(maps.Keys(evicted)))
-		if len(found) < len(evicted) { // one was finished meanwhile, so the caller has to ask again
-			return &shoalpb.SessionsReply{NotLeader: true}
-		}
-		for number, e := range evicted {
-			e.Message = found[number].Message
-		}
+	if !page.loadEvicted(l.shard) || page.readTail(l.shard) != nil && len(page.entries) == 0 {
+		return &shoalpb.SessionsReply{NotLeader: true} // messages have moved meanwhile, so the caller has to ask again
 	}
-	if len(entries) > 0 {
-		r.Connectors[0].Entries = entries
+	if len(page.entries) > 0 {
+		r.Connectors[0].Entries = page.entries
 	}
 	return r
 }

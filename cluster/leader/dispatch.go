@@ -65,9 +65,16 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 	defer dp.dispatchMu.Unlock()
 	begun := dp.begun.Add(1)
 	results := make(chan error, len(list))
-	dp.loadKeyed(list)
+	hasTails := false
+	dp.shard.replica.Read(func(m *Machine) { hasTails = m.DiskUsage().Tails > 0 })
+	if hasTails || dp.shard.view.IsKeyed() {
+		dp.loadEvicted(list)
+	}
 	for _, d := range list {
 		p, isRevoked := dp.matchDue(d)
+		if hasTails {
+			dp.addMessage(p, d)
+		}
 		if p == nil || !dp.shard.replica.Propose(ctx, &shoalpb.Proposal{Dispatch: p}, func(_ raftgroup.Result, err error) { results <- err }) {
 			results <- raftgroup.ErrNotLeader
 		} else if d.Pick == nil && !isRevoked { // a Will
@@ -89,11 +96,23 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 	return all
 }
 
-// loadKeyed reads the messages that have left memory, if the strategy needs them to choose a member.
-func (dp *dispatcher) loadKeyed(list []shard.Due) {
+// addMessage puts the message into a Dispatch for a member in this shard. Without it, apply could not add it to a tail.
+func (dp *dispatcher) addMessage(p *shoalpb.Dispatch, d shard.Due) {
+	if to := p.GetTargets(); d.Pick == nil || d.Message == nil || len(to) == 0 || to[0].Node != "" || to[0].Group != dp.shard.replica.ID() {
+		return
+	}
+	if p.Message = d.Message; d.Message.ExpiryMs != nil {
+		left := d.Until - min(d.Until, dp.shard.replica.Clock().Now())
+		p.Message = shoalpb.Clone(d.Message)
+		p.Message.ExpiryMs = &left
+	}
+}
+
+// loadEvicted reads the messages that have left memory.
+func (dp *dispatcher) loadEvicted(list []shard.Due) {
 	var missing []uint64
 	for _, d := range list {
-		if d.Message == nil && dp.shard.view.IsKeyed() {
+		if d.Message == nil {
 			missing = append(missing, d.Stored.Body)
 		}
 	}

@@ -28,6 +28,9 @@ type reliever struct {
 	behind map[string]uint32
 	// offers has the backlogs of which other members have refused messages.
 	offers map[backlog]offer
+	// began is the shard's clock when this lead began, and beganAt this node's.
+	began   uint64
+	beganAt time.Time
 }
 
 // backlog names the messages of a Shared Subscription in the queue of a member.
@@ -41,6 +44,9 @@ type offer struct {
 
 // runRelieve does a round every relieveInterval, and more rounds while a backlog moves or grows quickly.
 func (rl *reliever) runRelieve(ctx context.Context) {
+	rl.mu.Lock()
+	rl.shard.replica.Read(func(m *Machine) { rl.began, rl.beganAt = m.Clock(), time.Now() })
+	rl.mu.Unlock()
 	tick := time.NewTimer(task.Beat(relieveInterval))
 	defer tick.Stop()
 	for {
@@ -123,6 +129,7 @@ func (rl *reliever) relieve(ctx context.Context) (some bool) {
 		}
 		busy = m.HasDue() || m.HasFullOutbox()
 	})
+	backlogs = slices.DeleteFunc(backlogs, func(b shard.MemberBacklog) bool { return b.Leftover && (rl.abandon(ctx, b) || b.Waiting == 0) })
 	list := rl.choose(backlogs, seen < relieveScan && !busy) // messages that are on their way may come back
 	if busy {
 		return len(list) > 0 && ctx.Err() == nil
@@ -187,7 +194,32 @@ func (rl *reliever) mayMove(b shard.MemberBacklog, members directory.ShareTarget
 			c.Behind = max(c.Behind, rl.behind[b.Share])
 		}
 	}
-	return !members.IsAlone() && rl.shard.view.MayRelieve(members, b.Attached)
+	if b.Mixed && len(members.Candidates) > 0 && !slices.ContainsFunc(members.Candidates, isConnected) { // they must not hold up the others
+		return true
+	}
+	return (b.Left || !members.IsAlone()) && rl.shard.view.MayRelieve(members, b.Attached)
+}
+
+func isConnected(c directory.ShareCandidate) bool { return c.Node != "" || c.Attached > 0 }
+
+// abandon deletes the messages of a leftover session if their Shared Subscription has no members, and reports
+// whether it has none.
+func (rl *reliever) abandon(ctx context.Context, b shard.MemberBacklog) (ended bool) {
+	// After a recovery, the directory may not have all routes yet.
+	const routesDelay = time.Minute
+	if b.Share != "" && b.Since <= rl.began && time.Since(rl.beganAt) < routesDelay {
+		return false
+	}
+	var here []string // the directory learns of changes in this shard a little later
+	rl.shard.replica.Read(func(m *Machine) { here, _ = m.ShareMembers(b.Share, "", 1) })
+	isElsewhere := func(c directory.ShareCandidate) bool { return c.Node != "" || c.Group != rl.shard.replica.ID() }
+	certain := rl.shard.view.Certain(func() {
+		ended = len(here) == 0 && !slices.ContainsFunc(rl.shard.view.Members(b.Share).Candidates, isElsewhere)
+	})
+	if certain && ended { // if this fails, the next round repeats it
+		_ = rl.shard.commit(ctx, &shoalpb.Proposal{Relieve: &shoalpb.Relieve{Client: b.Client, Share: b.Share, Abandon: true}})
+	}
+	return ended
 }
 
 func haveSameMembers(a, b directory.ShareCandidate) bool {
