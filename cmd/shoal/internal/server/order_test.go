@@ -1,0 +1,131 @@
+package server_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+// numberLog is a reader of numbered messages, and a connector's target.
+type numberLog struct {
+	mu      sync.Mutex
+	numbers []int
+}
+
+func (l *numberLog) add(payload []byte) {
+	n, _ := strconv.Atoi(string(payload))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.numbers = append(l.numbers, n)
+}
+
+// take removes the numbers if there are so many.
+func (l *numberLog) take(count int) (numbers []int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.numbers) >= count {
+		numbers, l.numbers = l.numbers, nil
+	}
+	return numbers
+}
+
+func (l *numberLog) read(c *mqtttest.Conn) {
+	c.AutoAck = true
+	for {
+		p, err := c.Receive(time.Hour)
+		if err != nil {
+			return
+		}
+		if p, ok := p.(*packet.Publish); ok {
+			l.add(p.Payload)
+		}
+	}
+}
+
+func (*numberLog) Check(context.Context) error                                  { return nil }
+func (l *numberLog) Open(context.Context, target.Source) (target.Writer, error) { return l, nil }
+func (*numberLog) Position() (uint64, bool)                                     { return 0, false }
+func (*numberLog) Close()                                                       {}
+func (l *numberLog) Write(_ context.Context, batch []target.Message) error {
+	for _, m := range batch {
+		l.add(m.Payload)
+	}
+	return nil
+}
+
+// TestOrderAcrossQoS: all kinds of readers, at all nodes, get the messages of a connection in order. The publisher
+// sends no PUBREL, as if that were stuck behind its messages.
+func TestOrderAcrossQoS(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		nodes := startAll(newCluster(t, 3, "--shards=3"))
+		readers := map[string]*numberLog{"the connector": {}}
+		for _, n := range nodes {
+			n.Connectors().Define([]connector.Definition{{Name: "log", Topics: []string{"t/#"}, KindName: "test", Kind: connector.Writing{Target: readers["the connector"]}}})
+		}
+		for i := range 12 {
+			n, expiry, qos := nodes[i%3], uint32(i%2*100), packet.QoS(i/4)
+			eventually(t, "the connector", func() bool { return n.Connectors().Starting() == nil })
+			name, c := fmt.Sprintf("reader %d with expiry %d and QoS %d", i, expiry, qos), n.Dial(packet.V5)
+			c.Connect(mqtttest.ID(name), mqtttest.Expiry(expiry))
+			c.Subscribe("t/#", qos)
+			readers[name] = new(numberLog)
+			go readers[name].read(c.Conn)
+		}
+		r := rand.New(rand.NewPCG(1, 1))
+		for round := range 9 {
+			c := []struct{ expiry, levels, topics, count int }{{0, 3, 30, 300}, {100, 2, 30, 300}, {100, 3, 1, 60}}[round/3]
+			pub := nodes[round%3].Dial(packet.V311)
+			pub.Connect(mqtttest.ID(fmt.Sprint("site-", round)), func(p *packet.Connect) { p.CleanStart = c.expiry == 0 })
+			for i := range c.count {
+				p := &packet.Publish{Topic: fmt.Append(nil, "t/", r.IntN(c.topics)), Payload: fmt.Append(nil, i), QoS: packet.QoS(r.IntN(c.levels)), Retain: r.IntN(4) == 0}
+				if p.QoS > 0 {
+					p.PacketID = pub.NextID()
+				}
+				if pub.Write(p); r.IntN(15) == 0 {
+					time.Sleep(time.Duration(r.IntN(20_000)) * time.Microsecond)
+				}
+			}
+			for name, l := range readers {
+				var got []int
+				eventually(t, name, func() bool { got = l.take(c.count); return got != nil })
+				if len(got) != c.count || !slices.IsSorted(got) {
+					t.Fatalf("%+v: %s got %v", c, name, got)
+				}
+			}
+		}
+	})
+}
+
+// TestQoS0PassesStuckReader: QoS 0 waits only once for a reader that acknowledges nothing.
+func TestQoS0PassesStuckReader(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		n := startNode(t)
+		for _, expiry := range []uint32{0, 100} {
+			pub, sub := n.Dial(packet.V5), n.Dial(packet.V5)
+			pub.Connect()
+			sub.Connect(mqtttest.ID("stuck"), mqtttest.Expiry(expiry), mqtttest.ReceiveMaximum(1))
+			sub.Subscribe("t", 1)
+			pub.Publish("t", "in flight", 1)
+			pub.Publish("t", "queued", 1)
+			sub.ExpectPublish("t", "in flight")
+			for _, want := range []time.Duration{time.Second, 0} {
+				began := time.Now()
+				pub.Publish("t", "now", 0)
+				if sub.ExpectPublish("t", "now"); time.Since(began).Round(time.Second) != want {
+					t.Errorf("expiry %d: waited %v, want %v", expiry, time.Since(began), want)
+				}
+			}
+		}
+	})
+}
