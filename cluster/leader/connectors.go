@@ -36,7 +36,10 @@ func (l *Leads) LedConnectors() (list []*shoalpb.ConnectorInfo) {
 	for _, lead := range leads {
 		if lead.shard.replica.Leads() {
 			lead.shard.replica.Read(func(m *Machine) {
-				list = append(list, m.Connectors(max(lead.shard.replica.Clock().Now(), m.Clock()))...)
+				for _, i := range m.Connectors(max(lead.shard.replica.Clock().Now(), m.Clock())) {
+					lead.addTimeLeft(i.Session)
+					list = append(list, i)
+				}
 			})
 		}
 	}

@@ -68,6 +68,10 @@ func (l *Lead) recordLosses(eff *shard.Effects) {
 	}
 	l.noteFirstLoss(eff.Lost)
 	for _, x := range eff.Lost {
-		events.Note(withMessage(event.Event{Kind: event.Drop, Client: x.Client, Shard: replica.Name(), Reason: x.Why}, x.Message))
+		e := event.Event{Kind: event.Drop, Client: x.Client, Shard: replica.Name(), Reason: x.Why}
+		if x.More > 0 {
+			e.Count = uint64(1 + x.More)
+		}
+		events.Note(withMessage(e, x.Message))
 	}
 }

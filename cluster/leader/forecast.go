@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/shard"
@@ -12,19 +13,32 @@ import (
 type forecast struct {
 	Outlook
 	first QueueForecast
+	// fullIn has the time left of each queue that fills up, by client, and 0 for those that are full.
+	fullIn map[string]time.Duration
 }
 
 // runForecast measures how fast the queues of the shard grow, and warns the operator before one is full.
 func (l *Lead) runForecast(ctx context.Context) {
 	var t trends
-	var warned time.Time
+	var warned, told time.Time
 	task.Every(ctx, forecastInterval, func() {
-		now := time.Now()
-		f := t.next(l.measureQueues(ctx), now)
+		now, x := time.Now(), l.measureQueues(ctx)
+		f := t.next(x, now)
 		l.forecast.Store(f)
-		if q := f.first; q.Left > 0 && q.Left < fullWarningLeadTime && now.Sub(warned) >= warnInterval {
-			warned = now
-			l.shard.replica.Log().Warn("a queue will be full soon", "client", q.Client, "limit", string(q.Limit), "left", q.Left.Round(time.Second), "remedy", remedy(q.Limit))
+		switch q, log := f.first, l.shard.replica.Log(); {
+		case q.Left == 0:
+		case q.Left < fullWarningLeadTime:
+			if now.Sub(warned) >= warnInterval {
+				warned = now
+				log.Warn("a queue will be full soon", "client", q.Client, "limit", string(q.Limit), "left", q.Left.Round(time.Second), "remedy", remedy(q.Limit))
+			}
+		case q.Limit == shard.LimitDisk && x.disk.own.FileBytes > 0 && now.Sub(told) >= backlogLogInterval: // files show the compression
+			level := slog.LevelInfo
+			if told = now; q.isUrgent() {
+				level = slog.LevelWarn
+			}
+			log.Log(ctx, level, "a backlog grows on disk", "client", q.Client, "left", q.Left.Round(time.Minute), "bytes", x.disk.own.FileBytes,
+				"max_bytes", x.disk.share.allowed(), "smallest_disk", x.disk.share.node, "remedy", remedy(q.Limit))
 		}
 	})
 }
@@ -35,28 +49,43 @@ type queueLevels struct {
 	queues     []shard.QueueLevel
 	used, left uint64
 	dropping   map[string]bool // the clients that have lost messages to a limit lately
+	// countsTails: used includes the records of tails.
+	countsTails bool
+	disk        *diskLevel // nil without tails
+	// noDisk has the clients whose tails have dropped messages lately for lack of disk, or make publishers wait.
+	noDisk map[string]bool
 }
 
 // measureQueues reads the sessions in steps, because messages for the shard wait meanwhile.
 func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 	var own shard.QueueUsage
 	var part uint64
-	x.dropping = map[string]bool{}
+	var maxByMemory uint64
+	x.dropping, x.noDisk = map[string]bool{}, map[string]bool{}
 	setAside := map[string]bool{} // these queues have no limits of their own
 	l.shard.replica.Read(func(m *Machine) {
 		now := max(l.shard.replica.Clock().Now(), m.Clock())
 		own, part = m.QueueUsage(), m.Limits().Queued
+		x.countsTails, maxByMemory = m.Limits().QueuedCountsTails, m.DiskUsage().MaxByMemory
+		for _, s := range m.Blocking() {
+			x.noDisk[s.Client] = !x.countsTails
+		}
 		for _, loss := range m.RecentLosses(now) {
 			switch shard.QueueLimit(loss.Cause) {
 			case shard.LimitMessages, shard.LimitBytes, shard.LimitTotal:
 				x.dropping[loss.Client] = true
+			case shard.LimitDisk:
+				x.dropping[loss.Client], x.noDisk[loss.Client] = true, true
 			}
 		}
 		for _, c := range m.Connectors(now) {
 			setAside[c.State.SetAside] = true
 		}
 	})
-	for after, more := "", own.Used > 0 && !own.Moving; more; {
+	if share, space := l.diskShare.Load(), Space(l.shard.replica); share != nil && space.Used > 0 {
+		x.disk = &diskLevel{*share, space, maxByMemory}
+	}
+	for after, more := "", (own.Used > 0 || x.disk != nil) && !own.Moving; more; {
 		l.shard.replica.Read(func(m *Machine) {
 			after, more = m.QueueLevels(after, func(q shard.QueueLevel) {
 				if !setAside[q.Client] {
@@ -77,6 +106,7 @@ func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 type trends struct {
 	at     time.Time
 	all    trend
+	disk   diskTrend
 	queues map[string]queueTrend
 }
 
@@ -106,8 +136,7 @@ func (t trend) next(value, seconds float64) trend {
 
 // forecast returns the earlier of other and the time in which t uses up room. A single burst does not count as a trend.
 func (t trend) forecast(client string, limit shard.QueueLimit, room float64, other QueueForecast) QueueForecast {
-	const horizon = 30 * 24 * time.Hour
-	if t.grown < 2 || room >= t.perSecond*horizon.Seconds() {
+	if t.grown < 2 || room >= t.perSecond*forecastHorizon.Seconds() {
 		return other
 	}
 	return earlier(other, QueueForecast{client, limit, time.Duration(room / t.perSecond * float64(time.Second))})
@@ -120,40 +149,71 @@ func earlier(a, b QueueForecast) QueueForecast {
 	return a
 }
 
+// expect records when a limit will be reached, if q says that it will.
 func (f *forecast) expect(q QueueForecast) {
-	if f.first = earlier(f.first, q); 0 < q.Left && q.Left < outlookHorizon {
+	f.noteLeft(q.Client, q.Left)
+	if f.first = earlier(f.first, q); q.isUrgent() {
 		f.Filling.add(q)
 	}
 }
 
+// expectShared is expect for a limit that queues reach together. It names the longest of those that get so far.
+func (f *forecast) expectShared(queues []shard.QueueLevel, limit shard.QueueLimit, left time.Duration) {
+	var longest shard.QueueLevel
+	for _, q := range queues {
+		if f.noteLeft(q.Client, left) && q.Messages > longest.Messages {
+			longest = q
+		}
+	}
+	if longest.Messages > 0 {
+		f.expect(QueueForecast{longest.Client, limit, left})
+	}
+}
+
+// noteLeft records a queue's time left, and reports whether that is its earliest.
+func (f *forecast) noteLeft(client string, left time.Duration) bool {
+	if other, known := f.fullIn[client]; left == 0 || known && other <= left {
+		return false
+	}
+	f.fullIn[client] = left
+	return true
+}
+
+func (f *forecast) noteFull(client string, limit shard.QueueLimit) {
+	f.fullIn[client] = 0
+	f.Full.add(QueueForecast{Client: client, Limit: limit})
+}
+
 // next adds a measurement. A queue that is full or drops messages already gets no forecast.
 func (t *trends) next(x queueLevels, now time.Time) *forecast {
-	f, seconds := new(forecast), now.Sub(t.at).Seconds()
+	f, seconds := &forecast{fullIn: map[string]time.Duration{}}, now.Sub(t.at).Seconds()
 	queues := make(map[string]queueTrend, len(x.queues))
-	var longestWithRoom shard.QueueLevel
+	var onDisk, inMemory, spilling []shard.QueueLevel
 	for _, q := range x.queues {
 		if q.Messages > f.Longest.Messages {
 			f.Longest = q
 		}
 		switch {
 		case q.Messages >= q.MaxMessages:
-			f.Full.add(QueueForecast{Client: q.Client, Limit: shard.LimitMessages})
+			f.noteFull(q.Client, shard.LimitMessages)
 		case q.Bytes+q.Bytes/q.Messages > q.MaxBytes:
-			f.Full.add(QueueForecast{Client: q.Client, Limit: shard.LimitBytes})
+			f.noteFull(q.Client, shard.LimitBytes)
+		case q.TailMessages > 0 && x.disk != nil && (x.noDisk[q.Client] || x.disk.isFull()):
+			f.noteFull(q.Client, shard.LimitDisk)
 		case !x.dropping[q.Client]:
-			if q.Messages > longestWithRoom.Messages {
-				longestWithRoom = q
+			g := t.nextOfQueue(f, q, seconds)
+			if queues[q.Client] = g; q.TailMessages > 0 {
+				onDisk = append(onDisk, q)
 			}
-			messages, bytes := float64(q.Messages), float64(q.Bytes)
-			g, known := t.queues[q.Client]
-			if !known {
-				g.messages.value, g.bytes.value = messages, bytes
+			if x.countsTails || !q.Spills {
+				inMemory = append(inMemory, q)
+			} else if q.TailMessages == 0 && g.messages.grown > 0 {
+				spilling = append(spilling, q)
 			}
-			g = queueTrend{g.messages.next(messages, seconds), g.bytes.next(bytes, seconds)}
-			queues[q.Client] = g
-			byCount := g.messages.forecast(q.Client, shard.LimitMessages, float64(q.MaxMessages-q.Messages), QueueForecast{})
-			f.expect(g.bytes.forecast(q.Client, shard.LimitBytes, float64(q.MaxBytes-q.Bytes), byCount))
 		}
+	}
+	if len(spilling) > surelySpilling {
+		inMemory = append(inMemory, spilling...)
 	}
 	// The growth of a queue that has filled up says nothing about the others.
 	hasFilledUp := len(queues) < len(x.queues) && float64(x.used) == t.all.value
@@ -161,9 +221,38 @@ func (t *trends) next(x queueLevels, now time.Time) *forecast {
 		t.all = trend{value: float64(x.used)}
 	}
 	t.at, t.queues, t.all = now, queues, t.all.next(float64(x.used), seconds)
-	if x.left == 0 && len(x.queues) > f.Full.Count {
-		f.Full.add(QueueForecast{Client: f.Longest.Client, Limit: shard.LimitTotal})
+	if x.left == 0 {
+		f.noteMemoryFull(x)
 	}
-	f.expect(t.all.forecast(longestWithRoom.Client, shard.LimitTotal, float64(x.left), QueueForecast{}))
+	f.expectShared(inMemory, shard.LimitTotal, t.all.forecast("", shard.LimitTotal, float64(x.left), QueueForecast{}).Left)
+	f.expectShared(onDisk, shard.LimitDisk, t.disk.next(x.disk, seconds))
+	f.LongestLeft = f.fullIn[f.Longest.Client]
 	return f
+}
+
+// nextOfQueue returns the new trend of a queue, and adds to f when it reaches its own limits.
+func (t *trends) nextOfQueue(f *forecast, q shard.QueueLevel, seconds float64) queueTrend {
+	messages, bytes := float64(q.Messages), float64(q.Bytes)
+	g, known := t.queues[q.Client]
+	if !known {
+		g.messages.value, g.bytes.value = messages, bytes
+	}
+	g = queueTrend{g.messages.next(messages, seconds), g.bytes.next(bytes, seconds)}
+	byCount := g.messages.forecast(q.Client, shard.LimitMessages, float64(q.MaxMessages-q.Messages), QueueForecast{})
+	f.expect(g.bytes.forecast(q.Client, shard.LimitBytes, float64(q.MaxBytes-q.Bytes), byCount))
+	return g
+}
+
+// noteMemoryFull names the longest queue that the limit for all queues stops, and no other limit.
+func (f *forecast) noteMemoryFull(x queueLevels) {
+	var longest shard.QueueLevel
+	for _, q := range x.queues {
+		left, known := f.fullIn[q.Client]
+		if (x.countsTails || !q.Spills) && (!known || left > 0) && q.Messages > longest.Messages {
+			longest = q
+		}
+	}
+	if longest.Messages > 0 {
+		f.noteFull(longest.Client, shard.LimitTotal)
+	}
 }

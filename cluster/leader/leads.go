@@ -102,7 +102,11 @@ func (l *Leads) AcceptSessions(ctx context.Context, r *shoalpb.SessionsRequest) 
 	if lead := l.serving(r.Group); lead != nil && r.Connectors {
 		return lead.readConnectors(ctx, r)
 	} else if lead != nil && (r.Exact || r.Limit > 0) {
-		return lead.readSessions(ctx, r)
+		reply := lead.readSessions(ctx, r)
+		for _, i := range reply.Sessions {
+			lead.addTimeLeft(i)
+		}
+		return reply
 	}
 	return &shoalpb.SessionsReply{NotLeader: true, Leader: l.config.Peers.Hint(r.Group)}
 }

@@ -74,6 +74,13 @@ const (
 	forecastInterval    = 32 * task.Grid
 	fullWarningLeadTime = 15 * time.Minute
 	warnInterval        = time.Minute
+	// forecastHorizon is how far a forecast looks ahead. diskTrendSamples measurements make five minutes.
+	forecastHorizon  = 30 * 24 * time.Hour
+	diskTrendSamples = 64
+	// backlogLogInterval is how often the log says how long the disks have room for a growing backlog.
+	backlogLogInterval = time.Hour
+	// surelySpilling is how many queues can get a tail at once. Of more, some may have to stay in memory.
+	surelySpilling = 64
 
 	// outboxBatchBytes bounds one batch from an outbox.
 	outboxBatchBytes = 256 << 10

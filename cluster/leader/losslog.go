@@ -34,7 +34,10 @@ func (l *Lead) runLossLog(ctx context.Context) {
 
 // remedy says what an operator can do about a queue that reaches a limit.
 func remedy(limit shard.QueueLimit) string {
-	if limit == shard.LimitTotal {
+	switch limit {
+	case shard.LimitDisk:
+		return "let the client read, cut its queue (shoal queue cut), enlarge the disks, or raise " + string(limit) + " if it is set"
+	case shard.LimitTotal:
 		return "let the client read, delete sessions with long queues (shoal session list), or raise memory-limit or " + string(limit)
 	}
 	return "let the client read, delete its session, or raise " + string(limit)

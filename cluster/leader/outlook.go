@@ -1,15 +1,18 @@
 package leader
 
 import (
+	"math"
 	"slices"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/shard"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 const (
-	// outlookHorizon is how soon a queue must be full to be in an Outlook.
-	outlookHorizon = time.Hour
+	// outlookHorizon is how soon a queue must be full to be in an Outlook. It takes longer to get more disk.
+	outlookHorizon     = time.Hour
+	diskOutlookHorizon = 24 * time.Hour
 	// maxOutlookQueues bounds each list of an Outlook.
 	maxOutlookQueues = 16
 )
@@ -17,7 +20,9 @@ const (
 // Outlook is the latest measurement of a shard's queues. It is immutable.
 type Outlook struct {
 	Longest shard.QueueLevel
-	// Full have no room for another message. Filling will have none within an hour.
+	// LongestLeft is the time until that queue is full, 0 unless it fills up.
+	LongestLeft time.Duration
+	// Full have no room for another message. Filling will have none within an hour, or on disk within a day.
 	Full, Filling Queues
 }
 
@@ -34,6 +39,10 @@ type QueueForecast struct {
 	Left   time.Duration
 }
 
+func (q QueueForecast) isUrgent() bool {
+	return q.Left > 0 && (q.Left < outlookHorizon || q.Limit == shard.LimitDisk && q.Left < diskOutlookHorizon)
+}
+
 func (q *Queues) add(f QueueForecast) {
 	q.Count++
 	i := len(q.Named)
@@ -41,6 +50,25 @@ func (q *Queues) add(f QueueForecast) {
 		i--
 	}
 	q.Named = slices.Insert(q.Named, i, f)[:min(q.Count, maxOutlookQueues)]
+}
+
+// addTimeLeft tells when the queue of a session will be full.
+func (l *Lead) addTimeLeft(i *shoalpb.SessionInfo) {
+	if f := l.forecast.Load(); f != nil && i.Queued > 0 {
+		if left, known := f.fullIn[i.Client]; known {
+			i.FullInS = new(uint64(math.Ceil(left.Seconds())))
+		}
+	}
+}
+
+// DiskShare returns how many bytes the files of a shard's tails may take. ok is false unless this node leads the shard.
+func (l *Leads) DiskShare(group uint32) (bytes uint64, ok bool) {
+	if lead := l.serving(group); lead != nil {
+		if share := lead.diskShare.Load(); share != nil {
+			return share.allowed(), true
+		}
+	}
+	return 0, false
 }
 
 // Outlook returns that of a shard. It is empty unless this node leads the shard.

@@ -63,6 +63,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		if now.leads && now.Queued > 0 {
 			now.oldest = c.oldest.ageOf(g)
 		}
+		now.fileBytes = g.State().PartUsage().DiskBytes
+		now.diskShare, now.hasDiskShare = c.n.links.Leads.DiskShare(g.ID())
 		now.untilFull, now.fills = c.n.links.Leads.UntilFull(g.ID())
 		collect(c, ch, prometheus.GaugeValue, shardMetrics, now, g.Name())
 		collect(c, ch, prometheus.CounterValue, loadedCounter, now, g.Name())

@@ -124,6 +124,13 @@ var shardMetrics = []metricDef[*shardState]{
 			emit(s.untilFull.Seconds())
 		}
 	}},
+	gauge("shoal_shard_backlog_messages", "Queued messages in this replica that wait in backlog files, or for the next one.", func(s *shardState) float64 { return float64(s.TailMessages) }),
+	gauge("shoal_shard_backlog_bytes", "Size of this replica's backlog files.", func(s *shardState) float64 { return float64(s.fileBytes) }),
+	{"shoal_shard_backlog_limit_bytes", "What the shard's backlog files may take now, on the replica with the least room. Reported only by the shard's leader.", nil, func(s *shardState, emit emitFunc) {
+		if s.hasDiskShare {
+			emit(float64(s.diskShare))
+		}
+	}},
 	{"shoal_shard_body_bytes", "Size of the stored messages in this replica: in total, and in memory.", []string{"where"}, func(s *shardState, emit emitFunc) {
 		emit(float64(s.BodyBytes), "all")
 		emit(float64(s.MemoryBytes), "memory")
@@ -165,6 +172,9 @@ type shardState struct {
 	// fills: a queue grows, and will be full after untilFull.
 	fills     bool
 	untilFull time.Duration
+	// fileBytes is what the tails take on disk, and diskShare what they may take.
+	fileBytes, diskShare uint64
+	hasDiskShare         bool
 }
 
 func boolToFloat(b bool) float64 {

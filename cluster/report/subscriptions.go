@@ -51,6 +51,8 @@ type SessionDetails struct {
 	Shard string `json:"shard"`
 	// ReceiveMaximum is how many messages the client takes at a time.
 	ReceiveMaximum uint32 `json:"receive_maximum"`
+	// FullInSeconds is the time until the queue reaches a limit: 0 if it has, and nil if it does not fill up.
+	FullInSeconds *uint64 `json:"full_in_seconds,omitempty"`
 	// MaxQueued and MaxQueuedBytes limit the queue. QueueOverflow says which message is
 	// dropped when it is full: drop-oldest, drop-new, reject, which tells the publisher, or none: block.
 	MaxQueued      uint64 `json:"max_queued_messages"`
@@ -203,7 +205,7 @@ func (n *Inventory) Session(parent context.Context, client string) (*SessionDeta
 	}
 	s := r.Sessions[0]
 	d := &SessionDetails{
-		Session: newSession(s), Shard: raftgroup.Name(group), ReceiveMaximum: s.Window,
+		Session: newSession(s), Shard: raftgroup.Name(group), ReceiveMaximum: s.Window, FullInSeconds: s.FullInS,
 		MaxQueued: s.Limits.GetMessages(), MaxQueuedBytes: s.Limits.GetBytes(), QueueOverflow: overflowNames[s.Limits.GetPolicy()],
 		Filters: []Subscription{},
 	}

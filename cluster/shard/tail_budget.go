@@ -20,12 +20,14 @@ import (
 type DiskUsage struct {
 	Used, Budget   uint64
 	Tails, Records int
+	// MaxByMemory is the Used at which the manifests take all memory that they may, with parts like the present ones.
+	MaxByMemory uint64
 }
 
 // DiskUsage returns how much of its disk budget the shard uses.
 func (m *machine) DiskUsage() DiskUsage {
 	records, _ := m.tails.records()
-	return DiskUsage{Used: m.tails.total.bytes, Budget: m.tails.budget, Tails: len(m.tails.list), Records: records}
+	return DiskUsage{Used: m.tails.total.bytes, Budget: m.tails.budget, Tails: len(m.tails.list), Records: records, MaxByMemory: m.tails.maxByMemory()}
 }
 
 func (m *machine) applyDiskBudget(c *shoalpb.DiskBudget) {
@@ -75,10 +77,19 @@ func (m *machine) countRecords(t *tail) {
 // manifests would take too much memory.
 func (m *machine) diskBudget() uint64 {
 	x := &m.tails
-	if most := max(2*x.sizes.openBytes/spool.PartMemory, minParts); x.parts > most/2 {
-		return min(x.budget, x.total.bytes/x.parts*most)
+	if x.parts > x.maxParts()/2 {
+		return min(x.budget, x.maxByMemory())
 	}
 	return x.budget
+}
+
+func (x *tailTable) maxParts() uint64 { return max(2*x.sizes.openBytes/spool.PartMemory, minParts) }
+
+func (x *tailTable) maxByMemory() uint64 {
+	if x.parts == 0 {
+		return NoLimit
+	}
+	return x.total.bytes / x.parts * x.maxParts()
 }
 
 // diskRoom returns how many more bytes of records s may have without making a tail drop any.

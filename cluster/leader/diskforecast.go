@@ -1,0 +1,73 @@
+package leader
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/shard/quota"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// diskLevel is one measurement of a shard's tails, and of the disk that has the least room for them.
+type diskLevel struct {
+	share       diskShare
+	own         *shoalpb.ShardSpace
+	maxByMemory uint64 // see shard.DiskUsage
+}
+
+// room returns how many more bytes of files the shard may have.
+func (d *diskLevel) room() uint64 { return quota.Free(d.share.allowed(), compressed(d.own)) }
+
+// isFull reports whether there is no room for another file.
+func (d *diskLevel) isFull() bool {
+	const fileBytes = 4 << 20
+	return d.room() <= min(d.share.allowed()/32, fileBytes) || d.recordRoom() == 0
+}
+
+func (d *diskLevel) recordRoom() uint64 {
+	return quota.Free(d.maxByMemory-d.maxByMemory/16, d.own.Used)
+}
+
+// diskTrend follows how fast a shard's tails use up its share of the disk. It looks days ahead, so it averages over
+// minutes: devices report in waves, and a slow reader takes its records in large steps.
+type diskTrend struct {
+	last *diskLevel
+	// records and others are growth per second: of the shard's records, and of the other shards' files.
+	records, others float64
+	// ratio is what a byte of records has taken in the latest files, 0 if that is not known.
+	ratio float64
+	// samples counts the measurements in the averages, grown those with growth, and still those since the last of these.
+	samples, grown, still int
+}
+
+// next adds a measurement, and returns the time until the share is used up, 0 if it will not be.
+func (t *diskTrend) next(d *diskLevel, seconds float64) time.Duration {
+	last := t.last
+	if d == nil || last == nil {
+		*t = diskTrend{last: d}
+		return 0
+	}
+	if t.last = d; d.own.RecordBytes > last.own.RecordBytes && d.own.FileBytes > last.own.FileBytes {
+		t.ratio = min(float64(d.own.FileBytes-last.own.FileBytes)/float64(d.own.RecordBytes-last.own.RecordBytes), 1)
+	}
+	if t.samples, t.still = t.samples+1, t.still+1; d.own.Used > last.own.Used {
+		t.grown, t.still = t.grown+1, 0
+	}
+	average := func(mean float64, from, to uint64) float64 {
+		return mean + ((float64(to)-float64(from))/seconds-mean)/float64(min(t.samples, diskTrendSamples))
+	}
+	t.records = average(t.records, last.own.Used, d.own.Used)
+	t.others = max(average(t.others, last.share.taken(), d.share.taken()), 0)
+	if t.records <= 0 || t.still > diskTrendSamples/2 {
+		*t = diskTrend{last: d, ratio: t.ratio}
+	}
+	if t.grown < 3 { // one burst may span two measurements
+		return 0
+	}
+	ratio := cmp.Or(t.ratio, float64(compressed(d.own))/float64(d.own.Used))
+	left := min(float64(d.room())/(t.records*ratio+t.others), float64(d.recordRoom())/t.records)
+	if left >= forecastHorizon.Seconds() {
+		return 0
+	}
+	return time.Duration(left * float64(time.Second))
+}
