@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/shard"
 )
 
 // verdict is a cause that was found.
@@ -370,7 +371,7 @@ func checkDroppedUnnamed(f *facts) *verdict {
 func limitText(f *facts, r Reason) string {
 	switch {
 	case f.Session == nil:
-	case (r == DroppedOldest || r == DroppedNew || r == Rejected) && f.Session.MaxQueued > 0:
+	case (r == DroppedOldest || r == DroppedNew || r == Rejected) && f.Session.MaxQueued > 0 && f.Session.MaxQueued < shard.NoLimit:
 		return fmt.Sprintf(" (at most %s)", messagesText(f.Session.MaxQueued))
 	case r == TooLarge && f.subscriber != nil && f.subscriber.MaxPacketBytes > 0:
 		return fmt.Sprintf(" (its Maximum Packet Size is %d bytes)", f.subscriber.MaxPacketBytes)
@@ -381,7 +382,7 @@ func limitText(f *facts, r Reason) string {
 const (
 	useQoS1      = "Publish and subscribe with QoS 1 if no message may be lost."
 	keepWithQoS1 = "Publish and subscribe with QoS 1 if messages have to wait for the client."
-	enlargeQueue = "Let the client read faster or reconnect sooner, or raise max-queued-messages."
+	enlargeQueue = "Let the client read faster or reconnect sooner, or raise max-queued-messages. Without that limit, add disk space or memory."
 	readFaster   = "Subscribe with QoS 1 if no message may be lost, or let the client read faster."
 	expireLater  = "Publish with a longer Message Expiry Interval, or let the client reconnect sooner."
 )

@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/shard"
 )
 
 // step makes a Step. text returns "" if there is nothing to say.
@@ -258,7 +259,11 @@ func (f *facts) queueText() string {
 		}
 	}
 	if s := f.Session; s.Durable {
-		fmt.Fprintf(&b, " The queue has %d of at most %d messages; when it is full, %s.", s.Queued, s.MaxQueued, overflowTexts[s.QueueOverflow])
+		size := messagesText(s.Queued)
+		if s.MaxQueued < shard.NoLimit {
+			size = fmt.Sprintf("%d of at most %d messages", s.Queued, s.MaxQueued)
+		}
+		fmt.Fprintf(&b, " The queue has %s; when it is full, %s.", size, overflowTexts[s.QueueOverflow])
 		if s.Dropped > 0 {
 			fmt.Fprintf(&b, " It has lost %s to its limits or to access rules.", messagesText(s.Dropped))
 		}

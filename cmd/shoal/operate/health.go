@@ -85,6 +85,10 @@ func writeHealth(out io.Writer, r *health.Report) error {
 		fmt.Fprintf(&b, "\n%s\n  since   %s (%s)\n  affects %s\n  to do   %s\n", problemLine(&p), p.Since.Local().Format(time.DateTime+" MST"),
 			health.Span(time.Duration(p.SinceSeconds)*time.Second), visibleLine(strings.Join(affected, ", ")), visibleLine(p.Action))
 	}
+	if q := r.LongestBacklog; q != nil && q.FullInSeconds > 0 {
+		fmt.Fprintf(&b, "\nThe longest queue is that of %s, with %d messages. It has room for about %s.\n",
+			quoteName(q.Client), q.Queued, health.Span(time.Duration(q.FullInSeconds)*time.Second))
+	}
 	_, err := io.WriteString(out, b.String())
 	return err
 }

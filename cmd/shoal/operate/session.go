@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 )
 
@@ -37,13 +38,27 @@ func writeSession(out io.Writer, s *cluster.SessionDetails) error {
 	fmt.Fprintf(w, "connection\t%s\n", connectionText(s))
 	fmt.Fprintf(w, "session\t%s, in %s\n", expiryText(&s.Session), s.Shard)
 	if s.Durable {
-		fmt.Fprintf(w, "queue\t%d of at most %d messages, %d of %d bytes\n", s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes)
+		fmt.Fprintf(w, "queue\t%s\n", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
 		fmt.Fprintf(w, "in flight\t%d; the client takes %d at a time\n", s.InFlight, s.ReceiveMaximum)
 		fmt.Fprintf(w, "dropped\t%d, because the queue was full (%s)\n", s.Dropped, s.QueueOverflow)
+		if s.FullInSeconds != nil {
+			fmt.Fprintf(w, "full in\t%s\n", secondsText(*s.FullInSeconds))
+		}
 	}
 	fmt.Fprintln(w)
 	writeFilters(w, s.Filters)
 	return w.Flush()
+}
+
+// queueSizeText gives the size of a queue, and its own limits if it has any.
+func queueSizeText(messages, maxMessages, bytes, maxBytes uint64) string {
+	limit := func(words string, most uint64) string {
+		if most >= shard.NoLimit {
+			return ""
+		}
+		return fmt.Sprint(words, most)
+	}
+	return fmt.Sprintf("%d%s messages, %d%s bytes", messages, limit(" of at most ", maxMessages), bytes, limit(" of ", maxBytes))
 }
 
 // connectionText says where the client is connected, or for how long it has been away.

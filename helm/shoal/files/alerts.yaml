@@ -102,6 +102,16 @@ groups:
           summary: "A queue in group {{ $labels.group }} will be full in {{ $value | humanizeDuration }}"
           description: Then messages are lost, or publishers wait. `shoal session list` shows whose queues are long; in the last 15 minutes the log of the shard's leader names the client and the limit. Bring the client back, or raise that limit.
 
+      - alert: ShoalBacklogFillsUp
+        expr: |
+          min by (namespace, job, group) (shoal_shard_queue_full_seconds) < 24 * 3600
+          and max by (namespace, job, group) (shoal_shard_backlog_bytes) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backlog in group {{ $labels.group }} has room for {{ $value | humanizeDuration }}"
+          description: Then messages are lost, or publishers wait. `shoal health` names the longest queue. Bring its reader back, or enlarge the volumes.
+
       # The counter goes on at the shard's next leader, so it is put together before its growth is measured.
       - alert: ShoalMessagesLost
         expr: |

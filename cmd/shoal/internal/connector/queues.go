@@ -41,7 +41,7 @@ func (m *Manager) followQueues(led []*shoalpb.ConnectorInfo, now time.Time) {
 		}
 		if dropped := i.Session.Dropped; dropped > q.loggedDropped && now.Sub(q.lossLogged) >= logInterval {
 			m.log.Error("a connector loses messages, because its queue is full", "connector", name, "lost", dropped-q.loggedDropped, "queued", i.Session.Queued,
-				"remedy", "find out why it does not write (shoal connector show "+name+"), or raise its max-queued-messages")
+				"remedy", "find out why it does not write (shoal connector show "+name+"), or raise the limit that shoal health names")
 			q.loggedDropped, q.lossLogged = dropped, now
 		}
 	}
@@ -81,6 +81,9 @@ func (q *ledQueue) secondsUntilFull() *uint64 {
 		return nil
 	}
 	s, left := q.last.Session, float64(month)
+	if s.FullInS != nil { // only the shard's leader knows the limits that queues share
+		left = float64(*s.FullInS)
+	}
 	if s.Queued >= s.Limits.GetMessages() {
 		left = 0
 	}

@@ -8,12 +8,17 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 )
 
-// totalLimit is the key of the limit that all queues share.
-const totalLimit = "max-total-queued-messages"
+// The keys of the limits that all queues share.
+const (
+	totalLimit = "max-total-queued-messages"
+	diskLimit  = "max-backlog-bytes"
+)
 
 // queueAction says what to do about a queue that reaches a limit.
 func queueAction(who Party, limit string) string {
 	switch {
+	case limit == diskLimit:
+		return "Let the long queues be read (`shoal top`), cut them (`shoal queue cut`), enlarge the smallest disk, or raise " + limit + " if it is set."
 	case limit == totalLimit:
 		return "Let the clients with long queues read (`shoal top`), delete their sessions, or raise memory-limit or " + limit + "."
 	case who.Kind == "connector":
@@ -76,6 +81,9 @@ func (f *Facts) longestBacklog() *Backlog {
 	var longest Backlog
 	consider := func(b Backlog) {
 		if b.Queued > longest.Queued {
+			if b.Client == longest.Client {
+				b.FullInSeconds = longest.FullInSeconds
+			}
 			longest = b
 		}
 	}

@@ -78,6 +78,8 @@ type Backlog struct {
 	Connector string `json:"connector,omitempty"`
 	Queued    uint64 `json:"queued"`
 	Limit     uint64 `json:"limit"`
+	// FullInSeconds is 0 unless the queue fills up.
+	FullInSeconds uint64 `json:"full_in_seconds,omitempty"`
 }
 
 // Disk is the file system of a node's data directory.

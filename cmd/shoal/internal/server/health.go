@@ -95,7 +95,10 @@ func shardFacts(c report.ShardCondition) health.ShardFacts {
 	longest := c.Outlook.Longest
 	f := health.ShardFacts{
 		Shard: c.Shard, Leads: c.Leads, Clock: ago(0), Full: queueFacts(c.Outlook.Full), Filling: queueFacts(c.Outlook.Filling),
-		Longest: health.Backlog{Client: health.Clip(longest.Client), Queued: uint64(longest.Messages), Limit: uint64(longest.MaxMessages)},
+		Longest: health.Backlog{
+			Client: health.Clip(longest.Client), Queued: uint64(longest.Messages), Limit: uint64(longest.MaxMessages),
+			FullInSeconds: uint64(c.Outlook.LongestLeft.Seconds()),
+		},
 	}
 	for _, l := range c.Losses {
 		f.Losses = append(f.Losses, health.Loss{Client: health.Clip(l.Client), Cause: l.Cause, Messages: l.Messages, FirstAgo: ago(l.FirstMs), LastAgo: ago(l.LastMs)})
