@@ -29,9 +29,10 @@ type Disk struct {
 	state    DiskState
 	fills    int // how many faults keep it full
 	tracking bool
-	mount    *Mount   // nil while no process uses it
-	flushed  *flushed // nil if everything is
-	killed   string   // the listing of dir that Kill has left
+	onFlush  func(path string) // see BeforeFlush
+	mount    *Mount            // nil while no process uses it
+	flushed  *flushed          // nil if everything is
+	killed   string            // the listing of dir that Kill has left
 }
 
 // DiskState describes the faults of a disk.
@@ -102,6 +103,9 @@ func (d *Disk) Track(on bool) {
 		}
 	})
 }
+
+// BeforeFlush calls f, unless it is nil, at the start of each flush. f must not use the disk.
+func (d *Disk) BeforeFlush(f func(path string)) { d.locked(func() { d.onFlush = f }) }
 
 // Kill moves Dir to a copy, because the goroutines of a killed process go on writing. The caller removes the
 // old directory when they have ended. What was not flushed is there, but a later power cut can still lose it.
@@ -206,6 +210,11 @@ func (m *Mount) BeforeSync(file string) {
 // beginFlush makes sure that every flush takes time, so that the power can fail before each.
 func (m *Mount) beginFlush(path string, f *os.File) (done func()) {
 	name, waited := filepath.Base(path), false
+	m.ifMounted(func() {
+		if m.disk.onFlush != nil {
+			m.disk.onFlush(path)
+		}
+	})
 	m.disk.locked(func() { waited = m.waited[name]; delete(m.waited, name) })
 	if !waited {
 		m.wait(FlushTime)

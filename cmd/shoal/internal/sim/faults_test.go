@@ -34,6 +34,8 @@ var acts = map[string]act{
 	"remove":     remove,
 	"wipe":       wipe,
 	"backup":     takeBackup,
+	"file-power": powerInFile,
+	"bad-files":  damageFiles,
 }
 
 // outage returns an act that ends one node, and starts it again.

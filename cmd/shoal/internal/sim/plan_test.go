@@ -37,6 +37,9 @@ func newPlan(seed uint64) plan {
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	p.acts = names[:pick(r, 3, 5, 8, len(names))]
 	slices.Sort(p.acts)
+	if seed%2 == 0 {
+		p.tails = tinyTails(seed)
+	}
 	p.hasConnector = oneIn(connectorStream(seed, 0), 3)
 	return p
 }
@@ -97,7 +100,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, l.settleConnector, l.drain, w.checkSettled} {
+	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.drain, w.checkSettled} {
 		if !w.HasFailed() {
 			check()
 		}
@@ -108,6 +111,7 @@ func (w *world) finish(l *load) {
 func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*servertest.Client, file *backupFile) {
 	s := newSettings(r)
 	s.nodes, s.clockBehind = min(s.nodes, 4), 0
+	s.tails = p.tails
 	s.connector = old.connectorAfterRestore()
 	old.Note("a new cluster for the backup: %v", s)
 	w := newWorld(t, old.History, r, s)

@@ -18,6 +18,7 @@ var (
 	actsFlag    = flag.String("acts", "", "faults and commands to use instead of those that a seed chooses, with commas")
 	nodesFlag   = flag.Int("nodes", 0, "the number of nodes, instead of the one that a seed chooses")
 	historyFlag = flag.String("history", "", "a directory for the full history of each run; by default only those that fail are kept, in bin/sim")
+	tailsFlag   = flag.Bool("tails", false, "let short queues continue in files, also with odd seeds, and add the faults of these files")
 	logLevel    slog.Level
 
 	connectorFlag = flag.Bool("connector", false, "run a connector, also with a seed that chooses none")
@@ -33,6 +34,9 @@ func runSeed(t *testing.T, p plan) {
 // flags returns the flags with which TestSearch runs this plan.
 func (p plan) flags() []string {
 	args, chosen := []string{fmt.Sprint("-seed=", p.seed)}, newPlan(p.seed)
+	if p.tails != chosen.tails {
+		args = append(args, "-tails")
+	}
 	if p.nodes != chosen.nodes {
 		args = append(args, fmt.Sprint("-nodes=", p.nodes))
 	}
@@ -48,6 +52,9 @@ func (p plan) flags() []string {
 // planOf returns the plan of a seed, with what the flags change.
 func planOf(t *testing.T, seed uint64) plan {
 	p := newPlan(seed)
+	if *tailsFlag {
+		p.tails, p.acts = tinyTails(seed), append(p.acts, "bad-files", "file-power")
+	}
 	if *nodesFlag > 0 {
 		p.nodes = min(*nodesFlag, mostNodes)
 	}
@@ -71,7 +78,7 @@ func TestSeeds(t *testing.T) {
 		acts  string
 	}{
 		{1, 1, "blackout,full-disk,kill,slow-disk"},
-		{2, 3, "add-shards,blackout,join,partition,pause-disk,power,stop"},
+		{2, 3, "add-shards,bad-files,blackout,file-power,join,partition,pause-disk,power,stop"},
 		{4, 5, "drain,isolate,kill,remove,wipe"},
 	} {
 		t.Run(fmt.Sprint(c.seed), func(t *testing.T) {

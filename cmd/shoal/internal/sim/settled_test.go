@@ -63,7 +63,7 @@ func (w *world) checkSettled() {
 	var promise string
 	err := until(time.Minute, func() error {
 		promise = healing
-		if err := w.replicasAgree(); err != nil {
+		if err := errors.Join(w.replicasAgree(), w.noFileIsLeft()); err != nil {
 			return err
 		}
 		promise = accounts

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
@@ -29,6 +30,7 @@ type settings struct {
 	overflow      string        // of the clients of limitedPort
 	clockBehind   time.Duration // by so much all clocks are wrong at first
 	connector     *connectorRun // nil for none
+	tails         cluster.TailSizes
 }
 
 func (s settings) serveFlags() []string {
@@ -53,7 +55,8 @@ type world struct {
 	steps   chan struct{}                                          // see step
 	atStep  atomic.Pointer[func(ctx context.Context, what string)] // of a scenario
 
-	gaveUp sync.Map // by Client Identifier, the time.Time at which the client last gave up waiting for CONNACK
+	gaveUp  sync.Map // by Client Identifier, the time.Time at which the client last gave up waiting for CONNACK
+	damaged sync.Map // the names of backlog files of which a copy was damaged
 
 	// members is held by an operator who takes a disk away: two at once might take a majority.
 	members sync.Mutex
@@ -71,6 +74,7 @@ type world struct {
 func newWorld(t *testing.T, h *servertest.History, r *rand.Rand, s settings) *world {
 	w := &world{settings: s, History: h, t: t, rand: fork(r), ledger: servertest.NewLedger(h), steps: make(chan struct{})}
 	w.cluster = servertest.NewCluster(t, servertest.Options{Founders: s.nodes, Seed: fork(r).Uint64(), Flags: s.serveFlags(), Config: listeners, Prepare: w.prepare})
+	w.cluster.Tails = s.tails
 	w.running, w.cancel = context.WithCancel(context.Background())
 	for range s.nodes {
 		w.addMachine()
