@@ -8,6 +8,7 @@ import { brief, bytes, count, plural, seconds, visible } from "./format.js";
 import { ProblemsOf } from "./health.tsx";
 import { href, usePoll } from "./hooks.js";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
+import { ofLimit, timeLeft } from "./queue.ts";
 import { notes } from "./text.tsx";
 
 const overflows = {
@@ -78,7 +79,7 @@ function Figures({ session: s, device: d }) {
       {d && <Tile label="Last publish" value={<LastPublish device={d} />} />}
       {d?.denied > 0 && <Tile label="Denied publishes" value={count(d.denied)} tone={d.being_denied ? "bad" : ""} />}
       {s?.durable && <>
-        <Tile label="Queued messages" value={brief(s.queued)} note={`of ${brief(s.max_queued_messages)}, ${bytes(s.queued_bytes)}`} />
+        <Tile label="Queued messages" value={brief(s.queued)} note={ofLimit(s.max_queued_messages) + bytes(s.queued_bytes) + timeLeft(s.full_in_seconds)} />
         <Tile label="In flight" value={count(s.in_flight)} note={s.in_flight > 0 && "not acknowledged"} />
         <Tile label="Dropped messages" value={brief(s.dropped)} tone={s.dropped ? "bad" : ""} />
       </>}

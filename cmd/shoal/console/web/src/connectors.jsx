@@ -3,6 +3,7 @@ import { get, post } from "./api.js";
 import { bytes, clock, count, leaderless, list, plural, seconds, visible } from "./format.js";
 import { href, useList, usePoll } from "./hooks.js";
 import { Badge, Confirm, More, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
+import { ofLimit } from "./queue.ts";
 import { Th, useSort } from "./table.tsx";
 
 const columns = { name: (c) => c.name, kind: (c) => c.kind, state: (c) => c.state, node: (c) => c.node, queued: (c) => c.queued, setAside: (c) => c.set_aside };
@@ -82,7 +83,7 @@ export function Connector({ route: { item: name } }) {
           <Problems of={c} />
           <dl class="tiles">
             <Tile label="State" value={c.state} tone={tones[c.state]} note={c.node && `on node ${c.node}`} />
-            <Tile label="Queued" value={count(c.queued)} note={`of ${count(c.max_queued)}; ${bytes(c.queued_bytes)}`} />
+            <Tile label="Queued" value={count(c.queued)} note={ofLimit(c.max_queued, count, "; ") + bytes(c.queued_bytes)} />
             <Tile label="Oldest" value={oldest(c)} />
             <Tile label="Full in" value={fullIn(c)} />
             <Tile label="Set aside" value={count(c.set_aside)} />

@@ -118,7 +118,7 @@ export interface HealthReport {
   time: string;
   problems: HealthProblem[];
   connections: number;
-  longest_backlog?: { client: string; connector?: string; queued: number; limit?: number };
+  longest_backlog?: { client: string; connector?: string; queued: number; limit?: number; full_in_seconds?: number };
   disks?: Disk[];
 }
 

@@ -1,10 +1,11 @@
 import type { VNode } from "preact";
 import { shown } from "./decode.ts";
-import { brief, bytes, count } from "./format.js";
+import { bytes, count } from "./format.js";
 import { type Health, HealthUnknown, Problems } from "./health.tsx";
 import { href } from "./hooks.js";
 import type { Disk, HealthReport } from "./model.ts";
 import { Page, Stale, Tile } from "./parts.jsx";
+import { ofLimit, timeLeft } from "./queue.ts";
 import { MessagesChart, RateTiles, useTraffic } from "./throughput.tsx";
 
 // Overview is the first page: what is wrong, and the figures that show a cluster at work.
@@ -39,7 +40,7 @@ function Backlog({ report }: { report?: HealthReport }): VNode {
   if (!longest) return <Tile label="Longest backlog" value={report?.complete ? "0" : "–"} />;
   const owner = longest.connector ? <a href={href("connectors", longest.connector)}>connector {shown(longest.connector, 40)}</a>
     : <a href={href("clients", longest.client)}>{shown(longest.client, 40)}</a>;
-  return <Tile label="Longest backlog" value={count(longest.queued)} note={<>{longest.limit ? `of ${brief(longest.limit)}, ` : ""}for {owner}</>} />;
+  return <Tile label="Longest backlog" value={count(longest.queued)} note={<>{ofLimit(longest.limit)}for {owner}{timeLeft(longest.full_in_seconds)}</>} />;
 }
 
 const DiskUse = ({ disk: { node, free_bytes: free, total_bytes: total } }: { disk: Disk }): VNode => (
