@@ -82,7 +82,7 @@ func testRefusalChangesNothing(t *testing.T) {
 		says  string
 	}{
 		{name: "other node", node: "n2", want: ErrOtherNode, says: `"n1", not "n2"`},
-		{name: "newer format", want: ErrNewerFormat, says: "format 3", spoil: func(t *testing.T, path string) {
+		{name: "newer format", want: ErrNewerFormat, says: "format 4", spoil: func(t *testing.T, path string) {
 			rewriteIdentity(t, path, func(id *Identity) { id.Format = Format + 1 })
 		}},
 		{name: "identity damaged", says: "CRC does not match", spoil: func(t *testing.T, path string) {
