@@ -82,7 +82,7 @@ func (l *Lead) start() {
 	for _, run := range []func(context.Context){
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits,
-		l.runBudget, l.runDiskBudget, l.refiller.runRefills, l.runForecast, l.runLossLog,
+		l.runBudget, l.runDiskBudget, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runMissingLog,
 	} {
 		l.shard.tasks.Run(run)
 	}

@@ -101,6 +101,8 @@ func (l *Leads) AcceptRetained(ctx context.Context, r *shoalpb.RetainedRequest) 
 func (l *Leads) AcceptSessions(ctx context.Context, r *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
 	if lead := l.serving(r.Group); lead != nil && r.Connectors {
 		return lead.readConnectors(ctx, r)
+	} else if lead != nil && r.Queue != nil {
+		return lead.answerQueue(ctx, r)
 	} else if lead != nil && (r.Exact || r.Limit > 0) {
 		reply := lead.readSessions(ctx, r)
 		for _, i := range reply.Sessions {
