@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -86,7 +87,7 @@ func (s *Source) awaitRoutes(parent context.Context, g leader.Replica) bool {
 // lacksSpace reports whether a part of a backup must not be stored, because the disks would run full
 // and the nodes would stop. A part that stores nothing is always allowed, because it may free space.
 func (s *Source) lacksSpace(group uint32, l *shoalpb.Load) bool {
-	return len(l.Messages)+len(l.Queues)+len(l.Sessions)+len(l.Retained) > 0 && s.Full(group)
+	return len(l.Messages)+len(l.Queues)+len(l.Sessions)+len(l.Retained)+len(l.Tails) > 0 && s.Full(group)
 }
 
 // loadReply describes the state of a shard after load was applied; load may be nil.
@@ -99,6 +100,11 @@ func loadReply(m *shard.Machine, name string, load *shoalpb.Load) *shoalpb.LoadR
 	now := m.Loading()
 	r.Left = now.Kept > 0 && (load.End || load.Source == now.Source) // an earlier source is done
 	r.Loaded = now.Backup == "" && now.Loaded == load.Backup
+	for _, t := range load.Tails {
+		if r.TailRecords = m.TailEnd(t.Client); r.Loaded || load.Source < now.Source {
+			r.TailRecords = math.MaxUint64
+		}
+	}
 	switch {
 	case now.Backup == load.Backup, r.Loaded, load.End:
 	case now.Backup != "":

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -31,6 +30,8 @@ type Shard struct {
 	Again int
 
 	rows       position // where the records begin
+	tails      position // where those of tails begin; zero if there are none
+	backlog    uint64   // how many these are
 	connectors bool     // some session is that of a connector
 }
 
@@ -39,6 +40,8 @@ type Shard struct {
 func (c *Contents) CheckVersion(version uint32) error {
 	var has string
 	switch {
+	case version < stream.FormatLosses && c.Counts.GetBacklog() > 0:
+		has = "queues on disk"
 	case version >= stream.FormatFlow:
 		return nil
 	case c.users != position{}:
@@ -52,8 +55,11 @@ func (c *Contents) CheckVersion(version uint32) error {
 }
 
 // Read reads a whole backup and checks it.
-func Read(file io.Reader) (*Contents, error) {
-	r, err := NewReader(bufio.NewReaderSize(file, readBuffer))
+func Read(file io.Reader) (*Contents, error) { return ReadWithProgress(file, func(_, _ uint64) {}) }
+
+// ReadWithProgress is Read, and reports how many of the messages in tails it has read. total is an estimate.
+func ReadWithProgress(file io.Reader, progress func(done, total uint64)) (*Contents, error) {
+	r, err := NewReader(buffered(file))
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +89,13 @@ func Read(file io.Reader) (*Contents, error) {
 				s.Again = former.Again + 1
 			}
 			parts[b.Shard.Shard] = s
-			if err := r.skipRecords(s); err != nil {
+			var before uint64
+			for n, other := range parts {
+				if n < b.Shard.Shard {
+					before += other.backlog
+				}
+			}
+			if err := r.skipRecords(s, func() { progress(before+s.backlog, c.Head.Backlog) }); err != nil {
 				return nil, err
 			}
 		case b.End != nil:
@@ -100,12 +112,18 @@ func Read(file io.Reader) (*Contents, error) {
 
 // skipRecords reads past the records of s, up to its end block. If the shard's part restarts, the
 // later part replaces s.
-func (r *Reader) skipRecords(s *Shard) error {
+func (r *Reader) skipRecords(s *Shard, progress func()) error {
 	for {
+		at := r.position()
 		b, err := r.Next()
 		switch {
 		case err != nil:
 			return err
+		case len(b.Tail) > 0:
+			s.tails, s.backlog = cmp.Or(s.tails, at), s.backlog+uint64(b.TailRecords)
+			progress()
+		case b.Rows != nil && (s.tails != position{} || len(b.Rows.Tails) > 0):
+			return inconsistent(fmt.Sprintf("the records of shard %d are out of order", s.Begin.Shard))
 		case b.Rows != nil:
 			s.connectors = s.connectors || slices.ContainsFunc(b.Rows.Sessions, isConnector)
 		case b.ShardEnd != nil && b.ShardEnd.Shard == s.Begin.Shard:
@@ -127,13 +145,16 @@ func (c *Contents) collect(parts map[uint32]*Shard) error {
 		if s == nil || uint64(c.Head.Shards) != uint64(len(parts)) {
 			return inconsistent("shards are missing")
 		}
+		if s.backlog != s.End.Counts.GetBacklog() {
+			return inconsistent("a long queue is incomplete")
+		}
 		addCounts(sum, s.End.Counts)
 		c.Shards = append(c.Shards, *s)
 	}
 	if c.Counts == nil {
 		c.Counts = &shoalpb.BackupCounts{}
 	}
-	if len(parts) == 0 || sum.Sessions != c.Counts.Sessions || sum.Queued != c.Counts.Queued {
+	if len(parts) == 0 || sum.Sessions != c.Counts.Sessions || sum.Queued != c.Counts.Queued || sum.Backlog != c.Counts.Backlog {
 		return inconsistent("its totals do not match its contents")
 	}
 	return nil

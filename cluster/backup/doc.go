@@ -14,12 +14,13 @@
 //
 // So it is noticed if blocks are damaged, missing, repeated or exchanged.
 // The first block is a BackupHead, which has the version of the format.
-// For each shard come a BackupShard, any number of Load, and a BackupShardEnd. A shard may begin
-// again; then what came of it before does not count. After the shards come any number of
+// For each shard come a BackupShard, any number of Load, any number of compressed LoadTail, and a
+// BackupShardEnd. A shard may begin again;
+// then what came of it before does not count. After the shards come any number of
 // BackupUsers. The last block is a BackupEnd. A file without it is incomplete.
 //
 // A shard's records come in an order in which they can be loaded one by one: retained messages,
-// due messages, the messages in queues, the queues, and the sessions.
+// due messages, the messages in queues, the heads of the queues, the sessions, and the tails.
 //
 // # Taking a backup
 //
@@ -30,6 +31,9 @@
 // that the leaders send their copies, one after the other and as slowly as the receiver reads.
 // They hold no lock meanwhile, and need not lead any more. If a copy breaks off, all shards begin
 // again, because messages of Shared Subscriptions move from shard to shard.
+//
+// The files of tails are not copied. The copy of the state keeps them from being removed, and they
+// are read when their turn comes.
 //
 // # Loading a backup
 //

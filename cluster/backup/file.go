@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -13,8 +14,10 @@ import (
 )
 
 const (
-	// Format is the version of the format that this build writes, and the newest that it reads.
-	Format = 1
+	// Format is the version of a file without tails, which older builds can read too. formatTails is that of a
+	// file with them, and the newest that this build reads.
+	Format      = 1
+	formatTails = 2
 
 	// magic shows at once if a transfer in text mode has changed the file.
 	magic = "shoal backup\r\n"
@@ -120,6 +123,8 @@ func continueAt(f io.ReadSeeker, m position, buffer func(io.Reader) io.Reader) (
 	return &Reader{r: buffer(f), sum: m.sum, offset: m.offset}, nil
 }
 
+func buffered(r io.Reader) io.Reader { return bufio.NewReaderSize(r, readBuffer) }
+
 // read reads n bytes and adds them to the checksum. They are valid until the next call.
 func (r *Reader) read(n int) ([]byte, error) {
 	r.buf = r.buf[:0]
@@ -165,7 +170,7 @@ func (r *Reader) Next() (*shoalpb.BackupBlock, error) {
 	if decoded != nil {
 		return nil, fmt.Errorf("%w (block at byte %d: %w)", ErrDamaged, begin, decoded)
 	}
-	if b.Head != nil && b.Head.Format > Format || stream.CheckKnown(b) != nil {
+	if b.Head != nil && b.Head.Format > formatTails || stream.CheckKnown(b) != nil {
 		return nil, ErrNewer
 	}
 	return b, nil

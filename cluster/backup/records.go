@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	"github.com/shoalmq/shoal/storage"
 )
 
 // recordBytes is about how large the records in one block are. A larger record has its own.
@@ -18,6 +19,7 @@ const recordBytes = 64 << 10
 type rows interface {
 	Scan(bucket string, fn func(key, value []byte) error) error
 	Read(bucket string, key []byte) ([]byte, error)
+	ReadBlock(spool, offset uint64) (storage.Block, error)
 }
 
 // recorder turns the rows of one shard into the records of a backup.
@@ -35,6 +37,7 @@ type recorder struct {
 	// skippedSessions are the keys of sessions whose queues are not in the backup.
 	skippedSessions map[string]bool
 	isRevoked       func(*shoalpb.Login) bool // see Source
+	tails           []sessionTail
 }
 
 // omitsWill reports whether the user of a Will has lost its access. That is decided here, and a backup has no
@@ -83,7 +86,10 @@ func emitRecords(r rows, clock uint64, isRevoked func(*shoalpb.Login) bool, emit
 			return nil, fmt.Errorf("%s: %w", step.bucket, err)
 		}
 	}
-	return x.counts, x.flush()
+	if err := x.flush(); err != nil {
+		return nil, err
+	}
+	return x.counts, x.emitTails()
 }
 
 // addSize counts the size of a record that was added to x.load, and emits the block when it is full.
@@ -143,7 +149,8 @@ func (x *recorder) retained(_, v []byte) error {
 
 func (x *recorder) due(_, v []byte) error {
 	row := &shoalpb.DueRow{}
-	if err := statefile.Decode(v, row); err != nil || x.omitsWill(row.Login) {
+	// With Seq it is a QoS 2 message that an ended member may have got, so no other member may ([MQTT-4.8.2-5]).
+	if err := statefile.Decode(v, row); err != nil || x.omitsWill(row.Login) || row.Seq != 0 {
 		return err
 	}
 	m, err := x.body(row.Body)
@@ -311,6 +318,9 @@ func (x *recorder) session(k, v []byte) error {
 	}
 	for _, r := range row.Replays {
 		s.Replays = append(s.Replays, r.Subscription.GetFilter())
+	}
+	if row.Tail != nil {
+		x.tails = append(x.tails, sessionTail{client, row.Tail})
 	}
 	x.counts.Sessions++
 	x.counts.Subscriptions += uint64(len(s.Subscriptions))

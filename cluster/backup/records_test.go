@@ -14,6 +14,7 @@ var notInLoadSession = map[protoreflect.Name]string{
 	"queue":        "in LoadQueue",
 	"queue_rows":   "in LoadQueue",
 	"shares":       "in LoadQueue",
+	"tail":         "in LoadTail",
 	"conn":         "no connection survives",
 	"node":         "no connection survives",
 	"boot":         "no connection survives",

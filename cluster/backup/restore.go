@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -42,6 +41,8 @@ type Restore struct {
 	LoadUsers func(context.Context, *shoalpb.BackupUsers) error
 	// Progress is called with a description of the current step.
 	Progress func(text string)
+	// BacklogProgress, if not nil, is told how many of the messages in tails are loaded.
+	BacklogProgress func(done, total uint64)
 	// Now, if not zero, is the new cluster's wall time just before Run. Messages age by that time or by
 	// this machine's, whichever is earlier.
 	Now time.Time
@@ -53,6 +54,7 @@ type Restore struct {
 	began     time.Time     // when Run began
 	backupAge time.Duration // age, at began, of the copy of the shard whose records are being read
 	due       uint64        // number of the last due message
+	backlog   uint64        // records of tails that are loaded
 }
 
 // batch collects what is loaded into one shard with the next log entry.
@@ -73,7 +75,7 @@ func (r *Restore) Run(ctx context.Context) error {
 	if len(r.Retained) < len(r.Slots) {
 		return errOlder
 	}
-	r.began, r.Before = time.Now(), false
+	r.began, r.Before, r.backlog = time.Now(), false, 0
 	if err := r.begin(ctx); err != nil {
 		return err
 	}
@@ -159,17 +161,17 @@ func (r *Restore) send(ctx context.Context, shard uint32, l *shoalpb.Load) (*sho
 	return r.Load(ctx, shard, l)
 }
 
-// eachRecord calls take with all records of a shard of the backup.
+// eachRecord calls take with all records of a shard of the backup, but for its tails.
 func (r *Restore) eachRecord(source uint32, take func(*shoalpb.Load) error) error {
 	shard := &r.Contents.Shards[source-1]
 	copied := time.UnixMilli(cmp.Or(shard.Begin.AtMs, r.Contents.Head.AtMs))
 	if r.backupAge = r.began.Sub(copied); !r.Now.IsZero() {
 		r.backupAge = min(r.backupAge, r.Now.Sub(copied))
 	}
-	from, err := continueAt(r.File, shard.rows, func(f io.Reader) io.Reader { return bufio.NewReaderSize(f, readBuffer) })
+	from, err := continueAt(r.File, shard.rows, buffered)
 	for err == nil {
 		var b *shoalpb.BackupBlock
-		if b, err = from.Next(); err != nil || b.ShardEnd != nil {
+		if b, err = from.Next(); err != nil || b.ShardEnd != nil || len(b.Tail) > 0 {
 			break
 		}
 		if b.Rows == nil {
@@ -206,6 +208,9 @@ func (r *Restore) loadSource(ctx context.Context, source uint32) error {
 		return err
 	}
 	if err := r.flushAll(ctx, source); err != nil {
+		return err
+	}
+	if err := r.loadTails(ctx, source); err != nil {
 		return err
 	}
 	return r.sendToAllUntilDone(ctx, func() *shoalpb.Load { return &shoalpb.Load{Source: source, Done: true} })

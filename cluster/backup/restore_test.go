@@ -122,7 +122,7 @@ func (list shards) retain(topic, payload string) {
 func (list shards) backup(t testing.TB) []byte {
 	t.Helper()
 	blocks := []*shoalpb.BackupBlock{{Head: &shoalpb.BackupHead{Format: Format, Id: "b", AtMs: time.Now().UnixMilli(), Shards: uint32(len(list))}}}
-	total := &shoalpb.BackupCounts{}
+	total, packer := &shoalpb.BackupCounts{}, new(packer)
 	for _, s := range list {
 		rows := s.save()
 		meta, err := readMeta(rows)
@@ -135,8 +135,9 @@ func (list shards) backup(t testing.TB) []byte {
 			t.Fatal(err)
 		}
 		end.Counts, err = emitRecords(rows, meta.ClockMs, nil, func(l *shoalpb.Load) error {
-			blocks = append(blocks, &shoalpb.BackupBlock{Rows: l})
-			return nil
+			b, err := packer.pack(l)
+			blocks = append(blocks, b)
+			return err
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -16,10 +16,18 @@ import (
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	"github.com/shoalmq/shoal/storage"
 )
 
-// spaceEvery is how often a node looks whether copies leave enough disk space.
-const spaceEvery = time.Second
+const (
+	// spaceEvery is how often a node looks whether copies leave enough disk space.
+	spaceEvery = time.Second
+
+	// mendTimeout is how long a backup waits for a damaged file to come from another replica, and mendEvery how
+	// often it tries.
+	mendTimeout = time.Minute
+	mendEvery   = 200 * time.Millisecond
+)
 
 // Source copies the shards that this node leads. Safe for concurrent use.
 type Source struct {
@@ -121,6 +129,11 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 	if err := checkpoint(ctx, g); err != nil {
 		return err
 	}
+	if err := checkNothingMissing(g); err != nil {
+		return err
+	}
+	var backlog uint64
+	leader.Replica{Replica: g}.Read(func(m *leader.Machine) { backlog = uint64(m.Stats().TailMessages) })
 	copying, clock := false, uint64(0)
 	c, err := g.State().Copy(ctx, func(ctx context.Context, index uint64, bytes int64) error {
 		if term, _ := g.LedTo(); term != req.Term {
@@ -130,7 +143,7 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 		if err := s.checkDiskSpace(g, bytes); err != nil {
 			return err
 		}
-		if err := send(&shoalpb.BackupBlock{Shard: &shoalpb.BackupShard{Shard: req.Group, Node: s.Node, Index: index}}); err != nil {
+		if err := send(&shoalpb.BackupBlock{Shard: &shoalpb.BackupShard{Shard: req.Group, Node: s.Node, Index: index, Backlog: backlog}}); err != nil {
 			return err
 		}
 		if err := lock(ctx, &s.copyMu); err != nil {
@@ -155,10 +168,14 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 	if end.Heard, err = lastReceived(meta); err != nil {
 		return err
 	}
-	begun := time.Now()
-	end.Counts, err = emitRecords(c, max(clock, meta.ClockMs), s.IsRevoked, func(l *shoalpb.Load) error {
+	begun, blocks := time.Now(), new(packer)
+	end.Counts, err = emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), s.IsRevoked, func(l *shoalpb.Load) error {
+		b, err := blocks.pack(l)
+		if err != nil {
+			return err
+		}
 		worked := time.Since(begun)
-		err := send(&shoalpb.BackupBlock{Rows: l})
+		err = send(b)
 		task.Pause(ctx, worked) // work at most half of the time, so that clients come first
 		begun = time.Now()
 		return errors.Join(err, ctx.Err())
@@ -167,6 +184,37 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 		return fmt.Errorf("read the copy of %s: %w", g.Name(), err)
 	}
 	return send(&shoalpb.BackupBlock{ShardEnd: end})
+}
+
+// mendedCopy is a copy whose reader waits for the repair of damaged files.
+type mendedCopy struct {
+	*storage.Copy
+	ctx     context.Context
+	replica *raftgroup.Replica
+}
+
+func (c mendedCopy) ReadBlock(spool, offset uint64) (storage.Block, error) {
+	for end := time.Now().Add(mendTimeout); ; task.Pause(c.ctx, mendEvery) {
+		b, err := c.Copy.ReadBlock(spool, offset)
+		if !errors.Is(err, storage.ErrBadPart) || c.ctx.Err() != nil {
+			return b, err
+		}
+		if missing := checkNothingMissing(c.replica); missing != nil {
+			return b, missing
+		}
+		if time.Now().After(end) {
+			return b, status.Errorf(codes.FailedPrecondition, `no other replica has supplied a file, see "shoal health": %v`, err)
+		}
+	}
+}
+
+// checkNothingMissing refuses a backup that would lack messages, because it might replace one that has them.
+func checkNothingMissing(g *raftgroup.Replica) error {
+	missing := leader.MissingOf(leader.Replica{Replica: g})
+	if len(missing) == 0 {
+		return nil
+	}
+	return status.Errorf(codes.FailedPrecondition, `no replica can read some queued messages of %q: "shoal queue skip" gives them up`, missing[0].Client)
 }
 
 // checkDiskSpace returns an error if the disk has no room for a copy of a shard.

@@ -87,6 +87,11 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 		}
 		if out == nil {
 			head.Shards = uint32(len(copies))
+			for _, c := range copies {
+				if head.Backlog += c.first.Shard.GetBacklog(); head.Backlog > 0 {
+					head.Format = formatTails
+				}
+			}
 			if out, err = NewWriter(w); err == nil {
 				err = out.Write(&shoalpb.BackupBlock{Head: head})
 			}
@@ -110,7 +115,7 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 				return nil, err
 			}
 			return total, out.Write(&shoalpb.BackupBlock{End: &shoalpb.BackupEnd{Counts: total}})
-		case ctx.Err() != nil || try == maxAttempts:
+		case ctx.Err() != nil || try == maxAttempts || status.Code(broken) == codes.FailedPrecondition:
 			return nil, broken
 		}
 		t.Log.Warn("restarting the backup: a node stopped sending a shard", "err", broken)
@@ -129,8 +134,8 @@ func (t *Taker) begin(ctx context.Context) ([]*shardCopy, error) {
 	}
 }
 
-// isFinal reports whether another try would have the same result: there is no disk space, or the
-// cluster is being restored.
+// isFinal reports whether another try would have the same result: there is no disk space, messages
+// are missing, or the cluster is being restored.
 func isFinal(err error) bool {
 	code := status.Code(err)
 	return code == codes.ResourceExhausted || code == codes.FailedPrecondition
@@ -337,6 +342,7 @@ func addCounts(sum, more *shoalpb.BackupCounts) {
 	sum.Subscriptions += more.GetSubscriptions()
 	sum.Messages += more.GetMessages()
 	sum.Queued += more.GetQueued()
+	sum.Backlog += more.GetBacklog()
 	sum.Retained += more.GetRetained()
 	sum.Wills += more.GetWills()
 	sum.Exchanges += more.GetExchanges()

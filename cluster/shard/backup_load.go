@@ -3,6 +3,7 @@ package shard
 import (
 	"strings"
 
+	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
@@ -81,6 +82,9 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 		}
 		for _, s := range c.Sessions {
 			m.loadSession(s)
+		}
+		for _, t := range c.Tails {
+			m.loadTail(t)
 		}
 	}
 	if c.Source == 0 || c.Source == row.expiry || !m.hasFormat13() { // a repeated part must not undo a Will that cleared them
@@ -198,6 +202,31 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	}
 	m.scheduleDeadline(s)
 	m.noteShareBacklog(s, "")
+}
+
+// loadTail appends the records that continue the tail of a loaded session.
+func (m *machine) loadTail(c *shoalpb.LoadTail) {
+	s, have := m.sessions.byClient[c.Client], m.TailEnd(c.Client)
+	if !m.hasFormat14() || s == nil || !s.durable || m.isFromBeforeLoad(s) || c.First > have {
+		return
+	}
+	m.file.Touch(s)
+	for _, x := range c.Records[min(have-c.First, uint64(len(c.Records))):] {
+		r := spool.Record{Message: x.Message, At: m.clock, WallUs: x.WallMs * 1000, Flag: queue.Flag(x.Flag)}
+		if len(x.Identifiers) > 0 || x.Share != "" {
+			r.From = &queue.Origin{IDs: x.Identifiers, Share: x.Share}
+		}
+		m.appendRecord(s, r)
+	}
+	m.noteShareBacklog(s, "")
+}
+
+// TailEnd returns how many records the tail of a client has ever had. No tail ends while a backup is loaded.
+func (m *machine) TailEnd(client string) uint64 {
+	if s := m.sessions.byClient[client]; s != nil && s.tail() != nil {
+		return s.tail().spool.End()
+	}
+	return 0
 }
 
 // loadWake starts the expiry and Will timers of a loaded session, as if its connection had ended now.

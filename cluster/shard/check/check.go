@@ -78,6 +78,11 @@ func Load(l *shoalpb.Load) error {
 			return err
 		}
 	}
+	for _, t := range l.Tails {
+		if err := checkLoadTail(t); err != nil {
+			return err
+		}
+	}
 	for _, r := range l.Retained {
 		if err := errors.Join(checkMessage(r.Message), topic.ValidateName(r.Message.GetTopic())); err != nil {
 			return err

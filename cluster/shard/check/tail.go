@@ -16,10 +16,22 @@ func DiskBudget(b *shoalpb.DiskBudget) error {
 
 // Refill returns an error if a shoalpb.Refill is invalid.
 func Refill(r *shoalpb.Refill) error {
-	return errors.Join(Known(r), spool.Scan(r.Records, func(r *spool.Record) error {
-		if qos := r.Flag &^ (queue.Retain | queue.ManyIDs | queue.Value); qos > 2 {
-			return fmt.Errorf("flags %#x: %w", r.Flag, ErrValue)
+	return errors.Join(Known(r), spool.Scan(r.Records, func(r *spool.Record) error { return checkRecord(uint32(r.Flag), r.Message) }))
+}
+
+func checkRecord(flag uint32, m *shoalpb.Message) error {
+	if qos := flag &^ uint32(queue.Retain|queue.ManyIDs|queue.Value); qos > 2 {
+		return fmt.Errorf("flags %#x: %w", flag, ErrValue)
+	}
+	return checkMessage(m)
+}
+
+// checkLoadTail accepts only records that Refill will accept.
+func checkLoadTail(t *shoalpb.LoadTail) error {
+	for _, r := range t.Records {
+		if err := checkRecord(r.Flag, r.Message); err != nil {
+			return err
 		}
-		return checkMessage(r.Message)
-	}))
+	}
+	return checkClient(t.Client)
 }

@@ -1,0 +1,153 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/shoalmq/shoal/cluster/internal/spool"
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+	"github.com/shoalmq/shoal/storage"
+)
+
+// A memory keeps the blocks of parts as rows, and never drops them.
+
+func (m memory) PutBlock(id, from, to uint64, data []byte) error {
+	return m.Put(fmt.Sprint("spool ", id), fmt.Append(nil, from, to), data)
+}
+
+func (memory) SealPart(_, _, _ uint64) error   { return nil }
+func (memory) DropBlocks(_, _, _ uint64) error { return nil }
+
+func (m memory) ReadBlock(id, offset uint64) (b storage.Block, err error) {
+	for key, data := range m.Rows[fmt.Sprint("spool ", id)] {
+		if _, err = fmt.Sscan(key, &b.From, &b.To); b.From <= offset && offset < b.To {
+			b.Data = data
+			return b, err
+		}
+	}
+	return b, storage.ErrNoBlock
+}
+
+var spilledClients = []string{"a", "b", "c"}
+
+// spilled returns two shards with tails that begin within a block, have a gap, and take several Loads.
+func spilled(t *testing.T) shards {
+	list := newShards(t, 2)
+	for _, s := range list {
+		s.apply(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: "first"}})
+		s.apply(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 1 << 20}}) // makes parts small
+	}
+	for _, client := range spilledClients {
+		tail := &shoalpb.LoadTail{Client: client}
+		for i := range 100 {
+			tail.Records = append(tail.Records, &shoalpb.LoadRecord{
+				Message: &shoalpb.Message{Topic: fmt.Sprint(client, i), Payload: make([]byte, 7<<10), Qos: 2},
+				Flag:    uint32(1 + i%2), Identifiers: []uint32{7}[:i%2], Share: []string{"", "", "$share/g/#"}[i%3], WallMs: uint64(i),
+			})
+		}
+		session := &shoalpb.LoadSession{Client: client, ExpiryS: 3600, NextSeq: 1, Subscriptions: []*shoalpb.Subscription{{Filter: "$share/g/#", Qos: 2}}}
+		list.of(client).apply(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: "first", Source: 1, Sessions: []*shoalpb.LoadSession{session}, Tails: []*shoalpb.LoadTail{tail}}})
+	}
+	for _, client := range spilledClients {
+		s := list.of(client)
+		s.apply(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: "first", End: true, Done: true}})
+		tail, _ := s.m.Tail(client)
+		_, _, data, _ := s.m.SpoolBlock(tail.ID, 0)
+		first, _, _ := spool.Split(data, 1, math.MaxInt)
+		s.apply(&shoalpb.Proposal{Refill: &shoalpb.Refill{Spool: tail.ID, Records: first}})
+		s.apply(&shoalpb.Proposal{Skip: &shoalpb.Skip{Spool: tail.ID, From: tail.Parts[1].From}})
+	}
+	return list
+}
+
+// records describes the records of all tails.
+func (list shards) records() (lines []string) {
+	for _, client := range spilledClients {
+		s := list.of(client)
+		rows := s.save()
+		tail, _ := s.m.Tail(client)
+		for offset := tail.Seek(0); offset < tail.End; offset = tail.Seek(offset + 1) {
+			b, err := rows.ReadBlock(tail.ID, offset)
+			if err != nil {
+				b.From, b.To, b.Data, _ = s.m.SpoolBlock(tail.ID, offset)
+			}
+			_, rest, _ := spool.Split(b.Data, int(offset-b.From), math.MaxInt)
+			r, _, err := spool.Decode(rest)
+			lines = append(lines, fmt.Sprint(r.Message.GetTopic(), len(r.Message.GetPayload()), r.Flag, r.From, r.WallUs, err))
+		}
+	}
+	return lines
+}
+
+// TestTailsAreRestored interrupts a restore at each step, and delivers each run of records twice.
+func TestTailsAreRestored(t *testing.T) {
+	from := spilled(t)
+	file, want := from.backup(t), from.records()
+	if len(want) < 150 || len(file) > 50<<10 {
+		t.Fatalf("%d records take %d bytes", len(want), len(file))
+	}
+	for stop, interrupted := 0, true; interrupted; stop++ {
+		to := newShards(t, 1+2*(stop%2))
+		for _, s := range to {
+			s.apply(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 1}})
+		}
+		interrupted = errors.Is(to.restore(t, file, stop), errInterrupted)
+		r, repeated := to.restoring(t, file, -1), 0
+		load := r.Load
+		r.Load = func(ctx context.Context, group uint32, l *shoalpb.Load) (*shoalpb.LoadReply, error) {
+			for _, tail := range l.GetTails() {
+				if tail.First > 0 && tail.First < to[group-1].m.TailEnd(tail.Client) {
+					repeated++
+				}
+				_, _ = load(ctx, group, l)
+			}
+			return load(ctx, group, l)
+		}
+		if err := r.Run(t.Context()); err != nil || repeated > 0 {
+			t.Fatalf("after step %d: %v; %d runs were sent again", stop, err, repeated)
+		}
+		if got := to.records(); !slices.Equal(got, want) {
+			t.Fatalf("after step %d the tails have %d records, want %d:\n%q", stop, len(got), len(want), got)
+		}
+	}
+}
+
+// TestTailsAreNotLeftOut: neither an older cluster nor a file that lacks a run gives a shorter queue.
+func TestTailsAreNotLeftOut(t *testing.T) {
+	file := spilled(t).backup(t)
+	r := newShards(t, 1).restoring(t, file, -1)
+	if r.Contents.CheckVersion(stream.FormatFlow) == nil || r.Contents.CheckVersion(stream.FormatLosses) != nil {
+		t.Error("only a cluster with tails can take the backup")
+	}
+	load := r.Load
+	r.Load = func(ctx context.Context, group uint32, l *shoalpb.Load) (*shoalpb.LoadReply, error) {
+		if l != nil {
+			l.Tails = nil // as package compat does
+		}
+		return load(ctx, group, l)
+	}
+	if err := r.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "it has 0 messages of it") {
+		t.Errorf("a shard ignores the tails: %v", err)
+	}
+
+	var blocks []*shoalpb.BackupBlock
+	reader, _ := NewReader(bytes.NewReader(file))
+	for b, err := reader.Next(); err == nil; b, err = reader.Next() {
+		blocks = append(blocks, b)
+	}
+	i := slices.IndexFunc(blocks, func(b *shoalpb.BackupBlock) bool { return b.Tail != nil })
+	if _, err := Read(bytes.NewReader(written(t, slices.Concat(blocks[:i], blocks[i+1:])...))); !errors.Is(err, errInconsistent) {
+		t.Errorf("a run is missing: %v", err)
+	}
+	blocks[i].Tail = blocks[i].Tail[:20]
+	if err := newShards(t, 1).restore(t, written(t, blocks...), -1); !errors.Is(err, errInconsistent) {
+		t.Errorf("a run is cut off: %v", err)
+	}
+}
