@@ -98,6 +98,7 @@ func (d stoppedDisk) close() {
 type recovery struct {
 	stoppedDisk
 	others []stoppedDisk
+	log    *slog.Logger
 	out    Recovered
 	entry  shoalpb.Recover
 	from   map[uint32]stoppedDisk // the groups that come from other disks
@@ -133,7 +134,7 @@ func openRecovery(dataDir string, log *slog.Logger) (*recovery, error) {
 	}
 	var random [16]byte
 	rand.Read(random[:]) // never fails
-	r := &recovery{stoppedDisk: own, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: hex.EncodeToString(random[:])}}
+	r := &recovery{stoppedDisk: own, log: log, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: hex.EncodeToString(random[:])}}
 	if former := lostCluster(id); former != id.ClusterID {
 		r.out.Former, r.out.ClusterID = former, id.ClusterID
 	}
@@ -214,6 +215,9 @@ func (r *recovery) run() error {
 		var err error
 		if d, ok := r.from[group]; ok {
 			err = r.copyFrom(d, group)
+		}
+		if err == nil {
+			err = r.mendParts(group)
 		}
 		if err == nil {
 			err = r.appendRecovery(group)
@@ -347,6 +351,12 @@ func (r *recovery) copyState(d stoppedDisk, group uint32) (index uint64, err err
 		}
 	}
 	defer target.Close()
+	if u := source.PartUsage(); u.Files > 0 {
+		r.log.Info("copying backlog files", "group", raftgroup.Name(group), "from", d.dir.Identity().NodeID, "files", u.Files, "bytes", u.DiskBytes)
+	}
+	if err := target.CopyPartsFrom(source); err != nil {
+		return 0, err
+	}
 	out, err := target.SnapshotStore().Create(raft.SnapshotVersionMax, marker.Index, marker.Term, marker.Configuration, marker.ConfigurationIndex, nil)
 	if err != nil {
 		return 0, err
@@ -358,6 +368,41 @@ func (r *recovery) copyState(d stoppedDisk, group uint32) (index uint64, err err
 		return 0, err
 	}
 	return marker.Index, storage.CheckStart(log, marker, true)
+}
+
+// mendParts checks the files of a group's tails, and takes bad ones from the other disks. This is the last chance,
+// because those disks are emptied next.
+func (r *recovery) mendParts(group uint32) error {
+	state, err := r.dir.OpenState(group)
+	if err != nil {
+		return err
+	}
+	defer state.Close()
+	parts, log := state.Parts(), r.log.With("group", raftgroup.Name(group))
+	if u := state.PartUsage(); u.Files > 0 && len(r.others) > 0 {
+		log.Info("checking backlog files", "files", u.Files, "bytes", u.DiskBytes)
+		for _, p := range parts.List() {
+			if err := parts.Check(p); err != nil && !errors.Is(err, storage.ErrBadPart) {
+				return err
+			}
+		}
+	}
+	for _, d := range r.others {
+		if len(parts.Damaged()) == 0 || !slices.Contains(d.dir.Groups(), group) {
+			continue
+		}
+		source, err := d.dir.OpenState(group)
+		if err == nil {
+			err = errors.Join(state.RepairPartsFrom(source), source.Close())
+		}
+		if err != nil {
+			return fmt.Errorf("copy from the disk of node %s: %w", d.dir.Identity().NodeID, err)
+		}
+	}
+	if bad := parts.Damaged(); len(bad) > 0 {
+		log.Warn("some backlog files are intact on none of these disks: after the start, `shoal health` names their queues", "files", len(bad), "first", bad[0].File)
+	}
+	return nil
 }
 
 // copyLog copies a group's term, and the entries after same up to end. They replace those that the log has.
