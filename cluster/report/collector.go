@@ -25,6 +25,8 @@ func newCollector(n *Reporter) *collector {
 	describe(c, shardMetrics, "group")
 	describe(c, shardCounters, "group")
 	describe(c, loadedCounter, "group")
+	describe(c, partMetrics, "group")
+	describe(c, partCounters, "group")
 	return c
 }
 
@@ -68,6 +70,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		now.untilFull, now.fills = c.n.links.Leads.UntilFull(g.ID())
 		collect(c, ch, prometheus.GaugeValue, shardMetrics, now, g.Name())
 		collect(c, ch, prometheus.CounterValue, loadedCounter, now, g.Name())
+		parts := partCondition(g)
+		collect(c, ch, prometheus.GaugeValue, partMetrics, parts, g.Name())
+		collect(c, ch, prometheus.CounterValue, partCounters, parts, g.Name())
 		if now.leads {
 			collect(c, ch, prometheus.CounterValue, shardCounters, now, g.Name())
 		}

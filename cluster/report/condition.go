@@ -32,6 +32,7 @@ type ShardCondition struct {
 	NowMs   uint64 // on the shard's clock
 	Losses  []shard.RecentLoss
 	Outlook leader.Outlook
+	Parts   *PartCondition
 }
 
 // Condition returns that of this node. Its cost does not depend on the number of sessions.
@@ -44,7 +45,7 @@ func (n *Reporter) Condition() Condition {
 		c.ClockOffsets = *offsets
 	}
 	for _, g := range leader.Replicas(n.replicas) {
-		s := ShardCondition{Shard: g.Name(), Leads: g.Leads(), Outlook: n.links.Leads.Outlook(g.ID())}
+		s := ShardCondition{Shard: g.Name(), Leads: g.Leads(), Parts: partCondition(g), Outlook: n.links.Leads.Outlook(g.ID())}
 		g.Read(func(m *leader.Machine) {
 			s.NowMs = max(g.Clock().Now(), m.Clock())
 			s.Losses = m.RecentLosses(s.NowMs)

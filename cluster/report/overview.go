@@ -97,6 +97,8 @@ type Replica struct {
 	Change string `json:"change,omitempty"`
 	// Behind is how many entries it lacks that the leader has applied.
 	Behind uint64 `json:"behind"`
+	// Copy is set while it fetches the files of long queues.
+	Copy *CopyProgress `json:"copy,omitempty"`
 }
 
 // Member returns a member by its name, nil if there is none.
@@ -236,7 +238,7 @@ func shardOverview(p PlacementStatus, statuses map[string]Status) Shard {
 		node, disk, _ := strings.Cut(home, "/")
 		r := Replica{Node: node, Disk: disk, State: "unknown"}
 		if g, ok := groups[node]; ok && statuses[node].Disk == disk {
-			r.State = strings.ToLower(g.State)
+			r.State, r.Copy = strings.ToLower(g.State), g.Copy
 			r.Behind = applied - min(applied, g.Applied)
 		}
 		switch home {

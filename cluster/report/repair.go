@@ -159,14 +159,15 @@ func Survey(ctx context.Context, n *Reporter, reserve uint64) control.Survey {
 }
 
 func surveyOf(shards int, statuses map[string]Status, reserve uint64) control.Survey {
-	s := control.Survey{Room: map[string]uint64{}, Size: map[uint32]uint64{}, Down: map[lease.Member]time.Duration{}}
-	sizes := make(map[string]uint64)
+	s := control.Survey{Room: map[string]uint64{}, Size: map[uint32]uint64{}, Backlog: map[uint32]uint64{}, Down: map[lease.Member]time.Duration{}}
+	sizes, backlogs := make(map[string]uint64), make(map[string]uint64)
 	for node, status := range statuses {
 		if status.DiskFree > 0 {
 			s.Room[node] = status.DiskFree - min(status.DiskFree, reserve)
 		}
 		for _, g := range status.Groups {
 			sizes[g.Group] = max(sizes[g.Group], g.FileBytes, uint64(g.Bytes)) // the file lacks the newest messages
+			backlogs[g.Group] = max(backlogs[g.Group], g.BacklogBytes)
 		}
 		for _, x := range status.Nodes {
 			m := lease.Member{Node: x.Node, Boot: x.Boot}
@@ -174,7 +175,8 @@ func surveyOf(shards int, statuses map[string]Status, reserve uint64) control.Su
 		}
 	}
 	for id := range uint32(shards) {
-		s.Size[id+1] = sizes[raftgroup.Name(id+1)]
+		name := raftgroup.Name(id + 1)
+		s.Size[id+1], s.Backlog[id+1] = sizes[name]+backlogs[name], backlogs[name]
 	}
 	return s
 }

@@ -122,6 +122,9 @@ type GroupStatus struct {
 	Bytes         int    `json:"bytes"`
 	// FileBytes is how much of its state file is in use.
 	FileBytes uint64 `json:"file_bytes"`
+	// BacklogBytes is the size of the files of its long queues. Copy is set while it fetches them.
+	BacklogBytes uint64        `json:"backlog_bytes,omitempty"`
+	Copy         *CopyProgress `json:"copy,omitempty"`
 }
 
 // Status returns the present status of this node.
@@ -182,6 +185,7 @@ func groupStatus(g *raftgroup.Replica) GroupStatus {
 	if g.ID() != 0 {
 		size, free := g.State().Usage()
 		s.FileBytes = size - min(size, free)
+		s.BacklogBytes, s.Copy = g.State().PartUsage().DiskBytes, copyProgress(g.Parts.Status().Copy)
 		leader.Replica{Replica: g}.Read(func(m *leader.Machine) {
 			stats := m.Stats()
 			s.Sessions, s.Queued, s.Retained, s.Outbox = stats.Sessions, stats.Queued, stats.Retained, stats.OutboxEntries
