@@ -43,6 +43,8 @@ type Restored struct {
 	// Left means that the same request must be repeated. Loaded means that the shard has all of the backup.
 	Left   bool `json:"left"`
 	Loaded bool `json:"loaded"`
+	// TailRecords is how many messages the shard has of the long queue that the part continues.
+	TailRecords uint64 `json:"tail_records,omitempty"`
 }
 
 // Slots says how a cluster divides sessions and retained messages among its shards.
@@ -82,7 +84,7 @@ func restore(r *request, p Restore) (done Restored, err error) {
 	}
 	reply, err := r.backend.Backups.Load(r.Context(), p.Shard, p.Part)
 	if err == nil {
-		done = Restored{Refused: reply.Refused, Outbox: reply.Outbox, Left: reply.Left, Loaded: reply.Loaded}
+		done = Restored{Refused: reply.Refused, Outbox: reply.Outbox, Left: reply.Left, Loaded: reply.Loaded, TailRecords: reply.TailRecords}
 	}
 	if step := restoreStep(load); len(p.Part) > 0 && (step != "" || err != nil) {
 		r.logChange(err, "shard", p.Shard, "restore", step, "refused", done.Refused)

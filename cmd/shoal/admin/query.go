@@ -58,6 +58,9 @@ type Query struct {
 	Denied    bool
 	// DeleteSessions also deletes the persistent sessions of removed users.
 	DeleteSessions bool
+	// MaxAge is the maximum age of queued messages, and PayloadBytes how much of each payload is wanted.
+	MaxAge       time.Duration
+	PayloadBytes int
 }
 
 const (
@@ -79,6 +82,7 @@ var parameters = map[string]func(q *Query, v string) error{
 	"filter_prefix": stringParam(func(q *Query) *string { return &q.FilterPrefix }),
 	"node":          stringParam(func(q *Query) *string { return &q.Node }),
 	"name":          stringParam(func(q *Query) *string { return &q.Name }),
+	"connector":     stringParam(func(q *Query) *string { return &q.Name }),
 	"user":          stringParam(func(q *Query) *string { return &q.User }),
 	"group":         stringParam(func(q *Query) *string { return &q.Group }),
 	"search":        stringParam(func(q *Query) *string { return &q.Search }),
@@ -136,6 +140,18 @@ var parameters = map[string]func(q *Query, v string) error{
 	"older_than": func(q *Query, v string) (err error) {
 		if q.MinAge, err = time.ParseDuration(v); err != nil || q.MinAge < 0 {
 			return errors.New("want a time, such as 24h")
+		}
+		return nil
+	},
+	"newer_than": func(q *Query, v string) (err error) {
+		if q.MaxAge, err = time.ParseDuration(v); err != nil || q.MaxAge < time.Millisecond {
+			return errors.New("want a time above 0, such as 10m")
+		}
+		return nil
+	},
+	"payload_bytes": func(q *Query, v string) (err error) {
+		if q.PayloadBytes, err = strconv.Atoi(v); err != nil || q.PayloadBytes < 1 || q.PayloadBytes > maxPayloadBytes {
+			return fmt.Errorf("want a number from 1 to %d", maxPayloadBytes)
 		}
 		return nil
 	},

@@ -35,7 +35,8 @@ FILE appears when the backup is complete. If it is the backup of another cluster
 one is kept as FILE.ID, with the id of its cluster. With - the backup goes to the
 standard output; then check the exit code, or the result with --check.
 
-Each node needs free disk space for a copy of the shards that it leads.`,
+Each node needs free disk space for a copy of the shards that it leads, without the
+files of long queues.`,
 		Args: cobra.ExactArgs(1),
 	}
 	a := apiFlags(cmd)
@@ -51,7 +52,7 @@ Each node needs free disk space for a copy of the shards that it leads.`,
 		}
 		switch {
 		case *check:
-			file, c, err := openBackup(args[0])
+			file, c, err := openBackup(args[0], cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
@@ -99,7 +100,7 @@ What clients notice:
 	}
 	a := apiFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		file, c, err := openBackup(args[0])
+		file, c, err := openBackup(args[0], cmd.ErrOrStderr())
 		if err != nil {
 			return err
 		}
@@ -125,6 +126,7 @@ What clients notice:
 			return err
 		}
 		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.loadPart, LoadUsers: a.loadUsers, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
+		r.BacklogProgress = newMeter(out).backlog("restoring")
 		if slots.WallMs != 0 {
 			r.Now = time.UnixMilli(slots.WallMs)
 		}
@@ -150,12 +152,12 @@ func addRestoreAdvice(err error) error {
 }
 
 // openBackup opens a file and checks all of it.
-func openBackup(name string) (*os.File, *backup.Contents, error) {
+func openBackup(name string, progress io.Writer) (*os.File, *backup.Contents, error) {
 	file, err := os.Open(name)
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err := backup.Read(file)
+	c, err := backup.ReadWithProgress(file, newMeter(progress).backlog("checking"))
 	if err != nil {
 		file.Close()
 		return nil, nil, fmt.Errorf("%s: %w", name, err)
@@ -201,7 +203,7 @@ func (a *api) load(ctx context.Context, body admin.Restore) (*shoalpb.LoadReply,
 		err := a.callWithoutTimeout(limited, "restore a part of the backup", http.MethodPost, "/api/v1/restore", body, &r)
 		cancel()
 		if err == nil {
-			return &shoalpb.LoadReply{Refused: r.Refused, Outbox: r.Outbox, Left: r.Left, Loaded: r.Loaded}, nil
+			return &shoalpb.LoadReply{Refused: r.Refused, Outbox: r.Outbox, Left: r.Left, Loaded: r.Loaded, TailRecords: r.TailRecords}, nil
 		}
 		if !errors.As(err, new(unreachableError)) || try == maxLoadAttempts {
 			return nil, err

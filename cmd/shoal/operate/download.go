@@ -166,7 +166,7 @@ func (a *api) download(ctx context.Context, name string, out io.Writer) (*backup
 	}
 	defer resp.Body.Close()
 	w := &errorKeepingWriter{w: out}
-	c, err := backup.Read(io.TeeReader(resp.Body, w))
+	c, err := backup.ReadWithProgress(io.TeeReader(resp.Body, w), newMeter(a.cmd.ErrOrStderr()).backlog("backing up"))
 	switch {
 	case w.err != nil:
 		return nil, fmt.Errorf("write %s: %w", name, withoutPath(w.err))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -150,7 +151,7 @@ func operateCommand(use, short, long string, progress progress) *cobra.Command {
 func (a *api) await(ctx context.Context, out io.Writer, node string, progress progress) error {
 	tick := time.NewTicker(a.pollInterval)
 	defer tick.Stop()
-	printed := ""
+	printed, copies := "", newMeter(out)
 	for settled, silent := 0, 0; ; {
 		o, err := a.overview(ctx)
 		var left string
@@ -163,6 +164,9 @@ func (a *api) await(ctx context.Context, out io.Writer, node string, progress pr
 				left += "; waiting: " + o.Waiting
 			}
 			cancelled = m != nil && m.Wish == ""
+			if lines := copyTexts(o); len(lines) > 0 {
+				copies.printf("%s", strings.Join(lines, "\n"))
+			}
 		case ctx.Err() != nil:
 			return stoppedWaitingError(node)
 		case errors.As(err, new(unreachableError)) && silent < maxUnansweredChecks:

@@ -80,10 +80,25 @@ func writeRedundancy(out io.Writer, o *cluster.Overview) error {
 			fmt.Fprintf(&text, "%s\n", r.State)
 		}
 	}
+	for _, line := range copyTexts(o) {
+		fmt.Fprintln(&text, line)
+	}
 	if _, err := io.WriteString(out, text.String()); err != nil {
 		return err
 	}
 	return writeWaiting(out, o)
+}
+
+// copyTexts says how far the replicas are that copy the files of long queues.
+func copyTexts(o *cluster.Overview) (lines []string) {
+	for _, s := range o.Shards {
+		for _, r := range s.Replicas {
+			if c := r.Copy; c != nil {
+				lines = append(lines, fmt.Sprintf("copy of %s from %s to %s: %s", s.Shard, c.From, r.Node, oneLine(c.String())))
+			}
+		}
+	}
+	return lines
 }
 
 func canLoseText(nodes int) string {

@@ -1,0 +1,175 @@
+package operate
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+)
+
+// maxShownMessages bounds the memory of "queue show".
+const maxShownMessages = 10_000
+
+func queueCommand() *cobra.Command {
+	return commandGroup("queue", "Look into the queue of a session or connector, or shorten it", queueShowCommand(), queueCutCommand(), queueSkipCommand())
+}
+
+// queueFlags lets a command name a queue. The result is set before the command runs.
+func queueFlags(cmd *cobra.Command) *admin.QueueSelection {
+	s := new(admin.QueueSelection)
+	cmd.Flags().StringVar(&s.Connector, "connector", "", "instead of CLIENT: the name of a connector or bridge")
+	cmd.Args = cobra.MaximumNArgs(1)
+	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			s.Client = args[0]
+		}
+		if (s.Client == "") == (s.Connector == "") {
+			return cli.Usage(errors.New("want either a Client Identifier or --connector"))
+		}
+		return nil
+	}
+	return s
+}
+
+func queueShowCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "show [CLIENT]", Short: "List queued messages, the oldest first",
+		Long: `List queued messages, the oldest first. They stay in the queue.
+
+The table shows the beginning of each payload, and --output json more of it, with the
+properties. --filter reads through the queue, so add --newer-than for a long one.`,
+		Example: "  shoal queue show historian\n  shoal queue show --connector archive --newer-than 10m --filter 'plant/+/alarm'",
+	}
+	a, whose, output := apiFlags(cmd), queueFlags(cmd), cli.OutputFlag(cmd, "table")
+	flags := cmd.Flags()
+	limit := flags.Int("limit", 20, "how many messages to list")
+	filter := flags.String("filter", "", "only messages whose topics match this Topic Filter")
+	newer := flags.String("newer-than", "", "only messages that were queued within this time, such as 10m")
+	cursor := flags.String("cursor", "", "continue where an earlier list has ended")
+	payloadBytes := flags.String("payload-bytes", "", "how much of each payload to fetch, up to 1MiB (default 1KiB)")
+	cli.ReadWith(flags, cli.Duration, "newer-than")
+	cli.ReadWith(flags, cli.Bytes, "payload-bytes")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *limit < 1 || *limit > maxShownMessages {
+			return cli.Usage(fmt.Errorf("--limit %d: want 1 to %d", *limit, maxShownMessages))
+		}
+		all, meter := admin.QueuePage{Items: []admin.QueuedMessage{}, Next: *cursor}, newMeter(cmd.ErrOrStderr())
+		for more := true; more; more = all.Next != "" && len(all.Items) < *limit {
+			query := url.Values{
+				"client": {whose.Client}, "connector": {whose.Connector}, "filter": {*filter}, "newer_than": {*newer}, "payload_bytes": {*payloadBytes},
+				"cursor": {all.Next}, "limit": {strconv.Itoa(min(*limit-len(all.Items), admin.MaxLimit))},
+			}
+			var page admin.QueuePage
+			if err := a.call(cmd.Context(), "look into a queue", http.MethodGet, "/api/v1/queue?"+query.Encode(), nil, &page); err != nil {
+				return err
+			}
+			page.Items = append(all.Items, page.Items...)
+			all = page
+			meter.printf("searching %s: %d found so far", messagesText(all.Queued), len(all.Items))
+		}
+		return output.Write(cmd.OutOrStdout(), all, func(w io.Writer) error { return writeQueue(w, &all) })
+	}
+	return cmd
+}
+
+func writeQueue(out io.Writer, page *admin.QueuePage) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "QUEUED\tSTATE\tQOS\tTOPIC\tBYTES\tPAYLOAD")
+	for _, m := range page.Items {
+		payload, more, state := m.Payload+string(m.PayloadBase64), "", "waiting"
+		if len(payload) > shownPayloadBytes || m.Truncated {
+			payload, more = payload[:min(len(payload), shownPayloadBytes)], "..."
+		}
+		if m.InFlight {
+			state = "in flight"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%d\t%q%s\n", m.QueuedAt.Format(time.RFC3339), state, m.QoS, quoteName(m.Topic), m.Bytes, payload, more)
+	}
+	fmt.Fprintf(w, "\n%s queued, %d of them only on disk\n", messagesText(page.Queued), page.OnDisk)
+	for _, r := range page.Missing {
+		fmt.Fprintf(w, "missing on all replicas: %s; see shoal queue skip --help\n", rangeText(r))
+	}
+	if page.Next != "" {
+		fmt.Fprintf(w, "for more, add --cursor %s\n", page.Next)
+	}
+	return w.Flush()
+}
+
+func queueCutCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "cut [CLIENT] --older-than TIME", Short: "Delete the old messages of a queue",
+		Long: `Delete the old messages of a queue. They count as lost.
+
+The session and its subscriptions stay, and so do the messages in flight. A new
+subscription still gets its retained messages.
+
+Without --force the command only says what it would delete.`,
+		Example: "  shoal queue cut historian --older-than 2d --force",
+	}
+	older := cmd.Flags().String("older-than", "", "delete what has waited this long, such as 12h; 0s for all")
+	cli.ReadWith(cmd.Flags(), cli.Duration, "older-than")
+	return withQueueRemoval(cmd, "no waiting message is that old", func(s admin.QueueSelection) any { return admin.QueueCut{QueueSelection: s, OlderThan: *older} })
+}
+
+func queueSkipCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "skip [CLIENT]", Short: "Give up the queued messages that no replica can read",
+		Long: `Give up the queued messages that no replica can read. They count as lost.
+
+A damaged file is fetched from another replica. If none has it, "shoal health" says
+so, and delivery stops at these messages until you skip them. While a replica does not
+answer, the command skips nothing: start its node, or remove it.
+
+Without --force the command only says what it would delete.`,
+	}
+	return withQueueRemoval(cmd, "no message is known to be missing", func(s admin.QueueSelection) any { return s })
+}
+
+// withQueueRemoval completes the command cut or skip. none says why nothing is removed.
+func withQueueRemoval(cmd *cobra.Command, none string, body func(admin.QueueSelection) any) *cobra.Command {
+	a, whose, output := apiFlags(cmd), queueFlags(cmd), cli.OutputFlag(cmd, "text")
+	force := cmd.Flags().Bool("force", false, "confirm that the messages are deleted for good")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		whose.DryRun = !*force
+		var r admin.QueueRemoval
+		if err := a.call(cmd.Context(), cmd.Name()+" queued messages", http.MethodPost, "/api/v1/queue/"+cmd.Name(), body(*whose), &r); err != nil {
+			return err
+		}
+		text := "deleted " + rangeText(r.QueueRange)
+		if r.Messages == 0 {
+			text = "nothing to delete: " + none
+		} else if r.DryRun {
+			text = "would delete " + rangeText(r.QueueRange)
+		}
+		err := output.Write(cmd.OutOrStdout(), r, func(w io.Writer) error {
+			_, err := fmt.Fprintf(w, "%s; %d left\n", text, r.Left)
+			return err
+		})
+		if err == nil && r.DryRun && r.Messages > 0 { // a script must not take this for success
+			err = cli.Usage(errors.New("nothing was changed: add --force to delete them"))
+		}
+		return err
+	}
+	return cmd
+}
+
+// messagesText is exact, unlike countText.
+func messagesText(n uint64) string {
+	if n == 1 {
+		return "1 message"
+	}
+	return fmt.Sprint(n, " messages")
+}
+
+func rangeText(r admin.QueueRange) string {
+	return fmt.Sprintf("%s, queued from %s to %s", messagesText(r.Messages), r.From.Format(time.RFC3339), r.To.Format(time.RFC3339))
+}
