@@ -68,10 +68,11 @@ type ShardFacts struct {
 	Shard   string
 	Leads   bool `json:",omitempty"`
 	Clock   time.Duration
-	Losses  []Loss  `json:",omitempty"`
-	Longest Backlog `json:",omitzero"`
-	Full    Queues  `json:",omitzero"`
-	Filling Queues  `json:",omitzero"`
+	Losses  []Loss    `json:",omitempty"`
+	Longest Backlog   `json:",omitzero"`
+	Full    Queues    `json:",omitzero"`
+	Filling Queues    `json:",omitzero"`
+	Files   FileFacts `json:",omitzero"`
 }
 
 // Loss is a series of lost messages, of which the last is younger than Window.

@@ -72,6 +72,12 @@ var situations = []struct {
 	{"queue_filling", Warning, "5 minutes", func(_ *Facts, a *NodeFacts) {
 		a.Shards[0].Filling = Queues{[]Queue{{Client: "app", Left: 5 * time.Minute}}, 1}
 	}},
+	{"messages_missing", Critical, "7 messages for connector db", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Files.Missing = []Missing{{Client: "$connector/db", Messages: 7}}
+	}},
+	{"files_damaged", Warning, "2 files", func(_ *Facts, a *NodeFacts) { a.Shards[0].Files.Damaged = 2 }},
+	{"replica_copying", Healthy, "1 of 9", func(_ *Facts, a *NodeFacts) { a.Shards[0].Files.Copy = "1 of 9 files" }},
+	{"replica_copying", Warning, "no space", func(_ *Facts, a *NodeFacts) { a.Shards[0].Files = FileFacts{Copy: "no space", CopyFails: true} }},
 	{"disk_full", Critical, "node a", func(_ *Facts, a *NodeFacts) { a.Disk = DiskFacts{IsFull: true, FullIn: time.Second} }},
 	{"disk_hangs", Critical, "node a", func(_ *Facts, a *NodeFacts) { a.Disk.BusyFor = time.Minute }},
 	{"disk_filling", Warning, "3 hours", func(_ *Facts, a *NodeFacts) { a.Disk.FullIn = 3 * time.Hour }},

@@ -94,7 +94,7 @@ func shardFacts(c report.ShardCondition) health.ShardFacts {
 	ago := func(ms uint64) time.Duration { return time.Duration(c.NowMs-min(ms, c.NowMs)) * time.Millisecond }
 	longest := c.Outlook.Longest
 	f := health.ShardFacts{
-		Shard: c.Shard, Leads: c.Leads, Clock: ago(0), Full: queueFacts(c.Outlook.Full), Filling: queueFacts(c.Outlook.Filling),
+		Shard: c.Shard, Leads: c.Leads, Clock: ago(0), Files: fileFacts(c.Parts), Full: queueFacts(c.Outlook.Full), Filling: queueFacts(c.Outlook.Filling),
 		Longest: health.Backlog{
 			Client: health.Clip(longest.Client), Queued: uint64(longest.Messages), Limit: uint64(longest.MaxMessages),
 			FullInSeconds: uint64(c.Outlook.LongestLeft.Seconds()),
@@ -102,6 +102,25 @@ func shardFacts(c report.ShardCondition) health.ShardFacts {
 	}
 	for _, l := range c.Losses {
 		f.Losses = append(f.Losses, health.Loss{Client: health.Clip(l.Client), Cause: l.Cause, Messages: l.Messages, FirstAgo: ago(l.FirstMs), LastAgo: ago(l.LastMs)})
+	}
+	return f
+}
+
+func fileFacts(c *report.PartCondition) (f health.FileFacts) {
+	for i, m := range c.Missing {
+		if i == 0 || m.Client != c.Missing[i-1].Client {
+			f.Missing = append(f.Missing, health.Missing{Client: health.Clip(m.Client), From: m.From, Since: m.Since})
+		}
+		sum := &f.Missing[len(f.Missing)-1]
+		sum.Messages, sum.To = sum.Messages+m.Messages, m.To
+	}
+	for _, p := range c.Bad {
+		if !p.Lost {
+			f.Damaged, f.Away = f.Damaged+1, p.Away
+		}
+	}
+	if c.Progress != nil {
+		f.Copy, f.CopyFails = c.Progress.String(), c.Progress.Error != ""
 	}
 	return f
 }
