@@ -125,7 +125,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 		row("oldest", oldestText(s))
 		row("full in", timeUntilFullText(s))
 		row("dropped", fmt.Sprintf("%d, because the queue was full", s.Dropped))
-		row("set aside", fmt.Sprint(s.SetAside))
+		row("set aside", setAsideText(s.SetAside, s.SetAsideDropped))
 	}
 	if s.LastError != "" {
 		row("last error", s.LastErrorAt.Format(time.RFC3339)+": "+s.LastError)

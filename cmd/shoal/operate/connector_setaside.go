@@ -67,3 +67,10 @@ func setAsideSelections(flags connector.Selection, ids []string) (list []connect
 	}
 	return list, nil
 }
+
+func setAsideText(kept, dropped uint64) string {
+	if dropped == 0 {
+		return fmt.Sprint(kept)
+	}
+	return fmt.Sprintf("%d; %d more were rejected and have been dropped", kept, dropped)
+}

@@ -179,41 +179,6 @@ func TestRetryPushesNothingOut(t *testing.T) {
 	})
 }
 
-// TestMessagesSetAsideAreBounded: at their limit the connector stops, says why, and loses nothing.
-func TestMessagesSetAsideAreBounded(t *testing.T) {
-	worldtest.Run(t, func(t *testing.T) {
-		r := startRig(t, func(r *rig, d *Definition) { r.target.rejects, d.Queue.Messages = "bad", 2 })
-		r.publish("t/x", 1, "bad1", "bad2")
-		r.awaitRows()
-		r.publish("t/x", 1, "bad3", "1")
-		s := r.awaitStatus("a stop", func(s Status) bool { return strings.Contains(s.Reason, "2 are set aside already") })
-		if strings.Contains(s.Reason+s.LastError, "bad") {
-			t.Errorf("the status, which the role view may read, quotes a payload: %s", s.Reason)
-		}
-		_, err := r.m.Discard(t.Context(), Selection{Name: "c", All: true})
-		r.must(err)
-		r.awaitRows("1")
-	})
-}
-
-// TestBytesSetAsideAreBounded: large messages stop the connector before they fill the disks, also under a new owner.
-func TestBytesSetAsideAreBounded(t *testing.T) {
-	worldtest.Run(t, func(t *testing.T) {
-		r := startRig(t, func(r *rig, d *Definition) { r.target.rejects, d.Queue.Bytes = "bad", 10_000 })
-		large := "bad" + strings.Repeat("x", 6000)
-		for range 2 {
-			r.publish("t/x", 1, large)
-			r.awaitRows()
-			r.takeSessionAway()
-		}
-		r.publish("t/x", 1, "bad", "1")
-		r.awaitStatus("a stop", func(s Status) bool { return s.SetAside == 2 && strings.Contains(s.Reason, "max-queued-bytes") })
-		_, err := r.m.Discard(t.Context(), Selection{Name: "c", All: true})
-		r.must(err)
-		r.awaitRows("1")
-	})
-}
-
 // TestWhatATargetGets: QoS 0 is stored, retained messages from before are not, and a message has all its fields.
 func TestWhatATargetGets(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {

@@ -249,7 +249,9 @@ func (m *Manager) takeBack(ctx context.Context, s Selection, action shoalpb.Conn
 		}
 		c.Entries = append(c.Entries, e)
 	}
-	if err := m.change(ctx, s.Name, c); err != nil {
+	if err := m.change(ctx, s.Name, c); errors.Is(err, session.ErrQuota) {
+		return Handled{}, Conflict{fmt.Errorf("the queue of connector %s has nearly filled max-backlog-bytes: repeat this when it has written some", s.Name)}
+	} else if err != nil {
 		return Handled{}, err
 	}
 	return Handled{Messages: len(page.ids), Next: page.next}, nil

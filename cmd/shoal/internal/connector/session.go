@@ -1,7 +1,6 @@
 package connector
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -122,19 +121,8 @@ type rejection struct {
 // setAside finishes entries and keeps their messages for the operator. It returns when that is committed.
 // Only then may later entries be written: a position in the target would hide these from the next owner.
 func (s *Session) setAside(ctx context.Context, list []rejection) error {
-	// Each message takes memory on all replicas, and a wrong mapping may reject them all.
-	if count := s.setAsideCount.Load(); count >= s.job.Queue.Messages {
-		// Without the reason: it may quote the payload, and the role view reads this error in the status.
-		return fmt.Errorf("the target rejects a message, and %d are set aside already, as many as max-queued-messages allows; retry or discard them", count)
-	}
-	if s.setAsideRoom <= 0 {
-		used, err := s.readSetAsideBytes(ctx)
-		if err != nil {
-			return sessionError{fmt.Errorf("read the size of the messages that are set aside: %w", err)}
-		}
-		if s.setAsideRoom = int64(cmp.Or(s.job.Queue.Bytes, DefaultQueuedBytes)) - int64(used); s.setAsideRoom <= 0 {
-			return fmt.Errorf("the target rejects a message, and %d bytes are set aside already, as many as max-queued-bytes allows; retry or discard them", used)
-		}
+	if err := s.checkSetAsideRoom(ctx); err != nil {
+		return err
 	}
 	now := time.Now()
 	for rest := list; len(rest) > 0; {
@@ -150,7 +138,7 @@ func (s *Session) setAside(ctx context.Context, list []rejection) error {
 			size, s.setAsideRoom = size+bytes, s.setAsideRoom-int64(bytes)
 		}
 		if err := s.change(ctx, c); err != nil {
-			return err
+			return setAsideError(err, len(list) > len(c.Entries)+len(rest))
 		}
 	}
 	s.setAsideCount.Add(uint64(len(list)))
@@ -161,20 +149,6 @@ func (s *Session) setAside(ctx context.Context, list []rejection) error {
 			"remedy", "list them with: shoal connector set-aside "+s.job.Name)
 	}
 	return nil
-}
-
-// readSetAsideBytes returns the size of the messages that are set aside.
-func (s *Session) readSetAsideBytes(ctx context.Context) (uint64, error) {
-	inventory := s.job.node.Inventory
-	i, err := inventory.Connector(ctx, clientOf(s.job.Name), 0, 0)
-	if err != nil || i.GetSetAside() == 0 {
-		return 0, err
-	}
-	rejects, err := inventory.Session(ctx, i.State.SetAside)
-	if rejects == nil {
-		return 0, err
-	}
-	return rejects.QueuedBytes, err
 }
 
 // shorten returns text as valid UTF-8 of about maxReasonBytes at most.

@@ -53,6 +53,8 @@ type Status struct {
 	// Dropped counts the messages that were lost because the queue was full.
 	Dropped  uint64 `json:"dropped"`
 	SetAside uint64 `json:"set_aside"`
+	// SetAsideDropped counts the rejected messages for which there was no room.
+	SetAsideDropped uint64 `json:"set_aside_dropped,omitempty"`
 	// LastError is the last failure of the target that Node has seen, also if that is over.
 	LastError   string    `json:"last_error,omitempty"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
@@ -181,6 +183,7 @@ func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeRepo
 	x := i.Session
 	s.Node, s.Topics, s.Alarm, s.SetAside, s.OldestSeconds = i.Leader, topicsOf(i), i.State.Alarm, i.SetAside, i.OldestMs/1000
 	s.Queued, s.QueuedBytes, s.MaxQueued, s.MaxQueuedBytes, s.Dropped = x.Queued, x.QueuedBytes, x.Limits.GetMessages(), x.Limits.GetBytes(), x.Dropped
+	s.SetAsideDropped = i.SetAsideDropped
 	leader, answered := reports[i.Leader]
 	r, defined := leader.Defined[name]
 	s.Kind, s.FullInSeconds, s.LastError, s.LastErrorAt = cmp.Or(r.Kind, s.Kind), leader.FullInSeconds[name], r.LastError, r.LastErrorAt
