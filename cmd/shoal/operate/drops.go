@@ -63,6 +63,8 @@ var dropReasonTexts = map[string]map[string]string{
 		"queue_full":           "The queue was full, and the new message was dropped",
 		"rejected":             "The queue was full, and the publisher was told",
 		"expired":              "The message expired before it was sent",
+		"cut":                  "An operator has cut the queue",
+		"missing":              "No replica could read the message, and an operator has skipped it",
 		"session_ended":        "The session ended before the client took the message",
 		"no_member":            "The shared subscription had no client that could take it",
 		"subscriber_node_dead": "The subscriber's node had stopped",
