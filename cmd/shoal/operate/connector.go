@@ -121,7 +121,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 	row("node", s.Node)
 	row("topics", strings.Join(s.Topics, ", "))
 	if s.Node != "" {
-		row("queue", fmt.Sprintf("%d of at most %d messages, %d of %d bytes", s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
+		row("queue", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
 		row("oldest", oldestText(s))
 		row("full in", timeUntilFullText(s))
 		row("dropped", fmt.Sprintf("%d, because the queue was full", s.Dropped))
