@@ -120,6 +120,8 @@ func TestConsole(t *testing.T) {
 	p.run(`[...document.querySelectorAll("a")].find((a) => a.innerText === "press/7").click(); typed(); setTimeout = later`) // at the same moment
 	p.shows("main", "Messages wait until the client connects again")
 	p.shows("main", "orders/press")
+	p.click("Show messages")
+	p.shows(".queue tbody", "orders/press")
 	p.look("client")
 	p.slow(20) // a slow browser once emptied the field after the user had typed
 	p.click("Explain…")
@@ -135,6 +137,14 @@ func TestConsole(t *testing.T) {
 	p.visit("#/explain?client=press%2F7")
 	p.shows("main", "What the nodes know")
 	p.click("Show this client")
+	p.click("Cut queue…")
+	p.shows(".queue", "There is nothing to delete")
+	p.run(`document.querySelector("[name=older]").value = "0s"`)
+	p.click("Cut queue…")
+	p.shows("dialog", "This deletes 1 message, queued from")
+	p.click("Delete messages")
+	p.shows("dialog", "1 message deleted")
+	p.click("Close")
 	p.click("Delete session…")
 	p.click("Delete session")
 	p.shows("main", "This client has no session")

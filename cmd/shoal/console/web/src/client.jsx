@@ -8,6 +8,7 @@ import { brief, bytes, count, plural, seconds, visible } from "./format.js";
 import { ProblemsOf } from "./health.tsx";
 import { href, usePoll } from "./hooks.js";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
+import { Queue } from "./queued.tsx";
 import { ofLimit, timeLeft } from "./queue.ts";
 import { notes } from "./text.tsx";
 
@@ -48,6 +49,7 @@ export function Client({ route, health }) {
       </div>
       {gone && <><h2>Session</h2><p class="muted" role="status">This client has no session{s && " any more"}.</p></>}
       {session && <Session session={session} at={at} />}
+      {session?.durable && <Queue key={client} of={{ client }} />}
       {asked === "forget" && (
         <Confirm title="Forget this device?" action="Forget" danger close={close} run={() => remove("devices", { client })}>
           <p>This deletes its times and counts, for a device that is out of service. Its user and its session stay.</p>

@@ -144,7 +144,7 @@ const farBehind = 5000;
 function Replica({ replica: r, leads }) {
   if (!r) return <span class="hidden">none</span>;
   const kind = leads ? "leader" : r.change ? "moving" : r.state === "unknown" ? "unknown" : "follower";
-  const note = r.change || (r.behind > farBehind && `${brief(r.behind)} behind`);
+  const note = (r.copy && `${Math.floor(100 * r.copy.bytes_done / (r.copy.bytes || 1))} % copied`) || r.change || (r.behind > farBehind && `${brief(r.behind)} behind`);
   return <><i class={`dot ${kind}`} title={kind} /><span class="hidden">{kind}</span>{note && <small> {note}</small>}</>;
 }
 

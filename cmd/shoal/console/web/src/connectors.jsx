@@ -3,6 +3,7 @@ import { get, post } from "./api.js";
 import { bytes, clock, count, leaderless, list, plural, seconds, visible } from "./format.js";
 import { href, useList, usePoll } from "./hooks.js";
 import { Badge, Confirm, More, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
+import { Queue } from "./queued.tsx";
 import { ofLimit } from "./queue.ts";
 import { Th, useSort } from "./table.tsx";
 
@@ -90,6 +91,7 @@ export function Connector({ route: { item: name } }) {
           </dl>
           {c.last_error && !c.reason && <p class="muted">The last error was at {clock(c.last_error_at)}: {visible(c.last_error)}.</p>}
           {c.set_aside > 0 && <SetAside name={name} changed={poll.reload} />}
+          <Queue key={name} of={{ connector: name }} />
         </>
       )}
       {asked && (

@@ -21,6 +21,8 @@ const reasons = {
     expired: "The message expired before it was sent",
     not_authorized: "The access rules forbid the message to the client",
     packet_too_large: "The message was larger than the client accepts",
+    cut: "An operator has cut the queue",
+    missing: "No replica could read the message, and an operator has skipped it",
     session_ended: "The session ended before the client took the message",
     no_member: "The shared subscription had no client that could take it",
     subscriber_node_dead: "The subscriber's node had stopped",

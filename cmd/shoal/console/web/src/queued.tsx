@@ -1,0 +1,129 @@
+// The messages in the queue of a session or connector.
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { get, post } from "./api.js";
+import { fromBase64, hex, shown } from "./decode.ts";
+import { Choice, Input, messageOf, Values } from "./form.tsx";
+import { bytes, count, plural } from "./format.js";
+import { Badge, Confirm, Notice, Scroll } from "./parts.jsx";
+
+type Owner = { client: string } | { connector: string };
+
+interface Range {
+  messages: number;
+  from?: string;
+  to?: string;
+}
+
+interface Message {
+  queued_at: string;
+  topic: string;
+  qos: number;
+  bytes: number;
+  in_flight?: boolean;
+  payload?: string;
+  payload_base64?: string;
+  truncated?: boolean;
+}
+
+interface Search {
+  filter?: string;
+  newer_than?: string;
+}
+
+interface QueuePage {
+  queued: number;
+  on_disk: number;
+  items: Message[];
+  missing_messages?: Range[];
+  next?: string;
+}
+
+// Removal is a request that waits for the user's confirmation, with the result of its dry run.
+interface Removal extends Range {
+  left: number;
+  path: string;
+  body: object;
+}
+
+const pageRows = 20;
+const shownBytes = 120;
+const ages: [string, string][] = [["168h", "7 days"], ["48h", "2 days"], ["24h", "1 day"], ["6h", "6 hours"], ["1h", "1 hour"], ["10m", "10 minutes"], ["1m", "1 minute"]];
+
+const moment = (time = ""): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+const rangeText = (r: Range): string => `${plural(r.messages, "message")}, queued from ${moment(r.from)} to ${moment(r.to)}`;
+const payloadText = (m: Message): string => (m.payload === undefined ? hex(fromBase64(m.payload_base64)) : shown(m.payload)) + (m.truncated ? "…" : "");
+
+// Queue reads messages only on request, because that needs a role and is audited.
+export function Queue({ of }: { of: Owner }): VNode {
+  const [page, setPage] = useState<QueuePage & { search: Search }>();
+  const [removal, setRemoval] = useState<Removal>();
+  const [state, setState] = useState<{ busy?: boolean; note?: string; error?: string }>({});
+  const run = (request: () => Promise<string | void>): void => {
+    setState({ busy: true });
+    request().then((note) => setState({ note: note ?? undefined }), (error: unknown) => setState({ error: messageOf(error) }));
+  };
+  const look = (search: Search, cursor?: string): void => run(async () => {
+    setPage({ ...await get<QueuePage>("queue", { ...of, ...search, cursor, limit: pageRows, payload_bytes: shownBytes }), search });
+  });
+  const preview = (path: string, body: object): void => run(async () => {
+    const result = await post<Range & { left: number }>(path, { ...body, dry_run: true });
+    return result.messages === 0 ? "There is nothing to delete." : setRemoval({ ...result, path, body });
+  });
+  const remove = async (r: Removal): Promise<string> => {
+    const done = await post<Range>(r.path, r.body);
+    setPage(undefined);
+    return `${plural(done.messages, "message")} deleted.`;
+  };
+  const submit = (use: (v: Values) => void) => (e: Event & { currentTarget: HTMLFormElement }): void => {
+    e.preventDefault();
+    use(new Values(e.currentTarget));
+  };
+  return (
+    <section class="queue">
+      <h2 id="queue">Queue</h2>
+      <form class="filters" onSubmit={submit((v) => look({ filter: v.optional("filter"), newer_than: v.optional("newer") }))}>
+        <Input label="Topic Filter" name="filter" placeholder="all topics" />
+        <Choice label="Queued within" name="newer" options={[["", "any time"], ...ages]} />
+        <button disabled={state.busy}>Show messages</button>
+      </form>
+      {page?.missing_messages?.map((r, i) => <Notice key={i} tone="bad">No replica can read {rangeText(r)}. Delivery stops there.</Notice>)}
+      {page?.missing_messages && <p><button class="danger" disabled={state.busy} onClick={() => preview("queue/skip", of)}>Skip missing messages…</button></p>}
+      {page && <>
+        {page.items.length > 0 ? <Messages list={page.items} /> : <p class="muted">{page.next ? "No message matches in this part of the queue." : "No message matches."}</p>}
+        <p class="hint">
+          {plural(page.queued, "message")} queued, {count(page.on_disk)} of them only on disk.{" "}
+          {page.next && <button class="quiet" disabled={state.busy} onClick={() => look(page.search, page.next)}>Next messages</button>}
+        </p>
+      </>}
+      <form class="filters" onSubmit={submit((v) => preview("queue/cut", { ...of, older_than: v.text("older") }))}>
+        <Choice label="Delete messages older than" name="older" options={[...ages, ["0s", "now"]]} />
+        <button class="danger" disabled={state.busy}>Cut queue…</button>
+      </form>
+      {state.note && <Notice>{state.note}</Notice>}
+      {state.error && <Notice tone="bad">{state.error}.</Notice>}
+      {removal && (
+        <Confirm title="Delete queued messages?" action="Delete messages" danger close={() => setRemoval(undefined)} run={() => remove(removal)}>
+          <p>This deletes {rangeText(removal)}, and leaves {count(removal.left)}. They count as lost.</p>
+        </Confirm>
+      )}
+    </section>
+  );
+}
+
+const Messages = ({ list }: { list: Message[] }): VNode => (
+  <Scroll label="Queue">
+    <table aria-labelledby="queue">
+      <thead><tr><th scope="col">Queued</th><th scope="col">Topic</th><th scope="col" class="number">QoS</th><th scope="col" class="number">Size</th><th scope="col">Payload</th></tr></thead>
+      <tbody>{list.map((m, i) => (
+        <tr key={i}>
+          <td>{moment(m.queued_at)} {m.in_flight && <Badge>in flight</Badge>}</td>
+          <th scope="row" class="id">{shown(m.topic)}</th>
+          <td class="number">{m.qos}</td>
+          <td class="number">{bytes(m.bytes)}</td>
+          <td class="id">{payloadText(m)}</td>
+        </tr>
+      ))}</tbody>
+    </table>
+  </Scroll>
+);
