@@ -5448,11 +5448,8 @@ type LoadTail struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
 	// first is how many records of this tail come before these.
-	First   uint64        `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
-	Records []*LoadRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
-	// ended: the session has ended, and the records wait for other members of its Shared Subscriptions.
-	Ended         bool   `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
-	Payer         uint64 `protobuf:"fixed64,5,opt,name=payer,proto3" json:"payer,omitempty"`
+	First         uint64        `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Records       []*LoadRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5506,20 +5503,6 @@ func (x *LoadTail) GetRecords() []*LoadRecord {
 		return x.Records
 	}
 	return nil
-}
-
-func (x *LoadTail) GetEnded() bool {
-	if x != nil {
-		return x.Ended
-	}
-	return false
-}
-
-func (x *LoadTail) GetPayer() uint64 {
-	if x != nil {
-		return x.Payer
-	}
-	return 0
 }
 
 // LoadRecord is a message in a tail, with the rest of its Message Expiry Interval.
@@ -6281,13 +6264,11 @@ const file_stream_proto_rawDesc = "" +
 	"\x05route\x18\x01 \x01(\x04R\x05route\x12\x18\n" +
 	"\aexisted\x18\x02 \x03(\bR\aexisted\"-\n" +
 	"\x11UnsubscribeAnswer\x12\x18\n" +
-	"\aexisted\x18\x01 \x03(\bR\aexisted\"\x94\x01\n" +
+	"\aexisted\x18\x01 \x03(\bR\aexisted\"h\n" +
 	"\bLoadTail\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12.\n" +
-	"\arecords\x18\x03 \x03(\v2\x14.shoal.v1.LoadRecordR\arecords\x12\x14\n" +
-	"\x05ended\x18\x04 \x01(\bR\x05ended\x12\x14\n" +
-	"\x05payer\x18\x05 \x01(\x06R\x05payer\"\x9e\x01\n" +
+	"\arecords\x18\x03 \x03(\v2\x14.shoal.v1.LoadRecordR\arecords\"\x9e\x01\n" +
 	"\n" +
 	"LoadRecord\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x12\n" +
