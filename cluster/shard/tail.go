@@ -212,7 +212,7 @@ func (m *machine) settleTail(t *tail) {
 	if t.len() > 0 {
 		return
 	}
-	if _, _, low := m.headRoom(t); low {
+	if _, _, low := m.headRoom(t); low && !m.isOutOfMemory(s) { // or any number of heads could grow through brief tails
 		m.endTail(s)
 		m.updateReplayReady(s)
 		m.updateBlocking(s)

@@ -105,16 +105,20 @@ func (m *machine) diskRoom(s *session) uint64 {
 // tailRoom is queueRoom for a session with a tail. It assumes that new messages are like the queued ones.
 func (m *machine) tailRoom(s *session) int {
 	each := uint64(s.queuedBytes()/max(s.queued(), 1) + recordOverhead)
-	room := int(min((m.diskRoom(s)+each-1)/each, maxLimit))
+	room := max(int(min((m.diskRoom(s)+each-1)/each, maxLimit)), s.reserveLeft())
 	if m.limits.QueuedCountsTails {
 		return min(room, m.memoryRoom(s))
 	}
 	return room
 }
 
+// reserveLeft returns how many more messages s may have whatever other queues hold. It is negative beyond the reserve.
+func (s *session) reserveLeft() int { return s.reservedRoom(0) - s.queued() }
+
 // isTailBlocking reports whether publishers have to wait because a limit for all tails is near.
 func (m *machine) isTailBlocking(s *session) bool {
-	return m.diskRoom(s) <= min(m.tails.budget/16, inTransitBytes) || m.limits.QueuedCountsTails && m.memoryRoom(s) < s.queued()/4
+	return s.reserveLeft() <= 0 && m.diskRoom(s) <= min(m.tails.budget/16, inTransitBytes) ||
+		m.limits.QueuedCountsTails && m.memoryRoom(s) < s.queued()/4
 }
 
 // enqueueRecord is enqueue for a session with the tail t.
@@ -153,7 +157,7 @@ func (m *machine) enqueueRecord(t *tail, b **body.Body, message *shoalpb.Message
 // those that were in transit.
 func (m *machine) mayExceedDiskShare(s *session) bool {
 	budget := m.diskBudget()
-	return s.dropsOldest() || s.blocks() && m.tails.total.bytes < budget+budget/8+inTransitBytes
+	return s.dropsOldest() || s.reserveLeft() > 0 || s.blocks() && m.tails.total.bytes < budget+budget/8+inTransitBytes
 }
 
 // makeOwnRoom is makeRoom for the own limits of a session with a tail. replaces says that older messages have to go for the
@@ -239,7 +243,7 @@ func (m *machine) payDiskDebt() {
 func (m *machine) diskDebtor() (debtor *tail) {
 	var most uint64
 	for _, t := range m.tails.list {
-		if t.len() == 0 || !t.session.dropsOldest() {
+		if !t.mayDropForDisk() {
 			continue
 		}
 		if user := m.tails.byUser[m.payerOf(t.session).User].bytes; debtor == nil || user > most || user == most && t.charged > debtor.charged {
@@ -247,6 +251,19 @@ func (m *machine) diskDebtor() (debtor *tail) {
 		}
 	}
 	return debtor
+}
+
+// mayDropForDisk reports whether t has something to drop, and would still have its reserved messages then.
+func (t *tail) mayDropForDisk() bool {
+	s := t.session
+	switch {
+	case t.len() == 0 || !s.dropsOldest():
+		return false
+	case t.spool.Parts() == 0:
+		return s.reserveLeft() < 0
+	}
+	front := t.spool.Front()
+	return t.len()-int(front.To-front.From) >= s.reservedRoom(0)
 }
 
 // dropForDisk drops the oldest part of t. The unsent entries of the head are older, so they go first: what the client
@@ -263,7 +280,7 @@ func (m *machine) dropForDisk(t *tail) {
 	}
 	switch {
 	case t.spool.Parts() == 0:
-		for m.tails.debt > 0 && t.len() > 0 {
+		for m.tails.debt > 0 && t.mayDropForDisk() {
 			m.takeOpenRecord(t)
 			dropEntry()
 		}

@@ -248,7 +248,7 @@ func lastSendable(m *Machine) map[uint64]uint64 {
 
 // checkTails reads all records, and compares them with the sums of the machine.
 func checkTails(t *rapid.T, m *Machine, rows memRows) {
-	want, open := DiskUsage{Budget: m.tails.budget}, uint64(0)
+	want, open := DiskUsage{Budget: m.tails.budget, MaxByMemory: m.tails.maxByMemory()}, uint64(0)
 	for client, s := range m.sessions.byClient {
 		v, ok := m.Tail(client)
 		if !ok {

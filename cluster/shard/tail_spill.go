@@ -64,7 +64,7 @@ func (m *machine) needsTail(s *session) bool {
 	if n == 0 || s.tail() != nil {
 		return false
 	}
-	if !m.limits.QueuedCountsTails && m.isBudgetNearlyFull() && m.memoryRoom(s) <= n/3+1 { // before isBlocking
+	if m.isOutOfMemory(s) {
 		return true
 	}
 	if n < min(minHead, sizes.headMessages) && s.queue.Bytes() < sizes.headBytes {
@@ -72,6 +72,12 @@ func (m *machine) needsTail(s *session) bool {
 	}
 	sent, sentBytes := s.queue.Sent()
 	return s.queue.Bytes()-sentBytes >= sizes.headBytes || n-sent >= m.headLimit(s)
+}
+
+// isOutOfMemory reports whether the head of s is so near the limit for all queues that it would soon drop or block.
+func (m *machine) isOutOfMemory(s *session) bool {
+	n := s.queue.Len()
+	return n > 0 && !m.limits.QueuedCountsTails && m.isBudgetNearlyFull() && m.memoryRoom(s) <= n/3+1
 }
 
 // comesFirst reports whether an operator has marked the queue of s as important.

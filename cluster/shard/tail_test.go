@@ -159,6 +159,31 @@ func TestDiskBudgetIsFairAmongUsers(t *testing.T) {
 	}
 }
 
+func TestReservedMessagesOutlastAFullDisk(t *testing.T) {
+	for policy := range shoalpb.QueuePolicy(3) {
+		f := newSpillFixture(t, tinyTails, 1000)
+		f.away("app", "t", 1, &shoalpb.QueueLimits{Reserved: 200, Policy: policy})
+		for f.last < 400 {
+			if f.publish("t", 1); f.queued("app") < min(f.last, 200) || f.queued("app") > 210 {
+				t.Fatalf("%v: %d of %d messages are queued", policy, f.queued("app"), f.last)
+			}
+		}
+	}
+}
+
+func TestManyShortQueuesKeepToTheMemory(t *testing.T) {
+	f := newSpillFixture(t, Limits{Tails: 8}.Or(smallShard), 1<<30)
+	for i := range 300 {
+		f.away(fmt.Sprint(i), fmt.Sprint(i), 1, nil)
+	}
+	for i := range 300 * 25 {
+		f.publish(fmt.Sprint(i%300), 1)
+	}
+	if used := f.m.QueueUsage().Used; used > smallShard.Queued+8*minHead {
+		t.Errorf("%d entries are in memory", used)
+	}
+}
+
 func TestLowerDiskBudgetDeletesNothing(t *testing.T) {
 	f := newSpillFixture(t, Limits{HeadMessages: 10, PartBytes: 200}, 1<<30)
 	f.away("app", "t", 1, nil)
