@@ -23,6 +23,8 @@ const (
 	inspectionsPerSecond = 200
 	// rescanInterval is how often a waiting queue is read from its start, because new rules may allow any part.
 	rescanInterval = 30 * time.Second
+	// scanStep is how long one inspection reads. A backlog on disk takes many, and the rules are checked in between.
+	scanStep = holdRetryInterval / 5
 )
 
 // queueLink is the Link of a durable session whose shard helps with entries that the client may not
@@ -167,15 +169,17 @@ func (c *conn) watchHold(ctx context.Context, h *queueHold) {
 type queueScan struct {
 	after *uint64 // nil while the rules allow none of its subscriptions, so that a search is in vain
 	began time.Time
+	// unfinished: the last inspection has not reached the end.
+	unfinished bool
 }
 
 // inspectQueue asks the shard for evidence that the client may read something. It reports whether the shard has
 // answered.
 func (c *conn) inspectQueue(ctx context.Context, h *queueHold, scan *queueScan) bool {
-	if time.Since(scan.began) >= rescanInterval {
+	if !scan.unfinished && time.Since(scan.began) >= rescanInterval {
 		scan.after = nil
 	}
-	for {
+	for began := time.Now(); ; {
 		facts, err := c.queueLink().InspectQueue(ctx, scan.after)
 		if err != nil {
 			return false
@@ -185,7 +189,7 @@ func (c *conn) inspectQueue(ctx context.Context, h *queueHold, scan *queueScan) 
 			allowed = facts.Subscriptions[i]
 		}
 		found, more := c.advanceScan(scan, allowed, facts.Topics)
-		if more {
+		if scan.unfinished = more; more && time.Since(began) < scanStep {
 			continue
 		}
 		c.io.Lock()
@@ -204,7 +208,7 @@ func (c *conn) advanceScan(scan *queueScan, allowed *shoalpb.Subscription, page 
 		scan.after = nil
 		return readable{}, false
 	case scan.after == nil:
-		*scan = queueScan{new(uint64), time.Now()}
+		*scan = queueScan{after: new(uint64), began: time.Now()}
 		return readable{}, true
 	case page == nil || page.Crowded:
 		return readable{subscription: allowed}, false

@@ -56,7 +56,10 @@ func (l *Lead) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) *
 
 // readTopics returns the topics of one page of a client's queue.
 func (l *Lead) readTopics(client string, after uint64) *shoalpb.QueueTopics {
-	t := &shoalpb.QueueTopics{Last: after}
+	if after >= inTail {
+		return l.readTailTopics(client, after-inTail)
+	}
+	t, hasTail := &shoalpb.QueueTopics{Last: after}, false
 	var page []session.Delivery
 	var at []shard.Stored
 	l.shard.replica.Read(func(m *Machine) {
@@ -64,6 +67,7 @@ func (l *Lead) readTopics(client string, after uint64) *shoalpb.QueueTopics {
 		if end, t.Crowded = m.QueueEnd(client); end < after { // the entries were renumbered
 			t.Last = 0
 		}
+		_, hasTail = m.Tail(client)
 		t.More = m.Queued(client, t.Last, waitingPage, m.Clock(), func(d session.Delivery, x shard.Stored) {
 			page, at = append(page, d), append(at, x)
 		})
@@ -84,6 +88,9 @@ func (l *Lead) readTopics(client string, after uint64) *shoalpb.QueueTopics {
 			t.Names = append(t.Names, m.Topic)
 		}
 		t.Last = d.Seq
+	}
+	if hasTail && !t.More {
+		t.Last, t.More = inTail, true
 	}
 	return t
 }
