@@ -65,6 +65,8 @@ const FormatFlow = 13
 //   - A Will names its login, and is discarded if that is revoked.
 //   - Long queues have tails on disk, within a disk budget, and their limits may exceed 2 GiB. Operators may cut a
 //     queue by age, and skip a missing file.
+//   - A member that leaves a Shared Subscription passes on all that it was not sent, and its tail.
+//   - Shards limit the messages that connectors set aside.
 const FormatLosses = 14
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build
