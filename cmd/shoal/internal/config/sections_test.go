@@ -150,7 +150,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "name", value: "history", bad: "[]", want: "want a plain value"},
 		{key: "topics", value: "[plant/a]", bad: "[[a]]", want: `part 1: want a plain value`},
 		{key: "max-queued-messages", value: "1000", bad: "-1", want: `want a whole number from 1 to 2147483647`},
-		{key: "max-queued-bytes", value: "30GiB", bad: "-1", want: wantSize},
+		{key: "max-queued-bytes", value: "30GiB", bad: "-1", want: `"-1": ` + wantSize},
 		{key: "queue-overflow", value: "block", bad: "[]", want: "want a plain value"},
 	},
 	"connectors: history: postgres": {

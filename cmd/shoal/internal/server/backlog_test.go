@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -106,6 +107,31 @@ func backlogFileBytes(p *node) (sum int64) {
 
 // untilCheckpoint is enough for files to be written or removed, and for the budget to follow.
 const untilCheckpoint = 13 * time.Second
+
+// TestOldBacklogSlowsNobody: the reader waits for refills all the time, but its backlog shrinks while devices go on.
+func TestOldBacklogSlowsNobody(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.Tails = cluster.TailSizes{HeadMessages: 64, PartBytes: 64 << 10}
+		p := c.Start().Process(0)
+		leaveSubscribed(p, "app", "t")
+		m := newMeter(p, "t", 8)
+		m.publish(12_000)
+		var device sync.WaitGroup
+		defer device.Wait()
+		device.Go(func() {
+			for range 100 {
+				m.publish(1)
+				time.Sleep(10 * time.Millisecond)
+			}
+		})
+		expectReadings(t, p, "app", 0, 12_100)
+		if _, page := p.Get("/metrics"); !strings.Contains(page, "publishers_slowed_total 0\n") {
+			t.Error("the device was slowed")
+		}
+	})
+}
 
 // TestBacklogExceedsMemory: with default limits, a new cluster takes a burst of more messages than its memory has entries for.
 // They drain after the loss of a node, while the other disks are low.
