@@ -316,6 +316,33 @@ func TestTailEndsUnderSteadyInflow(t *testing.T) {
 	}
 }
 
+// TestEvictedMessageBecomesNoRecord: only one replica has the message of a Dispatch in memory.
+func TestEvictedMessageBecomesNoRecord(t *testing.T) {
+	var digests [2][32]byte
+	for i := range digests {
+		f := newSpillFixture(t, tinyTails, 1<<30)
+		publish := func() {
+			c := f.next("t")
+			c.Append.Picks = []*shoalpb.Pick{{Share: "$share/g/t"}}
+			f.do(c)
+		}
+		publish() // it is due, because there is no member
+		f.away("app", "$share/g/t", 1, nil)
+		for range 4 {
+			publish()
+		}
+		if save(t, f.m, f.rows); i == 1 {
+			evict(t, f.m)
+		}
+		f.propose(&shoalpb.Proposal{Dispatch: &shoalpb.Dispatch{Due: slices.Collect(f.m.Due)[0].ID, Targets: []*shoalpb.Target{{Group: 1}}}})
+		digests[i] = f.m.Digest()
+		f.expectRun(slices.Sorted(slices.Values(f.drain("app"))), 1, 5)
+	}
+	if digests[0] != digests[1] {
+		t.Error("the replicas differ")
+	}
+}
+
 // BenchmarkSpill and BenchmarkRefill measure one record of 200 bytes, without its file.
 func BenchmarkSpill(b *testing.B) { spillMany(b) }
 

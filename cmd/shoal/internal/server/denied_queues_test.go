@@ -26,7 +26,15 @@ type factory struct {
 }
 
 func startFactory(t *testing.T, nodes int, flags ...string) *factory {
-	f := &factory{t, startAll(newCluster(t, nodes, append(flags, "--config="+tempFile(t, "authentication: [{cluster: {}}]\n"))...)), map[string]string{}}
+	return startFactoryOn(t, newFactoryCluster(t, nodes, flags...))
+}
+
+func newFactoryCluster(t *testing.T, nodes int, flags ...string) *servertest.Cluster {
+	return newCluster(t, nodes, append(flags, "--config="+tempFile(t, "authentication: [{cluster: {}}]\n"))...)
+}
+
+func startFactoryOn(t *testing.T, c *servertest.Cluster) *factory {
+	f := &factory{t, startAll(c), map[string]string{}}
 	api := describe(t, f.nodes[0])
 	for name, group := range map[string]string{"sensor": "line", "app": "apps", "app2": "apps"} {
 		var added admin.UserResult
@@ -209,6 +217,23 @@ func TestDeniedMessagesDoNotHoldUpOthers(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDeniedBacklogOnDiskWaitsForAReadableMessage(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newFactoryCluster(t, 1)
+		c.Tails = servertest.TinyTails
+		f := startFactoryOn(t, c)
+		f.run("rule add --user app deny subscribe line/secret")
+		app, sensor := f.connect("app"), f.connect("sensor")
+		app.Subscribe("line/#", 1)
+		f.expectQueue(0, 0)
+		publishNumbered(sensor, "line/secret", 400, 1)
+		f.expectQueue(400, 0)
+		publishNumbered(sensor, "line/open", 5, 1)
+		f.expectNumbered(app, 5)
+		f.expectQueue(0, 400)
+	})
 }
 
 func TestDeniedMessagesLeaveRoomForOthers(t *testing.T) {
