@@ -42,6 +42,14 @@ func (x *Missing) queueRange() *shoalpb.QueueRange {
 // MissingOf returns the missing messages of a shard as far as a replica knows them, queue by queue and the oldest first.
 func MissingOf(g Replica) []Missing { return badRuns(g, true) }
 
+// BadPartsOf returns the bad files of a replica whose messages are still queued.
+func BadPartsOf(g Replica) (parts []raftgroup.BadPart) {
+	for _, x := range append(badRuns(g, true), badRuns(g, false)...) {
+		parts = append(parts, x.parts...)
+	}
+	return parts
+}
+
 // badRuns returns the messages in a replica's bad files: in those that are lost, or in those that may be repaired.
 func badRuns(g Replica, lost bool) (runs []Missing) {
 	bad := slices.DeleteFunc(g.Parts.Status().Bad, func(p raftgroup.BadPart) bool { return p.Lost != lost })

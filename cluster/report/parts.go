@@ -49,7 +49,7 @@ type PartCondition struct {
 
 func partCondition(g leader.Replica) *PartCondition {
 	c := &PartCondition{PartStatus: g.Parts.Status(), leads: g.Leads()}
-	if c.Progress = copyProgress(c.Copy); c.leads {
+	if c.Progress, c.Bad = copyProgress(c.Copy), leader.BadPartsOf(g); c.leads {
 		c.Missing = leader.MissingOf(g)
 	}
 	return c
