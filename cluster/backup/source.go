@@ -80,7 +80,7 @@ func (s *Source) Hold(ctx context.Context, req *shoalpb.HoldRequest, send func(*
 		return raftgroup.ErrNotLeader
 	}
 	if isLoading(g) { // a backup of it could replace the one that is being restored
-		return status.Error(codes.FailedPrecondition, ErrRestoring.Error())
+		return refusal(ErrRestoring.Error())
 	}
 	if req.Group == turnShard {
 		if err := lock(ctx, &s.turnMu); err != nil {
@@ -203,7 +203,7 @@ func (c mendedCopy) ReadBlock(spool, offset uint64) (storage.Block, error) {
 			return b, missing
 		}
 		if time.Now().After(end) {
-			return b, status.Errorf(codes.FailedPrecondition, `no other replica has supplied a file, see "shoal health": %v`, err)
+			return b, refusef(`no other replica has supplied a file, see "shoal health": %v`, err)
 		}
 	}
 }
@@ -214,8 +214,16 @@ func checkNothingMissing(g *raftgroup.Replica) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return status.Errorf(codes.FailedPrecondition, `no replica can read some queued messages of %q: "shoal queue skip" gives them up`, missing[0].Client)
+	return refusef(`no replica can read some queued messages of %q: "shoal queue skip" gives them up`, missing[0].Client)
 }
+
+// refusal ends a backup without another attempt. It has a gRPC status, but is printed as its text alone.
+type refusal string
+
+func refusef(format string, args ...any) error { return refusal(fmt.Sprintf(format, args...)) }
+
+func (r refusal) Error() string              { return string(r) }
+func (r refusal) GRPCStatus() *status.Status { return status.New(codes.FailedPrecondition, string(r)) }
 
 // checkDiskSpace returns an error if the disk has no room for a copy of a shard.
 func (s *Source) checkDiskSpace(g *raftgroup.Replica, bytes int64) error {

@@ -269,6 +269,9 @@ func receive[Req, Rep any](ctx context.Context, call func(context.Context, *Req,
 			err = take(r)
 		}
 	}
+	if s := status.Convert(err); s.Code() == codes.FailedPrecondition {
+		return refusal(s.Message())
+	}
 	return err
 }
 
