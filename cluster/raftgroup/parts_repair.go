@@ -31,11 +31,15 @@ func (p *Parts) runRepairs(ctx context.Context) {
 		}
 		select {
 		case <-p.files.Work():
-		case <-task.NextBeat(scrubInterval):
-			if err := p.files.FindMissing(); err != nil {
-				p.replica.cfg.Log.Warn("could not list the backlog files", "err", err)
+			if len(p.files.Damaged()) == 0 { // else look for more: files rarely go alone
+				continue
 			}
+		case <-task.NextBeat(scrubInterval):
 		case <-ctx.Done():
+			return
+		}
+		if err := p.files.FindMissing(); err != nil {
+			p.replica.cfg.Log.Warn("could not list the backlog files", "err", err)
 		}
 	}
 }
