@@ -63,7 +63,7 @@ func TestEffects(t *testing.T) {
 		{shard.Effects{DeadlineMoved: true}, "deadline"},
 	} {
 		node.dirty, node.isDirty, node.volatiles, node.notices = nil, map[string]bool{}, nil, nil
-		l.handleEffects(&tc.eff)
+		(&Machine{effects: tc.eff, lead: func() *Lead { return l }}).Publish()
 		var got []string
 		for _, n := range node.notices {
 			text := strings.ReplaceAll(n.String(), "  ", " ")

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -36,8 +37,8 @@ func (l *Link) IsPublishing() bool {
 // Bypassed says that the connection has published QoS 0 messages without Follow since its last other message.
 func (l *Link) Bypassed() { l.bypasses.Add(1) }
 
-// Follow publishes a QoS 0 message behind the link's earlier ones. It calls routed when the connection may publish
-// again, and done when m is no longer held. congested is as for PassQoS0.
+// Follow publishes a QoS 0 message behind the link's earlier ones. It calls routed when m waits for them no more,
+// and done when m is no longer held. congested is as for PassQoS0.
 func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (congested bool) {
 	p := &publish{m: m, done: done, routed: routed}
 	l.mu.Lock()
@@ -50,6 +51,8 @@ func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (cong
 	l.mu.Unlock()
 	switch {
 	case blocked && forLong:
+		l.pub.flushMu.Lock()
+		defer l.pub.flushMu.Unlock()
 		return l.overtake(p)
 	case blocked:
 	case l.routeQoS0(p):
@@ -60,7 +63,7 @@ func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (cong
 	return false
 }
 
-// overtake sends a QoS 0 message ahead of publishes that may wait for hours.
+// overtake sends a QoS 0 message ahead of publishes that may wait for hours. Called with flushMu held.
 func (l *Link) overtake(p *publish) (congested bool) {
 	if l.pub.queues.hasFollowers() { // it must not overtake these
 		l.proc.N.Lose("no_space", p.m)
@@ -73,12 +76,23 @@ func (l *Link) overtake(p *publish) (congested bool) {
 	return congested
 }
 
-// takeFollower removes the waiting message from Follow, if there is one. It is always the last. Called with mu held.
-func (l *Link) takeFollower() (p *publish) {
-	if last := len(l.pub.waiting) - 1; last >= 0 && l.pub.waiting[last].routed != nil {
-		p, l.pub.waiting = l.pub.waiting[last], l.pub.waiting[:last]
+// releaseFollowers lets the messages from Follow overtake, because an earlier one waits for disk space.
+func (l *Link) releaseFollowers() {
+	l.pub.flushMu.Lock()
+	defer l.pub.flushMu.Unlock()
+	var pass []*publish
+	l.mu.Lock()
+	l.pub.awaitsSpace = true
+	l.pub.waiting = slices.DeleteFunc(l.pub.waiting, func(p *publish) bool {
+		if p.routed != nil {
+			pass = append(pass, p)
+		}
+		return p.routed != nil
+	})
+	l.mu.Unlock()
+	for _, p := range pass {
+		l.overtake(p)
 	}
-	return p
 }
 
 // routeQoS0 is route for a message from Follow.

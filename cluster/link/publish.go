@@ -20,7 +20,7 @@ type publishState struct {
 	heldBytes   int        // size of the messages that Hold has kept
 	awaitsSpace bool       // the first of waiting needs disk space
 
-	// flushMu guards no memory. It lets one goroutine at a time run flushHeld.
+	// flushMu guards no memory. It lets one goroutine at a time send QoS 0 messages ahead of waiting.
 	flushMu sync.Mutex
 
 	// Owned by the goroutine of the resumer.
@@ -176,23 +176,19 @@ func (l *Link) postpone(p *publish) {
 	p.since = task.BootTime()
 	l.pub.waiting = append([]*publish{p}, l.pub.waiting...)
 	var pass, stay, replaced []*publish
-	var follower *publish
-	if l.pub.awaitsSpace = p.needsSpace; p.needsSpace {
+	if p.needsSpace {
 		pass, stay = l.takeRegisterOnly()
-		follower = l.takeFollower()
 	} else {
-		replaced = l.takeReplaced()
+		replaced, l.pub.awaitsSpace = l.takeReplaced(), false
 	}
 	l.mu.Unlock()
 	l.sendAhead(pass, stay)
-	if follower != nil {
-		l.overtake(follower)
-	}
 	for _, p := range replaced {
 		p.endUnderway()
 		l.settle(p.done, nil)
 	}
 	if p.needsSpace {
+		l.releaseFollowers()
 		l.proc.resumer.parkForSpace(l)
 	} else {
 		l.proc.resumer.park(l)
@@ -268,7 +264,7 @@ func (l *Link) resume() {
 		return
 	}
 	l.flushHeld()
-	for {
+	for range resumeTurn {
 		l.mu.Lock()
 		if !l.blocked {
 			l.mu.Unlock()
@@ -290,7 +286,11 @@ func (l *Link) resume() {
 			return
 		}
 	}
+	l.proc.resumer.add(l)
 }
+
+// resumeTurn is how many publishes of a link are routed before other links have their turn.
+const resumeTurn = 1024
 
 // mayResume reports whether publishes wait, and not for former owners. Once these have drained, the link
 // never waits for them again.
