@@ -2,7 +2,9 @@ package leader
 
 import (
 	"context"
+	"strings"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 )
@@ -24,12 +26,23 @@ func (l *Lead) runLossLog(ctx context.Context) {
 	for {
 		select {
 		case x := <-l.firstLoss:
-			l.shard.replica.Log().Warn("a persistent session loses messages: "+x.Why, "client", x.Client, "limit", string(x.Limit), "remedy", remedy(x.Limit))
+			l.logLoss(x)
 			task.Pause(ctx, warnInterval)
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func (l *Lead) logLoss(x shard.Lost) {
+	log := l.shard.replica.Log()
+	rest, isConnector := strings.CutPrefix(x.Client, session.ConnectorPrefix)
+	if name, _, isSetAside := strings.Cut(rest, "/"); isConnector && isSetAside {
+		log.Warn("a connector drops rejected messages: there is no room to keep them set aside", "connector", name, "limit", string(x.Limit),
+			"remedy", "see why they are rejected (shoal connector set-aside "+name+"), and retry or discard them")
+		return
+	}
+	log.Warn("a persistent session loses messages: "+x.Why, "client", x.Client, "limit", string(x.Limit), "remedy", remedy(x.Limit))
 }
 
 // remedy says what an operator can do about a queue that reaches a limit.
