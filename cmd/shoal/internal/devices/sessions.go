@@ -2,11 +2,15 @@ package devices
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 )
+
+// leftoverPrefix begins the sessions in which shards keep the backlog of a Shared Subscription's former members.
+const leftoverPrefix = "$leftover/"
 
 // sessionScan is the search for offline sessions that have no record: those from a backup, from a
 // version without this table, or from the last seconds before a crash.
@@ -49,7 +53,7 @@ func (r *Registry) addUnknown(sessions []cluster.Session) {
 	defer r.mu.Unlock()
 	for _, s := range sessions {
 		t, key := r.table, clientKind+s.Client
-		if !s.Durable || session.IsConnector(s.Client) || t.find(key) != nil {
+		if !s.Durable || session.IsConnector(s.Client) || strings.HasPrefix(s.Client, leftoverPrefix) || t.find(key) != nil {
 			continue
 		}
 		if t.bytes >= t.maxBytes { // a trim would only make room for what the last one has removed
