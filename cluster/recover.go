@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -134,7 +135,7 @@ func openRecovery(dataDir string, log *slog.Logger) (*recovery, error) {
 	}
 	var random [16]byte
 	rand.Read(random[:]) // never fails
-	r := &recovery{stoppedDisk: own, log: log, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: hex.EncodeToString(random[:])}}
+	r := &recovery{stoppedDisk: own, log: cmp.Or(log, slog.New(slog.DiscardHandler)), out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: hex.EncodeToString(random[:])}}
 	if former := lostCluster(id); former != id.ClusterID {
 		r.out.Former, r.out.ClusterID = former, id.ClusterID
 	}
