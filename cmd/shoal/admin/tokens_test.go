@@ -121,6 +121,12 @@ func (willingConnectors) Discard(context.Context, connector.Selection) (h connec
 	return
 }
 
+type emptyQueues struct{}
+
+func (emptyQueues) Queue(context.Context, string, *shoalpb.QueueRequest) (*shoalpb.QueueReply, error) {
+	return &shoalpb.QueueReply{}, nil
+}
+
 // TestRoles: each operation is open to those who have its role or a higher one, and to nobody
 // else. The log and the audit log name them, whatever the result.
 func TestRoles(t *testing.T) {
@@ -142,6 +148,7 @@ func TestRoles(t *testing.T) {
 	s.Opened(n)
 	s.backend.Topics = noTopics{}
 	s.backend.Devices = noDevices{}
+	s.backend.Queues = emptyQueues{}
 	s.backend.Problems = &health.Monitor{Gather: func(context.Context) *health.Facts {
 		return &health.Facts{Nodes: []*health.NodeFacts{{HasLease: true}}}
 	}}
@@ -157,7 +164,9 @@ func TestRoles(t *testing.T) {
 		switch {
 		case e.path == "/api/v1/publish":
 			body = `{"topic": "a"}`
-		case e.path == "/api/v1/bans" && e.body != nil:
+		case e.path == "/api/v1/queue/cut":
+			body = `{"client": "a", "older_than": "1h"}`
+		case e.path == "/api/v1/bans" && e.body != nil, e.path == "/api/v1/queue/skip":
 			body = `{"client": "a"}`
 		case len(e.params) > 0 && e.params[0] == "address":
 			path += "?address=10.0.0.1"
