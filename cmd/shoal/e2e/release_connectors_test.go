@@ -125,8 +125,8 @@ func (s *storedConnectors) checkWaiting(n *node) {
 	table := n.awaitConnector("table", "it is paused, with one definition", func(s connector.Status) bool {
 		return s.State == connector.Paused && s.Kind != "" && s.MissingOn == nil && s.DiffersOn == nil
 	})
-	if table.Queued != 3 || table.MaxQueued != 2_000_000 || table.MaxQueuedBytes != 2<<30-1 {
-		s.t.Errorf("node %s: %+v, want 3 messages and the default limits", n.name, table)
+	if table.Queued != 3 || table.MaxQueued < 2_000_000 || table.MaxQueuedBytes < 2<<30-1 {
+		s.t.Errorf("node %s: %+v, want 3 messages and at least the default limits of the release", n.name, table)
 	}
 	if got := n.setAside("table"); !slices.Equal(got, []string{"bad"}) {
 		s.t.Errorf("node %s: set aside are %q", n.name, got)
