@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -37,7 +38,7 @@ func halfRecover(t *testing.T, path string) {
 	}
 	defer logs.Close()
 	before, _ := logs.Group(0).LastIndex()
-	r := &recovery{stoppedDisk: stoppedDisk{dir, logs}, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: "half"}}
+	r := &recovery{log: slog.New(slog.DiscardHandler), stoppedDisk: stoppedDisk{dir, logs}, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: "half"}}
 	if err := r.run(); !errors.Is(err, syscall.EMFILE) {
 		t.Fatalf("the recovery was not interrupted: %v", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -178,7 +179,7 @@ func olderCopy(t *testing.T, from, to string, cut logCut) {
 			return err
 		}
 		defer d.close()
-		r := &recovery{stoppedDisk: d}
+		r := &recovery{log: slog.New(slog.DiscardHandler), stoppedDisk: d}
 		err = errors.Join(d.dir.SetBirth(dir.Identity().ClusterID, 1), r.copyFrom(stoppedDisk{dir, logs}, 1), cutLog(d.logs.Group(1), cut))
 		_, _, made := d.ends(1) // the state file
 		return errors.Join(err, made)

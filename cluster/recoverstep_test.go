@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,7 +85,7 @@ func TestRecoverAfterEachStep(t *testing.T) {
 			c.must(err)
 			logs, err := dir.OpenLog(storage.LogOptions{})
 			c.must(err)
-			r := &recovery{stoppedDisk: stoppedDisk{dir, logs}, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: "new"}}
+			r := &recovery{log: slog.New(slog.DiscardHandler), stoppedDisk: stoppedDisk{dir, logs}, out: Recovered{Node: id.NodeID, Disk: id.DiskID, Former: id.ClusterID, ClusterID: "new"}}
 			c.must(r.add(n2, nil))
 			untouched, err := os.Stat(n2)
 			c.must(err)
