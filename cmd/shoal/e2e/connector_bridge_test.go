@@ -50,9 +50,8 @@ func startStoringMosquitto(t *testing.T, settings string) (addr string, restart 
 // openPersistent connects a client that continues its session at any of the servers. If filter is not empty, it
 // passes the matching messages to got.
 func openPersistent(t *testing.T, servers []string, id string, window int, filter string, got func(*packet.Publish), changes ...func(*packet.Connect)) *mqtt.Client {
-	hub, subscribed := mqtt.NewHub(), make(chan struct{})
 	o := mqtt.Options{
-		Dialer: mqtt.Dialer{Network: "tcp"}, Servers: servers, Window: window, Subscribed: sync.OnceFunc(func() { close(subscribed) }),
+		Dialer: mqtt.Dialer{Network: "tcp"}, Servers: servers, Window: window,
 		Connect: packet.Connect{Version: packet.V311, ClientID: id, KeepAlive: 60},
 		Message: func(p *packet.Publish) bool { got(p); return true },
 	}
@@ -62,13 +61,20 @@ func openPersistent(t *testing.T, servers []string, id string, window int, filte
 	if filter != "" {
 		o.Subscribe.Subscriptions = []packet.Subscription{{Filter: filter, QoS: 2}}
 	}
+	return openClient(t, o)
+}
+
+// openClient returns a client that has its subscriptions, and closes with the test.
+func openClient(t *testing.T, o mqtt.Options) *mqtt.Client {
+	hub, subscribed := mqtt.NewHub(), make(chan struct{})
+	o.Subscribed = sync.OnceFunc(func() { close(subscribed) })
 	var c *mqtt.Client
-	eventually(t, "a connection for "+id, func() (err error) {
+	eventually(t, "a connection for "+o.Connect.ClientID, func() (err error) {
 		c, err = mqtt.Open(t.Context(), hub, o)
 		return err
 	})
 	t.Cleanup(func() { c.Close(); hub.Close() })
-	if filter != "" {
+	if len(o.Subscribe.Subscriptions) > 0 {
 		select {
 		case <-subscribed:
 		case <-c.Done():

@@ -25,6 +25,7 @@ const (
 	releaseNamespace = "shoal-e2e"        // has the strictest security for pods
 	faultsNamespace  = "shoal-e2e-faults" // of pods that may do everything
 	nodesSecret      = "shoal-nodes"
+	thisChart        = "../../../helm/shoal"
 )
 
 // kube is a release of the chart on a real Kubernetes. One goroutine uses it.
@@ -48,8 +49,8 @@ type span struct{ from, to time.Time }
 
 type machine struct{ name, ip string }
 
-// install brings images and the chart onto the cluster, and asks how to get in.
-func (k *kube) install() {
+// install brings a program and its chart onto the cluster, and asks how to get in.
+func (k *kube) install(first, chart string) {
 	for line := range strings.Lines(k.kubectl("get", "nodes", "-o", `jsonpath={range .items[*]}{.metadata.name} {.status.addresses[?(@.type=="InternalIP")].address}{"\n"}{end}`)) {
 		if name, ip, ok := strings.Cut(strings.TrimSpace(line), " "); ok {
 			k.machines = append(k.machines, machine{name, ip})
@@ -59,14 +60,16 @@ func (k *kube) install() {
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	k.image("shoal:first", program)
+	k.image("shoal:first", first)
 	k.image("shoal:next", program) // now: machines are busy while they get an image
 	k.image("shoal-faults:test", self)
 	k.logs.follow(maxPods)
 	k.t.Cleanup(k.uninstall)
 	k.apply(fmt.Sprintf(besideManifest, releaseNamespace, faultsNamespace, filepath.Base(self)))
 	values := []string{"image.tag=first", "service.type=NodePort", "persistence.size=1Gi", "tls.hosts={" + k.machines[0].ip + "}"}
-	k.helm("install", append(values, strings.Fields(os.Getenv("SHOAL_K8S_VALUES"))...)...)
+	args := helmArgs("install", append(values, strings.Fields(os.Getenv("SHOAL_K8S_VALUES"))...)...)
+	args[slices.Index(args, thisChart)] = chart
+	k.run("helm", args...)
 	if _, err := fmt.Sscan(k.kubectl("get", "statefulset/shoal", "-o", "jsonpath={.spec.replicas}"), &k.replicas); err != nil {
 		k.t.Fatal(err)
 	}
@@ -195,7 +198,7 @@ func (k *kube) helm(verb string, values ...string) {
 }
 
 func helmArgs(verb string, values ...string) []string {
-	args := inRelease([]string{verb, "shoal", filepath.Join("..", "..", "..", "helm", "shoal")})
+	args := inRelease([]string{verb, "shoal", thisChart})
 	if verb == "upgrade" {
 		args = append(args, "--reuse-values")
 	}

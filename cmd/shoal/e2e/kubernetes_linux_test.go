@@ -131,7 +131,7 @@ func TestKubernetes(t *testing.T) {
 		t.Skip("a real Kubernetes is for make e2e-k8s (SHOAL_K8S_LOAD)")
 	}
 	picked := regexp.MustCompile(os.Getenv("SHOAL_K8S_MOVES"))
-	k.install()
+	k.install(program, thisChart)
 	l := startLoad(t, &cluster{t: t, balancers: []string{k.balancer, k.balancer, k.balancer}, access: k.access}, loadConfig{seed: 1, window: 30, pace: 100 * time.Millisecond})
 	rows := []string{"| move | a client away | a publisher without PUBACK | connects refused |", "|---|---|---|---|"}
 	for _, m := range moves {

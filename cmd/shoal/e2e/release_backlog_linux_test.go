@@ -1,0 +1,97 @@
+package e2e
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
+)
+
+// lastWithoutTails is the last release whose queues end where memory does.
+var lastWithoutTails = releasetest.All[2]
+
+// upgradeFullQueue fills the queue of an offline session, upgrades, and lets the queue grow to twice that length.
+// shoal runs a command.
+func upgradeFullQueue(t *testing.T, c *cluster, shoal func(...string) string, upgrade func()) {
+	queued := func() int {
+		var list struct{ Items []struct{ Queued int } }
+		must(t, json.Unmarshal([]byte(shoal("session", "list", "--prefix=weekend", "--output=json")), &list))
+		return list.Items[0].Queued
+	}
+	got := new(readingTally)
+	c.read(t, "weekend", sensorFilter, got).Close()
+	s := newSensors(t, c, 1)
+	for queued() >= s.sent {
+		s.sendUpTo(s.sent + 100_000)
+		s.settle()
+	}
+	full := queued()
+	upgrade()
+	s.sendUpTo(s.sent + full)
+	s.settle()
+	if now := queued(); now < 2*full {
+		t.Fatalf("the queue had %d messages, got as many more, and has %d", full, now)
+	}
+	c.read(t, "weekend", sensorFilter, got)
+	if _, late := got.await(t, "the application", 2*full); late > 0 {
+		t.Error("not in order")
+	}
+}
+
+// TestReleaseFullQueue: a queue that a release has filled survives the upgrade, also a step back, and then grows on.
+//
+//test:long
+func TestReleaseFullQueue(t *testing.T) {
+	c, old := newCluster(t, 3, 6), lastWithoutTails.Program(t)
+	for _, n := range c.nodes {
+		n.program = old
+		n.configure("memory-limit: 384MiB")
+	}
+	upgradeFullQueue(t, c.serve(), c.nodes[0].shoal, func() {
+		for _, step := range []struct {
+			node    int
+			program string
+		}{{2, ""}, {1, ""}, {1, old}, {1, ""}, {0, ""}} {
+			c.nodes[step.node].restart(step.program)
+			c.awaitReady()
+		}
+		c.awaitVersion(formats.LastFormat)
+		c.awaitPreferredLeaders()
+	})
+	c.awaitEqual()
+}
+
+// TestKubernetesFullQueue is TestReleaseFullQueue with Helm, while other clients are at work.
+func TestKubernetesFullQueue(t *testing.T) {
+	k := &kube{t: t, load: os.Getenv("SHOAL_K8S_LOAD")}
+	if k.load == "" {
+		t.Skip("a real Kubernetes is for make e2e-k8s (SHOAL_K8S_LOAD)")
+	}
+	source, old := lastWithoutTails.Source(t), filepath.Join(t.TempDir(), "shoal")
+	k.run("go", "build", "-C", source, "-buildvcs=false", "-o", old, "./cmd/shoal") // an image needs a static program
+	k.install(old, filepath.Join(source, "helm", "shoal"))
+	c := &cluster{t: t, balancers: []string{k.balancer, k.balancer, k.balancer}, access: k.access}
+	upgradeFullQueue(t, c, k.shoal, func() {
+		l := startLoad(t, c, loadConfig{seed: 1, window: 30, pace: 200 * time.Millisecond})
+		partition := func(from string) {
+			k.kubectl("patch", "statefulset/shoal", "--field-manager=helm", "-p", `{"spec": {"updateStrategy": {"rollingUpdate": {"partition": `+from+`}}}}`)
+		}
+		partition("1")
+		k.upgrade("image.tag=next")
+		partition("2")
+		k.kubectl("delete", "pod", pod(1))
+		k.ready()
+		if images := k.kubectl("get", "pods", pod(0), pod(1), pod(2), "-o", "jsonpath={.items[*].spec.containers[0].image}"); images != "shoal:first shoal:first shoal:next" {
+			t.Fatalf("half-way, the pods run %s", images)
+		}
+		partition("0")
+		k.rollout()
+		k.whole()
+		awaitAcked(l, l.ackedNow()+500)
+		t.Log(l.finish())
+	})
+}
