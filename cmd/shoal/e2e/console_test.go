@@ -139,7 +139,7 @@ func TestConsole(t *testing.T) {
 	p.click("Show this client")
 	p.click("Cut queue…")
 	p.shows(".queue", "There is nothing to delete")
-	p.run(`document.querySelector("[name=older]").value = "0s"`)
+	p.run(`Object.assign(document.querySelector("[name=older]"), {value: "0s"}).dispatchEvent(new Event("change"))`)
 	p.click("Cut queue…")
 	p.shows("dialog", "This deletes 1 message, queued from")
 	p.click("Delete messages")

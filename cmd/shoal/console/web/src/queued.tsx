@@ -97,7 +97,7 @@ export function Queue({ of }: { of: Owner }): VNode {
         </p>
       </>}
       <form class="filters" onSubmit={submit((v) => preview("queue/cut", { ...of, older_than: v.text("older") }))}>
-        <Choice label="Delete messages older than" name="older" options={[...ages, ["0s", "now"]]} />
+        <Choice label="Older than" name="older" options={[...ages, ["0s", "now"]]} />
         <button class="danger" disabled={state.busy}>Cut queue…</button>
       </form>
       {state.note && <Notice>{state.note}</Notice>}
