@@ -64,6 +64,7 @@ func expectFailure(t *testing.T, p *node, want string, args ...string) {
 
 // TestLookIntoAQueue pages through the head, the files and the open part, on all nodes.
 func TestLookIntoAQueue(t *testing.T) {
+	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
 		b := newBacklog(t, 3, 100)
 		p := b.node()
@@ -114,6 +115,7 @@ func TestSearchInAQueueIsBounded(t *testing.T) {
 
 // TestCutAQueue cuts within the head, within a file, and within the open part.
 func TestCutAQueue(t *testing.T) {
+	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
 		b := newBacklog(t, 3, 0)
 		counts := []int{3, 100, 101, 2}
