@@ -93,6 +93,18 @@ func (r Rejections) Error() string {
 	return fmt.Sprintf("the target rejects %d messages, the first because %s", len(r), r[0].Reason)
 }
 
+// Failure is an error of Write that says which message has failed, or that a message may be the cause.
+type Failure struct {
+	// Seq is the message that has failed, 0 if unknown. The connector then halves its batches to find it.
+	Seq uint64
+	// IsSuspect: the target was reached, and may take other messages. Only such failures count for max-attempts.
+	IsSuspect bool
+	Err       error
+}
+
+func (e *Failure) Error() string { return e.Err.Error() }
+func (e *Failure) Unwrap() error { return e.Err }
+
 // RetryAfter is an error of a target that has said how long to wait before the next attempt.
 type RetryAfter struct {
 	Wait time.Duration

@@ -24,15 +24,6 @@ type Config struct {
 	TLS         credential.TLS `yaml:",inline"`
 }
 
-// Line maps a message to a point of InfluxDB's line protocol.
-type Line struct {
-	Measurement   string            `yaml:"measurement,omitempty" doc:"measurement; it may have fields of the message, as in ${topic.1}; mqtt if missing"`
-	Tags          map[string]string `yaml:"tags,omitempty" doc:"the field of the message for each tag, such as topic.2; the tag topic if missing"`
-	Fields        map[string]string `yaml:"fields,omitempty" doc:"the field of the message for each float, string or boolean, such as json.temp; all values of the payload if missing"`
-	IntegerFields map[string]string `yaml:"integer-fields,omitempty" doc:"the same for integers"`
-	Time          string            `yaml:"time,omitempty" doc:"field of the message with the time of the point; received if missing"`
-}
-
 // Validate checks the keys. It reads no file and does not connect.
 func (c Config) Validate() error {
 	_, err := New(c)

@@ -1,0 +1,40 @@
+package target
+
+import "context"
+
+// Pinger is a Writer that can test its own connection. An idle connector calls Ping every few seconds, or
+// Target.Check if the Writer is no Pinger. After an error it opens another Writer.
+type Pinger interface {
+	Ping(ctx context.Context) error
+}
+
+// Partial is a Writer without a position, whose Write may deliver some messages and then fail.
+type Partial interface {
+	// IsDelivered reports whether the target has confirmed a message of the last batch.
+	IsDelivered(seq uint64) bool
+}
+
+// Noticer is a Writer with something to tell the operator. The connector asks after Open, Write and Ping.
+type Noticer interface {
+	// Notices returns all that hold now, without waiting. The caller does not change the slice.
+	Notices() []Notice
+}
+
+// Notice is a lasting fact about a connector that works. Text has nothing of a message or a secret, and no figure
+// that keeps changing, because each new text is logged.
+type Notice struct {
+	Level Level  `json:"level"`
+	Text  string `json:"text"`
+}
+
+// Level says how much a Notice matters. The connector's status has those of all levels.
+type Level string
+
+const (
+	// Note is what the operator has chosen.
+	Note Level = "note"
+	// Warning is also a warning in the log.
+	Warning Level = "warning"
+	// Problem is also in the cluster's list of problems. Its text ends with what to do.
+	Problem Level = "problem"
+)
