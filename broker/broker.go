@@ -54,6 +54,7 @@ type Broker struct {
 	holds       queueHolds
 
 	attached          atomic.Bool    // Attach has set cluster
+	namesUsers        atomic.Bool    // see SetNamesUsers
 	burstLimit        atomic.Int64   // see burstBytes
 	burstStallTimeout atomic.Int64   // the constant of that name, unless a test changes it
 	tasks             sync.WaitGroup // the broker's own goroutines

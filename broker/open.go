@@ -109,6 +109,9 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 	}
 	if w := q.packet.Will; w != nil {
 		r.Will = willMessage(w, a.clientID)
+		if c.broker.namesUsers.Load() {
+			r.Will.Message.User = usernameOr(q.identity, "")
+		}
 		if g, ok := gateOf(q.identity).(LoginGate); ok {
 			r.Will.Login = g.Login()
 		}

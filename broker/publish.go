@@ -78,6 +78,7 @@ func (c *conn) publishQoS0(s *scratch, name string, code packet.Code) error {
 	}
 	p, m := &s.publish, &s.message
 	message.Fill(m, p, name, c.accepted.clientID)
+	m.User = c.messageUser()
 	link := c.accepted.linkToFollow()
 	if p.Retain { // [MQTT-3.3.1-5]; before the match, see session.Link
 		c.retainQoS0(c.copyMessage(s, name))
@@ -202,6 +203,7 @@ func (c *conn) refusePublish(code packet.Code) error {
 func (c *conn) copyMessage(s *scratch, name string) *shoalpb.Message {
 	p := &s.publish
 	m := s.slab.Own(p, name, c.accepted.clientID)
+	m.User = c.messageUser()
 	if p.Retain {
 		m.Payer = c.accepted.payer
 	}
@@ -222,7 +224,7 @@ func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span tr
 	published := s.takeTimestamp()
 	if pass {
 		message.Fill(&s.message, p, name, c.accepted.clientID)
-		s.message.PublishedUs = published
+		s.message.PublishedUs, s.message.User = published, c.messageUser()
 	}
 	atOnce := pass && !c.broker.memory.IsShort(memory.PausePublishers)
 	if atOnce && qos == 1 && c.incoming == nil {

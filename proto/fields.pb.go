@@ -1008,6 +1008,21 @@ func (m *ConnectorState) findUnknown() string {
 	if len(m.unknownFields) > 0 {
 		return "ConnectorState"
 	}
+	for _, x := range m.Notes {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ConnectorNote) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ConnectorNote"
+	}
 	return ""
 }
 
@@ -1024,6 +1039,11 @@ func (m *ConnectorCommand) findUnknown() string {
 		}
 	}
 	for _, x := range m.Entries {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Notes {
 		if name := x.findUnknown(); name != "" {
 			return name
 		}

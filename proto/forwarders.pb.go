@@ -100,6 +100,8 @@ func (m *Ack) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *ConnectorState) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *ConnectorNote) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *ConnectorCommand) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *ConnectorEntry) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

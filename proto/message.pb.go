@@ -53,7 +53,9 @@ type Message struct {
 	PublishedUs uint64 `protobuf:"fixed64,9,opt,name=published_us,json=publishedUs,proto3" json:"published_us,omitempty"`
 	// received_us, of format 13, is Entry.wall_us of the entry that first stored the message for a connector.
 	// It is 0 if no connector has got it.
-	ReceivedUs    uint64 `protobuf:"fixed64,10,opt,name=received_us,json=receivedUs,proto3" json:"received_us,omitempty"`
+	ReceivedUs uint64 `protobuf:"fixed64,10,opt,name=received_us,json=receivedUs,proto3" json:"received_us,omitempty"`
+	// user, of format 14, is the publisher's user name. Only a node with a connector that writes it sets it.
+	User          string `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +158,13 @@ func (x *Message) GetReceivedUs() uint64 {
 		return x.ReceivedUs
 	}
 	return 0
+}
+
+func (x *Message) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
 }
 
 // Subscription is one Topic Filter with its options (MQTT 5 §3.8.3.1).
@@ -366,7 +375,7 @@ var File_message_proto protoreflect.FileDescriptor
 
 const file_message_proto_rawDesc = "" +
 	"\n" +
-	"\rmessage.proto\x12\bshoal.v1\"\xab\x02\n" +
+	"\rmessage.proto\x12\bshoal.v1\"\xbf\x02\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x1e\n" +
@@ -381,7 +390,8 @@ const file_message_proto_rawDesc = "" +
 	"\fpublished_us\x18\t \x01(\x06R\vpublishedUs\x12\x1f\n" +
 	"\vreceived_us\x18\n" +
 	" \x01(\x06R\n" +
-	"receivedUsB\f\n" +
+	"receivedUs\x12\x12\n" +
+	"\x04user\x18\v \x01(\tR\x04userB\f\n" +
 	"\n" +
 	"_expiry_ms\"\xcc\x01\n" +
 	"\fSubscription\x12\x16\n" +

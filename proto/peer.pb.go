@@ -2869,7 +2869,9 @@ type SessionsRequest struct {
 	// behind this entry of its queue.
 	TopicsAfter *uint64 `protobuf:"varint,16,opt,name=topics_after,json=topicsAfter,proto3,oneof" json:"topics_after,omitempty"`
 	// queue, of format 14, is about the queue of the session in prefix, and asks for SessionsReply.queue alone.
-	Queue         *QueueRequest `protobuf:"bytes,17,opt,name=queue,proto3" json:"queue,omitempty"`
+	Queue *QueueRequest `protobuf:"bytes,17,opt,name=queue,proto3" json:"queue,omitempty"`
+	// notes, of format 14, asks for ConnectorState.notes of the connector in prefix.
+	Notes         bool `protobuf:"varint,18,opt,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3021,6 +3023,13 @@ func (x *SessionsRequest) GetQueue() *QueueRequest {
 		return x.Queue
 	}
 	return nil
+}
+
+func (x *SessionsRequest) GetNotes() bool {
+	if x != nil {
+		return x.Notes
+	}
+	return false
 }
 
 type SessionsReply struct {
@@ -3233,8 +3242,10 @@ type ConnectorInfo struct {
 	Leader string `protobuf:"bytes,7,opt,name=leader,proto3" json:"leader,omitempty"`
 	// set_aside_dropped, of format 14, counts the rejected messages for which there was no room.
 	SetAsideDropped uint64 `protobuf:"varint,8,opt,name=set_aside_dropped,json=setAsideDropped,proto3" json:"set_aside_dropped,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// first_seq, of format 14, is the first entry of its queue, 0 if that is empty.
+	FirstSeq      uint64 `protobuf:"varint,9,opt,name=first_seq,json=firstSeq,proto3" json:"first_seq,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectorInfo) Reset() {
@@ -3319,6 +3330,13 @@ func (x *ConnectorInfo) GetLeader() string {
 func (x *ConnectorInfo) GetSetAsideDropped() uint64 {
 	if x != nil {
 		return x.SetAsideDropped
+	}
+	return 0
+}
+
+func (x *ConnectorInfo) GetFirstSeq() uint64 {
+	if x != nil {
+		return x.FirstSeq
 	}
 	return 0
 }
@@ -6145,7 +6163,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"\x86\x04\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"\x9c\x04\n" +
 	"\x0fSessionsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
@@ -6167,7 +6185,8 @@ const file_peer_proto_rawDesc = "" +
 	"\tset_aside\x18\x0e \x01(\rR\bsetAside\x12&\n" +
 	"\x0fset_aside_after\x18\x0f \x01(\x04R\rsetAsideAfter\x12&\n" +
 	"\ftopics_after\x18\x10 \x01(\x04H\x00R\vtopicsAfter\x88\x01\x01\x12,\n" +
-	"\x05queue\x18\x11 \x01(\v2\x16.shoal.v1.QueueRequestR\x05queueB\x0f\n" +
+	"\x05queue\x18\x11 \x01(\v2\x16.shoal.v1.QueueRequestR\x05queue\x12\x14\n" +
+	"\x05notes\x18\x12 \x01(\bR\x05notesB\x0f\n" +
 	"\r_topics_after\"\xf5\x02\n" +
 	"\rSessionsReply\x12\x1d\n" +
 	"\n" +
@@ -6189,7 +6208,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x18\n" +
-	"\acrowded\x18\x04 \x01(\bR\acrowded\"\xc8\x02\n" +
+	"\acrowded\x18\x04 \x01(\bR\acrowded\"\xe5\x02\n" +
 	"\rConnectorInfo\x12/\n" +
 	"\asession\x18\x01 \x01(\v2\x15.shoal.v1.SessionInfoR\asession\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.shoal.v1.ConnectorStateR\x05state\x12\x1b\n" +
@@ -6198,7 +6217,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x0elast_set_aside\x18\x05 \x01(\x04R\flastSetAside\x122\n" +
 	"\aentries\x18\x06 \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\x12\x16\n" +
 	"\x06leader\x18\a \x01(\tR\x06leader\x12*\n" +
-	"\x11set_aside_dropped\x18\b \x01(\x04R\x0fsetAsideDropped\"\xa4\x04\n" +
+	"\x11set_aside_dropped\x18\b \x01(\x04R\x0fsetAsideDropped\x12\x1b\n" +
+	"\tfirst_seq\x18\t \x01(\x04R\bfirstSeq\"\xa4\x04\n" +
 	"\vSessionInfo\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +

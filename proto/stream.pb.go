@@ -262,6 +262,8 @@ const (
 	ConnectorCommand_ACTION_NOTE_REMOTE ConnectorCommand_Action = 13
 	// From the owner too. It raises claimed.
 	ConnectorCommand_ACTION_CLAIM ConnectorCommand_Action = 12
+	// From the owner, of format 14. It stores notes, and deletes those without a value.
+	ConnectorCommand_ACTION_NOTE ConnectorCommand_Action = 14
 )
 
 // Enum value maps for ConnectorCommand_Action.
@@ -281,6 +283,7 @@ var (
 		11: "ACTION_START_OVER",
 		13: "ACTION_NOTE_REMOTE",
 		12: "ACTION_CLAIM",
+		14: "ACTION_NOTE",
 	}
 	ConnectorCommand_Action_value = map[string]int32{
 		"ACTION_NONE":        0,
@@ -297,6 +300,7 @@ var (
 		"ACTION_START_OVER":  11,
 		"ACTION_NOTE_REMOTE": 13,
 		"ACTION_CLAIM":       12,
+		"ACTION_NOTE":        14,
 	}
 )
 
@@ -324,7 +328,7 @@ func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ConnectorCommand_Action.Descriptor instead.
 func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21, 0}
+	return file_stream_proto_rawDescGZIP(), []int{22, 0}
 }
 
 // Entry is the data of one raft log entry of any group. Entries of an unknown
@@ -2300,8 +2304,12 @@ type ConnectorState struct {
 	// remote_incarnation equals incarnation if that broker knows no Packet Identifier of
 	// another incarnation.
 	RemoteIncarnation uint64 `protobuf:"fixed64,9,opt,name=remote_incarnation,json=remoteIncarnation,proto3" json:"remote_incarnation,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// notes, of format 14, are in the order of their keys.
+	Notes []*ConnectorNote `protobuf:"bytes,10,rep,name=notes,proto3" json:"notes,omitempty"`
+	// excluded, of format 14, are Topic Filters whose messages are not queued.
+	Excluded      []string `protobuf:"bytes,11,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectorState) Reset() {
@@ -2397,6 +2405,74 @@ func (x *ConnectorState) GetRemoteIncarnation() uint64 {
 	return 0
 }
 
+func (x *ConnectorState) GetNotes() []*ConnectorNote {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+func (x *ConnectorState) GetExcluded() []string {
+	if x != nil {
+		return x.Excluded
+	}
+	return nil
+}
+
+// ConnectorNote is something that the owner of a connector has learned from a message, and that
+// later owners need. The shard does not read it.
+type ConnectorNote struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectorNote) Reset() {
+	*x = ConnectorNote{}
+	mi := &file_stream_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectorNote) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectorNote) ProtoMessage() {}
+
+func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectorNote.ProtoReflect.Descriptor instead.
+func (*ConnectorNote) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ConnectorNote) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ConnectorNote) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
 // ConnectorCommand, of format 13, changes the session of a connector.
 type ConnectorCommand struct {
 	state       protoimpl.MessageState  `protogen:"open.v1"`
@@ -2413,15 +2489,20 @@ type ConnectorCommand struct {
 	Alarm   string            `protobuf:"bytes,10,opt,name=alarm,proto3" json:"alarm,omitempty"`
 	Entries []*ConnectorEntry `protobuf:"bytes,11,rep,name=entries,proto3" json:"entries,omitempty"`
 	// bridge gives the subscriptions of filters QoS 2 and No Local.
-	Bridge        bool   `protobuf:"varint,12,opt,name=bridge,proto3" json:"bridge,omitempty"`
-	Claimed       uint64 `protobuf:"varint,13,opt,name=claimed,proto3" json:"claimed,omitempty"`
+	Bridge  bool             `protobuf:"varint,12,opt,name=bridge,proto3" json:"bridge,omitempty"`
+	Claimed uint64           `protobuf:"varint,13,opt,name=claimed,proto3" json:"claimed,omitempty"`
+	Notes   []*ConnectorNote `protobuf:"bytes,14,rep,name=notes,proto3" json:"notes,omitempty"`
+	// excluded and keep_notes, of format 14, belong to the definition. Without keep_notes,
+	// ACTION_DEFINE deletes all notes.
+	Excluded      []string `protobuf:"bytes,15,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	KeepNotes     bool     `protobuf:"varint,16,opt,name=keep_notes,json=keepNotes,proto3" json:"keep_notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectorCommand) Reset() {
 	*x = ConnectorCommand{}
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2514,7 @@ func (x *ConnectorCommand) String() string {
 func (*ConnectorCommand) ProtoMessage() {}
 
 func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2527,7 @@ func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
 func (*ConnectorCommand) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21}
+	return file_stream_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ConnectorCommand) GetClient() string {
@@ -2540,6 +2621,27 @@ func (x *ConnectorCommand) GetClaimed() uint64 {
 	return 0
 }
 
+func (x *ConnectorCommand) GetNotes() []*ConnectorNote {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+func (x *ConnectorCommand) GetExcluded() []string {
+	if x != nil {
+		return x.Excluded
+	}
+	return nil
+}
+
+func (x *ConnectorCommand) GetKeepNotes() bool {
+	if x != nil {
+		return x.KeepNotes
+	}
+	return false
+}
+
 // ConnectorEntry is an entry of one of a connector's two queues.
 type ConnectorEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2551,7 +2653,7 @@ type ConnectorEntry struct {
 
 func (x *ConnectorEntry) Reset() {
 	*x = ConnectorEntry{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2563,7 +2665,7 @@ func (x *ConnectorEntry) String() string {
 func (*ConnectorEntry) ProtoMessage() {}
 
 func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2678,7 @@ func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
 func (*ConnectorEntry) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ConnectorEntry) GetSeq() uint64 {
@@ -2606,7 +2708,7 @@ type RejectedMessage struct {
 
 func (x *RejectedMessage) Reset() {
 	*x = RejectedMessage{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2720,7 @@ func (x *RejectedMessage) String() string {
 func (*RejectedMessage) ProtoMessage() {}
 
 func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2733,7 @@ func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
 func (*RejectedMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RejectedMessage) GetMessage() *Message {
@@ -2677,7 +2779,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2689,7 +2791,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2702,7 +2804,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -2774,7 +2876,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2786,7 +2888,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2799,7 +2901,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -2846,7 +2948,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +2960,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +2973,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -2956,7 +3058,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2968,7 +3070,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2981,7 +3083,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Page) GetClient() string {
@@ -3068,7 +3170,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3182,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3195,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Live) GetClient() string {
@@ -3160,7 +3262,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3274,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3287,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -3336,7 +3438,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3348,7 +3450,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3361,7 +3463,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -3394,7 +3496,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3406,7 +3508,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3419,7 +3521,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -3469,7 +3571,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3481,7 +3583,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3494,7 +3596,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -3523,7 +3625,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +3637,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +3650,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -3605,7 +3707,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3719,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3732,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Load) GetBackup() string {
@@ -3721,7 +3823,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3733,7 +3835,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3746,7 +3848,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -3775,7 +3877,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +3889,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +3902,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -3847,7 +3949,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3859,7 +3961,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3872,7 +3974,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -3967,7 +4069,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3979,7 +4081,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3992,7 +4094,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -4034,7 +4136,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4046,7 +4148,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4059,7 +4161,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -4088,7 +4190,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4202,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4215,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -4149,7 +4251,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4161,7 +4263,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4174,7 +4276,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -4207,7 +4309,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4219,7 +4321,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4232,7 +4334,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -4289,7 +4391,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4301,7 +4403,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4314,7 +4416,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -4393,7 +4495,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4405,7 +4507,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4418,7 +4520,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -4456,7 +4558,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4468,7 +4570,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4481,7 +4583,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -4534,7 +4636,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4546,7 +4648,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4559,7 +4661,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -4630,7 +4732,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4642,7 +4744,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4655,7 +4757,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Relieve) GetClient() string {
@@ -4705,7 +4807,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4717,7 +4819,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4730,7 +4832,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Behind) GetShare() string {
@@ -4768,7 +4870,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4780,7 +4882,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4793,7 +4895,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -4849,7 +4951,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +4963,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4874,7 +4976,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -4903,7 +5005,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4915,7 +5017,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4928,7 +5030,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -4958,7 +5060,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4970,7 +5072,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4983,7 +5085,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -5028,7 +5130,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5040,7 +5142,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5053,7 +5155,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -5111,7 +5213,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5123,7 +5225,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5136,7 +5238,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -5196,7 +5298,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5208,7 +5310,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5221,7 +5323,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -5293,7 +5395,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5305,7 +5407,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5318,7 +5420,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Owner) GetNode() string {
@@ -5355,7 +5457,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5367,7 +5469,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5380,7 +5482,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -5408,7 +5510,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5420,7 +5522,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5433,7 +5535,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -5456,7 +5558,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5468,7 +5570,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5481,7 +5583,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -5521,7 +5623,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5533,7 +5635,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5546,7 +5648,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -5597,7 +5699,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5609,7 +5711,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5622,7 +5724,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -5653,7 +5755,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5665,7 +5767,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5678,7 +5780,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -5713,7 +5815,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5725,7 +5827,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5738,7 +5840,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Cut) GetClient() string {
@@ -5767,7 +5869,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5779,7 +5881,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5792,7 +5894,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -5990,7 +6092,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06passed\x18\x05 \x03(\x04R\x06passed\x12\x16\n" +
 	"\x06window\x18\x06 \x01(\rR\x06window\x12\x16\n" +
 	"\x06denied\x18\a \x03(\x04R\x06denied\x12\x1b\n" +
-	"\ttoo_large\x18\b \x03(\x04R\btooLarge\"\xa7\x02\n" +
+	"\ttoo_large\x18\b \x03(\x04R\btooLarge\"\xf2\x02\n" +
 	"\x0eConnectorState\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x1e\n" +
 	"\n" +
@@ -6002,7 +6104,13 @@ const file_stream_proto_rawDesc = "" +
 	"\tset_aside\x18\x06 \x01(\tR\bsetAside\x12\x18\n" +
 	"\aclaimed\x18\a \x01(\x04R\aclaimed\x12%\n" +
 	"\x0eremote_filters\x18\b \x03(\tR\rremoteFilters\x12-\n" +
-	"\x12remote_incarnation\x18\t \x01(\x06R\x11remoteIncarnation\"\xcb\x05\n" +
+	"\x12remote_incarnation\x18\t \x01(\x06R\x11remoteIncarnation\x12-\n" +
+	"\x05notes\x18\n" +
+	" \x03(\v2\x17.shoal.v1.ConnectorNoteR\x05notes\x12\x1a\n" +
+	"\bexcluded\x18\v \x03(\tR\bexcluded\"7\n" +
+	"\rConnectorNote\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xc6\x06\n" +
 	"\x10ConnectorCommand\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x129\n" +
 	"\x06action\x18\x02 \x01(\x0e2!.shoal.v1.ConnectorCommand.ActionR\x06action\x12\x12\n" +
@@ -6019,7 +6127,11 @@ const file_stream_proto_rawDesc = "" +
 	" \x01(\tR\x05alarm\x122\n" +
 	"\aentries\x18\v \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\x12\x16\n" +
 	"\x06bridge\x18\f \x01(\bR\x06bridge\x12\x18\n" +
-	"\aclaimed\x18\r \x01(\x04R\aclaimed\"\x98\x02\n" +
+	"\aclaimed\x18\r \x01(\x04R\aclaimed\x12-\n" +
+	"\x05notes\x18\x0e \x03(\v2\x17.shoal.v1.ConnectorNoteR\x05notes\x12\x1a\n" +
+	"\bexcluded\x18\x0f \x03(\tR\bexcluded\x12\x1d\n" +
+	"\n" +
+	"keep_notes\x18\x10 \x01(\bR\tkeepNotes\"\xa9\x02\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vACTION_NONE\x10\x00\x12\x11\n" +
 	"\rACTION_CREATE\x10\x01\x12\x10\n" +
@@ -6035,7 +6147,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x12\x15\n" +
 	"\x11ACTION_START_OVER\x10\v\x12\x16\n" +
 	"\x12ACTION_NOTE_REMOTE\x10\r\x12\x10\n" +
-	"\fACTION_CLAIM\x10\f\"O\n" +
+	"\fACTION_CLAIM\x10\f\x12\x0f\n" +
+	"\vACTION_NOTE\x10\x0e\"O\n" +
 	"\x0eConnectorEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"k\n" +
@@ -6332,7 +6445,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -6359,99 +6472,100 @@ var file_stream_proto_goTypes = []any{
 	(*Release)(nil),              // 22: shoal.v1.Release
 	(*Ack)(nil),                  // 23: shoal.v1.Ack
 	(*ConnectorState)(nil),       // 24: shoal.v1.ConnectorState
-	(*ConnectorCommand)(nil),     // 25: shoal.v1.ConnectorCommand
-	(*ConnectorEntry)(nil),       // 26: shoal.v1.ConnectorEntry
-	(*RejectedMessage)(nil),      // 27: shoal.v1.RejectedMessage
-	(*RouteChange)(nil),          // 28: shoal.v1.RouteChange
-	(*Tick)(nil),                 // 29: shoal.v1.Tick
-	(*ClockReading)(nil),         // 30: shoal.v1.ClockReading
-	(*Page)(nil),                 // 31: shoal.v1.Page
-	(*Live)(nil),                 // 32: shoal.v1.Live
-	(*ShardLimits)(nil),          // 33: shoal.v1.ShardLimits
-	(*Budget)(nil),               // 34: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 35: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 36: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 37: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 38: shoal.v1.Load
-	(*LoadMessage)(nil),          // 39: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 40: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 41: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 42: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 43: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 44: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 45: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 46: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 47: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 48: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 49: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 50: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 51: shoal.v1.Relieve
-	(*Behind)(nil),               // 52: shoal.v1.Behind
-	(*Fence)(nil),                // 53: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 54: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 55: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 56: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 57: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 58: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 59: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 60: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 61: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 62: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 63: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 64: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 65: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 66: shoal.v1.Refill
-	(*Cut)(nil),                  // 67: shoal.v1.Cut
-	(*Skip)(nil),                 // 68: shoal.v1.Skip
-	(*Birth)(nil),                // 69: shoal.v1.Birth
-	(*NodeUp)(nil),               // 70: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 71: shoal.v1.NodeDown
-	(*Place)(nil),                // 72: shoal.v1.Place
-	(*SetNode)(nil),              // 73: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 74: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 75: shoal.v1.SetBan
-	(*AddShards)(nil),            // 76: shoal.v1.AddShards
-	(*Transfer)(nil),             // 77: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 78: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 79: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 80: shoal.v1.Recover
-	(*Message)(nil),              // 81: shoal.v1.Message
-	(*Will)(nil),                 // 82: shoal.v1.Will
-	(*Subscription)(nil),         // 83: shoal.v1.Subscription
-	(*Login)(nil),                // 84: shoal.v1.Login
+	(*ConnectorNote)(nil),        // 25: shoal.v1.ConnectorNote
+	(*ConnectorCommand)(nil),     // 26: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 27: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 28: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 29: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 30: shoal.v1.Tick
+	(*ClockReading)(nil),         // 31: shoal.v1.ClockReading
+	(*Page)(nil),                 // 32: shoal.v1.Page
+	(*Live)(nil),                 // 33: shoal.v1.Live
+	(*ShardLimits)(nil),          // 34: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 35: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 36: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 37: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 38: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 39: shoal.v1.Load
+	(*LoadMessage)(nil),          // 40: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 41: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 42: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 43: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 44: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 45: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 46: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 47: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 48: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 49: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 50: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 51: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 52: shoal.v1.Relieve
+	(*Behind)(nil),               // 53: shoal.v1.Behind
+	(*Fence)(nil),                // 54: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 55: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 56: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 57: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 58: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 59: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 60: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 61: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 62: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 63: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 64: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 65: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 66: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 67: shoal.v1.Refill
+	(*Cut)(nil),                  // 68: shoal.v1.Cut
+	(*Skip)(nil),                 // 69: shoal.v1.Skip
+	(*Birth)(nil),                // 70: shoal.v1.Birth
+	(*NodeUp)(nil),               // 71: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 72: shoal.v1.NodeDown
+	(*Place)(nil),                // 73: shoal.v1.Place
+	(*SetNode)(nil),              // 74: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 75: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 76: shoal.v1.SetBan
+	(*AddShards)(nil),            // 77: shoal.v1.AddShards
+	(*Transfer)(nil),             // 78: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 79: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 80: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 81: shoal.v1.Recover
+	(*Message)(nil),              // 82: shoal.v1.Message
+	(*Will)(nil),                 // 83: shoal.v1.Will
+	(*Subscription)(nil),         // 84: shoal.v1.Subscription
+	(*Login)(nil),                // 85: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	53,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	56,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	29,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	31,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	50,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	51,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	32,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	33,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	36,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	38,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	47,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	52,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	34,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	65,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	66,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	67,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	68,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	69,  // 19: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	70,  // 20: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	71,  // 21: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	72,  // 22: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	73,  // 23: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	74,  // 24: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	75,  // 25: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	76,  // 26: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	77,  // 27: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	78,  // 28: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	79,  // 29: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	80,  // 30: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	54,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	57,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	30,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	32,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	51,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	52,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	33,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	34,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	37,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	39,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	48,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	53,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	35,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	66,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	67,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	68,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	69,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	70,  // 19: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	71,  // 20: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	72,  // 21: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	73,  // 22: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	74,  // 23: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	75,  // 24: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	76,  // 25: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	77,  // 26: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	78,  // 27: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	79,  // 28: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	80,  // 29: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	81,  // 30: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	7,   // 31: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	8,   // 32: shoal.v1.Command.append:type_name -> shoal.v1.Append
 	11,  // 33: shoal.v1.Command.open:type_name -> shoal.v1.Open
@@ -6463,82 +6577,84 @@ var file_stream_proto_depIdxs = []int32{
 	21,  // 39: shoal.v1.Command.released:type_name -> shoal.v1.Released
 	22,  // 40: shoal.v1.Command.release:type_name -> shoal.v1.Release
 	23,  // 41: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	28,  // 42: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	29,  // 42: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
 	10,  // 43: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
 	12,  // 44: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	25,  // 45: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	81,  // 46: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	26,  // 45: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	82,  // 46: shoal.v1.Append.message:type_name -> shoal.v1.Message
 	9,   // 47: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
 	20,  // 48: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	81,  // 49: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	82,  // 50: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	82,  // 49: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	83,  // 50: shoal.v1.Open.will:type_name -> shoal.v1.Will
 	13,  // 51: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
 	0,   // 52: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	83,  // 53: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	81,  // 54: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	84,  // 53: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	82,  // 54: shoal.v1.Received.message:type_name -> shoal.v1.Message
 	20,  // 55: shoal.v1.Received.targets:type_name -> shoal.v1.Target
 	19,  // 56: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
 	20,  // 57: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
 	9,   // 58: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	3,   // 59: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	13,  // 60: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	26,  // 61: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	81,  // 62: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	81,  // 63: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	30,  // 64: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	81,  // 65: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	81,  // 66: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	37,  // 67: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	20,  // 68: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	19,  // 69: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	39,  // 70: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	40,  // 71: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	41,  // 72: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	44,  // 73: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	45,  // 74: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	46,  // 75: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	63,  // 76: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	81,  // 77: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	82,  // 78: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	83,  // 79: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	13,  // 80: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	42,  // 81: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	24,  // 82: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	43,  // 83: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	81,  // 84: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	82,  // 85: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	81,  // 86: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 87: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	43,  // 88: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	39,  // 89: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	40,  // 90: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	49,  // 91: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	48,  // 92: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	35,  // 93: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	84,  // 94: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	20,  // 95: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	19,  // 96: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	81,  // 97: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	55,  // 98: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	54,  // 99: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	20,  // 100: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	20,  // 101: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	58,  // 102: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 103: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	58,  // 104: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	20,  // 105: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 106: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	59,  // 107: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	61,  // 108: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	62,  // 109: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	60,  // 110: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	64,  // 111: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	81,  // 112: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	113, // [113:113] is the sub-list for method output_type
-	113, // [113:113] is the sub-list for method input_type
-	113, // [113:113] is the sub-list for extension type_name
-	113, // [113:113] is the sub-list for extension extendee
-	0,   // [0:113] is the sub-list for field type_name
+	25,  // 59: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	3,   // 60: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	13,  // 61: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	27,  // 62: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	25,  // 63: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	82,  // 64: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	82,  // 65: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	31,  // 66: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	82,  // 67: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	82,  // 68: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	38,  // 69: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	20,  // 70: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	19,  // 71: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	40,  // 72: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	41,  // 73: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	42,  // 74: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	45,  // 75: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	46,  // 76: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	47,  // 77: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	64,  // 78: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	82,  // 79: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	83,  // 80: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	84,  // 81: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	13,  // 82: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	43,  // 83: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	24,  // 84: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	44,  // 85: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	82,  // 86: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	83,  // 87: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	82,  // 88: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 89: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	44,  // 90: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	40,  // 91: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	41,  // 92: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	50,  // 93: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	49,  // 94: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	36,  // 95: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	85,  // 96: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	20,  // 97: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	19,  // 98: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	82,  // 99: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	56,  // 100: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	55,  // 101: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	20,  // 102: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	20,  // 103: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	59,  // 104: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 105: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	59,  // 106: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	20,  // 107: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 108: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	60,  // 109: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	62,  // 110: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	63,  // 111: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	61,  // 112: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	65,  // 113: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	82,  // 114: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	115, // [115:115] is the sub-list for method output_type
+	115, // [115:115] is the sub-list for method input_type
+	115, // [115:115] is the sub-list for extension type_name
+	115, // [115:115] is the sub-list for extension extendee
+	0,   // [0:115] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -6556,7 +6672,7 @@ func file_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   65,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

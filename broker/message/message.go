@@ -13,7 +13,7 @@ import (
 func Fill(m *shoalpb.Message, p *packet.Publish, name, publisher string) {
 	m.Topic, m.Payload, m.Properties = name, p.Payload, p.Forward
 	m.Qos, m.Retain, m.Publisher = uint32(p.QoS), p.Retain, publisher
-	m.ExpiryMs, m.PublishedUs = nil, 0
+	m.ExpiryMs, m.PublishedUs, m.User = nil, 0, ""
 	if p.HasExpiry {
 		m.ExpiryMs = ExpiryMillis(p.MessageExpiry)
 	}

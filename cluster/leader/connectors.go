@@ -58,6 +58,9 @@ func (l *Lead) readConnectors(ctx context.Context, req *shoalpb.SessionsRequest)
 		if req.Prefix != "" && len(r.Connectors) > 0 {
 			page.readHead(m, r.Connectors[0].State.SetAside, now)
 		}
+		if req.Notes && req.Prefix != "" && len(r.Connectors) > 0 {
+			r.Connectors[0].State.Notes = m.ConnectorNotes(req.Prefix)
+		}
 	})
 	if !page.loadEvicted(l.shard) || page.readTail(l.shard) != nil && len(page.entries) == 0 {
 		return &shoalpb.SessionsReply{NotLeader: true} // messages have moved meanwhile, so the caller has to ask again

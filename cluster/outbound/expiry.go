@@ -68,6 +68,6 @@ func withWaitDeducted(m *shoalpb.Message, waited time.Duration) *shoalpb.Message
 	left := *m.ExpiryMs - min(*m.ExpiryMs, raftgroup.Milliseconds(waited))
 	return &shoalpb.Message{
 		Topic: m.Topic, Payload: m.Payload, Properties: m.Properties, Qos: m.Qos, Retain: m.Retain,
-		ExpiryMs: &left, Publisher: m.Publisher, Payer: m.Payer, PublishedUs: m.PublishedUs, ReceivedUs: m.ReceivedUs,
+		ExpiryMs: &left, Publisher: m.Publisher, User: m.User, Payer: m.Payer, PublishedUs: m.PublishedUs, ReceivedUs: m.ReceivedUs,
 	}
 }

@@ -78,6 +78,9 @@ func (x *ForwardReader) UnmarshalVT(b []byte) error {
 			return err
 		}
 		m.Topic, m.Publisher = x.strings.intern(m.Topic), x.strings.intern(m.Publisher)
+		if m.User != "" {
+			m.User = x.strings.intern(m.User)
+		}
 		if field == fieldMessages {
 			messages = append(messages, m)
 		} else {

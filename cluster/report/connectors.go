@@ -34,6 +34,15 @@ func (n *Inventory) Connectors(parent context.Context) (all Page[*shoalpb.Connec
 // Connector returns the connector whose session has the name client, nil if there is none. It has up to setAside
 // of the messages that are set aside, beginning after the entry after.
 func (n *Inventory) Connector(parent context.Context, client string, after uint64, setAside int) (*shoalpb.ConnectorInfo, error) {
+	return n.readConnector(parent, &shoalpb.SessionsRequest{Prefix: client, SetAside: uint32(setAside), SetAsideAfter: after})
+}
+
+// ConnectorWithNotes is like Connector, but the state has its notes.
+func (n *Inventory) ConnectorWithNotes(ctx context.Context, client string) (*shoalpb.ConnectorInfo, error) {
+	return n.readConnector(ctx, &shoalpb.SessionsRequest{Prefix: client, Notes: true})
+}
+
+func (n *Inventory) readConnector(parent context.Context, req *shoalpb.SessionsRequest) (*shoalpb.ConnectorInfo, error) {
 	ctx, cancel, err := link.Asked(parent, n.view)
 	if err != nil {
 		return nil, err
@@ -42,9 +51,8 @@ func (n *Inventory) Connector(parent context.Context, client string, after uint6
 	if n.links.SupportsConnectors() != nil {
 		return nil, nil
 	}
-	r, err := n.readSessions(ctx, &shoalpb.SessionsRequest{
-		Group: n.view.ShardOf(client), Connectors: true, Prefix: client, SetAside: uint32(setAside), SetAsideAfter: after,
-	})
+	req.Group, req.Connectors = n.view.ShardOf(req.Prefix), true
+	r, err := n.readSessions(ctx, req)
 	if err != nil || len(r.Connectors) == 0 {
 		return nil, err
 	}

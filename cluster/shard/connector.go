@@ -5,9 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -24,6 +23,16 @@ func (s *session) connector() *shoalpb.ConnectorState {
 	return s.extra.connector
 }
 
+// excludes reports whether s belongs to a connector that leaves out a topic.
+func (s *session) excludes(name string) bool {
+	for _, filter := range s.connector().GetExcluded() {
+		if topic.MatchOne(filter, name) {
+			return true
+		}
+	}
+	return false
+}
+
 // noteWritten must be called for each entry that is acknowledged. The caller has touched s.
 func (s *session) noteWritten(seq uint64) {
 	if c := s.connector(); c != nil {
@@ -35,7 +44,9 @@ func (s *session) noteWritten(seq uint64) {
 // the backup, whose numbers will be used again, so the incarnation ends.
 func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
 	if c != nil {
-		s.ensureExtra().connector = &shoalpb.ConnectorState{Definition: c.Definition, Paused: c.Paused, SetAside: c.SetAside, RemoteFilters: c.RemoteFilters}
+		s.ensureExtra().connector = &shoalpb.ConnectorState{
+			Definition: c.Definition, Paused: c.Paused, SetAside: c.SetAside, RemoteFilters: c.RemoteFilters, Notes: c.Notes, Excluded: c.Excluded,
+		}
 	}
 }
 
@@ -77,7 +88,7 @@ func (m *machine) forConnectors(b **body.Body, message *shoalpb.Message, copies 
 	}
 	return b, &shoalpb.Message{
 		Topic: message.Topic, Payload: message.Payload, Properties: message.Properties, Qos: message.Qos, Retain: message.Retain,
-		ExpiryMs: message.ExpiryMs, Publisher: message.Publisher, Payer: message.Payer, PublishedUs: message.PublishedUs, ReceivedUs: m.wallUs,
+		ExpiryMs: message.ExpiryMs, Publisher: message.Publisher, User: message.User, Payer: message.Payer, PublishedUs: message.PublishedUs, ReceivedUs: m.wallUs,
 	}
 }
 
@@ -139,6 +150,8 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 		return m.setAside(s, c.Entries)
 	case shoalpb.ConnectorCommand_ACTION_CLAIM:
 		state.Claimed = max(state.Claimed, c.Claimed)
+	case shoalpb.ConnectorCommand_ACTION_NOTE:
+		state.Notes = mergeNotes(state.Notes, c.Notes)
 	case shoalpb.ConnectorCommand_ACTION_START_OVER:
 		m.startOver(s, c.Filters)
 	case shoalpb.ConnectorCommand_ACTION_NOTE_REMOTE:
@@ -199,6 +212,9 @@ func (m *machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
 	}
 	if state.Definition != c.Definition { // another target has another position
 		state.Definition, state.Written = c.Definition, 0
+	}
+	if state.Excluded = c.Excluded; !c.KeepNotes {
+		state.Notes = nil
 	}
 	gone := &shoalpb.Unsubscribe{}
 	for _, sub := range s.subs {
@@ -303,7 +319,8 @@ func (m *machine) Connectors(now uint64) (list []*shoalpb.ConnectorInfo) {
 			return
 		}
 		i := &shoalpb.ConnectorInfo{
-			Session: m.Session(&shoalpb.SessionsRequest{Prefix: s.client, Subscriptions: true}, now), State: proto.CloneOf(s.connector()),
+			Session: m.Session(&shoalpb.SessionsRequest{Prefix: s.client, Subscriptions: true}, now), State: withoutNotes(s.connector()),
+			FirstSeq: s.queue.First(),
 		}
 		if first := s.queue.Find(s.queue.First()); first != nil {
 			i.OldestMs = first.Body.Age(now)

@@ -62,6 +62,7 @@ type connectorModel struct {
 	queue, aside    []*shoalpb.ConnectorEntry
 	last, lastAside uint64
 	sent            uint64
+	notes           [3]string // by key
 }
 
 func (c *connectorModel) push(m *shoalpb.Message) {
@@ -76,6 +77,7 @@ func (c *connectorModel) publish(m *shoalpb.Message, wallUs uint64) {
 	}
 	matches := false
 	tree.Match(m.Topic, func(bool) bool { matches = true; return false })
+	matches = matches && !slices.ContainsFunc(c.state.GetExcluded(), func(f string) bool { return topic.MatchOne(f, m.Topic) })
 	if matches && len(c.queue) < connectorQueue {
 		m = proto.CloneOf(m)
 		m.ReceivedUs = wallUs
@@ -96,11 +98,11 @@ func (c *connectorModel) change(x *shoalpb.ConnectorCommand) bool {
 	switch {
 	case action == "CREATE":
 		if c.state == nil {
-			*c = connectorModel{state: &shoalpb.ConnectorState{Incarnation: x.Incarnation, Definition: x.Definition}, filters: x.Filters}
+			*c = connectorModel{state: &shoalpb.ConnectorState{Incarnation: x.Incarnation, Definition: x.Definition, Excluded: x.Excluded}, filters: x.Filters}
 		}
 		return true
 	case c.state == nil,
-		slices.Contains([]string{"DEFINE", "RENEW", "ALARM", "SET_ASIDE", "CLAIM", "NOTE_REMOTE"}, action) && (c.conn == 0 || x.Conn != c.conn),
+		slices.Contains([]string{"DEFINE", "RENEW", "ALARM", "SET_ASIDE", "CLAIM", "NOTE_REMOTE", "NOTE"}, action) && (c.conn == 0 || x.Conn != c.conn),
 		slices.Contains([]string{"RETRY", "DISCARD"}, action) && x.Incarnation != c.state.Incarnation:
 		return false
 	}
@@ -119,6 +121,13 @@ func (c *connectorModel) change(x *shoalpb.ConnectorCommand) bool {
 			c.state.Written = 0
 		}
 		c.state.Definition, c.filters = x.Definition, x.Filters
+		if c.state.Excluded = x.Excluded; !x.KeepNotes {
+			c.notes = [3]string{}
+		}
+	case "NOTE":
+		for _, n := range x.Notes {
+			c.notes[parseNumber(n.Key)] = string(n.Value)
+		}
 	case "RENEW":
 		c.state.Incarnation, c.state.Written = x.Incarnation, 0
 	case "ALARM":
@@ -183,7 +192,7 @@ func (w *connectorWorld) do(c *shoalpb.Command) *shoalpb.Answer {
 }
 
 func (w *connectorWorld) message() *shoalpb.Message {
-	return &shoalpb.Message{Topic: []string{"a", "a/b", "b"}[w.choose(3, "topic")], Payload: fmt.Append(nil, w.index), Qos: uint32(w.choose(3, "qos"))}
+	return &shoalpb.Message{Topic: []string{"a", "a/b", "b"}[w.choose(3, "topic")], Payload: fmt.Append(nil, w.index), Qos: uint32(w.choose(3, "qos")), User: "u"}
 }
 
 // conn is mostly the latest connection.
@@ -201,10 +210,10 @@ func (w *connectorWorld) seq(list []*shoalpb.ConnectorEntry) uint64 {
 
 func (w *connectorWorld) command() *shoalpb.ConnectorCommand {
 	c := &shoalpb.ConnectorCommand{
-		Client: testConnector, Action: []shoalpb.ConnectorCommand_Action{10, 5, 1, 2, 3, 4, 6, 7, 8, 9, 10, 12, 13}[w.choose(13, "action")], Conn: w.conn(),
+		Client: testConnector, Action: []shoalpb.ConnectorCommand_Action{10, 5, 1, 2, 3, 4, 6, 7, 8, 9, 10, 12, 13, shoalpb.ConnectorCommand_ACTION_NOTE}[w.choose(14, "action")], Conn: w.conn(),
 		Incarnation: 1 + uint64(w.choose(2, "incarnation")), Definition: uint64(w.choose(2, "definition")), Written: uint64(w.choose(3, "written")), Alarm: "fell",
 		Filters: [][]string{{"#"}, {"a/#", "+/b"}, {"b"}}[w.choose(3, "filters")], Payer: 7, Limits: w.limits(),
-		Claimed: uint64(w.choose(5, "claimed")),
+		Claimed: uint64(w.choose(5, "claimed")), Excluded: []string{"a/+"}[w.choose(2, "excluded"):], KeepNotes: w.choose(3, "keep") > 0,
 	}
 	if w.model.state == nil && w.choose(4, "late") < 3 {
 		c.Action = shoalpb.ConnectorCommand_ACTION_CREATE
@@ -215,6 +224,7 @@ func (w *connectorWorld) command() *shoalpb.ConnectorCommand {
 	}
 	for range 1 + w.choose(3, "entries") {
 		c.Entries = append(c.Entries, &shoalpb.ConnectorEntry{Seq: w.seq(from), Message: w.message()})
+		c.Notes = append(c.Notes, &shoalpb.ConnectorNote{Key: fmt.Sprint(w.choose(3, "key")), Value: []byte("ab")[w.choose(3, "value"):]})
 	}
 	return c
 }
@@ -302,6 +312,13 @@ func (w *connectorWorld) check(m *Machine) {
 	state, aside := list[0].State, list[0].State.SetAside
 	if state.SetAside = ""; !proto.Equal(state, w.model.state) {
 		w.t.Fatalf("the state is %v, not %v", state, w.model.state)
+	}
+	var notes [3]string
+	for _, n := range m.ConnectorNotes(testConnector) {
+		notes[parseNumber(n.Key)] += string(n.Value)
+	}
+	if notes != w.model.notes {
+		w.t.Fatalf("the notes are %q, not %q", notes, w.model.notes)
 	}
 	if aside != "" && w.config.SlotOf(aside) != w.config.SlotOf(testConnector) {
 		w.t.Fatalf("%s has another slot than its connector", aside)

@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"slices"
+
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
@@ -87,6 +89,9 @@ func (m *machine) deliver(b **body.Body, message *shoalpb.Message, picks []*shoa
 	}
 	if len(picks) == 0 || !picks[0].Only {
 		copies := m.matcher.match(&m.filters.plain, message, m.limits.SeparateCopies)
+		if m.sessions.connectorRows > 0 {
+			copies = slices.DeleteFunc(copies, func(f match) bool { return f.session.excludes(message.Topic) })
+		}
 		stored, stamped := m.forConnectors(b, message, copies)
 		rejected = m.deliverCopies(stored, stamped, copies)
 		m.matcher.clear()
@@ -289,7 +294,7 @@ func (m *machine) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick,
 	}
 	for i := range found {
 		if s := found[i].session; s.connector() != nil {
-			if !yield(Volatile{Client: s.client, Message: message, Connector: true}) {
+			if !s.excludes(message.Topic) && !yield(Volatile{Client: s.client, Message: message, Connector: true}) {
 				return missed
 			}
 			continue

@@ -67,6 +67,7 @@ const FormatFlow = 13
 //     queue by age, and skip a missing file.
 //   - A member that leaves a Shared Subscription passes on all that it was not sent, and its tail.
 //   - Shards limit the messages that connectors set aside.
+//   - A connector may keep notes and exclude topics, and a message may name its publisher's user.
 const FormatLosses = 14
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

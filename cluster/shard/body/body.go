@@ -57,7 +57,7 @@ func newBody(message *shoalpb.Message, seq, at uint64) *Body {
 
 // ContentBytes returns the size of a message as it counts for the limits of queues.
 func ContentBytes(m *shoalpb.Message) int {
-	return len(m.Topic) + len(m.Payload) + len(m.Properties) + len(m.Publisher)
+	return len(m.Topic) + len(m.Payload) + len(m.Properties) + len(m.Publisher) + len(m.User)
 }
 
 // Bytes returns approximately how much memory the message takes.
@@ -89,7 +89,7 @@ func Remaining(m *shoalpb.Message, at, now uint64) *shoalpb.Message {
 	left := *m.ExpiryMs - min(*m.ExpiryMs, age)
 	return &shoalpb.Message{
 		Topic: m.Topic, Payload: m.Payload, Properties: m.Properties, Qos: m.Qos, Retain: m.Retain,
-		ExpiryMs: &left, Publisher: m.Publisher, Payer: m.Payer, PublishedUs: m.PublishedUs, ReceivedUs: m.ReceivedUs,
+		ExpiryMs: &left, Publisher: m.Publisher, User: m.User, Payer: m.Payer, PublishedUs: m.PublishedUs, ReceivedUs: m.ReceivedUs,
 	}
 }
 
@@ -149,7 +149,7 @@ func contentSum(m *shoalpb.Message) uint32 {
 		h = binary.LittleEndian.AppendUint64(h, m.ReceivedUs)
 	}
 	sum := crc32.Update(0, castagnoli, h)
-	for _, part := range [][]byte{[]byte(m.Topic), m.Payload, m.Properties, []byte(m.Publisher)} {
+	for _, part := range [][]byte{[]byte(m.Topic), m.Payload, m.Properties, []byte(m.Publisher), []byte(m.User)} {
 		sum = crc32.Update(sum, castagnoli, part)
 	}
 	return sum

@@ -3,6 +3,7 @@ package check
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/session"
@@ -19,10 +20,10 @@ func Connector(c *shoalpb.ConnectorCommand) error {
 	if name, ok := strings.CutPrefix(c.Client, session.ConnectorPrefix); !ok || name == "" || strings.ContainsAny(name, "/\x00") {
 		return fmt.Errorf("connector %q: %w", c.Client, ErrValue)
 	}
-	if c.Action <= shoalpb.ConnectorCommand_ACTION_NONE || c.Action > shoalpb.ConnectorCommand_ACTION_NOTE_REMOTE {
+	if c.Action == shoalpb.ConnectorCommand_ACTION_NONE || shoalpb.ConnectorCommand_Action_name[int32(c.Action)] == "" {
 		return fmt.Errorf("action %d: %w", c.Action, ErrValue)
 	}
-	for _, filter := range c.Filters {
+	for _, filter := range slices.Concat(c.Filters, c.Excluded) {
 		if _, _, shared, err := topic.ParseShare(filter); shared || err != nil {
 			return fmt.Errorf("topic filter %q: %w", filter, ErrValue)
 		}
