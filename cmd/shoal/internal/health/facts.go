@@ -125,6 +125,10 @@ type Connector struct {
 	// StillFor is how long it has not run, or has had messages and finished none.
 	StillFor time.Duration
 	Alarm    string
+	// BlockedOn is the topic of a message that may be the cause of Failure.
+	BlockedOn string
+	// Problems are what its target or its mapping reports although it runs.
+	Problems []string
 }
 
 // Certificate is a file with a certificate in use.

@@ -65,6 +65,13 @@ var situations = []struct {
 	{"connector_stalled", Warning, "refused", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Failure: "refused", StillFor: stallTime}} }},
 	{"connector_stalled", Healthy, "paused", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{IsPaused: true}} }},
 	{"connector_stalled", Warning, "paused", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{IsPaused: true, Queued: 1}} }},
+	{"connector_stalled", Warning, "Its queue is full", func(_ *Facts, a *NodeFacts) {
+		a.Connectors, a.Shards[0].Full = []Connector{{Name: "db", StillFor: stallTime}}, Queues{[]Queue{{Client: "$connector/db"}}, 1}
+	}},
+	{"connector_stalled", Warning, "will be full", func(_ *Facts, a *NodeFacts) {
+		a.Connectors, a.Shards[0].Filling = []Connector{{Name: "db", StillFor: stallTime}}, Queues{[]Queue{{Client: "$connector/db"}}, 1}
+	}},
+	{"connector_degraded", Warning, "one replica", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Problems: []string{"one replica"}}} }},
 	{"connector_rejects", Warning, "2 messages", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{SetAside: 2}} }},
 	{"connector_alarm", Critical, "fell", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Alarm: "its position fell"}} }},
 	{"queue_held", Warning, `"app"`, func(_ *Facts, a *NodeFacts) { a.Held.Add("app", 0, noon) }},

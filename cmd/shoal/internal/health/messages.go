@@ -32,9 +32,9 @@ type replicaLosses struct {
 	time     time.Time // to which the ages refer
 }
 
-// recentLosses returns the losses by cause and shard. A replica that has restarted or lags knows only a part, so the
-// one that knows most counts.
-func (f *Facts) recentLosses() map[string]map[string]replicaLosses {
+// recentLosses returns the selected losses by cause and shard. A replica that has restarted or lags knows only a part, so
+// the one that knows most counts.
+func (f *Facts) recentLosses(selects func(Loss) bool) map[string]map[string]replicaLosses {
 	clocks := map[string]time.Duration{}
 	for _, n := range f.Nodes {
 		for _, s := range n.Shards {
@@ -47,6 +47,9 @@ func (f *Facts) recentLosses() map[string]map[string]replicaLosses {
 			lag, own := clocks[s.Shard]-s.Clock, map[string]replicaLosses{}
 			for _, l := range s.Losses {
 				if l.LastAgo+lag >= Window { // the replica is applying an old part of the log
+					continue
+				}
+				if !selects(l) {
 					continue
 				}
 				x := replicaLosses{append(own[l.Cause].list, l), own[l.Cause].messages + l.Messages, n.Time.Add(-lag)}
@@ -63,7 +66,7 @@ func (f *Facts) recentLosses() map[string]map[string]replicaLosses {
 }
 
 func lostMessages(f *Facts) (list []Problem) {
-	byCause := f.recentLosses()
+	byCause := f.recentLosses(func(l Loss) bool { return !isLimit(l.Cause) || !f.isStalled(l.Client) })
 	for _, cause := range sortedKeys(byCause) {
 		list = append(list, lossProblem(cause, byCause[cause]))
 	}

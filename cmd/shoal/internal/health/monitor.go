@@ -76,7 +76,7 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 	if r == nil {
 		return
 	}
-	counts := map[[2]string]float64{}
+	counts := map[[2]string]float64{{"connector_stalled", string(Critical)}: 0} // when it loses messages
 	for _, kind := range kinds {
 		counts[[2]string{kind.name, string(kind.severity)}] = 0
 	}

@@ -37,7 +37,7 @@ func queueProblem(f *Facts, of func(*ShardFacts) Queues, describe func(whose str
 		all = append(all, q.Named...)
 		p.MoreAffected += q.Count - len(q.Named)
 	}
-	if len(all) == 0 {
+	if all = slices.DeleteFunc(all, func(q Queue) bool { return f.isStalled(q.Client) }); len(all) == 0 {
 		return nil
 	}
 	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(a.Left, b.Left) })

@@ -109,8 +109,8 @@ func TestHealthWhileDatabaseIsDown(t *testing.T) {
 		began := time.Now()
 		publishEachSecond(nodes[0], "t", 20*time.Second)
 		for _, p := range nodes {
-			r := expectProblems(t, p, "critical messages_lost db", "warning connector_stalled db", "warning queue_full db")
-			if r.Problems[1].Since.Sub(began).Abs() > 3*time.Second || *r.LongestBacklog != (health.Backlog{Client: "$connector/db", Connector: "db", Queued: 5, Limit: 5}) {
+			r := expectProblems(t, p, "critical connector_stalled db")
+			if r.Problems[0].Since.Sub(began).Abs() > 3*time.Second || *r.LongestBacklog != (health.Backlog{Client: "$connector/db", Connector: "db", Queued: 5, Limit: 5}) {
 				t.Errorf("it began at %v: %+v", began, r)
 			}
 			if status, _ := p.Get("/readyz"); status != 200 {
@@ -120,13 +120,13 @@ func TestHealthWhileDatabaseIsDown(t *testing.T) {
 		describe(t, nodes[0]).ask(200, "GET", "/api/v1/health", "", nil)
 		for _, command := range []string{"health", "top"} {
 			out, _ := shoal(nodes[1], command)
-			if !strings.Contains(out, "CRITICAL  15 messages lost for connector db") || command == "health" && !strings.Contains(out, `refused\x1b[2J healthy`) {
+			if !strings.Contains(out, "CRITICAL  Connector db has lost 15 messages") || command == "health" && !strings.Contains(out, `refused\x1b[2J healthy`) {
 				t.Errorf("%s:\n%s", command, out)
 			}
 		}
 		expectMetric := func(value string) {
 			t.Helper()
-			if _, page := nodes[2].Get("/metrics"); !strings.Contains(page, `shoal_health_problems{kind="messages_lost",severity="critical"} `+value) {
+			if _, page := nodes[2].Get("/metrics"); !strings.Contains(page, `shoal_health_problems{kind="connector_stalled",severity="critical"} `+value) {
 				t.Errorf("the metric is not %s", value)
 			}
 		}
