@@ -98,7 +98,7 @@ var floors = []floor{
 	inShoal("cli", "broker/watch ./internal/config ./internal/value").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.
-	inShoal("internal/connector", "broker/packet broker/session cluster proto ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/connector", "broker/packet broker/session broker/watch cluster proto ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),

@@ -23,6 +23,7 @@ func (s *Session) KeepConnected(ctx context.Context, connect func(context.Contex
 			return ctx.Err()
 		}
 		began, before := time.Now(), finished()
+		s.files = s.job.readFiles()
 		err := connect(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -55,7 +56,7 @@ func (s *Session) Client() string { return clientOf(s.job.Name) }
 // IsPaused reports whether an operator has paused the connector. StateChanged signals a change.
 func (s *Session) IsPaused() bool { return s.paused.Load() }
 
-// StateChanged is signalled when the connector is paused or resumed.
+// StateChanged is signalled when the connector is paused or resumed, its files change, or an operator skips a message.
 func (s *Session) StateChanged() <-chan struct{} { return s.stateChanged }
 
 // Arrived is signalled when Take may return more entries.
@@ -68,6 +69,7 @@ func (s *Session) Take() []session.Delivery { return s.inbox.take(nil) }
 func (s *Session) Finish(seq uint64) {
 	s.Link.Ack(seq)
 	s.job.written.Add(1)
+	s.endBlame(seq, skipDelivered)
 }
 
 // SetAside finishes entries that the other system can never take, and keeps their messages for the operator. There is

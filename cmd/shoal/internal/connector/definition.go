@@ -18,6 +18,10 @@ type Definition struct {
 	Queue  *shoalpb.QueueLimits
 	// Bridge: entries keep QoS 2, and what the connector publishes does not come back to it.
 	Bridge bool
+	// MaxAttempts bounds the failures that one message may have caused; 0 for no bound.
+	MaxAttempts int
+	// Files are those that Kind reads when it connects.
+	Files []string
 	// Hash is the same on nodes whose files say the same about the connector.
 	Hash uint64
 	// KindName is the key of the kind in the configuration, such as "postgres".

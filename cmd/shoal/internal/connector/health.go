@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -26,10 +27,22 @@ func (m *Manager) Health() (list []health.Connector, definitions map[string]uint
 	}
 	for _, name := range slices.Sorted(maps.Keys(led)) {
 		i, failure, now := led[name], m.failureOf(name), time.Now()
-		list = append(list, health.Connector{
+		c := health.Connector{
 			Name: name, Queued: i.Session.Queued, MaxQueued: i.Session.Limits.GetMessages(), SetAside: i.SetAside, IsPaused: i.State.Paused,
 			Alarm: i.State.Alarm, Failure: failure, StillFor: now.Sub(m.queues[name].lastMoved(i, failure != "", now)),
-		})
+		}
+		if j := m.jobs[name]; j != nil {
+			p := j.currentProgress()
+			if b := p.BlockedBy; b != nil && b.IsSuspect {
+				c.BlockedOn = b.Topic
+			}
+			for _, n := range p.Notices {
+				if n.Level == target.Problem {
+					c.Problems = append(c.Problems, n.Text)
+				}
+			}
+		}
+		list = append(list, c)
 	}
 	return list, definitions
 }

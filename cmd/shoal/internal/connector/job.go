@@ -13,9 +13,11 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -32,9 +34,19 @@ type job struct {
 	// received and uncertain do so for a bridge.
 	received, uncertain atomic.Uint64
 
-	mu       sync.Mutex
-	progress progress
-	session  *Session // nil unless this node owns it
+	watcher *watch.Watcher
+	// files is the fingerprint of Files. filesMu is held while they are read, and is taken before mu.
+	filesMu sync.Mutex
+	files   atomic.Uint64
+	// checkedFiles is files at the last check of the target's position, and leftAt the position in the target
+	// that other files have named. The goroutine of run owns both.
+	checkedFiles, leftAt uint64
+
+	mu        sync.Mutex
+	skip      skipRequest
+	interrupt context.CancelCauseFunc // ends the last Write; may be nil
+	progress  progress
+	session   *Session // nil unless this node owns it
 	// followed is the last state that follow has got; nil for none.
 	followed *shoalpb.ConnectorInfo
 }
@@ -47,12 +59,16 @@ type progress struct {
 	// LastError is the last failure of the other system on this node, also if that is over.
 	LastError   string    `json:"last_error,omitempty"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
+	// BlockedBy and Notices are nil unless the job has a session.
+	BlockedBy *Blocker        `json:"blocked_by,omitempty"`
+	Notices   []target.Notice `json:"notices,omitempty"`
 }
 
 const notStarted = "it is starting, or moving to another node"
 
 func startJob(ctx context.Context, node *cluster.Node, log *slog.Logger, d Definition) *job {
 	j := &job{Definition: d, node: node, log: log, tasks: task.NewSet(ctx), progress: progress{State: Waiting, Reason: notStarted}}
+	j.watchFiles()
 	j.tasks.Run(j.createSession)
 	j.tasks.Run(func(ctx context.Context) { node.RunJob(ctx, clientOf(d.Name), j.run) })
 	return j
@@ -141,7 +157,11 @@ func (j *job) own(parent context.Context) error {
 		task.Pause(ctx, pollInterval)
 	}
 	j.setSession(s)
-	defer j.setSession(nil)
+	defer func() {
+		s.endBlame(s.blame.seq, skipUnknown)
+		s.SetNotices(nil)
+		j.setSession(nil)
+	}()
 	j.log.Info("a connector runs on this node", "kind", j.KindName, "topics", j.Topics)
 	s.Link.Fetch()
 	if err = j.Kind.Run(ctx, s); ctx.Err() != nil {

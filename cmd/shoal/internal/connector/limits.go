@@ -30,6 +30,17 @@ const (
 	maxBackoff    = 5 * time.Second
 	maxRetryAfter = 10 * time.Minute
 
+	// pingInterval is how long a connector may be idle before it tests its target, which has pingTimeout to answer.
+	pingInterval = 10 * time.Second
+	pingTimeout  = 15 * time.Second
+	// openTimeout and writeTimeout end calls that the shorter deadlines of a target have not ended.
+	openTimeout  = 2 * time.Minute
+	writeTimeout = 10 * time.Minute
+	// skipTimeout is how long Skip waits for the connector. The API waits longer.
+	skipTimeout = 10 * time.Second
+	// maxNotices bounds those of one connector.
+	maxNotices = 16
+
 	// commandBytes bounds the messages of a command that sets them aside. The last one may exceed it.
 	commandBytes = 256 << 10
 	// maxReasonBytes bounds the texts of a target that are stored or shown.

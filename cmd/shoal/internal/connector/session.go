@@ -24,6 +24,9 @@ type Session struct {
 	job   *job
 	conn  uint64
 	inbox *inbox
+	blame blame
+	// files is the fingerprint of the files with which it has connected.
+	files uint64
 	// written is the highest entry that the other system has confirmed, to this owner or an earlier one.
 	written uint64
 	// claimed is the highest entry that this owner or an earlier one may have given to a target with a position.
@@ -36,7 +39,7 @@ type Session struct {
 
 	paused        atomic.Bool
 	setAsideCount atomic.Uint64
-	stateChanged  task.Signal // paused has changed
+	stateChanged  task.Signal // see StateChanged
 }
 
 // sessionError is a failure of the cluster, not of the other system. The session has to be opened again.
@@ -82,7 +85,7 @@ func (s *Session) awaitResume(ctx context.Context) {
 	}
 }
 
-// sleep waits for d. It returns earlier if ctx ends, or the connector is paused or resumed.
+// sleep waits for d. It returns earlier if ctx ends, or at StateChanged.
 func (s *Session) sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -143,6 +146,9 @@ func (s *Session) setAside(ctx context.Context, list []rejection) error {
 	}
 	s.setAsideCount.Add(uint64(len(list)))
 	s.job.rejected.Add(uint64(len(list)))
+	for i := range list {
+		s.endBlame(list[i].Seq, skipSetAside)
+	}
 	if now.Sub(s.rejectionLogged) >= logInterval {
 		s.rejectionLogged = now
 		s.job.log.Warn("the target of a connector rejects messages; they are set aside", "messages", len(list), "topic", shorten(list[0].Message.Topic), "reason", list[0].reason,

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -56,8 +57,10 @@ type Status struct {
 	// SetAsideDropped counts the rejected messages for which there was no room.
 	SetAsideDropped uint64 `json:"set_aside_dropped,omitempty"`
 	// LastError is the last failure of the target that Node has seen, also if that is over.
-	LastError   string    `json:"last_error,omitempty"`
-	LastErrorAt time.Time `json:"last_error_at,omitzero"`
+	LastError   string          `json:"last_error,omitempty"`
+	LastErrorAt time.Time       `json:"last_error_at,omitzero"`
+	BlockedBy   *Blocker        `json:"blocked_by,omitempty"`
+	Notices     []target.Notice `json:"notices,omitempty"`
 	// Alarm says that the target has lost commits. It stays until the connector is resumed.
 	Alarm string `json:"alarm,omitempty"`
 	// DiffersOn are the nodes with another definition than the one in force, and MissingOn those without any.
@@ -187,6 +190,7 @@ func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeRepo
 	leader, answered := reports[i.Leader]
 	r, defined := leader.Defined[name]
 	s.Kind, s.FullInSeconds, s.LastError, s.LastErrorAt = cmp.Or(r.Kind, s.Kind), leader.FullInSeconds[name], r.LastError, r.LastErrorAt
+	s.BlockedBy, s.Notices = r.BlockedBy, r.Notices
 	switch {
 	case !answered:
 		s.Reason = fmt.Sprintf("node %s, which leads its shard, does not answer", i.Leader)

@@ -11,7 +11,6 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Writing is the Kind that writes a connector's queue to a target in batches.
@@ -31,7 +30,7 @@ func (k Writing) Run(ctx context.Context, s *Session) error {
 			return ctx.Err()
 		case errors.As(err, new(sessionError)):
 			return err
-		case err != nil:
+		case err != nil && !errors.Is(err, errSkip):
 			s.failed(err)
 			s.sleep(ctx, p.nextBackoff(err))
 		}
@@ -53,43 +52,101 @@ type pump struct {
 	backoff     time.Duration // 0 after a batch that has succeeded
 }
 
-// connectAndWrite writes batches with one Writer. It returns nil when the connector is paused.
+// within calls a target with a deadline.
+func within(parent context.Context, limit time.Duration, call func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(parent, limit)
+	defer cancel()
+	err := call(ctx)
+	if err != nil && ctx.Err() != nil && parent.Err() == nil {
+		return fmt.Errorf("the target has not answered within %v: %w", limit, err)
+	}
+	return err
+}
+
+// connectAndWrite writes batches with one Writer. It returns nil at MustDisconnect.
 func (p *pump) connectAndWrite(ctx context.Context) error {
 	s := p.session
-	w, err := p.target.Open(ctx, s.Source)
+	s.files = s.job.readFiles()
+	var w target.Writer
+	err := within(ctx, openTimeout, func(ctx context.Context) (err error) {
+		w, err = p.target.Open(ctx, s.Source)
+		return err
+	})
 	if err != nil {
+		if !s.blame.isSuspect { // a suspect may be what brings the target down
+			s.endBlame(s.blame.seq, skipUnknown)
+		}
 		return err
 	}
 	defer w.Close()
-	if err := p.checkAhead(ctx, w); err != nil {
+	if err := p.checkPosition(ctx, w); err != nil {
 		return err
 	}
-	if err := p.checkBehind(ctx, w); err != nil {
+	if err := p.giveUp(ctx, w); err != nil {
 		return err
 	}
 	if len(p.pending) == 0 || p.backoff == 0 { // after a failed batch, only another batch shows that the target works
 		s.works()
 	}
-	for {
-		n := p.awaitBatch(ctx)
-		if n == 0 {
+	for err == nil {
+		s.readNotices(w)
+		switch n := p.awaitBatch(ctx); {
+		case n > 0:
+			if err = p.claim(ctx, w, p.pending[n-1].Seq); err == nil {
+				err = p.write(ctx, w, p.pending[:n])
+			}
+		case ctx.Err() != nil || s.MustDisconnect():
 			return ctx.Err()
-		}
-		if err := p.claim(ctx, w, p.pending[n-1].Seq); err != nil {
-			return err
-		}
-		if err := p.write(ctx, w, p.pending[:n]); err != nil {
-			return err
+		default:
+			err = p.ping(ctx, w)
 		}
 	}
+	return err
 }
 
-// awaitBatch returns how many of the pending entries are the next batch. It returns 0 if ctx ends, or the
-// connector is paused.
+// giveUp sets the Blocker aside if that is due. w must be new: only its position shows whether a failed attempt has
+// stored the message after all.
+func (p *pump) giveUp(ctx context.Context, w target.Writer) error {
+	s, seq := p.session, p.session.blame.seq
+	if position, known := w.Position(); known && position >= seq {
+		s.endBlame(seq, skipDelivered)
+	}
+	reason, ok := s.GivesUp(seq)
+	if !ok {
+		return nil
+	}
+	i := indexOf(p.pending, seq)
+	err := p.setAside(ctx, p.pending[i:i+1], target.Rejections{{Seq: seq, Reason: reason}})
+	if err == nil {
+		p.backoff = 0
+	}
+	return err
+}
+
+func indexOf(entries []session.Delivery, seq uint64) int {
+	return slices.IndexFunc(entries, func(e session.Delivery) bool { return e.Seq == seq })
+}
+
+// ping tests the target of an idle connector.
+func (p *pump) ping(ctx context.Context, w target.Writer) error {
+	test := p.target.Check
+	if pinger, ok := w.(target.Pinger); ok {
+		test = pinger.Ping
+	}
+	err := within(ctx, pingTimeout, test)
+	if err == nil {
+		p.backoff = 0
+	}
+	return err
+}
+
+// awaitBatch returns how many of the pending entries are the next batch. It returns 0 if ctx ends, at
+// MustDisconnect, or after pingInterval without entries.
 func (p *pump) awaitBatch(ctx context.Context) int {
 	s := p.session
 	var due <-chan time.Time
-	for ctx.Err() == nil && !s.paused.Load() {
+	idle := time.After(pingInterval)
+	for ctx.Err() == nil && !s.MustDisconnect() {
 		if p.others > 0 { // without new entries: these may be rejected too, and the others would be rolled back again
 			return p.others
 		}
@@ -104,11 +161,13 @@ func (p *pump) awaitBatch(ctx context.Context) int {
 			return n
 		}
 		if n > 0 && due == nil {
-			due = time.After(wait)
+			due, idle = time.After(wait), nil
 		}
 		select {
 		case <-due:
 			due = nil
+		case <-idle:
+			return 0
 		case <-s.inbox.arrived:
 		case <-s.stateChanged:
 		case <-ctx.Done():
@@ -117,28 +176,16 @@ func (p *pump) awaitBatch(ctx context.Context) int {
 	return 0
 }
 
-// cutBatch returns how many of the pending entries fit into a batch, and whether they fill it.
+// cutBatch returns how many of the pending entries fit into a batch, and whether they fill it. The Blocker goes alone.
 func (p *pump) cutBatch() (n int, full bool) {
 	bytes := 0
 	for ; n < len(p.pending) && n < p.batchLimit && bytes < batchBytes; n++ {
+		if p.pending[n].Seq == p.session.blame.seq {
+			return max(n, 1), true
+		}
 		bytes += sizeOf(p.pending[n].Message)
 	}
 	return n, n == p.batchLimit || bytes >= batchBytes
-}
-
-// claim commits that the target's position may rise to the entry last, which checkAhead relies on. It claims all
-// pending entries, so that a backlog needs fewer commits than batches.
-func (p *pump) claim(ctx context.Context, w target.Writer, last uint64) error {
-	s := p.session
-	if _, known := w.Position(); !known || last <= s.claimed {
-		return nil
-	}
-	last = p.pending[len(p.pending)-1].Seq
-	if err := s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_CLAIM, Claimed: last}); err != nil {
-		return err
-	}
-	s.claimed = last
-	return nil
 }
 
 // write writes the first pending entries and acknowledges them, or sets those aside that the target rejects.
@@ -148,14 +195,21 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 	for i := range entries {
 		p.batch = append(p.batch, messageOf(&entries[i]))
 	}
-	err := w.Write(ctx, p.batch)
+	attempt, cancel := s.untilSkip(ctx)
+	defer cancel(nil)
+	err := within(attempt, writeTimeout, func(ctx context.Context) error { return w.Write(ctx, p.batch) })
 	clear(p.batch)
 	var rejections target.Rejections
 	if errors.As(err, &rejections) {
 		return p.setAside(ctx, entries, rejections)
 	}
 	if err != nil {
-		p.batchLimit = max(len(entries)/2, 1)
+		if attempt.Err() != nil {
+			err = context.Cause(attempt)
+		} else {
+			p.narrow(entries, err)
+		}
+		p.finishDelivered(w)
 		return err
 	}
 	if err := p.checkBehind(ctx, w); err != nil {
@@ -163,6 +217,7 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 	}
 	for i := range entries {
 		s.Link.Ack(entries[i].Seq)
+		s.endBlame(entries[i].Seq, skipDelivered)
 	}
 	s.written = max(s.written, entries[len(entries)-1].Seq)
 	s.job.written.Add(uint64(len(entries)))
@@ -170,6 +225,37 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 	p.batchLimit, p.backoff = nextBatchLimit(p.batchLimit, p.cut, time.Since(p.lastBatch)), 0
 	s.works()
 	return nil
+}
+
+// narrow blames the entry at which a batch has failed. If that is not known, it halves the next batch.
+func (p *pump) narrow(entries []session.Delivery, err error) {
+	failure := new(target.Failure)
+	errors.As(err, &failure)
+	if i := indexOf(entries, failure.Seq); i >= 0 || len(entries) == 1 {
+		p.session.Blame(&entries[max(i, 0)], err, failure.IsSuspect)
+		return
+	}
+	if p.batchLimit = len(entries) / 2; failure.IsSuspect {
+		p.backoff = 0 // the search takes a dozen steps
+	}
+}
+
+// finishDelivered acknowledges what a failed Write has delivered, so that the next owner does not repeat it.
+func (p *pump) finishDelivered(w target.Writer) {
+	partial, ok := w.(target.Partial)
+	if !ok {
+		return
+	}
+	left := p.pending[:0]
+	for _, e := range p.pending {
+		if partial.IsDelivered(e.Seq) {
+			p.session.Finish(e.Seq)
+		} else {
+			left = append(left, e)
+		}
+	}
+	clear(p.pending[len(left):])
+	p.pending = left
 }
 
 // nextBatchLimit returns the limit after a batch of n messages has succeeded. A target that takes one message at a
@@ -212,38 +298,6 @@ func (p *pump) setAside(ctx context.Context, entries []session.Delivery, rejecti
 	p.lastBatch = time.Time{} // the next batch need not wait
 	p.session.works()
 	return nil
-}
-
-// checkAhead starts a new incarnation if the target has entries that no owner has claimed. Then the
-// nodes' disks are older than the target, and its position would hide new messages. If another node has
-// written these entries, this one is not the owner any more, and the shard refuses.
-func (p *pump) checkAhead(ctx context.Context, w target.Writer) error {
-	s := p.session
-	position, known := w.Position()
-	if !known || position <= s.claimed {
-		return nil
-	}
-	if err := s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_RENEW, Incarnation: newIncarnation()}); err != nil {
-		return err
-	}
-	s.job.log.Warn("the target of a connector is ahead of its queue, as after a rollback of all nodes' disks; queued messages may be written a second time",
-		"position", position, "sent", s.claimed)
-	return sessionError{errors.New("it starts a new incarnation")}
-}
-
-// checkBehind raises the alarm if the target lacks entries that it has confirmed.
-func (p *pump) checkBehind(ctx context.Context, w target.Writer) error {
-	s := p.session
-	position, known := w.Position()
-	if !known || position >= s.written {
-		return nil
-	}
-	alarm := fmt.Sprintf("the target has lost up to %d messages that it had committed: its position fell from %d to %d, noticed at %s",
-		s.written-position, s.written, position, time.Now().UTC().Format(time.RFC3339))
-	s.job.log.Error("the target of a connector has lost committed messages, and the connector cannot write them again", "position", position, "confirmed", s.written,
-		"remedy", "check whether the target was restored or has failed over to a copy that lagged; then end the alarm with: shoal connector resume "+s.job.Name)
-	s.written = position
-	return s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_ALARM, Alarm: alarm, Written: position})
 }
 
 // nextBackoff returns how long to wait after a failure.

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"regexp"
 	"strings"
 
@@ -58,12 +59,26 @@ func ReadURL(path string) (string, error) {
 	return value.Trim(assignment.ReplaceAllString(line, "")), err
 }
 
+// Fingerprint returns a number that changes with the contents of the files. One that cannot be read counts as empty.
+func Fingerprint(paths []string) uint64 {
+	const maxBytes = 16 << 20 // enough for a bundle of authorities
+	hash := fnv.New64a()
+	for _, path := range paths {
+		text, _ := watch.ReadTextAtMost(path, maxBytes)
+		fmt.Fprintf(hash, "%d:%s", len(text), text)
+	}
+	return hash.Sum64()
+}
+
 // TLS has the files for a TLS connection to a target. Configurations include it inline.
 type TLS struct {
 	CA   string `yaml:"ca,omitempty" doc:"PEM file with the CAs of the server; those of the system if missing"`
 	Cert string `yaml:"cert,omitempty" doc:"PEM file with a client certificate for the server"`
 	Key  string `yaml:"key,omitempty" doc:"PEM file with its private key"`
 }
+
+// Files returns the three paths, which may be empty.
+func (t TLS) Files() []string { return []string{t.CA, t.Cert, t.Key} }
 
 // IsSet reports whether any file is named.
 func (t TLS) IsSet() bool { return t != TLS{} }

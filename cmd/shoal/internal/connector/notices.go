@@ -1,0 +1,36 @@
+package connector
+
+import (
+	"slices"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+// SetNotices replaces the notices in the connector's status, and logs the new ones.
+func (s *Session) SetNotices(list []target.Notice) {
+	list = slices.Clone(list[:min(len(list), maxNotices)])
+	for i := range list {
+		list[i].Text = shorten(list[i].Text)
+	}
+	j := s.job
+	j.mu.Lock()
+	before := j.progress.Notices
+	j.progress.Notices = list
+	j.mu.Unlock()
+	for _, n := range list {
+		switch {
+		case slices.Contains(before, n):
+		case n.Level == target.Note:
+			j.log.Info("a connector has a note", "note", n.Text)
+		default:
+			j.log.Warn("a connector needs attention", "reason", n.Text)
+		}
+	}
+}
+
+// readNotices takes the notices of a Writer, if it has any.
+func (s *Session) readNotices(w target.Writer) {
+	if n, ok := w.(target.Noticer); ok {
+		s.SetNotices(n.Notices())
+	}
+}
