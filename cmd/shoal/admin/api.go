@@ -95,6 +95,7 @@ var endpoints = slices.Concat(userEndpoints, []endpoint{
 	get("/api/v1/connector", showConnector, "name"),
 	post("/api/v1/connector/pause", pauseConnector).withRole(Operate),
 	post("/api/v1/connector/resume", resumeConnector).withRole(Operate),
+	post("/api/v1/connector/skip", skipMessage).withRole(Operate),
 	post("/api/v1/connector/remove", removeConnector),
 	get("/api/v1/connector/set-aside", listSetAside, paged("name")...).withRole(Operate),
 	post("/api/v1/connector/retry", handleSetAside(Connectors.Retry)).withRole(Operate),

@@ -22,6 +22,11 @@ type Connectors interface {
 	Discard(context.Context, connector.Selection) (connector.Handled, error)
 }
 
+// skipper is a Connectors that can skip messages.
+type skipper interface {
+	Skip(context.Context, connector.Skip) (connector.Skipped, error)
+}
+
 // ConnectorName is the body of a request to pause or resume a connector.
 type ConnectorName struct {
 	Name string `json:"name"`
@@ -74,6 +79,17 @@ func resumeConnector(r *request, b ConnectorName) (connector.Status, error) {
 	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) { return c.Resume(r.Context(), b.Name) })
 	r.logChange(err, "connector", b.Name)
 	return s, err
+}
+
+func skipMessage(r *request, b connector.Skip) (connector.Skipped, error) {
+	done, err := withConnector(r, b.Name, func(c Connectors) (connector.Skipped, error) {
+		if s, ok := c.(skipper); ok {
+			return s.Skip(r.Context(), b)
+		}
+		return connector.Skipped{}, &Refusal{http.StatusNotFound, "the connectors of this node cannot skip messages"}
+	})
+	r.logChange(err, "connector", b.Name, "id", done.Message.ID, "set_aside", done.IsSetAside)
+	return done, err
 }
 
 func removeConnector(r *request, b ConnectorRemoval) (connector.Status, error) {

@@ -108,6 +108,9 @@ func (willingConnectors) List(context.Context) (page cluster.Page[connector.Stat
 func (willingConnectors) Status(context.Context, string) (s connector.Status, err error) { return }
 func (willingConnectors) Pause(context.Context, string) (s connector.Status, err error)  { return }
 func (willingConnectors) Resume(context.Context, string) (s connector.Status, err error) { return }
+func (willingConnectors) Skip(context.Context, connector.Skip) (s connector.Skipped, err error) {
+	return
+}
 func (willingConnectors) Remove(context.Context, string, bool) (s connector.Status, err error) {
 	return
 }

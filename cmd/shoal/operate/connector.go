@@ -30,6 +30,7 @@ func connectorCommand() *cobra.Command {
 			"Stop the writing of a connector. Its messages are queued until it is resumed, also\nafter a restart."),
 		connectorStateCommand("resume", "Let a connector write again",
 			"Let a connector write again. This also ends its alarm."),
+		connectorSkipCommand(),
 		connectorRemoveCommand(),
 		listCommand[connector.SetAsideMessage]{
 			use: "set-aside NAME", kind: "connector/set-aside", short: "List the messages that the target of a connector has rejected", write: writeSetAside,
@@ -52,7 +53,7 @@ func writeConnectors(out io.Writer, page cluster.Page[connector.Status]) error {
 	var notes []string
 	for _, s := range page.Items {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\n", s.Name, orDash(s.Kind), s.State, orDash(s.Node), s.Queued, oldestText(&s), timeUntilFullText(&s), s.Dropped, s.SetAside)
-		for _, note := range []string{s.Reason, s.Alarm, differenceText(&s)} {
+		for _, note := range []string{s.Reason, skipAdvice(&s), s.Alarm, differenceText(&s)} {
 			if note != "" {
 				notes = append(notes, s.Name+": "+oneLine(note))
 			}
@@ -132,6 +133,11 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 	}
 	row("alarm", s.Alarm)
 	row("configuration", differenceText(s))
+	row("blocked by", blockerText(s.BlockedBy))
+	row("remedy", skipAdvice(s))
+	for _, n := range s.Notices {
+		row(string(n.Level), n.Text)
+	}
 	return w.Flush()
 }
 

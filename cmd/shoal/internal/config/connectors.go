@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -24,6 +25,7 @@ type Connector struct {
 	MaxQueuedMessages int                  `yaml:"max-queued-messages,omitempty" doc:"maximum messages that wait for the target; as many as the disks have room for if missing"`
 	MaxQueuedBytes    Size                 `yaml:"max-queued-bytes,omitempty" doc:"maximum size of these messages; no limit of its own if missing"`
 	QueueOverflow     string               `yaml:"queue-overflow,omitempty" doc:"what happens when the queue is full: drop-oldest, drop-new, reject or block; the node's queue-overflow if missing"`
+	MaxAttempts       int                  `yaml:"max-attempts,omitempty" doc:"failures after which a message that may have caused them is set aside; no limit if missing"`
 	Postgres          *targetkeys.Postgres `yaml:"postgres,omitempty" doc:"writes each message as a row of PostgreSQL"`
 	Kafka             *targetkeys.Kafka    `yaml:"kafka,omitempty" doc:"writes each message as a record of Kafka"`
 	HTTP              *webhook.Config      `yaml:"http,omitempty" doc:"posts the messages to an HTTP server or to InfluxDB"`
@@ -79,6 +81,21 @@ func (c *Connector) Filters() []string {
 	return c.Topics
 }
 
+// Files returns those that the connector reads when it connects.
+func (c *Connector) Files() (paths []string) {
+	switch {
+	case c.Postgres != nil:
+		paths = append(c.Postgres.TLS.Files(), c.Postgres.URLFile, c.Postgres.PasswordFile)
+	case c.Kafka != nil:
+		paths = append(c.Kafka.TLS.Files(), c.Kafka.PasswordFile)
+	case c.HTTP != nil:
+		paths = append(c.HTTP.TLS.Files(), c.HTTP.URLFile, c.HTTP.SecretFile, c.HTTP.HeadersFile)
+	case c.MQTT != nil:
+		paths = append(c.MQTT.TLS.Files(), c.MQTT.PasswordFile)
+	}
+	return slices.DeleteFunc(paths, func(path string) bool { return path == "" })
+}
+
 // Hash returns a number that is the same on nodes whose files say the same about the connector.
 func (c *Connector) Hash() uint64 {
 	h := fnv.New64a()
@@ -124,6 +141,9 @@ func (c *Connector) check(at position) error {
 	}
 	if c.MaxQueuedMessages < 0 || c.MaxQueuedMessages > math.MaxInt32 {
 		errs = append(errs, at.key("max-queued-messages").errorf("want a whole number from 1 to %d", math.MaxInt32))
+	}
+	if c.MaxAttempts < 0 {
+		errs = append(errs, at.key("max-attempts").errorf("want 1 or more, or leave it out for no limit"))
 	}
 	if c.QueueOverflow != "" {
 		if err := normalizeChoice(&c.QueueOverflow, dropOldest, "drop-new", "reject", "block"); err != nil {

@@ -42,7 +42,10 @@ func connectorDefinitions(c *config.Config, memory int64) (list []connector.Defi
 		if queue.Reserved = uint64(cmp.Or(x.MaxQueuedMessages, defaultReservedMessages)); memory > 0 {
 			queue.Reserved = min(queue.Reserved, uint64(memory)/memoryPerReservedMessage/uint64(len(c.Connectors)))
 		}
-		list = append(list, connector.Definition{Name: x.Name, Topics: x.Filters(), Queue: queue, Bridge: x.MQTT != nil, Hash: x.Hash(), KindName: kind, Kind: to})
+		list = append(list, connector.Definition{
+			Name: x.Name, Topics: x.Filters(), Queue: queue, Bridge: x.MQTT != nil, Hash: x.Hash(), KindName: kind, Kind: to,
+			MaxAttempts: x.MaxAttempts, Files: x.Files(),
+		})
 	}
 	return list, nil
 }

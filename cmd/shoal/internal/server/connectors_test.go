@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
@@ -9,7 +10,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// rejectingTarget rejects all messages.
+// rejectingTarget rejects all messages, or fails.
 type rejectingTarget struct{}
 
 func (rejectingTarget) Check(context.Context) error { return nil }
@@ -19,6 +20,9 @@ func (t rejectingTarget) Open(context.Context, target.Source) (target.Writer, er
 func (rejectingTarget) Position() (uint64, bool) { return 0, false }
 func (rejectingTarget) Close()                   {}
 func (rejectingTarget) Write(_ context.Context, batch []target.Message) error {
+	if batch[0].Topic == "picky/blocks" {
+		return &target.Failure{IsSuspect: true, Err: errors.New("it fails")}
+	}
 	return target.Rejections{{Seq: batch[0].Seq, Reason: "no\x1b[2J\nway"}}
 }
 
@@ -64,6 +68,10 @@ func (d *described) askConnectors(nodes ...*node) {
 	d.ask(200, "POST", "/api/v1/connector/discard", `{"name": "picky", "all": true}`, nil)
 	d.ask(400, "POST", "/api/v1/connector/discard", `{"name": "picky"}`, nil)
 	d.ask(200, "POST", "/api/v1/connector/resume", `{"name": "picky"}`, nil)
+	d.ask(409, "POST", "/api/v1/connector/skip", `{"name": "picky"}`, nil)
+	d.ask(200, "POST", "/api/v1/publish", `{"topic": "picky/blocks", "payload": "x"}`, nil)
+	await("a message blocks", func(s connector.Status) bool { return s.BlockedBy != nil })
+	d.ask(200, "POST", "/api/v1/connector/skip", `{"name": "picky"}`, nil)
 	d.ask(400, "GET", "/api/v1/connector", "", nil)
 	d.ask(400, "GET", "/api/v1/connector/set-aside?name=picky&cursor=x", "", nil)
 	d.ask(404, "POST", "/api/v1/connector/pause", `{"name": "nobody"}`, nil)

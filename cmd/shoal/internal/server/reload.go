@@ -32,6 +32,7 @@ func (s *Server) reloadOnHangup(ctx context.Context) {
 func (s *Server) reload() {
 	s.log.Info("SIGHUP: reloading the configuration and its files")
 	s.watcher.Look()
+	s.connectors.ReloadFiles()
 	if err := s.reloadConfig(); err != nil {
 		s.log.Error("cannot load the configuration; the former one stays in use", "error", err)
 	}

@@ -184,8 +184,11 @@ func (s *Server) answer(question string, query []byte) ([]byte, error) {
 	if !s.isOpen.Load() {
 		return nil, errors.New("the node is starting")
 	}
-	if question == connector.Question {
+	switch question {
+	case connector.Question:
 		return s.connectors.Answer()
+	case connector.SkipQuestion:
+		return s.connectors.AnswerSkip(query)
 	}
 	return s.questions.Answer(question, query)
 }
