@@ -11,10 +11,13 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
@@ -22,11 +25,14 @@ import (
 )
 
 const (
-	requestTimeout = 30 * time.Second
+	// answerTimeout bounds the wait for the body of an answer whose status has come.
+	answerTimeout = 2 * time.Second
 	// maxRetryAfter keeps one wrong answer from stopping a connector for days.
 	maxRetryAfter = 5 * time.Minute
 	// maxAnswerBytes is how much of an answer is read. A longer one costs the connection.
 	maxAnswerBytes = 64 << 10
+	// smallBodyBytes fit into the buffers of a socket, so their progress cannot be seen.
+	smallBodyBytes = 32 << 10
 )
 
 // client posts to one URL, with the secrets that the files had when it was made.
@@ -36,6 +42,7 @@ type client struct {
 	keys      [][]byte
 	transport *http.Transport
 	secrets   secrets
+	timeout   time.Duration
 }
 
 func (c *Config) newClient() (*client, error) {
@@ -47,7 +54,7 @@ func (c *Config) newClient() (*client, error) {
 		}
 		origin = "url-file: " + c.URLFile
 	}
-	cl := &client{headers: http.Header{}}
+	cl := &client{headers: http.Header{}, timeout: time.Duration(c.TimeoutSeconds) * time.Second}
 	if cl.url, err = c.parseURL(text); err != nil {
 		return nil, fmt.Errorf("%s: %w", origin, err)
 	}
@@ -70,7 +77,9 @@ func (c *Config) newClient() (*client, error) {
 	}
 	cl.transport = &http.Transport{
 		TLSClientConfig: config, ForceAttemptHTTP2: true, Proxy: http.ProxyFromEnvironment,
-		IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxAnswerBytes,
+		IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: maxAnswerBytes, MaxIdleConnsPerHost: c.Parallel,
+		// The transport goes on connecting after its request has ended.
+		DialContext: (&net.Dialer{Timeout: cl.timeout}).DialContext, TLSHandshakeTimeout: cl.timeout,
 	}
 	cl.secrets = secretsOf(cl.url, c.URLFile != "", cl.headers)
 	return cl, nil
@@ -95,7 +104,10 @@ func readHeaders(path string) (http.Header, error) {
 }
 
 // refusal is an answer that blames the request's messages.
-type refusal struct{ answer string }
+type refusal struct {
+	answer string
+	body   []byte // with any secrets that the server quotes
+}
 
 func (r *refusal) Error() string { return r.answer }
 
@@ -104,13 +116,33 @@ func (r *refusal) Error() string { return r.answer }
 var wrongURL = regexp.MustCompile(`^(Client sent an HTTP request to an HTTPS server|` +
 	`<html>\s*<head><title>400 The plain HTTP request was sent to HTTPS port|\{"error":"database is required"\})`)
 
-// post sends one request. Errors name only the host, because the rest of the URL may be a secret.
-func (cl *client) post(ctx context.Context, id string, headers http.Header, body []byte) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, requestTimeout, fmt.Errorf("no answer within %v", requestTimeout))
-	defer cancel()
+// flowing is the body of a request. Each read postpones the request's deadline.
+type flowing struct {
+	io.Reader
+	postpone func()
+}
+
+func (f flowing) Read(p []byte) (int, error) {
+	f.postpone()
+	return f.Reader.Read(p)
+}
+
+// post sends one request. Errors name only the host, because the rest of the URL may be a secret. codes may be nil.
+func (cl *client) post(ctx context.Context, id string, headers http.Header, body []byte, codes *target.Codes) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	deadline := time.AfterFunc(cl.timeout, func() { cancel(fmt.Errorf("no answer within %v", cl.timeout)) })
+	defer deadline.Stop()
+	var isConnected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { isConnected.Store(false) }, GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) },
+	})
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, cl.url.String(), bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("post to %s: the URL is invalid", cl.url.Host)
+	}
+	if len(body) > smallBodyBytes {
+		request.Body = io.NopCloser(flowing{request.Body, func() { deadline.Reset(cl.timeout) }})
 	}
 	request.Header = headers
 	headers.Set("User-Agent", "shoal")
@@ -126,14 +158,19 @@ func (cl *client) post(ctx context.Context, id string, headers http.Header, body
 		if ctx.Err() == nil && !isFaultOfConnection(err) { // such errors quote what the server has sent
 			return target.WithQuote(fmt.Errorf("post to %s: no valid answer", cl.url.Host), cl.secrets.excerpt(err.Error()))
 		}
-		return fmt.Errorf("post to %s: %w", cl.url.Host, cmp.Or(context.Cause(ctx), err))
+		// With TLS 1.3, the alert about a client certificate comes after the handshake.
+		op, ok := errors.AsType[*net.OpError](err)
+		isAlert := ok && op.Op == "remote error"
+		return &target.Failure{IsSuspect: isConnected.Load() && !isAlert, Err: fmt.Errorf("post to %s: %w", cl.url.Host, cmp.Or(context.Cause(ctx), err))}
 	}
 	defer response.Body.Close()
+	deadline.Reset(answerTimeout)
 	text, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes)) // the status alone decides
-	if response.StatusCode/100 == 2 {
+	verdict := codes.Lookup(strconv.Itoa(response.StatusCode))
+	if response.StatusCode/100 == 2 || verdict == target.Delivered {
 		return nil
 	}
-	return target.WithQuote(cl.errorOf(response, text), cl.secrets.excerpt(string(text)))
+	return target.WithQuote(cl.errorOf(response, text, verdict), cl.secrets.excerpt(string(text)))
 }
 
 func isFaultOfConnection(err error) bool {
@@ -142,24 +179,31 @@ func isFaultOfConnection(err error) bool {
 }
 
 // errorOf returns the error for an answer that is no success. It has none of the server's words.
-func (cl *client) errorOf(response *http.Response, body []byte) error {
+func (cl *client) errorOf(response *http.Response, body []byte, verdict target.Verdict) error {
 	status := response.StatusCode
 	answer := strings.TrimSpace(fmt.Sprintf("%s answers %d %s", cl.url.Host, status, http.StatusText(status)))
 	if status/100 == 3 {
 		answer += "; Shoal follows no redirect, so set the final URL"
 	}
-	switch status {
-	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
-		if wrongURL.Match(body) {
-			return errors.New(answer + "; correct the URL")
-		}
-		return &refusal{answer}
-	}
-	if wait := retryAfter(response.Header.Get("Retry-After"), time.Now()); wait > 0 {
+	switch wait := retryAfter(response.Header.Get("Retry-After"), time.Now()); {
+	case status == http.StatusBadRequest && wrongURL.Match(body):
+		return errors.New(answer + "; correct the URL")
+	case verdict == target.SetAside, verdict == target.Unlisted && slices.Contains(faultsOfMessage, status):
+		return &refusal{answer, body}
+	case wait > 0:
 		return &target.RetryAfter{Wait: wait, Err: errors.New(answer)}
 	}
-	return errors.New(answer)
+	return &target.Failure{IsSuspect: status/100 != 3 && !slices.Contains(faultsOfServer, status), Err: errors.New(answer)}
 }
+
+// Any other status may be the fault of either.
+var (
+	faultsOfMessage = []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity}
+	faultsOfServer  = []int{
+		http.StatusUnauthorized, http.StatusMethodNotAllowed, http.StatusProxyAuthRequired, http.StatusTooManyRequests,
+		http.StatusBadGateway, http.StatusServiceUnavailable,
+	}
+)
 
 // retryAfter reads the header Retry-After, which has seconds or a date.
 func retryAfter(header string, now time.Time) time.Duration {
@@ -174,7 +218,7 @@ func retryAfter(header string, now time.Time) time.Duration {
 
 // dial connects to the server and completes TLS, without a request. With a proxy, it only connects to that.
 func (cl *client) dial(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cl.timeout)
 	defer cancel()
 	proxy, err := cl.transport.Proxy(&http.Request{URL: cl.url})
 	if err != nil {

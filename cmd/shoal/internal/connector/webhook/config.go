@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
@@ -12,16 +13,27 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
+const (
+	maxParallel = 1024
+	// maxTimeoutSeconds is below the connector's own deadline for a batch.
+	maxTimeoutSeconds = 300
+)
+
+var statusPattern = regexp.MustCompile(`^[345](\d\d|\dX|XX)$`)
+
 // Config is the section http of a connector.
 type Config struct {
-	URL         string         `yaml:"url,omitempty" doc:"URL to which messages are posted"`
-	URLFile     string         `yaml:"url-file,omitempty" doc:"file with the URL, instead of url, if it has a password or a token"`
-	SecretFile  string         `yaml:"secret-file,omitempty" doc:"file with the secret that signs requests as Standard Webhooks; no signature if missing"`
-	HeadersFile string         `yaml:"headers-file,omitempty" doc:"file with headers for each request, such as Authorization"`
-	Format      string         `yaml:"format,omitempty" doc:"json (the default), raw for the payload alone, or line for InfluxDB's line protocol"`
-	Batch       int            `yaml:"batch,omitempty" doc:"maximum messages in a request; 1 if missing, and 5000 for line"`
-	Line        *Line          `yaml:"line,omitempty" doc:"how a message becomes a point of line protocol"`
-	TLS         credential.TLS `yaml:",inline"`
+	URL            string         `yaml:"url,omitempty" doc:"URL to which messages are posted"`
+	URLFile        string         `yaml:"url-file,omitempty" doc:"file with the URL, instead of url, if it has a password or a token"`
+	SecretFile     string         `yaml:"secret-file,omitempty" doc:"file with the secret that signs requests as Standard Webhooks; no signature if missing"`
+	HeadersFile    string         `yaml:"headers-file,omitempty" doc:"file with headers for each request, such as Authorization"`
+	Format         string         `yaml:"format,omitempty" doc:"json (the default), raw for the payload alone, or line for InfluxDB's line protocol"`
+	Batch          int            `yaml:"batch,omitempty" doc:"maximum messages in a request; 1 if missing, and 5000 for line"`
+	Parallel       int            `yaml:"parallel,omitempty" doc:"maximum requests at the same time, which keep the order of each topic; 1 if missing"`
+	TimeoutSeconds int            `yaml:"timeout-seconds,omitempty" doc:"how long a request may make no progress; 30 if missing"`
+	Codes          *target.Codes  `yaml:"codes,omitempty" doc:"what statuses such as 409 or 5xx mean; 400, 413 and 422 set a message aside if missing"`
+	Line           *Line          `yaml:"line,omitempty" doc:"how a message becomes a point of line protocol"`
+	TLS            credential.TLS `yaml:",inline"`
 }
 
 // Validate checks the keys. It reads no file and does not connect.
@@ -48,6 +60,10 @@ func New(c Config) (target.Target, error) {
 		return nil, errors.New("url-file: want the name of a file that has the URL")
 	case c.Batch < 0:
 		return nil, errors.New("batch: want 1 or more")
+	case c.Parallel < 0 || c.Parallel > maxParallel:
+		return nil, fmt.Errorf("parallel: want a number from 1 to %d", maxParallel)
+	case c.TimeoutSeconds < 0 || c.TimeoutSeconds > maxTimeoutSeconds:
+		return nil, fmt.Errorf("timeout-seconds: want a number from 1 to %d", maxTimeoutSeconds)
 	case c.Batch > 1 && c.Format == "raw":
 		return nil, errors.New("batch: the format raw has one message in a request; leave batch out, or use json")
 	case c.Line != nil && c.Format != "line":
@@ -65,6 +81,10 @@ func New(c Config) (target.Target, error) {
 	if err := c.TLS.Validate(); err != nil {
 		return nil, err
 	}
+	if err := c.Codes.Validate(statusPattern.MatchString, "a status from 300 to 599, or a class such as 5xx"); err != nil {
+		return nil, err
+	}
+	c.Parallel, c.TimeoutSeconds = cmp.Or(c.Parallel, 1), cmp.Or(c.TimeoutSeconds, 30)
 	e := &endpoint{config: c, batch: cmp.Or(c.Batch, 1)}
 	switch c.Format {
 	case "json":
@@ -75,6 +95,9 @@ func New(c Config) (target.Target, error) {
 		e.batch = cmp.Or(c.Batch, 5000)
 		if e.format, err = newLineFormat(cmp.Or(c.Line, &Line{})); err != nil {
 			return nil, fmt.Errorf("line: %w", err)
+		}
+		if e.renamesFields, err = cmp.Or(c.Line, &Line{}).renamesFields(); err != nil {
+			return nil, fmt.Errorf("line: on-type-conflict: %w", err)
 		}
 	}
 	return e, nil

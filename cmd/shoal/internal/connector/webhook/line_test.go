@@ -125,6 +125,7 @@ func TestInfluxDB(t *testing.T) {
 		tt.WantRejected(t, tt.Deliver(t, open(t, c), tt.Numbered(1, 500)), nil)
 	}
 	tt.WantEqual(t, query(t, server, "SELECT count(value), sum(value) FROM mqtt"), []string{"[500 125250]"})
+	c.Line = &Line{OnTypeConflict: "set-aside"}
 	tt.WantRejected(t, tt.Deliver(t, open(t, c), tt.Messages(501, "1", "text", `{"id": 9007199254740993}`, "true", "2")),
 		map[uint64]string{502: "field type conflict", 504: "field type conflict"})
 	tt.WantEqual(t, query(t, server, "SELECT count(value), max(id) FROM mqtt"), []string{"[502 9007199254740993]"})

@@ -49,3 +49,11 @@ func (p *progress) record(from target.Source, parts []part, reason string) {
 		}
 	}
 }
+
+// isDelivered reports whether the server has accepted a message of the current batch.
+func (p *progress) isDelivered(from target.Source, seq uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	reason, isAnswered := p.answers[seq]
+	return p.from == from && isAnswered && reason == ""
+}

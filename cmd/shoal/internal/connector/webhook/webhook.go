@@ -1,28 +1,35 @@
-// Package webhook posts the messages of a connector to an HTTP server, at least once and in order.
+// Package webhook posts the messages of a connector to an HTTP server, at least once and in order by topic.
 // Bodies are JSON, the payload alone, or InfluxDB's line protocol. Requests are signed as Standard
 // Webhooks specifies.
 package webhook
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
+	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
-// maxBodyBytes limits a request with several messages. It is below the 1 MiB that nginx allows by default.
-const maxBodyBytes = 1_000_000
+const (
+	// maxBodyBytes limits a request with several messages. It is below the 1 MiB that nginx allows by default.
+	maxBodyBytes = 1_000_000
+	// maxEncodedBytes bounds the encoded messages that wait for a request. They can be far larger than their payloads.
+	maxEncodedBytes = 16 << 20
+	// maxConnectionAge makes a busy writer look up the server's address again.
+	maxConnectionAge = 5 * time.Minute
+)
 
 // endpoint is the target.
 type endpoint struct {
-	config   Config // with Format in its standard spelling
+	config   Config // with defaults, and Format in its standard spelling
 	format   format
 	batch    int
 	progress progress
+	// renamesFields: see conflict.go.
+	renamesFields bool
 }
 
 // Check implements target.Target.
@@ -32,12 +39,16 @@ func (e *endpoint) Check(ctx context.Context) error {
 		return err
 	}
 	defer cl.transport.CloseIdleConnections()
+	return e.check(ctx, cl)
+}
+
+func (e *endpoint) check(ctx context.Context, cl *client) error {
 	if e.config.Format != "line" {
 		return cl.dial(ctx) // any request could be taken for a message
 	}
 	// No lines change nothing, and show a wrong token or database. Some servers object to the empty body.
 	headers, body := e.format.request(nil)
-	err = cl.post(ctx, "check", headers, body)
+	err := cl.post(ctx, "check", headers, body, nil)
 	if _, isRefusal := errors.AsType[*refusal](err); isRefusal {
 		return nil
 	}
@@ -46,22 +57,31 @@ func (e *endpoint) Check(ctx context.Context) error {
 
 // Open implements target.Target. It checks the server, so that a connector without messages shows a fault too.
 func (e *endpoint) Open(ctx context.Context, from target.Source) (target.Writer, error) {
-	if err := e.Check(ctx); err != nil {
-		return nil, err
-	}
 	cl, err := e.config.newClient()
 	if err != nil {
 		return nil, err
 	}
-	return &writer{e, cl, from}, nil
+	w := &writer{endpoint: e, client: cl, from: from, connected: time.Now()}
+	if err := w.Ping(ctx); err != nil {
+		w.Close()
+		return nil, err
+	}
+	return w, nil
 }
 
-// writer is owned by one goroutine.
+// writer is owned by one goroutine. Those of its requests change no field.
 type writer struct {
-	endpoint *endpoint
-	client   *client
-	from     target.Source
+	endpoint  *endpoint
+	client    *client
+	from      target.Source
+	connected time.Time
 }
+
+// Ping implements target.Pinger.
+func (w *writer) Ping(ctx context.Context) error { return w.endpoint.check(ctx, w.client) }
+
+// IsDelivered implements target.Partial.
+func (w *writer) IsDelivered(seq uint64) bool { return w.endpoint.progress.isDelivered(w.from, seq) }
 
 // Position implements target.Writer.
 func (w *writer) Position() (uint64, bool) { return 0, false }
@@ -73,55 +93,65 @@ func (w *writer) Close() { w.client.transport.CloseIdleConnections() }
 // messages again.
 func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 	e := w.endpoint
-	unsent, rejected := e.progress.sortOut(w.from, batch)
-	var parts []part
-	size := 0
-	for _, m := range unsent {
-		text, err := e.format.encode(w.from, m)
-		if err != nil {
-			rejected = append(rejected, target.Rejection{Seq: m.Seq, Reason: err.Error()})
-			continue
-		}
-		if len(parts) == e.batch || size+len(text) > maxBodyBytes {
-			if err := w.send(ctx, parts, &rejected); err != nil {
-				return err
+	if time.Since(w.connected) > maxConnectionAge {
+		w.client.transport.CloseIdleConnections()
+		w.connected = time.Now()
+	}
+	unsent, _ := e.progress.sortOut(w.from, batch)
+	for len(unsent) > 0 {
+		var parts []part
+		for size := 0; len(unsent) > 0 && size < maxEncodedBytes; unsent = unsent[1:] {
+			switch text, err := e.format.encode(w.from, unsent[0]); {
+			case err != nil:
+				e.progress.record(w.from, []part{{message: unsent[0]}}, err.Error())
+			case len(text) == 0 && e.config.Format != "raw": // an empty list
+				e.progress.record(w.from, []part{{message: unsent[0]}}, "")
+			default:
+				parts, size = append(parts, part{unsent[0], text}), size+len(text)
 			}
-			parts, size = nil, 0
 		}
-		parts, size = append(parts, part{m, text}), size+len(text)+1
+		if err := w.sendAll(ctx, parts); err != nil {
+			return err
+		}
 	}
-	if err := w.send(ctx, parts, &rejected); err != nil {
-		return err
-	}
-	if len(rejected) > 0 {
-		slices.SortFunc(rejected, func(a, b target.Rejection) int { return cmp.Compare(a.Seq, b.Seq) })
+	if _, rejected := e.progress.sortOut(w.from, batch); len(rejected) > 0 {
 		return rejected
 	}
 	return nil
 }
 
-// send posts parts in one request. If the server refuses it, send posts each half.
-func (w *writer) send(ctx context.Context, parts []part, rejected *target.Rejections) error {
-	if len(parts) == 0 {
-		return nil
-	}
-	headers, body := w.endpoint.format.request(parts)
-	err := w.client.post(ctx, w.requestID(parts), headers, body)
+// send posts parts in one request, and records the answer. If the server refuses it, send posts each half.
+func (w *writer) send(ctx context.Context, parts []part) error {
+	err := w.post(ctx, parts)
 	switch _, isRefusal := errors.AsType[*refusal](err); {
 	case err == nil:
 		w.endpoint.progress.record(w.from, parts, "")
 		return nil
+	case !isRefusal && len(parts) == 1:
+		failure, ok := errors.AsType[*target.Failure](err)
+		return &target.Failure{Seq: parts[0].message.Seq, IsSuspect: ok && failure.IsSuspect, Err: err}
 	case !isRefusal:
 		return err
 	case len(parts) == 1:
 		w.endpoint.progress.record(w.from, parts, target.FullText(err))
-		*rejected = append(*rejected, target.Rejection{Seq: parts[0].message.Seq, Reason: target.FullText(err)})
 		return nil
 	}
-	if err := w.send(ctx, parts[:len(parts)/2], rejected); err != nil {
+	if err := w.send(ctx, parts[:len(parts)/2]); err != nil {
 		return err
 	}
-	return w.send(ctx, parts[len(parts)/2:], rejected)
+	return w.send(ctx, parts[len(parts)/2:])
+}
+
+// post posts parts, and again whenever it has renamed a field in them whose type InfluxDB refuses.
+func (w *writer) post(ctx context.Context, parts []part) error {
+	e := w.endpoint
+	for renamed := 0; ; renamed++ {
+		headers, body := e.format.request(parts)
+		err := w.client.post(ctx, w.requestID(parts), headers, body, e.config.Codes)
+		if r, ok := errors.AsType[*refusal](err); !ok || !e.renamesFields || renamed == maxRenames || !resolveConflict(parts, r.body) {
+			return err
+		}
+	}
 }
 
 // requestID is equal only for requests with the same messages, because receivers drop a request
