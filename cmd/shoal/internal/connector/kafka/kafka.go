@@ -85,5 +85,6 @@ func (k *cluster) Open(ctx context.Context, from target.Source) (target.Writer, 
 		return nil, err
 	}
 	w.askedPosition = w.position
+	_ = w.Ping(ctx) // for the notices; some brokers may not know a new topic yet
 	return w, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -118,11 +119,11 @@ func (p *producer) commit(ctx context.Context, records ...*kgo.Record) error {
 	})
 }
 
-// produce waits for the answers to all records. Of several errors it prefers a refusal, from which
-// the others may follow.
+// produce waits for the answers to all records. Of several errors it prefers one that a record may have caused,
+// from which the others may follow.
 func (p *producer) produce(ctx context.Context, records ...*kgo.Record) (err error) {
 	for _, result := range p.client.ProduceSync(ctx, records...) {
-		if result.Err != nil && (err == nil || !isRefusal(err) && isRefusal(result.Err)) {
+		if result.Err != nil && (err == nil || !isSuspect(err) && isSuspect(result.Err)) {
 			err = withTopic(&produceError{result.Record.Topic, result.Err}, result.Record.Topic)
 		}
 	}
@@ -138,8 +139,21 @@ type produceError struct {
 func (e *produceError) Error() string { return "write a record: " + e.err.Error() }
 func (e *produceError) Unwrap() error { return e.err }
 
+// codeOf returns the name of Kafka's error, "" if err is none.
+func codeOf(err error) string {
+	if answer, ok := errors.AsType[*kerr.Error](err); ok {
+		return answer.Message
+	}
+	return ""
+}
+
+func isSuspect(err error) bool { return section.IsKafkaRecordError(codeOf(err)) }
+
 // isRefusal reports whether Kafka refuses records for their contents.
-func isRefusal(err error) bool {
+func (k *cluster) isRefusal(err error) bool {
+	if verdict := k.Config.Codes.Lookup(codeOf(err)); verdict != target.Unlisted {
+		return verdict == target.SetAside
+	}
 	return isTooLarge(err) || errors.Is(err, kerr.InvalidRecord) || errors.Is(err, kerr.InvalidTimestamp)
 }
 

@@ -1,9 +1,11 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -91,9 +93,7 @@ func prepareTopics(ctx context.Context, client *kgo.Client, topics []string, was
 
 // autoCreation returns a broker's auto.create.topics.enable, or "" if it does not tell.
 func autoCreation(ctx context.Context, client *kgo.Client) string {
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{}
-	response, err := request.RequestWith(ctx, client)
+	response, err := metadata(ctx, client)
 	if err != nil || len(response.Brokers) == 0 {
 		return ""
 	}
@@ -132,10 +132,24 @@ func preparePositionTopic(ctx context.Context, client *kgo.Client, topic string,
 	case !errors.Is(err, errNoTopic):
 		return err
 	}
+	m, err := metadata(ctx, client)
+	if err != nil || len(m.Brokers) == 0 {
+		return cmp.Or(err, errors.New("no broker of Kafka is up"))
+	}
+	// The cluster's default applies if it is higher, or if a service allows no other number.
+	usual, _ := strconv.Atoi(setting(ctx, client, kmsg.ConfigResourceTypeBroker, fmt.Sprint(m.Brokers[0].NodeID), "default.replication.factor"))
+	if replicas := min(len(m.Brokers), wantedReplicas); replicas > usual && createPositionTopic(ctx, client, topic, replicas, dryRun) == nil {
+		return nil
+	}
+	return createPositionTopic(ctx, client, topic, -1, dryRun)
+}
+
+// createPositionTopic takes the cluster's default if replicas is -1.
+func createPositionTopic(ctx context.Context, client *kgo.Client, topic string, replicas int, dryRun bool) error {
 	request := kmsg.NewPtrCreateTopicsRequest()
 	request.ValidateOnly = dryRun
 	request.Topics = []kmsg.CreateTopicsRequestTopic{{
-		Topic: topic, NumPartitions: 1, ReplicationFactor: -1, // the cluster's default
+		Topic: topic, NumPartitions: 1, ReplicationFactor: int16(replicas),
 		Configs: []kmsg.CreateTopicsRequestTopicConfig{
 			{Name: "cleanup.policy", Value: new("compact")},
 			// Kafka compacts only full segments, and a new connector reads the whole topic.

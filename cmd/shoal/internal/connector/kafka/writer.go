@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -34,6 +35,16 @@ type writer struct {
 	isWritable map[string]bool
 	// wasMissing has those that Kafka has not created. Waiting for them again would hold up each batch.
 	wasMissing map[string]bool
+
+	notices []target.Notice
+	// inspected is when notices were made. raised is when it last asked for more replicas, with the result raiseErr.
+	inspected, raised time.Time
+	raiseErr          error
+}
+
+// IsDelivered implements target.Partial. With transactions, the position tells the next writer.
+func (w *writer) IsDelivered(seq uint64) bool {
+	return w.cluster.Config.AtLeastOnce && seq <= w.position
 }
 
 // Position implements target.Writer.
@@ -82,6 +93,9 @@ func (w *writer) reconnect(ctx context.Context) error {
 // Write implements target.Writer.
 func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 	w.askedPosition = w.position
+	if time.Since(w.inspected) > inspectInterval {
+		_ = w.Ping(ctx) // the records show whether Kafka works
+	}
 	entries, rejected, err := w.prepare(ctx, batch)
 	if err == nil && len(rejected) == 0 {
 		rejected, err = w.send(ctx, entries)
@@ -118,6 +132,8 @@ func (w *writer) prepare(ctx context.Context, batch []target.Message) (entries [
 	if len(newTopics) == 0 {
 		return entries, rejected, nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
 	problems, err := prepareTopics(ctx, w.producer.client, slices.Collect(maps.Keys(newTopics)), w.wasMissing)
 	if err != nil {
 		return nil, nil, err
@@ -155,8 +171,11 @@ func (w *writer) send(ctx context.Context, entries []entry) (target.Rejections, 
 		if err == nil {
 			continue
 		}
-		if answer, ok := errors.AsType[*produceError](err); !ok || !isRefusal(err) || answer.topic == w.cluster.Config.PositionTopic {
+		if answer, ok := errors.AsType[*produceError](err); !ok || !isSuspect(err) || answer.topic == w.cluster.Config.PositionTopic {
 			return nil, err
+		}
+		if n == 1 && !w.cluster.isRefusal(err) {
+			return nil, &target.Failure{Seq: entries[0].seq, IsSuspect: true, Err: err}
 		}
 		if n == 1 {
 			rejected := w.findRefused(ctx, entries, err)
@@ -202,7 +221,7 @@ func (w *writer) findRefused(ctx context.Context, entries []entry, first error) 
 			if isTooLarge(first) && e.size() <= min(w.chunkBytes, entries[0].size()/2) {
 				continue
 			}
-			if err := w.producer.produce(ctx, &e.record); isRefusal(err) {
+			if err := w.producer.produce(ctx, &e.record); w.cluster.isRefusal(err) {
 				rejected = append(rejected, newRejection(&e, err))
 			} else if err != nil {
 				break // a later Write finds the others

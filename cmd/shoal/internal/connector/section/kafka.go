@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -21,6 +23,7 @@ type Kafka struct {
 	Compression   string         `yaml:"compression,omitempty" doc:"snappy (the default), lz4, zstd, gzip or none"`
 	AtLeastOnce   bool           `yaml:"at-least-once,omitempty" doc:"write without transactions, for services that have none; messages may then be repeated"`
 	PositionTopic string         `yaml:"position-topic,omitempty" doc:"compacted topic that records how far the connector has written; shoal-positions if missing"`
+	Codes         *target.Codes  `yaml:"codes,omitempty" doc:"what errors such as POLICY_VIOLATION mean; a record that is too large or invalid is set aside if missing"`
 	SASL          string         `yaml:"sasl,omitempty" doc:"plain, scram-sha-256 or scram-sha-512; no login if missing"`
 	Username      string         `yaml:"username,omitempty" doc:"user name for sasl"`
 	PasswordFile  string         `yaml:"password-file,omitempty" doc:"file with the password for sasl"`
@@ -50,6 +53,12 @@ func (c Kafka) Parse() (*ParsedKafka, error) {
 		return nil, errors.New("key: is the private key of cert; set cert too, or write record-key for the key of the records")
 	}
 	if err := c.TLS.Validate(); err != nil {
+		return nil, err
+	}
+	if c.Codes != nil && len(c.Codes.Delivered) > 0 {
+		return nil, errors.New("codes: delivered: no error of Kafka means that it has the record; use set-aside")
+	}
+	if err := c.Codes.Validate(IsKafkaRecordError, "one of "+strings.Join(kafkaRecordErrors, ", ")); err != nil {
 		return nil, err
 	}
 	var err error
@@ -83,6 +92,14 @@ func (c Kafka) Parse() (*ParsedKafka, error) {
 	}
 	return k, nil
 }
+
+var kafkaRecordErrors = []string{
+	"MESSAGE_TOO_LARGE", "RECORD_LIST_TOO_LARGE", "INVALID_RECORD", "INVALID_TIMESTAMP",
+	"CORRUPT_MESSAGE", "POLICY_VIOLATION", "INVALID_REQUEST", "INVALID_TOPIC_EXCEPTION", "UNSUPPORTED_FOR_MESSAGE_FORMAT", "UNKNOWN_SERVER_ERROR",
+}
+
+// IsKafkaRecordError reports whether one record may cause the error with this name.
+func IsKafkaRecordError(name string) bool { return slices.Contains(kafkaRecordErrors, name) }
 
 func checkBrokers(brokers []string) error {
 	if len(brokers) == 0 {
