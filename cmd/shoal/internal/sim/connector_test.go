@@ -40,6 +40,7 @@ func connectorStream(seed, part uint64) *rand.Rand { return rand.New(rand.NewPCG
 type connectorRun struct {
 	name     string
 	database *database
+	blocking blocking
 	// former is the ledger of the cluster whose backup this one gets, or nil.
 	former *servertest.Ledger
 	// rand belongs to faults while they run.
@@ -85,7 +86,7 @@ func (w *world) definitions(p *servertest.Process, version uint64) []connector.D
 	return []connector.Definition{{
 		Name: w.connector.name, Topics: []string{"t/#", "t/+/+", restoredTopics + "#", fmt.Sprint("unused/", version)}, Hash: version,
 		Queue:    &shoalpb.QueueLimits{Messages: connector.DefaultQueuedMessages, Bytes: connector.DefaultQueuedBytes},
-		KindName: "model", Kind: connector.Writing{Target: databaseClient{w, p}},
+		KindName: "model", Kind: connector.Writing{Target: blockingClient{databaseClient{w, p}}}, MaxAttempts: int(version - 1),
 	}}
 }
 
@@ -165,7 +166,7 @@ func (w *world) disturbConnector(ctx context.Context) {
 			worldtest.Pause(ctx, span)
 			d.with(func() { *is = false })
 		}
-		switch r.IntN(7) {
+		switch r.IntN(9) {
 		case 0:
 			fault("is away", &d.away)
 		case 1, 2, 3:
@@ -181,6 +182,8 @@ func (w *world) disturbConnector(ctx context.Context) {
 				p.Connectors().Define(w.definitions(p.Process, version))
 				worldtest.Pause(ctx, span/8)
 			}
+		case 7, 8:
+			w.blockConnector(ctx, pick(r, blockingWays...), span)
 		}
 	}
 }
