@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -68,7 +69,7 @@ func (d *Dialer) Dial(ctx context.Context, server string) (net.Conn, error) {
 			if errors.Is(err, io.EOF) || neterr.IsReset(err) {
 				err = errors.New("the server has closed the connection; does it speak TLS there?")
 			}
-			return nil, fmt.Errorf("TLS with %s: %w", server, err)
+			return nil, fmt.Errorf("TLS with %s: %w%s", server, err, hintForCertificate(err))
 		}
 		nc = secured
 	}
@@ -76,6 +77,19 @@ func (d *Dialer) Dial(ctx context.Context, server string) (net.Conn, error) {
 		return openWebSocket(ctx, nc, host, cmp.Or(d.Path, "/mqtt"))
 	}
 	return nc, nil
+}
+
+// hintForCertificate says what to do about a certificate that has only a Common Name. OpenSSL accepts these.
+func hintForCertificate(err error) string {
+	var wrong x509.HostnameError
+	if !errors.As(err, &wrong) || len(wrong.Certificate.DNSNames)+len(wrong.Certificate.IPAddresses) > 0 {
+		return ""
+	}
+	kind := "DNS"
+	if net.ParseIP(wrong.Host) != nil {
+		kind = "IP"
+	}
+	return fmt.Sprintf("; the server's certificate has only a Common Name: issue it again with subjectAltName=%s:%s. Its key and its CA can stay", kind, wrong.Host)
 }
 
 // webSocket is a WebSocket as a stream of bytes.
@@ -198,6 +212,9 @@ func (o *Options) read(nc net.Conn) (packet.Packet, error) {
 		if n > 0 {
 			if o.Trace != nil {
 				o.Trace(false, h.Type, n)
+			}
+			if h.Type == packet.TypeConnack && string(body) == "\x00\x01" { // how a server of MQTT 3 refuses any version
+				return &packet.Connack{Code: packet.CodeUnsupportedProtocolVersion}, nil
 			}
 			return packet.Decode(h, body, o.Connect.Version)
 		}
