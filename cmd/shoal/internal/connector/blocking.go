@@ -71,6 +71,9 @@ func (s *Session) GivesUp(seq uint64) (reason string, ok bool) {
 	return "", false
 }
 
+// Acquit takes the blame from an entry that is finished without being written.
+func (s *Session) Acquit(seq uint64) { s.endBlame(seq, skipUnknown) }
+
 // endBlame forgets the Blocker if it is the entry seq. An operator who wants to skip it gets outcome.
 func (s *Session) endBlame(seq uint64, outcome skipOutcome) {
 	if seq == 0 || seq != s.blame.seq {

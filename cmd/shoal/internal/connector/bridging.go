@@ -72,6 +72,12 @@ func (s *Session) Finish(seq uint64) {
 	s.endBlame(seq, skipDelivered)
 }
 
+// DropStale finishes an entry that is too old for the other system. Link.Expired cannot finish those of an earlier owner.
+func (s *Session) DropStale(seq uint64) {
+	s.Link.Ack(seq)
+	s.job.stale.Add(1)
+}
+
 // SetAside finishes entries that the other system can never take, and keeps their messages for the operator. There is
 // a reason for each. An entry with Seq 0 stands for a message from the other system. It returns when that is committed.
 func (s *Session) SetAside(ctx context.Context, entries []session.Delivery, reasons []string) error {

@@ -31,8 +31,8 @@ type job struct {
 	started atomic.Bool
 	// written, rejected and failures count what has happened on this node.
 	written, rejected, failures atomic.Uint64
-	// received and uncertain do so for a bridge.
-	received, uncertain atomic.Uint64
+	// received, stale and uncertain do so for a bridge.
+	received, stale, uncertain atomic.Uint64
 
 	watcher *watch.Watcher
 	// files is the fingerprint of Files. filesMu is held while they are read, and is taken before mu.
@@ -224,6 +224,9 @@ func (j *job) define(ctx context.Context, s *Session) error {
 			return nil
 		case i.State.Definition != j.Hash:
 			j.log.Info("this node's definition of a connector replaces another one", "former_topics", topicsOf(i), "topics", j.Topics)
+			if err := s.queueRetainedOfNewTopics(ctx, topicsOf(i)); err != nil {
+				return fmt.Errorf("subscribe: %w", err)
+			}
 		}
 		if err := s.change(ctx, j.defineCommand(shoalpb.ConnectorCommand_ACTION_DEFINE)); err != nil {
 			return fmt.Errorf("subscribe: %w", err)

@@ -17,6 +17,7 @@ var (
 	descRejected  = newDesc("rejected_total", "Messages that the target has rejected and this node has set aside.")
 	descFailures  = newDesc("failures_total", "Failed attempts of this node to reach the target or to write to it.")
 	descReceived  = newDesc("received_total", "Messages that a bridge on this node has taken from the other broker.")
+	descStale     = newDesc("stale_total", "Messages that a bridge on this node has dropped because of while-offline or max-age.")
 	descUncertain = newDesc("uncertain_total", "Messages that a bridge on this node may have sent to a session that the other broker has lost. They are sent again.")
 )
 
@@ -51,7 +52,7 @@ func oneIf(b bool) float64 {
 
 // Describe implements prometheus.Collector.
 func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descUp, descUntilFull, descWritten, descRejected, descFailures, descReceived, descUncertain} {
+	for _, d := range []*prometheus.Desc{descUp, descUntilFull, descWritten, descRejected, descFailures, descReceived, descStale, descUncertain} {
 		ch <- d
 	}
 	for _, x := range stateMetrics {
@@ -73,6 +74,7 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(descRejected, prometheus.CounterValue, float64(j.rejected.Load()), j.Name)
 		ch <- prometheus.MustNewConstMetric(descFailures, prometheus.CounterValue, float64(j.failures.Load()), j.Name)
 		ch <- prometheus.MustNewConstMetric(descReceived, prometheus.CounterValue, float64(j.received.Load()), j.Name)
+		ch <- prometheus.MustNewConstMetric(descStale, prometheus.CounterValue, float64(j.stale.Load()), j.Name)
 		ch <- prometheus.MustNewConstMetric(descUncertain, prometheus.CounterValue, float64(j.uncertain.Load()), j.Name)
 	}
 	for _, i := range m.look() {
