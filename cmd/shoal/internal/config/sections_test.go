@@ -193,6 +193,7 @@ var sectionCases = map[string][]sectionCase{
 	"connectors: history: mqtt": {
 		{key: "url", value: "mqtts://example.com", bad: "[]", want: "want a plain value", with: bridgeKeys},
 		{key: "fallback-urls", value: "['mqtts://example.org']", bad: "[[a]]", want: "part 1: want a plain value", with: bridgeKeys},
+		{key: "prefer-url", value: "true", bad: "[]", want: "want true or false", with: bridgeKeys},
 		{key: "version", value: "3.1.1", bad: "[]", want: "want a plain value", with: bridgeKeys},
 		{key: "client-id", value: "edge", bad: "[]", want: "want a plain value", with: bridgeKeys},
 		{key: "username", value: "edge", bad: "[]", want: "want a plain value", with: bridgeKeys},
@@ -201,7 +202,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: bridgeKeys + "key: client.key"},
 		{key: "key", value: "client.key", bad: "[]", want: "want a plain value", with: bridgeKeys + "cert: client.pem"},
 		{key: "alpn", value: "mqtt", bad: "[]", want: "want a plain value", with: bridgeKeys},
-		{key: "out", value: "[{topic: a, qos: 0, local-prefix: b/, remote-prefix: c/}]", bad: "[a]", want: `want lines of the form "key: value"`, with: bridgeKeys},
+		{key: "out", value: "[{topic: a, qos: 0, local-prefix: b/, remote-prefix: c/, while-offline: drop, max-age: 30s}]", bad: "[a]", want: `want lines of the form "key: value"`, with: bridgeKeys},
 		{key: "in", value: "[{topic: a, qos: 2}]", bad: "[a]", want: `want lines of the form "key: value"`, with: bridgeKeys},
 		{key: "state-topic", value: "state", bad: "[]", want: "want a plain value", with: bridgeKeys},
 		{key: "remote-state-topic", value: "state", bad: "[]", want: "want a plain value", with: bridgeKeys},
@@ -211,6 +212,9 @@ var sectionCases = map[string][]sectionCase{
 		{key: "max-packet-bytes", value: "131072", bad: "[]", want: "want a whole number", with: bridgeKeys},
 		{key: "no-retain", value: "true", bad: "[]", want: "want true or false", with: bridgeKeys},
 		{key: "no-bridge-bit", value: "true", bad: "[]", want: "want true or false", with: bridgeKeys},
+		{key: "clean-session", value: "true", bad: "[]", want: "want true or false", with: bridgeKeys},
+		{key: "session-expiry", value: "1h", bad: "[]", want: "want a plain value", with: bridgeKeys},
+		{key: "no-retained-refresh", value: "true", bad: "[]", want: "want true or false", with: bridgeKeys},
 	},
 	"connectors: history: http: line": {
 		{key: "measurement", value: "readings", bad: "[]", want: "want a plain value", with: "fields: {value: json.value}"},

@@ -14,7 +14,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"hash/crc32"
+	"log/slog"
 	"net"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -33,30 +35,48 @@ type Config = section.MQTT
 type bridge struct {
 	config  Config
 	servers []*section.Server
-	version packet.Version
-	window  int
-	out, in section.Routes
-	network mqtt.Network // nil outside of tests
+	// firstVersion and sessionExpiry are what it asks for. A CONNACK may demand less.
+	firstVersion  packet.Version
+	sessionExpiry uint32
+	out, in       section.Routes
+	network       mqtt.Network
 }
 
 // New returns the bridge that c describes. It reads no file and does not connect.
-func New(c Config) (connector.Kind, error) {
+func New(c Config) (connector.Kind, error) { return NewVia(c, nil) }
+
+// NewVia is New with a network that replaces the system's, unless it is nil.
+func NewVia(c Config, network mqtt.Network) (connector.Kind, error) {
 	p, err := c.Parse()
 	if err != nil {
 		return nil, err
 	}
-	return &bridge{config: c, servers: p.Servers, version: p.Version, window: p.Window, out: p.Out, in: p.In}, nil
+	return &bridge{config: c, servers: p.Servers, firstVersion: p.Version, sessionExpiry: p.SessionExpirySeconds, out: p.Out, in: p.In, network: network}, nil
 }
+
+// CopiesRetained implements connector.RetainedCopier. With a clean session, the next connection copies all anyway.
+func (b *bridge) CopiesRetained() bool { return !b.config.NoRetain && !b.config.CleanSession }
 
 // Run implements connector.Kind.
 func (b *bridge) Run(ctx context.Context, s *connector.Session) error {
-	from := s.Source
 	r := &relay{
 		bridge: b, session: s, mailbox: newMailbox(), takenAt: time.Now(), warned: map[string]time.Time{},
-		clientID: cmp.Or(b.config.ClientID, fmt.Sprintf("shoal-%s-%.8s", from.Connector, from.Cluster)),
+		clientID:     cmp.Or(b.config.ClientID, b.defaultClientID(s.Source)),
+		lastRetained: map[string]*entry{}, granted: map[string]packet.QoS{}, refused: map[string]*refusedFilter{}, missed: map[request]int{},
 	}
+	if !b.config.NoRetainedRefresh { // the refresh makes up for what a former owner has left undone
+		r.subscribedAt = b.servers[0]
+	}
+	s.SetNotices(b.chosenNotices())
 	r.publishState(false) // a former owner may have died while it was connected
 	return s.KeepConnected(ctx, r.connect)
+}
+
+func (b *bridge) defaultClientID(from target.Source) string {
+	if b.firstVersion == packet.V31 { // it allows 23 bytes
+		return fmt.Sprintf("shoal-%08x-%.8s", crc32.ChecksumIEEE([]byte(from.Connector)), from.Cluster)
+	}
+	return fmt.Sprintf("shoal-%s-%.8s", from.Connector, from.Cluster)
 }
 
 // relay is a bridge while this node owns its session. It outlives connections.
@@ -68,38 +88,64 @@ type relay struct {
 	// attempts selects the server. It rises when one fails.
 	attempts int
 	// pending has the entries that were taken from the queue, ascending. takenAt is when that was last done.
-	pending []*entry
-	takenAt time.Time
-	// hasConnected: the other broker has accepted a connection of this relay.
-	hasConnected bool
+	pending      []*entry
+	pendingBytes int
+	takenAt      time.Time
+	lastTaken    uint64
+	// lastRetained has the last entry of pending that is retained, by topic.
+	lastRetained map[string]*entry
+	trial        trial
+	echoes       echoes
+	// slowness is how often the time for an answer has been doubled.
+	slowness int
+	// hasConnected: the other broker has accepted a connection of this relay. wasReady: the last one became ready.
+	hasConnected, wasReady bool
 	// hasNewSession: its session there has begun since, so it knows nothing of what earlier owners have sent.
 	hasNewSession bool
-	// subscribedAt is the server whose session is known to have all subscriptions, if any.
+	// subscribedAt is the server whose session should have the noted subscriptions, if any.
 	subscribedAt *section.Server
+	// isSubscribing: a connection has begun to subscribe, and none has become ready since.
+	isSubscribing bool
 	// releasedIDs counts the Packet Identifiers that setup has released.
 	releasedIDs int
-	warned      map[string]time.Time
+	// granted and refused have the last answer to each Topic Filter.
+	granted map[string]packet.QoS
+	refused map[string]*refusedFilter
+	// missed counts the connections in a row that have ended without the answer to a request.
+	missed map[request]int
+	warned map[string]time.Time
 }
 
-// connect serves one connection to the first server that accepts it. It returns nil if the connector is paused.
-func (r *relay) connect(ctx context.Context) (failures error) {
+// connect serves one connection, and at once another if a witness is to be sent. It returns nil unless they fail.
+func (r *relay) connect(ctx context.Context) error {
+	for {
+		err := r.connectOnce(ctx)
+		if r.trial.witness, r.trial.nextWitness = r.trial.nextWitness, nil; r.trial.witness == nil {
+			return err
+		}
+	}
+}
+
+// connectOnce serves a connection to the first server that accepts it.
+func (r *relay) connectOnce(ctx context.Context) (failures error) {
 	for range r.servers {
 		// The other broker gives the session to whoever comes last, so a former owner would disturb its successor.
 		if _, err := r.session.ConfirmOwner(ctx); err != nil {
 			return err
 		}
 		to := r.servers[r.attempts%len(r.servers)]
-		nc, ack, err := r.resumeSession(ctx, to)
+		hello := r.newConnect()
+		nc, ack, err := r.resumeSession(ctx, to, hello)
 		if err != nil {
 			failures = joinErrors(failures, err)
 			r.attempts++
 			continue
 		}
-		c, err := r.newConnection(ctx, to, nc, ack)
+		c, err := r.newConnection(ctx, to, nc, hello, ack)
 		if err != nil {
 			return err
 		}
-		if err = c.serve(ctx); err != nil && (!c.isReady || errors.Is(err, errSilent)) {
+		if err = c.serve(ctx); err != nil && (!c.isReady || errors.Is(err, errSilent) || errors.Is(err, errOverdue) && c.lastAccepted == 0) {
 			r.attempts++
 		}
 		return err
@@ -107,15 +153,21 @@ func (r *relay) connect(ctx context.Context) (failures error) {
 	return failures
 }
 
-// resumeSession logs in with the bridge's persistent session.
-func (r *relay) resumeSession(ctx context.Context, to *section.Server) (net.Conn, *packet.Connack, error) {
-	connect := packet.Connect{
-		ClientID: r.clientID, HasSessionExpiry: true, SessionExpiry: math.MaxUint32, ReceiveMaximum: receiveMaximum,
+// newConnect returns the CONNECT that the bridge tries first.
+func (r *relay) newConnect() *packet.Connect {
+	connect := &packet.Connect{
+		ClientID: r.clientID, CleanStart: r.config.CleanSession, HasSessionExpiry: r.sessionExpiry > 0, SessionExpiry: r.sessionExpiry,
+		ReceiveMaximum: receiveMaximum,
 		UserProperties: []packet.UserProperty{{Key: session.ClusterProperty, Value: "?"}},
 	}
 	if name := r.config.RemoteStateTopic; name != "" {
 		connect.Will = &packet.Will{Topic: name, Payload: []byte("0"), QoS: packet.QoS1, Retain: !r.config.NoRetain}
 	}
+	return connect
+}
+
+// resumeSession logs in with the bridge's own Client Identifier.
+func (r *relay) resumeSession(ctx context.Context, to *section.Server, connect *packet.Connect) (net.Conn, *packet.Connack, error) {
 	isSent := false
 	nc, ack, err := r.login(ctx, to, connect, func() error {
 		isSent = true
@@ -124,35 +176,7 @@ func (r *relay) resumeSession(ctx context.Context, to *section.Server) (net.Conn
 	if isSent && err != nil && !errors.As(err, new(*mqtt.Refusal)) { // the lost CONNACK may have had Session Present 0
 		r.subscribedAt = nil
 	}
-	if err == nil && ack.HasSessionExpiry && ack.SessionExpiry == 0 {
-		r.warn("the other broker of a bridge keeps no session, so messages are lost or doubled when the connection ends")
-	}
 	return nc, ack, err
-}
-
-// beginRemoteSession handles Session Present 0: the other broker knows no subscription and no Packet Identifier.
-func (r *relay) beginRemoteSession(ctx context.Context, ack *packet.Connack) error {
-	r.subscribedAt, r.hasNewSession = nil, true
-	var retained []string
-	if r.mayRetain(ack) {
-		retained = r.config.Filters()
-	}
-	if err := r.session.StartOver(ctx, retained); err != nil {
-		return err
-	}
-	for _, e := range r.pending {
-		r.startOver(e)
-	}
-	if r.hasConnected || r.session.Opened.SentHi > 0 {
-		r.warn("the other broker of a bridge has no session for it; what it had queued is lost, and messages in flight may be lost or doubled",
-			"remedy", "let that broker store its sessions")
-	}
-	return nil
-}
-
-// mayRetain reports whether the other broker accepts the RETAIN flag.
-func (b *bridge) mayRetain(ack *packet.Connack) bool {
-	return !b.config.NoRetain && !ack.RetainUnavailable
 }
 
 // publishState publishes to the state topic of this cluster, if there is one.
@@ -172,10 +196,12 @@ func (r *relay) publishState(isConnected bool) {
 	}))
 }
 
-// warn logs a text at most once in logInterval.
-func (r *relay) warn(text string, args ...any) {
+func (r *relay) warn(text string, args ...any) { r.log(slog.LevelWarn, text, args...) }
+
+// log logs a text at most once in logInterval.
+func (r *relay) log(level slog.Level, text string, args ...any) {
 	if time.Since(r.warned[text]) >= logInterval {
 		r.warned[text] = time.Now()
-		r.session.Log().Warn(text, args...)
+		r.session.Log().Log(context.Background(), level, text, args...)
 	}
 }

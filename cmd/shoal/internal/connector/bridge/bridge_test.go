@@ -47,8 +47,8 @@ func TestNextOwnerGoesOn(t *testing.T) {
 		r.define(2, c)
 		first.expect("*packet.Disconnect")
 		p := r.accept(present)
-		if p.connect.ClientID != first.connect.ClientID || p.connect.CleanStart || !p.filters[0].NoLocal || p.filters[0].RetainHandling != 1 {
-			t.Errorf("it connects with %+v and subscribes to %+v", p.connect, p.filters)
+		if p.connect.ClientID != first.connect.ClientID || p.connect.CleanStart || !first.filters[0].NoLocal {
+			t.Errorf("it connects with %+v and subscribes to %+v", p.connect, first.filters)
 		}
 		p.expect("PUBREL 1", "site/up/a two q2 #2 dup")
 		repeat := remoteMessage("down/a", "order", 2, 7)
@@ -354,29 +354,6 @@ func TestLimitsOfConnack(t *testing.T) {
 	})
 }
 
-// TestMessageThatEndsTheConnection: it is set aside, and the one behind it is not.
-func TestMessageThatEndsTheConnection(t *testing.T) {
-	worldtest.Run(t, func(t *testing.T) {
-		r := startRig(t)
-		r.define(1, Config{Out: outRules})
-		r.publish(localMessage("up/a", "poison", 1))
-		r.publish(localMessage("up/a", "good", 1))
-		dup := ""
-		for i := range lossesUntilAlone + maxStrikes {
-			p := r.accept(present)
-			if p.expect("site/up/a poison q1 #1" + dup); i < lossesUntilAlone {
-				p.expect("site/up/a good q1 #2" + dup)
-			}
-			p.Close()
-			dup = " dup"
-		}
-		p := r.accept(present)
-		p.expect("site/up/a good q1 #2 dup")
-		p.send(ack(packet.TypePuback, 2))
-		r.awaitStatus("one is set aside", func(s connector.Status) bool { return s.Queued == 0 && s.SetAside == 1 })
-	})
-}
-
 // TestWhatDoesNotComeIn: a message that is outside the rules, invalid or huge is set aside before it is acknowledged, and
 // the rest flows. After a retry it is published here if a rule allows that, and never sent to the other broker.
 func TestWhatDoesNotComeIn(t *testing.T) {
@@ -520,12 +497,12 @@ func TestTransportsWithMosquitto(t *testing.T) {
 // firstMessage subscribes over a bridge's socket. It uses no node, because virtual time cannot wait for Mosquitto.
 func firstMessage(t *testing.T, b *bridge, filter string) string {
 	always := func() error { return nil }
-	nc, _, err := b.login(t.Context(), b.servers[0], packet.Connect{ClientID: b.config.ClientID}, always)
+	nc, _, err := b.login(t.Context(), b.servers[0], &packet.Connect{ClientID: b.config.ClientID}, always)
 	targettest.Must(t, err)
 	nc.SetReadDeadline(time.Now().Add(patience))
-	s := startSocket(nc, b.version, patience, always)
+	s := startSocket(nc, b.firstVersion, patience, always)
 	defer s.close(nil)
-	s.toWrite <- (&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: filter}}}).Append(nil, b.version)
+	s.toWrite <- (&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: filter}}}).Append(nil, b.firstVersion)
 	for batch := range s.received {
 		for _, p := range batch {
 			if m, ok := p.(*packet.Publish); ok {
@@ -537,13 +514,13 @@ func firstMessage(t *testing.T, b *bridge, filter string) string {
 }
 
 func TestHintsForRefusals(t *testing.T) {
-	b := &bridge{version: packet.V5}
 	for code, want := range map[packet.Code]string{
 		packet.CodeNotAuthorized:              "; check username and password-file",
-		packet.CodeUnsupportedProtocolVersion: "; try version: 3.1.1",
+		packet.CodeUnsupportedProtocolVersion: "; try another version",
+		packet.CodeClientIdentifierNotValid:   " (some brokers need clean-session: true, or another client-id)",
 		packet.CodeServerBusy:                 "",
 	} {
-		if got := b.hintFor(&mqtt.Refusal{Code: code}); got != want {
+		if got := hintFor(&packet.Connect{}, &mqtt.Refusal{Code: code}); got != want {
 			t.Errorf("%v: got %q, want %q", code, got, want)
 		}
 	}
@@ -568,7 +545,11 @@ func TestMistakesInTheConfiguration(t *testing.T) {
 		"no Shared Subscription":            func(c *Config) { c.Out = []section.Rule{{Topic: "$share/g/a"}} },
 		"state-topic":                       func(c *Config) { c.StateTopic = "a/#" },
 		"needs username":                    func(c *Config) { c.PasswordFile = "password" },
-		"own messages back":                 func(c *Config) { c.Version, c.NoBridgeBit, c.In = "3.1.1", true, []section.Rule{{Topic: "site/+/a"}} },
+		"while-offline: \"keep\"":           func(c *Config) { c.Out = []section.Rule{{Topic: "a", WhileOffline: "keep"}} },
+		"max-age: \"0s\"":                   func(c *Config) { c.Out = []section.Rule{{Topic: "a", MaxAge: "0s"}} },
+		"only for out":                      func(c *Config) { c.In = []section.Rule{{Topic: "a", MaxAge: "1m"}} },
+		"session-expiry: needs version 5":   func(c *Config) { c.Version, c.SessionExpiry = "3.1.1", "1h" },
+		"no effect with clean-session":      func(c *Config) { c.CleanSession, c.SessionExpiry = true, "1h" },
 	} {
 		c := Config{URL: "mqtt://host", Out: outRules}
 		change(&c)

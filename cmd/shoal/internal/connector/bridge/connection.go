@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
@@ -19,6 +20,8 @@ import (
 // the two directions.
 type connection struct {
 	*relay
+	terms
+	began     time.Time
 	server    *section.Server
 	socket    *socket
 	connack   *packet.Connack
@@ -26,76 +29,112 @@ type connection struct {
 	output    []byte // what the socket has not taken yet
 	// otherBroker names the other broker in the marks of messages.
 	otherBroker string
+	isShoal     bool
 
-	setup       setup
-	isReady     bool
-	silentPings int
+	setup   setup
+	refresh refresh
+	replay  *replay // nil unless retained messages are expected
+	// copiesRetained: this connection has queued the retained messages of out.
+	copiesRetained bool
+	isReady        bool
+	isShownRunning bool
+
+	// pings and pongs count PINGREQ and PINGRESP.
+	pings, pongs int
+	silentPings  int
+	deadlines    [3]deadline
 	// stall is why a direction has stopped, if one has. stallEnds then ends the connection.
 	stall     error
 	stallEnds <-chan time.Time
 
 	// Messages to the other broker.
-	next         int               // the index in pending of the first entry that this connection has not sent
-	inFlight     map[uint16]*entry // by Packet Identifier
-	unanswered   int               // those that wait for PUBACK or PUBREC
-	alone        *entry            // the entry that is sent alone, if any
-	rejected     []*entry          // those to be set aside
-	overQuota    []*entry          // those refused for a quota since the last one that was accepted
-	nextSend     time.Time         // for max-rate
-	isOutStalled bool
+	next           int               // the index in pending of the first entry that this connection has not sent
+	inFlight       map[uint16]*entry // by Packet Identifier
+	unanswered     int               // those that wait for PUBACK or PUBREC
+	alone          *entry            // the entry that is sent alone, if any
+	rejected       []*entry          // those to be set aside
+	overQuota      []*entry          // those refused for a quota since the last one that was accepted
+	nextSend       time.Time         // for max-rate
+	unreleased     map[string]*entry // by publisher, the last one of QoS 2 whose PUBREL is not sent
+	lastAccepted   uint64            // the entry of the last PUBACK or PUBREC
+	failedAlone    *entry
+	hasSentWitness bool
+	witnessPing    int // the PINGREQ whose answer confirms a witness of QoS 0
+	isOutStalled   bool
 
 	// Messages from the other broker.
 	intake           intake
-	replies          []*reply         // in the order of the packets that they answer
-	awaited          map[replyID]bool // those of QoS 2 that wait for the cluster
-	unwanted         []unwanted       // those to be set aside
+	replies          []*reply          // in the order of the packets that they answer
+	awaited          map[replyID]bool  // those of QoS 2 that wait for the cluster
+	unwanted         []unwanted        // those to be set aside
+	awaitedPubrels   map[uint16]uint64 // the value of pubrecs at each one's PUBREC
+	pubrecs          uint64
 	uncommitted      int
 	uncommittedBytes int
 	isInStalled      bool
 }
 
-// newConnection takes over nc, on which the other broker has sent ack.
-func (r *relay) newConnection(ctx context.Context, to *section.Server, nc net.Conn, ack *packet.Connack) (*connection, error) {
-	c := &connection{relay: r, server: to, connack: ack, intake: r.newIntake(ack), inFlight: map[uint16]*entry{}, awaited: map[replyID]bool{}}
+// newConnection takes over nc, on which the other broker has answered hello with ack.
+func (r *relay) newConnection(ctx context.Context, to *section.Server, nc net.Conn, hello *packet.Connect, ack *packet.Connack) (*connection, error) {
+	c := &connection{
+		relay: r, terms: r.newTerms(hello, ack), began: time.Now(), server: to, connack: ack, intake: r.newIntake(hello.Version, ack),
+		inFlight: map[uint16]*entry{}, unreleased: map[string]*entry{}, awaited: map[replyID]bool{}, awaitedPubrels: map[uint16]uint64{},
+	}
 	if err := c.planSetup(ctx); err != nil {
 		// A new session is ended, so that the next connection gets Session Present 0 too. Only MQTT 5 can do that.
-		r.disconnect(nc, &packet.Disconnect{Code: packet.CodeDisconnectWithWill, HasSessionExpiry: !ack.SessionPresent})
+		disconnect(nc, c.version, &packet.Disconnect{Code: packet.CodeDisconnectWithWill, HasSessionExpiry: !ack.SessionPresent})
 		return nil, err
 	}
-	r.hasConnected = true
-	c.otherBroker = nameOfBroker(ack, r.session.Source)
+	r.hasConnected, r.wasReady = true, false
+	c.otherBroker, c.isShoal = nameOfBroker(ack, r.session.Source)
 	c.keepAlive = time.Duration(cmp.Or(int(ack.ServerKeepAlive), r.config.KeepAliveSeconds, defaultKeepAliveSeconds)) * time.Second
-	c.socket = startSocket(nc, r.version, c.keepAlive*maxSilentPings/2, r.session.CheckLease)
+	c.socket = startSocket(nc, c.version, (c.keepAlive*maxSilentPings/2)<<r.slowness, r.session.CheckLease)
 	return c, nil
 }
 
 // serve returns when the connection has ended and the Link has answered everything, so that the next connection
-// begins with what is committed. The result is nil if the connector is paused.
+// begins with what is committed. The result is nil unless the connection has failed.
 func (c *connection) serve(ctx context.Context) error {
-	c.publishRemoteState("1")
-	c.continueSetup()
-	err := c.exchange(ctx)
+	firstIsBack, watcher := make(chan struct{}), task.NewSet(ctx)
+	defer watcher.Wait()
+	if c.config.PreferURL && c.server != c.servers[0] {
+		watcher.Run(func(ctx context.Context) { c.awaitFirstServer(ctx, firstIsBack) })
+	}
+	err := c.exchange(ctx, firstIsBack)
+	c.replay = nil
+	c.handleWaitingQoS0()
 	if err == nil || ctx.Err() != nil { // the session and its subscriptions stay
 		c.publishRemoteState("0")
 		c.send(&packet.Disconnect{})
 		c.socket.close(c.output)
 	} else {
 		c.socket.close(nil)
+		c.adaptTimeouts(err)
+		c.blameRequest(err)
 		c.blameUnanswered(err)
 	}
 	if c.isReady {
 		c.publishState(false)
 	}
-	return joinErrors(err, c.mailbox.drain(ctx))
+	failure := c.mailbox.drain(ctx)
+	if failure != nil {
+		c.trial.nextWitness = nil
+	}
+	return joinErrors(err, failure)
 }
 
-func (c *connection) exchange(ctx context.Context) error {
-	ping, rate := time.NewTicker(c.keepAlive/2), time.NewTimer(0)
+func (c *connection) exchange(ctx context.Context, firstIsBack <-chan struct{}) error {
+	ping, check, rate := time.NewTicker(c.keepAlive/2), time.NewTicker(checkInterval), time.NewTimer(0)
 	defer ping.Stop()
+	defer check.Stop()
 	defer rate.Stop()
-	for !c.session.IsPaused() {
+	for !c.session.MustDisconnect() {
+		if err := c.continueSetup(ctx); err != nil {
+			return err
+		}
 		c.handleWaiting()
 		c.setAsideUnwanted(ctx)
+		c.giveUpBlamed()
 		if wait := c.sendEntries(); wait > 0 {
 			rate.Reset(wait)
 		}
@@ -105,8 +144,12 @@ func (c *connection) exchange(ctx context.Context) error {
 			}
 			continue
 		}
+		if c.isReady && !c.isShownRunning && c.trial.failures < lossesUntilAlone {
+			c.isShownRunning = true
+			c.session.Works()
+		}
 		received, toWrite := c.socket.received, c.socket.toWrite
-		if c.uncommitted > 2*receiveMaximum || c.uncommittedBytes > maxUncommittedBytes {
+		if c.isInputFull() {
 			received, c.silentPings = nil, 0
 		}
 		if len(c.output) == 0 {
@@ -128,6 +171,15 @@ func (c *connection) exchange(ctx context.Context) error {
 			err = c.mailbox.handleAll()
 		case <-ping.C:
 			err = c.ping()
+		case <-check.C:
+			c.retryRefused()
+			err = c.checkDeadlines()
+		case <-c.refreshTimer():
+			c.continueRefresh()
+		case <-firstIsBack:
+			c.session.Log().Info("a bridge returns to its first address", "addr", c.servers[0].Addr)
+			c.attempts = 0
+			return nil
 		case <-c.stallEnds:
 			err = c.stall
 		case <-rate.C:
@@ -166,15 +218,9 @@ func (c *connection) endSoon(why error) {
 
 func (c *connection) send(p packet.Packet) { c.output = p.Append(c.output, c.version) }
 
-func (c *connection) ping() error {
-	if c.silentPings++; c.socket.isAlive.Swap(false) {
-		c.silentPings = 0
-	}
-	if c.silentPings >= maxSilentPings {
-		return errSilent
-	}
-	c.send(&packet.Pingreq{})
-	return nil
+// isInputFull reports whether the connection reads nothing until the cluster has caught up.
+func (c *connection) isInputFull() bool {
+	return c.uncommitted > 2*receiveMaximum || c.uncommittedBytes > maxUncommittedBytes
 }
 
 func (c *connection) handle(ctx context.Context, p packet.Packet) error {
@@ -183,9 +229,9 @@ func (c *connection) handle(ctx context.Context, p packet.Packet) error {
 		if p.HasAlias {
 			return fmt.Errorf("%s uses a Topic Alias, which the bridge has not allowed", c.server.Addr)
 		}
-		c.receive(incoming{p, nil})
+		c.receive(incoming{Publish: p, isCopy: c.isReplayed(p) || c.echoes.take(p)})
 	case *unreadable:
-		c.receive(incoming{&p.Publish, p.why})
+		c.receive(incoming{Publish: &p.Publish, whyUnreadable: p.why})
 	case *packet.Ack:
 		switch {
 		case p.Type == packet.TypePubrel:
@@ -198,9 +244,13 @@ func (c *connection) handle(ctx context.Context, p packet.Packet) error {
 	case *packet.Suback:
 		return c.handleSuback(p)
 	case *packet.Unsuback:
-		return c.handleUnsuback(p)
+		return c.handleUnsuback(ctx, p)
 	case *packet.Pingresp:
-		if c.setup.isSent && !c.isReady {
+		if c.pongs++; c.pongs == c.witnessPing {
+			c.alone, c.witnessPing = nil, 0
+			c.noteAccepted(c.trial.witness)
+		}
+		if c.pongs == c.setup.readyPing {
 			return c.finishSetup(ctx)
 		}
 	case *packet.Disconnect:
@@ -214,6 +264,6 @@ func (c *connection) handle(ctx context.Context, p packet.Packet) error {
 // publishRemoteState uses QoS 0, because all Packet Identifiers belong to the queue.
 func (c *connection) publishRemoteState(state string) {
 	if name := c.config.RemoteStateTopic; name != "" {
-		c.send(&packet.Publish{Topic: []byte(name), Payload: []byte(state), Retain: c.mayRetain(c.connack)})
+		c.send(&packet.Publish{Topic: []byte(name), Payload: []byte(state), Retain: c.mayRetain})
 	}
 }

@@ -38,6 +38,8 @@ type rig struct {
 	listener  net.Listener // of the other broker, which the test plays
 	local     recorder
 	version   packet.Version
+
+	maxAttempts int
 }
 
 // recorder is a target.
@@ -77,11 +79,9 @@ func startRig(t *testing.T) *rig {
 
 func (r *rig) newBridge(c Config) *bridge {
 	r.t.Helper()
-	kind, err := New(c)
+	kind, err := NewVia(c, r.near)
 	targettest.Must(r.t, err)
-	b := kind.(*bridge)
-	b.network = r.near
-	return b
+	return kind.(*bridge)
 }
 
 // define starts the bridge, or starts it anew if hash differs. Without a URL it connects to the test.
@@ -91,10 +91,10 @@ func (r *rig) define(hash uint64, c Config) {
 		c.URL = "mqtt://" + r.listener.Addr().String()
 	}
 	kind := r.newBridge(c)
-	r.version = kind.version
+	r.version = kind.firstVersion
 	queue := &shoalpb.QueueLimits{Messages: 10000, Bytes: 1 << 30}
 	r.manager.Define([]connector.Definition{
-		{Name: "b", Topics: c.Filters(), Queue: queue, Bridge: true, Hash: hash, KindName: "mqtt", Kind: kind},
+		{Name: "b", Topics: c.Filters(), Queue: queue, Bridge: true, Hash: hash, KindName: "mqtt", Kind: kind, MaxAttempts: r.maxAttempts},
 		{Name: "recorder", Topics: []string{"local/#"}, Queue: queue, Hash: 1, KindName: "test", Kind: connector.Writing{Target: r.local}},
 	})
 	nodetest.Eventually(r.t, "the subscriptions", r.manager.Starting)
@@ -217,7 +217,7 @@ func (p *peer) next() packet.Packet {
 	return x
 }
 
-// expect compares the next packets, except PINGREQ, with descriptions. It returns the last PUBLISH.
+// expect compares the next packets, except PINGREQ and SUBSCRIBE, with descriptions. It returns the last PUBLISH.
 func (p *peer) expect(want ...string) (last *packet.Publish) {
 	p.t.Helper()
 	for len(want) > 0 {
@@ -225,6 +225,9 @@ func (p *peer) expect(want ...string) (last *packet.Publish) {
 		switch x := p.next().(type) {
 		case *packet.Pingreq:
 			p.send(&packet.Pingresp{})
+			continue
+		case *packet.Subscribe:
+			p.send(&packet.Suback{PacketID: x.PacketID, Codes: []packet.Code{packet.CodeGrantedQoS2}})
 			continue
 		case *packet.Ack:
 			got = fmt.Sprint(x.Type, " ", x.PacketID)

@@ -21,13 +21,13 @@ type place struct{ broker, topic string }
 
 // nameOfBroker returns the name of the other broker in places. That of Shoal is its cluster's identifier. For others it
 // is the bridge's own, because one address may mean different brokers at different sites.
-func nameOfBroker(ack *packet.Connack, bridge target.Source) string {
+func nameOfBroker(ack *packet.Connack, bridge target.Source) (name string, isShoal bool) {
 	for _, p := range ack.UserProperties {
 		if p.Key == session.ClusterProperty {
-			return p.Value
+			return p.Value, true
 		}
 	}
-	return bridge.Cluster + "/" + bridge.Connector
+	return bridge.Cluster + "/" + bridge.Connector, false
 }
 
 // errLoop means that a message has been at a place before, so nothing is lost if it stops.

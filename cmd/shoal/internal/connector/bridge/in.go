@@ -37,28 +37,43 @@ func replyTo(p *packet.Publish) replyID {
 }
 
 func (c *connection) receive(m incoming) {
+	c.refresh.isBusy = c.refresh.isBusy || m.QoS > packet.QoS0
 	if c.intake.admit(m) {
-		c.handlePublish(m.Publish, m.whyUnreadable)
+		c.handlePublish(m)
 	}
 }
 
 // handleWaiting handles the messages whose turn has come.
 func (c *connection) handleWaiting() {
 	for m, ok := c.intake.take(); ok; m, ok = c.intake.take() {
-		c.handlePublish(m.Publish, m.whyUnreadable)
+		c.handlePublish(m)
 	}
 	if c.intake.needsNewConnection() {
 		c.endSoon(errOverrun)
 	}
 }
 
+// handleWaitingQoS0 handles, at the end of a connection, the waiting messages that the other broker does not repeat.
+func (c *connection) handleWaitingQoS0() {
+	for _, m := range c.intake.waiting {
+		if m.QoS == packet.QoS0 {
+			c.handlePublish(m)
+		}
+	}
+}
+
 // handlePublish publishes a message of the other broker in this cluster.
-func (c *connection) handlePublish(p *packet.Publish, whyUnreadable error) {
+func (c *connection) handlePublish(in incoming) {
+	p := in.Publish
 	if c.isInStalled && p.QoS > packet.QoS0 { // it comes again, after the one that has failed
 		return
 	}
-	if whyUnreadable != nil {
-		c.rejectUnreadable(p, whyUnreadable)
+	if in.isCopy {
+		c.sendReply(c.queueReply(p))
+		return
+	}
+	if in.whyUnreadable != nil {
+		c.rejectUnreadable(p, in.whyUnreadable)
 		return
 	}
 	m := &shoalpb.Message{}
@@ -189,6 +204,7 @@ func (c *connection) stallIn(why error) {
 }
 
 func (c *connection) handlePubrel(id uint16) {
+	delete(c.awaitedPubrels, id)
 	c.intake.open[id] = true // the exchange may have begun on an earlier connection
 	if pubcomp := (replyID{packet.TypePubcomp, id}); !c.awaited[pubcomp] {
 		done := c.replyAfterCommit(pubcomp, nil)
@@ -255,7 +271,12 @@ func (c *connection) sendReply(r *reply) {
 	for r.isDue = true; len(c.replies) > 0 && c.replies[0].isDue; c.replies = c.replies[1:] {
 		next := c.replies[0]
 		c.send(&packet.Ack{Type: next.kind, PacketID: next.id})
-		if next.kind == packet.TypePubcomp {
+		switch next.kind {
+		case packet.TypePubrec:
+			c.pubrecs++
+			c.awaitedPubrels[next.id] = c.pubrecs
+		case packet.TypePubcomp:
+			delete(c.awaitedPubrels, next.id)
 			delete(c.intake.open, next.id)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 type incoming struct {
 	*packet.Publish
 	whyUnreadable error
+	// isCopy: this cluster has it already.
+	isCopy bool
 }
 
 func (m incoming) size() int { return len(m.Topic) + len(m.Payload) + len(m.Forward) }
@@ -33,9 +35,9 @@ type intake struct {
 
 var errOverrun = errors.New("the other broker has sent more messages at once than the bridge can hold; it repeats the rest on the next connection")
 
-func (b *bridge) newIntake(ack *packet.Connack) intake {
-	limit := b.window
-	if b.version == packet.V5 {
+func (b *bridge) newIntake(v packet.Version, ack *packet.Connack) intake {
+	limit := b.config.Window(v)
+	if v == packet.V5 {
 		limit = cmp.Or(int(ack.ReceiveMaximum), receiveMaximum)
 	}
 	return intake{limit: min(limit, receiveMaximum), open: map[uint16]bool{}, waitingIDs: map[uint16]bool{}}
@@ -44,8 +46,9 @@ func (b *bridge) newIntake(ack *packet.Connack) intake {
 // admit reports whether a message may be handled now. If not, it comes out of take later, or the other broker repeats it.
 func (q *intake) admit(m incoming) bool {
 	isQoS2 := m.QoS == packet.QoS2
+	isFull := len(q.waiting) >= maxWaiting || q.waitingBytes > maxWaitingBytes
 	switch {
-	case m.QoS == packet.QoS0:
+	case m.QoS == packet.QoS0 && (isFull || q.isOverrun): // nobody repeats it
 		return true
 	case q.isOverrun, isQoS2 && q.waitingIDs[m.PacketID]:
 		return false
@@ -53,7 +56,7 @@ func (q *intake) admit(m incoming) bool {
 		return true
 	case len(q.waiting) == 0 && q.begin(m):
 		return true
-	case len(q.waiting) >= maxWaiting || q.waitingBytes > maxWaitingBytes:
+	case isFull:
 		q.isOverrun = true
 		return false
 	}

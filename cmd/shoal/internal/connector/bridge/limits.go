@@ -3,7 +3,6 @@ package bridge
 import "time"
 
 const (
-
 	// receiveMaximum and maxUncommittedBytes bound the received messages that the cluster does not have yet.
 	receiveMaximum      = 256
 	maxUncommittedBytes = 8 << 20
@@ -26,10 +25,39 @@ const (
 	// disconnectTimeout is how long the last packets of a connection may take.
 	disconnectTimeout = time.Second
 
-	// A message is sent alone after lossesUntilAlone connections have ended without accepting it, and set
-	// aside after maxStrikes more.
-	lossesUntilAlone = 2
-	maxStrikes       = 3
+	// answerTimeout is how long an answer may take after the other broker has read the request. It is checked once in
+	// checkInterval, and doubled up to maxSlowness times.
+	answerTimeout = 10 * time.Second
+	checkInterval = 2 * time.Second
+	maxSlowness   = 4
+	// The setup goes on without a request after maxMissed connections have ended before its answer.
+	maxMissed = 3
+	// refusalInterval is how often a refused subscription is asked for, and returnInterval how often prefer-url tries url.
+	refusalInterval = 30 * time.Second
+	returnInterval  = 10 * time.Second
+
+	// A message is sent alone after lossesUntilAlone connections have ended without accepting it, and a witness after
+	// lossesUntilWitness more. It is set aside after maxStrikes.
+	lossesUntilAlone   = 2
+	lossesUntilWitness = 3
+	maxStrikes         = 3
+	// maxSendBackoff is above the longest wait between connections, so that the bridge is connected most of the time.
+	firstSendBackoff = 100 * time.Millisecond
+	maxSendBackoff   = 10 * time.Second
+	// lookAhead and lookAheadBytes bound the entries beyond the window, among which a witness is chosen.
+	lookAhead      = 1024
+	lookAheadBytes = 8 << 20
+
+	// A backlog has crossed after a pause of minQuietTime and two round trips, which count up to maxRoundTrips. A link that
+	// never pauses is refreshed after maxRefreshDelay. A replay is over after replayIntervals such pauses.
+	minQuietTime    = 250 * time.Millisecond
+	maxRoundTrips   = 2 * time.Second
+	maxRefreshDelay = 10 * time.Second
+	replayIntervals = 4
+	// maxReplayValues and maxEchoes bound the hashes of messages that may come again. echoTime is how long an echo may take.
+	maxReplayValues = 1 << 19
+	maxEchoes       = 1 << 16
+	echoTime        = time.Minute
 
 	// stallTime is how long a connection stays after one of its directions has stopped.
 	stallTime = 2 * time.Second

@@ -6,12 +6,16 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
@@ -25,15 +29,25 @@ func (b *bridge) Check(ctx context.Context) (err error) {
 
 // checkServer uses another Client Identifier, or it would take over the running bridge's session.
 func (b *bridge) checkServer(ctx context.Context, s *section.Server) error {
-	connect := packet.Connect{ClientID: "shoalcheck" + rand.Text()[:12], CleanStart: true}
+	connect := &packet.Connect{ClientID: "shoalcheck" + rand.Text()[:12], CleanStart: true}
 	nc, _, err := b.login(ctx, s, connect, func() error { return nil })
-	if refusal := (*mqtt.Refusal)(nil); errors.As(err, &refusal) && refusal.Code == packet.CodeClientIdentifierNotValid {
+	if codeOf(err) == packet.CodeClientIdentifierNotValid {
 		return nil
 	}
 	if err == nil {
-		b.disconnect(nc, &packet.Disconnect{})
+		disconnect(nc, connect.Version, &packet.Disconnect{})
 	}
 	return err
+}
+
+// awaitFirstServer closes isBack when the first server accepts a login. It returns then, or when ctx ends.
+func (b *bridge) awaitFirstServer(ctx context.Context, isBack chan<- struct{}) {
+	for task.Pause(ctx, returnInterval); ctx.Err() == nil; task.Pause(ctx, returnInterval) {
+		if b.checkServer(ctx, b.servers[0]) == nil {
+			close(isBack)
+			return
+		}
+	}
 }
 
 // joinErrors is errors.Join on one line.
@@ -45,16 +59,65 @@ func joinErrors(first, second error) error {
 }
 
 // disconnect ends a connection that has no socket.
-func (b *bridge) disconnect(nc net.Conn, p *packet.Disconnect) {
+func disconnect(nc net.Conn, v packet.Version, p *packet.Disconnect) {
 	nc.SetWriteDeadline(time.Now().Add(disconnectTimeout))
-	nc.Write(p.Append(nil, b.version))
+	nc.Write(p.Append(nil, v))
 	nc.Close()
 }
 
-// login completes connect, and opens a connection with it. It calls mayConnect just before it sends CONNECT.
-func (b *bridge) login(parent context.Context, s *section.Server, connect packet.Connect, mayConnect func() error) (net.Conn, *packet.Connack, error) {
+// login completes connect, and opens a connection with it. It leaves out of connect what the other broker refuses. Each
+// login asks for everything again, because that broker may have changed. mayConnect is called just before a CONNECT.
+func (b *bridge) login(ctx context.Context, s *section.Server, connect *packet.Connect, mayConnect func() error) (net.Conn, *packet.Connack, error) {
+	connect.Version, connect.Bridge, connect.RequestProblemInfo = b.firstVersion, !b.config.NoBridgeBit, true
+	for {
+		nc, ack, err := b.tryLogin(ctx, s, *connect, mayConnect)
+		if err == nil || !b.concede(connect, err) {
+			return nc, ack, err
+		}
+	}
+}
+
+// concede takes out of connect what has caused err. It returns false if there is no such thing.
+func (b *bridge) concede(connect *packet.Connect, err error) bool {
+	code, will := codeOf(err), connect.Will
+	// MQTT 3 has no code for it. The rules show whether the operator expects more than QoS 0 of that broker.
+	if isHangUp(err) && connect.Version != packet.V5 && max(highestQoS(b.out), highestQoS(b.in)) == packet.QoS0 {
+		code = packet.CodeQoSNotSupported
+	}
+	switch {
+	case code == packet.CodeUnsupportedProtocolVersion && connect.Version == packet.V5:
+		connect.Version = packet.V311
+	case code == packet.CodeUnsupportedProtocolVersion && connect.Bridge:
+		connect.Bridge = false
+	case code == packet.CodeRetainNotSupported && will != nil && will.Retain:
+		will.Retain = false
+	case code == packet.CodeQoSNotSupported && will != nil && will.QoS > packet.QoS0:
+		will.QoS = packet.QoS0
+	default:
+		return false
+	}
+	return true
+}
+
+// codeOf returns the code with which the other broker has refused or ended a connection, or else CodeSuccess.
+func codeOf(err error) packet.Code {
+	if refusal := (*mqtt.Refusal)(nil); errors.As(err, &refusal) {
+		return refusal.Code
+	}
+	return packet.CodeSuccess
+}
+
+func isHangUp(err error) bool { return errors.Is(err, io.EOF) || neterr.IsReset(err) }
+
+func highestQoS(list section.Routes) (qos packet.QoS) {
+	for _, r := range list {
+		qos = max(qos, r.QoS)
+	}
+	return qos
+}
+
+func (b *bridge) tryLogin(parent context.Context, s *section.Server, connect packet.Connect, mayConnect func() error) (net.Conn, *packet.Connack, error) {
 	c, dialer := &b.config, mqtt.Dialer{Network: "tcp", WebSocket: s.WebSocket, Path: s.Path, Via: b.network}
-	connect.Version, connect.Bridge, connect.RequestProblemInfo = b.version, !c.NoBridgeBit, true
 	connect.KeepAlive = uint16(cmp.Or(c.KeepAliveSeconds, defaultKeepAliveSeconds))
 	connect.HasUsername, connect.Username = c.Username != "", c.Username
 	if c.PasswordFile != "" {
@@ -92,24 +155,36 @@ func (b *bridge) login(parent context.Context, s *section.Server, connect packet
 	}
 	if err != nil {
 		nc.Close()
-		return nil, nil, fmt.Errorf("connect to %s: %w%s", s.Addr, err, b.hintFor(err))
+		return nil, nil, fmt.Errorf("connect to %s: %w%s", s.Addr, err, hintFor(&connect, err))
 	}
 	return nc, ack, nil
 }
 
-// hintFor says what to do if a broker refuses the login, or does not know the protocol level.
-func (b *bridge) hintFor(err error) string {
-	switch refusal := (*mqtt.Refusal)(nil); {
-	case !errors.As(err, &refusal):
-		return ""
-	case refusal.Code == packet.CodeNotAuthorized: // Mosquitto's answer to a wrong or missing password
-		return "; check username and password-file"
-	case refusal.Code != packet.CodeUnsupportedProtocolVersion:
-		return ""
-	case b.version == packet.V5:
-		return "; try version: 3.1.1"
-	case !b.config.NoBridgeBit:
-		return "; try no-bridge-bit: true"
+// hintFor names the keys that may help if a broker does not accept connect.
+func hintFor(connect *packet.Connect, err error) string {
+	var keys []string
+	if !connect.CleanStart {
+		keys = append(keys, "clean-session: true")
 	}
-	return ""
+	switch code := codeOf(err); {
+	case code == packet.CodeNotAuthorized: // Mosquitto's answer to a wrong or missing password
+		return "; check username and password-file"
+	case code == packet.CodeUnsupportedProtocolVersion:
+		return "; try another version"
+	case code == packet.CodeClientIdentifierNotValid:
+		keys = append(keys, "another client-id")
+	case !isHangUp(err) || connect.Version == packet.V5:
+		return ""
+	default: // MQTT 3 has few codes
+		if connect.Bridge {
+			keys = append(keys, "no-bridge-bit: true")
+		}
+		if connect.Will != nil && connect.Will.Retain {
+			keys = append(keys, "no-retain: true")
+		}
+	}
+	if len(keys) == 0 {
+		return ""
+	}
+	return " (some brokers need " + strings.Join(keys, ", or ") + ")"
 }

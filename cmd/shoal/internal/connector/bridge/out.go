@@ -1,20 +1,18 @@
 package bridge
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
-	"slices"
+	"log/slog"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 )
 
 // entry is a message of the queue on its way to the other broker.
@@ -25,12 +23,14 @@ type entry struct {
 	mayBeSent  bool
 	isFinished bool
 	// awaits is the packet that the current connection waits for; TypePubrel while the cluster records PUBREC.
-	awaits packet.Type
-	// losses counts the connections that have ended without accepting it, and reason is why the last one did.
-	losses int
-	reason string
-	// overtaken counts how often the other broker has refused it for a quota, and then accepted another message.
-	overtaken int
+	awaits  packet.Type
+	sentQoS packet.QoS
+	// retainedTopic is empty unless the message is retained. It outlives Message.
+	retainedTopic string
+	// isDelivered: the other broker has it. isStale: it is dropped as soon as its Packet Identifier is released.
+	isDelivered, isStale bool
+	expectsEcho          bool
+	suspicion
 }
 
 func (e *entry) id() uint16 { return session.PacketID(e.Seq) }
@@ -41,7 +41,7 @@ func (e *entry) isUnanswered() bool {
 
 // takeEntries takes the next entries from the queue, unless many are pending.
 func (r *relay) takeEntries() {
-	if len(r.pending) > r.window {
+	if len(r.pending) > max(r.config.MaxInFlight, lookAhead) || len(r.pending) > r.config.Window(r.firstVersion) && r.pendingBytes > lookAheadBytes {
 		return
 	}
 	before := r.takenAt
@@ -56,7 +56,10 @@ func (r *relay) takeEntries() {
 		if r.hasNewSession {
 			r.startOver(e)
 		}
-		r.pending = append(r.pending, e)
+		if r.lastTaken = d.Seq; d.Retain || d.Message.Retain {
+			e.retainedTopic, r.lastRetained[d.Message.Topic] = d.Message.Topic, e
+		}
+		r.pending, r.pendingBytes = append(r.pending, e), r.pendingBytes+len(d.Message.Payload)
 	}
 }
 
@@ -69,11 +72,30 @@ func (r *relay) startOver(e *entry) {
 	}
 }
 
-// sendEntries sends the next entries, as far as the limits allow. It returns how long max-rate holds up the next one.
+// sendEntries sends the next entries, as far as the limits allow. It returns how long max-rate or the backoff holds up
+// the next one.
 func (c *connection) sendEntries() (wait time.Duration) {
-	window := min(c.window, int(cmp.Or(c.connack.ReceiveMaximum, math.MaxUint16)))
-	for c.isReady && !c.isOutStalled && c.alone == nil && len(c.inFlight) < window && len(c.output) < maxOutputBytes {
+	if !c.isReady || len(c.rejected) > 0 {
+		return 0
+	}
+	if w := c.trial.witness; w != nil && !c.hasSentWitness {
+		if c.hasSentWitness = true; !w.isFinished {
+			c.sendMessage(w)
+		}
+		if len(c.rejected) > 0 {
+			return 0
+		}
+	}
+	if c.trial.failures > 0 {
+		if wait = time.Until(c.trial.notBefore); wait > 0 {
+			return wait
+		}
+	}
+	for !c.isOutStalled && c.alone == nil && len(c.inFlight) < c.window && len(c.output) < maxOutputBytes {
 		for ; c.next > 0 && c.pending[0].isFinished; c.next-- {
+			if e := c.pending[0]; c.lastRetained[e.retainedTopic] == e {
+				delete(c.lastRetained, e.retainedTopic)
+			}
 			c.pending[0], c.pending = nil, c.pending[1:]
 		}
 		if c.next == len(c.pending) {
@@ -82,16 +104,16 @@ func (c *connection) sendEntries() (wait time.Duration) {
 			}
 		}
 		switch e := c.pending[c.next]; {
-		case e.isFinished:
+		case e.isFinished, c.inFlight[e.id()] == e: // the witness may be in flight
 		case c.isIncoming(e):
 			c.publishIncoming(e)
 		case e.Released:
 			c.inFlight[e.id()] = e
 			c.sendPubrel(e)
-		case e.losses >= lossesUntilAlone && c.unanswered > 0:
+		case e.losses >= lossesUntilAlone && c.unanswered > 0, c.wouldOvertake(e), c.awaitsReplay(e):
 			return 0
 		default:
-			if wait := c.spendRate(); wait > 0 {
+			if wait := c.rateWait(); wait > 0 {
 				return wait
 			}
 			c.sendMessage(e)
@@ -101,35 +123,96 @@ func (c *connection) sendEntries() (wait time.Duration) {
 	return 0
 }
 
-// spendRate returns 0 if max-rate allows another message now, and otherwise how long to wait.
-func (c *connection) spendRate() time.Duration {
+// rateWait returns how long max-rate holds up the next message.
+func (c *connection) rateWait() time.Duration {
 	if c.config.MaxRate == 0 {
 		return 0
 	}
-	now := time.Now()
-	if wait := c.nextSend.Sub(now); wait > 0 {
-		return wait
+	return time.Until(c.nextSend)
+}
+
+// spendRate counts a message that is sent.
+func (c *connection) spendRate() {
+	if c.config.MaxRate == 0 {
+		return
 	}
-	if earliest := now.Add(-rateBurst); c.nextSend.Before(earliest) {
+	if earliest := time.Now().Add(-rateBurst); c.nextSend.Before(earliest) {
 		c.nextSend = earliest
 	}
 	c.nextSend = c.nextSend.Add(time.Second / time.Duration(c.config.MaxRate))
-	return 0
+}
+
+// qosOf returns the QoS with which an entry is sent. A message of QoS 0 has been stored like the others, and so is
+// acknowledged like them.
+func (c *connection) qosOf(e *entry, route *section.Route) packet.QoS {
+	return min(route.QoS, max(packet.QoS(e.QoS), packet.QoS1), c.maxQoS)
+}
+
+// wouldOvertake reports whether an entry has to wait for the PUBREL of its publisher's earlier message. Mosquitto forwards
+// a message of QoS 2 only then, and others at once.
+func (c *connection) wouldOvertake(e *entry) bool {
+	if c.unreleased[e.Message.Publisher] == nil || e.Retain { // a copy for a new session has no place in that order
+		return false
+	}
+	for i := range c.out {
+		if route := &c.out[i]; topic.MatchOne(route.Filter, e.Message.Topic) {
+			return c.qosOf(e, route) < packet.QoS2
+		}
+	}
+	return false
+}
+
+// noteReleased lets the messages go that wait for e.
+func (c *connection) noteReleased(e *entry) {
+	if c.unreleased[e.Message.Publisher] == e {
+		delete(c.unreleased, e.Message.Publisher)
+	}
+}
+
+// isStale reports whether an entry's rule drops it. An outage spares the last retained message of a topic, or the other
+// broker would keep an older one.
+func (c *connection) isStale(e *entry, route *section.Route) bool {
+	if route.MaxAge > 0 && time.Since(e.queuedAt) > route.MaxAge {
+		return true
+	}
+	drops := route.WhileOffline == section.OfflineDrop || route.WhileOffline == section.OfflineDropQoS0 && e.Message.Qos == 0
+	if !drops || !e.queuedAt.Before(c.began) {
+		return false
+	}
+	c.takeEntries()
+	return c.lastRetained[e.retainedTopic] != e
+}
+
+// dropStale finishes an entry that is too old. If the other broker may know its Packet Identifier, that is released first.
+func (c *connection) dropStale(e *entry, qos packet.QoS) {
+	c.log(slog.LevelInfo, "a bridge drops stale messages, as while-offline or max-age demands", "topic", fmt.Sprintf("%.200s", e.Message.Topic))
+	if qos < packet.QoS2 || !e.mayBeSent {
+		c.skip(e, c.session.DropStale)
+		return
+	}
+	e.isStale, c.inFlight[e.id()] = true, e
+	c.sendPubrel(e)
+}
+
+// isRetained reports whether an entry is sent with RETAIN. A repeat must not replace a later value that has overtaken it.
+func (c *connection) isRetained(e *entry) bool {
+	return e.retainedTopic != "" && c.mayRetain && !c.lastRetained[e.retainedTopic].isDelivered
 }
 
 // sendMessage sends the PUBLISH of an entry, unless it has expired, has been here before, or cannot be sent.
 func (c *connection) sendMessage(e *entry) {
 	m := e.Message
-	name, qos, err := c.out.Translate(m.Topic)
+	name, route, err := c.out.Translate(m.Topic)
 	if err != nil {
 		c.reject(e, err.Error())
 		return
 	}
-	// A message of QoS 0 has been stored like the others, and so is acknowledged like them.
-	if qos = min(qos, max(packet.QoS(e.QoS), packet.QoS1)); c.connack.HasMaximumQoS {
-		qos = min(qos, c.connack.MaximumQoS)
+	qos := c.qosOf(e, route)
+	if c.isStale(e, route) {
+		c.dropStale(e, qos)
+		return
 	}
-	p := packet.Publish{Topic: []byte(name), Payload: m.Payload, QoS: qos, Retain: (m.Retain || e.Retain) && c.mayRetain(c.connack)}
+	p := packet.Publish{Topic: []byte(name), Payload: m.Payload, QoS: qos, Retain: c.isRetained(e)}
 	if qos > packet.QoS0 {
 		p.PacketID, p.Dup = e.id(), e.mayBeSent
 	}
@@ -154,22 +237,37 @@ func (c *connection) sendMessage(e *entry) {
 		c.reject(e, err.Error())
 		return
 	}
-	if e.losses >= lossesUntilAlone+maxStrikes || e.overtaken >= maxStrikes {
-		if qos == packet.QoS2 { // if the other broker knows the identifier, it would take a later message for a repeat
-			c.send(&packet.Ack{Type: packet.TypePubrel, PacketID: e.id()})
+	if e.strikes >= maxStrikes {
+		c.giveUp(e, e.verdict())
+		return
+	}
+	if c.isPlainClient && !e.expectsEcho && c.in.Match(name) {
+		e.expectsEcho = true
+		c.echoes.expect(&p)
+	}
+	c.spendRate()
+	c.send(&p)
+	c.awaitAnswer(e, qos)
+}
+
+// awaitAnswer records that the PUBLISH of an entry is sent.
+func (c *connection) awaitAnswer(e *entry, qos packet.QoS) {
+	isWitness := e == c.trial.witness
+	switch e.sentQoS = qos; qos {
+	case packet.QoS0:
+		if c.finish(e); isWitness {
+			c.alone, c.witnessPing = e, c.sendPing()
 		}
-		c.reject(e, fmt.Sprintf("it was sent %d times, and each time: %s", e.losses+e.overtaken, e.reason))
 		return
+	case packet.QoS1:
+		e.awaits = packet.TypePuback
+	default:
+		if e.awaits = packet.TypePubrec; !c.isShoal { // Shoal forwards at PUBLISH
+			c.unreleased[e.Message.Publisher] = e
+		}
 	}
-	if c.send(&p); qos == packet.QoS0 {
-		c.finish(e)
-		return
-	}
-	if e.mayBeSent, e.awaits = true, packet.TypePuback; qos == packet.QoS2 {
-		e.awaits = packet.TypePubrec
-	}
-	c.inFlight[e.id()] = e
-	if c.unanswered++; e.losses >= lossesUntilAlone {
+	e.mayBeSent, c.inFlight[e.id()] = true, e
+	if c.unanswered++; isWitness || e.losses >= lossesUntilAlone {
 		c.alone = e
 	}
 }
@@ -189,6 +287,7 @@ func (c *connection) checkSize(p *packet.Publish) error {
 
 func (c *connection) sendPubrel(e *entry) {
 	e.awaits = packet.TypePubcomp
+	c.noteReleased(e)
 	c.send(&packet.Ack{Type: packet.TypePubrel, PacketID: e.id()})
 }
 
@@ -202,14 +301,13 @@ func (c *connection) handleAck(a *packet.Ack) error {
 		c.finish(e)
 		return nil
 	}
+	wasAlone := c.alone == e
 	c.unanswered, c.alone, e.awaits = c.unanswered-1, nil, 0
 	if a.Code.Failed() {
-		return c.handleRefusal(e, a)
+		c.noteReleased(e)
+		return c.handleRefusal(e, a, wasAlone)
 	}
-	for _, refused := range c.overQuota {
-		refused.overtaken++
-	}
-	if c.overQuota = nil; a.Type == packet.TypePuback {
+	if c.noteAccepted(e); a.Type == packet.TypePuback {
 		c.finish(e)
 		return nil
 	}
@@ -226,56 +324,28 @@ func (c *connection) handleAck(a *packet.Ack) error {
 	return nil
 }
 
-// finalCodes refuse a message however often it is sent.
-var finalCodes = []packet.Code{packet.CodeNotAuthorized, packet.CodeTopicNameInvalid, packet.CodePayloadFormatInvalid, packet.CodePacketTooLarge}
-
-// handleRefusal sets a message aside, or ends the connection so that it is tried again after a wait.
-func (c *connection) handleRefusal(e *entry, refusal *packet.Ack) error {
-	delete(c.inFlight, e.id())
-	// The Refusal is not wrapped, because the other messages are not to blame.
-	err := target.WithQuote(fmt.Errorf("the other broker refuses a message with %v", &mqtt.Refusal{Code: refusal.Code}), refusal.ReasonString)
-	switch e.reason = target.FullText(err); {
-	case slices.Contains(finalCodes, refusal.Code):
-		c.reject(e, e.reason)
-	case refusal.Code == packet.CodeQuotaExceeded: // a full disk refuses all messages, and must cost only queue
-		c.overQuota, c.isOutStalled = append(c.overQuota, e), true
-		c.endSoon(err)
-	default:
-		e.losses++
-		return err
-	}
-	return nil
-}
-
-// blamingCodes are the codes of DISCONNECT that a message can cause.
-var blamingCodes = append([]packet.Code{
-	packet.CodeUnspecifiedError, packet.CodeMalformedPacket, packet.CodeProtocolError, packet.CodeImplementationSpecificError,
-	packet.CodeRetainNotSupported, packet.CodeQoSNotSupported,
-}, finalCodes...)
-
-// blameUnanswered counts the end of the connection against the messages that may have caused it.
-func (c *connection) blameUnanswered(err error) {
-	var refusal *mqtt.Refusal
-	if !errors.Is(err, errClosed) && !(errors.As(err, &refusal) && slices.Contains(blamingCodes, refusal.Code)) {
+func (c *connection) finish(e *entry) {
+	if delete(c.inFlight, e.id()); e.isStale {
+		c.skip(e, c.session.DropStale)
 		return
 	}
-	for _, e := range c.inFlight {
-		if e.isUnanswered() {
-			e.losses, e.reason = e.losses+1, target.FullText(err)
-		}
-	}
-}
-
-func (c *connection) finish(e *entry) {
-	delete(c.inFlight, e.id())
 	c.session.Finish(e.Seq)
-	e.isFinished, e.Message = true, nil
+	e.isDelivered = true
+	c.markFinished(e)
 }
 
 // skip finishes an entry that does not go to the other broker, with a method of the Link.
 func (c *connection) skip(e *entry, finish func(seq uint64)) {
 	finish(e.Seq)
-	e.isFinished, e.Message = true, nil
+	c.session.Acquit(e.Seq)
+	c.markFinished(e)
+}
+
+func (r *relay) markFinished(e *entry) {
+	r.pendingBytes -= len(e.Message.Payload)
+	if e.isFinished, e.Message = true, nil; e == r.trial.blamed {
+		r.trial.endBackoff()
+	}
 }
 
 func (c *connection) reject(e *entry, reason string) {
@@ -294,7 +364,7 @@ func (c *connection) setAside(ctx context.Context) error {
 		return err
 	}
 	for _, e := range c.rejected {
-		e.isFinished, e.Message = true, nil
+		c.markFinished(e)
 	}
 	c.rejected = nil
 	return nil

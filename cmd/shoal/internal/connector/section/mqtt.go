@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
@@ -27,24 +28,28 @@ const (
 
 // MQTT is the section mqtt of a connector.
 type MQTT struct {
-	URL              string         `yaml:"url,omitempty" doc:"the other broker: mqtt://host:port, mqtts://host:port, ws://host:port/path or wss://host:port/path"`
-	FallbackURLs     []string       `yaml:"fallback-urls,omitempty" doc:"more addresses, which are tried in turn when one fails; for QoS 2 they must share their sessions, as the nodes of a cluster do"`
-	Version          string         `yaml:"version,omitempty" doc:"version of MQTT: 5 (the default) or 3.1.1"`
-	ClientID         string         `yaml:"client-id,omitempty" doc:"Client Identifier at the other broker; made of the connector's name and the cluster's identifier if missing"`
-	Username         string         `yaml:"username,omitempty" doc:"user at the other broker"`
-	PasswordFile     string         `yaml:"password-file,omitempty" doc:"file with that user's password"`
-	TLS              credential.TLS `yaml:",inline"`
-	ALPN             string         `yaml:"alpn,omitempty" doc:"application protocol to ask for in the TLS handshake, such as mqtt; none if missing"`
-	Out              []Rule         `yaml:"out,omitempty" doc:"the topics that go to the other broker; the first rule that matches counts"`
-	In               []Rule         `yaml:"in,omitempty" doc:"the topics that come from the other broker; the first rule that matches counts"`
-	StateTopic       string         `yaml:"state-topic,omitempty" doc:"topic in this cluster with a retained 1 while the bridge is connected, and otherwise 0; none if missing"`
-	RemoteStateTopic string         `yaml:"remote-state-topic,omitempty" doc:"the same at the other broker"`
-	KeepAliveSeconds int            `yaml:"keep-alive-seconds,omitempty" doc:"Keep Alive of the connection; 30 if missing"`
-	MaxInFlight      int            `yaml:"max-in-flight,omitempty" doc:"maximum unfinished messages to the other broker; 1024 if missing, and 20 for MQTT 3.1.1"`
-	MaxRate          int            `yaml:"max-rate,omitempty" doc:"maximum messages a second to the other broker; no limit if missing"`
-	MaxPacketBytes   int            `yaml:"max-packet-bytes,omitempty" doc:"size of the largest packet that the other broker accepts, as a number of bytes; larger messages are set aside"`
-	NoRetain         bool           `yaml:"no-retain,omitempty" doc:"never send the RETAIN flag, for a broker without retained messages"`
-	NoBridgeBit      bool           `yaml:"no-bridge-bit,omitempty" doc:"with MQTT 3.1.1, connect as an ordinary client, for a broker that refuses Mosquitto's bridge bit"`
+	URL               string         `yaml:"url,omitempty" doc:"the other broker: mqtt://host:port, mqtts://host:port, ws://host:port/path or wss://host:port/path"`
+	FallbackURLs      []string       `yaml:"fallback-urls,omitempty" doc:"more addresses, which are tried in turn when one fails; for QoS 2 they must share their sessions, as the nodes of a cluster do"`
+	PreferURL         bool           `yaml:"prefer-url,omitempty" doc:"leave a fallback address when url works again"`
+	Version           string         `yaml:"version,omitempty" doc:"version of MQTT: 5 (the default), 3.1.1 or 3.1"`
+	ClientID          string         `yaml:"client-id,omitempty" doc:"Client Identifier at the other broker; made of the connector's name and the cluster's identifier if missing"`
+	Username          string         `yaml:"username,omitempty" doc:"user at the other broker"`
+	PasswordFile      string         `yaml:"password-file,omitempty" doc:"file with that user's password"`
+	TLS               credential.TLS `yaml:",inline"`
+	ALPN              string         `yaml:"alpn,omitempty" doc:"application protocol to ask for in the TLS handshake, such as mqtt; none if missing"`
+	Out               []Rule         `yaml:"out,omitempty" doc:"the topics that go to the other broker; the first rule that matches counts"`
+	In                []Rule         `yaml:"in,omitempty" doc:"the topics that come from the other broker; the first rule that matches counts"`
+	StateTopic        string         `yaml:"state-topic,omitempty" doc:"topic in this cluster with a retained 1 while the bridge is connected, and otherwise 0; none if missing"`
+	RemoteStateTopic  string         `yaml:"remote-state-topic,omitempty" doc:"the same at the other broker"`
+	KeepAliveSeconds  int            `yaml:"keep-alive-seconds,omitempty" doc:"Keep Alive of the connection; 30 if missing"`
+	MaxInFlight       int            `yaml:"max-in-flight,omitempty" doc:"maximum unfinished messages to the other broker; 1024 if missing, and 20 for MQTT 3.1.1"`
+	MaxRate           int            `yaml:"max-rate,omitempty" doc:"maximum messages a second to the other broker; no limit if missing"`
+	MaxPacketBytes    int            `yaml:"max-packet-bytes,omitempty" doc:"size of the largest packet that the other broker accepts, as a number of bytes; larger messages are set aside"`
+	NoRetain          bool           `yaml:"no-retain,omitempty" doc:"never send the RETAIN flag, for a broker without retained messages"`
+	NoBridgeBit       bool           `yaml:"no-bridge-bit,omitempty" doc:"with MQTT 3.1.1, connect as an ordinary client, for a broker that refuses Mosquitto's bridge bit"`
+	CleanSession      bool           `yaml:"clean-session,omitempty" doc:"keep no session at the other broker, which then queues nothing for the bridge"`
+	SessionExpiry     string         `yaml:"session-expiry,omitempty" doc:"with MQTT 5, how long the other broker keeps the session after a connection, such as 1h; for ever if missing"`
+	NoRetainedRefresh bool           `yaml:"no-retained-refresh,omitempty" doc:"do not fetch the retained messages of in again after each reconnection"`
 }
 
 // Rule selects the topics of one direction, and says what they are called on each side.
@@ -53,6 +58,23 @@ type Rule struct {
 	QoS          *int   `yaml:"qos,omitempty" doc:"highest QoS between the brokers; 1 if missing"`
 	LocalPrefix  string `yaml:"local-prefix,omitempty" doc:"what the topics begin with in this cluster"`
 	RemotePrefix string `yaml:"remote-prefix,omitempty" doc:"what they begin with at the other broker"`
+	WhileOffline string `yaml:"while-offline,omitempty" doc:"for out, what happens to messages while the bridge is not connected: queue (the default), drop-qos0 or drop"`
+	MaxAge       string `yaml:"max-age,omitempty" doc:"for out, messages that have waited longer are dropped, such as 30s; no limit if missing"`
+}
+
+// The values of Rule.WhileOffline.
+const (
+	OfflineQueue    = "queue"
+	OfflineDropQoS0 = "drop-qos0"
+	OfflineDrop     = "drop"
+)
+
+// Window returns how many messages may be unfinished on a connection with a version.
+func (c *MQTT) Window(v packet.Version) int {
+	if v == packet.V5 {
+		return cmp.Or(c.MaxInFlight, defaultWindow)
+	}
+	return cmp.Or(c.MaxInFlight, defaultWindowV3)
 }
 
 // Filters returns the Topic Filters of this cluster whose messages go to the other broker.
@@ -67,10 +89,10 @@ func (c *MQTT) Filters() (filters []string) {
 
 // ParsedMQTT is a valid section mqtt.
 type ParsedMQTT struct {
-	Servers []*Server
-	Version packet.Version
-	Window  int
-	Out, In Routes
+	Servers              []*Server
+	Version              packet.Version
+	SessionExpirySeconds uint32
+	Out, In              Routes
 }
 
 // Server is one address of the other broker. It is immutable.
@@ -96,11 +118,13 @@ func (c MQTT) Parse() (*ParsedMQTT, error) {
 	}
 	switch cmp.Or(c.Version, "5") {
 	case "5", "5.0":
-		b.Version, b.Window = packet.V5, cmp.Or(c.MaxInFlight, defaultWindow)
+		b.Version = packet.V5
 	case "3.1.1", "311":
-		b.Version, b.Window = packet.V311, cmp.Or(c.MaxInFlight, defaultWindowV3)
+		b.Version = packet.V311
+	case "3.1", "31":
+		b.Version = packet.V31
 	default:
-		return nil, fmt.Errorf("version: %s: want 5 or 3.1.1", value.Quoted(c.Version))
+		return nil, fmt.Errorf("version: %s: want 5 or 3.1.1, or 3.1 for a very old broker", value.Quoted(c.Version))
 	}
 	if err := c.checkValues(); err != nil {
 		return nil, err
@@ -112,16 +136,33 @@ func (c MQTT) Parse() (*ParsedMQTT, error) {
 	if b.In, err = newRoutes(c.In, false); err != nil {
 		return nil, fmt.Errorf("in: %w", err)
 	}
-	if c.NoBridgeBit && b.Version == packet.V311 {
-		for _, out := range c.Out {
-			for _, in := range b.In {
-				if topic.Intersects(out.RemotePrefix+out.Topic, in.Filter) {
-					return nil, fmt.Errorf("no-bridge-bit: the other broker would send the bridge's own messages back for %s; use version 5, or other topics for in and out", value.Quoted(in.Filter))
-				}
-			}
-		}
+	if b.SessionExpirySeconds, err = c.parseSessionExpiry(b.Version); err != nil {
+		return nil, fmt.Errorf("session-expiry: %w", err)
 	}
 	return b, nil
+}
+
+func (c *MQTT) parseSessionExpiry(v packet.Version) (seconds uint32, err error) {
+	switch {
+	case c.SessionExpiry == "" && c.CleanSession:
+		return 0, nil
+	case c.SessionExpiry == "":
+		return math.MaxUint32, nil
+	case c.CleanSession:
+		return 0, errors.New("has no effect with clean-session; take one out")
+	case v != packet.V5:
+		return 0, errors.New("needs version 5")
+	}
+	d, err := parseLifetime(c.SessionExpiry)
+	return uint32(min(d/time.Second, math.MaxUint32)), err
+}
+
+func parseLifetime(text string) (time.Duration, error) {
+	d, err := value.Duration(text)
+	if err != nil || d < time.Second {
+		return 0, fmt.Errorf("%s: %w", value.Quoted(text), value.Want(err, "a duration of at least 1s, such as 30s or 5m"))
+	}
+	return d, nil
 }
 
 func (c *MQTT) checkValues() error {

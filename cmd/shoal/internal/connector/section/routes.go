@@ -1,10 +1,12 @@
 package section
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
@@ -13,10 +15,15 @@ import (
 
 // Route is a Rule in the direction in which messages travel.
 type Route struct {
-	Filter   string // on the side that messages come from
-	from, to string // the prefixes
-	QoS      packet.QoS
+	Filter       string // on the side that messages come from
+	from, to     string // the prefixes
+	QoS          packet.QoS
+	WhileOffline string
+	MaxAge       time.Duration // 0 for no limit
 }
+
+// OtherFilter returns the Topic Filter on the side that messages go to.
+func (r *Route) OtherFilter() string { return r.to + r.Filter[len(r.from):] }
 
 // Routes are the rules of one direction.
 type Routes []Route
@@ -30,6 +37,14 @@ func newRoutes(rules []Rule, isOut bool) (list Routes, err error) {
 		r.Filter = r.from + rule.Topic
 		if err := rule.check(isOut); err != nil {
 			return nil, fmt.Errorf("part %d: %w", i+1, err)
+		}
+		if r.WhileOffline, err = value.Word(cmp.Or(rule.WhileOffline, OfflineQueue), OfflineQueue, OfflineDropQoS0, OfflineDrop); err != nil {
+			return nil, fmt.Errorf("part %d: while-offline: %s: want queue, drop-qos0 or drop", i+1, value.Quoted(rule.WhileOffline))
+		}
+		if rule.MaxAge != "" {
+			if r.MaxAge, err = parseLifetime(rule.MaxAge); err != nil {
+				return nil, fmt.Errorf("part %d: max-age: %w", i+1, err)
+			}
 		}
 		if rule.QoS != nil {
 			r.QoS = packet.QoS(*rule.QoS)
@@ -49,6 +64,8 @@ func (r *Rule) check(isOut bool) error {
 		return errors.New("qos: want 0, 1 or 2")
 	case strings.ContainsAny(r.LocalPrefix+r.RemotePrefix, "+#"):
 		return errors.New("a prefix cannot have wildcards")
+	case !isOut && r.WhileOffline+r.MaxAge != "":
+		return errors.New("while-offline and max-age are only for out, because the other broker queues these messages; use qos: 0, clean-session or session-expiry")
 	case !isOut && IsReserved(r.LocalPrefix+r.Topic):
 		return errors.New("only the server publishes below $SYS and $share; add a local-prefix")
 	}
@@ -64,19 +81,25 @@ func (r *Rule) check(isOut bool) error {
 	return nil
 }
 
-// Translate returns what a topic is called on the other side, and the highest QoS on the way.
-func (list Routes) Translate(name string) (string, packet.QoS, error) {
-	for _, r := range list {
+// Translate returns what a topic is called on the other side, and the route that says so.
+func (list Routes) Translate(name string) (string, *Route, error) {
+	for i := range list {
+		r := &list[i]
 		// The filter a/# also matches the topic a, which lacks the prefix a/.
 		if rest, ok := strings.CutPrefix(name, r.from); ok && topic.MatchOne(r.Filter, name) {
 			other := r.to + rest
 			if err := topic.ValidateName(other); err != nil {
-				return "", 0, fmt.Errorf("its topic is not valid on the other side: %w", err)
+				return "", nil, fmt.Errorf("its topic is not valid on the other side: %w", err)
 			}
-			return other, r.QoS, nil
+			return other, r, nil
 		}
 	}
-	return "", 0, errors.New("no rule of the bridge matches its topic")
+	return "", nil, errors.New("no rule of the bridge matches its topic")
+}
+
+// Match reports whether a route's Topic Filter matches a topic.
+func (list Routes) Match(name string) bool {
+	return slices.ContainsFunc(list, func(r Route) bool { return topic.MatchOne(r.Filter, name) })
 }
 
 // IsReserved reports whether only the server may publish to a topic.

@@ -1,0 +1,104 @@
+package bridge
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+)
+
+// errOverdue ends a connection whose other side works, but owes an answer. MQTT repeats packets only on a new connection.
+var errOverdue = errors.New("the other broker answers pings, but omits an answer")
+
+// debt is an answer that the other broker owes. The zero value is none.
+type debt struct {
+	kind packet.Type
+	// number rises from one exchange to the next.
+	number uint64
+}
+
+// deadline times the oldest debt of one sort. Its clock starts when a later PINGREQ is answered: until then the request or
+// its answer may be behind other bytes on a slow link. If no bytes flow, ping ends the connection.
+type deadline struct {
+	debt
+	ping   int // the number of that PINGREQ
+	waited time.Duration
+}
+
+// oldestDebts returns those for the setup, for outgoing messages and for incoming ones.
+func (c *connection) oldestDebts() [3]debt {
+	var out, in debt
+	for _, e := range c.inFlight {
+		if e.awaits != packet.TypePubrel && (out.kind == 0 || e.Seq < out.number) {
+			out = debt{e.awaits, e.Seq}
+		}
+	}
+	for _, number := range c.awaitedPubrels {
+		if in.kind == 0 || number < in.number {
+			in = debt{packet.TypePubrel, number}
+		}
+	}
+	return [3]debt{{c.setup.request.answer, c.setup.requests}, out, in}
+}
+
+// checkDeadlines is called once in checkInterval.
+func (c *connection) checkDeadlines() error {
+	needsPing := !c.isReady && c.setup.readyPing > 0 || c.witnessPing > 0 // a PINGRESP may be missing too
+	for i, oldest := range c.oldestDebts() {
+		switch d := &c.deadlines[i]; {
+		case oldest.kind == 0 || oldest != d.debt || c.isInputFull():
+			*d = deadline{debt: oldest, ping: c.pings + 1}
+		case c.pongs < d.ping:
+			needsPing = true
+		default:
+			if d.waited += checkInterval; d.waited >= answerTimeout<<c.slowness {
+				return fmt.Errorf("%w: no %v from %s within %v", errOverdue, d.kind, c.server.Addr, d.waited)
+			}
+		}
+	}
+	if needsPing {
+		c.sendPing()
+	}
+	return nil
+}
+
+// ping is called twice in a Keep Alive.
+func (c *connection) ping() error {
+	if c.silentPings++; c.socket.isAlive.Swap(false) {
+		c.silentPings = 0
+	}
+	if c.silentPings >= maxSilentPings<<c.slowness || c.silentPings >= maxSilentPings && !c.hasMuchUnanswered() {
+		return errSilent
+	}
+	c.sendPing()
+	return nil
+}
+
+// sendPing returns the number of its PINGREQ.
+func (c *connection) sendPing() int {
+	c.send(&packet.Pingreq{})
+	c.pings++
+	return c.pings
+}
+
+// hasMuchUnanswered reports whether bytes may be flowing unseen, out of the buffers of the kernel or a proxy.
+func (c *connection) hasMuchUnanswered() bool {
+	size := 0
+	for _, e := range c.inFlight {
+		if e.isUnanswered() {
+			size += len(e.Message.Payload)
+		}
+	}
+	return size > writeBytes
+}
+
+// adaptTimeouts gives the next connection more time if this one has achieved nothing in its own. Otherwise a very slow
+// broker or link would get the same message for ever.
+func (c *connection) adaptTimeouts(end error) {
+	if c.lastAccepted == 0 && (errors.Is(end, errOverdue) && len(c.inFlight) > 0 || errors.Is(end, errSilent) && c.hasMuchUnanswered()) {
+		c.slowness = min(c.slowness+1, maxSlowness)
+	} else {
+		c.slowness = 0
+	}
+}

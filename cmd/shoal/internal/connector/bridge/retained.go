@@ -1,0 +1,175 @@
+package bridge
+
+import (
+	"hash/maphash"
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// refresh subscribes again on each connection, because brokers do not queue retained messages of QoS 0. It waits until the
+// backlogs have crossed: a retained message would overtake them, and then be replaced by an older one.
+type refresh struct {
+	// interval is longer than a pause within a backlog. timer is nil while nothing waits for it.
+	interval time.Duration
+	timer    <-chan time.Time
+	// isBusy: a message of QoS 1 or 2 has come in this interval.
+	isBusy bool
+	// wasEarly: there has been a refresh without a pause, so another follows at the first one.
+	wasEarly bool
+}
+
+// replay recognizes the retained messages that follow a SUBACK and that this cluster has already. With Retain As Published
+// they look like live ones, so it takes at most one for each topic, and only for a short time.
+type replay struct {
+	// values has this cluster's retained messages whose topics have not come yet, by the hash of the topic.
+	values map[uint64]retainedValue
+	// reading counts the Topic Filters that are being read into values.
+	reading int
+	// isAsked: the open SUBSCRIBE asks for retained messages. expected has the granted filters that did.
+	isAsked  bool
+	expected section.Routes
+	// quietIntervals counts those of refresh in which no topic of values has come.
+	quietIntervals int
+}
+
+type retainedValue struct {
+	payload uint64 // a hash
+	// goesOut: it was published here, and a rule of out matches it.
+	goesOut bool
+	// hasChanged: the topic has come with another payload.
+	hasChanged bool
+}
+
+// expect is called when a subscription is granted.
+func (r *replay) expect(filter string) {
+	if r.isAsked {
+		r.expected, r.quietIntervals = append(r.expected, section.Route{Filter: filter}), 0
+	}
+}
+
+// refreshTimer returns the channel after which continueRefresh is to be called, or nil.
+func (c *connection) refreshTimer() <-chan time.Time {
+	if c.refresh.timer == nil && c.isReady && (c.replay != nil || len(c.setup.toRefresh) > 0) {
+		c.refresh.timer = time.After(c.refresh.interval)
+	}
+	return c.refresh.timer
+}
+
+// continueRefresh ends the replay or begins the refresh, if it is time for that.
+func (c *connection) continueRefresh() {
+	s, isBusy := &c.setup, c.refresh.isBusy || len(c.replies) > 0
+	c.refresh.timer, c.refresh.isBusy = nil, false
+	if r := c.replay; r != nil {
+		if r.reading > 0 || s.request.answer != 0 || c.isInputFull() {
+			return
+		}
+		if r.quietIntervals++; r.quietIntervals <= replayIntervals && len(r.values) > 0 && len(r.expected) > 0 {
+			return
+		}
+		c.replay = nil
+	}
+	if isBusy && (c.refresh.wasEarly || time.Since(c.began) < maxRefreshDelay) || c.hasTwoWayBacklog() {
+		return
+	}
+	for _, filter := range s.toRefresh {
+		delete(s.subscribed, filter)
+	}
+	if s.isDue, c.refresh.wasEarly = true, isBusy; !isBusy {
+		s.toRefresh = nil
+	}
+}
+
+// hasTwoWayBacklog reports whether the queue may have newer values for topics that a refresh would bring.
+func (c *connection) hasTwoWayBacklog() bool {
+	return c.next < len(c.pending) && slices.ContainsFunc(c.out, func(out section.Route) bool {
+		return slices.ContainsFunc(c.in, func(in section.Route) bool { return topic.Intersects(out.OtherFilter(), in.Filter) })
+	})
+}
+
+// beginReplay begins to read what this cluster has of the retained messages that subscriptions will bring.
+func (c *connection) beginReplay(subscriptions section.Routes) {
+	c.replay = &replay{values: map[uint64]retainedValue{}}
+	for _, in := range c.in {
+		if slices.ContainsFunc(subscriptions, func(s section.Route) bool { return topic.Intersects(s.Filter, in.Filter) }) {
+			c.replay.reading++
+			c.readRetained(c.replay, in.OtherFilter(), session.RetainedCursor{})
+		}
+	}
+}
+
+// readRetained reads the pages from a cursor on. A value that it cannot read is only published once more.
+func (c *connection) readRetained(r *replay, filter string, from session.RetainedCursor) {
+	var page session.RetainedPage
+	done := c.mailbox.expect(func(err error) error {
+		for _, m := range page.Messages {
+			key := maphash.String(seed, m.Topic)
+			if _, isNewer := r.values[key]; !isNewer {
+				r.values[key] = retainedValue{payload: maphash.Bytes(seed, m.Payload), goesOut: m.Publisher != c.session.Client() && c.out.Match(m.Topic)}
+			}
+		}
+		if err == nil && !page.Next.Done && len(r.values) < maxReplayValues && c.replay == r {
+			c.readRetained(r, filter, page.Next)
+		} else {
+			r.reading, c.setup.isDue = r.reading-1, true
+		}
+		return nil
+	})
+	c.session.ReadRetained(filter, from, func(messages []*shoalpb.Message, next session.RetainedCursor, err error) {
+		page = session.RetainedPage{Messages: messages, Next: next}
+		done(err)
+	})
+}
+
+// isReplayed reports whether a message of the other broker is a retained one that this cluster has, or is about to replace.
+func (c *connection) isReplayed(p *packet.Publish) bool {
+	r := c.replay
+	if r == nil || !p.Retain {
+		return false
+	}
+	name, _, err := c.in.Translate(string(p.Topic))
+	if err != nil {
+		return false
+	}
+	key, payload := maphash.String(seed, name), maphash.Bytes(seed, p.Payload)
+	have, isKnown := r.values[key]
+	if !r.expected.Match(string(p.Topic)) {
+		if isKnown || len(r.values) < maxReplayValues {
+			r.values[key] = retainedValue{payload: payload}
+		}
+		return false
+	}
+	if !isKnown {
+		return false
+	}
+	if delete(r.values, key); !have.hasChanged {
+		r.quietIntervals = 0
+	}
+	if payload == have.payload {
+		return !p.HasExpiry || p.QoS > packet.QoS0 // a missed message may have renewed it
+	}
+	// Otherwise the brokers would swap their values.
+	c.takeEntries()
+	if e := c.lastRetained[name]; have.goesOut && (c.copiesRetained || e != nil && !e.isFinished) {
+		return true
+	}
+	if p.QoS == packet.QoS2 && c.connack.SessionPresent { // it was queued, so its copy may still follow
+		r.values[key] = retainedValue{payload: payload, hasChanged: true}
+	}
+	return false
+}
+
+// awaitsReplay reports whether an outgoing entry has to wait for the other broker's retained message of its topic. That one
+// is then known to be the older.
+func (c *connection) awaitsReplay(e *entry) bool {
+	if c.replay == nil || e.retainedTopic == "" {
+		return false
+	}
+	_, isKnown := c.replay.values[maphash.String(seed, e.retainedTopic)]
+	return isKnown || c.replay.reading > 0
+}
