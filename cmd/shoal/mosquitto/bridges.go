@@ -26,7 +26,15 @@ type connection struct {
 
 	notifies, notifiesLocalOnly bool
 	notificationTopic           string
+
+	roundRobin bool
+	// localCleanSession is nil if it follows cleansession.
+	localCleanSession *bool
+	caPath            *setting // nil for none, or for that of the system
 }
+
+// systemCAPaths have the CAs that a bridge trusts if it names none.
+var systemCAPaths = []string{"/etc/ssl/certs", "/etc/pki/tls/certs"}
 
 // addBridge begins a bridge.
 func addBridge(c *conversion, s *setting) error {
@@ -68,6 +76,10 @@ func (c *conversion) applyToBridge(b *connection, s *setting) (err error) {
 		to.TLS.Key, err = c.nodeFile(s)
 	case "bridge_capath":
 		b.usesTLS = true
+		if dir, _ := s.text(); !slices.Contains(systemCAPaths, strings.TrimSuffix(dir, "/")) {
+			b.caPath = s
+			break
+		}
 		c.report(note, s, "Shoal reads no directory of CAs: the bridge trusts those in its file ca, or else those of the system")
 	case "bridge_tls_use_os_certs":
 		yes, err = s.truth()
@@ -78,13 +90,13 @@ func (c *conversion) applyToBridge(b *connection, s *setting) (err error) {
 		to.ALPN, err = s.text()
 	case "bridge_insecure":
 		if yes, err = s.truth(); yes {
-			c.report(blocker, s, "Shoal always verifies the other broker's name: put a name of its certificate into url")
+			c.report(blocker, s, "Shoal always verifies the other broker's name: put a subjectAltName of its certificate into url. If it has none, issue it again with one")
 		}
 	case "bridge_protocol_version":
 		if to.Version = "3.1.1"; s.is("mqttv50") {
 			to.Version = "5"
 		} else if s.is("mqttv31") {
-			c.report(note, s, "the bridge speaks MQTT 3.1.1 instead of 3.1")
+			to.Version = "3.1"
 		} else if !s.is("mqttv311") {
 			err = s.errorf("want mqttv31, mqttv311 or mqttv50")
 		}
@@ -104,9 +116,26 @@ func (c *conversion) applyToBridge(b *connection, s *setting) (err error) {
 		b.notifiesLocalOnly, err = s.truth()
 	case "notification_topic":
 		b.notificationTopic, err = s.text()
-	case "cleansession", "local_cleansession":
+	case "cleansession":
+		to.CleanSession, err = s.truth()
+	case "local_cleansession":
+		yes, err = s.truth()
+		b.localCleanSession = &yes
+	case "bridge_session_expiry_interval":
+		err = b.setSessionExpiry(s)
+	case "round_robin":
+		b.roundRobin, err = s.truth()
+	case "bridge_bind_address":
+		c.report(blocker, s, "a bridge of Shoal cannot choose its local address: give each node a route to the other broker")
+	case "bridge_require_ocsp":
 		if yes, err = s.truth(); yes {
-			c.report(note, s, "a bridge of Shoal always keeps its sessions, so messages wait while it is not connected")
+			c.report(blocker, s, "a bridge of Shoal does not check OCSP, so it would accept a revoked certificate")
+		}
+	case "bridge_tls_version":
+		if s.is("tlsv1") || s.is("tlsv1.1") {
+			c.report(blocker, s, "the other broker must accept TLS 1.2 or 1.3")
+		} else {
+			c.report(note, s, "a bridge of Shoal speaks TLS 1.2 or 1.3")
 		}
 	case "local_username", "local_password":
 		c.report(note, s, "access rules do not apply to a bridge of Shoal: only its topics limit it")
@@ -120,13 +149,28 @@ func (c *conversion) applyToBridge(b *connection, s *setting) (err error) {
 	return err
 }
 
+func (b *connection) setSessionExpiry(s *setting) error {
+	words, err := s.words()
+	if err != nil {
+		return err
+	}
+	seconds, err := strconv.ParseUint(words[0], 10, 32)
+	if err != nil {
+		return s.errorf("want 0 to 4294967295 seconds")
+	}
+	if b.config.SessionExpiry = ""; seconds < math.MaxUint32 {
+		b.config.SessionExpiry = fmt.Sprint(seconds, "s")
+	}
+	return nil
+}
+
 func (c *conversion) bridgeAddress(b *connection, s *setting) error {
 	words, err := s.words()
 	if err != nil {
 		return err
 	}
 	if len(words) > 1 {
-		c.report(note, s, "the bridge stays with an address while that works. Unless these brokers share their sessions, use QoS 1 in its rules")
+		c.report(note, s, "unless these brokers share their sessions, use QoS 1 in the bridge's rules")
 	}
 	b.addresses = nil
 	for _, host := range words {
@@ -186,6 +230,8 @@ func (c *conversion) convertBridges() {
 				to.FallbackURLs = append(to.FallbackURLs, scheme+address)
 			}
 		}
+		to.PreferURL = len(to.FallbackURLs) > 0 && !b.roundRobin
+		c.convertBridgeSessions(b)
 		if b.notifies {
 			to.StateTopic = cmp.Or(b.notificationTopic, "$SYS/broker/connection/"+cmp.Or(to.ClientID, b.name)+"/state")
 			if !b.notifiesLocalOnly {
@@ -193,12 +239,13 @@ func (c *conversion) convertBridges() {
 			}
 		}
 		if _, err := to.Parse(); err != nil {
-			b.obstacle = cmp.Or(b.obstacle, obstacleOf(*to, err))
+			b.obstacle = cmp.Or(b.obstacle, err.Error())
 		}
 		if b.obstacle != "" {
 			c.report(blocker, b.setting, "the bridge %s is not converted (docs/migration.md#bridges): %s", b.name, b.obstacle)
 			continue
 		}
+		c.reportBridgeLogin(b)
 		list = append(list, config.Connector{Name: b.name, MQTT: to})
 	}
 	if len(list) > 0 {
@@ -206,13 +253,41 @@ func (c *conversion) convertBridges() {
 	}
 }
 
-// obstacleOf explains why Parse has refused a bridge. Many files have try_private false, so that gets a remedy in
-// Mosquitto's keys: the new file lacks the bridge, and has nothing to change.
-func obstacleOf(refused section.MQTT, why error) string {
-	refused.NoBridgeBit = false
-	if _, err := refused.Parse(); err != nil {
-		return why.Error()
+// convertBridgeSessions lets both sides queue what they queue with Mosquitto.
+func (c *conversion) convertBridgeSessions(b *connection) {
+	to := &b.config
+	isClean := *cmp.Or(b.localCleanSession, &to.CleanSession)
+	for i := range to.Out {
+		switch r := &to.Out[i]; {
+		case isClean, !c.queuesQoS0 && *r.QoS == 0:
+			r.WhileOffline = section.OfflineDrop
+		case !c.queuesQoS0:
+			r.WhileOffline = section.OfflineDropQoS0
+		default:
+			continue
+		}
+		c.report(note, b.setting, "while-offline drops what Mosquitto drops while a bridge is not connected. Take it out, and these messages wait")
 	}
-	return "with try_private false, the other broker would send back the messages of topics that go both ways. " +
-		"Add bridge_protocol_version mqttv50, or take try_private out, and convert again"
+	if to.CleanSession = to.CleanSession || to.Version == "5" && to.SessionExpiry == "0s"; to.CleanSession || to.Version != "5" {
+		to.SessionExpiry = ""
+	}
+}
+
+// reportBridgeLogin names what may keep the bridge from connecting where Mosquitto's could.
+func (c *conversion) reportBridgeLogin(b *connection) {
+	if b.caPath != nil {
+		c.report(blocker, b.caPath, "Shoal reads no directory of CAs: join them in one file, and name it in the bridge's key ca")
+	}
+	if b.usesTLS {
+		c.report(note, b.setting, "the other broker's certificate must have its name as a subjectAltName; a Common Name is not enough. shoal config check tries it")
+	}
+	if b.config.ClientID == "" {
+		c.report(note, b.setting, "without remote_clientid, Mosquitto connects as HOSTNAME.CONNECTION. If the other broker's rules name that, set client-id")
+	}
+}
+
+// queueQoS0 takes queue_qos0_messages, which also holds for bridges.
+func queueQoS0(c *conversion, s *setting) error {
+	c.queuesQoS0, _ = s.truth()
+	return unless("false 0", blocker, "absent clients would miss messages of QoS 0, because Shoal queues only QoS 1 and 2. Publish and subscribe with QoS 1")(c, s)
 }

@@ -44,6 +44,7 @@ type conversion struct {
 	secured     *setting // the first security setting
 	loaded      []*plugin
 	bridges     []*connection
+	queuesQoS0  bool
 	limits      limits
 	logRank     int     // 1 for the first of logLevels and so on; 0 if there is no log_type
 	remarks     remarks // about settings that hold for all listeners

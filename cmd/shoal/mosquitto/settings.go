@@ -97,7 +97,7 @@ var settings = map[string]apply{
 
 	// Messages. Mosquitto gives MQTT 5 clients a copy for each subscription whatever allow_duplicate_messages says.
 	"allow_duplicate_messages": unless("false 0", note, "an MQTT 3 client gets one copy of a message, even if several of its subscriptions match"),
-	"queue_qos0_messages":      unless("false 0", blocker, "absent clients would miss messages of QoS 0, because Shoal queues only QoS 1 and 2. Publish and subscribe with QoS 1"),
+	"queue_qos0_messages":      queueQoS0,
 	"upgrade_outgoing_qos":     unless("false 0", blocker, "a message keeps the QoS that it was published with, so absent clients would miss those of QoS 0. Publish with the higher QoS"),
 	"retain_available":         unless("true 1", closing, "all listeners are closed, because Shoal would accept retained messages. Write a rule into acl-rules (docs/security.md): deny publish with retain: true"),
 	"sys_interval":             sysInterval,

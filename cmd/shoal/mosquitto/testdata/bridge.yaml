@@ -42,6 +42,10 @@ connectors:
       remote-state-topic: $SYS/broker/connection/neighbour/state
 
 # Notes. What is different from Mosquitto:
+# * bridge.conf:6: connection: the other broker's certificate must have its name as a
+#   subjectAltName; a Common Name is not enough. shoal config check tries it
+# * bridge.conf:6,18: connection: without remote_clientid, Mosquitto connects as
+#   HOSTNAME.CONNECTION. If the other broker's rules name that, set client-id
 # * bridge.conf:16: restart_timeout: left out: a bridge of Shoal has no such setting
 # * bridge.conf: max-packet-bytes is the default of Mosquitto 2.1. Earlier versions accept packets
 #   of any size: raise it if clients send larger ones
