@@ -1,0 +1,105 @@
+package bridge
+
+import (
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/bridge/bridgetest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
+)
+
+// TestBrokerOverItsQuota: the bridge backs off, says so, blames no message, and keeps their order.
+func TestBrokerOverItsQuota(t *testing.T) {
+	for name, f := range map[string]faults{
+		"closes": {ClosesAt: bridgetest.IsPublish}, "ignores": {Ignores: bridgetest.IsPublish},
+		"0x80": {RefusesWith: packet.CodeUnspecifiedError}, "0x97": {RefusesWith: packet.CodeQuotaExceeded},
+	} {
+		runPair(t, name, f, func(p *pair) {
+			p.start(Config{Out: outRules, In: inRules})
+			for _, n := range numbers(50) {
+				p.publish(localMessage("up/a", n, 1))
+			}
+			for _, n := range numbers(50) {
+				p.other.Publish(remoteMessage("down/a", n, 2, 0))
+				time.Sleep(time.Second)
+			}
+			if s := p.status(); s.State != connector.Retrying || s.BlockedBy == nil || p.other.Connects() > 25 || len(p.local) < 45 {
+				p.t.Errorf("after %d connections and %d incoming messages the status is %+v", p.other.Connects(), len(p.local), s)
+			}
+			// The quota does not end between a message and its witness.
+			for before := 0; before != p.other.Connects(); time.Sleep(time.Second) {
+				before = p.other.Connects()
+			}
+			p.other.Set(faults{})
+			p.settle()
+			p.want(p.gotThere(), numbers(50)...)
+			p.want(p.gotHere(), numbers(50)...)
+		})
+	}
+}
+
+// TestMessageThatEndsTheConnection: it waits while nothing shows that the broker works. Then it is set aside with its likes.
+func TestMessageThatEndsTheConnection(t *testing.T) {
+	for _, good := range []string{"up/a", "up/b", "qos0"} {
+		runPair(t, good, faults{ClosesAt: isPoison}, func(p *pair) {
+			p.start(Config{Out: []section.Rule{{Topic: "up/#", QoS: new(2)}, {Topic: "qos0", QoS: new(0)}}, MaxInFlight: 1})
+			p.publish(localMessage("up/a", "poison", 2))
+			p.publish(localMessage("up/a", "poison", 1))
+			time.Sleep(10 * time.Second)
+			p.expectSetAside()
+			for _, n := range numbers(3) {
+				p.publish(localMessage(good, n, 2))
+			}
+			p.settle()
+			p.want(p.gotThere(), numbers(3)...)
+			p.expectSetAside("up/a: connection has ended", "up/a: connection has ended")
+		})
+	}
+}
+
+func TestMessageThatGetsNoAnswer(t *testing.T) {
+	runPair(t, "is set aside", faults{Ignores: isPoison}, func(p *pair) {
+		p.start(Config{Out: outRules})
+		p.publish(localMessage("up/a", "poison", 1))
+		p.publish(localMessage("up/a", "good", 1))
+		p.settle()
+		p.want(p.gotThere(), "good")
+		p.expectSetAside("up/a: no PUBACK")
+	})
+}
+
+// TestDisconnectNamesTheFault: such a message needs no witness.
+func TestDisconnectNamesTheFault(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		r := startRig(t)
+		r.define(1, Config{Out: []section.Rule{{Topic: "a"}}})
+		r.publish(localMessage("a", "large", 1))
+		dup := ""
+		for range lossesUntilAlone + maxStrikes {
+			p := r.accept(present)
+			p.expect("a large q1 #1" + dup)
+			p.send(&packet.Disconnect{Code: packet.CodePacketTooLarge})
+			dup = " dup"
+		}
+		r.accept(present)
+		r.expectSetAside("a: 0x95")
+	})
+}
+
+func TestMaxAttempts(t *testing.T) {
+	for name, f := range map[string]faults{"closes": {ClosesAt: isPoison}, "ignores": {Ignores: isPoison}} {
+		runPair(t, name, f, func(p *pair) {
+			p.maxAttempts = 2
+			p.start(Config{Out: outRules})
+			p.publish(localMessage("up/a", "poison", 2))
+			p.settle()
+			p.expectSetAside("up/a: max-attempts")
+			p.publish(localMessage("up/a", "good", 1))
+			p.settle()
+			p.want(p.gotThere(), "good")
+		})
+	}
+}
