@@ -20,6 +20,8 @@ const fullIn = (c) => (c.full_in_seconds === undefined ? "–" : seconds(c.full_
 const Problems = ({ of: c }) => (
   <>
     {c.reason && <Notice tone={tones[c.state]}>{c.name} is {c.state}: {visible(c.reason)}.</Notice>}
+    {c.blocked_by?.suspect && <Notice>{c.name} waits at a message on {visible(c.blocked_by.topic)}. If only that one fails, set it aside with <code>shoal connector skip {c.name} {c.blocked_by.id}</code>.</Notice>}
+    {c.notices?.map((n) => <Notice key={n.text} tone={n.level === "note" ? "" : "warn"}>{c.name}: {visible(n.text)}.</Notice>)}
     {c.alarm && <Notice tone="bad">{c.name}: {c.alarm}. Resuming the connector ends this alarm.</Notice>}
     {c.dropped > 0 && <Notice tone="bad">{c.name} has lost {plural(c.dropped, "message")}, because its queue was full.</Notice>}
     {c.differs_on && <Notice>The definition of {c.name} on {list(c.differs_on)} differs from the one in force.</Notice>}
