@@ -83,7 +83,8 @@ var floors = []floor{
 
 	// A target knows nothing of the cluster, and only that of webhook speaks HTTP.
 	inShoal("internal/connector/target", "").without(frontEnds...),
-	inShoal("internal/connector/field", "./internal/value ./internal/connector/target").without(frontEnds...),
+	inShoal("internal/connector/sparkplug", "./internal/connector/target").without(frontEnds...),
+	inShoal("internal/connector/field", "./internal/value ./internal/connector/sparkplug ./internal/connector/target").without(frontEnds...),
 	inShoal("internal/connector/credential", "./internal/value broker/watch").without(frontEnds...),
 	inShoal("internal/connector/section", targetParts+" broker/packet broker/topic").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("internal/connector/postgres", targetParts).without(frontEnds...),
@@ -94,11 +95,11 @@ var floors = []floor{
 
 	// Reading a configuration needs neither a node nor a driver.
 	inShoal("config", "./internal/config ./internal/connector/kinds"), // only its released names
-	inShoal("internal/config", targetParts+" ./internal/connector/webhook broker/topic broker/watch storage").neverReaching(nodeAndDrivers...),
+	inShoal("internal/config", targetParts+" ./internal/connector/sparkplug ./internal/connector/webhook broker/topic broker/watch storage").neverReaching(nodeAndDrivers...),
 	inShoal("cli", "broker/watch ./internal/config ./internal/value").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.
-	inShoal("internal/connector", "broker/packet broker/session broker/watch cluster proto ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/connector", "broker/packet broker/session broker/topic broker/watch cluster proto ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),

@@ -67,6 +67,10 @@ type Message struct {
 	Retain bool
 	// Client is the publisher's Client Identifier.
 	Client string
+	// User is the publisher's user name, if a connector of its node reads it.
+	User string
+	// Birth declares the metrics of a Sparkplug B message. It is nil if none is known.
+	Birth Birth
 	// Received is when the cluster accepted the message. It is the same in every attempt to write it.
 	Received time.Time
 
