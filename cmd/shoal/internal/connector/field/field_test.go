@@ -11,7 +11,7 @@ import (
 )
 
 func TestRead(t *testing.T) {
-	r := NewReader(target.Source{Incarnation: 255}, &target.Message{
+	r := new(Mapping).NewReader(target.Source{Incarnation: 255}, &target.Message{
 		Seq: 7, Topic: "plant//press-1/data", Client: "c", QoS: 2, Received: time.Unix(1, 5000).In(time.FixedZone("", 3600)),
 		Payload: []byte("\ufeff" + ` {"motor": {"rpm": 12345678901234567890.50}, "list": [1, "a\n\u00e4"], "a.b": true,
 			"no": null, "m*": 1, "#": 2, "@this": 3, "x[0]": 4, "größe": 5}`),
@@ -51,7 +51,7 @@ func TestPayloadsThatAreNotJSON(t *testing.T) {
 		"": "empty", "\"\xff\"": "not UTF-8", `{"a": 1`: "unexpected end", "{\"a\": 1}\x00": "invalid character",
 		strings.Repeat("[", 1<<19) + strings.Repeat("]", 1<<19): "depth",
 	} {
-		r := NewReader(target.Source{}, &target.Message{Payload: []byte(payload)})
+		r := new(Mapping).NewReader(target.Source{}, &target.Message{Payload: []byte(payload)})
 		if _, err := r.Read(MustParse("json.a")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: %v, want %q", payload, err, want)
 		}
@@ -79,7 +79,7 @@ func TestNumbers(t *testing.T) {
 }
 
 func TestTemplate(t *testing.T) {
-	r := NewReader(target.Source{}, &target.Message{Topic: "a/${client}"})
+	r := new(Mapping).NewReader(target.Source{}, &target.Message{Topic: "a/${client}"})
 	for text, want := range map[string]string{
 		"plain": "plain", "x-${topic.1}${topic.2}-y": "x-a${client}-y", "${topic.3}": "the message has no topic.3",
 		"${topic": `"${topic": has ${ without }`,
@@ -111,7 +111,7 @@ func FuzzPath(f *testing.F) {
 		}
 		escaped := strings.NewReplacer(`\`, `\\`, ".", `\.`, "[", `\[`, "]", `\]`).Replace(key)
 		payload, _ := json.Marshal(map[string]any{"other": 1, key: map[string]int{"other": 2, key: 3}})
-		r := NewReader(target.Source{}, &target.Message{Payload: payload})
+		r := new(Mapping).NewReader(target.Source{}, &target.Message{Payload: payload})
 		if got, err := r.Read(MustParse("json." + escaped + "." + escaped)); got != (Value{Number, "3"}) {
 			t.Errorf("%q in %s: %v, %v", key, payload, got, err)
 		}

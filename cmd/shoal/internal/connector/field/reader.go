@@ -19,15 +19,25 @@ const TimeLayout = "2006-01-02T15:04:05.000000Z07:00"
 
 // Reader reads the fields of one message. It checks the payload's JSON at most once.
 type Reader struct {
+	mapping *Mapping
 	from    target.Source
 	message *target.Message
 
 	isChecked bool
 	document  string // the payload, if it is JSON
+
+	items     []item
+	row       int // counts from 1
+	rowsBytes int
+	// found has the results of paths in the document, so that a long list is not searched again for each item.
+	found map[string]gjson.Result
+	err   error
 }
 
-// NewReader returns a Reader of m.
-func NewReader(from target.Source, m *target.Message) Reader { return Reader{from: from, message: m} }
+// NewReader returns a Reader of message. Call Next before each row.
+func (m *Mapping) NewReader(from target.Source, message *target.Message) Reader {
+	return Reader{mapping: m, from: from, message: message}
+}
 
 // JSON returns the payload without a byte order mark, and whether it is JSON.
 func (r *Reader) JSON() (string, bool) {
@@ -43,45 +53,19 @@ func (r *Reader) JSON() (string, bool) {
 
 func (r *Reader) withoutMark() []byte { return bytes.TrimPrefix(r.message.Payload, []byte("\ufeff")) }
 
-// Read returns the value of a field, which is Missing if the message does not have it. The only
-// error is that the field needs JSON, and the payload is something else.
+// Read returns the value of a field, which is Missing if the message does not have it. It fails if the field needs
+// JSON and the payload is something else, or if a number or a time is ambiguous.
 func (r *Reader) Read(f Field) (Value, error) {
-	m := r.message
-	switch f.source {
-	case fromID:
-		return Value{Kind: String, Text: r.from.MessageID(m.Seq)}, nil
-	case fromReceived:
-		return Value{Kind: String, Text: m.Received.UTC().Format(TimeLayout)}, nil
-	case fromTopic:
-		return Value{Kind: String, Text: m.Topic}, nil
-	case fromLevel:
-		return level(m.Topic, f.level), nil
-	case fromClient:
-		return Value{Kind: String, Text: m.Client}, nil
-	case fromQoS:
-		return Value{Kind: Number, Text: strconv.Itoa(int(m.QoS))}, nil
-	case fromRetain:
-		return Value{Kind: Bool, Text: strconv.FormatBool(m.Retain)}, nil
-	case fromPayload:
-		return Value{Kind: Bytes, Text: string(m.Payload)}, nil
-	case fromJSON:
-		return r.readJSON(f.path)
-	case fromProperty:
-		for _, p := range m.UserProperties {
-			if p.Name == f.path {
-				return Value{Kind: String, Text: p.Value}, nil
-			}
-		}
-	case fromProperties:
-		return properties(m.UserProperties), nil
-	case fromContentType:
-		return unlessEmpty(String, m.ContentType), nil
-	case fromResponseTopic:
-		return unlessEmpty(String, m.ResponseTopic), nil
-	case fromCorrelationData:
-		return unlessEmpty(Bytes, string(m.CorrelationData)), nil
+	v, exists, err := r.find(f)
+	if err != nil {
+		return v, err
 	}
-	return Value{}, nil
+	f.presence.note(r.message.Seq, exists)
+	r.Count(len(v.Text) / 16) // work is limited too, also for values that a conversion drops
+	if f.IsReceived() {
+		return v, nil
+	}
+	return r.convert(v, f.conversion)
 }
 
 // Require is Read for a field that the message must have.
@@ -93,19 +77,127 @@ func (r *Reader) Require(f Field) (Value, error) {
 	return v, err
 }
 
-func (r *Reader) readJSON(path string) (Value, error) {
-	document, ok := r.JSON()
-	switch {
-	case ok && path == "":
-		return fromResult(gjson.Parse(strings.TrimSpace(document))), nil
-	case ok:
-		return fromResult(gjson.Get(document, path)), nil
-	case len(r.message.Payload) == 0:
-		return Value{}, errors.New("the payload is not JSON: it is empty")
-	case !utf8.Valid(r.message.Payload):
-		return Value{}, errors.New("the payload is not JSON: it is not UTF-8")
+// Object returns fields as a JSON object. Bytes that are not UTF-8 are in base64.
+func (r *Reader) Object(fields []Named) ([]byte, error) {
+	object := make(map[string]any, len(fields))
+	for _, n := range fields {
+		switch v, err := r.Read(n.Field); {
+		case err != nil:
+			return nil, fmt.Errorf("%s: %w", n.Name, err)
+		case v.Kind == Bytes && !utf8.ValidString(v.Text):
+			object[n.Name] = []byte(v.Text)
+		case v.Kind == Bytes:
+			object[n.Name] = v.Text
+		default:
+			object[n.Name] = json.RawMessage(v.JSON())
+		}
 	}
-	return Value{}, fmt.Errorf("the payload is not JSON: %w", json.Unmarshal(r.withoutMark(), new(json.RawMessage)))
+	return json.Marshal(object)
+}
+
+// ID returns the identifier of the row, which is the same in every attempt to write it.
+func (r *Reader) ID() string {
+	if r.mapping.HasItems() {
+		return r.from.MessageID(r.message.Seq) + "-" + strconv.Itoa(r.row-1)
+	}
+	return r.from.MessageID(r.message.Seq)
+}
+
+// Item returns the item of the row. The Mapping must have items.
+func (r *Reader) Item() Value { return r.items[r.row-1].value }
+
+// find returns a field before its conversion. JSON's null exists, although it is Missing.
+func (r *Reader) find(f Field) (v Value, exists bool, err error) {
+	var result gjson.Result
+	switch {
+	case f.source == fromJSON:
+		result, err = r.findInJSON(f.path)
+	case f.source == fromItem && f.path == "":
+		return r.Item(), true, nil
+	case f.source == fromItem:
+		if v = r.Item(); v.Kind == Object || v.Kind == Array {
+			result = gjson.Get(v.Text, f.path)
+		}
+	case f.source == fromTemplate:
+		text, lacking, err := f.template.expand(r)
+		if err != nil || lacking != nil {
+			return Value{}, false, err
+		}
+		return Value{String, text}, true, nil
+	default:
+		v = r.attribute(f)
+		return v, v.Kind != Missing, nil
+	}
+	return fromResult(result), result.Exists(), err
+}
+
+// attribute returns a field that needs no JSON.
+func (r *Reader) attribute(f Field) Value {
+	m := r.message
+	switch f.source {
+	case fromID:
+		return Value{String, r.ID()}
+	case fromReceived:
+		return Value{String, m.Received.UTC().Format(TimeLayout)}
+	case fromTopic:
+		return Value{String, m.Topic}
+	case fromLevel:
+		return level(m.Topic, f.level)
+	case fromClient:
+		return Value{String, m.Client}
+	case fromUser:
+		return unlessEmpty(String, m.User)
+	case fromQoS:
+		return Value{Number, strconv.Itoa(int(m.QoS))}
+	case fromRetain:
+		return Value{Bool, strconv.FormatBool(m.Retain)}
+	case fromPayload:
+		return Value{Bytes, string(m.Payload)}
+	case fromItemKey:
+		return Value{String, r.items[r.row-1].key}
+	case fromConstant:
+		return Value{String, f.path}
+	case fromProperty:
+		for _, p := range m.UserProperties {
+			if p.Name == f.path {
+				return Value{String, p.Value}
+			}
+		}
+	case fromProperties:
+		return properties(m.UserProperties)
+	case fromContentType:
+		return unlessEmpty(String, m.ContentType)
+	case fromResponseTopic:
+		return unlessEmpty(String, m.ResponseTopic)
+	case fromCorrelationData:
+		return unlessEmpty(Bytes, string(m.CorrelationData))
+	}
+	return Value{}
+}
+
+func (r *Reader) findInJSON(path string) (gjson.Result, error) {
+	result, isKnown := r.found[path]
+	switch document, ok := r.JSON(); {
+	case isKnown:
+		return result, nil
+	case ok && path == "":
+		result = gjson.Parse(strings.TrimSpace(document))
+	case ok:
+		result = gjson.Get(document, path)
+	case len(r.message.Payload) == 0:
+		return result, errors.New("the payload is not JSON: it is empty")
+	case !utf8.Valid(r.message.Payload):
+		return result, errors.New("the payload is not JSON: it is not UTF-8")
+	default:
+		return result, fmt.Errorf("the payload is not JSON: %w", json.Unmarshal(r.withoutMark(), new(json.RawMessage)))
+	}
+	if len(r.items) > 4 {
+		if r.found == nil {
+			r.found = map[string]gjson.Result{}
+		}
+		r.found[path] = result
+	}
+	return result, nil
 }
 
 func level(topic string, n int) Value {

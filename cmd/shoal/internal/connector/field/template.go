@@ -2,6 +2,7 @@ package field
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -37,18 +38,32 @@ func ParseTemplate(text string) (Template, error) {
 // IsConstant reports whether the template has no fields.
 func (t Template) IsConstant() bool { return len(t.fields) == 0 }
 
+// DiffersByItem reports whether the rows of one message can have different texts.
+func (t Template) DiffersByItem() bool { return slices.ContainsFunc(t.fields, Field.DiffersByItem) }
+
 // Sample returns the text with "x" for each field. Callers check the constant parts with it.
 func (t Template) Sample() string { return strings.Join(t.literals, "x") }
 
 // Expand returns the text for a message. It fails if the message lacks one of the fields.
 func (t Template) Expand(r *Reader) (string, error) {
-	text := t.literals[0]
+	text, lacking, err := t.expand(r)
+	if lacking != nil {
+		err = fmt.Errorf("the message has no %s", lacking)
+	}
+	return text, err
+}
+
+func (t Template) expand(r *Reader) (text string, lacking *Field, err error) {
+	text = t.literals[0]
 	for i, f := range t.fields {
-		v, err := r.Require(f)
+		v, err := r.Read(f)
 		if err != nil {
-			return "", err
+			return "", nil, err
+		}
+		if v.Kind == Missing {
+			return "", &t.fields[i], nil
 		}
 		text += v.Text + t.literals[i+1]
 	}
-	return text, nil
+	return text, nil, nil
 }

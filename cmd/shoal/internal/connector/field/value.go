@@ -54,6 +54,9 @@ func fromResult(r gjson.Result) Value {
 
 // JSON returns a String in quotes, and other values as they are.
 func (v Value) JSON() string {
+	if v.Kind == Missing {
+		return "null"
+	}
 	if v.Kind != String {
 		return v.Text
 	}
@@ -95,15 +98,19 @@ func (v Value) Int() (int64, bool) {
 
 // UnixTime reads a number of seconds, milliseconds, microseconds or nanoseconds since 1970. Its size
 // tells the unit, which is unambiguous for times from March 1973 until the year 2262.
-func (v Value) UnixTime() (time.Time, bool) {
+func (v Value) UnixTime() (time.Time, bool) { return v.unixTime(0) }
+
+func (v Value) unixTime(unit time.Duration) (time.Time, bool) {
 	n, ok := v.rational()
-	if !ok || n.Sign() < 0 {
+	if !ok || n.Sign() < 0 && unit == 0 {
 		return time.Time{}, false
 	}
-	size, _ := n.Float64()
-	unit := time.Second
-	for limit := 1e11; size >= limit && unit > time.Nanosecond; limit *= 1000 {
-		unit /= 1000
+	if unit == 0 {
+		size, _ := n.Float64()
+		unit = time.Second
+		for limit := 1e11; size >= limit && unit > time.Nanosecond; limit *= 1000 {
+			unit /= 1000
+		}
 	}
 	n.Mul(n, big.NewRat(int64(unit), 1))
 	nanoseconds := new(big.Int).Quo(n.Num(), n.Denom())

@@ -24,6 +24,8 @@ type producer struct {
 	isTransactional bool
 	// epoch is the one in which the position is known.
 	epoch epoch
+	// batchBytes bounds the records that are sent together, because the client would put them into one batch.
+	batchBytes int
 }
 
 // epoch is the identity under which Kafka accepts a transactional producer's records.
@@ -53,7 +55,7 @@ func (k *cluster) newProducer(ctx context.Context, from target.Source) (*produce
 	if err != nil {
 		return nil, err
 	}
-	return &producer{client: client, close: sync.OnceFunc(client.Close), isTransactional: !k.Config.AtLeastOnce}, nil
+	return &producer{client: client, close: sync.OnceFunc(client.Close), isTransactional: !k.Config.AtLeastOnce, batchBytes: maxChunkBytes}, nil
 }
 
 // fence makes Kafka end the transaction of any former producer, and refuse all that it still sends.
@@ -122,10 +124,17 @@ func (p *producer) commit(ctx context.Context, records ...*kgo.Record) error {
 // produce waits for the answers to all records. Of several errors it prefers one that a record may have caused,
 // from which the others may follow.
 func (p *producer) produce(ctx context.Context, records ...*kgo.Record) (err error) {
-	for _, result := range p.client.ProduceSync(ctx, records...) {
-		if result.Err != nil && (err == nil || !isSuspect(err) && isSuspect(result.Err)) {
-			err = withTopic(&produceError{result.Record.Topic, result.Err}, result.Record.Topic)
+	for len(records) > 0 && err == nil {
+		n, size := 1, sizeOf(records[0])
+		for ; n < len(records) && size+sizeOf(records[n]) <= p.batchBytes; n++ {
+			size += sizeOf(records[n])
 		}
+		for _, result := range p.client.ProduceSync(ctx, records[:n]...) {
+			if result.Err != nil && (err == nil || !isSuspect(err) && isSuspect(result.Err)) {
+				err = withTopic(&produceError{result.Record.Topic, result.Err}, result.Record.Topic)
+			}
+		}
+		records = records[n:]
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,36 +12,75 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
-// entry is a message as a record.
+// entry is a message as records: one, or one for each item of a list.
 type entry struct {
-	seq    uint64
-	record kgo.Record
+	seq     uint64
+	records []kgo.Record
+	// size is that of all records, and largest that of one.
+	size, largest int
 }
 
-// size returns an upper bound of the record's size in a batch, before compression.
-func (e *entry) size() int {
+// sizeOf returns an upper bound of a record's size in a batch, before compression.
+func sizeOf(r *kgo.Record) int {
 	const recordBytes, headerBytes = 32, 6 // lengths, offset and time
-	n := recordBytes + len(e.record.Key) + len(e.record.Value)
-	for _, h := range e.record.Headers {
+	n := recordBytes + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
 		n += headerBytes + len(h.Key) + len(h.Value)
 	}
 	return n
 }
 
-// newEntry fails if the message lacks what its topic or key needs.
-func (k *cluster) newEntry(from target.Source, m *target.Message) (entry, error) {
-	reader := field.NewReader(from, m)
-	topic, err := k.Topic.Expand(&reader)
+// copyRecords returns the records of entries for the client, which changes them.
+func copyRecords(entries ...entry) []*kgo.Record {
+	copies := make([]kgo.Record, 0, len(entries))
+	for _, e := range entries {
+		copies = append(copies, e.records...)
+	}
+	records := make([]*kgo.Record, len(copies), len(copies)+1)
+	for i := range copies {
+		records[i] = &copies[i]
+	}
+	return records
+}
+
+// newEntry fails if the message lacks what a topic or key needs. It appends the records to spare, which is empty.
+func (k *cluster) newEntry(from target.Source, m *target.Message, spare []kgo.Record) (entry, error) {
+	e, reader := entry{seq: m.Seq, records: spare}, k.Mapping().NewReader(from, m)
+	for reader.Next() {
+		record, err := k.newRecord(&reader, m)
+		size := sizeOf(&record)
+		e.records, e.size, e.largest = append(e.records, record), e.size+size, max(e.largest, size)
+		reader.Count(size)
+		reader.Fail(err)
+	}
+	return e, reader.Err()
+}
+
+// Preview implements target.Previewer.
+func (k *cluster) Preview(_ context.Context, m *target.Message) target.Preview {
+	e, err := k.newEntry(target.Source{}, m, nil)
+	if err != nil {
+		return target.Preview{Rejection: err.Error()}
+	}
+	p := target.Preview{Columns: []string{"topic", "key", "value"}}
+	for _, r := range e.records {
+		p.Add([]byte(r.Topic), r.Key, r.Value)
+	}
+	return p
+}
+
+func (k *cluster) newRecord(reader *field.Reader, m *target.Message) (kgo.Record, error) {
+	topic, err := k.Topic.Expand(reader)
 	if err == nil && !k.Topic.IsConstant() {
 		topic = strings.ReplaceAll(topic, "/", ".")
 		err = k.CheckDataTopic(topic)
 	}
 	if err != nil {
-		return entry{}, fmt.Errorf("topic: %w", err)
+		return kgo.Record{}, fmt.Errorf("topic: %w", err)
 	}
 	key, err := reader.Require(k.Key)
 	if err != nil {
-		return entry{}, fmt.Errorf("record-key: %w", err)
+		return kgo.Record{}, fmt.Errorf("record-key: %w", err)
 	}
 
 	// The key and the values of the headers share one allocation.
@@ -50,7 +90,7 @@ func (k *cluster) newEntry(from target.Source, m *target.Message) (entry, error)
 		return text[len(text)-len(s):]
 	}
 	headers := append(make([]kgo.RecordHeader, 0, 5+len(m.UserProperties)),
-		kgo.RecordHeader{Key: "shoal-id", Value: bytesOf(from.MessageID(m.Seq))},
+		kgo.RecordHeader{Key: "shoal-id", Value: bytesOf(reader.ID())},
 		kgo.RecordHeader{Key: "mqtt-topic", Value: bytesOf(m.Topic)},
 		kgo.RecordHeader{Key: "mqtt-client", Value: bytesOf(m.Client)},
 		kgo.RecordHeader{Key: "mqtt-qos", Value: bytesOf(strconv.Itoa(int(m.QoS)))},
@@ -71,10 +111,17 @@ func (k *cluster) newEntry(from target.Source, m *target.Message) (entry, error)
 		headers = append(headers, kgo.RecordHeader{Key: p.Name, Value: bytesOf(p.Value)})
 	}
 	payload := m.Payload
-	if payload == nil {
+	switch {
+	case len(k.Value) > 0:
+		if payload, err = reader.Object(k.Value); err != nil {
+			return kgo.Record{}, fmt.Errorf("record-value: %w", err)
+		}
+	case k.Mapping().HasItems():
+		payload = []byte(reader.Item().JSON())
+	case payload == nil:
 		payload = []byte{} // nil would delete the key in a compacted topic
 	}
-	return entry{m.Seq, kgo.Record{Topic: topic, Key: bytesOf(key.Text), Value: payload, Headers: headers, Timestamp: m.Received}}, nil
+	return kgo.Record{Topic: topic, Key: bytesOf(key.Text), Value: payload, Headers: headers, Timestamp: m.Received}, nil
 }
 
 // partitioner hashes keys as Kafka's Java producer does. Positions go to partition 0, so that they

@@ -17,6 +17,9 @@ import (
 // maxChunkBytes is just below the default of Kafka's max.message.bytes, which limits a batch of records.
 const maxChunkBytes = 1_000_000
 
+// maxPreparedBytes bounds the records in memory, which can be far larger than their messages.
+const maxPreparedBytes = 16 << 20
+
 // maxMissingTopics bounds writer.wasMissing, because publishers choose the names.
 const maxMissingTopics = 10_000
 
@@ -96,36 +99,42 @@ func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 	if time.Since(w.inspected) > inspectInterval {
 		_ = w.Ping(ctx) // the records show whether Kafka works
 	}
-	entries, rejected, err := w.prepare(ctx, batch)
-	if err == nil && len(rejected) == 0 {
-		rejected, err = w.send(ctx, entries)
-	}
-	if err != nil {
-		w.Close()
-		return err
-	}
-	if len(rejected) > 0 {
-		return rejected
+	for len(batch) > 0 && batch[len(batch)-1].Seq > w.position {
+		entries, rejected, err := w.prepare(ctx, batch)
+		if err == nil && len(rejected) == 0 {
+			rejected, err = w.send(ctx, entries)
+		}
+		if err != nil {
+			w.Close()
+			return err
+		}
+		if len(rejected) > 0 {
+			return rejected
+		}
 	}
 	return nil
 }
 
-// prepare makes records of the messages that Kafka does not have yet. It rejects those without a key
+// prepare makes records of the first messages that Kafka does not have yet. It rejects those without a key
 // or a topic that can be written.
 func (w *writer) prepare(ctx context.Context, batch []target.Message) (entries []entry, rejected target.Rejections, err error) {
 	entries = make([]entry, 0, len(batch))
 	newTopics := map[string]bool{}
-	for i := range batch {
+	spare := make([]kgo.Record, 0, len(batch))
+	for i, size := 0, 0; i < len(batch) && size < maxPreparedBytes; i++ {
 		if batch[i].Seq <= w.position {
 			continue
 		}
-		e, err := w.cluster.newEntry(w.from, &batch[i])
+		e, err := w.cluster.newEntry(w.from, &batch[i], spare)
+		spare, size = e.records[len(e.records):], size+e.size
 		if err != nil {
 			rejected = append(rejected, target.Rejection{Seq: batch[i].Seq, Reason: err.Error()})
 			continue
 		}
-		if !w.cluster.Topic.IsConstant() && !w.isWritable[e.record.Topic] {
-			newTopics[e.record.Topic] = true
+		for j := range e.records {
+			if topic := e.records[j].Topic; !w.cluster.Topic.IsConstant() && !w.isWritable[topic] {
+				newTopics[topic] = true
+			}
 		}
 		entries = append(entries, e)
 	}
@@ -142,11 +151,14 @@ func (w *writer) prepare(ctx context.Context, batch []target.Message) (entries [
 		clear(w.wasMissing)
 	}
 	for _, e := range entries {
-		if problem := problems[e.record.Topic]; problem != nil {
-			rejected = append(rejected, target.Rejection{Seq: e.seq, Reason: problem.Error()})
-			w.wasMissing[e.record.Topic] = errors.Is(problem, errNoTopic)
-		} else {
-			w.isWritable[e.record.Topic] = true
+		for i := range e.records {
+			topic := e.records[i].Topic
+			if problem := problems[topic]; problem != nil {
+				rejected = append(rejected, target.Rejection{Seq: e.seq, Reason: problem.Error()})
+				w.wasMissing[topic] = errors.Is(problem, errNoTopic)
+				break
+			}
+			w.isWritable[topic] = true
 		}
 	}
 	slices.SortFunc(rejected, func(a, b target.Rejection) int { return cmp.Compare(a.Seq, b.Seq) })
@@ -163,9 +175,9 @@ func (w *writer) send(ctx context.Context, entries []entry) (target.Rejections, 
 		if len(entries) == 0 {
 			return nil, nil
 		}
-		n, size := 1, entries[0].size()
-		for ; n < len(entries) && size+entries[n].size() <= limit; n++ {
-			size += entries[n].size()
+		n, size := 1, entries[0].size
+		for ; n < len(entries) && size+entries[n].size <= limit; n++ {
+			size += entries[n].size
 		}
 		err := w.commit(ctx, entries[:n])
 		if err == nil {
@@ -177,7 +189,7 @@ func (w *writer) send(ctx context.Context, entries []entry) (target.Rejections, 
 		if n == 1 && !w.cluster.isRefusal(err) {
 			return nil, &target.Failure{Seq: entries[0].seq, IsSuspect: true, Err: err}
 		}
-		if n == 1 {
+		if size = min(size, w.chunkBytes); n == 1 && (!isTooLarge(err) || size <= entries[0].largest) { // or its records go in smaller batches
 			rejected := w.findRefused(ctx, entries, err)
 			return rejected, w.reconnect(ctx)
 		}
@@ -191,13 +203,8 @@ func (w *writer) send(ctx context.Context, entries []entry) (target.Rejections, 
 }
 
 func (w *writer) commit(ctx context.Context, chunk []entry) error {
-	// The client changes records, and a chunk may be sent again.
-	copies := make([]kgo.Record, len(chunk))
-	records := make([]*kgo.Record, len(chunk), len(chunk)+1)
-	for i := range chunk {
-		copies[i] = chunk[i].record
-		records[i] = &copies[i]
-	}
+	records := copyRecords(chunk...)
+	w.producer.batchBytes = w.chunkBytes
 	last := chunk[len(chunk)-1].seq
 	if w.producer.isTransactional {
 		records = append(records, w.cluster.positionRecord(w.from, last))
@@ -218,10 +225,10 @@ func (w *writer) findRefused(ctx context.Context, entries []entry, first error) 
 	}
 	w.producer.guard(ctx, func(ctx context.Context) error {
 		for _, e := range entries[1:] {
-			if isTooLarge(first) && e.size() <= min(w.chunkBytes, entries[0].size()/2) {
+			if isTooLarge(first) && (len(e.records) > 1 || e.size <= min(w.chunkBytes, entries[0].largest/2)) {
 				continue
 			}
-			if err := w.producer.produce(ctx, &e.record); w.cluster.isRefusal(err) {
+			if err := w.producer.produce(ctx, copyRecords(e)...); w.cluster.isRefusal(err) {
 				rejected = append(rejected, newRejection(&e, err))
 			} else if err != nil {
 				break // a later Write finds the others
@@ -233,8 +240,8 @@ func (w *writer) findRefused(ctx context.Context, entries []entry, first error) 
 }
 
 func newRejection(e *entry, err error) target.Rejection {
-	if isTooLarge(err) {
-		err = fmt.Errorf("a record of %d bytes is too large for topic %q; raise its max.message.bytes", e.size(), e.record.Topic)
+	if answer, ok := errors.AsType[*produceError](err); ok && isTooLarge(err) {
+		err = fmt.Errorf("a record of %d bytes is too large for topic %q; raise its max.message.bytes", e.largest, answer.topic)
 	}
 	return target.Rejection{Seq: e.seq, Reason: target.FullText(err)}
 }

@@ -60,7 +60,9 @@ func settings(c *Config) (*pgconn.Config, error) {
 	}
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
 	config.RuntimeParams["client_encoding"] = "UTF8"
-	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "shoal")
+	if err := applyClientParameters(config); err != nil {
+		return nil, fmt.Errorf("%s: %w", origin, err)
+	}
 	if config.ValidateConnect == nil && slices.ContainsFunc(config.Fallbacks, func(f *pgconn.FallbackConfig) bool {
 		return f.Host != config.Host || f.Port != config.Port
 	}) {
@@ -78,13 +80,12 @@ func requireTLS(config *pgconn.Config, files credential.TLS) error {
 	if config.SSLNegotiation == "direct" {
 		base.NextProtos = []string{"postgresql"}
 	}
-	hosts := append([]*pgconn.FallbackConfig{{Host: config.Host, Port: config.Port}}, config.Fallbacks...)
-	hosts = slices.CompactFunc(hosts, func(a, b *pgconn.FallbackConfig) bool { return a.Host == b.Host && a.Port == b.Port })
+	hosts := slices.CompactFunc(attempts(config), func(a, b *pgconn.FallbackConfig) bool { return a.Host == b.Host && a.Port == b.Port })
 	for _, h := range hosts {
 		h.TLSConfig = base.Clone()
 		h.TLSConfig.ServerName = h.Host
 	}
-	config.TLSConfig, config.Fallbacks = hosts[0].TLSConfig, hosts[1:]
+	setAttempts(config, hosts)
 	return nil
 }
 

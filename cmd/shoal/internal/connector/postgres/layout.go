@@ -3,6 +3,7 @@ package postgres
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
@@ -17,20 +18,25 @@ const (
 	asBytes
 	asJSON
 	asInteger
+	asDecimal
 	asTime
 	asArray
+	asUnknown // for a preview without the table
 )
 
 // encodings are by the type's output function, which a domain shares with its base type.
 var encodings = map[string]encoding{
 	"byteaout": asBytes, "json_out": asJSON, "jsonb_out": asJSON, "int2out": asInteger, "int4out": asInteger, "int8out": asInteger,
 	"timestamptz_out": asTime, "timestamp_out": asTime, "date_out": asTime, "array_out": asArray,
+	"float4out": asDecimal, "float8out": asDecimal, "numeric_out": asDecimal,
 }
 
 // column is a column that the connector fills.
 type column struct {
 	field.Named
-	encoding encoding
+	encoding   encoding
+	typeName   string
+	needsValue bool // the table refuses a null
 	// isOptional marks payload_text and payload_json. They repeat the payload for convenience, and are
 	// null if it does not fit.
 	isOptional bool
@@ -45,9 +51,9 @@ var defaultColumns = []column{
 	{Named: named("qos", "qos")},
 	{Named: named("retain", "retain")},
 	{Named: named("properties", "properties")},
-	{Named: named("payload", "payload")},
+	{Named: named("payload", "payload"), encoding: asBytes},
 	{Named: named("payload_text", "payload"), isOptional: true},
-	{Named: named("payload_json", "payload"), isOptional: true},
+	{Named: named("payload_json", "payload"), encoding: asJSON, isOptional: true},
 }
 
 func named(name, from string) field.Named {
@@ -57,6 +63,7 @@ func named(name, from string) field.Named {
 // layout is how messages become rows of the table as it is now.
 type layout struct {
 	table   section.TableName
+	mapping *field.Mapping
 	columns []column
 	// canCopy is false for views, and for tables with rules or row-level security.
 	canCopy bool
@@ -88,7 +95,8 @@ type attribute struct {
 
 // newLayout matches the mapping with the table's description. It reports the mistakes that would
 // make the server refuse every row, so that they are not blamed on the messages.
-func newLayout(table section.TableName, mapping []field.Named, description resultRows) (*layout, error) {
+func (d *database) newLayout(description resultRows) (*layout, error) {
+	table := d.Table
 	if len(description) == 0 {
 		return nil, fmt.Errorf("table %s does not exist; create it, or leave out columns to get the default table", table)
 	}
@@ -98,11 +106,11 @@ func newLayout(table section.TableName, mapping []field.Named, description resul
 		a := attribute{string(r[0]), string(r[1]), encodings[string(r[2])], isTrue(r[3]), isTrue(r[4]), isTrue(r[5]), isTrue(r[6])}
 		attributes[a.name], names = a, append(names, a.name)
 	}
-	l := &layout{table: table, canCopy: isTrue(description[0][7])}
-	for _, m := range mapping {
+	l := &layout{table: table, mapping: d.Mapping(), canCopy: isTrue(description[0][7])}
+	for _, m := range d.Columns {
 		l.columns = append(l.columns, column{Named: m})
 	}
-	if len(mapping) == 0 {
+	if len(d.Columns) == 0 {
 		for _, c := range defaultColumns {
 			if a, exists := attributes[c.Name]; exists && !a.isGenerated {
 				l.columns = append(l.columns, c)
@@ -123,7 +131,7 @@ func newLayout(table section.TableName, mapping []field.Named, description resul
 		case c.Field.IsReceived() && !a.takesTime:
 			return nil, fmt.Errorf("column %s of table %s has the type %s; want timestamptz for the time of receipt", section.QuoteSQL(c.Name), table, a.typeName)
 		default:
-			l.columns[i].encoding = a.encoding
+			l.columns[i].encoding, l.columns[i].typeName, l.columns[i].needsValue = a.encoding, a.typeName, a.needsValue
 		}
 	}
 	for _, name := range names {
@@ -142,21 +150,29 @@ func (l *layout) column(name string) *column {
 	return nil
 }
 
-// tableAndColumns returns the part that COPY and INSERT have in common.
-func (l *layout) tableAndColumns() string {
+func (l *layout) columnList() string {
 	names := make([]string, len(l.columns))
 	for i, c := range l.columns {
 		names[i] = section.QuoteSQL(c.Name)
 	}
-	return fmt.Sprintf("%s (%s)", l.table, strings.Join(names, ", "))
+	return strings.Join(names, ", ")
 }
 
-func (l *layout) copySQL() string { return "COPY " + l.tableAndColumns() + " FROM STDIN" }
+func (l *layout) copySQL() string {
+	return fmt.Sprintf("COPY %s (%s) FROM STDIN", l.table, l.columnList())
+}
 
-func (l *layout) insertSQL() string {
-	params := make([]string, len(l.columns))
-	for i := range params {
-		params[i] = fmt.Sprint("$", i+1)
+// insertSQL has a parameter for each value of so many rows.
+func (l *layout) insertSQL(rows int) string {
+	lists, params := make([]string, rows), make([]string, len(l.columns))
+	for row := range lists {
+		for i := range params {
+			params[i] = "$" + strconv.Itoa(row*len(params)+i+1)
+		}
+		lists[row] = strings.Join(params, ", ")
 	}
-	return fmt.Sprintf("INSERT INTO %s VALUES (%s)", l.tableAndColumns(), strings.Join(params, ", "))
+	return fmt.Sprintf("INSERT INTO %s AS stored (%s) VALUES (%s)", l.table, l.columnList(), strings.Join(lists, "), ("))
 }
+
+// checkValuesSQL converts the values of a row to the types of their columns. It runs no trigger and no constraint.
+func (l *layout) checkValuesSQL() string { return "EXPLAIN " + l.insertSQL(1) }

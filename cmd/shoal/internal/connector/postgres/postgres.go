@@ -31,7 +31,7 @@ const (
 // Config is the section postgres of a connector.
 type Config = section.Postgres
 
-// database is the target. It is immutable.
+// database is the target. It is safe for concurrent use.
 type database struct{ section.ParsedPostgres }
 
 // New returns the target that c describes. It reads no file and does not connect.
@@ -75,27 +75,40 @@ type missingTable struct {
 	create string
 }
 
-// inspect checks the tables that exist, and returns those that Open has to create.
-func (d *database) inspect(ctx context.Context, conn *pgconn.PgConn) (missing []missingTable, err error) {
+// tables is what inspect has found.
+type tables struct {
+	missing        []missingTable
+	layout         *layout // nil if the table is missing
+	conflictClause string
+}
+
+// inspect checks the tables that exist, and finds those that Open has to create.
+func (d *database) inspect(ctx context.Context, conn *pgconn.PgConn) (found tables, err error) {
 	results, err := run(ctx, conn, describe(d.Table),
 		statement{`SELECT current_setting('transaction_read_only')::boolean, has_table_privilege(t, 'SELECT')
 			AND has_table_privilege(t, 'INSERT') AND has_table_privilege(t, 'UPDATE') FROM to_regclass($1) t`, []string{d.Positions.String()}})
 	if err != nil {
-		return nil, fmt.Errorf("look up table %s: %w", d.Table, err)
+		return found, fmt.Errorf("look up table %s: %w", d.Table, err)
 	}
 	switch isReadOnly, mayUsePositions := results[1][0][0], results[1][0][1]; {
 	case isTrue(isReadOnly):
-		return nil, errors.New("the database is read-only; connect to the primary server")
+		return found, errors.New("the database is read-only; connect to the primary server")
 	case mayUsePositions == nil:
-		missing = append(missing, missingTable{d.Positions, createPositions})
+		found.missing = append(found.missing, missingTable{d.Positions, createPositions})
 	case !isTrue(mayUsePositions):
-		return nil, fmt.Errorf("the user may not change table %s; grant SELECT, INSERT and UPDATE on it", d.Positions)
+		return found, fmt.Errorf("the user may not change table %s; grant SELECT, INSERT and UPDATE on it", d.Positions)
 	}
-	if len(results[0]) == 0 && len(d.Mapping) == 0 {
-		return append(missing, missingTable{d.Table, createTable}), nil
+	if len(results[0]) == 0 && d.Config.OnConflict != section.ConflictSetAside {
+		return found, fmt.Errorf("table %s does not exist; create it with the key that on-conflict needs", d.Table)
 	}
-	_, err = newLayout(d.Table, d.Mapping, results[0])
-	return missing, err
+	if len(results[0]) == 0 && len(d.Columns) == 0 {
+		found.missing = append(found.missing, missingTable{d.Table, createTable})
+		return found, nil
+	}
+	if found.layout, err = d.newLayout(results[0]); err == nil {
+		found.conflictClause, err = d.conflictClause(ctx, conn, found.layout)
+	}
+	return found, err
 }
 
 // mayCreate returns an error unless the user may create the table.
@@ -124,38 +137,38 @@ func (d *database) Check(ctx context.Context) error {
 	return err
 }
 
-func (d *database) connectAndCheck(ctx context.Context) (*pgconn.PgConn, []missingTable, error) {
+func (d *database) connectAndCheck(ctx context.Context) (*pgconn.PgConn, tables, error) {
 	conn, err := connect(ctx, &d.Config)
 	if err != nil {
-		return nil, nil, err
+		return nil, tables{}, err
 	}
-	missing, err := d.inspect(ctx, conn)
-	for i := 0; err == nil && i < len(missing); i++ {
-		err = mayCreate(ctx, conn, missing[i].name)
+	found, err := d.inspect(ctx, conn)
+	for i := 0; err == nil && i < len(found.missing); i++ {
+		err = mayCreate(ctx, conn, found.missing[i].name)
 	}
 	if err != nil {
 		disconnect(conn)
-		return nil, nil, err
+		return nil, tables{}, err
 	}
-	return conn, missing, nil
+	return conn, found, nil
 }
 
 // Open implements target.Target.
 func (d *database) Open(ctx context.Context, from target.Source) (target.Writer, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	conn, missing, err := d.connectAndCheck(ctx)
+	conn, found, err := d.connectAndCheck(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range missing {
+	for _, m := range found.missing {
 		// These codes mean that another connector has created the table meanwhile.
 		if err := conn.Exec(ctx, fmt.Sprintf(m.create, m.name)).Close(); err != nil && !hasCode(err, duplicateTable, duplicateObject, uniqueViolation) {
 			disconnect(conn)
 			return nil, fmt.Errorf("create table %s: %w", m.name, err)
 		}
 	}
-	w := newWriter(d, conn, from)
+	w := newWriter(d, conn, from, found.conflictClause)
 	if err := w.Write(ctx, nil); err != nil { // reads the position
 		w.Close()
 		return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
@@ -379,14 +380,14 @@ func TestValidate(t *testing.T) {
 
 // BenchmarkEncode measures Shoal's share of a row of the default table.
 func BenchmarkEncode(b *testing.B) {
-	l := &layout{columns: append([]column{}, defaultColumns...)}
+	l := &layout{mapping: new(field.Mapping), columns: append([]column{}, defaultColumns...)}
 	for name, e := range map[string]encoding{"time": asTime, "qos": asInteger, "properties": asJSON, "payload": asBytes, "payload_json": asJSON} {
 		l.column(name).encoding = e
 	}
 	batch := tt.Messages(1, strings.Fields(strings.Repeat(`{"temp":21.5,"motor":{"rpm":1500},"state":"running"} `, 500))...)
 	for b.Loop() {
-		rows, _ := l.encode(tt.Source, batch)
-		copyData(rows)
+		entries, _, _ := l.encode(tt.Source, batch)
+		l.copyData(entries)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(batch)), "ns/message")
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -15,40 +16,51 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
-// row is a message as the text of each column, or nil for a null.
-type row struct {
+// entry is a message as rows: the text of each column or nil for a null, one row after the other.
+type entry struct {
 	seq    uint64
 	values [][]byte
 }
 
-// encode converts messages to rows. It rejects those that lack the JSON or the text that a column needs.
-func (l *layout) encode(from target.Source, batch []target.Message) (rows []row, rejected target.Rejections) {
-	rows = make([]row, 0, len(batch))
-	values := make([][]byte, len(batch)*len(l.columns))
+// maxEncodedBytes bounds the rows in memory, which can be far larger than their messages.
+const maxEncodedBytes = 16 << 20
+
+// encode converts the first messages to entries, and returns the others. It leaves out those without rows, and rejects
+// those that lack the JSON or the text that a column needs.
+func (l *layout) encode(from target.Source, batch []target.Message) (entries []entry, rejected target.Rejections, rest []target.Message) {
+	entries = make([]entry, 0, len(batch))
+	values := make([][]byte, 0, len(batch)*len(l.columns))
 	// Values share blocks, so that a batch needs few allocations.
-	const blockBytes, reserveBytes = 16 << 10, 512
+	const blockBytes, reserveBytes, valueOverhead = 16 << 10, 512, 24
 	var block []byte
-messages:
-	for i := range batch {
-		reader := field.NewReader(from, &batch[i])
-		r := row{batch[i].Seq, values[i*len(l.columns):][:len(l.columns)]}
-		for j := range l.columns {
-			if cap(block) < reserveBytes {
-				block = make([]byte, 0, blockBytes)
-			}
-			c := &l.columns[j]
-			text, err := c.appendValue(block, &reader)
-			if err != nil && !c.isOptional {
-				rejected = append(rejected, target.Rejection{Seq: r.seq, Reason: fmt.Sprintf("column %s: %v", section.QuoteSQL(c.Name), err)})
-				continue messages
-			}
-			if r.values[j] = text; text != nil && len(text) <= cap(block) {
-				block = text[len(text):]
+	for size := 0; len(batch) > 0 && size < maxEncodedBytes; batch = batch[1:] {
+		reader := l.mapping.NewReader(from, &batch[0])
+		for reader.Next() {
+			for j := range l.columns {
+				if cap(block) < reserveBytes {
+					block = make([]byte, 0, blockBytes)
+				}
+				c := &l.columns[j]
+				text, err := l.appendValue(block, c, &reader)
+				if err != nil && !c.isOptional {
+					reader.Fail(fmt.Errorf("column %s: %w", section.QuoteSQL(c.Name), err))
+					break
+				}
+				if values = append(values, text); text != nil && len(text) <= cap(block) {
+					block = text[len(text):]
+				}
+				size += len(text) + valueOverhead
+				reader.Count(len(text) + valueOverhead)
 			}
 		}
-		rows = append(rows, r)
+		if err := reader.Err(); err != nil {
+			rejected = append(rejected, target.Rejection{Seq: batch[0].Seq, Reason: err.Error()})
+		} else if len(values) > 0 {
+			entries = append(entries, entry{batch[0].Seq, values})
+		}
+		values = values[len(values):]
 	}
-	return rows, rejected
+	return entries, rejected, batch
 }
 
 var (
@@ -59,12 +71,19 @@ var (
 )
 
 // appendValue appends the column's value to b. It returns nil for a null, and with an error.
-func (c *column) appendValue(b []byte, r *field.Reader) ([]byte, error) {
+func (l *layout) appendValue(b []byte, c *column, r *field.Reader) ([]byte, error) {
 	if c.isOptional && c.encoding == asJSON {
 		if document, ok := r.JSON(); ok {
 			return append(b, document...), nil
 		}
 		return nil, nil
+	}
+	if c.encoding == asTime && l.mapping.ReadsTimes() {
+		t, exists, err := r.Time(c.Field)
+		if !exists {
+			return nil, err
+		}
+		return t.AppendFormat(b, field.TimeLayout+":00"), nil // old offsets have seconds
 	}
 	v, err := r.Read(c.Field)
 	if err != nil || v.Kind == field.Missing {
@@ -76,8 +95,17 @@ func (c *column) appendValue(b []byte, r *field.Reader) ([]byte, error) {
 		return hex.AppendEncode(append(b, `\x`...), []byte(text)), nil
 	case asJSON:
 		text = v.JSON()
-	case asInteger:
-		if n, ok := v.Int(); ok { // the server refuses 21.0
+	case asUnknown:
+		return append(b, text...), nil
+	case asInteger, asDecimal:
+		number, err := l.mapping.Number(v)
+		if err != nil {
+			return nil, err
+		}
+		if text = cmp.Or(number.Text, text); c.encoding == asDecimal {
+			break
+		}
+		if n, ok := number.Int(); ok { // the server refuses 21.0
 			return strconv.AppendInt(b, n, 10), nil
 		}
 	case asTime:
@@ -87,6 +115,9 @@ func (c *column) appendValue(b []byte, r *field.Reader) ([]byte, error) {
 		// A string of up to eight digits is a date to the server, such as "20240131".
 		if t, ok := v.UnixTime(); ok && (v.Kind == field.Number || len(text) > 8) {
 			return t.AppendFormat(b, field.TimeLayout), nil
+		}
+		if err := field.CheckUnambiguous(text); err != nil {
+			return nil, err
 		}
 	case asArray:
 		if v.Kind == field.Array {
@@ -116,10 +147,10 @@ func arrayLiteral(array field.Value) string {
 }
 
 // dropOptional makes the last optional value of a row null, and reports whether there was one.
-func (l *layout) dropOptional(r row) bool {
+func (l *layout) dropOptional(row [][]byte) bool {
 	for i, c := range slices.Backward(l.columns) {
-		if c.isOptional && r.values[i] != nil {
-			r.values[i] = nil
+		if c.isOptional && row[i] != nil {
+			row[i] = nil
 			return true
 		}
 	}
@@ -130,16 +161,16 @@ func (l *layout) dropOptional(r row) bool {
 var copyEscapes = [256]byte{'\\': '\\', '\t': 't', '\n': 'n', '\r': 'r'}
 
 // copyData returns rows in the text format of COPY.
-func copyData(rows []row) *bytes.Reader {
+func (l *layout) copyData(entries []entry) *bytes.Reader {
 	size := 0
-	for _, r := range rows {
-		for _, v := range r.values {
+	for _, e := range entries {
+		for _, v := range e.values {
 			size += len(v) + 3
 		}
 	}
 	data := make([]byte, 0, size)
-	for _, r := range rows {
-		for _, v := range r.values {
+	for _, e := range entries {
+		for n, v := range e.values {
 			if v == nil {
 				data = append(data, `\N`...)
 			}
@@ -150,9 +181,10 @@ func copyData(rows []row) *bytes.Reader {
 					start = i + 1
 				}
 			}
-			data = append(append(data, v[start:]...), '\t')
+			if data = append(append(data, v[start:]...), '\t'); (n+1)%len(l.columns) == 0 {
+				data[len(data)-1] = '\n'
+			}
 		}
-		data[len(data)-1] = '\n'
 	}
 	return bytes.NewReader(data)
 }

@@ -1,11 +1,11 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -13,115 +13,163 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
-// SQLSTATEs, and their classes of two characters.
 const (
-	notSupported       = "0A"
-	dataException      = "22"
-	sequenceExhausted  = "2200H"
-	constraintViolated = "23"
-	uniqueViolation    = "23505"
-	syntaxOrAccess     = "42"
-	duplicateObject    = "42710"
-	duplicateTable     = "42P07"
-	limitExceeded      = "54"
-	lockNotAvailable   = "55P03"
-	raisedByFunction   = "P0"
-	internalError      = "XX000"
+	// groupMessages is how many messages are tried one by one because of a bad one among them.
+	groupMessages = 64
+	// rowsPerInsert is enough to spread the cost of a statement. It can have maxParameters.
+	rowsPerInsert, maxParameters = 64, 65535
 )
 
-// passingFaults are the classes for connections, conflicts, resources, locks, operators and the system.
-var passingFaults = []string{"08", "40", "53", "55", "57", "58"}
+// insertion adds the messages of one batch to a transaction, each with all its rows or none.
+type insertion struct {
+	*writer
+	layout *layout
+	// hasNewRows: the savepoint "batch" is behind the rows that are good.
+	hasNewRows bool
+	rejected   target.Rejections
+	// failed is the message that has caused the error of store, 0 if that is unknown.
+	failed uint64
+}
 
-// unclearFaults have many causes. Some types, such as tsvector and hstore, answer a bad value with them.
-var unclearFaults = []string{notSupported, syntaxOrAccess, internalError}
-
-// refusal is the server's answer to a row that it does not take.
+// refusal is the server's answer to a message that it does not take.
 type refusal struct {
-	row    row
+	entry  entry
 	answer *pgconn.PgError
 }
 
-// store adds rows to the transaction, and returns those that the table can never take.
-func (w *writer) store(ctx context.Context, l *layout, rows []row) (target.Rejections, error) {
-	if len(rows) == 0 {
-		return nil, nil
-	}
-	if l.canCopy {
-		_, err := w.conn.CopyFrom(ctx, copyData(rows), l.copySQL())
-		// COPY names only the first bad row. Whether an unclear fault is that of a row shows with INSERT.
-		if !isFaultOfRow(err) && !hasCode(err, unclearFaults...) {
-			return nil, err
+// store adds messages to the transaction, and returns those that the table can never take.
+func (w *writer) store(ctx context.Context, l *layout, batch []target.Message) (target.Rejections, error) {
+	in := insertion{writer: w, layout: l}
+	for len(batch) > 0 {
+		entries, rejected, rest := l.encode(w.from, batch)
+		batch, in.rejected = rest, append(in.rejected, rejected...)
+		if err := in.add(ctx, entries); err != nil {
+			shown := fmt.Errorf("write to table %s: %w", l.table, withoutValues(err))
+			if isSuspect(err) || hasCode(err, queryCanceled) {
+				return nil, &target.Failure{Seq: in.failed, IsSuspect: true, Err: shown}
+			}
+			return nil, shown
 		}
 	}
-	for {
-		refusals, err := w.insertEach(ctx, l, rows)
+	return in.rejected, nil
+}
+
+// add tries all entries at once, then groups of them, and then each entry of a group that fails.
+func (in *insertion) add(ctx context.Context, entries []entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	if in.hasNewRows {
+		if err := in.conn.Exec(ctx, "RELEASE batch; SAVEPOINT batch").Close(); err != nil {
+			return err
+		}
+	}
+	in.hasNewRows = true
+	if err := in.addAll(ctx, entries); !isSuspect(err) && in.database.verdict(err) == target.Retry {
+		return err
+	}
+	if len(entries) <= groupMessages {
+		return in.addEach(ctx, entries)
+	}
+	if err := in.conn.Exec(ctx, "ROLLBACK TO batch").Close(); err != nil {
+		return err
+	}
+	for group := range slices.Chunk(entries, groupMessages) {
+		if err := in.add(ctx, group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (in *insertion) addAll(ctx context.Context, entries []entry) error {
+	l := in.layout
+	if l.canCopy && in.conflictClause == "" {
+		_, err := in.conn.CopyFrom(ctx, l.copyData(entries), l.copySQL())
+		return err
+	}
+	rows := min(rowsPerInsert, maxParameters/len(l.columns))
+	// One statement cannot update a row twice, and only the server knows which keys are equal. Rules and policies
+	// must see the rows before.
+	if !l.canCopy || in.database.Config.OnConflict == section.ConflictUpdate {
+		rows = 1
+	}
+	var values [][]byte
+	for _, e := range entries {
+		values = append(values, e.values...)
+	}
+	pipeline, prepared := in.conn.StartPipeline(ctx), 0
+	for params := range slices.Chunk(values, rows*len(l.columns)) {
+		if len(params) != prepared {
+			prepared = len(params)
+			pipeline.SendPrepare("", l.insertSQL(prepared/len(l.columns))+in.conflictClause, nil)
+		}
+		pipeline.SendQueryPrepared("", params, nil, nil)
+	}
+	err := pipeline.Sync()
+	if err == nil {
+		err = readGroup(pipeline)
+	}
+	return cmp.Or(err, pipeline.Close())
+}
+
+func (in *insertion) addEach(ctx context.Context, entries []entry) error {
+	l := in.layout
+	// Only the server knows all that jsonb and its encoding refuse, such as \u0000 and 1e999999. These are the only
+	// reasons to give up an optional value: a trigger that fails on it must not get a null instead.
+	for unfit := entries; len(unfit) > 0 && slices.ContainsFunc(l.columns, func(c column) bool { return c.isOptional }); {
+		refusals, err := in.runEach(ctx, l.checkValuesSQL(), unfit, isFaultOfRow)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		// Only the server knows all that jsonb and its encoding refuse, such as \u0000 and 1e999999.
-		isChanged := false
+		unfit = nil
 		for _, r := range refusals {
-			if hasCode(r.answer, dataException, limitExceeded, notSupported) && l.dropOptional(r.row) {
-				isChanged = true
+			if hasCode(r.answer, dataException, limitExceeded, notSupported) && l.dropOptional(r.entry.values) {
+				unfit = append(unfit, r.entry)
 			}
 		}
-		if !isChanged {
-			return w.reject(ctx, l, refusals)
-		}
 	}
+	refusals, err := in.runEach(ctx, l.insertSQL(1)+in.conflictClause, entries, func(err error) bool { return in.database.verdict(err) != target.Retry })
+	if err != nil {
+		return err
+	}
+	return in.reject(ctx, refusals)
 }
 
-// isFaultOfRow reports whether the server refuses a row for its values.
-func isFaultOfRow(err error) bool {
-	answer, ok := errors.AsType[*pgconn.PgError](err)
-	switch {
-	case !ok || answer.Code == sequenceExhausted:
-		return false
-	case answer.Routine == "ExecWithCheckOptions": // a policy of the table, or the condition of a view
-		return true
-	case answer.Routine == "exec_stmt_raise": // a trigger may choose any code
-		return !hasCode(err, passingFaults...)
-	case hasCode(err, unclearFaults...):
-		return strings.Contains(answer.Where, "unnamed portal parameter")
-	}
-	return hasCode(err, dataException, constraintViolated, limitExceeded, raisedByFunction)
-}
-
-// insertEach goes back to the savepoint "batch", and inserts each row under a savepoint of its own.
-func (w *writer) insertEach(ctx context.Context, l *layout, rows []row) (refusals []refusal, err error) {
-	if err := w.conn.Exec(ctx, "ROLLBACK TO batch; SAVEPOINT one").Close(); err != nil {
+// runEach goes back to the savepoint "batch", and runs sql for each row, with a savepoint for each entry.
+func (in *insertion) runEach(ctx context.Context, sql string, entries []entry, isRefusal func(error) bool) (refusals []refusal, err error) {
+	if err := in.conn.Exec(ctx, "ROLLBACK TO batch; SAVEPOINT one").Close(); err != nil {
 		return nil, err
 	}
 	// The server skips the rest of a pipeline's group after an error. So "one" moves only past a good
-	// row, and the next group's rollback removes a bad one.
-	const rowsPerTrip = 1000
-	insert := l.insertSQL()
-	for part := range slices.Chunk(rows, rowsPerTrip) {
-		pipeline := w.conn.StartPipeline(ctx)
-		for _, r := range part {
-			pipeline.SendQueryParams("ROLLBACK TO one", nil, nil, nil, nil)
-			pipeline.SendQueryParams(insert, r.values, nil, nil, nil)
-			pipeline.SendQueryParams("RELEASE one", nil, nil, nil, nil)
-			pipeline.SendQueryParams("SAVEPOINT one", nil, nil, nil, nil)
-			pipeline.SendPipelineSync()
+	// entry, and the next rollback removes a bad one.
+	pipeline := in.conn.StartPipeline(ctx)
+	for _, e := range entries {
+		pipeline.SendQueryParams("ROLLBACK TO one", nil, nil, nil, nil)
+		pipeline.SendPrepare("", sql, nil)
+		for row := range slices.Chunk(e.values, len(in.layout.columns)) {
+			pipeline.SendQueryPrepared("", row, nil, nil)
 		}
-		err := pipeline.Flush()
-		for i := 0; err == nil && i < len(part); i++ {
-			if err = readGroup(pipeline); isFaultOfRow(err) {
-				answer, _ := errors.AsType[*pgconn.PgError](err)
-				refusals, err = append(refusals, refusal{part[i], answer}), nil
-			}
-		}
-		if err != nil {
-			w.conn.Conn().Close() // or the pipeline would wait for the other rows
-			pipeline.Close()
-			return nil, err
-		}
-		if err := pipeline.Close(); err != nil {
-			return nil, err
+		pipeline.SendQueryParams("RELEASE one", nil, nil, nil, nil)
+		pipeline.SendQueryParams("SAVEPOINT one", nil, nil, nil, nil)
+		pipeline.SendPipelineSync()
+	}
+	err = pipeline.Flush()
+	for i := 0; err == nil && i < len(entries); i++ {
+		if err = readGroup(pipeline); isRefusal(err) {
+			answer, _ := errors.AsType[*pgconn.PgError](err)
+			refusals, err = append(refusals, refusal{entries[i], answer}), nil
+		} else if err != nil {
+			in.failed = entries[i].seq
 		}
 	}
-	return refusals, nil
+	if err != nil {
+		in.conn.Conn().Close() // or the pipeline would wait for the other rows
+	}
+	if err = cmp.Or(err, pipeline.Close()); err != nil {
+		return nil, err
+	}
+	return refusals, in.conn.Exec(ctx, "ROLLBACK TO one").Close()
 }
 
 // readGroup reads the results up to the next Sync, and returns the error among them.
@@ -139,66 +187,47 @@ func readGroup(pipeline *pgconn.Pipeline) (groupErr error) {
 			}
 		}
 		if err != nil {
-			if groupErr = err; !isFaultOfRow(err) {
+			if answer, ok := errors.AsType[*pgconn.PgError](err); !ok || answer.SeverityUnlocalized != "ERROR" {
 				return err
 			}
+			groupErr = err
 		}
 	}
 }
 
 // reject turns refusals into rejections, unless a partition is missing that all new messages need.
-func (w *writer) reject(ctx context.Context, l *layout, refusals []refusal) (rejected target.Rejections, err error) {
+func (in *insertion) reject(ctx context.Context, refusals []refusal) error {
 	isChecked := map[section.TableName]bool{}
 	for _, r := range refusals {
+		if in.database.verdict(r.answer) == target.Delivered {
+			continue
+		}
 		if parent := (section.TableName{Schema: r.answer.SchemaName, Name: r.answer.TableName}); r.answer.Routine == "ExecFindPartition" && !isChecked[parent] {
 			isChecked[parent] = true
-			switch byContent, err := w.isPartitionedByContent(ctx, l, parent); {
+			switch byContent, err := in.isPartitionedByContent(ctx, in.layout, parent); {
 			case err != nil:
-				return nil, err
+				return err
 			case !byContent:
-				return nil, target.WithQuote(fmt.Errorf("%s; create the partition", r.answer.Message), fmt.Sprintf("%.300s", r.answer.Detail))
+				return target.WithQuote(fmt.Errorf("%s; create the partition", r.answer.Message), fmt.Sprintf("%.300s", r.answer.Detail))
 			}
 		}
-		rejected = append(rejected, target.Rejection{Seq: r.row.seq, Reason: reason(r.answer)})
+		in.rejected = append(in.rejected, target.Rejection{Seq: r.entry.seq, Reason: reason(r.answer)})
 	}
-	return rejected, nil
+	return nil
 }
 
 // isPartitionedByContent reports whether the publisher chooses the partition, and not the clock.
 func (w *writer) isPartitionedByContent(ctx context.Context, l *layout, parent section.TableName) (bool, error) {
 	// The columns of a partition key, also those in its expressions, depend internally on their table.
-	results, err := run(ctx, w.conn, statement{sql: "ROLLBACK TO one"}, statement{`SELECT attname FROM pg_catalog.pg_depend
+	results, err := run(ctx, w.conn, statement{`SELECT attname FROM pg_catalog.pg_depend
 	JOIN pg_catalog.pg_attribute ON attrelid = objid AND attnum = objsubid
 	WHERE classid = 'pg_class'::regclass AND objid = to_regclass($1) AND refobjid = objid AND refobjsubid = 0 AND deptype = 'i'`,
 		[]string{parent.String()}})
 	if err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(results[1], func(key [][]byte) bool {
+	return slices.ContainsFunc(results[0], func(key [][]byte) bool {
 		c := l.column(string(key[0]))
 		return c != nil && !c.Field.IsReceived()
 	}), nil
-}
-
-// faultsOfServer are the codes and classes whose messages describe the server, and never a row: connections,
-// transactions, conflicts, resources, locks, and operators.
-var faultsOfServer = []string{"08", "25", "40", "53", lockNotAvailable, "57"}
-
-// withoutValues moves the server's message into the quote of an error if it may have the values of a row.
-func withoutValues(err error) error {
-	answer, ok := errors.AsType[*pgconn.PgError](err)
-	// A function may choose any code. The source files of all procedural languages begin with "pl".
-	if !ok || hasCode(err, faultsOfServer...) && !strings.HasPrefix(answer.File, "pl") {
-		return err
-	}
-	return target.WithQuote(fmt.Errorf("the server answers with SQLSTATE %s", answer.Code), fmt.Sprintf("%.300s", answer.Message))
-}
-
-// reason shortens the server's answer, which may quote a whole payload.
-func reason(answer *pgconn.PgError) string {
-	text := fmt.Sprintf("%.300s (SQLSTATE %s)", answer.Message, answer.Code)
-	if answer.Detail != "" {
-		text += fmt.Sprintf(": %.300s", strings.TrimSuffix(answer.Detail, "."))
-	}
-	return text
 }

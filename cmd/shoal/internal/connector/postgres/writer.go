@@ -26,14 +26,16 @@ type writer struct {
 	// backend of its predecessor.
 	lockKey  []string
 	position uint64
+	// conflictClause ends each INSERT.
+	conflictClause string
 }
 
-func newWriter(d *database, conn *pgconn.PgConn, from target.Source) *writer {
+func newWriter(d *database, conn *pgconn.PgConn, from target.Source, conflictClause string) *writer {
 	hash := fnv.New64a()
 	fmt.Fprintf(hash, "%q %q", from.Cluster, from.Connector)
 	sum := hash.Sum64()
 	return &writer{
-		database: d, conn: conn, from: from,
+		database: d, conn: conn, from: from, conflictClause: conflictClause,
 		positionKey: []string{from.Cluster, from.Connector, strconv.FormatUint(from.Incarnation, 16)},
 		lockKey:     []string{fmt.Sprint(sum >> 33), fmt.Sprint(sum & math.MaxInt32)},
 	}
@@ -41,6 +43,17 @@ func newWriter(d *database, conn *pgconn.PgConn, from target.Source) *writer {
 
 // Position implements target.Writer.
 func (w *writer) Position() (uint64, bool) { return w.position, true }
+
+// Ping implements target.Pinger. It also notices a table that is gone, and a server that has become a standby.
+func (w *writer) Ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	found, err := w.database.inspect(ctx, w.conn)
+	if err == nil && len(found.missing) > 0 {
+		err = fmt.Errorf("table %s is gone", found.missing[0].name)
+	}
+	return err
+}
 
 // Close implements target.Writer.
 func (w *writer) Close() { disconnect(w.conn) }
@@ -62,17 +75,16 @@ func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 	for len(batch) > 0 && batch[0].Seq <= position {
 		batch = batch[1:]
 	}
-	rows, rejected := l.encode(w.from, batch)
-	refused, err := w.store(ctx, l, rows)
+	rejected, err := w.store(ctx, l, batch)
 	if err != nil {
-		return fmt.Errorf("write to table %s: %w", l.table, withoutValues(err))
+		return err
 	}
-	if rejected = append(rejected, refused...); len(rejected) > 0 {
+	if len(rejected) > 0 {
 		if err := w.conn.Exec(ctx, "ROLLBACK").Close(); err != nil {
 			return fmt.Errorf("roll back: %w", err)
 		}
 	}
-	if len(rows) > 0 {
+	if len(batch) > 0 {
 		if err := w.checkLayout(ctx, l); err != nil {
 			return err
 		}
@@ -124,7 +136,7 @@ func (w *writer) begin(ctx context.Context) (*layout, error) {
 	if w.position, err = strconv.ParseUint(string(position[0][0]), 10, 64); err != nil {
 		return nil, fmt.Errorf("read the position in table %s: %w", d.Positions, err)
 	}
-	return newLayout(d.Table, d.Mapping, description)
+	return d.newLayout(description)
 }
 
 // checkLayout returns an error if l is out of date. The rows may have waited for an ALTER TABLE that begin
@@ -134,7 +146,7 @@ func (w *writer) checkLayout(ctx context.Context, l *layout) error {
 	if err != nil {
 		return fmt.Errorf("look up table %s: %w", l.table, err)
 	}
-	now, err := newLayout(l.table, w.database.Mapping, results[0])
+	now, err := w.database.newLayout(results[0])
 	if err == nil && !slices.Equal(now.columns, l.columns) {
 		err = fmt.Errorf("table %s has changed during a batch", l.table)
 	}

@@ -17,18 +17,20 @@ import (
 
 // Kafka is the section kafka of a connector.
 type Kafka struct {
-	Brokers       []string       `yaml:"brokers" doc:"host:port of one or more brokers"`
-	Topic         string         `yaml:"topic" doc:"Kafka topic; it may have fields of the message, as in plant-${topic.2}"`
-	RecordKey     string         `yaml:"record-key,omitempty" doc:"field of the message that becomes the key, such as client or topic.3; the MQTT topic if missing"`
-	Compression   string         `yaml:"compression,omitempty" doc:"snappy (the default), lz4, zstd, gzip or none"`
-	AtLeastOnce   bool           `yaml:"at-least-once,omitempty" doc:"write without transactions, for services that have none; messages may then be repeated"`
-	PositionTopic string         `yaml:"position-topic,omitempty" doc:"compacted topic that records how far the connector has written; shoal-positions if missing"`
-	Codes         *target.Codes  `yaml:"codes,omitempty" doc:"what errors such as POLICY_VIOLATION mean; a record that is too large or invalid is set aside if missing"`
-	SASL          string         `yaml:"sasl,omitempty" doc:"plain, scram-sha-256 or scram-sha-512; no login if missing"`
-	Username      string         `yaml:"username,omitempty" doc:"user name for sasl"`
-	PasswordFile  string         `yaml:"password-file,omitempty" doc:"file with the password for sasl"`
-	UseTLS        bool           `yaml:"tls,omitempty" doc:"connect with TLS; ca and cert also turn it on"`
-	TLS           credential.TLS `yaml:",inline"`
+	Brokers       []string          `yaml:"brokers" doc:"host:port of one or more brokers"`
+	Topic         string            `yaml:"topic" doc:"Kafka topic; it may have fields of the message, as in plant-${topic.2}"`
+	RecordKey     string            `yaml:"record-key,omitempty" doc:"field of the message that becomes the key, such as client or topic.3; the MQTT topic if missing"`
+	RecordValue   map[string]string `yaml:"record-value,omitempty" doc:"the field for each member of a JSON object that becomes the value; the payload, or the item of each, if missing"`
+	Payload       field.Options     `yaml:",inline"`
+	Compression   string            `yaml:"compression,omitempty" doc:"snappy (the default), lz4, zstd, gzip or none"`
+	AtLeastOnce   bool              `yaml:"at-least-once,omitempty" doc:"write without transactions, for services that have none; messages may then be repeated"`
+	PositionTopic string            `yaml:"position-topic,omitempty" doc:"compacted topic that records how far the connector has written; shoal-positions if missing"`
+	Codes         *target.Codes     `yaml:"codes,omitempty" doc:"what errors such as POLICY_VIOLATION mean; a record that is too large or invalid is set aside if missing"`
+	SASL          string            `yaml:"sasl,omitempty" doc:"plain, scram-sha-256 or scram-sha-512; no login if missing"`
+	Username      string            `yaml:"username,omitempty" doc:"user name for sasl"`
+	PasswordFile  string            `yaml:"password-file,omitempty" doc:"file with the password for sasl"`
+	UseTLS        bool              `yaml:"tls,omitempty" doc:"connect with TLS; ca and cert also turn it on"`
+	TLS           credential.TLS    `yaml:",inline"`
 }
 
 // Validate checks the keys. It reads no file and does not connect.
@@ -39,10 +41,15 @@ func (c Kafka) Validate() error {
 
 // ParsedKafka is a valid section kafka.
 type ParsedKafka struct {
-	Config Kafka // with the defaults filled in
-	Topic  field.Template
-	Key    field.Field
+	Config  Kafka // with the defaults filled in
+	Topic   field.Template
+	Key     field.Field
+	Value   []field.Named
+	mapping *field.Mapping
 }
+
+// Mapping returns how the target reads messages.
+func (k *ParsedKafka) Mapping() *field.Mapping { return k.mapping }
 
 // Parse checks the keys, and returns what they mean. It reads no file and does not connect.
 func (c Kafka) Parse() (*ParsedKafka, error) {
@@ -81,13 +88,19 @@ func (c Kafka) Parse() (*ParsedKafka, error) {
 	if c.Topic == "" {
 		return nil, errors.New("topic: is missing; want the name of a Kafka topic")
 	}
-	if k.Topic, err = field.ParseTemplate(c.Topic); err == nil {
+	if k.mapping, err = field.NewMapping(c.Payload); err != nil {
+		return nil, err
+	}
+	if k.Value, err = k.mapping.Fields(c.RecordValue); err != nil {
+		return nil, fmt.Errorf("record-value: %w", err)
+	}
+	if k.Topic, err = k.mapping.Template(c.Topic); err == nil {
 		err = k.CheckDataTopic(k.Topic.Sample())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("topic: %w", err)
 	}
-	if k.Key, err = field.Parse(cmp.Or(c.RecordKey, "topic")); err != nil {
+	if k.Key, err = k.mapping.Field(cmp.Or(c.RecordKey, "topic")); err != nil {
 		return nil, fmt.Errorf("record-key: %w", err)
 	}
 	return k, nil

@@ -9,18 +9,24 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // Postgres is the section postgres of a connector.
 type Postgres struct {
-	URLFile       string            `yaml:"url-file,omitempty" doc:"file with the URL of the database: postgres://user:password@host/database"`
-	URL           string            `yaml:"url,omitempty" doc:"the URL without a password, instead of url-file"`
-	PasswordFile  string            `yaml:"password-file,omitempty" doc:"file with the password, if the URL has none"`
-	Table         string            `yaml:"table" doc:"table or schema.table; created if it is missing and columns is not set"`
-	Columns       map[string]string `yaml:"columns,omitempty" doc:"the field of the message for each column, such as topic.2 or json.temp; the default columns if missing"`
-	PositionTable string            `yaml:"position-table,omitempty" doc:"table that records how far the connector has written; shoal_positions in the schema of table if missing"`
-	TLS           credential.TLS    `yaml:",inline"`
+	URLFile         string            `yaml:"url-file,omitempty" doc:"file with the URL of the database: postgres://user:password@host/database"`
+	URL             string            `yaml:"url,omitempty" doc:"the URL without a password, instead of url-file"`
+	PasswordFile    string            `yaml:"password-file,omitempty" doc:"file with the password, if the URL has none"`
+	Table           string            `yaml:"table" doc:"table or schema.table; created if it is missing and columns is not set"`
+	Columns         map[string]string `yaml:"columns,omitempty" doc:"the field of the message for each column, such as topic.2 or json.temp; the default columns if missing"`
+	Payload         field.Options     `yaml:",inline"`
+	OnConflict      string            `yaml:"on-conflict,omitempty" doc:"if the table has a row with the same key: set-aside (the default), ignore or update"`
+	ConflictColumns []string          `yaml:"conflict-columns,omitempty" doc:"the columns of that key; if missing, any key for ignore, and the primary key for update"`
+	UpdateIfNewer   string            `yaml:"update-if-newer,omitempty" doc:"a column, such as the time: update leaves a row alone that has a higher value there"`
+	Codes           *target.Codes     `yaml:"codes,omitempty" doc:"what SQLSTATEs such as 21000 or 23xxx mean; errors of values, constraints and RAISE set a message aside if missing"`
+	PositionTable   string            `yaml:"position-table,omitempty" doc:"table that records how far the connector has written; shoal_positions in the schema of table if missing"`
+	TLS             credential.TLS    `yaml:",inline"`
 }
 
 // Validate checks the keys. It reads no file and does not connect.
@@ -31,10 +37,21 @@ func (c Postgres) Validate() error {
 
 // ParsedPostgres is a valid section postgres.
 type ParsedPostgres struct {
-	Config           Postgres
+	Config           Postgres // with OnConflict filled in
 	Table, Positions TableName
-	Mapping          []field.Named // empty for the default columns
+	Columns          []field.Named // empty for the default columns
+	mapping          *field.Mapping
 }
+
+// Mapping returns how the target reads messages.
+func (d *ParsedPostgres) Mapping() *field.Mapping { return d.mapping }
+
+// The values of the key on-conflict.
+const (
+	ConflictSetAside = "set-aside"
+	ConflictIgnore   = "ignore"
+	ConflictUpdate   = "update"
+)
 
 // Parse checks the keys, and returns what they mean. It reads no file and does not connect.
 func (c Postgres) Parse() (*ParsedPostgres, error) {
@@ -67,15 +84,48 @@ func (c Postgres) Parse() (*ParsedPostgres, error) {
 	if d.Positions.Schema = cmp.Or(d.Positions.Schema, d.Table.Schema); d.Positions == d.Table {
 		return nil, errors.New("table and position-table: want different tables")
 	}
-	if d.Mapping, err = field.ParseMap(c.Columns); err != nil {
+	if d.mapping, err = field.NewMapping(c.Payload); err != nil {
+		return nil, err
+	}
+	if d.mapping.HasItems() && len(c.Columns) == 0 {
+		return nil, errors.New("columns: is missing, and each needs it; want such as {time: received, name: item.name, value: number.item.value}")
+	}
+	if d.Columns, err = d.mapping.Fields(c.Columns); err != nil {
 		return nil, fmt.Errorf("columns: %w", err)
 	}
-	for _, m := range d.Mapping {
+	for _, m := range d.Columns {
 		if err := checkIdentifier(m.Name); err != nil {
 			return nil, fmt.Errorf("columns: %w", err)
 		}
 	}
+	if err := d.Config.checkConflicts(); err != nil {
+		return nil, err
+	}
 	return d, nil
+}
+
+var sqlState = regexp.MustCompile(`^[0-9A-Z]{5}$`)
+
+func (c *Postgres) checkConflicts() (err error) {
+	if c.OnConflict, err = value.Word(cmp.Or(c.OnConflict, ConflictSetAside), ConflictSetAside, ConflictIgnore, ConflictUpdate); err != nil {
+		return fmt.Errorf("on-conflict: %w", err)
+	}
+	for _, name := range c.ConflictColumns {
+		if err := checkIdentifier(name); err != nil {
+			return fmt.Errorf("conflict-columns: %w", err)
+		}
+	}
+	switch {
+	case len(c.ConflictColumns) > 0 && c.OnConflict == ConflictSetAside:
+		return errors.New("conflict-columns: set on-conflict to ignore or update")
+	case c.UpdateIfNewer != "" && c.OnConflict != ConflictUpdate:
+		return errors.New("update-if-newer: set on-conflict to update")
+	case c.UpdateIfNewer != "" && len(c.Columns) > 0 && c.Columns[c.UpdateIfNewer] == "":
+		return fmt.Errorf("update-if-newer: %s: want the name of one of columns", value.Quoted(c.UpdateIfNewer))
+	case c.Payload.Each != "" && c.Codes != nil && len(c.Codes.Delivered) > 0:
+		return errors.New("codes: delivered: would lose the other items of a message; use on-conflict: ignore")
+	}
+	return c.Codes.Validate(sqlState.MatchString, "an SQLSTATE such as 21000, or a class such as 23xxx")
 }
 
 // TableName is the exact name of a table. Without a schema, the user's search path applies.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
@@ -23,17 +24,19 @@ var statusPattern = regexp.MustCompile(`^[345](\d\d|\dX|XX)$`)
 
 // Config is the section http of a connector.
 type Config struct {
-	URL            string         `yaml:"url,omitempty" doc:"URL to which messages are posted"`
-	URLFile        string         `yaml:"url-file,omitempty" doc:"file with the URL, instead of url, if it has a password or a token"`
-	SecretFile     string         `yaml:"secret-file,omitempty" doc:"file with the secret that signs requests as Standard Webhooks; no signature if missing"`
-	HeadersFile    string         `yaml:"headers-file,omitempty" doc:"file with headers for each request, such as Authorization"`
-	Format         string         `yaml:"format,omitempty" doc:"json (the default), raw for the payload alone, or line for InfluxDB's line protocol"`
-	Batch          int            `yaml:"batch,omitempty" doc:"maximum messages in a request; 1 if missing, and 5000 for line"`
-	Parallel       int            `yaml:"parallel,omitempty" doc:"maximum requests at the same time, which keep the order of each topic; 1 if missing"`
-	TimeoutSeconds int            `yaml:"timeout-seconds,omitempty" doc:"how long a request may make no progress; 30 if missing"`
-	Codes          *target.Codes  `yaml:"codes,omitempty" doc:"what statuses such as 409 or 5xx mean; 400, 413 and 422 set a message aside if missing"`
-	Line           *Line          `yaml:"line,omitempty" doc:"how a message becomes a point of line protocol"`
-	TLS            credential.TLS `yaml:",inline"`
+	URL            string            `yaml:"url,omitempty" doc:"URL to which messages are posted"`
+	URLFile        string            `yaml:"url-file,omitempty" doc:"file with the URL, instead of url, if it has a password or a token"`
+	SecretFile     string            `yaml:"secret-file,omitempty" doc:"file with the secret that signs requests as Standard Webhooks; no signature if missing"`
+	HeadersFile    string            `yaml:"headers-file,omitempty" doc:"file with headers for each request, such as Authorization"`
+	Format         string            `yaml:"format,omitempty" doc:"json (the default), raw for the payload alone, or line for InfluxDB's line protocol"`
+	Batch          int               `yaml:"batch,omitempty" doc:"maximum messages in a request; 1 if missing, and 5000 for line"`
+	Parallel       int               `yaml:"parallel,omitempty" doc:"maximum requests at the same time, which keep the order of each topic; 1 if missing"`
+	TimeoutSeconds int               `yaml:"timeout-seconds,omitempty" doc:"how long a request may make no progress; 30 if missing"`
+	Codes          *target.Codes     `yaml:"codes,omitempty" doc:"what statuses such as 409 or 5xx mean; 400, 413 and 422 set a message aside if missing"`
+	Payload        field.Options     `yaml:",inline"`
+	Fields         map[string]string `yaml:"fields,omitempty" doc:"for json: the field of the message for each member of the object fields in the body"`
+	Line           *Line             `yaml:"line,omitempty" doc:"how a message becomes a point of line protocol"`
+	TLS            credential.TLS    `yaml:",inline"`
 }
 
 // Validate checks the keys. It reads no file and does not connect.
@@ -66,6 +69,10 @@ func New(c Config) (target.Target, error) {
 		return nil, fmt.Errorf("timeout-seconds: want a number from 1 to %d", maxTimeoutSeconds)
 	case c.Batch > 1 && c.Format == "raw":
 		return nil, errors.New("batch: the format raw has one message in a request; leave batch out, or use json")
+	case len(c.Fields) > 0 && c.Format != "json":
+		return nil, errors.New("fields: is for the format json; the fields of a point belong below line")
+	case c.Payload != (field.Options{}) && c.Format == "raw":
+		return nil, errors.New("format: raw sends the payload as it is; use json or line for each, time-format and the like")
 	case c.Line != nil && c.Format != "line":
 		return nil, fmt.Errorf("line: is not for the format %s; set format to line", c.Format)
 	}
@@ -86,17 +93,24 @@ func New(c Config) (target.Target, error) {
 	}
 	c.Parallel, c.TimeoutSeconds = cmp.Or(c.Parallel, 1), cmp.Or(c.TimeoutSeconds, 30)
 	e := &endpoint{config: c, batch: cmp.Or(c.Batch, 1)}
+	if e.mapping, err = field.NewMapping(c.Payload); err != nil {
+		return nil, err
+	}
 	switch c.Format {
 	case "json":
-		e.format = jsonFormat{isList: e.batch > 1}
+		fields, err := e.mapping.Fields(c.Fields)
+		if err != nil {
+			return nil, fmt.Errorf("fields: %w", err)
+		}
+		e.format = jsonFormat{mapping: e.mapping, fields: fields, isList: e.batch > 1 || e.mapping.HasItems()}
 	case "raw":
 		e.format = rawFormat{}
 	case "line":
 		e.batch = cmp.Or(c.Batch, 5000)
-		if e.format, err = newLineFormat(cmp.Or(c.Line, &Line{})); err != nil {
+		if e.format, err = newLineFormat(cmp.Or(c.Line, &Line{}), e.mapping); err != nil {
 			return nil, fmt.Errorf("line: %w", err)
 		}
-		if e.renamesFields, err = cmp.Or(c.Line, &Line{}).renamesFields(); err != nil {
+		if e.renamesFields, err = cmp.Or(c.Line, &Line{}).renamesFields(e.mapping.HasItems()); err != nil {
 			return nil, fmt.Errorf("line: on-type-conflict: %w", err)
 		}
 	}

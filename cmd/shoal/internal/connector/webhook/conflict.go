@@ -16,9 +16,9 @@ import (
 const maxRenames = 64
 
 // renamesFields reports whether a field whose type InfluxDB refuses gets another name.
-func (c *Line) renamesFields() (bool, error) {
+func (c *Line) renamesFields(hasItems bool) (bool, error) {
 	if c.OnTypeConflict == "" {
-		return len(c.Fields)+len(c.IntegerFields) == 0, nil
+		return hasItems || len(c.Fields)+len(c.IntegerFields) == 0, nil
 	}
 	choice, err := value.Word(c.OnTypeConflict, "rename", "set-aside")
 	return choice == "rename", err

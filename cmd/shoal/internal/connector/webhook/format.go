@@ -35,8 +35,12 @@ func join(parts []part, separator string) []byte {
 	return bytes.Join(texts, []byte(separator))
 }
 
-// jsonFormat sends an object for each message.
-type jsonFormat struct{ isList bool }
+// jsonFormat sends an object for each message, or for each of its items.
+type jsonFormat struct {
+	mapping *field.Mapping
+	fields  []field.Named
+	isList  bool
+}
 
 type jsonMessage struct {
 	ID              string          `json:"id"`
@@ -48,6 +52,8 @@ type jsonMessage struct {
 	Payload         *string         `json:"payload,omitempty"`
 	PayloadBase64   []byte          `json:"payload_base64,omitempty"`
 	JSON            json.RawMessage `json:"json,omitempty"`
+	Item            json.RawMessage `json:"item,omitempty"`
+	Fields          json.RawMessage `json:"fields,omitempty"`
 	Properties      json.RawMessage `json:"properties,omitempty"`
 	ContentType     string          `json:"content_type,omitempty"`
 	ResponseTopic   string          `json:"response_topic,omitempty"`
@@ -59,19 +65,44 @@ const maxDepth = 32
 
 var propertiesField = field.MustParse("properties")
 
-func (jsonFormat) encode(from target.Source, m *target.Message) ([]byte, error) {
+func (f jsonFormat) encode(from target.Source, m *target.Message) (text []byte, err error) {
+	reader := f.mapping.NewReader(from, m)
+	for reader.Next() {
+		object, err := f.object(&reader, m)
+		if text == nil {
+			text = object
+		} else {
+			text = append(append(text, ",\n"...), object...)
+		}
+		reader.Count(len(object))
+		reader.Fail(err)
+	}
+	return text, reader.Err()
+}
+
+func (f jsonFormat) object(reader *field.Reader, m *target.Message) (text []byte, err error) {
 	j := jsonMessage{
-		ID: from.MessageID(m.Seq), Time: m.Received.UTC().Format(field.TimeLayout), Topic: m.Topic, Client: m.Client, QoS: m.QoS, Retain: m.Retain,
+		ID: reader.ID(), Time: m.Received.UTC().Format(field.TimeLayout), Topic: m.Topic, Client: m.Client, QoS: m.QoS, Retain: m.Retain,
 		ContentType: m.ContentType, ResponseTopic: m.ResponseTopic, CorrelationData: m.CorrelationData,
 	}
-	if utf8.Valid(m.Payload) {
+	switch {
+	case f.mapping.HasItems():
+		j.Item = json.RawMessage(reader.Item().JSON())
+	case utf8.Valid(m.Payload):
 		j.Payload = new(string(m.Payload))
-	} else {
+		if document, ok := reader.JSON(); ok && depth(document) <= maxDepth {
+			j.JSON = json.RawMessage(document)
+		}
+	default:
 		j.PayloadBase64 = m.Payload
 	}
-	reader := field.NewReader(from, m)
-	if document, ok := reader.JSON(); ok && depth(document) <= maxDepth {
-		j.JSON = json.RawMessage(document)
+	if len(f.fields) > 0 {
+		if j.Fields, err = reader.Object(f.fields); err != nil {
+			return nil, fmt.Errorf("fields: %w", err)
+		}
+	}
+	if max(depth(string(j.Item)), depth(string(j.Fields))) > maxDepth {
+		return nil, fmt.Errorf("a value has more than %d levels", maxDepth)
 	}
 	properties, _ := reader.Read(propertiesField) // only JSON paths can fail
 	j.Properties = json.RawMessage(properties.Text)

@@ -30,36 +30,49 @@ type Line struct {
 	Fields         map[string]string `yaml:"fields,omitempty" doc:"the field of the message for each float, string or boolean, such as json.temp; all values of the payload if missing"`
 	IntegerFields  map[string]string `yaml:"integer-fields,omitempty" doc:"the same for integers"`
 	Time           string            `yaml:"time,omitempty" doc:"field of the message with the time of the point; received if missing"`
-	OnTypeConflict string            `yaml:"on-type-conflict,omitempty" doc:"if a field has another type in InfluxDB: rename, as to value_float, or set-aside; rename if missing, unless fields are named"`
+	OnTypeConflict string            `yaml:"on-type-conflict,omitempty" doc:"if a field has another type in InfluxDB: rename, as to value_float, or set-aside; rename if missing, unless fields are named without each"`
 }
 
-// lineFormat sends a point of InfluxDB's line protocol for each message.
+// lineFormat sends a point of InfluxDB's line protocol for each message, or for each of its items.
 type lineFormat struct {
+	mapping                *field.Mapping
 	measurement            field.Template
 	tags, fields, integers []field.Named
 	time                   field.Field
 }
 
-func newLineFormat(c *Line) (*lineFormat, error) {
-	f := new(lineFormat)
+// withDefaults gives the births and the data of a Sparkplug metric one series.
+func (c Line) withDefaults(isSparkplug bool) *Line {
+	tags := map[string]string{"topic": "topic"}
+	if isSparkplug {
+		tags = map[string]string{"group": "json.group", "node": "json.node", "device": "json.device", "metric": "item.name"}
+		if c.Time = cmp.Or(c.Time, "item.timestamp"); len(c.Fields)+len(c.IntegerFields) == 0 {
+			c.Fields = map[string]string{"value": "number.item.value", "text": "string.item.value"}
+		}
+	}
+	if len(c.Tags) == 0 {
+		c.Tags = tags
+	}
+	return &c
+}
+
+func newLineFormat(c *Line, mapping *field.Mapping) (*lineFormat, error) {
+	f := &lineFormat{mapping: mapping}
+	c = c.withDefaults(mapping.Options.IsSparkplug())
 	var err error
-	if f.measurement, err = field.ParseTemplate(cmp.Or(c.Measurement, "mqtt")); err == nil {
+	if f.measurement, err = mapping.Template(cmp.Or(c.Measurement, "mqtt")); err == nil {
 		_, err = appendMeasurement(nil, f.measurement.Sample())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("measurement: %w", err)
-	}
-	tags := c.Tags
-	if len(tags) == 0 {
-		tags = map[string]string{"topic": "topic"}
 	}
 	isTaken := map[string]bool{"time": true}
 	for _, section := range []struct {
 		key     string
 		mapping map[string]string
 		into    *[]field.Named
-	}{{"tags", tags, &f.tags}, {"fields", c.Fields, &f.fields}, {"integer-fields", c.IntegerFields, &f.integers}} {
-		if *section.into, err = field.ParseMap(section.mapping); err != nil {
+	}{{"tags", c.Tags, &f.tags}, {"fields", c.Fields, &f.fields}, {"integer-fields", c.IntegerFields, &f.integers}} {
+		if *section.into, err = mapping.Fields(section.mapping); err != nil {
 			return nil, fmt.Errorf("%s: %w", section.key, err)
 		}
 		for _, n := range *section.into {
@@ -72,8 +85,11 @@ func newLineFormat(c *Line) (*lineFormat, error) {
 			isTaken[n.Name] = true
 		}
 	}
-	if f.time, err = field.Parse(cmp.Or(c.Time, "received")); err != nil {
+	if f.time, err = mapping.Field(cmp.Or(c.Time, "received")); err != nil {
 		return nil, fmt.Errorf("time: %w", err)
+	}
+	if mapping.HasItems() && !f.measurement.DiffersByItem() && !f.time.DiffersByItem() && !slices.ContainsFunc(f.tags, func(tag field.Named) bool { return tag.Field.DiffersByItem() }) {
+		return nil, errors.New("tags: the items of a message would replace each other in InfluxDB; add a tag such as item.id or item-key, or take time from the item")
 	}
 	return f, nil
 }
@@ -83,11 +99,28 @@ func (*lineFormat) request(parts []part) (http.Header, []byte) {
 }
 
 func (f *lineFormat) encode(from target.Source, m *target.Message) ([]byte, error) {
-	r := field.NewReader(from, m)
-	measurement, err := f.measurement.Expand(&r)
-	var line []byte
+	r, lines, lacksValues := f.mapping.NewReader(from, m), make([]byte, 0, 128), false
+	for r.Next() {
+		more, err := f.appendPoint(lines, &r, m)
+		if errors.Is(err, errNoValue) { // the protocol has no nulls
+			lacksValues = true
+		} else if r.Fail(err); err == nil {
+			r.Count(len(more) - len(lines))
+			lines = more
+		}
+	}
+	if r.Err() != nil || len(lines) == 0 && lacksValues && !f.mapping.Options.IsSparkplug() {
+		return nil, cmp.Or(r.Err(), errNoValue)
+	}
+	return lines, nil
+}
+
+var errNoValue = errors.New("the message has no value for any field")
+
+func (f *lineFormat) appendPoint(line []byte, r *field.Reader, m *target.Message) ([]byte, error) {
+	measurement, err := f.measurement.Expand(r)
 	if err == nil {
-		line, err = appendMeasurement(make([]byte, 0, 128), measurement)
+		line, err = appendMeasurement(line, measurement)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("measurement: %w", err)
@@ -102,14 +135,14 @@ func (f *lineFormat) encode(from target.Source, m *target.Message) ([]byte, erro
 			return nil, fmt.Errorf("tag %s: %w", tag.Name, err)
 		}
 	}
-	set := fieldSet{line: line}
-	if err := f.addFields(&set, &r); err != nil {
+	set := fieldSet{line: line, mapping: f.mapping}
+	if err := f.addFields(&set, r); err != nil {
 		return nil, err
 	}
 	if set.count == 0 {
-		return nil, errors.New("the message has no value for any field")
+		return nil, errNoValue
 	}
-	nanoseconds, err := f.timestamp(&r, m)
+	nanoseconds, err := f.timestamp(r, m)
 	if err != nil {
 		return nil, fmt.Errorf("time: %w", err)
 	}
@@ -121,7 +154,9 @@ var jsonField, payloadField = field.MustParse("json"), field.MustParse("payload"
 func (f *lineFormat) addFields(set *fieldSet, r *field.Reader) error {
 	if len(f.fields)+len(f.integers) == 0 {
 		v, err := r.Read(jsonField)
-		if err != nil {
+		if f.mapping.HasItems() {
+			v = r.Item()
+		} else if err != nil {
 			v, _ = r.Read(payloadField)
 		}
 		if v.Kind == field.Object {
@@ -134,12 +169,12 @@ func (f *lineFormat) addFields(set *fieldSet, r *field.Reader) error {
 		if err != nil {
 			return fmt.Errorf("field %s: %w", n.Name, err)
 		}
-		if n.Field == payloadField { // such as 21.5 or true
+		if n.Field.IsPayload() { // such as 21.5 or true
 			if scalar, _ := r.Read(jsonField); scalar.Kind == field.Number || scalar.Kind == field.Bool {
 				v = scalar
 			}
 		}
-		if err := set.add(n.Name, v, i >= len(f.fields)); err != nil {
+		if err := set.add(n.Name, v, i >= len(f.fields), n.Field.HasType()); err != nil {
 			return err
 		}
 	}
@@ -151,24 +186,23 @@ func (f *lineFormat) timestamp(r *field.Reader, m *target.Message) (int64, error
 		// InfluxDB keeps one point for each series and time, and many messages arrive in one millisecond.
 		return m.Received.UnixMilli()*1e6 + int64(m.Seq%1e6), nil
 	}
-	v, err := r.Require(f.time)
-	if err != nil {
+	t, exists, err := r.Time(f.time)
+	switch {
+	case err != nil:
 		return 0, err
-	}
-	t, ok := v.UnixTime()
-	if !ok {
-		t, err = time.Parse(time.RFC3339, v.Text)
-	}
-	if err != nil || !time.Unix(0, t.UnixNano()).Equal(t) {
-		return 0, fmt.Errorf("%.100q is not a time; want a number since 1970, or the form 2026-03-01T08:15:00Z", v.Text)
+	case !exists:
+		return 0, fmt.Errorf("the message has no %s", f.time)
+	case !time.Unix(0, t.UnixNano()).Equal(t):
+		return 0, fmt.Errorf("%s is not a time that InfluxDB can store", t.Format(time.RFC3339))
 	}
 	return t.UnixNano(), nil
 }
 
 // fieldSet appends fields to a line.
 type fieldSet struct {
-	line  []byte
-	count int
+	line    []byte
+	count   int
+	mapping *field.Mapping
 }
 
 // addAll adds all values in v, with their paths as names.
@@ -180,7 +214,7 @@ func (s *fieldSet) addAll(name string, v field.Value) error {
 		name = "payload_time"
 	}
 	if v.Kind != field.Object && v.Kind != field.Array {
-		return s.add(name, v, false)
+		return s.add(name, v, false, false)
 	}
 	for key, member := range v.Members() {
 		if name != "" || key == "" {
@@ -196,9 +230,17 @@ func (s *fieldSet) addAll(name string, v field.Value) error {
 	return nil
 }
 
-func (s *fieldSet) add(name string, v field.Value, isInteger bool) error {
+func (s *fieldSet) add(name string, v field.Value, isInteger, keepsType bool) error {
 	if v.Kind == field.Missing {
 		return nil
+	}
+	// A text stays one, unless its field is an integer or the configuration expects numbers in text.
+	if isInteger || s.mapping.Options.DecimalComma && !keepsType {
+		if number, err := s.mapping.Number(v); err != nil {
+			return fmt.Errorf("field %s: %w", name, err)
+		} else if number.Kind == field.Number {
+			v = number
+		}
 	}
 	separator := byte(',')
 	if s.count++; s.count == 1 {

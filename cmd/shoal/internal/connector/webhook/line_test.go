@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
@@ -42,7 +43,7 @@ func TestLines(t *testing.T) {
 		{mapped, `{"temp": 21}`, "has no json.at"},
 		{mapped, `{"temp": 21, "at": "9999-01-01T00:00:00Z"}`, "not a time"},
 	} {
-		f, err := newLineFormat(&tc.line)
+		f, err := newLineFormat(&tc.line, new(field.Mapping))
 		tt.Must(t, err)
 		line, err := f.encode(tt.Source, &target.Message{Seq: 7, Topic: "p/a,b c", Payload: []byte(tc.payload), Received: time.Unix(1, 0)})
 		if got := fmt.Sprint(string(line), err); !strings.Contains(got, tc.want) {
@@ -55,7 +56,7 @@ func TestLines(t *testing.T) {
 func FuzzLine(f *testing.F) {
 	f.Add("a/b", `{"a": {"b": ["\n", 1]}}`)
 	f.Add("a\n/b\\", "1")
-	format, err := newLineFormat(&Line{Measurement: "${topic.1}"})
+	format, err := newLineFormat(&Line{Measurement: "${topic.1}"}, new(field.Mapping))
 	tt.Must(f, err)
 	f.Fuzz(func(t *testing.T, topic, payload string) {
 		line, err := format.encode(tt.Source, &target.Message{Topic: topic, Payload: []byte(payload)})

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -25,6 +26,7 @@ const (
 // endpoint is the target.
 type endpoint struct {
 	config   Config // with defaults, and Format in its standard spelling
+	mapping  *field.Mapping
 	format   format
 	batch    int
 	progress progress
