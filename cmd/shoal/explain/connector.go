@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 )
 
@@ -76,10 +77,16 @@ func checkConnectorCreated(f *facts) *verdict {
 }
 
 func checkConnectorTopics(f *facts) *verdict {
+	s := f.Connector.Status
+	for _, filter := range s.ExcludedTopics {
+		if topic.MatchOne(filter, f.Topic) {
+			return &verdict{NoSubscription, fmt.Sprintf("Connector %q leaves out %q: its exclude-topics have %q.", s.Name, f.Topic, filter),
+				"Change its exclude-topics on all nodes and send them SIGHUP. Earlier messages are not written."}
+		}
+	}
 	if len(f.matching) > 0 {
 		return nil
 	}
-	s := f.Connector.Status
 	v := &verdict{NoSubscription, fmt.Sprintf("No topic filter of connector %q matches %q.", s.Name, f.Topic),
 		"Add a filter to its topics on all nodes and send them SIGHUP, or correct the topic of the publisher. Earlier messages are not written."}
 	if m := findNearMiss(f.Session.Filters, f.Topic); m != nil {

@@ -15,7 +15,9 @@ type Definition struct {
 	// Name has no slash.
 	Name   string
 	Topics []string
-	Queue  *shoalpb.QueueLimits
+	// Excluded are Topic Filters whose messages are not queued.
+	Excluded []string
+	Queue    *shoalpb.QueueLimits
 	// Bridge: entries keep QoS 2, and what the connector publishes does not come back to it.
 	Bridge bool
 	// MaxAttempts bounds the failures that one message may have caused; 0 for no bound.

@@ -27,7 +27,7 @@ func newInbox(lose func(error)) *inbox { return &inbox{lose: lose, arrived: task
 
 // sizeOf returns about how much memory a message takes.
 func sizeOf(m *shoalpb.Message) int {
-	return messageOverhead + len(m.Topic) + len(m.Payload) + len(m.Properties) + len(m.Publisher)
+	return messageOverhead + len(m.Topic) + len(m.Payload) + len(m.Properties) + len(m.Publisher) + len(m.User)
 }
 
 // Deliver implements session.Sink.

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
+	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -118,7 +119,7 @@ func topicsOf(i *shoalpb.ConnectorInfo) (filters []string) {
 func (j *job) defineCommand(action shoalpb.ConnectorCommand_Action) *shoalpb.ConnectorCommand {
 	return &shoalpb.ConnectorCommand{
 		Client: clientOf(j.Name), Action: action, Incarnation: newIncarnation(), Definition: j.Hash, Filters: j.Topics, Limits: j.Queue, Payer: payer,
-		Bridge: j.Bridge,
+		Bridge: j.Bridge, Excluded: j.Excluded, KeepNotes: j.readsSparkplug(),
 	}
 }
 
@@ -170,9 +171,17 @@ func (j *job) own(parent context.Context) error {
 	return err
 }
 
+// checkSupported returns an error while some nodes are too old for the definition.
+func (j *job) checkSupported() error {
+	if j.node.View.Format() < stream.FormatLosses && (len(j.Excluded) > 0 || j.readsSparkplug() || MappingOf(j.Kind).ReadsUser()) {
+		return errors.New("some nodes run an older version of shoal, which has no exclude-topics, Sparkplug or field user: upgrade all nodes")
+	}
+	return j.node.SupportsConnectors()
+}
+
 // open takes the session over. lose is called when the session is lost.
 func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
-	if err := j.node.SupportsConnectors(); err != nil {
+	if err := j.checkSupported(); err != nil {
 		return nil, err
 	}
 	s := &Session{job: j, inbox: newInbox(lose), stateChanged: task.NewSignal()}
@@ -219,7 +228,7 @@ func (j *job) define(ctx context.Context, s *Session) error {
 			return fmt.Errorf("read its state: %w", err)
 		case i == nil || !s.isOwner(i): // the state may be that of another incarnation than the entries of s
 			return session.ErrNotOwner
-		case i.State.Definition == j.Hash && i.State.Incarnation != 0:
+		case i.State.Definition == j.Hash && i.State.Incarnation != 0 && slices.Equal(i.State.Excluded, j.Excluded):
 			s.begin(j.node.Status().ClusterID, i)
 			return nil
 		case i.State.Definition != j.Hash:

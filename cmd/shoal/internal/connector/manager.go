@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -22,6 +23,8 @@ type Manager struct {
 	log     *slog.Logger
 	changed task.Signal // wanted has changed
 	created time.Time
+
+	shownBirth atomic.Pointer[shownBirth]
 
 	mu     sync.Mutex
 	wanted []Definition

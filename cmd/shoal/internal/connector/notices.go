@@ -28,9 +28,11 @@ func (s *Session) SetNotices(list []target.Notice) {
 	}
 }
 
-// readNotices takes the notices of a Writer, if it has any.
-func (s *Session) readNotices(w target.Writer) {
+// readNotices collects the notices about fields, about births, and of a Writer.
+func (p *pump) readNotices(w target.Writer) {
+	var own []target.Notice
 	if n, ok := w.(target.Noticer); ok {
-		s.SetNotices(n.Notices())
+		own = n.Notices()
 	}
+	p.session.SetNotices(slices.Concat(own, p.births.notices(), MappingOf(p.session.job.Kind).Notices()))
 }

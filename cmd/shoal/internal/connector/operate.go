@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -189,7 +190,7 @@ func (m *Manager) SetAside(ctx context.Context, name, cursor string, limit int) 
 			ID: page.ids[n], Reason: r.Reason, Topic: r.Message.Topic, Client: r.Message.Publisher,
 			RejectedAt: time.UnixMicro(int64(r.AtUs)).UTC(), ReceivedAt: time.UnixMicro(int64(r.Message.ReceivedUs)).UTC(),
 		}
-		if utf8.Valid(r.Message.Payload) {
+		if r.Message.Payload, _ = sparkplug.Unpin(r.Message.Payload); utf8.Valid(r.Message.Payload) {
 			x.Payload = string(r.Message.Payload)
 		} else {
 			x.PayloadBase64 = r.Message.Payload

@@ -42,7 +42,8 @@ type Status struct {
 	// Node leads the connector's shard, and so runs it.
 	Node string `json:"node,omitempty"`
 	// Topics are the Topic Filters in force.
-	Topics []string `json:"topics,omitempty"`
+	Topics         []string `json:"topics,omitempty"`
+	ExcludedTopics []string `json:"excluded_topics,omitempty"`
 	// Queued counts the messages that are not written yet, and OldestSeconds is the age of the first.
 	Queued         uint64 `json:"queued"`
 	QueuedBytes    uint64 `json:"queued_bytes"`
@@ -184,6 +185,7 @@ func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeRepo
 		return s
 	}
 	x := i.Session
+	s.ExcludedTopics = i.State.Excluded
 	s.Node, s.Topics, s.Alarm, s.SetAside, s.OldestSeconds = i.Leader, topicsOf(i), i.State.Alarm, i.SetAside, i.OldestMs/1000
 	s.Queued, s.QueuedBytes, s.MaxQueued, s.MaxQueuedBytes, s.Dropped = x.Queued, x.QueuedBytes, x.Limits.GetMessages(), x.Limits.GetBytes(), x.Dropped
 	s.SetAsideDropped = i.SetAsideDropped

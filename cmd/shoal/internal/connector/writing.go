@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -18,7 +19,11 @@ type Writing struct{ target.Target }
 
 // Run implements Kind.
 func (k Writing) Run(ctx context.Context, s *Session) error {
-	p := &pump{session: s, target: k.Target, batchLimit: firstBatchMessages}
+	births, err := loadBirths(ctx, s)
+	if err != nil {
+		return err
+	}
+	p := &pump{session: s, target: k.Target, births: births, batchLimit: firstBatchMessages}
 	for {
 		s.awaitResume(ctx)
 		err := ctx.Err()
@@ -41,6 +46,7 @@ func (k Writing) Run(ctx context.Context, s *Session) error {
 type pump struct {
 	session *Session
 	target  target.Target
+	births  *birthKeeper
 	// pending are the entries that are neither written nor set aside, ascending.
 	pending []session.Delivery
 	batch   []target.Message // reused
@@ -89,7 +95,7 @@ func (p *pump) connectAndWrite(ctx context.Context) error {
 		s.works()
 	}
 	for err == nil {
-		s.readNotices(w)
+		p.readNotices(w)
 		switch n := p.awaitBatch(ctx); {
 		case n > 0:
 			if err = p.claim(ctx, w, p.pending[n-1].Seq); err == nil {
@@ -195,6 +201,9 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 	for i := range entries {
 		p.batch = append(p.batch, messageOf(&entries[i]))
 	}
+	if err := p.births.prepare(ctx, p.batch); err != nil {
+		return err
+	}
 	attempt, cancel := s.untilSkip(ctx)
 	defer cancel(nil)
 	err := within(attempt, writeTimeout, func(ctx context.Context) error { return w.Write(ctx, p.batch) })
@@ -281,7 +290,7 @@ func (p *pump) setAside(ctx context.Context, entries []session.Delivery, rejecti
 	var list []rejection
 	for _, e := range entries {
 		if reason, ok := reasons[e.Seq]; ok {
-			list = append(list, rejection{e, reason})
+			list = append(list, rejection{p.births.pin(e), reason})
 		}
 	}
 	if len(list) == 0 || len(list) < len(reasons) {
@@ -314,8 +323,9 @@ func (p *pump) nextBackoff(err error) time.Duration {
 func messageOf(e *session.Delivery) target.Message {
 	m := e.Message
 	out := target.Message{
-		Seq: e.Seq, Topic: m.Topic, Payload: m.Payload, QoS: uint8(m.Qos), Retain: m.Retain, Client: m.Publisher, Received: time.UnixMicro(int64(m.ReceivedUs)).UTC(),
+		Seq: e.Seq, Topic: m.Topic, QoS: uint8(m.Qos), Retain: m.Retain, Client: m.Publisher, User: m.User, Received: time.UnixMicro(int64(m.ReceivedUs)).UTC(),
 	}
+	out.Payload, out.Birth = sparkplug.Unpin(m.Payload)
 	if m.ReceivedUs == 0 { // the shard's leader had not heard yet that the last older node was upgraded
 		out.Received = time.Now().Add(-e.Age).UTC()
 	}

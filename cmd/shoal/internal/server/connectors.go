@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,11 +45,13 @@ func connectorDefinitions(c *config.Config, memory int64) (list []connector.Defi
 		}
 		list = append(list, connector.Definition{
 			Name: x.Name, Topics: x.Filters(), Queue: queue, Bridge: x.MQTT != nil, Hash: x.Hash(), KindName: kind, Kind: to,
-			MaxAttempts: x.MaxAttempts, Files: x.Files(),
+			MaxAttempts: x.MaxAttempts, Files: x.Files(), Excluded: x.ExcludeTopics,
 		})
 	}
 	return list, nil
 }
+
+func readsUser(d connector.Definition) bool { return connector.MappingOf(d.Kind).ReadsUser() }
 
 // openConnectors creates the connectors of the node. They start with their Run.
 func (s *Server) openConnectors(memory int64) error {
@@ -56,8 +59,9 @@ func (s *Server) openConnectors(memory int64) error {
 	if err != nil {
 		return err
 	}
-	s.connectorMemory = memory
-	s.connectors = connector.New(s.node, s.log.With("component", "connector", "node", s.config.NodeID), append(list, s.env.Connectors...))
+	s.connectorMemory, list = memory, append(list, s.env.Connectors...)
+	s.broker.SetNamesUsers(slices.ContainsFunc(list, readsUser))
+	s.connectors = connector.New(s.node, s.log.With("component", "connector", "node", s.config.NodeID), list)
 	return s.api.Registry().Register(s.connectors)
 }
 
@@ -65,7 +69,9 @@ func (s *Server) openConnectors(memory int64) error {
 func (s *Server) SetConnectors(c *config.Config) error {
 	list, err := connectorDefinitions(c, s.connectorMemory)
 	if err == nil {
-		s.connectors.Define(append(list, s.env.Connectors...))
+		list = append(list, s.env.Connectors...)
+		s.broker.SetNamesUsers(slices.ContainsFunc(list, readsUser))
+		s.connectors.Define(list)
 	}
 	return err
 }
