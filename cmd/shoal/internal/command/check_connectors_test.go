@@ -20,6 +20,46 @@ func checkConfig(t *testing.T, text string, flags ...string) (string, error) {
 	return shoal(t.Context(), nil, append([]string{"config", "check", "--output=json", "--data-dir=" + dir, dir + "/shoal.yaml"}, flags...)...)
 }
 
+func TestMistakesInPayloadKeys(t *testing.T) {
+	t.Parallel()
+	const postgres, http = "postgres: {url-file: u, table: t, ", "http: {url-file: u, "
+	for _, tc := range [][2]string{
+		{`topics: a, exclude-topics: "#/a", ` + http, "exclude-topics"},
+		{`topics: a, exclude-topics: "#", ` + http, "leaves nothing"},
+		{`topics: "spBv1.0/+/DDATA/#", ` + http + "each: sparkplug", "spBv1.0/+/DBIRTH/#"},
+		{`topics: "#", exclude-topics: "+/+/NBIRTH/#", ` + http + "each: sparkplug", "keep the births"},
+		{"topics: a, " + http + "each: json, format: line", "replace each other"},
+		{"topics: a, " + http + "each: json, format: raw", "as it is"},
+		{"topics: a, " + http + "request-rebirth: true", "only for each: sparkplug"},
+		{"topics: a, " + postgres + "each: json", "columns: is missing"},
+		{"topics: a, " + postgres + "on-conflict: merge", "ignore or update"},
+		{"topics: a, " + postgres + "conflict-columns: a", "set on-conflict"},
+		{"topics: a, " + postgres + "on-conflict: update, update-if-newer: true, columns: {a: topic}", "one of columns"},
+		{"topics: a, " + postgres + "codes: {retry: [500]}", "an SQLSTATE"},
+		{"topics: a, " + postgres + "time-zone: Berlin", "postgres: time-zone"},
+	} {
+		if out, err := checkConfig(t, "connectors: [{name: a, "+tc[0]+"}}]", "--offline"); !clitest.HasCode(err, cli.ExitUsage) || !strings.Contains(out, tc[1]) {
+			t.Errorf("%s: %v\n%s", tc[0], err, out)
+		}
+	}
+}
+
+// TestFieldsAreNoVariables: only what Shoal does not replace gets a warning.
+func TestFieldsAreNoVariables(t *testing.T) {
+	t.Parallel()
+	for section, warns := range map[string]bool{
+		`kafka: {brokers: "127.0.0.1:1", topic: "plant-${topic.2}"}`:                           false,
+		`http: {url: "http://127.0.0.1/", line: {measurement: "${topic.2}"}}`:                  false,
+		`http: {url: "http://127.0.0.1/${topic.2}"}`:                                           true,
+		`postgres: {url-file: u, table: t, columns: {a: "${topic.2}"}}`:                        false,
+		`postgres: {url-file: u, table: t, columns: {a: "${topic.2}", b: "constant.${SITE}"}}`: true,
+	} {
+		if out, err := checkConfig(t, `connectors: [{name: a, topics: "$SYS/#", `+section+"}]", "--offline"); err != nil || strings.Contains(out, "literally") != warns {
+			t.Errorf("%s: %v\n%s", section, err, out)
+		}
+	}
+}
+
 func TestMistakesInConnectors(t *testing.T) {
 	t.Parallel()
 	const to = "postgres: {url-file: u, table: t}"

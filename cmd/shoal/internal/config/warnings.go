@@ -5,6 +5,9 @@ import (
 	"net"
 	"regexp"
 	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
@@ -31,7 +34,7 @@ func (c *Config) Warnings() (all []string) {
 		}
 	}
 	for _, s := range sections {
-		if found := unexpanded.FindString(s.format(c)); found != "" {
+		if found := s.findUnexpanded(c); found != "" {
 			all = append(all, fmt.Sprintf("%s: %s: %s is used literally: Shoal does not expand variables", c.file, s.name, found))
 		}
 	}
@@ -58,6 +61,35 @@ func (c *Config) Warnings() (all []string) {
 		}
 	}
 	return all
+}
+
+// findUnexpanded returns the first variable in a section, except where Shoal has placeholders of its own.
+func (s *section) findUnexpanded(c *Config) string {
+	var document yaml.Node
+	_ = yaml.Unmarshal([]byte(s.format(c)), &document) // it has just been encoded
+	return findUnexpanded(&document, s.name)
+}
+
+// withPlaceholders matches the keys in which Shoal replaces ${...}, and refuses a name that it does not know.
+var withPlaceholders = regexp.MustCompile(`^connectors\.(kafka\.(topic$|record-)|postgres\.columns\.|http\.(line|fields)\.)|authentication\.http\.(url$|body\.)`)
+
+func findUnexpanded(n *yaml.Node, path string) string {
+	for i, child := range n.Content {
+		below := path
+		if n.Kind == yaml.MappingNode && i%2 == 1 {
+			below += "." + n.Content[i-1].Value
+		}
+		if found := findUnexpanded(child, below); found != "" {
+			return found
+		}
+	}
+	// The blank keeps a topic such as $SYS/# from being taken for a variable.
+	for _, found := range unexpanded.FindAllString(" "+n.Value, -1) {
+		if found[0] != '$' || !withPlaceholders.MatchString(path) || strings.HasPrefix(n.Value, "constant.") {
+			return found
+		}
+	}
+	return ""
 }
 
 func isRemoteIP(target string) bool {
